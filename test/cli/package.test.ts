@@ -23,6 +23,10 @@ interface Place {
   readonly uid?: number
 }
 
+/** How this machine reaches its package registry: through a proxy, with certificates of its own. */
+const network = Object.fromEntries(Object.entries(process.env).filter(([name]) =>
+  /^(NODE_EXTRA_CA_CERTS|SSL_CERT_\w+|\w+_proxy|npm_config_(registry|cafile|cache))$/i.test(name)))
+
 /** Runs it to its end, without what this test was started with; gives what it has printed. */
 function run(program: string, args: readonly string[], place: Place): string {
   const { PATH, HOME } = process.env
@@ -30,7 +34,7 @@ function run(program: string, args: readonly string[], place: Place): string {
   const ran = spawnSync(program, args, {
     encoding: 'utf8', timeout: 600_000, maxBuffer: 1 << 26, ...place,
     ...(place.uid === undefined ? {} : { gid: place.uid }),
-    env: { PATH: path, HOME, ...place.env },
+    env: { ...network, PATH: path, HOME, ...place.env },
   })
   const said = `${ran.error?.message ?? ''}${ran.stdout}${ran.stderr}`
   assert.equal(ran.status, 0, `${program} ${args.join(' ')}\n${said}`)
