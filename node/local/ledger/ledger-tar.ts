@@ -11,12 +11,13 @@ import { prunedName, snapshotsName } from '../../store/ledger-export.ts'
 import type { SnapshotFiles } from '../../store/snapshot-files.ts'
 import { clock } from '../../system/clock.ts'
 import { tarEnd, tarHead, tarPadding } from '../jobs/tar.ts'
+import { ownLogFile } from './site-log.ts'
 
 export async function* ledgerTar({ liveLog, snapshots }: {
   readonly liveLog: Pick<LiveLog, 'self' | 'file'>
   readonly snapshots: Pick<SnapshotFiles, 'sizes'>
 }): AsyncGenerator<Uint8Array, void, undefined> {
-  const head = await liveLog.file('checkpoint')
+  const head = await ownLogFile(liveLog, 'checkpoint')
   const note = head && parseNote(Buffer.from(head.bytes).toString(), headBounds)
   const checkpoint = note?.ok ? parseCheckpoint(note.value.text) : undefined
   if (!head || !checkpoint?.ok) throw new Error('this ledger has no signed head yet')

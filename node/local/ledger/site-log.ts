@@ -8,9 +8,10 @@ import type { FileStream } from '../../http/endpoint.ts'
 import { wholeFile } from '../../http/endpoint.ts'
 import type { ApiReason, Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
-import type { LiveLog } from '../../ledger/live-log.ts'
+import type { LiveLog, LogFile } from '../../ledger/live-log.ts'
 import { remoteLog } from '../../ledger/remote-log.ts'
 import type { Network } from '../../net/door.ts'
+import { clock } from '../../system/clock.ts'
 import { messageOf, codeOf } from '../../system/failure.ts'
 
 export interface SiteLogParts {
@@ -33,6 +34,24 @@ const reasons: Readonly<Record<string, ApiReason>> = {
   'timeout': 'peer_down',
 }
 
+/** Longer than a node that has started keeps its head to itself [DELIVER-8]. */
+const earlyMsMax = 30_000
+const askAgainMs = 250
+
+/** Waits for the head of a node that has just started: a browser asks for a download only once. */
+export async function ownLogFile(
+  liveLog: Pick<LiveLog, 'file'>, path: string,
+): Promise<LogFile | undefined> {
+  for (let left = earlyMsMax / askAgainMs; ; left--) {
+    try {
+      return await liveLog.file(path)
+    } catch (error) {
+      if (codeOf(error) !== 'EARLY' || left === 0) throw error
+    }
+    await clock.sleep(askAgainMs)
+  }
+}
+
 /** `path` as tlog-tiles names files: `checkpoint`, `tile/…` or `tile/entries/…`. */
 export async function siteLogFile(
   { self, liveLog, network }: SiteLogParts,
@@ -41,7 +60,7 @@ export async function siteLogFile(
   const { site, path, signal } = asked
   try {
     const bytes = site === self.site
-      ? (await liveLog.file(path))?.bytes
+      ? (await ownLogFile(liveLog, path))?.bytes
       : await remoteLog(network, site, { signal }).read(path, fileBytesMax)
     if (!bytes) {
       return refused('not_found', `the log of ${site} has no file ${path}`)
