@@ -12,6 +12,7 @@ export interface Bridge {
 
 const loopback = '127.0.0.1'
 const connectionsMax = 64
+const looksMax = 5
 
 /** @param isOwn whether the other end of a connection is the user's; by /proc when left out */
 export async function openBridge(
@@ -24,12 +25,11 @@ export async function openBridge(
     const to = connect(socketPath)
     for (const one of [from, to]) {
       open.add(one)
-      one.on('close', () => {
-        open.delete(one)
-        from.destroy()
-        to.destroy()
-      })
+      one.on('close', () => open.delete(one))
     }
+    from.on('close', () => to.destroy())
+    // The end of a download may still wait for a browser that reads slowly.
+    to.on('close', () => from.destroySoon())
     to.on('error', () => {})
     from.pipe(to).pipe(from)
   })
@@ -49,8 +49,12 @@ export async function openBridge(
 
 /** Linux tells for each connection of the loopback whose each end is. */
 function isOwnAccount(port: number, ours: number): boolean {
-  const table = readFileSync('/proc/net/tcp', 'utf8')
-  return accountBehind(table, port, ours) === process.getuid?.()
+  // The table comes in pieces, and a line is missed when connections end between two of them.
+  for (let left = looksMax; left > 0; left--) {
+    const account = accountBehind(readFileSync('/proc/net/tcp', 'utf8'), port, ours)
+    if (account !== undefined) return account === process.getuid?.()
+  }
+  return false
 }
 
 /** The account that has the end at `port` of a connection with `ours`; undefined: there is none. */
