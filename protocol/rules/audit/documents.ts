@@ -67,10 +67,13 @@ export function formatDocument(document: PrivateDocument): string {
   return encode(unshape(document))
 }
 
-export function readDocument(line: string): Outcome<ReadDocument, Malformed> {
+export function parseDocument(line: string): Outcome<PrivateDocument, Malformed> {
   const value = decode(line, { bytesMax: documentBytesMax })
-  if (!value.ok) return value
-  const document = shaped(privateDocumentShape, value.value)
+  return value.ok ? shaped(privateDocumentShape, value.value) : value
+}
+
+export function readDocument(line: string): Outcome<ReadDocument, Malformed> {
+  const document = parseDocument(line)
   return document.ok ? readKind(document.value) : document
 }
 

@@ -250,6 +250,8 @@ t('documents open what the ledgers commit to, and a file names its bad lines', a
   const report = async () => verifyLogs(logs, { documents: await readDocumentFiles([path]) })
   const good = await report()
   assert.equal([good.verdict, good.documents], ['holds', { given: 1, opened: 1 }])
+  writeFileSync(path, `\ufeff${line}\r\n\r\n`)
+  assert.equal(await report(), good, 'as an editor of Windows saves it')
   writeFileSync(path, `${line}\nno document\n${line.replace('1-10', '1-11')}`)
   const bad = await report()
   assert.equal([bad.verdict, bad.documents], ['broken', { given: 2, opened: 1 }])
