@@ -276,6 +276,7 @@ async function run(parts: Parts): Promise<RunningNode> {
   return serve(parts, {
     loop, network, serving, watchers, chunks, liveLog, requests, people, driver, health, metrics,
     counters, selfNow, tally, measures,
+    mailDomains: () => counting.notify.mail === '' ? [] : counting.notify.mailDomains,
     taken: (next, later, nextSelf) => {
       [counting, restartKeys, self] = [next, later, nextSelf]
       bidder.use(next.market.bidder)
@@ -392,6 +393,7 @@ async function serve(
     health: SiteHealth; metrics: SiteMetrics; tally: Tally; measures: Measures
     counters: () => Readonly<Record<string, number>>
     selfNow: () => Self
+    mailDomains: () => readonly string[]
     taken: (config: Config, restartKeys: readonly string[], self: Self) => void
   },
 ): Promise<RunningNode> {
@@ -436,6 +438,7 @@ async function serve(
     snapshots: parts.snapshots,
     retentionSeconds: config.ledger.retentionSeconds,
     reload,
+    mailDomains: open.mailDomains,
     info: () => ({
       site: self.site,
       version,

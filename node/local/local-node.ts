@@ -52,5 +52,7 @@ export interface LocalNode {
   /** From the config: younger entries cannot be pruned. */
   readonly retentionSeconds: number
   readonly reload: Reload
+  /** To which owners of jobs get mail, as the config is now. */
+  mailDomains(): readonly string[]
   info(): Omit<NodeInfo, 'peersUp' | 'peersKnown' | 'federationName' | 'node'>
 }

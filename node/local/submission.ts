@@ -20,10 +20,12 @@ import { get, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
+import { usualNotices } from './jobs/usual-notices.ts'
 import type { People } from './people.ts'
 import { refusalOf, requestReasons, stagingRefusal } from './refusals.ts'
 
 export interface SubmissionParts {
+  readonly directory: string
   readonly self: Self
   readonly loop: Loop
   readonly chunks: ChunkStore
@@ -71,6 +73,7 @@ export async function submit(
   const answer = await watchers.ask((request) => loop.push({
     kind: 'jobSubmitted', request, job: job.value,
     ...(wishes.value && { alter: wishes.value }),
+    ...(parts.self.tellsOwners && { usual: usualNotices(parts.directory, user) }),
   }))
   if (answer.kind !== 'submitted') {
     if (!get(loop.tables, 'jobs', id)) await chunks.release(inputsOwner(id))

@@ -1,5 +1,15 @@
 // Types of the answers of the local API about the people of a site and their keys.
 
+import type { NoticeWishes } from '../../../protocol/rules/jobs/wishes.ts'
+
+/** Of what a person is told for all jobs. */
+export interface NoticesAnswer extends NoticeWishes {
+  /** Whether the site tells owners of their jobs at all. */
+  readonly isSent: boolean
+  /** To which it sends mail; who names no address has their name in the first. */
+  readonly domains: readonly string[]
+}
+
 export interface KeyRow {
   /** The public key in hexadecimal; of an SSH key its hash. */
   readonly key: string

@@ -67,6 +67,8 @@ export const forBrowsers: Readonly<Record<string, Audience>> = {
   'POST /v1/view/account': 'user',
   'GET /v1/view/changes': 'all',
   'POST /v1/view/choices': 'user',
+  'GET /v1/view/notices': 'user',
+  'POST /v1/view/notices': 'user',
   'GET /v1/view/history': 'all',
   'GET /v1/view/promises': 'all',
   'GET /v1/view/jobs': 'user',

@@ -4,11 +4,15 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { hex, record, text } from '../../../protocol/base/shape.ts'
 import { userPattern } from '../../../protocol/rules/jobs/person.ts'
 import { readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
-import type { AccountAnswer, NonceAnswer, PersonRow, ProjectRow } from '../../http/api/people.ts'
+import { wishFields } from '../../../protocol/rules/jobs/wishes.ts'
+import type {
+  AccountAnswer, NonceAnswer, NoticesAnswer, PersonRow, ProjectRow,
+} from '../../http/api/people.ts'
 import { json, note, nothing, query, words } from '../../http/question.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
 import { clock } from '../../system/clock.ts'
+import { usualNotices, wishNotices } from '../jobs/usual-notices.ts'
 import { isKeyText, keyTextExpected } from '../people.ts'
 import { requestReasons } from '../refusals.ts'
 import { endpoint } from './endpoint.ts'
@@ -45,6 +49,24 @@ export const peopleEndpoints = [
       if (!answer.ok) return answer
       return answer.value.kind === 'value' ? ok(answer.value.value as AccountAnswer)
         : refused('internal', 'the node gave an answer that does not fit')
+    }),
+
+  /** Of what the person is told for all jobs. */
+  endpoint('GET /v1/view/notices', 'user', nothing,
+    async ({ directory, self, mailDomains }, _, { viewer }): Reply<NoticesAnswer> => viewer
+      ? ok({
+          ...usualNotices(directory, viewer.user), isSent: self.tellsOwners === true,
+          domains: mailDomains(),
+        })
+      : refused('no_login', 'for browsers')),
+
+  /** Counts for the jobs that are handed in from now on. */
+  endpoint('POST /v1/view/notices', 'user',
+    json(record({ notify: wishFields.notify, notify_to: wishFields.notify_to })),
+    async ({ directory, mailDomains }, asked, { viewer }): Reply<undefined> => {
+      if (!viewer) return refused('no_login', 'for browsers')
+      const done = wishNotices(directory, viewer.user, asked, mailDomains())
+      return done.ok ? ok(undefined) : refused('malformed', done.refusal)
     }),
 
   endpoint('GET /v1/people', 'admin', query({ user: words }),

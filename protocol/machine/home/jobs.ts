@@ -61,7 +61,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   // Nothing below can fail.
   const submittedEpochMs = submittedAt(turn, document)
   view.put('jobNotes', signed.id, { note, document })
-  if (event.alter) takeWishes(turn, signed.id, signed.tasks, event.alter)
+  takeWishes(turn, event)
   view.put('jobs', signed.id, {
     id: signed.id,
     sid: signed.sid,

@@ -3,8 +3,7 @@
 
 import type { JobId } from '../../base/ids.ts'
 import { momentText } from '../../base/iso-time.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import type { JobChange, JobRequest } from '../../rules/jobs/request.ts'
+import type { JobChange } from '../../rules/jobs/request.ts'
 import { wishFields } from '../../rules/jobs/wishes.ts'
 import type { RankedBid } from '../../rules/market/award.ts'
 import type { Bid } from '../../rules/market/bid.ts'
@@ -15,6 +14,7 @@ import { pricesOf } from '../../rules/market/offer.ts'
 import { pricedTask, rowFor } from '../../rules/market/prices.ts'
 import { noMemberText } from '../links/directory.ts'
 import type { WishedJob } from '../model/current-job.ts'
+import type { EventOf } from '../model/events.ts'
 import { noOrders } from '../model/order-records.ts'
 import type { Turn } from '../model/turn.ts'
 import type { BidEntry } from './prices/bid-entry.ts'
@@ -47,13 +47,14 @@ export function wrongWishes({ view, self, now }: Turn, change: JobChange): strin
   return undefined
 }
 
-/** They count from the first round, and are remembered as a request that was done. */
-export function takeWishes(turn: Turn, id: JobId, tasks: Ranges, asked: JobRequest): void {
-  const { nonce, verb, change = {} } = asked
-  turn.view.put('jobOrders', id, {
-    ...noOrders, ready: tasks, changed: change,
-    heard: [{
-      nonce, verb: verb as 'alter', tasks: '', epochMs: turn.now, detail: '', told: [],
+/** They count from the first round. An `alter` is remembered as a request that was done. */
+export function takeWishes(turn: Turn, { job, alter, usual }: EventOf<'jobSubmitted'>): void {
+  const changed = { ...usual, ...alter?.change }
+  if (!alter && Object.keys(changed).length === 0) return
+  turn.view.put('jobOrders', job.id, {
+    ...noOrders, ready: job.tasks, changed,
+    heard: !alter ? [] : [{
+      nonce: alter.nonce, verb: 'alter', tasks: '', epochMs: turn.now, detail: '', told: [],
       withJob: true,
     }],
   })

@@ -8,6 +8,7 @@ import type { Microcredits } from '../../base/units.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
 import type { Past } from '../../rules/jobs/inherit.ts'
 import type { SignedJob } from '../../rules/jobs/job.ts'
+import type { NoticeWishes } from '../../rules/jobs/wishes.ts'
 import type { JobRequest } from '../../rules/jobs/request.ts'
 import type { KeptOffer } from '../../rules/market/offer.ts'
 import type { FederationPolicy, GrantFields } from '../../rules/ledger/statement.ts'
@@ -106,6 +107,8 @@ export type Event = { readonly at: number } & (
       readonly job: SignedJob
       /** The owner's wishes that came with it. Their signature was checked, too. */
       readonly alter?: JobRequest
+      /** What the owner wishes for all jobs; `alter` counts over it. */
+      readonly usual?: NoticeWishes
     }
   /** What would this job cost? Its document was checked; nobody has signed it. */
   | { readonly kind: 'quoteRequested'; readonly request: string; readonly document: WishedJob }

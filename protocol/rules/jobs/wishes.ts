@@ -66,3 +66,4 @@ export const wishFields = {
 
 export const wishesShape = record(wishFields)
 export type Wishes = Shaped<typeof wishesShape>
+export type NoticeWishes = Pick<Wishes, 'notify' | 'notify_to'>

@@ -60,6 +60,25 @@ t('[JOB-14] the end is noted once, and kept until that very message was taken', 
   happen(world, home, { ...given, epochMs })
 })
 
+t('[JOB-14] what an owner wishes for all jobs counts where a job says nothing else', () => {
+  const usual = { notify: ['end'], notify_to: 'ada@uni.example' } as const
+  const told = (change?: object): readonly unknown[] => {
+    const [world, home] = federation(1) as [World, Site]
+    home.self = { ...home.self, tellsOwners: true }
+    const job = jobWith({ inputs: '', inputs_bytes: 0 })
+    const alter = change && {
+      verb: 'alter', job: job.id, user: 'ada', key: job.document.key, home: home.name,
+      via: home.name, at: 0, nonce: '0'.repeat(32), change,
+    } as const
+    happen(world, home, { kind: 'jobSubmitted', request: 'r', job, usual, ...(alter && { alter }) })
+    happen(world, home, { kind: 'cancelRequested', request: 'r', job: job.id })
+    return [...view(home).entries('notices')].map(([, one]) => 'to' in one && one.to)
+  }
+  assert.equal(told(), ['ada@uni.example'])
+  assert.equal(told({ notify_to: 'lab@uni.example' }), ['lab@uni.example'])
+  assert.equal(told({ notify: [] }), [])
+})
+
 t('the first failed task and a budget that is nearly spent are noted when they happen', () => {
   const [, home, { id }] = submitted()
   const changes = (before: Partial<Job>, after: Partial<Job>): string[] => {

@@ -1,5 +1,5 @@
 // Who one is at the site: the browsers and other keys that speak for a person, each of which can be
-// taken back, and how the page looks.
+// taken back, what they get mail of, and how the page looks.
 
 import { useRef, useState } from 'preact/hooks'
 import type { AccountAnswer, KeyRow } from '../../../http/api/people.ts'
@@ -13,6 +13,7 @@ import type { Column } from '../shared/parts.ts'
 import { Command, Refusal, Table } from '../shared/parts.ts'
 import { ask, Refused, signerNow } from '../shared/session.ts'
 import { clockText, plain } from '../shared/words.ts'
+import { UsualMail } from './usual-mail.ts'
 
 const hows: Readonly<Record<KeyRow['how'], string>> = {
   login: 'login of the machine', ssh: 'by an SSH key', bound: 'bound by the administrator',
@@ -60,6 +61,7 @@ export function Me(): Shown {
     ${others.length > 1 && html`<p class="more"><button type="button" class="plain"
       onClick=${() => take(...others)}>Log out ${others.length} other browsers</button></p>`}
     ${problem && html`<${Refusal} error=${problem} />`}
+    <h2>Mail</h2><${UsualMail} user=${value.user} />
     <h2>Colours</h2><${Colours} />
     <h2>Keyboard</h2><${SingleKeys} />
     <div class="foot"><${Command} words="gridnode account keys" /></div>`

@@ -1,0 +1,29 @@
+// Of what a person wants to be told for all jobs, and at which address. A job that says something
+// else has its way.
+
+import type { Outcome } from '../../../protocol/base/outcome.ts'
+import { refuse } from '../../../protocol/base/outcome.ts'
+import type { NoticeWishes } from '../../../protocol/rules/jobs/wishes.ts'
+import { mailAddress, noticeKinds } from '../../../protocol/rules/jobs/wishes.ts'
+import { choicesOf, choose } from '../choices.ts'
+
+/** Among a person's choices: the kinds with commas between them, a blank, the address. */
+const name = 'notices'
+
+export function usualNotices(directory: string, user: string): NoticeWishes {
+  const [kinds = '', to = ''] = (choicesOf(directory, user)[name] ?? '').split(' ')
+  const notify = noticeKinds.filter((kind) => kinds.split(',').includes(kind))
+  return { ...(notify.length > 0 && { notify }), ...(mailAddress.test(to) && { notify_to: to }) }
+}
+
+/** @param domains to which the site sends mail */
+export function wishNotices(
+  directory: string, user: string, { notify = [], notify_to: to = '' }: NoticeWishes,
+  domains: readonly string[],
+): Outcome<void, string> {
+  if (to !== '' && !domains.includes(to.slice(to.indexOf('@') + 1).toLowerCase())) {
+    return refuse(domains.length === 0 ? 'this site sends no mail'
+      : `this site sends mail only to addresses in ${domains.join(', ')}`)
+  }
+  return choose(directory, user, { name, value: `${notify.join(',')} ${to}`.trimEnd() })
+}
