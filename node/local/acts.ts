@@ -2,6 +2,7 @@
 // with its time and who did it.
 
 import { clip } from '../../protocol/base/clip.ts'
+import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
 import type { ActsPage } from '../http/api/console.ts'
 import type { Loop } from '../loop/loop.ts'
@@ -74,11 +75,21 @@ function quoted(word: string): string {
   return /^[\p{L}\p{N}_./:@%+=,-]+$/u.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
 
-/** The newest first. */
+/** What acts are sorted by; with `-` before it the other way round. */
+export const actSorts = ['when', '-when', 'who', '-who', 'what', '-what'] as const
+
+/** The newest first, also among those that are equal in what they are sorted by. */
 export function actsPage(
-  tables: Loop['tables'], { skip, limit }: { readonly skip: number; readonly limit: number },
+  tables: Loop['tables'], { skip, limit, sort = 'when' }: {
+    readonly skip: number; readonly limit: number; readonly sort?: (typeof actSorts)[number]
+  },
 ): ActsPage {
-  const all = sorted(tables, 'acts').toReversed()
-  const rows = all.slice(skip, skip + limit).map(([, act]) => act)
+  const all = sorted(tables, 'acts').map(([, act]) => act)
+  if (sort !== '-when') all.reverse()
+  const [field, sign] = sort.startsWith('-') ? [sort.slice(1), -1] : [sort, 1]
+  if (field === 'who' || field === 'what') {
+    all.sort((a, b) => sign * compareBytes(a[field], b[field]))
+  }
+  const rows = all.slice(skip, skip + limit)
   return { rows, more: all.length > skip + rows.length }
 }

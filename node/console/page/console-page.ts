@@ -137,6 +137,7 @@ function Frame({ place, who }: { place: Place; who: SessionAnswer }): Shown {
   const door = doorNow()
   const lostSince = useLoss()
   const [isGoing, setGoing] = useState(false)
+  const [, redraw] = useState({})
   // Many pages have a search of their own.
   const search = (): void => {
     const own = document.getElementById('search')
@@ -160,7 +161,8 @@ function Frame({ place, who }: { place: Place; who: SessionAnswer }): Shown {
           who.user}</a>`}</header>
     ${lostSince > 0 && html`<p class="lost" role="status">Not connected since ${
       clockText(lostSince)}. What you see is from then.</p>`}
-    <main id="main" tabIndex="-1">${pageOf(name, place, who)}</main><${Keys} search=${search} />
+    <main id="main" tabIndex="-1">${pageOf(name, place, who)}</main>
+    <${Keys} search=${search} redraw=${() => redraw({})} />
     ${isGoing && html`<${GoTo} pages=${links.map(({ to }) => to)}
       close=${() => setGoing(false)} />`}`
 }

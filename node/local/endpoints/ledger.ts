@@ -68,10 +68,11 @@ export const ledgerEndpoints = [
     return ok(rows)
   }),
 
-  /** The newest entries before `until`, of a kind or with a site. */
+  /** The newest entries before `until`, of a kind, with a site or of a hold. */
   endpoint('GET /v1/view/ledger', 'user', query({
     kind: orNone('with a kind of statement', (came) => isStatementKind(came) ? came : undefined),
     site: orNone('with the name of a site', parseSiteName),
+    hold: orNone('with 4 to 64 of 0-9 and a-f', matching(/^[0-9a-f]{4,64}$/)),
     until: count({ ...anyIndex, otherwise: undefined }),
     limit: count({ min: 1, max: 100, otherwise: 50 }),
   }), async (log, asked): Reply<EntriesPage> => ok(await searchEntries(log, asked))),

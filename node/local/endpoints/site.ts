@@ -25,14 +25,14 @@ import type { PricesAnswer } from '../../http/api/prices.ts'
 import type { BackupAnswer, InviteAnswer, ReloadAnswer } from '../../http/api/site.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import { wholeFile } from '../../http/endpoint.ts'
-import { bytes, count, json, nothing, optional, query, words } from '../../http/question.ts'
+import { bytes, count, json, nothing, oneOf, optional, query, words } from '../../http/question.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
 import { backUp } from '../../site/backup.ts'
 import { clock } from '../../system/clock.ts'
 import { entropy } from '../../system/entropy.ts'
-import { actsPage } from '../acts.ts'
+import { actSorts, actsPage } from '../acts.ts'
 import { bidsAnswer } from '../bids-view.ts'
 import { messageOf } from '../../system/failure.ts'
 import { guestNamed, guestsAnswer } from '../guests-view.ts'
@@ -135,6 +135,7 @@ export const siteEndpoints = [
 
   /** What was done for the whole site; for its administrator, here or in a browser. */
   endpoint('GET /v1/acts', 'user', query({
+    sort: oneOf(actSorts, 'when'),
     skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
     limit: count({ min: 1, max: 1_000, otherwise: 100 }),
   }), async ({ tables }, asked, { isAdmin, viewer }): Reply<ActsPage> =>

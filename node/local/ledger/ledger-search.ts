@@ -1,5 +1,5 @@
-// Finds entries of the node's own log: the newest of a kind or with a site, and all that belongs to
-// a hold, from its contract to its payment.
+// Finds entries of the node's own log: the newest of a kind, with a site or of a hold, and all that
+// belongs to a hold, from its contract to its payment.
 //
 // Invariant: one question reads at most `entriesMax` entries in each direction.
 
@@ -23,6 +23,8 @@ interface Log {
 interface Asked {
   readonly kind?: StatementKind | undefined
   readonly site?: SiteName | undefined
+  /** How its sid begins: the hold itself, and what names it. */
+  readonly hold?: string | undefined
   /** Only entries before this one; absent: up to the newest. */
   readonly until?: number | undefined
   readonly limit: number
@@ -30,7 +32,7 @@ interface Asked {
 
 /** The newest first. */
 export async function searchEntries(
-  log: Log, { kind, site, until, limit }: Asked,
+  log: Log, { kind, site, hold, until, limit }: Asked,
 ): Promise<EntriesPage> {
   const size = get(log.tables, 'ledgerHead', 'head')?.frontier.size ?? 0
   const start = Math.min(until ?? size, size)
@@ -39,7 +41,9 @@ export async function searchEntries(
     if (kind !== undefined && !isKind(note, kind)) return false
     // Parsing takes long, and a site may have few of them.
     if (site !== undefined && !note.includes(site)) return false
+    if (hold !== undefined && !note.includes(hold) && !isKind(note, 'hold')) return false
     const row = entryRow(index, note)
+    if (hold !== undefined && !holdOf(row)?.startsWith(hold)) return false
     if (site === undefined || row.from === site || row.to === site) rows.push(row)
     return rows.length === limit
   })
@@ -58,6 +62,8 @@ async function walkBack(
   return first
 }
 
+const holdOf = ({ kind, sid, body }: LedgerEntryRow): Sid | undefined =>
+  (kind === 'hold' ? sid : body['hold']) as Sid | undefined
 const firstOf = ({ tables }: Log): number => get(tables, 'pruned', 'own')?.below ?? 0
 const isKind = (note: string, kind: StatementKind): boolean =>
   note.startsWith(`gridnode/v1/${kind}\n`)
@@ -80,7 +86,7 @@ export async function holdWalk(log: Log, index: number): Promise<readonly Ledger
   const [[, note] = []] = await notesIn(log, index, index + 1)
   if (note === undefined) return []
   const row = entryRow(index, note)
-  const sid = (row.kind === 'hold' ? row.sid : row.body['hold']) as Sid | undefined
+  const sid = holdOf(row)
   if (sid === undefined) return []
   const known = get(log.tables, 'ledgerHolds', sid)
   const hold = row.kind === 'hold' ? row : await entryOf(log, 'hold', sid, known?.index, index)

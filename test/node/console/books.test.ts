@@ -6,14 +6,18 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
+import type { JobSummary } from '../../../node/http/api/jobs.ts'
 import type { LedgerSummary } from '../../../node/http/api/ledger.ts'
-import { hundredths } from '../../../node/console/page/shared/words.ts'
+import { hundredths, millionths } from '../../../node/console/page/shared/words.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { gridnode, gridnodeAs } from '../../e2e/command.ts'
 import { openFederation } from '../../e2e/federation.ts'
 import { openChromium } from './browser.ts'
+import { showsManyMembers } from './many-members.ts'
 import { hasNoFaults, openConsole } from './open-console.ts'
+import { opensHashes } from './opened-entries.ts'
 import { giveTrouble } from './troubled-site.ts'
+import { mailsOfAllJobs } from './usual-mail.ts'
 import { saysWhatTheCommandSays } from './verify-in-browser.ts'
 
 const t = suite('the books in a browser')
@@ -28,6 +32,7 @@ t('what a job has cost at another site, for the administrator and for an auditor
   const wishes = ['--place', 'remote', '--project', 'physics', '--walltime', '20s']
   const ran = await gridnodeAs(site!, ['submit', '--wait', ...wishes, '--', 'sleep', '1'], as)
   assert.equal(ran.code, 0, ran.err)
+  const [{ job }] = await site!.client.get<[JobSummary]>('/v1/jobs', { state: 'all' })
   const balance = async () =>
     (await site!.client.get<LedgerSummary>('/v1/ledger')).pairs[0]!.balance
   await eventually(async () => BigInt(await balance()) < 0n, { what: 'the bill is accepted' })
@@ -53,6 +58,11 @@ t('what a job has cost at another site, for the administrator and for an auditor
   const owed = await owedNow()
   await page.waitForSelector(`text=a.example owes ${owed}`)
   await hasNoFaults(page)
+  const exact = `td >> text="${millionths((await balance()).slice(1))}"`
+  await page.keyboard.press('x')
+  await page.waitForSelector(exact)
+  await page.uncheck('text=whole dates and exact sums')
+  await page.waitForSelector(exact, { state: 'detached' })
   await page.click('text=b.example')
   await page.waitForSelector(`text=a.example owes b.example ${owed}`)
   await page.waitForSelector('text=What b.example ran for a.example')
@@ -93,6 +103,9 @@ t('what a job has cost at another site, for the administrator and for an auditor
   await page.waitForSelector('td a[href^="#/ledger/"]')
   await page.waitForSelector('text=gridnode open --admin')
   await hasNoFaults(page)
+  await page.click('th >> text=what')
+  await page.waitForSelector('tbody tr:first-child :text("gridnode drain")')
+  await mailsOfAllJobs(ctx, page, site!, as)
 
   // By another port the browser is another one.
   await page.goto(await openConsole(ctx, site!, folder, ['--as', 'auditor', '--for', '30d']))
@@ -109,13 +122,15 @@ t('what a job has cost at another site, for the administrator and for an auditor
   assert.match(checked.out, /holds/)
   assert.equal(checked.code, 0, checked.err)
   await page.selectOption('select', 'accept')
-  await page.click('td >> text="accept"')
+  await page.waitForSelector('td >> text="usage"', { state: 'detached' })
+  await page.click('tbody tr:last-child >> text="accept"')
   await page.waitForSelector('text=The signed text')
   await page.waitForSelector('text=The signature of a.example/gridnode/s1 holds')
   await page.waitForSelector('text=It is in the tree under the signed head')
   assert.match(await page.innerText('.walk'),
     /contract \d+[^]*agreed \d+[^]*held \d+[^]*usage \d+[^]*accept \d+/)
   await hasNoFaults(page)
+  await opensHashes(page, { job, sites: [site!, other!], folder })
   await page.click('text=all entries')
   await page.click('.foot >> text=evidence')
   await page.waitForSelector('text=no evidence against anybody')
@@ -137,5 +152,8 @@ t('what a job has cost at another site, for the administrator and for an auditor
   await page.waitForSelector('text=your own copy of the program')
   await hasNoFaults(page)
   await saysWhatTheCommandSays(page, folder)
+
+  await page.goto(link.replace(/#.*/, ''))
+  await showsManyMembers(page, site!, other!)
   assert.equal(wrong, [], 'no error')
 })

@@ -14,8 +14,8 @@ const quiet = [
   '--disable-component-update', '--disable-sync',
 ]
 
-/** Only ends what hangs. */
-const patienceMs = 600_000
+/** Only ends what hangs. Whoever writes a test sets less, and sees sooner what never comes. */
+const patienceMs = 1_000 * Number(process.env['GRIDNODE_TEST_BROWSER_SECONDS'] ?? 600)
 
 /** Skips the test where there is no browser; in CI that is a failure. */
 export async function openChromium(ctx: Context): Promise<BrowserContext> {

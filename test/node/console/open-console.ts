@@ -33,11 +33,13 @@ export async function openConsole(
 }
 
 /** With the one rule of WCAG 2.2 AA that axe leaves out by itself. */
-const rules = JSON.stringify({ rules: { 'target-size': { enabled: true } } })
+const rules = JSON.stringify({
+  rules: { 'target-size': { enabled: true } }, resultTypes: ['violations'],
+})
 
 /** What axe finds, at the width that the page has, and whether it scrolls sideways. */
 export async function faultsOf(page: Page): Promise<readonly string[]> {
-  await page.evaluate(axe)
+  if (!await page.evaluate(`'axe' in window`)) await page.evaluate(axe)
   const found = await page.evaluate<readonly string[]>(`axe.run(document, ${rules}).then((all) =>
     all.violations.map((one) => one.id + ': ' + one.nodes[0].html))`)
   const beyond = await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth')

@@ -107,10 +107,10 @@ t('acts and the queue are files, too', () => {
     '"1970-01-01T00:00:00.000Z","ada","gridnode drain",7',
     '"1970-01-01T00:00:00.000Z","\'=b","gridnode undrain",', '',
   ])
-  const row = { job: 'a1', name: 'n', user: 'ada', tasks: 3, note: 'waits' }
+  const row = { job: 'a1', name: 'n', user: 'ada', tasks: 3, note: 'waits', place: 1 }
   const parts = { queue: 1, owner: 2, waited: 3, priority: 4, used: 5 }
   const [head, plain, full] = queueCsv([
-    row, { ...row, queue: 'q', points: 5, parts, opensEpochMs: 0 },
+    row, { ...row, queue: 'q', points: 5, parts, opensEpochMs: 0, place: 2 },
   ]).split('\r\n')
   assert.equal(plain, '1,"a1","n","ada",3,"",,,,,,,"","waits"')
   assert.equal(full, '2,"a1","n","ada",3,"q",5,1,2,3,4,-5,"1970-01-01T00:00:00.000Z","waits"')

@@ -1,6 +1,7 @@
-// The web console as a person without a mouse uses it, in a real browser at a real site: logged in
-// by a link, a job from its first line to its results. What is there under way has no fault that
-// axe finds, and breaks no rule of the page's policy.
+// The web console as a person without a mouse uses it, in a real browser and at three real sites:
+// logged in by a link, a job at the second site from its first line to its results, and one at the
+// third that is cancelled. What is there under way has no fault that axe finds, and breaks no rule
+// of the page's policy.
 // whole check only
 // takes 15 s
 
@@ -10,7 +11,9 @@ import { join } from 'node:path'
 import type { JobDetail } from '../../../node/http/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { gridnodeAs } from '../../e2e/command.ts'
-import { openFederation } from '../../e2e/federation.ts'
+import {
+  booksHold, ended as endOf, ledgerOf, openFederation, untilJob,
+} from '../../e2e/federation.ts'
 import { newUser } from '../../e2e/jobs.ts'
 import { randomBytes } from '../../seed.ts'
 import { drop, openChromium, tabTo } from './browser.ts'
@@ -30,7 +33,11 @@ const first = 'first \u2039202E\u203aline\n'
 
 t('a job is handed in and watched, and its results saved, by the keyboard alone', async (ctx) => {
   const browser = await openChromium(ctx)
-  const { sites: [site] } = await openFederation(ctx, { sites: [{ name: 'a.example', cores: 2 }] })
+  const federation = await openFederation(ctx, {
+    sites: ['a', 'b', 'c'].map((name) => ({ name: `${name}.example`, cores: 2 })),
+    set: { 'tariff.core_hour': '"36 cr"' },
+  })
+  const [site] = federation.sites
   const large = await fillSite(site!, { jobs: 60, tasks: 5_000, user: newUser('bob') })
   const folder = ctx.tmp()
   const go = join(folder, 'go')
@@ -41,14 +48,20 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   writeFileSync(join(data, 'lauf.sh'), '#!/bin/sh\ntest -d ganz*leer\n', { mode: 0o755 })
   writeFileSync(join(folder, 'more.txt'), 'more')
   const script = [
-    '#!/bin/sh', `#GRID --name '${name}' --out 'gr*.txt'`,
+    '#!/bin/sh', `#GRID --name '${name}' --out 'gr*.txt' --sites b.example --budget 100`,
     // Red, and from right to left.
     "printf '\\033[31mfirst \\342\\200\\256line\\033[0m\\n'",
     `while [ ! -e '${go}' ]; do sleep 0.2; done`, 'echo second line',
-    "cat Gr*/*.bin more.txt > 'gr\u00f6\u00dfe & co.txt'", 'cd Gr* && ./lauf.sh', '',
+    "cat Gr*/*.bin more.txt > 'gr\u00f6\u00dfe & co.txt'",
+    // Less than a second costs nothing.
+    'sleep 1', 'cd Gr* && ./lauf.sh', '',
   ].join('\n')
   const as = { user: 'ada', folder }
   const other = await gridnodeAs(site!, ['submit', '--quiet', '--hold', '--', 'cat'], as)
+  const nap = (await gridnodeAs(site!, [
+    'submit', '--quiet', '--sites', 'c.example', '--budget', '100', '--name', 'nap', '--', 'sleep',
+    '3000',
+  ], as)).out.trim()
 
   await browser.grantPermissions(['clipboard-read', 'clipboard-write', 'notifications'])
   const page = await browser.newPage()
@@ -90,7 +103,7 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   await hasNoFaults(page)
   await page.keyboard.press('Shift+Tab')
   await page.keyboard.press('Enter')
-  await page.waitForSelector('h1 .id')
+  const walked = await page.innerText('h1 .id')
   await tabTo(page, 'tell me when it ends')
   await page.keyboard.press('Space')
   await tabTo(page, 'log')
@@ -164,14 +177,14 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
     await page.keyboard.press('Enter')
   }
   await page.waitForSelector('th[aria-sort=descending]')
-  await eventually(async () => (await page.innerText('tbody .name')) === 'cat',
+  await eventually(async () => (await page.innerText('tbody .name')) === 'nap',
     { what: 'the last name stands first' })
   const listing = page.waitForEvent('download')
   await tabTo(page, 'save as CSV')
   await page.keyboard.press('Enter')
   const list = readFileSync(await (await listing).path(), 'utf8').split('\r\n')
   const names = list.map((line) => line.split(',')[1])
-  assert.equal(names, ['name', '"cat"', `"${name}"`, undefined])
+  assert.equal(names, ['name', '"nap"', '"cat"', `"${name}"`, undefined])
   await tabTo(page, 'search by name or words')
   await page.keyboard.type('state:held -name:x* site:?*')
   await page.waitForSelector('text=No job is like that')
@@ -194,13 +207,16 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   beside.on('request', (asked) => questions.push(asked.url().replace(/^.*\/v1\//, '')))
   await beside.goto(page.url())
   await beside.waitForSelector('table')
-  await tabTo(page, 'choose cat')
-  await page.keyboard.press('Space')
+  await untilJob(site!, nap, ({ tasks }) => tasks.running === 1)
+  for (const one of ['nap', 'cat']) {
+    await tabTo(page, `choose ${one}`)
+    await page.keyboard.press('Space')
+  }
   await page.waitForSelector('button:has-text("Cancel")')
   await tabTo(page, 'Cancel\u2026')
   await hasNoFaults(page)
   await page.keyboard.press('Enter')
-  await tabTo(page, 'Cancel 1 task')
+  await tabTo(page, 'Cancel 2 jobs')
   await page.keyboard.press('Enter')
   await eventually(async () => {
     const { state } = await site!.client.get<JobDetail>(`/v1/jobs/${other.out.trim()}`)
@@ -219,7 +235,7 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   await tabTo(page, 'hand in again')
   await page.keyboard.press('Enter')
   await page.waitForSelector('text=3 files, 68.')
-  await page.waitForSelector('text=Submit 1 job, at most 0.00 cr')
+  await page.waitForSelector('text=Submit 1 job, at most')
   await tabTo(page, 'save as a template')
   await page.keyboard.press('Enter')
   await page.keyboard.type(' <b>')
@@ -244,6 +260,16 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   const ended = await gridnodeAs(site!, ['cancel', id], as)
   assert.equal([ended.code, ended.err], [0, ''], 'the command line cancels a job of the browser')
   assert.equal(wrong, [], 'no error, and no breach of the policy')
+  await endOf(site!, id)
+  await booksHold(federation)
+  const jobs = await Promise.all([walked, nap, id].map((job) => endOf(site!, job)))
+  assert.equal(jobs.map(({ state }) => state), ['done', 'cancelled', 'cancelled'])
+  assert.equal(jobs.slice(0, 2).map(({ sites }) => sites), [['b.example'], ['c.example']])
+  const [atB, atC, last] = jobs.map(({ spent }) => BigInt(spent)) as [bigint, bigint, bigint]
+  const owed = (await ledgerOf(site!)).pairs.map(({ site, balance }) => [site, -BigInt(balance)])
+  assert.ok(atB > 0n, 'the job has cost something')
+  assert.equal(Object.fromEntries(owed), { 'b.example': atB + last, 'c.example': atC },
+    'the ledger has what the jobs have cost')
 
   // The same link in a browser without a key.
   const again = await openChromium(ctx)

@@ -10,11 +10,14 @@ import type { Shown } from '../shared/html.ts'
 import { html } from '../shared/html.ts'
 import { later } from '../shared/later.ts'
 import { useAnswer } from '../shared/live.ts'
+import type { Used } from '../shared/limits.ts'
 import { usedOfOurs, usedOfTheirs } from '../shared/limits.ts'
 import type { Column } from '../shared/parts.ts'
 import { Ago, Command, Money, Refusal, Table } from '../shared/parts.ts'
 import type { PageProps } from '../shared/place.ts'
 import { linkTo, withQuery } from '../shared/place.ts'
+import type { SortedColumn } from '../shared/sorted-table.ts'
+import { numberColumn, SortedTable, sumColumn, textColumn } from '../shared/sorted-table.ts'
 import { age, hundredths, plain, plural, sentence } from '../shared/words.ts'
 
 const lookEachMs = 10_000
@@ -52,7 +55,7 @@ function AllAccounts({ who: { isAdmin } }: Pick<PageProps, 'who'>): Shown {
       sumOf(pairs, -1n)}, and is owed ${sumOf(pairs, 1n)}.</p>
     ${pairs.length === 0 ? html`<p class="empty">There are no accounts yet. The first job that goes
         to another site opens one.</p>`
-      : html`<${Table} label="accounts with other sites" rows=${pairs}
+      : html`<${SortedTable} label="accounts with other sites" rows=${pairs} file="accounts.csv"
           columns=${columnsOf(pairs, settled?.rows ?? [])} keyOf=${({ site }: Pair) => site} />`}
     ${others.length > 0 && html`<h2>What waits for other sites</h2>
       <${Table} label="what waits for other sites" columns=${openColumns} rows=${others}
@@ -83,19 +86,26 @@ const pairAmounts: readonly (readonly [string, (pair: Pair) => bigint | string])
   ['they claim', ({ claimedByThem }) => claimedByThem],
 ]
 
+const limitColumn = (title: string, usedOf: (pair: Pair) => Used): SortedColumn<Pair> =>
+  numberColumn(title, (pair) => {
+    const { used, limit } = usedOf(pair)
+    return limit === 0n ? undefined : Number(used * 100n / limit)
+  }, (pair) => limitText(usedOf(pair)), 'percent')
+
 /** Without amounts that no account has. */
 const columnsOf = (
   pairs: readonly Pair[], settled: readonly LedgerEntryRow[],
-): readonly Column<Pair>[] => [
-  { title: 'with', cell: ({ site }) => html`<a class="name" href=${
-    linkTo(`accounts/${site}`)}>${site}</a>` },
+): readonly SortedColumn<Pair>[] => [
+  textColumn('with', ({ site }) => site,
+    ({ site }) => html`<a class="name" href=${linkTo(`accounts/${site}`)}>${site}</a>`),
   ...pairAmounts.filter(([, amountOf]) => pairs.some((pair) => BigInt(amountOf(pair)) > 0n))
-    .map(([title, amountOf]): Column<Pair> =>
-      ({ title, number: true, cell: (pair) => part(amountOf(pair)) })),
-  { title: 'our limit there', number: true, cell: (pair) => limitText(usedOfOurs(pair)) },
-  { title: 'its limit here', number: true, cell: (pair) => limitText(usedOfTheirs(pair)) },
+    .map(([title, amountOf]) => sumColumn<Pair>(title, (pair) => BigInt(amountOf(pair)))),
+  limitColumn('our limit there', usedOfOurs),
+  limitColumn('its limit here', usedOfTheirs),
   {
-    title: 'last settled', wide: true, cell: ({ site }) => lastSettled(settled, site) || 'never',
+    ...textColumn('last settled', ({ site }) => lastSettled(settled, site),
+      ({ site }) => lastSettled(settled, site) || 'never'),
+    wide: true,
   },
 ]
 

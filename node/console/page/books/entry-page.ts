@@ -9,6 +9,7 @@ import { useAnswer } from '../shared/live.ts'
 import { Command, Refusal, Table } from '../shared/parts.ts'
 import { linkTo, withQuery } from '../shared/place.ts'
 import { grouped, plain } from '../shared/words.ts'
+import { EntryDocuments, hashesIn } from './entry-documents.ts'
 import { fieldsOf, instant, isHash, valueText } from './entry-fields.ts'
 import { entryColumns, stepWords, toText } from './entry-words.ts'
 
@@ -32,6 +33,7 @@ export function Entry({ index }: { index: number }): Shown {
   if (!rows || !walk) return html`<h1>Entry ${index}</h1>`
   if (!row) return html`<h1>Entry ${index}</h1><p class="empty">There is no such entry here.</p>`
   const note = notes && (JSON.parse(new TextDecoder().decode(notes)) as { note: string }).note
+  const hold = walk.find(({ kind }) => kind === 'hold')
   return html`<header class="job">
       <h1>${row.kind} <span class="id">entry ${grouped(index)}</span></h1>
       <p class="facts">${row.from} to ${toText(row)}, ${
@@ -46,8 +48,11 @@ export function Entry({ index }: { index: number }): Shown {
       <${EntryChecks} index=${index} note=${note} />
       <p class="note">This browser has checked that by itself, with the keys that this ledger names.
         ${' '}<a href=${linkTo('verify')}>Verify</a>${' checks the keys and all other entries.'}
-      </p>`}
+      </p>
+      ${hashesIn(row) && html`<${EntryDocuments} row=${row} note=${note} walk=${walk} />`}`}
     <div class="foot"><a href=${linkTo('ledger')}>all entries</a>
+      ${hold && html`<a href=${linkTo('ledger', { hold: hold.sid.slice(0, 12) })}>those of its
+        hold</a>`}
       ${index > 0 && html`<a href=${linkTo(`ledger/${index - 1}`)}>entry before</a>`}
       <a href=${linkTo(`ledger/${index + 1}`)}>next entry</a>
       <${Command} words=${`gridnode ledger entries --from ${index} --limit 1 --full`} /></div>`

@@ -1,4 +1,4 @@
-// The ledger of the site: its entries, by kind and by site.
+// The ledger of the site: its entries, by kind, site and hold.
 
 import type { FederationAnswer } from '../../../http/api/jobs.ts'
 import type { EntriesPage, LedgerEntryRow, LedgerSummary } from '../../../http/api/ledger.ts'
@@ -7,7 +7,7 @@ import type { Shown } from '../shared/html.ts'
 import { html } from '../shared/html.ts'
 import { later } from '../shared/later.ts'
 import { useAnswer } from '../shared/live.ts'
-import { Command, Refusal, Table } from '../shared/parts.ts'
+import { Command, Refusal, Table, Typed } from '../shared/parts.ts'
 import type { PageProps } from '../shared/place.ts'
 import { linkTo, withQuery } from '../shared/place.ts'
 import { download } from '../shared/session.ts'
@@ -34,18 +34,20 @@ export function Ledger({ place }: PageProps): Shown {
 
 function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
   const [kind, site, until] = ['kind', 'site', 'until'].map((name) => query.get(name) ?? '')
+  const hold = query.get('hold') ?? ''
+  const which = { kind, site, hold }
   const { value: summary, error } = useAnswer<LedgerSummary>('v1/ledger', lookEachMs)
   const { value: federation } = useAnswer<FederationAnswer>('v1/federation', lookEachMs)
-  const { value: page } = useAnswer<EntriesPage>(
-    withQuery('v1/view/ledger', { kind, site, until }), lookEachMs)
+  const { value: page, error: unread } = useAnswer<EntriesPage>(
+    withQuery('v1/view/ledger', { ...which, until }), lookEachMs)
   if (error) return html`<h1>Ledger</h1><${Refusal} error=${error} />`
   if (!summary) return html`<h1>Ledger</h1>`
   const cosigned = federation?.cosigned ?? []
   const seenBy = cosigned.map((one) => one.site)
   const seenMs = Math.max(...cosigned.map(({ seconds }) => seconds * 1_000))
-  const choose = (name: 'kind' | 'site') => (event: Event): void => {
+  const choose = (name: keyof typeof which) => (event: Event): void => {
     location.hash = linkTo('ledger', {
-      kind, site, [name]: (event.target as HTMLSelectElement).value,
+      ...which, [name]: (event.target as HTMLSelectElement).value.trim().toLowerCase(),
     })
   }
   const option = (word: string, chosen: string | undefined): Shown =>
@@ -61,16 +63,20 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
       ['', ...kinds].map((word) => option(word, kind))}</select></label>
       <label>with <select onChange=${choose('site')}>${
       ['', ...summary.pairs.map((pair) => pair.site).toSorted()].map((word) =>
-        option(word, site))}</select></label></div>
+        option(word, site))}</select></label>
+      <label>hold <${Typed} id="search" value=${hold} size="18" placeholder="how its id begins"
+        autocapitalize="off" autocomplete="off" spellcheck=${false}
+        onChange=${choose('hold')} /></label></div>
+    ${unread && html`<${Refusal} error=${unread} />`}
     ${page && (page.rows.length > 0
       ? html`<${Table} label="entries" columns=${entryColumns} rows=${page.rows}
           keyOf=${(row: LedgerEntryRow) => row.index} />`
       : html`<p class="empty">${page.next === undefined ? 'There is no such entry.'
         : `There is no such entry from ${grouped(page.next)} on.`}</p>`)}
     <div class="foot">
-      ${until !== '' && html`<a href=${linkTo('ledger', { kind, site })}>newest</a>`}
+      ${until !== '' && html`<a href=${linkTo('ledger', which)}>newest</a>`}
       ${page?.next !== undefined && html`<a href=${
-        linkTo('ledger', { kind, site, until: page.next })}>older</a>`}
+        linkTo('ledger', { ...which, until: page.next })}>older</a>`}
       <button type="button" class="plain" onClick=${() => void download(
         '/v1/view/ledger/export', `${summary.site}.tar`).catch(() => {})}>Save the ledger</button>
       <a href=${linkTo('ledger/evidence')}>evidence</a>

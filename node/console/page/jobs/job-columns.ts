@@ -2,7 +2,7 @@
 
 import { useState } from 'preact/hooks'
 import type { JobSummary } from '../../../http/api/jobs.ts'
-import { choiceOf, choose } from '../shared/choices.ts'
+import { choiceOf, choose, isExact } from '../shared/choices.ts'
 import type { Inside, Shown } from '../shared/html.ts'
 import { html } from '../shared/html.ts'
 import type { Column } from '../shared/parts.ts'
@@ -24,9 +24,12 @@ const others: readonly Column<JobSummary>[] = [
     title: 'state', wide: true,
     cell: (job) => html`<${JobState} job=${job} /> ${next(job)}`,
   },
-  { title: 'tasks', sort: 'tasks', cell: ({ tasks }) => html`<${TaskBar} tasks=${tasks} />` },
   {
-    title: 'cost', sort: 'cost', number: true,
+    title: 'tasks', sort: 'tasks', isDescending: true,
+    cell: ({ tasks }) => html`<${TaskBar} tasks=${tasks} />`,
+  },
+  {
+    title: 'cost', sort: 'cost', number: true, isDescending: true,
     cell: ({ spent }) => html`<${Money} amount=${spent} />`,
   },
   { title: 'held', number: true, cell: ({ held }) => html`<${Money} amount=${held} />` },
@@ -71,9 +74,9 @@ export function useColumns(hasUsers: boolean): readonly [readonly Column<JobSumm
     </details>`]
 }
 
-/** One of them, because their names are long; all for those who point at it. */
+/** One of them, because their names are long; all for those who point at it or ask. */
 function sitesText(sites: readonly string[]): Inside {
   const [first = '', ...others] = sites
-  return others.length === 0 ? first
+  return others.length === 0 || isExact() ? sites.join(', ')
     : html`<span title=${sites.join(', ')}>${first} +${others.length}</span>`
 }

@@ -21,6 +21,9 @@ export function choose(name: string, value: string): void {
   if (whoNow()?.choices) void ask('v1/view/choices', { body: { name, value } }).catch(() => {})
 }
 
+/** Dates are whole and sums are not rounded: for those who cannot point at them. */
+export const isExact = (): boolean => choiceOf('exact') === 'on'
+
 /** Light or dark, else as the system is. */
 export function showColours(): void {
   document.documentElement.dataset['colours'] = choiceOf('colours')

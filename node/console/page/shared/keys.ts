@@ -1,7 +1,7 @@
 // Single keys, for those who like them: nothing needs them, and they can be switched off.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { choiceOf, choose } from './choices.ts'
+import { choiceOf, choose, isExact } from './choices.ts'
 import type { Shown } from './html.ts'
 import { html } from './html.ts'
 
@@ -16,12 +16,20 @@ export function turnKeys(isOn: boolean): void {
 
 const known = [
   ['/', 'search, or go to a job, site or page'], ['j k', 'next and previous row'],
-  ['g j', 'jobs'], ['g s', 'sites'], ['?', 'this list'],
+  ['g j', 'jobs'], ['g s', 'sites'], ['x', 'whole dates and exact sums, on and off'],
+  ['?', 'this list'],
 ] as const
 
-/** @param search what `/` does */
-export function Keys({ search }: { search: () => void }): Shown {
+/**
+ * @param search what `/` does
+ * @param redraw shows the page anew
+ */
+export function Keys({ search, redraw }: { search: () => void; redraw: () => void }): Shown {
   const [isOn, setOn] = useState(hasKeys)
+  const turnExact = (): void => {
+    choose('exact', isExact() ? '' : 'on')
+    redraw()
+  }
   const dialog = useRef<HTMLDialogElement>(null)
   useEffect(() => {
     let goneEpochMs = 0
@@ -32,6 +40,7 @@ export function Keys({ search }: { search: () => void }): Shown {
       goneEpochMs = event.key === 'g' ? Date.now() : 0
       if (event.key === '?') dialog.current?.showModal()
       else if (event.key === '/') search()
+      else if (event.key === 'x') turnExact()
       else if (isGo && event.key === 'j') location.hash = '#/jobs'
       else if (isGo && event.key === 's') location.hash = '#/sites'
       else if (event.key === 'j' || event.key === 'k') step(event.key === 'j' ? 1 : -1)
@@ -46,7 +55,8 @@ export function Keys({ search }: { search: () => void }): Shown {
     turnKeys(checked)
     setOn(checked)
   }
-  return html`<footer><button type="button" class="link"
+  return html`<footer><label><input type="checkbox" checked=${isExact()}
+      onChange=${turnExact} /> whole dates and exact sums</label> <button type="button" class="link"
       onClick=${() => dialog.current?.showModal()}>keyboard</button></footer>
     <dialog ref=${dialog} aria-label="keys"><dl>${known.map(([key, what]) =>
       html`<div><dt><kbd>${key}</kbd></dt><dd>${what}</dd></div>`)}</dl>

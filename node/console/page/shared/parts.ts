@@ -3,11 +3,12 @@
 
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JobSummary } from '../../../http/api/jobs.ts'
+import { isExact } from './choices.ts'
 import type { Refused } from './session.ts'
 import type { Inside, Shown } from './html.ts'
 import { html } from './html.ts'
 import type { State } from './words.ts'
-import { age, credits, hundredths, sentence, signs, wholeDate } from './words.ts'
+import { age, credits, hundredths, millionths, sentence, signs, wholeDate } from './words.ts'
 
 export function StateMark({ state, words }: { state: State; words?: string }): Shown {
   return html`<span class=${`state ${state}`}><span class="sign" aria-hidden="true">${
@@ -26,15 +27,17 @@ export function JobState({ job: { state, note, isOthers } }: { job: JobSummary }
     isOthers ? sentence(note) : sentence(note).replace('its owner may', 'you may')}`
 }
 
-/** Of microcredits, to the hundredth of a credit; exactly for those who point at it. */
+/** Of microcredits, to the hundredth of a credit; exactly for those who point at it or ask. */
 export function Money({ amount }: { amount: string }): Shown {
+  if (isExact()) return html`<span>${millionths(amount)}</span>`
   return html`<span title=${`${credits(amount)} cr`}>${hundredths(amount)}</span>`
 }
 
-/** `12m`, with the whole date for those who point at it. */
+/** `12m`, with the whole date for those who point at it or ask. */
 export function Ago({ at, until }: { at: number; until?: number }): Shown {
+  const date = isExact() && ` (${until === undefined ? '' : 'from '}${wholeDate(at)})`
   return html`<time dateTime=${new Date(at).toISOString()} title=${wholeDate(at)}>${
-    age(at, until)}</time>`
+    age(at, until)}${date}</time>`
 }
 
 /** An option is not broken at its hyphens. */
@@ -91,6 +94,8 @@ export interface Column<Row> {
   readonly plain?: boolean
   /** By what the table is sorted when one asks for this column. */
   readonly sort?: string
+  /** The largest then comes first. */
+  readonly isDescending?: boolean
   cell(row: Row): Inside
 }
 
@@ -122,9 +127,11 @@ export function Table<Row>({ label, columns, rows, keyOf, order }: {
         column.cell(row)}</div></td>`)}</tr>`)}</tbody></table>`
 }
 
-function sortedBy<Row>({ sort }: Column<Row>, order: Order | undefined): string | undefined {
+function sortedBy<Row>(
+  { sort, isDescending = false }: Column<Row>, order: Order | undefined,
+): string | undefined {
   if (!order || sort === undefined || order.by.replace('-', '') !== sort) return undefined
-  return order.by.startsWith('-') ? 'descending' : 'ascending'
+  return order.by.startsWith('-') === isDescending ? 'ascending' : 'descending'
 }
 
 function SortLink({ column: { title, sort = '' }, order }: {

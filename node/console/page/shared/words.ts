@@ -22,6 +22,12 @@ export function hundredths(amount: string): string {
   return `${grouped(Number(rounded / 100n))}.${String(rounded % 100n).padStart(2, '0')}`
 }
 
+/** `1,204.244666`: all that the ledger has, and the point under the point. */
+export function millionths(amount: string): string {
+  const digits = amount.padStart(7, '0')
+  return `${grouped(Number(digits.slice(0, -6)))}.${digits.slice(-6)}`
+}
+
 /** `20` of 19.7 credits, `0.023` of 0.0234: of what nobody knows better. */
 export function roughly(amount: string): string {
   const rounded = Number((Number(amount) / 1e6).toPrecision(2))

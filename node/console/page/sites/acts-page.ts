@@ -19,30 +19,39 @@ const lookEachMs = 10_000
 
 export function Acts({ place: { query } }: PageProps): Shown {
   const skip = Number(query.get('skip') ?? 0)
+  const sort = query.get('sort') ?? ''
   const { value, error } = useAnswer<ActsPage>(
-    withQuery('v1/acts', { skip: skip || '', limit }), lookEachMs)
+    withQuery('v1/acts', { sort, skip: skip || '', limit }), lookEachMs)
+  const from = (at: number): string => linkTo('acts', { sort, skip: Math.max(0, at) || '' })
+  const [before, after] = sort === '' || sort === 'when' ? ['newer', 'older']
+    : ['those before', 'the next ones']
   return html`<h1>Acts</h1>
-    <p class="note">What was done for the whole site, the newest first. It is kept for 400 days.</p>
+    <p class="note">What was done for the whole site. It is kept for 400 days.</p>
     ${error && html`<${Refusal} error=${error} />`}
     ${value && (value.rows.length === 0
       ? html`<p class="empty">Nothing was done yet for the whole site. What its administrator
           changes, says on the ledger or orders for the jobs of others will stand here.</p>`
       : html`<${Table} label="acts" columns=${columns} rows=${value.rows}
+          order=${{ by: sort || 'when', linkTo: (by: string) => linkTo('acts', { sort: by }) }}
           keyOf=${({ epochMs, what }: ActRow) => `${epochMs} ${what}`} />`)}
-    ${value && value.rows.length > 0 && html`<${SaveAll} />`}
+    ${value && html`<p class="parts">
+      ${skip > 0 && html`<a href=${from(skip - limit)}>${before}</a>`}
+      ${value.more && html`<a href=${from(skip + limit)}>${after}</a>`}
+      ${value.rows.length > 0 && html`<${SaveAll} sort=${sort} />`}</p>`}
     <div class="foot"><a href=${linkTo('site')}>the site</a>
-      ${skip > 0 && html`<a href=${linkTo('acts', { skip: Math.max(0, skip - limit) || '' })}
-        >newer</a>`}
-      ${value?.more && html`<a href=${linkTo('acts', { skip: skip + limit })}>older</a>`}
       <${Command} words="gridnode acts" /></div>`
 }
 
 const columns: readonly Column<ActRow>[] = [
-  { title: 'when, by your clock', cell: ({ epochMs }) => wholeDate(epochMs) },
-  { title: 'who', cell: ({ who }) =>
+  {
+    title: 'when, by your clock', sort: 'when', isDescending: true,
+    cell: ({ epochMs }) => wholeDate(epochMs),
+  },
+  { title: 'who', sort: 'who', cell: ({ who }) =>
     who === 'somebody' ? 'name not given (admin socket)' : plain(who) },
   {
-    title: 'what', wide: true, cell: ({ what }) => html`<code>gridnode ${plain(what)}</code>`,
+    title: 'what', sort: 'what', wide: true,
+    cell: ({ what }) => html`<code>gridnode ${plain(what)}</code>`,
   },
   {
     title: 'on the ledger', cell: ({ entry }) => entry === undefined ? ''
@@ -53,20 +62,20 @@ const columns: readonly Column<ActRow>[] = [
 const limitOfFile = 1_000
 
 /** All that is kept, and not only what is shown. */
-function SaveAll(): Shown {
+function SaveAll({ sort }: { sort: string }): Shown {
   const [error, setError] = useState<Refused>()
   const save = async (): Promise<void> => {
     const rows: ActRow[] = []
     for (let more = true; more;) {
       const page = await ask<ActsPage>(
-        withQuery('v1/acts', { skip: rows.length || '', limit: limitOfFile }))
+        withQuery('v1/acts', { sort, skip: rows.length || '', limit: limitOfFile }))
       rows.push(...page.rows)
       more = page.more
     }
     saveCsv(actsCsv(rows), 'acts.csv')
   }
-  return html`<p class="more"><button type="button" class="plain" onClick=${() =>
+  return html`<button type="button" class="link" onClick=${() =>
       void save().catch((cause: unknown) => setError(cause instanceof Refused ? cause
-        : new Refused('away', 'The site does not answer.')))}>Save as CSV</button></p>
-    ${error && html`<${Refusal} error=${error} />`}`
+        : new Refused('away', 'The site does not answer.')))}>save as CSV</button>
+    ${error && html`<span class="refusal" role="alert">${error.message}</span>`}`
 }

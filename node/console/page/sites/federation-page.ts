@@ -7,10 +7,11 @@ import type { Shown } from '../shared/html.ts'
 import { html } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
 import { percentText } from '../shared/limits.ts'
-import type { Column } from '../shared/parts.ts'
-import { Command, Money, Refusal, Table } from '../shared/parts.ts'
+import { Command, Money, Refusal } from '../shared/parts.ts'
 import type { PageProps } from '../shared/place.ts'
 import { linkTo } from '../shared/place.ts'
+import type { SortedColumn } from '../shared/sorted-table.ts'
+import { numberColumn, SortedTable, sumColumn, textColumn } from '../shared/sorted-table.ts'
 import { credits, grouped, plural } from '../shared/words.ts'
 import { useNarrow } from './chart.ts'
 import type { MapPlace } from './federation-map.ts'
@@ -42,8 +43,8 @@ function Overview(): Shown {
         : `${ledger.site} reaches ${grouped(rows.length - dark)} of ${
           plural(rows.length, 'other site')}.`}</p>
     ${rows.length > 0 && html`<${Picture} own=${ledger.site} rows=${rows} />
-      <${Table} label="sites of the federation" columns=${columns} rows=${rows}
-        keyOf=${({ site }: FederationRow) => site} />`}
+      <${SortedTable} label="sites of the federation" columns=${columns} rows=${rows}
+        file="federation.csv" keyOf=${({ site }: FederationRow) => site} />`}
     <div class="foot"><a href=${linkTo('federation/members')}>members and invitations</a>
       <${Command} words="gridnode peers" /></div>`
 }
@@ -84,9 +85,6 @@ function Name({ place: { row, x, y, side } }: { place: MapPlace<FederationRow> }
     <text class="about" x=${x} y=${y + 15} text-anchor=${anchor}>${about}</text></a>`
 }
 
-const owed = (amount: bigint): Shown | string =>
-  amount > 0n ? html`<${Money} amount=${String(amount)} />` : ''
-
 const barWidth = 60
 
 function Limit({ row: { limit } }: { row: FederationRow }): Shown | string {
@@ -101,24 +99,22 @@ function Limit({ row: { limit } }: { row: FederationRow }): Shown | string {
     class="unseen"> (${words})</span></span>`
 }
 
-const columns: readonly Column<FederationRow>[] = [
+const columns: readonly SortedColumn<FederationRow>[] = [
+  textColumn('site', ({ site }) => site,
+    ({ site }) => html`<a class="name" href=${linkTo(`accounts/${site}`)}>${site}</a>`),
+  textColumn('link', ({ peer }) => peer.state,
+    ({ peer: { state } }) => state === 'down' ? html`<span class="failed">down</span>` : state),
+  numberColumn('cores free', ({ coresFree }) => coresFree,
+    ({ coresFree }) => coresFree === undefined ? '?' : grouped(coresFree)),
+  numberColumn('core-hour now', ({ asks }) => asks === undefined ? undefined : BigInt(asks),
+    ({ asks }) => asks === undefined ? '?' : html`<${Money} amount=${asks} />`, 'credits'),
+  sumColumn('charged in 30 days', ({ traded }) => traded),
+  sumColumn('we owe', ({ balance }) => -balance),
+  sumColumn('they owe', ({ balance }) => balance),
   {
-    title: 'site',
-    cell: ({ site }) => html`<a class="name" href=${linkTo(`accounts/${site}`)}>${site}</a>`,
+    ...numberColumn('limits used', ({ limit }) => limit?.percent,
+      (row) => html`<${Limit} row=${row} />`, 'percent'),
+    number: false,
   },
-  {
-    title: 'link', cell: ({ peer: { state } }) => state === 'down'
-      ? html`<span class="failed">down</span>` : state,
-  },
-  {
-    title: 'cores free', number: true,
-    cell: ({ coresFree }) => coresFree === undefined ? '?' : grouped(coresFree),
-  },
-  { title: 'core-hour now', number: true, cell: ({ asks }) => asks === undefined ? '?'
-    : html`<${Money} amount=${asks} />` },
-  { title: 'charged in 30 days', number: true, cell: ({ traded }) => owed(traded) },
-  { title: 'we owe', number: true, cell: ({ balance }) => owed(-balance) },
-  { title: 'they owe', number: true, cell: ({ balance }) => owed(balance) },
-  { title: 'limits used', cell: (row) => html`<${Limit} row=${row} />` },
-  { title: 'note', wide: true, cell: troubleText },
+  { ...textColumn('note', troubleText), wide: true },
 ]

@@ -8,10 +8,11 @@ import type { InviteAnswer } from '../../../http/api/site.ts'
 import type { Shown } from '../shared/html.ts'
 import { html } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/parts.ts'
-import { Command, Refusal, Table } from '../shared/parts.ts'
+import { Command, Refusal } from '../shared/parts.ts'
 import { linkTo } from '../shared/place.ts'
 import { ask, Refused } from '../shared/session.ts'
+import type { SortedColumn } from '../shared/sorted-table.ts'
+import { SortedTable, textColumn } from '../shared/sorted-table.ts'
 import { clockText, plain, wholeDate } from '../shared/words.ts'
 import { membersWords, versionOf } from './site-words.ts'
 
@@ -40,26 +41,28 @@ export function Members({ who }: { who: SessionAnswer }): Shown {
     ${rows && (rows.length === 0
       ? html`<p class="empty">This site is alone. Whoever joins by an invitation stands here.</p>`
       : html`<p class="answer">${offers && membersWords(own && versionOf(own), rows)}</p>
-        <${Table} label="members" columns=${columns} rows=${rows}
+        <${SortedTable} label="members" columns=${columns} rows=${rows} file="members.csv"
           keyOf=${({ site }: MemberRow) => site} />`)}
     ${who.isAdmin && html`<${Invite} />`}
     <div class="foot"><a href=${linkTo('federation')}>the federation</a>
       <${Command} words="gridnode peers --addresses" /></div>`
 }
 
-const columns: readonly Column<MemberRow>[] = [
-  { title: 'site', cell: ({ site }) => html`<b>${site}</b>` },
+const dayOf = ({ sinceEpochMs }: MemberRow): string | undefined =>
+  sinceEpochMs === undefined ? undefined : wholeDate(sinceEpochMs).slice(0, 10)
+
+const columns: readonly SortedColumn<MemberRow>[] = [
+  textColumn('site', ({ site }) => site, ({ site }) => html`<b>${site}</b>`),
   {
-    title: 'addresses', wide: true, cell: ({ addresses }) => addresses.length === 0 ? 'none'
-      : html`<span class="id">${plain(addresses.join('  '))}</span>`,
+    ...textColumn('addresses', ({ addresses }) => addresses.join(' '), ({ addresses }) =>
+      addresses.length === 0 ? 'none'
+        : html`<span class="id">${plain(addresses.join('  '))}</span>`),
+    wide: true,
   },
-  { title: 'admitted by', cell: ({ admittedBy, site }) =>
-    admittedBy === '' || admittedBy === site ? 'it is the founder' : admittedBy },
-  { title: 'version', cell: ({ version }) => plain(version) },
-  {
-    title: 'since', cell: ({ sinceEpochMs }) =>
-      sinceEpochMs === undefined ? '?' : wholeDate(sinceEpochMs).slice(0, 10),
-  },
+  textColumn('admitted by', ({ admittedBy, site }) =>
+    admittedBy === '' || admittedBy === site ? 'it is the founder' : admittedBy),
+  textColumn('version', ({ version }) => plain(version)),
+  textColumn('since', dayOf, (row) => dayOf(row) ?? '?'),
 ]
 
 /** The node keeps a hash of the token alone, so it is never shown again. */

@@ -12,15 +12,15 @@ export function actsCsv(rows: readonly ActRow[]): string {
     [time(row.epochMs), row.who, `gridnode ${row.what}`, row.entry ?? nothing]))
 }
 
-/** The next one first. */
-export function queueCsv(rows: readonly QueueRow[]): string {
+/** `place`: 1 goes next. */
+export function queueCsv(rows: readonly (QueueRow & { readonly place: number })[]): string {
   return csvText([
     'next', 'job', 'name', 'user', 'tasks', 'queue', 'points', 'points_queue', 'points_user',
     'points_waited', 'points_wish', 'points_used', 'opens', 'waits_for',
-  ], rows.map((row, at): readonly Cell[] => {
+  ], rows.map((row): readonly Cell[] => {
     const { job, name, user, tasks, queue = '', points, parts, opensEpochMs, note } = row
     return [
-      at + 1, job, name, user, tasks, queue, points ?? nothing,
+      row.place, job, name, user, tasks, queue, points ?? nothing,
       ...parts ? [parts.queue, parts.owner, parts.waited, parts.priority, -parts.used]
         : Array.from({ length: 5 }, () => nothing),
       opensEpochMs === undefined ? '' : time(opensEpochMs), note,

@@ -18,7 +18,7 @@ const lookEachMs = 10_000
 const Queue = later('Queue', () => import('./queue-page.ts'))
 
 export function Site({ place: { words, query } }: Pick<PageProps, 'place'>): Shown {
-  return words[1] === 'queue' ? html`<${Queue} query=${query} />`
+  return words[1] === 'queue' ? html`<${Queue} />`
     : words[1] === 'history' ? html`<${History} query=${query} />` : html`<${Overview} />`
 }
 

@@ -7,11 +7,12 @@ import { formatBytes, formatDuration, formatPermille } from '../../../../protoco
 import type { Shown } from '../shared/html.ts'
 import { html } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/parts.ts'
-import { Command, Table } from '../shared/parts.ts'
+import { Command, Money } from '../shared/parts.ts'
 import type { Place } from '../shared/place.ts'
 import { linkTo, replacePlace, withQuery } from '../shared/place.ts'
-import { grouped, hundredths, plain, plural } from '../shared/words.ts'
+import type { SortedColumn } from '../shared/sorted-table.ts'
+import { numberColumn, SortedTable, textColumn } from '../shared/sorted-table.ts'
+import { grouped, plain, plural } from '../shared/words.ts'
 import { offersCommand, stateWord } from './site-words.ts'
 
 const lookEachMs = 10_000
@@ -39,13 +40,13 @@ export function Sites({ query }: Pick<Place, 'query'>): Shown {
   const withFree = (rows ?? []).filter((row) => !stateWord(row) && row.coresFree > 0).length
   // An offer of this site itself is among the others.
   const all = promises && promises.length + 1
-  const count = rows && (where === '' || all === undefined ? plural(rows.length, 'site')
+  const sites = rows && (where === '' || all === undefined ? plural(rows.length, 'site')
     : `${grouped(rows.length)} of ${plural(Math.max(all, rows.length), 'site')}`)
   return html`<h1>Sites</h1>
     <p class="answer" role="status">${error ? unreadText(error.message)
       : !rows ? '' : rows.length === 0 && where !== '' ? 'No site is like that.'
-        : free === 0 ? `No core is free now at ${count}.`
-          : `${plural(free, 'core')} free at ${withFree === rows.length ? count
+        : free === 0 ? `No core is free now at ${sites}.`
+          : `${plural(free, 'core')} free at ${withFree === rows.length ? sites
             : `${grouped(withFree)} of ${plural(rows.length, 'site')}`}.`}</p>
     <div class="bar where"><${Filter} where=${where} />
       <${Command} words=${offersCommand(where)} />
@@ -54,8 +55,8 @@ export function Sites({ query }: Pick<Place, 'query'>): Shown {
           onClick=${() => filterBy(one === where ? '' : one)}>${words}</button>`)}</p></div>
     ${rows && rows.length === 0 && where === ''
       && html`<p class="empty">No offers are known yet.</p>`}
-    ${rows && rows.length > 0 && html`<${Table} label="sites" columns=${columnsWith(promises)}
-      rows=${rows} keyOf=${(row: OfferRow) => row.site} />`}
+    ${rows && rows.length > 0 && html`<${SortedTable} label="sites" file="sites.csv"
+      columns=${columnsWith(promises)} rows=${rows} keyOf=${(row: OfferRow) => row.site} />`}
     ${(rows ?? []).filter(({ frozen }) => frozen).map(({ site }) => html`<p class="note">${
       site} is frozen: there is proof that it lied.</p>`)}
     ${(rows ?? []).flatMap(({ reasons = [] }) => reasons).map((reason) =>
@@ -83,36 +84,42 @@ function Filter({ where }: { where: string }): Shown {
     onInput=${(event: Event) => setTyped((event.target as HTMLInputElement).value)} /></label>`
 }
 
-function columnsWith(promises: readonly PromisesRow[] | undefined): readonly Column<OfferRow>[] {
-  return [...columns, {
-    title: 'kept its word', number: true, cell: ({ site }) => {
-      const found = promises?.find((one) => one.site === site)
-      const isNew = !found || (found.tasks === 0 && found.standing > 0)
-      return isNew ? '–' : html`${found.standing}<span class="note">/1000</span>`
-    },
-  }, { title: 'scheduler', wide: true, cell: ({ scheduler }) => plain(scheduler) }]
+function columnsWith(promises: readonly PromisesRow[] = []): readonly SortedColumn<OfferRow>[] {
+  const standings = new Map(promises.filter(({ tasks, standing }) => tasks > 0 || standing === 0)
+    .map(({ site, standing }) => [site, standing]))
+  return [
+    ...columns,
+    numberColumn('kept its word', ({ site }) => standings.get(site), ({ site }) =>
+      standings.has(site) ? html`${standings.get(site)}<span class="note">/1000</span>` : '–',
+    'permille'),
+    { ...textColumn('scheduler', ({ scheduler }) => plain(scheduler)), wide: true },
+  ]
 }
 
-const columns: readonly Column<OfferRow>[] = [
-  {
-    title: 'site', cell: ({ site, own }) =>
-      html`<a href=${linkTo(`sites/${site}`)}><b>${site}</b></a>${own
-        && html` <span class="note">this site</span>`}`,
-  },
-  {
-    title: 'free', number: true, cell: (row) => stateWord(row) ?? grouped(row.coresFree),
-  },
-  { title: 'cores', number: true, cell: ({ coresTotal }) => grouped(coresTotal) },
-  {
-    title: 'memory', number: true,
-    cell: ({ memoryMibTotal }) => formatBytes(memoryMibTotal * 2 ** 20),
-  },
-  { title: 'waiting', number: true, cell: ({ tasksQueued }) => grouped(tasksQueued) },
-  { title: 'speed', number: true, cell: (row) => `${formatPermille(row.speedPermille)}x` },
-  { title: 'core-hour', number: true, cell: ({ rateCoreHour }) => hundredths(rateCoreHour) },
-  { title: 'asks now', number: true, cell: ({ askedCoreHour }) => hundredths(askedCoreHour) },
-  {
-    title: 'longest', number: true,
-    cell: ({ walltimeSecondsMax }) => formatDuration(walltimeSecondsMax),
-  },
+const count = (title: string, of: (row: OfferRow) => number): SortedColumn<OfferRow> =>
+  numberColumn(title, of, (row) => grouped(of(row)))
+
+/** The cheapest first. */
+const price = (title: string, of: (row: OfferRow) => string): SortedColumn<OfferRow> => ({
+  ...numberColumn(title, (row) => BigInt(of(row)), (row) => html`<${Money} amount=${of(row)} />`,
+    'credits'),
+  isDescending: false,
+})
+
+const columns: readonly SortedColumn<OfferRow>[] = [
+  textColumn('site', ({ site }) => site, ({ site, own }) =>
+    html`<a href=${linkTo(`sites/${site}`)}><b>${site}</b></a>${own
+      && html` <span class="note">this site</span>`}`),
+  numberColumn('free', (row) => stateWord(row) ? undefined : row.coresFree,
+    (row) => stateWord(row) ?? grouped(row.coresFree), 'cores'),
+  count('cores', ({ coresTotal }) => coresTotal),
+  numberColumn('memory', (row) => row.memoryMibTotal,
+    (row) => formatBytes(row.memoryMibTotal * 2 ** 20), 'mib'),
+  count('waiting', ({ tasksQueued }) => tasksQueued),
+  numberColumn('speed', (row) => row.speedPermille,
+    (row) => `${formatPermille(row.speedPermille)}x`, 'permille'),
+  price('core-hour', ({ rateCoreHour }) => rateCoreHour),
+  price('asks now', ({ askedCoreHour }) => askedCoreHour),
+  numberColumn('longest', (row) => row.walltimeSecondsMax,
+    (row) => formatDuration(row.walltimeSecondsMax), 'seconds'),
 ]

@@ -49,6 +49,19 @@ t('entries come by kind and site, the newest first, page by page', async () => {
   assert.equal((await searchEntries(logWith(true, 5), { limit: 1_000 })).rows.at(-1)!.index, 5)
 })
 
+t('the entries of a hold are found by the beginning of its sid', async () => {
+  const holds = rows.filter(({ kind }) => kind === 'hold')
+  assert.ok(holds.length > 1)
+  for (const { sid } of holds) {
+    const found = await searchEntries(logWith(false), { hold: sid.slice(0, 8), limit: 100 })
+    assert.equal(found.rows,
+      rows.filter((row) => row.sid === sid || row.body['hold'] === sid).toReversed())
+  }
+  const terms = String(holds[0]!.body['contract'])
+  assert.equal(await searchEntries(logWith(true), { hold: terms, limit: 100 }), { rows: [] },
+    'a contract is no hold')
+})
+
 t('a hold is followed from its contract to its last word, from whichever entry', async () => {
   const paid = rows.find(({ kind, body }) => kind === 'accept' && body['final'] === 1)!
   const sid = paid.body['hold']
