@@ -1,17 +1,16 @@
 // Serves the fake commands: a directory of programs with the scheduler's own names. Each is a small
-// shell script. It writes its arguments, directory, environment and standard input into a directory
-// of its own, renames that so that the machine's process notices it, and prints the answer that it
-// finds there. When the server is down, a program prints what the real one does.
+// script for bash. It sends its arguments, directory, environment and standard input to a port of
+// the loopback, and prints the answer. When the server is down, it prints what the real one does.
 //
-// (A program that started Node would cost more than all else in the tests.)
+// A call starts no further process: the tests make thousands, and processes are most of their cost.
 
-import {
-  closeSync, constants, existsSync, mkdirSync, openSync, readFileSync, readdirSync, rmSync,
-  statSync, watch, writeFileSync, writeSync,
-} from 'node:fs'
-import type { FSWatcher } from 'node:fs'
+import { once } from 'node:events'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import type { AddressInfo, Socket } from 'node:net'
+import { createServer } from 'node:net'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
+import { quotedWord } from '../../../protocol/base/shell-word.ts'
 
 export interface Call {
   readonly program: string
@@ -53,130 +52,84 @@ export interface Service {
   readonly faults: { lost: boolean; change: ((call: Call, answer: Answer) => Answer) | undefined }
 }
 
-/** `$1` the program's name, `$2` whether it reads; the rest are its words. */
-const client = `#!/bin/sh
-root='ROOT' program='PROGRAM' reads=READS
-call=$root/calls/$$.$(date +%N)
-mkdir "$call" || exit 70
-printf '%s\\0' "$@" >"$call/words"
-env -0 >"$call/environment"
-pwd -P >"$call/directory"
-if [ $reads = 1 ]; then cat >"$call/input"; else : >"$call/input"; fi
-echo "$program" >"$call/program"
-mkfifo "$call/told"
-if [ -e "$root/up" ] && mv "$call" "$call.call"; then
-  call=$call.call
-  read -r code <"$call/told"
+/**
+ * A call is a count and so many fields, each ended by a zero byte. The answer is a line with the
+ * exit code and two sizes, and then both streams. `-p`: the caller's variables start nothing.
+ */
+function clientOf(port: number, program: string, dialect: Dialect): string {
+  const down = dialect.down(program)
+  return `#!/bin/bash -p
+LC_ALL=C input= out= err=
+mapfile -d '' variables </proc/self/environ
+${dialect.readers.includes(program) ? "IFS= read -rd '' input" : ''}
+cd -P .
+fields=(${program} "$EUID" "$PWD" "$input" $# "$@" "\${variables[@]}")
+if { exec 3<>/dev/tcp/127.0.0.1/${port} && printf '%s\\0' \${#fields[@]} "\${fields[@]}" >&3 &&
+  read -r code outs errs <&3; } 2>/dev/null
+then
+  IFS= read -rN "$outs" out <&3
+  IFS= read -rN "$errs" err <&3
 else
-  code=
+  code=${down.code} err=${quotedWord(down.stderr)}
 fi
-if [ -z "$code" ]; then
-  cat "$root/$program.err" >&2
-  read -r code <"$root/$program.code"
-else
-  cat "$call/err" >&2
-  cat "$call/out"
-fi
-rm -rf "$call"
+printf %s "$err" >&2
+printf %s "$out"
 exit "$code"
 `
+}
 
 export async function startService(root: string, dialect: Dialect): Promise<Service> {
-  const binDirectory = join(root, 'bin')
-  const callsDirectory = join(root, 'calls')
-  mkdirSync(binDirectory, { recursive: true })
-  mkdirSync(callsDirectory, { mode: 0o777 })
-  for (const program of dialect.programs) {
-    const down = dialect.down(program)
-    writeFileSync(join(root, `${program}.err`), down.stderr)
-    writeFileSync(join(root, `${program}.code`), `${down.code}\n`)
-    const reads = dialect.readers.includes(program) ? '1' : '0'
-    const script = client.replace('ROOT', root.replaceAll("'", "'\\''"))
-      .replace('PROGRAM', program).replace('READS', reads)
-    writeFileSync(join(binDirectory, program), script, { mode: 0o755 })
-  }
   const counts = new Map<string, number>()
   const faults: Service['faults'] = { lost: false, change: undefined }
-  const serve = (call: Call): Required<Answer> => {
+  const serve = (call: Call): string => {
     counts.set(call.program, (counts.get(call.program) ?? 0) + 1)
     let answer = dialect.answer(call)
     if (faults.change) answer = faults.change(call, answer)
-    if (faults.lost) return dialect.down(call.program)
-    return { stdout: answer.stdout ?? '', stderr: answer.stderr ?? '', code: answer.code ?? 0 }
+    const { stdout = '', stderr = '', code = 0 } = faults.lost ? dialect.down(call.program) : answer
+    return `${code} ${Buffer.byteLength(stdout)} ${Buffer.byteLength(stderr)}\n${stdout}${stderr}`
   }
-  /** The pipes of calls that were answered, open until the program has read and is gone. */
-  const told = new Map<string, number | undefined>()
-  const look = (): void => {
-    const names = readdirSync(callsDirectory).filter((name) => name.endsWith('.call'))
-    for (const [name, pipe] of told) {
-      if (names.includes(name)) continue
-      if (pipe !== undefined) closeSync(pipe)
-      told.delete(name)
-    }
-    for (const name of names) {
-      if (told.has(name)) continue
-      const directory = join(callsDirectory, name)
-      const answer = existsSync(join(root, 'up')) ? serve(readCall(directory)) : undefined
-      told.set(name, tell(directory, answer))
-    }
+  let isUp = true
+  const sockets = new Set<Socket>()
+  const server = createServer((socket) => {
+    let came = ''
+    sockets.add(socket)
+    // A program may be ended at any moment.
+    socket.on('error', () => {}).on('close', () => sockets.delete(socket))
+    socket.setEncoding('utf8').on('data', (text: string) => {
+      const call = callIn(came += text)
+      if (call) socket.end(isUp ? serve(call) : '')
+    })
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const { port } = server.address() as AddressInfo
+  const binDirectory = join(root, 'bin')
+  mkdirSync(binDirectory, { recursive: true })
+  for (const program of dialect.programs) {
+    writeFileSync(join(binDirectory, program), clientOf(port, program, dialect), { mode: 0o755 })
   }
-  let watcher: FSWatcher | undefined
-  const service: Service = {
+  return {
     binDirectory, faults,
     asked: (program) => counts.get(program) ?? 0,
-    async start() {
-      watcher ??= watch(callsDirectory, look)
-      writeFileSync(join(root, 'up'), '')
-      look()
-    },
-    async stop() {
-      rmSync(join(root, 'up'), { force: true })
-      // Who came before that is told that nobody is there.
-      look()
-    },
+    start: async () => void (isUp = true),
+    stop: async () => void (isUp = false),
     close() {
-      watcher?.close()
-      for (const pipe of told.values()) if (pipe !== undefined) closeSync(pipe)
-      told.clear()
+      server.close()
+      for (const socket of sockets) socket.destroy()
     },
   }
-  await service.start()
-  return service
 }
 
-function readCall(directory: string): Call {
-  const read = (name: string): string => readFileSync(join(directory, name), 'utf8')
-  const list = (name: string): string[] => read(name).split('\0').slice(0, -1)
-  const environment = Object.fromEntries(list('environment').map((line) => {
+/** Undefined until all of it has come. */
+function callIn(text: string): Call | undefined {
+  const [count, ...fields] = text.split('\0').slice(0, -1)
+  if (count === undefined || fields.length < Number(count)) return undefined
+  const [program = '', uid, directory = '', input = '', wordCount] = fields.splice(0, 5)
+  const words = fields.splice(0, Number(wordCount))
+  const environment = Object.fromEntries(fields.map((line) => {
     const at = line.indexOf('=')
     return [line.slice(0, at), line.slice(at + 1)]
   }))
-  const words = list('words')
-  return {
-    program: read('program').trim(), environment, input: read('input'),
-    // printf prints one empty word when there is none.
-    words: words.length === 1 && words[0] === '' ? [] : words,
-    directory: read('directory').trim(), user: nameOf(statSync(directory).uid),
-  }
-}
-
-/**
- * Without an answer the program prints that the server is away. The pipe keeps the line as long as
- * it is open on our side.
- */
-function tell(directory: string, answer: Required<Answer> | undefined): number | undefined {
-  if (answer) {
-    writeFileSync(join(directory, 'out'), answer.stdout)
-    writeFileSync(join(directory, 'err'), answer.stderr)
-  }
-  try {
-    const pipe = openSync(join(directory, 'told'), constants.O_RDWR | constants.O_NONBLOCK)
-    writeSync(pipe, answer ? `${answer.code}\n` : '\n')
-    return pipe
-  } catch {
-    // The program was ended meanwhile.
-    return undefined
-  }
+  return { program, words, directory, environment, input, user: nameOf(Number(uid)) }
 }
 
 function nameOf(uid: number): string {

@@ -341,7 +341,6 @@ function openUp(rig: FakeRig): void {
   const root = join(rig.machine.directory, '..')
   chmodSync(root, 0o755)
   chmodSync(rig.machine.directory, 0o755)
-  chmodSync(join(rig.machine.directory, 'calls'), 0o1777)
   mkdirSync(join(root, 'state'), { recursive: true })
   chmodSync(join(root, 'state'), 0o755)
 }
