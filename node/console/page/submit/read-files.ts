@@ -11,11 +11,13 @@ const atOnce = 4
 const smallBytesMax = 64 * 1024
 const groupFilesMax = 256
 const groupBytesMax = 2 * 1024 * 1024
+/** So much of small files stays in memory: to send it is then ten times as quick. */
+const keptBytesMax = 64 * 1024 * 1024
 
 /** Where the bytes of a hash are. */
 export interface Part {
   readonly path: string
-  readonly file: Blob
+  readonly file: Blob | Uint8Array<ArrayBuffer>
   readonly start: number
   readonly end: number
 }
@@ -36,18 +38,25 @@ export class Unreadable extends Error {
   }
 }
 
+type Read = ReadFile | Unreadable
+
+interface Kept {
+  bytes: number
+}
+
 /** A file that gets another name keeps how it is opened. */
-const known = new WeakMap<DroppedFile['open'], ReadFile>()
+const known = new WeakMap<DroppedFile['open'], Promise<Read>>()
 
 /** Some at a time. `take` may throw, which ends it. */
 export async function readAll(
-  files: readonly DroppedFile[], take: (file: DroppedFile, read: ReadFile | Unreadable) => void,
+  files: readonly DroppedFile[], take: (file: DroppedFile, read: Read) => void,
   signal?: AbortSignal,
 ): Promise<void> {
   const groups = groupsOf(files)
+  const kept = { bytes: 0 }
   const work = async (): Promise<void> => {
     for (let group = groups.pop(); group && !signal?.aborted; group = groups.pop()) {
-      const read = await readGroup(group)
+      const read = await readGroup(group, kept)
       for (const [at, file] of group.entries()) take(file, read[at]!)
     }
   }
@@ -72,27 +81,35 @@ function groupsOf(files: readonly DroppedFile[]): DroppedFile[][] {
   return groups
 }
 
-async function readGroup(group: readonly DroppedFile[]): Promise<(ReadFile | Unreadable)[]> {
-  const opened = await Promise.all(group.map(async ({ path, open }) =>
-    known.get(open) ?? await open().catch(() => new Unreadable(path))))
+/** What somebody else reads just now is waited for: a job may be handed in meanwhile. */
+function readGroup(group: readonly DroppedFile[], kept: Kept): Promise<Read[]> {
+  const fresh = group.filter(({ open }) => !known.has(open))
+  const reading = readFresh(fresh, kept)
+  for (const [at, { open }] of fresh.entries()) {
+    known.set(open, reading.then((all) => {
+      // Whoever brings it again may have mended it.
+      if (all[at] instanceof Unreadable) known.delete(open)
+      return all[at]!
+    }))
+  }
+  return Promise.all(group.map(({ open }) => known.get(open)!))
+}
+
+async function readFresh(group: readonly DroppedFile[], kept: Kept): Promise<Read[]> {
+  const opened = await Promise.all(group.map(({ path, open }) =>
+    open().catch(() => new Unreadable(path))))
   const blobs = opened.filter((one) => one instanceof Blob)
   const all = blobs.length > 1 ? await togetherOf(blobs) : undefined
-  const read: (ReadFile | Unreadable)[] = []
-  for (const [at, one] of opened.entries()) {
-    const { path, open } = group[at]!
-    if (!(one instanceof Blob)) {
-      read.push(one)
-      continue
-    }
-    const found = await readOne(path, one, all?.get(one)).catch((error: unknown) => {
+  const isKept = all !== undefined && kept.bytes < keptBytesMax
+  if (isKept) for (const { length } of all.values()) kept.bytes += length
+  return Promise.all(opened.map(async (one, at) => {
+    if (!(one instanceof Blob)) return one
+    const whole = all?.get(one)
+    return readOne(group[at]!.path, isKept ? whole! : one, whole).catch((error: unknown) => {
       if (error instanceof Unreadable) return error
       throw error
     })
-    // Whoever brings it again may have mended it.
-    if (!(found instanceof Unreadable)) known.set(open, found)
-    read.push(found)
-  }
-  return read
+  }))
 }
 
 /** Undefined when one of them cannot be read, or has another size by now. */
@@ -111,21 +128,23 @@ async function togetherOf(
 
 /** @param whole its bytes, if they are known */
 async function readOne(
-  path: string, file: Blob, whole: Uint8Array<ArrayBuffer> | undefined,
+  path: string, file: Part['file'], whole: Uint8Array<ArrayBuffer> | undefined,
 ): Promise<ReadFile> {
+  const sizeBytes = file instanceof Blob ? file.size : file.length
   const chunks: ReadFile['chunks'][number][] = []
   let executable: 0 | 1 = 0
-  for (let start = 0; start < file.size; start += chunkBytes) {
-    const part = { path, file, start, end: Math.min(file.size, start + chunkBytes) }
+  for (let start = 0; start < sizeBytes; start += chunkBytes) {
+    const part = { path, file, start, end: Math.min(sizeBytes, start + chunkBytes) }
     const bytes = whole ?? await bytesOf(part)
     if (start === 0 && isProgram(bytes)) executable = 1
     chunks.push({ ...part, hash: hex(await sha256(bytes)) })
   }
-  return { sizeBytes: file.size, executable, chunks }
+  return { sizeBytes, executable, chunks }
 }
 
 /** @throws Unreadable */
 export async function bytesOf({ path, file, start, end }: Part): Promise<Uint8Array<ArrayBuffer>> {
+  if (!(file instanceof Blob)) return file.subarray(start, end)
   try {
     return new Uint8Array(await file.slice(start, end).arrayBuffer())
   } catch {

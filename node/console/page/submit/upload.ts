@@ -76,10 +76,13 @@ async function send(
 
 async function sendLoad(hashes: readonly string[], all: ReadonlyMap<string, Part>): Promise<void> {
   const parts = hashes.map((hash) => all.get(hash)!)
-  const slices = parts.map(({ file, start, end }) => file.slice(start, end))
+  // A slice of a file costs the browser as much as to read a small one.
+  const slices = parts.map(({ file, start, end }) =>
+    file instanceof Blob && end - start < file.size ? file.slice(start, end) : file)
+  const sent = hashes.length === 1 ? slices : parts.flatMap((one, at) => [head(one), slices[at]!])
   try {
-    if (hashes.length === 1) await ask(`v1/chunks/${hashes[0]}`, { bytes: new Blob(slices) })
-    else await ask('v1/chunks', { bytes: new Blob(slices.flatMap((one) => [head(one), one])) })
+    await ask(hashes.length === 1 ? `v1/chunks/${hashes[0]}` : 'v1/chunks',
+      { bytes: new Blob(sent) })
   } catch (error) {
     // A browser says the same of a file that is gone and of a connection that is lost.
     for (const part of isFinal(error) ? [] : parts) {
@@ -112,9 +115,9 @@ function loadsOf(hashes: readonly string[], sizeOf: (hash: string) => number): s
 }
 
 /** Its length, 4 bytes, big-endian. */
-function head({ size }: Blob): Uint8Array<ArrayBuffer> {
+function head({ start, end }: Part): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(4)
-  new DataView(bytes.buffer).setUint32(0, size)
+  new DataView(bytes.buffer).setUint32(0, end - start)
   return bytes
 }
 
