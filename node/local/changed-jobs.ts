@@ -13,6 +13,14 @@ type Parts = Pick<LocalNode, 'tables' | 'watchers' | 'info'>
 const lookMs = 1_000
 /** Jobs of others are told of after so many looks, so that open pages cost a busy site little. */
 const othersLooks = 5
+/** Pages hear of changes one after the other, so that many cost a busy site no more than a few. */
+const turnMs = 400
+const turnsMax = 25
+
+/** When the next page may be told. */
+const nextTurns = new WeakMap<Parts['watchers'], number>()
+
+type Clock = Pick<typeof systemClock, 'deadline' | 'sleep' | 'monotonicMs'>
 
 /** Waits until jobs change that the viewer sees, but answers a first question at once. */
 export async function nextChanges(
@@ -21,18 +29,25 @@ export async function nextChanges(
     readonly viewer: Viewer | undefined
     readonly waitSeconds: number
   },
-  signal: AbortSignal, clock: Pick<typeof systemClock, 'deadline' | 'sleep'> = systemClock,
+  signal: AbortSignal, clock: Clock = systemClock,
 ): Promise<ChangesAnswer> {
   const soon = AbortSignal.any([signal, clock.deadline(waitSeconds * 1_000)])
   if (waitSeconds > 0 && since === placeNow(parts)) await parts.watchers.nextChange(soon)
-  for (let look = 1; ; look++) {
-    const jobs = changedJobs(parts, since, viewer)
-    const isTold = !jobs || jobs.own.length > 0 || look > othersLooks
-    if (isTold || waitSeconds === 0 || soon.aborted) {
-      return { at: placeNow(parts), ...(jobs && { jobs }) }
-    }
+  const mayWait = (): boolean => waitSeconds > 0 && !soon.aborted
+  for (let look = 0; look < othersLooks && mayWait(); look++) {
+    if (changedJobs(parts, since, viewer)?.own.length !== 0) break
     await clock.sleep(lookMs)
   }
+  if (mayWait()) await ownTurn(parts, clock)
+  const jobs = changedJobs(parts, since, viewer)
+  return { at: placeNow(parts), ...(jobs && { jobs }) }
+}
+
+async function ownTurn({ watchers }: Parts, clock: Clock): Promise<void> {
+  const now = clock.monotonicMs()
+  const inMs = Math.min(turnsMax * turnMs, Math.max(0, (nextTurns.get(watchers) ?? now) - now))
+  nextTurns.set(watchers, now + inMs + turnMs)
+  if (inMs > 0) await clock.sleep(inMs)
 }
 
 /** The place of now among all changes. It is another one when the node has started again. */

@@ -87,7 +87,7 @@ export function openPages(site: Site, pages: readonly Questions[]): OpenPages {
     while (isOpen) {
       const askedMs = performance.now()
       asked += 1
-      const changes = `/v1/view/changes${since === '' ? '' : `?wait=5&since=${since}`}`
+      const changes = `/v1/view/changes${since === '' ? '' : `?wait=12&since=${since}`}`
       const news = JSON.parse(String(await ask(site, changes, headers, agent))) as ChangesAnswer
       const tookMs = performance.now() - askedMs
       const isDue = (path: string): boolean => news.at !== since && performance.now() -

@@ -4,6 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Terminal } from '../../cli/console/terminal.ts'
 import { openUser } from '../../cli/console/user-key.ts'
 import type { JobSummary } from '../../node/http/api/jobs.ts'
@@ -25,8 +26,10 @@ import { median } from './figures.ts'
 import { benchContext } from './submit.ts'
 
 const [jobs, tasks, pages, tabs, rounds] = [10_000, 100_000, 20, 8, 3]
-/** Of the arrays that run while pages are open. */
-const tasksRun = 1_000
+/** Of the arrays that run while pages are open: long enough for each page to have its turn. */
+const tasksRun = 5_000
+/** What pages cost when they are opened is not what they cost while they are open. */
+const openingMs = 3_000
 const programs = join(import.meta.dirname, 'programs')
 
 function limit(name: string, value: number, most: number, unit: string): Figure {
@@ -179,6 +182,7 @@ async function loadFigures(
   for (let round = 0; round < rounds; round++) {
     none.push(await loadOf(site, delays))
     const all = openPages(site, Array.from({ length: pages }, (_, at) => asked[at % 3]!))
+    await sleep(openingMs)
     open.push(await loadOf(site, delays, tester, all.asked))
     own.push(await loadOf(site, delays, user, all.asked))
     await all.close()

@@ -15,27 +15,40 @@ export interface Measured {
   readonly bytes: number
 }
 
-const measured = `(() => {
+/**
+ * The page itself notes when its table is painted. A test that looks for it from outside first
+ * loads its own tools into the page, on the same slow processor.
+ */
+const noteUsable = `window.usable = new Promise((resolve) => {
+  new MutationObserver((_, observer) => {
+    if (!document.querySelector('table')) return
+    observer.disconnect()
+    requestAnimationFrame(() => setTimeout(() => resolve(performance.now())))
+  }).observe(document, { childList: true, subtree: true })
+})`
+
+const measured = `usable.then((usableMs) => {
   const own = performance.getEntriesByType('resource').filter(({ name }) => !name.includes('/v1/'))
   const all = [...performance.getEntriesByType('navigation'), ...own]
   return {
     paintMs: performance.getEntriesByName('first-contentful-paint')[0]?.startTime ?? 0,
-    usableMs: performance.now(),
+    usableMs,
     requests: all.length,
     bytes: all.reduce((sum, one) => sum + one.encodedBodySize, 0),
   }
-})()`
+})`
 
 /** Loads the page anew, which is logged in and shows a table: by a slow machine, and from afar. */
 export async function measureFirstPage(
   page: Page,
 ): Promise<{ readonly slow: Measured; readonly afar: Measured }> {
   const browser = await page.context().newCDPSession(page)
+  await browser.send('Page.enable')
+  await browser.send('Page.addScriptToEvaluateOnNewDocument', { source: noteUsable })
   await browser.send('Network.enable')
   await browser.send('Network.setCacheDisabled', { cacheDisabled: true })
   const load = async (where: string): Promise<Measured> => {
     await page.reload()
-    await page.waitForSelector('table')
     const found = await page.evaluate<Measured>(measured)
     const { paintMs, usableMs, requests, bytes } = found
     process.stdout.write(`first page ${where}: painted after ${Math.round(paintMs)} ms, usable `

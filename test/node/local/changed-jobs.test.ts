@@ -14,15 +14,16 @@ function scene() {
   const tables = new Map([['jobNotes', notes]])
   const parts = { watchers, tables, info: () => ({ startedEpochMs: 7 }) } as never
   const change = (job: string): void => watchers.changed(job as JobId)
-  let looks = 0
+  let [looks, nowMs] = [0, 0]
   const ask = (since: string, { others = 'summary', onLook = (_: number): void => {} } = {}) =>
     nextChanges(parts, {
       since, waitSeconds: 25, viewer: { user: 'ada', key: 'ada', others, isAdmin: false } as Viewer,
     }, new AbortController().signal, {
       deadline: () => new AbortController().signal,
       sleep: async () => onLook(looks += 1),
+      monotonicMs: () => (nowMs += 60_000),
     })
-  return { watchers, change, ask, looks: () => looks }
+  return { parts, change, ask, looks: () => looks }
 }
 
 t('own jobs are told of at once, those of others after a while', async () => {
@@ -39,6 +40,19 @@ t('own jobs are told of at once, those of others after a while', async () => {
   assert.equal([mixed.jobs?.own, looks()], [['of ada'], 6])
   const unseen = await ask('7.1', { others: 'none' })
   assert.equal(unseen.jobs, { own: ['of ada'], others: [] })
+})
+
+t('pages that ask at once are told one after the other, each within ten seconds', async () => {
+  const { parts, change } = scene()
+  change('of ada')
+  const viewer = { user: 'ada', key: 'ada', others: 'summary', isAdmin: false } as Viewer
+  const { signal } = new AbortController()
+  const waitsMs: number[] = []
+  await Promise.all(Array.from({ length: 40 }, () =>
+    nextChanges(parts, { since: '7.0', waitSeconds: 25, viewer }, signal, {
+      deadline: () => signal, monotonicMs: () => 0, sleep: async (ms) => void waitsMs.push(ms),
+    })))
+  assert.equal([waitsMs.length, ...waitsMs.slice(0, 2), waitsMs.at(-1)], [39, 400, 800, 10_000])
 })
 
 t('a page that knows too little asks for everything', async () => {
