@@ -6,7 +6,7 @@ import type { SessionAnswer } from '../../http/api/console.ts'
 import type { Shown } from './shared/html.ts'
 import { html } from './shared/html.ts'
 import { Jobs } from './jobs/jobs-page.ts'
-import { showColours } from './shared/choices.ts'
+import { isExact, showColours } from './shared/choices.ts'
 import { Keys } from './shared/keys.ts'
 import { later } from './shared/later.ts'
 import { useLoss, watchChanges } from './shared/live.ts'
@@ -15,7 +15,7 @@ import { Command } from './shared/parts.ts'
 import type { PageProps, Place } from './shared/place.ts'
 import { usePlace } from './shared/place.ts'
 import { doorNow, logIn, Refused, takeCode } from './shared/session.ts'
-import { clockText, plain } from './shared/words.ts'
+import { clockText, plain, wordExactly } from './shared/words.ts'
 
 const JobView = later('JobView', () => import('./jobs/job-page.ts'))
 const Verify = later('Verify', () => import('./books/verify-page.ts'))
@@ -138,6 +138,7 @@ function Frame({ place, who }: { place: Place; who: SessionAnswer }): Shown {
   const lostSince = useLoss()
   const [isGoing, setGoing] = useState(false)
   const [, redraw] = useState({})
+  wordExactly(isExact())
   // Many pages have a search of their own.
   const search = (): void => {
     const own = document.getElementById('search')

@@ -15,6 +15,7 @@ import { refused } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
 import { receiptOf } from './ledger-keeping.ts'
+import { ownLogFile } from './site-log.ts'
 import type { LocalNode } from '../local-node.ts'
 
 export async function entryProof(
@@ -30,7 +31,7 @@ export async function entryProof(
   if (!signer || !own) return refused('not_found', `the keys for entry ${index} are not known here`)
   try {
     // Not before this node knows that its database is the newest.
-    const shown = await liveLog.file('checkpoint')
+    const shown = await ownLogFile(liveLog, 'checkpoint')
     const proof = shown && await liveLog.receipt(index, Buffer.from(shown.bytes).toString())
     if (proof === undefined) return refused('not_found', `no signed head has entry ${index} yet`)
     const there = await receiptOf(node, String(index))

@@ -1,7 +1,7 @@
 // The books in the web console, after a job that another site has run: what the administrator and
 // an auditor see is what the commands say.
 // whole check only
-// takes 20 s
+// takes 60 s
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'

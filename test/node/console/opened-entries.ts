@@ -6,6 +6,7 @@ import type { Page } from 'playwright-core'
 import { gridnode } from '../../e2e/command.ts'
 import type { Site } from '../../e2e/site.ts'
 import { assert } from '../../harness.ts'
+import { drop } from './browser.ts'
 import { hasNoFaults } from './open-console.ts'
 
 /** `page` shows an entry of the hold, and does so again afterwards. */
@@ -23,7 +24,7 @@ export async function opensHashes(
   writeFileSync(other, `{"kind":"tranche","salt":"${'11'.repeat(16)}","tasks":"0"}\n<b>no\n`)
   await page.click('.walk >> text="hold"')
   await page.waitForSelector('text=which tasks it is for')
-  await page.setInputFiles('input[type=file]', other)
+  await drop(page, other)
   await page.waitForSelector('text=line 2 of other.documents is no document: not JSON')
   await page.waitForSelector('text=No document for this entry is among the 1 document')
   await page.setInputFiles('input[type=file]', files)

@@ -6,7 +6,7 @@
 // GRIDNODE_PICTURES_OF=jobs,queue takes those alone.
 //
 // whole check only
-// takes 40 s
+// takes 90 s
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,10 +15,12 @@ import { gridnodeAs } from '../../e2e/command.ts'
 import { openFederation } from '../../e2e/federation.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import type { JobDetail } from '../../../node/http/api/jobs.ts'
+import type { EntriesPage } from '../../../node/http/api/ledger.ts'
 import { openChromium } from './browser.ts'
 import { fillDays, fillQueue } from './filled-days.ts'
 import { faultsOf, openConsole } from './open-console.ts'
 import { giveTrouble } from './troubled-site.ts'
+import { sendMail } from './usual-mail.ts'
 
 const t = suite('pictures of the console')
 const folder = process.env['GRIDNODE_PICTURES']
@@ -39,6 +41,7 @@ const presses: Readonly<Record<string, { readonly press: string; readonly comes:
   'dispute-claim': { press: 'text=Dispute\u2026', comes: 'text=why, for both ledgers' },
   'proof': { press: 'td >> text=cedar.example', comes: 'text=Where they differ' },
   'verified': { press: 'text=Check the ledgers', comes: 'table' },
+  'exact': { press: 'text=whole dates and exact sums', comes: 'text=0.000000' },
 }
 
 /** Texts that do not fit into their boxes and cannot be scrolled. */
@@ -115,6 +118,12 @@ test "$GRIDNODE_TASK_ID" != 7 || { echo 'no such file: data/7.csv' >&2; exit 3; 
   await fillDays(site, sites.map(({ name }) => name))
   await giveTrouble(ctx, site, sites[1]!, sites[2]!)
   await fillQueue(site)
+  await sendMail(ctx, site)
+  const documents = join(at.folder, 'documents')
+  await gridnodeAs(site, ['ledger', 'documents', '--out', documents, sweep], at)
+  const { rows: contracts } = await site.client.get<EntriesPage>(
+    '/v1/view/ledger', { kind: 'contract' })
+  const offer = contracts.findLast(({ body }) => body['side'] === 'offer')!
   const paid = await gridnodeAs(sites[1]!, ['ledger', 'settle', site.name, '0.5', '--paid-by',
     'them', '--reference', 'bank 2026-17'], at)
   assert.equal(paid.code, 0, paid.err)
@@ -139,11 +148,16 @@ test "$GRIDNODE_TASK_ID" != 7 || { echo 'no such file: data/7.csv' >&2; exit 3; 
     invoice: 'accounts/birch.example', ledger: 'ledger', entry: 'ledger/6',
     evidence: 'ledger/evidence', verify: 'verify', acts: 'acts', 'accept-claim': 'accounts',
     'dispute-claim': 'accounts', proof: 'ledger/evidence', verified: 'verify',
+    'documents': `ledger/${offer.index}`, 'exact': 'jobs?sort=cost',
   }
   for (const [name, place] of Object.entries(places)) {
     if (wanted !== undefined && !wanted.includes(name)) continue
     await page.evaluate(`location.hash = ${JSON.stringify(`#/${place}`)}`)
     await page.waitForSelector('h1')
+    if (name === 'documents') {
+      await page.setInputFiles('.drop input', documents)
+      await page.waitForSelector('text=This job document')
+    }
     if (presses[name]) {
       await page.click(presses[name].press)
       await page.waitForSelector(presses[name].comes)

@@ -3,7 +3,7 @@
 // third that is cancelled. What is there under way has no fault that axe finds, and breaks no rule
 // of the page's policy.
 // whole check only
-// takes 15 s
+// takes 60 s
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

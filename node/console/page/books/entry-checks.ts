@@ -5,7 +5,7 @@ import type { EntryProof } from '../../../http/api/ledger.ts'
 import type { Shown } from '../shared/html.ts'
 import { html } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import { withQuery } from '../shared/place.ts'
+import { linkTo, withQuery } from '../shared/place.ts'
 import { plain } from '../shared/words.ts'
 import { checkEntry } from './entry-check.ts'
 
@@ -16,8 +16,11 @@ export function EntryChecks({ index, note }: { index: number; note: string }): S
   const { value, error } = useAnswer<EntryProof>(
     withQuery('v1/view/ledger/proof', { entry: index }), lookEachMs)
   const lines = useMemo(() => value && checkEntry(value, note), [value, note])
-  if (error) return html`<p class="note">Not checked here: ${plain(error.message)}.</p>`
+  if (error) return html`<p class="note more">Not checked here: ${plain(error.message)}.</p>`
   return html`<ul class="checks" aria-label="checked in this browser">${lines?.map(
     ({ holds, text }) => html`<li><span class=${`state ${holds ? 'done' : 'failed'}`}><span
-      class="sign" aria-hidden="true">${holds ? '✓' : '✕'}</span></span> ${text}</li>`)}</ul>`
+      class="sign" aria-hidden="true">${holds ? '✓' : '✕'}</span></span> ${text}</li>`)}</ul>
+    ${lines && html`<p class="note">This browser has checked that by itself, with the keys that this
+      ledger names. <a href=${linkTo('verify')}>Verify</a> checks the keys and all other entries.
+    </p>`}`
 }

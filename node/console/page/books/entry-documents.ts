@@ -1,7 +1,7 @@
 // Where private documents are dropped on an entry, to see what its hashes stand for. They stay in
 // the browser.
 
-import { useEffect, useRef, useState } from 'preact/hooks'
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
 import type { UsageTotal } from '../../../../protocol/rules/jobs/run.ts'
 import type { Shown } from '../shared/html.ts'
@@ -37,15 +37,22 @@ export function EntryDocuments({ row, note, walk }: {
       setOpening({ opened: [], others: 0, unread: 'it cannot be read: bring files, not a folder' })
     }
   }
-  useEffect(() => void take(kept), [])
-  const drop = (event: DragEvent): void => {
-    event.preventDefault()
-    void take([...event.dataTransfer?.files ?? []])
-  }
+  useLayoutEffect(() => {
+    void take(kept)
+    // Anywhere on the page: a browser would otherwise leave it, and show the file.
+    const stop = new AbortController()
+    const { signal } = stop
+    addEventListener('dragover', (event) => event.preventDefault(), { signal })
+    addEventListener('drop', (event) => {
+      event.preventDefault()
+      void take([...event.dataTransfer?.files ?? []])
+    }, { signal })
+    return () => stop.abort()
+  }, [])
   const command = row.kind === 'digest' ? 'gridnode ledger digest DAY'
     : 'gridnode ledger documents JOB'
   return html`<h2>What its hashes stand for</h2>
-    <div class="drop" onDragOver=${(event: Event) => event.preventDefault()} onDrop=${drop}>
+    <div class="drop">
       <p>The entry has only a hash of ${hashesIn(row)}. Drop here what <code>${command}</code>${
         ' '}has printed, or <button type="button" class="link"
         onClick=${() => input.current!.click()}>choose documents</button>. They stay in this

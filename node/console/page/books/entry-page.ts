@@ -46,9 +46,6 @@ export function Entry({ index }: { index: number }): Shown {
     ${note && html`<h2>The signed text, letter by letter</h2>
       <pre class="text" tabIndex="0" aria-label="the signed text">${plain(note)}</pre>
       <${EntryChecks} index=${index} note=${note} />
-      <p class="note">This browser has checked that by itself, with the keys that this ledger names.
-        ${' '}<a href=${linkTo('verify')}>Verify</a>${' checks the keys and all other entries.'}
-      </p>
       ${hashesIn(row) && html`<${EntryDocuments} row=${row} note=${note} walk=${walk} />`}`}
     <div class="foot"><a href=${linkTo('ledger')}>all entries</a>
       ${hold && html`<a href=${linkTo('ledger', { hold: hold.sid.slice(0, 12) })}>those of its

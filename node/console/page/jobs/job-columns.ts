@@ -77,6 +77,7 @@ export function useColumns(hasUsers: boolean): readonly [readonly Column<JobSumm
 /** One of them, because their names are long; all for those who point at it or ask. */
 function sitesText(sites: readonly string[]): Inside {
   const [first = '', ...others] = sites
-  return others.length === 0 || isExact() ? sites.join(', ')
+  if (isExact()) return sites.map((site) => html`<span class="block">${site}</span>`)
+  return others.length === 0 ? first
     : html`<span title=${sites.join(', ')}>${first} +${others.length}</span>`
 }

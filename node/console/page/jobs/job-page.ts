@@ -7,13 +7,12 @@ import { html } from '../shared/html.ts'
 import { jobCommand } from './commands.ts'
 import { JobMoney } from './job-money.ts'
 import { JobTasks } from './job-tasks.ts'
-import { isExact } from '../shared/choices.ts'
 import { later } from '../shared/later.ts'
 import { useAnswer } from '../shared/live.ts'
 import { Ago, Command, JobState, ReadOut, Refusal } from '../shared/parts.ts'
 import type { Place } from '../shared/place.ts'
 import { linkTo } from '../shared/place.ts'
-import { age, clockText, plain, sentence, wholeDate } from '../shared/words.ts'
+import { age, clockText, plain, sentence } from '../shared/words.ts'
 
 const JobOrders = later('JobOrders', () => import('./job-orders.ts'))
 const JobActs = later('JobActs', () => import('./job-acts.ts'))
@@ -48,9 +47,8 @@ export function JobView({ place: { words: [, id = '', asked = ''], query } }: {
   const short = job.job.slice(0, 4)
   return html`<header class="job">
       <h1>${plain(job.name) || short} <span class="id">${job.job}</span></h1>
-      <p class="facts">${plain(job.user)} · handed in ${isExact() ? wholeDate(job.submittedEpochMs)
-        : clockText(job.submittedEpochMs)}, ${age(job.submittedEpochMs)} ago${
-        job.endedEpochMs !== undefined && html` · took <${Ago}
+      <p class="facts">${plain(job.user)} · handed in ${clockText(job.submittedEpochMs)}, ${
+        age(job.submittedEpochMs)} ago${job.endedEpochMs !== undefined && html` · took <${Ago}
         at=${job.submittedEpochMs} until=${job.endedEpochMs} />`}${!job.isOthers && html` · <a
         href=${linkTo('submit', { again: job.job })}>hand in again</a>`}</p>
       <p class="sentence"><${JobState} job=${job} /></p>

@@ -8,7 +8,7 @@ import type { Refused } from './session.ts'
 import type { Inside, Shown } from './html.ts'
 import { html } from './html.ts'
 import type { State } from './words.ts'
-import { age, credits, hundredths, millionths, sentence, signs, wholeDate } from './words.ts'
+import { age, credits, hundredths, sentence, signs, wholeDate } from './words.ts'
 
 export function StateMark({ state, words }: { state: State; words?: string }): Shown {
   return html`<span class=${`state ${state}`}><span class="sign" aria-hidden="true">${
@@ -29,7 +29,6 @@ export function JobState({ job: { state, note, isOthers } }: { job: JobSummary }
 
 /** Of microcredits, to the hundredth of a credit; exactly for those who point at it or ask. */
 export function Money({ amount }: { amount: string }): Shown {
-  if (isExact()) return html`<span>${millionths(amount)}</span>`
   return html`<span title=${`${credits(amount)} cr`}>${hundredths(amount)}</span>`
 }
 

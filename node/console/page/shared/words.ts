@@ -11,12 +11,20 @@ export const signs: Readonly<Record<State, string>> = {
   queued: '…', returning: '↩', done: '✓', failed: '✕', cancelled: '○', expired: '⌛',
 }
 
+let isExact = false
+
+/** From now on sums are not rounded and times have their dates, or the other way round. */
+export function wordExactly(isOn: boolean): void {
+  isExact = isOn
+}
+
 export function credits(amount: string): string {
   return formatCredits(BigInt(amount)).replace(' cr', '')
 }
 
 /** `0.24` of 244,666 microcredits: under one another, sums are compared and not read. */
 export function hundredths(amount: string): string {
+  if (isExact) return millionths(amount)
   const rounded = (BigInt(amount) + 5_000n) / 10_000n
   if (rounded === 0n && amount !== '0') return '<0.01'
   return `${grouped(Number(rounded / 100n))}.${String(rounded % 100n).padStart(2, '0')}`
@@ -61,6 +69,7 @@ export function wholeDate(epochMs: number): string {
 /** `11:51` of today, else with the date. */
 export function clockText(epochMs: number): string {
   const text = wholeDate(epochMs)
+  if (isExact) return text
   return wholeDate(Date.now()).slice(0, 10) === text.slice(0, 10)
     ? text.slice(11, 16) : text.slice(0, 16)
 }
