@@ -1,0 +1,47 @@
+// As many files as a job may have are dropped into a real Chromium, and all of them reach the job.
+
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { limits } from '../../protocol/base/limits.ts'
+import { gridnodeAs } from '../e2e/command.ts'
+import { ended, openFederation } from '../e2e/federation.ts'
+import { logOf } from '../e2e/jobs.ts'
+import { assert, suite } from '../harness.ts'
+import { drop, openChromium } from '../node/console/browser.ts'
+import { openConsole } from '../node/console/open-console.ts'
+
+const t = suite('many files in a browser')
+const files = limits.filesPerManifest
+const inOneFolder = 1_000
+
+t(`${files} files make the tree that the command line makes`, async (ctx) => {
+  const browser = await openChromium(ctx)
+  const { sites: [site] } = await openFederation(ctx, {
+    sites: [{ name: 'a.example', cores: 1 }], set: { 'log.level': '"warn"' },
+  })
+  const folder = ctx.tmp()
+  for (let at = 0; at < files; at++) {
+    const part = join(folder, 'data', String(Math.floor(at / inOneFolder)))
+    if (at % inOneFolder === 0) mkdirSync(part, { recursive: true })
+    writeFileSync(join(part, `${at}.txt`), `file ${at}\n`)
+  }
+  const page = await browser.newPage()
+  await page.goto(await openConsole(ctx, site!, folder, ['submit']))
+  await page.fill('.script textarea',
+    '#!/bin/sh\nfind data -type f -exec cat {} + | sort -u | wc -l')
+  const began = performance.now()
+  const tell = (what: string): void => void process.stdout.write(
+    `${what} after ${Math.round((performance.now() - began) / 1_000)} s\n`)
+  await drop(page, join(folder, 'data'))
+  await page.waitForSelector(`.items :text("${files.toLocaleString('en')} files")`)
+  tell('listed')
+  await page.click('button.strong')
+  const job = await page.innerText('h1 .id')
+  tell('handed in')
+  const dry = await gridnodeAs(site!, ['submit', '--in', 'data', '--dry-run', '--', 'cat'],
+    { user: 'ada', folder })
+  const { inputs: tree } = JSON.parse(dry.out) as { readonly inputs: string }
+  assert.equal(await site!.client.post('/v1/chunks/missing', { hashes: [tree] }), { missing: [] })
+  assert.equal((await ended(site!, job)).state, 'done')
+  assert.equal(await logOf(site!, job), `${files}\n`)
+})
