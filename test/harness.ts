@@ -169,9 +169,9 @@ export async function eventually<Answer>(
     }
     // A question that starts a program must not keep a core busy that the answer waits for.
     const tookMs = performance.now() - askedMs
-    const restMs = Math.max(pauseMs, Math.min(500, 2 * tookMs))
+    const restMs = Math.max(pauseMs, Math.min(1_000, 4 * tookMs))
     await new Promise((resolve) => setTimeout(resolve, restMs))
-    pauseMs = Math.min(200, pauseMs * 2)
+    pauseMs = Math.min(300, pauseMs * 2)
   }
 }
 

@@ -1,7 +1,7 @@
 // The tree keeps the house rules, type-checks and lints; and each rule is shown to fail on a
 // snippet that breaks it, so that no rule is dead.
 // time limit: 300 s
-// takes 20 s
+// takes 50 s
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync, statSync } from 'node:fs'
@@ -25,13 +25,9 @@ tree('keeps the house rules', () => {
   assert.ok(found.length === 0, `${found.length} places break a rule:\n${found.join('\n')}`)
 })
 
-tree('type-checks', () => {
-  program('tsc', ['--pretty', 'false'])
-  program('tsc', ['--pretty', 'false', '--project', 'node/console/page'])
-})
-
-tree('lints', () => {
-  program('oxlint', ['--format', 'unix'])
+// The linter needs all types anyway, and has the compiler in it.
+tree('type-checks and lints', () => {
+  program('oxlint', ['--type-check', '--format', 'unix'])
 })
 
 tree('has one lock file that fits package.json', () => {

@@ -1,5 +1,6 @@
 // Runs the commands against a real node in its own process: a site is made, started, given a job,
 // queried, audited and stopped.
+// takes 30 s
 
 import type { ChildProcess } from 'node:child_process'
 import { spawn } from 'node:child_process'

@@ -1,7 +1,7 @@
 // An allocation among real sites that give one another no credit at all: it is spent under a quorum
 // of witnesses, at a host that replays the payer's log, and not while the quorum is away.
 // whole check only
-// takes 70 s
+// takes 150 s
 
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,6 @@
 // A member that does not keep the rules: a process with the keys of a real site says what a test
 // says. All of it changes counters at most, and the others go on working.
+// takes 18 s
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,6 @@
 // Two sites on public addresses, without IPv4, as `gridnode init` sets them up. Each tells where it
 // is, and they meet again when both have been away and the clock of one is two hours behind.
+// takes 14 s
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -48,11 +48,16 @@ interface Walk {
 
 let walks = 0
 
-/** Every task notes outside that it ran, and gives its input back. */
-async function beginWalk(from: Site = home()): Promise<Walk> {
+/**
+ * Every task notes outside that it ran, and gives its input back.
+ *
+ * @param points where somebody is killed; only a transfer that is to be cut needs several chunks
+ */
+async function beginWalk(points?: readonly string[], from: Site = home()): Promise<Walk> {
   const own = join(folder, String(walks++))
   const side = join(own, 'side')
-  const input = randomBytes(12 * 2 ** 20)
+  const isLarge = points?.some((point) => point.endsWith('on their way')) ?? true
+  const input = randomBytes(isLarge ? 12 * 2 ** 20 : 300_000)
   mkdirSync(own)
   writeFileSync(join(own, 'input'), input)
   const job = await submit(from, {
@@ -153,7 +158,7 @@ const names = Object.keys(points)
 for (const [index, first] of sampled([...names.entries()], 4)) {
   const second = names[Math.min(index + 1, names.length - 1)]!
   t(`the home is killed when ${first}, a host when ${second}`, async () => {
-    const walk = await beginWalk()
+    const walk = await beginWalk([first, second])
     await points[first]!(walk)
     await killAndStart([home()])
     await points[second]!(walk)
@@ -164,7 +169,7 @@ for (const [index, first] of sampled([...names.entries()], 4)) {
 
 for (const where of ['contracts are awarded', 'tasks run', 'results are on their way']) {
   t.slow(`everybody is killed when ${where}`, async () => {
-    const walk = await beginWalk()
+    const walk = await beginWalk([where])
     await points[where]!(walk)
     await killAndStart(federation.sites)
     await endWalk(walk)
@@ -209,7 +214,7 @@ echo "$$ ends" >>${side}
 t.slow('killed at random moments, again and again', async () => {
   const chance = random(seed, 'moments')
   for (let round = 0; round < rounds; round++) {
-    const walks = [await beginWalk(), await beginWalk(federation.site('b.example'))]
+    const walks = [await beginWalk(), await beginWalk([], federation.site('b.example'))]
     const kills = chance.between(1, 4)
     for (let kill = 0; kill < kills; kill++) {
       const first = chance.int(3)

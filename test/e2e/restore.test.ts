@@ -141,7 +141,7 @@ t('a lost database is built again from the export of the peer', async () => {
   await booksHold(federation)
 })
 
-t('new keys after a theft: what was said stays true, new work is paid', async () => {
+t.slow('new keys after a theft: what was said stays true, new work is paid', async () => {
   await host().stop()
   const rotated = await gridnode('ledger', 'rotate', '--dir', host().directory)
   assert.equal(rotated.code, 0, rotated.err)
@@ -157,7 +157,7 @@ t('new keys after a theft: what was said stays true, new work is paid', async ()
   assert.equal(BigInt(total.amount), await balance(host()))
 })
 
-t('a copy that was made while the site ran comes up at another place', async (ctx) => {
+t.slow('a copy that was made while the site ran comes up at another place', async (ctx) => {
   const [copy, moved] = [join(folder, 'copy'), join(folder, 'moved')]
   const work = paidWork()
   const copied = await gridnode('backup', copy, '--dir', host().directory)

@@ -116,7 +116,7 @@ t('[LATE-2] what no site can do in time is refused, or ends as soon as that is c
   await ended(home(), others)
 })
 
-t('an operator whom the home names acts from another site, and is recorded', async () => {
+t.slow('an operator whom the home names acts from another site, and is recorded', async () => {
   const job = await submit('sleep 800', '--hold', '--sites', 'b.example')
   const asked = ['release', '--operator', `${job}@a.example`]
   const stranger = await gridnode(site('c'), asked, 'eve')
@@ -203,7 +203,7 @@ t('requeued, a task begins anew; moved, it begins elsewhere; what ran is paid', 
   await booksHold(federation)
 })
 
-t('a host killed while it is asked does it once it is back', async () => {
+t.slow('a host killed while it is asked does it once it is back', async () => {
   const go = join(folder, 'go')
   const script = `while [ ! -e ${go} ]; do sleep 0.25; done; exit 4`
   const job = await submit(script, '--sites', 'b.example')

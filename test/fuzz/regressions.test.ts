@@ -1,4 +1,5 @@
 // What fuzzing has found, each as the smallest input that showed it.
+// takes 10 s
 
 import { parseEnd, parseTimes } from '../../node/scheduler/processes/task-records.ts'
 import { encode } from '../../protocol/base/encoding.ts'

@@ -1,5 +1,6 @@
 // Scripts of Slurm that start several processes, at a site with Slurm: srun and mpirun start as
 // many as under plain sbatch, with as many cores, on one node and on several.
+// takes 15 s
 
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

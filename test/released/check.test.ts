@@ -3,7 +3,7 @@
 // lie in a folder `shared` beside the checkout, where no commit can change them. Without it the
 // released program itself says what it offers, and leaves data in federation.test.ts.
 // whole check only
-// takes 20 s
+// takes 60 s
 // time limit: 1800 s
 
 import { execFile } from 'node:child_process'
@@ -32,7 +32,7 @@ if (existsSync(check) || !inCi) {
   }, { timeoutSeconds: 1_700 })
 }
 
-for (const version of released) {
+for (const version of existsSync(check) ? [] : released) {
   t(`has each command and option of version ${version.name}`, async (ctx) => {
     const [before, now] = [await optionsOf(programOf(ctx, version)), await optionsOf(program)]
     assert.ok(before.includes('submit --array') && before.includes('status -a'), before.join())

@@ -2,7 +2,7 @@
 // jobs on credit and on allocations, and agree on the books, which both find in order. A site is
 // upgraded while a job runs there: today's program finds what the earlier one has stored.
 // whole check only
-// takes 40 s
+// takes 100 s
 // time limit: 1800 s
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'

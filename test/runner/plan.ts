@@ -11,8 +11,10 @@ import { join } from 'node:path'
 const limitSecondsDefault = 1_800
 const headLines = 20
 /** Small files of these folders share processes: loading the modules costs more than the tests. */
-const shared =
-  /^test\/(protocol\/(base|rules|scripts|books)|node\/(ledger|staging|store)|attacks)\//
+const shared = new RegExp(`^test/(${[
+  'protocol/(base|rules|scripts|books|machine)', 'attacks', 'cli/(books|commands|compat|submit)',
+  'node/(ledger|staging|store|local|console|config|http)',
+].join('|')})/`)
 const sharedMax = 12
 
 /** What one process runs: one file, or several small ones of a folder. */

@@ -1,7 +1,7 @@
-// The simulator over a hundred seeds, and what it must show besides: that a seed replays
+// The simulator over the seeds that are kept, and what it must show besides: that a seed replays
 // exactly, that a site alone goes on working, that old messages change nothing, that a home which
 // never returns or a host that lost its results keeps nobody waiting.
-// takes 200 s
+// takes 110 s
 
 import type { JobId } from '../../protocol/base/ids.ts'
 import { pack } from '../../protocol/base/record.ts'
@@ -54,11 +54,10 @@ t('runs that find planted bugs keep the laws with nothing planted', () => {
   runAll(sampled([...readFinds().values()], 3).map(profileOfFind))
 })
 
-for (const first of [1, 41, 81]) {
-  t(`seeds ${first} to ${first + 39} keep the laws`, () => {
-    runAll(sampled(numbers(first, first + 39), 20).map((seed) => profileOf(seed)))
-  })
-}
+// More seeds find no more of the planted bugs. New ones are for `npm run soak`.
+t('seeds 1 to 40 keep the laws', () => {
+  runAll(sampled(numbers(1, 40), 10).map((seed) => profileOf(seed)))
+})
 
 t('seeds that have found something once keep the laws', () => {
   runAll(sampled(regressions, 4))

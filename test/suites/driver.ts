@@ -21,11 +21,12 @@ import {
 export function driverSuite(
   name: string,
   prepare: (ctx: Context) => Promise<DriverRig>,
-  { outages }: { readonly outages: boolean },
+  { outages, isSlow = false }: { readonly outages: boolean; readonly isSlow?: boolean },
 ): Suite {
   const t = suite(name)
   const test = (what: string, body: (rig: DriverRig, driver: Driver) => Promise<void>): void => {
-    t(what, async (ctx) => {
+    const add = isSlow ? t.slow : t
+    add(what, async (ctx) => {
       const rig = await prepare(ctx)
       const driver = await rig.open()
       ctx.after(() => driver.stop())

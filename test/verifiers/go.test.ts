@@ -1,5 +1,6 @@
 // Ledgers verified by Go's own packages for transparency logs (test/verifiers/go): the vectors,
 // fresh exports, and every kind of tampering.
+// takes 10 s
 
 import { join } from 'node:path'
 import { assert, suite } from '../harness.ts'

@@ -1,5 +1,6 @@
 // Tests that the audit on several threads, with ended records on the disk, has the same result as
 // on one thread with all in memory, and that it can be interrupted.
+// takes 10 s
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -169,7 +169,7 @@ t('random changes to crafted signatures never part us from noble', () => {
   }), { numRuns: 60 })
 })
 
-t('more keys than the cache holds change no answer', () => {
+t.slow('more keys than the cache holds change no answer', () => {
   const key = keyPairFromSeed(sha256('a key'))
   const message = Buffer.from('a message')
   const signature = sign(key, message)

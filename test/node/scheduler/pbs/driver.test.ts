@@ -53,6 +53,7 @@ t('holds an array as a whole, and says so when only a part is meant', async (ctx
 })
 
 driverSuite('driver: openpbs', (ctx) => prepare(ctx, true), { outages: true })
-driverSuite('driver: openpbs without history', (ctx) => prepare(ctx, false), { outages: true })
+driverSuite('driver: openpbs without history', (ctx) => prepare(ctx, false),
+  { outages: true, isSlow: true })
 
 pointedAt('GRIDNODE_TEST_PBS', pbsDialect, { holdsOnlyWhole: true })

@@ -2,7 +2,7 @@
 // direction delivers in order, but as late as it likes. Whatever one's own log allows the other's
 // must take, and when all has arrived both have the same books.
 
-import { assert, suite } from '../../../harness.ts'
+import { assert, isQuick, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 import type { Sid } from '../../../../protocol/base/ids.ts'
 import { compareBytes } from '../../../../protocol/base/ids.ts'
@@ -356,7 +356,7 @@ function drain(pair: Pair): void {
 
 t('what one log lets its site say, the other takes; in the end both have the same books', () => {
   always(fc.property(fc.nat(), (seed) => void walk(seed, 500)), {
-    numRuns: 40, endOnFailure: true,
+    numRuns: isQuick ? 10 : 40, endOnFailure: true,
   })
 })
 
