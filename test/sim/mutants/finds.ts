@@ -5,6 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Overrides, Profile } from '../profile.ts'
 import { profileOf } from '../profile.ts'
+import { run } from '../run.ts'
 
 export interface Find extends Pick<Overrides, 'kind'> {
   readonly seed: number
@@ -16,6 +17,24 @@ const path = join(import.meta.dirname, 'finds.json')
 
 export function profileOfFind({ seed, ...overrides }: Find): Profile {
   return { ...profileOf(seed, overrides), restMinutes }
+}
+
+const sound = new Map<string, boolean>()
+
+/** A run that fails with nothing planted finds nothing. */
+export function isSound(find: Find): boolean {
+  const name = JSON.stringify(find)
+  let known = sound.get(name)
+  if (known === undefined) {
+    try {
+      run(profileOfFind(find))
+      known = true
+    } catch {
+      known = false
+    }
+    sound.set(name, known)
+  }
+  return known
 }
 
 export function readFinds(): Map<string, Find> {

@@ -11,10 +11,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { kindNames } from '../profile.ts'
-import { run } from '../run.ts'
 import { openBundler } from './bundle.ts'
 import type { Find } from './finds.ts'
-import { profileOfFind, readFinds, writeFinds } from './finds.ts'
+import { isSound, readFinds, writeFinds } from './finds.ts'
 import type { Word } from './hunt.ts'
 import { hunt } from './hunt.ts'
 import { mutants } from './planted.ts'
@@ -33,24 +32,6 @@ const wanted = mutants.filter(({ name }) =>
 const kinds = values.kinds?.split(',') ?? kindNames
 const drawn: readonly Find[] = Array.from({ length: Number(values.seeds) }, (_, at) => at + 1)
   .flatMap((seed) => kinds.map((kind) => ({ seed, kind })))
-
-/** A run that fails with nothing planted finds nothing. */
-const sound = new Map<string, boolean>()
-
-function isSound(find: Find): boolean {
-  const name = JSON.stringify(find)
-  let known = sound.get(name)
-  if (known === undefined) {
-    try {
-      run(profileOfFind(find))
-      known = true
-    } catch {
-      known = false
-    }
-    sound.set(name, known)
-  }
-  return known
-}
 
 async function shortest(simulator: string, runs: readonly Find[]): Promise<Word | undefined> {
   const found = await hunt(simulator, runs)

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { assert, sampled, suite } from '../../harness.ts'
 import { openBundler } from './bundle.ts'
 import type { Bundler } from './bundle.ts'
-import { readFinds } from './finds.ts'
+import { isSound, readFinds } from './finds.ts'
 import { hunt } from './hunt.ts'
 import { edited, mutants } from './planted.ts'
 
@@ -22,13 +22,10 @@ t.before(async ({ after, tmp }) => {
   after(() => bundler.close())
 })
 
-/** Found by one run in a hundred, and by another one after each change of the core. */
-const rare = ['deliver-before-heard']
-
 t('have a name each, and a run that finds them', () => {
   const names = mutants.map(({ name }) => name)
   assert.equal(new Set(names).size, names.length)
-  assert.equal(names.filter((name) => !finds.has(name) && !rare.includes(name)), [])
+  assert.equal(names.filter((name) => !finds.has(name)), [])
 })
 
 t('a change that does not fit the source is an error', () => {
@@ -44,13 +41,15 @@ t('every planted change fits the sources', () => {
   }
 })
 
-for (const mutant of sampled(mutants.filter(({ name }) => finds.has(name)), 3)) {
+for (const mutant of sampled(mutants, 4)) {
   t(`${mutant.name} is found`, async () => {
     const simulator = await bundler.bundle(mutant)
     const known = finds.get(mutant.name)!
     // A change of the core gives each seed another run: then one of its neighbours finds the bug.
     const others = Array.from({ length: neighbours }, (_, at) => ({ ...known, seed: at + 1 }))
-    for (const run of [known, ...others]) if (await hunt(simulator, [run])) return
-    assert.fail(`nothing noticed that ${mutant.says}`)
+    if (await hunt(simulator, [known])) return
+    for (const run of others) if (await hunt(simulator, [run]) && isSound(run)) return
+    assert.fail(`nothing noticed that ${mutant.says}; look for a run: node test/sim/mutants/main.ts `
+      + `${mutant.name} --seeds 200`)
   })
 }
