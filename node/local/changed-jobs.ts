@@ -17,8 +17,8 @@ const othersLooks = 5
 const turnMs = 400
 const turnsMax = 25
 
-/** When the next page may be told. */
-const nextTurns = new WeakMap<Parts['watchers'], number>()
+/** When the next page may be told. Owners of what has changed wait for no other page. */
+const nextTurns = new WeakMap<Parts['watchers'], { own: number; others: number }>()
 
 type Clock = Pick<typeof systemClock, 'deadline' | 'sleep' | 'monotonicMs'>
 
@@ -32,22 +32,27 @@ export async function nextChanges(
   signal: AbortSignal, clock: Clock = systemClock,
 ): Promise<ChangesAnswer> {
   const soon = AbortSignal.any([signal, clock.deadline(waitSeconds * 1_000)])
+  const endMs = clock.monotonicMs() + waitSeconds * 1_000
   if (waitSeconds > 0 && since === placeNow(parts)) await parts.watchers.nextChange(soon)
   const mayWait = (): boolean => waitSeconds > 0 && !soon.aborted
-  for (let look = 0; look < othersLooks && mayWait(); look++) {
-    if (changedJobs(parts, since, viewer)?.own.length !== 0) break
+  const isConcerned = (): boolean => changedJobs(parts, since, viewer)?.own.length !== 0
+  for (let look = 0; look < othersLooks && mayWait() && !isConcerned(); look++) {
     await clock.sleep(lookMs)
   }
-  if (mayWait()) await ownTurn(parts, clock)
+  const now = clock.monotonicMs()
+  const turn = !mayWait() ? now
+    : Math.min(endMs, takeTurn(parts, isConcerned() ? 'own' : 'others', now))
+  if (turn > now) await clock.sleep(turn - now)
   const jobs = changedJobs(parts, since, viewer)
   return { at: placeNow(parts), ...(jobs && { jobs }) }
 }
 
-async function ownTurn({ watchers }: Parts, clock: Clock): Promise<void> {
-  const now = clock.monotonicMs()
-  const inMs = Math.min(turnsMax * turnMs, Math.max(0, (nextTurns.get(watchers) ?? now) - now))
-  nextTurns.set(watchers, now + inMs + turnMs)
-  if (inMs > 0) await clock.sleep(inMs)
+/** Gives when it is. */
+function takeTurn({ watchers }: Parts, line: 'own' | 'others', now: number): number {
+  const next = nextTurns.get(watchers) ?? { own: now, others: now }
+  const turn = Math.min(now + turnsMax * turnMs, Math.max(now, next[line]))
+  nextTurns.set(watchers, { ...next, [line]: turn + turnMs })
+  return turn
 }
 
 /** The place of now among all changes. It is another one when the node has started again. */

@@ -42,17 +42,22 @@ t('own jobs are told of at once, those of others after a while', async () => {
   assert.equal(unseen.jobs, { own: ['of ada'], others: [] })
 })
 
-t('pages that ask at once are told one after the other, each within ten seconds', async () => {
+t('pages that ask at once are told in turn, and owners wait for no others', async () => {
   const { parts, change } = scene()
   change('of ada')
-  const viewer = { user: 'ada', key: 'ada', others: 'summary', isAdmin: false } as Viewer
   const { signal } = new AbortController()
-  const waitsMs: number[] = []
-  await Promise.all(Array.from({ length: 40 }, () =>
-    nextChanges(parts, { since: '7.0', waitSeconds: 25, viewer }, signal, {
-      deadline: () => signal, monotonicMs: () => 0, sleep: async (ms) => void waitsMs.push(ms),
-    })))
-  assert.equal([waitsMs.length, ...waitsMs.slice(0, 2), waitsMs.at(-1)], [39, 400, 800, 10_000])
+  const waitOf = async (key: string, waitSeconds = 25): Promise<number> => {
+    const viewer = { user: key, key, others: 'summary', isAdmin: false } as Viewer
+    let waitedMs = 0
+    await nextChanges(parts, { since: '7.0', waitSeconds, viewer }, signal, {
+      deadline: () => signal, monotonicMs: () => 0, sleep: async (ms) => void (waitedMs += ms),
+    })
+    return waitedMs
+  }
+  const others = await Promise.all(Array.from({ length: 40 }, () => waitOf('bob')))
+  assert.equal([others[0], others[1], others[39]], [5_000, 5_400, 15_000])
+  const own = await Promise.all([25, 25, 25, 1].map((seconds) => waitOf('ada', seconds)))
+  assert.equal(own, [0, 400, 800, 1_000])
 })
 
 t('a page that knows too little asks for everything', async () => {

@@ -11,7 +11,7 @@ const atOnce = 4
 const smallBytesMax = 64 * 1024
 const groupFilesMax = 256
 const groupBytesMax = 2 * 1024 * 1024
-/** So much of small files stays in memory: to send it is then ten times as quick. */
+/** So much of small files stays in memory, because to open each again takes a browser long. */
 const keptBytesMax = 64 * 1024 * 1024
 
 /** Where the bytes of a hash are. */
