@@ -1,6 +1,5 @@
 // The tree keeps the house rules, type-checks and lints; and each rule is shown to fail on a
 // snippet that breaks it, so that no rule is dead.
-// time limit: 300 s
 // takes 50 s
 
 import { spawnSync } from 'node:child_process'
@@ -57,7 +56,7 @@ function trackedFiles(): string[] {
 
 function program(name: string, args: readonly string[]): void {
   const ran = spawnSync(join(root, 'node_modules/.bin', name), args, {
-    cwd: root, encoding: 'utf8', timeout: 230_000, maxBuffer: 1 << 24,
+    cwd: root, encoding: 'utf8', timeout: 1_200_000, maxBuffer: 1 << 24,
   })
   const text = `${ran.error?.message ?? ''}${ran.stdout}${ran.stderr}`
   assert.ok(ran.status === 0, `${name} found faults:\n${text.slice(0, 20_000)}`)

@@ -36,7 +36,7 @@ t.before(async (ctx) => {
       ...(installed && { 'scheduler.sandbox_show': JSON.stringify([installed]) }),
     },
   })
-}, { timeoutSeconds: 300 })
+})
 
 function place(name: string): Place {
   const at = openPlace(folder, name, { node: federation.sites[0]!.directory, flavour: 'slurm' })
@@ -73,7 +73,7 @@ t('Nextflow: each task links its inputs from the directories of others', async (
   } })
   const finish = async (here: Place): Promise<void> => {
     const file = join(here.directory, '.exitcode')
-    const code = await eventually(() => readFileSync(file, 'utf8'), { timeoutSeconds: 240 })
+    const code = await eventually(() => readFileSync(file, 'utf8'))
     assert.equal([code, readFileSync(join(here.directory, '.command.err'), 'utf8')], ['0', ''])
   }
   const parts = ['a', 'b'].map((site, number) => task(top, `${site}1/0f3c${site}`, [input],

@@ -49,7 +49,7 @@ for (const mutant of sampled(mutants, 4)) {
     const others = Array.from({ length: neighbours }, (_, at) => ({ ...known, seed: at + 1 }))
     if (await hunt(simulator, [known])) return
     for (const run of others) if (await hunt(simulator, [run]) && isSound(run)) return
-    assert.fail(`nothing noticed that ${mutant.says}; look for a run: node test/sim/mutants/main.ts `
-      + `${mutant.name} --seeds 200`)
+    assert.fail(`nothing noticed that ${mutant.says}; look for a run: `
+      + `node test/sim/mutants/main.ts ${mutant.name} --seeds 200`)
   })
 }

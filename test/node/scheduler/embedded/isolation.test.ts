@@ -19,8 +19,10 @@ import type { Context } from '../../../harness.ts'
 import { assert, eventually, suite } from '../../../harness.ts'
 
 const never = new AbortController().signal
+/** The kernel counts all processes of an account, so no other test may have this one. */
+const uid = 70_000_000 + process.pid
 const nobody: LocalAccount = {
-  name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/nonexistent',
+  name: 'nobody', uid, gid: 65_534, groups: [65_534], home: '/nonexistent',
 }
 const processesMax = 100
 const bombsMost = 1_023
@@ -120,7 +122,7 @@ async function runByNobody(
     return path
   })
   const node = spawn('setpriv', [
-    '--reuid=65534', '--regid=65534', '--clear-groups', process.execPath,
+    `--reuid=${uid}`, '--regid=65534', '--clear-groups', process.execPath,
     join(import.meta.dirname, 'embedded-owner.ts'), ...files,
   ], { stdio: ['ignore', 'ignore', 'inherit'] })
   ctx.after(() => node.kill('SIGKILL'))
