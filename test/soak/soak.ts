@@ -101,7 +101,8 @@ async function runOnce(
 ): Promise<Ended> {
   const folder = join(root, '.cache/soak')
   mkdirSync(folder, { recursive: true })
-  const log = join(folder, `${name}.txt`)
+  // Another soak in this checkout may have the same seed.
+  const log = join(folder, `${name}-${process.pid}.txt`)
   const output = openSync(log, 'w')
   const child = spawn(process.execPath, run.args, {
     cwd: root, detached: true, stdio: ['ignore', output, output],
