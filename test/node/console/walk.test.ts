@@ -77,10 +77,15 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
       }
     }`)
   page.on('console', (message) => wrong.push(message.text()))
+  const late = await (await openChromium(ctx)).newPage()
   const link = await openConsole(ctx, site!, folder, [])
   await page.goto(link)
   await page.waitForSelector('table')
   assert.ok(!page.url().includes('in='), 'the code has left the address bar')
+  // The same link in a browser without a key, before the site has forgotten it.
+  await late.goto(link)
+  await late.waitForSelector('text=this link was used')
+  assert.match(await late.innerText('main'), 'gridnode open')
   await measureFirstPage(page)
   await findsPlantedFaults(page)
   await hasNoFaults(page)
@@ -271,12 +276,6 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   assert.equal(Object.fromEntries(owed), { 'b.example': atB + last, 'c.example': atC },
     'the ledger has what the jobs have cost')
 
-  // The same link in a browser without a key.
-  const again = await openChromium(ctx)
-  const late = await again.newPage()
-  await late.goto(link)
-  await late.waitForSelector('text=this link was used')
-  assert.match(await late.innerText('main'), 'gridnode open')
   await isClosedToOthers(ctx, late, link)
   await late.goto(await openConsole(ctx, site!, folder, []))
   await late.waitForSelector('table')
