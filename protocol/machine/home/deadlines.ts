@@ -4,6 +4,7 @@
 // Invariant: a task that runs is never ended. So a task is first held at its host, and taken back
 // when the host has reported it as held: one that has started meanwhile runs on.
 
+import { clip } from '../../base/clip.ts'
 import type { JobId, SiteName } from '../../base/ids.ts'
 import { compareBytes } from '../../base/ids.ts'
 import { momentText } from '../../base/iso-time.ts'
@@ -172,6 +173,12 @@ function missedText(
   }
   if (!fastest) return `${what}: no site that fits is known`
   const { site, speedPermille } = fastest
+  // More time is of no use where something else, such as the budget, kept the job from the site.
+  const entry = auction?.entries[site]
+  if ((entry?.kind === 'unfit' && entry.reason !== 'not_shortlisted')
+    || (entry?.kind === 'refused' && entry.reason !== 'busy')) {
+    return clip(`${what}: ${site}, the fastest, could not take it: ${entry.detail}`, 400)
+  }
   const run = runText(times, speedPermille)
   return `${what}: no site had room in time; ${site}, the fastest, may need ${run}`
 }

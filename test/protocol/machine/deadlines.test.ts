@@ -3,6 +3,7 @@
 
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
+import { microcredits } from '../../../protocol/base/units.ts'
 import type { Answer, Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { auctionKey } from '../../../protocol/machine/model/tables.ts'
@@ -158,6 +159,15 @@ t('[LATE-2] waiting tasks end when no site could do them in time, not at the dea
   const { state, note } = jobOf(home, job)
   assert.equal(state.kind === 'ended' ? state.how : state.kind, 'expired')
   assert.match(note, 'cannot be done by 2025-06-15 15:21:40Z: ')
+})
+
+t('[LATE-2] a job that lacked money and not room says so when its time is over', () => {
+  const [world, home, fast] = sites()
+  const job = away({ sites: [fast.name], tasks: '0', array: 0, budget: microcredits(1n) })
+  submit(world, home, job, { deadline_ms: startMs + 15 * minute })
+  pass(world, 10 * minute)
+  assert.equal(jobOf(home, job).note, 'cannot be done by 2025-06-15 15:21:40Z: site-b.example, ' +
+    'the fastest, could not take it: one task may cost 0.601 cr, the budget has 0.000001 cr left')
 })
 
 t('a deadline can be given, moved and taken back later', () => {
