@@ -40,12 +40,17 @@ export function parseCredits(text: string): Microcredits | undefined {
   return (whole + BigInt((match[2] ?? '').padEnd(6, '0'))) as Microcredits
 }
 
-/** Credits as a person reads them: at least two decimals, no more than needed. */
-export function formatCredits(amount: bigint): string {
+/** Credits with all six decimals and no unit, as programs read them. */
+export function decimalCredits(amount: bigint): string {
   const sign = amount < 0n ? '-' : ''
   const value = amount < 0n ? -amount : amount
   const fraction = String(value % microcreditsPerCredit).padStart(6, '0')
-  return `${sign}${value / microcreditsPerCredit}.${fraction.replace(/0{1,4}$/, '')} cr`
+  return `${sign}${value / microcreditsPerCredit}.${fraction}`
+}
+
+/** Credits as a person reads them: at least two decimals, no more than needed. */
+export function formatCredits(amount: bigint): string {
+  return `${decimalCredits(amount).replace(/0{1,4}$/, '')} cr`
 }
 
 /** A factor in thousandths, as a person reads it: at least two decimals, no more than needed. */

@@ -1,5 +1,6 @@
 // A report as a file for spreadsheets: the rows of the answer, without one for the total.
 
+import { decimalCredits } from '../base/units.ts'
 import type { Cell, CsvForm } from './csv.ts'
 import { csvText } from './csv.ts'
 
@@ -26,7 +27,7 @@ export function reportCsv({ by, rows }: SentReport, form?: CsvForm): string {
       'gpu_hours', 'waited_hours'],
     rows.map((row): Cell[] => [
       ...row.of, row.tasks, row.failed, { decimal: hoursText(row.coreSeconds, 4) },
-      { decimal: hoursText(row.gibSeconds, 4) }, { decimal: sixPlaces(row.amount) },
+      { decimal: hoursText(row.gibSeconds, 4) }, { decimal: decimalCredits(BigInt(row.amount)) },
       row.jobs, ...[row.cpuSeconds, row.gpuSeconds, row.waitedSeconds].map((seconds = 0) =>
         ({ decimal: hoursText(seconds, 4) })),
     ]),
@@ -36,10 +37,4 @@ export function reportCsv({ by, rows }: SentReport, form?: CsvForm): string {
 
 export function hoursText(seconds: number, places: number): string {
   return (seconds / 3_600).toFixed(places)
-}
-
-/** A decimal string of microcredits as credits. */
-function sixPlaces(amount: string): string {
-  const digits = amount.padStart(7, '0')
-  return `${digits.slice(0, -6)}.${digits.slice(-6)}`
 }

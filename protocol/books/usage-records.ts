@@ -8,7 +8,7 @@ import { sha256Hex } from '../base/crypto.ts'
 import { encode } from '../base/encoding.ts'
 import { dateTimeText, monthAfter, monthStart } from '../base/months.ts'
 import type { Microcredits } from '../base/units.ts'
-import { microcreditsPerCredit } from '../base/units.ts'
+import { decimalCredits } from '../base/units.ts'
 import type { RunTimes } from '../rules/jobs/run.ts'
 import type { Usage } from '../rules/ledger/statement.ts'
 import type { InvoiceRun } from './invoice.ts'
@@ -147,10 +147,4 @@ function named(name: string, text: string | undefined): MarkupElement | undefine
 /** xsd:duration */
 function seconds(count: number): string {
   return `PT${count}S`
-}
-
-/** xsd:decimal, all six places. */
-function decimalCredits(amount: bigint): string {
-  const fraction = String(amount % microcreditsPerCredit).padStart(6, '0')
-  return `${amount / microcreditsPerCredit}.${fraction}`
 }

@@ -2,7 +2,7 @@
 // malformed, and who gains by every rounding.
 
 import {
-  divUp, formatBytes, formatCredits, formatDuration, microcredits, microcreditsMax,
+  decimalCredits, divUp, formatBytes, formatCredits, formatDuration, microcredits, microcreditsMax,
   microcreditsPerCredit, mulDivDown, mulDivUp, parseAmount, parseBytes, parseCredits,
   parseDurationSeconds, zeroMicrocredits,
 } from '../../../protocol/base/units.ts'
@@ -70,6 +70,7 @@ t('credits are shown to the last microcredit, with two to six decimals', () => {
     [-1n, '-0.000001 cr'], [microcreditsMax, '9223372036854.775807 cr'],
   ]
   for (const [value, text] of shown) assert.equal(formatCredits(value), text)
+  assert.equal([0n, 7n, -1_500_000n].map(decimalCredits), ['0.000000', '0.000007', '-1.500000'])
   for (let round = 0; round < 2_000; round++) {
     const value = bigUpTo(59)
     const text = formatCredits(value)

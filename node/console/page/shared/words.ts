@@ -1,7 +1,7 @@
 // How the page words numbers, times and states: as the command line does, by the reader's clock.
 
 import type { JobStateName, TaskRow } from '../../../http/api/jobs.ts'
-import { formatCredits, formatDuration } from '../../../../protocol/base/units.ts'
+import { decimalCredits, formatCredits, formatDuration } from '../../../../protocol/base/units.ts'
 
 export type State = JobStateName | TaskRow['state']
 
@@ -32,8 +32,7 @@ export function hundredths(amount: string): string {
 
 /** `1,204.244666`: all that the ledger has, and the point under the point. */
 export function millionths(amount: string): string {
-  const digits = amount.padStart(7, '0')
-  return `${grouped(Number(digits.slice(0, -6)))}.${digits.slice(-6)}`
+  return decimalCredits(BigInt(amount)).replace(/\d+/, (whole) => grouped(Number(whole)))
 }
 
 /** `20` of 19.7 credits, `0.023` of 0.0234: of what nobody knows better. */
