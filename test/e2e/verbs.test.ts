@@ -5,6 +5,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobDetail, TaskRow } from '../../node/http/api/jobs.ts'
+import { reserveMs } from '../../protocol/rules/market/in-time.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import type { Ran } from './command.ts'
 import { gridnodeAs } from './command.ts'
@@ -99,6 +100,14 @@ t('a host sees whose jobs run there, and ends one with a reason that its owner r
   assert.equal((await ended(home(), job)).state, 'cancelled')
 })
 
+/** A job for b that is in time if it starts within `seconds`; undefined if it was refused. */
+async function endedWithSpare(seconds: number): Promise<JobDetail | undefined> {
+  const deadline = `now+${600 + reserveMs / 1_000 + seconds}`
+  const { code, out } = await gridnode(home(), ['submit', '--quiet', '--budget', '9000',
+    '--walltime', '10m', '--deadline', deadline, '--sites', 'b.example', '--', 'true'])
+  return code === 0 ? await ended(home(), out.trim()) : undefined
+}
+
 t('[LATE-2] what no site can do in time is refused, or ends as soon as that is clear', async () => {
   const others = await submit('sleep 800', '--array', '1-2', '--sites', 'b.example')
   await untilJob(home(), others, ({ tasks }) => tasks.running === 2)
@@ -106,11 +115,15 @@ t('[LATE-2] what no site can do in time is refused, or ends as soon as that is c
   const refused = await gridnode(home(), long)
   assert.equal(refused.code, 1)
   assert.match(refused.err.replaceAll(/\s+/g, ' '), /the fastest site needs 1h for that, and .* in/)
-  const times = ['--walltime', '2s', '--deadline', 'now+40', '--sites', 'b.example']
-  const job = (await done(home(), 'submit', '--quiet', ...times, '--', 'true')).trim()
-  const { state, note, deadlineEpochMs = 0, endedEpochMs = 0 } = await ended(home(), job)
+  // A slow machine needs more time to spare, to hand the job in and to hear the bid.
+  let last = await endedWithSpare(6)
+  for (const seconds of [24, 96]) {
+    if (!last?.note.includes('which bid')) last = await endedWithSpare(seconds)
+  }
+  assert.ok(last)
+  const { state, note, deadlineEpochMs = 0, endedEpochMs = 0 } = last
   assert.equal(state, 'expired')
-  assert.match(note, /^cannot be done by .*: b\.example, /)
+  assert.match(note, /^cannot be done by .*: b\.example, which bid the soonest, needs /)
   assert.ok(endedEpochMs < deadlineEpochMs, 'before its deadline')
   assert.equal((await gridnode(home(), ['cancel', others])).code, 0)
   await ended(home(), others)

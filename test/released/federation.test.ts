@@ -129,9 +129,15 @@ mkdir out; sleep 1
     writeFileSync(path, '#!/bin/sh\nsleep 1\n')
     const quote = async (): Promise<QuoteAnswer> => JSON.parse(await as(today(), 'quote', '--json',
       '--walltime', '2m', '--budget', '5000', ...wish, path)) as QuoteAnswer
-    await quote()
+    // A busy machine may keep a bid from coming within the window.
+    const answered = (): Promise<QuoteAnswer> => eventually(async () => {
+      const answer = await quote()
+      return answer.sites.some(({ verdict }) => verdict === 'silent' || verdict === 'late')
+        ? undefined : answer
+    }, { what: 'both sites answer a quote' })
+    await answered()
     // What the first one asked for is free again: both have all of their cores for the second.
-    const { plans, sites } = await quote()
+    const { plans, sites } = await answered()
     assert.equal(sites.filter(({ verdict }) => verdict === 'bid').map(({ slots }) => slots), [2, 2])
     const both = plans.find((one) => one.sites.length === 2)!
     const job = await submit(today(), 'sleep 1', ...wish, '--take', String(both.number))

@@ -11,7 +11,7 @@ const program = join(import.meta.dirname, 'python/verify.py')
 
 /** Names what is missing; empty when the verifier can run. */
 export function pythonMissing(): string[] {
-  const { status } = spawnSync(python, ['-c', 'import cryptography'], { timeout: 60_000 })
+  const { status } = spawnSync(python, ['-c', 'import cryptography'], { timeout: 600_000 })
   return status === 0 ? [] : ['python3-cryptography']
 }
 

@@ -137,17 +137,20 @@ t('leaves no process when the one that asked is killed', async (ctx) => {
   const module = join(import.meta.dirname, '../../../../node/scheduler/processes/starter.ts')
   const script = `const { openStarter } = await import('${module}')
     const starter = openStarter()
-    await starter.run(['true'], { timeoutMs: 60_000 })
-    const command = ['sh', '-c', 'echo $$ $PPID >pid; sleep 1000']
-    starter.run(command, { timeoutMs: 3_000, cwd: process.cwd() })`
+    await starter.run(['true'], { timeoutMs: ${timeoutMs} })
+    const command = ['sh', '-c', 'echo $$ $PPID >>pid; sleep 1000']
+    // Nobody knows how long the command takes to begin.
+    for (let timeoutMs = 1_000; ; timeoutMs *= 4) {
+      await starter.run(command, { timeoutMs, cwd: process.cwd() }).catch(() => {})
+    }`
   const directory = ctx.tmp()
   const asker = spawn(process.execPath, ['-e', script], { cwd: directory, stdio: 'ignore' })
   ctx.after(() => asker.kill('SIGKILL'))
   const note = join(directory, 'pid')
   await eventually(() => existsSync(note) && readFileSync(note, 'utf8').endsWith('\n'))
-  const [pid = 0, parent = 0] = readFileSync(note, 'utf8').split(' ').map(Number)
   asker.kill('SIGKILL')
-  await eventually(() => readProcess(pid) === undefined && readProcess(parent) === undefined)
+  const noted = (): number[] => readFileSync(note, 'utf8').trim().split(/\s/).map(Number)
+  await eventually(() => noted().every((pid) => readProcess(pid) === undefined))
 })
 
 /** Does what the line says that it is given, once. */
@@ -230,7 +233,7 @@ t('a starter that is gone says so, and the next start has a new one', async (ctx
         onStarted: (pid) => resolve({ pid, ended }), onExit: (code) => tell(code),
       })
     })
-  const first = await startOne('sleep 9000')
+  const first = await startOne('exec sleep 9000')
   ctx.after(() => process.kill(first.pid))
   process.kill(parentOf(first.pid), 'SIGKILL')
   assert.equal(await first.ended, undefined)
