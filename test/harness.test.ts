@@ -5,6 +5,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { readProcess } from '../node/scheduler/processes/process-table.ts'
 import { ok, refuse, type Outcome } from '../protocol/base/outcome.ts'
 import { assert, eventually, suite, type Context, type FileResult } from './harness.ts'
 
@@ -353,4 +354,21 @@ runs('ends the processes that a file leaves, and counts them', (ctx) => {
   assert.match(text, /left running: sleep \(\d+\)/)
   const pid = Number(readFileSync(pidFile, 'utf8'))
   assert.ok(!existsSync(`/proc/${pid}`) || / Z /.test(readFileSync(`/proc/${pid}/stat`, 'utf8')))
+})
+
+runs('ends a task that outlives its file, which is no failure', async (ctx) => {
+  const pidFile = join(ctx.tmp(), 'pid')
+  const { code, text } = run(ctx, {
+    'a.test.ts': `HARNESS
+      import { spawn } from 'node:child_process'
+      import { writeFileSync } from 'node:fs'
+      suite('s')('leaves one', (ctx) => {
+        const child = spawn('sleep', ['1000'], { stdio: 'ignore', detached: true, cwd: ctx.tmp() })
+        child.unref()
+        writeFileSync('${pidFile}', String(child.pid))
+      })`,
+  })
+  assert.equal([code, lastLine(text)], [0, '1 passed, 0 failed'])
+  const pid = Number(readFileSync(pidFile, 'utf8'))
+  await eventually(() => readProcess(pid) === undefined)
 })

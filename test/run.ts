@@ -6,7 +6,7 @@
 //   --all                         the whole check
 //   --root FOLDER                 look for test/ there
 
-import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
+import { chmodSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -38,7 +38,7 @@ const { values, positionals: words } = parseArgs({
 const root = values.root ?? join(import.meta.dirname, '..')
 const isQuick = !inCi && !values.all && words.length === 0
 
-const scratch = mkdtempSync(join(tmpdir(), 'gridnode-'))
+const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'gridnode-')))
 // Daemons under test that check their paths want to be able to pass through.
 chmodSync(scratch, 0o711)
 const reports: Report[] = []

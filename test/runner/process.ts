@@ -2,11 +2,12 @@
 // is left behind, and reads the result line of the harness.
 
 import { spawn, type ChildProcess } from 'node:child_process'
-import { mkdirSync, readdirSync, readFileSync } from 'node:fs'
+import { mkdirSync, readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { FileResult } from '../harness.ts'
+import { endGroup, endStrays, groupMembers } from './leftovers.ts'
 import type { Batch } from './plan.ts'
 
 /** From SIGTERM, on which the harness runs its cleanups, to SIGKILL for the whole process group. */
@@ -19,7 +20,8 @@ const stepMs = 50
 const outputHeadMax = 64 * 1_024
 const outputTailMax = 512 * 1_024
 
-const running = new Set<ChildProcess>()
+/** With the folder of each. */
+const running = new Map<ChildProcess, string>()
 
 export interface Report {
   readonly name: string
@@ -52,7 +54,7 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, ...env, TMPDIR: temporary, GRIDNODE_TEST_PROGRESS: progress },
   })
-  running.add(child)
+  running.set(child, folder)
   const output = collect(child)
   let timedOut = false
   const soft = setTimeout(() => {
@@ -65,6 +67,7 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
   clearTimeout(hard)
   const leftovers = await leftoversOf(child.pid)
   endGroup(child.pid)
+  endStrays(folder)
   for (let left = outputSeconds * 1_000 / stepMs; left > 0 && !output.isClosed(); left--) {
     await pause(stepMs)
   }
@@ -91,7 +94,10 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
 
 /** Kills whatever still runs, for a run that is stopped. */
 export function endAll(): void {
-  for (const child of running) endGroup(child.pid)
+  for (const [child, folder] of running) {
+    endGroup(child.pid)
+    endStrays(folder)
+  }
 }
 
 function collect(child: ChildProcess): { text(): string, isClosed(): boolean } {
@@ -161,21 +167,5 @@ async function leftoversOf(group: number | undefined): Promise<string[]> {
     const members = group === undefined ? [] : groupMembers(group)
     if (members.length === 0 || left <= 0) return members
     await pause(stepMs)
-  }
-}
-
-function groupMembers(group: number): string[] {
-  return readdirSync('/proc').filter((name) => /^\d+$/.test(name)).flatMap((pid) => {
-    const stat = /^\d+ \((.*)\) (\S) \d+ (\d+) /s.exec(readText(`/proc/${pid}/stat`))
-    return stat && Number(stat[3]) === group && stat[2] !== 'Z' ? [`${stat[1]} (${pid})`] : []
-  })
-}
-
-function endGroup(group: number | undefined): void {
-  if (group === undefined) return
-  try {
-    process.kill(-group, 'SIGKILL')
-  } catch {
-    // The group is gone already, which is what was wanted.
   }
 }

@@ -1,0 +1,64 @@
+// Finds and ends the processes that a test file has left running.
+
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
+
+/** A stray may start another process while it is being ended. */
+const roundsMax = 10
+
+interface Seen {
+  readonly pid: number
+  readonly name: string
+  readonly group: number
+  readonly hasTerminal: boolean
+}
+
+/** As `name (pid)`. */
+export function groupMembers(group: number): string[] {
+  return living().filter((one) => one.group === group).map(({ name, pid }) => `${name} (${pid})`)
+}
+
+export function endGroup(group: number | undefined): void {
+  if (group !== undefined) kill(-group)
+}
+
+/**
+ * Ends what works in the file's folder or has it among its arguments. Tasks and daemons have groups
+ * of their own, and a task outlives its node on purpose. A person's shell there has a terminal.
+ */
+export function endStrays(folder: string): void {
+  const isStray = ({ pid, hasTerminal }: Seen): boolean => !hasTerminal && (
+    `${orEmpty(() => readlinkSync(`/proc/${pid}/cwd`))}/`.startsWith(`${folder}/`)
+    || orEmpty(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')).includes(`${folder}/`))
+  for (let round = 0; round < roundsMax; round++) {
+    const strays = living().filter(isStray)
+    if (strays.length === 0) return
+    for (const { pid } of strays) kill(pid)
+  }
+}
+
+function living(): Seen[] {
+  return readdirSync('/proc').filter((name) => /^\d+$/.test(name)).flatMap((pid) => {
+    const stat = orEmpty(() => readFileSync(`/proc/${pid}/stat`, 'utf8'))
+    const [, name, state, group, terminal] =
+      /^\d+ \((.*)\) (\S) \d+ (\d+) \d+ (-?\d+) /s.exec(stat) ?? []
+    if (name === undefined || state === 'Z') return []
+    return [{ pid: Number(pid), name, group: Number(group), hasTerminal: terminal !== '0' }]
+  })
+}
+
+/** A process may end while it is read, or be somebody else's. */
+function orEmpty(read: () => string): string {
+  try {
+    return read()
+  } catch {
+    return ''
+  }
+}
+
+function kill(target: number): void {
+  try {
+    process.kill(target, 'SIGKILL')
+  } catch {
+    // It is gone already, which is what was wanted.
+  }
+}
