@@ -32,9 +32,10 @@ t('makes one key a use, each private, and reads the same back', (ctx) => {
 })
 
 t('has mode 0600 under any umask', (ctx) => {
+  // A folder made under that umask could be used by root alone.
+  const path = join(ctx.tmp(), 'a.key')
   const umask = process.umask(0o777)
   ctx.after(() => process.umask(umask))
-  const path = join(ctx.tmp(), 'a.key')
   makeKey(path)
   assert.equal(statSync(path).mode & 0o777, 0o600)
 })
