@@ -29,7 +29,7 @@ t('what a job has cost at another site, for the administrator and for an auditor
   })
   const folder = ctx.tmp()
   const as = { user: 'ada', folder }
-  const wishes = ['--place', 'remote', '--project', 'physics', '--walltime', '2m']
+  const wishes = ['--place', 'remote', '--project', 'physics', '--walltime=5m', '--budget=900']
   const ran = await gridnodeAs(site!, ['submit', '--wait', ...wishes, '--', 'sleep', '1'], as)
   assert.equal(ran.code, 0, ran.err)
   const [{ job }] = await site!.client.get<[JobSummary]>('/v1/jobs', { state: 'all' })
