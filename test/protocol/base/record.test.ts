@@ -36,6 +36,12 @@ t('brings back any value that a record may hold', () => {
   }), { numRuns: 1_000 })
 })
 
+// JSON.parse of Node 24.21 gives the later keys as the backslash that it has read before.
+t('a key with an escape comes back as itself, whatever was read before', () => {
+  const values = ['\\', '"', '\n'].map((key) => ({ first: 1, [key]: 2 }))
+  assert.equal(values.map(pack).map(unpack), values)
+})
+
 t('bytes come back as plain byte arrays', () => {
   assert.equal(unpack(pack(Buffer.from('ab'))), Uint8Array.of(97, 98))
   assert.equal(unpack(pack(new Uint8Array([1, 2, 3, 4]).subarray(1, 3))), Uint8Array.of(2, 3))
