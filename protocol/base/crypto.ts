@@ -57,12 +57,17 @@ export function sha256Hex(...parts: readonly Part[]): Hash {
 /** What stands before the seed in PKCS #8 (RFC 8410). */
 const privateKeyHead = Buffer.from('302e020100300506032b657004220420', 'hex')
 
+/** Not as a JWK: Node 24.24 refuses one with another's public half, which a draft signs with. */
+function importSeed(seed: Uint8Array): KeyObject {
+  const key = Buffer.concat([privateKeyHead, seed])
+  return createPrivateKey({ key, format: 'der', type: 'pkcs8' })
+}
+
 export function keyPairFromSeed(seed: Uint8Array): KeyPair {
   assert(seed.length === 32, 'an Ed25519 seed has 32 bytes')
   const secretKey = Uint8Array.from(seed)
   // OpenSSL derives the public key in 0.1 ms; @noble needs 50 ms before its first one.
-  const key = Buffer.concat([privateKeyHead, secretKey])
-  const imported = createPrivateKey({ key, format: 'der', type: 'pkcs8' })
+  const imported = importSeed(secretKey)
   const { x = '' } = createPublicKey(imported).export({ format: 'jwk' })
   const pair = { publicKey: new Uint8Array(Buffer.from(x, 'base64url')), secretKey }
   privateKeys.set(pair, imported)
@@ -162,10 +167,7 @@ const privateKeys = new WeakMap<KeyPair, KeyObject>()
 function privateKeyOf(key: KeyPair): KeyObject {
   let found = privateKeys.get(key)
   if (!found) {
-    const d = view(key.secretKey).toString('base64url')
-    const x = view(key.publicKey).toString('base64url')
-    const jwk = { kty: 'OKP', crv: 'Ed25519', d, x }
-    found = createPrivateKey({ key: jwk, format: 'jwk' })
+    found = importSeed(key.secretKey)
     privateKeys.set(key, found)
   }
   return found
