@@ -136,8 +136,7 @@ async function pour<Item>(
     response.end()
   } catch (error) {
     if (signal.aborted || error instanceof StalledReader) response.destroy()
-    // Sends what was written, without the mark of a proper end.
-    else response.socket?.destroySoon()
+    else breakOff(response)
     // Not awaited, because the source may hang.
     const ended = source.return?.()
     if (ended) void Promise.resolve(ended).catch(() => {})
@@ -145,6 +144,13 @@ async function pour<Item>(
   } finally {
     waiting.close()
   }
+}
+
+/** Sends what was written, without the mark of a proper end. */
+function breakOff(response: ServerResponse): void {
+  // Node keeps the last writes in the response until the next tick.
+  if (response.writableCorked > 0) response.uncork()
+  response.socket?.destroySoon()
 }
 
 /** Waits that the signal ends. All share one listener, so a long stream does not collect them. */
