@@ -12,7 +12,7 @@ import { hundredths, millionths } from '../../../node/console/page/shared/words.
 import { assert, eventually, suite } from '../../harness.ts'
 import { gridnode, gridnodeAs } from '../../e2e/command.ts'
 import { openFederation } from '../../e2e/federation.ts'
-import { openChromium } from './browser.ts'
+import { keepsFocusSeen, openChromium } from './browser.ts'
 import { showsManyMembers } from './many-members.ts'
 import { hasNoFaults, openConsole } from './open-console.ts'
 import { opensHashes } from './opened-entries.ts'
@@ -76,6 +76,7 @@ t('what a job has cost at another site, for the administrator and for an auditor
   await hasNoFaults(page)
   await page.setViewportSize({ width: 360, height: 740 })
   await hasNoFaults(page)
+  await keepsFocusSeen(page)
   await page.setViewportSize({ width: 1280, height: 720 })
   await page.click('text=members and invitations')
   await page.click('text=Invite a site')

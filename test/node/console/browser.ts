@@ -57,6 +57,33 @@ interface Focused {
   readonly coveredBy: string
 }
 
+/** Observers of sizes are told in the order of their making, just before the page is painted. */
+const focusedInFrame = `new Promise((resolve) => {
+  const last = new ResizeObserver(() => {
+    last.disconnect()
+    resolve(${focused})
+  })
+  last.observe(document.body)
+})`
+
+/** Between two frames a page that has just grown may cover the focus, which nobody sees. */
+async function focusedAsPainted(page: Page): Promise<Focused | null> {
+  const now = await page.evaluate<Focused | null>(focused)
+  return now?.coveredBy ? await page.evaluate<Focused | null>(focusedInFrame) : now
+}
+
+/** The last box gets the focus while the page is short, and the page grows before it is painted. */
+export async function keepsFocusSeen(page: Page): Promise<void> {
+  const setHeight = (css: string): string => `document.getElementById('main').style.cssText =
+    '${css && `overflow: hidden; height: ${css}`}'`
+  await page.evaluate(setHeight('300vh'))
+  await page.evaluate(focusedInFrame)
+  await page.evaluate(`${setHeight('0')}; document.querySelector('footer input').focus()
+    ${setHeight('200vh')}`)
+  assert.equal((await focusedAsPainted(page))?.coveredBy, '', 'the focus is seen')
+  await page.evaluate(`${setHeight('')}; document.getElementById('main').focus()`)
+}
+
 const stepsMax = 60
 
 /** Goes by Tab to the thing of that name; all that it comes by has a name and shows its focus. */
@@ -65,7 +92,7 @@ export async function tabTo(
 ): Promise<void> {
   for (let step = 0; step < stepsMax; step++) {
     await page.keyboard.press(key)
-    const now = await page.evaluate<Focused | null>(focused)
+    const now = await focusedAsPainted(page)
     // After the last thing the browser begins again.
     if (!now) continue
     assert.ok(now.name !== '' && now.outline >= 2, `'${now.name}' has a name and shows its focus`)

@@ -46,6 +46,12 @@ function keepFocusSeen(menu: HTMLElement): () => void {
     const isPushed = bottom > edge && bottom - grown <= edge
     if (isPushed && focused !== document.body) focused!.scrollIntoView({ block: 'nearest' })
   })
+  // Only what comes after the focus can push it, and the observer is told once a frame.
+  const begin = (): void => { height = document.body.offsetHeight }
   observer.observe(document.body)
-  return () => observer.disconnect()
+  addEventListener('focusin', begin)
+  return () => {
+    observer.disconnect()
+    removeEventListener('focusin', begin)
+  }
 }
