@@ -12,7 +12,10 @@ const [, entry = '', ...words] = process.argv
 export const seed = stated === undefined ? 1 : seedFrom(stated)
 
 if (stated !== undefined && /(\.test|harness)\.ts$/.test(entry)) {
-  process.stdout.write(`seed ${seed}; again with:\n  ${commandWith(seed)}\n`)
+  // Properties go on to later seeds, and one of those may fail only after the earlier ones.
+  const seconds = process.env['GRIDNODE_PROPERTY_SECONDS']
+  const longer = seconds === undefined ? '' : `GRIDNODE_PROPERTY_SECONDS=${seconds} `
+  process.stdout.write(`seed ${seed}; again with:\n  ${longer}${commandWith(seed)}\n`)
 }
 
 /** @throws what a person reads who has said something else */

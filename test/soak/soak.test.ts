@@ -34,6 +34,8 @@ t('a property that breaks with one of many seeds is named with that seed', async
   const again = spawnSync('sh', ['-c', failure.command], { cwd: root, encoding: 'utf8' })
   assert.equal(again.status, 1)
   assert.match(again.stdout, /Property failed after \d tests/)
+  assert.match(readFileSync(join(root, failure.log), 'utf8'),
+    /^seed (\d+); again with:\n {2}GRIDNODE_PROPERTY_SECONDS=300 GRIDNODE_SEED=\1 /)
 })
 
 t('simulator and fuzzer name the commands, other runs are begun again as they were', () => {
