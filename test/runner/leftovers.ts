@@ -1,6 +1,7 @@
 // Finds and ends the processes that a test file has left running.
 
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { sendSignal } from '../../node/scheduler/processes/process-table.ts'
 
 /** A stray may start another process while it is being ended. */
 const roundsMax = 10
@@ -18,12 +19,13 @@ export function groupMembers(group: number): string[] {
 }
 
 export function endGroup(group: number | undefined): void {
-  if (group !== undefined) kill(-group)
+  if (group !== undefined) sendSignal(-group, 'SIGKILL')
 }
 
 /**
  * Ends what works in the file's folder or has it among its arguments. Tasks and daemons have groups
- * of their own, and a task outlives its node on purpose. A person's shell there has a terminal.
+ * of their own, and a task outlives its node on purpose. A process with a terminal is spared:
+ * it may be the shell of somebody who looks into the folder.
  */
 export function endStrays(folder: string): void {
   const isStray = ({ pid, hasTerminal }: Seen): boolean => !hasTerminal && (
@@ -32,7 +34,7 @@ export function endStrays(folder: string): void {
   for (let round = 0; round < roundsMax; round++) {
     const strays = living().filter(isStray)
     if (strays.length === 0) return
-    for (const { pid } of strays) kill(pid)
+    for (const { pid } of strays) sendSignal(pid, 'SIGKILL')
   }
 }
 
@@ -52,13 +54,5 @@ function orEmpty(read: () => string): string {
     return read()
   } catch {
     return ''
-  }
-}
-
-function kill(target: number): void {
-  try {
-    process.kill(target, 'SIGKILL')
-  } catch {
-    // It is gone already, which is what was wanted.
   }
 }

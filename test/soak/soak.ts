@@ -5,6 +5,7 @@ import { spawn } from 'node:child_process'
 import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join, relative } from 'node:path'
+import { endGroup } from '../runner/leftovers.ts'
 import type { Campaign, Run } from './campaigns.ts'
 import { seedsEach } from './campaigns.ts'
 
@@ -109,17 +110,10 @@ async function runOnce(
     env: { ...process.env, ...env, ...run.env },
   })
   closeSync(output)
-  const endGroup = (): void => {
-    try {
-      if (child.pid !== undefined) process.kill(-child.pid, 'SIGKILL')
-    } catch {
-      // Nothing of it is left.
-    }
-  }
   let killing: NodeJS.Timeout | undefined
   const stop = (): void => {
     child.kill('SIGTERM')
-    killing ??= setTimeout(endGroup, cleanupSeconds * 1_000)
+    killing ??= setTimeout(() => endGroup(child.pid), cleanupSeconds * 1_000)
   }
   signal.addEventListener('abort', stop)
   const hanging = setTimeout(stop, (seconds + beyondSeconds) * 1_000)
@@ -130,7 +124,7 @@ async function runOnce(
   clearTimeout(hanging)
   clearTimeout(killing)
   signal.removeEventListener('abort', stop)
-  endGroup()
+  endGroup(child.pid)
   const text = readFileSync(log, 'utf8')
   if (code === 0) rmSync(log)
   const said = /^(\d+ (seeds|cases)\b.*| *skipped: .*)$/m.exec(text)?.[0]
