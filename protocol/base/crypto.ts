@@ -57,7 +57,10 @@ export function sha256Hex(...parts: readonly Part[]): Hash {
 /** What stands before the seed in PKCS #8 (RFC 8410). */
 const privateKeyHead = Buffer.from('302e020100300506032b657004220420', 'hex')
 
-/** Not as a JWK: Node 24.24 refuses one with another's public half, which a draft signs with. */
+/**
+ * The key is read from its seed alone. The preview of a statement signs with a dummy seed under the
+ * site's public key, and Node refuses such a pair as a JWK.
+ */
 function importSeed(seed: Uint8Array): KeyObject {
   const key = Buffer.concat([privateKeyHead, seed])
   return createPrivateKey({ key, format: 'der', type: 'pkcs8' })

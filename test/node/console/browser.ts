@@ -57,7 +57,7 @@ interface Focused {
   readonly coveredBy: string
 }
 
-/** Observers of sizes are told in the order of their making, just before the page is painted. */
+/** The newest ResizeObserver runs last in a frame, so it sees what will be painted. */
 const focusedInFrame = `new Promise((resolve) => {
   const last = new ResizeObserver(() => {
     last.disconnect()

@@ -46,12 +46,12 @@ function keepFocusSeen(menu: HTMLElement): () => void {
     const isPushed = bottom > edge && bottom - grown <= edge
     if (isPushed && focused !== document.body) focused!.scrollIntoView({ block: 'nearest' })
   })
-  // Only what comes after the focus can push it, and the observer is told once a frame.
-  const begin = (): void => { height = document.body.offsetHeight }
+  // Growth counts from the moment of focus. The observer alone misses changes within a frame.
+  const noteHeight = (): void => { height = document.body.offsetHeight }
   observer.observe(document.body)
-  addEventListener('focusin', begin)
+  addEventListener('focusin', noteHeight)
   return () => {
     observer.disconnect()
-    removeEventListener('focusin', begin)
+    removeEventListener('focusin', noteHeight)
   }
 }
