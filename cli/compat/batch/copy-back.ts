@@ -8,7 +8,7 @@
 // Nothing is written outside the directory, except output files that the user named.
 
 import { mkdir, lstat, rm, rmdir, utimes } from 'node:fs/promises'
-import { basename, dirname, isAbsolute, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { besideNames } from '../../../protocol/rules/jobs/inherit.ts'
 import { pathFault } from '../../../protocol/rules/jobs/manifest.ts'
@@ -17,11 +17,12 @@ import type { Client } from '../../console/client.ts'
 import type { Context } from '../../console/command.ts'
 import { CommandFailure, failure, messageOf } from '../../console/failure.ts'
 import { printable } from '../../console/output.ts'
+import { ignoreName } from './ignore-file.ts'
 import type { JobRecord, Records } from './records.ts'
 import type { Share } from './share.ts'
-import { digestNow, ignoreName, shareAt } from './share.ts'
-import { streamFiles } from './stream-files.ts'
-import { writeOutput, writeWhole } from './write-whole.ts'
+import { digestNow, shareAt } from './share.ts'
+import { writeStreams } from './write-streams.ts'
+import { writeWhole } from './write-whole.ts'
 
 const overStates = ['done', 'failed', 'cancelled']
 
@@ -112,7 +113,7 @@ async function bringTask(context: Context, one: Task): Promise<void> {
   const results = tree.files.filter(({ path }) => path !== 'stdout' && path !== 'stderr')
   for (const { path } of tree.files) demandPath(path)
   for (const path of tree.directories) demandPath(path)
-  await writeStreams(client, one, tree)
+  await writeStreams(context, one, tree)
   const sent = tree.given ?? one.sent
   await mergeTree(context, { ...one, sent }, { ...tree, files: results.toSorted(markersLast) })
 }
@@ -171,7 +172,7 @@ async function mergeTree(context: Context, one: Task, tree: ResultTree): Promise
  * kept from it.
  */
 function staysHere(share: Share, path: string): boolean {
-  return basename(path) === ignoreName || share.ignores(path)
+  return basename(path) === ignoreName || share.ignores(path, false)
 }
 
 /** Removes the files that the task has deleted, unless they were changed here. */
@@ -277,26 +278,6 @@ async function fetchInto(client: Client, { job, task, file, into }: OneFile): Pr
       throw failure('cut_short', `${file.path} came with ${size} of ${file.sizeBytes} bytes`)
     }
   })
-}
-
-async function writeStreams(client: Client, one: Task, tree: ResultTree): Promise<void> {
-  const { record, row, task } = one
-  const { out, error } = streamFiles(record, row, task)
-  for (const { names, into } of [
-    { names: error === out ? ['stdout', 'stderr'] : ['stdout'], into: out },
-    { names: error === out ? [] : ['stderr'], into: error },
-  ]) {
-    if (into === '' || into === '/dev/null' || names.length === 0) continue
-    const target = isAbsolute(into) ? into : join(record.directory, into)
-    await mkdir(dirname(target), { recursive: true })
-    await writeOutput(target, async (handle) => {
-      for (const name of names) {
-        if (!tree.files.some(({ path }) => path === name)) continue
-        const bytes = client.bytes(`/v1/jobs/${row.job}/tree/file`, { task, path: name })
-        for await (const piece of bytes) await handle.writeFile(piece)
-      }
-    })
-  }
 }
 
 async function tell(context: Context, text: string): Promise<void> {

@@ -6,7 +6,7 @@
 // followed to files and directories inside. Everything else that is left out is reported.
 
 import type { BigIntStats } from 'node:fs'
-import { existsSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { lstat, readdir, realpath, stat } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { dirname, join, relative, resolve, sep } from 'node:path'
@@ -16,15 +16,13 @@ import { limits } from '../../../protocol/base/limits.ts'
 import { formatBytes, parseBytes } from '../../../protocol/base/units.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { faultTexts, pathFault } from '../../../protocol/rules/jobs/manifest.ts'
-import type { OutputPattern } from '../../../protocol/rules/jobs/output-patterns.ts'
-import { matchOutputs, parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
 import { failure, usageFailure } from '../../console/failure.ts'
 import type { ChunkPlace } from '../../submit/inputs.ts'
 import type { Terminal } from '../../console/terminal.ts'
 import { hashOf, isGone, openHashes, readHashes } from './file-hashes.ts'
+import type { Ignores } from './ignore-file.ts'
+import { ignoreName, readIgnored } from './ignore-file.ts'
 import { pathsNamed } from './named-paths.ts'
-
-export const ignoreName = '.gridnodeignore'
 
 export interface Share {
   /** Absolute, without links. */
@@ -37,7 +35,7 @@ export interface Share {
   readonly parts?: readonly string[]
   /** Files that the job's script names and that cannot be sent. */
   readonly left?: readonly string[]
-  ignores(path: string): boolean
+  readonly ignores: Ignores
 }
 
 /** A path that is not sent, and the reason. */
@@ -109,24 +107,6 @@ function marked(from: string): string | undefined {
     if (status?.isFile() && (status.uid === process.getuid?.() || status.uid === 0)) return at
   }
   return undefined
-}
-
-function readIgnored(root: string): (path: string) => boolean {
-  const file = join(root, ignoreName)
-  const lines = existsSync(file) ? readFileSync(file, 'utf8').split('\n') : []
-  const texts = lines.map((line) => line.trim())
-    .filter((line) => line !== '' && !line.startsWith('#'))
-    .map((line) => {
-      if (line.startsWith('/')) return line.slice(1)
-      return line.slice(0, -1).includes('/') ? line : `**/${line}`
-    })
-  const read = parseOutputPatterns(texts)
-  if (!read.ok) {
-    throw usageFailure(`${file} has a line that is no pattern: ${JSON.stringify(read.refusal)}`)
-  }
-  const patterns: readonly OutputPattern[] = read.value
-  if (patterns.length === 0) return () => false
-  return (path) => matchOutputs(patterns, { files: [path], directories: [path] }).files.length > 0
 }
 
 /** The directory as it is now. */
@@ -203,7 +183,8 @@ async function walk(share: Share, path: string, found: Found, isLinked = false):
   if (entries.length === 0 && path !== '') found.directories.add(path)
   for (const entry of entries) {
     const below = path === '' ? entry.name : `${path}/${entry.name}`
-    if (entry.name.startsWith(partPrefix) || share.ignores(below)) continue
+    const isDirectory = entry.isSymbolicLink() ? undefined : entry.isDirectory()
+    if (entry.name.startsWith(partPrefix) || share.ignores(below, isDirectory)) continue
     const whole = join(directory, entry.name)
     const fault = pathFault(below)
     const leave = (why: string): number => found.left.push({ path: whole, why })
