@@ -7,13 +7,13 @@ import { ok, refuse } from '../base/outcome.ts'
 import { parseOutputPatterns } from '../rules/jobs/output-patterns.ts'
 import { describeStageRefusal } from '../rules/jobs/manifest.ts'
 import { shaped, unshape } from '../base/shape.ts'
-import { exceedsBytes } from '../base/encoding.ts'
 import { formatRanges } from '../base/ranges.ts'
 import type { Microcredits } from '../base/units.ts'
 import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
 import { jobDocumentShape } from '../rules/jobs/job.ts'
 import type { JobChange } from '../rules/jobs/request.ts'
-import type { EnvironmentOption, JobOptions } from './options/job-options.ts'
+import { environmentOf } from './job-environment.ts'
+import type { JobOptions } from './options/job-options.ts'
 
 export const jobDefaults = {
   cores: 1,
@@ -171,36 +171,4 @@ function whereOf({ options, dialect, seenAt }: JobRequest) {
     ...(placed && { streams: { out: out ?? '', error: error ?? '', join: join === true ? 1 : 0 } }),
     ...(seenAt !== undefined && { seen_at: seenAt }),
   }
-}
-
-/** Variables of a session or a machine, which mean nothing elsewhere. */
-const staysHere = new RegExp('^(_|PWD|OLDPWD|SHLVL|HOME|USER|LOGNAME|SHELL|MAIL|TERM|TMPDIR|TMP|' +
-  'TEMP|HOSTNAME|DISPLAY|XAUTHORITY|LS_COLORS|BASHOPTS|SHELLOPTS|PPID|UID|EUID|' +
-  '(SSH|XDG|DBUS|GPG|SUDO|SLURM|SBATCH|PBS|LSB|LS|SGE|GRIDNODE|GNOME|KDE|WAYLAND)_.*)$')
-const valueBytesMax = 32_768
-const variablesMax = 512
-
-function environmentOf(
-  { options, env, dialect }: JobRequest,
-): Outcome<readonly { name: string; value: string }[], BadJob> {
-  const variables: readonly EnvironmentOption[] = options.environment ?? []
-  const values = new Map<string, string>()
-  for (const { name, value } of options.runVariables ?? []) values.set(name, value)
-  for (const [name, value] of Object.entries(options.wholeEnvironment === true ? env : {})) {
-    const travels = /^[A-Za-z_][A-Za-z0-9_]{0,255}$/.test(name) && !staysHere.test(name)
-    const fits = value !== undefined && !exceedsBytes(value, valueBytesMax)
-    if (travels && fits && values.size < variablesMax / 2) values.set(name, value)
-  }
-  for (const variable of variables) {
-    const value = variable.value ?? env[variable.name]
-    // Schedulers pass over variables that are not set.
-    if (value === undefined && dialect !== undefined) continue
-    if (value === undefined) {
-      return bad(
-        `the variable ${variable.name} is not set here; write --env ${variable.name}=VALUE`,
-      )
-    }
-    values.set(variable.name, value)
-  }
-  return ok([...values].map(([name, value]) => ({ name, value })))
 }

@@ -9,7 +9,7 @@ import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { jobIdOf, signJob } from '../../../protocol/rules/jobs/job.ts'
 import { withShortId } from '../../../protocol/rules/jobs/short-id.ts'
 import type {
-  DependenciesOption, EnvironmentOption, JobOptions,
+  DependenciesOption, JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import { overrideJobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../console/command.ts'
@@ -21,6 +21,7 @@ import { jobDocument } from '../../submit/job-request.ts'
 import { beginEpochMs, resolveDependencies } from '../../submit/job-when.ts'
 import { carriedScript, inBytes } from '../../submit/script-text.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
+import { reportVariables } from '../../submit/variables.ts'
 import { postJob, wishesOf } from '../../submit/wishes.ts'
 import { freshNonce, openUser } from '../../console/user-key.ts'
 import { helperMayRun, startHelper } from './copy-back-helper.ts'
@@ -31,6 +32,7 @@ import { openRecords } from './records.ts'
 import { readId } from './job-ids.ts'
 import type { LeftBehind } from './share.ts'
 import { listShare, openShare } from './share.ts'
+import { variableOptions } from './variables.ts'
 
 export interface BatchJob {
   readonly dialect: Dialect
@@ -92,12 +94,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
     ...batch.options,
     outputs: ['**'],
     ...streamOptions(batch.streams, relative(share.root, directory)),
-    environment: [
-      // This is not always the top of what was sent.
-      { name: whereVariables[batch.dialect], value: directory },
-      ...resolved(batch.options.environment ?? [], terminal.env),
-    ],
-    ...(batch.wholeEnvironment && { wholeEnvironment: true }),
+    ...variableOptions(batch, { directory, env: terminal.env }),
   })
   const records = openRecords(terminal)
   const after = await resolveDependencies(context, plainIds(options.dependencies), {
@@ -117,7 +114,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
     inputs: snapshot,
     user: { name: user.name, publicKeyHex: toHex(user.signer.key.publicKey) },
     nonce: freshNonce(),
-    env: travelling(terminal.env),
+    env: terminal.env,
     dialect: batch.dialect,
     after,
     beginEpochMs: isLate ? Math.max(begins, now + beginAfterMs) : begins || undefined,
@@ -151,6 +148,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
   try {
     const { job } = await postJob(context, { note, sid, user, wishes, isSilent: true })
     await reportLeftBehind(context, left)
+    await reportVariables(terminal, options)
     startHelper(context)
     return { job, id: decimalOf(job) }
   } catch (error) {
@@ -197,28 +195,6 @@ function streamOptions(
   const placed = (path: string): string =>
     path === '' || below === '' || isAbsolute(path) ? path : join(below, path)
   return { stdoutPath: placed(out), stderrPath: placed(error), joinStreams: joins }
-}
-
-const whereVariables: Readonly<Record<Dialect, string>> = {
-  slurm: 'SLURM_SUBMIT_DIR', pbs: 'PBS_O_WORKDIR', torque: 'PBS_O_WORKDIR',
-  grid_engine: 'SGE_O_WORKDIR', lsf: 'LS_SUBCWD',
-}
-
-/** Variables that are no business of other sites. They are sent only if they are named. */
-const isSecret = /(TOKEN|SECRET|PASSWORD|PASSWD|PASSPHRASE|CREDENTIAL|PRIVATE|APIKEY|_KEY)/i
-
-function travelling(
-  env: Readonly<Record<string, string | undefined>>,
-): Record<string, string | undefined> {
-  return Object.fromEntries(Object.entries(env).filter(([name, value]) =>
-    !isSecret.test(name) && !(value ?? '').includes('\0')))
-}
-
-function resolved(
-  named: readonly EnvironmentOption[], env: Readonly<Record<string, string | undefined>>,
-): EnvironmentOption[] {
-  return named.flatMap(({ name, value = env[name] }) =>
-    (value === undefined ? [] : { name, value }))
 }
 
 function placedScript(
