@@ -8,7 +8,9 @@ import {
   rangesValues,
 } from '../../../protocol/base/ranges.ts'
 import { limits } from '../../../protocol/base/limits.ts'
+import { taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import type { BatchRow } from '../../../node/http/api/batch.ts'
+import type { TaskRow } from '../../../node/http/api/jobs.ts'
 import type { Context } from '../../console/command.ts'
 import { userName } from '../../console/user-key.ts'
 import { copyBack, isBack } from './copy-back.ts'
@@ -164,7 +166,7 @@ function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {
       detail: row.note, startedEpochMs: undefined, endedEpochMs: row.endedEpochMs,
     }])
   const tasks = row.taskRows.map((task): Line => {
-    const state = stateOf(task.state, task.detail ?? '', isBack(record, task.task))
+    const state = stateOf(task, isBack(record, task.task))
     const failed = state === 'failed' || state === 'walltime' || state === 'memory'
     return {
       ...base,
@@ -191,16 +193,18 @@ function unplacedState(
   return row.state === 'cancelled' ? 'cancelled' : 'lost'
 }
 
-function stateOf(state: string, detail: string, back: boolean): LineState {
+function stateOf(task: TaskRow, back: boolean): LineState {
+  const { state } = task
   switch (state) {
     case 'queued': return 'waiting'
     case 'held': case 'running': case 'suspended': case 'returning': return state
+    default: break
   }
   if (!back) return 'returning'
   if (state === 'done') return 'done'
   if (state === 'cancelled') return 'cancelled'
-  if (/walltime/.test(detail)) return 'walltime'
-  return /memory/.test(detail) ? 'memory' : 'failed'
+  const reason = taskReasonOf(task)
+  return reason === 'walltime' || reason === 'memory' ? reason : 'failed'
 }
 
 export const endedStates: ReadonlySet<LineState> =

@@ -3,6 +3,7 @@
 // group-readable by config). Amounts are decimal strings of microcredits, times epoch milliseconds,
 // sizes bytes. Any non-2xx answer carries an `ApiError`.
 
+import type { TaskReason } from '../../../protocol/rules/jobs/task-reason.ts'
 import type { AllowanceRow } from './people.ts'
 import type { PriceRowAnswer } from './prices.ts'
 
@@ -95,6 +96,8 @@ export interface TaskRow {
   readonly site: string
   readonly contract: string
   readonly exitCode?: number
+  /** Why it failed, as a code. `detail` is the text for users. */
+  readonly reason?: TaskReason
   readonly detail?: string
   readonly startedEpochMs?: number
   readonly endedEpochMs?: number

@@ -17,6 +17,7 @@ import type { WishedJob } from '../../../protocol/machine/model/current-job.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import { auctionKey, taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import { namedRowsMax, taskRowsMax } from '../../http/api/jobs.ts'
 import type {
   AskedRow, ContractRow, JobDetail, JobStateName, JobSummary, TaskRow, UsedRow, WhyAnswer, WhyRow,
@@ -254,12 +255,14 @@ function askedRow({ told, withJob: _, ...heard }: Heard): AskedRow {
 
 export function taskRow(task: HomeTask): TaskRow {
   const { report } = task
+  const reason = taskReasonOf(task)
   return {
     task: task.task,
     state: shownState(task),
     site: task.host,
     contract: task.contract,
     ...(report?.state === 'ended' && { exitCode: report.exit_code }),
+    ...(reason && { reason }),
     ...(task.detail !== '' && { detail: task.detail }),
     ...(report && report.started_ms > 0 && { startedEpochMs: report.started_ms }),
     ...(report && report.ended_ms > 0 && { endedEpochMs: report.ended_ms }),

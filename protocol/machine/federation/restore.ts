@@ -162,6 +162,7 @@ function failTasks(
       ...rest,
       ...(report && { report: { ...report, tree: '' } }),
       state: 'failed',
+      reason: 'home_restored',
       detail: restored,
     })
   }

@@ -160,11 +160,12 @@ export function placeAgain(
     if (over === 'waiting') again.push([task, task])
     else if (over === 'failed') failed++
     else cancelled++
-    const why = over !== 'failed' ? detail
-      : mayNotRunAgain(turn, known) ? `it has run, and may not be run again: ${detail}`
-      : `gave up after ${attempts} attempts: ${detail}`
+    const why: Pick<HomeTask, 'reason' | 'detail'> = over !== 'failed' ? { detail }
+      : mayNotRunAgain(turn, known)
+        ? { reason: 'not_rerunnable', detail: `it has run, and may not be run again: ${detail}` }
+        : { reason: 'attempts_exhausted', detail: `gave up after ${attempts} attempts: ${detail}` }
     const left = { ...withoutTree(known), attempts }
-    turn.view.put('homeTasks', taskKey(id, task), { ...left, state: over, detail: why })
+    turn.view.put('homeTasks', taskKey(id, task), { ...left, state: over, ...why })
   }
   if (orders && rangesSize(commonRanges(orders.again, tasks)) > 0) {
     const open = subtractRanges(orders.again, tasks)

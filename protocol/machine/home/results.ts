@@ -27,9 +27,10 @@ export function askResult(turn: Turn, { job, task, tranche, host, report }: Home
 /** Ends a task, once its results are here or when there are none. */
 export function finish(turn: Turn, task: HomeTask, verdict = verdictOf(task.report!)): void {
   if (verdict.kind === 'again') return
-  const detail = verdict.kind === 'failed' ? verdict.detail : ''
+  const why = verdict.kind === 'failed' ? { reason: verdict.reason, detail: verdict.detail }
+    : { detail: '' }
   const key = taskKey(task.job, task.task)
-  turn.view.put('homeTasks', key, { ...task, state: verdict.kind, detail })
+  turn.view.put('homeTasks', key, { ...task, state: verdict.kind, ...why })
   setTimer(turn, `result/${key}`, undefined)
   const tranche = turn.view.get('homeTranches', task.tranche)
   const job = turn.view.get('jobs', task.job)
@@ -72,8 +73,9 @@ export function onResultFailed(turn: Turn, event: EventOf<'resultFailed'>): void
   const isOpen = turn.view.get('jobs', event.job)?.state.kind === 'open'
   if (tries >= resultTriesMax && event.here === true) {
     // The home itself cannot keep them, so another host would not help.
-    const verdict = { kind: 'failed', detail: `results not kept: ${detail}` } as const
-    return finish(turn, withoutTree(known), verdict)
+    return finish(turn, withoutTree(known), {
+      kind: 'failed', reason: 'results_not_stored', detail: `results not kept: ${detail}`,
+    })
   }
   if (tries >= resultTriesMax || !isOpen) return giveUpResult(turn, { ...known, detail })
   change(turn, 'homeTasks', key, { tries, detail })

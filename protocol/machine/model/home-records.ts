@@ -8,6 +8,7 @@ import type { Bid, BidRefusalReason } from '../../rules/market/bid.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
 import type { Rates } from '../../rules/ledger/tariff.ts'
 import type { TaskReport, UsageTotal } from '../../rules/jobs/run.ts'
+import type { TaskReason } from '../../rules/jobs/task-reason.ts'
 
 export interface Job {
   readonly id: JobId
@@ -188,6 +189,8 @@ export interface HomeTask {
   readonly attempts: number
   readonly state: 'queued' | 'running' | 'returning' | 'done' | 'failed' | 'cancelled' | 'waiting'
   readonly detail: string
+  /** Why it failed. Old records have only `detail`: read it with `taskReasonOf`. */
+  readonly reason?: TaskReason
   readonly report?: TaskReport
   /** When the host first reported that it runs. */
   readonly runsSinceEpochMs?: number

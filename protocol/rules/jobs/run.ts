@@ -8,6 +8,7 @@ import { limits } from '../../base/limits.ts'
 import type { Shaped } from '../../base/shape.ts'
 import { integer, list, oneOf, optional, record, text, unshape } from '../../base/shape.ts'
 import { mulDivDown } from '../../base/units.ts'
+import type { TaskReason } from './task-reason.ts'
 
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
@@ -65,7 +66,7 @@ export const unstartedTask: Omit<TaskReport, 'task'> = {
 
 export type Verdict =
   | { readonly kind: 'done' }
-  | { readonly kind: 'failed'; readonly detail: string }
+  | { readonly kind: 'failed'; readonly reason: TaskReason; readonly detail: string }
   | { readonly kind: 'cancelled' }
   /** The site has ended it, not the user: it is placed again. */
   | { readonly kind: 'again'; readonly detail: string }
@@ -80,17 +81,20 @@ export function verdictOf(report: TaskReport): Verdict {
     case 'stopped': return { kind: 'again', detail: report.detail || 'the site stopped it' }
     case 'requeued': return { kind: 'again', detail: 'its owner had it placed again' }
     case 'cancelled': return { kind: 'cancelled' }
-    case 'walltime': return { kind: 'failed', detail: 'killed at its walltime' }
+    case 'walltime': return { kind: 'failed', reason: 'walltime', detail: 'killed at its walltime' }
     case 'memory':
-      return { kind: 'failed', detail: 'killed for using more memory than it asked for' }
+      return {
+        kind: 'failed', reason: 'memory', detail: 'killed for using more memory than it asked for',
+      }
     default:
       if (report.tree === '') return { kind: 'again', detail: 'nothing came of its output' }
       if (report.exit_code !== 0) {
-        return { kind: 'failed', detail: `exit code ${report.exit_code}` }
+        return { kind: 'failed', reason: 'exit_code', detail: `exit code ${report.exit_code}` }
       }
       if (report.missing.length > 0) {
         const list = report.missing.slice(0, 5).join(', ')
-        return { kind: 'failed', detail: `promised outputs are not there: ${list}` }
+        const detail = `promised outputs are not there: ${list}`
+        return { kind: 'failed', reason: 'missing_output', detail }
       }
       return { kind: 'done' }
   }

@@ -2,11 +2,11 @@
 
 import type { JobDetail, TaskRow } from '../../../http/api/jobs.ts'
 import { formatRanges, rangesOf } from '../../../../protocol/base/ranges.ts'
+import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
 import { moreMemoryMib } from './memory-text.ts'
 
-/** As protocol/rules/jobs/run.ts words it, whichever site it was. */
-export function isForMemory({ state, detail = '' }: Pick<TaskRow, 'state' | 'detail'>): boolean {
-  return state === 'failed' && detail.includes('more memory than it asked for')
+export function isForMemory(task: Pick<TaskRow, 'state' | 'reason' | 'detail'>): boolean {
+  return taskReasonOf(task) === 'memory'
 }
 
 /** For the address of the form, which is filled with what these tasks were. */

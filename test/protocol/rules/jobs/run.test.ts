@@ -140,15 +140,20 @@ t('[RUN-3] why a task failed, the first reason of several', () => {
   const all: Partial<TaskReport> = { exit_code: 3, missing: ['a'] }
   const reasons: readonly (readonly [Partial<TaskReport>, Verdict])[] = [
     [{ ...all, how: 'cancelled' }, { kind: 'cancelled' }],
-    [{ ...all, how: 'walltime' }, { kind: 'failed', detail: 'killed at its walltime' }],
+    [{ ...all, how: 'walltime' }, {
+      kind: 'failed', reason: 'walltime', detail: 'killed at its walltime',
+    }],
     [{ ...all, how: 'memory' }, {
-      kind: 'failed', detail: 'killed for using more memory than it asked for',
+      kind: 'failed', reason: 'memory', detail: 'killed for using more memory than it asked for',
     }],
     [{ ...all, tree: '' }, { kind: 'again', detail: 'nothing came of its output' }],
-    [all, { kind: 'failed', detail: 'exit code 3' }],
-    [{ missing: ['a', 'b'] }, { kind: 'failed', detail: 'promised outputs are not there: a, b' }],
+    [all, { kind: 'failed', reason: 'exit_code', detail: 'exit code 3' }],
+    [{ missing: ['a', 'b'] }, {
+      kind: 'failed', reason: 'missing_output', detail: 'promised outputs are not there: a, b',
+    }],
     [{ missing: ['a', 'b', 'c', 'd', 'e', 'f'] }, {
-      kind: 'failed', detail: 'promised outputs are not there: a, b, c, d, e',
+      kind: 'failed', reason: 'missing_output',
+      detail: 'promised outputs are not there: a, b, c, d, e',
     }],
     [{}, { kind: 'done' }],
   ]
