@@ -39,6 +39,8 @@ export interface NodeOptions {
   readonly cpus: number
   /** Graphics processors, files in their place; none when left out. */
   readonly gpus?: number
+  /** For a node whose host name is `name`: its address, and the arguments that run slurmd there. */
+  readonly host?: { readonly address: string, readonly within: readonly string[] }
 }
 
 export interface SlurmCluster {
@@ -149,9 +151,10 @@ export async function startSlurmCluster(
       await daemon(['slurmctld', '-f', confPath], join(directory, 'run/slurmctld.pid'))
     let controller = await startController()
     const daemonOf = new Map<string, Daemon>()
-    for (const { name } of nodes) {
+    for (const { name, host } of nodes) {
       const pidFile = join(directory, `run/slurmd-${name}.pid`)
-      daemonOf.set(name, await daemon(['slurmd', '-N', name, '-f', confPath], pidFile))
+      const argv = [...host?.within ?? [], 'slurmd', '-N', name, '-f', confPath]
+      daemonOf.set(name, await daemon(argv, pidFile))
     }
     const ready = async (): Promise<boolean> => {
       const text = await command(['sinfo', '-h', '-N', '-p', 'main', '-o', '%t'])
@@ -171,9 +174,10 @@ export async function startSlurmCluster(
       stopNode: async (name) => await daemonOf.get(name)?.end(),
     }
   } catch (cause) {
-    const log = readTail(join(directory, 'log/slurmctld.log'))
+    const log = ['slurmctld', ...nodes.map(({ name }) => `slurmd-${name}`)]
+      .map((name) => `\n${name}: ${readTail(join(directory, `log/${name}.log`))}`).join('')
     await stop()
-    throw new Error(`Slurm in ${directory} did not start; its log ends: ${log}`, { cause })
+    throw new Error(`Slurm in ${directory} did not start; its logs end: ${log}`, { cause })
   }
 }
 
@@ -241,8 +245,9 @@ function configurationText(
     ...(options.scheduling === 'default' ? [] : [`SchedulerParameters=${tuned}`]),
     ...(options.configuration ?? []),
     ...(nodes.some(({ gpus }) => gpus) ? ['GresTypes=gpu'] : []),
-    ...nodes.map(({ name, cpus, port, gpus }) =>
-      `NodeName=${name} NodeHostname=${host} NodeAddr=127.0.0.1 Port=${port} CPUs=${cpus}`
+    ...nodes.map(({ name, cpus, port, gpus, host: own }) =>
+      `NodeName=${name} NodeHostname=${own ? name : host}`
+      + ` NodeAddr=${own?.address ?? '127.0.0.1'} Port=${port} CPUs=${cpus}`
       + ` RealMemory=${cpus * 1024} State=UNKNOWN${gpus ? ` Gres=gpu:${gpus}` : ''}`),
     `PartitionName=main Nodes=${nodes.map((node) => node.name).join(',')} Default=YES`
       + ' MaxTime=1-00:00:00 State=UP',

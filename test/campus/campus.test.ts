@@ -1,0 +1,80 @@
+// The campus itself: its sites are separate, their schedulers and modules work for ordinary users,
+// and jobs travel between them.
+// takes 30 s
+
+import { assert, suite } from '../harness.ts'
+import { openCampus } from './campus.ts'
+import type { Campus } from './campus.ts'
+
+const t = suite('campus')
+let campus: Campus
+
+t.before(async (ctx) => {
+  campus = await openCampus(ctx, { sites: { slurm: {}, sge: { rhel8: true }, embedded: {} } })
+})
+
+t('sites share no files, accounts, processes or network', async () => {
+  campus.site('slurm').user('ada').write('/tmp/mark', '')
+  campus.site('slurm').user('ada').write('mark', '')
+  const seen = await Promise.all(campus.sites.map((site) => site.user('ada').run(
+    'echo $(hostname) $(id -u) $PWD $SCRATCH $(hostname -I) $(ls mark /tmp/mark 2>/dev/null) ' +
+    '$(pgrep -cx slurmctld) $(type -P sbatch qsub)')))
+  assert.equal(seen, [
+    'slurm-head 2001 /home/ada /scratch/ada 198.18.1.2 /tmp/mark mark 1 /usr/bin/sbatch\n',
+    'sge-head 3001 /users/ada /lustre/scratch/ada 198.18.2.2 0 /usr/bin/qsub\n',
+    'embedded-head 4001 /home/ada /data/scratch/ada 198.18.3.2 0\n',
+  ])
+})
+
+t('every site has its own module system', async () => {
+  const seen = await Promise.all(campus.sites.map((site) => site.user('bob').run(
+    'module load seqtool/1.0 && echo $(type -P seqtool) ${LMOD_CMD:+Lmod}')))
+  assert.equal(seen, [
+    '/apps/seqtool/1.0/bin/seqtool Lmod\n', '/sw/seqtool/1.0/bin/seqtool\n',
+    '/opt/software/seqtool/1.0/bin/seqtool Lmod\n',
+  ])
+})
+
+t('Slurm has two nodes, each with its own name and /tmp', async () => {
+  const out = await campus.site('slurm').user('bob').run(
+    "srun -N 2 sh -c 'touch /tmp/on-$(hostname); echo $(id -un) /tmp/on-* $(ls /srv)' | sort")
+  assert.equal(out, 'bob /tmp/on-n1\nbob /tmp/on-n2\n')
+})
+
+t('Grid Engine runs the job of a user', async () => {
+  const bob = campus.site('sge').user('bob')
+  await bob.run('qsub -sync y -cwd -o plain.out -b y id -un')
+  assert.equal(bob.read('plain.out'), 'bob\n')
+})
+
+t('the tools of RHEL 8 reject newer options and accept the others', async () => {
+  const out = await campus.site('sge').user('ada').run(`
+    /usr/bin/env --ignore-signal=TERM true; echo $?
+    bwrap --dev-bind / / --perms 0755 --tmpfs /tmp true; echo $?
+    env -u A bwrap --dev-bind / / -- echo --perms`)
+  assert.equal(out, '125\n1\n--perms\n')
+})
+
+t('a user cannot read the keys or act for the site', async () => {
+  const ada = campus.site('embedded').user('ada')
+  assert.match((await ada.attempt('ls /srv/gridnode/keys')).err, /Permission denied/)
+  assert.ok((await ada.attempt('gridnode drain')).code !== 0)
+})
+
+t('a job runs at each other site under its service account, also after a restart', async () => {
+  await campus.site('embedded').restart()
+  await Promise.all(campus.sites.map(async (home, index) => {
+    const host = campus.sites[(index + 1) % campus.sites.length]!
+    const out = await home.user('ada').run(
+      `gridnode logs $(gridnode submit --quiet --wait --sites ${host.name} -- id -u)`)
+    assert.equal(out, `${host.user('gridnode').uid}\n`)
+  }))
+})
+
+t('the commands of gridnode compat take a directory to another site and back', async () => {
+  const ada = campus.site('embedded').user('ada')
+  ada.write('work/in', 'hello\n')
+  await ada.run("sbatch -W -t 1 --wrap 'cat in >out; echo $GRIDNODE_SITE >>out'",
+    { cwd: 'work', compat: 'slurm', host: campus.site('slurm') })
+  assert.equal(ada.read('work/out'), 'hello\nslurm.example\n')
+})

@@ -1,0 +1,118 @@
+// Opens the campus: a federation of sites that share no files, accounts or network, with a real
+// Slurm, a real Grid Engine and the embedded executor. README.md describes it.
+
+import { execFileSync, spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync, rmSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { bundleProgram } from '../../cli/bundle.ts'
+import type { OfferRow } from '../../node/http/api/jobs.ts'
+import type { InviteAnswer } from '../../node/http/api/site.ts'
+import { demandNamespaces, openStar } from '../e2e/namespaces.ts'
+import type { Star } from '../e2e/namespaces.ts'
+import type { Context } from '../harness.ts'
+import { eventually } from '../harness.ts'
+import { readableTree } from '../readable-tree.ts'
+import { gridEngineMissing } from '../real/grid-engine-cluster.ts'
+import { slurmMissing } from '../real/slurm-cluster.ts'
+import { buildSite } from './site.ts'
+import type { CampusSite, SiteId, SiteOptions } from './site.ts'
+import { checkoutMount, modulePackages, packagesMount } from './software.ts'
+
+export type { CampusSite, Flavour, SiteId, SiteOptions, User, UserRunOptions } from './site.ts'
+
+export interface CampusPlan {
+  /** The sites to start; all three by default. The first founds the federation. */
+  readonly sites?: Readonly<Partial<Record<SiteId, SiteOptions>>>
+  /** Config keys for all sites, with TOML values. A site's own `set` overrides them. */
+  readonly set?: Readonly<Record<string, string>>
+}
+
+export interface Campus {
+  readonly sites: readonly CampusSite[]
+  site(id: SiteId): CampusSite
+  /** Cuts and restores the links between sites, which it names by their ids. */
+  readonly network: Star
+}
+
+const checkout = join(import.meta.dirname, '..', '..')
+
+/**
+ * Resolves when every site has the offers of all sites. Skips the test without root or without the
+ * programs that `.ci/run` installs. A process can have one campus at a time.
+ */
+export async function openCampus(ctx: Context, plan: CampusPlan = {}): Promise<Campus> {
+  const wanted = plan.sites ?? { slurm: {}, sge: {}, embedded: {} }
+  const ids = Object.keys(wanted) as SiteId[]
+  requireCampus(ctx, ids)
+  const network = openStar(ctx, ids)
+  const mounts = {
+    '/opt/gridnode': await installProgram(ctx),
+    '/opt/gridnode/node_modules': readableTree(ctx, join(checkout, 'node_modules')),
+    [checkoutMount]: checkout,
+    [packagesMount]: modulePackages,
+  }
+  const sites = await allOf(ids.map((id, index) => buildSite(ctx, {
+    ...wanted[id], id, mounts,
+    set: { ...plan.set, ...wanted[id]?.set },
+    network: network.within(id),
+    listen: network.listen(id),
+    found: index === 0 ? 'campus' : undefined,
+  })))
+  await federate(sites)
+  return {
+    sites, network,
+    site(id) {
+      const found = sites.find((site) => site.id === id)
+      if (!found) throw new Error(`this campus has the sites ${ids.join(', ')}, not ${id}`)
+      return found
+    },
+  }
+}
+
+function requireCampus(ctx: Context, ids: readonly SiteId[]): void {
+  if (process.getuid?.() !== 0) ctx.skip('the campus needs root, to create namespaces and accounts')
+  demandNamespaces(ctx)
+  const missing = [
+    ...(ids.includes('slurm') ? slurmMissing() : []),
+    ...(ids.includes('sge') ? gridEngineMissing() : []),
+    ...['bwrap', 'cc', 'lua5.3', 'tclsh']
+      .filter((name) => spawnSync('sh', ['-c', `command -v ${name}`]).status !== 0),
+    ...(existsSync(join(modulePackages, 'complete')) ? [] : ['test/campus/install-modules']),
+  ]
+  if (missing.length > 0) ctx.skip(`the campus needs ${missing.join(', ')}; see .ci/run`)
+}
+
+/** Returns a directory with the compiled program, which starts faster than the sources. */
+async function installProgram(ctx: Context): Promise<string> {
+  const directory = join(ctx.tmp(), 'program')
+  const built = process.env['GRIDNODE_TEST_PROGRAM']
+  if (built === undefined) await bundleProgram(checkout, directory)
+  else execFileSync('cp', ['-a', dirname(dirname(built)), directory])
+  rmSync(join(directory, 'node_modules'), { force: true })
+  mkdirSync(join(directory, 'node_modules'))
+  execFileSync('chmod', ['-R', 'a+rX', directory])
+  return directory
+}
+
+async function federate(sites: readonly CampusSite[]): Promise<void> {
+  const [founder, ...others] = sites
+  await founder!.start()
+  await allOf(others.map(async (site) => {
+    const { token } = await founder!.client.post<InviteAnswer>(
+      '/v1/invites', { valid_seconds: 600 })
+    await site.user('gridnode').run('gridnode join -', { input: token })
+    await site.start()
+  }))
+  for (const { name, client } of sites) {
+    await eventually(async () => {
+      const offers = await client.get<OfferRow[]>('/v1/offers')
+      return sites.every((one) => offers.some((row) => row.site === one.name && row.up))
+    }, { what: `${name} has the offers of all sites` })
+  }
+}
+
+/** Unlike Promise.all it waits for all before it throws, so nothing starts after the cleanup. */
+async function allOf<Value>(promises: readonly Promise<Value>[]): Promise<Value[]> {
+  await Promise.allSettled(promises)
+  return await Promise.all(promises)
+}

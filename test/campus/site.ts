@@ -1,0 +1,234 @@
+// One site of the campus: its accounts, file systems, software and scheduler, and its daemon, which
+// is installed and configured as docs/OPERATING.md describes.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import type { Client } from '../../cli/console/client.ts'
+import { openClient } from '../../cli/console/client.ts'
+import type { SchedulerKind } from '../../node/config/scheduler.ts'
+import type { Ran } from '../e2e/command.ts'
+import type { Context } from '../harness.ts'
+import { eventually } from '../harness.ts'
+import type { GridEngineOptions } from '../real/grid-engine-cluster.ts'
+import type { SlurmClusterOptions } from '../real/slurm-cluster.ts'
+import { bootMachine } from './machine.ts'
+import type { Account, MachinePlan, RunOptions } from './machine.ts'
+import { checkoutMount, installModules, limitToRhel8 } from './software.ts'
+import type { ModuleSystem } from './software.ts'
+import type { SchedulerPlan } from './start-scheduler.ts'
+
+export type SiteId = 'slurm' | 'sge' | 'embedded'
+export type Flavour = typeof flavours[number]
+
+export interface SiteOptions {
+  /** Config keys with TOML values, such as `{ 'tariff.core_hour': '"2 cr"' }`. */
+  readonly set?: Readonly<Record<string, string>>
+  readonly modules?: ModuleSystem
+  /** Whether `env` and `bwrap` reject the options that RHEL 8 lacks. */
+  readonly rhel8?: boolean
+  readonly slurm?: SlurmClusterOptions
+  readonly gridEngine?: GridEngineOptions
+  /** Runs after the scheduler has started and before `gridnode init`. */
+  readonly prepare?: (site: CampusSite) => unknown
+}
+
+export interface UserRunOptions extends RunOptions {
+  /** Puts these commands of `gridnode compat` first in PATH, before the site's own scheduler. */
+  readonly compat?: Flavour
+  /** Restricts jobs of the compat commands to this site. */
+  readonly host?: CampusSite
+}
+
+export interface User extends Account {
+  attempt(script: string, options?: UserRunOptions): Promise<Ran>
+  run(script: string, options?: UserRunOptions): Promise<string>
+  /** The value of $SCRATCH. */
+  readonly scratch: string
+}
+
+export interface CampusSite {
+  readonly id: SiteId
+  /** The name in the federation, such as `slurm.example`. */
+  readonly name: string
+  /** `ada`, `bob`, the service account `gridnode`, or `root`. */
+  user(name: string): User
+  /** The daemon's API, with the administrator's rights. */
+  readonly client: Client
+  /** Everything that the daemon has logged. */
+  log(): string
+  /** Resolves when the API responds. */
+  start(): Promise<void>
+  /** Resolves when the daemon has exited. */
+  stop(signal?: 'TERM' | 'KILL'): Promise<void>
+  restart(): Promise<void>
+}
+
+interface Layout {
+  readonly scheduler: SchedulerKind
+  readonly firstUid: number
+  readonly homes: string
+  readonly scratch: string
+  readonly software: string
+  readonly modules: ModuleSystem
+  readonly rhel8: boolean
+  readonly set: Readonly<Record<string, string>>
+}
+
+const dataDirectory = '/srv/gridnode'
+const jobsDirectory = '/shared/gridnode'
+const flavours = ['slurm', 'posix', 'torque', 'grid_engine', 'lsf'] as const
+const users = ['ada', 'bob']
+const cluster = { 'scheduler.bubblewrap': 'true', 'staging.jobs': `"${jobsDirectory}"` }
+
+const layouts: Readonly<Record<SiteId, Layout>> = {
+  slurm: {
+    scheduler: 'slurm', firstUid: 2_000, homes: '/home', scratch: '/scratch',
+    software: '/apps', modules: 'lmod', rhel8: false, set: cluster,
+  },
+  sge: {
+    scheduler: 'grid-engine', firstUid: 3_000, homes: '/users', scratch: '/lustre/scratch',
+    software: '/sw', modules: 'environment-modules', rhel8: false,
+    set: { ...cluster, 'scheduler.parallel_environment': '"smp"' },
+  },
+  embedded: {
+    scheduler: 'embedded', firstUid: 4_000, homes: '/home', scratch: '/data/scratch',
+    software: '/opt/software', modules: 'lmod', rhel8: false,
+    set: { 'scheduler.cores': '8', 'scheduler.memory': '"16GiB"' },
+  },
+}
+
+/** Prices, credit and budgets keep their defaults. The long timeouts tolerate a busy machine. */
+const everySite = {
+  'api.socket_mode': '"0660"',
+  'market.window': '"15s"',
+  'market.bid_validity': '"30s"',
+  'market.award_within': '"60s"',
+  'log.level': '"debug"',
+}
+
+export interface SitePlan extends SiteOptions, Pick<MachinePlan, 'network' | 'mounts'> {
+  readonly id: SiteId
+  readonly listen: string
+  /** The federation to found, for the first site. */
+  readonly found: string | undefined
+}
+
+/** Returns the site after `gridnode init`, before its daemon starts. */
+export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSite> {
+  const { id, network, mounts } = plan
+  const layout = layouts[id]
+  const accounts = ['gridnode', ...users].map((name, index) => ({
+    name, uid: layout.firstUid + index, home: `${layout.homes}/${name}`,
+    groups: users.includes(name) ? ['gridnode'] : [],
+  }))
+  const machine = await bootMachine(ctx, { hostname: `${id}-head`, accounts, network, mounts })
+  const [root, service] = [machine.account('root'), machine.account('gridnode')]
+  const site: CampusSite = {
+    id,
+    name: `${id}.example`,
+    user: (name) => userOf(machine.account(name), layout),
+    ...daemonOf(service, id),
+  }
+  await installSystem(root, layout)
+  if (plan.rhel8 ?? layout.rhel8) await limitToRhel8(root)
+  await startScheduler(root, plan)
+  await installModules(root, plan.modules ?? layout.modules, layout.software)
+  await plan.prepare?.(site)
+  const settings = Object.entries({ ...everySite, ...layout.set, ...plan.set })
+  await service.run('mapfile -t args; gridnode init "${args[@]}" && chmod 750 "$GRIDNODE_DIR"', {
+    input: [
+      `--scheduler=${layout.scheduler}`, `--listen=${plan.listen}`,
+      ...(plan.found === undefined ? [] : [`--found=${plan.found}`]),
+      ...settings.map(([key, value]) => `--set=${key}=${value}`), site.name,
+    ].join('\n'),
+  })
+  return site
+}
+
+async function installSystem(root: Account, layout: Layout): Promise<void> {
+  root.write('/etc/profile.d/site.sh',
+    `export SCRATCH=${layout.scratch}/$USER GRIDNODE_DIR=${dataDirectory}\n`)
+  root.write('/etc/zsh/zprofile', "emulate sh -c '. /etc/profile'\n")
+  const absent = [
+    ...(layout.scheduler === 'slurm' ? [] : ['slurm-client']),
+    ...(layout.scheduler === 'grid-engine' ? [] : ['gridengine-client']),
+  ]
+  await root.run(`set -e
+    dpkg -L ${absent.join(' ')} 2>/dev/null | grep '^/usr/bin/' | xargs rm -f
+    ln -s /opt/gridnode/cli/gridnode /usr/local/bin/
+    for name in gridnode ${users.join(' ')}; do
+      install -d -o $name -g $name -m 700 ${layout.scratch}/$name
+    done
+    # gridnode init builds the data directory next to its final path.
+    chown gridnode /srv
+    install -d -o gridnode -g gridnode -m 750 ${dataDirectory} ${jobsDirectory}`)
+}
+
+async function startScheduler(root: Account, { id, slurm, gridEngine }: SitePlan): Promise<void> {
+  if (id === 'embedded') return
+  const nodes = [{ name: 'n1', cpus: 4 }, { name: 'n2', cpus: 4 }]
+  const plan: SchedulerPlan = id === 'slurm' ? { kind: 'slurm', options: { nodes, ...slurm } }
+    : { kind: 'grid-engine', options: { slots: 8, ...gridEngine } }
+  // Without the login profile: the daemons must not pass it on to jobs.
+  await root.run(`cd ${checkoutMount} && env -i PATH="$PATH" node_modules/.bin/node ` +
+    'test/campus/start-scheduler.ts "$PLAN"', { env: { PLAN: JSON.stringify(plan) } })
+}
+
+function userOf(account: Account, layout: Layout): User {
+  const withCompat = (script: string, { compat, host }: UserRunOptions = {}): string => {
+    if (!compat) return script
+    const bin = `~/.local/compat/${compat}`
+    const sites = host ? `--sites=${host.name} ` : ''
+    // The lock serializes the first commands of a user.
+    return `mkdir -p ${bin} && flock ${bin} sh -c 'test -e "$0.ready" || ` +
+      `{ gridnode compat --flavour ${compat} "$0" >/dev/null && : >"$0.ready"; }' ${bin} || exit
+      PATH=${bin}:$PATH
+      ${host ? `export GRIDNODE_BATCH_OPTIONS="${sites}$GRIDNODE_BATCH_OPTIONS"` : ''}
+      ${script}`
+  }
+  return {
+    ...account,
+    scratch: `${layout.scratch}/${account.name}`,
+    attempt: (script, options) => account.attempt(withCompat(script, options), options),
+    run: (script, options) => account.run(withCompat(script, options), options),
+  }
+}
+
+type Daemon = Pick<CampusSite, 'client' | 'log' | 'start' | 'stop' | 'restart'>
+
+/** Runs the daemon as its systemd unit does: no login profile, umask 077, no new privileges. */
+function daemonOf(service: Account, id: SiteId): Daemon {
+  const client = openClient(service.path(dataDirectory))
+  let log = ''
+  let current: { readonly pid: number, readonly ended: Promise<unknown> } | undefined
+  const start = async (): Promise<void> => {
+    const child = spawn('nsenter', [
+      ...service.prefix.slice(1), 'setpriv', '--no-new-privs', 'sh', '-c',
+      `umask 077; cd /; echo $$; exec gridnode start --dir ${dataDirectory} >&2`,
+    ], { stdio: ['ignore', 'pipe', 'pipe'], detached: true })
+    child.stderr.setEncoding('utf8').on('data', (text: string) => (log += text))
+    const ended = once(child, 'exit')
+    const [printed] = await Promise.race([once(child.stdout, 'data'), ended])
+    const daemon = (current = { pid: Number(String(printed)), ended })
+    void ended.then(() => {
+      if (current === daemon) current = undefined
+    })
+    await eventually(async () => current !== daemon || await client.get('/v1/info'),
+      { what: `the daemon of ${id} responds` })
+    if (current !== daemon) throw new Error(`the daemon of ${id} exited: ${log.slice(-3_000)}`)
+  }
+  const stop: Daemon['stop'] = async (signal = 'TERM') => {
+    if (!current) return
+    const { pid, ended } = current
+    await service.attempt(`kill -s ${signal} ${pid}`)
+    await ended
+  }
+  return {
+    client, start, stop,
+    log: () => log,
+    async restart() {
+      await stop()
+      await start()
+    },
+  }
+}

@@ -1,0 +1,49 @@
+// Starts the scheduler of a campus site. It runs as root inside the site and then exits; the
+// daemons end with the site. The argument is a SchedulerPlan as JSON.
+
+import { appendFileSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { startGridEngine } from '../real/grid-engine-cluster.ts'
+import type { GridEngineOptions } from '../real/grid-engine-cluster.ts'
+import { startSlurmCluster } from '../real/slurm-cluster.ts'
+import type { SlurmClusterOptions } from '../real/slurm-cluster.ts'
+
+export type SchedulerPlan =
+  | { readonly kind: 'slurm', readonly options: SlurmClusterOptions }
+  | { readonly kind: 'grid-engine', readonly options: GridEngineOptions }
+
+const directory = '/var/spool/scheduler'
+
+/** A compute node has its own name and /tmp, and neither gridnode nor its data directory. */
+const bootNode = `set -e
+  hostname "$0"
+  mkdir -p "/local/$0" && chmod 1777 "/local/$0" && mount --bind "/local/$0" /tmp
+  for hidden in /local /srv /opt/gridnode; do mount -t tmpfs -o mode=755 none $hidden; done
+  mount -t tmpfs -o mode=1777 none /dev/shm
+  exec "$@"`
+
+async function startSlurm(options: SlurmClusterOptions): Promise<void> {
+  const nodes = (options.nodes ?? []).map((node, index) => ({
+    ...node,
+    host: {
+      address: `127.0.1.${index + 1}`,
+      within: ['unshare', '--mount', '--uts', 'sh', '-c', bootNode, node.name],
+    },
+  }))
+  for (const { name, host } of nodes) appendFileSync('/etc/hosts', `${host.address} ${name}\n`)
+  // The site has no control groups, and slurmd exits if it cannot detect their version.
+  writeFileSync(`${directory}/cgroup.conf`, 'CgroupPlugin=cgroup/v1\n')
+  await startSlurmCluster(directory, { ...options, nodes })
+  rmSync('/etc/slurm', { recursive: true, force: true })
+  symlinkSync(directory, '/etc/slurm')
+}
+
+const plan = JSON.parse(process.argv[2]!) as SchedulerPlan
+process.umask(0o022)
+mkdirSync(directory)
+if (plan.kind === 'slurm') await startSlurm(plan.options)
+else {
+  const { env } = await startGridEngine(directory, plan.options)
+  writeFileSync('/etc/profile.d/sge.sh', Object.entries(env)
+    .filter(([name]) => name.startsWith('SGE_'))
+    .map(([name, value]) => `export ${name}=${value}\n`).join(''))
+}
