@@ -196,6 +196,8 @@ async function run(parts: Parts): Promise<RunningNode> {
     const why = messageOf(cause)
     throw new Problem('scheduler', `the ${driver.kind} scheduler cannot be used: ${why}`)
   })
+  const error = driver.isolation?.sandboxFault
+  if (error !== undefined) report.warn('tasks run without a sandbox', { error })
   driver.lookAt?.(queuesIn(config.prices))
   const why = unusable(config, driver)
   if (why !== undefined) throw new Problem('config', why)

@@ -222,6 +222,8 @@ export interface Abilities {
 export interface Isolation {
   /** What hides the node, other tasks and home directories from a task. */
   readonly sandbox: 'bubblewrap' | 'none'
+  /** Why there is no sandbox although bubblewrap is installed. */
+  readonly sandboxFault?: string
   /** What ends a task that uses more memory than it asked for. */
   readonly memoryKeptBy: 'cgroups' | 'sampling'
   /** A task reaches the network. */

@@ -112,7 +112,7 @@ export async function init(given: InitOptions): Promise<Initialized> {
       configPath: joinPath(directory, configFileName),
       site: config.site.name,
       federation,
-      notes: seen?.notes ?? await advice(config, machine),
+      notes: [...seen?.notes ?? await advice(config, machine), ...await sandboxNotes(config)],
     }
   } catch (cause) {
     rmSync(building, { recursive: true, force: true })
@@ -121,6 +121,19 @@ export async function init(given: InitOptions): Promise<Initialized> {
     if (taken) demandNothingThere(directory)
     throw new Problem('system', `cannot make ${directory}: ${messageOf(cause)}`, cause)
   }
+}
+
+/** Warns if the embedded executor is to have a sandbox, and bubblewrap fails. */
+async function sandboxNotes({ scheduler }: Config): Promise<string[]> {
+  if (scheduler.kind !== 'embedded' || scheduler.sandbox === 'none') return []
+  const { openSandbox } = await import('../scheduler/processes/sandbox.ts')
+  const { fault } = await openSandbox({
+    kind: 'auto', hide: [], show: scheduler.sandboxShow, network: scheduler.sandboxNetwork,
+  })
+  if (fault === undefined) return []
+  const effect = scheduler.sandbox === 'auto'
+    ? "tasks run without a sandbox and can read this site's keys" : 'the daemon does not start'
+  return [`bubblewrap is installed but fails (${fault}). Until that is fixed, ${effect}.`]
 }
 
 function plannedConfig(

@@ -6,19 +6,28 @@
 // is replaced by a copy with the same entries, in which the path can be made. Nothing is made on
 // any disk. Since 0.12 bubblewrap goes only through directories that may be read. A directory on
 // the way that may only be entered is replaced by one that holds the ways to this path, to the task
-// and to its home. bubblewrap would die of a signal for the task, so it ignores them all, and the
-// command gets them back.
+// and to its home. bubblewrap would die of a signal for the task, so it ignores them all
+// (signal-shield.ts).
+
+import { quote } from '../processes/quote.ts'
+import { nothingRestores, restoringArguments } from '../processes/signal-shield.ts'
 
 /** The arguments before a task's command, which starts in the task's directory. */
 export function viewArguments(seenAt: string | undefined): readonly string[] {
   return seenAt === undefined ? [] : ['sh', '-c', view, 'gridnode-view', seenAt]
 }
 
-const signals = 'HUP,INT,QUIT,USR1,USR2,ALRM,TERM,XCPU'
+const signals = ['HUP', 'INT', 'QUIT', 'USR1', 'USR2', 'ALRM', 'TERM', 'XCPU']
+
+/** Compute nodes may differ from each other, so each tries for itself. */
+const restoring = restoringArguments(signals).map((words) => words.map(quote).join(' '))
+  .map((words) => `if ${words} true 2>/dev/null; then set -- ${words} "$@"`).join('\nel')
 
 const view = `seen=$1 here=$(pwd -P)
 shift
-set -- "$seen" -- env --default-signal=${signals} "$@"
+${restoring}
+else echo 'gridnode: the task cannot start: ${nothingRestores}' >&2; exit 125; fi
+set -- "$seen" -- "$@"
 base=$seen
 until [ -z "$base" ] || [ -x "$base/." ]; do base=\${base%/*}; done
 set -- --bind "$here" "$seen" --chdir "$@"
@@ -43,4 +52,5 @@ while :; do
   fi
   below=$top top=\${top%/*}
 done
-exec env --ignore-signal=${signals} bwrap --die-with-parent "$@"`
+trap '' ${signals.join(' ')}
+exec bwrap --die-with-parent "$@"`

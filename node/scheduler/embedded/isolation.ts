@@ -44,10 +44,11 @@ export interface OpenIsolation {
 /** @throws SchedulerFailure `missing`: the config demands a sandbox, and it does not work */
 export async function openIsolation(config: IsolationConfig): Promise<OpenIsolation> {
   const { limits, stateDirectory } = config
-  const sandbox = await openSandbox(config.sandbox)
+  const { sandbox, fault } = await openSandbox(config.sandbox)
   const groups = openMemoryGroups(limits?.processesMax)
   const report: Isolation = {
     sandbox: sandbox ? 'bubblewrap' : 'none',
+    ...(fault !== undefined && { sandboxFault: fault }),
     memoryKeptBy: groups ? 'cgroups' : 'sampling',
     connected: sandbox?.network ?? true,
   }

@@ -7,14 +7,15 @@
 // capabilities and gets no new ones. A task that stays root sees none of the system's sockets. The
 // network is open, unless it is switched off.
 //
-// bubblewrap would die of the SIGTERM that asks a task to end, and kill the task with it. So it
-// ignores that signal, and the command gets it back.
+// Only options of bubblewrap 0.4.0 are used. It creates directories with mode 0755. It ignores the
+// SIGTERM that asks a task to end (signal-shield.ts).
 
 import { accessSync, constants, existsSync, lstatSync, readdirSync, readlinkSync } from 'node:fs'
 import { dirname, join, normalize, relative, sep } from 'node:path'
 import type { LocalAccount } from '../driver.ts'
 import { SchedulerFailure } from '../driver.ts'
 import { run } from './exec.ts'
+import { ignoringArguments, nothingRestores, restoringArguments } from './signal-shield.ts'
 import { messageOf } from '../../system/failure.ts'
 
 export interface SandboxOptions {
@@ -25,6 +26,8 @@ export interface SandboxOptions {
   readonly network: boolean
   /** Arguments before a task's command, such as limits that count for its sandbox alone. */
   readonly before?: readonly string[]
+  /** Arguments before a task's command that restore SIGTERM. `openSandbox` sets them. */
+  readonly restore?: readonly string[]
 }
 
 export interface Sandboxed {
@@ -52,6 +55,14 @@ const entriesMax = 1_024
 /** The part of the task's directory that it sees as /tmp. */
 export const temporaryName = join('.gridnode', 'tmp')
 
+const shielded = ['TERM']
+
+export interface OpenedSandbox {
+  readonly sandbox?: SandboxOptions
+  /** With `auto`: why bubblewrap does not work although it is installed. */
+  readonly fault?: string
+}
+
 /**
  * Opens the sandbox if the config asks for one; with `auto`, if it works here.
  *
@@ -59,22 +70,32 @@ export const temporaryName = join('.gridnode', 'tmp')
  */
 export async function openSandbox(
   wanted: { readonly kind: 'auto' | 'bubblewrap' } & SandboxOptions | undefined,
-): Promise<SandboxOptions | undefined> {
-  if (!wanted) return undefined
-  const fault = await sandboxFault(wanted)
-  if (fault === undefined) return wanted
-  if (wanted.kind === 'auto') return undefined
-  throw new SchedulerFailure('missing', `the sandbox does not work: ${fault}; ` +
+): Promise<OpenedSandbox> {
+  if (!wanted) return {}
+  const isInstalled = await faultOf(['sh', '-c', 'command -v bwrap']) === undefined
+  const opened = isInstalled ? await probe(wanted) : {}
+  if (opened.sandbox || wanted.kind === 'auto') return opened
+  throw new SchedulerFailure('missing',
+    `the sandbox does not work: ${opened.fault ?? 'bwrap is not in the PATH'}; ` +
     'install bubblewrap, or set scheduler.sandbox = "none"')
 }
 
-/** Why bubblewrap does not work here; undefined when it does. */
-async function sandboxFault(options: SandboxOptions): Promise<string | undefined> {
+/** Runs a command in the sandbox with the options that a task gets. */
+async function probe(options: SandboxOptions): Promise<OpenedSandbox> {
+  const empty = [...bubblewrapArguments(options, {}), ...firstWords]
+  const fault = await faultOf([...empty, 'true'])
+  if (fault !== undefined) return { fault }
+  for (const restore of restoringArguments(shielded)) {
+    const works = await faultOf([...empty, ...restore, 'true']) === undefined
+    if (works) return { sandbox: { ...options, restore } }
+  }
+  return { fault: nothingRestores }
+}
+
+async function faultOf(argv: readonly string[]): Promise<string | undefined> {
   try {
-    const probe = [...bubblewrapArguments(options, {}), '--', 'true']
-    const { code, stderr } = await run(probe, { timeoutMs: 10_000 })
-    if (code === 0) return undefined
-    return `bwrap ended with ${code}: ${stderr.trim().slice(0, 200)}`
+    const { code, stderr } = await run(argv, { timeoutMs: 10_000 })
+    return code === 0 ? undefined : `bwrap ended with ${code}: ${stderr.trim().slice(0, 200)}`
   } catch (error) {
     return messageOf(error)
   }
@@ -107,7 +128,7 @@ export function sandboxArguments(options: SandboxOptions, task: Sandboxed): stri
   const keep = task.account ? ['--cap-add', 'CAP_SETUID', '--cap-add', 'CAP_SETGID'] : []
   return [
     ...bubblewrapArguments(options, task), ...keep, ...firstWords,
-    ...accountArguments(task.account), ...(options.before ?? []), 'env', '--default-signal=TERM',
+    ...accountArguments(task.account), ...(options.before ?? []), ...(options.restore ?? []),
   ]
 }
 
@@ -148,15 +169,15 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
   const rebuilt = [...new Set([...closed, ...missing])].sort((a, b) => a.length - b.length)
   const roots = ['/', ...empty, ...rebuilt]
   return [
-    'env', '--ignore-signal=TERM', 'bwrap',
+    ...ignoringArguments(shielded), 'bwrap',
     '--die-with-parent', '--unshare-pid', '--unshare-ipc', '--cap-drop', 'ALL',
     ...(options.network ? [] : ['--unshare-net']),
     ...entriesOf('/', ['dev', 'proc', 'tmp']), '--dev', '/dev', '--proc', '/proc',
     // Before the hidden paths, because it would show them.
-    ...rebuilt.flatMap((path) => ['--perms', '0755', '--tmpfs', path, ...entriesOf(path)]),
-    ...hidden.flatMap((path) => ['--perms', '0755', '--tmpfs', path]),
+    ...rebuilt.flatMap((path) => ['--tmpfs', path, ...entriesOf(path)]),
+    ...hidden.flatMap((path) => ['--tmpfs', path]),
     ...readable([...(isRoot ? shownToRoot : []), ...options.show.filter((one) => !inTmp(one))]),
-    ...(directory === undefined ? ['--perms', '1777', '--tmpfs', '/tmp']
+    ...(directory === undefined ? ['--tmpfs', '/tmp']
       : ['--bind', join(directory, temporaryName), '/tmp']),
     // After the task's own /tmp, which would cover them.
     ...readable(options.show.filter(inTmp)),
@@ -216,7 +237,7 @@ function wayTo(path: string, roots: readonly string[]): string[] {
   let here = root
   for (const name of relative(root, path).split(sep).slice(0, -1)) {
     here = join(here, name)
-    args.push('--perms', '0755', '--dir', here)
+    args.push('--dir', here)
   }
   return args
 }
