@@ -63,7 +63,7 @@ const commandSecondsMax = 530
 const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'
 
 export async function bootMachine(ctx: Context, plan: MachinePlan): Promise<Machine> {
-  const [command, ...args] = [
+  const [command = '', ...args] = [
     ...plan.network, 'unshare', '--mount', '--pid', '--uts', '--ipc', '--fork',
     'bash', join(import.meta.dirname, 'boot-machine'), ctx.tmp(), plan.hostname,
     ...Object.entries(plan.mounts).map(([target, source]) => `${source}:${target}`),

@@ -9,8 +9,8 @@ export type ModuleSystem = 'lmod' | 'environment-modules' | 'none'
 export const modulePackages =
   process.env['GRIDNODE_TEST_MODULES_PREFIX'] ?? '/opt/gridnode-test/modules'
 /** Where a site sees that directory, and the checkout. Only root can enter them. */
-export const packagesMount = '/root/packages'
-export const checkoutMount = '/root/checkout'
+export const packagesMount = '/admin/packages'
+export const checkoutMount = '/admin/checkout'
 
 const seqtool = (version: string): string => `#!/bin/sh
 case $1 in
