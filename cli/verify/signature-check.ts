@@ -4,11 +4,13 @@
 // Invariants: the key has passed `checkPublicKey`. So every signature that libsodium accepts
 // (cofactorless, S < L, R compared byte for byte, no R of small order) is also accepted by
 // protocol/base/crypto.ts. If libsodium refuses one, `verify` decides. So both ways give the same
-// result.
+// result, and `verify` alone decides where libsodium cannot be loaded.
 
-import sodium from 'sodium-native'
 import type { Signed } from '../../protocol/books/verify/signature-batch.ts'
 import { checkPublicKey, toHex, verify } from '../../protocol/base/crypto.ts'
+
+// The prebuilt addon needs glibc 2.33, which RHEL 8 lacks.
+const sodium = await import('sodium-native').then((loaded) => loaded.default, () => undefined)
 
 const keysMax = 4_096
 /** Whether a key may sign, by its hexadecimal digits. */
@@ -21,7 +23,7 @@ export function isSigned({ publicKey, message, signature }: Signed): boolean {
 
 /** True only if `verify` accepts it, too. False means nothing. */
 export function isQuickYes({ publicKey, message, signature }: Signed): boolean {
-  if (signature.length !== 64 || !isSound(publicKey)) return false
+  if (!sodium || signature.length !== 64 || !isSound(publicKey)) return false
   return sodium.crypto_sign_verify_detached(asBuffer(signature), asBuffer(message),
     asBuffer(publicKey))
 }

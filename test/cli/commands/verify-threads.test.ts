@@ -2,6 +2,7 @@
 // on one thread with all in memory, and that it can be interrupted.
 // takes 10 s
 
+import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, suite } from '../../harness.ts'
@@ -53,6 +54,22 @@ t('tampered logs give one report, on no thread and on two', async (ctx) => {
     [host.slice(-12), 1], [host.slice(-12), 3], [home.slice(-12), 2], [home.slice(-12), 4],
   ])
   assert.equal(await onThreads(2, host, home), found)
+})
+
+t('without libsodium the command gives the same report', (ctx) => {
+  const { host } = writeLogs(ctx.tmp(), 2_400)
+  const main = join(import.meta.dirname, '../../../cli/main.ts')
+  const verify = (...flags: string[]): readonly unknown[] => {
+    const { status, stdout, stderr } =
+      spawnSync(process.execPath, [...flags, main, 'verify', '--json', host], { encoding: 'utf8' })
+    return [status, stdout, stderr]
+  }
+  // With this flag, loading an addon fails as it does with a glibc that is too old.
+  assert.equal(verify('--no-addons')[0], 0)
+  tamper(host, '001', '"amount":"277"', '"amount":"278"', 20_000)
+  const found = verify('--no-addons')
+  assert.match(String(found[1]), '"I1"')
+  assert.equal(found, verify())
 })
 
 t('it ends when it is told to, and leaves no thread', async (ctx) => {
