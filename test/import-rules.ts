@@ -52,6 +52,7 @@ const doors: readonly (readonly [module: string, mayImport: readonly string[]])[
   ['@chainsafe/', ['node/net/', 'test/']],
   ['@multiformats/', ['node/net/', 'test/']],
   ['level', ['node/store/level.ts', 'test/']],
+  ['ignore', ['cli/compat/batch/ignore-file.ts']],
   ['smol-toml', ['node/config/']],
   ['valibot', ['node/']],
   ['preact', ['node/console/page/']],

@@ -25,8 +25,10 @@ export const compatNotes = [
     'when the long job began, and their files come back when it ends. Return values are not ' +
     'touched by this. The workers call the client back over the network. Of permissions only ' +
     'that to run a file travels, so parsl needs encrypted=False.',
-  'What stays here. A file .gridnodeignore names it, a pattern a line, as for --out; a pattern ' +
-    'without / holds in all directories. The file also marks the top: jobs that you submit below ' +
+  'Ignored files. A file .gridnodeignore names the files that are not sent, in the format of ' +
+    'gitignore(5); such files in subdirectories apply too. A line that is a likely mistake ' +
+    '(braces, quotes, a comment after the pattern, a leading ./) is refused with its fix. ' +
+    'The file also marks the top: jobs that you submit below ' +
     'it take all from there on. GRIDNODE_SHARE names another top. A site that runs your job can ' +
     'read and change every file that goes along.',
   'Files that changed twice. What changed here meanwhile is not overwritten: the file of the ' +

@@ -230,6 +230,7 @@ async function takeNamed(share: Share, path: string, found: Found): Promise<void
   const { bytes, files: { size }, directories: { size: directories } } = found
   try {
     const status = await stat(join(share.root, path))
+    if (share.ignores(path, status.isDirectory())) return
     if (status.isDirectory()) await walk(share, path, found)
     else await take(share, path, found)
   } catch (error) {
