@@ -1,5 +1,5 @@
 // `gridnode explain`: shows what a script asks for, as it would be submitted, and from which line.
-// Changes nothing. Needs a node only for the size of a whole one.
+// Changes nothing. Needs a node only for the size of a whole one and for the default budget.
 
 import type { DirectiveFault, IgnoredDirective } from '../../protocol/scripts/options/reading.ts'
 import type { Dialect } from '../../protocol/rules/jobs/job.ts'
@@ -10,7 +10,8 @@ import { wrap } from '../console/command.ts'
 import type { Explained, ExplainRow } from '../../protocol/scripts/explain-rows.ts'
 import { explainRows } from '../../protocol/scripts/explain-rows.ts'
 import { interpreterOf } from '../../protocol/scripts/interpreter.ts'
-import { sizeOf } from '../../protocol/scripts/job-document.ts'
+import { formatCredits } from '../../protocol/base/units.ts'
+import { jobDocument, sizeOf } from '../../protocol/scripts/job-document.ts'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import { exitCodes } from '../console/failure.ts'
 import type { Work } from '../submit/job-script.ts'
@@ -18,6 +19,9 @@ import {
   checkExpressions, readWork, ScriptRefused, wholeOptions,
 } from '../submit/job-script.ts'
 import { jsonText, table } from '../console/output.ts'
+import { userName } from '../console/user-key.ts'
+import type { Preflight } from '../submit/preflight.ts'
+import { preflightIfRunning, printNotes } from '../submit/preflight.ts'
 import { jobOptionTable } from './submit.ts'
 
 export const explain: Command = {
@@ -26,7 +30,8 @@ export const explain: Command = {
     'Shows what a script asks for, and from which line: as it would be submitted with these ' +
     'options. Defaults are marked, advice that is ignored is listed with the reason, and what ' +
     'cannot be honoured with what to do instead. Needs a running node only for scripts that ask ' +
-    "for whole nodes, to know how large they are. '-' reads the script from stdin.",
+    "for whole nodes, to know how large they are, and for the default budget. '-' reads the " +
+    'script from stdin.',
   options: jobOptionTable,
   examples: [
     ['gridnode explain job.sh', 'the script as it is'],
@@ -57,10 +62,31 @@ async function runExplain(context: Context): Promise<number> {
   const { directives, script, fallbackName } = work
   const explained = explainedOf(context, { directives, script, fallbackName })
   await checkExpressions(explained.options.merged)
-  const rows = explainRows(explained)
+  const { rows, notes } = await withSiteRules(context, explained)
+  await printNotes(context, notes)
   await terminal.out.write(json ? jsonText(jsonOf(file, explained, rows))
     : understoodText(context, file, explained, rows))
   return exitCodes.done
+}
+
+/** The default budget depends on the prices that the daemon knows. */
+async function withSiteRules(
+  context: Context, explained: Explained,
+): Promise<{ readonly rows: readonly ExplainRow[]; readonly notes: Preflight['notes'] }> {
+  const { options: { merged }, fallbackName } = explained
+  const draft = jobDocument({
+    // Variables do not affect the price, and may be unset here.
+    options: { ...merged, environment: [] }, fallbackName, script: '', args: [], env: {},
+    inputs: { treeHash: '', sizeBytes: 0 }, nonce: '00'.repeat(16),
+    user: { name: userName(context.terminal), publicKeyHex: '00'.repeat(32) },
+  })
+  const checked = draft.ok ? await preflightIfRunning(context, draft.value, merged) : undefined
+  const rows = explainRows(explained).map((row) => {
+    if (row.what !== 'budget' || row.from !== 'default') return row
+    const value = checked ? formatCredits(checked.document.budget) : `${row.value} or more`
+    return { ...row, value }
+  })
+  return { rows, notes: checked?.notes.filter(({ code }) => code !== 'budget_raised') ?? [] }
 }
 
 function explainedOf(

@@ -20,6 +20,7 @@ import type { PlacedInput } from '../submit/inputs.ts'
 import { demandProgram, takeSnapshot } from '../submit/inputs.ts'
 import { jobDocument } from '../submit/job-request.ts'
 import type { Work } from '../submit/job-script.ts'
+import { preflight, preflightIfRunning, printNotes } from '../submit/preflight.ts'
 import { carriedScript } from '../submit/script-text.ts'
 import { uploadSnapshot } from '../submit/upload.ts'
 import {
@@ -62,7 +63,10 @@ export const jobOptionTable: OptionTable = {
     kind: 'list', short: 'e', value: 'NAME[=VALUE]',
     help: 'set a variable; without =VALUE as it is here (repeat)',
   },
-  budget: { kind: 'value', value: 'CREDITS', help: 'the most the job may cost (default 100)' },
+  budget: {
+    kind: 'value', value: 'CREDITS',
+    help: "the most the job may cost (default: by its size, from 100 up to the site's limit)",
+  },
   allocation: {
     kind: 'value', value: 'NAME', help: "pay at other sites from this allocation of the home's",
   },
@@ -170,11 +174,15 @@ async function runSubmit(context: Context): Promise<number> {
       throw usageFailure('--dry-run asks no site; gridnode quote shows what a job would cost')
     }
     const nobody = { name: userName(terminal), publicKeyHex: '00'.repeat(32) }
-    return dryRun(context, { ...describe(nobody, '00'.repeat(16)), ...wishes })
+    const draft = describe(nobody, '00'.repeat(16))
+    const checked = await preflightIfRunning(context, draft, merged)
+    await printNotes(context, checked?.notes ?? [])
+    return dryRun(context, { ...checked?.document ?? draft, ...wishes })
   }
   const user = openUser(terminal)
   const publicKeyHex = toHex(user.signer.key.publicKey)
-  const document = describe({ name: user.name, publicKeyHex }, freshNonce())
+  const draft = describe({ name: user.name, publicKeyHex }, freshNonce())
+  const { document, notes } = await preflight(context, draft, merged)
   const asked = { document, wishes: wishes ?? {}, times: typedTimes(merged) }
   const choice = await choiceOf(context, asked)
   const sentBytes = await uploadSnapshot(snapshot, context.client(), line)
@@ -182,6 +190,9 @@ async function runSubmit(context: Context): Promise<number> {
   const signed = choice ? { ...wishes, ...choice.change } : wishes
   const isSilent = json || args.flag('quiet')
   const answer = await postJob(context, { note, sid, user, wishes: signed, isSilent })
+  // The summary shows the budget, and a chosen plan replaces it.
+  await printNotes(context, notes.filter(({ code }) =>
+    code === 'budget_raised' ? isSilent && !choice : code !== 'budget_limited' || !choice))
   if (choice) await settleChoice(context, answer.job, { ...asked, choice })
   const waits = args.flag('wait') || args.value('fetch') !== undefined
   if (json) await terminal.out.write(waits ? '' : jsonText(answer))

@@ -10,6 +10,7 @@ import { jobDocument } from './job-request.ts'
 import {
   checkExpressions, directorySeen, readWork, refusedText, ScriptRefused, wholeOptions,
 } from './job-script.ts'
+import { preflight, printNotes } from './preflight.ts'
 import type { QuotedJob } from './quote-text.ts'
 import { carriedScript } from './script-text.ts'
 import { typedTimes, wishesOf } from './wishes.ts'
@@ -24,7 +25,7 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
   await checkExpressions(merged)
   const from = commandLine.inputs ? terminal.cwd : work.scriptDirectory
   const user = openUser(terminal)
-  const document = jobDocument({
+  const draft = jobDocument({
     options: merged,
     fallbackName: work.fallbackName,
     script: carriedScript({ text: work.script, isUtf8: work.isUtf8 }),
@@ -40,5 +41,8 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
     seenAt: directorySeen(merged.workDirectory, terminal.cwd),
   })
   const wishes = wishesOf(merged, terminal.nowEpochMs()) ?? {}
+  const { document, notes } = await preflight(context, draft, merged)
+  // The plans show the cost.
+  await printNotes(context, notes.filter(({ code }) => code !== 'budget_raised'))
   return { document, wishes, times: typedTimes(merged) }
 }

@@ -122,6 +122,7 @@ export interface Config {
   readonly operators: ReadonlyMap<string, string>
   readonly limits: {
     readonly jobsOpenMax: number
+    readonly defaultBudgetMicrocreditsMax: Microcredits
     readonly apiConnectionsMax: number
     readonly consoleConnectionsMax: number
   }
@@ -371,6 +372,7 @@ function build(read: ConfigRead): Config {
     },
     limits: {
       jobsOpenMax: read.limits.jobs_open,
+      defaultBudgetMicrocreditsMax: read.limits.default_budget,
       apiConnectionsMax: read.limits.api_connections,
       consoleConnectionsMax: read.limits.console_connections,
     },

@@ -92,7 +92,8 @@ export function embeddedSchema(machine: Machine) {
       sizeText(machine.memoryBytes), { otherwise: 'three quarters' },
     ),
     walltime_max: key(
-      'The longest walltime.', fields.seconds({ min: 1, max: yearSeconds }), '24h',
+      'The longest walltime. \'gridnode init\' sets it to "7d".',
+      fields.seconds({ min: 1, max: yearSeconds }), '24h',
     ),
     sandbox: key(
       'What a task sees of this machine. With bubblewrap it sees the system read-only, its own ' +

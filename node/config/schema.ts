@@ -178,7 +178,7 @@ export const sections = {
   credit: v.object({
     default_limit: key(
       "How much each other site may owe this one. Nobody's jobs run here beyond it. 'gridnode " +
-        'init\' sets it to "100 cr".',
+        'init\' sets it to "10000 cr".',
       amount(), '0 cr',
     ),
     limits: key(
@@ -288,6 +288,12 @@ export const sections = {
     jobs_open: key(
       "How many jobs of this site's users may be open at once.",
       fields.integer({ min: 1, max: limits.jobsOpen }), limits.jobsOpen,
+    ),
+    default_budget: key(
+      'The largest budget that a job gets without --budget. Up to this amount, the budget covers ' +
+        'the full walltime of all tasks at the published prices. ' +
+        '\'gridnode init\' sets it to "5000 cr".',
+      amount(), '100 cr',
     ),
     api_connections: key(
       'How many connections the socket takes at once.',

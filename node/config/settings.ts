@@ -50,6 +50,7 @@ export function settingsOf(config: Config): Settings {
       heartbeatMs: config.market.offerHeartbeatMs,
     },
     jobsOpenMax: config.limits.jobsOpenMax,
+    defaultBudgetMax: config.limits.defaultBudgetMicrocreditsMax,
     usageRecords: config.ledger.usageRecords,
     tellsOwners: config.notify.run !== ''
       || (config.notify.mail !== '' && config.notify.mailDomains.length > 0),

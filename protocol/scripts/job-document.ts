@@ -8,7 +8,7 @@ import { parseOutputPatterns } from '../rules/jobs/output-patterns.ts'
 import { describeStageRefusal } from '../rules/jobs/manifest.ts'
 import { shaped, unshape } from '../base/shape.ts'
 import { formatRanges } from '../base/ranges.ts'
-import type { Microcredits } from '../base/units.ts'
+import { defaultBudgetMin } from '../rules/jobs/budget.ts'
 import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
 import { jobDocumentShape } from '../rules/jobs/job.ts'
 import type { JobChange } from '../rules/jobs/request.ts'
@@ -20,7 +20,7 @@ export const jobDefaults = {
   memoryMib: 1_024,
   walltimeSeconds: 3_600,
   policy: 'balanced',
-  budget: 100_000_000n as Microcredits,
+  budget: defaultBudgetMin,
   place: 'anywhere',
   startWithinSeconds: 7 * 86_400,
 } as const

@@ -19,6 +19,7 @@ import { packSnapshot } from '../../submit/inputs.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
 import { jobDocument } from '../../submit/job-request.ts'
 import { beginEpochMs, resolveDependencies } from '../../submit/job-when.ts'
+import { preflight, printNotes } from '../../submit/preflight.ts'
 import { carriedScript, inBytes } from '../../submit/script-text.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
 import { reportVariables } from '../../submit/variables.ts'
@@ -106,7 +107,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
   const begins = beginEpochMs(options.begin, now) ?? 0
   // A command that waits for the job writes no further files.
   const isLate = !batch.waits && helperMayRun(terminal)
-  const drawn = jobDocument({
+  const draft = jobDocument({
     options,
     fallbackName: batch.fallbackName,
     script: placedScript(batch, { root: share.root, directory }),
@@ -120,6 +121,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
     beginEpochMs: isLate ? Math.max(begins, now + beginAfterMs) : begins || undefined,
     seenAt: share.root,
   })
+  const { document: drawn, notes } = await preflight(context, draft, options)
   const document = terminal.env['GRIDNODE_SHORT_IDS'] === 'on'
     ? withShortId(drawn) ?? await keptLong(context, drawn) : drawn
   const { note, sid } = signJob(document, user.signer)
@@ -149,6 +151,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
     const { job } = await postJob(context, { note, sid, user, wishes, isSilent: true })
     await reportLeftBehind(context, left)
     await reportVariables(terminal, options)
+    await printNotes(context, notes, 'gridnode')
     startHelper(context)
     return { job, id: decimalOf(job) }
   } catch (error) {

@@ -47,3 +47,15 @@ export interface QuoteAnswer {
   /** The job's queue is closed until then. */
   readonly queue?: { readonly name: string; readonly opensEpochMs: number }
 }
+
+export interface PreflightNote {
+  readonly code: 'budget_raised' | 'budget_limited' | 'unknown_project' | 'no_mail'
+  readonly text: string
+}
+
+/** What the site's config means for a job that is about to be submitted. */
+export interface PreflightResponse {
+  /** Microcredits: the job's own budget if it sets one, else its default budget. */
+  readonly budget: string
+  readonly notes: readonly PreflightNote[]
+}

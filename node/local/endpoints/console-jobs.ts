@@ -31,6 +31,7 @@ import { isOwn } from '../job-requests.ts'
 import { draftPrices } from '../jobs/draft-prices.ts'
 import type { LocalNode } from '../local-node.ts'
 import { requestReasons, stagingRefusal } from '../refusals.ts'
+import { withPreflight } from '../preflight.ts'
 import { endpoint, ofJob } from './endpoint.ts'
 import { wholeNodeOf } from './site.ts'
 
@@ -130,7 +131,7 @@ export const consoleJobEndpoints = [
 async function drafted(node: LocalNode, draft: Draft, viewer: Viewer): Promise<DraftAnswer> {
   const { tables, directory } = node
   const { user, key } = viewer
-  return readDraft(draft, {
+  const answer = readDraft(draft, {
     user, key, site: await siteOptions(directory),
     node: wholeNodeOf(get(tables, 'capacity', 'own')),
     * ownJobs() {
@@ -139,6 +140,7 @@ async function drafted(node: LocalNode, draft: Draft, viewer: Viewer): Promise<D
       }
     },
   })
+  return withPreflight(node, answer)
 }
 
 /** Faults in that file are told by the command line, which refuses then. */

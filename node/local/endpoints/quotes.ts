@@ -1,11 +1,13 @@
 // The endpoints of the local API for what a job would cost.
 
-import { optional, record, text } from '../../../protocol/base/shape.ts'
+import { ok } from '../../../protocol/base/outcome.ts'
+import { integer, optional, record, text } from '../../../protocol/base/shape.ts'
 import { jobDocumentShape, jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
 import { wishesShape } from '../../../protocol/rules/jobs/wishes.ts'
-import type { QuoteAnswer } from '../../http/api/quotes.ts'
+import type { PreflightResponse, QuoteAnswer } from '../../http/api/quotes.ts'
 import { json, nothing } from '../../http/question.ts'
 import type { Reply } from '../../http/refusal.ts'
+import { preflight } from '../preflight.ts'
 import { endpoint } from './endpoint.ts'
 
 const question = record({
@@ -15,7 +17,19 @@ const question = record({
   times: optional(text({ bytesMax: 200 })),
 })
 
+const preflightRequest = record({
+  job: jobDocumentShape,
+  wishes: optional(wishesShape),
+  /** 1 if the job sets its own budget. */
+  has_budget: optional(integer({ min: 0, max: 1 })),
+})
+
 export const quoteEndpoints = [
+  /** The default budget of an unsigned job, and notes for its owner. No other site is asked. */
+  endpoint('POST /v1/preflight', 'user', json(preflightRequest, 2 * jobNoteBytesMax),
+    async (node, { job, wishes = {}, has_budget }): Reply<PreflightResponse> =>
+      ok(preflight(node, { job, wishes, hasBudget: has_budget === 1 }))),
+
   /** The fields of a job, unsigned. Sites are asked for bids, and nothing is awarded. */
   endpoint('POST /v1/quotes', 'user', json(question, 2 * jobNoteBytesMax),
     async ({ quotes }, { job, wishes = {}, times }): Reply<QuoteAnswer> =>

@@ -91,6 +91,8 @@ export interface Self {
   /** Undefined: nobody's spending is limited. */
   readonly people?: PeopleRules | undefined
   readonly jobsOpenMax: number
+  /** The largest budget of a job that sets none; absent: `defaultBudgetMin`. */
+  readonly defaultBudgetMax?: Microcredits
   /** Whether each final usage of other sites' work is noted for who keeps accounts. */
   readonly usageRecords?: boolean
   /** Whether owners can be told of their jobs. */

@@ -106,6 +106,13 @@ export function rowFor<Row extends PriceRow>(
     at === last || (fits(row, task) && isOpen(hoursOf(row), nowMs, offset)))!
 }
 
+/** The rows that can apply to such a task at some time of the week; at least one. */
+export function rowsAtAnyTime({ rows }: PriceList, task: PricedTask): readonly PriceRow[] {
+  const fitting = rows.filter((row, at) => at === rows.length - 1 || fits(row, task))
+  const always = fitting.findIndex(({ hours }) => hours === undefined)
+  return always < 0 ? fitting : fitting.slice(0, always + 1)
+}
+
 /** Whether the row of this name is there and its hours are now. */
 export function isRowOpen(
   { offset_minutes: offset, rows }: PriceList, name: string, nowMs: number,

@@ -20,7 +20,7 @@ explain('names each value with its line, and defaults as such', async (ctx) => {
   assert.equal(code, 0)
   assert.match(out, /cores +4 +line 2: #SBATCH -n/)
   assert.match(out, /processes +4 +line 2: #SBATCH -n/)
-  assert.match(out, /budget +\S+ cr +default/)
+  assert.match(out, /budget +\S+ cr or more +default/)
   assert.match(out, /line 3: #SBATCH --nice: the order of jobs/)
 })
 

@@ -279,7 +279,7 @@ another: say what it needs with --require, which counts over it (--require true:
     assert.equal([ran.code, ran.out], [2, ''], args.join(' '))
     assert.match(ran.err, words)
   }
-  assert.equal(at.node.asked, [])
+  assert.equal(at.node.asked.filter(({ path }) => path !== '/v1/preflight'), [])
 })
 
 submit('shows what it would submit, and does and makes nothing', async (ctx) => {
@@ -287,7 +287,8 @@ submit('shows what it would submit, and does and makes nothing', async (ctx) => 
   const at = await bench(ctx, { GRIDNODE_USER_KEY: key })
   script(at, 'job.sh', '#GRID --cores 3', 'true')
   const ran = await at.submit('--dry-run', 'job.sh')
-  assert.equal([ran.code, at.node.asked, existsSync(key)], [0, [], false])
+  const paths = at.node.asked.map(({ path }) => path)
+  assert.equal([ran.code, paths, existsSync(key)], [0, ['/v1/preflight'], false])
   const shown = JSON.parse(ran.out) as Record<string, unknown>
   assert.equal([shown['cores'], shown['budget'], shown['name']], [3, '100000000', 'job.sh'])
 })

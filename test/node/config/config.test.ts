@@ -61,8 +61,15 @@ t('the file that init writes says every key, with the value it has by default', 
   const all = lines.filter((line) => !line.startsWith('"site-b.example"')).join('\n')
   assert.equal(read(all), written)
   const defaults = read(smallest)
-  assert.equal({ ...written, credit: defaults.credit }, defaults)
-  assert.equal(written.credit.defaultLimitMicrocredits, 100_000_000n)
+  // New sites get larger limits. A config without these keys keeps the values that it always had.
+  const limitsOf = ({ credit, limits, scheduler }: typeof written) => [
+    credit.defaultLimitMicrocredits, limits.defaultBudgetMicrocreditsMax,
+    scheduler.kind === 'embedded' && scheduler.walltimeSecondsMax,
+  ]
+  assert.equal(limitsOf(written), [10_000_000_000n, 5_000_000_000n, 7 * 86_400])
+  assert.equal(limitsOf(defaults), [0n, 100_000_000n, 86_400])
+  const unset = text.replace(/^(default_limit|default_budget|walltime_max) = .*\n/gm, '')
+  assert.equal(read(unset), defaults)
   for (const key of ['conf', 'bin', 'partition']) assert.match(text, new RegExp(`^#${key} = `, 'm'))
 })
 

@@ -1,0 +1,55 @@
+// Asks the daemon for the default budget of a job and for notes about it, before the job is signed.
+
+import type { PreflightNote, PreflightResponse } from '../../node/http/api/quotes.ts'
+import { unshape } from '../../protocol/base/shape.ts'
+import type { Microcredits } from '../../protocol/base/units.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../console/command.ts'
+import { CommandFailure } from '../console/failure.ts'
+import { printable } from '../console/output.ts'
+
+export interface Preflight {
+  /** With the budget to sign. */
+  readonly document: JobDocument
+  readonly notes: readonly PreflightNote[]
+}
+
+export async function preflight(
+  context: Context, document: JobDocument, options: JobOptions,
+): Promise<Preflight> {
+  const { notify, notifyTo } = options
+  try {
+    const { budget, notes } = await context.client().post<PreflightResponse>('/v1/preflight', {
+      job: unshape({ ...document, script: '', args: [], environment: [] }),
+      wishes: { ...(notify && { notify }), ...(notifyTo !== undefined && { notify_to: notifyTo }) },
+      has_budget: options.budget === undefined ? 0 : 1,
+    })
+    return { document: { ...document, budget: BigInt(budget) as Microcredits }, notes }
+  } catch (error) {
+    // A daemon that was not restarted after an upgrade lacks the route.
+    if (error instanceof CommandFailure && error.code === 'not_found') {
+      return { document, notes: [] }
+    }
+    throw error
+  }
+}
+
+/** For commands that also work without the daemon. Undefined if it is not running. */
+export async function preflightIfRunning(
+  context: Context, document: JobDocument, options: JobOptions,
+): Promise<Preflight | undefined> {
+  try {
+    return await preflight(context, document, options)
+  } catch (error) {
+    if (error instanceof CommandFailure && error.code === 'unreachable') return undefined
+    throw error
+  }
+}
+
+/** Writes to stderr, so that the output of --quiet, --json and --parsable is unchanged. */
+export async function printNotes(
+  { terminal }: Context, notes: readonly PreflightNote[], prefix: 'note' | 'gridnode' = 'note',
+): Promise<void> {
+  for (const { text } of notes) await terminal.err.write(`${prefix}: ${printable(text)}\n`)
+}

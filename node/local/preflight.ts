@@ -1,0 +1,67 @@
+// Checks a job against the site's config before it is signed: computes its default budget, and
+// lists what will not work as its owner may expect. Nothing is stored and no other site is asked.
+
+import { shaped } from '../../protocol/base/shape.ts'
+import { formatCredits } from '../../protocol/base/units.ts'
+import { defaultBudget } from '../../protocol/machine/home/prices/default-budget.ts'
+import { defaultBudgetMin } from '../../protocol/rules/jobs/budget.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { jobDocumentShape } from '../../protocol/rules/jobs/job.ts'
+import type { NoticeWishes } from '../../protocol/rules/jobs/wishes.ts'
+import { wishesShape } from '../../protocol/rules/jobs/wishes.ts'
+import type { DraftAnswer } from '../http/api/drafts.ts'
+import type { PreflightNote, PreflightResponse } from '../http/api/quotes.ts'
+import { viewOf } from '../loop/tables.ts'
+import { clock } from '../system/clock.ts'
+import type { LocalNode } from './local-node.ts'
+
+type Site = Pick<LocalNode, 'self' | 'tables' | 'mailDomains'>
+
+export interface PreflightRequest {
+  readonly job: JobDocument
+  readonly wishes: NoticeWishes
+  /** Whether an option sets the job's budget. */
+  readonly hasBudget: boolean
+}
+
+export function preflight(site: Site, request: PreflightRequest): PreflightResponse {
+  const { self, tables } = site
+  const { job, hasBudget } = request
+  const { budget, needed } = hasBudget ? { budget: job.budget, needed: job.budget }
+    : defaultBudget({ self, view: viewOf(tables), now: clock.now() }, job)
+  return {
+    budget: String(budget),
+    notes: [...hasBudget ? [] : budgetNotes({ budget, needed })],
+  }
+}
+
+/** Adds the default budget and the notes to a draft of the web console. */
+export function withPreflight(site: Site, draft: DraftAnswer): DraftAnswer {
+  const job = shaped(jobDocumentShape, draft.job?.document ?? {})
+  const wishes = shaped(wishesShape, draft.job?.wishes ?? {})
+  if (!draft.job || !job.ok || !wishes.ok) return draft
+  const row = draft.rows.find(({ what }) => what === 'budget')
+  const { budget, notes } = preflight(site, {
+    job: job.value, wishes: wishes.value, hasBudget: row?.from !== 'default',
+  })
+  return {
+    ...draft,
+    rows: draft.rows.map((one) =>
+      one === row ? { ...one, value: formatCredits(BigInt(budget)) } : one),
+    notes: [...draft.notes, ...notes.map(({ text }) => ({ line: 0, words: text }))],
+    job: { ...draft.job, document: { ...draft.job.document, budget } },
+  }
+}
+
+function budgetNotes(
+  { budget, needed }: { readonly budget: bigint; readonly needed: bigint },
+): PreflightNote[] {
+  if (needed > budget) {
+    const text = `the job may cost up to ${formatCredits(needed)}, but without --budget this ` +
+      `site limits it to ${formatCredits(budget)}; tasks that exceed the budget are not placed`
+    return [{ code: 'budget_limited', text }]
+  }
+  if (budget <= defaultBudgetMin) return []
+  const text = `the job may cost up to ${formatCredits(budget)}; --budget sets another limit`
+  return [{ code: 'budget_raised', text }]
+}

@@ -1,0 +1,112 @@
+// Computes the budget of a job that sets none, from its size and the price lists in known offers.
+//
+// Invariant: the result depends neither on the load nor on the time of day, so a job that waits is
+// not priced out of its own budget, and `quote` and `submit` agree.
+
+import { limits } from '../../../base/limits.ts'
+import { parseRanges, rangesSize } from '../../../base/ranges.ts'
+import type { View } from '../../../base/tables.ts'
+import type { Microcredits } from '../../../base/units.ts'
+import { clampMicrocredits, microcredits, microcreditsMax } from '../../../base/units.ts'
+import { mayGo } from '../../../rules/jobs/account-map.ts'
+import { allocationNamed } from '../../../rules/jobs/allowance.ts'
+import type { JobDocument } from '../../../rules/jobs/job.ts'
+import { defaultBudgetMin } from '../../../rules/jobs/budget.ts'
+import { compileRequirement } from '../../../rules/jobs/requirements.ts'
+import type { UnfitReason } from '../../../rules/market/announce.ts'
+import { unfit } from '../../../rules/market/announce.ts'
+import type { ClusterOffer } from '../../../rules/market/offer.ts'
+import { askedAttributes, offerAttributes, pricesOf } from '../../../rules/market/offer.ts'
+import { pricedTask, ratesFor, rowsAtAnyTime } from '../../../rules/market/prices.ts'
+import type { CoreTables, Self } from '../../model/tables.ts'
+import { taskCapOf } from './task-cap.ts'
+
+interface Reader {
+  readonly view: Pick<View<CoreTables>, 'get' | 'entries'>
+  readonly self: Self
+  readonly now: number
+}
+
+export interface DefaultBudget {
+  readonly budget: Microcredits
+  /** The cost of all tasks at their full walltime. It exceeds `budget` above the site's limit. */
+  readonly needed: Microcredits
+}
+
+const credit = 1_000_000n
+
+/** [JOB-15] Enough for the whole job, within the minimum and the site's limit. */
+export function defaultBudget(reader: Reader, document: JobDocument): DefaultBudget {
+  const tasks = rangesSize(parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? [])
+  const [own, foreign] = [capAtHome(reader, document), capElsewhere(reader, document)]
+  const cost = (own > foreign ? own : foreign) * BigInt(tasks)
+  const needed = clampMicrocredits((cost + credit - 1n) / credit * credit)
+  const wanted = needed > defaultBudgetMin ? needed : defaultBudgetMin
+  const limit = reader.self.defaultBudgetMax ?? defaultBudgetMin
+  return { budget: wanted < limit ? wanted : limit, needed }
+}
+
+/** [ALLOW-4] Zero unless the site charges its own users. */
+function capAtHome(reader: Reader, document: JobDocument): bigint {
+  const { view, self } = reader
+  const offer = view.get('offers', self.site)?.offer
+  const factor = self.people?.ownWorkPermille ?? 0
+  if (!offer || factor === 0 || whyUnfit(reader, document, offer) === 'placement') return 0n
+  return highestCap(reader, document, offer, factor)
+}
+
+/** The lower median over the sites, so that one site cannot raise budgets by raising its prices. */
+function capElsewhere(reader: Reader, document: JobDocument): bigint {
+  const caps = offersToPrice(reader, document).map((offer) => highestCap(reader, document, offer))
+    .sort((a, b) => Number(a - b))
+  return caps[Math.floor((caps.length - 1) / 2)] ?? 0n
+}
+
+/** The offers of the other sites that could run the job now, or else of those it may go to. */
+function offersToPrice(reader: Reader, document: JobDocument): readonly ClusterOffer[] {
+  const { view, self } = reader
+  const mayLeave = document.place !== 'home' &&
+    (document.sites.length === 0 || document.sites.some((site) => site !== self.site))
+  if (!mayLeave) return []
+  const others = [...view.entries('offers')].filter(([site]) => site !== self.site)
+    .map(([, { offer }]) => ({ offer, reason: whyUnfit(reader, document, offer) }))
+    .filter(({ reason }) => reason !== 'placement' && reason !== 'account')
+  const fit = others.filter(({ reason }) => reason === undefined)
+  if (others.length > 0) return (fit.length > 0 ? fit : others).map(({ offer }) => offer)
+  // Offers are not stored. Until they arrive after a start, the site's own prices are the estimate.
+  const own = view.get('offers', self.site)?.offer
+  const isFederated = [...view.entries('members')].some(([site]) => site !== self.site)
+  return own && isFederated ? [own] : []
+}
+
+/** Ignores connections and open debts, which may change while the job waits. */
+function whyUnfit(
+  { view, self, now }: Reader, document: JobDocument, offer: ClusterOffer,
+): UnfitReason | undefined {
+  const own = offer.site === self.site
+  const compiled = document.requirements === '' ? undefined
+    : compileRequirement(document.requirements)
+  const usesCredit = !own && allocationNamed(self.people, document) === undefined
+  const owner = { user: document.user, project: document.project ?? '' }
+  return unfit(document, compiled?.ok ? compiled.value : undefined, microcredits(microcreditsMax), {
+    offer, own, up: true, rank: 0n,
+    attributes: {
+      ...offerAttributes(offer), ...askedAttributes(offer, pricedTask(self.site, document), now),
+    },
+    mayGo: own || mayGo(self.accounts, owner, offer.site),
+    taskCap: highestCap({ self }, document, offer, 1_000),
+    creditLeft: !usesCredit ? undefined
+      : view.get('ledgerCredits', `${offer.site}>${self.site}`)?.limit ?? offer.credit
+        ?? microcredits(0n),
+  })?.reason
+}
+
+/** The cost of one task at the site's most expensive hour; without `factor`, at full load. */
+function highestCap(
+  { self }: Pick<Reader, 'self'>, document: JobDocument, offer: ClusterOffer, factor?: number,
+): Microcredits {
+  const task = pricedTask(self.site, document)
+  return rowsAtAnyTime(pricesOf(offer), task)
+    .map((row) => taskCapOf(document, ratesFor(row, task), factor ?? row.factor_permille_max))
+    .reduce((most, cap) => cap > most ? cap : most)
+}

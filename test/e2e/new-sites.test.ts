@@ -1,0 +1,78 @@
+// Jobs of a realistic size between two sites whose prices, credit and limits are as init wrote
+// them.
+// whole check only
+// takes 20 s
+
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join as joinPath } from 'node:path'
+import type { JobDetail } from '../../node/http/api/jobs.ts'
+import type { QuoteAnswer } from '../../node/http/api/quotes.ts'
+import type { InviteAnswer } from '../../node/http/api/site.ts'
+import { init, join } from '../../node/site/enrol.ts'
+import { assert, suite } from '../harness.ts'
+import { freePort } from '../real/free-ports.ts'
+import type { Place } from './batch-place.ts'
+import { follow, place } from './batch-place.ts'
+import { everybodyMeets } from './federation.ts'
+import type { Site } from './site.ts'
+import { program, siteAt } from './site.ts'
+
+const t = suite('new sites')
+let home: Site
+let user: Place
+
+t.before(async (ctx) => {
+  const folder = ctx.tmp()
+  const sites: Site[] = []
+  for (const [site, cores] of [['a.example', 1], ['b.example', 64]] as const) {
+    const directory = joinPath(folder, site)
+    await init({
+      directory, site, listen: [`/ip4/127.0.0.1/tcp/${await freePort()}`], cores,
+      memoryBytes: cores * 2 ** 31, ...(sites.length === 0 && { found: 'testers' }),
+      // A slow machine must not lose bids.
+      set: { 'market.window': '"15s"' },
+    })
+    sites.push(siteAt(ctx, site, directory))
+  }
+  home = sites[0]!
+  await home.start()
+  const { token } = await home.client.post<InviteAnswer>('/v1/invites', { valid_seconds: 600 })
+  await join({ directory: sites[1]!.directory, token })
+  await sites[1]!.start()
+  await everybodyMeets({ sites })
+  const { directory, env } = place(folder, 'work', { node: home.directory, flavour: 'slurm' })
+  user = { directory, env: { ...env, GRIDNODE_BATCH_OPTIONS: '', GRIDNODE_DIR: home.directory } }
+})
+
+const gridnode = (...args: string[]) => follow(user, [program, ...args])
+const usual = ['--cores', '24', '--walltime', '15h']
+
+t('24 cores for 15 hours are explained, quoted and run with one budget', async () => {
+  writeFileSync(joinPath(user.directory, 'job.sh'), '#!/bin/sh\ntrue\n')
+  assert.match((await gridnode('explain', ...usual, 'job.sh')).out, /budget +720\.00 cr +default/)
+  const quoted = JSON.parse((await gridnode('quote', '--json', ...usual, 'job.sh')).out) as
+    QuoteAnswer
+  assert.equal([quoted.budget, quoted.plans[0]?.atMost], ['720000000', '360000000'])
+  const ran = await gridnode('submit', '--wait', ...usual, 'job.sh')
+  assert.equal(ran.code, 0)
+  const [, job] = /^job (\w+) submitted: job\.sh, at most 720\.00 cr/.exec(ran.out) ?? []
+  assert.equal((await home.client.get<JobDetail>(`/v1/jobs/${job}`)).sites, ['b.example'])
+})
+
+t('sbatch runs 36 cores for 48 hours at the other site, and reports the budget', async () => {
+  const ran = await follow(user, ['sbatch', '-W', '-n', '36', '-t', '48:00:00', '--mem=1G', '-o',
+    'out', '--wrap', 'echo $GRIDNODE_SITE'])
+  assert.equal(ran.code, 0)
+  assert.match(ran.err, /^gridnode: the job may cost up to 3,?456\.00 cr; --budget sets another/m)
+  assert.equal(readFileSync(joinPath(user.directory, 'out'), 'utf8'), 'b.example\n')
+})
+
+t('a job above the limit is reported, and --budget overrides the rule', async () => {
+  const large = ['submit', '--dry-run', '--array', '1-10', ...usual]
+  const limited = await gridnode(...large, '--', 'true')
+  assert.match(limited.err, /up to 7,?200\.00 cr, but without --budget .* to 5,?000\.00 cr/)
+  assert.match(limited.out, /"budget": "5000000000"/)
+  const explicit = await gridnode(...large, '--budget', '7', '--', 'true')
+  assert.equal(explicit.err, '')
+  assert.match(explicit.out, /"budget": "7000000"/)
+})
