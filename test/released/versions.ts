@@ -14,6 +14,7 @@ export interface Released {
 
 export const allReleased: readonly Released[] = [
   { name: '1', commit: '7157bef451623133532340d8b6e84931361c9d0e' },
+  { name: '2', commit: '0dbea28e27af301df03fe08c80c7dd22505acfc6' },
 ]
 
 export const checkout = join(import.meta.dirname, '..', '..')
