@@ -2,12 +2,12 @@
 // by their exit code, their result line and what a person reads.
 // takes 20 s
 
-import { spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { readProcess } from '../node/scheduler/processes/process-table.ts'
 import { ok, refuse, type Outcome } from '../protocol/base/outcome.ts'
-import { assert, eventually, suite, type Context, type FileResult } from './harness.ts'
+import { assert, eventually, exitOf, suite, type Context, type FileResult } from './harness.ts'
 
 const harness = join(import.meta.dirname, 'harness.ts')
 const runner = join(import.meta.dirname, 'run.ts')
@@ -121,6 +121,17 @@ function claimIn(claim: () => unknown): void {
 }
 
 const patience = suite('eventually')
+
+patience('ends when its process has exited, and accepts what that did last', async (ctx) => {
+  const file = join(ctx.tmp(), 'made')
+  const child = spawn('sh', ['-c', ': >"$0"; exit 3', file])
+  const unless = exitOf(child)
+  await assert.rejects(eventually(() => false, { what: 'a reply', unless }),
+    /stopped waiting for a reply: sh -c .* exited with 3/)
+  assert.equal(await eventually(() => existsSync(file), { unless }), true)
+  const missing = spawn(join(ctx.tmp(), 'missing')).on('error', () => undefined)
+  await assert.rejects(eventually(() => false, { unless: exitOf(missing) }), /missing exited/)
+})
 
 patience('gives the first truthy answer, and forgives errors until then', async () => {
   let asked = 0
@@ -336,6 +347,26 @@ runs('ends a file at its time limit, after its cleanups, and says where it was',
   assert.match(text, 'CLEANED UP')
   assert.match(text, 'time limit was reached during s › hangs')
   assert.notMatch(text, 'MUST NOT RUN')
+})
+
+runs('names the test and its wait after a time of silence', async (ctx) => {
+  const go = join(ctx.tmp(), 'go')
+  const root = plant(ctx, {
+    'a.test.ts': `HARNESS
+      import { existsSync } from 'node:fs'
+      suite('s')('waits', () => eventually(() => existsSync('${go}'), { what: 'the signal' }))`,
+  })
+  const child = spawn(process.execPath, [runner, '--root', root], {
+    env: { ...process.env, GRIDNODE_TEST_SILENCE_SECONDS: '0.2' },
+  })
+  ctx.after(() => child.kill())
+  let text = ''
+  child.stdout.setEncoding('utf8').on('data', (more: string) => (text += more))
+  const line = /^still running: test\/a.test.ts: s › waits; waiting for the signal; processes: ./m
+  await eventually(() => line.test(text), { unless: exitOf(child) })
+  writeFileSync(go, '')
+  await eventually(exitOf(child))
+  assert.equal(child.exitCode, 0)
 })
 
 runs('ends the processes that a file leaves, and counts them', (ctx) => {

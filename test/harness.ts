@@ -12,8 +12,9 @@ import { join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import type { suite as Open } from 'uvu'
 import { assert, show } from './assertions.ts'
+import { eventually, exitOf, watchWaits, within } from './waiting.ts'
 
-export { assert }
+export { assert, eventually, exitOf }
 
 /** What a test or a `before` hook is handed. */
 export interface Context {
@@ -93,6 +94,7 @@ let phase: 'collecting' | 'running' | 'done' = 'collecting'
 /** Set by SIGTERM: tests that have not started are not started any more. */
 let stopped = false
 let current = '(loading the file)'
+let waits: readonly string[] = []
 /** Set while one of several files is loaded. */
 let loading = ''
 /** Fails what is running now; set while a test or hook runs. */
@@ -138,55 +140,6 @@ function timed(body: Body, limits: Limits | undefined): Timed {
 function demandCollecting(name: string): void {
   if (phase === 'collecting') return
   throw new Error(`'${name}' came after the tests had started; register while the file loads`)
-}
-
-/**
- * Asks again and again until the answer is truthy, and gives that answer. An error thrown by
- * `question` counts as "not yet"; the last one is shown when the time is up.
- */
-export async function eventually<Answer>(
-  question: () => Answer | PromiseLike<Answer>,
-  options: { readonly timeoutSeconds?: number, readonly what?: string } = {},
-): Promise<NonNullable<Answer>> {
-  const seconds = options.timeoutSeconds ?? 600
-  const end = performance.now() + seconds * 1_000
-  let pauseMs = 5
-  let last: unknown = 'no answer within the time'
-  for (;;) {
-    const askedMs = performance.now()
-    try {
-      const asked = Promise.resolve().then(question)
-      const answer = await within(asked, Math.max(1, end - performance.now()), 'the question')
-      if (answer) return answer
-      last = answer
-    } catch (error) {
-      last = error
-    }
-    if (performance.now() >= end) {
-      const what = options.what ?? question.toString().slice(0, 200)
-      const details = `last answer: ${show(last)}`
-      throw Object.assign(new Error(`not so within ${seconds} s: ${what}`), { details })
-    }
-    // A question that starts a program must not keep a core busy that the answer waits for.
-    const tookMs = performance.now() - askedMs
-    const restMs = Math.max(pauseMs, Math.min(1_000, 4 * tookMs))
-    await new Promise((resolve) => setTimeout(resolve, restMs))
-    pauseMs = Math.min(300, pauseMs * 2)
-  }
-}
-
-async function within<T>(promise: PromiseLike<T>, limitMs: number, what: string): Promise<T> {
-  let timer: NodeJS.Timeout | undefined
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => {
-      reject(new Error(`${what} took longer than ${(limitMs / 1_000).toFixed(1)} s`))
-    }, limitMs)
-  })
-  try {
-    return await Promise.race([promise, late])
-  } finally {
-    clearTimeout(timer)
-  }
 }
 
 interface Scope {
@@ -306,11 +259,11 @@ function fail(name: string, ...errors: readonly unknown[]): void {
   process.stdout.write(`\n  FAIL ${name}\n${text.replaceAll(/^/gm, '    ')}\n`)
 }
 
-/** Leaves the name of what runs where the runner finds it if it must kill this process. */
+/** Records the current test and its long waits, which the runner reports if this process hangs. */
 function announce(name: string): void {
   current = name
   const file = process.env['GRIDNODE_TEST_PROGRESS']
-  if (file) writeFileSync(file, name)
+  if (file) writeFileSync(file, [name, ...waits.map((what) => `waiting for ${what}`)].join('; '))
 }
 
 async function runAll(
@@ -356,6 +309,14 @@ async function main(files: readonly string[], words: string): Promise<void> {
   process.on('uncaughtException', strayError)
   process.once('SIGTERM', timeIsUp)
   process.on('exit', report)
+  // Reporting a closed pipe as a stray error would write to it again, without end.
+  process.stdout.on('error', () => undefined)
+  // Other accounts must be able to read what a test creates for them.
+  process.umask(0o022)
+  watchWaits((pending) => {
+    waits = pending
+    announce(current)
+  })
   // With this flag, which its own command line sets too, uvu starts nothing before it is told to.
   const shared = globalThis as { UVU_DEFER?: number, UVU_QUEUE?: unknown[][] }
   shared.UVU_DEFER = 1

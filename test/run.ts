@@ -16,7 +16,7 @@ import { planOf } from './runner/plan.ts'
 import type { Batch } from './runner/plan.ts'
 import { watchIdleCores } from './runner/idle-cores.ts'
 import type { Report } from './runner/process.ts'
-import { endAll, runBatch } from './runner/process.ts'
+import { describeRunning, endAll, runBatch } from './runner/process.ts'
 import { summaryOf } from './runner/summary.ts'
 
 /**
@@ -30,6 +30,9 @@ const idleWanted = 0.6
 /** Below the ports that the kernel gives to outgoing connections. */
 const [firstPort, portsEachLane, blocks] = [10_000, 200, 100] as const
 
+/** After this long without a line of output, the runner reports what is still running. */
+const silenceSeconds = Number(process.env['GRIDNODE_TEST_SILENCE_SECONDS'] ?? 60)
+
 const inCi = /^(1|true)$/i.test(process.env['CI'] ?? '')
 const { values, positionals: words } = parseArgs({
   options: { root: { type: 'string' }, all: { type: 'boolean', default: false } },
@@ -38,6 +41,8 @@ const { values, positionals: words } = parseArgs({
 const root = values.root ?? join(import.meta.dirname, '..')
 const isQuick = !inCi && !values.all && words.length === 0
 
+// Tests that change user must be able to reach their folders.
+process.umask(0o022)
 const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'gridnode-')))
 // Daemons under test that check their paths want to be able to pass through.
 chmodSync(scratch, 0o711)
@@ -74,8 +79,12 @@ const shared: Readonly<Record<string, string>> = {
 const lanes = Math.min(lanesMax, availableParallelism() * lanesEachCore)
 const idleLanes = Math.min(lanesMax, availableParallelism() * idleLanesEachCore)
 const idleCores = watchIdleCores()
+const silence = setInterval(() => {
+  for (const line of describeRunning()) process.stdout.write(`still running: ${line}\n`)
+}, silenceSeconds * 1_000)
 await Promise.all(Array.from({ length: lanes + idleLanes }, (_, lane) => drain(lane)))
 idleCores.stop()
+clearInterval(silence)
 finish(plan.batches.length + plan.leftOut.length === 0
   ? [`no test file matches ${words.join(' ') || 'test/**/*.test.ts'}`] : [])
 
@@ -92,6 +101,7 @@ async function drain(lane: number): Promise<void> {
     if (inCi) refuseSkipped(report.result)
     reports.push(report)
     tell(batch, report)
+    silence.refresh()
   }
 }
 

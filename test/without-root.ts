@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers'
 import { join, relative } from 'node:path'
 import { assert } from './harness.ts'
 import type { Context, FileResult } from './harness.ts'
+import { readableTree } from './readable-tree.ts'
 
 const nobody = 65_534
 const root = join(import.meta.dirname, '..')
@@ -22,7 +23,7 @@ export async function passesWithoutRoot(ctx: Context, path: string): Promise<num
   const script = 'mount --bind "$1" /mnt && mount -t tmpfs -o mode=1777 none /tmp && cd /mnt ' +
     '&& shift && exec "$@"'
   const child = spawn('unshare', [
-    '--mount', 'sh', '-c', script, 'sh', root,
+    '--mount', 'sh', '-c', script, 'sh', readableTree(ctx, root),
     'setpriv', `--reuid=${nobody}`, `--regid=${nobody}`, '--clear-groups',
     '/mnt/node_modules/.bin/node', relative(root, path),
   ], {

@@ -8,7 +8,7 @@ import { openClient } from '../../cli/console/client.ts'
 import type { SchedulerKind } from '../../node/config/scheduler.ts'
 import type { Ran } from '../e2e/command.ts'
 import type { Context } from '../harness.ts'
-import { eventually } from '../harness.ts'
+import { eventually, exitOf } from '../harness.ts'
 import type { GridEngineOptions } from '../real/grid-engine-cluster.ts'
 import type { SlurmClusterOptions } from '../real/slurm-cluster.ts'
 import { bootMachine } from './machine.ts'
@@ -127,7 +127,7 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
     id,
     name: `${id}.example`,
     user: (name) => userOf(machine.account(name), layout),
-    ...daemonOf(service, id),
+    ...daemonOf(ctx, service, id),
   }
   await installSystem(root, layout)
   if (plan.rhel8 ?? layout.rhel8) await limitToRhel8(root)
@@ -197,10 +197,12 @@ function userOf(account: Account, layout: Layout): User {
 type Daemon = Pick<CampusSite, 'client' | 'log' | 'start' | 'stop' | 'restart'>
 
 /** Runs the daemon as its systemd unit does: no login profile, umask 077, no new privileges. */
-function daemonOf(service: Account, id: SiteId): Daemon {
+function daemonOf(ctx: Context, service: Account, id: SiteId): Daemon {
   const client = openClient(service.path(dataDirectory))
   let log = ''
   let current: { readonly pid: number, readonly ended: Promise<unknown> } | undefined
+  // The daemon ends with its machine.
+  ctx.after(() => (current = undefined))
   const start = async (): Promise<void> => {
     const child = spawn('nsenter', [
       ...service.prefix.slice(1), 'setpriv', '--no-new-privs', 'sh', '-c',
@@ -210,16 +212,18 @@ function daemonOf(service: Account, id: SiteId): Daemon {
     const ended = once(child, 'exit')
     const [printed] = await Promise.race([once(child.stdout, 'data'), ended])
     const daemon = (current = { pid: Number(String(printed)), ended })
+    // The unhandled rejection fails the running test at once, whatever it is waiting for.
     void ended.then(() => {
-      if (current === daemon) current = undefined
+      if (current !== daemon) return
+      throw new Error(`the daemon of ${id} exited unexpectedly: ${log.slice(-3_000)}`)
     })
-    await eventually(async () => current !== daemon || await client.get('/v1/info'),
-      { what: `the daemon of ${id} responds` })
-    if (current !== daemon) throw new Error(`the daemon of ${id} exited: ${log.slice(-3_000)}`)
+    await eventually(() => client.get('/v1/info'),
+      { what: `the daemon of ${id} responds`, unless: exitOf(child) })
   }
   const stop: Daemon['stop'] = async (signal = 'TERM') => {
     if (!current) return
     const { pid, ended } = current
+    current = undefined
     await service.attempt(`kill -s ${signal} ${pid}`)
     await ended
   }

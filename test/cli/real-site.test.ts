@@ -8,7 +8,7 @@ import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobDetail, JobSummary, OfferRow } from '../../node/http/api/jobs.ts'
 import type { Context } from '../harness.ts'
-import { assert, eventually, suite } from '../harness.ts'
+import { assert, eventually, exitOf, suite } from '../harness.ts'
 
 const main = join(import.meta.dirname, '../../cli/main.ts')
 
@@ -76,7 +76,8 @@ async function startedSite(ctx: Context): Promise<Started> {
   assert.equal([made.code, made.err], [0, ''])
   assert.match(made.out, /^site a\.example made in .*\nfederation [0-9a-f]{64}\n/)
   const node = alice.begin('start')
-  await eventually(async () => (await alice.run('status')).code === 0)
+  await eventually(async () => (await alice.run('status')).code === 0,
+    { unless: exitOf(node.child) })
   return { alice, node }
 }
 

@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { program } from '../e2e/site.ts'
-import { assert, eventually, suite } from '../harness.ts'
+import { assert, eventually, exitOf, suite } from '../harness.ts'
 import type { Context } from '../harness.ts'
 import { read } from './pages.ts'
 
@@ -56,7 +56,8 @@ function shellIn(ctx: Context): (commands: string) => Promise<string> {
     const from = output.length
     shell.stdin.write(`${commands}\necho "ended with $?"\n`)
     const isOver = commands.endsWith('&\n') ? /is up at .*\n/ : /^ended with \d+$/m
-    await eventually(() => isOver.test(output.slice(from)), { what: `the end of ${commands}` })
+    await eventually(() => isOver.test(output.slice(from)),
+      { what: `the end of ${commands}`, unless: exitOf(shell) })
     const printed = output.slice(from)
     assert.match(printed, /^ended with 0$/m, `${commands}: ${printed}`)
     return printed

@@ -122,7 +122,7 @@ export function runThere(within: readonly string[], words: readonly string[]): s
 /** Every site that runs is linked to every other, has its offer, and is owed no statement. */
 export async function everybodyMeets({ sites }: Pick<Federation, 'sites'>): Promise<void> {
   const up = sites.filter((site) => site.running())
-  for (const { name, client } of up) {
+  for (const { name, client, crash } of up) {
     await eventually(async () => {
       const offers = await client.get<OfferRow[]>('/v1/offers')
       const peers = await client.get<PeerRow[]>('/v1/peers')
@@ -130,7 +130,7 @@ export async function everybodyMeets({ sites }: Pick<Federation, 'sites'>): Prom
       const met = (one: Site): boolean => one.name === name ||
         peers.some((row) => row.site === one.name && row.undelivered === 0)
       return up.every((one) => here(one) && met(one))
-    }, { what: `${name} sees all other sites` })
+    }, { what: `${name} sees all other sites`, unless: crash })
   }
 }
 
@@ -180,7 +180,7 @@ export async function untilJob(
     return await eventually(async () => {
       last = await jobOf(site, job)
       return holds(last) ? last : undefined
-    }, { what: `job ${job}: ${holds.toString().slice(0, 120)}` })
+    }, { what: `job ${job}: ${holds.toString().slice(0, 120)}`, unless: site.crash })
   } catch (cause) {
     const why = await whyOf(site, job).catch(String)
     const log = site.log().slice(-3_000)
@@ -198,7 +198,7 @@ export async function settled({ sites }: Pick<Federation, 'sites'>): Promise<voi
       const closed = pairs.every(({ heldByUs, heldByThem }) =>
         heldByUs === '0' && heldByThem === '0')
       return closed && peers.every(({ undelivered }) => undelivered === 0)
-    }, { what: `${site.name} has no open hold and nothing undelivered` })
+    }, { what: `${site.name} has no open hold and nothing undelivered`, unless: site.crash })
   }
 }
 

@@ -12,6 +12,7 @@ import { join } from 'node:path'
 import type { AccountAnswer } from '../../node/http/api/people.ts'
 import type { Context } from '../harness.ts'
 import { assert, suite } from '../harness.ts'
+import { withReadableCheckout } from '../readable-tree.ts'
 import { openFederation } from './federation.ts'
 import type { Site } from './site.ts'
 import { program } from './site.ts'
@@ -24,6 +25,7 @@ interface Ran { readonly code: number | null, readonly out: string, readonly err
 
 let site: Site
 let group = 0
+let readable: readonly string[] = []
 let accounts: readonly Account[] = []
 
 function demandAccounts(ctx: Context): void {
@@ -34,6 +36,7 @@ function demandAccounts(ctx: Context): void {
 
 t.before(async (ctx) => {
   demandAccounts(ctx)
+  readable = withReadableCheckout(ctx)
   accounts = [ada, eve].map((name) => {
     const home = join(open(ctx.tmp()), name)
     const made = spawnSync('useradd', ['--create-home', '--home-dir', home, '--user-group', name])
@@ -74,8 +77,10 @@ function open(folder: string): string {
 
 function as({ name, home }: Account, words: readonly string[], env = {}): Ran {
   const [verb = '', ...rest] = words
-  const ran = spawnSync('runuser', ['-u', name, '--', program, verb, '--dir', site.directory,
-    ...rest], {
+  const [command, ...args] = [
+    ...readable, 'runuser', '-u', name, '--', program, verb, '--dir', site.directory, ...rest,
+  ]
+  const ran = spawnSync(command!, args, {
     encoding: 'utf8', cwd: home, env: { PATH: process.env['PATH'], HOME: home, ...env },
   })
   return { code: ran.status, out: ran.stdout, err: ran.stderr }

@@ -14,7 +14,7 @@ import { configFileName } from '../../node/config/config.ts'
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import type { ReloadAnswer } from '../../node/http/api/site.ts'
 import type { Context } from '../harness.ts'
-import { eventually } from '../harness.ts'
+import { eventually, exitOf } from '../harness.ts'
 
 export interface Site {
   readonly name: string
@@ -25,6 +25,8 @@ export interface Site {
   /** Everything that the site's processes have logged so far. */
   log(): string
   running(): boolean
+  /** For `unless` of a wait: describes an exit that neither `kill` nor `stop` has caused. */
+  readonly crash: () => string | undefined
   /** Resolves when the API answers. */
   start(): Promise<void>
   /** SIGKILL; resolves when the process is gone. */
@@ -107,6 +109,7 @@ export function siteAt(
     client,
     log: () => log,
     running,
+    crash: () => current && exitOf(current.child)(),
     pid: () => current?.child.pid ?? 0,
     configure(ctx, set) {
       const file = join(directory, configFileName)

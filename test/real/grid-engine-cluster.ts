@@ -83,12 +83,15 @@ export async function startGridEngine(
   }
   const slots = options.slots ?? 4
   const ends: (() => Promise<void>)[] = []
+  const exits = new Map<string, () => string | undefined>()
+  const unless = (): string | undefined => [...exits.values()].map((exit) => exit()).find(Boolean)
   const daemon = async (program: string, pidFile: () => string): Promise<() => Promise<void>> => {
     await command([program])
     const pid = await eventually(() => Number(readFileSync(pidFile(), 'utf8').trim()))
     const born = readProcess(pid)?.born
+    const gone = (): boolean => readProcess(pid)?.born !== born || born === undefined
+    exits.set(program, () => gone() ? `${program} has exited` : undefined)
     const end = async (): Promise<void> => {
-      const gone = (): boolean => readProcess(pid)?.born !== born || born === undefined
       const signal = (name: NodeJS.Signals): void => {
         if (!gone()) sendSignal(pid, name)
       }
@@ -104,7 +107,8 @@ export async function startGridEngine(
     // That of the one before would be taken for the new one's.
     rmSync(pidFile, { force: true })
     const end = await daemon('sge_qmaster', () => pidFile)
-    await eventually(async () => await command(['qconf', '-sh']).catch(() => undefined))
+    await eventually(async () => await command(['qconf', '-sh']).catch(() => undefined),
+      { unless })
     return end
   }
   const clear = async (): Promise<void> => {
@@ -131,7 +135,7 @@ export async function startGridEngine(
       const text = await command(['qstat', '-f', '-xml'])
       return text.includes('<arch>lx-') && !/<state>[^<]*u/.test(text)
     }
-    await eventually(ready)
+    await eventually(ready, { unless })
     return {
       programs, root, env, command, clear, stop, coresTotal: slots,
       config: {
@@ -140,7 +144,7 @@ export async function startGridEngine(
       stopMaster: async () => await endMaster(),
       async startMaster() {
         endMaster = await startMaster()
-        await eventually(ready)
+        await eventually(ready, { unless })
       },
     }
   } catch (cause) {

@@ -5,6 +5,7 @@
 // Invariants: nothing of an installed HTCondor is touched; every process is ended by its own id;
 // `stop` leaves no daemon and no job behind.
 
+import type { ChildProcess } from 'node:child_process'
 import { spawn } from 'node:child_process'
 import {
   chmodSync, chownSync, existsSync, mkdirSync, readFileSync, writeFileSync,
@@ -12,7 +13,7 @@ import {
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { run } from '../../node/scheduler/processes/exec.ts'
-import { eventually } from '../harness.ts'
+import { eventually, exitOf } from '../harness.ts'
 import { freePort } from './free-ports.ts'
 
 export interface HtcondorOptions {
@@ -79,7 +80,7 @@ export async function startHtcondor(
     return stdout
   }
   const ends = new Map<string, (signal?: NodeJS.Signals) => Promise<void>>()
-  const start = (name: string, ...words: string[]): void => {
+  const start = (name: string, ...words: string[]): ChildProcess => {
     const program = join(sbin, `condor_${name}`)
     const child = spawn(program, ['-f', ...words], { cwd: '/', env, stdio: 'ignore' })
     const over = new Promise((resolve) => {
@@ -92,17 +93,19 @@ export async function startHtcondor(
       clearTimeout(late)
       ends.delete(name)
     })
+    return child
   }
   const list = async (...argv: string[]): Promise<string[]> =>
     (await command(argv)).split('\n').filter((line) => line !== '')
   const startSchedd = async (): Promise<void> => {
-    start('schedd')
+    const unless = exitOf(start('schedd'))
     await eventually(async () => (await list('condor_status', '-schedd', '-af', 'Name')).length > 0
-      && await command(['condor_q']))
+      && await command(['condor_q']), { unless })
   }
   const startStartd = async (): Promise<void> => {
-    start('startd')
-    await eventually(async () => (await list('condor_status', '-af', 'Name')).length > 0)
+    const unless = exitOf(start('startd'))
+    await eventually(async () => (await list('condor_status', '-af', 'Name')).length > 0,
+      { unless })
   }
   const clear = async (): Promise<void> => {
     if (!ends.has('schedd')) await startSchedd()

@@ -6,7 +6,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Context } from '../harness.ts'
-import { assert, eventually, suite } from '../harness.ts'
+import { assert, eventually, exitOf, suite } from '../harness.ts'
 import { openFederation } from '../e2e/federation.ts'
 import { freePort } from './free-ports.ts'
 
@@ -75,7 +75,8 @@ t('a site is scraped, and all that rules and dashboard name is there', async (ct
   }
   const query = async (expr: string): Promise<unknown[]> =>
     (await ask<{ result: unknown[] }>(`query?query=${encodeURIComponent(expr)}`)).result
-  await eventually(async () => (await query('up{job="gridnode"} == 1')).length === 1)
+  await eventually(async () => (await query('up{job="gridnode"} == 1')).length === 1,
+    { unless: exitOf(prometheus) })
   const names = new Set(await ask<string[]>('label/__name__/values'))
   const alerts = [...readFileSync(rules, 'utf8').matchAll(/^ +expr: (.*)$/gm)]
     .map(([, one]) => one!)

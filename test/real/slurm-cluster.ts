@@ -106,6 +106,8 @@ export async function startSlurmCluster(
     })).join(''))
   const env = { SLURM_CONF: confPath }
   const started: (() => Promise<void>)[] = []
+  const exits = new Map<string, () => string | undefined>()
+  const unless = (): string | undefined => [...exits.values()].map((exit) => exit()).find(Boolean)
   const command = async (
     argv: readonly string[], input = '', more: Readonly<Record<string, string>> = {},
   ): Promise<string> => {
@@ -131,6 +133,7 @@ export async function startSlurmCluster(
       await eventually(gone)
     }
     started.push(end)
+    exits.set(pidFile, () => gone() ? `the daemon of ${pidFile} has exited` : undefined)
     return { end, signal }
   }
   const clear = async (): Promise<void> => {
@@ -162,7 +165,7 @@ export async function startSlurmCluster(
       const up = states.every((state) => /^(idle|mix|alloc)$/.test(state))
       return up && states.length === nodes.length
     }
-    await eventually(ready)
+    await eventually(ready, { unless })
     return {
       confPath, env, command, clear, stop, database,
       coresTotal: nodes.reduce((sum, node) => sum + node.cpus, 0),

@@ -17,11 +17,11 @@ const leftoverSeconds = Number(process.env['GRIDNODE_TEST_OPEN_SECONDS'] ?? 60)
 const outputSeconds = 5
 /** Waits are counted in pauses of this length, so that a machine that stands still ends none. */
 const stepMs = 50
+const describedProcessesMax = 10
 const outputHeadMax = 64 * 1_024
 const outputTailMax = 512 * 1_024
 
-/** With the folder of each. */
-const running = new Map<ChildProcess, string>()
+const running = new Map<ChildProcess, { readonly name: string, readonly folder: string }>()
 
 export interface Report {
   readonly name: string
@@ -54,7 +54,7 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
     stdio: ['ignore', 'pipe', 'pipe'],
     env: { ...process.env, ...env, TMPDIR: temporary, GRIDNODE_TEST_PROGRESS: progress },
   })
-  running.set(child, folder)
+  running.set(child, { name: batch.name, folder })
   const output = collect(child)
   let timedOut = false
   const soft = setTimeout(() => {
@@ -92,9 +92,17 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
   }
 }
 
+/** One line for each running file: its current test, its long waits and its processes. */
+export function describeRunning(): string[] {
+  return [...running].map(([{ pid }, { name, folder }]) => {
+    const members = pid === undefined ? [] : groupMembers(pid).slice(0, describedProcessesMax)
+    return `${name}: ${readText(join(folder, 'progress'))}; processes: ${members.join(', ')}`
+  })
+}
+
 /** Kills whatever still runs, for a run that is stopped. */
 export function endAll(): void {
-  for (const [child, folder] of running) {
+  for (const [child, { folder }] of running) {
     endGroup(child.pid)
     endStrays(folder)
   }

@@ -50,7 +50,7 @@ async function forwardBy(
     child.kill('SIGTERM')
     await ended
   })
-  await answers(Number(/-L (\d+):/.exec(forward)?.[1]))
+  await answers(Number(/-L (\d+):/.exec(forward)?.[1]), child)
 }
 
 const shown = async (firefox: Firefox, text: string): Promise<void> =>

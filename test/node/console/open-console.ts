@@ -22,12 +22,13 @@ export async function openConsole(
     },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
+  const ended = new Promise((resolve) => child.once('exit', resolve))
   ctx.after(async () => {
-    const ended = new Promise((resolve) => child.once('exit', resolve))
     child.kill('SIGTERM')
     await ended
   })
-  return new Promise((resolve) => {
+  return new Promise((resolve, reject) => {
+    child.once('close', (code) => reject(new Error(`gridnode open exited with ${code}`)))
     child.stdout.setEncoding('utf8').once('data', (text: string) => resolve(text.split('\n')[0]!))
   })
 }

@@ -7,6 +7,7 @@ import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import type { Context } from '../../harness.ts'
 import { assert } from '../../harness.ts'
+import { withReadableCheckout } from '../../readable-tree.ts'
 import { freePort } from '../../real/free-ports.ts'
 import { answers } from './web-server.ts'
 
@@ -23,7 +24,10 @@ export function openAccount(ctx: Context): Account {
   const made = spawnSync('useradd', ['--no-create-home', '--user-group', name])
   assert.equal(made.status, 0, String(made.stderr))
   ctx.after(() => { spawnSync('userdel', [name]) })
-  const within = ['setpriv', '--reuid', name, '--regid', name, '--clear-groups', '--']
+  const within = [
+    ...withReadableCheckout(ctx),
+    'setpriv', '--reuid', name, '--regid', name, '--clear-groups', '--',
+  ]
   return { name, within }
 }
 
@@ -54,7 +58,7 @@ export async function openSshServer(ctx: Context, account: Account): Promise<rea
     child.kill('SIGTERM')
     await ended
   })
-  await answers(port)
+  await answers(port, child)
   return [
     '-F', 'none', '-p', String(port), '-i', join(folder, 'user'), '-o', 'BatchMode=yes',
     '-o', 'StrictHostKeyChecking=no', '-o', `UserKnownHostsFile=${join(folder, 'known')}`,

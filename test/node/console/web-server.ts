@@ -1,13 +1,14 @@
 // A real nginx with the settings that it has by itself and the line of docs/deploy, which brings
 // consoles to browsers, each under a path of its own. It ends with the test.
 
+import type { ChildProcess } from 'node:child_process'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import type { Context } from '../../harness.ts'
-import { eventually } from '../../harness.ts'
+import { eventually, exitOf } from '../../harness.ts'
 import { read } from '../../docs/pages.ts'
 import { freePort } from '../../real/free-ports.ts'
 
@@ -37,14 +38,14 @@ export async function openWebServer(
     child.kill('SIGTERM')
     await ended
   })
-  await answers(port)
+  await answers(port, child)
   return `http://127.0.0.1:${port}`
 }
 
 /** Until something listens there. */
-export async function answers(port: number): Promise<void> {
+export async function answers(port: number, server: ChildProcess): Promise<void> {
   await eventually(() => new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1', () => resolve(true))
     socket.once('error', () => resolve(false)).once('connect', () => socket.destroy())
-  }), { what: `port ${port} is open` })
+  }), { what: `port ${port} is open`, unless: exitOf(server) })
 }

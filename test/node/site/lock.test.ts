@@ -5,7 +5,7 @@ import type { ChildProcess } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { assert, eventually, suite } from '../../harness.ts'
+import { assert, eventually, exitOf, suite } from '../../harness.ts'
 import type { Context } from '../../harness.ts'
 import { acquireLock, lockName } from '../../../node/site/lock.ts'
 
@@ -34,7 +34,7 @@ const t = suite('lock')
 t('refuses a second start and names the first process', async (ctx) => {
   const directory = ctx.tmp()
   const first = start(ctx, directory)
-  await eventually(() => first.said() === 'locked\n')
+  await eventually(() => first.said() === 'locked\n', { unless: exitOf(first.child) })
   const error = assert.throws(() => acquireLock(directory), /already: process \d+, since 20/)
   assert.match(error.message, `process ${first.child.pid},`)
   assert.match(error.message, `kill ${first.child.pid}`)
@@ -47,7 +47,7 @@ t('is taken over after kill -9, and after a release', async (ctx) => {
   const directory = ctx.tmp()
   for (let round = 0; round < 3; round++) {
     const holder = start(ctx, directory)
-    await eventually(() => holder.said() === 'locked\n')
+    await eventually(() => holder.said() === 'locked\n', { unless: exitOf(holder.child) })
     holder.child.kill('SIGKILL')
     await holder.gone
   }
@@ -62,7 +62,7 @@ t('is taken over after kill -9, and after a release', async (ctx) => {
 t('goes to one only of many that find it stale', async (ctx) => {
   const directory = ctx.tmp()
   const dead = start(ctx, directory)
-  await eventually(() => dead.said() === 'locked\n')
+  await eventually(() => dead.said() === 'locked\n', { unless: exitOf(dead.child) })
   dead.child.kill('SIGKILL')
   await dead.gone
   const crowd = Array.from({ length: 6 }, () => start(ctx, directory, 'wait'))
@@ -79,7 +79,7 @@ t('goes to one only of many that find it stale', async (ctx) => {
 t('is not fooled by a number that another process has now, or by another boot', async (ctx) => {
   const directory = ctx.tmp()
   const holder = start(ctx, directory)
-  await eventually(() => holder.said() === 'locked\n')
+  await eventually(() => holder.said() === 'locked\n', { unless: exitOf(holder.child) })
   const folder = join(directory, lockName)
   const path = join(folder, readdirSync(folder).at(-1) ?? '')
   const said = JSON.parse(readFileSync(path, 'utf8')) as Record<string, unknown>

@@ -14,7 +14,7 @@ import type { Piped } from '../../../../node/scheduler/processes/exec.ts'
 import { run, spawnPiped } from '../../../../node/scheduler/processes/exec.ts'
 import { accountArguments } from '../../../../node/scheduler/processes/sandbox.ts'
 import type { Context } from '../../../harness.ts'
-import { assert, eventually, suite } from '../../../harness.ts'
+import { assert, eventually, exitOf, suite } from '../../../harness.ts'
 
 const t = suite('a visit to a task of a job script')
 const tag = 'feedfacefeedface'
@@ -53,7 +53,7 @@ async function running(ctx: Context, account?: LocalAccount, first = 'true'): Pr
     spawnSync('touch', [join(directory, 'go')])
     await ended
   })
-  await eventually(() => existsSync(join(directory, 'ready')))
+  await eventually(() => existsSync(join(directory, 'ready')), { unless: exitOf(job) })
   return { directory, base: join(directory, '.gridnode', tag), submission }
 }
 
@@ -102,7 +102,7 @@ t('who rings on the same machine need not wait until the script looks', async (c
     spawnSync('pkill', ['-fx', 'sleep 730[67]'])
     await ended
   })
-  await eventually(() => isThere('sleep 7307'))
+  await eventually(() => isThere('sleep 7307'), { unless: exitOf(job) })
   const argv = [...visitArguments(join(directory, '.gridnode', tag), undefined), 'echo', 'inside']
   assert.equal((await run(argv, { env, cwd: '/', timeoutMs: 600_000 })).stdout, 'inside\n')
 })
@@ -145,7 +145,7 @@ t('nothing is left of a caller whose node was killed', async (ctx) => {
   const quoted = words.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ')
   // The node's part is a shell that has the caller as its child.
   const node = spawn('sh', ['-c', `${quoted}; :`], { env, stdio: 'ignore', detached: true })
-  await eventually(() => isThere('sleep 7303'))
+  await eventually(() => isThere('sleep 7303'), { unless: exitOf(node) })
   node.kill('SIGKILL')
   await eventually(() => !isThere('sleep 7303'))
   await eventually(() => visitsIn(task).length === 0)

@@ -10,7 +10,7 @@ import type { EndedTask, Submission } from '../../../../node/scheduler/driver.ts
 import {
   bootId, readDescendants, readProcess,
 } from '../../../../node/scheduler/processes/process-table.ts'
-import { assert, eventually, suite, type Context } from '../../../harness.ts'
+import { assert, eventually, exitOf, suite, type Context } from '../../../harness.ts'
 import { driverSuite } from '../../../suites/driver.ts'
 
 driverSuite('driver: embedded', async (ctx) => {
@@ -115,7 +115,7 @@ t('goes on with its tasks when the node is killed', async (ctx) => {
   ], { env: { PATH: process.env['PATH'] ?? '' }, cwd: '/', detached: true, stdio: 'ignore' })
   const pid = owner.pid ?? 0
   assert.ok(pid > 0)
-  await eventually(() => existsSync(join(root, 't0/runs')))
+  await eventually(() => existsSync(join(root, 't0/runs')), { unless: exitOf(owner) })
   process.kill(pid, 'SIGKILL')
   await eventually(() => readProcess(pid) === undefined)
 

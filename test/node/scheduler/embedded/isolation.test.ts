@@ -16,7 +16,8 @@ import type { EndedTask, LocalAccount, Submission } from '../../../../node/sched
 import { temporaryName } from '../../../../node/scheduler/processes/sandbox.ts'
 import { parseEnd } from '../../../../node/scheduler/processes/task-records.ts'
 import type { Context } from '../../../harness.ts'
-import { assert, eventually, suite } from '../../../harness.ts'
+import { assert, eventually, exitOf, suite } from '../../../harness.ts'
+import { withReadableCheckout } from '../../../readable-tree.ts'
 
 const never = new AbortController().signal
 /** The kernel counts all processes of an account, so no other test may have this one. */
@@ -121,13 +122,14 @@ async function runByNobody(
     writeFileSync(path, JSON.stringify(value))
     return path
   })
-  const node = spawn('setpriv', [
-    `--reuid=${uid}`, '--regid=65534', '--clear-groups', process.execPath,
+  const [command = '', ...args] = withReadableCheckout(ctx)
+  const node = spawn(command, [
+    ...args, 'setpriv', `--reuid=${uid}`, '--regid=65534', '--clear-groups', process.execPath,
     join(import.meta.dirname, 'embedded-owner.ts'), ...files,
   ], { stdio: ['ignore', 'ignore', 'inherit'] })
   ctx.after(() => node.kill('SIGKILL'))
   const end = join(root, 'state/records', `${task.tag}.0.end`)
-  await eventually(() => parseEnd(readFileSync(end, 'utf8'), 0))
+  await eventually(() => parseEnd(readFileSync(end, 'utf8'), 0), { unless: exitOf(node) })
 }
 
 t('a plain account has its sandbox also below what it may enter and not read', async (ctx) => {

@@ -7,7 +7,7 @@ import { run as runByItself } from '../../../../node/scheduler/processes/exec.ts
 import { openStarter } from '../../../../node/scheduler/processes/starter.ts'
 import type { WatchedWork } from '../../../../node/scheduler/processes/starter.ts'
 import { readDescendants, readProcess } from '../../../../node/scheduler/processes/process-table.ts'
-import { assert, eventually, suite } from '../../../harness.ts'
+import { assert, eventually, exitOf, suite } from '../../../harness.ts'
 import type { Context } from '../../../harness.ts'
 
 const t = suite('exec')
@@ -147,7 +147,8 @@ t('leaves no process when the one that asked is killed', async (ctx) => {
   const asker = spawn(process.execPath, ['-e', script], { cwd: directory, stdio: 'ignore' })
   ctx.after(() => asker.kill('SIGKILL'))
   const note = join(directory, 'pid')
-  await eventually(() => existsSync(note) && readFileSync(note, 'utf8').endsWith('\n'))
+  await eventually(() => existsSync(note) && readFileSync(note, 'utf8').endsWith('\n'),
+    { unless: exitOf(asker) })
   asker.kill('SIGKILL')
   const noted = (): number[] => readFileSync(note, 'utf8').trim().split(/\s/).map(Number)
   await eventually(() => noted().every((pid) => readProcess(pid) === undefined))

@@ -1,0 +1,101 @@
+// Waits for a condition by polling it. Every wait has a deadline, and it ends early if the process
+// that it depends on has exited. Tests import these functions from harness.ts.
+
+import type { ChildProcess } from 'node:child_process'
+import { show } from './assertions.ts'
+
+export interface WaitOptions {
+  readonly timeoutSeconds?: number
+  readonly what?: string
+  /** Returns why waiting longer is pointless, which ends the wait with an error. See `exitOf`. */
+  readonly unless?: () => string | undefined
+}
+
+/** Shorter waits are not reported, because most waits are short and a report writes a file. */
+const longWaitMs = 1_000
+const longWaits = new Set<{ readonly what: string }>()
+let report: ((pending: readonly string[]) => void) | undefined
+
+/** Calls `listener` with the descriptions of all long waits whenever one begins or ends. */
+export function watchWaits(listener: (pending: readonly string[]) => void): void {
+  report = listener
+}
+
+/** For `unless`: ends a wait when `child` has exited. */
+export function exitOf(child: ChildProcess): () => string | undefined {
+  return () => {
+    const status = child.signalCode ?? child.exitCode
+    if (status === null) return undefined
+    return `${child.spawnargs.join(' ').slice(0, 200)} exited with ${status}`
+  }
+}
+
+/**
+ * Asks again and again until the answer is truthy, and gives that answer. An error thrown by
+ * `question` counts as "not yet"; the last one is shown when the time is up.
+ */
+export async function eventually<Answer>(
+  question: () => Answer | PromiseLike<Answer>,
+  options: WaitOptions = {},
+): Promise<NonNullable<Answer>> {
+  const wait = { what: options.what ?? question.toString().replaceAll(/\s+/g, ' ').slice(0, 200) }
+  const changed = (): void => report?.([...new Set([...longWaits].map(({ what }) => what))])
+  const timer = setTimeout(() => {
+    longWaits.add(wait)
+    changed()
+  }, longWaitMs)
+  try {
+    return await poll(question, { ...options, ...wait })
+  } finally {
+    clearTimeout(timer)
+    if (longWaits.delete(wait)) changed()
+  }
+}
+
+async function poll<Answer>(
+  question: () => Answer | PromiseLike<Answer>,
+  { timeoutSeconds = 600, what, unless }: WaitOptions,
+): Promise<NonNullable<Answer>> {
+  const end = performance.now() + timeoutSeconds * 1_000
+  let pauseMs = 5
+  let last: unknown = 'no answer within the time'
+  for (;;) {
+    // Read before the poll: a process may fulfil the condition just before it exits.
+    const pointless = unless?.()
+    const askedMs = performance.now()
+    try {
+      const asked = Promise.resolve().then(question)
+      const answer = await within(asked, Math.max(1, end - performance.now()), 'the question')
+      if (answer) return answer
+      last = answer
+    } catch (error) {
+      last = error
+    }
+    if (pointless !== undefined || performance.now() >= end) {
+      const message = pointless === undefined ? `not so within ${timeoutSeconds} s: ${what}`
+        : `stopped waiting for ${what}: ${pointless}`
+      throw Object.assign(new Error(message), { details: `last answer: ${show(last)}` })
+    }
+    // A question that starts a program must not keep a core busy that the answer waits for.
+    const tookMs = performance.now() - askedMs
+    const restMs = Math.max(pauseMs, Math.min(1_000, 4 * tookMs))
+    await new Promise((resolve) => setTimeout(resolve, restMs))
+    pauseMs = Math.min(300, pauseMs * 2)
+  }
+}
+
+export async function within<T>(
+  promise: PromiseLike<T>, limitMs: number, what: string,
+): Promise<T> {
+  let timer: NodeJS.Timeout | undefined
+  const late = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => {
+      reject(new Error(`${what} took longer than ${(limitMs / 1_000).toFixed(1)} s`))
+    }, limitMs)
+  })
+  try {
+    return await Promise.race([promise, late])
+  } finally {
+    clearTimeout(timer)
+  }
+}
