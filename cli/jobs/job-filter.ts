@@ -1,6 +1,7 @@
 // Chooses jobs by name, user, state, site, queue or project.
 
 import { likeName, likeSite } from '../../protocol/base/name-pattern.ts'
+import { projectKey } from '../../protocol/rules/jobs/project-name.ts'
 import type { JobStateName, JobSummary } from '../../node/http/api/jobs.ts'
 import type { Arguments } from '../console/arguments.ts'
 import type { Query } from '../console/client.ts'
@@ -33,7 +34,7 @@ export function passes(job: JobSummary, { name, state, site, queue, project }: F
   return (name === undefined || job.name === name) && (state === undefined || job.state === state)
     && (site === undefined || job.sites.some((one) => likeSite(site, one)))
     && (queue === undefined || likeName(queue, job.queue ?? ''))
-    && (project === undefined || likeName(project, job.project ?? ''))
+    && (project === undefined || likeName(projectKey(project), projectKey(job.project ?? '')))
 }
 
 /** The most jobs in one answer of the node. */

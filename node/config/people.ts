@@ -68,7 +68,7 @@ export const peopleSections = {
   ),
   project: wanted(
     'Projects that pay for the jobs that name them, each with a section [project.NAME]. Other '
-      + 'names of projects are labels.',
+      + 'names of projects are labels. Names are case-insensitive.',
     fields.tableOf('projects', {
       expected: 'the name of a project', ok: (one) => projectPattern.test(one), max: 1_000,
     }, fields.section('project.NAME', projectSchema)),

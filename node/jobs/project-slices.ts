@@ -7,6 +7,7 @@ import { allowanceFor } from '../../protocol/machine/home/allowances.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Period } from '../../protocol/rules/jobs/allowance.ts'
 import { mostOf, peopleAt } from '../../protocol/rules/jobs/slices.ts'
+import { configuredName } from '../../protocol/rules/jobs/project-name.ts'
 import type { Loop } from '../loop/loop.ts'
 import { viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
@@ -98,8 +99,9 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
   }
   const timer = clock.every(lookMs, look)
 
-  const give = async (from: SiteName, { project, wanted }: ProjectQuestion):
+  const give = async (from: SiteName, { project: named, wanted }: ProjectQuestion):
   Promise<ProjectAnswer> => {
+    const project = configuredName(self().people, named) ?? named
     const rules = self().people?.projects.get(project)
     const people = rules ? peopleAt(rules, from) : []
     if (!rules || people.length === 0) return { known: rules ? 1 : 0, people: [] }

@@ -8,6 +8,7 @@ import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import { needsOf } from '../../protocol/rules/jobs/needs.ts'
 import { sliceEveryMs } from '../../protocol/rules/jobs/slices.ts'
 import { freeOf } from '../../protocol/rules/ledger/tables.ts'
+import { isSameProject } from '../../protocol/rules/jobs/project-name.ts'
 import { viewOf } from '../loop/tables.ts'
 import { clock } from '../system/clock.ts'
 
@@ -25,7 +26,7 @@ export async function wantedFor(
   const view = viewOf(tables)
   const now = clock.now()
   const own = [...view.entries('ledgerGrants')].map(([, grant]) => grant).filter((grant) =>
-    grant.grantee === here && grant.name === project && grant.untilEpochMs > now)
+    grant.grantee === here && isSameProject(grant.name, project) && grant.untilEpochMs > now)
   const free = own.reduce<bigint>((most, grant) => freeOf(grant) > most ? freeOf(grant) : most, 0n)
   const left = own.reduce((sum, grant) => sum + freeOf(grant), 0n)
   const all = own.reduce((sum, { amount }) => sum + amount, 0n)
@@ -49,7 +50,8 @@ async function dearestTask(
   for (const [at, [, job]] of jobs.entries()) {
     if (at % jobsAtOnce === jobsAtOnce - 1) await clock.sleep(0)
     const document = documentNow(view, job.id)
-    if (document?.project !== project || document.allocation !== undefined) continue
+    if (!document || document.allocation !== undefined) continue
+    if (!isSameProject(document.project ?? '', project)) continue
     const offers = offersUnpaid(books, job)
     const { cores, memory_mib, walltime_seconds } = document
     const form = JSON.stringify([

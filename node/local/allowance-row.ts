@@ -7,6 +7,7 @@ import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { monthsOfPeriod, slicedProject } from '../../protocol/rules/jobs/allowance.ts'
 import type { GrantRecord } from '../../protocol/rules/ledger/tables.ts'
 import { freeOf } from '../../protocol/rules/ledger/tables.ts'
+import { isSameProject } from '../../protocol/rules/jobs/project-name.ts'
 import type { JobSummary } from '../http/api/jobs.ts'
 import type { AllowanceRow } from '../http/api/people.ts'
 
@@ -67,7 +68,7 @@ function slicesRow(
   { self, view, now }: Books, project: string, leftOfPerson: bigint | undefined,
 ): AllowanceRow {
   const slices = [...view.entries('ledgerGrants')].map(([, grant]) => grant).filter((grant) =>
-    grant.grantee === self.site && grant.name === project && grant.untilEpochMs > now)
+    grant.grantee === self.site && isSameProject(grant.name, project) && grant.untilEpochMs > now)
   const sum = (of: (grant: GrantRecord) => bigint): bigint =>
     slices.reduce((all, grant) => all + of(grant), 0n)
   const free = sum(freeOf)

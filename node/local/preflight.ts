@@ -1,12 +1,14 @@
 // Checks a job against the site's config before it is signed: computes its default budget, and
 // lists what will not work as its owner may expect. Nothing is stored and no other site is asked.
 
+import { nearest } from '../../protocol/base/nearest.ts'
 import { shaped } from '../../protocol/base/shape.ts'
 import { formatCredits } from '../../protocol/base/units.ts'
 import { defaultBudget } from '../../protocol/machine/home/prices/default-budget.ts'
 import { defaultBudgetMin } from '../../protocol/rules/jobs/budget.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { jobDocumentShape } from '../../protocol/rules/jobs/job.ts'
+import { configuredName, projectKey } from '../../protocol/rules/jobs/project-name.ts'
 import type { NoticeWishes } from '../../protocol/rules/jobs/wishes.ts'
 import { wishesShape } from '../../protocol/rules/jobs/wishes.ts'
 import type { DraftAnswer } from '../http/api/drafts.ts'
@@ -31,7 +33,9 @@ export function preflight(site: Site, request: PreflightRequest): PreflightRespo
     : defaultBudget({ self, view: viewOf(tables), now: clock.now() }, job)
   return {
     budget: String(budget),
-    notes: [...hasBudget ? [] : budgetNotes({ budget, needed })],
+    notes: [
+      ...hasBudget ? [] : budgetNotes({ budget, needed }), ...projectNotes(site, job),
+    ],
   }
 }
 
@@ -51,6 +55,17 @@ export function withPreflight(site: Site, draft: DraftAnswer): DraftAnswer {
     notes: [...draft.notes, ...notes.map(({ text }) => ({ line: 0, words: text }))],
     job: { ...draft.job, document: { ...draft.job.document, budget } },
   }
+}
+
+function projectNotes({ self: { people } }: Site, { project }: JobDocument): PreflightNote[] {
+  if (project === undefined || !people || people.projects.size === 0) return []
+  if (configuredName(people, project) !== undefined) return []
+  const near = nearest(projectKey(project), [...people.projects.keys()].map(projectKey))
+  const hint = near === undefined ? "'gridnode account' lists yours"
+    : `did you mean ${configuredName(people, near)}?`
+  const text = `${project} is not a project of this site, so it is only a label and does not ` +
+    `pay for the job; ${hint}`
+  return [{ code: 'unknown_project', text }]
 }
 
 function budgetNotes(

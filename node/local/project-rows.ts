@@ -3,6 +3,7 @@
 import { monthOf } from '../../protocol/base/months.ts'
 import type { allowanceFor } from '../../protocol/machine/home/allowances.ts'
 import { monthsOfPeriod } from '../../protocol/rules/jobs/allowance.ts'
+import { configuredName } from '../../protocol/rules/jobs/project-name.ts'
 import type { ProjectRow } from '../http/api/people.ts'
 import { allowanceRow } from './allowance-row.ts'
 
@@ -11,7 +12,8 @@ type Books = Parameters<typeof allowanceFor>[0]
 /** Those of the config; `only`: the one of this name. */
 export function projectRows(books: Books, only: string | undefined): readonly ProjectRow[] {
   const names = [...books.self.people?.projects.keys() ?? []].toSorted()
-  return names.filter((name) => only === undefined || name === only).map((project) => {
+  const wanted = configuredName(books.self.people, only)
+  return names.filter((name) => only === undefined || name === wanted).map((project) => {
     const allowance = allowanceRow(books, { user: '', project })
     const months = allowance?.of !== undefined || !allowance ? [monthOf(books.now)]
       : monthsOfPeriod(allowance.period, books.now)
@@ -26,7 +28,8 @@ function spentBy(
   const sums = new Map<string, bigint>()
   for (const [, used] of view.entries('usageMonths')) {
     const isOther = used.granted && !used.slice
-    if (used.home !== self.site || used.project !== project || isOther) continue
+    if (used.home !== self.site || isOther) continue
+    if (configuredName(self.people, used.project) !== project) continue
     if (months.includes(used.month)) sums.set(used.user, (sums.get(used.user) ?? 0n) + used.amount)
   }
   return [...sums].toSorted(([a, left], [b, right]) =>

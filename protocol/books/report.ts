@@ -7,6 +7,7 @@ import type { Outcome } from '../base/outcome.ts'
 import { ok, refuse } from '../base/outcome.ts'
 import type { RunTimes, UsageDetails } from '../rules/jobs/run.ts'
 import { addDetails, joinTimes } from '../rules/jobs/run.ts'
+import { isSameProject, projectKey } from '../rules/jobs/project-name.ts'
 
 /** By which a report can be split, in the order of its columns. */
 export const reportColumns = ['month', 'home', 'site', 'user', 'project', 'queue'] as const
@@ -50,7 +51,9 @@ export interface ReportQuestion {
   readonly from: string
   readonly until: string
   readonly by: readonly SplitColumn[]
-  /** Only what has exactly these values. */
+  /** Configured projects, whose spelling the rows use. Others get their first spelling. */
+  readonly projects?: Iterable<string> | undefined
+  /** Only what has these values. */
   readonly only: { readonly [column in ReportColumn]?: string | undefined }
   /** The first and the last month that the books know; absent: those with use. */
   readonly known?: { readonly from: string; readonly until: string } | undefined
@@ -103,10 +106,13 @@ export function reportOf(
   const by = (isByJob ? withJob : reportColumns).filter((column) => asked.by.includes(column))
   const groups = new Map<string, ReportRow>()
   const months = new Set<string>()
+  const spellings = new Map([...asked.projects ?? []].map((name) => [projectKey(name), name]))
   let total = nothing
   for (const record of records) {
     if (!isMeant(record, asked)) continue
-    const of = by.map((column) => record[column] ?? '')
+    const project = spellings.get(projectKey(record.project)) ?? record.project
+    spellings.set(projectKey(project), project)
+    const of = by.map((column) => column === 'project' ? project : record[column] ?? '')
     const key = JSON.stringify(of)
     const known = groups.get(key)
     const ran = isByJob ? joinTimes(known?.ran, record.ran) : undefined
@@ -131,7 +137,10 @@ function isMeant(record: MonthOfUsage, { us, scope, from, until, only }: ReportQ
   if (record.month < from || record.month > until) return false
   const isOurs = record.home === us
   if (scope === 'own' ? !isOurs : record.site !== us || (scope === 'others' && isOurs)) return false
-  return reportColumns.every((column) => (only[column] ?? record[column]) === record[column])
+  return reportColumns.every((column) => {
+    const wanted = only[column] ?? record[column]
+    return column === 'project' ? isSameProject(wanted, record.project) : wanted === record[column]
+  })
 }
 
 /** What `all` has and `part` has not. Undefined: nothing. */

@@ -13,6 +13,7 @@ import { showLimits, showQueues, showServer } from './places.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { escaped } from '../batch/value-text.ts'
 import { waitForJob } from '../batch/wait.ts'
+import { isSameProject } from '../../../protocol/rules/jobs/project-name.ts'
 
 /** The exit code when there is no such job. */
 export const unknownJobCode = 153
@@ -260,7 +261,7 @@ export function qselectOf(flavour: PbsFlavour) {
       return (states === undefined || states.includes(pbsState(job, view))) &&
         (!users || users.includes(row.user)) &&
         (!asked.has('name') || row.name === asked.value('name')) &&
-        (!asked.has('project') || row.project === asked.value('project')) &&
+        (!asked.has('project') || isSameProject(row.project, asked.value('project')!)) &&
         (!asked.has('holds') || (asked.value('holds') ?? '').includes(held)) &&
         (!asked.has('queue') || (row.queue || pbsQueue) === asked.value('queue')?.split('@')[0])
     })

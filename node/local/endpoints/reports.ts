@@ -45,7 +45,8 @@ export const reportEndpoints = [
     const kept = isByJob ? sorted(tables, 'jobUsage').map(([, record]) => record) : months
     const first = months[0]?.month
     const known = first === undefined ? undefined : { from: first, until: monthOf(clock.now()) }
-    const question = { us: self.site, scope, from, until, only, known }
+    const projects = [...self.people?.projects.keys() ?? []]
+    const question = { us: self.site, scope, from, until, only, known, projects }
     const made = reportOf(kept, { ...question, by })
     if (!made.ok) {
       return refused('too_large', `more than ${made.refusal.max} rows; choose a shorter period, `

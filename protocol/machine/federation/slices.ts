@@ -9,6 +9,7 @@ import type { EventOf } from '../model/events.ts'
 import type { Turn } from '../model/turn.ts'
 import { answer } from '../model/turn.ts'
 import { nextSlice } from '../../rules/jobs/slices.ts'
+import { projectKey } from '../../rules/jobs/project-name.ts'
 import { onGrantRequested } from './charter.ts'
 
 /** The answer is the allocation's sid, or '' when there is none now. */
@@ -26,6 +27,6 @@ export function onSliceRequested(turn: Turn, event: EventOf<'sliceRequested'>): 
   const { amount, untilEpochMs: until } = slice
   onGrantRequested(turn, {
     kind: 'grantRequested', at: event.at, request,
-    grant: { grantee, name: project, amount, starts: now, until },
+    grant: { grantee, name: projectKey(project), amount, starts: now, until },
   })
 }

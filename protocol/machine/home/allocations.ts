@@ -5,6 +5,7 @@ import type { SiteName } from '../../base/ids.ts'
 import type { Slice } from '../../rules/jobs/slices.ts'
 import type { GrantRecord } from '../../rules/ledger/tables.ts'
 import { freeOf } from '../../rules/ledger/tables.ts'
+import { isSameProject } from '../../rules/jobs/project-name.ts'
 import { isRecovering, whyNoPublicStatements } from '../links/readiness.ts'
 import type { Turn } from '../model/turn.ts'
 
@@ -27,7 +28,7 @@ export function slicesOf(
   { authority, project }: { readonly authority: SiteName, readonly project: string },
 ): readonly Slice[] {
   return [...view.entries('ledgerGrants')].map(([, grant]) => grant)
-    .filter((grant) => grant.authority === authority && grant.name === project)
+    .filter((grant) => grant.authority === authority && isSameProject(grant.name, project))
 }
 
 /**

@@ -9,6 +9,7 @@ import type { SiteName } from '../../base/ids.ts'
 import { parseSiteName } from '../../base/ids.ts'
 import type { Outcome } from '../../base/outcome.ts'
 import { ok, refuse } from '../../base/outcome.ts'
+import { isSameProject } from './project-name.ts'
 
 /** A job's owner, as the home names it; the project is '' for none. */
 export interface Owner {
@@ -106,9 +107,8 @@ function matches(pattern: string, text: string): boolean {
   return pattern === '*' || pattern === text
 }
 
-/** Upper and lower case are the same, as in some schedulers. So nobody evades a rule by them. */
 export function matchesProject(pattern: string, project: string): boolean {
-  return matches(pattern.toLowerCase(), project.toLowerCase())
+  return pattern === '*' || isSameProject(pattern, project)
 }
 
 /**

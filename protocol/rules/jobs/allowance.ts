@@ -5,6 +5,7 @@ import { monthAfter, monthOf } from '../../base/months.ts'
 import type { SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 import { microcredits, parseCredits } from '../../base/units.ts'
+import { configuredName, projectKey } from './project-name.ts'
 
 const monthsOf = { month: 1, quarter: 3, year: 12 } as const
 export type Period = keyof typeof monthsOf
@@ -65,12 +66,10 @@ export function payerOf(
   },
 ): Payer | undefined {
   if (!rules || allocation !== undefined) return undefined
-  const named = project === undefined ? undefined : rules.projects.get(project)
-  if (named) {
-    const { allowance, each } = named
-    return allowance && {
-      name: project!, isProject: true, allowance, ...(each !== undefined && { each }),
-    }
+  const name = configuredName(rules, project)
+  if (name !== undefined) {
+    const { allowance, each } = rules.projects.get(name)!
+    return allowance && { name, isProject: true, allowance, ...(each !== undefined && { each }) }
   }
   const allowance = rules.people.get(user) ?? rules.everybody
   return allowance && { name: user, isProject: false, allowance }
@@ -81,16 +80,18 @@ export function allocationNamed(
   rules: PeopleRules | undefined,
   { project, allocation }: { readonly project?: string; readonly allocation?: string },
 ): string | undefined {
-  if (allocation !== undefined || project === undefined) return allocation
-  return rules?.projects.get(project)?.of === undefined ? undefined : project
+  if (allocation !== undefined) return allocation
+  const name = configuredName(rules, project)
+  return name !== undefined && rules?.projects.get(name)?.of !== undefined ? projectKey(name)
+    : undefined
 }
 
-/** The project whose slices pay for the job; undefined: something else does. */
+/** The configured name of the project whose slices pay for the job, if any. */
 export function slicedProject(
   rules: PeopleRules | undefined,
   job: { readonly project?: string, readonly allocation?: string },
 ): string | undefined {
-  const named = allocationNamed(rules, job)
+  const named = configuredName(rules, allocationNamed(rules, job))
   return named !== undefined && rules?.projects.get(named)?.of !== undefined ? named : undefined
 }
 

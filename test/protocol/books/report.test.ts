@@ -37,6 +37,13 @@ t('a month without use is a row of zeros for each group', () => {
   ])
 })
 
+t('stored spellings of one project make one row, spelled as in the config', () => {
+  const records = ['tg-abc', 'TG-Abc', 'Label', 'label'].map((project) => used({ project }))
+  const byProject = { by: ['project'], projects: ['TG-ABC'] } as const
+  assert.equal(rowsOf(records, byProject), [['Label', 2, 10n], ['TG-ABC', 2, 10n]])
+  assert.equal(rowsOf(records, { ...byProject, only: { project: 'tG-abC' } }), [['TG-ABC', 2, 10n]])
+})
+
 t('all months of the books are there, before the first use and after the last', () => {
   const known = { from: '2025-12', until: '2026-04' }
   const records = [used({ month: '2026-02' })]

@@ -115,6 +115,35 @@ t('[ALLOW-1] a project pays for jobs that name it, and has a limit for each pers
   assert.equal([placed(home!, own), placed(home!, ofProject)], [0, 1])
 })
 
+t('[ALLOW-1] every spelling of a project pays from its one allowance', () => {
+  const project = { people: ['ada'], allowance: allowance(cap * 2n) }
+  const rules = withPeople(allowance(0n), { projects: new Map([['TG-ABC123', project]]) })
+  const [world, home] = federation(2, rules)
+  const jobs = ['tg-abc123', 'TG-ABC123', 'Tg-Abc123'].map((name) => away({ project: name }))
+  for (const job of jobs) submitJob(world, home!, job)
+  assert.equal(jobs.map((job) => placed(home!, job)), [1, 1, 0])
+  const [kept, counted] = spendings(world, home!)
+  assert.equal(kept, counted)
+})
+
+t('[SLICE-4] the slices of a project pay for it however the sites spell it', () => {
+  const own = { people: ['ada@site-b.example'], allowance: allowance(cap * 30n) }
+  const sliced = { people: [], of: 'site-a.example' as SiteName }
+  const [world, authority, home, host] = federation(3, [
+    ...withPeople(allowance(0n), { projects: new Map([['Climate', own]]) }),
+    ...withPeople(allowance(0n), { projects: new Map([['CLIMATE', sliced]]) }),
+  ])
+  makeAuthority(world, authority!, host)
+  happen(world, authority!, {
+    kind: 'sliceRequested', request: 's', project: 'Climate', grantee: home!.name, wanted: cap,
+  })
+  carry(world)
+  assert.equal([...view(home!).entries('ledgerGrants')].map(([, { name }]) => name), ['climate'])
+  const job = away({ project: 'cliMate' })
+  submitJob(world, home!, job)
+  assert.equal(placed(home!, job), 1)
+})
+
 t('[ALLOW-4] people pay a part of the prices at home, from the same allowance', () => {
   const world = (gets: bigint) => federation(1, withPeople(allowance(gets), {
     ownWorkPermille: 500,
