@@ -4,19 +4,18 @@ import { readFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import type { AccountAnswer, KeyRow } from '../../node/http/api/people.ts'
-import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { signPerson } from '../../protocol/rules/jobs/person.ts'
-import { CommandFailure, exitCodes, failure, usageFailure } from '../console/failure.ts'
+import type { CommandFailure } from '../console/failure.ts'
+import { exitCodes, usageFailure } from '../console/failure.ts'
 import type { Command, Context } from '../console/command.ts'
 import { day, jsonText, plural, printable, table } from '../console/output.ts'
-import { proveLogin } from '../console/prove-login.ts'
 import { allowanceTable } from '../jobs/allowance-table.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
+import { askAccount } from '../jobs/ask-account.ts'
 import { signWithSsh } from '../console/sign-ssh.ts'
 import { freshNonce, openUser } from '../console/user-key.ts'
-import type { Wish } from '../jobs/job-home.ts'
 import { valueOf } from '../jobs/job-home.ts'
 
 export const account: Command = {
@@ -54,7 +53,7 @@ async function runAccount(context: Context): Promise<number> {
   if (verb === 'claim' && what === undefined) return claim(context, site, ssh)
   if (verb !== undefined && verb !== 'keys') throw wrongUsage()
   const keys = what === undefined ? undefined : changeOf(context, what, value)
-  const answer = await asked(context, site, keys && { keys })
+  const answer = await askAccount(context, site, keys && { keys })
   return show(context, answer, verb === 'keys')
 }
 
@@ -76,25 +75,6 @@ function changeOf(
     throw usageFailure(`${value} is the private half, which stays with you; name ${value}.pub`)
   }
   return { add: text }
-}
-
-/**
- * Asks the site. If it does not know the key, the user's login proves it, and it is asked again.
- */
-async function asked(context: Context, site: string, wish?: Wish): Promise<AccountAnswer> {
-  const question = { site, verb: 'account' as const, job: '', ...(wish && { wish }) }
-  try {
-    return await valueOf<AccountAnswer>(context, question)
-  } catch (error) {
-    if (!(error instanceof CommandFailure) || error.code !== 'unproven') throw error
-    if (site !== '' && site !== (await context.client().get<NodeInfo>('/v1/info')).site) {
-      const how = `gridnode account claim @${site} --ssh FILE`
-      throw failure('unproven', `${site} does not know your key; an SSH key that it knows can `
-        + `vouch for it: ${how}`)
-    }
-    await proveLogin(context.client(), context.terminal)
-    return valueOf<AccountAnswer>(context, question)
-  }
 }
 
 async function claim(context: Context, site: string, ssh: string | undefined): Promise<number> {

@@ -12,14 +12,18 @@ import { jobName } from '../jobs/job-name.ts'
 import { taskMeant } from '../jobs/task-meant.ts'
 import { taskRowsOf } from '../jobs/task-rows.ts'
 
+type Stream = LogWanted['stream']
+
 export const logs: Command = {
   usage: ['[options] JOB'],
   about:
-    'Prints the standard output of a job, byte for byte. Of an array, name the task; without ' +
-    '--task the tasks that have started are printed one after the other, each with a heading.',
+    'Prints the output of a job, byte for byte. On a terminal it prints standard output and then ' +
+    'standard error; into a pipe or a file, and with --json, only standard output. Of an array, ' +
+    'name the task; without --task the tasks that have started are printed one after the other, ' +
+    'each with a heading.',
   options: {
     task: { kind: 'value', short: 't', value: 'N', help: 'this task of an array' },
-    stream: { kind: 'value', short: 's', value: 'NAME', help: 'stdout (default) or stderr' },
+    stream: { kind: 'value', short: 's', value: 'NAME', help: 'only stdout or only stderr' },
     follow: { kind: 'flag', short: 'f', help: 'go on until the task has ended' },
   },
   examples: [
@@ -34,10 +38,11 @@ async function runLogs(context: Context): Promise<number> {
   const { args, terminal } = context
   const [word, ...more] = args.words
   if (more.length > 0) throw usageFailure(`expected one job, got ${args.words.length}`)
-  const stream = args.value('stream') ?? 'stdout'
-  if (stream !== 'stdout' && stream !== 'stderr') {
-    throw usageFailure(`--stream: expected stdout or stderr, got '${stream}'`)
+  const named = args.value('stream')
+  if (named !== undefined && named !== 'stdout' && named !== 'stderr') {
+    throw usageFailure(`--stream: expected stdout or stderr, got '${named}'`)
   }
+  const stream = named ?? (terminal.out.tty && !context.json ? 'both' : 'stdout')
   const task = args.value('task') ?? jobName(word).tasks
   if (task !== undefined && !/^[0-9]{1,9}$/.test(task)) {
     throw usageFailure(`--task: expected a task's number, got '${task}'`)
@@ -70,30 +75,67 @@ function notStarted(detail: JobDetail): Error {
   return failure('not_started', `no task of ${detail.job} has started: ${printable(detail.note)}`)
 }
 
-async function oneTask(context: Context, job: JobReader, wanted: LogWanted): Promise<number> {
-  const { terminal, json } = context
-  const { task, stream } = wanted
+async function oneTask(
+  context: Context, job: JobReader,
+  { stream, ...wanted }: Omit<LogWanted, 'stream'> & { readonly stream: Stream | 'both' },
+): Promise<number> {
   const stop = new AbortController()
-  const undo = terminal.onInterrupt(() => stop.abort(new Error('interrupted')))
+  let isInterrupted = false
+  const undo = context.terminal.onInterrupt(() => {
+    isInterrupted = true
+    stop.abort(new Error('interrupted'))
+  })
+  const read = (one: Stream) => job.log({ ...wanted, stream: one }, stop.signal)
+  try {
+    if (stream === 'both') await printBoth(context, read, wanted.follow)
+    else await printStream(context, read(stream), { task: wanted.task, stream })
+    return exitCodes.done
+  } catch (error) {
+    if (isInterrupted) return exitCodes.interrupted
+    throw error
+  } finally {
+    // If one of two streams fails, the other must not keep the command alive.
+    stop.abort()
+    undo()
+  }
+}
+
+async function printStream(
+  { terminal, json }: Context, pieces: AsyncIterable<Uint8Array>,
+  { task, stream }: Pick<LogWanted, 'task' | 'stream'>,
+): Promise<void> {
   // Text may be cut within a character. The decoder keeps the first part until the rest comes.
   const decoder = new TextDecoder()
   const writeText = async (text: string): Promise<void> => {
     if (text === '') return
     await terminal.out.write(`${JSON.stringify({ task, stream, text })}\n`)
   }
-  try {
-    for await (const piece of job.log(wanted, stop.signal)) {
-      if (json) await writeText(decoder.decode(piece, { stream: true }))
-      else await terminal.out.write(piece)
-    }
-    if (json) await writeText(decoder.decode())
-    return exitCodes.done
-  } catch (error) {
-    if (stop.signal.aborted) return exitCodes.interrupted
-    throw error
-  } finally {
-    undo()
+  for await (const piece of pieces) {
+    if (json) await writeText(decoder.decode(piece, { stream: true }))
+    else await terminal.out.write(piece)
   }
+  if (json) await writeText(decoder.decode())
+}
+
+/** A heading marks each change of stream, as tail(1) does for files. */
+async function printBoth(
+  { terminal, style }: Context, read: (stream: Stream) => AsyncIterable<Uint8Array>,
+  follow: boolean,
+): Promise<void> {
+  let current: Stream = 'stdout'
+  let isLineOpen = false
+  const print = async (stream: Stream): Promise<void> => {
+    for await (const piece of read(stream)) {
+      if (piece.length === 0) continue
+      const heading = stream === current ? ''
+        : `${isLineOpen ? '\n' : ''}${style.dim(`--- ${stream} ---`)}\n`
+      current = stream
+      isLineOpen = piece.at(-1) !== 0x0a
+      await terminal.out.write(Buffer.concat([Buffer.from(heading), piece]))
+    }
+  }
+  if (follow) await Promise.all([print('stdout'), print('stderr')])
+  else await print('stdout').then(() => print('stderr'))
 }
 
 export const peek: Command = {

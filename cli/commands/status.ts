@@ -7,14 +7,17 @@ import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
 import type {
   AskedRow, ContractRow, JobDetail, JobSummary, TaskRow, UsedRow,
 } from '../../node/http/api/jobs.ts'
+import { taskRowsMax } from '../../node/http/api/jobs.ts'
 import { numberOption } from '../console/arguments.ts'
 import type { Query } from '../console/client.ts'
 import type { Command, Context } from '../console/command.ts'
 import { wrap } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
+import { failuresText } from '../jobs/failure-text.ts'
 import { passes, stateAsked } from '../jobs/job-filter.ts'
-import { givenBackText, paintState, tasksText } from '../jobs/job-text.ts'
+import type { JobHome } from '../jobs/job-home.ts'
+import { adviceLines, givenBackText, paintState, tasksText } from '../jobs/job-text.ts'
 import {
   age, clockText, credits, cut, inLocalTime, instant, jsonText, plural, printable,
   table,
@@ -29,7 +32,8 @@ export const status: Command = {
       'JOB (an id, or the first 4 or more digits of one): everything about it; with tasks as in ' +
       '3f2a[3-5] those alone; with a site as in 3f2a@b.example the job of that home. Processor ' +
       'time and memory are shown as far as the sites have measured them; brief tasks end before ' +
-      'anybody has looked at their memory.',
+      'anybody has looked at their memory. Failed tasks are grouped by the last line of their ' +
+      'standard error, and the end of that log is shown.',
   options: {
     all: { kind: 'flag', short: 'a', help: 'all jobs the node remembers: 30 days after their end' },
     open: { kind: 'flag', help: 'only jobs that have not ended' },
@@ -64,8 +68,7 @@ async function runStatus(context: Context): Promise<number> {
     for (const word of args.words) {
       const home = await homeOf(context, word)
       const { detail, name } = home
-      details.push(name.tasks === undefined ? detail
-        : { ...detail, taskRows: await taskRowsOf(home, detail, name.tasks) })
+      details.push(name.tasks === undefined ? detail : await ofTasks(home, name.tasks))
     }
     if (json) await terminal.out.write(jsonText(details.length === 1 ? details[0] : details))
     else await terminal.out.write(details.map((detail) => detailText(context, detail)).join('\n'))
@@ -112,6 +115,19 @@ async function runStatus(context: Context): Promise<number> {
       : "no jobs. Hand one in with 'gridnode submit SCRIPT'.\n"))
   }
   return exitCodes.done
+}
+
+/** The job with the rows and failures of these tasks only. */
+async function ofTasks(home: JobHome, tasks: string): Promise<JobDetail> {
+  const { failures: _, ...detail } = home.detail
+  const taskRows = await taskRowsOf(home, home.detail, tasks)
+  const failed = taskRows.filter(({ state }) => state === 'failed').slice(0, taskRowsMax)
+  const { failures } = failed.length === 0 ? {} : await home.status(tasksRanges(failed))
+  return { ...detail, taskRows, ...(failures && { failures }) }
+}
+
+function tasksRanges(rows: readonly TaskRow[]): string {
+  return formatRanges(rangesOf(rows.map(({ task }) => task)))
 }
 
 /** Whether there are jobs behind those that were skipped. A node of version 1 cannot skip any. */
@@ -187,6 +203,7 @@ function detailText(context: Context, detail: JobDetail): string {
     const note = printable(inLocalTime(detail.note, now))
     lines.push(...wrap(note, width - 2).map((line) => `  ${line}`))
   }
+  lines.push(...adviceLines(detail.wait, width))
   const fact = (name: string, text: string): void => {
     const [first = '', ...more] = wrap(printable(text), width - 13)
     lines.push(`  ${style.dim(name.padEnd(9))}  ${first}`)
@@ -218,7 +235,8 @@ function detailText(context: Context, detail: JobDetail): string {
   if (detail.asked !== undefined) text += `\n${askedText(context, detail.asked)}`
   if (detail.contracts.length > 0) text += `\n${contractsText(context, detail.contracts)}`
   if (detail.taskRows.length > 0) text += `\n${taskRowsText(context, detail)}`
-  return text
+  const failures = failuresText(context, detail, width)
+  return failures === '' ? text : `${text}\n${failures}`
 }
 
 function usedText({ cpuMs, cpuMsMax, memoryBytesPeak }: UsedRow, cores: number): string {

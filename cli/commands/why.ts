@@ -8,7 +8,7 @@ import { numberOption } from '../console/arguments.ts'
 import type { Command, Context } from '../console/command.ts'
 import { wrap } from '../console/command.ts'
 import { exitCodes, failure, usageFailure } from '../console/failure.ts'
-import { givenBackText } from '../jobs/job-text.ts'
+import { adviceLines, givenBackText } from '../jobs/job-text.ts'
 import { homeOf } from '../jobs/job-home.ts'
 import {
   age, credits, inLocalTime, jsonText, plural, printable, table,
@@ -56,7 +56,7 @@ function whyText(context: Context, answer: WhyAnswer): string {
   const { style } = context
   const width = Math.min(context.terminal.out.columns(), 100)
   const note = printable(inLocalTime(answer.note, context.terminal.nowEpochMs()))
-  const head = wrap(`job ${answer.job}: ${note}`, width)
+  const head = [...wrap(`job ${answer.job}: ${note}`, width), ...adviceLines(answer.wait, width)]
   const parts = [`${head.join('\n')}\n${givenBackText(context, answer.givenBack)}`]
   const hidden = Math.max(0, answer.rounds.length - roundsShown)
   if (hidden > 0) parts.push(`${plural(hidden, 'earlier round')} not shown (--round N)\n`)

@@ -1,12 +1,11 @@
 // Sentences about jobs that several commands print. Returns text only.
 
-import type {
-  GivenBackRow, JobDetail, JobSummary, TaskCounts, TaskRow,
-} from '../../node/http/api/jobs.ts'
+import type { GivenBackRow, JobDetail, JobSummary, TaskCounts } from '../../node/http/api/jobs.ts'
 import type { Context } from '../console/command.ts'
 import { wrap } from '../console/command.ts'
 import type { Style } from '../console/output.ts'
 import { age, credits, inLocalTime, plural, printable } from '../console/output.ts'
+import { failuresText } from './failure-text.ts'
 
 /** `3 of 16 done, 5 running, 8 queued`. States without tasks are left out. */
 export function tasksText(tasks: TaskCounts): string {
@@ -58,31 +57,18 @@ export function givenBackText(context: Context, rows: readonly GivenBackRow[] = 
     }).join('')
 }
 
-const failedShown = 10
-
-/** Why the first few tasks failed. Ends with a newline, or is empty. */
+/** Why a job did not end well. Ends with a newline, or is empty. */
 export function failedTasksText(context: Context, detail: JobDetail): string {
-  const failed = detail.taskRows
-    .filter((row) => row.state === 'failed')
-    .toSorted((a, b) => a.task - b.task)
-  const lines = failed.slice(0, failedShown).map((row) => `  ${failedTaskText(row)}\n`)
-  const more = detail.tasks.failed - lines.length
-  if (lines.length > 0 && more > 0) lines.push(`  and ${more} more\n`)
-  if (lines.length === 0) {
-    if (detail.note === tasksText(detail.tasks)) return ''
-    const width = Math.min(context.terminal.err.columns(), 100) - 2
-    const note = inLocalTime(detail.note, context.terminal.nowEpochMs())
-    return wrap(printable(note), width).map((line) => `  ${line}\n`).join('')
-  }
-  const { task } = failed[0]!
-  const which = detail.tasks.total > 1 ? ['--task', String(task)] : []
-  const next = context.suggest('logs', detail.job, ...which, '--stream', 'stderr')
-  return `${lines.join('')}  its words: ${next}\n`
+  const columns = context.terminal.err.columns()
+  const failures = failuresText(context, detail, columns)
+  if (failures !== '' || detail.note === tasksText(detail.tasks)) return failures
+  const note = inLocalTime(detail.note, context.terminal.nowEpochMs())
+  return wrap(printable(note), Math.min(columns, 100) - 2).map((line) => `  ${line}\n`).join('')
 }
 
-function failedTaskText(row: TaskRow): string {
-  const code = row.exitCode === undefined || row.exitCode < 0 ? '' : `exit code ${row.exitCode}`
-  const detail = row.detail === undefined || row.detail === code ? '' : printable(row.detail)
-  const why = [code, detail].filter((part) => part !== '').join(': ')
-  return `task ${row.task} failed at ${row.site}${why === '' ? '' : `, ${why}`}`
+/** What to change if no known site can run the job, as indented lines. */
+export function adviceLines(wait: JobSummary['wait'], width: number): string[] {
+  const advice = wait?.obstacle?.advice
+  return advice === undefined ? []
+    : wrap(printable(`to run it now, ${advice}`), width - 2).map((line) => `  ${line}`)
 }

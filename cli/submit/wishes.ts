@@ -12,7 +12,7 @@ import { beginText } from '../../protocol/scripts/explain-rows.ts'
 import type { BeginOption, JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../console/command.ts'
 import { usageFailure } from '../console/failure.ts'
-import { clockText } from '../console/output.ts'
+import { clockText, printable } from '../console/output.ts'
 import type { User } from '../console/user-key.ts'
 import { freshNonce } from '../console/user-key.ts'
 import { beginEpochMs } from './job-when.ts'
@@ -42,16 +42,29 @@ export function timeToCome(option: string, time: BeginOption, nowEpochMs: number
   throw usageFailure(`--${option}: ${clockText(at, nowEpochMs)} is over; expected a time to come`)
 }
 
-/** Hands a signed job in, together with the wishes. */
-export async function postJob(
-  context: Context, { note, sid, user, wishes, isSilent = false }: {
-    readonly note: string
-    readonly sid: Sid
-    readonly user: User
-    readonly wishes: JobChange | undefined
-    /** Prints no note about wishes that this site ignores. */
-    readonly isSilent?: boolean
-  },
+interface Posted {
+  readonly note: string
+  readonly sid: Sid
+  readonly user: User
+  readonly wishes: JobChange | undefined
+  /** Prints no note about wishes that this site ignores. Warnings are printed regardless. */
+  readonly isSilent?: boolean
+}
+
+/** Submits a signed job with its wishes, and warns if no known site can run it. */
+export async function postJob(context: Context, posted: Posted): Promise<SubmitAnswer> {
+  const answer = await post(context, posted)
+  if (answer.obstacle) {
+    const { detail, advice } = answer.obstacle
+    await context.terminal.err.write(
+      `gridnode: warning: no known site can run this job: it ${printable(detail)}\n` +
+        `gridnode: it stays queued until one can; to run it now, ${printable(advice)}\n`)
+  }
+  return answer
+}
+
+async function post(
+  context: Context, { note, sid, user, wishes, isSilent = false }: Posted,
 ): Promise<SubmitAnswer> {
   const client = context.client()
   if (!wishes) return client.post<SubmitAnswer>('/v1/jobs', note)

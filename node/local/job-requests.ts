@@ -43,6 +43,7 @@ import { noteAct } from './acts.ts'
 import { resultList, resultNamed } from './jobs/job-results.ts'
 import type { People } from './people.ts'
 import { requestReasons } from './refusals.ts'
+import { withFailures } from './jobs/failures.ts'
 import { jobDetail, jobSummary, whyAnswer } from './jobs/job-view.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
@@ -219,7 +220,9 @@ async function answerHere(parts: RequestParts, question: Question): Asked {
   if (isVerb(request.verb)) return act(parts, job.value, request, operator.value)
   switch (request.verb) {
     case 'locate': return ok(value({ site, job: job.value.id }))
-    case 'status': return ok(value(shortDetail(parts, job.value, request.tasks)))
+    case 'status':
+      return ok(value(await withFailures({ tables, chunks: parts.chunks },
+        shortDetail(parts, job.value, request.tasks))))
     case 'why': return ok(value(whyAnswer(tables, job.value)))
     case 'peek': case 'exec': return taskPiece(parts, job.value, request, question)
     case 'logs': return logPiece(parts, job.value, question.args)

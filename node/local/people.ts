@@ -213,7 +213,7 @@ export function openPeople(parts: PeopleParts): People {
       }
       const allowances = [undefined, ...projects].flatMap((project) =>
         this.pays({ user, ...(project !== undefined && { project }) }) ?? [])
-      return { user, site, keys, allowances }
+      return { user, site, keys, ...(projects.length > 0 && { projects }), allowances }
     },
   }
 }

@@ -40,6 +40,7 @@ export function offerRow(
     coresFree: offer.cores_free,
     memoryMibTotal: offer.memory_mib_total,
     memoryMibFree: offer.memory_mib_free,
+    ...(offer.gpus_total && { gpusTotal: offer.gpus_total, gpusFree: offer.gpus_free ?? 0 }),
     tasksQueued: offer.tasks_queued,
     tasksRunning: offer.tasks_running,
     coresPerTaskMax: offer.cores_per_task_max,
@@ -91,9 +92,9 @@ export function peerRows(
   return sorted(tables, 'members').filter(([site]) => site !== own).map(([name, member]) => {
     const site = name as SiteName
     const kept = get(tables, 'offers', site)
-    const trouble = get(tables, 'troubles', site)?.detail ?? whyNoWorkWith(view, site)
-      ?? claims.get(site)
-      ?? clockTrouble(clocks.get(site) ?? -clockAheadMs(site))
+    const problem = problemOf('link', get(tables, 'troubles', site)?.detail)
+      ?? problemOf('epoch', whyNoWorkWith(view, site)) ?? problemOf('claim', claims.get(site))
+      ?? problemOf('clock', clockTrouble(clocks.get(site) ?? -clockAheadMs(site)))
     const acked = get(tables, 'delivery', site)?.acked ?? 0
     const isThereNow = isThere({ view, self, now }, site)
     const isClosed = !isThereNow && view.get('ledgerCredits', `${own}>${site}`)?.limit === 0n
@@ -110,19 +111,26 @@ export function peerRows(
       ...(challenged.has(site) && { challenged: true as const }),
       ...(isFrozen(view, site) && { frozen: true as const }),
       ...(isClosed && { closed: true as const }),
-      ...(trouble !== undefined && { trouble }),
+      ...(problem && {
+        trouble: problem.reason === 'claim' ? `${problem.text}; ${claimCommand}` : problem.text,
+        problem,
+      }),
     }
   })
 }
 
+function problemOf(
+  reason: NonNullable<PeerRow['problem']>['reason'], text: string | undefined,
+): PeerRow['problem'] {
+  return text === undefined ? undefined : { reason, text }
+}
+
 const clockOffMsMax = 5_000
-/** How the trouble of a peer begins whose clock is off. */
-export const clockWords = 'its clock is '
 
 function clockTrouble(oursAheadMs: number): string | undefined {
   if (Math.abs(oursAheadMs) <= clockOffMsMax) return undefined
   const seconds = Math.round(Math.abs(oursAheadMs) / 1_000)
-  return `${clockWords}${formatDuration(seconds)} ${oursAheadMs > 0 ? 'behind' : 'ahead of'} ` +
+  return `its clock is ${formatDuration(seconds)} ${oursAheadMs > 0 ? 'behind' : 'ahead of'} ` +
     'the clock of this site: mend the one that is wrong'
 }
 
@@ -138,7 +146,7 @@ function whyNoWorkWith(view: View<CoreTables>, site: SiteName): string | undefin
     ? 'its ledger begins a new epoch: nothing is begun with it until both ledgers agree' : undefined
 }
 
-/** How the trouble of a peer ends that has a claim to answer. */
+/** Shows the claims that wait for a response. */
 export const claimCommand = 'gridnode ledger open'
 
 /** For each site a claim that is not accepted, because its reports do not bear it out. */
@@ -151,7 +159,7 @@ function claimTroubles(tables: Tables): Map<SiteName, string> {
     // Of tasks that still run more is reported than `reported` has.
     const words = hold?.claimedFinal !== 1 ? trouble : `it claims ${formatCredits(hold.asks)}, but`
       + ` has reported work for ${formatCredits(chargeFor(view, hold, reported))}`
-    troubles.set(host, `${words}; ${claimCommand}`)
+    troubles.set(host, words)
   }
   return troubles
 }

@@ -7,6 +7,7 @@ import type { JobUsage } from '../../protocol/machine/model/log-records.ts'
 import type { LostRow, MoneyAnswer } from '../http/api/console.ts'
 import { get } from '../loop/tables.ts'
 import { jobSummary } from './jobs/job-view.ts'
+import { overviewOf } from './jobs/overview.ts'
 
 const dayMs = 86_400_000
 const daysShown = 30
@@ -49,7 +50,9 @@ export function spentDays(
     lost: String(lost),
     lostBy: most.map(({ money, of, ...row }): LostRow => {
       const known = get(tables, 'jobs', row.job)
+      const cause = known && overviewOf(tables)?.countsOf(known.id).failed?.detail
       return {
+        ...(cause !== undefined && { cause }),
         ...row, spent: String(of), lost: String(money),
         ...(known && { note: jobSummary(tables, known).note }),
       }

@@ -80,7 +80,10 @@ export async function submit(
     return refusalOf(answer)
   }
   const allowance = parts.people.pays(document)
-  return ok({ job: answer.job, already: answer.already, ...(allowance && { allowance }) })
+  const { already, obstacle } = answer
+  return ok({
+    job: answer.job, already, ...(obstacle && { obstacle }), ...(allowance && { allowance }),
+  })
 }
 
 /** What the core takes for checked, beyond the form of a job; undefined: nothing is wrong. */

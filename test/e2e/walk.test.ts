@@ -116,7 +116,8 @@ t('a job that nobody can run says why, waits, and can be cancelled', async () =>
   const job = await submit(a(), { script: '#!/bin/sh\ntrue\n', cores: 64 })
   const waiting = await untilJob(a(), job, ({ note }) => note.includes('no site can run it now'))
   assert.equal(waiting.state, 'waiting')
-  assert.match(waiting.note, /no site can run it now: cores \(3\)/)
+  assert.match(waiting.note,
+    /no site can run it now: it needs \d+ cores; the largest site has \d+$/)
   const [round] = (await whyOf(a(), job)).rounds
   assert.equal(round!.rows.map(({ verdict, reason }) => [verdict, reason]),
     [['unfit', 'cores'], ['unfit', 'cores'], ['unfit', 'cores']])

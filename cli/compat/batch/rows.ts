@@ -8,7 +8,8 @@ import {
   rangesValues,
 } from '../../../protocol/base/ranges.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import { taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
+import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
+import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { BatchRow } from '../../../node/http/api/batch.ts'
 import type { TaskRow } from '../../../node/http/api/jobs.ts'
 import type { Context } from '../../console/command.ts'
@@ -40,6 +41,12 @@ export interface Line {
   readonly exitCode: number
   readonly site: string
   readonly detail: string
+  /** Why it waits at its home. Absent for a task that a site has. */
+  readonly wait?: Wait
+  /** For a waiting line, if that is known. */
+  readonly expectedStartEpochMs?: number | undefined
+  /** The site by which `-M` selected it. */
+  readonly cluster?: string
   readonly startedEpochMs: number | undefined
   readonly endedEpochMs: number | undefined
   /** What it used, if its site has measured it. */
@@ -82,7 +89,7 @@ export async function findLines(context: Context, asked: Asked): Promise<Found> 
   const lines = rows.flatMap((row) => linesOf(row, records.get(row.job)))
     // It is not parked by a wish of its owner.
     .map((line): Line => line.state === 'parked' && records.isLate(line.row.job)
-      ? { ...line, state: 'waiting' } : line)
+      ? { ...line, state: 'waiting', wait: { reason: 'auction' } } : line)
   if (!named) return { lines, unknown: [] }
   const byJob = Map.groupBy(lines, ({ row }) => row.job)
   const unknown = named.filter(({ named: one }) =>
@@ -118,7 +125,9 @@ function rangesIn({ waiting }: Line): Ranges {
 
 /** Whether it waited for jobs whose files are not back. Its own must come after theirs. */
 function followsOpen(records: Records, job: string): boolean {
-  return records.get(job)?.after?.some((parent) => records.get(parent)?.whole === false) ?? false
+  // The parent of a `singleton` dependency is stored as ''.
+  return (records.get(job)?.after ?? [])
+    .some((parent) => parent !== '' && records.get(parent)?.whole === false)
 }
 
 /** Copies back the missing files of all jobs. True when there were some. */
@@ -164,6 +173,7 @@ function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {
       ...base, task: undefined, waiting: row.array ? row[kind]! : '',
       state: unplacedState(row, kind), exitCode: row.state === 'expired' ? 1 : 0, site: '',
       detail: row.note, startedEpochMs: undefined, endedEpochMs: row.endedEpochMs,
+      ...waitOf(row, unplacedState(row, kind)),
     }])
   const tasks = row.taskRows.map((task): Line => {
     const state = stateOf(task, isBack(record, task.task))
@@ -175,7 +185,8 @@ function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {
       state,
       exitCode: task.exitCode !== undefined && task.exitCode >= 0 ? task.exitCode : failed ? 1 : 0,
       site: task.site,
-      detail: task.detail ?? '',
+      detail: task.detail ?? (state === 'waiting' ? `queued at ${task.site}` : ''),
+      ...(state === 'waiting' && { expectedStartEpochMs: row.expectedStarts?.[task.contract] }),
       startedEpochMs: task.startedEpochMs,
       endedEpochMs: task.endedEpochMs,
       ...(task.cpuMs !== undefined && { cpuMs: task.cpuMs }),
@@ -183,6 +194,17 @@ function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {
     }
   })
   return [...unplaced, ...tasks]
+}
+
+function waitOf(row: BatchRow, state: LineState): Pick<Line, 'wait' | 'expectedStartEpochMs'> {
+  if (state === 'held') return { wait: { reason: 'held' } }
+  if (state !== 'waiting' && state !== 'parked') return {}
+  // A daemon that was not restarted after an upgrade sends only the note.
+  const legacy = legacyWaitReason(row.note)
+  const wait: Wait = state === 'parked'
+    ? row.parkedWait ?? { reason: legacy === 'begin_time' ? legacy : 'dependency' }
+    : row.wait ?? { reason: legacy ?? 'resources' }
+  return { wait, expectedStartEpochMs: wait.untilEpochMs }
 }
 
 function unplacedState(
@@ -205,6 +227,10 @@ function stateOf(task: TaskRow, back: boolean): LineState {
   if (state === 'cancelled') return 'cancelled'
   const reason = taskReasonOf(task)
   return reason === 'walltime' || reason === 'memory' ? reason : 'failed'
+}
+
+export function isPending({ state }: Line): boolean {
+  return state === 'waiting' || state === 'parked' || state === 'held'
 }
 
 export const endedStates: ReadonlySet<LineState> =

@@ -6,6 +6,7 @@ import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { describeFault, readArguments } from '../../../protocol/scripts/directives.ts'
 import type { Context } from '../../console/command.ts'
 import { CommandFailure, exitCodes } from '../../console/failure.ts'
+import { printable } from '../../console/output.ts'
 import { userName } from '../../console/user-key.ts'
 import type { Asks } from '../batch/asking.ts'
 import { askEach, changeOf } from '../batch/asking.ts'
@@ -15,7 +16,7 @@ import { badUsage, getopt } from '../batch/getopt.ts'
 import { splitIds, withTasks } from '../batch/job-ids.ts'
 import { namedIds } from '../batch/named-ids.ts'
 import type { Line, LineState } from '../batch/rows.ts'
-import { elapsedSeconds, endedStates, findLines } from '../batch/rows.ts'
+import { elapsedSeconds, endedStates, findLines, isPending } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { ctime, escaped, slurmInstant, two } from '../batch/value-text.ts'
@@ -175,6 +176,8 @@ async function showJobs(context: Context, ids: readonly string[]): Promise<numbe
       ...own.filter(({ startedEpochMs }) => startedEpochMs !== undefined).map((line) =>
         [`usage    ${line.task ?? 1}`,
           `wallclock=${elapsedSeconds(line, now)}s`] as const),
+      ...own.filter(isPending).slice(0, 1)
+        .map(({ detail }) => ['scheduling info', printable(detail)] as const),
     ]
     await context.terminal.out.write(`${'='.repeat(62)}\n` +
       facts.map(([name, value]) => `${`${name}:`.padEnd(28)}${value}\n`).join(''))

@@ -10,7 +10,7 @@ import type { Parsed } from '../batch/getopt.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
 import { readTasks } from '../batch/job-ids.ts'
 import type { Line } from '../batch/rows.ts'
-import { eachTask, elapsedSeconds, endedStates, findLines } from '../batch/rows.ts'
+import { eachTask, elapsedSeconds, endedStates, findLines, isPending } from '../batch/rows.ts'
 import { ctime } from '../batch/value-text.ts'
 import type { LsfField, LsfView } from './fields.ts'
 import {
@@ -177,7 +177,11 @@ function tableOf(
       : value.slice(0, room)
     return right ? cut.padStart(room) : cut.padEnd(room)
   }
-  return all.map((cells) => `${cells.map(cellOf).join(' ').trimEnd()}\n`).join('')
+  // With -p LSF prints the pending reason below each job.
+  const reasons = new Map(rows.map((cells, at) =>
+    [cells, asked.has('p') && own === undefined && isPending(lines[at]!) ? lines[at]!.detail : '']))
+  return all.map((cells) => `${cells.map(cellOf).join(' ').trimEnd()}\n` +
+    (reasons.get(cells) ? ` ${reasons.get(cells)};\n` : '')).join('')
 }
 
 /** The history of a job in sentences, as LSF prints it. */
@@ -204,7 +208,7 @@ function longText(line: Line, { home }: LsfView): string {
       `${at(end)}: Exited with exit code ${code}. The CPU time used is unknown.`,
       `${at(end)}: Completed <exit>${reason === '' ? '' : `; ${reason}`}.`,
     ] : []),
-    ...(state === 'waiting' || state === 'parked' || state === 'held' ? [
+    ...(isPending(line) ? [
       ' PENDING REASONS:', ` ${line.detail};`,
     ] : []),
     '', '',

@@ -1,10 +1,17 @@
-// `sshare` and `sacctmgr`: list the accounts of a user. Here an account is the project that a job
-// names, and any name is allowed. So nothing is listed, and callers that check an account before
-// they submit go on.
+// `sshare` and `sacctmgr`: list the caller's projects as Slurm accounts. A job may name any other
+// account as a label, so a site without projects lists nothing.
 
 import type { Context } from '../../console/command.ts'
 import { exitCodes } from '../../console/failure.ts'
+import { userName } from '../../console/user-key.ts'
+import { askAccount } from '../../jobs/ask-account.ts'
+import type { Parsed } from '../batch/getopt.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
+import { federationCluster } from './clusters.ts'
+import { qos } from './fields.ts'
+
+/** Values by field name in lower case. A field may be abbreviated, and the first match counts. */
+type Row = Readonly<Record<string, string>>
 
 export async function sshare(context: Context, args: readonly string[]): Promise<number> {
   const asked = getopt(args, {
@@ -14,9 +21,11 @@ export async function sshare(context: Context, args: readonly string[]): Promise
       'all a', 'long l', 'Users U', 'clusters M =', 'partition m', 'verbose v',
     ],
   })
-  const names = (asked.value('format') ?? 'Account,User,RawShares,NormShares,RawUsage,FairShare')
-    .split(',').map((name) => name.replace(/%.*/, ''))
-  return head(context, names, asked)
+  const rows = await associations(context, 'sshare', {
+    users: asked.value('users'), accounts: asked.value('accounts'),
+  })
+  const format = asked.value('format') ?? 'Account,User,RawShares,NormShares,RawUsage,FairShare'
+  return print(context, { format, rows, asked })
 }
 
 export async function sacctmgr(context: Context, args: readonly string[]): Promise<number> {
@@ -27,25 +36,59 @@ export async function sacctmgr(context: Context, args: readonly string[]): Promi
       'readonly r', 'verbose v',
     ],
   })
-  const [verb = '', entity = ''] = asked.operands
-  const isKnown = /^(assoc|user|account|qos|cluster)/i.test(entity)
-  if (!/^(show|list)$/i.test(verb) || !isKnown) {
+  const [verb = '', word = '', ...terms] = asked.operands
+  const entity = /^(assoc|user|account|qos|cluster)/i.exec(word)?.[1]!.toLowerCase()
+  if (!/^(show|list)$/i.test(verb) || entity === undefined) {
     throw badUsage('sacctmgr', `'${asked.operands.join(' ')}' is not done by gridnode; ` +
       'show user, account, association, cluster and qos are')
   }
-  const format = asked.operands.find((word) => /^format=/i.test(word))?.slice('format='.length)
-  return head(context, (format ?? 'Account').split(',').map((name) => name.replace(/%.*/, '')),
-    asked)
+  const term = (name: string): string | undefined =>
+    terms.find((one) => new RegExp(`^${name}s?=`, 'i').test(one))?.replace(/^\w+=/, '')
+  const name = term('name') ?? terms.find((one) => !/=|^(where|with[a-z]+|tree)$/i.test(one))
+  const rows = entity === 'qos' || entity === 'cluster' ? []
+    : await associations(context, 'sacctmgr', {
+        users: term('user') ?? (entity === 'user' ? name : undefined),
+        accounts: term('account') ?? (entity === 'account' ? name : undefined),
+      })
+  const usual = entity === 'user' ? 'User,Account' : entity === 'assoc' ? 'Cluster,Account,User'
+    : 'Account'
+  return print(context, { format: term('format') ?? usual, rows, asked })
 }
 
-async function head(
-  { terminal }: Context, names: readonly string[], asked: ReturnType<typeof getopt>,
+/** The daemon tells a user only of their own projects. Slurm keeps accounts in lower case. */
+async function associations(
+  context: Context, command: string,
+  { users, accounts }: Readonly<Record<'users' | 'accounts', string | undefined>>,
+): Promise<readonly Row[]> {
+  const user = userName(context.terminal)
+  const named = users?.split(',') ?? [user]
+  if (named.some((one) => one !== user)) {
+    await context.terminal.err.write(`${command}: warning: only your own accounts are listed\n`)
+  }
+  if (!named.includes(user)) return []
+  const { projects = [] } = await askAccount(context, '')
+  return projects.map((project) => project.toLowerCase()).toSorted()
+    .filter((account) => accounts?.toLowerCase().split(',').includes(account) ?? true)
+    .map((account) => ({ account, user, cluster: federationCluster, qos }))
+}
+
+async function print(
+  { terminal }: Context,
+  { format, rows, asked }: {
+    readonly format: string; readonly rows: readonly Row[]; readonly asked: Parsed
+  },
 ): Promise<number> {
-  if (asked.has('noheader')) return exitCodes.done
+  const names = format.split(',').map((field) => field.replace(/%.*/, ''))
+  const cells = rows.map((row) => names.map((name) => Object.entries(row)
+    .find(([field]) => name !== '' && field.startsWith(name.toLowerCase()))?.[1] ?? ''))
+  // Names are not cut, because the beginning of an account is of no use to a caller.
+  const widths = names.map((name, at) =>
+    Math.max(10, name.length, ...cells.map((line) => line[at]!.length)))
   const isParsable = asked.has('parsable') || asked.has('parsable2')
-  await terminal.out.write(isParsable
-    ? `${names.join('|')}${asked.has('parsable') ? '|' : ''}\n`
-    : `${names.map((name) => name.padStart(10)).join(' ')} \n` +
-      `${names.map((name) => '-'.repeat(Math.max(10, name.length))).join(' ')} \n`)
+  const head = asked.has('noheader') ? [] : isParsable ? [names]
+    : [names, widths.map((width) => '-'.repeat(width))]
+  await terminal.out.write([...head, ...cells].map((line) => isParsable
+    ? `${line.join('|')}${asked.has('parsable') ? '|' : ''}\n`
+    : `${line.map((cell, at) => cell.padStart(widths[at]!)).join(' ')} \n`).join(''))
   return exitCodes.done
 }

@@ -15,12 +15,13 @@ import {
   elapsedSeconds, endedStates, findLines, idsOfLines, isOwn,
 } from '../batch/rows.ts'
 import {
-  exitCode, partition, partitionDefault, qos, reason, sacctTime, slurmStates, uid,
+  eligibleTime, exitCode, partition, partitionDefault, qos, reason, sacctTime, slurmStates, uid,
 } from './fields.ts'
 import { hostlist, hostnames } from './hostlist.ts'
-import { nodeState, offersOf } from './sinfo.ts'
+import { gres, nodeState, offersOf } from './sinfo.ts'
 import { streamFiles } from '../batch/stream-files.ts'
 import { slurmInstant } from '../batch/value-text.ts'
+import { atSites, clusterName, sitesOfClusters } from './clusters.ts'
 
 const scancelOptions = [
   'user u =', 'me -', 'name n =', 'jobname - =', 'state t =', 'partition p =', 'quiet Q',
@@ -48,6 +49,7 @@ export async function scancel(context: Context, args: readonly string[]): Promis
     unknown: (text) =>
       `scancel: error: Kill job error on job id ${text}: Invalid job id specified`,
   }
+  const sites = await sitesOfClusters(context, 'scancel', asked.value('clusters'))
   // For named jobs nothing is looked up or copied back, so that many can be ended quickly.
   if (!filtered) return askEach(context, ids, asks)
   const { lines } = await findLines(context, {
@@ -55,7 +57,8 @@ export async function scancel(context: Context, args: readonly string[]): Promis
   })
   const name = asked.value('name') ?? asked.value('jobname')
   const states = asked.value('state')?.toUpperCase().split(',')
-  const meant = lines.filter((line) => {
+  // An id is unique in the federation, so -M narrows only a selection by other options.
+  const meant = atSites(lines, ids.length > 0 ? undefined : sites).filter((line) => {
     const { short, long } = slurmStates[line.state]
     return !endedStates.has(line.state) && (!asked.has('me') || isOwn(context, line)) &&
       (name === undefined || line.row.name === name) &&
@@ -171,7 +174,7 @@ function jobBlock(line: Line, now: number): string {
     `JobState=${slurmStates[line.state].long} Reason=${reason(line)} Dependency=(null)`,
     `Requeue=1 Restarts=0 BatchFlag=1 Reboot=0 ExitCode=${exitCode(line)}`,
     `RunTime=${ran} TimeLimit=${limit} TimeMin=N/A`,
-    `SubmitTime=${submitted} EligibleTime=${submitted}`,
+    `SubmitTime=${submitted} EligibleTime=${eligibleTime(line)}`,
     `StartTime=${instant(line.startedEpochMs)} EndTime=${instant(line.endedEpochMs)} ` +
       `Deadline=${due === undefined ? 'N/A' : slurmInstant(due)}`,
     `Partition=${partition(line)} AllocNode:Sid=gridnode:0`,
@@ -192,11 +195,12 @@ function jobBlock(line: Line, now: number): string {
 }
 
 async function showConfig(context: Context): Promise<string> {
-  const { site, version, federationName } = await context.client().get<NodeInfo>('/v1/info')
+  const info = await context.client().get<NodeInfo>('/v1/info')
+  const { site, version } = info
   const rows: readonly (readonly [string, string])[] = [
     ['AccountingStorageType', 'accounting_storage/gridnode'],
     ['AcctGatherNodeFreq', '0 sec'],
-    ['ClusterName', federationName.replace(/\s+/g, '_') || 'gridnode'],
+    ['ClusterName', clusterName(info)],
     ['DefMemPerNode', '1024'],
     ['MaxArraySize', '100000'],
     ['MinJobAge', '300 sec'],
@@ -236,6 +240,7 @@ async function showNodes(context: Context, names: readonly string[]): Promise<re
     `NodeName=${row.site} Arch=${row.attributes['architecture'] ?? 'unknown'} ` +
       `CoresPerSocket=${row.coresTotal}`,
     `CPUAlloc=${row.coresTotal - row.coresFree} CPUTot=${row.coresTotal} CPULoad=N/A`,
+    `Gres=${gres(row)}`,
     `RealMemory=${row.memoryMibTotal} AllocMem=${row.memoryMibTotal - row.memoryMibFree} ` +
       `FreeMem=${row.memoryMibFree} Sockets=1 Boards=1`,
     `State=${nodeState(row).toUpperCase()} ThreadsPerCore=1 TmpDisk=0 Weight=1 Owner=N/A`,

@@ -4,7 +4,9 @@
 import type { Line } from '../batch/rows.ts'
 import { elapsedSeconds } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'
-import { account, exitCode, partition, qos, reason, slurmStates, uid } from './fields.ts'
+import {
+  account, eligibleEpochMs, exitCode, partition, qos, reason, slurmStates, uid,
+} from './fields.ts'
 
 const meta = {
   plugin: { type: 'gridnode', name: 'gridnode' },
@@ -32,7 +34,7 @@ export function squeueDocument(lines: readonly Line[], now: number): string {
       array_task_id: task ?? null, array_task_string: line.waiting, batch_flag: true,
       batch_host: line.site, cluster: 'gridnode', command: record?.command ?? '', comment: '',
       cpus: row.cores, current_working_directory: record?.directory ?? row.seenAt,
-      eligible_time: seconds(row.submittedEpochMs), end_time: seconds(line.endedEpochMs),
+      eligible_time: seconds(eligibleEpochMs(line)), end_time: seconds(line.endedEpochMs),
       exit_code: line.exitCode, group_id: process.getgid?.() ?? 0, job_id: Number(line.id),
       job_state: slurmStates[line.state].long, memory_per_node: row.memoryMib, name: row.name,
       node_count: row.nodes, nodes: line.site, partition: partition(line), priority: row.priority,
@@ -72,7 +74,7 @@ export function sacctDocument(lines: readonly Line[], now: number): string {
       },
       steps: [],
       time: {
-        elapsed: elapsedSeconds(line, now), eligible: seconds(row.submittedEpochMs),
+        elapsed: elapsedSeconds(line, now), eligible: seconds(eligibleEpochMs(line)),
         end: seconds(line.endedEpochMs), limit: Math.ceil(row.walltimeSeconds / 60),
         start: seconds(line.startedEpochMs), submission: seconds(row.submittedEpochMs),
         total: { seconds: Math.floor((line.cpuMs ?? 0) / 1_000), microseconds: 0 },

@@ -3,8 +3,10 @@
 
 import { plainTaskId } from '../batch/job-ids.ts'
 import type { Line, LineState } from '../batch/rows.ts'
-import { elapsedSeconds } from '../batch/rows.ts'
+import { elapsedSeconds, isPending } from '../batch/rows.ts'
 import { slurmInstant, two } from '../batch/value-text.ts'
+import { federationCluster } from './clusters.ts'
+import { pendingReasons } from './pending-reasons.ts'
 
 const signalsMax = 64
 
@@ -100,10 +102,9 @@ export const slurmFields: readonly SlurmField[] = [
     squeueTime(Math.max(0, line.row.walltimeSeconds - elapsedSeconds(line, now)))),
   field('Submit', 'V', 'SUBMIT_TIME', 19, ({ row }) => slurmInstant(row.submittedEpochMs)),
   field('SubmitTime', undefined, undefined, 19, ({ row }) => slurmInstant(row.submittedEpochMs)),
-  field('Eligible', undefined, undefined, 19, ({ row }) => slurmInstant(row.submittedEpochMs)),
-  field('Start', 'S', 'START_TIME', 19, startTime, (line) =>
-    startTime(line).replace('Unknown', 'N/A')),
-  field('StartTime', undefined, undefined, 19, startTime),
+  field('Eligible', undefined, undefined, 19, eligibleTime),
+  field('Start', 'S', 'START_TIME', 19, startTime, expectedStart),
+  field('StartTime', undefined, undefined, 19, startTime, expectedStart),
   field('End', 'e', 'END_TIME', 19, endTime, (line) => endTime(line).replace('Unknown', 'N/A')),
   field('EndTime', undefined, undefined, 19, endTime),
   field('AllocCPUS', undefined, undefined, 10, cpus),
@@ -126,7 +127,7 @@ export const slurmFields: readonly SlurmField[] = [
   field('WorkDir', 'Z', 'WORK_DIR', 20, ({ row, record }) => record?.directory ?? row.seenAt),
   field('Command', 'o', 'COMMAND', 20, ({ record }) => record?.command ?? ''),
   field('Comment', 'k', 'COMMENT', 14, () => ''),
-  field('Cluster', undefined, undefined, 10, () => 'gridnode'),
+  field('Cluster', undefined, undefined, 10, ({ cluster }) => cluster ?? federationCluster),
   field('UID', 'U', 'UID', 6, () => String(uid())),
   field('GID', 'G', 'GROUP', 6, () => String(process.getgid?.() ?? 0)),
   field('Group', 'g', 'GROUP', 9, () => ''),
@@ -237,15 +238,33 @@ function startTime(line: Line): string {
   return line.startedEpochMs === undefined ? 'Unknown' : slurmInstant(line.startedEpochMs)
 }
 
+/** The start, or an estimate for a pending job. An estimate that has passed says nothing. */
+function expectedStart(line: Line, nowEpochMs: number): string {
+  const { startedEpochMs, expectedStartEpochMs: expected = 0 } = line
+  const start = startedEpochMs ?? (expected > nowEpochMs ? expected : undefined)
+  return start === undefined ? 'N/A' : slurmInstant(start)
+}
+
+/** Undefined while the job is held or waits for another job. */
+export function eligibleEpochMs({ state, wait, row, startedEpochMs }: Line): number | undefined {
+  if (state === 'held' || state === 'parked') return wait?.untilEpochMs
+  // The time is the job's, and other tasks of an array may have been released after this one.
+  const { eligibleEpochMs: eligible = row.submittedEpochMs } = row
+  return Math.max(row.submittedEpochMs, Math.min(eligible, startedEpochMs ?? eligible))
+}
+
+export function eligibleTime(line: Line): string {
+  const epochMs = eligibleEpochMs(line)
+  return epochMs === undefined ? 'Unknown' : slurmInstant(epochMs)
+}
+
 function endTime(line: Line): string {
   return line.endedEpochMs === undefined ? 'Unknown' : slurmInstant(line.endedEpochMs)
 }
 
-export function reason({ state, row }: Line): string {
+export function reason({ state, wait }: Line): string {
   switch (state) {
-    case 'waiting':
-      return /waiting for others of the job/.test(row.note) ? 'JobArrayTaskLimit' : 'Resources'
-    case 'parked': return /for its begin/.test(row.note) ? 'BeginTime' : 'Dependency'
+    case 'waiting': case 'parked': return pendingReasons[wait?.reason ?? 'resources']
     case 'held': return 'JobHeldUser'
     case 'walltime': return 'TimeLimit'
     case 'memory': return 'OutOfMemory'
@@ -255,8 +274,7 @@ export function reason({ state, row }: Line): string {
 }
 
 function nodesOrReason(line: Line): string {
-  const waits = line.state === 'waiting' || line.state === 'parked' || line.state === 'held'
-  return waits ? `(${reason(line)})` : line.site
+  return isPending(line) ? `(${reason(line)})` : line.site
 }
 
 export function uid(): number {

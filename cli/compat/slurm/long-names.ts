@@ -1,7 +1,7 @@
 // The fields of `squeue --Format`, by the names in squeue(1).
 
 import type { SlurmField } from './fields.ts'
-import { findLetter, findField } from './fields.ts'
+import { eligibleTime, findLetter, findField } from './fields.ts'
 import type { Line } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'
 import { slurmInstant } from '../batch/value-text.ts'
@@ -22,7 +22,7 @@ const file = (which: 'out' | 'error') => ({ record, row, task }: Line): string =
 
 /** Fields without a letter: the title, and the value. */
 const others: Readonly<Record<string, readonly [string, SlurmField['value']]>> = {
-  accruetime: ['ACCRUE_TIME', submitted], eligibletime: ['ELIGIBLE_TIME', submitted],
+  accruetime: ['ACCRUE_TIME', eligibleTime], eligibletime: ['ELIGIBLE_TIME', eligibleTime],
   admin_comment: ['ADMIN_COMMENT', none], system_comment: ['SYSTEM_COMMENT', none],
   allocnodes: ['ALLOC_NODES', ({ site }) => site || 'N/A'], allocsid: ['ALLOC_SID', fixed('0')],
   associd: ['ASSOC_ID', fixed('0')], batchflag: ['BATCH_FLAG', fixed('1')],

@@ -8,6 +8,7 @@ import { badUsage, getopt, withVariables } from '../batch/getopt.ts'
 import { splitIds } from '../batch/job-ids.ts'
 import type { Line } from '../batch/rows.ts'
 import { eachTask, endedStates, findLines, isOwn } from '../batch/rows.ts'
+import { atSites, sitesOfClusters } from './clusters.ts'
 import type { SlurmField } from './fields.ts'
 import {
   account, findLetter, findSacctField, partition, qos, slurmFields, slurmStates,
@@ -35,17 +36,19 @@ const squeueVariables: Readonly<Record<string, string>> = {
 }
 const squeueFormat = '%.20i %.9P %.8j %.8u %.2t %.10M %.6D %R'
 const squeueLong = '%.20i %.9P %.8j %.8u %.8T %.10M %.9l %.6D %R'
-const squeueRefused = ['steps', 'start', 'iterate']
+const squeueStart = '%.20i %.9P %.8j %.8u %.2t %.19S %.6D %20Y %R'
+const squeueRefused = ['steps', 'iterate']
 
 export async function squeue(context: Context, args: readonly string[]): Promise<number> {
   const typed = getopt(args, { command: 'squeue', options: squeueOptions })
-  const hasFormat = typed.has('format') || typed.has('Format') || typed.has('long')
+  const hasFormat = ['format', 'Format', 'long', 'start'].some(typed.has)
   const asked = withVariables(typed, context.terminal.env, hasFormat
     ? { ...squeueVariables, SQUEUE_FORMAT: '', SQUEUE_FORMAT2: '' } : squeueVariables)
   refuseSome('squeue', asked, squeueRefused)
   const now = context.terminal.nowEpochMs()
   const named = asked.has('jobs') ? splitIds(asked.values('jobs')) : undefined
-  const states = statesAsked(asked.value('states'))
+  const states = statesAsked(asked.value('states') ?? (asked.has('start') ? 'PD' : undefined))
+  const sites = await sitesOfClusters(context, 'squeue', asked.value('clusters'))
   const { lines, unknown } = await findLines(context, {
     ...(named && { ids: named }), state: states === undefined ? 'open' : 'all',
   })
@@ -54,7 +57,8 @@ export async function squeue(context: Context, args: readonly string[]): Promise
     const message = 'slurm_load_jobs error: Invalid job id specified'
     throw new CommandFailure(1, 'not_found', message)
   }
-  const shown = sortedBy(asked.value('sort'), (asked.has('array') ? eachTask(young) : young)
+  const order = asked.value('sort') ?? (asked.has('start') ? 'S' : undefined)
+  const shown = sortedBy(order, atSites(asked.has('array') ? eachTask(young) : young, sites)
     .filter((line) => isAsked(line, asked, states, context)), now)
   if (asked.has('json')) {
     await context.terminal.out.write(squeueDocument(shown, now))
@@ -62,17 +66,22 @@ export async function squeue(context: Context, args: readonly string[]): Promise
   }
   const columns = asked.has('Format')
     ? longColumns(asked.value('Format')!)
-    : letterColumns(asked.value('format') ?? (asked.has('long') ? squeueLong : squeueFormat))
+    : letterColumns(asked.value('format')
+      ?? (asked.has('start') ? squeueStart : asked.has('long') ? squeueLong : squeueFormat))
   const instant = instantWriter(context)
-  const text = shown.map((line) => columns.line((field) =>
-    instant((field.squeueValue ?? field.value)(line, now))))
-  const head = asked.has('noheader') ? [] : [columns.line((field) =>
-    field.squeueTitle ?? field.name.toUpperCase())]
-  if (asked.has('long') && !asked.has('noheader')) head.unshift(dateLine(now))
-  if (asked.has('clusters') && !asked.has('noheader')) {
-    head.unshift(`CLUSTER: ${asked.value('clusters')}`)
-  }
-  await context.terminal.out.write([...head, ...text].map((one) => `${one}\n`).join(''))
+  const table = (cluster: string | undefined, own: readonly Line[]): string => [
+    ...asked.has('noheader') ? [] : [
+      ...cluster === undefined ? [] : [`CLUSTER: ${cluster}`],
+      ...asked.has('long') ? [dateLine(now)] : [],
+      columns.line((field) => field.squeueTitle ?? field.name.toUpperCase()),
+    ],
+    ...own.map((line) => columns.line((field) =>
+      instant((field.squeueValue ?? field.value)(line, now)))),
+  ].map((one) => `${one}\n`).join('')
+  await context.terminal.out.write(sites
+    ? sites.map((site) => table(site, shown.filter(({ cluster }) => cluster === site)))
+      .join(asked.has('noheader') ? '' : '\n')
+    : table(asked.value('clusters'), shown))
   return exitCodes.done
 }
 
@@ -206,9 +215,11 @@ export async function sacct(context: Context, args: readonly string[]): Promise<
   })
   const from = instantOf(asked.value('starttime'), named ? 0 : midnight(now), now)
   const until = instantOf(asked.value('endtime'), Infinity, now)
-  const shown = (asked.has('array') ? eachTask(lines) : lines).filter((line) =>
+  const sites = await sitesOfClusters(context, 'sacct', asked.value('clusters'))
+  const shown = atSites(asked.has('array') ? eachTask(lines) : lines, sites).filter((line) =>
     (line.row.endedEpochMs ?? Infinity) >= from && line.row.submittedEpochMs <= until &&
     isAsked(line, asked, states ?? 'all', context))
+    .toSorted((a, b) => a.row.submittedEpochMs - b.row.submittedEpochMs)
   const format = asked.has('brief') ? 'JobID,State,ExitCode' : asked.value('format') ?? sacctFormat
   if (asked.has('json')) {
     await context.terminal.out.write(sacctDocument(shown, now))

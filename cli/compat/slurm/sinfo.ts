@@ -4,6 +4,7 @@ import type { OfferRow } from '../../../node/http/api/jobs.ts'
 import type { Context } from '../../console/command.ts'
 import { exitCodes } from '../../console/failure.ts'
 import { badUsage, getopt, withVariables } from '../batch/getopt.ts'
+import { sitesOfClusters } from './clusters.ts'
 import { partitionDefault, sacctTime } from './fields.ts'
 
 export async function offersOf(context: Context): Promise<readonly OfferRow[]> {
@@ -15,6 +16,12 @@ export function nodeState(row: OfferRow): string {
   if (row.coresTotal === 0 || row.coresPerTaskMax === 0) return 'drained'
   if (row.coresFree === row.coresTotal) return 'idle'
   return row.coresFree === 0 ? 'allocated' : 'mixed'
+}
+
+/** `gpu:4`, or `gpu:a100:4` if all GPUs of the site are of one model. */
+export function gres({ gpusTotal = 0, attributes: { gpu_model: model } }: OfferRow): string {
+  if (gpusTotal === 0) return '(null)'
+  return /^[\w.-]+$/.test(String(model ?? '')) ? `gpu:${model}:${gpusTotal}` : `gpu:${gpusTotal}`
 }
 
 const sinfoOptions = [
@@ -53,10 +60,12 @@ export async function sinfo(context: Context, args: readonly string[]): Promise<
   const partitions = asked.value('partition')?.split(',')
   const states = asked.value('states')?.toLowerCase().split(',')
   const names = asked.value('nodes')?.split(',')
+  const sites: readonly string[] | undefined =
+    await sitesOfClusters(context, 'sinfo', asked.value('clusters'))
   const offers = (await offersOf(context)).filter((row) => {
     const state = nodeState(row)
     return (!partitions || partitions.includes(partitionDefault)) &&
-      (!names || names.includes(row.site)) &&
+      (!names || names.includes(row.site)) && (!sites || sites.includes(row.site)) &&
       (!states || states.some((one) => one === state || one === shortStates[state])) &&
       (!asked.has('dead') || !row.up) && (!asked.has('responding') || row.up)
   })
@@ -64,8 +73,10 @@ export async function sinfo(context: Context, args: readonly string[]): Promise<
   const format = asked.has('Format') ? longFormat(asked.value('Format')!) : asked.value('format') ??
     (whole ? '%9P %.5a %.10l %.16F %N'
       : asked.has('Node') ? '%N %.6D %.9P %6t' : '%9P %.5a %.10l %.6D %.6t %N')
+  // As in Slurm, nodes share a line only if they have the same GRES, where that is shown.
+  const hasGres = /%\.?-?\d*G/.test(format)
   const groups = Map.groupBy(offers, (row) =>
-    whole ? '' : asked.has('Node') ? row.site : nodeState(row))
+    whole ? '' : asked.has('Node') ? row.site : `${nodeState(row)} ${hasGres ? gres(row) : ''}`)
   const print = (cells: Readonly<Record<string, string>>): string =>
     format.replace(/%(\.?)(-?\d*)([A-Za-z])/g, (_, right, width: string, letter: string) => {
       const text = cells[letter] ?? 'N/A'
@@ -109,7 +120,7 @@ function cellsOf(rows: readonly OfferRow[]): Readonly<Record<string, string>> {
     N: sites, n: sites, o: sites, c: String(first!.coresTotal),
     C: `${total - free - down}/${free}/${down}/${total}`,
     m: String(first!.memoryMibTotal), e: String(first!.memoryMibFree), f: '(null)', b: '(null)',
-    G: '(null)', s: '1-infinite', p: '1', I: '1', A: `${busy}/${idle}`,
+    G: gres(first!), s: '1-infinite', p: '1', I: '1', A: `${busy}/${idle}`,
     F: `${busy}/${idle}/${out}/${rows.length}`, g: 'all', h: 'NO', r: 'no', E: 'none',
     u: 'Unknown', H: 'Unknown', w: '1', d: '0', X: '1', Y: String(first!.coresTotal), Z: '1',
     z: `1:${first!.coresTotal}:1`, M: 'OFF', B: 'UNLIMITED', V: 'gridnode', S: 'all', i: '',

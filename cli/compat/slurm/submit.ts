@@ -5,6 +5,7 @@ import { CommandFailure, exitCodes } from '../../console/failure.ts'
 import { readBatchScript } from '../batch/script.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { waitForJob } from '../batch/wait.ts'
+import { federationCluster, sitesOfClusters } from './clusters.ts'
 
 export async function sbatch(context: Context, args: readonly string[]): Promise<number> {
   const { job, directives } = await readBatchScript(context, 'slurm', args)
@@ -14,8 +15,14 @@ export async function sbatch(context: Context, args: readonly string[]): Promise
     await err.write('sbatch: Job can be described; where it runs is decided when it is submitted\n')
     return exitCodes.done
   }
-  const { id } = await submitBatch(context, job)
-  await out.write(switches.parsable ? `${id}\n` : `Submitted batch job ${id}\n`)
+  const sites = await sitesOfClusters(context, 'sbatch', switches.clusters)
+  const options = { ...job.options, ...(sites && { sites }) }
+  const { id } = await submitBatch(context, { ...job, options })
+  // Among several sites the auction decides later, so the federation stands for them.
+  const cluster = switches.clusters === undefined ? undefined
+    : sites?.length === 1 ? sites[0] : federationCluster
+  await out.write(switches.parsable ? `${cluster ? `${id};${cluster}` : id}\n`
+    : `Submitted batch job ${id}${cluster ? ` on cluster ${cluster}` : ''}\n`)
   return switches.wait ? waitForJob(context, id) : exitCodes.done
 }
 

@@ -1,5 +1,6 @@
 // Types of the answers of the local API for the batch commands.
 
+import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { JobSummary, TaskRow } from './jobs.ts'
 
 /** A job as the batch commands show it. */
@@ -12,6 +13,14 @@ export interface BatchRow extends JobSummary {
   readonly waiting: string
   readonly parked: string
   readonly onHold: string
+  /** Why the `parked` tasks wait; `wait` is about the `waiting` ones first. */
+  readonly parkedWait?: Wait
+  /** When it was last released, or its dependencies and begin time were met. Absent: at once. */
+  readonly eligibleEpochMs?: number
+  /** When tasks that are queued at a host start, by its bid; the key is the contract. */
+  readonly expectedStarts?: Readonly<Record<string, number>>
+  /** The sites to which the job is restricted. Absent: it names none. */
+  readonly allowedSites?: readonly string[]
   /** Tasks that were cancelled before a site had them; absent when there is none. */
   readonly dropped?: string
   /** Of a task. */

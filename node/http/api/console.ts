@@ -274,4 +274,6 @@ export interface LostRow {
   readonly lost: string
   /** How it stands; absent of a job that is forgotten. */
   readonly note?: string
+  /** Why its first failed task failed. */
+  readonly cause?: string
 }

@@ -4,6 +4,7 @@
 // sizes bytes. Any non-2xx answer carries an `ApiError`.
 
 import type { TaskReason } from '../../../protocol/rules/jobs/task-reason.ts'
+import type { Obstacle, Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { AllowanceRow } from './people.ts'
 import type { PriceRowAnswer } from './prices.ts'
 
@@ -45,6 +46,8 @@ export interface NodeInfo {
 export interface SubmitAnswer {
   readonly job: string
   readonly already: boolean
+  /** The job is accepted, but no known site can run it. */
+  readonly obstacle?: Obstacle
   /** What pays for the job; absent: nothing limits it but its own budget. */
   readonly allowance?: AllowanceRow
 }
@@ -61,6 +64,8 @@ export interface JobSummary {
   readonly state: JobStateName
   /** One sentence: why it is in this state, and what it waits for. */
   readonly note: string
+  /** Why tasks that no site has are waiting, as a code. Absent: none are. */
+  readonly wait?: Wait
   readonly submittedEpochMs: number
   readonly endedEpochMs?: number
   readonly tasks: TaskCounts
@@ -162,6 +167,8 @@ export interface JobDetail extends JobSummary {
   }
   /** At most 200 that are not waiting, the failed ones first. With ?tasks=RANGES at most 500. */
   readonly taskRows: readonly TaskRow[]
+  /** The causes of the failed tasks among the rows. Only for callers that may read the logs. */
+  readonly failures?: readonly FailureGroup[]
   readonly contracts: readonly ContractRow[]
   /** Absent: nothing is known yet. */
   readonly used?: UsedRow
@@ -184,6 +191,22 @@ export interface JobDetail extends JobSummary {
   readonly givenBack?: readonly GivenBackRow[]
   /** Somebody else's, in a browser: its script, output and results are not shown. */
   readonly isSummary?: true
+}
+
+/** Failed tasks with the same cause and the same last line on stderr. */
+export interface FailureGroup {
+  /** As ranges. */
+  readonly tasks: string
+  readonly count: number
+  readonly first: TaskRow
+  /** Of the first task. Absent: it printed nothing, or its output is not at the home. */
+  readonly tail?: LogTail
+}
+
+export interface LogTail {
+  /** `stdout` if stderr is empty. */
+  readonly stream: 'stdout' | 'stderr'
+  readonly lines: readonly string[]
 }
 
 /** A site that did not start tasks of the job, or stopped them; the newest last. */
@@ -231,6 +254,7 @@ export interface WhyRow {
 export interface WhyAnswer {
   readonly job: string
   readonly note: string
+  readonly wait?: Wait
   readonly givenBack?: readonly GivenBackRow[]
   readonly rounds: readonly {
     readonly round: number
@@ -285,6 +309,9 @@ export interface OfferRow {
   readonly coresFree: number
   readonly memoryMibTotal: number
   readonly memoryMibFree: number
+  /** Absent at a site without GPUs. */
+  readonly gpusTotal?: number
+  readonly gpusFree?: number
   readonly tasksQueued: number
   readonly tasksRunning: number
   readonly coresPerTaskMax: number
@@ -362,6 +389,10 @@ export interface PeerRow {
   /** It is away, and an operator has taken its credit here: it is not waited for. */
   readonly closed?: true
   readonly trouble?: string
+  /** The code of `trouble`, and its text without the command to run. */
+  readonly problem?: {
+    readonly reason: 'link' | 'epoch' | 'claim' | 'clock'; readonly text: string
+  }
 }
 
 export interface FederationAnswer {

@@ -61,6 +61,7 @@ export interface OpenRow {
   readonly dueEpochMs?: number
   readonly pastDue: boolean
   readonly detail: string
+  readonly payment?: { readonly debtor: string; readonly reference: string }
   /** Words that complete the command `gridnode ledger`. */
   readonly todo: readonly string[]
 }

@@ -70,6 +70,8 @@ export interface AccountAnswer {
   readonly user: string
   readonly site: string
   readonly keys: readonly KeyRow[]
+  /** The projects that the user belongs to; absent: none. */
+  readonly projects?: readonly string[]
   /** Empty where nobody's spending is limited. */
   readonly allowances: readonly AllowanceRow[]
 }

@@ -26,6 +26,7 @@ import { refused } from '../../http/refusal.ts'
 import { clock } from '../../system/clock.ts'
 import { batchText, resultTree, treeFile } from '../jobs/batch-view.ts'
 import { cancelJob } from '../cancel-job.ts'
+import { withFailures } from '../jobs/failures.ts'
 import { listJobs } from '../jobs/job-list.ts'
 import { logPartsOf, taskMeant } from '../job-requests.ts'
 import { resultList, resultNamed } from '../jobs/job-results.ts'
@@ -82,13 +83,14 @@ export const jobEndpoints = [
 
   endpoint('GET /v1/jobs/:id', 'user', query({
     tasks: optional('as ranges such as 3-5,9', (ranges) => parseRanges(ranges, { last: task.max })),
-  }), ofJob(async ({ tables, people }, job, { tasks }, { viewer }): Reply<JobDetail> => {
+  }), ofJob(async (node, job, { tasks }, { viewer }): Reply<JobDetail> => {
+    const { tables, people } = node
     const detail = asSeen(tables, viewer, {
       ...jobDetail(tables, job, tasks), ...(!tasks && paceOf(tables, job, clock.now())),
     })
     if (!maySee(tables, job.id, viewer, 'contents')) return ok(summaryOf(detail))
     const isOwn = maySee(tables, job.id, viewer, 'control')
-    return ok({ ...detail, ...(isOwn && people.nearlySpentFor(job)) })
+    return ok(await withFailures(node, { ...detail, ...(isOwn && people.nearlySpentFor(job)) }))
   }, 'summary')),
 
   /** In order of their numbers, from `from` on. A page may have fewer rows, and yet a next one. */

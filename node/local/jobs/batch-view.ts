@@ -26,7 +26,7 @@ import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
 import { fileBytes } from './job-streams.ts'
 import { firstJobs } from './job-list.ts'
-import { jobSummary, taskRow, tasksOf } from './job-view.ts'
+import { jobSummary, parkedWait, taskRow, tasksOf } from './job-view.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 
@@ -75,8 +75,15 @@ function batchRow(tables: Tables, job: Job, tasks: readonly HomeTask[]): BatchRo
   const left = subtractRanges(unplaced, dropped)
   const onHold = commonRanges(left, orders?.held ?? [])
   const parked = subtractRanges(commonRanges(left, job.parked), onHold)
+  const released = orders?.heard.findLast(({ verb }) => verb === 'release')?.epochMs ?? 0
+  const eligibleEpochMs = Math.max(job.eligibleEpochMs ?? 0, released)
+  const starts = expectedStarts(tables, placed)
   return {
     ...jobSummary(tables, job),
+    ...(parked.length > 0 && orders && { parkedWait: parkedWait(orders) }),
+    ...(eligibleEpochMs > 0 && { eligibleEpochMs }),
+    ...(starts.length > 0 && { expectedStarts: Object.fromEntries(starts) }),
+    ...(document.sites.length > 0 && { allowedSites: document.sites }),
     array: document.array === 1,
     waiting: formatRanges(subtractRanges(subtractRanges(left, onHold), parked)),
     parked: formatRanges(parked),
@@ -94,6 +101,15 @@ function batchRow(tables: Tables, job: Job, tasks: readonly HomeTask[]): BatchRo
     seenAt: document.seen_at ?? '',
     taskRows: placed.map(taskRow),
   }
+}
+
+function expectedStarts(tables: Tables, tasks: readonly HomeTask[]): [string, number][] {
+  const queued = tasks.filter(({ state }) => state === 'queued').map(({ contract }) => contract)
+  return [...new Set(queued)].flatMap((id): [string, number][] => {
+    const { auction = '', queueSeconds = 0 } = get(tables, 'homeContracts', id) ?? {}
+    const round = get(tables, 'auctions', get(tables, 'auctionKeys', auction) ?? '')
+    return round && queueSeconds > 0 ? [[id, round.closedEpochMs + queueSeconds * 1_000]] : []
+  })
 }
 
 /** Names a file's content: hashes of its chunks, hashed together. */

@@ -12,12 +12,12 @@ import type {
 } from '../../../protocol/machine/model/home-records.ts'
 import type { Heard, JobOrders } from '../../../protocol/machine/model/order-records.ts'
 import { roundsKept } from '../../../protocol/machine/home/auction.ts'
-import { beginText } from '../../../protocol/machine/home/waiting.ts'
 import type { WishedJob } from '../../../protocol/machine/model/current-job.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import { auctionKey, taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
+import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
+import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import { namedRowsMax, taskRowsMax } from '../../http/api/jobs.ts'
 import type {
   AskedRow, ContractRow, JobDetail, JobStateName, JobSummary, TaskRow, UsedRow, WhyAnswer, WhyRow,
@@ -81,15 +81,22 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
   const orders = get(tables, 'jobOrders', job.id)
   const { queue, project, begin_ms = 0 } = documentNow(viewOf(tables), job.id) ?? {}
   const ended = job.state.kind === 'ended' ? { endedEpochMs: job.state.epochMs } : {}
+  const words = orders?.words ?? ''
+  const parkedFor = orders && rangesSize(job.parked) > 0
+    && parkedWait(orders).reason === 'begin_time' ? `${words} at ${instantText(begin_ms)}` : words
+  const placing = waitsFor(tables, job)
+  const wait = job.state.kind !== 'open' ? undefined : rangesSize(job.waiting) > 0 ? placing.wait
+    : orders && rangesSize(job.parked) > 0 ? parkedWait(orders)
+    : job.wait?.reason === 'witnesses' && running === 0 ? job.wait : undefined
   return {
     job: job.id,
     name: job.name,
     user: job.user,
     state: stateName(tables, job),
-    note: noteOf(job, {
-      ...now, failed, waitsFor: waitsFor(tables, job),
-      parkedFor: orders?.words ?? '', missed: orders?.missed,
-    }).replace(beginText, () => `${beginText} at ${instantText(begin_ms)}`),
+    note: noteOf(job.note === words ? { ...job, note: parkedFor } : job, {
+      ...now, failed, waitsFor: placing.text, parkedFor, missed: orders?.missed,
+    }),
+    ...(wait && { wait }),
     submittedEpochMs: job.submittedEpochMs,
     ...ended,
     tasks: {
@@ -133,21 +140,27 @@ export function isAllHeld(tables: Tables, job: Job): boolean {
     && rangesSize(job.waiting) === 0
 }
 
-/**
- * Why waiting tasks are not given to open contracts: the job's own limit, no slot, or no credit.
- */
-function waitsFor(tables: Tables, job: Job): string {
+export function parkedWait({ wait, words }: JobOrders): Wait {
+  return wait ?? { reason: legacyWaitReason(words) ?? 'dependency' }
+}
+
+/** Why tasks that may be placed are not. `text` completes "waiting for" while other tasks run. */
+function waitsFor(tables: Tables, job: Job): { readonly wait: Wait; readonly text: string } {
   const document = documentNow(viewOf(tables), job.id)
   const most = document?.tasks_at_once ?? 0
   const begun = job.total - job.done - job.failed - job.cancelled - rangesSize(job.waiting)
     - rangesSize(job.parked)
-  if (most > 0 && begun >= most) return `others of the job, at most ${most} at once`
+  if (most > 0 && begun >= most) {
+    return { wait: { reason: 'task_limit' }, text: `others of the job, at most ${most} at once` }
+  }
   const budget = document?.budget ?? 0n
   const left = budget - job.spent - job.reserved
   const caps = contractsOf(tables, job).filter((contract) => contract.open)
     .map((contract) => contract.taskCap)
   const tooDear = caps.length > 0 && caps.every((cap) => cap > left)
-  return tooDear ? 'budget that running tasks hold' : 'a slot'
+  if (tooDear) return { wait: { reason: 'budget' }, text: 'budget that running tasks hold' }
+  const wait = job.wait ?? { reason: legacyWaitReason(job.note) ?? 'resources' }
+  return { wait, text: 'a slot' }
 }
 
 /** One sentence on what happens now, or why nothing does. */
@@ -316,7 +329,8 @@ export function whyAnswer(tables: Tables, job: Job): WhyAnswer {
   const rounds = [...new Set([1, ...newest.filter((round) => round > 0)])].flatMap((round) =>
     get(tables, 'auctions', auctionKey(job.id, round)) ?? [])
     .map((auction) => whyRound(tables, job, auction))
-  return { job: job.id, note: jobSummary(tables, job).note, ...givenBack(job), rounds }
+  const { note, wait } = jobSummary(tables, job)
+  return { job: job.id, note, ...(wait && { wait }), ...givenBack(job), rounds }
 }
 
 function whyRound(tables: Tables, job: Job, auction: Auction): WhyAnswer['rounds'][number] {

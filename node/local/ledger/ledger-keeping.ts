@@ -123,9 +123,9 @@ function noAnswer(answer: Answer): ApiRefused {
 export async function snapshot({ watchers, loop }: LocalNode): Reply<SnapshotAnswer> {
   const answer = await watchers.askToIssue((request) =>
     loop.push({ kind: 'snapshotRequested', request }))
-  if (answer.kind !== 'done') return noAnswer(answer)
-  const [sid = '', size = '', state = ''] = answer.detail.split(' ')
-  return ok({ sid, size: Number(size), state })
+  if (answer.kind !== 'snapshot') return noAnswer(answer)
+  const { sid, size, state } = answer
+  return ok({ sid, size, state })
 }
 
 export async function prune(

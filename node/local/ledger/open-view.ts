@@ -107,6 +107,7 @@ function proposalRow({ own, now }: Seen, sid: string, proposal: Proposal): OpenR
     dueEpochMs,
     pastDue: now >= dueEpochMs,
     detail: isPayment ? `${proposal.debtor} paid: ${proposal.reference}` : `to end hold ${hold}`,
+    ...(isPayment && { payment: { debtor: proposal.debtor, reference: proposal.reference } }),
     todo: isOurs ? [] : [isPayment ? `settle --agree ${id}` : `resolve ${hold} --agree`],
   }
 }

@@ -17,7 +17,7 @@ import { isLoopback } from '../../net/addresses.ts'
 import { clockOffsets } from './clock-offsets.ts'
 import { drainedByHand, refusedWork } from '../no-work.ts'
 import { openRows } from '../ledger/open-view.ts'
-import { claimCommand, clockWords, peerRows } from '../site-view.ts'
+import { claimCommand, peerRows } from '../site-view.ts'
 
 type HealthSelf = 'site' | 'linkedToAll' | 'signer' | 'draining' | 'keepResultsSeconds'
 
@@ -197,14 +197,13 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
 
   peer({ peers }) {
     // A clock that is off has a check of its own.
-    const troubled = peers.filter(({ trouble }) =>
-      trouble !== undefined && !trouble.startsWith(clockWords))
+    const troubled = peers.filter(({ problem }) => problem && problem.reason !== 'clock')
     const [first] = troubled
     if (!first) return undefined
-    const [trouble = '', claim] = first.trouble!.split(`; ${claimCommand}`)
+    const { reason, text } = first.problem!
     return {
-      text: `${first.site}: ${trouble}`.replace(': it ', ' ') + andMore(troubled.length),
-      todo: claim === undefined ? 'gridnode peers' : claimCommand,
+      text: `${first.site}: ${text}${andMore(troubled.length)}`,
+      todo: reason === 'claim' ? claimCommand : 'gridnode peers',
       count: troubled.length,
     }
   },

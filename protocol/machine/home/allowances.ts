@@ -10,6 +10,7 @@ import {
   monthsOfPeriod, nearlySpentOf, slicedProject, standingOf,
 } from '../../rules/jobs/allowance.ts'
 import { periodOf } from '../../rules/jobs/slices.ts'
+import type { Obstacle } from '../../rules/jobs/wait-reason.ts'
 import { slicesOf } from './allocations.ts'
 import type { JobPayer, SpendingReader } from '../ledger/spending.ts'
 import { payerAt, spendingAt, spendingKeys } from '../ledger/spending.ts'
@@ -74,18 +75,25 @@ export function whyNoAllowance(turn: Turn, job: Job, taskCap?: bigint): string |
   return `${found.payer.name} has ${formatCredits(left)} left until the end of ${last}${cost}`
 }
 
-/** Why no later period pays for a task either. `taskCap`: of the cheapest; 0: not known. */
-export function whyNeverPaid(turn: Turn, job: Job, taskCap: bigint): string | undefined {
-  const document = documentNow(turn.view, job.id)
-  const payer = document && allowanceFor(turn, document)?.payer
+/** Why the allowance cannot pay for a task even after all running tasks have ended. */
+export function allowanceObstacle(
+  turn: Turn, who: JobPayer, taskCap: bigint,
+): Obstacle | undefined {
+  const { payer, standing } = allowanceFor(turn, who) ?? {}
   const most = payer && mostOf(payer)
-  const isPaid = most === undefined || taskCap <= most
-  if (isPaid || taskCap > document!.budget - job.spent - job.reserved) return undefined
-  const { name, isProject, each, allowance: { period } } = payer!
-  const has = isProject && most === each ? 'has for one person' : 'gets'
-  const other = isProject ? '' : ', or --project'
-  return `a task may cost ${formatCredits(taskCap)}, and ${name} ${has} ${formatCredits(most)} `
-    + `a ${period}: ask for less --walltime${other}`
+  if (!payer || most === undefined || standing?.left === undefined) return undefined
+  if (taskCap <= most && taskCap <= standing.left + standing.held) return undefined
+  const { name, isProject, each, allowance: { period } } = payer
+  const has = taskCap > most
+    ? `${isProject && most === each ? 'has for one person' : 'gets'} ${formatCredits(most)} `
+      + `a ${period}`
+    : `has ${formatCredits(standing.left)} left until the end of `
+      + monthsOfPeriod(period, turn.now).at(-1)!
+  return {
+    reason: 'allowance',
+    detail: `needs up to ${formatCredits(taskCap)} for one task; ${name} ${has}`,
+    advice: `request less walltime or fewer cores${isProject ? '' : ', or name a project'}`,
+  }
 }
 
 function mostOf(payer: Payer): Microcredits | undefined {

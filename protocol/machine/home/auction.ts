@@ -18,9 +18,10 @@ import { isFrozen } from '../ledger/evidence.ts'
 import {
   atOnceLeft, budgetLeft, changeJob, documentOf, openContracts, payableAt,
 } from './records.ts'
-import { whyNeverPaid, whyNoAllowance } from './allowances.ts'
+import { whyNoAllowance } from './allowances.ts'
+import { whyIdle } from './idle-round.ts'
 import { bidEntry } from './prices/bid-entry.ts'
-import { ownPrice, ownTaskCap } from './prices/own-price.ts'
+import { ownPrice } from './prices/own-price.ts'
 import { cheapestTask, offersUnpaid } from './prices/unpaid-task.ts'
 import { giveUpQuotes, onQuoteAnswer, sendWaitingQuotes } from './quotes.ts'
 import type { Entries } from './shortlist.ts'
@@ -30,8 +31,8 @@ import { soughtFor } from './sought.ts'
 import { hasAllSites, ofFewSites } from './few-sites.ts'
 import type { Auction, AuctionEntry, HomeContract, Job } from '../model/home-records.ts'
 import { commitTasks } from './tranches.ts'
-import { inTimeFirst, nearestLeftOut, withinWishes } from './wishes.ts'
-import { followsPlan, noPlanNote, wantsPlan, wholePlan } from './whole.ts'
+import { inTimeFirst, withinWishes } from './wishes.ts'
+import { followsPlan, wantsPlan, wholePlan } from './whole.ts'
 import type { MessageOf } from '../model/messages.ts'
 import { verifierOf } from '../links/directory.ts'
 import { reach } from '../links/reach.ts'
@@ -51,7 +52,7 @@ export function openAuction(turn: Turn, id: JobId): void {
   if ((asked.length === 0 && openContracts(turn, job).length > 0) || followsPlan(turn, job)
     || hasAllSites(turn, job)) {
     // Nobody new can be asked, and open contracts take the work as fast as they can.
-    changeJob(turn, id, { idleRounds: job.idleRounds + 1 })
+    changeJob(turn, id, { idleRounds: job.idleRounds + 1, wait: { reason: 'resources' } })
     return void turn.toPlace.add(id)
   }
   const auction: Auction = {
@@ -70,7 +71,9 @@ export function openAuction(turn: Turn, id: JobId): void {
   turn.view.put('auctions', auctionKey(id, round), auction)
   turn.view.put('auctionKeys', auction.id, auctionKey(id, round))
   const sites = asked.length === 1 ? '1 site' : `${asked.length} sites`
-  changeJob(turn, id, { round, note: `auction ${round}: ${sites} asked` })
+  // A retry keeps the reason of the round before, so that the reason does not flicker.
+  const wait = (job.idleRounds > 0 && job.wait) || { reason: 'auction' } as const
+  changeJob(turn, id, { round, note: `auction ${round}: ${sites} asked`, wait })
   if (asked.length === 0) return closeAuction(turn, auction.id)
   setTimer(turn, `window/${auction.id}`, auction.closesEpochMs)
   const note = callFor(turn, sought, auction)
@@ -229,12 +232,12 @@ export function closeAuction(turn: Turn, id: string): void {
   const open = turn.view.get('auctions', key)!
   const idleRounds = awarded > 0 ? job.idleRounds : job.idleRounds + 1
   const unpaid = awarded > 0 ? undefined : whyUnpaid(turn, job)
-  const note = awarded > 0 ? `${awarded} of its tasks awarded in round ${auction.round}`
-    : unpaid ?? whyTooDear(turn, job, open) ?? whyNothing(turn, job, open)
   const working = openContracts(turn, job).length > 0 && awarded === 0
   if (job.state.kind === 'open') {
     const progress = unpaid === undefined ? {} : { lastProgressEpochMs: turn.now }
-    changeJob(turn, job.id, { idleRounds, ...progress, ...(!working && { note }) })
+    const why = awarded > 0 ? { note: `${awarded} of its tasks awarded in round ${auction.round}` }
+      : working ? {} : whyIdle(turn, job, open, unpaid)
+    changeJob(turn, job.id, { idleRounds, ...progress, ...why })
   }
   turn.toPlace.add(job.id)
 }
@@ -307,39 +310,6 @@ export function whyUnpaid(turn: Turn, job: Job): string | undefined {
   const [first, ...others] = caps
   const least = others.reduce((one, other) => other < one! ? other : one, first)
   return whyNoAllowance(turn, job, least)
-}
-
-/** A task costs more than all that its allowance has, at each site that could run it. */
-function whyTooDear(turn: Turn, job: Job, { entries, unnamed = {} }: Auction): string | undefined {
-  const reasons = [...Object.keys(unnamed), ...Object.values(entries).map((entry) =>
-    entry.kind === 'unfit' ? entry.reason : entry.kind)]
-  const isAll = reasons.every((reason) => reason === 'budget' || reason === 'placement')
-  if (!isAll || !reasons.includes('budget')) return undefined
-  const offers = offersUnpaid(turn, job, 'budget')
-  const away = offers.filter(({ site }) => site !== turn.self.site)
-  const [first = 0n, ...others] = [
-    ...away.length > 0 ? [cheapestTask(turn, job.id, away)] : [],
-    ...away.length < offers.length ? [ownTaskCap(turn, documentOf(turn, job.id))] : [],
-  ]
-  const least = others.reduce<bigint>((one, other) => other < one ? other : one, first)
-  return whyNeverPaid(turn, job, least)
-}
-
-/** One sentence on why a round placed nothing. */
-function whyNothing(turn: Turn, job: Job, auction: Auction): string {
-  const isLast = wantsPlan(turn, job)
-  const isBid = Object.values(auction.entries).some(({ kind }) => kind === 'bid')
-  if (isLast && isBid) return noPlanNote(turn, job, auction.entries)
-  const reasons = new Map<string, number>(Object.entries(auction.unnamed ?? {}))
-  for (const entry of Object.values(auction.entries)) {
-    const word = entry.kind === 'unfit' || entry.kind === 'refused' ? entry.reason
-      : entry.kind === 'bid' ? entry.leftOut?.reason.replace('_', ' ') ?? entry.kind : entry.kind
-    reasons.set(word, (reasons.get(word) ?? 0) + 1)
-  }
-  if (reasons.size === 0) return 'no site can be seen; waiting for offers'
-  const parts = [...reasons].map(([word, sites]) => `${word} (${sites})`)
-    .concat(nearestLeftOut(auction.entries) ?? [])
-  return `no site can run it now: ${parts.join(', ')}${isLast ? '' : '; it will be tried again'}`
 }
 
 function award(turn: Turn, key: string, job: Job): number {

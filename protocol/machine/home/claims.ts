@@ -191,8 +191,9 @@ export function acceptDueOf(turn: Turn, host: SiteName): void {
 /** A sentence for both operators: the claim is more than was reported. */
 function excessText({ id }: HomeTranche, used: UsageTotal, most: UsageTotal): string {
   const words = (of: UsageTotal): string =>
-    `${of.tasks} tasks, ${of.core_s} core-seconds, ${of.gib_s} GiB-seconds`
-  return `tranche ${id}: it claims ${words(used)}, but has reported ${words(most)}`
+    Object.entries({ 'task': of.tasks, 'core-second': of.core_s, 'GiB-second': of.gib_s })
+      .map(([unit, amount]) => `${amount} ${unit}${amount === 1 ? '' : 's'}`).join(', ')
+  return `it claims ${words(used)}, but has reported ${words(most)} (tranche ${id})`
 }
 
 /** Whether every task of the tranche is over, or is placed elsewhere. */

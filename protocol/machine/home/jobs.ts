@@ -8,8 +8,9 @@ import { openAuction } from './auction.ts'
 import { seeToTimes, tooLate } from './deadlines.ts'
 import { changeJob, documentOf, dropWaiting, tasksOf } from './records.ts'
 import { grantNamed } from './allocations.ts'
+import { obstacleOf } from './obstacle.ts'
 import { forgetAt, waitsForQueue } from './placing.ts'
-import { countJob, queueRefusal } from './queues.ts'
+import { countJob, hasWaiting, queueRefusal } from './queues.ts'
 import type { Job } from '../model/home-records.ts'
 import { auctionKey, taskKey } from '../model/tables.ts'
 import { stopTranches } from './tranches.ts'
@@ -28,7 +29,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
       const detail = `job ${signed.id} is another job; submit again`
       return answer(turn, request, { kind: 'refused', code: 'id_taken', detail })
     }
-    return answer(turn, request, { kind: 'submitted', job: signed.id, already: true })
+    return answerSubmitted(turn, request, known, true)
   }
   const most = turn.self.jobsOpenMax
   if (openJobs(turn) >= most) {
@@ -82,13 +83,19 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
     contracts: [],
     state: { kind: 'open' },
     note: 'waiting for its first auction',
+    wait: { reason: 'auction' },
   })
   countJob(turn, undefined, view.get('jobs', signed.id))
-  answer(turn, request, { kind: 'submitted', job: signed.id, already: false })
+  answerSubmitted(turn, request, view.get('jobs', signed.id)!, false)
   beginWaiting(turn, signed.id)
   seeToTimes(turn, signed.id)
   const job = view.get('jobs', signed.id)!
   if (rangesSize(job.waiting) > 0 && !waitsForQueue(turn, job)) openAuction(turn, signed.id)
+}
+
+function answerSubmitted(turn: Turn, request: string, job: Job, already: boolean): void {
+  const obstacle = hasWaiting(job) ? obstacleOf(turn, job) : undefined
+  answer(turn, request, { kind: 'submitted', job: job.id, already, ...(obstacle && { obstacle }) })
 }
 
 function openJobs(turn: Turn): number {

@@ -139,10 +139,12 @@ export function waitsForQueue(turn: Turn, job: Job): boolean {
   const { roundRetryMsMin, roundRetryMsMax } = turn.self.market
   const note = before ? `job ${before.id} goes first: the allowance of this one is spent`
     : first ? `job ${first.id} of the same queue goes first` : room.why
+  const wait = first ? { reason: 'priority', jobs: [first.id] } as const : room.wait
   changeJob(turn, job.id, {
-    lastProgressEpochMs: turn.now, ...(openContracts(turn, job).length === 0 && { note }),
+    lastProgressEpochMs: turn.now, ...(wait && { wait }),
+    ...(openContracts(turn, job).length === 0 && { note }),
   })
-  const until = room.untilEpochMs ?? turn.now + (first ? roundRetryMsMin : roundRetryMsMax)
+  const until = wait?.untilEpochMs ?? turn.now + (first ? roundRetryMsMin : roundRetryMsMax)
   setTimer(turn, `round/${job.id}`, until)
   if (first) setTimer(turn, `round/${first.id}`, turn.now)
   return true

@@ -50,7 +50,8 @@ function tellWaiting(turn: Turn, hold: Sid): void {
   const away = policy.witnesses.filter((site) => site !== self.site && !view.get('links', site))
   const note = `waits for witnesses: ${signed} of ${cosignaturesNeeded(policy, self.site)} have `
     + `signed${away.length === 0 ? '' : `; away: ${away.join(', ')}`}`
-  if (job !== '' && view.get('jobs', job)?.note !== note) changeJob(turn, job, { note })
+  if (job === '' || view.get('jobs', job)?.note === note) return
+  changeJob(turn, job, { note, wait: { reason: 'witnesses' } })
 }
 
 /** Asks the policy's witnesses to cosign the newest head. */

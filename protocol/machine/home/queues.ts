@@ -86,10 +86,14 @@ export function queueRoom(
   if (!rules) return everything
   const document = documentNow(turn.view, job.id)
   const queue = queueOf(rules, { queue: document?.queue })
-  if (!queue) return { tasks: 0, why: `queue ${document?.queue} is not there any more` }
+  if (!queue) {
+    const why = `queue ${document?.queue} is not there any more`
+    return { tasks: 0, why, wait: { reason: 'queue_removed' } }
+  }
   const base = basePoints(rules, queue, job.user)
   if (urgent && urgent.id !== job.id && base < rules.urgent) {
-    return { tasks: 0, why: `job ${urgent.id} is urgent and goes first` }
+    const wait = { reason: 'priority', jobs: [urgent.id] } as const
+    return { tasks: 0, why: `job ${urgent.id} is urgent and goes first`, wait }
   }
   return ownRoom(turn, rules, queue, job.user)
 }

@@ -71,10 +71,12 @@ export function tasksOf({ tasks }: JobDocument): Ranges {
   return parseRanges(tasks, { last: limits.taskNumberMax }) ?? emptyRanges
 }
 
+/** A new `note` also replaces `wait`, the code of the old note. */
 export function changeJob(turn: Turn, id: JobId, change: Partial<Job>): Job | undefined {
   const job = turn.view.get('jobs', id)
   if (!job) return undefined
-  const changed = { ...job, ...change }
+  const { wait: _, ...withoutWait } = job
+  const changed = { ...(change.note === undefined ? job : withoutWait), ...change }
   turn.view.put('jobs', id, changed)
   countJob(turn, job, changed)
   noteJobChange(turn, job, changed)

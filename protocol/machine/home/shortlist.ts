@@ -183,7 +183,7 @@ export function attributesOf(
   }
 }
 
-function candidateOf(turn: Turn, document: JobDocument, kept: KeptOffer): Candidate {
+export function candidateOf(turn: Turn, document: JobDocument, kept: KeptOffer): Candidate {
   const own = kept.offer.site === turn.self.site
   const offer = own ? { ...kept.offer, ...turn.view.get('ownFigures', 'own') } : kept.offer
   const isGranted = !own && allocationNamed(turn.self.people, document) !== undefined

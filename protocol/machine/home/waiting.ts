@@ -11,6 +11,7 @@ import { limits } from '../../base/limits.ts'
 import type { Parent, WaitState } from '../../rules/jobs/dependency.ts'
 import { waitStateOf } from '../../rules/jobs/dependency.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
+import type { Wait } from '../../rules/jobs/wait-reason.ts'
 import type { EventOf } from '../model/events.ts'
 import { changeJob, documentOf, dropWaiting, isOver, unplaced } from './records.ts'
 import { askInputs, inherits, noteFailure, noteInputs } from './inherited-inputs.ts'
@@ -110,16 +111,22 @@ export function updateWaiting(turn: Turn, id: JobId): void {
   const words = waitText({ ...before, ready }, standing)
     || (inheriting ? 'its inputs are put together with what the jobs before it left' : '')
     || (left.cancelled > 0 ? before.words : '')
-  const orders = { ...before, ready, sinceEpochMs, words }
+  const wait: Wait = standing.wait
+    ?? { reason: inheriting && rangesSize(before.held) === 0 ? 'inputs' : 'held' }
+  const orders = { ...before, ready, sinceEpochMs, words, wait }
   const same = rangesSize(ready) === rangesSize(before.ready) && words === before.words
-    && sinceEpochMs === before.sinceEpochMs
+    && sinceEpochMs === before.sinceEpochMs && (!waits || (wait.reason === before.wait?.reason
+      && wait.untilEpochMs === before.wait.untilEpochMs))
   if (!same) view.put('jobOrders', id, orders)
   const isSame = !isFreed && rangesSize(left.waiting) === rangesSize(free)
   const says = rangesSize(free) === 0 && rangesSize(parked) === left.total && words !== ''
   if (!isSame || (says && left.note !== words)) {
     changeJob(turn, id, {
       waiting: free, parked,
-      ...(isFreed && { lastProgressEpochMs: now, note: 'waiting for an auction' }),
+      ...(isFreed && {
+        lastProgressEpochMs: now, eligibleEpochMs: now, note: 'waiting for an auction',
+        wait: { reason: 'auction' },
+      }),
       ...(says && { note: words }),
     })
   }
@@ -175,23 +182,28 @@ export function onInputsNotLaid(turn: Turn, event: EventOf<'inputsNotLaid'>): vo
   turn.toPlace.add(job.id)
 }
 
-/** The time itself is added where the text is shown. */
-export const beginText = 'for its begin'
-
-function waitStateNow(turn: Turn, job: Job, pending: Job['waiting']): WaitState {
+function waitStateNow(
+  turn: Turn, job: Job, pending: Job['waiting'],
+): WaitState & { readonly wait?: Wait } {
   if (rangesSize(pending) === 0) {
     return { ready: emptyRanges, dead: emptyRanges, untilMs: undefined, words: '' }
   }
   const document = documentOf(turn, job.id)
+  const earlier = earlierOf(turn, job, document)
   const standing = waitStateOf(pending, document, {
-    nowMs: turn.now,
-    parent: (parent) => parentOf(turn, parent as JobId),
-    earlier: earlierOf(turn, job, document),
+    nowMs: turn.now, parent: (parent) => parentOf(turn, parent as JobId), earlier,
   })
+  const jobs = [...new Set([earlier, ...(document.after ?? []).map((parent) => parent.job)])]
+    .filter((id) => id !== '' && standing.words.includes(id))
+  const wait = standing.words === '' ? undefined : { reason: 'dependency', jobs } as const
   const beginMs = document.begin_ms ?? 0
-  if (beginMs <= turn.now) return standing
+  if (beginMs <= turn.now) return { ...standing, ...(wait && { wait }) }
   const untilMs = Math.min(beginMs, standing.untilMs ?? beginMs)
-  return { ...standing, ready: emptyRanges, untilMs, words: standing.words || beginText }
+  return {
+    // The time itself is added where the text is shown.
+    ...standing, ready: emptyRanges, untilMs, words: standing.words || 'for its begin',
+    wait: wait ?? { reason: 'begin_time', untilEpochMs: beginMs },
+  }
 }
 
 function waitText(orders: JobOrders, { dead, words }: WaitState): string {

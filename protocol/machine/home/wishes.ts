@@ -124,5 +124,5 @@ export function nearestLeftOut(entries: Readonly<Entries>): string | undefined {
       ? [{ ...entry, ...entry.leftOut, site }] : [])
   const [first] = left.toSorted((a, b) => a.reason === 'too_dear' && b.reason === 'too_dear'
     ? Number(a.taskCap - b.taskCap) : a.completionSeconds - b.completionSeconds)
-  return first && `${first.site} ${first.detail.replace(/^done/, 'is done')}`
+  return first && `${first.site}: ${first.detail}`
 }

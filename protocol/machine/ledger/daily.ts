@@ -190,7 +190,9 @@ function newestSnapshot({ view }: Turn): IssuedSnapshot | undefined {
 export function onSnapshotRequested(turn: Turn, { request }: EventOf<'snapshotRequested'>): void {
   const issued = issueSnapshot(turn)
   answer(turn, request, issued.ok
-    ? { kind: 'done', detail: `${issued.value.sid} ${issued.value.size} ${issued.value.state}` }
+    ? {
+        kind: 'snapshot', sid: issued.value.sid, size: issued.value.size, state: issued.value.state,
+      }
     : { kind: 'refused', code: issued.refusal.reason, detail: issued.refusal.detail })
 }
 

@@ -9,6 +9,7 @@ import type { InputTree } from '../../rules/market/contract.ts'
 import type { Rates } from '../../rules/ledger/tariff.ts'
 import type { TaskReport, UsageTotal } from '../../rules/jobs/run.ts'
 import type { TaskReason } from '../../rules/jobs/task-reason.ts'
+import type { Wait } from '../../rules/jobs/wait-reason.ts'
 
 export interface Job {
   readonly id: JobId
@@ -35,6 +36,10 @@ export interface Job {
   readonly state: JobState
   /** One sentence for people. */
   readonly note: string
+  /** The code of `note`, if that says why tasks wait. Absent in old records. */
+  readonly wait?: Wait
+  /** When parked tasks last became free to be placed. Absent: none did. */
+  readonly eligibleEpochMs?: number
   /** It is among the jobs of a month (usage-months.ts). */
   readonly counted?: 1
   /** Hosts that returned tasks of it, the newest last. */

@@ -9,6 +9,7 @@ import type { JobId, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import { emptyRanges } from '../../base/ranges.ts'
 import type { JobChange, JobRequest, Verb } from '../../rules/jobs/request.ts'
+import type { Wait } from '../../rules/jobs/wait-reason.ts'
 import type { NoticeKind } from '../../rules/jobs/wishes.ts'
 
 export interface JobOrders {
@@ -26,6 +27,8 @@ export interface JobOrders {
   readonly sinceEpochMs: number
   /** What the parked tasks wait for, or why some were ended; '' for nothing. */
   readonly words: string
+  /** The code for what the parked tasks wait for. Old records have only `words`. */
+  readonly wait?: Wait
   /** [LATE-1] Tasks that are held at a host, to be taken back because they would start too late. */
   readonly recalled?: { readonly tasks: Ranges; readonly sinceEpochMs: number }
   /** [LATE-2] Why no site can keep the times of the job any more, and how many tasks it ended. */

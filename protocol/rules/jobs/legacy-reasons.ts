@@ -3,6 +3,7 @@
 // as they are when a current message is reworded.
 
 import type { TaskReason } from './task-reason.ts'
+import type { WaitReason } from './wait-reason.ts'
 
 const taskMessages: readonly (readonly [RegExp, TaskReason])[] = [
   [/^exit code -?\d+$/, 'exit_code'],
@@ -12,7 +13,34 @@ const taskMessages: readonly (readonly [RegExp, TaskReason])[] = [
   [/^results not kept: /, 'results_not_stored'],
   [/^gave up after \d+ attempts: /, 'attempts_exhausted'],
   [/^it has run, and may not be run again: /, 'not_rerunnable'],
+  [/^the site was put back to an earlier state while this job was under way; /, 'home_restored'],
 ]
+
+/** Notes of jobs, and the `words` of their orders. The first match wins. */
+const waitMessages: readonly (readonly [RegExp, WaitReason])[] = [
+  [/^\d+ running, .*\b\d+ waiting for others of the job, at most \d+ at once/, 'task_limit'],
+  [/^\d+ running, .*\b\d+ waiting for budget that running tasks hold/, 'budget'],
+  [/^(\d+ running, .* not yet: )?(held, and )?waits for its begin( at |$)/, 'begin_time'],
+  [/^(\d+ running, .* not yet: )?(held, and )?waits for (job|the same task of job|.+ after job) /,
+    'dependency'],
+  [/^held: its owner may release it$/, 'held'],
+  [/^its inputs are put together with what the jobs before it left$/, 'inputs'],
+  [/^waiting for (its first|an) auction$|^auction \d+: \d+ sites? asked$/, 'auction'],
+  [/^no site can be seen; waiting for offers$/, 'site_unavailable'],
+  [/^waits for witnesses: /, 'witnesses'],
+  [/^queue \S+ is closed at this hour$/, 'queue_closed'],
+  [/^queue \S+ is not there any more$/, 'queue_removed'],
+  [/^queue \S+ has \d+ tasks under way, its most$/, 'queue_limit'],
+  [/^\S+ has \d+ tasks of queue \S+ under way, a user's most$/, 'queue_user_limit'],
+  [/^job [0-9a-f]{12} (is urgent and |of the same queue )?goes first/, 'priority'],
+  [/^\S+ has .+ left until the end of |^it waits for \S+ to give its project more$/, 'allowance'],
+  [/^a task may cost .+: ask for less --walltime/, 'allowance'],
+]
+
+/** Why a job waits, by a note that came without a code. Undefined: the note does not say. */
+export function legacyWaitReason(note: string): WaitReason | undefined {
+  return waitMessages.find(([pattern]) => pattern.test(note))?.[1]
+}
 
 /** Why a task failed, from its record or its row in the API. Undefined if it has not failed. */
 export function taskReasonOf(

@@ -7,6 +7,7 @@
 import type { Outcome } from '../../base/outcome.ts'
 import { ok, refuse } from '../../base/outcome.ts'
 import { matchesProject } from './account-map.ts'
+import type { Wait } from './wait-reason.ts'
 
 /** A part of the week, in minutes from Monday 00:00; `until` may be in the next week. */
 export interface Span {
@@ -128,7 +129,7 @@ export interface QueueRoom {
   readonly tasks: number
   /** Why there is no room, and until when at least, if that is known. */
   readonly why: string
-  readonly untilEpochMs?: number
+  readonly wait?: Wait
 }
 
 /** [QUEUE-5] How many more tasks of a job may be placed now; `most` where there is no limit. */
@@ -140,7 +141,8 @@ export function roomIn(
 ): QueueRoom {
   const opens = opensAt(queue.hours, nowMs, rules.offsetMinutes)
   if (opens > nowMs) {
-    return { tasks: 0, why: `queue ${queue.name} is closed at this hour`, untilEpochMs: opens }
+    const wait = { reason: 'queue_closed', untilEpochMs: opens } as const
+    return { tasks: 0, why: `queue ${queue.name} is closed at this hour`, wait }
   }
   const left = queue.tasks === 0 ? most : queue.tasks - use.all.tasks
   const own = queue.tasksPerUser === 0 ? most : queue.tasksPerUser - use.own.tasks
@@ -148,7 +150,7 @@ export function roomIn(
   if (tasks > 0) return { tasks, why: '' }
   const why = left <= 0 ? `queue ${queue.name} has ${use.all.tasks} tasks under way, its most`
     : `${use.user} has ${use.own.tasks} tasks of queue ${queue.name} under way, a user's most`
-  return { tasks: 0, why }
+  return { tasks: 0, why, wait: { reason: left <= 0 ? 'queue_limit' : 'queue_user_limit' } }
 }
 
 const minuteMs = 60_000

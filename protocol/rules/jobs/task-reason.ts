@@ -19,3 +19,23 @@ export const taskReasons = [
 ] as const
 
 export type TaskReason = (typeof taskReasons)[number]
+
+/** Shells reserve these two codes. */
+const exitCodeMeanings: Readonly<Record<number, string>> = {
+  126: 'command not executable', 127: 'command not found',
+}
+
+/** `exit code 3`, `exit code 127 (command not found)` */
+export function exitCodeText(code: number): string {
+  const meaning = exitCodeMeanings[code]
+  return meaning === undefined ? `exit code ${code}` : `exit code ${code} (${meaning})`
+}
+
+/** The usual fix for an exit code that shells reserve; undefined for any other code. */
+export function exitCodeAdvice(code: number | undefined): string | undefined {
+  if (code === 126) return 'check its execute permission, its #! line and its architecture'
+  return code === 127
+    ? 'the site lacks the program or its interpreter; load its module, send it with --in, or ' +
+      'select a site with --require'
+    : undefined
+}

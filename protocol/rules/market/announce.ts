@@ -114,7 +114,7 @@ export function unfit(
 ): Unfit | undefined {
   const { offer, own } = candidate
   const listed = job.sites.length === 0 || job.sites.includes(offer.site)
-  if (!listed) return { reason: 'placement', detail: `the job asks for ${job.sites.join(', ')}` }
+  if (!listed) return { reason: 'placement', detail: `the job allows only ${job.sites.join(', ')}` }
   if (job.place === 'home' && !own) return { reason: 'placement', detail: 'the job stays at home' }
   if (job.place === 'remote' && own) return { reason: 'placement', detail: 'the job leaves home' }
   if (!candidate.mayGo) {

@@ -55,6 +55,8 @@ export interface SubmitSwitches {
   /** The words after the options are a command, not a script (`-b y`). */
   readonly command?: boolean
   readonly parsable?: boolean
+  /** The value of `sbatch -M`. Only the submitting command knows which names are sites. */
+  readonly clusters?: string
   readonly quiet?: boolean
   readonly testOnly?: boolean
   readonly wait?: boolean

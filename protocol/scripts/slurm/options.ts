@@ -95,7 +95,7 @@ const placement = 'which of its nodes and processors it takes is for the host to
 const command = 'it is for the submitting command'
 const ignoredOptions: Readonly<Record<string, string>> = {
   'acctg-freq': 'the host decides how often it measures',
-  clusters: 'a federation has all of its sites; #GRID --sites names some',
+  clusters: 'only sbatch takes it for names of sites; here use #GRID --sites',
   comment: 'a note for people',
   contiguous: placement,
   'core-spec': placement,

@@ -205,6 +205,7 @@ function treatAsk(reading: Reading, ask: Ask, isFirst: boolean): boolean {
     case 'ignored':
       ignore(reading, ask, treatment.why)
       if (ask.name === 'quiet') reading.switches = { ...reading.switches, quiet: true }
+      if (ask.name === 'clusters') reading.switches = { ...reading.switches, clusters: ask.value }
       return false
     case 'refused': {
       const { why, unless } = treatment

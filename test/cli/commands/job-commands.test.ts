@@ -221,11 +221,21 @@ const logRoutes: Routes = {
 logs('prints one task byte for byte, or all of an array with headings', async (ctx) => {
   const one = await ask(ctx, logRoutes, ['logs', '3f2a', '--task', '2', '-s', 'stderr'])
   assert.equal(one, { code: 0, out: '2 stderr 0\n', err: '' })
-  const all = await ask(ctx, logRoutes, ['logs', '3f2a'])
+  const all = await ask(ctx, logRoutes, ['logs', '3f2a', '--stream', 'stdout'])
   assert.equal(all.out, '==> task 1 <==\n1 stdout 0\n\n==> task 2 <==\n2 stdout 0\n')
   const follow = await ask(ctx, logRoutes, ['logs', '3f2a', '--follow'])
   assert.equal(follow.code, 2)
   assert.match(follow.err, 'job 3f2a91c0b7d4 has 16 tasks; say which to follow: --task N')
+})
+
+logs('prints both streams on a terminal, and only stdout into a pipe', async (ctx) => {
+  const { directory } = await fixtureNode(ctx, logRoutes)
+  const words = ['logs', '3f2a', '--task', '2', '--dir', directory]
+  assert.equal((await run(ctx, words)).out, '2 stdout 0\n')
+  assert.equal((await run(ctx, words, { columns: 80 })).out,
+    '2 stdout 0\n--- stderr ---\n2 stderr 0\n')
+  const followed = await run(ctx, [...words, '--follow'], { columns: 80 })
+  assert.equal(followed.out.match(/^2 .*/gm)?.toSorted(), ['2 stderr 1', '2 stdout 1'])
 })
 
 logs('as JSON never cuts a character in two', async (ctx) => {

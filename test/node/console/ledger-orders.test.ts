@@ -82,7 +82,7 @@ t('says what waits for this site, and how much of a limit is used', () => {
   assert.equal(limitText({ used: 1n, limit: 0n }), 'none')
   const payment: OpenRow = {
     ...claim, kind: 'payment', role: 'addressee', amount: '500000', detail: 'alder paid: bank 17',
-    todo: [`settle --agree ${id}`],
+    payment: { debtor: 'alder', reference: 'bank 17' }, todo: [`settle --agree ${id}`],
   }
   const theirs: OpenRow = { ...claim, role: 'host', todo: [`resolve ${id} --offer AMOUNT`] }
   const silent: OpenRow = { ...theirs, todo: [`resolve ${id} --clause`] }

@@ -6,6 +6,8 @@ import type { Viewer } from '../../../node/http/gate.ts'
 import { forBrowsers } from '../../../node/local/endpoints/console.ts'
 import { endpoints } from '../../../node/local/endpoints/table.ts'
 import type { LocalNode } from '../../../node/local/local-node.ts'
+import type { JobId } from '../../../protocol/base/ids.ts'
+import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { federation, submitJob, view } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/people/users.ts'
@@ -51,6 +53,14 @@ t('all but script, output and results, unless the site says otherwise', async ()
   assert.equal(row?.isOthers, true, 'the list offers no orders for it')
   const { rows } = await ask('GET /v1/view/jobs', eve('all')) as JobsPage
   assert.equal(rows.length, 0, 'at first everybody sees their own')
+
+  const task = view(home!).get('homeTasks', taskKey(id as JobId, 0))!
+  const failed = { ...task, state: 'failed', reason: 'exit_code', detail: 'exit code 3' }
+  home!.tables.set('homeTasks', new Map([[taskKey(id as JobId, 0), failed]]))
+  const failures = async (viewer: Viewer): Promise<number | undefined> =>
+    (await ask('GET /v1/jobs/:id', viewer) as JobDetail).failures?.length
+  assert.equal([await failures(eve('all')), await failures(eve('summary'))], [1, undefined],
+    'the ends of logs are only for those who may read the logs')
 
   const ofJobs = Object.keys(forBrowsers).filter((route) => route.includes('/jobs/:id'))
   for (const route of ofJobs) {

@@ -95,9 +95,7 @@ t('the queue says when a job goes, and what its points are made of', () => {
   assert.equal(pointsText(row), '')
   assert.equal(pointsText({ ...row, points: 50, parts: { ...parts, owner: 0, waited: 0, used: 0,
     priority: 50 } }), '50 (wish)')
-  const note = 'no site can run it now: cores (2), frozen (1), account (1); it will be tried again'
-  assert.equal(goesWhen({ ...row, note }), 'no site can run it now: 2 sites have too few cores for '
-    + 'a task, 1 site is frozen, account (1); it will be tried again')
+  assert.equal(goesWhen({ ...row, note: 'waiting for an auction' }), 'waiting for an auction')
 })
 
 t('acts and the queue are files, too', () => {

@@ -99,8 +99,10 @@ t('an allowance that never covers a task keeps nobody waiting for ever', () => {
   const job = away({ start_within_seconds: 60 })
   submitJob(world, home!, job)
   const { user } = job.document
-  assert.equal(noteOf(home!, job), `a task may cost 0.061 cr, and ${user} gets 0.0305 cr a month: `
-    + 'ask for less --walltime, or --project')
+  assert.equal(noteOf(home!, job), 'no site can run it now: it needs up to 0.061 cr for one task; '
+    + `${user} gets 0.0305 cr a month`)
+  assert.equal(view(home!).get('jobs', job.id)!.wait?.obstacle?.advice,
+    'request less walltime or fewer cores, or name a project')
   pass(world, 600_000)
   assert.equal(view(home!).get('jobs', job.id)!.state.kind, 'ended')
 })
@@ -169,7 +171,7 @@ t('[ALLOW-4] people pay a part of the prices at home, from the same allowance', 
   const [, poor] = world(ownCap - 1n)
   submitJob(now, poor!, job)
   assert.equal(placed(poor!, job), 0)
-  assert.match(noteOf(poor!, job), 'a task may cost 0.0305 cr, and ada gets 0.030499 cr a month')
+  assert.match(noteOf(poor!, job), '0.0305 cr for one task; ada gets 0.030499 cr a month')
   const [later, free] = federation(1, [{ people: undefined }])
   submitJob(later, free!, job)
   assert.equal([placed(free!, job), homeTranches(free!)[0]!.cap], [2, 0n])

@@ -131,5 +131,6 @@ t('[QUOTE-5] [QUOTE-6] nor does it wait for a site that does not bid now', () =>
   submit(world, home!, job, 1_000, { sites: [other!.name as SiteName] })
   const { state, note } = jobAt(home!)
   assert.equal(state.kind === 'ended' && state.how, 'expired')
-  assert.match(note, /^no site can run it now: .*draining \(1\).*; nothing ran, nothing is /)
+  assert.match(note,
+    /^no site can run it now: .*1 site accepts no new work; nothing ran, nothing is /)
 })

@@ -89,7 +89,8 @@ t('[AWARD-7] a bid above a ceiling gets no task, and the job says what is asked'
   const poor = away({ nonce: '11'.repeat(16), sites: [other!.name] })
   submit(world, home!, poor, { at_most: { core_hour: microcredits(4_000_000n) } })
   assert.match(view(home!).get('jobs', poor.id)!.note,
-    `too dear (1), ${other!.name} asks 5.00 a core-hour; it will be tried again`)
+    `1 site is too expensive (${other!.name}: asks 5.00 a core-hour); it will be tried again`)
+  assert.equal(view(home!).get('jobs', poor.id)!.wait, { reason: 'too_dear' })
 })
 
 t('[AWARD-8] a job is at no more sites at a time than its owner allows', () => {

@@ -26,10 +26,10 @@ export function lastSettled(settled: readonly LedgerEntryRow[], site: string): s
 }
 
 /** Who asks for what, such as `birch.example claims 0.40 cr`. */
-export function questionText({ kind, site, role, asks, amount, detail }: OpenRow): string {
+export function questionText({ kind, site, role, asks, amount, payment }: OpenRow): string {
   const cr = hundredths(role === 'addressee' ? amount : asks)
-  if (kind === 'payment') {
-    return `${site} says: ${detail.replace(/ paid: (.*)$/s, ` paid ${cr} cr (reference: $1)`)}`
+  if (payment) {
+    return `${site} says: ${payment.debtor} paid ${cr} cr (reference: ${payment.reference})`
   }
   if (kind === 'proposal') return `${site} would end a hold at ${cr} cr`
   return role === 'host' ? `${site} has not answered a claim of ${cr} cr`

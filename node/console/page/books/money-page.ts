@@ -168,9 +168,6 @@ const jobLink = ({ job, name }: { readonly job: string; readonly name: string })
   html`<a class="name" href=${linkTo(`jobs/${job}`)}>${
     plain(name) || job.slice(0, 4)}</a> <span class="id">${job.slice(0, 4)}</span>`
 
-/** Another column has them. */
-const countsBefore = /^[\d,]+ of [\d,]+ tasks? done, [\d,]+ failed: /
-
 const lostColumns: readonly Column<LostRow>[] = [
   { title: 'job', cell: jobLink },
   { title: 'lost', number: true, cell: ({ lost }) => amountOf(lost) },
@@ -179,8 +176,8 @@ const lostColumns: readonly Column<LostRow>[] = [
     title: 'failed', number: true,
     cell: ({ failed, tasks }) => `${grouped(failed)} of ${grouped(tasks)}`,
   },
-  { title: 'why', wide: true, cell: ({ note }) =>
-    sentence(note ?? 'the job is forgotten').replace(countsBefore, '') },
+  { title: 'why', wide: true, cell: ({ cause, note }) =>
+    sentence(cause ?? note ?? 'the job is forgotten') },
 ]
 
 const jobColumns: readonly Column<JobSummary>[] = [

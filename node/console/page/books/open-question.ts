@@ -22,7 +22,7 @@ export function Question({ row, isAdmin, told }: {
         : 'and has reported work for'} ${hundredths(reported)} cr`}.${' '}
       <span class="note">${left}</span></p>
     ${kind !== 'payment' && html`<p class="note">Hold <span class="id">${sid.slice(0, 8)}</span>: ${
-      sentence(detail).replace(/^tranche [0-9a-f]+: /, '')}</p>`}
+      sentence(detail)}</p>`}
     ${kind === 'payment' && html`<p class="note">If that is not true, do not agree: without your
       word the balance stays as it is. Ask ${row.site} about it.</p>`}
     ${isAdmin && html`<div class="orders" role="group" aria-label="answers">${

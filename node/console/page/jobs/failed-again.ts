@@ -1,10 +1,10 @@
 // Hands in again what has failed of a job: all of it together, and with more memory what was killed
-// for that.
+// for that, or with more time what reached its walltime.
 
 import { useState } from 'preact/hooks'
 import type { JobDetail, TaskRow, TasksPage } from '../../../http/api/jobs.ts'
-import { formatBytes } from '../../../../protocol/base/units.ts'
-import { againQuery, isForMemory, peakOf } from './again.ts'
+import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
+import { againQuery, isForMemory, longerQuery, peakOf } from './again.ts'
 import { moreMemoryMib } from './memory-text.ts'
 import type { Shown } from '../shared/html.ts'
 import { html } from '../shared/html.ts'
@@ -21,11 +21,13 @@ export function FailedAgain({ job }: { job: JobDetail }): Shown {
   const { failed, total } = job.tasks
   const known = job.taskRows.filter(({ state }) => state === 'failed')
   const large = known.filter(isForMemory)
-  const go = async (hasMore: boolean): Promise<void> => {
+  const slow = known.filter(isForTime)
+  const go = async (more?: 'memory' | 'walltime'): Promise<void> => {
     try {
       const rows = known.length < failed ? await allFailed(job.job) : known
-      const meant = hasMore ? rows.filter(isForMemory) : rows
-      location.hash = linkTo('submit', againQuery(job, meant, hasMore))
+      location.hash = linkTo('submit', more === 'walltime'
+        ? longerQuery(job, rows.filter(isForTime))
+        : againQuery(job, more === 'memory' ? rows.filter(isForMemory) : rows, more === 'memory'))
     } catch (cause) {
       setProblem(cause instanceof Refused ? cause
         : new Refused('away', 'The site does not answer.'))
@@ -36,11 +38,19 @@ export function FailedAgain({ job }: { job: JobDetail }): Shown {
   // Of very many, nobody has counted them yet.
   const some = known.length < failed ? 'those' : `the ${large.length}`
   return html`<p class="choices">${large.length > 0 && html`<button type="button" class="plain"
-      onClick=${() => void go(true)}>Hand ${large.length === failed ? all
+      onClick=${() => void go('memory')}>Hand ${large.length === failed ? all
         : `${some} that ran out of memory`} in again with ${more}</button>`}
+    ${slow.length > 0 && html`<button type="button" class="plain"
+      onClick=${() => void go('walltime')}>Resubmit ${slow.length === failed ? all
+        : 'the tasks that timed out'} with ${formatDuration(2 * job.walltimeSeconds)} of
+      walltime</button>`}
     ${large.length < failed && html`<button type="button" class="plain"
-      onClick=${() => void go(false)}>Hand ${all} in again</button>`}</p>
+      onClick=${() => void go()}>Hand ${all} in again</button>`}</p>
     ${problem && html`<${Refusal} error=${problem} />`}`
+}
+
+function isForTime({ reason }: TaskRow): boolean {
+  return reason === 'walltime'
 }
 
 async function allFailed(job: string): Promise<readonly TaskRow[]> {

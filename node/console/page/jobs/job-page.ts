@@ -12,7 +12,7 @@ import { useAnswer } from '../shared/live.ts'
 import { Ago, Command, JobState, ReadOut, Refusal } from '../shared/parts.ts'
 import type { Place } from '../shared/place.ts'
 import { linkTo } from '../shared/place.ts'
-import { age, clockText, plain, sentence } from '../shared/words.ts'
+import { age, clockText, noteText, plain } from '../shared/words.ts'
 
 const JobOrders = later('JobOrders', () => import('./job-orders.ts'))
 const JobActs = later('JobActs', () => import('./job-acts.ts'))
@@ -31,6 +31,8 @@ const tabs: Readonly<Record<
   '': JobTasks, 'why': Why, 'log': Log, 'results': Results, 'money': JobMoney, 'script': Script,
   'acts': JobActs,
 }
+
+const labels: Readonly<Record<string, string>> = { '': 'tasks', 'why': 'placement' }
 
 /** Not of jobs of others, unless the site shows them all. */
 const contents: readonly string[] = ['log', 'results', 'script', 'acts']
@@ -52,14 +54,14 @@ export function JobView({ place: { words: [, id = '', asked = ''], query } }: {
         at=${job.submittedEpochMs} until=${job.endedEpochMs} />`}${!job.isOthers && html` · <a
         href=${linkTo('submit', { again: job.job })}>hand in again</a>`}</p>
       <p class="sentence"><${JobState} job=${job} /></p>
-      <${ReadOut} text=${`${job.state}: ${sentence(job.note)}`} />
+      <${ReadOut} text=${`${job.state}: ${noteText(job)}`} />
       ${job.endedEpochMs === undefined && html`<${JobOrders} job=${job} />
         <${TellEnd} key=${job.job} job=${job} />`}
     </header>
     <nav class="tabs" aria-label="about this job">${shown.map((name) =>
       html`<a href=${linkTo(name === '' ? `jobs/${job.job}` : `jobs/${job.job}/${name}`,
           { stream: name === 'log' && job.tasks.failed > 0 ? 'both' : '' })}
-        aria-current=${name === tab ? 'page' : undefined}>${name || 'tasks'}</a>`)}</nav>
+        aria-current=${name === tab ? 'page' : undefined}>${labels[name] ?? name}</a>`)}</nav>
     <${tabs[tab]} job=${job} query=${query} />
     <div class="foot"><${Command} words=${jobCommand(job, tab, query)} /></div>`
 }

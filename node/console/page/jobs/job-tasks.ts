@@ -9,6 +9,8 @@ import { html } from '../shared/html.ts'
 import { memoryText } from './memory-text.ts'
 import { MoneyLine } from './job-money.ts'
 import { FailedAgain } from './failed-again.ts'
+import { Failures } from './failures.ts'
+import { ObstacleAdvice } from './obstacle.ts'
 import { later } from '../shared/later.ts'
 import { useAnswer } from '../shared/live.ts'
 import type { Column } from '../shared/parts.ts'
@@ -36,7 +38,8 @@ export function JobTasks({ job, query }: { job: JobDetail; query: Place['query']
     location.hash = linkTo(`jobs/${job.job}`, { tasks })
   }
   const { tasks } = job
-  return html`<div class="counts-line">${states.filter((state) => tasks[state] > 0).map((state) =>
+  return html`<${ObstacleAdvice} job=${job} />
+    <div class="counts-line">${states.filter((state) => tasks[state] > 0).map((state) =>
       html`<${StateMark} key=${state} state=${state}
         words=${`${grouped(tasks[state])} ${state}`} />`)}<span class="note">${
         paceOf(job)}</span>${tasks.total > 1
@@ -90,7 +93,8 @@ function Failed({ job, from }: { job: JobDetail; from: number }): Shown {
   const causes = causesOf(known)
   const about = known.length < 2 ? ''
     : known.length < job.tasks.failed ? `of the first ${known.length}: ${causes}` : causes
-  return html`${isKnown ? html`<${FailedRows} job=${job} rows=${rows} about=${about} />`
+  return html`<${Failures} job=${job} />
+    ${isKnown ? html`<${FailedRows} job=${job} rows=${rows} about=${about} />`
       : html`<${FailedBeyond} job=${job} from=${from} about=${about} />`}
     ${!job.isOthers && html`<${FailedAgain} job=${job} />`}`
 }

@@ -89,8 +89,8 @@ export function Jobs(
 function withNames(rows: readonly JobSummary[]): readonly JobSummary[] {
   const names = new Map(rows.map(({ job, name }) => [job, name]))
   return rows.map((row) => ({
-    ...row, note: row.note.replace(/\bjob ([0-9a-f]{12})\b/g, (_, id: string) =>
-      names.get(id) ? `${names.get(id)} (${id.slice(0, 4)})` : `job ${id.slice(0, 4)}`),
+    ...row, note: (row.wait?.jobs ?? []).reduce((note, id) => note.replaceAll(id, () =>
+      names.get(id) ? `${names.get(id)} (${id.slice(0, 4)})` : id.slice(0, 4)), row.note),
   }))
 }
 

@@ -2,8 +2,10 @@
 
 import type { JobSummary, TaskRow } from '../../../http/api/jobs.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
+import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
+import { exitCodeText } from '../../../../protocol/rules/jobs/task-reason.ts'
 import { isForMemory } from './again.ts'
-import { grouped, plain, plural, sentence } from '../shared/words.ts'
+import { grouped, noteText, plain, plural } from '../shared/words.ts'
 
 const causesMax = 3
 
@@ -14,9 +16,11 @@ export function taskWords(row: TaskRow, memoryMib: number): string {
     const took = peak > 0 ? `it took ${formatBytes(peak)}, and ` : ''
     return `killed for its memory: ${took}had asked for ${formatBytes(memoryMib * 2 ** 20)}`
   }
+  if (taskReasonOf(row) === 'exit_code') return exitCodeText(exitCode ?? -1)
   const code = exitCode === undefined || exitCode <= 0 ? '' : `exit code ${exitCode}`
-  const memory = peak > 0 ? `${formatBytes(peak)} of memory` : ''
-  return [code, detail === code ? '' : plain(detail), memory]
+  // Beside a failure, a figure for memory would suggest that memory was the cause.
+  const memory = peak > 0 && row.state !== 'failed' ? `${formatBytes(peak)} of memory` : ''
+  return [code, plain(detail), memory]
     .filter((part) => part !== '').join(', ')
 }
 
@@ -38,6 +42,6 @@ export function endWords({ job, name, state, note, tasks }: JobSummary): {
   const how = isPart ? `${grouped(tasks.failed)} of ${plural(tasks.total, 'task')} failed` : state
   return {
     title: `${plain(name) || job.slice(0, 4)}: ${how}`,
-    body: state === 'done' ? '' : sentence(note),
+    body: state === 'done' ? '' : noteText({ note, tasks }),
   }
 }

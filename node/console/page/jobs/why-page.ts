@@ -56,10 +56,6 @@ const verdicts: Readonly<Record<WhyRow['verdict'], string>> = {
 const inSeconds = (seconds: number | undefined): string =>
   seconds === undefined ? '' : seconds <= 0 ? 'now' : formatDuration(seconds)
 
-/** `the job asks for a, b` is said of a site that is neither. */
-const reasonText = (detail: string): string =>
-  sentence(detail).replace(/^the job asks for (?=[^ ]+\.)/, 'the job allows only ')
-
 const site: Column<WhyRow> = { title: 'site', cell: (row) => row.site }
 const offers: readonly Column<WhyRow>[] = [
   { title: 'slots', number: true, cell: ({ slots }) => slots ?? '' },
@@ -73,7 +69,7 @@ const offers: readonly Column<WhyRow>[] = [
 ]
 const words: Column<WhyRow> = {
   title: 'answer', wide: true, cell: ({ verdict, detail }) =>
-    `${verdicts[verdict]}${detail ? `: ${reasonText(detail)}` : ''}`,
+    `${verdicts[verdict]}${detail ? `: ${sentence(detail)}` : ''}`,
 }
 
 function RoundOf({ round }: { round: Round }): Shown {

@@ -8,7 +8,7 @@ import type { Refused } from './session.ts'
 import type { Inside, Shown } from './html.ts'
 import { html } from './html.ts'
 import type { State } from './words.ts'
-import { age, credits, hundredths, sentence, signs, wholeDate } from './words.ts'
+import { age, credits, hundredths, noteText, signs, wholeDate } from './words.ts'
 
 export function StateMark({ state, words }: { state: State; words?: string }): Shown {
   return html`<span class=${`state ${state}`}><span class="sign" aria-hidden="true">${
@@ -16,15 +16,17 @@ export function StateMark({ state, words }: { state: State; words?: string }): S
 }
 
 /** What an open job does, or how it has ended: a sign, and words that say it once. */
-export function JobState({ job: { state, note, isOthers } }: { job: JobSummary }): Shown {
+export function JobState({ job }: { job: JobSummary }): Shown {
+  const { state, wait, isOthers } = job
   if (state === 'done' || state === 'cancelled') return html`<${StateMark} state=${state} />`
   if (state === 'failed' || state === 'expired') {
     return html`<${StateMark} state=${state} words=${`${state}:`} /> <span class="note">${
-      sentence(note)}</span>`
+      noteText(job)}</span>`
   }
   return html`<span class=${`state ${state}`}><span class="sign" aria-hidden="true">${
     signs[state]}</span> <span class="unseen">${state}: </span></span>${
-    isOthers ? sentence(note) : sentence(note).replace('its owner may', 'you may')}`
+    state === 'held' && wait?.reason === 'held' && !isOthers ? 'held: you may release it'
+      : noteText(job)}`
 }
 
 /** Of microcredits, to the hundredth of a credit; exactly for those who point at it or ask. */

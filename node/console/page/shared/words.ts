@@ -1,6 +1,6 @@
 // How the page words numbers, times and states: as the command line does, by the reader's clock.
 
-import type { JobStateName, TaskRow } from '../../../http/api/jobs.ts'
+import type { JobStateName, JobSummary, TaskRow } from '../../../http/api/jobs.ts'
 import { decimalCredits, formatCredits, formatDuration } from '../../../../protocol/base/units.ts'
 
 export type State = JobStateName | TaskRow['state']
@@ -73,16 +73,17 @@ export function clockText(epochMs: number): string {
     ? text.slice(11, 16) : text.slice(0, 16)
 }
 
-const largeCount =
-  /\b\d{4,9}(?= (?:of|tasks?|running|waiting|queued|returning|failed|cancelled|not yet)\b)/g
-
 /** A sentence of the node names moments in UTC; people read them by their own clock. */
 export function sentence(text: string): string {
-  return plain(text).replace(largeCount, (count) => grouped(Number(count)))
-    .replace(/\btwo statements number (\d+)/, 'two different statements as its number $1')
-    .replace(/(?<![\d.,])1 (task|core-second|GiB-second)s\b/g, '1 $1')
-    .replace(/\b\d{4}-\d{2}-\d{2} \d{2}:\d{2}:\d{2}Z/g, (moment) =>
-      clockText(Date.parse(moment.replace(' ', 'T'))))
+  return plain(text).replace(/\b\d{4}-\d{2}-\d{2} \d{2}:\d{2}:\d{2}Z/g, (moment) =>
+    clockText(Date.parse(moment.replace(' ', 'T'))))
+}
+
+/** A job's note, in which the job's counts of tasks have their digits grouped. */
+export function noteText({ note, tasks }: Pick<JobSummary, 'note' | 'tasks'>): string {
+  const counts = new Set(Object.values(tasks).map(String))
+  return sentence(note.replace(/(?<=^| )\d{4,9}(?= )/g, (digits) =>
+    counts.has(digits) ? grouped(Number(digits)) : digits))
 }
 
 const steering = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200e\u200f\u202a-\u202e\u2066-\u2069]/g

@@ -77,9 +77,7 @@ export function debtText({ balance }: Pick<FederationRow, 'balance'>): string {
 /** Why there is no link, or what else is wrong; '' when all is well. */
 export function troubleText({ peer }: Pick<FederationRow, 'peer'>): string {
   if (peer.frozen) return 'There is proof that it lied; it gets no new credit.'
-  if (peer.trouble !== undefined) {
-    return sentence(peer.trouble.replace(/; gridnode ledger open$/, ''))
-  }
+  if (peer.problem) return sentence(peer.problem.text)
   if (peer.state !== 'down') return ''
   const heard = peer.offerAgeSeconds === undefined ? 'Not heard since this node has started.'
     : `Not heard for ${formatDuration(minutes(peer.offerAgeSeconds))}.`

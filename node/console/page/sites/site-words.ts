@@ -103,30 +103,9 @@ export function queueWords({ jobs, rows }: QueuePage): string {
     within}${closed === 0 ? '' : `, ${grouped(closed)} of the jobs until the queue opens`}.`
 }
 
-/** Why sites are left out of a call, by the word that its note has for it. */
-const leftOut: Readonly<Record<string, readonly [one: string, more: string]>> = {
-  cores: ['has too few cores for a task', 'have too few cores for a task'],
-  memory: ['has too little memory for a task', 'have too little memory for a task'],
-  gpus: ['has too few GPUs for a task', 'have too few GPUs for a task'],
-  frozen: ['is frozen', 'are frozen'],
-  draining: ['is drained', 'are drained'],
-  unreachable: ['cannot be reached', 'cannot be reached'],
-  walltime: ['does not run tasks that long', 'do not run tasks that long'],
-  budget: ['costs more than the budget has left', 'cost more than the budget has left'],
-  credit: ['gives no more credit', 'give no more credit'],
-}
-
-/** `cores (2), frozen (1)` in words; reasons without words of their own stay. */
-function reasonsText(note: string): string {
-  return note.replace(/(?<=[:,] )([a-z]+) \((\d+)\)/g, (all, word: string, sites: string) => {
-    const words = Object.hasOwn(leftOut, word) ? leftOut[word]! : undefined
-    return words ? `${plural(Number(sites), 'site')} ${words[sites === '1' ? 0 : 1]}` : all
-  })
-}
-
 /** What a job in the queue waits for. */
 export function goesWhen({ note, queue, opensEpochMs }: QueueRow): string {
-  return opensEpochMs === undefined ? sentence(reasonsText(note))
+  return opensEpochMs === undefined ? sentence(note)
     : `${clockText(opensEpochMs)}, when queue ${plain(queue ?? '')} opens`
 }
 

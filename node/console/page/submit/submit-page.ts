@@ -225,7 +225,9 @@ function useAgain(
   query: Place['query'], change: (part: Partial<Written>) => void, fail: (error: Refused) => void,
 ): void {
   const asked = (name: string): string => query.get(name) ?? ''
-  const [job, tasks, memory] = [asked('again'), asked('tasks'), asked('memory')]
+  const [job, tasks] = [asked('again'), asked('tasks')]
+  const sizes = Object.fromEntries(['cores', 'memory', 'gpus', 'walltime']
+    .flatMap((name) => asked(name) ? [[name, asked(name)]] : []))
   useEffect(() => {
     if (job === '') return
     ask<AgainAnswer>(`v1/view/jobs/${job}/again`).then((answer) => {
@@ -233,14 +235,12 @@ function useAgain(
       kept = empty
       change({
         script, args,
-        options: {
-          ...typedOf(options), ...(tasks && { array: tasks }), ...(memory && { memory }),
-        },
+        options: { ...typedOf(options), ...(tasks && { array: tasks }), ...sizes },
         ...(inputs && { again: { ...inputs, job } }),
         ...(inputsGone && { gone: { ...inputsGone, job } }), ...(leftOut && { leftOut }),
       })
     }, (cause: unknown) => { if (cause instanceof Refused) fail(cause) })
-  }, [job, tasks, memory])
+  }, [job, tasks, JSON.stringify(sizes)])
 }
 
 /** The one script that was dropped beside folders and other files. */

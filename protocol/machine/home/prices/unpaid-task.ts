@@ -19,12 +19,10 @@ interface Books {
 }
 
 /**
- * The sites that the last round left out for credit alone, or for the budget, which are looked at
- * last, and those that have a contract for the job.
+ * The sites that the last round left out for credit alone, and those that have a contract for the
+ * job.
  */
-export function offersUnpaid(
-  { view, self }: Books, job: Job, reason: 'credit' | 'budget' = 'credit',
-): readonly ClusterOffer[] {
+export function offersUnpaid({ view, self }: Books, job: Job): readonly ClusterOffer[] {
   const { entries = {}, unnamed = {} } = view.get('auctions', auctionKey(job.id, job.round)) ?? {}
   const hosts = new Set<SiteName>()
   for (const id of job.contracts) {
@@ -32,9 +30,9 @@ export function offersUnpaid(
     if (contract?.open && contract.host !== self.site) hosts.add(contract.host)
   }
   for (const [site, entry] of Object.entries(entries)) {
-    if (entry.kind === 'unfit' && entry.reason === reason) hosts.add(site as SiteName)
+    if (entry.kind === 'unfit' && entry.reason === 'credit') hosts.add(site as SiteName)
   }
-  if (!(reason in unnamed)) {
+  if (!('credit' in unnamed)) {
     return [...hosts].flatMap((site) => view.get('offers', site)?.offer ?? [])
   }
   // Of very many sites the round has kept no names.

@@ -53,7 +53,7 @@ export const rows: readonly BatchRow[] = [
     state: 'failed', ...ended,
     taskRows: [{
       task: 0, state: 'failed', site: 'c.example', contract, exitCode: 143,
-      detail: 'it passed its walltime', ...over,
+      reason: 'walltime', detail: 'it passed its walltime', ...over,
     }],
   }),
   row('0000000003ef', 'many', {
@@ -83,7 +83,8 @@ export async function call(
   ctx: Context, as: string, args: readonly string[], routes: Routes = {}, options: RunOptions = {},
 ): Promise<Ran> {
   const { directory } = await fixtureNode(ctx, {
-    'GET /v1/info': info, 'GET /v1/batch': batch, ...routes,
+    'GET /v1/info': info, 'GET /v1/batch': batch,
+    'GET /v1/peers': { json: [{ site: 'b.example' }, { site: 'c.example' }] }, ...routes,
   })
   return run(ctx, ['compat', '--dir', directory, '--as', as, '--', ...args], options)
 }

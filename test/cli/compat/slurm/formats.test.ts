@@ -102,11 +102,24 @@ t('sinfo prints its long fields, its summary and numbers', async (ctx) => {
   assert.match(await sinfo('-s'), /^PARTITION AVAIL  TIMELIMIT   NODES\(A\/I\/O\/T\) NODELIST\n/)
 })
 
-t('accounts are not listed, and asking for them is no fault', async (ctx) => {
-  const sshare = await call(ctx, 'slurm/sshare', ['-U', '--format', 'Account', '--noheader'])
-  const words = ['-n', '-s', 'list', 'user', 'alice', 'format=account%256']
-  const sacctmgr = await call(ctx, 'slurm/sacctmgr', words)
-  assert.equal([sshare, sacctmgr], [0, 0].map((code) => ({ code, out: '', err: '' })))
+t('sshare and sacctmgr list the projects of the caller, if there are any', async (ctx) => {
+  const listed = async (command: string, words: string, projects?: readonly string[]) => {
+    const value = { user: 'alice', site: 'a.example', keys: [], allowances: [], projects }
+    return call(ctx, `slurm/${command}`, words.split(' '), {
+      'POST /v1/ask': { json: { kind: 'value', value } },
+    })
+  }
+  const snakemake = '-n -s list user alice format=account%256'
+  const silent = { code: 0, out: '', err: '' }
+  assert.equal(await listed('sshare', '-U --format Account --noheader'), silent)
+  assert.equal(await listed('sacctmgr', snakemake), silent)
+  const projects = ['TG-ABC123', 'climate']
+  assert.equal((await listed('sacctmgr', snakemake, projects)).out.trim().split(/\s+/),
+    ['climate', 'tg-abc123'])
+  assert.equal((await listed('sshare', '-U -P -o Acc,User -A Climate', projects)).out,
+    'Acc|User\nclimate|alice\n')
+  assert.equal(await listed('sacctmgr', '-nP show assoc where user=bob', projects),
+    { code: 0, out: '', err: 'sacctmgr: warning: only your own accounts are listed\n' })
 })
 
 t('sacct takes each form of time', () => {

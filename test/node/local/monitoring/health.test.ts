@@ -172,5 +172,5 @@ t('a claim beyond the reports leads to the claims, not to the links', () => {
   at.home.tables.set('homeTranches', new Map([['ab', tranche]]))
   const [found] = healthOf(factsOf(at)).findings
   assert.equal([found?.check, found?.text, found?.todo], ['peer',
-    `${at.host.name} claims 2 tasks, but has reported 1 task`, 'gridnode ledger open'])
+    `${at.host.name}: it claims 2 tasks, but has reported 1 task`, 'gridnode ledger open'])
 })

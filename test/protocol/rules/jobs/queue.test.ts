@@ -112,7 +112,7 @@ t('[QUEUE-5] room is what the limits leave, with the reason when there is none',
   assert.match(room({ tasks: 10 }, 12, 0).why, 'has 12 tasks under way')
   assert.match(room({ tasksPerUser: 5 }, 12, 5).why, 'ada has 5 tasks')
   const closed = room({ hours: hours('tue') }, 0, 0)
-  assert.equal([closed.tasks, closed.untilEpochMs], [0, at(1, 0)])
+  assert.equal([closed.tasks, closed.wait?.untilEpochMs], [0, at(1, 0)])
 })
 
 const points = (...asked: Parameters<typeof pointParts>): number => pointsOf(pointParts(...asked))

@@ -1,0 +1,51 @@
+// Shows why the tasks of a job failed: one paragraph for each cause, with the end of the log.
+
+import type { FailureGroup, JobDetail, TaskRow } from '../../node/http/api/jobs.ts'
+import { taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'
+import { exitCodeAdvice, exitCodeText } from '../../protocol/rules/jobs/task-reason.ts'
+import type { Context } from '../console/command.ts'
+import { wrap } from '../console/command.ts'
+import { cut, plural, printable } from '../console/output.ts'
+
+const groupsShown = 10
+
+/** Ends with a newline, or is empty if no row has failed. */
+export function failuresText(context: Context, detail: JobDetail, columns: number): string {
+  const failed = detail.taskRows.filter(({ state }) => state === 'failed')
+    .toSorted((a, b) => a.task - b.task)
+  // A home of an older version sends no groups.
+  const groups = (detail.failures
+    ?? failed.map((first): FailureGroup => ({ tasks: String(first.task), count: 1, first })))
+    .slice(0, groupsShown)
+  if (groups.length === 0) return ''
+  const width = Math.min(columns, 100) - 4
+  const lines = groups.flatMap((group) => groupLines(group, width))
+  const more = detail.tasks.failed - groups.reduce((sum, { count }) => sum + count, 0)
+  if (more > 0) lines.push(`and ${more} more`)
+  const which = detail.tasks.total > 1 ? ['--task', String(groups[0]!.first.task)] : []
+  const stream = groups[0]!.tail?.stream ?? 'stderr'
+  lines.push(`full log: ${context.suggest('logs', detail.job, ...which, '--stream', stream)}`)
+  return lines.map((line) => `  ${line}\n`).join('')
+}
+
+function groupLines({ tasks, count, first, tail }: FailureGroup, width: number): string[] {
+  const who = count === 1 ? `task ${first.task} failed at ${first.site}`
+    : `${plural(count, 'task')} (${cut(tasks, 40)}) failed`
+  const cause = causeText(first)
+  const advice = taskReasonOf(first) === 'exit_code' ? exitCodeAdvice(first.exitCode) : undefined
+  const [head = '', ...rest] = wrap(printable(cause === '' ? who : `${who}, ${cause}`), width)
+  const of = count === 1 ? '' : ` of task ${first.task}`
+  const more = [
+    ...rest,
+    ...(tail ? [`end of ${tail.stream}${of}:`, ...tail.lines.map((line) => `| ${line}`)] : []),
+    ...(advice === undefined ? [] : wrap(`hint: ${advice}`, width)),
+  ]
+  return [head, ...more.map((line) => `  ${printable(line)}`)]
+}
+
+function causeText(row: TaskRow): string {
+  const { exitCode = -1, detail = '' } = row
+  if (taskReasonOf(row) === 'exit_code') return exitCodeText(exitCode)
+  return [exitCode < 0 ? '' : `exit code ${exitCode}`, detail].filter((part) => part !== '')
+    .join(': ')
+}

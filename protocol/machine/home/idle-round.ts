@@ -1,0 +1,62 @@
+// Explains a round of the auction that placed no task: a note for users, and a reason code.
+
+import type { Wait, WaitReason } from '../../rules/jobs/wait-reason.ts'
+import { siteCountsText } from '../../rules/market/site-counts.ts'
+import type { Auction, AuctionEntry, Job } from '../model/home-records.ts'
+import type { Turn } from '../model/turn.ts'
+import { obstacleOf } from './obstacle.ts'
+import { budgetLeft, payableAt } from './records.ts'
+import { noPlanNote, wantsPlan } from './whole.ts'
+import { nearestLeftOut } from './wishes.ts'
+
+/** The first that any site gave is the job's reason: that site is the nearest to running it. */
+const reasonsOfSites: readonly (readonly [WaitReason, readonly string[]])[] = [
+  ['resources', [
+    'bid', 'busy', 'too_many_bids', 'spool', 'not_shortlisted', 'gave_back', 'withdrew',
+    'too_many_sites',
+  ]],
+  ['too_late', ['too_late']], ['too_dear', ['too_dear']], ['budget', ['budget']],
+  ['credit', ['credit']],
+  ['site_unavailable', [
+    'draining', 'unreachable', 'scheduler_unknown', 'silent', 'late', 'frozen',
+  ]],
+  ...(['requirements', 'walltime', 'licences', 'gpus', 'nodes', 'memory', 'cores', 'ability',
+    'account'] as const).map((reason) => [reason, [reason]] as const),
+]
+
+/** @param unpaid why the allowance covers no task now, if that is so */
+export function whyIdle(
+  turn: Turn, job: Job, auction: Auction, unpaid: string | undefined,
+): { readonly note: string; readonly wait: Wait } {
+  if (unpaid !== undefined) return { note: unpaid, wait: { reason: 'allowance' } }
+  const counts = new Map<string, number>(Object.entries(auction.unnamed ?? {}))
+  for (const entry of Object.values(auction.entries)) {
+    const reason = reasonOf(turn, job, entry)
+    counts.set(reason, (counts.get(reason) ?? 0) + 1)
+  }
+  const [reason = 'site_unavailable'] =
+    reasonsOfSites.find(([, ofSites]) => ofSites.some((one) => counts.has(one))) ?? []
+  const isLast = wantsPlan(turn, job)
+  const isBid = Object.values(auction.entries).some(({ kind }) => kind === 'bid')
+  if (isLast && isBid) return { note: noPlanNote(turn, job, auction.entries), wait: { reason } }
+  const obstacle = isBid ? undefined : obstacleOf(turn, job)
+  if (obstacle) {
+    const note = `no site can run it now: it ${obstacle.detail}`
+    return { note, wait: { reason: obstacle.reason, obstacle } }
+  }
+  if (counts.size === 0) {
+    return { note: 'no site can be seen; waiting for offers', wait: { reason } }
+  }
+  const nearest = nearestLeftOut(auction.entries)
+  const note = `no site can run it now: ${siteCountsText(counts)}${nearest ? ` (${nearest})` : ''}`
+  return { note: isLast ? note : `${note}; it will be tried again`, wait: { reason } }
+}
+
+function reasonOf(turn: Turn, job: Job, entry: AuctionEntry): string {
+  if (entry.kind === 'unfit' || entry.kind === 'refused') return entry.reason
+  if (entry.kind !== 'bid') return entry.kind
+  const { leftOut, taskCap, bid: { host } } = entry
+  if (leftOut) return leftOut.reason
+  if (taskCap > budgetLeft(turn, job)) return 'budget'
+  return host !== turn.self.site && taskCap > payableAt(turn, job.id, host) ? 'credit' : 'bid'
+}

@@ -1,0 +1,232 @@
+// Finds out whether any known site could run a job if it were idle and reachable, and if none
+// could, what the owner has to change. The job waits either way, because a site may join or grow.
+
+import { clip } from '../../base/clip.ts'
+import { formatCredits } from '../../base/units.ts'
+import { allocationNamed, slicedProject } from '../../rules/jobs/allowance.ts'
+import { requiredGpuModel, withGpuModel } from '../../rules/jobs/gpu-model.ts'
+import { lackOf, misfitOf, needsOf } from '../../rules/jobs/needs.ts'
+import type { Requirement } from '../../rules/jobs/requirements.ts'
+import { compileRequirement } from '../../rules/jobs/requirements.ts'
+import type { Shortfall, SizeReason } from '../../rules/jobs/shortfall.ts'
+import { shortfallOf, sizeObstacle } from '../../rules/jobs/shortfall.ts'
+import type { Obstacle, ObstacleReason } from '../../rules/jobs/wait-reason.ts'
+import { balanceOf, creditLimit } from '../../rules/ledger/ledger.ts'
+import type { Candidate } from '../../rules/market/announce.ts'
+import { offerHoldings } from '../../rules/market/offer.ts'
+import { isFrozen } from '../ledger/evidence.ts'
+import type { WishedJob } from '../model/current-job.ts'
+import type { Job } from '../model/home-records.ts'
+import type { Turn } from '../model/turn.ts'
+import { allowanceObstacle } from './allowances.ts'
+import { documentOf, grantFor } from './records.ts'
+import { candidateOf } from './shortlist.ts'
+
+/** Why one site cannot run the job. Of two with the same reason, the larger `merit` is nearer. */
+interface Miss {
+  readonly reason: ObstacleReason
+  readonly merit: bigint
+  readonly candidate: Candidate
+  /** @param site `site`, or a qualified form such as `allowed site` */
+  explain(site: string, alike: readonly Miss[]): Obstacle
+}
+
+/** The later its reason is in this list, the nearer a site comes to running the job. */
+const nearness: readonly ObstacleReason[] = [
+  'account', 'ability', 'gpu_model', 'requirements', 'licences', 'gpus', 'nodes', 'cores', 'memory',
+  'walltime', 'credit', 'allowance', 'budget',
+]
+
+/** Attributes that change with a site's load: a requirement on them may be met later. */
+const volatile = /\b(\w+_free|tasks_queued|tasks_running|factor_permille|price_\w+|reputation\w*)\b/
+
+/** [JOB-16] Undefined: a site could run the job, or nothing is known of the sites it allows. */
+export function obstacleOf(turn: Turn, job: Job): Obstacle | undefined {
+  const { view, self, now } = turn
+  const document = documentOf(turn, job.id)
+  const avoid: readonly string[] = view.get('jobOrders', job.id)?.avoid ?? []
+  const members = new Set<string>([self.site, ...[...view.entries('members')].map(([one]) => one)])
+  const allowed = [...members].filter((site) => isAllowed(turn, document, site)
+    && !avoid.includes(site))
+  if (allowed.length === 0) return noSiteAllowed(members.size)
+  const requirement = volatile.test(document.requirements) ? undefined
+    : compiled(document.requirements)
+  const misses: Miss[] = []
+  const unknown: string[] = []
+  for (const site of allowed) {
+    const kept = view.get('offers', site)
+    if (!kept || kept.expiresEpochMs <= now || kept.offer.cores_total === 0) unknown.push(site)
+    else if (!isFrozen(view, kept.offer.site)) {
+      const candidate = candidateOf(turn, document, kept)
+      const miss = unsuitable(document, requirement, candidate) ?? tooSmall(document, candidate)
+        ?? unaffordable(turn, job, candidate)
+      if (!miss) return undefined
+      misses.push(miss)
+    }
+  }
+  const rank = ({ reason }: Miss): number => nearness.indexOf(reason)
+  const [nearest] = misses.toSorted((a, b) => rank(b) - rank(a) || Number(b.merit - a.merit))
+  if (!nearest) return undefined
+  const alike = misses.filter(({ reason }) => reason === nearest.reason)
+  const obstacle = nearest.explain(alike.length < misses.length ? 'otherwise suitable site'
+    : allowed.length < members.size ? 'allowed site' : 'site', alike)
+  const rest = unknown.length === 0 ? '' : ` (no current offer from ${
+    unknown.length === 1 ? unknown[0] : `${unknown.length} sites`})`
+  return { ...obstacle, detail: clip(obstacle.detail, 300) + rest }
+}
+
+function isAllowed({ self }: Turn, { sites, place }: WishedJob, site: string): boolean {
+  return (sites.length === 0 || sites.some((one) => one === site))
+    && place !== (site === self.site ? 'remote' : 'home')
+}
+
+function noSiteAllowed(members: number): Obstacle {
+  const detail = members === 1 ? 'excludes this site, and the federation has no other'
+    : 'excludes every site'
+  return { reason: 'placement', detail, advice: 'change --place or --sites' }
+}
+
+function compiled(text: string): Requirement | undefined {
+  const requirement = text === '' ? undefined : compileRequirement(text)
+  return requirement?.ok ? requirement.value : undefined
+}
+
+function isMet(requirement: Requirement | undefined, { attributes }: Candidate): boolean {
+  const met = requirement?.(attributes)
+  return met === undefined || (met.ok && met.value)
+}
+
+/** What a smaller request would not fix. */
+function unsuitable(
+  document: WishedJob, requirement: Requirement | undefined, candidate: Candidate,
+): Miss | undefined {
+  const miss = (reason: ObstacleReason, explain: Miss['explain']): Miss =>
+    ({ reason, merit: 0n, candidate, explain })
+  if (!candidate.mayGo) {
+    return miss('account', () => ({
+      reason: 'account', detail: `may not leave this site under its export rules for ${
+        document.user}`, advice: 'allow it to run at this site, or ask your administrator',
+    }))
+  }
+  const site = offerHoldings(candidate.offer)
+  const abilities = needsOf(document)?.abilities ?? []
+  const missing = abilities.find((ability) => !site.abilities.includes(ability))
+  if (missing === 'gpus' || missing === 'nodes') {
+    const sizes = { ...site, gpusTotal: 0, nodesTotal: 1, walltimeSecondsMax: 0 }
+    return miss('ability', (sites) =>
+      sizeObstacle(shortfallOf(missing, document, sizes), document, sites))
+  }
+  const needs = { abilities, gpus: 0, licences: [] }
+  const able = lackOf({ cores: 0, memory_mib: 0, needs }, site)
+  if (!able.ok) {
+    return miss('ability', (sites) => ({
+      reason: 'ability',
+      detail: `needs a feature that no ${sites} has (${candidate.offer.site}: ${
+        able.refusal.detail})`,
+      advice: missing === 'seen_at' ? 'use gridnode submit, or ask for bubblewrap at the site'
+        : 'remove that request',
+    }))
+  }
+  if (isMet(requirement, candidate)) return undefined
+  const model = requiredGpuModel(document.requirements)
+  if (model !== undefined && !isMet(compiled(withGpuModel(undefined, model)), candidate)) {
+    return miss('gpu_model', (sites, alike) => modelObstacle(model, sites, alike))
+  }
+  return miss('requirements', (sites) => ({
+    reason: 'requirements', detail: `requires what no ${sites} has: ${document.requirements}`,
+    advice: 'change the requirement; gridnode offers SITE shows what a site has',
+  }))
+}
+
+function modelObstacle(model: string, site: string, alike: readonly Miss[]): Obstacle {
+  const models = [...new Set(alike.flatMap(({ candidate: { offer } }) => offer.attributes
+    .filter(({ name }) => name === 'gpu_model').map(({ value }) => String(value))))].slice(0, 8)
+  const known = models.length === 0 ? `no ${site} publishes a GPU model`
+    : `the available models are ${models.join(', ')}`
+  return {
+    reason: 'gpu_model', detail: `needs GPU model ${model}; ${known}`,
+    advice: `request ${models.length === 0 ? '' : 'one of these, or '}GPUs without a model`,
+  }
+}
+
+function tooSmall(document: WishedJob, candidate: Candidate): Miss | undefined {
+  const { offer } = candidate
+  // A site that accepts no work now publishes no task limits. Its totals bound them.
+  const site = {
+    ...offerHoldings(offer),
+    coresPerTaskMax: offer.cores_per_task_max || offer.cores_total,
+    memoryMibPerTaskMax: offer.memory_mib_per_task_max || offer.memory_mib_total,
+    walltimeSecondsMax: offer.walltime_seconds_max || document.walltime_seconds,
+  }
+  const task = { ...document, needs: needsOf(document) }
+  const sized = (reason: SizeReason): Miss => {
+    const shortfall: Shortfall = shortfallOf(reason, document, site)
+    const explain = (sites: string): Obstacle => sizeObstacle(shortfall, document, sites)
+    return { reason, merit: BigInt(shortfall.most), candidate, explain }
+  }
+  const lack = lackOf(task, site)
+  if (!lack.ok) {
+    const { reason, detail } = lack.refusal
+    if (reason !== 'ability' && reason !== 'licences') return sized(reason)
+    return {
+      reason, merit: 0n, candidate,
+      explain: (sites) => ({
+        reason, detail: `needs more licences than any ${sites} has (${offer.site}: ${detail})`,
+        advice: 'request fewer licences',
+      }),
+    }
+  }
+  const misfit = misfitOf(task, site)
+  if (!misfit.ok) return sized(misfit.refusal.reason)
+  return document.walltime_seconds > site.walltimeSecondsMax ? sized('walltime') : undefined
+}
+
+/** Credit holds of running tasks count as available, because most of a hold is usually released. */
+function unaffordable(turn: Turn, job: Job, candidate: Candidate): Miss | undefined {
+  const document = documentOf(turn, job.id)
+  const { taskCap, offer: { site } } = candidate
+  const miss = (obstacle: Obstacle): Miss =>
+    ({ reason: obstacle.reason, merit: -taskCap, candidate, explain: () => obstacle })
+  const needs = `needs up to ${formatCredits(taskCap)} for one task at ${site}`
+  const less = 'request less walltime or fewer cores'
+  const payable = payableAt(turn, document, candidate)
+  if (payable !== undefined && payable < taskCap) {
+    const allocation = allocationNamed(turn.self.people, document)
+    const has = formatCredits(payable > 0n ? payable : 0n)
+    return miss(allocation === undefined ? {
+      reason: 'credit', detail: `${needs}, where this site has ${has} of credit`,
+      advice: `${less}, or ask your administrator to obtain more credit from ${site}`,
+    } : {
+      reason: 'allowance', detail: `${needs}; ${allocation} has ${has}`,
+      advice: `${less}, or ask your administrator for a larger allocation`,
+    })
+  }
+  const budget = document.budget - job.spent
+  if (taskCap <= budget) {
+    const obstacle = allowanceObstacle(turn, document, taskCap)
+    return obstacle && miss(obstacle)
+  }
+  const enough = (job.spent + taskCap + 999_999n) / 1_000_000n
+  return miss({
+    reason: 'budget',
+    detail: `${needs}; its budget ${job.spent > 0n ? 'has only' : 'is'} ${formatCredits(budget)}`,
+    advice: `raise the budget (gridnode alter ${job.id} --budget ${enough}), or ${less}`,
+  })
+}
+
+/** The most that the job could pay a host. Undefined: there is no limit, or it is not known yet. */
+function payableAt(
+  turn: Turn, document: WishedJob, { offer: { site }, creditLeft, apart }: Candidate,
+): bigint | undefined {
+  const { view, self } = turn
+  if (creditLeft === undefined || apart !== undefined) return undefined
+  const project = slicedProject(self.people, document)
+  if (project !== undefined) return view.get('projects', project)?.most
+  if (document.allocation !== undefined) {
+    const grant = grantFor(turn, document)
+    return grant ? grant.amount - grant.spent : 0n
+  }
+  if (creditLeft === 0n && !view.get('heardPeers', site)) return undefined
+  const withoutHolds = creditLimit(view, site, self.site) + balanceOf(view, self.site, site)
+  return withoutHolds > creditLeft ? withoutHolds : creditLeft
+}

@@ -1,0 +1,56 @@
+// Lists the codes for why a job waits. Programs branch on the code; the job's note is for users and
+// may change. The codes are stored and are part of the JSON output, so they never change.
+
+/** What a task requests and no site has. */
+export type ResourceReason =
+  | 'cores' | 'memory' | 'gpus' | 'nodes' | 'licences' | 'walltime' | 'ability' | 'requirements'
+  | 'gpu_model'
+
+export type ObstacleReason =
+  | ResourceReason
+  /** The job's own options, or the home's export rules, exclude the sites. */
+  | 'placement' | 'account'
+  /** The job's budget, the home's credit at the host, or the user's or project's allowance. */
+  | 'budget' | 'credit' | 'allowance'
+
+export type WaitReason =
+  | ObstacleReason
+  /** An auction is open or due. */
+  | 'auction'
+  /** Suitable sites are busy. */
+  | 'resources'
+  /** Suitable sites are down or drained, or no offer is known. */
+  | 'site_unavailable'
+  /** The bids exceed `--at-most`, or miss `--deadline` or `--start-by`. */
+  | 'too_dear' | 'too_late'
+  /** The job is parked at its home. `inputs`: results of earlier jobs are being merged. */
+  | 'held' | 'dependency' | 'begin_time' | 'inputs'
+  /** The job's own limit on concurrent tasks. */
+  | 'task_limit'
+  /** The home's queue. `priority`: another job goes first. */
+  | 'queue_limit' | 'queue_user_limit' | 'queue_closed' | 'queue_removed' | 'priority'
+  /** The credit hold lacks the signatures of witnesses. */
+  | 'witnesses'
+
+/** Why no known site could run a job even if all sites were idle. */
+export interface Obstacle {
+  readonly reason: ObstacleReason
+  /** For users: `needs 64 cores; the largest site has 4`. */
+  readonly detail: string
+  /** For users: what to change. */
+  readonly advice: string
+  /**
+   * The largest request of a single-node task that a site would accept: cores, MiB, GPUs or
+   * seconds.
+   */
+  readonly most?: number
+}
+
+export interface Wait {
+  readonly reason: WaitReason
+  /** The jobs that the note names. */
+  readonly jobs?: readonly string[]
+  /** The job does not start before this time. */
+  readonly untilEpochMs?: number
+  readonly obstacle?: Obstacle
+}

@@ -1,0 +1,77 @@
+// A user learns why a job failed, and at submission why it can never run, by the real commands.
+// takes 40 s
+
+import type { JobDetail } from '../../node/http/api/jobs.ts'
+import { assert, eventually, suite } from '../harness.ts'
+import { openCampus } from './campus.ts'
+import type { Campus } from './campus.ts'
+
+const t = suite('failure reasons')
+let campus: Campus
+const ada = () => campus.site('embedded').user('ada')
+const slurm = { cwd: 'work', compat: 'slurm' } as const
+
+t.before(async (ctx) => {
+  campus = await openCampus(ctx, { sites: { embedded: {}, slurm: {} } })
+  ada().write('work/keep', '')
+})
+
+t('failed tasks are grouped by their last line, after --wait and in status', async () => {
+  ada().write('array.sh', `#!/bin/sh
+echo working
+[ "$GRIDNODE_TASK_ID" = 3 ] && exec no-such-tool
+printf 'reading sample %s\\n\\033[31mreference index missing\\033[0m\\n' "$GRIDNODE_TASK_ID" >&2
+exit 3
+`)
+  const ran = await ada().attempt(
+    'gridnode submit -q --wait -t 1m -m 100MiB --sites slurm.example --array 1-3 array.sh')
+  const job = ran.out.trim()
+  for (const text of [ran.err, await ada().run(`gridnode status ${job}`)]) {
+    assert.match(text, '  2 tasks (1-2) failed, exit code 3\n    end of stderr of task 1:\n' +
+      '    | reading sample 1\n    | reference index missing\n')
+    assert.match(text, 'task 3 failed at slurm.example, exit code 127 (command not found)')
+    assert.match(text, /\| .*no-such-tool: not found\n +hint: /)
+  }
+  const one = JSON.parse(await ada().run(`gridnode status --json '${job}[3]'`)) as JobDetail
+  assert.equal(one.failures?.map(({ tasks, first }) => [tasks, first.reason]), [['3', 'exit_code']])
+  assert.equal(await ada().run(`gridnode logs ${job} --task 3`), 'working\n')
+  assert.match(await ada().run(`script -qc 'gridnode logs ${job} --task 3' /dev/null`),
+    /^working\r\n.*--- stderr ---.*\r\n.*not found/)
+})
+
+t('a job that lacks memory.csv is FAILED, and sacct lists it last', async () => {
+  const ran = await ada().attempt('gridnode submit --wait -t 1m -J lacks --out memory.csv -- true')
+  assert.equal(ran.code, 1)
+  assert.match(await ada().run('sacct -nP -o JobName,State', slurm), /\nlacks\|FAILED\n$/)
+})
+
+t('each submitting command warns of a job that no site can run, and queues it', async () => {
+  const warning = /warning: no known site can run this job: it needs 2 TiB of memory; .* has /
+  ada().write('work/job.sh', '#!/bin/sh\ntrue\n')
+  for (const [compat, command] of [
+    ['slurm', 'gridnode submit --quiet --memory 2TiB -- true'],
+    ['slurm', 'sbatch -J huge -t 5 --mem=2T job.sh'],
+    ['posix', 'qsub -l mem=2tb job.sh'],
+    ['lsf', 'bsub -M 2TB true'],
+  ] as const) {
+    const { code, err } = await ada().attempt(command, { cwd: 'work', compat })
+    assert.equal([command, code], [command, 0])
+    assert.match(err, warning)
+    assert.match(err, /to run it now, request at most .* of memory/)
+  }
+  await eventually(async () =>
+    await ada().run('squeue -h -n huge -o %r', slurm) === 'PartitionConfig\n')
+  assert.match(await ada().run('bjobs -p', { compat: 'lsf' }), /\n no site .* needs 2 TiB/)
+  assert.match(await ada().run('qstat -f', { compat: 'posix' }), /comment = no site can run it/)
+})
+
+t('sbatch -M runs at that site, also with a singleton dependency', async () => {
+  const ran = await ada().attempt('sbatch -W --parsable -M slurm.example -d singleton -J one ' +
+    "-t 1 -o where --wrap 'echo $GRIDNODE_SITE'", slurm)
+  assert.equal([ran.code, ran.err], [0, ''])
+  assert.match(ran.out, /^\d+;slurm\.example\n$/)
+  assert.equal(ada().read('work/where'), 'slurm.example\n')
+  const other = await ada().attempt('sbatch -H -M nosuch --wrap true', slurm)
+  assert.match(other.err, '--clusters=nosuch is ignored')
+  assert.match(other.out, /^Submitted batch job \d+ on cluster gridnode\n$/)
+})
