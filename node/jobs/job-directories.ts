@@ -8,10 +8,11 @@ import { limits } from '../../protocol/base/limits.ts'
 import type { Ranges } from '../../protocol/base/ranges.ts'
 import { parseRanges, rangesValues } from '../../protocol/base/ranges.ts'
 import type { HostTranche } from '../../protocol/machine/model/host-records.ts'
-import { dialectPreface } from './foreign-scripts/variables.ts'
+import { dialectPreface, hasPreface } from './foreign-scripts/variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import { reservedName, sizeOf } from '../../protocol/rules/jobs/manifest.ts'
+import { realProgramsName } from '../scheduler/batch/view.ts'
 import type { LocalAccount } from '../scheduler/driver.ts'
 import { temporaryName } from '../scheduler/processes/sandbox.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
@@ -45,8 +46,8 @@ const prefaceName = 'start'
 const programMode = 0o700
 
 /** What a task's command is, in its `.gridnode`. */
-export function startName({ dialect }: JobDocument): string {
-  return dialect === undefined ? scriptName : prefaceName
+export function startName(document: JobDocument): string {
+  return hasPreface(document) ? prefaceName : scriptName
 }
 
 /** May be repeated after a crash. @throws what `Workspace.place` throws */
@@ -69,7 +70,10 @@ async function layOutSmall(
   const own = (name: string, text: string): SmallFile =>
     ({ path: join(reservedName, name), bytes: Buffer.from(text), mode: programMode })
   const files = [...inputs, own(scriptName, document.script)]
-  const directories = [...manifest.directories, ...(account ? [temporaryName] : [])]
+  const directories = [
+    ...manifest.directories, ...(account ? [temporaryName] : []),
+    ...(document.seen_at === undefined ? [] : [realProgramsName]),
+  ]
   const prefaceOf = prefaces(plan)
   const left: number[] = []
   for (let at = 0; at < tasks.length; at += smallAtOnce) {
@@ -116,6 +120,9 @@ async function layOutOne(
   if (preface !== undefined) {
     await writeProgram(join(directory, reservedName, prefaceName), preface)
   }
+  if (document.seen_at !== undefined) {
+    await mkdir(join(directory, realProgramsName), { recursive: true })
+  }
   if (!account) return
   await mkdir(join(directory, temporaryName), { recursive: true, mode: 0o700 })
   await workspace.give(directory, account)
@@ -125,7 +132,7 @@ async function layOutOne(
 function prefaces(
   { document, job, tranche, site }: LayOut,
 ): (task: number) => string | undefined {
-  if (document.dialect === undefined) return () => undefined
+  if (!hasPreface(document)) return () => undefined
   const tasks: Ranges = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
   return (task) => dialectPreface({ document, job, tasks, task, home: tranche.home, site })
 }

@@ -4,6 +4,8 @@
 // an mpiexec it uses that, so that MPI processes find each other. It refuses what it cannot honour,
 // with a line on standard error.
 
+import { execCommand } from './step.ts'
+
 export interface LauncherWords {
   readonly name: string
   /** What the host does not have. */
@@ -22,10 +24,19 @@ export interface LauncherWords {
   readonly read: string
 }
 
+/** The shell variables of the stand-ins. If the job exports one, its command gets the job's value. */
+const ownNames = 'task tasks line from to gn mpi nodes file signal code got value each depth ' +
+  'here hosts slots word number sets cores'
+
+/** Returns the program without its first line. */
 export function launcherProgram({ name, missing, numbers, read }: LauncherWords): string {
-  return `#!/bin/sh
-# Stands in for ${name} at a host without it: starts a command as often as the job has tasks, side
+  return `# Stands in for ${name} at a host without it: starts a command as often as the job has tasks, side
 # by side on this node; by mpiexec where there is one, so that processes of an MPI find each other.
+gn_restore=
+for gn_name in ${ownNames}; do
+  eval "[ -n \\"\\\${$gn_name+set}\\" ] && gn_was_$gn_name=\\$$gn_name" &&
+    gn_restore="$gn_restore $gn_name=\\$gn_was_$gn_name"
+done
 fail() {
   printf '${name}: error: %s\\n' "$1" >&2
   exit 1
@@ -56,7 +67,8 @@ one() {
   if [ -n "$GN_ERR" ]; then exec 2>>"$(named "$GN_ERR")" || exit 1
   elif [ -n "$GN_OUT" ]; then exec 2>&1; fi
   unset GN_TASKS GN_PROGRAMS GN_GPUS GN_SHARE GN_OUT GN_ERR
-  exec "$@"
+  eval "$gn_restore"
+  ${execCommand}
 }
 named() {
   printf %s "$1" | sed -e "s/%[0-9]*t/$task/g" -e "s/%[0-9]*[jA]/$SLURM_JOB_ID$LSB_JOBID/g" \\
@@ -87,6 +99,7 @@ if [ "$mpi" != none ] && command -v mpiexec >/dev/null 2>&1; then
     OMPI_MCA_hwloc_base_binding_policy=none PRTE_MCA_hwloc_default_binding_policy=none \\
     PRTE_MCA_rmaps_default_mapping_policy=:oversubscribe
   [ "$(id -u)" -gt 0 ] || export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
+  eval "$gn_restore"
   exec mpiexec -n "$GN_TASKS" "$0" "$@"
 fi
 tasks=

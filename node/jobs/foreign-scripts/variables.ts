@@ -4,6 +4,7 @@
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
 import { aprunProgram } from './aprun.ts'
+import { shellChoice, stepWords, wrapperWords } from './host-launchers.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { jsrunProgram } from './jsrun.ts'
 import { tasksPerNode } from './processes.ts'
@@ -21,10 +22,21 @@ export interface TaskFacts {
   readonly site: string
 }
 
-/** Undefined for a job without a dialect, which needs no preface. */
+/** A job without a dialect needs a preface only for the steps in its view. */
+export function hasPreface({ dialect, seen_at: seenAt }: JobDocument): boolean {
+  return dialect !== undefined || seenAt !== undefined
+}
+
+const runScript = 'exec ./.gridnode/script "$@"\n'
+
+/** Undefined for a job that needs no preface. */
 export function dialectPreface(facts: TaskFacts): string | undefined {
   const { dialect } = facts.document
-  if (dialect === undefined) return undefined
+  if (!hasPreface(facts.document)) return undefined
+  if (dialect === undefined) {
+    const launchers = launcherWords(dialect, [], new Set())
+    return ['#!/bin/sh', nodesWords, ...launchers, stepWords, runScript].join('\n')
+  }
   const given = new Set(facts.document.environment.map(({ name }) => name))
   const own = variablesOf(facts, dialect).filter(([name]) => !given.has(name))
   const kept = keptOfPbs(facts.document, dialect)
@@ -35,8 +47,9 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
     '#!/bin/sh', '# Sets the variables that the script knows, and runs it.',
     nodesWords, ...launcherWords(dialect, own.map(([name]) => name), given),
     forgetWords(dialect, given),
-    slotsWords(facts.document), ...lines, ...signalWords(dialect, facts.document),
-    'exec ./.gridnode/script "$@"', '',
+    slotsWords(facts.document), ...lines, stepWords,
+    ...(dialect === 'slurm' ? [] : [slurmNodesWords()]), ...setuidWords(facts.document),
+    ...signalWords(dialect, facts.document), runScript,
   ].join('\n')
 }
 
@@ -87,10 +100,11 @@ function quoted(text: string | number): string {
  * name a line.
  */
 const nodesWords = `gn_here=$(hostname 2>/dev/null || uname -n)
-gn_nodes= gn_tasks=
+gn_nodes= gn_tasks= gn_gpus=\${SLURM_JOB_GPUS:-\${CUDA_VISIBLE_DEVICES:-$ROCR_VISIBLE_DEVICES}}
 if [ -n "$SLURM_JOB_NODELIST" ]; then
   gn_tasks=$SLURM_TASKS_PER_NODE
-  gn_nodes=$(scontrol show hostnames "$SLURM_JOB_NODELIST" 2>/dev/null)
+  gn_nodes=$(PATH=\${GRIDNODE_HOST_PATH:-$PATH}
+    scontrol show hostnames "$SLURM_JOB_NODELIST" 2>/dev/null)
 elif [ -n "$PBS_NODEFILE" ] && [ -r "$PBS_NODEFILE" ]; then
   gn_nodes=$(awk '!seen[$1]++ { print $1 }' "$PBS_NODEFILE")
 elif [ -n "$PE_HOSTFILE" ] && [ -r "$PE_HOSTFILE" ]; then
@@ -110,21 +124,10 @@ const settings = [
   'SGE_CELL', 'SGE_CLUSTER_NAME', 'SGE_QMASTER_PORT', 'SGE_EXECD_PORT', 'SGE_ARCH',
 ]
 
-interface Launcher {
-  readonly name: string
-  /** The prefix of its scheduler's variables. */
-  readonly own: string
-  /** A variable that is set when the host's scheduler is this one. */
-  readonly job: string
-  readonly program: string
-}
-
-const aprun: Launcher = { name: 'aprun', own: 'PBS', job: 'PBS_JOBID', program: aprunProgram }
-const launchers: Readonly<Partial<Record<Dialect, Launcher>>> = {
-  slurm: { name: 'srun', own: 'SLURM', job: 'SLURM_JOB_ID', program: srunProgram },
-  lsf: { name: 'jsrun', own: 'LSB', job: 'LSB_JOBID', program: jsrunProgram },
-  pbs: aprun,
-  torque: aprun,
+/** The launcher that a script of each dialect expects, for hosts that lack it. */
+const standIns: Readonly<Partial<Record<Dialect, readonly [name: string, program: string]>>> = {
+  slurm: ['srun', srunProgram], lsf: ['jsrun', jsrunProgram], pbs: ['aprun', aprunProgram],
+  torque: ['aprun', aprunProgram],
 }
 
 /**
@@ -143,34 +146,49 @@ ${scontrolProgram}GN_PROGRAM_END
 fi`
 
 /**
- * Gives the real launcher back the variables that are removed next, and none of those that are for
- * the script alone.
+ * Puts the launchers on the PATH: wrappers of the host's own, and a stand-in if the dialect's is not
+ * among them. The real srun gets none of the variables that are for the script alone.
  */
 function launcherWords(
-  dialect: Dialect, told: readonly string[], given: ReadonlySet<string>,
+  dialect: Dialect | undefined, told: readonly string[], given: ReadonlySet<string>,
 ): string[] {
-  const launcher = launchers[dialect]
-  if (!launcher) return []
-  const { name, own, job, program } = launcher
-  const file = `.gridnode/bin/${name}`
-  const isSlurm = dialect === 'slurm'
-  const before = isSlurm ? told.filter((one) => one.startsWith('SLURM')) : []
-  const said = given.has('SLURM_NTASKS_PER_NODE') ? 'SLURM_NTASKS_PER_NODE' : ''
-  const after = isSlurm ? askedOtherwise.filter((one) => one !== said) : []
   const unset = (names: readonly string[]): string =>
-    names.length === 0 ? '' : `  echo 'unset ${names.join(' ')}'\n`
-  return [`gn_real=$(command -v ${name} 2>/dev/null)
-mkdir -p .gridnode/bin
-if [ -n "$${job}" ] && [ -n "$gn_real" ]; then {
-  printf '#!/bin/sh\\n'
-${unset(before)}  export -p | grep '^export ${own}_[A-Z0-9_]*=.*[^\\\\]$' | grep -v "='[^']*$" | \\
-    grep -v '="[^"]*$'
-${unset(after)}  printf 'echo $$ >>"%s/.gridnode/steps"\\nexec "%s" "$@"\\n' "$PWD" "$gn_real"
-} >${file}; else cat >${file} <<'GN_PROGRAM_END'
+    names.length === 0 ? '' : `unset ${names.join(' ')}`
+  const before = unset(told.filter((one) => one.startsWith('SLURM')))
+  const said = given.has('SLURM_NTASKS_PER_NODE') ? 'SLURM_NTASKS_PER_NODE' : ''
+  const after = dialect === 'slurm' ? unset(askedOtherwise.filter((one) => one !== said)) : ''
+  const [name, program] = (dialect && standIns[dialect]) ?? []
+  return [
+    'mkdir -p .gridnode/bin', shellChoice, wrapperWords({ before, after }),
+    ...(name === undefined ? [] : [`case $gn_wrapped in *' ${name} '*) ;; *)
+  { echo "#!$gn_shell"; cat; } >.gridnode/bin/${name} <<'GN_PROGRAM_END'
 ${program}GN_PROGRAM_END
-fi
-chmod 700 ${file}${isSlurm ? `\n${nodeNamesWords}` : ''}
-PATH=$PWD/.gridnode/bin:$PATH`]
+  chmod 700 .gridnode/bin/${name} ;;
+esac`]),
+    ...(dialect === 'slurm' ? [nodeNamesWords] : []),
+    'PATH=$PWD/.gridnode/bin:$PATH',
+  ]
+}
+
+/** [VAR-2] By these an MPI finds the nodes of a host with Slurm, and starts processes by srun. */
+function slurmNodesWords(): string {
+  return `if [ -n "$gn_slurm_job" ] && [ "$gn_count" -gt 1 ]; then
+  export SLURM_JOBID="$gn_slurm_job" SLURM_NNODES="$gn_count"
+  export SLURM_NODELIST=${joined(commaNames)} SLURM_TASKS_PER_NODE=${joined(runs)}
+fi`
+}
+
+/**
+ * [VAR-6] bubblewrap sets no_new_privs, and the kernel ignores setuid bits in a user namespace
+ * anyway. The programs themselves fail with messages that do not name the cause.
+ */
+function setuidWords({ script, seen_at: seenAt }: JobDocument): string[] {
+  if (seenAt === undefined) return []
+  const [, name] =
+    /^[^#\n]*?\b(singularity|apptainer|sudo|fusermount3?|newgrp)\s/m.exec(script) ?? []
+  return name === undefined ? [] : [`[ -z "$GRIDNODE_VIEW_OF" ] ||
+  echo 'gridnode: setuid programs have no privileges in this job; if ${name} needs them,' \\
+    'submit the script with "gridnode submit"' >&2`]
 }
 
 /** [VAR-2] Removes the variables of the host's own scheduler. */
@@ -233,6 +251,7 @@ function slurm({ document, job, tasks, task, home, site }: TaskFacts): Assigned[
   ]
   const gpus: Assigned[] = document.gpus === undefined ? [] : [
     ['SLURM_GPUS', String(document.gpus)],
+    ['SLURM_JOB_GPUS', `"\${gn_gpus:-$(seq -s , 0 ${(chunk?.gpus ?? document.gpus) - 1})}"`],
     ['SLURM_GPUS_ON_NODE', String(chunk?.gpus ?? document.gpus)],
   ]
   return [

@@ -141,8 +141,7 @@ claim || { released && claim; } || {
 hint
 grace=${graceSeconds}
 walltime=${resources.walltimeSeconds}
-limit="timeout${shared ? ' --foreground' : ''} -k $grace ${timed}"
-command -v timeout >/dev/null || limit=
+limit=$(command -v timeout) && limit="$limit${shared ? ' --foreground' : ''} -k $grace ${timed}"
 task_variables() {
 ${exports(submission)}
   export GRIDNODE_TASK_ID
@@ -153,8 +152,9 @@ run() {
   cd "$directory" || return
   read -r up idle </proc/uptime
   (
+  set -- $limit
   task_variables
-  exec $limit ${taskArguments(submission).map(quote).join(' ')}
+  exec "$@" ${taskArguments(submission).map(quote).join(' ')}
   ) </dev/null >>"$own/stdout" 2>>"$own/stderr" &
   child=$! asked=
   group=$child

@@ -14,43 +14,65 @@ import { nothingRestores, restoringArguments } from '../processes/signal-shield.
 
 /** The arguments before a task's command, which starts in the task's directory. */
 export function viewArguments(seenAt: string | undefined): readonly string[] {
-  return seenAt === undefined ? [] : ['sh', '-c', view, 'gridnode-view', seenAt]
+  return seenAt === undefined ? [] : ['sh', '-c', viewProgram, 'gridnode-view', seenAt]
 }
 
 const signals = ['HUP', 'INT', 'QUIT', 'USR1', 'USR2', 'ALRM', 'TERM', 'XCPU']
 
 /** Compute nodes may differ from each other, so each tries for itself. */
-const restoring = restoringArguments(signals).map((words) => words.map(quote).join(' '))
-  .map((words) => `if ${words} true 2>/dev/null; then set -- ${words} "$@"`).join('\nel')
+const restoring = restoringArguments(signals).map(([program, ...args]) => {
+  const words = `"$gn_tool" ${args.map(quote).join(' ')}`
+  return `if gn_tool=$(command -v ${program}) && ${words} true 2>/dev/null
+then set -- ${words} "$@"`
+}).join('\nel')
 
-const view = `seen=$1 here=$(pwd -P)
+/** In a task's directory. If it exists, the task writes a wrapper for srun to `.gridnode/bin`. */
+export const realProgramsName = '.gridnode/real'
+
+/**
+ * Mounts the wrapper over srun, so that it also runs when a script uses the absolute path or resets
+ * PATH. The real program is mounted in the task's directory, unless it depends on its location.
+ */
+const coveringSrun = `if [ -n "$SLURM_JOB_ID" ] && [ -d ${realProgramsName} ] &&
+  gn_tool=$(command -v srun) && gn_tool=$(readlink -f "$gn_tool") &&
+  [ "\${gn_tool##*/}" = srun ] && ! LC_ALL=C grep -qa -e '[$]ORIGIN' -e '^#!' "$gn_tool"; then
+  mkdir -p .gridnode/bin && true >>.gridnode/bin/srun && true >>${realProgramsName}/srun &&
+    set -- --ro-bind "$gn_tool" "$gn_seen/${realProgramsName}/srun" \\
+      --ro-bind "$gn_here/.gridnode/bin/srun" "$gn_tool" "$@"
+fi`
+
+/** Its variables have a prefix, so that they do not change those of the job. */
+export const viewProgram = `gn_seen=$1 gn_here=$(pwd -P)
 shift
+gn_path=$PATH PATH=\${GRIDNODE_HOST_PATH:-$PATH}
 ${restoring}
 else echo 'gridnode: the task cannot start: ${nothingRestores}' >&2; exit 125; fi
-set -- "$seen" -- "$@"
-base=$seen
-until [ -z "$base" ] || [ -x "$base/." ]; do base=\${base%/*}; done
-set -- --bind "$here" "$seen" --chdir "$@"
-top=$base
+set -- --chdir "$gn_seen" --setenv PATH "$gn_path" --setenv GRIDNODE_VIEW_OF "$gn_here" -- "$@"
+${coveringSrun}
+gn_base=$gn_seen
+until [ -z "$gn_base" ] || [ -x "$gn_base/." ]; do gn_base=\${gn_base%/*}; done
+set -- --bind "$gn_here" "$gn_seen" "$@"
+gn_top=$gn_base
 while :; do
-  if [ -z "$top" ] || { [ "$top" = "$base" ] && [ "$top" != "$seen" ]; }; then
-    for entry in "$top"/* "$top"/.[!.]*; do
-      case $seen/ in "$entry"/*) [ -x "$entry/." ] || continue ;; esac
-      if [ -h "$entry" ]; then set -- --symlink "$(readlink "$entry")" "$entry" "$@"
-      elif [ -e "$entry" ]; then set -- --dev-bind-try "$entry" "$entry" "$@"; fi
+  if [ -z "$gn_top" ] ||
+    { [ "$gn_top" = "$gn_base" ] && [ "$gn_top" != "$gn_seen" ]; }; then
+    for gn_entry in "$gn_top"/* "$gn_top"/.[!.]*; do
+      case $gn_seen/ in "$gn_entry"/*) [ -x "$gn_entry/." ] || continue ;; esac
+      if [ -h "$gn_entry" ]; then set -- --symlink "$(readlink "$gn_entry")" "$gn_entry" "$@"
+      elif [ -e "$gn_entry" ]; then set -- --dev-bind-try "$gn_entry" "$gn_entry" "$@"; fi
     done
-    [ -n "$top" ] || break
-    set -- --tmpfs "$top" "$@"
-  elif [ "$top" != "$seen" ] && [ ! -r "$top" ] &&
-    ! bwrap --dev-bind / / --bind "$below" "$below" true 2>/dev/null; then
-    for known in "$seen" "$here" "$HOME"; do
-      case $known in "$top"/*) ;; *) continue ;; esac
-      next=\${known#"$top"/} next=$top/\${next%%/*}
-      set -- --dev-bind-try "$next" "$next" "$@"
+    [ -n "$gn_top" ] || break
+    set -- --tmpfs "$gn_top" "$@"
+  elif [ "$gn_top" != "$gn_seen" ] && [ ! -r "$gn_top" ] &&
+    ! bwrap --dev-bind / / --bind "$gn_below" "$gn_below" true 2>/dev/null; then
+    for gn_known in "$gn_seen" "$gn_here" "$HOME"; do
+      case $gn_known in "$gn_top"/*) ;; *) continue ;; esac
+      gn_next=\${gn_known#"$gn_top"/} gn_next=$gn_top/\${gn_next%%/*}
+      set -- --dev-bind-try "$gn_next" "$gn_next" "$@"
     done
-    set -- --tmpfs "$top" "$@"
+    set -- --tmpfs "$gn_top" "$@"
   fi
-  below=$top top=\${top%/*}
+  gn_below=$gn_top gn_top=\${gn_top%/*}
 done
 trap '' ${signals.join(' ')}
-exec bwrap --die-with-parent "$@"`
+exec bwrap \${GRIDNODE_USERNS_FD:+--userns "$GRIDNODE_USERNS_FD"} --die-with-parent "$@"`

@@ -1,0 +1,83 @@
+// Tests that steps of srun and mpirun run in the job's directory at a foreign site with Slurm, on two
+// nodes and with the tools of RHEL 8.
+// takes 60 s
+// whole check only
+
+import { assert, suite } from '../harness.ts'
+import { openCampus } from './campus.ts'
+import type { Campus } from './campus.ts'
+
+const t = suite('steps at a foreign site')
+let campus: Campus
+t.before(async (ctx) => {
+  campus = await openCampus(ctx, { sites: { embedded: {}, slurm: { rhel8: true } } })
+})
+
+/** Runs a script at the Slurm site, and returns a reader of its files' sorted lines. */
+async function runJob(
+  name: string, files: Readonly<Record<string, string>>, compat: 'slurm' | 'posix' = 'slurm',
+): Promise<(file: string) => string[]> {
+  const ada = campus.site('embedded').user('ada')
+  for (const [path, text] of Object.entries(files)) ada.write(`${name}/${path}`, text)
+  const command = compat === 'slurm' ? 'sbatch -W -o log job.sh'
+    : 'qsub -W block=true -j oe -o log job.sh'
+  const { code, err } = await ada.attempt(command, { cwd: name, compat, host: campus.site('slurm') })
+  const read = (file: string): string[] => ada.read(`${name}/${file}`).trim().split('\n').toSorted()
+  assert.equal(code, 0, `${err}${ada.exists(`${name}/log`) ? read('log').join('\n') : ''}`)
+  return read
+}
+
+const asRank = 'echo "$(hostname) $PWD $(cat input)"'
+
+t('[VAR-5] srun: the directory, the files and the id of the job, however it is called', async () => {
+  const read = await runJob('srun', {
+    'input': 'data\n', 'sub/input': 'below\n', 'tool.sh': `#!/bin/sh\n${asRank}\n`,
+    'programs': '# ranks\n0 cat input\n1 cat sub/input\n',
+    'job.sh': `#!/bin/bash -e
+#SBATCH -t 2 -N 2 -n 2 --array=7
+srun tool.sh >plain
+srun -N 1 -n1 --exclusive -D sub --cpu-bind none ../tool.sh >chdir
+srun -lN1 -ln 1 --export=NONE -- /bin/cat "$PWD/input" >bare
+PATH=/usr/bin:/bin srun -o "$PWD/rank%t" cat input
+srun --multi-prog programs >multi
+greet() { echo "$SLURM_JOB_ID $SLURM_ARRAY_TASK_ID"; }; export -f greet
+[ "$(srun -N1 -n1 bash -c greet)" = "$SLURM_JOB_ID 7" ]
+srun -N1 -n1 srun --overlap -N1 -n1 cat input >nested
+srun -N1 -n1 sh -c 'exit 9' 2>/dev/null || echo $? >code
+`,
+  })
+  assert.equal(read('plain'), ['n1 /home/ada/srun data', 'n2 /home/ada/srun data'])
+  assert.match(read('chdir')[0]!, /^n[12] \/home\/ada\/srun\/sub below$/)
+  assert.equal(['bare', 'rank0', 'rank1', 'multi', 'nested', 'code', 'log'].map(read),
+    [['0: data'], ['data'], ['data'], ['below', 'data'], ['data'], ['9'], ['']])
+})
+
+t('[VAR-5] [VAR-6] mpirun on two nodes; ranks of a node share a user namespace', async () => {
+  const read = await runJob('mpi', {
+    'input': 'data\n',
+    'job.sh': `#!/bin/bash -e
+#SBATCH -t 2 -N 2 --ntasks-per-node=2
+mpirun sh -c '${asRank}' >ranks
+srun sh -c 'echo $(hostname) $(readlink /proc/self/ns/user); : >up$SLURM_PROCID
+  until [ $(ls up? | wc -l) = 4 ]; do sleep 0.1; done' | sort -u | wc -l >namespaces
+false && apptainer exec image.sif true || true
+`,
+  })
+  assert.equal(read('ranks'), ['n1', 'n1', 'n2', 'n2'].map((node) => `${node} /home/ada/mpi data`))
+  assert.equal(read('namespaces'), ['2'])
+  assert.match(read('log').join('\n'), /^gridnode: setuid programs .* if apptainer needs them/)
+})
+
+t("[VAR-5] a PBS script's mpirun and srun use the allocation", async () => {
+  const read = await runJob('pbs', {
+    'input': 'data\n',
+    'job.sh': `#!/bin/bash -e
+#PBS -l select=2:ncpus=1:mem=256mb -l walltime=00:02:00
+cd "$PBS_O_WORKDIR"
+mpirun sh -c '${asRank}' >mpirun
+srun sh -c '${asRank}' >srun
+`,
+  }, 'posix')
+  const both = ['n1 /home/ada/pbs data', 'n2 /home/ada/pbs data']
+  assert.equal([read('mpirun'), read('srun')], [both, both])
+})
