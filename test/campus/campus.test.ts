@@ -10,7 +10,7 @@ const t = suite('campus')
 let campus: Campus
 
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { slurm: {}, sge: { rhel8: true }, embedded: {} } })
+  campus = await openCampus(ctx)
 })
 
 t('sites share no files, accounts, processes or network', async () => {
@@ -41,6 +41,12 @@ t('Slurm has two nodes, each with its own name and /tmp', async () => {
   assert.equal(out, 'bob /tmp/on-n1\nbob /tmp/on-n2\n')
 })
 
+t('a plain batch job starts steps on both nodes', async () => {
+  const bob = campus.site('slurm').user('bob')
+  await bob.run("sbatch -W -N 2 -o steps.out --wrap 'srun hostname | sort'")
+  assert.equal(bob.read('steps.out'), 'n1\nn2\n')
+})
+
 t('Grid Engine runs the job of a user', async () => {
   const bob = campus.site('sge').user('bob')
   await bob.run('qsub -sync y -cwd -o plain.out -b y id -un')
@@ -48,7 +54,7 @@ t('Grid Engine runs the job of a user', async () => {
 })
 
 t('the tools of RHEL 8 reject newer options and accept the others', async () => {
-  const out = await campus.site('sge').user('ada').run(`
+  const out = await campus.site('slurm').user('ada').run(`
     /usr/bin/env --ignore-signal=TERM true; echo $?
     bwrap --dev-bind / / --perms 0755 --tmpfs /tmp true; echo $?
     env -u A bwrap --dev-bind / / -- echo --perms`)

@@ -59,7 +59,7 @@ export interface MachinePlan {
   readonly mounts: Readonly<Record<string, string>>
 }
 
-const commandSecondsMax = 530
+const commandSecondsMax = Number(process.env['GRIDNODE_TEST_CAMPUS_SECONDS'] ?? 530)
 const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'
 
 export async function bootMachine(ctx: Context, plan: MachinePlan): Promise<Machine> {

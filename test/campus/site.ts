@@ -83,7 +83,7 @@ const cluster = { 'scheduler.bubblewrap': 'true', 'staging.jobs': `"${jobsDirect
 const layouts: Readonly<Record<SiteId, Layout>> = {
   slurm: {
     scheduler: 'slurm', firstUid: 2_000, homes: '/home', scratch: '/scratch',
-    software: '/apps', modules: 'lmod', rhel8: false, set: cluster,
+    software: '/apps', modules: 'lmod', rhel8: true, set: cluster,
   },
   sge: {
     scheduler: 'grid-engine', firstUid: 3_000, homes: '/users', scratch: '/lustre/scratch',

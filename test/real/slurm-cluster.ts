@@ -211,7 +211,10 @@ function configurationText(
     `ClusterName=${options.clusterName ?? 'gn'}`,
     `SlurmctldHost=${host}(127.0.0.1)`,
     `SlurmctldPort=${controllerPort}`,
-    'CommunicationParameters=NoInAddrAny,NoCtldInAddrAny',
+    // With NoInAddrAny srun listens on its node's address, but is called back at 127.0.0.1. Nodes
+    // with their own address are in a private network namespace.
+    ...(nodes.some((node) => node.host) ? []
+      : ['CommunicationParameters=NoInAddrAny,NoCtldInAddrAny']),
     `SlurmUser=${userInfo().username}`,
     `SlurmdUser=${userInfo().username}`,
     'AuthType=auth/munge',
