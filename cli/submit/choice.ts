@@ -10,12 +10,15 @@ import type { Microcredits } from '../../protocol/base/units.ts'
 import { formatCredits } from '../../protocol/base/units.ts'
 import type { JobChange } from '../../protocol/rules/jobs/request.ts'
 import { quoteKey } from '../../protocol/rules/market/quote-key.ts'
+import { beginText } from '../../protocol/scripts/explain-rows.ts'
+import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { OptionTable } from '../console/arguments.ts'
 import type { Context } from '../console/command.ts'
 import { CommandFailure, failure, usageFailure } from '../console/failure.ts'
 import type { Keyboard } from '../console/terminal.ts'
 import type { QuotedJob } from './quote-text.ts'
 import { noPlan, plansText, sizeText } from './quote-text.ts'
+import { typedTimes } from './wishes.ts'
 
 export const choiceOptions: OptionTable = {
   choose: { kind: 'flag', help: 'show what it would cost and when it would be done, and ask' },
@@ -24,7 +27,7 @@ export const choiceOptions: OptionTable = {
 
 export interface Choice {
   readonly plan: PlanRow
-  /** From the first round on. */
+  /** From the submission on. */
   readonly doneInMs: number
   /** To be signed with the job. */
   readonly change: JobChange
@@ -32,6 +35,12 @@ export interface Choice {
 
 const settleMs = 200
 const settleTries = 600
+
+/** The times of a job as they were typed, so that a plan is taken only for the same begin. */
+export function quotedTimes(options: JobOptions): string {
+  const times = typedTimes(options)
+  return options.begin ? `${times}; from ${beginText(options.begin)}` : times
+}
 
 export function askQuote(
   context: Context, { document, wishes, times }: QuotedJob,
@@ -49,31 +58,30 @@ export async function choiceOf(context: Context, job: QuotedJob): Promise<Choice
   if (args.flag('choose') && number !== undefined) {
     throw usageFailure('--choose asks which plan, --take says it: give one of them')
   }
-  const { plan, madeEpochMs } = number === undefined ? await planAsked(context, job)
-    : await planNamed(context, job, number)
+  const { plan, madeEpochMs, beginsEpochMs = madeEpochMs } = number === undefined
+    ? await planAsked(context, job) : await planNamed(context, job, number)
   const sites = plan.sites.map(({ site }) => site as SiteName)
   const budget = BigInt(plan.atMost) as Microcredits
   const doneInMs = plan.doneEpochMs - madeEpochMs
   // A site may have a slot less for a moment.
-  const whole = Math.ceil(doneInMs / 1_000 * 1.05) + 60
+  const whole = Math.ceil((plan.doneEpochMs - beginsEpochMs) / 1_000 * 1.05) + 60
   return { plan, doneInMs, change: { sites, budget, whole } }
 }
 
-interface Meant {
+interface Meant extends Pick<QuoteAnswer, 'madeEpochMs' | 'beginsEpochMs'> {
   readonly plan: PlanRow
-  readonly madeEpochMs: number
 }
 
 async function planNamed(context: Context, job: QuotedJob, number: string): Promise<Meant> {
   const path = `/v1/quotes/${quoteKey(job.document, job.wishes, job.times)}` as const
   const kept = context.client().get<QuoteAnswer>(path)
-  const { plans, madeEpochMs } = await kept.catch((error: unknown) => {
+  const answer = await kept.catch((error: unknown) => {
     if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error
     throw failure('no_quote', `${error.message}: ${sameCommand(context, 'quote')}`)
   })
-  const plan = planOf(plans, number)
-  if (plan) return { plan, madeEpochMs }
-  throw usageFailure(`--take: expected ${rangeText(plans)}, got '${number}'`)
+  const plan = planOf(answer.plans, number)
+  if (plan) return { ...answer, plan }
+  throw usageFailure(`--take: expected ${rangeText(answer.plans)}, got '${number}'`)
 }
 
 function rangeText(plans: readonly PlanRow[]): string {
@@ -100,7 +108,7 @@ async function planAsked(context: Context, job: QuotedJob): Promise<Meant> {
   await err.write(question)
   for await (const line of linesOf(keyboard)) {
     const plan = line.trim() === '' ? best : planOf(answer.plans, line.trim())
-    if (plan) return { plan, madeEpochMs: answer.madeEpochMs }
+    if (plan) return { ...answer, plan }
     await err.write(`expected ${rangeText(answer.plans)}; Ctrl-C submits nothing\n${question}`)
   }
   throw failure('not_chosen', 'nothing was chosen, nothing is submitted')

@@ -73,10 +73,15 @@ function notesText(
   if (all && answer.all > answer.plans.length) {
     lines.push(`${answer.all - answer.plans.length} more are not kept`)
   }
-  const { queue } = answer
+  const { queue, beginsEpochMs } = answer
+  if (beginsEpochMs !== undefined) {
+    lines.push(`prices are those listed for ${clockText(beginsEpochMs, answer.madeEpochMs)}, at ` +
+      'full load; the times assume that the sites are no busier then than now')
+  }
   if (queue) {
     const opens = clockText(queue.opensEpochMs, answer.madeEpochMs)
-    lines.push(`queue ${queue.name} opens at ${opens}; prices are those of now`)
+    lines.push(`queue ${queue.name} opens at ${opens}; prices are those of ` +
+      (beginsEpochMs === undefined ? 'now' : 'the begin'))
   }
   lines.push(...leftOutLines(answer, all))
   return lines.map((line) => `${wrap(printable(line), width).join('\n  ')}\n`).join('')
@@ -129,7 +134,9 @@ export function noPlan({ document, wishes }: QuotedJob, answer: QuoteAnswer): Er
   const bids = sites.filter(isBidder)
   if (bids.length === 0) {
     const lines = leftOutLines(answer, true).map((line) => `  ${line}`)
-    return failure('no_bids', `no site can run it now: ${reasonsText(answer)}\n${lines.join('\n')}`)
+    const none = answer.beginsEpochMs === undefined ? 'no site can run it now'
+      : `no plan from ${clockText(answer.beginsEpochMs, madeEpochMs)} on, by the present bids`
+    return failure('no_bids', `${none}: ${reasonsText(answer)}\n${lines.join('\n')}`)
   }
   const cheapest = bids.reduce((least, { taskPrice = '0' }) =>
     BigInt(taskPrice) < least ? BigInt(taskPrice) : least, BigInt(bids[0]!.taskPrice ?? '0'))

@@ -5,15 +5,17 @@ import { toHex } from '../../protocol/base/crypto.ts'
 import type { Context } from '../console/command.ts'
 import { usageFailure } from '../console/failure.ts'
 import { openUser } from '../console/user-key.ts'
+import { quotedTimes } from './choice.ts'
 import { sizeOfInputs } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
 import {
   checkExpressions, directorySeen, readWork, refusedText, ScriptRefused, wholeOptions,
 } from './job-script.ts'
+import { beginEpochMs } from './job-when.ts'
 import { preflight, printNotes } from './preflight.ts'
 import type { QuotedJob } from './quote-text.ts'
 import { carriedScript } from './script-text.ts'
-import { typedTimes, wishesOf } from './wishes.ts'
+import { wishesOf } from './wishes.ts'
 
 /** @throws what `submit` would refuse, too */
 export async function quotedJob(context: Context): Promise<QuotedJob> {
@@ -38,11 +40,16 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
     nonce: '00'.repeat(16),
     env: terminal.env,
     dialect: work.directives.dialect,
+    beginEpochMs: beginEpochMs(merged.begin, terminal.nowEpochMs()),
     seenAt: directorySeen(merged.workDirectory, terminal.cwd),
   })
   const wishes = wishesOf(merged, terminal.nowEpochMs()) ?? {}
   const { document, notes } = await preflight(context, draft, merged)
+  if (merged.dependencies || merged.hold === true) {
+    await terminal.err.write('note: the job waits for other jobs or a release, so its start is ' +
+      'unknown; times and prices are as if it did not wait\n')
+  }
   // The plans show the cost.
   await printNotes(context, notes.filter(({ code }) => code !== 'budget_raised'))
-  return { document, wishes, times: typedTimes(merged) }
+  return { document, wishes, times: quotedTimes(merged) }
 }

@@ -77,7 +77,7 @@ export function openQuotes(
 
 function answerOf(quoted: Quoted, key: Hash): QuoteAnswer {
   const now = clock.now()
-  const { later } = quoted
+  const { later, beginsEpochMs } = quoted
   const sites = Object.entries(quoted.entries).map(([site, entry]) => {
     const tasksMax = quoted.takes[site]
     return { ...whyRow(site, entry), ...(tasksMax !== undefined && { tasksMax }) }
@@ -89,11 +89,13 @@ function answerOf(quoted: Quoted, key: Hash): QuoteAnswer {
     madeEpochMs: now,
     tasks: quoted.tasks,
     budget: String(quoted.budget),
-    plans: quoted.plans.map((plan, at) => planRow(plan, { at, now, isBest: at === quoted.best })),
+    plans: quoted.plans.map((plan, at) =>
+      planRow(plan, { at, now: beginsEpochMs ?? now, isBest: at === quoted.best })),
     shown: quoted.shown,
     all: quoted.all,
     sites: sites.sort((a, b) => compareBytes(a.site, b.site)),
     ...(unnamed.length > 0 && { unnamed }),
+    ...(beginsEpochMs !== undefined && { beginsEpochMs }),
     ...(quoted.queue && { queue: quoted.queue }),
     ...(later && {
       later: { site: later.site, epochMs: later.epochMs, about: String(later.cost) },

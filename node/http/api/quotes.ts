@@ -44,12 +44,15 @@ export interface QuoteAnswer {
   readonly later?: {
     readonly site: string; readonly epochMs: number; readonly about: string
   }
+  /** The job's begin time, if that is later. Prices are then from the price lists, at full load. */
+  readonly beginsEpochMs?: number
   /** The job's queue is closed until then. */
   readonly queue?: { readonly name: string; readonly opensEpochMs: number }
 }
 
 export interface PreflightNote {
-  readonly code: 'budget_raised' | 'budget_limited' | 'unknown_project' | 'no_mail'
+  readonly code:
+    | 'budget_raised' | 'budget_limited' | 'unknown_project' | 'no_mail' | 'no_notifications'
   readonly text: string
 }
 

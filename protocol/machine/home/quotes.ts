@@ -9,7 +9,7 @@ import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { parseRanges, rangesSize } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
-import { microcredits } from '../../base/units.ts'
+import { microcredits, microcreditsMax } from '../../base/units.ts'
 import { opensAt, queueOf } from '../../rules/jobs/queue.ts'
 import { allot, rankBids } from '../../rules/market/award.ts'
 import { timesOf } from '../../rules/market/in-time.ts'
@@ -30,6 +30,8 @@ import { queueRefusal } from './queues.ts'
 import { grantFor } from './records.ts'
 import { withinAllowance } from './allowances.ts'
 import { cheaperLater } from './prices/cheaper-later.ts'
+import { capAtBegin, entryAtBegin } from './prices/price-at-begin.ts'
+import type { BidEntry } from './prices/bid-entry.ts'
 import { ownTaskCap } from './prices/own-price.ts'
 import { callFor, shortlist } from './shortlist.ts'
 import type { Sought } from './sought.ts'
@@ -51,7 +53,9 @@ export function onQuoteRequested(turn: Turn, event: EventOf<'quoteRequested'>): 
   const id = sha256Hex('gridnode/v1/quote\n', `${now} ${request}`).slice(0, 16)
   const sought: Sought = {
     document, tasks, inputsBytes: document.inputs_bytes, lot: id,
-    budgetLeft: withinAllowance(turn, document, document.budget),
+    // The present price says nothing about a later begin. The plans apply the budget.
+    budgetLeft: (document.begin_ms ?? 0) > now ? microcredits(microcreditsMax)
+      : withinAllowance(turn, document, document.budget),
     taken: [], avoid: [],
   }
   const { asked, entries, unnamed } = shortlist(turn, sought)
@@ -138,18 +142,37 @@ export function closeQuote(turn: Turn, id: string): void {
   setTimer(turn, `quote/${id}`, undefined)
   view.remove('quotes', id)
   const { document } = quote
-  const terms = { document, times: document.late === 'finish' ? undefined : timesOf(document) }
   const entries: Record<string, AuctionEntry> = {}
   for (const [site, entry] of Object.entries(quote.entries)) {
     entries[site] = entry.kind === 'asked' ? { kind: 'silent' }
-      : entry.kind === 'bid' ? { ...entry, ...withinTerms(turn, terms, entry), bid: entry.bid }
+      : entry.kind === 'bid' ? quotedBid(turn, document, entry)
       : entry
     if (entry.kind === 'bid') send(turn, site as SiteName, { kind: 'auction_closed', auction: id })
   }
   answer(turn, quote.request, { kind: 'quoted', ...quotedOf(turn, { ...quote, entries }) })
 }
 
-function quotedOf(turn: Turn, { document, tasks, entries, unnamed }: Quote): Quoted {
+/** The turn at the job's begin time; undefined if the job may begin now. */
+function turnAtBegin(turn: Turn, { begin_ms: begin = 0 }: WishedJob): Turn | undefined {
+  return begin > turn.now ? { ...turn, now: begin } : undefined
+}
+
+/** The bid at the job's begin time, with the reason if the job's options rule it out. */
+function quotedBid(turn: Turn, document: WishedJob, entry: BidEntry): BidEntry {
+  const times = document.late === 'finish' ? undefined : timesOf(document)
+  const atBegin = turnAtBegin(turn, document)
+  if (!atBegin) {
+    return { ...entry, ...withinTerms(turn, { document, times }, entry), bid: entry.bid }
+  }
+  const later = entryAtBegin(atBegin, document, entry, Math.floor((atBegin.now - turn.now) / 1_000))
+  // `entryAtBegin` has compared the prices.
+  const { at_most: _, ...timed } = document
+  return { ...later, ...withinTerms(atBegin, { document: timed, times }, later), bid: later.bid }
+}
+
+function quotedOf(present: Turn, { document, tasks, entries, unnamed }: Quote): Quoted {
+  const atBegin = turnAtBegin(present, document)
+  const turn = atBegin ?? present
   const able = planBids(turn, document, entries)
   const budget = withinAllowance(turn, document, document.budget)
   const wish = planWish(turn, document, { tasks, budget })
@@ -158,7 +181,7 @@ function quotedOf(turn: Turn, { document, tasks, entries, unnamed }: Quote): Quo
   const ranked = rankBids(policy, able.map((bid) => ({ ...bid, note: '' })))
   const awarded = allot(ranked, Math.min(tasks, atOnce || tasks), wish.budget)
   const { plans, shown, best } = plansToShow(all, planOfAward(policy, all, awarded))
-  const usual = usualCaps(turn, document, able)
+  const usual = usualCaps(present, document, able)
   const kept = plans.slice(0, plansMax).map((plan) => {
     const cost = usual && costBy(plan, usual)
     return cost === undefined ? plan : { ...plan, usual: cost }
@@ -167,10 +190,12 @@ function quotedOf(turn: Turn, { document, tasks, entries, unnamed }: Quote): Quo
   const queue = closedQueue(turn, document)
   const sites = Object.entries(entries).filter(([, { kind }]) => kind !== 'unfit')
     .map(([site]) => site as SiteName)
-  const later = all[0] && cheaperLater(turn, document, { tasks, cost: all[0].cost, sites })
+  const later = !atBegin && all[0]
+    && cheaperLater(turn, document, { tasks, cost: all[0].cost, sites })
   return {
     tasks, budget: wish.budget, plans: kept, shown, all: all.length, best, takes, entries,
     ...(unnamed && { unnamed }), ...(queue && { queue }), ...(later && { later }),
+    ...(atBegin && { beginsEpochMs: atBegin.now }),
   }
 }
 
@@ -187,11 +212,13 @@ function usualCaps(
 ): ReadonlyMap<SiteName, bigint> | undefined {
   const seconds = usualSeconds(turn, document)
   if (seconds === undefined) return undefined
+  const atBegin = turnAtBegin(turn, document)
   return new Map(bids.map(({ bid, taskCap }) => {
     const ran = Math.ceil((seconds * 1_000) / bid.speed_permille)
     const tariff = turn.view.get('ledgerTariffs', bid.tariff)!
     const walltime = Math.min(ran, document.walltime_seconds)
     const usual = { ...document, walltime_seconds: walltime }
+    if (atBegin) return [bid.host, capAtBegin(atBegin, usual, bid.host) ?? taskCap]
     return [bid.host, taskCap === 0n ? 0n
       : bid.host === turn.self.site ? ownTaskCap(turn, usual)
       : taskCapOf(usual, tariff, bid.factor_permille)]

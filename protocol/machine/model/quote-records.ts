@@ -39,6 +39,8 @@ export interface Quoted extends Pick<Auction, 'entries' | 'unnamed'> {
   readonly later?: {
     readonly site: SiteName; readonly epochMs: number; readonly cost: Microcredits
   }
+  /** The job's begin time, if that is later: the times of the plans count from it. */
+  readonly beginsEpochMs?: number
   /** The job's queue, if it is closed now. */
   readonly queue?: { readonly name: string; readonly opensEpochMs: number }
 }

@@ -118,6 +118,27 @@ t('what nobody can run is answered at once, with every reason', () => {
   assert.equal(entry.kind === 'unfit' ? entry.reason : entry.kind, 'cores')
 })
 
+t('[QUOTE-7] a later begin is priced by the list for that hour, and counts for a deadline', () => {
+  const free = microcredits(0n)
+  const rows = [{
+    name: 'peak', hours: ['mon-sun 20:00-23:00'], task: free, gib_hour: free, gpu_hour: free,
+    core_hour: microcredits(3_000_000n), factor_permille_max: 1_500,
+  }]
+  const [world, home] = federation(2, [{}, { ...selling(1), prices: { offset_minutes: 0, rows } }])
+  // The world starts at 15:06 UTC.
+  const begin = world.nowMs + 6 * 3_600_000
+  const of = (change: Partial<WishedJob>): Quoted =>
+    quote(world, home!, work({ tasks: '1', ...change }))
+  const [now, later] = [of({}), of({ begin_ms: begin })]
+  assert.equal([now.beginsEpochMs, now.plans[0]?.cost], [undefined, 1_000_000n])
+  assert.equal([later.beginsEpochMs, later.plans[0]?.cost], [begin, 4_500_000n])
+  assert.equal(of({ begin_ms: begin, deadline_ms: begin - 60_000 }).plans, [])
+  assert.equal(of({ begin_ms: begin, deadline_ms: begin + 1_800_000 }).plans, [])
+  assert.equal(of({ begin_ms: begin, deadline_ms: begin + 7_200_000 }).plans.length, 1)
+  const ceiling = { at_most: { core_hour: microcredits(2_000_000n) } }
+  assert.equal([of(ceiling).plans.length, of({ ...ceiling, begin_ms: begin }).plans.length], [1, 0])
+})
+
 t('an estimate comes at once from the offers, and no site is asked', () => {
   const [world, home, cheap, dear] = federation(3, [{}, selling(1), selling(2, 2_000)])
   const estimate = (change: Partial<WishedJob>): Estimated => {
