@@ -15,7 +15,7 @@ import type { Command, Context } from '../console/command.ts'
 import { wrap } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
 import type { Choice } from '../submit/choice.ts'
-import { choiceOf, choiceOptions, settleChoice } from '../submit/choice.ts'
+import { choiceOf, choiceOptions, quotedTimes, settleChoice } from '../submit/choice.ts'
 import type { PlacedInput } from '../submit/inputs.ts'
 import { demandProgram, takeSnapshot } from '../submit/inputs.ts'
 import { jobDocument } from '../submit/job-request.ts'
@@ -28,7 +28,7 @@ import {
   wholeOptions,
 } from '../submit/job-script.ts'
 import { beginEpochMs, resolveDependencies } from '../submit/job-when.ts'
-import { postJob, typedTimes, wishesOf } from '../submit/wishes.ts'
+import { postJob, wishesOf } from '../submit/wishes.ts'
 import { clockText, jsonText, plural } from '../console/output.ts'
 import { liveLine } from '../console/progress.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
@@ -84,9 +84,10 @@ export const jobOptionTable: OptionTable = {
   },
   notify: {
     kind: 'value', value: 'LIST',
-    help: 'tell me of: start, end, fail (the first failed task), stuck, budget (90 % spent), all',
+    help: 'tell me of: start, end, fail (the first failed task), stuck, budget (90 % spent), all' +
+      '; also walltime-50, -80, -90 and -100 (percent used)',
   },
-  'notify-to': { kind: 'value', value: 'ADDRESS', help: 'by mail to this address' },
+  'notify-to': { kind: 'value', value: 'ADDRESS', help: 'by mail to these addresses: A,B' },
   gpus: { kind: 'value', value: 'N', help: 'graphics processors of each task' },
   queue: { kind: 'value', value: 'NAME', help: 'a queue of this site' },
   project: { kind: 'value', value: 'NAME', help: 'the project it is for' },
@@ -183,16 +184,19 @@ async function runSubmit(context: Context): Promise<number> {
   const publicKeyHex = toHex(user.signer.key.publicKey)
   const draft = describe({ name: user.name, publicKeyHex }, freshNonce())
   const { document, notes } = await preflight(context, draft, merged)
-  const asked = { document, wishes: wishes ?? {}, times: typedTimes(merged) }
+  const asked = { document, wishes: wishes ?? {}, times: quotedTimes(merged) }
   const choice = await choiceOf(context, asked)
   const sentBytes = await uploadSnapshot(snapshot, context.client(), line)
   const { note, sid } = signJob(document, user.signer)
   const signed = choice ? { ...wishes, ...choice.change } : wishes
   const isSilent = json || args.flag('quiet')
   const answer = await postJob(context, { note, sid, user, wishes: signed, isSilent })
-  // The summary shows the budget, and a chosen plan replaces it.
-  await printNotes(context, notes.filter(({ code }) =>
-    code === 'budget_raised' ? isSilent && !choice : code !== 'budget_limited' || !choice))
+  // The summary shows the budget, a chosen plan replaces it, and postJob has its own note.
+  const redundant = [
+    ...isSilent ? [] : ['budget_raised', 'no_notifications'],
+    ...choice ? ['budget_raised', 'budget_limited'] : [],
+  ]
+  await printNotes(context, notes.filter(({ code }) => !redundant.includes(code)))
   if (choice) await settleChoice(context, answer.job, { ...asked, choice })
   const waits = args.flag('wait') || args.value('fetch') !== undefined
   if (json) await terminal.out.write(waits ? '' : jsonText(answer))

@@ -4,6 +4,8 @@
 import { printable } from '../../protocol/base/printable.ts'
 import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
 import type { JobNotice } from '../../protocol/machine/model/notice-records.ts'
+import type { TaskReason } from '../../protocol/rules/jobs/task-reason.ts'
+import { walltimePercentOf } from '../../protocol/rules/jobs/wishes.ts'
 import type { Finding } from '../http/api/health.ts'
 
 /** Something that health has found, or that is over. */
@@ -38,7 +40,7 @@ export function jsonLine(site: string, told: Told): string {
     return `${JSON.stringify({ ...first, state, check, severity, text, todo })}\n`
   }
   const { job, name, user, to, state, total, done, failed, cancelled, spent, budget } = told
-  const { allowance, lines = '' } = told
+  const { allowance, failure, lines = '' } = told
   return `${JSON.stringify({
     ...first, job, name, user, ...(to !== '' && { to }), state,
     tasks: { total, done, failed, cancelled }, spent: String(spent), budget: String(budget),
@@ -48,6 +50,7 @@ export function jsonLine(site: string, told: Told): string {
       },
     }),
     text: sentence(told),
+    ...(failure && { failure }),
     ...(lines !== '' && { lines }),
   })}\n`
 }
@@ -71,16 +74,33 @@ export function mailText(
   return `${head.join('\n')}\n\n${all.map(bodyOf).join('\n')}`
 }
 
-const subjects = {
-  fail: 'a task has failed', budget: 'its budget is nearly spent', start: 'it has started',
-  stuck: 'it finds no place',
-} as const
-const sentences = {
-  fail: 'The first of its tasks has failed.',
-  budget: 'Nine tenths of its budget are spent.',
-  start: 'The first of its tasks runs.',
-  stuck: 'None of its tasks has found a place for an hour.',
-} as const
+/** The event, for the subject and for the first sentence. */
+function eventOf({ kind, state, failed }: JobNotice): readonly [subject: string, sentence: string] {
+  switch (kind) {
+    case 'end': return [state, `It has ended: ${state}.`]
+    case 'fail': return failed > 0 ? ['a task has failed', 'The first of its tasks has failed.']
+      : [`it has failed (${state})`, `It has ended without completing: ${state}.`]
+    case 'budget': return ['its budget is nearly spent', 'Nine tenths of its budget are spent.']
+    case 'start': return ['it has started', 'The first of its tasks runs.']
+    case 'stuck': return ['it finds no place', 'None of its tasks has found a place for an hour.']
+    default: {
+      const percent = walltimePercentOf(kind)
+      const limit = percent === 100 ? 'its time limit' : `${percent}% of its time limit`
+      return [`a task reached ${limit}`, `A task has reached ${limit}.`]
+    }
+  }
+}
+
+const remedies: Readonly<Partial<Record<TaskReason, string>>> = {
+  memory: ' Request more memory.', walltime: ' Request a longer walltime.',
+}
+
+/** The job's note describes its placement, which explains neither a failed task nor a timeout. */
+function causeOf({ kind, failure, detail }: JobNotice): string {
+  if (!failure) return kind.startsWith('walltime-') ? '' : `${printable(detail)}\n`
+  const remedy = (failure.reason && remedies[failure.reason]) ?? ''
+  return `Task ${failure.task} failed: ${printable(failure.detail)}.${remedy}\n`
+}
 
 function subjectOf(told: Told): string {
   if (told.kind === 'health') {
@@ -89,12 +109,12 @@ function subjectOf(told: Told): string {
   }
   const { name, job, done, total, allowance } = told
   if (allowance) return `the allowance of ${printable(allowance.name)} is nearly spent`
-  const what = told.kind === 'end' ? told.state : subjects[told.kind]
+  const what = eventOf(told)[0]
   return `${printable(name)} ${job.slice(0, 4)}: ${what}, ${done} of ${total} tasks done`
 }
 
 function sentence(told: JobNotice): string {
-  const { done, total, failed, cancelled, spent, budget, state } = told
+  const { done, total, failed, cancelled, spent, budget } = told
   const tasks = `${done} of ${total} tasks are done, ${failed} failed, ${cancelled} cancelled`
   const money = `${formatCredits(spent)} of ${formatCredits(budget)} spent`
   if (told.allowance) {
@@ -102,8 +122,7 @@ function sentence(told: JobNotice): string {
     return `${formatCredits(used)} of the ${formatCredits(gets)} that ${printable(name)} pays ` +
       `with until the end of ${until} are spent. Of this job ${tasks}; ${money}.`
   }
-  const first = told.kind === 'end' ? `It has ended: ${state}.` : sentences[told.kind]
-  return `${first} ${tasks}; ${money}.`
+  return `${eventOf(told)[1]} ${tasks}; ${money}.`
 }
 
 function bodyOf(told: Told): string {
@@ -113,11 +132,11 @@ function bodyOf(told: Told): string {
       : `, after ${formatDuration(Math.max(0, Math.floor((told.epochMs - sinceEpochMs) / 1_000)))}`
     return told.isOver ? `It is over${lasted}: ${text}\n` : `${text}\n  ${todo}\n`
   }
-  const { job, name, detail, lines = '' } = told
+  const { job, name, lines = '' } = told
   const written = lines === '' ? ''
     : `\nIts last lines:\n${lines.split('\n').map((line) => `  ${printable(line)}\n`).join('')}\n`
-  const more = told.kind === 'stuck' ? 'why' : 'logs'
-  return `Job ${job}, ${printable(name)}\n${sentence(told)}\n${printable(detail)}\n${written}` +
+  const more = told.kind === 'stuck' || told.state === 'expired' ? 'why' : 'logs'
+  return `Job ${job}, ${printable(name)}\n${sentence(told)}\n${causeOf(told)}${written}` +
     `  gridnode status ${job}\n  gridnode ${more} ${job}\n`
 }
 

@@ -18,6 +18,7 @@ import type { Report } from '../system/report.ts'
 import { openHealthWatch } from './monitoring/health-watch.ts'
 import type { Messages } from './tell.ts'
 import { withLines } from './last-lines.ts'
+import { recipientsOf } from './mail-recipients.ts'
 import { openTeller } from './tell.ts'
 
 export interface NoticesParts {
@@ -85,7 +86,14 @@ export function openNotices(parts: NoticesParts): Notices {
   let retry: Timer | undefined
   let [isKeeping, isKeepingAgain] = [false, false]
 
-  const over = ({ key, notice: { epochMs } }: Waiting, taken: boolean): void => {
+  const over = ({ key, notice }: Waiting, taken: boolean): void => {
+    const { epochMs } = notice
+    const { rejected } = recipients(notice)
+    if (rejected.length > 0 && parts.config().mail !== '') {
+      report.warn('no mail is sent to addresses outside notify.mail_domains', {
+        about: key, to: rejected.join(', '),
+      })
+    }
     tries.delete(key)
     loop.push({ kind: 'noticeGiven', key, epochMs, taken })
   }
@@ -106,7 +114,8 @@ export function openNotices(parts: NoticesParts): Notices {
     told.set(user, [...told.get(user) ?? [], clock.now()])
     try {
       const messages = await withLines(all.map(({ notice }) => notice), parts.lastLines)
-      await teller.tell(all[0]!.key, to === '' ? [] : [to], messages as unknown as Messages)
+      const addresses = to === '' ? [] : to.split(',')
+      await teller.tell(all[0]!.key, addresses, messages as unknown as Messages)
       for (const one of all) over(one, true)
     } catch (error) {
       for (const one of all) {
@@ -118,13 +127,13 @@ export function openNotices(parts: NoticesParts): Notices {
     look()
   }
 
-  /** '' when no mail may go to them. */
-  const addressOf = ({ user, to }: JobNotice): string => {
-    const { mail, mailDomains: [first = '', ...more] } = parts.config()
-    if (mail === '' || first === '') return ''
-    if (to === '') return `${user}@${first}`
-    return [first, ...more].includes(to.slice(to.indexOf('@') + 1).toLowerCase()) ? to : ''
+  const recipients = (notice: JobNotice) => {
+    const { mail, mailDomains } = parts.config()
+    return recipientsOf(notice, mail === '' ? [] : mailDomains)
   }
+
+  /** Comma-separated; '' when no mail may go to them. */
+  const addressOf = (notice: JobNotice): string => recipients(notice).accepted.join(',')
 
   /** Returns after how long there is more to be done for this owner. */
   const tellOwner = (user: string, waiting: readonly Waiting[]): number => {

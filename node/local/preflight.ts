@@ -16,6 +16,7 @@ import type { PreflightNote, PreflightResponse } from '../http/api/quotes.ts'
 import { viewOf } from '../loop/tables.ts'
 import { clock } from '../system/clock.ts'
 import type { LocalNode } from './local-node.ts'
+import { mailRuleText, recipientsOf } from './mail-recipients.ts'
 
 type Site = Pick<LocalNode, 'self' | 'tables' | 'mailDomains'>
 
@@ -35,6 +36,7 @@ export function preflight(site: Site, request: PreflightRequest): PreflightRespo
     budget: String(budget),
     notes: [
       ...hasBudget ? [] : budgetNotes({ budget, needed }), ...projectNotes(site, job),
+      ...mailNotes(site, request),
     ],
   }
 }
@@ -66,6 +68,25 @@ function projectNotes({ self: { people } }: Site, { project }: JobDocument): Pre
   const text = `${project} is not a project of this site, so it is only a label and does not ` +
     `pay for the job; ${hint}`
   return [{ code: 'unknown_project', text }]
+}
+
+function mailNotes({ self, mailDomains }: Site, request: PreflightRequest): PreflightNote[] {
+  const { notify, notify_to: to = '' } = request.wishes
+  if (notify?.length === 0) return []
+  if (to === '') {
+    const text = 'this site sends no notifications, so no mail is sent about the job'
+    return notify && self.tellsOwners !== true ? [{ code: 'no_notifications', text }] : []
+  }
+  const noMail = (addresses: readonly string[], why: string): PreflightNote[] =>
+    [{ code: 'no_mail', text: `no mail is sent to ${addresses.join(', ')}: ${why}` }]
+  const domains = mailDomains()
+  const { rejected } = recipientsOf({ user: request.job.user, to }, domains)
+  // A site with only `notify.run` delivers notifications by its own rules.
+  if (rejected.length > 0 && (domains.length > 0 || self.tellsOwners !== true)) {
+    return noMail(rejected, mailRuleText(domains))
+  }
+  return notify ? []
+    : noMail(to.split(','), 'no event is selected; add --notify, --mail-type, -m or -N')
 }
 
 function budgetNotes(

@@ -18,6 +18,7 @@ import type { Event } from './model/events.ts'
 import * as evidence from './ledger/evidence.ts'
 import { onNoticeGiven } from './ledger/notices.ts'
 import { onStuckDue } from './home/notices.ts'
+import { checkWalltime } from './home/walltime-notices.ts'
 import { onEntriesRead } from './ledger/evidence-search.ts'
 import type { Message } from './model/messages.ts'
 import { decodeMessage } from './model/messages.ts'
@@ -327,6 +328,7 @@ function onTimer(turn: Turn, kind: string, name: string): void {
     case 'round': return onRoundDue(turn, name as JobId)
     case 'late': return void turn.toPlace.add(name as JobId)
     case 'stuck': return onStuckDue(turn, name as JobId)
+    case 'walltime': return checkWalltime(turn, name as JobId)
     case 'window': return closeAuction(turn, name)
     case 'quote': return closeQuote(turn, name)
     case 'wait': return onWaitDue(turn, name as JobId)

@@ -11,7 +11,7 @@ import type { Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { count } from '../model/turn.ts'
 import { allowanceFor } from './allowances.ts'
-import { noticeOf } from './notices.ts'
+import { noticeOf } from './owner-notice.ts'
 
 const toldMax = 10_000
 const everyRecord = (): boolean => true

@@ -6,34 +6,51 @@
 
 import type { JobId } from '../../base/ids.ts'
 import { rangesSize } from '../../base/ranges.ts'
-import type { Microcredits } from '../../base/units.ts'
-import type { NoticeKind } from '../../rules/jobs/wishes.ts'
-import { keepNotice } from '../ledger/notices.ts'
-import type { JobNotice } from '../model/notice-records.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
 import { auctionKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { setTimer } from '../model/turn.ts'
+import { isDue, note, noteOnce } from './owner-notice.ts'
+import { checkWalltime } from './walltime-notices.ts'
 
 const stuckMs = 3_600_000
 const againMs = 10_000
 
 /** [JOB-14] At each change of a job. */
 export function noteJobChange(turn: Turn, before: Job, after: Job): void {
+  if (after.state.kind === 'ended') setTimer(turn, `walltime/${after.id}`, undefined)
   const wanted = turn.view.get('jobOrders', after.id)?.changed.notify
   if (!wanted || wanted.length === 0) return
   const { budget } = documentNow(turn.view, after.id)!
   const isNearlySpent = ({ spent }: Job): boolean => budget > 0n && spent * 10n >= budget * 9n
   if (before.failed === 0 && after.failed > 0) note(turn, 'fail', after)
   if (!isNearlySpent(before) && isNearlySpent(after)) note(turn, 'budget', after)
-  if (before.state.kind !== 'ended' && after.state.kind === 'ended') note(turn, 'end', after)
+  if (before.state.kind !== 'ended' && after.state.kind === 'ended') {
+    if (before.state.kind === 'open' && isAborted(turn, after)) note(turn, 'fail', after)
+    note(turn, 'end', after)
+  }
   watchPlacing(turn, after)
+}
+
+/**
+ * Whether the job ended without a failed task, but with tasks that its owner did not cancel and
+ * that never finished: they missed a deadline, or their dependency cannot be satisfied.
+ */
+function isAborted({ view }: Turn, { id, failed, cancelled, state }: Job): boolean {
+  if (failed > 0 || state.kind !== 'ended') return false
+  return state.how === 'expired' || cancelled > rangesSize(view.get('jobOrders', id)?.dropped ?? [])
+}
+
+/** A host has killed a task of the job at its walltime. */
+export function noteTimeout(turn: Turn, id: JobId): void {
+  noteOnce(turn, 'walltime-100', id)
 }
 
 /** A task of the job runs, or has run. */
 export function noteJobStart(turn: Turn, id: JobId): void {
   noteOnce(turn, 'start', id)
+  if (turn.view.get('timers', `walltime/${id}`) === undefined) checkWalltime(turn, id)
 }
 
 /** The hour begins when tasks may be placed and none is at a site. It ends when one is placed. */
@@ -58,35 +75,4 @@ export function onStuckDue(turn: Turn, id: JobId): void {
   // Its result is the reason that the owner wants to read.
   if (auction?.closedEpochMs === 0) return setTimer(turn, `stuck/${id}`, turn.now + againMs)
   noteOnce(turn, 'stuck', id)
-}
-
-/** Whether the owner wants to be told of it, and was not. */
-function isDue(turn: Turn, kind: NoticeKind, id: JobId): boolean {
-  const orders = turn.view.get('jobOrders', id)
-  return orders?.changed.notify?.includes(kind) === true && !orders.noticed?.includes(kind)
-}
-
-function noteOnce(turn: Turn, kind: NoticeKind, id: JobId): void {
-  const job = turn.view.get('jobs', id)
-  if (!job || !isDue(turn, kind, id)) return
-  const orders = turn.view.get('jobOrders', id)!
-  turn.view.put('jobOrders', id, { ...orders, noticed: [...orders.noticed ?? [], kind] })
-  note(turn, kind, job)
-}
-
-function note(turn: Turn, kind: NoticeKind, job: Job): void {
-  if (turn.view.get('jobOrders', job.id)?.changed.notify?.includes(kind) !== true) return
-  const { budget, notify_to: to = '' } = documentNow(turn.view, job.id)!
-  keepNotice(turn, `${kind}/${job.id}`, noticeOf(turn, kind, job, { budget, to }))
-}
-
-export function noticeOf(
-  { now }: Turn, kind: JobNotice['kind'], job: Job,
-  { budget, to }: { readonly budget: Microcredits, readonly to: string },
-): JobNotice {
-  const { id, name, user, total, done, failed, cancelled, spent, note } = job
-  return {
-    kind, epochMs: now, job: id, name, user, to, total, done, failed, cancelled, spent, budget,
-    state: job.state.kind === 'ended' ? job.state.how : 'open', detail: note,
-  }
 }

@@ -5,6 +5,7 @@ import type { JobId, Sid, SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { NearlySpent } from '../../rules/jobs/allowance.ts'
 import type { UsageTotal } from '../../rules/jobs/run.ts'
+import type { TaskReason } from '../../rules/jobs/task-reason.ts'
 import type { NoticeKind } from '../../rules/jobs/wishes.ts'
 
 /** A job as it was then. */
@@ -14,7 +15,7 @@ export interface JobNotice {
   readonly job: JobId
   readonly name: string
   readonly user: string
-  /** A mail address; '' for the one that the site has for this user. */
+  /** Comma-separated mail addresses; '' for the one that the site has for this user. */
   readonly to: string
   /** `open` unless the job is over. */
   readonly state: 'open' | 'done' | 'failed' | 'cancelled' | 'expired'
@@ -26,6 +27,10 @@ export interface JobNotice {
   readonly budget: Microcredits
   /** One sentence for people. */
   readonly detail: string
+  /** With `fail` and `end`: the failed task with the lowest number. */
+  readonly failure?: {
+    readonly task: number; readonly reason?: TaskReason; readonly detail: string
+  }
   /** With `budget`: not the job's own is nearly spent, but this; `name`: of a person or project. */
   readonly allowance?: NearlySpent & { readonly name: string, readonly until: string }
 }

@@ -38,9 +38,22 @@ const moment = () => integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
  * task that runs, an hour in which no task found a place.
  */
 export const noticeKinds = ['end', 'fail', 'budget', 'start', 'stuck'] as const
-export type NoticeKind = (typeof noticeKinds)[number]
+/** A task has used this percentage of its walltime. In ascending order; not included in `all`. */
+export const walltimeNoticeKinds: readonly WalltimeNoticeKind[] =
+  ['walltime-50', 'walltime-80', 'walltime-90', 'walltime-100']
+export type WalltimeNoticeKind = `walltime-${number}`
+export type NoticeKind = (typeof noticeKinds)[number] | WalltimeNoticeKind
+export const everyNoticeKind: readonly NoticeKind[] = [...noticeKinds, ...walltimeNoticeKinds]
+
+export function walltimePercentOf(kind: WalltimeNoticeKind): number {
+  return Number(kind.slice('walltime-'.length))
+}
+
+const address = '[A-Za-z0-9_][A-Za-z0-9._%+-]{0,63}@[A-Za-z0-9][A-Za-z0-9.-]{0,188}'
 /** It becomes an argument of the site's mail program. */
-export const mailAddress = /^[A-Za-z0-9_][A-Za-z0-9._%+-]{0,63}@[A-Za-z0-9][A-Za-z0-9.-]{0,188}$/
+export const mailAddress = new RegExp(`^${address}$`)
+/** One to ten addresses, separated by commas. */
+export const mailAddresses = new RegExp(`^${address}(?:,${address}){0,9}$`)
 
 export const wishFields = {
   /** Every task has ended by then, milliseconds since 1970; 0: there is no deadline any more. */
@@ -59,9 +72,9 @@ export const wishFields = {
    */
   whole: optional(integer({ min: 0, max: Number.MAX_SAFE_INTEGER })),
   /** Of what its owner is told; empty: of nothing any more. */
-  notify: optional(list(oneOf(...noticeKinds), { max: noticeKinds.length })),
-  /** A mail address. */
-  notify_to: optional(text({ bytesMax: 254, pattern: mailAddress })),
+  notify: optional(list(oneOf(...everyNoticeKind), { max: everyNoticeKind.length })),
+  /** Mail addresses, separated by commas. */
+  notify_to: optional(text({ bytesMax: 2_550, pattern: mailAddresses })),
 }
 
 export const wishesShape = record(wishFields)

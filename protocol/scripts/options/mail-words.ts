@@ -1,12 +1,12 @@
 // What schedulers say about mail, in the words of `--notify`: the start and the end of a job, and
 // its failures. Of requeues and the like nobody is told here.
 
-import { mailAddress } from '../../rules/jobs/wishes.ts'
+import { mailAddress, mailAddresses, walltimeNoticeKinds } from '../../rules/jobs/wishes.ts'
 import type { JobOptions } from './job-options.ts'
 import type { Ask, Reading } from './reading.ts'
 import { honour, ignore } from './reading.ts'
 
-export const notTold = 'only the start and end of a job and its failures are told'
+export const notTold = 'only the start, end, failure and time limit of a job are reported'
 export const noAddress = 'it is no mail address; the site has one for each of its users'
 
 /** Undefined when nothing of it is told. */
@@ -17,10 +17,23 @@ export function mailOptions(
   return notify.length > 0 || says.none ? { notify } : undefined
 }
 
-/** Of several the first that is an address; undefined when there is none. */
+/** Reads Slurm's `--mail-type`. Undefined if none of its events is reported here. */
+export function slurmMailOptions(text: string): JobOptions | undefined {
+  const types = text.toUpperCase().split(',')
+  const has = (...names: readonly string[]): boolean => names.some((name) => types.includes(name))
+  const limits = walltimeNoticeKinds.filter((kind) =>
+    has(kind.replace('walltime-', 'TIME_LIMIT_').replace('_100', '')))
+  const { notify } = mailOptions({
+    start: has('ALL', 'BEGIN'), end: has('ALL', 'END'), fail: has('ALL', 'FAIL', 'INVALID_DEPEND'),
+    none: has('NONE'),
+  }) ?? {}
+  return notify || limits.length > 0 ? { notify: [...notify ?? [], ...limits] } : undefined
+}
+
+/** The addresses in a list; undefined if it has none, or too many. */
 export function mailUser(text: string): JobOptions | undefined {
-  const notifyTo = text.split(/[\s,]+/).find((one) => mailAddress.test(one))
-  return notifyTo === undefined ? undefined : { notifyTo }
+  const notifyTo = text.split(/[\s,]+/).filter((one) => mailAddress.test(one)).join(',')
+  return mailAddresses.test(notifyTo) ? { notifyTo } : undefined
 }
 
 export function takeMail(reading: Reading, ask: Ask, options: JobOptions | undefined): void {

@@ -90,5 +90,6 @@ t('of what an owner is told travels there, too, where the site tells anything', 
   const said = await submit(ctx, silent, ...options)
   assert.equal(said.code, 0)
   assert.match(said.err, 'this site sends no messages')
-  assert.ok(silent.asked.every(({ text }) => !text.startsWith('{')), 'the job alone')
+  const posted = silent.asked.filter(({ path }) => path === '/v1/jobs')
+  assert.equal(posted.map(({ text }) => text.startsWith('{')), [false], 'the job alone')
 })

@@ -3,12 +3,14 @@
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
+import type { EventOf } from '../../../protocol/machine/model/events.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { Turn } from '../../../protocol/machine/model/turn.ts'
 import { countOwnWork } from '../../../protocol/machine/ledger/usage-months.ts'
 import { noteJobChange, noteJobStart } from '../../../protocol/machine/home/notices.ts'
 import { changeJob } from '../../../protocol/machine/home/records.ts'
-import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
+import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
+import type { NoticeKind } from '../../../protocol/rules/jobs/wishes.ts'
 import { noticeKinds } from '../../../protocol/rules/jobs/wishes.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/people/users.ts'
@@ -18,6 +20,7 @@ import {
 } from './pair.ts'
 
 const t = suite('notices')
+type TaskStatus = EventOf<'tasksObserved'>['tasks'][number]['status']
 
 /** A job whose owner wants to be told of everything. */
 function submitted(
@@ -173,6 +176,55 @@ t('the hour without a place begins anew when the last site gives its tasks back'
   assert.equal(dueAfter(2, { note: 'no site has 1 core free' }), 60)
   assert.equal(dueAfter(3, { waiting: [[2, 4]] }), undefined)
   assert.equal(dueAfter(59, { waiting: [[1, 4]] }), 119)
+})
+
+/** Submits a job of one task and 100 seconds that requests these notifications. */
+function notifying(
+  world: World, home: Site, notify: readonly NoticeKind[], change: Partial<JobDocument> = {},
+): JobId {
+  const job = jobWith({ inputs: '', inputs_bytes: 0, walltime_seconds: 100, ...change })
+  happen(world, home, { kind: 'jobSubmitted', request: 'r', job, usual: { notify } })
+  carry(world)
+  return job.id
+}
+
+/** Reports the status for the task that was placed last. */
+function observe(world: World, home: Site, status: TaskStatus): void {
+  const { id: tranche, tasks: [[task] = [0]] } = hostTranches(home).at(-1)!
+  happen(world, home, { kind: 'trancheStaged', tranche })
+  happen(world, home, { kind: 'trancheSubmitted', tranche, localId: '1' })
+  happen(world, home, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+  carry(world)
+}
+
+t('[JOB-14] a job that ends without running has failed, unless its owner cancelled it', () => {
+  const [world, home] = federation(1) as [World, Site]
+  const expiring = notifying(world, home, ['fail'], { cores: 999, start_within_seconds: 60 })
+  const parent = notifying(world, home, ['fail'], { cores: 998, start_within_seconds: 604_800 })
+  const child = notifying(world, home, ['fail'], {
+    after: [{ kind: 'afterok', job: parent, delay_seconds: 0 }],
+  })
+  happen(world, home, { kind: 'cancelRequested', request: 'r', job: parent })
+  pass(world, 200_000)
+  assert.equal(kept(home), [`fail/${expiring}`, `fail/${child}`].toSorted())
+  const notice = view(home).get('notices', `fail/${child}`)!
+  assert.match('detail' in notice ? notice.detail : '', new RegExp(parent))
+})
+
+t('[JOB-14] shares of the walltime are reported once each, from the start of a task', () => {
+  const [world, home] = federation(1) as [World, Site]
+  const id = notifying(world, home, ['walltime-50', 'walltime-90'])
+  pass(world, 10_000)
+  observe(world, home, { kind: 'running', startedEpochMs: world.nowMs })
+  const after = (seconds: number): string[] => {
+    pass(world, seconds * 1_000)
+    return kept(home)
+  }
+  assert.equal(after(45), [])
+  assert.equal(after(10), [`walltime-50/${id}`])
+  assert.equal(after(30), [`walltime-50/${id}`])
+  assert.equal(after(10), [`walltime-50/${id}`, `walltime-90/${id}`])
+  assert.equal(view(home).get('timers', `walltime/${id}`), undefined)
 })
 
 t('a site that sends no messages does not promise any', () => {
