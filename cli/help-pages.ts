@@ -62,8 +62,10 @@ Numbers are integers. Texts are ordered as versions are: "gcc-9" < "gcc-12"; == 
 letter by letter. A site that does not publish a name that is needed does not fit.
 
 os, arch, kernel and cpu_model are those of the node's machine unless the site's administrator
-wrote others down; os_version, interconnect, gpu_model and software are there only if written
-down. gridnode_version is there from 0.2.0 on. How tasks are kept (sandbox to connectivity_out)
+wrote others down; os_version, interconnect and software are there only if written down. Slurm
+provides the GPU models. gpu_model == "a100", alone or as (EXPR) && gpu_model == "a100", fits any
+of a site's models, ignoring case; other expressions see gpu_model only where there is just one.
+gridnode_version is there from 0.2.0 on. How tasks are kept (sandbox to connectivity_out)
 the embedded executor finds out at its start; of other schedulers the administrator can say it.
 
 'gridnode offers --attributes' lists the names, 'gridnode offers SITE' the values of a site.

@@ -12,6 +12,7 @@ import type { JobChange } from '../../protocol/rules/jobs/request.ts'
 import type { Command, Context } from '../console/command.ts'
 import { usageFailure } from '../console/failure.ts'
 import { homeOf } from '../jobs/job-home.ts'
+import { mailNotes, printNotes } from '../submit/preflight.ts'
 import { timeToCome } from '../submit/wishes.ts'
 import { filterOptions, runVerb, verbOptions } from '../jobs/verb-command.ts'
 
@@ -47,7 +48,7 @@ export const alter: Command = {
     notify: {
       kind: 'value', value: 'LIST', help: 'tell me of: start, end, fail, stuck, budget, all, none',
     },
-    'notify-to': { kind: 'value', value: 'ADDRESS', help: 'by mail to this address' },
+    'notify-to': { kind: 'value', value: 'ADDRESS', help: 'by mail to these addresses: A,B' },
     after: {
       kind: 'value', value: 'LIST', help: "such as afterok:3f2a91c0b7d4; 'none' waits for no job",
     },
@@ -62,7 +63,13 @@ export const alter: Command = {
     ['gridnode alter 3f2a --after none', 'wait for nothing any more'],
   ],
   async run(context) {
-    return runVerb(context, 'alter', context.args.words, { change: await changeOf(context) })
+    const { words } = context.args
+    const change = await changeOf(context)
+    // A job of another site follows that site's rules for mail.
+    if (change.notify_to !== undefined && !words.some((word) => word.includes('@'))) {
+      await printNotes(context, await mailNotes(context, change.notify_to))
+    }
+    return runVerb(context, 'alter', words, { change })
   },
 }
 

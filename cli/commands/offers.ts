@@ -3,6 +3,7 @@
 import type { OfferRow } from '../../node/http/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
+import { offeredGpuModels } from '../../protocol/rules/jobs/gpu-model.ts'
 import type { Command, Context } from '../console/command.ts'
 import { exitCodes, failure, usageFailure } from '../console/failure.ts'
 import { clockText, credits, jsonText, printable, table } from '../console/output.ts'
@@ -116,6 +117,7 @@ function offerText(context: Context, row: OfferRow): string {
     ['cores', `${row.coresFree} free of ${row.coresTotal}, at most ${row.coresPerTaskMax} a task`],
     ['memory', `${mib(row.memoryMibFree)} free of ${mib(row.memoryMibTotal)}, ` +
       `at most ${mib(row.memoryMibPerTaskMax)} a task`],
+    ...gpuFacts(row),
     ['tasks', `${row.tasksRunning} running, ${row.tasksQueued} waiting`],
     ['walltime', `at most ${formatDuration(row.walltimeSecondsMax)}`],
     ...(row.largest ?? []).map(({ cores, memoryMib, walltimeSeconds }) => ['together',
@@ -137,6 +139,12 @@ function offerText(context: Context, row: OfferRow): string {
   const lines = facts.map(([name, text]) =>
     `  ${style.dim(name.padEnd(width))}  ${printable(text)}`)
   return `${style.bold(row.site)}${where}\n${lines.join('\n')}\n`
+}
+
+function gpuFacts({ gpusTotal, gpusFree = 0, attributes }: OfferRow): [string, string][] {
+  if (gpusTotal === undefined) return []
+  const models = offeredGpuModels(attributes).join(', ')
+  return [['GPUs', `${gpusFree} free of ${gpusTotal}${models === '' ? '' : `: ${models}`}`]]
 }
 
 function mib(count: number): string {

@@ -27,10 +27,7 @@ export async function preflight(
     })
     return { document: { ...document, budget: BigInt(budget) as Microcredits }, notes }
   } catch (error) {
-    // A daemon that was not restarted after an upgrade lacks the route.
-    if (error instanceof CommandFailure && error.code === 'not_found') {
-      return { document, notes: [] }
-    }
+    if (isUnknownRoute(error)) return { document, notes: [] }
     throw error
   }
 }
@@ -45,6 +42,20 @@ export async function preflightIfRunning(
     if (error instanceof CommandFailure && error.code === 'unreachable') return undefined
     throw error
   }
+}
+
+/** Notes on the comma-separated addresses that get no mail from this site. */
+export async function mailNotes(context: Context, to: string): Promise<readonly PreflightNote[]> {
+  return context.client().post<readonly PreflightNote[]>('/v1/preflight/mail', { notify_to: to })
+    .catch((error: unknown) => {
+      if (isUnknownRoute(error)) return []
+      throw error
+    })
+}
+
+/** A daemon that was not restarted after an upgrade lacks the routes. */
+function isUnknownRoute(error: unknown): boolean {
+  return error instanceof CommandFailure && error.code === 'not_found'
 }
 
 /** Writes to stderr, so that the output of --quiet, --json and --parsable is unchanged. */

@@ -10,6 +10,7 @@ import type { ObservedTask } from '../../protocol/machine/model/events.ts'
 import type {
   CapacityMore, CapacityRecord, QueueFigures,
 } from '../../protocol/machine/model/tables.ts'
+import { gpuModelAttributes } from '../../protocol/rules/jobs/gpu-model.ts'
 import type { Ability } from '../../protocol/rules/jobs/needs.ts'
 import { abilityNames } from '../../protocol/rules/jobs/needs.ts'
 import { clock } from '../system/clock.ts'
@@ -65,7 +66,7 @@ function moreOf(driver: Driver, capacity: Capacity): { more: CapacityMore } {
   const queues = capacity.queues.map(({ name }) => name.slice(0, 64)).slice(0, 64)
   return { more: {
     abilities: words, nodesTotal, gpusTotal, gpusFree, licences: licences.slice(0, 64), queues,
-    attributes: keptAs(driver),
+    attributes: [...keptAs(driver), ...gpuModelAttributes(capacity.gpuModels ?? [])],
   } }
 }
 

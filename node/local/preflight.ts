@@ -36,7 +36,7 @@ export function preflight(site: Site, request: PreflightRequest): PreflightRespo
     budget: String(budget),
     notes: [
       ...hasBudget ? [] : budgetNotes({ budget, needed }), ...projectNotes(site, job),
-      ...mailNotes(site, request),
+      ...mailNotes(site, request.wishes),
     ],
   }
 }
@@ -70,23 +70,27 @@ function projectNotes({ self: { people } }: Site, { project }: JobDocument): Pre
   return [{ code: 'unknown_project', text }]
 }
 
-function mailNotes({ self, mailDomains }: Site, request: PreflightRequest): PreflightNote[] {
-  const { notify, notify_to: to = '' } = request.wishes
+function mailNotes(site: Site, { notify, notify_to: to = '' }: NoticeWishes): PreflightNote[] {
   if (notify?.length === 0) return []
   if (to === '') {
     const text = 'this site sends no notifications, so no mail is sent about the job'
-    return notify && self.tellsOwners !== true ? [{ code: 'no_notifications', text }] : []
+    return notify && site.self.tellsOwners !== true ? [{ code: 'no_notifications', text }] : []
   }
-  const noMail = (addresses: readonly string[], why: string): PreflightNote[] =>
-    [{ code: 'no_mail', text: `no mail is sent to ${addresses.join(', ')}: ${why}` }]
+  const why = 'no event is selected; add --notify, --mail-type, -m or -N'
+  return notify ? addressNotes(site, to) : [noMail(to.split(','), why)]
+}
+
+/** @param to comma-separated addresses */
+export function addressNotes({ self, mailDomains }: Site, to: string): PreflightNote[] {
   const domains = mailDomains()
-  const { rejected } = recipientsOf({ user: request.job.user, to }, domains)
+  const { rejected } = recipientsOf({ user: '', to }, domains)
   // A site with only `notify.run` delivers notifications by its own rules.
-  if (rejected.length > 0 && (domains.length > 0 || self.tellsOwners !== true)) {
-    return noMail(rejected, mailRuleText(domains))
-  }
-  return notify ? []
-    : noMail(to.split(','), 'no event is selected; add --notify, --mail-type, -m or -N')
+  const isOwnRules = domains.length === 0 && self.tellsOwners === true
+  return rejected.length === 0 || isOwnRules ? [] : [noMail(rejected, mailRuleText(domains))]
+}
+
+function noMail(addresses: readonly string[], why: string): PreflightNote {
+  return { code: 'no_mail', text: `no mail is sent to ${addresses.join(', ')}: ${why}` }
 }
 
 function budgetNotes(

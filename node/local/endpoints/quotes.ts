@@ -3,11 +3,11 @@
 import { ok } from '../../../protocol/base/outcome.ts'
 import { integer, optional, record, text } from '../../../protocol/base/shape.ts'
 import { jobDocumentShape, jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
-import { wishesShape } from '../../../protocol/rules/jobs/wishes.ts'
-import type { PreflightResponse, QuoteAnswer } from '../../http/api/quotes.ts'
+import { wishesShape, wishFields } from '../../../protocol/rules/jobs/wishes.ts'
+import type { PreflightNote, PreflightResponse, QuoteAnswer } from '../../http/api/quotes.ts'
 import { json, nothing } from '../../http/question.ts'
 import type { Reply } from '../../http/refusal.ts'
-import { preflight } from '../preflight.ts'
+import { addressNotes, preflight } from '../preflight.ts'
 import { endpoint } from './endpoint.ts'
 
 const question = record({
@@ -29,6 +29,11 @@ export const quoteEndpoints = [
   endpoint('POST /v1/preflight', 'user', json(preflightRequest, 2 * jobNoteBytesMax),
     async (node, { job, wishes = {}, has_budget }): Reply<PreflightResponse> =>
       ok(preflight(node, { job, wishes, hasBudget: has_budget === 1 }))),
+
+  /** Notes on the addresses that would get no mail about a job. */
+  endpoint('POST /v1/preflight/mail', 'user', json(record({ notify_to: wishFields.notify_to })),
+    async (node, { notify_to: to = '' }): Reply<readonly PreflightNote[]> =>
+      ok(addressNotes(node, to))),
 
   /** The fields of a job, unsigned. Sites are asked for bids, and nothing is awarded. */
   endpoint('POST /v1/quotes', 'user', json(question, 2 * jobNoteBytesMax),

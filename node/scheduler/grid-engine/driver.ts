@@ -18,6 +18,7 @@ import {
   isUnreachable, parseAccounting, parseJobs, parseQueues, parseReasons, parseSubmitted,
   queueResources, refusalOf,
 } from './output.ts'
+import { parseGpus } from './gpus.ts'
 
 export interface GridEngineConfig extends BatchConfig {
   /** SGE_ROOT and SGE_CELL; the commands' own defaults when left out. */
@@ -133,10 +134,16 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
       return undefined
     },
     async capacity(shell, signal) {
-      const argv = ['qstat', '-f', '-F', queueResources, '-u', '*', '-xml']
+      const { gpuComplex: name } = config
+      const shown = name === undefined ? ['-F', queueResources]
+        : ['-r', '-F', `${queueResources},${name}`]
+      const argv = ['qstat', '-f', ...shown, '-u', '*', '-xml']
       const result = await shell.run({ argv }, signal)
       const seen = demand('qstat', result, (text) => parseQueues(text, config.queue))
-      return offered(seen, config, afterSeconds)
+      const gpus = name !== undefined && parseGpus(result.stdout, {
+        name, isPerJob: config.perJobComplexes?.includes(name) ?? false,
+      }, config.queue)
+      return offered({ ...seen, ...gpus }, config, afterSeconds)
     },
   }
 }

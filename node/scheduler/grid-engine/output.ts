@@ -277,12 +277,12 @@ function isWhole(text: string): boolean {
   return /^\s*<\?xml/.test(text) && text.trimEnd().endsWith('</job_info>')
 }
 
-function blocks(text: string, element: string): string[] {
+export function blocks(text: string, element: string): string[] {
   return text.split(new RegExp(`<${element}(?: [^>]*)?>`)).slice(1)
     .map((part) => part.slice(0, Math.max(0, part.indexOf(`</${element}>`))))
 }
 
-function field(block: string, element: string): string | undefined {
+export function field(block: string, element: string): string | undefined {
   const start = block.indexOf(`<${element}>`)
   const end = block.indexOf(`</${element}>`, start)
   if (start < 0 || end < 0) return undefined

@@ -20,8 +20,8 @@ import { commonNode, SchedulerFailure } from '../driver.ts'
 import type { Abilities, ControlRefusal, ControlVerb, Submission } from '../driver.ts'
 import type { RunResult } from '../processes/exec.ts'
 import {
-  hostFields, isAway, jobFields, parseAccounting, parseHosts, parseJobs, parseMemory, parseQueues,
-  parseShared, parseSubmitted, queueCapacity, refusalOf,
+  hostFields, hostGpuFields, isAway, jobFields, parseAccounting, parseHosts, parseJobs, parseMemory,
+  parseQueues, parseShared, parseSubmitted, queueCapacity, refusalOf,
 } from './output.ts'
 import { quote } from '../processes/quote.ts'
 
@@ -102,8 +102,9 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
     control: controlCommands,
     readControlled: controlled,
     async capacity(shell, signal) {
+      const fields = config.gpus === true ? `${hostFields} ${hostGpuFields}` : hostFields
       // Without -X, a condensed group of hosts counts as one host.
-      const hostText = await shell.ask(['bhosts', '-X', '-o', hostFields, '-json'], signal)
+      const hostText = await shell.ask(['bhosts', '-X', '-o', fields, '-json'], signal)
       const hosts = parseHosts(hostText)
       if (!hosts) throw unreadable('bhosts', hostText)
       const queueText = await shell.ask(['bqueues', '-l'], signal)
@@ -135,6 +136,10 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
           (memory.get(name) ?? 0) * Math.max(0, cores - coresBusy) / Math.max(1, cores),
         )),
         nodesTotal: usable.length,
+        ...(config.gpus === true && {
+          gpusTotal: sum(({ gpus }) => gpus),
+          gpusFree: sum(({ gpus, gpusBusy }) => Math.max(0, gpus - gpusBusy)),
+        }),
         ...commonNode(usable.map(({ name, cores }) =>
           ({ cores, memoryBytes: memory.get(name) ?? 0 }))),
         licences: names.map((name) => ({ name, count: shared.get(name) ?? 0 })),

@@ -15,6 +15,8 @@ export const jobFields = [
 ].join(' ')
 
 export const hostFields = 'host_name status max njobs run'
+/** Requested only where GPUs are configured: an LSF that lacks a field fails the command. */
+export const hostGpuFields = 'ngpus ngpus_alloc'
 
 type LsfRecord = Readonly<Record<string, string>>
 
@@ -163,6 +165,8 @@ export interface LsfHost {
   readonly usable: boolean
   readonly cores: number
   readonly coresBusy: number
+  readonly gpus: number
+  readonly gpusBusy: number
 }
 
 /** `bhosts -json`; undefined for any other output. */
@@ -172,6 +176,8 @@ export function parseHosts(text: string): LsfHost[] | undefined {
     usable: /^(ok|closed_Full|closed_Busy|closed_Excl)$/.test(record['STATUS'] ?? ''),
     cores: Number(record['MAX']) || 0,
     coresBusy: Number(record['NJOBS']) || 0,
+    gpus: Number(record['NGPUS']) || 0,
+    gpusBusy: Number(record['NGPUS_ALLOC']) || 0,
   }))
 }
 

@@ -120,8 +120,8 @@ export function torqueNodes(text: string): PbsNode[] | undefined {
       coresBusy: jobs.reduce((sum, job) => sum + slots(job), 0),
       memoryBytes, memoryBytesBusy: Math.min(memoryBytes, Math.max(0, total - available)),
       queue: undefined,
-      // It does not show as a number how many of them are in use.
-      gpus: Number(valueAt(node, 'gpus') ?? 0), gpusBusy: 0,
+      gpus: Number(valueAt(node, 'gpus') ?? 0),
+      gpusBusy: valueAt(node, 'gpu_status')?.match(/gpu_state=(?!Unallocated)/g)?.length ?? 0,
       jobs: jobs.filter((job) => job.includes('/')).map((job) => job.slice(job.indexOf('/') + 1)),
     }
   })

@@ -180,18 +180,24 @@ export function parseTimeLimit(text: string): number | undefined {
   return parseTime(text)
 }
 
-/** The number of graphics processors in `gpu:2`, `gpu:a100:4(S:0-1),nvme:1` or `(null)`. */
+/** The number of GPUs in `gpu:2`, `gpu:a100:4(S:0-1),nvme:1` or `gpu:(null):2(IDX:0-1)`. */
 export function gpusOf(gres: string): number {
-  let found = 0
-  for (const part of gres.replaceAll(/\([^)]*\)/g, '').split(',')) {
-    const count = /^gpu(?::[\w.-]+)??(?::(\d{1,6}))?$/.exec(part.trim())
-    if (count) found += Number(count[1] ?? 1)
-  }
-  return found
+  return gpuEntries(gres).reduce((sum, { count }) => sum + count, 0)
 }
 
 function gpuModelsOf(gres: string): string[] {
-  return gres.split(',').flatMap((part) => /^gpu:([\w.-]*[A-Za-z_][\w.-]*)/.exec(part)?.[1] ?? [])
+  return gpuEntries(gres).flatMap(({ model, count }) => count > 0 ? model ?? [] : [])
+}
+
+/** Reads `gpu[:type][:no_consume][:count]`. Slurm prints a missing type as `(null)`. */
+function gpuEntries(gres: string): { readonly model?: string; readonly count: number }[] {
+  const entries = gres.replaceAll(/:\(null\)|:no_consume|\([^)]*\)/g, '').split(',')
+  return entries.flatMap((entry) => {
+    const found = /^gpu(?::([\w.-]+))??(?::(\d{1,6}))?$/.exec(entry.trim())
+    if (!found) return []
+    const [, model, count = '1'] = found
+    return { ...(model !== undefined && { model }), count: Number(count) }
+  })
 }
 
 /** Reads `scontrol -o show licenses`. Licences that other clusters use are included there. */

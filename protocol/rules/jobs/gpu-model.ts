@@ -1,14 +1,48 @@
-// The kind of graphics processors that a job asks for: it stands last in the job's requirement.
-// Sites publish theirs as `gpu_model`. A scheduler that has several kinds is asked for the one.
+// Matches the GPU model that a job requests with the models of a site. The request is the last term
+// of the job's requirement, in a form that released homes and hosts understand.
+//
+// A site publishes the only model of its scheduler as `gpu_model`, and several as `gpu_models`.
+// Only the last term is matched against the list, because only that model is requested from the
+// host's scheduler.
 
-/** `requirement` and that the kind is `model`. */
+type Attribute = { readonly name: string; readonly value: string }
+
+/** The limit of an attribute in an offer. Model names are ASCII. */
+const valueBytesMax = 256
+
+/** `requirement` and that the model is `model`. */
 export function withGpuModel(requirement: string | undefined, model: string): string {
   const own = `gpu_model == ${JSON.stringify(model)}`
   return requirement === undefined ? own : `(${requirement}) && ${own}`
 }
 
-/** Undefined when none is asked for, or in words of the user's own. */
+/** Undefined if none is requested, or only in another form. */
 export function requiredGpuModel(requirement: string): string | undefined {
   const [, model] = /(?:^|\) && )gpu_model == "([A-Za-z0-9_. -]{1,64})"$/.exec(requirement) ?? []
   return model
+}
+
+/** The name in `known` for a model, ignoring case: the same one, or else one with it as a part. */
+export function matchingGpuModel(model: string, known: readonly string[]): string | undefined {
+  const name = model.toLowerCase()
+  return known.find((one) => one.toLowerCase() === name)
+    ?? known.find((one) => one.toLowerCase().split(/[ _.-]/).includes(name))
+}
+
+/** The attributes that publish these models, as many as fit. */
+export function gpuModelAttributes(models: readonly string[]): Attribute[] {
+  const list = models.join(',')
+  const value = list.length <= valueBytesMax ? list
+    : list.slice(0, Math.max(0, list.lastIndexOf(',', valueBytesMax)))
+  if (value === '') return []
+  return [{ name: models.length === 1 ? 'gpu_model' : 'gpu_models', value }]
+}
+
+/** The models in a site's attributes: those of its scheduler, and the one of its config. */
+export function offeredGpuModels(attributes: Readonly<Record<string, unknown>>): string[] {
+  const { gpu_model: one, gpu_models: several } = attributes
+  return [...new Set([
+    ...typeof several === 'string' ? several.split(',') : [],
+    ...typeof one === 'string' ? [one] : [],
+  ])]
 }

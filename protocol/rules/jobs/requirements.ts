@@ -15,6 +15,7 @@ import { exceedsBytes } from '../../base/encoding.ts'
 import { nearest } from '../../base/nearest.ts'
 import type { Outcome } from '../../base/outcome.ts'
 import { ok, refuse } from '../../base/outcome.ts'
+import { matchingGpuModel, offeredGpuModels, requiredGpuModel } from './gpu-model.ts'
 import { compareVersions } from './version-order.ts'
 
 /** A text, a number, a list of texts, or numbers by name. */
@@ -57,7 +58,7 @@ export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
   software: { kind: 'texts', help: 'versions: software["gcc"] >= "12.2"' },
   kernel: { kind: 'text', help: 'version of the kernel: kernel >= "5.10"' },
   gridnode_version: { kind: 'text', help: 'its gridnode: gridnode_version >= "0.2"' },
-  gpu_model: { kind: 'text', help: 'model of the graphics processors' },
+  gpu_model: { kind: 'text', help: 'the GPU model: gpu_model == "a100"' },
   gpus_total: { kind: 'integer', help: 'graphics processors of the site' },
   gpus_free: { kind: 'integer', help: 'of them free when the offer was made' },
   nodes_total: { kind: 'integer', help: 'nodes of the site' },
@@ -167,10 +168,18 @@ export function compileRequirement(text: string): Outcome<Requirement, Requireme
   const compiled = compile(text, { type: 'bool', words: 'that is true or false' })
   if (!compiled.ok) return compiled
   const { ask } = compiled.value
+  const model = requiredGpuModel(text)
   return ok((attributes) => {
-    const value = ask(attributes)
+    const value = ask(model === undefined ? attributes : forGpuModel(attributes, model))
     return value.ok ? ok(value.value === true) : value
   })
+}
+
+/** The attributes with `gpu_model` spelled as the job requests it, if the site has that model. */
+function forGpuModel(attributes: Attributes, model: string): Attributes {
+  const offered = offeredGpuModels(attributes)
+  if (offered.length === 0) return attributes
+  return { ...attributes, gpu_model: matchingGpuModel(model, offered) ? model : offered[0]! }
 }
 
 /** Compiles an expression that gives an integer. */
@@ -335,7 +344,8 @@ export function valuesNamed(text: string, attributes: Attributes): string {
   const own = new Map(synonyms)
   const told: string[] = []
   for (const name of new Set(text.match(/[a-z][a-z0-9_]*/g))) {
-    const value = attributes[own.get(name) ?? name]
+    const value = name === 'gpu_model' ? offeredGpuModels(attributes).join(' or ') || undefined
+      : attributes[own.get(name) ?? name]
     const plain = typeof value === 'string' || typeof value === 'number'
     if (plain && Object.hasOwn(requirementAttributes, name)) told.push(`${name} = ${value}`)
   }

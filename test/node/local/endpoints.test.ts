@@ -82,8 +82,8 @@ t('keep for the administrator what speaks for the whole site', () => {
   const open = endpoints.filter(({ method, role }) => method !== 'GET' && role === 'user')
   assert.equal(open.map(({ path }) => path), [
     '/v1/chunks/missing', '/v1/chunks', '/v1/chunks/:hash', '/v1/jobs', '/v1/jobs/:id/cancel',
-    '/v1/ask', '/v1/jobs/:id/results/files', '/v1/preflight', '/v1/quotes', '/v1/people/nonce',
-    '/v1/people',
+    '/v1/ask', '/v1/jobs/:id/results/files', '/v1/preflight', '/v1/preflight/mail', '/v1/quotes',
+    '/v1/people/nonce', '/v1/people',
     '/v1/view/account', '/v1/view/notices',
     '/v1/view/ledger/draft', '/v1/logins', '/v1/session', '/v1/view/choices',
     '/v1/ticket', '/v1/view/draft', '/v1/view/tree', '/v1/view/jobs/:id/order',

@@ -73,6 +73,9 @@ t('adds up hosts that take jobs, with their memory, and knows the limits of queu
   assert.equal(hosts?.map(({ usable, cores, coresBusy }) => [usable, cores, coresBusy]), [
     [true, 16, 3], [true, 8, 8], [false, 16, 0], [false, 0, 0],
   ])
+  const records = [{ NGPUS: '4', NGPUS_ALLOC: '1' }, { NGPUS: '-', NGPUS_ALLOC: '-' }]
+  const withGpus = parseHosts(JSON.stringify({ COMMAND: 'bhosts', HOSTS: 2, RECORDS: records }))
+  assert.equal(withGpus?.map(({ gpus, gpusBusy }) => [gpus, gpusBusy]), [[4, 1], [0, 0]])
   const memory = parseMemory(fixture('lsf', 'lshosts-10.1.txt'))
   assert.equal([...memory.values()], [64 * 2 ** 30, 2 ** 31, 0])
   const queues = parseQueues(fixture('lsf', 'bqueues-10.1.txt'))

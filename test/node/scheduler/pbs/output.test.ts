@@ -272,6 +272,14 @@ t('reads processors and memory of a Torque node in use', () => {
   assert.equal([node?.memoryBytes, node?.memoryBytesBusy], [20 * 2 ** 30, 5 * 2 ** 30])
 })
 
+t('counts the GPUs of Torque that are not unallocated as busy', () => {
+  const status = ['Exclusive', 'Unallocated', 'Shared']
+    .map((state, at) => `gpu[${at}]=gpu_mode=Default;gpu_state=${state}`).join(',')
+  const [node] = torqueNodes('<Data><Node><name>n1</name><state>free</state><np>4</np>'
+    + `<gpus>3</gpus><gpu_status>${status}</gpu_status></Node></Data>`) ?? []
+  assert.equal([node?.gpus, node?.gpusBusy], [3, 2])
+})
+
 t('offers what the default queue gives, and names a licence that the server has not', async () => {
   const signal = new AbortController().signal
   const shell = (answers: Readonly<Record<string, string>>) => ({

@@ -180,6 +180,16 @@ t('says why there is nothing to offer', () => {
   ])
 })
 
+t('counts GPUs in use that have no type, and reads models that are numbers', () => {
+  const seen = (gres: string, used: string) => {
+    const nodes = parseNodes(`n1|main*|mixed|0/8/0/8|4096|0|1:00:00|${gres}|${used}|`)
+    return [nodes?.gpusTotal, nodes?.gpusFree, nodes?.gpuModels]
+  }
+  assert.equal(seen('gpu:4(S:0)', 'gpu:(null):2(IDX:0-1)'), [4, 2, []])
+  assert.equal(seen('gpu:4(S:0,1)', 'gpu:(null):3(IDX:0,2-3),mps:0'), [4, 1, []])
+  assert.equal(seen('gpu:3090:2', 'gpu:3090:0(IDX:N/A)'), [2, 2, ['3090']])
+})
+
 t('knows the models of processors by the names that Slurm has for them', () => {
   const gres = 'gpu:v100:4(S:0-1),gpu:nvidia_a100_80gb:2,nvme:1'
   const models = parseNodes(`n1|main*|idle|0/8/0/8|4096|0|1:00:00|${gres}|(null)|`)?.gpuModels

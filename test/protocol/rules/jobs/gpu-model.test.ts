@@ -1,0 +1,39 @@
+// Which sites fit a job that requests a GPU model.
+
+import { gpuModelAttributes, withGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
+import type { Attributes } from '../../../../protocol/rules/jobs/requirements.ts'
+import { compileRequirement, valuesNamed } from '../../../../protocol/rules/jobs/requirements.ts'
+import { assert, suite } from '../../../harness.ts'
+
+const t = suite('GPU models')
+
+function siteWith(...models: string[]): Attributes {
+  return Object.fromEntries(gpuModelAttributes(models).map(({ name, value }) => [name, value]))
+}
+
+function fits(requirement: string, site: Attributes): boolean | string {
+  const met = assert.accepted(compileRequirement(requirement))({ cores_total: 8, ...site })
+  return met.ok ? met.value : met.refusal.reason
+}
+
+t('a job fits if its model is among those of the site, ignoring case', () => {
+  const site = siteWith('nvidia_a100_80gb', 'v100')
+  const results = ['A100', 'v100', 'a10'].map((model) => fits(withGpuModel(undefined, model), site))
+  assert.equal(results, [true, true, false])
+  assert.equal(fits(withGpuModel('cores_total > 8', 'v100'), site), false)
+  assert.equal(fits(withGpuModel(undefined, 'a100'), { gpu_model: 'A100' }), true)
+  assert.equal(fits(withGpuModel(undefined, 'a100'), siteWith()), 'missing')
+  assert.equal(valuesNamed('gpu_model == "a10"', site), 'gpu_model = nvidia_a100_80gb or v100')
+})
+
+t('a model that the host would not request from its scheduler does not fit a mixed site', () => {
+  const requirement = 'gpu_model == "a100" && cores_total > 1'
+  assert.equal(fits(requirement, siteWith('a100', 'v100')), 'missing')
+  assert.equal(fits(requirement, siteWith('a100')), true)
+})
+
+t('a single model is published as released homes read it, and a long list is cut', () => {
+  assert.equal(siteWith('a100'), { gpu_model: 'a100' })
+  const many = Array.from({ length: 40 }, (_, at) => `model_${100 + at}`)
+  assert.equal(siteWith(...many), { gpu_models: many.slice(0, 25).join(',') })
+})
