@@ -1,4 +1,5 @@
 // A user learns why a job failed, and at submission why it can never run, by the real commands.
+// whole check only
 // takes 40 s
 
 import type { JobDetail } from '../../node/http/api/jobs.ts'
@@ -53,6 +54,7 @@ t('each submitting command warns of a job that no site can run, and queues it', 
     ['slurm', 'sbatch -J huge -t 5 --mem=2T job.sh'],
     ['posix', 'qsub -l mem=2tb job.sh'],
     ['lsf', 'bsub -M 2TB true'],
+    ['grid_engine', 'qsub -N wide -l h_vmem=2048G job.sh'],
   ] as const) {
     const { code, err } = await ada().attempt(command, { cwd: 'work', compat })
     assert.equal([command, code], [command, 0])
@@ -63,6 +65,30 @@ t('each submitting command warns of a job that no site can run, and queues it', 
     await ada().run('squeue -h -n huge -o %r', slurm) === 'PartitionConfig\n')
   assert.match(await ada().run('bjobs -p', { compat: 'lsf' }), /\n no site .* needs 2 TiB/)
   assert.match(await ada().run('qstat -f', { compat: 'posix' }), /comment = no site can run it/)
+  await eventually(async () => /scheduling info: +no site .* needs 2 TiB/.test(
+    await ada().run('qstat -j wide', { compat: 'grid_engine' })))
+})
+
+t('a DRMAA client and a job without enough budget are warned too', async () => {
+  ada().write('work/client.py', `import drmaa
+with drmaa.Session() as session:
+    job = session.createJobTemplate()
+    job.remoteCommand = "true"
+    job.hardWallclockTimeLimit = b"7200:00:00"
+    session.runJob(job)
+`)
+  const drmaa = await ada().attempt('gridnode compat --drmaa ~/lib >/dev/null && ' +
+    'DRMAA_LIBRARY_PATH=~/lib/libdrmaa.so python3 client.py', { cwd: 'work' })
+  assert.match(drmaa.err, 'no known site can run this job: it needs 300d of walltime')
+  assert.equal(drmaa.code, 0)
+  const poor = await ada().attempt("GRIDNODE_BATCH_OPTIONS='--place remote --budget 0.000001' " +
+    'sbatch -J poor -t 60 --wrap true', slurm)
+  const [, fix] = /raise the budget \((gridnode alter \w+ --budget \d+)\)/.exec(poor.err) ?? []
+  await eventually(async () =>
+    await ada().run('squeue -h -n poor -o %r', slurm) === 'AssocMaxBillingMinutesPerJob\n')
+  await ada().run(fix!)
+  await eventually(async () =>
+    await ada().run('sacct -nP --name poor -o State', slurm) === 'COMPLETED\n')
 })
 
 t('sbatch -M runs at that site, also with a singleton dependency', async () => {

@@ -134,7 +134,7 @@ t('a job that nobody can run expires when its patience is over', async () => {
   })
   const detail = await ended(a(), job)
   assert.equal(detail.state, 'expired')
-  assert.match(detail.note, /nothing could be placed for 1 s.*requirements \(3\)/)
+  assert.match(detail.note, /nothing could be placed for 1 s.*requires what no site has/)
 })
 
 t('the output of a running task is seen as it appears', async (ctx) => {

@@ -221,7 +221,7 @@ t('a claim for more than was reported is not paid, and shown', () => {
   takeAll(world, home!, notClaims)
   const [tranche] = homeTranches(home!)
   assert.equal(tranche?.state.kind, 'live')
-  assert.match(tranche!.trouble, /claims 1 tasks, 60 core-seconds/)
+  assert.match(tranche!.trouble, /claims 1 task, 60 core-seconds/)
   const [peer] = peerRows(home!.tables, { site: home!.name }, world.nowMs)
   assert.match(peer!.trouble!,
     /^it claims [\d.]+ cr, but has reported work for [\d.]+ cr; gridnode ledger open$/)
