@@ -13,7 +13,7 @@ export function isSameProject(one: string, other: string): boolean {
 }
 
 /**
- * [NAME-6] The project's name as the config spells it; undefined if the name is only a label. An
+ * [ALLOW-1] The project's name as the config spells it; undefined if the name is only a label. An
  * old config may have sections that differ only in case: then the exact spelling decides.
  */
 export function configuredName(
