@@ -13,7 +13,10 @@ const ada = () => campus.site('embedded').user('ada')
 const slurm = { cwd: 'work', compat: 'slurm' } as const
 
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { embedded: {}, slurm: {} } })
+  campus = await openCampus(ctx, { sites: {
+    embedded: {},
+    slurm: { slurm: { nodes: [{ name: 'n1', cpus: 4, gpus: 2 }] } },
+  } })
   ada().write('work/keep', '')
 })
 
@@ -89,6 +92,24 @@ with drmaa.Session() as session:
   await ada().run(fix!)
   await eventually(async () =>
     await ada().run('sacct -nP --name poor -o State', slurm) === 'COMPLETED\n')
+})
+
+t('the Slurm commands show projects, GPUs, eligible times and expected starts', async () => {
+  await campus.site('embedded').user('gridnode').run(
+    `printf '[project.Climate]\\npeople = ["ada"]\\n' \\
+    >>/srv/gridnode/gridnode.toml; gridnode reload`)
+  assert.equal(await ada().run('sshare -U -nP -o Account,User', slurm), 'climate|ada\n')
+  assert.equal(await campus.site('embedded').user('bob').run('sshare -U -n', { compat: 'slurm' }),
+    '')
+  assert.match(await ada().run('sinfo -h -M slurm.example -o %G', slurm), /^gpu:(\w+:)?2\n$/)
+  const id = (await ada().run('sbatch --parsable -H --wrap true', slurm)).trim()
+  const eligible = `sacct -nP -j ${id} -o Eligible`
+  assert.equal(await ada().run(eligible, slurm), 'Unknown\n')
+  await ada().run(`scontrol release ${id}`, slurm)
+  await eventually(async () => /^\d{4}-/.test(await ada().run(eligible, slurm)))
+  await ada().run('sbatch -J later --begin now+1day --wrap true', slurm)
+  await eventually(async () => /^\d{4}-\S+ BeginTime\n$/.test(
+    await ada().run("squeue --start -h -n later -o '%S %r'", slurm)))
 })
 
 t('sbatch -M runs at that site, also with a singleton dependency', async () => {

@@ -4,7 +4,7 @@
 import { clip } from '../../base/clip.ts'
 import { formatCredits } from '../../base/units.ts'
 import { allocationNamed, slicedProject } from '../../rules/jobs/allowance.ts'
-import { requiredGpuModel, withGpuModel } from '../../rules/jobs/gpu-model.ts'
+import { offeredGpuModels, requiredGpuModel, withGpuModel } from '../../rules/jobs/gpu-model.ts'
 import { lackOf, misfitOf, needsOf } from '../../rules/jobs/needs.ts'
 import type { Requirement } from '../../rules/jobs/requirements.ts'
 import { compileRequirement } from '../../rules/jobs/requirements.ts'
@@ -139,8 +139,8 @@ function unsuitable(
 }
 
 function modelObstacle(model: string, site: string, alike: readonly Miss[]): Obstacle {
-  const models = [...new Set(alike.flatMap(({ candidate: { offer } }) => offer.attributes
-    .filter(({ name }) => name === 'gpu_model').map(({ value }) => String(value))))].slice(0, 8)
+  const models = [...new Set(alike.flatMap(({ candidate }) =>
+    offeredGpuModels(candidate.attributes)))].slice(0, 8)
   const known = models.length === 0 ? `no ${site} publishes a GPU model`
     : `the available models are ${models.join(', ')}`
   return {

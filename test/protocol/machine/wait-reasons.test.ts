@@ -2,7 +2,7 @@
 
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
-import { withGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
+import { gpuModelAttributes, withGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
 import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import type { Obstacle, WaitReason } from '../../../protocol/rules/jobs/wait-reason.ts'
 import { jobSummary } from '../../../node/local/jobs/job-view.ts'
@@ -36,7 +36,7 @@ function unequalSites(): [World, Site, Site] {
   resize(world, home!, other!, {
     coresTotal: 32, coresFree: 32, coresPerTaskMax: 16, memoryMibPerTaskMax: 4_096, more: {
       nodesTotal: 2, gpusTotal: 2, gpusFree: 2, abilities: ['nodes', 'gpus'], licences: [],
-      queues: [], attributes: [],
+      queues: [], attributes: gpuModelAttributes(['a100', 'v100']),
     },
   })
   return [world, home!, other!]
@@ -67,7 +67,8 @@ const impossible: readonly (readonly [Change, WaitReason, RegExp, number?])[] = 
   [nodes(3), 'nodes', /^needs 3 nodes; the largest otherwise suitable site has 2$/],
   [{ walltime_seconds: 300 * 86_400 }, 'walltime', /^needs 300d of walltime; the longest /, 86_400],
   [{ requirements: 'os == "plan9"' }, 'requirements', /no site has: os == "plan9"$/],
-  [{ gpus: 1, requirements: withGpuModel(undefined, 'h100') }, 'gpu_model', /GPU model h100; no /],
+  [{ gpus: 1, requirements: withGpuModel(undefined, 'h100') }, 'gpu_model',
+    /^needs GPU model h100; the available models are a100, v100$/],
   [{ licences: [{ name: 'ansys', count: 1 }] }, 'ability', /cannot count licences/],
   [{ place: 'remote', budget: microcredits(1n) }, 'budget', /; its budget is 0.000001 cr$/],
   [{ place: 'remote', cores: 16, walltime_seconds: 86_400 }, 'credit', /has [\d.]+ cr of credit$/],
@@ -99,6 +100,8 @@ t('[JOB-16] nothing is reported if a site could run the job later', () => {
   const [world, home, other] = unequalSites()
   const load = submit(world, home, { requirements: 'cores_free > 1000' })
   assert.equal([load.obstacle, load.reason()], [undefined, 'requirements'])
+  const model = submit(world, home, { gpus: 1, requirements: withGpuModel(undefined, 'A100') })
+  assert.equal(model.obstacle, undefined)
   happen(world, home, { kind: 'peerWentDown', site: other.name })
   const down = submit(world, home, { cores: 12 })
   assert.equal([down.obstacle, down.reason()], [undefined, 'site_unavailable'])
