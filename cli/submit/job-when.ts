@@ -16,18 +16,30 @@ import { allJobs } from '../jobs/job-filter.ts'
 /** The dependencies and the begin of one job, as its document has them. */
 const parentsMax = 256
 
-/** In the submitter's time zone. */
+/** In the submitter's time zone, unless `begin` has an offset. */
 export function beginEpochMs(
   begin: BeginOption | undefined, nowEpochMs: number,
 ): number | undefined {
   if (begin === undefined) return undefined
   if (begin.kind === 'in') return nowEpochMs + begin.seconds * 1_000
+  if (begin.utcOffsetMinutes !== undefined) {
+    const offsetMs = begin.utcOffsetMinutes * 60_000
+    return nextUtcEpochMs(begin, new Date(nowEpochMs + offsetMs)) - offsetMs
+  }
   const now = new Date(nowEpochMs)
   const { year, month, day, hour, minute, second } = nextTime(begin, {
     year: now.getFullYear(), month: now.getMonth() + 1, day: now.getDate(),
     hour: now.getHours(), minute: now.getMinutes(), second: now.getSeconds(),
   })
   return new Date(year, month - 1, day, hour, minute, second).getTime()
+}
+
+function nextUtcEpochMs(begin: BeginOption & { readonly kind: 'at' }, now: Date): number {
+  const { year, month, day, hour, minute, second } = nextTime(begin, {
+    year: now.getUTCFullYear(), month: now.getUTCMonth() + 1, day: now.getUTCDate(),
+    hour: now.getUTCHours(), minute: now.getUTCMinutes(), second: now.getUTCSeconds(),
+  })
+  return Date.UTC(year, month - 1, day, hour, minute, second)
 }
 
 /** The jobs that a name means. `newest`: only the last one, open or ended. */

@@ -19,6 +19,7 @@ import { CommandFailure, failure, messageOf } from '../../console/failure.ts'
 import { printable } from '../../console/output.ts'
 import { ignoreName } from './ignore-file.ts'
 import type { JobRecord, Records } from './records.ts'
+import { endRecordName } from './records.ts'
 import type { Share } from './share.ts'
 import { digestNow, shareAt } from './share.ts'
 import { writeStreams } from './write-streams.ts'
@@ -110,7 +111,8 @@ async function bringTask(context: Context, one: Task): Promise<void> {
     if (error instanceof CommandFailure && error.code === 'not_found') return
     throw error
   }
-  const results = tree.files.filter(({ path }) => path !== 'stdout' && path !== 'stderr')
+  const results = tree.files.filter(({ path }) =>
+    path !== 'stdout' && path !== 'stderr' && !basename(path).startsWith(endRecordName))
   for (const { path } of tree.files) demandPath(path)
   for (const path of tree.directories) demandPath(path)
   await writeStreams(context, one, tree)

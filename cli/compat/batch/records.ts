@@ -73,6 +73,9 @@ export interface Records {
   helperRuns(node: string): boolean
 }
 
+/** The result in which a DRMAA job records how its command ended. It is not copied back. */
+export const endRecordName = '.gridnode-drmaa-end'
+
 const recordsMax = 20_000
 const lockWaitMs = 20_000
 const lockLookMs = 40

@@ -4,6 +4,7 @@
  * which is session.ts.
  */
 #include "session.h"
+#include <signal.h>
 
 static const char *const scalars[] = {
   "drmaa_remote_command", "drmaa_js_state", "drmaa_wd", "drmaa_job_category",
@@ -247,7 +248,7 @@ int drmaa_synchronize(
 }
 
 /* `stat` has the exit code or the signal in its lowest 8 bits, and above them how the job ended. */
-enum { EXITED = 1 << 8, SIGNALED = 1 << 9, ABORTED = 1 << 10 };
+enum { EXITED = 1 << 8, SIGNALED = 1 << 9, ABORTED = 1 << 10, CORE_DUMPED = 1 << 11 };
 
 int drmaa_wait(
   const char *id, char *ended, size_t room, int *stat, signed long seconds,
@@ -282,14 +283,20 @@ int drmaa_wifsignaled(int *is, int stat, char *error, size_t length) {
   return told(SUCCESS, NULL, error, length);
 }
 int drmaa_wtermsig(char *name, size_t room, int stat, char *error, size_t length) {
-  /* A job that was ended has one of these. */
+#define NAMED(signal) [signal] = #signal
+  static const char *const names[256] = {
+    NAMED(SIGHUP), NAMED(SIGINT), NAMED(SIGQUIT), NAMED(SIGILL), NAMED(SIGTRAP), NAMED(SIGABRT),
+    NAMED(SIGBUS), NAMED(SIGFPE), NAMED(SIGKILL), NAMED(SIGUSR1), NAMED(SIGSEGV), NAMED(SIGUSR2),
+    NAMED(SIGPIPE), NAMED(SIGALRM), NAMED(SIGTERM), NAMED(SIGXCPU), NAMED(SIGXFSZ),
+    NAMED(SIGVTALRM), NAMED(SIGPROF), NAMED(SIGPOLL), NAMED(SIGSYS)
+  };
   int number = stat & SIGNALED ? stat & 255 : 0;
-  snprintf(name, room, "%s", number == 9 ? "SIGKILL" : number == 15 ? "SIGTERM" : "");
+  if (names[number] || number == 0) snprintf(name, room, "%s", number ? names[number] : "");
+  else snprintf(name, room, "SIG%d", number);
   return told(SUCCESS, NULL, error, length);
 }
 int drmaa_wcoredump(int *is, int stat, char *error, size_t length) {
-  (void) stat;
-  *is = 0;
+  *is = (stat & CORE_DUMPED) != 0;
   return told(SUCCESS, NULL, error, length);
 }
 int drmaa_wifaborted(int *is, int stat, char *error, size_t length) {

@@ -6,6 +6,7 @@ import { rangesValues } from '../../../protocol/base/ranges.ts'
 import type { NodeInfo } from '../../../node/http/api/jobs.ts'
 import type { Context } from '../../console/command.ts'
 import { CommandFailure, exitCodes } from '../../console/failure.ts'
+import { printable } from '../../console/output.ts'
 import { askJob } from '../batch/asking.ts'
 import { readId } from '../batch/job-ids.ts'
 import type { Dialect } from '../batch/records.ts'
@@ -14,10 +15,14 @@ import { eachTask, endedStates, findLines } from '../batch/rows.ts'
 import { readBatchScript } from '../batch/script.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { DrmaaError, drmaaErrors } from './errors.ts'
+import { statOf } from './task-end.ts'
 import { readTemplate } from './template.ts'
 
 /** The ids of the session's jobs that nobody has waited for yet. */
 type Open = Set<string>
+/** The ids whose end the client has collected or disposed of. The oldest are forgotten. */
+type Reaped = Set<string>
+const reapedMax = 1_000_000
 
 /** The tasks of a job by their numbers; that of a single job has none. */
 type Tasks = ReadonlyMap<number | undefined, readonly Line[]>
@@ -41,10 +46,11 @@ const verbs = {
 /** @param dialect that of the native specifications */
 export function drmaaSession(dialect: Dialect): (context: Context) => Promise<number> {
   return async (context) => {
-    const [open, over]: [Open, Over] = [new Set(), new Map()]
+    const [open, reaped, over]: [Open, Reaped, Over] = [new Set(), new Set(), new Map()]
     for await (const line of linesOf(context)) {
       const [call = '', ...fields] = line.split('\t').map(decoded)
-      const answer = await answered(() => answerTo(context, { dialect, open, over, call, fields }))
+      const question = { dialect, open, reaped, over, call, fields }
+      const answer = await answered(() => answerTo(context, question))
       await context.terminal.out.write(`${answer.map(encoded).join('\t')}\n`)
     }
     return exitCodes.done
@@ -54,6 +60,7 @@ export function drmaaSession(dialect: Dialect): (context: Context) => Promise<nu
 interface Question {
   readonly dialect: Dialect
   readonly open: Open
+  readonly reaped: Reaped
   readonly over: Over
   readonly call: string
   readonly fields: readonly string[]
@@ -98,7 +105,13 @@ async function run(
   const terminal = { ...context.terminal, cwd, env: template.env }
   const asked = { ...context, terminal }
   const { job } = await readBatchScript(asked, dialect, template.native, template.made)
-  const { id } = await submitBatch(asked, job)
+  const { inTaskDirectory, dropped } = template
+  const [out, error] = [inTaskDirectory(job.streams.out), inTaskDirectory(job.streams.error)]
+  const { id } = await submitBatch(asked, { ...job, streams: { ...job.streams, out, error } })
+  if (dropped.length > 0) {
+    await terminal.err.write('gridnode: drmaa_v_env: these are not variable names, and are not ' +
+      `sent: ${printable(dropped.join(' '))}\n`)
+  }
   const { array } = template.made.options
   const ids = array ? Array.from(rangesValues(array.tasks), (task) => `${id}_${task}`) : [id]
   for (const one of ids) open.add(one)
@@ -106,28 +119,38 @@ async function run(
 }
 
 async function wait(
-  context: Context, { open, over }: Question, id: string,
+  context: Context, question: Question, id: string,
 ): Promise<readonly string[]> {
+  const { open, reaped, over } = question
+  if (reaped.has(id)) throw new DrmaaError(drmaaErrors.invalidJob, `job ${id} was already reaped`)
   const ids = id === anyJob ? [...open] : [id]
   if (ids.length === 0) throw new DrmaaError(drmaaErrors.invalidJob, 'the session has no jobs')
   const ended = (await tasksOf(context, over, ids)).find(({ lines }) =>
     lines.every(({ state }) => endedStates.has(state)))
   if (!ended) throw new DrmaaError(drmaaErrors.timeout, 'it has not ended yet')
-  open.delete(ended.id)
   const worst = worstOf(ended.lines)
-  return [ended.id, String(statOf(worst)), ...usageOf(worst)]
+  const stat = await statOf(context, worst)
+  reap(question, ended.id)
+  return [ended.id, String(stat), ...usageOf(worst)]
+}
+
+function reap({ open, reaped }: Question, id: string): void {
+  open.delete(id)
+  reaped.add(id)
+  if (reaped.size > reapedMax) reaped.delete(reaped.values().next().value!)
 }
 
 async function synchronize(
-  context: Context, { open, over }: Question,
+  context: Context, question: Question,
   { isLast, ids }: { isLast: boolean; ids: readonly string[] },
 ): Promise<readonly string[]> {
+  const { open, over } = question
   const all = ids.includes(everyJob) ? [...open] : ids
   const found = await tasksOf(context, over, all)
   if (!found.every(({ lines }) => lines.every(({ state }) => endedStates.has(state)))) {
     throw new DrmaaError(drmaaErrors.timeout, 'they have not all ended yet')
   }
-  if (isLast) for (const id of all) open.delete(id)
+  if (isLast) for (const id of all) reap(question, id)
   return []
 }
 
@@ -188,15 +211,6 @@ function worstOf(lines: readonly Line[]): Line {
 
 function stateOf(found: readonly Found[]): LineState {
   return worstOf(found[0]!.lines).state
-}
-
-const [exited, signaled, aborted] = [1 << 8, 1 << 9, 1 << 10]
-
-/** As libdrmaa.c reads it: the exit code or the signal, and how the job ended. */
-export function statOf({ state, exitCode, startedEpochMs }: Line): number {
-  if (startedEpochMs === undefined || state === 'lost') return aborted
-  if (state === 'done' || state === 'failed') return exited | (exitCode & 255)
-  return signaled | (state === 'memory' ? 9 : 15)
 }
 
 function usageOf(line: Line): readonly string[] {

@@ -84,10 +84,20 @@ function named(name: string, id: string, tail: string): { out: string; error: st
   return { out: `${name}.o$GN_${id}${tail}`, error: `${name}.e$GN_${id}${tail}` }
 }
 
+/** A pattern that expands to `text` in every dialect. Most have no escapes of their own. */
+export function literalPattern(text: string): string {
+  return text.replaceAll(/[$%\\^]/g, (special) => `$GN_X${special.charCodeAt(0).toString(16)}`)
+}
+
 /** Replaces the variables in a pattern of the dialect. */
 export function expandPattern(
   facts: Facts, place: TaskPlace, pattern: string,
 ): string {
+  return expandDialect(facts, place, pattern).replaceAll(/\$GN_X(24|25|5c|5e)/g,
+    (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)))
+}
+
+function expandDialect(facts: Facts, place: TaskPlace, pattern: string): string {
   switch (facts.dialect) {
     case 'slurm': return expandSlurm(facts, place, pattern)
     case 'lsf': return pattern.replaceAll('%J', decimalOf(facts.job))

@@ -135,6 +135,8 @@ export type BeginOption =
     readonly hour: number
     readonly minute: number
     readonly second: number
+    /** Undefined: the submitter's time zone. */
+    readonly utcOffsetMinutes?: number
   }
 
 export interface BadValue {

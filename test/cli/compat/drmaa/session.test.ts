@@ -17,7 +17,8 @@ t('an array that has ended is asked for once, and open jobs each time', async (c
   const asked: string[] = []
   const answers: string[] = []
   const questions = ['wait\t1003_1', 'wait\t1003_3', 'wait\t1003_4', 'ps\t1003', 'ps\t1002',
-    'wait\t1002', 'synchronize\tkeep\t1003_2\t1003_1']
+    'wait\t1002', 'synchronize\tkeep\t1003_2\t1003_1', 'wait\t1003_1',
+    'synchronize\tdispose\t1003_2', 'wait\t1003_2']
   const context = {
     terminal: {
       env: { HOME: ctx.tmp() },
@@ -30,6 +31,7 @@ t('an array that has ended is asked for once, and open jobs each time', async (c
       },
     },
     client: () => ({
+      bytes: () => [],
       get: async (_: string, { jobs }: { jobs: string }) => {
         asked.push(jobs)
         return [open!, array].filter(({ job }) => jobs.includes(job))
@@ -40,6 +42,7 @@ t('an array that has ended is asked for once, and open jobs each time', async (c
   assert.equal(answers.map((line) => line.trim().split('\t').slice(0, 3)), [
     ['0', '1003_1', '256'], ['0', '1003_3', '258'], ['18', 'there is no job 1003_4'],
     ['0', '64'], ['0', '32'], ['23', 'it has not ended yet'], ['0'],
+    ['18', 'job 1003_1 was already reaped'], ['0'], ['18', 'job 1003_2 was already reaped'],
   ])
   assert.equal(asked, [array.job, open!.job, open!.job])
 })

@@ -1,0 +1,48 @@
+// Converts `drmaa_v_env` to the environment options of a job. Many clients copy their whole
+// environment into it. Such a copy is treated as sbatch treats a login's environment, so that the
+// home's module paths do not override the host's, and secrets are not sent.
+
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+
+type Variables = Readonly<Record<string, string>>
+
+export interface JobEnvironment {
+  readonly options: JobOptions
+  /** The environment in which the job is submitted. */
+  readonly env: Variables
+  /** Names that no job can have. */
+  readonly dropped: readonly string[]
+}
+
+/** Clients remove a few variables from their copy. */
+const copiedShareMin = 0.8
+/** The submission itself reads these. */
+const submissionNames = /^(USER|LOGNAME|(GRIDNODE|XDG|SBATCH|SGE|LSB|PBS)_.*)$/
+const variableName = /^[A-Za-z_][A-Za-z0-9_]{0,255}$/
+
+/** Reads `NAME=VALUE` entries. Of two with one name the last is taken. */
+export function variablesOf(entries: readonly string[]): Variables {
+  return Object.fromEntries(entries.map((entry) => {
+    const at = entry.indexOf('=')
+    return at < 0 ? [entry, ''] : [entry.slice(0, at), entry.slice(at + 1)]
+  }))
+}
+
+export function jobEnvironment(given: Variables, client: Variables): JobEnvironment {
+  const own = Object.entries(client)
+  const copied = own.filter(([name]) => Object.hasOwn(given, name))
+  const isCopy = ['HOME', 'PATH'].every((name) => copied.some(([other]) => other === name)) &&
+    copied.length >= own.length * copiedShareMin
+  const named = Object.entries(given).filter(([name, value]) => !isCopy || client[name] !== value)
+  const environment = named.filter(([name]) => variableName.test(name))
+    .map(([name, value]) => ({ name, value }))
+  return {
+    options: {
+      ...(environment.length > 0 && { environment }), ...(isCopy && { wholeEnvironment: true }),
+    },
+    env: isCopy
+      ? Object.fromEntries([...own.filter(([name]) => submissionNames.test(name)), ...copied])
+      : client,
+    dropped: named.map(([name]) => name).filter((name) => !variableName.test(name)),
+  }
+}

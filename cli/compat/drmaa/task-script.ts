@@ -1,0 +1,110 @@
+// Creates the script that runs the command of a DRMAA job. Hosts report only an exit code, which
+// cannot tell a signal from `exit 139`, or a missing command from `exit 127`. So the script waits
+// for the command and, in those cases, leaves a record among the results (see task-end.ts).
+//
+// Invariant: the script needs only the builtins of a POSIX shell, so it runs at any host.
+
+import { dirname, relative, resolve } from 'node:path'
+import { endRecordName } from '../batch/records.ts'
+
+export const indexPlaceholder = '$drmaa_incr_ph$'
+
+export interface TaskCommand {
+  readonly command: string
+  readonly args: readonly string[]
+  /** The absolute path in which the script starts. */
+  readonly directory: string
+  /** The task's working directory, relative to `directory`; '' if it is that one. */
+  readonly subdirectory: string
+  /** Relative to the working directory; '' for none. */
+  readonly input: string
+  /** Empty for a single job. */
+  readonly tasks: readonly number[]
+}
+
+const inputsNamedMax = 1_000
+
+/** The nearest directory above the first index placeholder in an absolute path. */
+export function aboveIndex(path: string): string {
+  return path.includes(indexPlaceholder) ? aboveIndex(dirname(path)) : path
+}
+
+export function taskScript(task: TaskCommand): string {
+  const { command, args, subdirectory } = task
+  const steps = [
+    // The trap runs only if `exec` is not reached or fails.
+    `trap 'echo aborted >"$gn_record"' EXIT`,
+    ...inputSteps(task),
+    ...subdirectory === '' ? [] : [`cd ${withIndex(`./${subdirectory}`)} || exit`],
+    `set -- ${args.map(quoted).join(' ')}`,
+    ...command.includes('/') ? []
+      : [`[ ! -f ${quoted(command)} ] || gn_exec ${quoted(`./${command}`)} "$@"`],
+    `gn_exec ${quoted(command)} "$@"`,
+  ]
+  return `#!/bin/sh
+gn_record=$PWD/${endRecordName}
+${replacing}
+gn_start() {
+  ${steps.join('\n  ')}
+}
+${waiting}`
+}
+
+/** After a failed `exec` bash runs no trap, but outside a subshell it can be told to continue. */
+const replacing = `gn_exec() {
+  [ -n "\${BASH_VERSION-}" ] || exec "$@"
+  exec "$BASH" --posix -O execfail -c \\
+    'command exec "\${@:2}"; gn_code=$?; echo aborted >"$1"; exit "$gn_code"' sh "$gn_record" "$@"
+}`
+
+/**
+ * The first line empties a record that came with the files of another job. `--signal=B:` signals
+ * only this process, so the command replaces it. Other signals go to all processes of the task,
+ * and the shells outlive them to let the command finish. A shell reports a child's death by a
+ * signal on its own standard error, except for SIGINT (130) and SIGPIPE (141).
+ */
+const waiting = `[ ! -e "$gn_record" ] || : >"$gn_record"
+case \${GRIDNODE_SIGNAL-} in B:*) gn_start ;; esac
+gn_signals='HUP INT QUIT USR1 USR2 ALRM TERM XCPU'
+trap : $gn_signals
+exec 3>&1 4>&2
+{
+  trap : $gn_signals
+  (exec >&3 2>&4 3>&- 4>&-; gn_start)
+  echo "code $?"
+} 2>&1 | {
+  trap '' $gn_signals
+  gn_code= gn_report=
+  while read -r gn_line; do
+    case $gn_line in 'code '*) gn_code=\${gn_line#* } ;; *) gn_report=$gn_report$gn_line ;; esac
+  done
+  [ -n "$gn_code" ] || exit 137
+  [ "$gn_code" -le 128 ] || case $gn_code:$gn_report in
+    *'core dumped'*) echo core >"$gn_record" ;;
+    130: | 141: | *:?*) ;;
+    *) echo exited >"$gn_record" ;;
+  esac
+  exit "$gn_code"
+}
+`
+
+function inputSteps({ input, directory, subdirectory, tasks }: TaskCommand): readonly string[] {
+  if (input === '') return []
+  const path = resolve(directory, subdirectory, input)
+  if (path.startsWith(`${directory}/`)) return [`exec <${withIndex(relative(directory, path))}`]
+  const opens = `exec <${withIndex(path)}`
+  if (!path.includes(indexPlaceholder)) return [opens]
+  // Files outside the job's directory are sent only if the script names them.
+  const named = tasks.length > inputsNamedMax ? [aboveIndex(path)]
+    : tasks.map((number) => path.replaceAll(indexPlaceholder, String(number)))
+  return [`: ${named.map(quoted).join(' ')}`, opens]
+}
+
+function withIndex(path: string): string {
+  return path.split(indexPlaceholder).map((part) => part === '' ? '' : quoted(part))
+    .join('"$GRIDNODE_TASK_ID"')
+}
+
+function quoted(word: string): string {
+  return /^[\w./:@%+=,-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
+}

@@ -1,0 +1,45 @@
+// DRMAA clients in C and Python submit at the Grid Engine site, and their jobs run at the Slurm
+// site. The C program is linked with Grid Engine's own library, which gives the expected results.
+// whole check only
+// takes 40 s
+
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { assert, suite } from '../harness.ts'
+import { openCampus } from './campus.ts'
+import type { Campus } from './campus.ts'
+
+const t = suite('DRMAA on the campus')
+const env = { GRIDNODE_BATCH_OPTIONS: '--sites slurm.example --walltime 2m --memory 200MiB' }
+const gridEngineLibrary = '/usr/lib/gridengine-drmaa/lib'
+let campus: Campus
+
+t.before(async (ctx) => {
+  campus = await openCampus(ctx, { sites: { sge: {}, slurm: { rhel8: true } } })
+  const ada = campus.site('sge').user('ada')
+  for (const name of ['drmaa-client.c']) {
+    ada.write(name, readFileSync(join(import.meta.dirname, name), 'utf8'))
+  }
+  await ada.run('gridnode compat --drmaa lib && gridnode compat --drmaa lib')
+})
+
+t("a program that is linked with Grid Engine's library gets the same results", async () => {
+  const ada = campus.site('sge').user('ada')
+  await ada.run('cc -o client drmaa-client.c -ldrmaa')
+  const results = await Promise.all([gridEngineLibrary, `${ada.home}/lib`].map((library, at) => {
+    for (const task of [2, 4]) {
+      ada.write(`run${at}/in.${task}`, `input ${task}\n`)
+      ada.write(`run${at}/d.${task}/own`, `own ${task}\n`)
+    }
+    return ada.run('ulimit -c 0; ../client && cat d.*/out.%j && ls -A . d.2 | grep -v ^core',
+      { cwd: `run${at}`, env: { ...env, LD_LIBRARY_PATH: library } })
+  }))
+  const expected = [
+    'kill -SEGV $$: SIGSEGV, reaped', 'exit 139: exited 139, reaped',
+    'exit 127: exited 127, reaped', 'missing command: aborted, reaped', 'bulk: exited 0, reaped',
+    'bulk: exited 0, reaped', 'input 2', 'own 2', 'input 4', 'own 4',
+    '.:', 'd.2', 'd.4', 'in.2', 'in.4', '', 'd.2:', 'out.%j', 'own', '',
+  ]
+  assert.equal(results.map((text) => text.split('\n')), [expected, expected])
+  assert.match(await ada.run('gridnode status --all --json'), 'slurm.example')
+})
