@@ -141,7 +141,7 @@ function openAccount(pid: number, plan: AccountPlan): Account {
     async run(script, options) {
       const { code, out, err } = await attempt(script, options)
       if (code === 0) return out
-      throw Object.assign(new Error(`${name}: ${script.slice(0, 300)} ended with ${code}`), {
+      throw Object.assign(new Error(`${name}: ${script.slice(-300)} ended with ${code}`), {
         details: err + out,
       })
     },
