@@ -9,8 +9,9 @@ import type { Bidder } from './jobs/bidder.ts'
 import type { HomeParts } from './jobs/home-work.ts'
 import { releaseInputs, takeResult } from './jobs/home-work.ts'
 import type { HostParts } from './jobs/host-work.ts'
+import { collectTask } from './jobs/collect-task.ts'
 import {
-  cancelTranche, collectTask, controlTranche, removeTranche, stageTranche, submitTranche,
+  cancelTranche, controlTranche, removeTranche, stageTranche, submitTranche,
 } from './jobs/host-work.ts'
 import { layInputs } from './jobs/inherit-inputs.ts'
 import type { Lanes } from './loop/lanes.ts'

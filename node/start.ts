@@ -86,6 +86,7 @@ import { chunkGraceMs, releaseOrphans, spoolRoom } from './jobs/spool-room.ts'
 import type { Driver } from './scheduler/driver.ts'
 import type { MeasuredDriver } from './scheduler/measured-driver.ts'
 import { measuredDriver } from './scheduler/measured-driver.ts'
+import { resultBytesMax } from './config/settings.ts'
 import { openChunkStore } from './staging/chunk-store.ts'
 import type { ChunkStore } from './staging/chunk-store.ts'
 import { openWorkspace } from './staging/workspace.ts'
@@ -239,7 +240,7 @@ async function run(parts: Parts): Promise<RunningNode> {
     opened.add(openLanes(width, report), (one) => one.stop())
   const bidder = opened.add(openBidder({ loop, report }, config.market.bidder), (one) => one.stop())
   late.doors = {
-    host: { ...shared, driver, workspace, outputBytesMax: outputBytesMax(config) },
+    host: { ...shared, driver, workspace, outputBytesMax: resultBytesMax(config) },
     home: { ...shared, onProgress },
     network,
     watchers,
@@ -301,11 +302,6 @@ function keepMark({ directory, tables, report, options }: Parts, loop: Loop): vo
     })
     options.onFatal?.(asError(error))
   }
-}
-
-/** One task may fill half of the spool, so that two at once always find room to be collected. */
-function outputBytesMax(config: Config): number {
-  return Math.floor(config.staging.spoolBytesMax / 2)
 }
 
 function openLoop(

@@ -6,6 +6,7 @@ import type { Command, Context } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
 import { fetchResults } from '../jobs/fetch-results.ts'
 import { homeOf } from '../jobs/job-home.ts'
+import { unreturnedText } from '../jobs/unreturned-text.ts'
 import { jsonText, plural, table } from '../console/output.ts'
 
 export const fetch: Command = {
@@ -41,6 +42,7 @@ async function runFetch(context: Context): Promise<number> {
     ? `job ${job} has no results here yet; '${context.suggest('status', job)}' says why\n`
     : `${plural(fetched.files, 'file')}, ${formatBytes(fetched.sizeBytes)}, in ${target}\n`
   await terminal.out.write(json ? jsonText({ job, ...fetched }) : text)
+  if (!json) await terminal.err.write(unreturnedText(context, home.detail))
   return exitCodes.done
 }
 

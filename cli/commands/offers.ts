@@ -120,6 +120,8 @@ function offerText(context: Context, row: OfferRow): string {
     ...gpuFacts(row),
     ['tasks', `${row.tasksRunning} running, ${row.tasksQueued} waiting`],
     ['walltime', `at most ${formatDuration(row.walltimeSecondsMax)}`],
+    ...(row.resultsMibMax === undefined ? []
+      : [['results', `at most ${mib(row.resultsMibMax)} a task`] as const]),
     ...(row.largest ?? []).map(({ cores, memoryMib, walltimeSeconds }) => ['together',
       `${cores} cores, ${mib(memoryMib)}, ${formatDuration(walltimeSeconds)}`] as const),
     ['speed', `${speedText(row.speedPermille)} the reference core`],

@@ -10,6 +10,8 @@ import type {
 import { taskRowsMax } from '../../node/http/api/jobs.ts'
 import { numberOption } from '../console/arguments.ts'
 import type { Query } from '../console/client.ts'
+import { outputsText } from '../../protocol/rules/jobs/output-names.ts'
+import { unreturnedText } from '../jobs/unreturned-text.ts'
 import type { Command, Context } from '../console/command.ts'
 import { wrap } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
@@ -230,8 +232,11 @@ function detailText(context: Context, detail: JobDetail): string {
   if (detail.queue !== undefined) fact('queue', detail.queue)
   if (detail.requirements !== '') fact('requires', detail.requirements)
   if (detail.inputsBytes > 0) fact('inputs', formatBytes(detail.inputsBytes))
-  if (detail.outputs.length > 0) fact('outputs', detail.outputs.join(' '))
+  if (detail.outputs.length > 0) fact('outputs', outputsText(detail.outputs))
+  const restarts = Math.max(0, ...detail.taskRows.map((row) => row.restarts ?? 0))
+  if (restarts > 0) fact('requeued', `${plural(restarts, 'time')}, with the files of the last run`)
   let text = `${lines.join('\n')}\n${givenBackText(context, detail.givenBack)}`
+  text += unreturnedText(context, detail)
   if (detail.asked !== undefined) text += `\n${askedText(context, detail.asked)}`
   if (detail.contracts.length > 0) text += `\n${contractsText(context, detail.contracts)}`
   if (detail.taskRows.length > 0) text += `\n${taskRowsText(context, detail)}`

@@ -1,23 +1,27 @@
 // `gridnode submit`: reads the script and its directives, sends the inputs to the node, and signs
 // the job.
 
+import { relative } from 'node:path'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { formatBytes, formatCredits } from '../../protocol/base/units.ts'
 import type { Directives } from '../../protocol/scripts/directives.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { signJob } from '../../protocol/rules/jobs/job.ts'
+import { sizeOf } from '../../protocol/rules/jobs/manifest.ts'
 import type { Wishes } from '../../protocol/rules/jobs/wishes.ts'
 import { ceilingsText } from '../../protocol/rules/jobs/wishes.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
+import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { OptionTable } from '../console/arguments.ts'
 import type { Command, Context } from '../console/command.ts'
 import { wrap } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
 import type { Choice } from '../submit/choice.ts'
 import { choiceOf, choiceOptions, quotedTimes, settleChoice } from '../submit/choice.ts'
-import type { PlacedInput } from '../submit/inputs.ts'
-import { demandProgram, takeSnapshot } from '../submit/inputs.ts'
+import type { PlacedInput, Snapshot } from '../submit/inputs.ts'
+import { demandProgram, sentPaths, takeSnapshot } from '../submit/inputs.ts'
+import { pathWarnings } from '../submit/path-warnings.ts'
 import { jobDocument } from '../submit/job-request.ts'
 import type { Work } from '../submit/job-script.ts'
 import { preflight, preflightIfRunning, printNotes } from '../submit/preflight.ts'
@@ -29,7 +33,7 @@ import {
 } from '../submit/job-script.ts'
 import { beginEpochMs, resolveDependencies } from '../submit/job-when.ts'
 import { postJob, wishesOf } from '../submit/wishes.ts'
-import { clockText, jsonText, plural } from '../console/output.ts'
+import { clockText, jsonText, plural, printable } from '../console/output.ts'
 import { liveLine } from '../console/progress.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
 import type { SubmitAnswer } from '../../node/http/api/jobs.ts'
@@ -57,7 +61,8 @@ export const jobOptionTable: OptionTable = {
   },
   out: {
     kind: 'list', short: 'o', value: 'PATTERN',
-    help: 'bring back what matches, such as results/*.csv (repeat)',
+    help: 'return what matches, such as results/*.csv (repeat); default for a script with ' +
+      'scheduler directives: all new and changed files',
   },
   env: {
     kind: 'list', short: 'e', value: 'NAME[=VALUE]',
@@ -143,7 +148,6 @@ async function runSubmit(context: Context): Promise<number> {
   if (!json && !args.flag('quiet')) {
     await warnOfIgnored(context, directives)
     await warnOfScriptOptions(context)
-    if (directives.dialect && !merged.inputs && !merged.outputs) await warnOfSharedFiles(context)
   }
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
   const from = commandLine.inputs ? terminal.cwd : work.scriptDirectory
@@ -152,6 +156,7 @@ async function runSubmit(context: Context): Promise<number> {
   const [program] = merged.dependencies || seenAt !== undefined ? [] : args.rest ?? []
   if (program !== undefined) await demandProgram(program, terminal.cwd, inputs)
   const snapshot = await takeSnapshot(inputs, line)
+  if (!json && !args.flag('quiet')) await warnOfPaths(context, { work, merged, snapshot, from })
   const dry = args.flag('dry-run')
   const after = dry ? [] : await resolveDependencies(context, merged.dependencies)
   const wishes = wishesOf(merged, terminal.nowEpochMs())
@@ -202,7 +207,8 @@ async function runSubmit(context: Context): Promise<number> {
   if (json) await terminal.out.write(waits ? '' : jsonText(answer))
   else if (args.flag('quiet')) await terminal.out.write(`${answer.job}\n`)
   else {
-    const sent = { files: snapshot.files, bytes: sentBytes, choice }
+    const sizeBytes = sizeOf(snapshot.manifest)
+    const sent = { files: snapshot.files, sizeBytes, bytes: sentBytes, choice }
     await terminal.out.write(submittedText(context, answer, { ...document, ...signed }, sent))
   }
   if (!waits) return exitCodes.done
@@ -244,11 +250,30 @@ async function warnOfScriptOptions({ args, terminal }: Context): Promise<void> {
   await terminal.err.write(`note: ${own} goes to ${script}; options of submit stand before it\n`)
 }
 
-/** Warns that a script of another scheduler may need files that all nodes share. */
-async function warnOfSharedFiles({ terminal }: Context): Promise<void> {
-  const text = 'note: no file goes along, and only stdout and stderr come back: name others with ' +
-    "--in and --out, or see 'gridnode help compat'"
-  await terminal.err.write(`${wrap(text, terminal.err.columns()).join('\n  ')}\n`)
+/** Warns about files that the script names and that will be missing at the host, or stay there. */
+async function warnOfPaths(
+  { terminal, args }: Context,
+  { work, merged, snapshot, from }: {
+    readonly work: Work; readonly merged: JobOptions; readonly snapshot: Snapshot
+    readonly from: string
+  },
+): Promise<void> {
+  const sent = sentPaths(snapshot.manifest)
+  const directory = merged.inputs ? from : terminal.cwd
+  const warnings = pathWarnings({
+    script: args.rest?.join(' ') ?? work.script, directory, env: terminal.env,
+    staysHome: merged.place === 'home',
+    // The files may come from the jobs before this one.
+    isSent: (path) => merged.dependencies !== undefined || sent(relative(directory, path)),
+  })
+  if (work.directives.dialect && !merged.inputs && !merged.outputs && !merged.dependencies) {
+    const text = "note: no input files are sent; name them with --in, or see 'gridnode help compat'"
+    await terminal.err.write(`${text}\n`)
+  }
+  for (const text of warnings) {
+    const lines = wrap(`warning: ${printable(text)}`, terminal.err.columns() - 2)
+    await terminal.err.write(`${lines.join('\n  ')}\n`)
+  }
 }
 
 function submittedText(
@@ -256,12 +281,13 @@ function submittedText(
   { job, allowance }: SubmitAnswer,
   document: JobDocument & Wishes,
   { choice, ...sent }: {
-    readonly files: number; readonly bytes: number; readonly choice: Choice | undefined
+    readonly files: number; readonly sizeBytes: number; readonly bytes: number
+    readonly choice: Choice | undefined
   },
 ): string {
   const inputs = sent.files === 0
     ? ''
-    : `  ${plural(sent.files, 'input file')}, ${formatBytes(document.inputs_bytes)}, ` +
+    : `  ${plural(sent.files, 'input file')}, ${formatBytes(sent.sizeBytes)}, ` +
       `${formatBytes(sent.bytes)} sent\n`
   const now = context.terminal.nowEpochMs()
   const { deadline_ms: deadline, start_by_ms: startBy, at_most: atMost } = document

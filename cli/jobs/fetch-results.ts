@@ -3,11 +3,12 @@
 // Standard output and error get the names that the job's script chose.
 
 import { createReadStream, existsSync, statSync } from 'node:fs'
-import { mkdir, open, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, open, rename, rm, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import type { JobDetail, ResultFile } from '../../node/http/api/jobs.ts'
 import type { StreamPaths } from '../../protocol/rules/jobs/output-paths.ts'
 import { namesSite, streamPaths } from '../../protocol/rules/jobs/output-paths.ts'
+import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { pathFault } from '../../protocol/rules/jobs/manifest.ts'
 import type { Context } from '../console/command.ts'
 import { CommandFailure, exitCodes, failure } from '../console/failure.ts'
@@ -85,6 +86,9 @@ export async function fetchResults(
     for (const worker of workers) worker.catch(() => queue.splice(0))
     const ended = await Promise.allSettled(workers)
     for (const one of ended) if (one.status === 'rejected') throw one.reason
+    for (const { target, modifiedEpochUs: time } of files) {
+      if (time !== undefined) await utimes(join(directory, target), utimeOf(time), utimeOf(time))
+    }
   } catch (error) {
     if (!stop.signal.aborted) throw error
     const detail = `interrupted; the files that are whole are in ${directory}`

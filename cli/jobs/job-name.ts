@@ -1,6 +1,7 @@
 // Reads the name of a job on the command line: its whole id, or enough of the first digits; perhaps
 // with tasks in brackets, and with its home after an @: `3f2a[3-5]@b.example`.
 
+import { jobOfDecimal } from '../../protocol/base/decimal-id.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import type { Ranges } from '../../protocol/base/ranges.ts'
 import { addRanges, formatRanges } from '../../protocol/base/ranges.ts'
@@ -17,6 +18,9 @@ export interface JobName {
 /** Returns the argument if it can be an id. The node decides whether it names one job. */
 export function jobArgument(word: string | undefined): string {
   if (word !== undefined && /^[0-9a-f]{4,12}$/.test(word)) return word
+  // The batch commands print ids in base ten. Shorter ones cannot be told from hexadecimal digits.
+  const decimal = /^[0-9]{13,15}$/.test(word ?? '') ? jobOfDecimal(word!) : undefined
+  if (decimal) return decimal
   const got = word === undefined || word === '' ? 'none' : `'${word}'`
   throw usageFailure(
     `expected a job's id (12 hexadecimal digits, or at least its first 4), got ${got}. ` +

@@ -13,6 +13,7 @@ import { credits, inLocalTime, plural, printable } from '../console/output.ts'
 import type { LiveLine } from '../console/progress.ts'
 import { bar, liveLine, transferText } from '../console/progress.ts'
 import type { Terminal } from '../console/terminal.ts'
+import { unreturnedText } from './unreturned-text.ts'
 import { bidText } from './why-text.ts'
 
 export interface Watch {
@@ -227,6 +228,9 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
   if (summary.state !== 'done') {
     detail = await job.status()
     if (!json) await terminal.err.write(failedTasksText(context, detail))
+  }
+  if (summary.tasksIncomplete && !json) {
+    await terminal.err.write(unreturnedText(context, detail ?? await job.status()))
   }
   if (watch.fetchInto !== undefined) {
     const fetched = await fetchResults(context, job, {

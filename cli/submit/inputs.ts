@@ -1,27 +1,31 @@
 // Finds the input files of a job, and hashes them chunk by chunk in bounded memory. upload.ts sends
 // them to the node. A file that changes in the meantime is an error.
 //
-// Symbolic links on the command line are followed. Inside a directory, only links to files of that
-// directory are, so that no other file is sent by mistake.
+// Symbolic links on the command line are followed. Inside a directory, links to its own content
+// and to files of the system stay links. Others are refused, so that no file is sent by mistake.
 
 import type { Stats } from 'node:fs'
 import { closeSync, lstatSync, openSync, readdirSync, readlinkSync, readSync } from 'node:fs'
 import { statSync } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import { open, realpath, stat } from 'node:fs/promises'
-import { basename, isAbsolute, join, normalize, resolve, sep } from 'node:path'
+import { basename, isAbsolute, join, normalize, resolve } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import type { InputOption } from '../../protocol/scripts/options/job-options.ts'
+import type { ManifestLink } from '../../protocol/rules/jobs/file-attributes.ts'
+import { epochUsOf, isBelowLink } from '../../protocol/rules/jobs/file-attributes.ts'
 import type { Manifest, ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import {
-  describeStageRefusal, faultTexts, manifestOf, packTree, pathFault, sizeOf,
+  describeStageRefusal, faultTexts, manifestOf, packedSizeOf, packTree, pathFault,
 } from '../../protocol/rules/jobs/manifest.ts'
 import { bundledBytesMax } from '../../node/http/api/chunk-bundle.ts'
 import { failure, usageFailure } from '../console/failure.ts'
 import type { LiveLine } from '../console/progress.ts'
 import { transferText } from '../console/progress.ts'
+import { readLink } from './links.ts'
+import { withDirectoriesAbove } from './path-warnings.ts'
 
 /** An input, and the directory to which its path is relative. */
 export interface PlacedInput extends InputOption {
@@ -32,6 +36,7 @@ export interface Snapshot {
   /** Empty when there are no inputs. */
   readonly treeHash: Hash | ''
   readonly sizeBytes: number
+  readonly manifest: Manifest
   readonly files: number
   /** The place of each distinct chunk, where it can be read again. */
   readonly chunks: ReadonlyMap<Hash, ChunkPlace>
@@ -46,11 +51,13 @@ interface FoundFile {
   readonly path: string
   readonly executable: 0 | 1
   readonly sizeBytes: number
+  readonly modifiedEpochUs: number
 }
 
 interface Found {
   readonly files: FoundFile[]
   readonly directories: string[]
+  readonly links: ManifestLink[]
 }
 
 /** Small files up to this sum stay in memory until they are sent, so that they are read once. */
@@ -61,8 +68,11 @@ export async function takeSnapshot(
   inputs: readonly PlacedInput[],
   line: LiveLine,
 ): Promise<Snapshot> {
-  if (inputs.length === 0) return { treeHash: '', sizeBytes: 0, files: 0, chunks: new Map() }
-  const found: Found = { files: [], directories: [] }
+  const found: Found = { files: [], directories: [], links: [] }
+  if (inputs.length === 0) {
+    const manifest = { files: [], directories: [] }
+    return { treeHash: '', sizeBytes: 0, manifest, files: 0, chunks: new Map() }
+  }
   for (const input of inputs) await findInput(input, found)
   checkUnique(found)
   const chunks = new Map<Hash, ChunkPlace>()
@@ -83,12 +93,12 @@ export async function takeSnapshot(
     }
   }
   line.clear()
-  return packSnapshot({ files, directories: found.directories }, chunks)
+  return packSnapshot({ ...found, files }, chunks)
 }
 
 /** The size of all inputs, without reading a file. */
 export async function sizeOfInputs(inputs: readonly PlacedInput[]): Promise<number> {
-  const found: Found = { files: [], directories: [] }
+  const found: Found = { files: [], directories: [], links: [] }
   for (const input of inputs) await findInput(input, found)
   checkUnique(found)
   return found.files.reduce((sum, file) => sum + file.sizeBytes, 0)
@@ -108,10 +118,18 @@ export function packSnapshot(manifest: Manifest, chunks: Map<Hash, ChunkPlace>):
   }
   return {
     treeHash: packed.value.treeHash,
-    sizeBytes: sizeOf(checked.value),
+    sizeBytes: packedSizeOf(checked.value),
+    manifest: checked.value,
     files: checked.value.files.length,
     chunks,
   }
+}
+
+/** Whether a path of the job's directory is a file or a link of the tree, or has one below it. */
+export function sentPaths({ files, directories, links = [] }: Manifest): (path: string) => boolean {
+  const linked = new Set(links.map(({ path }) => path))
+  const all = withDirectoriesAbove([...files.map(({ path }) => path), ...directories, ...linked])
+  return (path) => all.has(path || '.') || isBelowLink(path, linked)
 }
 
 /** The path of an input in the job's directory; '' for the directory itself. */
@@ -193,23 +211,26 @@ async function findInDirectory(
     const path = name === '' ? entry.name : `${name}/${entry.name}`
     if (entry.isDirectory()) {
       await findInDirectory(source, path, root, found)
-    } else {
-      const status = statusOf(source, source)
-      if (entry.isSymbolicLink()) await checkLink(source, root, status)
-      addFile(source, path, status, found)
+    } else if (!entry.isSymbolicLink() || addLink(source, path, root, found)) {
+      addFile(source, path, statusOf(source, source), found)
     }
   }
 }
 
-async function checkLink(source: string, root: string, status: Stats): Promise<void> {
-  const target = await realpath(source)
-  const inside = target === root || target.startsWith(root + sep)
-  if (inside && status.isFile()) return
-  throw failure(
-    'bad_inputs',
-    `${source} is a symbolic link to ${inside ? 'a directory' : 'something outside the input'}: ` +
-      `${target}. Remove it, put the thing itself there, or name it with --in PATH=NAME.`,
-  )
+/** Returns whether a copy of the linked file is sent too, for hosts that ignore links. */
+function addLink(source: string, path: string, root: string, found: Found): boolean {
+  // A link that leads nowhere is refused with its cause.
+  statusOf(source, source)
+  const { place, kind, target, real } = readLink(source, root)
+  if (place === 'outside') {
+    throw failure(
+      'bad_inputs',
+      `${source} is a symbolic link to something outside the input: ${real}. Remove it, put the ` +
+        'thing itself there, or name it with --in PATH=NAME.',
+    )
+  }
+  found.links.push({ path, target })
+  return place === 'inside' && kind !== 'directory'
 }
 
 function addFile(source: string, path: string, status: Stats, found: Found): void {
@@ -220,7 +241,8 @@ function addFile(source: string, path: string, status: Stats, found: Found): voi
     throw failure('bad_inputs', `more than ${limits.filesPerManifest} input files; pack them first`)
   }
   const executable = (status.mode & 0o100) === 0 ? 0 : 1
-  found.files.push({ source, path, executable, sizeBytes: status.size })
+  const modifiedEpochUs = epochUsOf(status.mtimeMs)
+  found.files.push({ source, path, executable, sizeBytes: status.size, modifiedEpochUs })
 }
 
 function checkUnique(found: Found): void {
@@ -238,10 +260,11 @@ function checkUnique(found: Found): void {
 }
 
 function hashSmall(
-  { source, path, executable, sizeBytes }: FoundFile,
+  { source, ...file }: FoundFile,
   places: Map<Hash, ChunkPlace>,
   isKept: boolean,
 ): ManifestFile {
+  const { sizeBytes } = file
   const content = Buffer.alloc(sizeBytes)
   const fd = openSync(source, 'r')
   try {
@@ -253,13 +276,13 @@ function hashSmall(
   } finally {
     closeSync(fd)
   }
-  if (sizeBytes === 0) return { path, executable, sizeBytes, chunks: [] }
+  if (sizeBytes === 0) return { ...file, chunks: [] }
   const hash = sha256Hex(content)
   if (!places.has(hash)) {
     places.set(hash, isKept ? { kind: 'memory', content }
       : { kind: 'file', path: source, start: 0, bytes: sizeBytes })
   }
-  return { path, executable, sizeBytes, chunks: [hash] }
+  return { ...file, chunks: [hash] }
 }
 
 async function hashFile(
@@ -282,7 +305,8 @@ async function hashFile(
       start += bytes
       onBytes(bytes)
     }
-    return { path: file.path, executable: file.executable, sizeBytes: file.sizeBytes, chunks }
+    const { source: _, ...rest } = file
+    return { ...rest, chunks }
   } finally {
     await handle.close()
   }

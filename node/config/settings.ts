@@ -57,11 +57,17 @@ export function settingsOf(config: Config): Settings {
     attributes: [...new Map([...ownMachine(), ...config.attributes])]
       .map(([name, value]) => ({ name, value })),
     keepResultsSeconds: config.staging.keepResultsSeconds,
+    resultsMibMax: Math.floor(resultBytesMax(config) / 2 ** 20),
     draining: config.draining,
     accounts: config.accounts,
     queues: config.queues,
     people: config.people,
   }
+}
+
+/** One task may fill half of the spool, so that two at once always find room to be collected. */
+export function resultBytesMax(config: Config): number {
+  return Math.floor(config.staging.spoolBytesMax / 2)
 }
 
 /** What the node and its own machine are, unless the config says what the cluster's are. */

@@ -1,6 +1,6 @@
 // Does the work of a host for a tranche: fetches its inputs, makes its directories, submits it to
-// the scheduler, collects the results and deletes the files. Each piece is named by the tranche,
-// may be repeated after a crash, and reports its result by one event.
+// the scheduler and deletes the files. Each piece is named by the tranche, may be repeated after a
+// crash, and reports its result by one event.
 
 import type { Hash, TrancheId } from '../../protocol/base/ids.ts'
 import { parseHash } from '../../protocol/base/ids.ts'
@@ -9,10 +9,8 @@ import type { Ranges } from '../../protocol/base/ranges.ts'
 import { parseRanges, rangesValues } from '../../protocol/base/ranges.ts'
 import type { HostContract, HostTranche } from '../../protocol/machine/model/host-records.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import { sizeOf } from '../../protocol/rules/jobs/manifest.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import { requiredGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
-import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
 import { clock } from '../system/clock.ts'
 import { processesOf } from './foreign-scripts/processes.ts'
 import { layOut, startName } from './job-directories.ts'
@@ -43,8 +41,6 @@ export interface HostParts {
 
 const submitTimeoutMs = 120_000
 const cancelTimeoutMs = 60_000
-const collectTriesMax = 6
-const collectRetryMs = 5_000
 /** Failures that trying again here cannot mend. */
 const permanent = new Set([
   'account', 'SPOOL_FULL', 'TREE_REFUSED', 'TREE_TOO_LARGE', 'CHUNK_ABSENT', 'CHUNK_REFUSED',
@@ -52,7 +48,7 @@ const permanent = new Set([
 ])
 const noInputs: Manifest = { files: [], directories: [] }
 
-interface Work {
+export interface Work {
   readonly tranche: HostTranche
   readonly contract: HostContract
   readonly document: JobDocument
@@ -60,7 +56,7 @@ interface Work {
 }
 
 /** The records of a tranche; undefined when it is over already. */
-function workOf(parts: HostParts, id: TrancheId): Work | undefined {
+export function workOf(parts: HostParts, id: TrancheId): Work | undefined {
   const tranche = get(parts.loop.tables, 'hostTranches', id)
   const contract = tranche && get(parts.loop.tables, 'hostContracts', tranche.contract)
   const job = tranche && get(parts.loop.tables, 'hostJobs', tranche.contract)
@@ -88,10 +84,14 @@ export async function stageTranche(
   }
 }
 
+export function inputTreeOf({ tranche, document }: Work): Hash | undefined {
+  return tranche.inputs?.tree ?? parseHash(document.inputs)
+}
+
 async function bringInputs(parts: HostParts, work: Work, signal: AbortSignal): Promise<Manifest> {
   const { tranche, document } = work
   const { inputs } = tranche
-  const treeHash = inputs?.tree ?? parseHash(document.inputs)
+  const treeHash = inputTreeOf(work)
   if (!treeHash) return noInputs
   // On this site's own jobs the inputs are here since the submission.
   if (tranche.home === parts.site) return (await loadTree(parts.store, treeHash)).manifest
@@ -190,6 +190,7 @@ function environmentOf({ tranche, contract, document, job }: Work, site: string)
     GRIDNODE_HOME: tranche.home,
     GRIDNODE_SITE: site,
     GRIDNODE_CONTRACT: contract.id,
+    ...(tranche.restarts && { GRIDNODE_RESTART_COUNT: String(tranche.restarts) }),
     GRIDNODE_CORES: String(contract.cores),
     GRIDNODE_MEMORY_MIB: String(contract.memoryMib),
     GRIDNODE_WALLTIME_SECONDS: String(contract.walltimeSeconds),
@@ -236,47 +237,6 @@ export async function controlTranche(
     const detail = messageOf(error)
     parts.report.warn('an order could not be done', { ...named, verb: order.verb, error: detail })
     parts.loop.push({ kind: 'orderFailed', ...named, detail })
-  }
-}
-
-export async function collectTask(
-  parts: HostParts, id: TrancheId, task: number, signal: AbortSignal,
-): Promise<void> {
-  const work = workOf(parts, id)
-  if (!work) return
-  const patterns = parseOutputPatterns(work.document.outputs)
-  const named = { tranche: id, task }
-  try {
-    const directory = parts.workspace.directory(id, task)
-    const collected = await patiently(signal, () =>
-      parts.workspace.collect(directory, patterns.ok ? patterns.value : [], {
-        owner: outOwner(id), bytesMax: parts.outputBytesMax, signal, streams: true,
-      }))
-    for (const { path, problem } of collected.problems) {
-      parts.report.warn('an output cannot be taken', { ...named, path, problem })
-    }
-    const tree: Hash = collected.treeHash
-    const treeBytes = sizeOf(collected.manifest)
-    const missing = collected.missing.slice(0, 256)
-    parts.loop.push({ kind: 'taskCollected', ...named, tree, treeBytes, missing })
-  } catch (error) {
-    if (signal.aborted) return
-    const detail = messageOf(error)
-    parts.report.warn('collecting results failed', { ...named, error: detail })
-    parts.loop.push({ kind: 'taskCollectFailed', ...named, detail })
-  }
-}
-
-/** Tries again while the spool is full for a moment, so that finished work is not lost. */
-async function patiently<T>(signal: AbortSignal, work: () => Promise<T>): Promise<T> {
-  for (let tries = 1; ; tries++) {
-    try {
-      return await work()
-    } catch (error) {
-      const full = error instanceof StagingError && error.code === 'SPOOL_FULL'
-      if (!full || tries >= collectTriesMax) throw error
-      await clock.sleep(collectRetryMs, signal)
-    }
   }
 }
 

@@ -15,9 +15,12 @@ import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import { openInheritance } from '../../protocol/rules/jobs/inherit.ts'
 import { expandPattern } from '../../protocol/rules/jobs/output-paths.ts'
 import type { Manifest, ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
-import { describeStageRefusal, pathFault, sizeOf } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  describeStageRefusal, packedSizeOf, pathFault,
+} from '../../protocol/rules/jobs/manifest.ts'
 import type { OutputPattern } from '../../protocol/rules/jobs/output-patterns.ts'
 import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
+import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
 import type { HomeParts } from './home-work.ts'
 import { inputsOwner } from './home-work.ts'
 import { get, viewOf } from '../loop/tables.ts'
@@ -70,7 +73,7 @@ export async function layInputs(
     }
     const { manifest, past } = made.value
     const tree = await storeTree(store, manifest, inputsOwner(job))
-    const inputs = { tree, bytes: sizeOf(manifest) }
+    const inputs = { tree, bytes: packedSizeOf(manifest) }
     const from = withLeft(again === undefined ? [] : known?.from ?? [], left)
     loop.push({ kind: 'inputsLaid', ...named, inputs, past, from })
   } catch (error) {
@@ -85,7 +88,10 @@ export async function layInputs(
 function handedOn(
   tables: HomeParts['loop']['tables'], { job }: Left,
 ): { readonly outputs: readonly OutputPattern[]; readonly past: Past } {
-  const outputs = parseOutputPatterns(get(tables, 'jobNotes', job)?.document.outputs ?? [])
+  const document = get(tables, 'jobNotes', job)?.document
+  // Unchanged inputs are absent from such a job's results, which does not mean they were deleted.
+  const outputs = parseOutputPatterns(!document || returnsChangedFiles(document) ? []
+    : document.outputs)
   const past = get(tables, 'inherited', job)?.past ?? []
   return { outputs: outputs.ok ? outputs.value : [], past }
 }

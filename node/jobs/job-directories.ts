@@ -20,6 +20,8 @@ import { inParallel } from '../staging/parallel.ts'
 import type { SmallFile } from '../staging/small-files.ts'
 import { smallBytes, smallEntries } from '../staging/small-files.ts'
 import type { Workspace } from '../staging/workspace.ts'
+import { clock } from '../system/clock.ts'
+import { startingFiles } from './starting-files.ts'
 import { codeOf } from '../system/failure.ts'
 
 export interface LayOut {
@@ -51,7 +53,8 @@ export function startName(document: JobDocument): string {
 }
 
 /** May be repeated after a crash. @throws what `Workspace.place` throws */
-export async function layOut(places: Places, plan: LayOut, signal: AbortSignal): Promise<void> {
+export async function layOut(places: Places, given: LayOut, signal: AbortSignal): Promise<void> {
+  const plan = { ...given, manifest: startingFiles(given, clock.now()) }
   const left = await layOutSmall(places, plan, signal)
   await inParallel(left, tasksAtOnce, async (task) => {
     signal.throwIfAborted()
@@ -96,11 +99,12 @@ async function smallInputs(
 ): Promise<SmallFile[] | undefined> {
   const entries = manifest.files.length + manifest.directories.length
   if (entries > smallEntries || sizeOf(manifest) > smallBytes) return undefined
+  if (manifest.links?.length) return undefined
   const files: SmallFile[] = []
-  for (const { path, executable, chunks: [hash] } of manifest.files) {
+  for (const { path, executable, chunks: [hash], modifiedEpochUs } of manifest.files) {
     const bytes = hash === undefined ? new Uint8Array(0) : await store.read(hash)
     if (!bytes) return undefined
-    files.push({ path, bytes, mode: executable === 1 ? 0o755 : 0o644 })
+    files.push({ path, bytes, mode: executable === 1 ? 0o755 : 0o644, modifiedEpochUs })
   }
   return files
 }
@@ -134,7 +138,8 @@ function prefaces(
 ): (task: number) => string | undefined {
   if (!hasPreface(document)) return () => undefined
   const tasks: Ranges = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
-  return (task) => dialectPreface({ document, job, tasks, task, home: tranche.home, site })
+  const { home, restarts } = tranche
+  return (task) => dialectPreface({ document, job, tasks, task, home, site, restarts })
 }
 
 /** Always a new file, because a task of an earlier attempt may still have the old one open. */

@@ -54,7 +54,7 @@ export async function releaseOrphans(tables: Tables, chunks: ChunkStore): Promis
     const [kind, id = ''] = owner.split('-')
     const job = get(tables, 'jobs', id)
     const isKept = kind === 'job' ? job !== undefined && job.state.kind !== 'ended'
-      : kind === 'result' ? job !== undefined
+      : kind === 'result' || kind === 'checkpoint' ? job !== undefined
       : kind === 'stage' || kind === 'out' ? get(tables, 'hostTranches', id) !== undefined : true
     if (!isKept) await chunks.release(owner)
   }

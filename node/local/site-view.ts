@@ -45,6 +45,7 @@ export function offerRow(
     tasksRunning: offer.tasks_running,
     coresPerTaskMax: offer.cores_per_task_max,
     memoryMibPerTaskMax: offer.memory_mib_per_task_max,
+    ...(offer.results_mib_max !== undefined && { resultsMibMax: offer.results_mib_max }),
     walltimeSecondsMax: offer.walltime_seconds_max,
     ...(offer.guests && offer.guests.from_ms > now && {
       guestsFromEpochMs: offer.guests.from_ms,

@@ -3,22 +3,17 @@
 
 import type { FileHandle } from 'node:fs/promises'
 import { codeOf } from '../system/failure.ts'
-import type { ChunkStore } from './chunk-store.ts'
-import type { Collected } from './collect.ts'
+import type { Collected, Collection } from './collect.ts'
+import { storeCollected } from './collect.ts'
 import { openAny, openDirectories, openDirectory } from './confined.ts'
 import type { CollectPart } from './result-parts.ts'
 import type { SmallFiles } from './small-files-thread.ts'
-import { storeTree } from './stored-tree.ts'
 import type { TreeBuilder } from './tree-builder.ts'
 import { openTreeBuilder } from './tree-builder.ts'
 
-export interface CollectParts extends Omit<CollectPart, 'walk' | 'isOver'> {
+export interface CollectParts extends Collection, Omit<CollectPart, 'walk' | 'isOver'> {
   /** The task's. */
   readonly directory: FileHandle
-  readonly store: ChunkStore
-  readonly owner: string
-  readonly bytesMax: number
-  readonly signal?: AbortSignal | undefined
 }
 
 let walks = 0
@@ -30,8 +25,8 @@ let walks = 0
 export async function collectParts(
   small: SmallFiles, options: CollectParts,
 ): Promise<Collected | undefined> {
-  const { tranche, task, patterns, directory, store, owner, bytesMax, signal } = options
-  const builder = openTreeBuilder({ store, bytesMax })
+  const { tranche, task, patterns, directory, store, signal } = options
+  const builder = openTreeBuilder(options)
   const asked = { walk: walks++, tranche, task, patterns }
   try {
     for (;;) {
@@ -44,10 +39,7 @@ export async function collectParts(
       for (const file of part.large) {
         if (!(await takeLarge(builder, directory, file))) return undefined
       }
-      if (!part.missing) continue
-      const manifest = builder.finish()
-      const treeHash = await storeTree(store, manifest, owner)
-      return { treeHash, manifest, missing: part.missing, problems: builder.problems }
+      if (part.missing) return await storeCollected(builder, part.missing, options)
     }
   } finally {
     await small.part({ ...asked, isOver: true })

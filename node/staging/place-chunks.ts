@@ -11,7 +11,9 @@ import type { Opened } from './confined.ts'
 import { below } from './confined.ts'
 import { readChunk } from './keep-chunk.ts'
 import type { Held } from './small-files.ts'
-import { directoryIn, held, makeUnlessThere, NotSmall, unlessOdd, writeAll } from './small-files.ts'
+import {
+  directoryIn, held, makeUnlessThere, NotSmall, setTime, unlessOdd, writeAll,
+} from './small-files.ts'
 
 export interface PlaceChunks {
   readonly tranche: string
@@ -27,6 +29,7 @@ export interface PlacedChunk {
   /** Where the chunk lies. */
   readonly source: string
   readonly sizeBytes: number
+  readonly modifiedEpochUs?: number | undefined
 }
 
 const { O_CREAT, O_EXCL, O_NOFOLLOW, O_WRONLY } = constants
@@ -59,11 +62,13 @@ function inside(
   inside(next, others, work)
 }
 
-function placeOne(at: Held, { path, mode, hash, source, sizeBytes }: PlacedChunk): true {
+function placeOne(at: Held, file: PlacedChunk): true {
+  const { path, mode, hash, source, sizeBytes } = file
   const bytes = readChunk({ path: source, hash })
   if (bytes?.length !== sizeBytes) throw new NotSmall()
   using made = held(below(at, path.slice(path.lastIndexOf('/') + 1)),
     O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, mode)
   writeAll(made, bytes)
+  setTime(made, file.modifiedEpochUs)
   return true
 }

@@ -1,12 +1,15 @@
 // Writes a tree into a job's directory. A job may have had the directory before. So no link is
 // followed, every file is made anew, and every chunk is checked when it is read.
 
-import { type FileHandle, unlink } from 'node:fs/promises'
+import { type FileHandle, rm, symlink, unlink } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
+import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import type { Manifest, ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { reservedName } from '../../protocol/rules/jobs/manifest.ts'
 import type { ChunkStore } from './chunk-store.ts'
-import { below, createFile, makeDirectory, openDirectories, writeAll } from './confined.ts'
+import {
+  below, createFile, makeDirectory, openDirectories, writeAll,
+} from './confined.ts'
 import { inParallel } from './parallel.ts'
 import { quoted, StagingError, writeError } from './staging-error.ts'
 import { codeOf } from '../system/failure.ts'
@@ -42,6 +45,14 @@ export async function placeTree(options: {
   }
   for (const path of manifest.directories) {
     await withDirectory(root, namesOf(path), where, async () => undefined)
+  }
+  // Last, so that nothing is written through them.
+  for (const { path, target } of manifest.links ?? []) {
+    const names = namesOf(path)
+    await withDirectory(root, names.slice(0, -1), where, async (directory) => {
+      await rm(below(directory, names.at(-1)!), { force: true })
+      await symlink(target, below(directory, names.at(-1)!))
+    })
   }
 }
 
@@ -84,6 +95,8 @@ async function placeFile(
     await inParallel(file.chunks.keys(), chunksAtOnce, (index) =>
       store.buffers.lend((buffer) => copyChunk(store, made, { file, index, buffer })),
     )
+    const { modifiedEpochUs: time } = file
+    if (time !== undefined) await made.utimes(utimeOf(time), utimeOf(time))
   } catch (error) {
     await unlink(below(directory, name)).catch(() => undefined)
     throw writeError(error, where, file.sizeBytes)

@@ -9,6 +9,7 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { pathFault, reservedName } from '../../protocol/rules/jobs/manifest.ts'
 import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
+import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { codeOf } from '../system/failure.ts'
 import type { Opened } from './confined.ts'
 import { below, O_PATH, pathOf } from './confined.ts'
@@ -16,7 +17,7 @@ import type { Held } from './small-files.ts'
 import { directoryIn, held, NotSmall, readSmallFile, unlessOdd } from './small-files.ts'
 import { walkEntriesMax } from './walk.ts'
 import type { Wanted } from './wanted.ts'
-import { openWanted, streamNames } from './wanted.ts'
+import { openWanted } from './wanted.ts'
 
 export interface CollectPart {
   /** A number of the caller's own, the same for all parts of a task. */
@@ -139,7 +140,7 @@ function* gather(
     if (stats.isDirectory()) {
       using inner = directoryIn(directory, entry)
       yield* gather(walk, inner, names)
-    } else if (stats.isSymbolicLink()) throw new NotSmall()
+    } else if (stats.isSymbolicLink() || wanted.isShadowed(path)) throw new NotSmall()
     else if (wanted.takes(path, 'file')) take(walk, found, { path, names })
   }
 }

@@ -8,26 +8,31 @@
 // it thoroughly, and have the messages for it.
 
 import { chmodSync, closeSync, constants, fchmodSync, fchownSync, fstatSync } from 'node:fs'
-import { lchownSync, mkdirSync } from 'node:fs'
+import { futimesSync, lchownSync, mkdirSync } from 'node:fs'
 import { openSync, readdirSync, readSync, rmdirSync, statfsSync, unlinkSync } from 'node:fs'
 import { writeSync } from 'node:fs'
 import type { Stats } from 'node:fs'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
+import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import type { Manifest, ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
-import { packTree, pathFault, reservedName } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  packTree, pathFault, reservedName, withoutAttributes,
+} from '../../protocol/rules/jobs/manifest.ts'
 import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
+import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { Opened } from './confined.ts'
 import { below, O_PATH, pathOf } from './confined.ts'
-import { manifestFrom } from './tree-builder.ts'
+import { manifestFrom, withTime } from './tree-builder.ts'
 import type { Wanted } from './wanted.ts'
-import { openWanted, streamNames } from './wanted.ts'
+import { openWanted } from './wanted.ts'
 import { codeOf } from '../system/failure.ts'
 
 export interface SmallFile {
   readonly path: string
   readonly bytes: Uint8Array
   readonly mode: number
+  readonly modifiedEpochUs?: number | undefined
 }
 
 export interface PlaceSmall {
@@ -49,6 +54,8 @@ export interface CollectSmall {
   /** Output patterns as they were given. */
   readonly patterns: readonly string[]
   readonly bytesMax: number
+  /** Whether the tree has the times of its files. */
+  readonly attributes?: boolean | undefined
 }
 
 export interface SmallTree {
@@ -124,6 +131,7 @@ function placeOne(
       using created = held(below(at, names.at(-1)!), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW,
         file.mode)
       writeAll(created, file.bytes)
+      setTime(created, file.modifiedEpochUs)
       // Of what is the owner's alone, such as the script, the umask may have taken bits away.
       if ((file.mode & 0o077) === 0) fchmodSync(created.fd, file.mode)
       if (account) fchownSync(created.fd, account.uid, account.gid)
@@ -170,6 +178,10 @@ export function writeAll({ fd }: Held, bytes: Uint8Array): void {
   }
 }
 
+export function setTime({ fd }: Held, epochUs: number | undefined): void {
+  if (epochUs !== undefined) futimesSync(fd, utimeOf(epochUs), utimeOf(epochUs))
+}
+
 interface Gathering {
   readonly wanted: Wanted
   readonly files: Map<string, ManifestFile>
@@ -194,12 +206,14 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
     if (texts.length > 0) gather(all, directory, '')
     using own = directoryIn(directory, reservedName)
     for (const name of streamNames) takeStream(all, own, name)
-    const manifest = manifestFrom(all.files, all.directories)
-    const packed = manifest.ok ? packTree(manifest.value) : manifest
-    if (!manifest.ok || !packed.ok) throw new NotSmall()
+    const found = manifestFrom(all.files, all.directories)
+    if (!found.ok) throw new NotSmall()
+    const manifest = request.attributes === true ? found.value : withoutAttributes(found.value)
+    const packed = packTree(manifest)
+    if (!packed.ok) throw new NotSmall()
     const { treeHash, chunks } = packed.value
     for (const { hash, bytes } of chunks) all.chunks.set(hash, bytes)
-    return { treeHash, manifest: manifest.value, chunks: all.chunks, missing: all.wanted.missing() }
+    return { treeHash, manifest, chunks: all.chunks, missing: all.wanted.missing() }
   })
 }
 
@@ -232,7 +246,7 @@ function gather(all: Gathering, directory: Held, path: string): void {
     if (stats.isDirectory()) {
       using inner = directoryIn(directory, name)
       gather(all, inner, child)
-    } else if (stats.isSymbolicLink()) throw new NotSmall()
+    } else if (stats.isSymbolicLink() || all.wanted.isShadowed(child)) throw new NotSmall()
     else if (all.wanted.takes(child, 'file')) take(all, found, child)
   }
 }
@@ -256,14 +270,14 @@ export function readSmallFile(
   const { size, mode, mtimeMs } = stats
   if ((mode & constants.S_IFMT) !== constants.S_IFREG) throw new NotSmall()
   const executable = (mode & 0o100) === 0 ? 0 : 1
-  if (size === 0) return { path, executable, sizeBytes: size, chunks: [] }
+  if (size === 0) return withTime({ path, executable, sizeBytes: size, chunks: [] }, stats)
   using open = held(pathOf(found), O_RDONLY | O_NONBLOCK | O_NOCTTY)
   const bytes = new Uint8Array(size)
   const after = readSync(open.fd, bytes) === size ? fstatSync(open.fd) : undefined
   if (after?.size !== size || after.mtimeMs !== mtimeMs) throw new NotSmall()
   const hash = sha256Hex(bytes)
   chunks.set(hash, bytes)
-  return { path, executable, sizeBytes: size, chunks: [hash] }
+  return withTime({ path, executable, sizeBytes: size, chunks: [hash] }, stats)
 }
 
 /** Gives the tasks that are left to the thorough way. */

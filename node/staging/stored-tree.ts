@@ -2,8 +2,10 @@
 
 import type { Hash } from '../../protocol/base/ids.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
-import { chunksOf, describeStageRefusal, packTree } from '../../protocol/rules/jobs/manifest.ts'
-import { unpackManifest, unpackRoot } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  applyAttributes, attributesFileOf, chunksOf, describeStageRefusal, packTree, unpackManifest,
+  unpackRoot,
+} from '../../protocol/rules/jobs/manifest.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { StagingError } from './staging-error.ts'
 
@@ -65,29 +67,58 @@ export async function retainTree(store: ChunkStore, treeHash: Hash, owner: strin
   await store.retain(owner, [...chunksOf(manifest).keys(), ...packing])
 }
 
+export interface LoadedTree {
+  readonly manifest: Manifest
+  /** The chunks of the tree that belong to none of its files. */
+  readonly packing: readonly Hash[]
+}
+
 /**
- * The manifest of a tree whose root and pieces are here, and the hashes of those.
+ * The manifest of a tree whose root, pieces and attributes are here.
  * @throws CHUNK_MISSING, TREE_REFUSED
  */
-export async function loadTree(
-  store: ChunkStore, treeHash: Hash,
-): Promise<{ readonly manifest: Manifest; readonly packing: readonly Hash[] }> {
+export async function loadTree(store: ChunkStore, treeHash: Hash): Promise<LoadedTree> {
+  return withAttributes(store, treeHash, await loadPackedTree(store, treeHash))
+}
+
+/**
+ * The manifest as it is transferred, with the attributes as one of its files.
+ * @throws CHUNK_MISSING, TREE_REFUSED
+ */
+export async function loadPackedTree(store: ChunkStore, treeHash: Hash): Promise<LoadedTree> {
   const root = unpackRoot(await demandChunk(store, treeHash, treeHash))
   if (!root.ok) throw treeRefused(treeHash, describeStageRefusal(root.refusal))
-  const pieces: Buffer[] = []
-  for (const hash of root.value.chunks) pieces.push(await demandChunk(store, hash, treeHash))
-  const [only] = pieces
-  const bytes = only && pieces.length === 1 ? only : Buffer.concat(pieces)
-  const manifest = unpackManifest(root.value, bytes)
+  const manifest = unpackManifest(root.value, await joinChunks(store, root.value.chunks, treeHash))
   if (!manifest.ok) throw treeRefused(treeHash, describeStageRefusal(manifest.refusal))
   return { manifest: manifest.value, packing: [...root.value.chunks, treeHash] }
 }
 
-/** The chunks of a tree without its files: its root and the pieces of its manifest. */
+/** @throws CHUNK_MISSING */
+export async function withAttributes(
+  store: ChunkStore, treeHash: Hash, packed: LoadedTree,
+): Promise<LoadedTree> {
+  const file = attributesFileOf(packed.manifest)
+  if (!file) return packed
+  const manifest = applyAttributes(packed.manifest, await joinChunks(store, file.chunks, treeHash))
+  return { manifest, packing: [...file.chunks, ...packed.packing] }
+}
+
+/** The chunks of a tree without its files; none if the tree is no longer here. */
 export async function packingOf(store: ChunkStore, treeHash: Hash): Promise<readonly Hash[]> {
-  const bytes = await store.read(treeHash)
-  const root = bytes && unpackRoot(bytes)
-  return root?.ok ? [...root.value.chunks, treeHash] : []
+  try {
+    return (await loadTree(store, treeHash)).packing
+  } catch (error) {
+    if (error instanceof StagingError) return []
+    throw error
+  }
+}
+
+async function joinChunks(
+  store: ChunkStore, hashes: readonly Hash[], treeHash: Hash,
+): Promise<Buffer> {
+  const pieces: Buffer[] = []
+  for (const hash of hashes) pieces.push(await demandChunk(store, hash, treeHash))
+  return pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces)
 }
 
 export function treeRefused(treeHash: Hash, why: string): StagingError {

@@ -15,7 +15,7 @@ import type { ChunkStore } from './chunk-store.ts'
 import type { FrameReader } from './frames.ts'
 import { chunksPerRequest, encodeRequest, openFrameReader } from './frames.ts'
 import { StagingError } from './staging-error.ts'
-import { loadTree, treeRefused } from './stored-tree.ts'
+import { loadPackedTree, treeRefused, withAttributes } from './stored-tree.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 
 /** One peer. Its stream ends only when the peer has sent all; an interruption is thrown. */
@@ -58,7 +58,7 @@ const smallBytesMax = 64 * 1024
 const smallAtOnce = 64
 
 /**
- * Brings a tree's manifest here.
+ * Brings a tree's manifest here, with the attributes as one of its files.
  * @throws TREE_REFUSED and what `fetchTree` throws
  */
 export async function fetchManifest(
@@ -70,7 +70,7 @@ export async function fetchManifest(
     try {
       const root = await store.read(treeHash)
       if (root) await bring(options, piecesOf(treeHash, root), () => undefined)
-      return await loadTree(store, treeHash)
+      return await loadPackedTree(store, treeHash)
     } catch (error) {
       // A corrupt piece was removed when it was read, so it is fetched again.
       if (codeOf(error) !== 'CHUNK_MISSING' || tries >= triesMax) throw error
@@ -99,7 +99,7 @@ export async function fetchTree(options: FetchOptions): Promise<Manifest> {
   await bring(options, chunks, ({ bytesLeft, mismatches }) => {
     onProgress?.({ bytesDone: bytesTotal - bytesLeft, bytesTotal, mismatches })
   })
-  return manifest
+  return (await withAttributes(store, options.treeHash, { manifest, packing })).manifest
 }
 
 function piecesOf(treeHash: Hash, bytes: Uint8Array): Map<Hash, number> {

@@ -1,119 +1,149 @@
-// Builds a manifest from files, and stores their chunks. A file that cannot be taken is listed as a
-// problem. Only a bound or a full spool ends the work.
+// Builds a manifest from files, and stores their chunks. A file that cannot be taken, or that
+// exceeds a limit, is listed as a problem, so that the other files are still returned. Only a full
+// spool ends the work.
 
 import type { Stats } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
-import { formatBytes } from '../../protocol/base/units.ts'
+import type { ManifestLink } from '../../protocol/rules/jobs/file-attributes.ts'
+import { epochUsOf, linksMax } from '../../protocol/rules/jobs/file-attributes.ts'
 import type { Manifest, ManifestFile, StageRefusal } from '../../protocol/rules/jobs/manifest.ts'
 import { describeStageRefusal, manifestOf } from '../../protocol/rules/jobs/manifest.ts'
+import { hasSameContent, streamNames } from '../../protocol/rules/jobs/results.ts'
+import type { Overflow } from '../../protocol/rules/jobs/unreturned.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { reopenForReading } from './confined.ts'
 import { StagingError } from './staging-error.ts'
 import type { Problem } from './walk.ts'
 import { codeOf } from '../system/failure.ts'
 
-export interface GatherProgress {
-  readonly files: number
-  readonly bytesDone: number
+export interface BuildOptions {
+  readonly store: ChunkStore
+  /** The limit for new and changed files. The standard streams have the same limit again. */
+  readonly bytesMax: number
+  /** The files that the task started with. */
+  readonly inputs?: Manifest | undefined
+  /** Inputs that have not changed are left out of the tree. */
+  readonly isChangedOnly?: boolean | undefined
+}
+
+export interface BuiltTree {
+  readonly manifest: Manifest
+  /** The first of the files that are missing from the manifest, and the number of all. */
+  readonly problems: readonly Problem[]
+  readonly problemCount: number
+  readonly overflow?: Overflow
 }
 
 export interface TreeBuilder {
-  readonly problems: Problem[]
-  /** @throws TREE_TOO_LARGE, SPOOL_FULL */
+  /** @throws SPOOL_FULL */
   file(path: string, handle: FileHandle, stats: Stats): Promise<void>
-  /** A file whose chunks are in the store. @throws TREE_TOO_LARGE */
+  /** A file whose chunks are in the store. */
   stored(file: ManifestFile): void
   emptyDirectory(path: string): void
+  /** Returns whether the task started with this link. */
+  link(link: ManifestLink): boolean
   problem(problem: Problem): void
   /** @throws TREE_TOO_LARGE, PATH_REFUSED */
-  finish(): Manifest
+  finish(): BuiltTree
 }
 
 const problemsMax = 1_000
+const filesMax = limits.filesPerManifest - streamNames.length
 
-export function openTreeBuilder(options: {
-  readonly store: ChunkStore
-  readonly bytesMax: number
-  readonly onProgress?: ((progress: GatherProgress) => void) | undefined
-}): TreeBuilder {
-  const { store, bytesMax, onProgress } = options
+export function openTreeBuilder(options: BuildOptions): TreeBuilder {
+  const { store, bytesMax, isChangedOnly = false } = options
+  const inputs = new Map(options.inputs?.files.map((file) => [file.path, file]))
+  const inputLinks = new Map(options.inputs?.links?.map(({ path, target }) => [path, target]))
   const files = new Map<string, ManifestFile>()
   const directories = new Set<string>()
+  const links = new Map<string, ManifestLink>()
   const problems: Problem[] = []
-  let filesBegun = 0
-  let bytesBegun = 0
-  let bytesDone = 0
-  const problem = (found: Problem): void => {
-    if (problems.length < problemsMax) problems.push(found)
+  const [found, taken] = [{ files: 0, bytes: 0, streams: 0 }, { files: 0, bytes: 0, streams: 0 }]
+  let [problemCount, hasOverflow] = [0, false]
+  const problem = (one: Problem): void => {
+    if (++problemCount <= problemsMax) problems.push(one)
   }
-  const admit = (sizeBytes: number): void => {
-    filesBegun++
-    bytesBegun += sizeBytes
-    if (filesBegun > limits.filesPerManifest) {
-      const what = `more than ${limits.filesPerManifest} files`
-      throw new StagingError('TREE_TOO_LARGE', `${what}; pack them into an archive`)
+  const admit = (path: string, sizeBytes: number): boolean => {
+    const isStream = streamNames.includes(path)
+    const [kind, count] = isStream ? ['streams', 0] as const : ['bytes', 1] as const
+    found[kind] += sizeBytes
+    found.files += count
+    if (taken[kind] + sizeBytes > bytesMax || taken.files + count > filesMax) {
+      hasOverflow = true
+      problem({ path, reason: 'limit', problem: 'exceeds the limit for results' })
+      return false
     }
-    if (bytesBegun > bytesMax) {
-      throw new StagingError('TREE_TOO_LARGE', `the files have more than ${formatBytes(bytesMax)}`)
-    }
+    taken[kind] += sizeBytes
+    taken.files += count
+    return true
   }
-  const add = (file: ManifestFile): void => {
-    const known = files.get(file.path)
-    if (known && !isSameFile(known, file)) {
-      problem({ path: file.path, problem: 'is given twice, with different content' })
-    }
-    files.set(file.path, file)
-    bytesDone += file.sizeBytes
-    onProgress?.({ files: files.size, bytesDone })
+  const stored = (file: ManifestFile): void => {
+    const input = streamNames.includes(file.path) ? undefined : inputs.get(file.path)
+    const isUnchanged = input !== undefined && hasSameContent(input, file)
+    if (isUnchanged && isChangedOnly) return
+    if (admit(file.path, isUnchanged ? 0 : file.sizeBytes)) files.set(file.path, file)
   }
   return {
-    problems,
     problem,
+    stored,
     async file(path, handle, stats) {
-      admit(stats.size)
+      // Only its content tells whether a file of an input's size has changed.
+      const mayBeInput = inputs.get(path)?.sizeBytes === stats.size
+      if (!mayBeInput && !admit(path, stats.size)) return
       try {
         await using open = await reopenForReading(handle)
-        add(await store.addFile(open, path))
+        const file = withTime(await store.addFile(open, path), stats)
+        if (mayBeInput) stored(file)
+        else files.set(path, file)
       } catch (error) {
         const code = codeOf(error)
         if (code === 'EACCES' || code === 'EPERM') {
-          problem({ path, problem: `cannot be read (${code})` })
+          problem({ path, reason: 'unreadable', problem: `cannot be read (${code})` })
         } else if (code === 'FILE_CHANGED') {
-          problem({ path, problem: 'changed while it was read' })
+          problem({ path, reason: 'changed', problem: 'changed while it was read' })
         } else {
           throw error
         }
       }
     },
-    stored(file) {
-      admit(file.sizeBytes)
-      add(file)
-    },
     emptyDirectory(path) {
       directories.add(path)
     },
+    link(link) {
+      const isInput = inputLinks.get(link.path) === link.target
+      if (links.size < linksMax && !(isInput && isChangedOnly)) links.set(link.path, link)
+      return isInput
+    },
     finish() {
-      const manifest = manifestFrom(files, directories)
-      if (manifest.ok) return manifest.value
-      const code = manifest.refusal.reason === 'too_many' ? 'TREE_TOO_LARGE' : 'PATH_REFUSED'
-      throw new StagingError(code, describeStageRefusal(manifest.refusal))
+      const manifest = manifestFrom(files, directories, [...links.values()])
+      if (!manifest.ok) {
+        const code = manifest.refusal.reason === 'too_many' ? 'TREE_TOO_LARGE' : 'PATH_REFUSED'
+        throw new StagingError(code, describeStageRefusal(manifest.refusal))
+      }
+      const overflow = {
+        bytes: Math.max(found.bytes, found.streams), bytes_max: bytesMax,
+        files: found.files, files_max: filesMax,
+      }
+      return { manifest: manifest.value, problems, problemCount, ...(hasOverflow && { overflow }) }
     },
   }
+}
+
+/** Streams get no time, so that tasks with the same output have the same tree. */
+export function withTime(file: ManifestFile, { mtimeMs }: Stats): ManifestFile {
+  return streamNames.includes(file.path) ? file : { ...file, modifiedEpochUs: epochUsOf(mtimeMs) }
 }
 
 /** Of what was found, directories that turned out to have something in them included. */
 export function manifestFrom(
   files: ReadonlyMap<string, ManifestFile>, directories: ReadonlySet<string>,
+  links: readonly ManifestLink[] = [],
 ): Outcome<Manifest, StageRefusal> {
   const inhabited = ancestorsOf([...files.keys(), ...directories])
   const empty = [...directories].filter((path) => !inhabited.has(path) && !files.has(path))
-  return manifestOf({ files: [...files.values()], directories: empty })
-}
-
-function isSameFile(left: ManifestFile, right: ManifestFile): boolean {
-  return left.executable === right.executable && left.chunks.join() === right.chunks.join()
+  return manifestOf({ files: [...files.values()], directories: empty, links })
 }
 
 /** Every directory that has one of `paths` below it. */

@@ -6,17 +6,19 @@
 // directory that is its own ancestor.
 
 import type { Dir, Stats } from 'node:fs'
-import { type FileHandle, opendir } from 'node:fs/promises'
+import { type FileHandle, opendir, readlink } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
 import { pathFault } from '../../protocol/rules/jobs/manifest.ts'
 import { faultTexts } from '../../protocol/rules/jobs/manifest.ts'
-import { isWithin, openAny, openFollowing, pathOf, realPathOf } from './confined.ts'
+import type { UnreturnedReason } from '../../protocol/rules/jobs/unreturned.ts'
+import { below, isWithin, openAny, openFollowing, pathOf, realPathOf } from './confined.ts'
 import { inParallel } from './parallel.ts'
 import { quoted, StagingError } from './staging-error.ts'
 import { codeOf } from '../system/failure.ts'
 
 export interface Problem {
   readonly path: string
+  readonly reason: UnreturnedReason
   /** A phrase that follows the path: "is a fifo". */
   readonly problem: string
 }
@@ -32,6 +34,8 @@ export interface Walk {
   /** A regular file to read; `handle` only names it (reopenForReading) and is closed afterwards. */
   file(path: string, handle: FileHandle, stats: Stats): Promise<void>
   emptyDirectory(path: string): void
+  /** A symbolic link and its content. True: it is no problem if the walk cannot follow it. */
+  link?(path: string, target: string): boolean
   problem(problem: Problem): void
   readonly signal?: AbortSignal | undefined
 }
@@ -63,7 +67,7 @@ async function walkDirectory(
   const stats = await directory.stat()
   const identity = `${stats.dev}:${stats.ino}`
   if (ancestors.includes(identity)) {
-    walk.problem({ path, problem: 'is a link to a directory above it (a loop)' })
+    walk.problem({ path, reason: 'link', problem: 'is a link to a directory above it (a loop)' })
     return
   }
   let listing: Dir
@@ -71,21 +75,21 @@ async function walkDirectory(
     // Latin-1 keeps the bytes of names that are not UTF-8.
     listing = await opendir(pathOf(directory), { encoding: 'latin1', bufferSize: 256 })
   } catch (error) {
-    walk.problem({ path, problem: `cannot be listed (${codeOf(error)})` })
+    walk.problem({ path, reason: 'unreadable', problem: `cannot be listed (${codeOf(error)})` })
     return
   }
   let isEmpty = true
-  const below: { path: string; name: Buffer }[] = []
+  const inner: { path: string; name: Buffer }[] = []
   await inParallel(listing, filesAtOnce, async (entry) => {
     isEmpty = false
     countEntry(state)
     const name = Buffer.from(entry.name, 'latin1')
     const child = childPath(walk, path, name)
     if (child === undefined) return
-    if (await visit(state, directory, name, child)) below.push({ path: child, name })
+    if (await visit(state, directory, name, child)) inner.push({ path: child, name })
   })
   if (isEmpty && path !== '' && walk.takes(path, 'directory')) walk.emptyDirectory(path)
-  for (const { path: child, name } of below) {
+  for (const { path: child, name } of inner) {
     await descend(state, directory, name, child, [...ancestors, identity])
   }
 }
@@ -97,12 +101,13 @@ function childPath(walk: Walk, path: string, name: Buffer): string | undefined {
   const child = before + text
   if (!walk.enters(child)) return undefined
   if (!Buffer.from(text).equals(name)) {
-    walk.problem({ path: child, problem: 'has a name that is not UTF-8; rename it' })
+    const problem = 'has a name that is not UTF-8; rename it'
+    walk.problem({ path: child, reason: 'name', problem })
     return undefined
   }
   const fault = pathFault(child)
   if (fault === undefined) return child
-  walk.problem({ path: child, problem: `${faultTexts[fault]}; rename it` })
+  walk.problem({ path: child, reason: 'name', problem: `${faultTexts[fault]}; rename it` })
   return undefined
 }
 
@@ -117,7 +122,10 @@ async function visit(
     if (stats.isDirectory()) return true
     if (!state.walk.takes(path, 'file')) return false
     if (stats.isFile()) await state.walk.file(path, found, stats)
-    else state.walk.problem({ path, problem: `is a ${kindOf(stats)}; only files can be staged` })
+    else {
+      const problem = `is a ${kindOf(stats)}; only files can be staged`
+      state.walk.problem({ path, reason: 'special', problem })
+    }
     return false
   } finally {
     await found.close()
@@ -144,22 +152,26 @@ async function resolve(
 ): Promise<{ readonly found: FileHandle; readonly stats: Stats } | undefined> {
   const { walk, rootPath } = state
   let found: FileHandle | undefined
+  let isKept = false
   try {
     found = await openAny(directory, name)
     const stats = await found.stat()
     if (!stats.isSymbolicLink()) return { found, stats }
     await found.close()
     found = undefined
+    isKept = walk.link?.(path, await readlink(below(directory, name))) ?? false
     found = await openFollowing(directory, name)
     const real = await realPathOf(found)
     if (isWithin(real, rootPath)) return { found, stats: await found.stat() }
     const problem = `is a symbolic link that leaves the directory (to ${quoted(real)})`
-    if (walk.takes(path, 'file') || walk.takes(path, 'directory')) walk.problem({ path, problem })
+    const isWanted = walk.takes(path, 'file') || walk.takes(path, 'directory')
+    if (isWanted && !isKept) walk.problem({ path, reason: 'link', problem })
   } catch (error) {
     const code = codeOf(error)
     if (code === '' || code === 'EMFILE' || code === 'ENFILE') throw error
     const problem = found ? `cannot be opened (${code})` : `leads nowhere (${code})`
-    if (walk.takes(path, 'file')) walk.problem({ path, problem })
+    const reason = found ? 'unreadable' : 'link'
+    if (walk.takes(path, 'file') && !isKept) walk.problem({ path, reason, problem })
   }
   await found?.close()
   return undefined

@@ -6,6 +6,7 @@ import { reservedName } from '../../protocol/rules/jobs/manifest.ts'
 import type { OutputPattern, MatchState } from '../../protocol/rules/jobs/output-patterns.ts'
 import { enterName, isHopeless } from '../../protocol/rules/jobs/output-patterns.ts'
 import { matchAtRoot, takenBy } from '../../protocol/rules/jobs/output-patterns.ts'
+import { streamNames } from '../../protocol/rules/jobs/results.ts'
 
 type Kind = 'file' | 'directory'
 
@@ -13,13 +14,13 @@ export interface Wanted {
   /** Whether anything at `path` or below it can be wanted. */
   enters(path: string): boolean
   takes(path: string, kind: Kind): boolean
+  /** Whether a file matches, but a standard stream takes its name. */
+  isShadowed(path: string): boolean
   /** Notes that the file or directory at `path` was taken. */
   note(path: string, kind: Kind): void
   /** Patterns that matched nothing, as they were given. */
   missing(): string[]
 }
-
-export const streamNames: readonly string[] = ['stdout', 'stderr']
 
 export function openWanted(patterns: readonly OutputPattern[], streams: boolean): Wanted {
   const standings = openStandings(patterns)
@@ -28,6 +29,7 @@ export function openWanted(patterns: readonly OutputPattern[], streams: boolean)
   return {
     enters: (path) => path !== reservedName && !isHopeless(standings.of(path)),
     takes: (path, kind) => !(streams && streamNames.includes(path)) && by(path, kind).length > 0,
+    isShadowed: (path) => streams && streamNames.includes(path) && by(path, 'file').length > 0,
     note(path, kind) {
       for (const index of by(path, kind)) used.add(index)
     },

@@ -3,7 +3,7 @@
 // name, and nothing outside the spool is written or deleted.
 
 import type { FileHandle } from 'node:fs/promises'
-import { chmod, chown, lchown, mkdir, readdir, rmdir, statfs } from 'node:fs/promises'
+import { chmod, chown, lchown, lstat, mkdir, readdir, rmdir, statfs } from 'node:fs/promises'
 import { isAbsolute, join, relative, resolve } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
@@ -51,6 +51,8 @@ export interface Workspace {
   collect(
     directory: string, patterns: readonly OutputPattern[], options: CollectOptions,
   ): Promise<Collected>
+  /** The first of these files that the task has created in its `.gridnode/`. */
+  marker<Name extends string>(directory: string, names: readonly Name[]): Promise<Name | undefined>
   /** At most `bytesMax` bytes of the job's output so far; none while there is no output file. */
   peek(
     directory: string, stream: 'stdout' | 'stderr', range: { offset: number; bytesMax: number },
@@ -146,9 +148,8 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     for (let at = 0; at < all.length; at += placedAtOnce) {
       signal?.throwIfAborted()
       const some = all.slice(at, at + placedAtOnce)
-      const asked = some.map(({ path, executable, chunks: [hash], sizeBytes }) => ({
-        path, mode: executable === 1 ? 0o755 : 0o644, hash: hash!, source: store.fileOf(hash!),
-        sizeBytes,
+      const asked = some.map(({ executable, chunks: [hash], ...file }) => ({
+        ...file, mode: executable === 1 ? 0o755 : 0o644, hash: hash!, source: store.fileOf(hash!),
       }))
       for (const place of await small.placeChunks({ tranche, task, files: asked })) {
         left.push(some[place]!)
@@ -166,7 +167,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
         // What was there before is not ours to trust.
         const isNew = made.includes(namesOf(directory)[1])
         const files = isNew ? await placeSmallOf(manifest, directory, signal) : manifest.files
-        const rest = { files, directories: manifest.directories }
+        const rest = { ...manifest, files }
         await placeTree({ store, root: handle, where: directory, manifest: rest, signal })
       } catch (error) {
         // Half a tree is of no use.
@@ -180,25 +181,34 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       return small.place({ ...request, freeBytesMin })
     },
     async collect(directory, patterns, collectOptions) {
-      const { owner, bytesMax, signal, streams } = collectOptions
+      const { owner, bytesMax, streams, attributes } = collectOptions
       const [tranche, task] = namesOf(directory)
       const texts = patterns.map(({ text }) => text)
+      const request = { tranche, task: Number(task), patterns: texts }
       const tree = streams && /^\d+$/.test(task)
-        ? await small.collect({ tranche, task: Number(task), patterns: texts, bytesMax })
+        ? await small.collect({ ...request, bytesMax, attributes })
         : undefined
       if (tree) {
         await storePacked(store, tree, owner)
-        return { ...tree, problems: [] }
+        return { ...tree, problems: [], problemCount: 0 }
       }
+      const collection = { ...collectOptions, store, inputs: await collectOptions.inputs?.() }
       return opened(directory, async (handle) => {
-        const asked = {
-          tranche, task: Number(task), patterns: texts, directory: handle, store, owner, bytesMax,
-          signal,
-        }
+        const asked = { ...collection, ...request, directory: handle }
         const collected = streams && /^\d+$/.test(task) && await collectParts(small, asked)
-        return collected || collectTree(handle, patterns, { ...collectOptions, store })
+        return collected || collectTree(handle, patterns, collection)
       })
     },
+    marker: (directory, names) => opened(directory, async (handle) => {
+      await using own = await openDirectory(handle, reservedName)
+      for (const name of names) {
+        if (await lstat(below(own, name)).catch(() => undefined)) return name
+      }
+      return undefined
+    }).catch((error: unknown) => {
+      if (['ENOENT', 'ENOTDIR'].includes(codeOf(error))) return undefined
+      throw error
+    }),
     peek: (directory, stream, { offset, bytesMax }) =>
       opened(directory, (handle) =>
         peekFile(handle, stream, { offset, bytesMax: Math.min(bytesMax, peekBytesMax) }),

@@ -35,6 +35,8 @@ export const limits = {
   /** Sites that a round of an auction names among those that cannot win; it counts the rest. */
   unfitSitesNamed: 64,
   taskAttempts: 5,
+  /** How often a task may be requeued with its files. */
+  taskRestarts: 1_000,
   bidsOpenPerHost: 1_000,
   bidsOpenPerHome: 250,
   contractsOpenPerHost: 10_000,

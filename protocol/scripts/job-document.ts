@@ -11,6 +11,7 @@ import { formatRanges } from '../base/ranges.ts'
 import { defaultBudgetMin } from '../rules/jobs/budget.ts'
 import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
 import { jobDocumentShape } from '../rules/jobs/job.ts'
+import { changedFilesPattern } from '../rules/jobs/output-names.ts'
 import type { JobChange } from '../rules/jobs/request.ts'
 import { environmentOf } from './job-environment.ts'
 import type { JobOptions } from './options/job-options.ts'
@@ -44,6 +45,8 @@ export interface JobRequest {
   readonly after?: ResolvedDependencies
   /** The time of `options.begin`. */
   readonly beginEpochMs?: number | undefined
+  /** Without output patterns the job returns its new and changed files, as one with a dialect. */
+  readonly returnsChanges?: boolean
   /** The absolute path that the job sees as its directory. */
   readonly seenAt?: string | undefined
 }
@@ -60,7 +63,9 @@ export function jobDocument(request: JobRequest): Outcome<JobDocument, BadJob> {
   const size = sizeOf(options)
   const environment = environmentOf(request)
   if (!environment.ok) return environment
-  const outputs = [...new Set(options.outputs)]
+  // On a cluster the files that a job writes stay, so a script for one expects them back.
+  const returnsChanges = request.dialect !== undefined || request.returnsChanges === true
+  const outputs = [...new Set(options.outputs ?? (returnsChanges ? [changedFilesPattern] : []))]
   const patterns = parseOutputPatterns(outputs)
   if (!patterns.ok) return bad(`--out: ${describeStageRefusal(patterns.refusal)}`)
   const document = {
@@ -146,9 +151,10 @@ function requirementsOf({ requirements, gpuModel }: JobOptions): string {
   return gpuModel === undefined ? requirements ?? '' : withGpuModel(requirements, gpuModel)
 }
 
-function whenOf({ options, after, beginEpochMs, seenAt }: JobRequest) {
+function whenOf({ options, after, beginEpochMs, seenAt, dialect }: JobRequest) {
   // A job in a shared directory inherits, too, because it may be altered later to wait for others.
-  const inherits = seenAt !== undefined || (after?.length ?? 0) > 0
+  // A scheduler's script expects the files of its earlier runs after a requeue.
+  const inherits = seenAt !== undefined || dialect !== undefined || (after?.length ?? 0) > 0
   return {
     ...(after !== undefined && after.length > 0 && { after }),
     ...(inherits && { inherits: 1 }),

@@ -1,31 +1,29 @@
-// Copies changes that a job's tasks made in their copies of the directory back into it. The user's
-// own command does that, so it has only the user's rights. Three states are compared by content:
-// the directory as the task got it, as the task left it, and as it is here now.
+// Copies the results of a job's tasks back into the directory of its submission. The user's own
+// command does that, so it has only the user's rights.
 //
-// Invariants: a file that the task did not change is not touched. A file that has changed here in
-// the meantime is not overwritten: the task's file is put beside it, and the user is told. If many
-// tasks of a job did that, those of the first ones are kept. A file appears complete or not at all.
-// Nothing is written outside the directory, except output files that the user named.
+// Invariant: whatever could not be copied is reported in the task's error file and by the next
+// batch command, because the process that copies may have no terminal.
 
-import { mkdir, lstat, rm, rmdir, utimes } from 'node:fs/promises'
-import { basename, dirname, join } from 'node:path'
+import { appendFile } from 'node:fs/promises'
+import { basename, resolve } from 'node:path'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
-import { besideNames } from '../../../protocol/rules/jobs/inherit.ts'
 import { pathFault } from '../../../protocol/rules/jobs/manifest.ts'
+import { streamNames } from '../../../protocol/rules/jobs/results.ts'
+import { overflowText, unreturnedLines } from '../../../protocol/rules/jobs/unreturned-text.ts'
 import type { BatchRow, ResultTree, TreeListing } from '../../../node/http/api/batch.ts'
-import type { Client } from '../../console/client.ts'
 import type { Context } from '../../console/command.ts'
 import { CommandFailure, failure, messageOf } from '../../console/failure.ts'
 import { printable } from '../../console/output.ts'
-import { ignoreName } from './ignore-file.ts'
+import { mergeResults } from './merge-results.ts'
 import type { JobRecord, Records } from './records.ts'
 import { endRecordName } from './records.ts'
 import type { Share } from './share.ts'
-import { digestNow, shareAt } from './share.ts'
+import { shareAt } from './share.ts'
+import { streamFiles } from './stream-files.ts'
 import { writeStreams } from './write-streams.ts'
-import { writeWhole } from './write-whole.ts'
 
 const overStates = ['done', 'failed', 'cancelled']
+const notesMax = 20
 
 /**
  * Copies back the results of all tasks that have ended. Returns the jobs that are complete now.
@@ -76,7 +74,8 @@ async function copyJobBack(context: Context, records: Records, row: BatchRow): P
   try {
     for (const { task } of ended) {
       if (record.brought.includes(task)) continue
-      await bringTask(context, { share, record, sent, row, task, crowded })
+      const one = { share, record, sent, row, task, crowded }
+      await keepNotes(records, one, await bringTask(context, one))
       record = { ...record, brought: [...record.brought, task] }
       records.put(record)
     }
@@ -100,30 +99,36 @@ interface Task {
   readonly crowded: Set<string>
 }
 
-async function bringTask(context: Context, one: Task): Promise<void> {
-  const { row, task } = one
+/** Returns messages about what was not copied, or not under its name. */
+async function bringTask(context: Context, one: Task): Promise<readonly string[]> {
+  const { share, row, task, crowded } = one
   const client = context.client()
   let tree: ResultTree
   try {
     tree = await client.get<ResultTree>(`/v1/jobs/${row.job}/tree`, { task })
   } catch (error) {
     // It never ran, or its results could not be fetched. There is nothing to copy.
-    if (error instanceof CommandFailure && error.code === 'not_found') return
+    if (error instanceof CommandFailure && error.code === 'not_found') return []
     throw error
   }
-  const results = tree.files.filter(({ path }) =>
-    path !== 'stdout' && path !== 'stderr' && !basename(path).startsWith(endRecordName))
-  for (const { path } of tree.files) demandPath(path)
+  for (const { path } of [...tree.files, ...tree.links ?? []]) demandPath(path)
   for (const path of tree.directories) demandPath(path)
   await writeStreams(context, one, tree)
   const sent = tree.given ?? one.sent
-  await mergeTree(context, { ...one, sent }, { ...tree, files: results.toSorted(markersLast) })
-}
-
-/** Sorts hidden files last: some of them tell other programs that a task is done. */
-function markersLast(a: { readonly path: string }, b: { readonly path: string }): number {
-  const isHidden = ({ path }: { readonly path: string }): number => Number(/(^|\/)\./.test(path))
-  return isHidden(a) - isHidden(b)
+  const { unreturned } = tree
+  const notes = [
+    ...unreturned?.overflow ? [overflowText(unreturned.overflow)] : [],
+    ...unreturned ? unreturnedLines(unreturned) : [],
+  ]
+  if (sent.links?.length && !tree.links) {
+    notes.push('its host runs an earlier version of gridnode, which keeps neither symbolic links ' +
+      'nor file times')
+  }
+  const files = tree.files.filter(({ path }) =>
+    !streamNames.includes(path) && !basename(path).startsWith(endRecordName))
+  const merge = { context, share, job: row.job, task, sent, crowded, notes }
+  await mergeResults(merge, { ...tree, files })
+  return notes
 }
 
 function demandPath(path: string): void {
@@ -131,155 +136,17 @@ function demandPath(path: string): void {
   if (fault) throw failure('bad_path', `the node names a result '${path}' (${fault})`)
 }
 
-async function mergeTree(context: Context, one: Task, tree: ResultTree): Promise<void> {
-  const { share, row, task, crowded } = one
-  const { root } = share
-  const sent = new Map(one.sent.files.map(([path, digest, executable]) =>
-    [path, { digest, executable }]))
-  const left = new Map(tree.files.map((file) => [file.path, file]))
-  // All get the same time, so that no file is older than the one that it was made from.
-  const written: string[] = []
-  for (const file of tree.files) {
-    const before = sent.get(file.path)
-    const same = before?.digest === file.digest && (before.executable === 1) === file.executable
-    if (same || staysHere(share, file.path)) continue
-    const target = await placeFor(root, file.path)
-    const now = target && await digestNow(target)
-    if (now === file.digest && before?.digest !== file.digest) continue
-    const free = target !== undefined && now === before?.digest && !(await isOther(target, now))
-    if (!free && crowded.has(file.path)) continue
-    const into = free ? target : await besidePath(root, file, row)
-    if (into === undefined) {
-      crowded.add(file.path)
-      await tell(context, `more tasks of job ${decimalOf(row.job)} changed ` +
-        `${join(root, file.path)} than there are versions beside it; ` +
-        `'gridnode fetch ${row.job}' has those of all`)
-      continue
-    }
-    if (!free) {
-      await tell(context, `${join(root, file.path)} was changed here while job ` +
-        `${decimalOf(row.job)} changed it too; the job's is ${into}`)
-    }
-    await fetchInto(context.client(), { job: row.job, task, file, into })
-    written.push(into)
-  }
-  const moment = new Date(context.terminal.nowEpochMs())
-  for (const path of written) await utimes(path, moment, moment)
-  await removeGone(share, sent, left)
-  await mergeDirectories(one, tree)
-}
-
-/**
- * Paths that no task may change. Otherwise a site could make the next job send it files that are
- * kept from it.
- */
-function staysHere(share: Share, path: string): boolean {
-  return basename(path) === ignoreName || share.ignores(path, false)
-}
-
-/** Removes the files that the task has deleted, unless they were changed here. */
-async function removeGone(
-  share: Share,
-  sent: ReadonlyMap<string, { readonly digest: string }>,
-  left: ReadonlyMap<string, unknown>,
-): Promise<void> {
-  for (const [path, { digest }] of sent) {
-    if (left.has(path) || path === 'stdout' || path === 'stderr') continue
-    if (staysHere(share, path)) continue
-    const target = await placeFor(share.root, path)
-    if (target === undefined || await digestNow(target) !== digest) continue
-    await rm(target, { force: true })
-    await removeEmpty(share.root, dirname(path), left)
-  }
-}
-
-/** Removes directories that the task has emptied, too. */
-async function removeEmpty(
-  root: string, directory: string, left: ReadonlyMap<string, unknown>,
-): Promise<void> {
-  for (let at = directory; at !== '.' && at !== ''; at = dirname(at)) {
-    const stays = [...left.keys()].some((path) => path.startsWith(`${at}/`))
-    if (stays) return
-    try {
-      await rmdir(join(root, at))
-    } catch {
-      return
-    }
-  }
-}
-
-async function mergeDirectories(one: Task, tree: ResultTree): Promise<void> {
-  const { share: { root } } = one
-  const sent = new Set(one.sent.directories)
-  const left = new Set(tree.directories)
-  for (const path of left) {
-    if (sent.has(path)) continue
-    const place = await placeFor(root, path)
-    if (place !== undefined) await mkdir(place, { recursive: true }).catch(() => undefined)
-  }
-  const files = tree.files.map(({ path }) => path)
-  for (const path of sent) {
-    const stays = left.has(path) || files.some((file) => file.startsWith(`${path}/`)) ||
-      [...left].some((other) => other.startsWith(`${path}/`))
-    if (stays) continue
-    const place = await placeFor(root, path)
-    if (place !== undefined) await rmdir(place).catch(() => undefined)
-  }
-}
-
-/** The path below the root. Undefined when a link or a file is on the way. */
-async function placeFor(root: string, path: string): Promise<string | undefined> {
-  const names = path.split('/')
-  let at = root
-  for (const name of names.slice(0, -1)) {
-    at = join(at, name)
-    const status = await lstat(at).catch(() => undefined)
-    if (status && !status.isDirectory()) return undefined
-  }
-  return join(root, path)
-}
-
-/** Whether a directory, or anything else but a file, is there. */
-async function isOther(target: string, digest: string | undefined): Promise<boolean> {
-  if (digest !== undefined) return false
-  return (await lstat(target).catch(() => undefined)) !== undefined
-}
-
-/**
- * A free name beside the file, or one that has this very content. Undefined when other tasks have
- * taken all names.
- */
-async function besidePath(
-  root: string, { path, digest }: { readonly path: string; readonly digest: string }, row: BatchRow,
-): Promise<string | undefined> {
-  for (const name of besideNames(path, row.job)) {
-    const place = await placeFor(root, name) ?? join(root, name.replaceAll('/', '_'))
-    const now = await digestNow(place)
-    if (now === digest || (now === undefined && !(await isOther(place, now)))) return place
-  }
-  return undefined
-}
-
-interface OneFile {
-  readonly job: string
-  readonly task: number
-  readonly file: { readonly path: string; readonly sizeBytes: number; readonly executable: boolean }
-  readonly into: string
-}
-
-async function fetchInto(client: Client, { job, task, file, into }: OneFile): Promise<void> {
-  await mkdir(dirname(into), { recursive: true })
-  await writeWhole(into, file.executable ? 0o777 : 0o666, async (handle) => {
-    let size = 0
-    const pieces = client.bytes(`/v1/jobs/${job}/tree/file`, { task, path: file.path })
-    for await (const piece of pieces) {
-      await handle.writeFile(piece)
-      size += piece.length
-    }
-    if (size !== file.sizeBytes) {
-      throw failure('cut_short', `${file.path} came with ${size} of ${file.sizeBytes} bytes`)
-    }
-  })
+async function keepNotes(records: Records, one: Task, notes: readonly string[]): Promise<void> {
+  if (notes.length === 0) return
+  const { record, row, task } = one
+  const name = `job ${decimalOf(row.job)}${row.array ? `, task ${task}` : ''}`
+  const more = notes.length - notesMax
+  const text = [...notes.slice(0, notesMax), ...more > 0 ? [`and ${more} more such files`] : []]
+    .map((note) => `gridnode: ${name}: ${printable(note)}\n`).join('')
+  records.addNotes(row.job, text)
+  const { error } = streamFiles(record, row, task)
+  // The next command still prints them.
+  if (error !== '') await appendFile(resolve(record.directory, error), text).catch(() => undefined)
 }
 
 async function tell(context: Context, text: string): Promise<void> {

@@ -80,7 +80,9 @@ interface Hashes {
 }
 
 /** Hashes of files that have not changed, by inode, size and both times. */
-export async function openHashes(root: string, terminal: Terminal): Promise<Hashes> {
+export async function openHashes(
+  root: string, terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
+): Promise<Hashes> {
   const { XDG_CACHE_HOME: caches, HOME: home } = terminal.env
   const folder = join(caches || join(home || homedir(), '.cache'), 'gridnode', 'hashes')
   const file = join(folder, `${sha256Hex(root).slice(0, 16)}.json`)

@@ -26,8 +26,9 @@ const noLine = { show: () => undefined, print: () => undefined, clear: () => und
 export function listingOf({ manifest }: Pick<Listing, 'manifest'>) {
   return {
     files: manifest.files.map((file) =>
-      [file.path, digestOf(file.chunks), file.executable] as const),
+      [file.path, digestOf(file.chunks), file.executable, file.modifiedEpochUs ?? 0] as const),
     directories: manifest.directories,
+    links: manifest.links ?? [],
   }
 }
 

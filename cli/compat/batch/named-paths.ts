@@ -7,16 +7,14 @@
 // see only the job's files there.
 
 import type { Stats } from 'node:fs'
-import { existsSync, statSync } from 'node:fs'
-import { dirname, join, resolve, sep } from 'node:path'
+import { dirname, resolve } from 'node:path'
+import { isInside, isSoftware, statusOf } from '../../submit/path-warnings.ts'
 
 export interface NamedPaths {
   /** The nearest directory that contains all of them and the job's own. */
   readonly root: string
   /** Absolute. */
   readonly paths: readonly string[]
-  /** Named files that are not sent. */
-  readonly left: readonly string[]
 }
 
 const pathsMax = 10_000
@@ -39,33 +37,17 @@ export function pathsNamed(
   const isFit = (above: string): boolean => isOwn(above) && !isTooMuch(above) &&
     !software.some(({ path }) => isInside(path, above))
   const taken = found.filter((one) => isFit(one.above) && isMine(one.status))
-  const isLeft = (one: typeof found[number]): boolean =>
-    !taken.includes(one) && !software.includes(one) && isMine(one.status) && one.status.isFile() &&
-    (one.status.mode & 0o111) === 0
   return {
     // All of them are above the job's directory, so the shortest one contains the others.
     root: taken.reduce((root, { above }) => above.length < root.length ? above : root, from),
     paths: [...new Set(taken.map(({ path }) => path))],
-    left: [...new Set(found.filter(isLeft).map(({ path }) => path))],
   }
-}
-
-function isInside(path: string, directory: string): boolean {
-  return path === directory || directory === sep || path.startsWith(directory + sep)
 }
 
 function commonOf(from: string, path: string): string {
   let above = dirname(from)
   while (!isInside(path, above)) above = dirname(above)
   return above
-}
-
-function statusOf(path: string): Stats | undefined {
-  try {
-    return statSync(path, { throwIfNoEntry: false })
-  } catch {
-    return undefined
-  }
 }
 
 function isMine({ uid }: Stats): boolean {
@@ -79,12 +61,3 @@ function isOwn(directory: string): boolean {
 
 const systemDirectories =
   /^\/(bin|boot|dev|etc|lib|lib32|lib64|libx32|opt|proc|run|sbin|snap|sys|usr)(\/|$)/
-
-/** Whether it is in an installation of conda, venv or `make install`. */
-function isSoftware(path: string, below: string): boolean {
-  for (let at = path; at !== below && at !== '/'; at = dirname(at)) {
-    const has = (name: string): boolean => existsSync(join(at, name))
-    if (has('conda-meta') || has('pyvenv.cfg') || (has('bin') && has('lib'))) return true
-  }
-  return false
-}

@@ -7,8 +7,8 @@
 // copies into a directory.
 
 import {
-  existsSync, linkSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync,
-  writeFileSync,
+  appendFileSync, existsSync, linkSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync,
+  statSync, writeFileSync,
 } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
@@ -64,6 +64,10 @@ export interface Records {
   looks(node: string): readonly LateLook[]
   isLate(job: string): boolean
   looked(job: string): void
+  /** Stores messages about a job's results until a command prints them. */
+  addNotes(job: string, text: string): void
+  /** Returns and removes the messages about these jobs, or about all. */
+  takeNotes(jobs?: readonly string[]): string
   /** The jobs that are not complete. */
   open(): JobRecord[]
   /** Undefined when another process holds the lock for long. */
@@ -80,6 +84,8 @@ const recordsMax = 20_000
 const lockWaitMs = 20_000
 const lockLookMs = 40
 const emptyMsMax = 60_000
+/** For one job. The error files of its tasks have the rest. */
+const notesBytesMax = 16 * 1024
 
 export function openRecords(terminal: Terminal): Records {
   const { XDG_STATE_HOME: states, HOME: home } = terminal.env
@@ -87,7 +93,8 @@ export function openRecords(terminal: Terminal): Records {
   const [openFolder, wholeFolder, sentFolder, lateFolder] =
     ['open', 'whole', 'sent', 'late'].map((name) => join(folder, name)) as
       [string, string, string, string]
-  for (const one of [openFolder, wholeFolder, sentFolder, lateFolder]) {
+  const notesFolder = join(folder, 'notes')
+  for (const one of [openFolder, wholeFolder, sentFolder, lateFolder, notesFolder]) {
     mkdirSync(one, { recursive: true, mode: 0o700 })
   }
   const read = <Kind = JobRecord>(path: string): Kind | undefined => {
@@ -132,6 +139,27 @@ export function openRecords(terminal: Terminal): Records {
       .filter((look) => look.node === node),
     isLate: (job) => existsSync(join(lateFolder, job)),
     looked: (job) => rmSync(join(lateFolder, job), { force: true }),
+    addNotes(job, text) {
+      const file = join(notesFolder, job)
+      const size = statSync(file, { throwIfNoEntry: false })?.size
+      if (size === undefined) prune(notesFolder)
+      if ((size ?? 0) < notesBytesMax) appendFileSync(file, text, { mode: 0o600 })
+    },
+    takeNotes(jobs) {
+      const wanted = jobs && new Set(jobs)
+      const taken = join(folder, `notes-${process.pid}`)
+      return readdirSync(notesFolder).filter((job) => wanted?.has(job) ?? true).map((job) => {
+        try {
+          renameSync(join(notesFolder, job), taken)
+          return readFileSync(taken, 'utf8')
+        } catch {
+          // Another command has printed them.
+          return ''
+        } finally {
+          rmSync(taken, { force: true })
+        }
+      }).join('')
+    },
     open: () => readdirSync(openFolder).flatMap((job) => read(join(openFolder, job)) ?? []),
     lock: (root) => lock(lockFile('lock', root), terminal, lockWaitMs),
     helperLock: (node) => lock(lockFile('helper', node), terminal, 0),

@@ -90,6 +90,9 @@ export async function findLines(context: Context, asked: Asked): Promise<Found> 
     // It is not parked by a wish of its owner.
     .map((line): Line => line.state === 'parked' && records.isLate(line.row.job)
       ? { ...line, state: 'waiting', wait: { reason: 'auction' } } : line)
+  // After the lines, so that a job never shows as finished before its messages are printed.
+  const notes = records.takeNotes(jobs)
+  if (notes !== '') await context.terminal.err.write(notes)
   if (!named) return { lines, unknown: [] }
   const byJob = Map.groupBy(lines, ({ row }) => row.job)
   const unknown = named.filter(({ named: one }) =>

@@ -2,8 +2,9 @@
 // sees it under the same path. Other programs may change it at the same time. A file that vanishes
 // while it is read is left out, and a growing one is taken up to its present length.
 //
-// Invariants: paths that `.gridnodeignore` names are neither sent nor copied back. Links are
-// followed to files and directories inside. Everything else that is left out is reported.
+// Invariants: paths that `.gridnodeignore` names are neither sent nor copied back. Links stay
+// links, with copies of what they point to inside for released hosts. Everything else that is left
+// out is reported.
 
 import type { BigIntStats } from 'node:fs'
 import { existsSync, statSync } from 'node:fs'
@@ -14,11 +15,19 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { formatBytes, parseBytes } from '../../../protocol/base/units.ts'
+import type { ManifestLink } from '../../../protocol/rules/jobs/file-attributes.ts'
+import { epochUsOf, linksMax } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { faultTexts, pathFault } from '../../../protocol/rules/jobs/manifest.ts'
+import { ownSoftwareFix } from '../../../protocol/scripts/script-warnings.ts'
 import { failure, usageFailure } from '../../console/failure.ts'
 import type { ChunkPlace } from '../../submit/inputs.ts'
 import type { Terminal } from '../../console/terminal.ts'
+import type { FoundLink } from '../../submit/links.ts'
+import { readLink } from '../../submit/links.ts'
+import {
+  isSoftware, systemDirectories, withDirectoriesAbove,
+} from '../../submit/path-warnings.ts'
 import { hashOf, isGone, openHashes, readHashes } from './file-hashes.ts'
 import type { Ignores } from './ignore-file.ts'
 import { ignoreName, readIgnored } from './ignore-file.ts'
@@ -33,8 +42,6 @@ export interface Share {
    * all of it.
    */
   readonly parts?: readonly string[]
-  /** Files that the job's script names and that cannot be sent. */
-  readonly left?: readonly string[]
   readonly ignores: Ignores
 }
 
@@ -55,7 +62,6 @@ export const partPrefix = '.gridnode-part-'
 
 const bytesMaxDefault = 4 * 2 ** 30
 const filesAtOnce = 8
-const systemDirectories = /^\/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys|usr)(\/|$)/
 
 /**
  * Chooses the directory to send: the nearest one at or above `cwd` with a `.gridnodeignore`, else
@@ -70,11 +76,7 @@ export async function openShare(cwd: string, terminal: Terminal, script = ''): P
   if (root !== here && !here.startsWith(root + sep)) {
     throw usageFailure(`GRIDNODE_SHARE is ${root}, and the job's directory ${here} is not in it`)
   }
-  const home = resolve(terminal.env['HOME'] || homedir())
-  const isTooMuch = (directory: string): boolean =>
-    directory === '/' || directory === '/tmp' || systemDirectories.test(directory) ||
-    (directory === home && !existsSync(join(directory, ignoreName)))
-  if (isTooMuch(root)) {
+  if (isTooMuch(root, terminal)) {
     throw usageFailure(
       `a job's directory travels with it, and ${root} is too much: work in a directory of the ` +
         `project's own, or put a ${ignoreName} there that names what stays`,
@@ -87,12 +89,17 @@ export async function openShare(cwd: string, terminal: Terminal, script = ''): P
   }
   const whole = { root, bytesMax, ignores: readIgnored(root) }
   if (top !== undefined || script === '') return whole
-  const beside = pathsNamed(script, here, isTooMuch)
-  if (beside.paths.length === 0) return { ...whole, left: beside.left }
+  const beside = pathsNamed(script, here, (directory) => isTooMuch(directory, terminal))
+  if (beside.paths.length === 0) return whole
   const parts = [here, ...beside.paths].map((path) => relative(beside.root, path))
-  return {
-    root: beside.root, bytesMax, parts, left: beside.left, ignores: readIgnored(beside.root),
-  }
+  return { root: beside.root, bytesMax, parts, ignores: readIgnored(beside.root) }
+}
+
+/** Whether a directory is more than one job may take. */
+function isTooMuch(directory: string, { env }: Pick<Terminal, 'env'>): boolean {
+  const home = resolve(env['HOME'] || homedir())
+  return directory === '/' || directory === '/tmp' || systemDirectories.test(directory) ||
+    (directory === home && !existsSync(join(directory, ignoreName)))
 }
 
 /** The share of a submitted job, only to find out what it leaves out. */
@@ -110,13 +117,14 @@ function marked(from: string): string | undefined {
 }
 
 /** The directory as it is now. */
-export async function listShare(share: Share, terminal: Terminal): Promise<Listing> {
-  const found: Found = { files: new Map(), directories: new Set(), left: [], bytes: 0 }
+export async function listShare(
+  share: Share, terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
+): Promise<Listing> {
+  const found: Found = {
+    files: new Map(), directories: new Set(), links: new Map(), left: [], bytes: 0,
+  }
   await walk(share, share.parts?.[0] ?? '', found)
   for (const part of share.parts?.slice(1) ?? []) await takeNamed(share, part, found)
-  for (const path of share.left ?? []) {
-    found.left.push({ path, why: `it is named in the script, and lies outside of ${share.root}` })
-  }
   const listed = [...found.files]
   const cache = await openHashes(share.root, terminal)
   const chunks = new Map<Hash, ChunkPlace>()
@@ -136,13 +144,26 @@ export async function listShare(share: Share, terminal: Terminal): Promise<Listi
         if (!chunks.has(hash)) chunks.set(hash, { kind: 'file', path, start, bytes })
       })
       const executable = (stats.mode & 0o100n) === 0n ? 0 : 1
-      files.push({ path: name, executable, sizeBytes, chunks: hashes })
+      const modifiedEpochUs = epochUsOf(Number(stats.mtimeNs / 1_000n) / 1_000)
+      files.push({ path: name, executable, sizeBytes, chunks: hashes, modifiedEpochUs })
     }
   }
   await Promise.all(Array.from({ length: filesAtOnce }, worker))
   await cache.save()
   const directories = [...found.directories]
-  return { manifest: { files, directories }, chunks, left: found.left }
+  const links = linksOf(share, found)
+  return { manifest: { files, directories, links }, chunks, left: found.left }
+}
+
+/** A link to a file that is not sent under its own name is sent as a copy only. */
+function linksOf({ root }: Share, found: Found): readonly ManifestLink[] {
+  if (found.links.size === 0) return []
+  const sent = withDirectoriesAbove([...found.files.keys(), ...found.directories])
+  return [...found.links].flatMap(([path, { place, kind, target, real }]) => {
+    const isCopy = place === 'inside' && sent.has(path) && kind !== 'missing' &&
+      !sent.has(relative(root, real))
+    return isCopy ? [] : { path, target }
+  })
 }
 
 /** The hash of a file's content, as the node has it for results. */
@@ -166,12 +187,13 @@ interface Found {
   readonly files: Map<string, BigIntStats>
   /** Empty directories. */
   readonly directories: Set<string>
+  readonly links: Map<string, FoundLink>
   readonly left: LeftBehind[]
   bytes: number
 }
 
-/** @param isLinked whether a link has led to this directory: no further link is followed in it */
-async function walk(share: Share, path: string, found: Found, isLinked = false): Promise<void> {
+/** @param real where a link to this directory leads, from the root; no further one is followed */
+async function walk(share: Share, path: string, found: Found, real?: string): Promise<void> {
   const directory = join(share.root, path)
   let entries
   try {
@@ -185,20 +207,18 @@ async function walk(share: Share, path: string, found: Found, isLinked = false):
     const below = path === '' ? entry.name : `${path}/${entry.name}`
     const isDirectory = entry.isSymbolicLink() ? undefined : entry.isDirectory()
     if (entry.name.startsWith(partPrefix) || share.ignores(below, isDirectory)) continue
+    const realBelow = real === undefined ? undefined : `${real}/${entry.name}`
+    // A link must not be a way around the ignore file, unless it names the ignored directory.
+    if (realBelow && share.ignores(realBelow, isDirectory) && !share.ignores(real!, true)) continue
     const whole = join(directory, entry.name)
     const fault = pathFault(below)
     const leave = (why: string): number => found.left.push({ path: whole, why })
     if (fault) leave(`the path ${faultTexts[fault]}`)
     else if (await isUnreadable(whole)) leave('its name is not in UTF-8')
-    else if (entry.isDirectory()) await walk(share, below, found, isLinked)
+    else if (entry.isDirectory()) await walk(share, below, found, realBelow)
     else if (entry.isFile()) await take(share, below, found)
     else if (!entry.isSymbolicLink()) leave('it is neither a file nor a directory')
-    else {
-      const to = await leadsTo(share, whole)
-      if (to === 'file') await take(share, below, found)
-      else if (to === 'directory' && !isLinked) await walk(share, below, found, true)
-      else leave(to === 'directory' ? 'it is a link within a linked directory' : to)
-    }
+    else await takeLink(share, below, found, real !== undefined)
   }
 }
 
@@ -211,18 +231,26 @@ async function isUnreadable(path: string): Promise<boolean> {
   return lstat(path).then(() => false, isGone)
 }
 
-/** The file or directory inside to which a link leads, or why it is not followed. */
-async function leadsTo(share: Share, link: string): Promise<string> {
-  try {
-    const target = await realpath(link)
-    if (!target.startsWith(share.root + sep)) return `it is a link out of ${share.root}`
-    const status = await stat(target)
-    if (status.isFile()) return 'file'
-    if (!status.isDirectory()) return 'it is a link to what is neither a file nor a directory'
-    return link.startsWith(target + sep) ? 'it is a link to a directory above it' : 'directory'
-  } catch {
-    return 'it is a link to what is not there'
+/** @param isCopy whether the link is in a linked directory */
+async function takeLink(share: Share, path: string, found: Found, isCopy: boolean): Promise<void> {
+  const whole = join(share.root, path)
+  const link = readLink(whole, share.root)
+  const { place, kind, real } = link
+  const leave = (why: string): void => void found.left.push({ path: whole, why })
+  if (place === 'inside' && kind === 'file') await take(share, path, found)
+  if (isCopy) return
+  if (place === 'inside' && kind === 'directory' && !whole.startsWith(real + sep)) {
+    await walk(share, path, found, relative(share.root, real))
   }
+  if (place === 'outside' && isSoftware(real, '/')) {
+    leave(`it is a link to ${real}, which is software of this site; ${ownSoftwareFix}`)
+  } else if (place === 'outside') {
+    leave(`it is a link out of ${share.root}, to ${real}${kind === 'directory'
+      ? '; the job finds an empty directory' : ''}`)
+  }
+  if (place === 'outside' && kind === 'directory') found.directories.add(path)
+  else if (found.links.size < linksMax) found.links.set(path, link)
+  else if (kind !== 'file' || place !== 'inside') leave(`there are more than ${linksMax} links`)
 }
 
 /** Adds a path outside of the job's directory that the script names, unless it is too much. */

@@ -7,6 +7,7 @@ import { toHex } from '../../../protocol/base/crypto.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { jobIdOf, signJob } from '../../../protocol/rules/jobs/job.ts'
+import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { withShortId } from '../../../protocol/rules/jobs/short-id.ts'
 import type {
   DependenciesOption, JobOptions,
@@ -15,7 +16,8 @@ import { overrideJobOptions } from '../../../protocol/scripts/options/job-option
 import type { Context } from '../../console/command.ts'
 import { CommandFailure } from '../../console/failure.ts'
 import { printable } from '../../console/output.ts'
-import { packSnapshot } from '../../submit/inputs.ts'
+import { packSnapshot, sentPaths } from '../../submit/inputs.ts'
+import { pathWarnings } from '../../submit/path-warnings.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
 import { jobDocument } from '../../submit/job-request.ts'
 import { beginEpochMs, resolveDependencies } from '../../submit/job-when.ts'
@@ -150,6 +152,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
   try {
     const { job } = await postJob(context, { note, sid, user, wishes, isSilent: true })
     await reportLeftBehind(context, left)
+    await warnOfPaths(context, { batch, options, root: share.root, directory, manifest })
     await reportVariables(terminal, options)
     await printNotes(context, notes, 'gridnode')
     startHelper(context)
@@ -172,10 +175,25 @@ async function keptLong({ terminal }: Context, document: JobDocument): Promise<J
  * it.
  */
 async function reportLeftBehind({ terminal }: Context, left: readonly LeftBehind[]): Promise<void> {
-  const lines = left.slice(0, leftShown).map(({ path, why }) => `${path} stays here: ${why}`)
-  if (left.length > leftShown) lines.push(`and ${left.length - leftShown} more stay here`)
+  const lines = left.slice(0, leftShown).map(({ path, why }) => `${path} is not sent: ${why}`)
+  if (left.length > leftShown) lines.push(`and ${left.length - leftShown} more are not sent`)
   if (lines.length === 0) return
   await terminal.err.write(lines.map((line) => `gridnode: ${printable(line)}\n`).join(''))
+}
+
+async function warnOfPaths(
+  { terminal }: Context,
+  { batch, options, root, directory, manifest }: {
+    readonly batch: BatchJob; readonly options: JobOptions; readonly manifest: Manifest
+    readonly root: string; readonly directory: string
+  },
+): Promise<void> {
+  const sent = sentPaths(manifest)
+  const warnings = pathWarnings({
+    script: batch.script, root, directory, env: terminal.env, staysHome: options.place === 'home',
+    isSent: (path) => sent(relative(root, path)),
+  })
+  for (const text of warnings) await terminal.err.write(`gridnode: warning: ${printable(text)}\n`)
 }
 
 /** `12.server` and `12[]` mean job 12. */

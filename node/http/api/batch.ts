@@ -1,6 +1,8 @@
 // Types of the answers of the local API for the batch commands.
 
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
+import type { ManifestLink } from '../../../protocol/rules/jobs/file-attributes.ts'
+import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
 import type { JobSummary, TaskRow } from './jobs.ts'
 
 /** A job as the batch commands show it. */
@@ -49,14 +51,23 @@ export interface ResultTree {
     readonly executable: boolean
     /** Names the content: SHA-256 over the hashes of its chunks, in text, joined by commas. */
     readonly digest: string
+    /** Absent: its host has not sent it. */
+    readonly modifiedEpochUs?: number
   }[]
   /** Only the empty ones. */
   readonly directories: readonly string[]
+  /** Files at or below a link are copies. Absent: its host does not send links. */
+  readonly links?: readonly ManifestLink[]
+  readonly unreturned?: Unreturned
   /** Its inputs, if they are not those that were submitted: they have files of earlier jobs. */
   readonly given?: TreeListing
 }
 
 export interface TreeListing {
-  readonly files: readonly (readonly [path: string, digest: string, executable: 0 | 1])[]
+  /** A time of 0 is unknown. */
+  readonly files: readonly (readonly [
+    path: string, digest: string, executable: 0 | 1, modifiedEpochUs?: number,
+  ])[]
   readonly directories: readonly string[]
+  readonly links?: readonly ManifestLink[]
 }

@@ -5,6 +5,7 @@
 
 import type { TaskReason } from '../../../protocol/rules/jobs/task-reason.ts'
 import type { Obstacle, Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
+import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
 import type { AllowanceRow } from './people.ts'
 import type { PriceRowAnswer } from './prices.ts'
 
@@ -78,6 +79,8 @@ export interface JobSummary {
   readonly project?: string
   /** What pays for the job, when that is nearly spent and the job is open. */
   readonly allowance?: AllowanceRow
+  /** The number of tasks that left files which were not returned; absent: none. */
+  readonly tasksIncomplete?: number
   /** In a browser that cannot control it. */
   readonly isOthers?: true
 }
@@ -109,6 +112,8 @@ export interface TaskRow {
   /** What it used, where its site has measured it. */
   readonly cpuMs?: number
   readonly memoryBytesPeak?: number
+  /** How often it was requeued with its files; absent: never. */
+  readonly restarts?: number
 }
 
 export const taskStates = [
@@ -189,6 +194,8 @@ export interface JobDetail extends JobSummary {
   /** The latest requests about it, oldest first. */
   readonly asked?: readonly AskedRow[]
   readonly givenBack?: readonly GivenBackRow[]
+  /** The files that the first of `tasksIncomplete` did not return. */
+  readonly unreturned?: Unreturned & { readonly task: number }
   /** Somebody else's, in a browser: its script, output and results are not shown. */
   readonly isSummary?: true
 }
@@ -295,6 +302,8 @@ export interface ResultFile {
   readonly path: string
   readonly sizeBytes: number
   readonly executable: boolean
+  /** Absent: its host has not sent it. */
+  readonly modifiedEpochUs?: number
   /** An empty folder. */
   readonly directory?: boolean
 }
@@ -316,6 +325,8 @@ export interface OfferRow {
   readonly tasksRunning: number
   readonly coresPerTaskMax: number
   readonly memoryMibPerTaskMax: number
+  /** The limit for the results of one task; absent at released sites. */
+  readonly resultsMibMax?: number
   readonly walltimeSecondsMax: number
   /** No jobs of other sites run there before; left out while they may. */
   readonly guestsFromEpochMs?: number

@@ -7,8 +7,8 @@ import { aprunProgram } from './aprun.ts'
 import { shellChoice, stepWords, wrapperWords } from './host-launchers.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { jsrunProgram } from './jsrun.ts'
+import { ownJobCommands } from './own-job.ts'
 import { tasksPerNode } from './processes.ts'
-import { scontrolProgram } from './scontrol.ts'
 import { srunProgram } from './srun.ts'
 
 export interface TaskFacts {
@@ -20,6 +20,8 @@ export interface TaskFacts {
   readonly task: number
   readonly home: string
   readonly site: string
+  /** See own-job.ts. */
+  readonly restarts?: number | undefined
 }
 
 /** A job without a dialect needs a preface only for the steps in its view. */
@@ -35,7 +37,9 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
   if (!hasPreface(facts.document)) return undefined
   if (dialect === undefined) {
     const launchers = launcherWords(dialect, [], new Set())
-    return ['#!/bin/sh', nodesWords, ...launchers, stepWords, runScript].join('\n')
+    return [
+      '#!/bin/sh', nodesWords, ownJobCommands(facts), ...launchers, stepWords, runScript,
+    ].join('\n')
   }
   const given = new Set(facts.document.environment.map(({ name }) => name))
   const own = variablesOf(facts, dialect).filter(([name]) => !given.has(name))
@@ -45,7 +49,7 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
     `${kept.includes(name) ? '[ -n "$PBS_JOBCOOKIE" ] || ' : ''}export ${name}=${value}`)
   return [
     '#!/bin/sh', '# Sets the variables that the script knows, and runs it.',
-    nodesWords, ...launcherWords(dialect, own.map(([name]) => name), given),
+    nodesWords, ownJobCommands(facts), ...launcherWords(dialect, own.map(([name]) => name), given),
     forgetWords(dialect, given),
     slotsWords(facts.document), ...lines, stepWords,
     ...(dialect === 'slurm' ? [] : [slurmNodesWords()]), ...setuidWords(facts.document),
@@ -138,13 +142,6 @@ const askedOtherwise = [
   'SLURM_MEM_PER_CPU', 'SLURM_MEM_PER_GPU', 'SLURM_CPUS_PER_GPU', 'SLURM_NTASKS_PER_NODE',
 ]
 
-/** A real scontrol may be there without a Slurm, and then knows no configuration. */
-const nodeNamesWords = `if [ -z "$SLURM_JOB_ID" ] || ! command -v scontrol >/dev/null 2>&1; then
-  cat >.gridnode/bin/scontrol <<'GN_PROGRAM_END'
-${scontrolProgram}GN_PROGRAM_END
-  chmod 700 .gridnode/bin/scontrol
-fi`
-
 /**
  * Puts the launchers on the PATH: wrappers of the host's own, and a stand-in if the dialect's is not
  * among them. The real srun gets none of the variables that are for the script alone.
@@ -159,13 +156,12 @@ function launcherWords(
   const after = dialect === 'slurm' ? unset(askedOtherwise.filter((one) => one !== said)) : ''
   const [name, program] = (dialect && standIns[dialect]) ?? []
   return [
-    'mkdir -p .gridnode/bin', shellChoice, wrapperWords({ before, after }),
+    shellChoice, wrapperWords({ before, after }),
     ...(name === undefined ? [] : [`case $gn_wrapped in *' ${name} '*) ;; *)
   { echo "#!$gn_shell"; cat; } >.gridnode/bin/${name} <<'GN_PROGRAM_END'
 ${program}GN_PROGRAM_END
   chmod 700 .gridnode/bin/${name} ;;
 esac`]),
-    ...(dialect === 'slurm' ? [nodeNamesWords] : []),
     'PATH=$PWD/.gridnode/bin:$PATH',
   ]
 }
@@ -238,7 +234,7 @@ const manyNames = `BEGIN { ORS = "" } { for (i = 0; i < $2; i++) { print gap $1;
 const runs = `function out() { if (n) { print gap last (n > 1 ? "(x" n ")" : ""); gap = "," } }
   BEGIN { ORS = "" } $2 != last { out(); n = 0; last = $2 } { n++ } END { out() }`
 
-function slurm({ document, job, tasks, task, home, site }: TaskFacts): Assigned[] {
+function slurm({ document, job, tasks, task, home, site, restarts }: TaskFacts): Assigned[] {
   const id = decimalOf(job)
   const [chunk] = document.chunks ?? []
   const perNode = chunk?.memory_mib ?? document.memory_mib
@@ -267,7 +263,9 @@ function slurm({ document, job, tasks, task, home, site }: TaskFacts): Assigned[
     ['SLURM_MEM_PER_NODE', String(perNode)], ['SLURM_NODEID', '0'], ['SLURM_PROCID', '0'],
     ['SLURM_LOCALID', '0'], ['SLURM_NTASKS', '1'], ['SLURM_NPROCS', '"$SLURM_NTASKS"'],
     ['SLURM_TASKS_PER_NODE', `"\${gn_tasks:-${tasksPerNode(document)}}"`],
-    ['SLURM_TASK_PID', '$$'], ...gpus, ...array,
+    ['SLURM_TASK_PID', '$$'], ['SLURM_JOB_START_TIME', '$gn_started'],
+    ['SLURM_JOB_END_TIME', '$((gn_started + ${GRIDNODE_WALLTIME_SECONDS:-0}))'],
+    ...(restarts ? [['SLURM_RESTART_COUNT', String(restarts)] as const] : []), ...gpus, ...array,
   ]
 }
 
@@ -327,7 +325,7 @@ function lsf({ document, job, tasks, task, home, site }: TaskFacts): Assigned[] 
   ]
 }
 
-function gridEngine({ document, job, tasks, task, home }: TaskFacts): Assigned[] {
+function gridEngine({ document, job, tasks, task, home, restarts }: TaskFacts): Assigned[] {
   const isArray = document.array === 1
   const { first, last, step } = arrayOf(tasks)
   const ofArray = (value: number): string => isArray ? String(value) : 'undefined'
@@ -339,7 +337,7 @@ function gridEngine({ document, job, tasks, task, home }: TaskFacts): Assigned[]
     ['SGE_TASK_ID', ofArray(task)], ['SGE_TASK_FIRST', ofArray(first)],
     ['SGE_TASK_LAST', ofArray(last)], ['SGE_TASK_STEPSIZE', ofArray(step)],
     ['NSLOTS', '$gn_all'], ['NHOSTS', '$gn_count'], ['NQUEUES', '1'], ['QUEUE', queue],
-    ['ENVIRONMENT', 'BATCH'], ['RESTARTED', '0'],
+    ['ENVIRONMENT', 'BATCH'], ['RESTARTED', restarts ? '1' : '0'],
     ...(document.cores > 1 ? [['PE', 'gridnode'] as const] : []),
     ['PE_HOSTFILE', nodeFile(line, 'pe')], ['SGE_O_WORKDIR', '"$PWD"'],
     ['SGE_CWD_PATH', '"$PWD"'], ['SGE_O_HOST', quoted(home)],

@@ -9,7 +9,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { hash, integer, list, optional, record, text } from '../../../protocol/base/shape.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import {
-  chunksOf, describeStageRefusal, manifestBytesMax, manifestOf, packTree, sizeOf,
+  chunksOf, describeStageRefusal, manifestBytesMax, manifestOf, packedSizeOf, packTree,
 } from '../../../protocol/rules/jobs/manifest.ts'
 import { isVerb, readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
@@ -55,6 +55,7 @@ const treeShape = record({
     sizeBytes: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
     executable: integer({ min: 0, max: 1 }),
     chunks: list(hash(), { max: manifestBytesMax }),
+    modifiedEpochUs: optional(integer({ min: 1, max: Number.MAX_SAFE_INTEGER })),
   }), { max: limits.filesPerManifest }),
   directories: list(text({ bytesMax: 4 * limits.pathBytes }), { max: limits.filesPerManifest }),
   /** The inputs of an earlier job, beside and below these. */
@@ -90,7 +91,7 @@ export const consoleJobEndpoints = [
       } catch (error) {
         return stagingRefusal(error)
       }
-      return ok({ treeHash: packed.value.treeHash, sizeBytes: sizeOf(manifest.value) })
+      return ok({ treeHash: packed.value.treeHash, sizeBytes: packedSizeOf(manifest.value) })
     }),
 
   /** To hand a job in once more, with changes. */
@@ -157,7 +158,7 @@ async function keptInputs(
   const tree = await loadTree(chunks, inputs).catch(() => undefined)
   if (!tree || (await chunks.missing(chunksOf(tree.manifest))).size > 0) return undefined
   const { manifest } = tree
-  return { treeHash: inputs, sizeBytes: sizeOf(manifest), files: manifest.files.length }
+  return { treeHash: inputs, sizeBytes: packedSizeOf(manifest), files: manifest.files.length }
 }
 
 /** New files take the place of earlier ones of their names. */
@@ -165,5 +166,6 @@ function withEarlier(own: Manifest, earlier: Manifest | undefined): Manifest {
   const paths = new Set(own.files.map(({ path }) => path))
   const kept = earlier?.files.filter(({ path }) => !paths.has(path)) ?? []
   const directories = new Set([...own.directories, ...earlier?.directories ?? []])
-  return { files: [...own.files, ...kept], directories: [...directories] }
+  const links = earlier?.links?.filter(({ path }) => !paths.has(path)) ?? []
+  return { files: [...own.files, ...kept], directories: [...directories], links }
 }

@@ -59,7 +59,7 @@ const submission: Question<{ readonly job: string; readonly alter?: string }> = 
 }
 
 /** What others see of a job, unless the site shows them all. */
-function summaryOf({ streams: _, ...detail }: JobDetail): JobDetail {
+function summaryOf({ streams: _, unreturned: __, ...detail }: JobDetail): JobDetail {
   return { ...detail, script: '', outputs: [], isSummary: true }
 }
 

@@ -13,17 +13,18 @@ import {
   commonRanges, formatRanges, parseRanges, rangesOf, subtractRanges,
 } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { firstInputs } from '../../../protocol/machine/home/inherited-inputs.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import { matchOutputs, parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
+import { ownersResults } from '../../../protocol/rules/jobs/results.ts'
 import type { BatchRow, ResultTree, TreeListing } from '../../http/api/batch.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import type { ApiRefusal } from '../../http/refusal.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
+import { byHomeClock } from './job-results.ts'
 import { fileBytes } from './job-streams.ts'
 import { firstJobs } from './job-list.ts'
 import { jobSummary, parkedWait, taskRow, tasksOf } from './job-view.ts'
@@ -128,28 +129,39 @@ export async function resultTree(
 ): Promise<Outcome<ResultTree, ApiRefusal>> {
   const tree = await promisedTree(parts, job, number)
   if (!tree.ok) return tree
-  const { files, directories } = tree.value
-  const given = await givenTree(parts, job, number)
+  const { files, directories, links = [] } = tree.value
+  const task = get(parts.tables, 'homeTasks', taskKey(job, number))!
+  const timed = byHomeClock(files, get(parts.tables, 'jobs', job)!, task)
+  const unreturned = task.report?.unreturned
+  const hasAttributes = links.length > 0 || files.some((file) => file.modifiedEpochUs)
+  const given = await givenTree(parts, task)
   return ok({
     ...(given && { given }),
-    files: files.map((file) => ({
+    ...(hasAttributes && { links }),
+    ...(unreturned && { unreturned }),
+    files: timed.map((file) => ({
       path: file.path,
       sizeBytes: file.sizeBytes,
       executable: file.executable === 1,
       digest: digestOf(file),
+      ...(file.modifiedEpochUs !== undefined && { modifiedEpochUs: file.modifiedEpochUs }),
     })),
     directories,
   })
 }
 
 async function givenTree(
-  { tables, chunks }: TreeParts, job: JobId, number: number,
+  { tables, chunks }: TreeParts, task: HomeTask,
 ): Promise<TreeListing | undefined> {
-  const task = get(tables, 'homeTasks', taskKey(job, number))
-  const inputs = get(tables, 'homeTranches', task?.tranche ?? '')?.inputs
-  if (!inputs) return undefined
-  const { files, directories } = (await loadTree(chunks, inputs.tree)).manifest
-  return { files: files.map((file) => [file.path, digestOf(file), file.executable]), directories }
+  const tree = firstInputs(viewOf(tables), task)
+  if (!tree) return undefined
+  const { files, directories, links = [] } = (await loadTree(chunks, tree)).manifest
+  return {
+    files: files.map((file) =>
+      [file.path, digestOf(file), file.executable, file.modifiedEpochUs ?? 0]),
+    directories,
+    links,
+  }
 }
 
 /** @throws CHUNK_MISSING, TREE_REFUSED */
@@ -176,19 +188,5 @@ async function promisedTree(
   if (!tree) {
     return refuse({ reason: 'not_found', detail: `task ${number} of job ${job} left no results` })
   }
-  return ok(promised(document, (await loadTree(chunks, tree)).manifest))
-}
-
-const streams: ReadonlySet<string> = new Set(['stdout', 'stderr'])
-
-function promised(document: JobDocument, { files, directories }: Manifest): Manifest {
-  const patterns = parseOutputPatterns(document.outputs)
-  const taken = matchOutputs(patterns.ok ? patterns.value : [], {
-    files: files.map(({ path }) => path), directories,
-  })
-  const kept = new Set(taken.files)
-  return {
-    files: files.filter(({ path }) => streams.has(path) || kept.has(path)),
-    directories: taken.directories,
-  }
+  return ok(ownersResults(document, (await loadTree(chunks, tree)).manifest))
 }

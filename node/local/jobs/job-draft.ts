@@ -25,6 +25,9 @@ import {
 import { readOwnOption } from '../../../protocol/scripts/options/own-options.ts'
 import type { OpenFault } from '../../../protocol/scripts/options/reading.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
+import {
+  commandLines, namedEnvironmentWarnings, siteDirectoryWarnings, submissionWarnings,
+} from '../../../protocol/scripts/script-warnings.ts'
 import { asksOf, wrongAnswers } from '../../../protocol/scripts/site-templates.ts'
 import type { DraftAnswer, DraftFault, DraftJob, LocalMoment } from '../../http/api/drafts.ts'
 
@@ -65,6 +68,10 @@ export function readDraft(draft: Draft, around: Around): DraftAnswer {
   const rows = explainRows({ directives, options, fallbackName: draft.fileName, interpreter })
   const notes = directives.ignored.map(({ line, option, why }) =>
     ({ line, words: option === 'note' ? why : `${option} is ignored: ${why}` }))
+  const lines = commandLines(draft.script)
+  const warnings = [siteDirectoryWarnings, namedEnvironmentWarnings, submissionWarnings]
+    .flatMap((check) => check(lines))
+  for (const { line, text } of warnings) notes.push({ line, words: text })
   const { dialect } = directives
   const shown = {
     rows, wrong, notes, inputs: merged.inputs ?? [], asks, ...(dialect && { dialect }),
@@ -120,7 +127,7 @@ function jobOf(
     options: merged, fallbackName: draft.fileName, args: [...own, ...typed], after: after.value,
     script: withInterpreter(draft.script, directives), inputs: { treeHash: '', sizeBytes: 0 },
     user: { name: around.user, publicKeyHex: around.key }, nonce: '00'.repeat(16), env: {},
-    dialect: directives.dialect, seenAt: seenAt.value,
+    dialect: directives.dialect, seenAt: seenAt.value, returnsChanges: true,
   })
   if (!document.ok) return refuse(document.refusal.detail)
   const moment = (time: BeginOption | undefined): LocalMoment | undefined =>

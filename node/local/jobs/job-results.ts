@@ -13,8 +13,10 @@ import {
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import { matchOutputs, parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
+import { withTimesUpTo } from '../../../protocol/rules/jobs/file-attributes.ts'
+import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import { returnsChangedFiles } from '../../../protocol/rules/jobs/output-names.ts'
+import { ownersResults } from '../../../protocol/rules/jobs/results.ts'
 import type { ResultsPage } from '../../http/api/console.ts'
 import type { ResultFile } from '../../http/api/jobs.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
@@ -30,7 +32,6 @@ interface TaskResults {
 }
 
 const looksAtOnce = 5_000
-const streams: ReadonlySet<string> = new Set(['stdout', 'stderr'])
 
 /**
  * Files, and if they are asked for the empty directories behind them. The paths of an array begin
@@ -46,7 +47,7 @@ export async function resultList(
   for (const task of tasksOf(tables, job.id)) {
     const left = await leftBy(store, document, task)
     if (!left) continue
-    for (const file of filesOf(document, task, left)) files.push(file)
+    for (const file of filesOf(document, job, task, left)) files.push(file)
     const prefix = document.array === 1 ? `${task.task}/` : ''
     for (const path of asked.directories ? left.emptyDirectories : []) {
       directories.push({ path: prefix + path, sizeBytes: 0, executable: false, directory: true })
@@ -71,7 +72,7 @@ export async function resultsPage(
     const task = get(tables, 'homeTasks', taskKey(job.id, number))
     const left = task?.report?.tree ? await leftBy(store, document, task) : undefined
     if (!task || !left) continue
-    const found = filesOf(document, task, left)
+    const found = filesOf(document, job, task, left)
     if (files.length > 0 && files.length + found.length > filesMax) {
       return { files, nextTask: number, leftOut: 0 }
     }
@@ -85,11 +86,30 @@ export async function resultsPage(
 }
 
 function filesOf(
-  { array }: JobDocument, { task }: HomeTask, { files }: TaskResults,
+  { array }: JobDocument, job: Job, task: HomeTask, { files }: TaskResults,
 ): readonly ResultFile[] {
-  const prefix = array === 1 ? `${task}/` : ''
-  return [...files].map(([path, { sizeBytes, executable }]) =>
-    ({ path: prefix + path, sizeBytes, executable: executable === 1 }))
+  const prefix = array === 1 ? `${task.task}/` : ''
+  return byHomeClock([...files.values()], job, task)
+    .map(({ path, sizeBytes, executable, modifiedEpochUs }) => ({
+      path: prefix + path, sizeBytes, executable: executable === 1,
+      ...(modifiedEpochUs !== undefined && { modifiedEpochUs }),
+    }))
+}
+
+/**
+ * Corrects file times for a host whose clock is evidently wrong, so that results are newer than
+ * the job's inputs and none is in the future.
+ */
+export function byHomeClock(
+  files: readonly ManifestFile[], { submittedEpochMs }: Job, { report }: HomeTask,
+): readonly ManifestFile[] {
+  const startedUs = (report?.started_ms ?? 0) * 1_000
+  const behindUs = startedUs === 0 ? 0 : submittedEpochMs * 1_000 - startedUs
+  const shifted = behindUs <= 0 ? files : files.map((file) => {
+    const { modifiedEpochUs: time = 0 } = file
+    return time < startedUs ? file : { ...file, modifiedEpochUs: time + behindUs }
+  })
+  return withTimesUpTo(shifted, clock.now() * 1_000)
 }
 
 /** One file of `resultList`, without reading the trees of other tasks. */
@@ -130,10 +150,16 @@ async function promisedOf(
 ): Promise<TaskResults> {
   const known = lately.get(store) ?? { trees: new Map<string, TaskResults>(), files: 0 }
   lately.set(store, known)
-  const key = `${tree} ${document.outputs.join('\n')}`
+  const inputs = returnsChangedFiles(document) ? parseHash(document.inputs) : undefined
+  const key = `${tree} ${inputs} ${document.outputs.join('\n')}`
   const found = known.trees.get(key)
   if (found) return found
-  const results = promised(document, (await loadTree(store, tree)).manifest)
+  const sent = inputs && (await loadTree(store, inputs)).manifest
+  const { files: kept, directories } =
+    ownersResults(document, (await loadTree(store, tree)).manifest, sent)
+  const results = {
+    files: new Map(kept.map((file) => [file.path, file])), emptyDirectories: directories,
+  }
   if (known.trees.has(key)) return results
   known.trees.set(key, results)
   known.files += results.files.size + 1
@@ -143,17 +169,4 @@ async function promisedOf(
     known.files -= files.size + 1
   }
   return results
-}
-
-function promised(document: JobDocument, { files, directories }: Manifest): TaskResults {
-  const patterns = parseOutputPatterns(document.outputs)
-  const paths = files.map(({ path }) => path)
-  const taken = patterns.ok ? matchOutputs(patterns.value, { files: paths, directories })
-    : { files: [], directories: [] }
-  const outputs = new Set(taken.files)
-  const kept = files.filter(({ path }) => streams.has(path) || outputs.has(path))
-  return {
-    files: new Map(kept.map((file) => [file.path, file])),
-    emptyDirectories: taken.directories,
-  }
 }

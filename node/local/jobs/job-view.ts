@@ -110,6 +110,7 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
     spent: String(job.spent),
     held: String(job.reserved),
     sites: sitesOf(tables, job),
+    ...(job.incomplete && { tasksIncomplete: job.incomplete.tasks }),
     ...(queue !== undefined && { queue }),
     ...(project !== undefined && { project }),
   }
@@ -230,7 +231,14 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
     ...(held !== '' && job.state.kind === 'open' && { heldTasks: held }),
     ...(asked.length > 0 && { asked: asked.map(askedRow) }),
     ...givenBack(job),
+    ...unreturnedOf(tables, job),
   }
+}
+
+function unreturnedOf(tables: Tables, { id, incomplete }: Job): Pick<JobDetail, 'unreturned'> {
+  const known = incomplete && get(tables, 'homeTasks', taskKey(id, incomplete.first))
+  const unreturned = known?.report?.unreturned
+  return unreturned ? { unreturned: { ...unreturned, task: known.task } } : {}
 }
 
 function ceilingsOf({ at_most: most = {} }: Pick<WishedJob, 'at_most'>): Pick<JobDetail, 'atMost'> {
@@ -281,6 +289,7 @@ export function taskRow(task: HomeTask): TaskRow {
     ...(report && report.ended_ms > 0 && { endedEpochMs: report.ended_ms }),
     ...(report?.cpu_ms !== undefined && { cpuMs: report.cpu_ms }),
     ...(report?.memory_kib !== undefined && { memoryBytesPeak: report.memory_kib * 1_024 }),
+    ...(task.checkpoint && { restarts: task.checkpoint.restarts }),
   }
 }
 

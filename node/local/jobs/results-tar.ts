@@ -2,6 +2,7 @@
 
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import type { ResultFile } from '../../http/api/jobs.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { resultList, resultNamed } from './job-results.ts'
@@ -16,7 +17,8 @@ export async function resultsTar(tables: Tables, store: ChunkStore, job: Job): P
   const placed = (entry: TarEntry): TarEntry => ({
     ...entry, path: `${job.id}/${entry.path}${entry.directory ? '/' : ''}`,
   })
-  const head = (entry: TarEntry): Uint8Array => tarHead(placed(entry), job.submittedEpochMs)
+  const head = (entry: ResultFile): Uint8Array =>
+    tarHead(placed(entry), (entry.modifiedEpochUs ?? job.submittedEpochMs * 1_000) / 1_000)
   const sizeBytes = entries.reduce((sum, entry) =>
     sum + head(entry).length + entry.sizeBytes + tarPadding(entry.sizeBytes).length, tarEnd.length)
   async function* bytes(): AsyncGenerator<Uint8Array, void, undefined> {

@@ -146,6 +146,7 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
     factor_permille: offeredFactor(turn, tariff.factor_permille_max),
     prices: publicPrices(turn),
     attributes: attributesOf(self, capacity),
+    ...(self.resultsMibMax !== undefined && { results_mib_max: self.resultsMibMax }),
     ...(self.accounts && self.accounts.map.length > 0 && { abilities: ['accounts' as const] }),
     ...largestOf(capacity),
     ...(capacity.more && {

@@ -12,7 +12,7 @@ import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { EventOf } from '../model/events.ts'
 import { closeContract, documentOf, isOver, openContracts, tasksOf } from './records.ts'
 import { documentNow } from '../model/current-job.ts'
-import type { Job } from '../model/home-records.ts'
+import type { HomeTask, Job } from '../model/home-records.ts'
 import type { CoreTables, InheritedInputs } from '../model/tables.ts'
 import { taskKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
@@ -107,7 +107,7 @@ export function newlyLeft(view: Reads, id: JobId): readonly Left[] {
       const task = view.get('homeTasks', taskKey(parent.id, number))
       const left = parseHash(task?.report?.tree ?? '')
       if (!task || !left || !isOver(task)) continue
-      const given = view.get('homeTranches', task.tranche)?.inputs?.tree ?? signed
+      const given = firstInputs(view, task) ?? signed
       found.push({
         left: { job: parent.id, task: number, site: task.host, sent, given, left },
         jobMs, taskMs: task.report?.ended_ms ?? 0,
@@ -116,6 +116,11 @@ export function newlyLeft(view: Reads, id: JobId): readonly Left[] {
   }
   return found.toSorted((a, b) => a.jobMs - b.jobMs || a.taskMs - b.taskMs ||
     compareBytes(a.left.job, b.left.job) || a.left.task - b.left.task).map(({ left }) => left)
+}
+
+/** The inputs of a task's first run; undefined: those that the signed job names. */
+export function firstInputs(view: Reads, { checkpoint, tranche }: HomeTask): Hash | undefined {
+  return checkpoint ? checkpoint.firstInputs : view.get('homeTranches', tranche)?.inputs?.tree
 }
 
 /** All trees that tasks of a job were given, and the trees that the owner sent. */
@@ -127,8 +132,8 @@ export function inputTrees(view: Reads, id: JobId): ReadonlySet<Hash> {
   if (document && (made ?? altered)) {
     trees.add(made?.inputs?.tree ?? '')
     for (const task of rangesValues(tasksOf(document))) {
-      const tranche = view.get('homeTasks', taskKey(id, task))?.tranche ?? ''
-      trees.add(view.get('homeTranches', tranche)?.inputs?.tree ?? '')
+      const known = view.get('homeTasks', taskKey(id, task))
+      trees.add((known && firstInputs(view, known)) ?? '')
     }
   }
   return new Set([...trees].flatMap((tree) => parseHash(tree) ?? []))

@@ -13,6 +13,8 @@ import type { Microcredits } from '../../base/units.ts'
 import { clampMicrocredits, zeroMicrocredits } from '../../base/units.ts'
 import { allocationNamed } from '../../rules/jobs/allowance.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
+import type { TaskReport } from '../../rules/jobs/run.ts'
+import { hasCheckpoint, unstartedTask } from '../../rules/jobs/run.ts'
 import type { GrantRecord } from '../../rules/ledger/tables.ts'
 import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
 import { withinAllowance } from './allowances.ts'
@@ -193,9 +195,20 @@ function mayNotRunAgain(turn: Turn, { job, report }: HomeTask): boolean {
   return documentOf(turn, job).rerun === 0 && (report?.started_ms ?? 0) > 0
 }
 
-/** Removes the results from a task's record: they never arrived, and nobody may look for them. */
+/**
+ * Removes results that never arrived from a task's record, so that nobody looks for them. The
+ * checkpoint of an earlier run takes their place.
+ */
 export function withoutTree(task: HomeTask): HomeTask {
-  return task.report ? { ...task, report: { ...task.report, tree: '' } } : task
+  const { report, checkpoint } = task
+  if (!report && !checkpoint) return task
+  const known = report ?? { ...unstartedTask, task: task.task }
+  return { ...task, report: { ...known, tree: checkpoint?.tree ?? '' } }
+}
+
+/** [INHERIT-5] Only a job that inherits can be given other inputs than its owner has signed. */
+export function isCheckpoint(turn: Turn, job: JobId, report: TaskReport): boolean {
+  return hasCheckpoint(report) && documentOf(turn, job).inherits === 1
 }
 
 export function isOver(task: HomeTask): boolean {

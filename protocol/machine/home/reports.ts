@@ -9,7 +9,9 @@ import { zeroMicrocredits } from '../../base/units.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
 import { nothingRan, verdictOf } from '../../rules/jobs/run.ts'
 import { awardNext, tellLosers } from './auction.ts'
-import { changeJob, closeContract, isOver, isTakenBack, placeAgain } from './records.ts'
+import {
+  changeJob, closeContract, isCheckpoint, isOver, isTakenBack, placeAgain, withoutTree,
+} from './records.ts'
 import { acceptIfDue, noteUsage } from './claims.ts'
 import { noteJobStart } from './notices.ts'
 import { movedBy, standsStill } from './patience.ts'
@@ -208,7 +210,7 @@ function onTaskReport(
   removeOpenTasks(turn, tranche.id, one)
   changeJobProgress(turn, tranche.job)
   const verdict = verdictOf(report)
-  if (verdict.kind === 'again') {
+  if (verdict.kind === 'again' && !isCheckpoint(turn, tranche.job, report)) {
     change(turn, 'homeTasks', key, { report })
     // A host that stops work for reasons of its own gets no more tasks under this contract.
     const contract = turn.view.get('homeContracts', tranche.contract)
@@ -223,7 +225,7 @@ function onTaskReport(
     return placeAgain(turn, tranche.job, one, `${tranche.host}: ${verdict.detail}`)
   }
   if (verdict.kind === 'done') noteRan(turn, tranche.contract, report)
-  if (report.tree === '') return finish(turn, { ...known, report })
+  if (report.tree === '') return finish(turn, withoutTree({ ...known, report }))
   change(turn, 'homeTasks', key, { state: 'returning', report })
   askResult(turn, { ...known, report })
 }

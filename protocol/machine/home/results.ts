@@ -2,10 +2,13 @@
 
 import { clip } from '../../base/clip.ts'
 import type { TrancheId } from '../../base/ids.ts'
+import { parseHash } from '../../base/ids.ts'
+import { limits } from '../../base/limits.ts'
 import { addRanges } from '../../base/ranges.ts'
 import { verdictOf } from '../../rules/jobs/run.ts'
 import type { EventOf } from '../model/events.ts'
 import { changeJob, documentOf, placeAgain, withoutTree } from './records.ts'
+import { firstInputs } from './inherited-inputs.ts'
 import { noteUsed } from './queues.ts'
 import { acceptIfDue, hasAllResults } from './claims.ts'
 import type { HomeTask } from '../model/home-records.ts'
@@ -26,12 +29,47 @@ export function askResult(turn: Turn, { job, task, tranche, host, report }: Home
 
 /** Ends a task, once its results are here or when there are none. */
 export function finish(turn: Turn, task: HomeTask, verdict = verdictOf(task.report!)): void {
-  if (verdict.kind === 'again') return
+  if (verdict.kind === 'again') return restart(turn, task)
   const why = verdict.kind === 'failed' ? { reason: verdict.reason, detail: verdict.detail }
     : { detail: '' }
   const key = taskKey(task.job, task.task)
   turn.view.put('homeTasks', key, { ...task, state: verdict.kind, ...why })
-  setTimer(turn, `result/${key}`, undefined)
+  closeRun(turn, task)
+  const job = turn.view.get('jobs', task.job)
+  if (!job) return
+  const { tasks = 0, first = task.task } = job.incomplete ?? {}
+  changeJob(turn, job.id, {
+    [verdict.kind]: job[verdict.kind] + 1,
+    ...(task.report?.unreturned && { incomplete: { tasks: tasks + 1, first } }),
+  })
+  releaseTranche(turn, task)
+}
+
+/** [RUN-12] The checkpoint of a requeued task is here: the task is placed again with it. */
+function restart(turn: Turn, task: HomeTask): void {
+  const tree = parseHash(task.report?.tree ?? '')
+  if (!task.report || !tree) return
+  const restarts = (task.checkpoint?.restarts ?? 0) + 1
+  const first = firstInputs(turn.view, task)
+  const checkpoint = {
+    tree, bytes: task.report.tree_bytes, restarts, ...(first && { firstInputs: first }),
+  }
+  if (restarts > limits.taskRestarts) {
+    const detail = `requeued more than ${limits.taskRestarts} times`
+    const verdict = { kind: 'failed', reason: 'restarts_exhausted', detail } as const
+    return finish(turn, { ...task, checkpoint }, verdict)
+  }
+  turn.view.put('homeTasks', taskKey(task.job, task.task), { ...task, checkpoint })
+  closeRun(turn, task)
+  placeAgain(turn, task.job, [[task.task, task.task]], `requeued at ${task.host}`, {
+    isAttempt: false,
+  })
+  releaseTranche(turn, task)
+}
+
+/** Notes that the results of one run are here, and counts what the run has used. */
+function closeRun(turn: Turn, task: HomeTask): void {
+  setTimer(turn, `result/${taskKey(task.job, task.task)}`, undefined)
   const tranche = turn.view.get('homeTranches', task.tranche)
   const job = turn.view.get('jobs', task.job)
   if (!tranche || !job) return
@@ -42,11 +80,13 @@ export function finish(turn: Turn, task: HomeTask, verdict = verdictOf(task.repo
   const core_s = Math.min(task.report?.core_s ?? 0, cores * most)
   noteUsed(turn, job.user, core_s)
   if (task.report) countOwnTask(turn, task, { ...task.report, core_s })
-  changeJob(turn, job.id, { [verdict.kind]: job[verdict.kind] + 1 })
-  if (tranche.state.kind === 'live') turn.toAck.add(tranche.id)
-  freeIfLocalDone(turn, tranche.id)
-  acceptIfDue(turn, tranche.id)
-  turn.toPlace.add(job.id)
+}
+
+function releaseTranche(turn: Turn, { job, tranche }: HomeTask): void {
+  if (turn.view.get('homeTranches', tranche)?.state.kind === 'live') turn.toAck.add(tranche)
+  freeIfLocalDone(turn, tranche)
+  acceptIfDue(turn, tranche)
+  turn.toPlace.add(job)
 }
 
 /** A home that is its own host claims nothing: the tranche is over with its last task. */

@@ -21,7 +21,9 @@ import { oweProof } from './proofs.ts'
 import { leftInTime, lookInTime } from './deadlines.ts'
 import { inheritedInputs } from './inherited-inputs.ts'
 import { leaseUntil, renewWithPulses } from './leases.ts'
-import type { HomeContract, HomeTask, HomeTranche, Job, SettledHow } from '../model/home-records.ts'
+import type {
+  Checkpoint, HomeContract, HomeTask, HomeTranche, Job, SettledHow,
+} from '../model/home-records.ts'
 import type { Ack } from '../model/messages.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
 import { taskKey } from '../model/tables.ts'
@@ -36,20 +38,43 @@ const holdValidMs = 3_600_000
  * before the host gets any task. Returns how many tasks the money allowed.
  */
 export function commitTasks(turn: Turn, id: ContractId, wanted: number): number {
+  const most = Math.min(wanted, limits.tasksPerTranche)
+  let committed = 0
+  for (let more = 1; more > 0 && committed < most; committed += more) {
+    more = commitTranche(turn, id, most - committed)
+  }
+  return committed
+}
+
+/** [RUN-12] A task with a checkpoint has inputs of its own, and therefore a tranche of its own. */
+function nextTranche(
+  turn: Turn, job: Job, sizeMax: number,
+): { readonly size: number; readonly checkpoint?: Checkpoint } {
+  let size = 0
+  for (const task of rangesValues(takeRanges(job.waiting, sizeMax).taken)) {
+    const checkpoint = turn.view.get('homeTasks', taskKey(job.id, task))?.checkpoint
+    if (checkpoint) return size === 0 ? { size: 1, checkpoint } : { size }
+    size++
+  }
+  return { size }
+}
+
+function commitTranche(turn: Turn, id: ContractId, wanted: number): number {
   const { view, self, now } = turn
   const contract = view.get('homeContracts', id)
   const job = contract && view.get('jobs', contract.job)
   if (!contract || !job || outboxFull(turn, contract.host)) return 0
   if (contract.sid !== '' && whyNoWorkWith(turn, contract.host) !== undefined) return 0
   const most = Math.min(affordable(turn, contract, job), leftInTime(turn, contract))
-  const size = Math.min(wanted, most, limits.tasksPerTranche)
+  const { size, checkpoint } = nextTranche(turn, job, Math.min(wanted, most))
   const { taken: tasks, rest } = takeRanges(job.waiting, size)
   if (rangesSize(tasks) === 0) return 0
   const cap = clampMicrocredits(contract.taskCap * BigInt(rangesSize(tasks)))
   const turns = `${id} ${contract.committed} ${formatRanges(tasks)}`
   const { nonce } = documentOf(turn, job.id)
   const salt = sha256Hex('gridnode/v1/salt\n', `${nonce} ${turns}`).slice(0, 32)
-  const inputs = inheritedInputs(turn, job.id)
+  const inputs = checkpoint ? { tree: checkpoint.tree, bytes: checkpoint.bytes }
+    : inheritedInputs(turn, job.id)
   const given = { salt, tasks, ...(inputs && { inputs }) }
   let hold: Sid | '' = ''
   if (contract.sid !== '') {
@@ -79,6 +104,7 @@ export function commitTasks(turn: Turn, id: ContractId, wanted: number): number 
     host: contract.host,
     hold,
     ...given,
+    ...(checkpoint && { restarts: checkpoint.restarts }),
     cap,
     open: tasks,
     taken: emptyRanges,
@@ -130,6 +156,7 @@ function commitTask(turn: Turn, tranche: HomeTranche, task: number): void {
     state: 'queued',
     detail: '',
     tries: 0,
+    ...(known?.checkpoint && { checkpoint: known.checkpoint }),
   }
   turn.view.put('homeTasks', key, fresh)
 }
@@ -139,9 +166,9 @@ function sendDocuments(turn: Turn, id: TrancheId): void {
   const notes = tranche && turn.view.get('jobNotes', tranche.job)
   if (!tranche || !notes) return
   const document = trancheDocument(tranche)
-  const { contract } = tranche
+  const { contract, restarts = 0 } = tranche
   sendBehind(turn, tranche.host, {
-    kind: 'documents', contract, tranche: id, job: notes.note, document,
+    kind: 'documents', contract, tranche: id, job: notes.note, document, restarts,
   })
 }
 

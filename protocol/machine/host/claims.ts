@@ -55,6 +55,8 @@ function claim(turn: Turn, tranche: HostTranche, hold: Sid): void {
   const tasks = tasksToClaim(turn, tranche)
   const ran = chargeable(tasks)
   if (record.claims.length === 0 && ran.tasks === 0) {
+    // The void would overtake the report, and the owner would not learn why the tasks were lost.
+    if (tranche.directive === 'go' && hasUnreportedLoss(turn, tranche)) return
     const why = tasks.some(({ how }) => how === 'refused') ? tranche.detail : ''
     const issued = voidHold(turn, tranche, hold, why || nothingRan)
     return issued ? finishTranche(turn, tranche) : claimLater(turn, tranche)
@@ -67,6 +69,13 @@ function claim(turn: Turn, tranche: HostTranche, hold: Sid): void {
   change(turn, 'hostTranches', tranche.id, { phase: 'claimed' })
   turn.toReport.add(tranche.id)
   finishIfAccepted(turn, tranche.id)
+}
+
+function hasUnreportedLoss(turn: Turn, { id, tasks, ackedRevision }: HostTranche): boolean {
+  return [...rangesValues(tasks)].some((task) => {
+    const known = turn.view.get('hostTasks', taskKey(id, task))
+    return known?.how === 'lost' && known.revision > ackedRevision
+  })
 }
 
 /** The statement cannot be issued now; it is tried again. */

@@ -5,6 +5,7 @@ import type { ContractId, TrancheId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { rangesValues, subtractRanges } from '../../base/ranges.ts'
 import { tasksPerPlace } from '../../rules/market/contract.ts'
+import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
 import type { HostContract, HostTask, HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
@@ -21,10 +22,17 @@ export function pulseMs(turn: Turn, contract: ContractId): number {
   return Math.max(1_000, Math.floor(((lease ?? turn.self.market.leaseSeconds) * 1000) / 4))
 }
 
-/** The part of a task's record that its home gets. */
+/** The part of a task's record that goes into the meter of a claim. */
 export function reportOfTask(task: HostTask): TaskReport {
-  const { tranche: _, revision: __, seenEpochMs: ___, ...report } = task
+  const { tranche: _, revision: __, seenEpochMs: ___, unreturned: ____, ...report } = task
   return report
+}
+
+/** [RUN-12] Whether a requeued task returns its directory to the home for its next run. */
+export function keepsCheckpoints(
+  tranche: Pick<HostTranche, 'restarts'>, job: Pick<JobDocument, 'inherits' | 'rerun'> | undefined,
+): boolean {
+  return tranche.restarts !== undefined && job?.inherits === 1 && job.rerun !== 0
 }
 
 export function leaseLives(turn: Turn, tranche: HostTranche): boolean {

@@ -23,7 +23,8 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
     if (!known || known.revision <= tranche.ackedRevision) continue
     // A task that only waits is no news. One that was held or released is.
     if (known.state === 'queued' && known.revision === firstRevision) continue
-    tasks.push(reportOfTask(known))
+    const { unreturned } = known
+    tasks.push({ ...reportOfTask(known), ...(unreturned && { unreturned }) })
   }
   const phase = tranche.phase === 'submitting' ? 'running'
     : tranche.phase === 'claimed' || tranche.phase === 'settled' ? 'settling' : tranche.phase

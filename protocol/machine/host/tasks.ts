@@ -8,8 +8,11 @@ import { rangesHave, rangesValues, subtractRanges } from '../../base/ranges.ts'
 import { divUp } from '../../base/units.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
 import { meteredUsage } from '../../rules/jobs/run.ts'
+import { overflowText } from '../../rules/jobs/unreturned-text.ts'
 import type { EventOf, ObservedTask } from '../model/events.ts'
-import { changeTranche, noteRanHere, releaseSlots, reportOfTask } from './records.ts'
+import {
+  changeTranche, keepsCheckpoints, noteRanHere, releaseSlots, reportOfTask,
+} from './records.ts'
 import { claimIfDue } from './claims.ts'
 import { requeuedIn } from './task-orders.ts'
 import { gatherLocal } from '../ledger/daily.ts'
@@ -71,7 +74,8 @@ function observe(turn: Turn, seen: ObservedTask): void {
   const meter = contract && ran
     ? meteredUsage({ ...contract, startedMs: startedEpochMs, endedMs: endedEpochMs })
     : { core_s: 0, gib_s: 0 }
-  const collect = ran && how !== 'lost' && how !== 'stopped' && how !== 'requeued'
+  const collect = ran && how !== 'lost' && how !== 'stopped' && (how !== 'requeued' ||
+    keepsCheckpoints(tranche, view.get('hostJobs', tranche.contract)?.document))
   view.put('hostTasks', key, {
     ...task,
     ...meter,
@@ -124,9 +128,13 @@ function cancelLost(turn: Turn, { tranche }: ObservedTask): void {
 }
 
 export function onTaskCollected(turn: Turn, event: EventOf<'taskCollected'>): void {
-  const { tree, treeBytes: tree_bytes } = event
-  const missing = event.missing.slice(0, missingMax).map((name) => clip(name, missingBytesMax))
-  collected(turn, event, { tree, tree_bytes, missing })
+  const { tree, treeBytes: tree_bytes, unreturned, how } = event
+  // A released home does not know `unreturned`. It fails the task for a missing output instead.
+  const names = unreturned?.overflow ? [overflowText(unreturned.overflow)] : event.missing
+  const missing = names.slice(0, missingMax).map((name) => clip(name, missingBytesMax))
+  collected(turn, event, {
+    tree, tree_bytes, missing, ...(unreturned && { unreturned }), ...(how && { how }),
+  })
 }
 
 /** The results cannot be read here: the task has run, but its files are lost. */

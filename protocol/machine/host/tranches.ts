@@ -77,7 +77,10 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     }
     view.put('hostTasks', taskKey(tranche.id, task), fresh)
   }
-  changeTranche(turn, tranche.id, { tasks, salt, ...(inputs && { inputs }) })
+  const { restarts } = message
+  changeTranche(turn, tranche.id, {
+    tasks, salt, ...(inputs && { inputs }), ...(restarts !== undefined && { restarts }),
+  })
   const ended = keptOut(turn, tranche)
   if (ended === undefined) return proceed(turn, tranche.id)
   finishUnstarted(turn, view.get('hostTranches', tranche.id)!, ended)

@@ -8,6 +8,7 @@ import type { Microcredits } from '../../base/units.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
 import type { Past } from '../../rules/jobs/inherit.ts'
 import type { SignedJob } from '../../rules/jobs/job.ts'
+import type { Unreturned } from '../../rules/jobs/unreturned.ts'
 import type { NoticeWishes } from '../../rules/jobs/wishes.ts'
 import type { JobRequest } from '../../rules/jobs/request.ts'
 import type { KeptOffer } from '../../rules/market/offer.ts'
@@ -240,6 +241,9 @@ export type Event = { readonly at: number } & (
       readonly tree: Hash
       readonly treeBytes: number
       readonly missing: readonly string[]
+      readonly unreturned?: Unreturned
+      /** The end that was requested. The tree of a requeued task is its whole directory. */
+      readonly how?: 'requeued' | 'cancelled'
     }
   | {
       readonly kind: 'taskCollectFailed'

@@ -1,6 +1,6 @@
 // Records of a home: its users' jobs, and their auctions, contracts, tranches and tasks.
 
-import type { ContractId, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
+import type { ContractId, Hash, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { UnfitReason } from '../../rules/market/announce.ts'
@@ -42,6 +42,8 @@ export interface Job {
   readonly eligibleEpochMs?: number
   /** It is among the jobs of a month (usage-months.ts). */
   readonly counted?: 1
+  /** How many tasks left files that were not returned, and the first of these tasks. */
+  readonly incomplete?: { readonly tasks: number; readonly first: number }
   /** Hosts that returned tasks of it, the newest last. */
   readonly refusedBy?: readonly GivenBack[]
 }
@@ -148,6 +150,8 @@ export interface HomeTranche {
   readonly salt: string
   /** The inputs of these tasks, where they differ from those that the job names. */
   readonly inputs?: InputTree
+  /** How often its one task was requeued with its files, which are then `inputs`; absent: 0. */
+  readonly restarts?: number
   readonly cap: Microcredits
   /** Tasks that have not ended at the host, by its reports. */
   readonly open: Ranges
@@ -185,6 +189,13 @@ export type HomeTrancheState =
 /** `closed`: an operator gave up the host. Later claims are for the operators to settle. */
 export type SettledHow = 'accepted' | 'declined' | 'void' | 'local' | 'closed'
 
+/** [RUN-12] The directory that a requeued task has left. It is the input of its next run. */
+export interface Checkpoint extends InputTree {
+  readonly restarts: number
+  /** The inputs of the first run, where they differ from those that the job names. */
+  readonly firstInputs?: Hash
+}
+
 export interface HomeTask {
   readonly job: JobId
   readonly task: number
@@ -197,6 +208,7 @@ export interface HomeTask {
   /** Why it failed. Old records have only `detail`: read it with `taskReasonOf`. */
   readonly reason?: TaskReason
   readonly report?: TaskReport
+  readonly checkpoint?: Checkpoint
   /** When the host first reported that it runs. */
   readonly runsSinceEpochMs?: number
   /** Failed attempts to fetch the results. */

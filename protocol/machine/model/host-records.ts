@@ -58,6 +58,8 @@ export interface HostTranche {
   /** Random text of the tranche's document, so that nobody can guess it from its hash. */
   readonly salt: string
   readonly inputs?: InputTree
+  /** From the message `documents`. Absent: the home accepts no checkpoints or file attributes. */
+  readonly restarts?: number
   readonly phase: HostPhase
   readonly directive: 'none' | 'go' | 'stop' | 'lapsed'
   readonly leaseUntilEpochMs: number

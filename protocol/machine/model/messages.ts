@@ -10,7 +10,7 @@ import { limits } from '../../base/limits.ts'
 import type { Outcome } from '../../base/outcome.ts'
 import type { Shaped } from '../../base/shape.ts'
 import {
-  contractId, hash, hex, integer, list, oneOf, opened, openRecord, shaped, siteName, text,
+  contractId, hash, hex, integer, list, oneOf, openRecord, optional, shaped, siteName, text,
   trancheId, union, unshape,
 } from '../../base/shape.ts'
 import { tlogProofBytesMax } from '../../base/tlog-proof.ts'
@@ -19,7 +19,7 @@ import { evidenceBytesMax } from '../../rules/ledger/evidence.ts'
 import { jobNoteBytesMax } from '../../rules/jobs/job.ts'
 import { renewalsMax } from '../../rules/ledger/membership.ts'
 import { signalNames } from '../../rules/jobs/request.ts'
-import { taskReportShape } from '../../rules/jobs/run.ts'
+import { sentReportShape } from '../../rules/jobs/run.ts'
 
 const note = text({ bytesMax: limits.statementBytes })
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
@@ -42,7 +42,7 @@ export const reportShape = openRecord({
   /** Grows with every change of the tranche at its host. */
   revision: count,
   phase: oneOf('waiting', 'staging', 'running', 'settling'),
-  tasks: list(opened(taskReportShape), { max: limits.tasksPerTranche }),
+  tasks: list(sentReportShape, { max: limits.tasksPerTranche }),
 })
 
 export const ackShape = openRecord({
@@ -156,6 +156,11 @@ export const messageShape = union('kind', {
     tranche: trancheId(),
     job: text({ bytesMax: jobNoteBytesMax }),
     document: trancheDocumentShape,
+    /**
+     * How often the tranche's task was requeued with its files; 0 for a first run. Absent: the home
+     * accepts neither checkpoints nor file attributes.
+     */
+    restarts: optional(integer({ min: 0, max: limits.taskRestarts })),
   }),
   /** The sender lacks the documents of this tranche. */
   documents_wanted: openRecord({ tranche: trancheId() }),

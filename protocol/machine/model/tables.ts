@@ -84,6 +84,8 @@ export interface Self {
   readonly offers: { readonly validSeconds: number; readonly heartbeatMs: number }
   readonly attributes: readonly { readonly name: string; readonly value: string | number }[]
   readonly keepResultsSeconds: number
+  /** The limit for the results of one task, which the offer publishes. */
+  readonly resultsMibMax?: number
   /** Undefined: all tasks run under the node's own account. */
   readonly accounts?: AccountRules | undefined
   /** Undefined: all jobs are equal, and the oldest goes first. */

@@ -7,10 +7,13 @@ import { decimalOf } from '../../base/decimal-id.ts'
 import type { JobId } from '../../base/ids.ts'
 import type { Outcome } from '../../base/outcome.ts'
 import { ok } from '../../base/outcome.ts'
+import type { ManifestLink } from './file-attributes.ts'
+import { isNewer } from './file-attributes.ts'
 import type { Manifest, ManifestFile, StageRefusal } from './manifest.ts'
 import { manifestOf } from './manifest.ts'
 import type { OutputPattern } from './output-patterns.ts'
 import { matchOutputs } from './output-patterns.ts'
+import { hasSameContent } from './results.ts'
 
 /** Earlier versions of the files of a merged tree, except those that the owner sent. */
 export type Past = readonly { readonly path: string; readonly versions: readonly string[] }[]
@@ -62,6 +65,7 @@ export function openInheritance(): Inheritance {
   const made = new Set<string>()
   const gone = new Set<string>()
   const listed = new Map<Manifest, Files>()
+  const links: LinkChanges = new Map()
   // All tasks of a job were given the same.
   const filesOf = (manifest: Manifest): Files => {
     const known = listed.get(manifest) ?? listFiles(manifest)
@@ -75,6 +79,11 @@ export function openInheritance(): Inheritance {
     // [INHERIT-2] A deletion does not count if another task has changed the file.
     else if (change.file) beside.push({ path, change })
   }
+  const touched = new Map<string, ManifestFile>()
+  // A stamp file of make(1) changes only its time.
+  const noteTouched = (file: ManifestFile | undefined, given: Files): void => {
+    if (file && isNewer(file, given.get(file.path)?.file)) touched.set(file.path, file)
+  }
   return {
     add(legacy) {
       const { job, left } = legacy
@@ -85,7 +94,7 @@ export function openInheritance(): Inheritance {
         const before = given.get(path)?.version ?? absent
         const first = sent.get(path)?.version ?? absent
         const older = past.get(path)
-        if (version === before && version === first && !older) return
+        if (version === before && version === first && !older) return noteTouched(file, given)
         const all = new Set([...older ?? [], first, before])
         all.delete(version)
         add(path, { job, file, version, past: all })
@@ -109,11 +118,18 @@ export function openInheritance(): Inheritance {
         }
       }
       noteDirectories(legacy, { made, gone })
+      noteLinks(legacy, links)
     },
     over(sent) {
       const directories = new Set([...sent.directories].filter((path) => !gone.has(path)))
       for (const path of made) directories.add(path)
-      return layOver(sent, { changes, beside, directories })
+      const files = sent.files.map((file) => {
+        const later = touched.get(file.path)
+        return later && hasSameContent(later, file) && isNewer(later, file) ? later : file
+      })
+      return layOver({ ...sent, files, links: changedLinks(sent, links) }, {
+        changes, beside, directories,
+      })
     },
   }
 }
@@ -138,6 +154,28 @@ function newerOf(first: Change, second: Change): Change | undefined {
   const past = new Set([...first.past, ...second.past])
   past.delete(newer.version)
   return { ...newer, past }
+}
+
+/** The target of each link that a task has created or changed; undefined: it was removed. */
+type LinkChanges = Map<string, string | undefined>
+
+/** Of two tasks that change a link, the one that ended later decides. */
+function noteLinks({ sent, given, left, outputs }: LeftFiles, changes: LinkChanges): void {
+  const original = new Map(sent.links?.map(({ path, target }) => [path, target]))
+  const kept = new Map(left.links?.map(({ path, target }) => [path, target]))
+  const absentNow = (given.links ?? []).filter(({ path }) => !kept.has(path))
+  // A released host returns neither links nor times, and has removed nothing.
+  const hasAttributes = kept.size > 0 || left.files.some((file) => file.modifiedEpochUs)
+  const paths = hasAttributes ? absentNow.map(({ path }) => path) : []
+  const removed = new Set(matchOutputs(outputs, { files: paths, directories: [] }).files)
+  for (const { path, target } of absentNow) if (!removed.has(path)) kept.set(path, target)
+  for (const path of removed) changes.set(path, undefined)
+  for (const [path, target] of kept) if (original.get(path) !== target) changes.set(path, target)
+}
+
+function changedLinks({ links = [] }: Manifest, changes: LinkChanges): readonly ManifestLink[] {
+  const all = new Map([...links.map(({ path, target }) => [path, target] as const), ...changes])
+  return [...all].flatMap(([path, target]) => target === undefined ? [] : { path, target })
 }
 
 /** Notes only empty directories. */
@@ -211,7 +249,7 @@ function layOver(
   const empty = [...directories].filter((path) => isFree(path) && !files.has(path))
   const above = new Set(empty.flatMap(directoriesAbove))
   const deepest = empty.filter((path) => !above.has(path))
-  const manifest = manifestOf({ files: [...files.values()], directories: deepest })
+  const manifest = manifestOf({ ...sent, files: [...files.values()], directories: deepest })
   return manifest.ok ? ok({ manifest: manifest.value, past }) : manifest
 }
 

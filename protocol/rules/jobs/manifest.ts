@@ -10,18 +10,27 @@ import type { Outcome } from '../../base/outcome.ts'
 import { ok, refuse } from '../../base/outcome.ts'
 import { hash, integer, list, literal, record, shaped, text } from '../../base/shape.ts'
 import { divUp } from '../../base/units.ts'
+import type { ManifestLink } from './file-attributes.ts'
+import {
+  attributesBytesMax, attributesName, decodeAttributes, encodeAttributes, isBelowLink, isLinked,
+  linksMax,
+} from './file-attributes.ts'
 
 export interface ManifestFile {
   readonly path: string
   readonly executable: 0 | 1
   readonly sizeBytes: number
   readonly chunks: readonly Hash[]
+  /** Absent: unknown. */
+  readonly modifiedEpochUs?: number
 }
 
 export interface Manifest {
   readonly files: readonly ManifestFile[]
   /** Only empty ones; the others follow from the files. */
   readonly directories: readonly string[]
+  /** Files and directories at or below a link are copies of what it points to. */
+  readonly links?: readonly ManifestLink[]
 }
 
 /** Lists the chunks that hold a manifest's canonical text. */
@@ -116,12 +125,32 @@ export function pathFault(path: string): PathFault | undefined {
 }
 
 /** Makes a manifest of files in any order. Each path must occur once. */
-export function manifestOf(found: {
-  readonly files: readonly ManifestFile[]
-  readonly directories: readonly string[]
-}): Outcome<Manifest, StageRefusal> {
-  const files = found.files.toSorted((a, b) => comparePaths(a.path, b.path))
-  return checkManifest({ files, directories: found.directories.toSorted(comparePaths) })
+export function manifestOf(found: Manifest): Outcome<Manifest, StageRefusal> {
+  const directories = found.directories.toSorted(comparePaths)
+  const files = found.files.filter(({ path }) => path !== attributesName).toSorted(byPath)
+  const links = found.links?.toSorted(byPath) ?? []
+  return checkManifest({ files, directories, ...(links.length > 0 && { links }) })
+}
+
+function byPath(left: { readonly path: string }, right: { readonly path: string }): number {
+  return comparePaths(left.path, right.path)
+}
+
+/** The tree as it is written to a disk: links in place of their copies. */
+export function withoutLinkCopies(manifest: Manifest): Manifest {
+  const { files, directories, links = [] } = manifest
+  if (links.length === 0) return manifest
+  const paths = new Set(links.map(({ path }) => path))
+  return {
+    files: files.filter(({ path }) => !isLinked(path, paths)),
+    directories: directories.filter((path) => !isLinked(path, paths)),
+    links: links.filter(({ path }) => !isBelowLink(path, paths)),
+  }
+}
+
+/** The tree without times and links, for a site that does not know them. */
+export function withoutAttributes({ files, directories }: Manifest): Manifest {
+  return { files: files.map(({ modifiedEpochUs: _, ...file }) => file), directories }
 }
 
 /** The distinct chunks of the files, each with its length in bytes. */
@@ -144,17 +173,34 @@ export function sizeOf(manifest: Manifest): number {
   return manifest.files.reduce((sum, file) => sum + file.sizeBytes, 0)
 }
 
+/** The size that a job or a report states for a tree: its files and its attributes. */
+export function packedSizeOf(manifest: Manifest): number {
+  return sizeOf(manifest) + (attributesOf(manifest)?.length ?? 0)
+}
+
+/** A tree that is full has no room for its attributes. */
+function attributesOf({ files, directories, links = [] }: Manifest): Uint8Array | undefined {
+  const isFull = files.length + directories.length >= limits.filesPerManifest
+  return isFull ? undefined : encodeAttributes(files, links)
+}
+
 export interface PackedTree {
   readonly treeHash: Hash
-  /** Chunks to store beside those of the files: the pieces of the manifest, then the root. */
+  /** Chunks to store beside those of the files: the attributes, the manifest, then the root. */
   readonly chunks: readonly { readonly hash: Hash; readonly bytes: Uint8Array }[]
 }
 
 /** Encodes a manifest, and computes the hash that names the tree. */
 export function packTree(manifest: Manifest): Outcome<PackedTree, StageRefusal> {
+  const attributes = attributesOf(manifest)
+  const attributePieces = attributes ? piecesOf(attributes) : []
+  const files = !attributes ? manifest.files : [...manifest.files, {
+    path: attributesName, executable: 0, sizeBytes: attributes.length,
+    chunks: attributePieces.map((piece) => piece.hash),
+  }].toSorted(byPath)
   const bytes = new TextEncoder().encode(encode({
     directories: manifest.directories,
-    files: manifest.files.map((file) => ({
+    files: files.map((file) => ({
       chunks: file.chunks,
       executable: file.executable,
       path: file.path,
@@ -165,18 +211,43 @@ export function packTree(manifest: Manifest): Outcome<PackedTree, StageRefusal> 
   if (bytes.length > manifestBytesMax) {
     return tooMany('bytes of manifest', bytes.length, manifestBytesMax)
   }
-  const pieces: { hash: Hash; bytes: Uint8Array }[] = []
-  for (let at = 0; at < bytes.length; at += limits.chunkBytes) {
-    const piece = bytes.subarray(at, at + limits.chunkBytes)
-    pieces.push({ hash: sha256Hex(piece), bytes: piece })
-  }
+  const pieces = piecesOf(bytes)
   const root = new TextEncoder().encode(encode({
     chunks: pieces.map((piece) => piece.hash),
     kind: rootKind,
     size_bytes: bytes.length,
   }))
   const treeHash = sha256Hex(root)
-  return ok({ treeHash, chunks: [...pieces, { hash: treeHash, bytes: root }] })
+  return ok({ treeHash, chunks: [...attributePieces, ...pieces, { hash: treeHash, bytes: root }] })
+}
+
+function piecesOf(bytes: Uint8Array): PackedTree['chunks'] {
+  const pieces: { hash: Hash; bytes: Uint8Array }[] = []
+  for (let at = 0; at < bytes.length; at += limits.chunkBytes) {
+    const piece = bytes.subarray(at, at + limits.chunkBytes)
+    pieces.push({ hash: sha256Hex(piece), bytes: piece })
+  }
+  return pieces
+}
+
+/** The attributes file in the result of `unpackManifest`. */
+export function attributesFileOf({ files }: Manifest): ManifestFile | undefined {
+  return files.find(({ path, sizeBytes }) =>
+    path === attributesName && sizeBytes <= attributesBytesMax)
+}
+
+/** Replaces the attributes file by the times and links that it holds, if they are valid. */
+export function applyAttributes(unpacked: Manifest, content: Uint8Array): Manifest {
+  const { directories } = unpacked
+  const files = unpacked.files.filter(({ path }) => path !== attributesName)
+  const attributes = decodeAttributes(content, files)
+  if (!attributes || checkLinks(attributes.links)) return { files, directories }
+  const { times, links } = attributes
+  return {
+    files: files.map((file, at) => times[at] ? { ...file, modifiedEpochUs: times[at] } : file),
+    directories,
+    ...(links.length > 0 && { links }),
+  }
 }
 
 /** Reads a root. The caller has checked its hash. */
@@ -252,29 +323,43 @@ export const faultTexts: Readonly<Record<PathFault, string>> = {
 
 /** [STAGE-2] */
 function checkManifest(manifest: Manifest): Outcome<Manifest, StageRefusal> {
-  const { files, directories } = manifest
-  const count = files.length + directories.length
+  const { files, directories, links = [] } = manifest
+  // Links need room for the attributes file.
+  const count = files.length + directories.length + Math.min(1, links.length)
   if (count > limits.filesPerManifest) {
     return tooMany('files and directories', count, limits.filesPerManifest)
   }
-  const refusal = checkPaths(files.map((file) => file.path), directories) ?? checkChunks(files)
+  const refusal = checkPaths(files.map((file) => file.path), directories) ?? checkChunks(files) ??
+    checkLinks(links)
   return refusal ? refuse(refusal) : ok(manifest)
+}
+
+function checkLinks(links: readonly ManifestLink[]): StageRefusal | undefined {
+  if (links.length > linksMax) {
+    return { reason: 'too_many', what: 'symbolic links', count: links.length, countMax: linksMax }
+  }
+  const paths = links.map(({ path }) => path)
+  return checkOrder(paths)
+}
+
+function checkOrder(paths: readonly string[]): StageRefusal | undefined {
+  for (const path of paths) {
+    const fault = pathFault(path)
+    if (fault) return { reason: 'bad_path', path, fault }
+  }
+  for (let i = 1; i < paths.length; i++) {
+    const before = paths[i - 1] ?? ''
+    const path = paths[i] ?? ''
+    if (comparePaths(before, path) >= 0) return { reason: 'unsorted', path, before }
+  }
+  return undefined
 }
 
 function checkPaths(
   files: readonly string[], directories: readonly string[],
 ): StageRefusal | undefined {
-  for (const paths of [files, directories]) {
-    for (const path of paths) {
-      const fault = pathFault(path)
-      if (fault) return { reason: 'bad_path', path, fault }
-    }
-    for (let i = 1; i < paths.length; i++) {
-      const before = paths[i - 1] ?? ''
-      const path = paths[i] ?? ''
-      if (comparePaths(before, path) >= 0) return { reason: 'unsorted', path, before }
-    }
-  }
+  const refusal = checkOrder(files) ?? checkOrder(directories)
+  if (refusal) return refusal
   // [STAGE-5] In this order all paths below a path follow it at once, so neighbours are compared.
   const all = directories.length === 0 ? files : [...files, ...directories].toSorted(comparePaths)
   for (let i = 1; i < all.length; i++) {

@@ -40,6 +40,7 @@ export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
   tasks_running: { kind: 'integer', help: 'tasks that run at the site' },
   cores_per_task_max: { kind: 'integer', help: 'the most cores one task can have' },
   memory_mib_per_task_max: { kind: 'integer', help: 'the most memory one task can have, in MiB' },
+  results_mib_max: { kind: 'integer', help: 'the most results one task can return, in MiB' },
   walltime_seconds_max: { kind: 'integer', help: 'the longest walltime, in seconds' },
   speed_permille: { kind: 'integer', help: 'speed of a core; 1000 = the reference core' },
   rate_task: { kind: 'integer', help: 'price of starting a task, in microcredits' },

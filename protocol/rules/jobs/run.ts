@@ -6,13 +6,17 @@ import { encode } from '../../base/encoding.ts'
 import type { Hash } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { Shaped } from '../../base/shape.ts'
-import { integer, list, oneOf, optional, record, text, unshape } from '../../base/shape.ts'
+import {
+  integer, list, oneOf, openRecord, optional, record, text, unshape,
+} from '../../base/shape.ts'
 import { mulDivDown } from '../../base/units.ts'
 import type { TaskReason } from './task-reason.ts'
+import { overflowText } from './unreturned-text.ts'
+import { unreturnedShape } from './unreturned.ts'
 
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
-export const taskReportShape = record({
+const reportFields = {
   task: count,
   state: oneOf('queued', 'running', 'collecting', 'ended'),
   /**
@@ -37,9 +41,25 @@ export const taskReportShape = record({
   halt: optional(oneOf('held', 'suspended')),
   /** Promised outputs that the task has not left. */
   missing: list(text({ bytesMax: limits.pathBytes }), { max: 256 }),
+}
+
+export const taskReportShape = record(reportFields)
+
+/**
+ * A report as the home receives it. The meter of a claim has only the fields of `taskReportShape`,
+ * because released verifiers reject others.
+ */
+export const sentReportShape = openRecord({
+  ...reportFields,
+  unreturned: optional(unreturnedShape),
 })
 
-export type TaskReport = Shaped<typeof taskReportShape>
+export type TaskReport = Shaped<typeof sentReportShape>
+
+/** [RUN-12] Whether a requeued task has left its directory for its next run. */
+export function hasCheckpoint({ how, tree, unreturned }: TaskReport): boolean {
+  return how === 'requeued' && tree !== '' && !unreturned?.overflow
+}
 
 /** The reason of a `void` when no task was refused. */
 export const nothingRan = 'nothing was run'
@@ -75,6 +95,11 @@ export type Verdict =
  * [RUN-2] [RUN-3] [RUN-6] [RUN-8] What the end of a task means; only for a report in state `ended`.
  */
 export function verdictOf(report: TaskReport): Verdict {
+  const overflow = report.unreturned?.overflow
+  // [RUN-13] Another run would produce the same results.
+  if (overflow && (report.how === 'requeued' || (report.how === 'exited' && !report.exit_code))) {
+    return { kind: 'failed', reason: 'results_too_large', detail: overflowText(overflow) }
+  }
   switch (report.how) {
     case 'lost': return { kind: 'again', detail: report.detail || 'the site lost the task' }
     case 'refused': return { kind: 'again', detail: report.detail || 'the site could not start it' }

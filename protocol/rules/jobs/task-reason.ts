@@ -8,6 +8,10 @@ export const taskReasons = [
   'walltime', 'memory',
   /** The script succeeded, but did not create a declared output. */
   'missing_output',
+  /** The results exceed a limit of the host. */
+  'results_too_large',
+  /** The task was requeued too often. */
+  'restarts_exhausted',
   /** The home could not store the results. */
   'results_not_stored',
   /** Hosts lost or rejected it too often. */

@@ -81,6 +81,8 @@ export const offerShape = openRecord({
   prices: optional(priceListShape),
   /** Abilities of the scheduler beyond the usual ones; absent: none. */
   abilities: optional(knownOf(abilityNames, { max: 64 })),
+  /** [RUN-13] The limit for the new and changed files of one task; absent at released sites. */
+  results_mib_max: optional(count()),
   nodes_total: optional(count()),
   gpus_total: optional(count()),
   gpus_free: optional(count()),
@@ -203,6 +205,7 @@ export function offerAttributes(offer: ClusterOffer): Attributes {
     rate_core_hour: Number(offer.rate_core_hour),
     rate_gib_hour: Number(offer.rate_gib_hour),
     factor_permille: offer.factor_permille,
+    ...(offer.results_mib_max !== undefined && { results_mib_max: offer.results_mib_max }),
     nodes_total: offer.nodes_total ?? 1,
     gpus_total: offer.gpus_total ?? 0,
     gpus_free: offer.gpus_free ?? 0,

@@ -10,7 +10,9 @@ import { limits } from '../../../protocol/base/limits.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { readJob } from '../../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
-import { unpackManifest, unpackRoot } from '../../../protocol/rules/jobs/manifest.ts'
+import {
+  applyAttributes, attributesFileOf, packedSizeOf, sizeOf, unpackManifest, unpackRoot,
+} from '../../../protocol/rules/jobs/manifest.ts'
 import type { Context } from '../../harness.ts'
 import { assert, suite } from '../../harness.ts'
 import type { FixtureNode, Ran, Routes } from '../fixture-node.ts'
@@ -56,7 +58,9 @@ function script(at: Bench, name: string, ...lines: readonly string[]): void {
 function manifestOf(node: FixtureNode, treeHash: string): Manifest {
   const root = assert.accepted(unpackRoot(node.chunks.get(treeHash)!))
   const text = Buffer.concat(root.chunks.map((hash) => node.chunks.get(hash)!))
-  return assert.accepted(unpackManifest(root, text))
+  const packed = assert.accepted(unpackManifest(root, text))
+  const attributes = attributesFileOf(packed)!.chunks.map((hash) => node.chunks.get(hash)!)
+  return applyAttributes(packed, Buffer.concat(attributes))
 }
 
 submit('signs a script with its directives, the command line over them', async (ctx) => {
@@ -80,7 +84,7 @@ submit('signs a script with its directives, the command line over them', async (
     tasks: '0-7', array: 1, tasks_at_once: 2, cores: 4, memory_mib: 4_096,
     walltime_seconds: 5_400, inputs: '', inputs_bytes: 0, outputs: ['counts/*.txt'],
     requirements: '', policy: 'cheapest', budget: 12_500_000n, place: 'anywhere', sites: [],
-    start_within_seconds: 604_800, dialect: 'slurm',
+    start_within_seconds: 604_800, dialect: 'slurm', inherits: 1,
   })
 })
 
@@ -96,7 +100,8 @@ submit('says when an option has gone to the script', async (ctx) => {
 submit('tells who has a script of a scheduler that its files stay here', async (ctx) => {
   const at = await bench(ctx)
   script(at, 'job.sh', '#SBATCH -c 2', 'wc data >counts')
-  assert.match((await at.submit('job.sh')).err, /^note: no file goes along, and only stdout/)
+  assert.match((await at.submit('job.sh')).err, /^note: no input files are sent/)
+  assert.equal(at.document().outputs, ['**/**'])
   for (const options of [['--out', 'counts'], ['--in', 'job.sh'], ['--quiet']]) {
     assert.equal((await at.submit(...options, 'job.sh')).err, '')
   }
@@ -141,8 +146,9 @@ submit('sends each distinct chunk once, and only what the node lacks', async (ct
   assert.equal(first.err, '')
   assert.match(first.out, /^ {2}4 input files, 12 MiB, 4 MiB sent$/m)
   const { inputs, inputs_bytes } = at.document()
-  assert.equal(inputs_bytes, large.length * 3 + 4)
   const manifest = manifestOf(at.node, inputs)
+  assert.equal([sizeOf(manifest), inputs_bytes], [large.length * 3 + 4, packedSizeOf(manifest)])
+  assert.equal(manifest.links, [{ path: 'data/link', target: 'large' }])
   assert.equal(manifest.directories, ['data/empty'])
   assert.equal(
     manifest.files.map((file) => [file.path, file.executable, file.sizeBytes, file.chunks.length]),
@@ -171,7 +177,7 @@ submit('thousands of small files take a few requests, also with an older node on
   await at.submit('--in', 'data', '--', 'true')
   assert.equal(puts(), 3, 'the last is the list of the files')
   assert.equal(manifestOf(at.node, at.document().inputs).files.length, 3_000)
-  assert.equal(at.node.chunks.size, 3_000 + 2)
+  assert.equal(at.node.chunks.size, 3_000 + 3)
   const old = await bench(ctx, {}, { 'PUT /v1/chunks': refused(404, 'not_found', 'no such path') })
   writeFileSync(join(old.cwd, 'a'), 'a')
   assert.equal((await old.submit('--in', 'a', '--', 'true')).code, 0)

@@ -52,7 +52,7 @@ t('collects the same tree as the thorough way', async (ctx) => {
         store, owner: 'out', bytesMax: MiB, streams: true,
       })
       const { treeHash, manifest, missing } = quick!
-      assert.equal({ treeHash, manifest, missing, problems: [] }, thorough)
+      assert.equal({ treeHash, manifest, missing, problems: [], problemCount: 0 }, thorough)
       for (const hash of quick!.chunks.keys()) assert.ok(await store.has(hash))
     }
   }

@@ -81,12 +81,11 @@ t('everything that cannot go along is named at once', async (ctx) => {
   assert.equal(await site.store.owners(), [])
 })
 
-t('one path with two contents, a file below a file, a reserved name: refused', async (ctx) => {
+t('a file below a file, a reserved name: refused', async (ctx) => {
   const [site, base] = [await openSite(ctx), ctx.tmp()]
   plant(base, { a: '1', b: '2', '.gridnode/x': '' })
   const refused = (inputs: SnapshotInput[], pattern: RegExp): Promise<Error> =>
     assert.rejects(take(site, base, inputs), pattern)
-  await refused([{ from: 'a', to: 'f' }, { from: 'b', to: 'f' }], /"f" is given twice/)
   await refused([{ from: 'a', to: 'f' }, { from: 'b', to: 'f/g' }], /"f\/g" meets "f"/)
   await refused([{ from: '.' }], /"\.gridnode" starts with '\.gridnode'/)
   await refused([{ from: '.gridnode/x' }], /belongs to gridnode/)
@@ -98,18 +97,7 @@ t('more bytes than allowed are refused before they are stored', async (ctx) => {
   plant(base, { a: randomBytes(2 * MiB), b: randomBytes(2 * MiB) })
   const inputs = [{ from: '.' }]
   const options = { store: site.store, owner: 'job', base, inputs, bytesMax: 3 * MiB }
-  const error = await assert.rejects(snapshot(options), /more than 3 MiB/)
+  const error = await assert.rejects(snapshot(options), /of 4 MiB exceed the host's limit of 3 MiB/)
   assert.equal(codeOf(error), 'TREE_TOO_LARGE')
   assert.ok(site.store.usage().bytes <= 2 * MiB)
-})
-
-t('progress counts files and bytes', async (ctx) => {
-  const [site, base] = [await openSite(ctx), ctx.tmp()]
-  plant(base, { a: '12345', b: '123' })
-  const seen: unknown[] = []
-  await snapshot({
-    store: site.store, owner: 'job', base, inputs: [{ from: 'a' }, { from: 'b' }], bytesMax: MiB,
-    onProgress: (progress) => seen.push(progress),
-  })
-  assert.equal(seen, [{ files: 1, bytesDone: 5 }, { files: 2, bytesDone: 8 }])
 })

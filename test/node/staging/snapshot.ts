@@ -6,12 +6,13 @@
 import { basename, relative, resolve } from 'node:path'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
-import { faultTexts, pathFault } from '../../../protocol/rules/jobs/manifest.ts'
+import { faultTexts, pathFault, withoutAttributes } from '../../../protocol/rules/jobs/manifest.ts'
+import { overflowText } from '../../../protocol/rules/jobs/unreturned-text.ts'
 import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
 import { openNamed } from '../../../node/staging/confined.ts'
 import { quoted, StagingError } from '../../../node/staging/staging-error.ts'
 import { storeTree } from '../../../node/staging/stored-tree.ts'
-import type { GatherProgress, TreeBuilder } from '../../../node/staging/tree-builder.ts'
+import type { BuiltTree, TreeBuilder } from '../../../node/staging/tree-builder.ts'
 import { openTreeBuilder } from '../../../node/staging/tree-builder.ts'
 import { walkTree } from '../../../node/staging/walk.ts'
 import { codeOf } from '../../../node/system/failure.ts'
@@ -33,8 +34,8 @@ export interface SnapshotOptions {
   readonly base: string
   readonly inputs: readonly SnapshotInput[]
   readonly bytesMax: number
+  readonly attributes?: boolean
   readonly signal?: AbortSignal
-  readonly onProgress?: (progress: GatherProgress) => void
 }
 
 export interface StoredTree {
@@ -44,12 +45,13 @@ export interface StoredTree {
 
 /** @throws PATH_REFUSED naming every path at fault, TREE_TOO_LARGE, SPOOL_FULL */
 export async function snapshot(options: SnapshotOptions): Promise<StoredTree> {
-  const { store, bytesMax, onProgress } = options
-  const builder = openTreeBuilder({ store, bytesMax, onProgress })
+  const { store, bytesMax } = options
+  const builder = openTreeBuilder({ store, bytesMax })
   for (const input of options.inputs) await addInput(builder, input, options)
-  demandNoProblems(builder)
-  const manifest = builder.finish()
-  demandNoProblems(builder)
+  const built = builder.finish()
+  const manifest = options.attributes ? built.manifest : withoutAttributes(built.manifest)
+  if (built.overflow) throw new StagingError('TREE_TOO_LARGE', overflowText(built.overflow))
+  demandNoProblems(built)
   return { manifest, treeHash: await storeTree(store, manifest, options.owner) }
 }
 
@@ -59,7 +61,7 @@ async function addInput(
   const source = resolve(options.base, input.from)
   const to = input.to ?? placeOf(source, options.base)
   const fault = to === '' ? undefined : pathFault(to)
-  if (fault) return builder.problem({ path: to, problem: faultTexts[fault] })
+  if (fault) return builder.problem({ path: to, reason: 'name', problem: faultTexts[fault] })
   try {
     await using named = await openNamed(source)
     const stats = await named.stat()
@@ -77,12 +79,14 @@ async function addInput(
     } else if (stats.isFile() && to !== '') {
       await builder.file(to, named, stats)
     } else {
-      builder.problem({ path: input.from, problem: 'is neither a file nor a directory' })
+      builder.problem({
+        path: input.from, reason: 'special', problem: 'is neither a file nor a directory',
+      })
     }
   } catch (error) {
     const problem = inputProblems[codeOf(error)]
     if (problem === undefined) throw error
-    builder.problem({ path: input.from, problem })
+    builder.problem({ path: input.from, reason: 'unreadable', problem })
   }
 }
 
@@ -98,8 +102,7 @@ function placeOf(source: string, base: string): string {
   return inside.startsWith('..') ? basename(source) : inside
 }
 
-function demandNoProblems(builder: TreeBuilder): void {
-  const { problems } = builder
+function demandNoProblems({ problems }: Pick<BuiltTree, 'problems'>): void {
   if (problems.length === 0) return
   const lines = problems.slice(0, 10).map(({ path, problem }) => `${quoted(path)} ${problem}`)
   if (problems.length > lines.length) lines.push(`and ${problems.length - lines.length} more`)

@@ -180,8 +180,11 @@ t('outputs are bounded in bytes, also when they only pretend', async (ctx) => {
   const directory = site.workspace.directory(tranche, 0)
   await site.workspace.place(await manifestOf(ctx, site, {}), directory)
   execFileSync('truncate', ['-s', '1T', join(directory, 'sparse')])
-  const error = await assert.rejects(collect(site, directory, '**'), /more than 64 MiB/)
-  assert.equal(codeOf(error), 'TREE_TOO_LARGE')
+  plant(directory, { small: '1' })
+  const { manifest, overflow, problems } = await collect(site, directory, '**')
+  assert.equal(manifest.files.map(({ path }) => path), ['small'])
+  assert.equal([overflow?.bytes, overflow?.bytes_max], [2 ** 40 + 1, 64 * MiB])
+  assert.equal(problems.map(({ path, reason }) => [path, reason]), [['sparse', 'limit']])
 })
 
 t('peeks at the output as it grows, and at nothing else', async (ctx) => {

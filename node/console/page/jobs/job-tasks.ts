@@ -4,6 +4,8 @@
 import type { TaskMap } from '../../../http/api/console.ts'
 import type { JobDetail, TaskRow, TasksPage } from '../../../http/api/jobs.ts'
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
+import { outputsText } from '../../../../protocol/rules/jobs/output-names.ts'
+import { unreturnedWarnings } from '../../../../protocol/rules/jobs/unreturned-text.ts'
 import type { Shown } from '../shared/html.ts'
 import { html } from '../shared/html.ts'
 import { memoryText } from './memory-text.ts'
@@ -179,7 +181,8 @@ function Facts({ job }: { job: JobDetail }): Shown {
   if (deadlineEpochMs !== undefined) facts.push(['done by', clockText(deadlineEpochMs)])
   if (heldTasks !== undefined) facts.push(['held', `tasks ${heldTasks}`])
   if (job.inputsBytes > 0) facts.push(['brings', formatBytes(job.inputsBytes)])
-  if (outputs.length > 0) facts.push(['brings back', plain(outputs.join(', '))])
+  if (outputs.length > 0) facts.push(['outputs', plain(outputsText(outputs))])
+  for (const text of unreturnedWarnings(job)) facts.push(['warning', plain(text)])
   return html`<dl class="facts">${facts.map(([name, text]) =>
     html`<div><dt>${name}</dt><dd>${text}</dd></div>`)}</dl>`
 }

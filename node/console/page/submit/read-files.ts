@@ -25,6 +25,7 @@ export interface Part {
 export interface ReadFile {
   readonly sizeBytes: number
   readonly executable: 0 | 1
+  readonly modifiedEpochUs?: number
   readonly chunks: readonly (Part & { readonly hash: string })[]
 }
 
@@ -105,7 +106,10 @@ async function readFresh(group: readonly DroppedFile[], kept: Kept): Promise<Rea
   return Promise.all(opened.map(async (one, at) => {
     if (!(one instanceof Blob)) return one
     const whole = all?.get(one)
-    return readOne(group[at]!.path, isKept ? whole! : one, whole).catch((error: unknown) => {
+    return readOne(group[at]!.path, isKept ? whole! : one, whole).then((read) => {
+      const time = one instanceof File ? one.lastModified : 0
+      return time > 0 ? { ...read, modifiedEpochUs: time * 1_000 } : read
+    }, (error: unknown) => {
       if (error instanceof Unreadable) return error
       throw error
     })

@@ -24,7 +24,10 @@ const first: readonly Field[] = [
   { option: 'memory', label: 'memory', example: '2 GiB' },
   { option: 'walltime', label: 'walltime', example: '1h' },
   { option: 'budget', label: 'budget', example: '50 cr' },
-  { option: 'out', label: 'results to bring back, a line each', isList: true, example: '*.csv' },
+  {
+    option: 'out', label: 'outputs, one pattern a line', isList: true,
+    example: 'all new and changed files',
+  },
 ]
 const further: readonly Field[] = [
   { option: 'gpus', label: 'GPUs', what: 'GPUs' }, { option: 'queue', label: 'queue' },

@@ -42,8 +42,8 @@ export async function upload(
   return tree
 }
 
-function listing(path: string, { sizeBytes, executable, chunks }: ReadFile): object {
-  return { path, sizeBytes, executable, chunks: chunks.map(({ hash }) => hash) }
+function listing(path: string, { chunks, ...file }: ReadFile): object {
+  return { path, ...file, chunks: chunks.map(({ hash }) => hash) }
 }
 
 /** The site, or a server before it, says so for good. */

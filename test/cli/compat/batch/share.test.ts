@@ -12,6 +12,7 @@ import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { decimalOf } from '../../../../protocol/base/decimal-id.ts'
 import { listShare, openShare } from '../../../../cli/compat/batch/share.ts'
 import type { Terminal } from '../../../../cli/console/terminal.ts'
+import { withoutAttributes } from '../../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite } from '../../../harness.ts'
 import { openRig, put, sent } from './submit-rig.ts'
 
@@ -29,7 +30,7 @@ t('goes along but for what is ignored, and links that lead out of it', async (ct
   const { id, body } = rig.job()
   assert.equal(ran, {
     code: 0, out: `Submitted batch job ${decimalOf(id)}\n`,
-    err: `gridnode: ${rig.cwd}/out stays here: it is a link out of ${rig.cwd}\n`,
+    err: `gridnode: ${rig.cwd}/out is not sent: it is a link out of ${rig.cwd}, to /etc/passwd\n`,
   })
   const { '.gridnodeignore': _, ...files } = sent(rig)
   assert.equal(files, { ...script, 'a/b': '1', 'in': '1' })
@@ -115,7 +116,7 @@ t('a file that another replaces while the directory is listed goes along whole',
     },
   } as unknown as Terminal
   const { manifest } = await listShare(await openShare(root, terminal), terminal)
-  assert.equal(manifest.files, [
+  assert.equal(withoutAttributes(manifest).files, [
     { path: 'f', executable: 0, sizeBytes: 11, chunks: [sha256Hex('much longer')] },
   ])
 })
@@ -131,7 +132,7 @@ t('what was changed here meanwhile stays, and the task\'s lies beside it', async
   rig.left = { ...script, both: 'there', agreed: 'same', made: 'there' }
   const ran = await rig.call('slurm/squeue', '-h')
   assert.equal(ran.code, 0)
-  assert.match(ran.err, `${rig.cwd}/both was changed here while job ${id} changed it too`)
+  assert.match(ran.err, `job ${id}: ${rig.cwd}/both was changed here while the job changed it too`)
   const names = readdirSync(rig.cwd).toSorted().filter((name) => !name.startsWith('slurm-'))
   assert.equal(names, [
     'agreed', 'both', `both.gridnode-${id}`, 'deleted', 'job.sh', 'made', `made.gridnode-${id}`,
@@ -150,7 +151,7 @@ t('of many versions of a file the first ones lie beside it, and that is said', a
   rig.left = Array.from({ length: 40 }, (_, task) => ({ ...script, made: `by ${task}` }))
   const { err } = await rig.call('slurm/squeue', '-h')
   assert.equal(err.split('\n').filter((line) => line.includes('more tasks')), [
-    `gridnode: more tasks of job ${decimalOf(id)} changed ${rig.cwd}/made than there are ` +
+    `gridnode: job ${decimalOf(id)}, task 17: more tasks changed ${rig.cwd}/made than there are ` +
       `versions beside it; 'gridnode fetch ${id}' has those of all`,
   ])
   const texts = readdirSync(rig.cwd).filter((name) => name.startsWith('made'))

@@ -8,6 +8,7 @@ import type { JobSummary } from '../../../../node/http/api/jobs.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { parseSealed } from '../../../../protocol/base/envelope.ts'
 import { likeName } from '../../../../protocol/base/name-pattern.ts'
+import { attributesName } from '../../../../protocol/rules/jobs/file-attributes.ts'
 import { unpackManifest, unpackRoot } from '../../../../protocol/rules/jobs/manifest.ts'
 import type { Context } from '../../../harness.ts'
 import { counts } from '../../fixtures.ts'
@@ -139,6 +140,7 @@ export function sent({ node, job }: Rig, tree = String(job().body['inputs'])): F
   const manifest = unpackManifest(root.value, Buffer.concat(
     root.value.chunks.map((hash) => chunks.get(hash)!)))
   if (!manifest.ok) throw new Error('no manifest')
-  return Object.fromEntries(manifest.value.files.map((file) =>
+  const files = manifest.value.files.filter(({ path }) => path !== attributesName)
+  return Object.fromEntries(files.map((file) =>
     [file.path, Buffer.concat(file.chunks.map((hash) => chunks.get(hash)!)).toString()]))
 }

@@ -10,6 +10,8 @@ import { openClient } from '../../../../cli/console/client.ts'
 import type { Context as Command } from '../../../../cli/console/command.ts'
 import type { Terminal } from '../../../../cli/console/terminal.ts'
 import type { Context } from '../../../harness.ts'
+import { listShare, shareAt } from '../../../../cli/compat/batch/share.ts'
+import { manifestOf } from '../../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite } from '../../../harness.ts'
 import { fixtureEpochMs } from '../../fixture-node.ts'
 import type { Rig } from './submit-rig.ts'
@@ -65,7 +67,7 @@ t('who waits for the job, or has no helper, begins at once', async (ctx) => {
   assert.equal(rig.job().body['begin_ms'], undefined)
 })
 
-t('each kind of thing that stays behind is named, and links to directories are followed',
+t('each kind of thing that stays behind is named, and links inside stay links',
   async (ctx) => {
     const rig = await openRig(ctx)
     put(rig, { ...script, 'data/a': '1' })
@@ -77,12 +79,14 @@ t('each kind of thing that stays behind is named, and links to directories are f
     symlinkSync('gone', join(here, 'dangling'))
     const { code, err } = await rig.call('slurm/sbatch', 'job.sh')
     assert.equal([code, sent(rig)], [0, { ...script, 'data/a': '1', 'linked/a': '1' }])
+    const { manifest } = await listShare(shareAt(here), { env: rig.env, nowEpochMs: Date.now })
+    assert.equal(assert.accepted(manifestOf(manifest)).links, [
+      { path: 'dangling', target: 'gone' }, { path: 'data/up', target: '.' },
+      { path: 'linked', target: 'data' },
+    ])
     assert.equal(err.split('\n').toSorted().slice(1), [
-      `gridnode: ${here}/a\\b stays here: the path has a backslash`,
-      `gridnode: ${here}/caf\ufffd stays here: its name is not in UTF-8`,
-      `gridnode: ${here}/dangling stays here: it is a link to what is not there`,
-      `gridnode: ${here}/data/up stays here: it is a link to a directory above it`,
-      `gridnode: ${here}/linked/up stays here: it is a link within a linked directory`,
+      `gridnode: ${here}/a\\b is not sent: the path has a backslash`,
+      `gridnode: ${here}/caf\ufffd is not sent: its name is not in UTF-8`,
     ])
   })
 
@@ -102,9 +106,9 @@ t('files of sibling directories that the script names go along, and nothing else
     assert.equal(await submit(both),
       [rig.cwd, { 'ref/d/e': '4', 'steps/a/out.txt': '1', 'steps/b/x': '3' }, ''])
     // A directory with software in it is not hidden by the job's own.
-    assert.equal(await submit(`${rig.cwd}/env/bin/python ${rig.cwd}/ref/d/e`), [
-      `${rig.cwd}/steps/b`, { x: '3' }, `gridnode: ${rig.cwd}/ref/d/e stays here: it is named in ` +
-        `the script, and lies outside of ${rig.cwd}/steps/b\n`,
-    ])
+    const [root, files, told] = await submit(`${rig.cwd}/env/bin/python ${rig.cwd}/ref/d/e`)
+    assert.equal([root, files], [`${rig.cwd}/steps/b`, { x: '3' }])
+    assert.match(String(told), `${rig.cwd}/env/bin/python is software of this site and is not sent`)
+    assert.match(String(told), `${rig.cwd}/ref/d/e is not sent with the job`)
     assert.equal((await submit('cat /etc/hostname /usr/bin/env'))[2], '')
   })

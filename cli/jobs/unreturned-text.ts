@@ -1,0 +1,14 @@
+// Formats the files that a job's tasks left at their hosts, for `status`, `fetch` and `--wait`.
+
+import type { JobDetail } from '../../node/http/api/jobs.ts'
+import { unreturnedWarnings } from '../../protocol/rules/jobs/unreturned-text.ts'
+import type { Context } from '../console/command.ts'
+import { wrap } from '../console/command.ts'
+import { printable } from '../console/output.ts'
+
+/** Ends with a newline, or is empty. */
+export function unreturnedText({ terminal }: Context, detail: JobDetail): string {
+  const width = Math.min(terminal.err.columns(), 100) - 4
+  return unreturnedWarnings(detail)
+    .map((line) => `  ${wrap(`warning: ${printable(line)}`, width).join('\n    ')}\n`).join('')
+}

@@ -1,0 +1,194 @@
+// Warns at submission about files that a script needs or writes and that do not travel with its
+// job. It reads the script, and the helper scripts in the job's directory that the script names.
+// The check is a heuristic: it sees literal paths and well-known variables only.
+
+import type { Stats } from 'node:fs'
+import { existsSync, readFileSync, statSync } from 'node:fs'
+import { dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
+import type { ScriptLine, ScriptWarning } from '../../protocol/scripts/script-warnings.ts'
+import {
+  commandLines, namedEnvironmentWarnings, ownSoftwareFix, siteDirectoryWarnings,
+  submissionWarnings,
+} from '../../protocol/scripts/script-warnings.ts'
+
+export interface JobFiles {
+  readonly script: string
+  /** The absolute path where the script starts. */
+  readonly directory: string
+  readonly env: Readonly<Record<string, string | undefined>>
+  /** The directory that the task sees under its own path; absent: absolute paths do not work. */
+  readonly root?: string
+  /** The job runs at this site only, where the paths of this site may exist. */
+  readonly staysHome: boolean
+  /** Whether the task finds this file, or something in this directory. */
+  isSent(path: string): boolean
+}
+
+/** Every host has its own version of these. */
+export const systemDirectories =
+  /^\/(bin|boot|dev|etc|lib|lib32|lib64|libx32|proc|run|sbin|sys|usr)(\/|$)/
+
+const warningsMax = 10
+const wordsMax = 10_000
+const helpersMax = 20
+const helperBytesMax = 256 * 1024
+const helperNames = /\.(sh|bash|zsh|py|R|r|pl|jl|m|smk|nf)$/
+const word = /(?<![\w./$}~@%+-])[\w./~@%+-]+/g
+const inHome = /(?:~|\$HOME|\$\{HOME\})\/([\w./@%+-]+)/
+const softwareText = `is software of this site and is not sent; ${ownSoftwareFix}`
+const changesDirectory =
+  /\b(?:cd|pushd|chdir|setwd)\b(?!\s+"?\$\{?\w*(?:SUBMIT_DIR|O_WORKDIR|SUBCWD))/
+
+/** Lines for standard error, without the program's name. */
+export function pathWarnings(job: JobFiles): readonly string[] {
+  const sources = [{ name: '', text: job.script }]
+  const seen = new Set<string>()
+  const found: string[] = []
+  const told = new Set<string>()
+  // The list grows while helper scripts are found.
+  for (const { name, text } of sources) {
+    const lines = commandLines(text)
+    const named = namedPaths(lines, job.directory, seen)
+    for (const { path, status } of named) {
+      const helper = sources.length <= helpersMax && status && job.isSent(path) &&
+        helperText(path, status)
+      if (helper) sources.push({ name: relative(job.directory, path), text: helper })
+    }
+    const warnings: ScriptWarning[] = [
+      ...siteDirectoryWarnings(lines, (variable) => isOwnDirectory(job, variable)),
+      ...job.staysHome ? [] : namedEnvironmentWarnings(lines),
+      ...submissionWarnings(lines),
+      ...job.staysHome ? [] : homeSoftwareWarnings(lines, job.env['HOME']),
+      ...named.flatMap((one) => {
+        const why = whyMissing(job, one)
+        return why === undefined ? [] : { line: one.line, text: `${one.word} ${why}` }
+      }),
+    ]
+    for (const { line, text: warning } of warnings.toSorted((a, b) => a.line - b.line)) {
+      if (!told.has(warning)) found.push(`${name && `${name}, `}line ${line}: ${warning}`)
+      told.add(warning)
+    }
+  }
+  const more = found.length - warningsMax
+  return more > 0 ? [...found.slice(0, warningsMax), `and ${more} more such paths`] : found
+}
+
+/** `~/miniconda3/...` needs another fix than data in the home directory does. */
+function homeSoftwareWarnings(lines: readonly ScriptLine[], home = ''): readonly ScriptWarning[] {
+  return lines.flatMap(({ line, text }) => {
+    const [one, rest] = inHome.exec(text) ?? []
+    if (rest === undefined || !isAbsolute(home) || !isSoftware(join(home, rest), home)) return []
+    return { line, text: `${one} ${softwareText}` }
+  }).slice(0, 1)
+}
+
+interface NamedPath {
+  readonly line: number
+  readonly word: string
+  /** Absolute. */
+  readonly path: string
+  readonly status: Stats | undefined
+}
+
+/** After a change of directory, a relative path that does not exist here may mean anything. */
+function namedPaths(
+  lines: readonly ScriptLine[], directory: string, seen: Set<string>,
+): readonly NamedPath[] {
+  const named: NamedPath[] = []
+  let hasMoved = false
+  for (const { line, text } of lines) {
+    for (const [one] of text.matchAll(word)) {
+      const path = resolve(directory, one)
+      if (seen.size >= wordsMax) return named
+      if (seen.has(path) || !/[./]/.test(one) || /^(\.|\/+|~.*|\/\/.*)$/.test(one)) continue
+      const status = statusOf(path)
+      if (hasMoved && !isAbsolute(one) && (!status || one.startsWith('..'))) continue
+      seen.add(path)
+      named.push({ line, word: one, path, status })
+    }
+    hasMoved ||= changesDirectory.test(text)
+  }
+  return named
+}
+
+function whyMissing(job: JobFiles, { word: one, path, status }: NamedPath): string | undefined {
+  const { root, directory } = job
+  const isAbsoluteWord = isAbsolute(one)
+  if (isAbsoluteWord && (job.staysHome || isEverywhere(path, status))) return undefined
+  const isVisible = root === undefined ? !isAbsoluteWord && isInside(path, directory)
+    : isInside(path, root)
+  if (isVisible && (!status || path === directory || job.isSent(path))) return undefined
+  if (isVisible) {
+    return root === undefined ? `is not sent with the job; add --in ${one}`
+      : 'is not sent with the job'
+  }
+  if (isSoftware(path, '/')) return softwareText
+  // A path of another site, such as its software, is no mistake.
+  if (isAbsoluteWord && !status && !hasParentHere(path)) return undefined
+  return status?.isFile()
+    ? 'is not sent with the job; copy it into the job\'s directory, or run the job here with ' +
+      '--place home'
+    : 'is outside of the job\'s directory: its content is not sent, and files written to it are ' +
+      'not returned'
+}
+
+function isEverywhere(path: string, status: Stats | undefined): boolean {
+  const isTemporary = /^(\/var)?\/tmp(\/|$)/.test(path)
+  return systemDirectories.test(path) || (isTemporary && !status?.isFile())
+}
+
+/** Whether a directory below the top level exists on the way to `path`. */
+function hasParentHere(path: string): boolean {
+  const [, first = '', second] = dirname(path).split(sep)
+  return second !== undefined && existsSync(join(sep, first, second))
+}
+
+function isOwnDirectory({ env, root }: JobFiles, name: string): boolean {
+  const value = env[name] ?? ''
+  if (!isAbsolute(value) || name.endsWith('PWD')) return false
+  if (root !== undefined && isInside(value, root)) return false
+  const status = systemDirectories.test(value) ? undefined : statusOf(value)
+  return status !== undefined && status.uid === process.getuid?.()
+}
+
+function helperText(path: string, status: Stats): string | undefined {
+  if (!status.isFile() || status.size > helperBytesMax) return undefined
+  if (!helperNames.test(path) && (status.mode & 0o100) === 0) return undefined
+  try {
+    const text = readFileSync(path, 'utf8')
+    const isScript = helperNames.test(path) || text.startsWith('#!')
+    return isScript && !text.includes('\0') ? text : undefined
+  } catch {
+    return undefined
+  }
+}
+
+export function isInside(path: string, directory: string): boolean {
+  return path === directory || directory === sep || path.startsWith(directory + sep)
+}
+
+export function statusOf(path: string): Stats | undefined {
+  try {
+    return statSync(path, { throwIfNoEntry: false })
+  } catch {
+    return undefined
+  }
+}
+
+/** Whether it is in an installation of conda, venv or `make install` below that directory. */
+export function isSoftware(path: string, below: string): boolean {
+  for (let at = path; at !== below && at !== '/'; at = dirname(at)) {
+    const has = (name: string): boolean => existsSync(join(at, name))
+    if (has('conda-meta') || has('pyvenv.cfg') || (has('bin') && has('lib'))) return true
+  }
+  return false
+}
+
+/** The paths and all directories above them. */
+export function withDirectoriesAbove(paths: Iterable<string>): Set<string> {
+  const all = new Set<string>()
+  for (const path of paths) {
+    for (let at = path; !all.has(at); at = dirname(at)) all.add(at)
+  }
+  return all
+}

@@ -1,0 +1,145 @@
+// Collects the results of an ended task at its host, and reports them by one event. It may be
+// repeated after a crash.
+
+import type { TrancheId } from '../../protocol/base/ids.ts'
+import { limits } from '../../protocol/base/limits.ts'
+import { keepsCheckpoints } from '../../protocol/machine/host/records.ts'
+import { taskKey } from '../../protocol/machine/model/tables.ts'
+import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
+import { packedSizeOf } from '../../protocol/rules/jobs/manifest.ts'
+import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
+import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
+import { unreturnedOf } from '../../protocol/rules/jobs/unreturned.ts'
+import { get } from '../loop/tables.ts'
+import type { Collected, CollectOptions } from '../staging/collect.ts'
+import { StagingError } from '../staging/staging-error.ts'
+import { loadTree } from '../staging/stored-tree.ts'
+import { clock } from '../system/clock.ts'
+import { codeOf, messageOf } from '../system/failure.ts'
+import { endMarkers } from './foreign-scripts/own-job.ts'
+import type { HostParts, Work } from './host-work.ts'
+import { inputTreeOf, outOwner, workOf } from './host-work.ts'
+
+const triesMax = 6
+const retryMs = 5_000
+/** Grid Engine runs a job again that exits with this code; see sge_shepherd(8). */
+const gridEngineRequeueCode = 99
+const problemsLoggedMax = 20
+const noInputs: Manifest = { files: [], directories: [] }
+
+export async function collectTask(
+  parts: HostParts, id: TrancheId, task: number, signal: AbortSignal,
+): Promise<void> {
+  const work = workOf(parts, id)
+  if (!work) return
+  const { tranche, document } = work
+  const named = { tranche: id, task }
+  try {
+    const directory = parts.workspace.directory(id, task)
+    const how = await requestedEnd(parts, work, task)
+    const isRequeued = how === 'requeued'
+    const collected = await collectWithinLimits(parts, directory,
+      isRequeued ? ['**'] : document.outputs, {
+        owner: outOwner(id), bytesMax: parts.outputBytesMax, signal, streams: true,
+        attributes: tranche.restarts !== undefined,
+        seenAt: tranche.restarts === undefined ? undefined : document.seen_at,
+        inputs: () => inputsOf(parts, work),
+        // What a checkpoint or an earlier job has added to the inputs is a result, too.
+        isChangedOnly: returnsChangedFiles(document) && !isRequeued && !tranche.inputs,
+      })
+    const { problems, problemCount: count, overflow } = collected
+    for (const { path, problem } of problems.slice(0, problemsLoggedMax)) {
+      parts.report.warn('an output cannot be taken', { ...named, path, problem })
+    }
+    // The owner may have forgotten or misspelled a pattern. One task of a tranche shows that.
+    const isInDoubt = !isRequeued && (collected.missing.length > 0 ||
+      (document.outputs.length === 0 && task === tranche.tasks[0]?.[0]))
+    const unmatched = isInDoubt ? await unmatchedFiles(parts, work, { directory, collected }) : []
+    const unreturned = unreturnedOf([...problems, ...unmatched], {
+      count: count + unmatched.length, overflow,
+    })
+    parts.loop.push({
+      kind: 'taskCollected', ...named, tree: collected.treeHash,
+      treeBytes: packedSizeOf(collected.manifest), missing: collected.missing.slice(0, 256),
+      ...(unreturned && { unreturned }), ...(how && { how }),
+    })
+  } catch (error) {
+    if (signal.aborted) return
+    const detail = messageOf(error)
+    parts.report.warn('collecting results failed', { ...named, error: detail })
+    parts.loop.push({ kind: 'taskCollectFailed', ...named, detail })
+  }
+}
+
+/** [RUN-12] A requeue by the owner, or an end that the task has requested for itself. */
+async function requestedEnd(
+  { loop, workspace }: HostParts, { tranche, document }: Work, task: number,
+): Promise<'requeued' | 'cancelled' | undefined> {
+  const { how, exit_code: code } = get(loop.tables, 'hostTasks', taskKey(tranche.id, task)) ?? {}
+  if (how === 'requeued') return how
+  if (document.dialect === undefined || (how !== 'exited' && how !== 'walltime')) return undefined
+  const requested = document.dialect === 'grid_engine' && code === gridEngineRequeueCode
+    ? 'requeued' : await workspace.marker(workspace.directory(tranche.id, task), endMarkers)
+  return requested === 'requeued' && !keepsCheckpoints(tranche, document) ? undefined : requested
+}
+
+/** What the task has created at the top of its directory and is not among its results. */
+async function unmatchedFiles(
+  parts: HostParts, work: Work,
+  { directory, collected }: { readonly directory: string; readonly collected: Collected },
+): Promise<readonly { readonly path: string; readonly reason: 'unmatched' }[]> {
+  const top = await parts.workspace.look(directory, '', { offset: 0, bytesMax: 0 })
+  const entries = top.kind === 'directory'
+    ? top.entries.filter(({ name }) => !name.startsWith('.')) : []
+  if (entries.length === 0) return []
+  const known = new Set([await inputsOf(parts, work), collected.manifest]
+    .flatMap(({ files, directories, links = [] }) =>
+      [...directories, ...[...files, ...links, ...collected.problems].map(({ path }) => path)])
+    .map((path) => path.split('/', 1)[0]))
+  return entries.filter(({ name }) => !known.has(name)).map(({ name, kind }) =>
+    ({ path: kind === 'directory' ? `${name}/` : name, reason: 'unmatched' }))
+}
+
+/** At its own home a cancelled job may have lost its inputs already. Then all files count. */
+async function inputsOf({ store }: HostParts, work: Work): Promise<Manifest> {
+  const tree = inputTreeOf(work)
+  try {
+    return tree ? (await loadTree(store, tree)).manifest : noInputs
+  } catch (error) {
+    if (codeOf(error) === 'CHUNK_MISSING') return noInputs
+    throw error
+  }
+}
+
+/** [RUN-13] If the files are too many even to be listed, the streams are returned alone. */
+async function collectWithinLimits(
+  { workspace }: HostParts, directory: string, outputs: readonly string[], options: CollectOptions,
+): Promise<Collected> {
+  const collect = (texts: readonly string[]): Promise<Collected> => {
+    const patterns = parseOutputPatterns(texts)
+    return patiently(options.signal, () =>
+      workspace.collect(directory, patterns.ok ? patterns.value : [], options))
+  }
+  try {
+    return await collect(outputs)
+  } catch (error) {
+    if (codeOf(error) !== 'TREE_TOO_LARGE') throw error
+    const overflow = {
+      bytes: 0, bytes_max: options.bytesMax, files: 0, files_max: limits.filesPerManifest,
+    }
+    return { ...await collect([]), overflow }
+  }
+}
+
+/** Tries again while the spool is full for a moment, so that finished work is not lost. */
+async function patiently<T>(signal: AbortSignal | undefined, work: () => Promise<T>): Promise<T> {
+  for (let tries = 1; ; tries++) {
+    try {
+      return await work()
+    } catch (error) {
+      const full = error instanceof StagingError && error.code === 'SPOOL_FULL'
+      if (!full || tries >= triesMax) throw error
+      await clock.sleep(retryMs, signal)
+    }
+  }
+}

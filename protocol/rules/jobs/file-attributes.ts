@@ -1,0 +1,148 @@
+// Stores the modification times and symbolic links of a tree. Released sites reject a manifest with
+// unknown fields, so these attributes travel as one more file of the tree, which newer sites read
+// and remove from the manifest.
+//
+// Invariant: attributes apply only to the exact list of files for which they were written. A
+// released host returns the file unchanged among its results, where it is then ignored.
+
+import { sha256Hex } from '../../base/crypto.ts'
+import { decode, encode } from '../../base/encoding.ts'
+import { limits } from '../../base/limits.ts'
+import { hash, integer, list, literal, openRecord, shaped, text } from '../../base/shape.ts'
+
+export interface ManifestLink {
+  readonly path: string
+  /** The content of the link, as readlink(2) returns it. */
+  readonly target: string
+}
+
+interface TimedFile {
+  readonly path: string
+  readonly chunks: readonly string[]
+  readonly modifiedEpochUs?: number
+}
+
+/** [STAGE-9] */
+export const attributesName = '.gridnode-attributes'
+export const linksMax = 10_000
+export const attributesBytesMax = 32 * 1024 * 1024
+
+const attributesKind = 'gridnode/v1/attributes'
+/** The distance between two times that had to be moved to keep their order. */
+const stepUs = 1_000
+
+export const attributesShape = openRecord({
+  /** SHA-256 over all other files: path, a zero byte, chunks joined by commas, a newline. */
+  files: hash(),
+  kind: literal(attributesKind),
+  /** Symbolic links. Files at or below a link's path are copies for sites that ignore links. */
+  links: list(openRecord({
+    path: text({ bytesMax: limits.pathBytes }),
+    target: text({ bytesMax: limits.pathBytes, pattern: /^[^\u0000]+$/ }),
+  }), { max: linksMax }),
+  /** For each other file in order: microseconds since 1970, or 0 if the time is unknown. */
+  modified_us: list(integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), {
+    max: limits.filesPerManifest,
+  }),
+})
+
+/** The content of the attributes file; undefined when there is nothing to store. */
+export function encodeAttributes(
+  files: readonly TimedFile[], links: readonly ManifestLink[],
+): Uint8Array | undefined {
+  const modified_us = files.map(({ modifiedEpochUs = 0 }) => modifiedEpochUs)
+  if (links.length === 0 && modified_us.every((time) => time === 0)) return undefined
+  return new TextEncoder().encode(encode({
+    files: hashOfFiles(files),
+    kind: attributesKind,
+    links: links.map(({ path, target }) => ({ path, target })),
+    modified_us,
+  }))
+}
+
+/** Undefined when the content is malformed or was written for other files. */
+export function decodeAttributes(
+  bytes: Uint8Array, files: readonly TimedFile[],
+): { readonly times: readonly number[]; readonly links: readonly ManifestLink[] } | undefined {
+  const value = decode(new TextDecoder().decode(bytes), { bytesMax: attributesBytesMax })
+  const read = value.ok ? shaped(attributesShape, value.value) : value
+  if (!read.ok || read.value.files !== hashOfFiles(files)) return undefined
+  const { modified_us: times, links } = read.value
+  return times.length === files.length ? { times, links } : undefined
+}
+
+function hashOfFiles(files: readonly TimedFile[]): string {
+  return sha256Hex(files.map(({ path, chunks }) => `${path}\0${chunks.join(',')}\n`).join(''))
+}
+
+/** Converts the `mtimeMs` of a file. Times before 1970 count as the earliest known time. */
+export function epochUsOf(modifiedEpochMs: number): number {
+  return Math.min(Number.MAX_SAFE_INTEGER, Math.max(1, Math.round(modifiedEpochMs * 1_000)))
+}
+
+/** False if either time is unknown. A few microseconds of difference are a rounding error. */
+export function isNewer(
+  file: { readonly modifiedEpochUs?: number | undefined },
+  other: { readonly modifiedEpochUs?: number | undefined } | undefined,
+): boolean {
+  return (file.modifiedEpochUs ?? 0) >= (other?.modifiedEpochUs ?? Infinity) + stepUs / 2
+}
+
+/**
+ * Moves times that are later than `latestEpochUs` before it, and keeps the order of all. Clocks of
+ * sites differ, and make(1) misjudges a file from the future.
+ */
+export function withTimesUpTo<File extends { readonly modifiedEpochUs?: number }>(
+  files: readonly File[], latestEpochUs: number,
+): readonly File[] {
+  if (files.every(({ modifiedEpochUs = 0 }) => modifiedEpochUs <= latestEpochUs)) return files
+  const times = new Set(files.flatMap(({ modifiedEpochUs }) => modifiedEpochUs ?? []))
+  const moved = new Map<number | undefined, number>()
+  let limit = latestEpochUs
+  for (const time of [...times].toSorted((a, b) => b - a)) {
+    if (time <= limit) break
+    moved.set(time, limit)
+    limit -= stepUs
+  }
+  return files.map((file) => {
+    const modifiedEpochUs = moved.get(file.modifiedEpochUs)
+    return modifiedEpochUs === undefined ? file : { ...file, modifiedEpochUs }
+  })
+}
+
+/** Whether `path` is one of the links or lies below one. */
+export function isLinked(path: string, links: { has(path: string): boolean }): boolean {
+  return links.has(path) || isBelowLink(path, links)
+}
+
+export function isBelowLink(path: string, links: { has(path: string): boolean }): boolean {
+  for (let at = path.indexOf('/'); at > 0; at = path.indexOf('/', at + 1)) {
+    if (links.has(path.slice(0, at))) return true
+  }
+  return false
+}
+
+/**
+ * The path in the tree to which a relative link points, by its text alone; '' for the top of the
+ * tree. Undefined: the link is absolute or leaves the tree.
+ */
+export function linkDestination({ path, target }: ManifestLink): string | undefined {
+  if (target.startsWith('/')) return undefined
+  const names = path.split('/').slice(0, -1)
+  let hasDescended = false
+  for (const name of target.split('/')) {
+    if (name === '' || name === '.') continue
+    if (name !== '..') {
+      names.push(name)
+      hasDescended = true
+    // After a name that may itself be a link, '..' can lead anywhere.
+    } else if (hasDescended || names.pop() === undefined) return undefined
+  }
+  return names.join('/')
+}
+
+/** A file time in decimal seconds for utimes(2). Half a microsecond more absorbs rounding. */
+export function utimeOf(epochUs: number): string {
+  const digits = String(epochUs).padStart(7, '0')
+  return `${digits.slice(0, -6)}.${digits.slice(-6)}5`
+}

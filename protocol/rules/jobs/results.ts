@@ -1,0 +1,42 @@
+// Selects the files of a task's tree that its owner gets: the declared outputs and the standard
+// streams, whatever else a host has put into the tree.
+
+import type { JobDocument } from './job.ts'
+import type { Manifest, ManifestFile } from './manifest.ts'
+import { matchOutputs, parseOutputPatterns } from './output-patterns.ts'
+
+export const streamNames: readonly string[] = ['stdout', 'stderr']
+
+export function hasSameContent(left: ManifestFile, right: ManifestFile): boolean {
+  return left.executable === right.executable && left.chunks.join() === right.chunks.join()
+}
+
+/** @param inputs of a job that returns changed files: what its owner sent */
+export function ownersResults(
+  document: Pick<JobDocument, 'outputs'>, tree: Manifest, inputs?: Manifest,
+): Manifest {
+  const parsed = parseOutputPatterns(document.outputs)
+  const patterns = parsed.ok ? parsed.value : []
+  const { files, directories, links = [] } = inputs ? withoutUnchanged(tree, inputs) : tree
+  const paths = [...files, ...links].map(({ path }) => path)
+  const matched = matchOutputs(patterns, { files: paths, directories })
+  const outputs = new Set(matched.files)
+  return {
+    files: files.filter(({ path }) => streamNames.includes(path) || outputs.has(path)),
+    directories: matched.directories,
+    links: links.filter(({ path }) => outputs.has(path)),
+  }
+}
+
+function withoutUnchanged(tree: Manifest, inputs: Manifest): Manifest {
+  const sent = new Map(inputs.files.map((file) => [file.path, file]))
+  const directories = new Set(inputs.directories)
+  return {
+    ...tree,
+    files: tree.files.filter((file) => {
+      const before = streamNames.includes(file.path) ? undefined : sent.get(file.path)
+      return !before || !hasSameContent(before, file)
+    }),
+    directories: tree.directories.filter((path) => !directories.has(path)),
+  }
+}

@@ -1,0 +1,51 @@
+// Explains to a task's owner which files were not returned, and why. The web console loads this
+// file, so it imports no codecs.
+
+import { formatBytes } from '../../base/units.ts'
+import type { Overflow, Unreturned, UnreturnedReason } from './unreturned.ts'
+
+const reasonTexts: Readonly<Record<UnreturnedReason, string>> = {
+  name: 'its name has a backslash or a control character, is too long, or is not UTF-8',
+  link: 'it is a symbolic link to something that is not among the results',
+  special: 'it is a pipe, a socket or a device',
+  unreadable: 'it could not be read',
+  changed: 'it changed while it was read',
+  stream_name: 'its name is reserved for the standard output or error of the task',
+  unmatched: 'no --out pattern matches it',
+  limit: 'it exceeds the limit for results',
+}
+
+export function overflowText({ bytes, bytes_max, files, files_max }: Overflow): string {
+  if (bytes > bytes_max) {
+    return `results of ${formatBytes(bytes)} exceed the host's limit of ${formatBytes(bytes_max)}`
+  }
+  return files > files_max
+    ? `results of at least ${files} files exceed the limit of ${files_max}; archive them in the job`
+    : 'the list of result files is too large; archive them in the job'
+}
+
+/** One line for each named file, and one for the rest. */
+export function unreturnedLines({ count: all, files }: Unreturned): readonly string[] {
+  const lines = files.map(({ path, reason }) => {
+    const isKnown = Object.hasOwn(reasonTexts, reason)
+    const why = isKnown ? reasonTexts[reason as UnreturnedReason] : reason
+    return `${path} was not returned: ${why}`
+  })
+  const more = all - files.length
+  if (more > 0) lines.push(`${more} more ${more === 1 ? 'file was' : 'files were'} not returned`)
+  return lines
+}
+
+/** The same for a whole job: the files of its first incomplete task, and the number of others. */
+export function unreturnedWarnings({ unreturned, tasks, tasksIncomplete = 1 }: {
+  readonly unreturned?: Unreturned & { readonly task: number }
+  readonly tasks: { readonly total: number }
+  readonly tasksIncomplete?: number
+}): readonly string[] {
+  if (!unreturned) return []
+  const prefix = tasks.total > 1 ? `task ${unreturned.task}: ` : ''
+  const lines = unreturnedLines(unreturned).map((line) => prefix + line)
+  const more = tasksIncomplete - 1
+  return more > 0 ? [...lines, `files of ${more} more ${more === 1 ? 'task' : 'tasks'} as well`]
+    : lines
+}
