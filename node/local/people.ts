@@ -14,6 +14,7 @@ import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Person } from '../../protocol/rules/jobs/person.ts'
 import { readPerson } from '../../protocol/rules/jobs/person.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
+import { configuredName } from '../../protocol/rules/jobs/project-name.ts'
 import type { JobSummary } from '../http/api/jobs.ts'
 import type {
   AccountAnswer, AllowanceRow, KeyRow, NonceAnswer, PersonRow, ProjectRow,
@@ -145,7 +146,8 @@ export function openPeople(parts: PeopleParts): People {
       return state === 'good' ? undefined : refused('not_yours', `the key ${key.slice(0, 8)} was `
         + 'taken back; remove its file, and a new key is made')
     },
-    async whyNotInProject({ user, project }) {
+    async whyNotInProject({ user, project: named }) {
+      const project = configuredName(self().people, named)
       const rules = project === undefined ? undefined : self().people?.projects.get(project)
       const told = rules?.of === undefined ? [] : view().get('projects', project!)?.people ?? []
       if (!rules || told.includes(user) || await belongs(user, rules.people)) return undefined

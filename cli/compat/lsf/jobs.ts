@@ -3,6 +3,7 @@
 import type { NodeInfo } from '../../../node/http/api/jobs.ts'
 import { likeName } from '../../../protocol/base/name-pattern.ts'
 import { rangesHave } from '../../../protocol/base/ranges.ts'
+import { isSameProject } from '../../../protocol/rules/jobs/project-name.ts'
 import type { Context } from '../../console/command.ts'
 import { CommandFailure, exitCodes } from '../../console/failure.ts'
 import { userName } from '../../console/user-key.ts'
@@ -81,7 +82,7 @@ function isAsked(line: Line, asked: Parsed, named: boolean): boolean {
     (!asked.has('q') || (line.row.queue || lsfQueue) === asked.value('q')) &&
     isNamed(line, asked.value('J')) &&
     (!asked.has('m') || line.site === asked.value('m')) &&
-    (!asked.has('P') || (line.row.project || 'default') === asked.value('P'))
+    (!asked.has('P') || isSameProject(line.row.project || 'default', asked.value('P')!))
 }
 
 interface Column {
@@ -268,7 +269,7 @@ export async function bacct(context: Context, args: readonly string[]): Promise<
       (owner === 'all' || line.row.user === owner) &&
       (!asked.has('q') || (line.row.queue || lsfQueue) === asked.value('q')) &&
       (!asked.has('m') || line.site === asked.value('m')) &&
-      (!asked.has('P') || (line.row.project || 'default') === asked.value('P'))
+      (!asked.has('P') || isSameProject(line.row.project || 'default', asked.value('P')!))
   })
   if (lines.length === 0) {
     throw new CommandFailure(unknownCode, 'not_found', 'No matching job found')

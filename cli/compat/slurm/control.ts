@@ -21,6 +21,7 @@ import { hostlist, hostnames } from './hostlist.ts'
 import { gres, nodeState, offersOf } from './sinfo.ts'
 import { streamFiles } from '../batch/stream-files.ts'
 import { slurmInstant } from '../batch/value-text.ts'
+import { isSameProject } from '../../../protocol/rules/jobs/project-name.ts'
 import { atSites, clusterName, sitesOfClusters } from './clusters.ts'
 
 const scancelOptions = [
@@ -64,7 +65,7 @@ export async function scancel(context: Context, args: readonly string[]): Promis
       (name === undefined || line.row.name === name) &&
       (!states || states.includes(short) || states.includes(long)) &&
       (!asked.has('partition') || partition(line) === asked.value('partition')) &&
-      (!asked.has('account') || line.row.project === asked.value('account')) &&
+      (!asked.has('account') || isSameProject(line.row.project, asked.value('account')!)) &&
       (!asked.has('nodelist') || asked.value('nodelist')!.split(',').includes(line.site)) &&
       (!asked.has('qos') || asked.value('qos') === qos)
   })

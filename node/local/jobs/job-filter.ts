@@ -5,6 +5,7 @@ import { likeName, likeSite } from '../../../protocol/base/name-pattern.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import { projectKey } from '../../../protocol/rules/jobs/project-name.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { sitesOf, stateName } from './job-view.ts'
 
@@ -28,8 +29,8 @@ export function valuesOf(tables: Tables, job: Job, field: FilterField): readonly
       const sites = sitesOf(tables, job)
       return sites.length === 0 ? [''] : sites
     }
-    case 'queue':
-    case 'project': return [documentNow(viewOf(tables), job.id)?.[field] ?? '']
+    case 'queue': return [documentNow(viewOf(tables), job.id)?.queue ?? '']
+    case 'project': return [projectKey(documentNow(viewOf(tables), job.id)?.project ?? '')]
     case 'name':
     case 'user': return [job[field]]
   }
@@ -40,7 +41,8 @@ export function filterOf(
 ): { readonly text: string; readonly fits: (job: Job) => boolean } {
   const rules = filterFields.flatMap((field) => [false, true].flatMap((isNot) => {
     const said = filter[isNot ? `-${field}` as const : field]
-    return said === undefined ? [] : [{ field, isNot, patterns: said.split(',') }]
+    if (said === undefined) return []
+    return [{ field, isNot, patterns: (field === 'project' ? projectKey(said) : said).split(',') }]
   }))
   return {
     text: JSON.stringify(rules),

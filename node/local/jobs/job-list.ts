@@ -6,6 +6,7 @@ import { likeName, likeSite } from '../../../protocol/base/name-pattern.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import { projectKey } from '../../../protocol/rules/jobs/project-name.ts'
 import type { JobStateName, JobSummary } from '../../http/api/jobs.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
 import { jobSummary, sitesOf, stateName } from './job-view.ts'
@@ -75,5 +76,5 @@ function isMeant(tables: Tables, job: Job, query: JobsQuery): boolean {
   const document = documentNow(viewOf(tables), job.id)
   return (owner === undefined || document?.key === owner) &&
     (queue === undefined || likeName(queue, document?.queue ?? '')) &&
-    (project === undefined || likeName(project, document?.project ?? ''))
+    (project === undefined || likeName(projectKey(project), projectKey(document?.project ?? '')))
 }

@@ -14,8 +14,11 @@ import type { Microcredits } from '../../base/units.ts'
 import { divUp, parseBytes, parseCredits, parseDurationSeconds } from '../../base/units.ts'
 import { projectPattern } from '../../rules/jobs/account-map.ts'
 import type { Ceilings, NoticeKind } from '../../rules/jobs/wishes.ts'
-import { mailAddress, noticeKinds, sitesAtOnceMax } from '../../rules/jobs/wishes.ts'
+import {
+  everyNoticeKind, mailAddresses, noticeKinds, sitesAtOnceMax,
+} from '../../rules/jobs/wishes.ts'
 import { grantNamePattern } from '../../rules/ledger/statement.ts'
+import { projectKey } from '../../rules/jobs/project-name.ts'
 
 export interface ArrayOption {
   readonly tasks: Ranges
@@ -75,7 +78,7 @@ export interface JobOptions {
   readonly sitesMax?: number
   /** Of what the owner is told. */
   readonly notify?: readonly NoticeKind[]
-  /** By mail to this address. */
+  /** Comma-separated mail addresses. */
   readonly notifyTo?: string
   /** 0 to 2047, 1024 by default; the larger, the sooner. */
   readonly priority?: number
@@ -164,7 +167,8 @@ const readers = {
     text === '' ? bad('a path or pattern such as results/*.csv', text) : ok({ outputs: [text] }),
   env: readEnvironment,
   budget: readBudget,
-  allocation: (text) => grantNamePattern.test(text) ? ok({ allocation: text })
+  allocation: (text) => grantNamePattern.test(projectKey(text))
+    ? ok({ allocation: projectKey(text) })
     : bad('the name of an allocation, such as physics-2026', text),
   policy: (text) => readWord(text, ['cheapest', 'soonest', 'balanced'], (policy) => ({ policy })),
   require: (text) =>
@@ -179,10 +183,10 @@ const readers = {
     readSeconds(text, (startWithinSeconds) => ({ startWithinSeconds })),
   notify: (text) => {
     const notify = readNotify(text)
-    return notify ? ok({ notify }) : bad(`${noticeKinds.join(', ')}, all or none`, text)
+    return notify ? ok({ notify }) : bad(`${everyNoticeKind.join(', ')}, all or none`, text)
   },
-  'notify-to': (text) =>
-    mailAddress.test(text) ? ok({ notifyTo: text }) : bad('a mail address', text),
+  'notify-to': (text) => mailAddresses.test(text) ? ok({ notifyTo: text })
+    : bad('a mail address, or up to ten with commas between them', text),
   late: (text) => readWord(text, ['end', 'finish'], (late) => ({ late })),
   'at-most': readCeilings,
   'sites-max': (text) => {
@@ -243,7 +247,7 @@ function readNotify(text: string): readonly NoticeKind[] | undefined {
   if (text === 'none') return []
   if (text === 'all') return noticeKinds
   const words = text.split(',')
-  const kinds = noticeKinds.filter((kind) => words.includes(kind))
+  const kinds = everyNoticeKind.filter((kind) => words.includes(kind))
   return kinds.length === new Set(words).size ? kinds : undefined
 }
 

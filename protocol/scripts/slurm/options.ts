@@ -1,7 +1,7 @@
 // Lists the options of Slurm's sbatch (22.05): which take a value, which may be abbreviated, and
 // what becomes of each. layout.ts computes the cores, nodes and memory that they ask for together.
 
-import { mailOptions, mailUser, noAddress, notTold } from '../options/mail-words.ts'
+import { mailUser, noAddress, notTold, slurmMailOptions } from '../options/mail-words.ts'
 import type { Outcome } from '../../base/outcome.ts'
 import { ok } from '../../base/outcome.ts'
 import { readAs, readSlurmBegin } from '../options/begin-time.ts'
@@ -201,7 +201,7 @@ export function treatSbatchOption(name: string, text: string): Outcome<SbatchTre
   if (switchOptions.has(name)) return ok({ kind: 'switch' })
   if (text === '' && mayBeEmpty.has(name)) return ok({ kind: 'honoured', options: {} })
   if (localOptions.test(name)) return ok({ kind: 'local' })
-  const mail = name === 'mail-type' ? mailOf(text)
+  const mail = name === 'mail-type' ? slurmMailOptions(text)
     : name === 'mail-user' ? mailUser(text) : undefined
   if (mail) return ok({ kind: 'honoured', options: mail })
   const reader = entry(readers, name)
@@ -219,14 +219,6 @@ export function treatSbatchOption(name: string, text: string): Outcome<SbatchTre
     return ok({ kind: 'refused', why, unless: ['requirements', 'sites'] })
   }
   return ok({ kind: 'refused', why: later })
-}
-
-function mailOf(text: string): JobOptions | undefined {
-  const has = (word: RegExp): boolean => text.split(',').some((one) => word.test(one))
-  return mailOptions({
-    start: has(/^(all|begin)$/i), end: has(/^(all|end)$/i), fail: has(/^(all|fail)$/i),
-    none: has(/^none$/i),
-  })
 }
 
 /**

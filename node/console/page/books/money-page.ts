@@ -9,6 +9,7 @@ import { lostOf } from '../../../../protocol/books/lost-money.ts'
 import { reportCsv } from '../../../../protocol/books/report-csv.ts'
 import { AmountBar } from './amount-bar.ts'
 import { DayBars } from './day-bars.ts'
+import { isSameProject, projectKey } from '../../../../protocol/rules/jobs/project-name.ts'
 import type { Shown } from '../shared/html.ts'
 import { html } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
@@ -109,12 +110,14 @@ interface ProjectRow {
 function projectsOf(
   { rows }: ReportAnswer, held: MoneyAnswer['held'], month: string,
 ): readonly ProjectRow[] {
-  const names = new Set([...rows.map(({ of }) => of[1]!), ...held.map(({ project }) => project)])
-  return [...names].toSorted().map((project) => {
+  // The report's spelling of a project overrides that of a job.
+  const names = new Map([...held.map(({ project }) => project), ...rows.map(({ of }) => of[1]!)]
+    .map((name) => [projectKey(name), name]))
+  return [...names.values()].toSorted().map((project) => {
     const own = rows.filter(({ of }) => of[1] === project)
     return {
       project,
-      held: sumOf(held.filter((one) => one.project === project)),
+      held: sumOf(held.filter((one) => isSameProject(one.project, project))),
       thisMonth: sumOf(own.filter(({ of }) => of[0] === month)),
       inAll: sumOf(own),
     }
