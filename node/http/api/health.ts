@@ -8,6 +8,7 @@ export const healthChecks = {
   disk: 'critical',
   database: 'critical',
   submissions: 'warning',
+  sandbox: 'warning',
   bidder: 'warning',
   alone: 'warning',
   address: 'warning',

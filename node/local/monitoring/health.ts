@@ -28,6 +28,8 @@ export interface HealthFacts {
   readonly startedEpochMs: number
   /** Undefined: it answered when it was last polled. */
   readonly schedulerSilent: { readonly sinceEpochMs: number; readonly words: string } | undefined
+  /** Why tasks have no sandbox although bubblewrap is installed. */
+  readonly sandboxFault?: string | undefined
   /** Of the data directory; undefined: the system does not tell. */
   readonly diskBytesFree: number | undefined
   readonly spool: { readonly bytes: number; readonly bytesMax: number }
@@ -115,6 +117,14 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
       text: `the site takes no work: ${found.reason}`,
       todo: 'mend what the scheduler says, then: gridnode reload',
       sinceEpochMs: found.sinceEpochMs,
+    }
+  },
+
+  sandbox({ sandboxFault }) {
+    if (sandboxFault === undefined) return undefined
+    return {
+      text: `tasks run without a sandbox and can read this site's keys: ${sandboxFault}`,
+      todo: 'fix bubblewrap or set scheduler.sandbox = "none", then restart the daemon',
     }
   },
 

@@ -64,6 +64,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       now: clock.now(),
       startedEpochMs: parts.startedEpochMs,
       schedulerSilent: parts.driver.silence(),
+      sandboxFault: parts.driver.isolation?.sandboxFault,
       diskBytesFree: disk,
       spool: { bytes: parts.chunks.usage().bytes, bytesMax: spoolBytesMax },
       commitSeconds: Math.max(commit.worst(), commit.pending()),

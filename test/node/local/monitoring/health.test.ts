@@ -69,6 +69,7 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     }
     home.tables.set('submitRefusals', new Map([['own', record]]))
   },
+  sandbox: () => ({ sandboxFault: 'bwrap ended with 1: bwrap: No permissions' }),
   bidder({ home, host, world }) {
     const call = {
       epochMs: world.nowMs, times: 1, home: host.name, tasks: 1, cores: 1, memoryMib: 1, gpus: 0,
