@@ -166,10 +166,12 @@ async function dearer(
     ? `${names.join(' and ')} now ask${names.length === 1 ? 's' : ''} ` +
       `${formatCredits(BigInt(same.atMost))}, you chose ${formatCredits(BigInt(plan.atMost))}`
     : gone ? `${gone.site} does not bid now: ${gone.detail ?? gone.reason ?? gone.verdict}`
-    : note.replace(/; nothing ran.*/, '')
+    : undefined
   const next = same ?? answer.plans.find(({ best }) => best) ?? answer.plans[0]
   const command = next && sameCommand(context, 'submit', ['--take', String(next.number)])
-  return failure('dearer', `${why}. Nothing ran, nothing is charged.` +
+  // The job's note says itself that nothing ran.
+  const text = why === undefined ? `${note}.` : `${why}. Nothing ran, nothing is charged.`
+  return failure('dearer', text +
     (command === undefined ? '' : ` ${same ? 'To take it' : 'Another plan'}: ${command}`))
 }
 

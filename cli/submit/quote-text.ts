@@ -2,6 +2,7 @@
 
 import type { PlanRow, QuoteAnswer, QuotedSite } from '../../node/http/api/quotes.ts'
 import { formatBytes, formatCredits, formatDuration } from '../../protocol/base/units.ts'
+import { siteCountsText } from '../../protocol/rules/market/site-counts.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Wishes } from '../../protocol/rules/jobs/wishes.ts'
 import type { Context } from '../console/command.ts'
@@ -115,7 +116,7 @@ function siteText(row: QuotedSite): string {
     : `${site} ${verdictText(row)}${reasonText(row)}`
 }
 
-/** `gpus (2), credit (1)` */
+/** `2 sites have too few GPUs, 1 site gives too little credit` */
 export function reasonsText(
   { sites, unnamed = [] }: Pick<QuoteAnswer, 'sites' | 'unnamed'>,
 ): string {
@@ -124,8 +125,7 @@ export function reasonsText(
   for (const row of sites) {
     if (!isBidder(row)) counts.set(word(row), (counts.get(word(row)) ?? 0) + 1)
   }
-  return [...counts].map(([reason, count]) => `${reason.replaceAll('_', ' ')} (${count})`)
-    .join(', ')
+  return siteCountsText(counts)
 }
 
 /** What to do when there is nothing to choose from. */

@@ -92,7 +92,8 @@ t('without a plan it says what would help', async (ctx) => {
   const none = { ...answer, plans: [], shown: 0, all: 0 }
   const alone = await quote(ctx, { ...none, sites: [unfit] })
   assert.equal([alone.code, alone.out], [1, ''])
-  assert.match(alone.err, 'no site can run it now: gpus (1)\n  a.example does not fit (gpus)')
+  assert.match(alone.err,
+    'no site can run it now: 1 site has too few GPUs\n  a.example does not fit (gpus)')
   const spent = await quote(ctx, { ...none, budget: '20000000' }, '--budget', '30')
   assert.match(spent.err.replaceAll('\n', ' '), 'and 20.00 cr is left of the money that pays')
   const poor = await quote(ctx, { ...none, budget: '20000000' }, '--budget', '20')
@@ -105,7 +106,7 @@ t('without a plan it says what would help', async (ctx) => {
   assert.match(late.err.replaceAll('\n', ' '), /no plan ends all 8 tasks by .* a later --deadline/)
   const dear = { ...bid('c.example', 2), reason: 'too_dear', detail: 'asks 2.40 a core-hour' }
   assert.match((await quote(ctx, { ...none, sites: [dear] })).err,
-    'too dear (1)\n  c.example, too dear: asks 2.40 a core-hour')
+    '1 site is too expensive\n  c.example, too dear: asks 2.40 a core-hour')
   const few = await quote(ctx, { ...none, sites: [bid('b.example', 3), bid('c.example', 2)] })
   assert.match(few.err.replaceAll('\n', ' '),
     /no three sites can take all 8 tasks: b\.example 3, c\.example 2\. Submit it /)
