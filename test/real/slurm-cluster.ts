@@ -39,6 +39,8 @@ export interface NodeOptions {
   readonly cpus: number
   /** Graphics processors, files in their place; none when left out. */
   readonly gpus?: number
+  /** Their `Type` in gres.conf. */
+  readonly gpuModel?: string
   /** For a node whose host name is `name`: its address, and the arguments that run slurmd there. */
   readonly host?: { readonly address: string, readonly within: readonly string[] }
 }
@@ -98,11 +100,11 @@ export async function startSlurmCluster(
   const confPath = join(directory, 'slurm.conf')
   const placed = nodes.map((node, i) => ({ ...node, port: nodePorts[i] ?? 0 }))
   writeFileSync(join(directory, 'plugstack.conf'), '')
-  writeFileSync(join(directory, 'gres.conf'), nodes.flatMap(({ name, gpus = 0 }) =>
+  writeFileSync(join(directory, 'gres.conf'), nodes.flatMap(({ name, gpus = 0, gpuModel }) =>
     Array.from({ length: gpus }, (_, at) => {
       const device = join(directory, `gpu-${name}-${at}`)
       writeFileSync(device, '')
-      return `NodeName=${name} Name=gpu File=${device}\n`
+      return `NodeName=${name} Name=gpu File=${device}${gpuModel ? ` Type=${gpuModel}` : ''}\n`
     })).join(''))
   const env = { SLURM_CONF: confPath }
   const started: (() => Promise<void>)[] = []
@@ -251,10 +253,11 @@ function configurationText(
     ...(options.scheduling === 'default' ? [] : [`SchedulerParameters=${tuned}`]),
     ...(options.configuration ?? []),
     ...(nodes.some(({ gpus }) => gpus) ? ['GresTypes=gpu'] : []),
-    ...nodes.map(({ name, cpus, port, gpus, host: own }) =>
+    ...nodes.map(({ name, cpus, port, gpus, gpuModel, host: own }) =>
       `NodeName=${name} NodeHostname=${own ? name : host}`
       + ` NodeAddr=${own?.address ?? '127.0.0.1'} Port=${port} CPUs=${cpus}`
-      + ` RealMemory=${cpus * 1024} State=UNKNOWN${gpus ? ` Gres=gpu:${gpus}` : ''}`),
+      + ` RealMemory=${cpus * 1024} State=UNKNOWN`
+      + (gpus ? ` Gres=gpu:${gpuModel ? `${gpuModel}:` : ''}${gpus}` : '')),
     `PartitionName=main Nodes=${nodes.map((node) => node.name).join(',')} Default=YES`
       + ' MaxTime=1-00:00:00 State=UP',
     ...(options.partitions ?? []),

@@ -4,16 +4,17 @@
 import type { Outcome } from '../../../protocol/base/outcome.ts'
 import { refuse } from '../../../protocol/base/outcome.ts'
 import type { NoticeWishes } from '../../../protocol/rules/jobs/wishes.ts'
-import { mailAddress, noticeKinds } from '../../../protocol/rules/jobs/wishes.ts'
+import { everyNoticeKind, mailAddresses } from '../../../protocol/rules/jobs/wishes.ts'
 import { choicesOf, choose } from '../choices.ts'
+import { mailRuleText, recipientsOf } from '../mail-recipients.ts'
 
 /** Among a person's choices: the kinds with commas between them, a blank, the address. */
 const name = 'notices'
 
 export function usualNotices(directory: string, user: string): NoticeWishes {
   const [kinds = '', to = ''] = (choicesOf(directory, user)[name] ?? '').split(' ')
-  const notify = noticeKinds.filter((kind) => kinds.split(',').includes(kind))
-  return { ...(notify.length > 0 && { notify }), ...(mailAddress.test(to) && { notify_to: to }) }
+  const notify = everyNoticeKind.filter((kind) => kinds.split(',').includes(kind))
+  return { ...(notify.length > 0 && { notify }), ...(mailAddresses.test(to) && { notify_to: to }) }
 }
 
 /** @param domains to which the site sends mail */
@@ -21,9 +22,6 @@ export function wishNotices(
   directory: string, user: string, { notify = [], notify_to: to = '' }: NoticeWishes,
   domains: readonly string[],
 ): Outcome<void, string> {
-  if (to !== '' && !domains.includes(to.slice(to.indexOf('@') + 1).toLowerCase())) {
-    return refuse(domains.length === 0 ? 'this site sends no mail'
-      : `this site sends mail only to addresses in ${domains.join(', ')}`)
-  }
+  if (recipientsOf({ user, to }, domains).rejected.length > 0) return refuse(mailRuleText(domains))
   return choose(directory, user, { name, value: `${notify.join(',')} ${to}`.trimEnd() })
 }

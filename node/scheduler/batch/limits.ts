@@ -1,6 +1,7 @@
 // Finds the queues that a submission may go to, and what could never run on the scheduler's nodes.
 // Some schedulers accept such a job and let it wait for ever. Pure.
 
+import { matchingGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
 import type { Capacity, QueueCapacity, Submission, SubmitRefusal } from '../driver.ts'
 
 /**
@@ -48,10 +49,7 @@ export function fittingQueues(
 export function modelHere(
   model: string | undefined, known: readonly string[] = [],
 ): string | undefined {
-  if (model === undefined) return undefined
-  const name = model.toLowerCase()
-  return known.find((one) => one.toLowerCase() === name)
-    ?? known.find((one) => one.toLowerCase().split(/[_.-]/).includes(name))
+  return model === undefined ? undefined : matchingGpuModel(model, known)
 }
 
 /**

@@ -13,6 +13,7 @@ import type { RankedBid } from '../../rules/market/award.ts'
 import { allot, rankBids } from '../../rules/market/award.ts'
 import { readBidAnswer } from '../../rules/market/bid.ts'
 import { termsFor } from '../../rules/market/contract.ts'
+import { configuredName } from '../../rules/jobs/project-name.ts'
 import { issue, outboxFull } from '../ledger/delivery.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import {
@@ -291,7 +292,7 @@ export function whyUnpaid(turn: Turn, job: Job): string | undefined {
   const auction = turn.view.get('auctions', auctionKey(job.id, job.round))
   if (!auction) return undefined
   const { entries, unnamed = {} } = auction
-  const { project = '' } = documentOf(turn, job.id)
+  const project = configuredName(turn.self.people, documentOf(turn, job.id).project) ?? ''
   const { of } = turn.self.people?.projects.get(project) ?? {}
   const lacksCredit = 'credit' in unnamed || Object.values(entries).some((entry) =>
     entry.kind === 'unfit' && entry.reason === 'credit')

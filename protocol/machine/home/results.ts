@@ -6,6 +6,7 @@ import { parseHash } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { addRanges } from '../../base/ranges.ts'
 import { verdictOf } from '../../rules/jobs/run.ts'
+import { noteTimeout } from './notices.ts'
 import type { EventOf } from '../model/events.ts'
 import { changeJob, documentOf, placeAgain, withoutTree } from './records.ts'
 import { firstInputs } from './inherited-inputs.ts'
@@ -43,6 +44,7 @@ export function finish(turn: Turn, task: HomeTask, verdict = verdictOf(task.repo
     ...(task.report?.unreturned && { incomplete: { tasks: tasks + 1, first } }),
   })
   releaseTranche(turn, task)
+  if (verdict.kind === 'failed' && verdict.reason === 'walltime') noteTimeout(turn, job.id)
 }
 
 /** [RUN-12] The checkpoint of a requeued task is here: the task is placed again with it. */
