@@ -139,6 +139,12 @@ function addFiles(merged: JobOptions, add: Add): void {
   if (merged.stdoutPath !== undefined) add('stdout', merged.stdoutPath, 'stdoutPath')
   if (merged.joinStreams === true) add('stderr', 'with stdout', 'joinStreams')
   else if (merged.stderrPath !== undefined) add('stderr', merged.stderrPath, 'stderrPath')
+  const appended = [merged.appendStdout && 'stdout', merged.appendStderr && 'stderr']
+    .filter(Boolean)
+  if (appended.length > 0) {
+    add('append', `${appended.join(', ')} (by the batch commands)`,
+      merged.appendStdout ? 'appendStdout' : 'appendStderr')
+  }
   if (merged.workDirectory !== undefined) {
     const own = merged.workDirectory === '.' ? "where it is submitted (the task's own)"
       : merged.workDirectory

@@ -31,7 +31,13 @@ export interface JobRecord {
   readonly submittedEpochMs: number
   readonly command: string
   /** Patterns in the scheduler's own form; '' for none. */
-  readonly streams: { readonly out: string; readonly error: string; readonly join: boolean }
+  readonly streams: {
+    readonly out: string
+    readonly error: string
+    readonly join: boolean
+    /** The files that are appended to instead of replaced. */
+    readonly append?: { readonly out: boolean; readonly error: boolean }
+  }
   /** The jobs that it waited for. Their files are copied back first. */
   readonly after?: readonly string[]
   readonly brought: readonly number[]
@@ -54,6 +60,8 @@ export interface LateLook {
 }
 
 export interface Records {
+  /** For append-output.ts. A folder in it that is named for a job is removed with the record. */
+  readonly appendFolder: string
   get(job: string): JobRecord | undefined
   /** The first record of a job comes with its listing. */
   put(record: JobRecord, listing?: TreeListing): void
@@ -94,7 +102,8 @@ export function openRecords(terminal: Terminal): Records {
     ['open', 'whole', 'sent', 'late'].map((name) => join(folder, name)) as
       [string, string, string, string]
   const notesFolder = join(folder, 'notes')
-  for (const one of [openFolder, wholeFolder, sentFolder, lateFolder, notesFolder]) {
+  const appendFolder = join(folder, 'append')
+  for (const one of [openFolder, wholeFolder, sentFolder, lateFolder, notesFolder, appendFolder]) {
     mkdirSync(one, { recursive: true, mode: 0o700 })
   }
   const read = <Kind = JobRecord>(path: string): Kind | undefined => {
@@ -119,8 +128,10 @@ export function openRecords(terminal: Terminal): Records {
     rmSync(join(openFolder, job), { force: true })
     rmSync(join(sentFolder, job), { force: true })
     rmSync(join(lateFolder, job), { force: true })
+    rmSync(join(appendFolder, job), { force: true, recursive: true })
   }
   return {
+    appendFolder,
     get: (job) => read(join(openFolder, job)) ?? read(join(wholeFolder, job)),
     put(record, listing) {
       const { job, whole } = record

@@ -17,7 +17,8 @@ import { withNodeSize } from '../../submit/node-size.ts'
 import type { ScriptText } from '../../submit/script-text.ts'
 import { scriptText } from '../../submit/script-text.ts'
 import { defaultOptions, strongerOptions, weakerOptions } from './defaults.ts'
-import type { Dialect } from './records.ts'
+import { ignoredNotes } from './ignored-options.ts'
+import type { Dialect, JobRecord } from './records.ts'
 import { sequence } from './stream-files.ts'
 import type { BatchJob } from './submission.ts'
 
@@ -42,41 +43,43 @@ interface Manner {
   readonly commandLine: boolean
   /** The name of a job that came by standard input without one. */
   readonly stdinName: string
+  /** Output files are appended to unless an option says otherwise. */
+  readonly appends: boolean
   /** The default streams; '' for none. */
   defaultStreams(name: string, array: boolean): { readonly out: string; readonly error: string }
 }
 
 const manners: Readonly<Record<Dialect, Manner>> = {
   slurm: {
-    command: 'sbatch', shell: undefined, commandLine: false, stdinName: 'sbatch',
+    command: 'sbatch', shell: undefined, commandLine: false, stdinName: 'sbatch', appends: false,
     defaultStreams(_, array) {
       const out = array ? 'slurm-%A_%a.out' : 'slurm-%j.out'
       return { out, error: out }
     },
   },
   pbs: {
-    command: 'qsub', shell: '/bin/bash', commandLine: false, stdinName: 'STDIN',
+    command: 'qsub', shell: '/bin/bash', commandLine: false, stdinName: 'STDIN', appends: false,
     defaultStreams(name, array) {
       const tail = array ? '.^array_index^' : ''
       return { out: `${name}.o${sequence}${tail}`, error: `${name}.e${sequence}${tail}` }
     },
   },
   torque: {
-    command: 'qsub', shell: '/bin/bash', commandLine: false, stdinName: 'STDIN',
+    command: 'qsub', shell: '/bin/bash', commandLine: false, stdinName: 'STDIN', appends: false,
     defaultStreams(name, array) {
       const tail = array ? '-^array_index^' : ''
       return { out: `${name}.o${sequence}${tail}`, error: `${name}.e${sequence}${tail}` }
     },
   },
   grid_engine: {
-    command: 'qsub', shell: '/bin/bash', commandLine: false, stdinName: 'STDIN',
+    command: 'qsub', shell: '/bin/bash', commandLine: false, stdinName: 'STDIN', appends: true,
     defaultStreams(_, array) {
       const tail = array ? '.$TASK_ID' : ''
       return { out: `$JOB_NAME.o$JOB_ID${tail}`, error: `$JOB_NAME.e$JOB_ID${tail}` }
     },
   },
   lsf: {
-    command: 'bsub', shell: '/bin/sh', commandLine: true, stdinName: '',
+    command: 'bsub', shell: '/bin/sh', commandLine: true, stdinName: '', appends: false,
     defaultStreams: () => ({ out: '', error: '' }),
   },
 }
@@ -106,6 +109,9 @@ export async function readBatchScript(
   if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) {
     throw refused(manner.command, [`there is no directory ${directory}`])
   }
+  // A client with a made script reports them itself, once for all of its jobs.
+  const notes = made ? [] : ignoredNotes(read.value)
+  if (notes.length > 0) await terminal.err.write(notes.join(''))
   return {
     directives: read.value,
     job: {
@@ -245,7 +251,7 @@ function withShell(script: string, asked: string | undefined, otherwise = '/bin/
 function streamsOf(
   manner: Manner, options: JobOptions,
   { name, directory }: { readonly name: string; readonly directory: string },
-): BatchJob['streams'] {
+): JobRecord['streams'] {
   const usual = manner.defaultStreams(name, options.array !== undefined)
   const placed = (path: string | undefined, fallback: string): string => {
     if (path === undefined || path === '') return fallback
@@ -258,5 +264,7 @@ function streamsOf(
   const together = options.stderrPath === undefined &&
     (joined || usual.error === usual.out || options.stdoutPath !== undefined && usual.error === '')
   const error = together ? out : placed(options.stderrPath, usual.error)
-  return { out, error, join: together || joined }
+  const { appendStdout = manner.appends, appendStderr = manner.appends } = options
+  const append = { out: appendStdout, error: appendStderr }
+  return { out, error, join: together || joined, ...((append.out || append.error) && { append }) }
 }

@@ -4,8 +4,12 @@ import { mkdir } from 'node:fs/promises'
 import { dirname, isAbsolute, join } from 'node:path'
 import type { BatchRow, ResultTree } from '../../../node/http/api/batch.ts'
 import type { Context } from '../../console/command.ts'
+import { failure } from '../../console/failure.ts'
+import { appendOutput } from './append-output.ts'
 import type { JobRecord } from './records.ts'
+import { openRecords } from './records.ts'
 import { streamFiles } from './stream-files.ts'
+import type { Write } from './write-whole.ts'
 import { writeOutput } from './write-whole.ts'
 
 export interface EndedTask {
@@ -20,19 +24,32 @@ export async function writeStreams(
   const client = context.client()
   const { record, row, task } = one
   const { out, error } = streamFiles(record, row, task)
-  for (const { names, into } of [
-    { names: error === out ? ['stdout', 'stderr'] : ['stdout'], into: out },
-    { names: error === out ? [] : ['stderr'], into: error },
+  const { append } = record.streams
+  for (const { names, into, appends } of [
+    { names: error === out ? ['stdout', 'stderr'] : ['stdout'], into: out, appends: append?.out },
+    { names: error === out ? [] : ['stderr'], into: error, appends: append?.error },
   ]) {
     if (into === '' || into === '/dev/null' || names.length === 0) continue
     const target = isAbsolute(into) ? into : join(record.directory, into)
-    await mkdir(dirname(target), { recursive: true })
-    await writeOutput(target, async (handle) => {
-      for (const name of names) {
-        if (!tree.files.some(({ path }) => path === name)) continue
-        const bytes = client.bytes(`/v1/jobs/${row.job}/tree/file`, { task, path: name })
-        for await (const piece of bytes) await handle.writeFile(piece)
+    const files = names.flatMap((name) => tree.files.find(({ path }) => path === name) ?? [])
+    const write: Write = async (handle) => {
+      for (const { path, sizeBytes } of files) {
+        let size = 0
+        for await (const piece of client.bytes(`/v1/jobs/${row.job}/tree/file`, { task, path })) {
+          await handle.writeFile(piece)
+          size += piece.length
+        }
+        if (size !== sizeBytes) {
+          throw failure('cut_short', `${path} came with ${size} of ${sizeBytes} bytes`)
+        }
       }
-    })
+    }
+    await mkdir(dirname(target), { recursive: true })
+    if (appends) {
+      // A task that is requeued after it has ended appends again.
+      const started = row.taskRows.find((other) => other.task === task)?.startedEpochMs
+      const key = JSON.stringify([names, started, files.map(({ digest }) => digest)])
+      await appendOutput(openRecords(context.terminal), { record, task, key, target }, write)
+    } else await writeOutput(target, write)
   }
 }

@@ -8,6 +8,7 @@ import type { Context } from '../../console/command.ts'
 import { CommandFailure, exitCodes } from '../../console/failure.ts'
 import { printable } from '../../console/output.ts'
 import { askJob } from '../batch/asking.ts'
+import { ignoredNotes } from '../batch/ignored-options.ts'
 import { readId } from '../batch/job-ids.ts'
 import type { Dialect } from '../batch/records.ts'
 import type { Line, LineState } from '../batch/rows.ts'
@@ -29,6 +30,7 @@ type Tasks = ReadonlyMap<number | undefined, readonly Line[]>
 /** Jobs that have ended as a whole. Clients wait for the tasks of an array one by one. */
 type Over = Map<string, Tasks>
 const overMax = 1_000
+const reportedMax = 1_000
 
 const everyJob = 'DRMAA_JOB_IDS_SESSION_ALL'
 const anyJob = 'DRMAA_JOB_IDS_SESSION_ANY'
@@ -47,9 +49,10 @@ const verbs = {
 export function drmaaSession(dialect: Dialect): (context: Context) => Promise<number> {
   return async (context) => {
     const [open, reaped, over]: [Open, Reaped, Over] = [new Set(), new Set(), new Map()]
+    const reported = new Set<string>()
     for await (const line of linesOf(context)) {
       const [call = '', ...fields] = line.split('\t').map(decoded)
-      const question = { dialect, open, reaped, over, call, fields }
+      const question = { dialect, open, reaped, over, reported, call, fields }
       const answer = await answered(() => answerTo(context, question))
       await context.terminal.out.write(`${answer.map(encoded).join('\t')}\n`)
     }
@@ -62,6 +65,8 @@ interface Question {
   readonly open: Open
   readonly reaped: Reaped
   readonly over: Over
+  /** The notes that this session has printed. */
+  readonly reported: Set<string>
   readonly call: string
   readonly fields: readonly string[]
 }
@@ -98,19 +103,22 @@ async function answerTo(context: Context, question: Question): Promise<readonly 
 }
 
 async function run(
-  context: Context, { dialect, open, fields }: Question,
+  context: Context, { dialect, open, reported, fields }: Question,
 ): Promise<readonly string[]> {
   const [tasks = '', cwd = '/', ...pairs] = fields
   const template = readTemplate({ dialect, tasks, cwd, pairs })
   const terminal = { ...context.terminal, cwd, env: template.env }
   const asked = { ...context, terminal }
-  const { job } = await readBatchScript(asked, dialect, template.native, template.made)
+  const { job, directives } = await readBatchScript(asked, dialect, template.native, template.made)
   const { inTaskDirectory, dropped } = template
   const [out, error] = [inTaskDirectory(job.streams.out), inTaskDirectory(job.streams.error)]
   const { id } = await submitBatch(asked, { ...job, streams: { ...job.streams, out, error } })
-  if (dropped.length > 0) {
-    await terminal.err.write('gridnode: drmaa_v_env: these are not variable names, and are not ' +
-      `sent: ${printable(dropped.join(' '))}\n`)
+  const notes = [...ignoredNotes(directives), ...dropped.map((name) =>
+    `gridnode: drmaa_v_env: '${printable(name)}' cannot be a variable, and is not sent\n`)]
+  for (const note of notes) {
+    if (reported.has(note)) continue
+    if (reported.size < reportedMax) reported.add(note)
+    await terminal.err.write(note)
   }
   const { array } = template.made.options
   const ids = array ? Array.from(rangesValues(array.tasks), (task) => `${id}_${task}`) : [id]

@@ -48,8 +48,10 @@ export function treatGridEngineOption(reading: Reading, ask: Ask): void {
     case 'masterq': return local(reading, ask)
     case 'cwd': return honour(reading, ask, { workDirectory: '.' })
     case 'wd': return take(reading, ask, readPath(value, (workDirectory) => ({ workDirectory })))
-    case 'e': return take(reading, ask, readPath(pathOf(value), (stderrPath) => ({ stderrPath })))
-    case 'o': return take(reading, ask, readPath(pathOf(value), (stdoutPath) => ({ stdoutPath })))
+    case 'e': return take(reading, ask,
+      readPath(pathOf(value), (stderrPath) => ({ stderrPath, appendStderr: true })))
+    case 'o': return take(reading, ask,
+      readPath(pathOf(value), (stdoutPath) => ({ stdoutPath, appendStdout: true })))
     case 'h': return honour(reading, ask, { hold: true })
     case 'hold_jid': return take(reading, ask, readHoldJid(value, false))
     case 'hold_jid_ad': return takeByTask(reading, ask)

@@ -58,9 +58,11 @@ export function treatLsfOption(reading: Reading, ask: Ask): void {
     case 'b': return take(reading, ask, readLsfBegin(value))
     case 'cwd': return take(reading, ask, readPath(value, (workDirectory) => ({ workDirectory })))
     case 'e':
-    case 'eo': return take(reading, ask, readPath(value, (stderrPath) => ({ stderrPath })))
+    case 'eo': return take(reading, ask,
+      readPath(value, (stderrPath) => ({ stderrPath, appendStderr: name === 'e' })))
     case 'o':
-    case 'oo': return take(reading, ask, readPath(value, (stdoutPath) => ({ stdoutPath })))
+    case 'oo': return take(reading, ask,
+      readPath(value, (stdoutPath) => ({ stdoutPath, appendStdout: name === 'o' })))
     case 'env': return takeEnvironment(reading, ask)
     case 'H': return honour(reading, ask, { hold: true })
     case 'J': return takeName(reading, ask)

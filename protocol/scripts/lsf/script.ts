@@ -36,10 +36,11 @@ export function readLsf(input: DialectInput): Reading {
   const script = input.script === undefined ? [] : scriptAsks(reading, input.script)
   const isList = (name: string): boolean => /^(R|f|a)$/.test(name)
   // bsub uses an option of the script only if the command line does not have it.
-  const said = new Set(command.filter(({ name }) => !isList(name)).map(({ name }) => name))
+  const said = new Set(command.filter(({ name }) => !isList(name)).map(subjectOf))
   const silent = script.filter((ask) => {
-    if (said.has(ask.name)) ignore(reading, ask, 'the command line says otherwise, and counts')
-    return !said.has(ask.name)
+    const isSaid = said.has(subjectOf(ask))
+    if (isSaid) ignore(reading, ask, 'the command line says otherwise, and counts')
+    return !isSaid
   })
   const weakest = readWords(reading, (input.defaults ?? []).map((text) => ({ text, line: 0 })))
   const nodes: Ask[] = []
@@ -49,6 +50,11 @@ export function readLsf(input: DialectInput): Reading {
   }
   resolveLsf(reading, nodes)
   return reading
+}
+
+/** `-o` and `-oo` name the same file, and so do `-e` and `-eo`. */
+function subjectOf({ name }: Ask): string {
+  return name === 'oo' || name === 'eo' ? name.slice(0, 1) : name
 }
 
 const directive = new RegExp(`^\\s*#\\s*BSUB\\s*(?=[-${otherDashes}])`)

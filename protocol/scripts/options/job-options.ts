@@ -88,6 +88,9 @@ export interface JobOptions {
   /** Paths of the standard streams, as patterns of the script's dialect. */
   readonly stdoutPath?: string
   readonly stderrPath?: string
+  /** The batch commands append the stream to its file instead of replacing the file. */
+  readonly appendStdout?: boolean
+  readonly appendStderr?: boolean
   /** Both streams in one file. */
   readonly joinStreams?: boolean
   /** The whole environment of the submission, as far as it can be sent. */

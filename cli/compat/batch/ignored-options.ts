@@ -1,0 +1,16 @@
+// Describes the options that a batch command accepts but does not apply, for standard error.
+
+import type { Directives } from '../../../protocol/scripts/directives.ts'
+import { printable } from '../../console/output.ts'
+
+const notesMax = 20
+
+/** Complete lines. `sbatch --quiet` has none. */
+export function ignoredNotes({ ignored, switches, dialect }: Directives): readonly string[] {
+  if (dialect === 'slurm' && switches.quiet) return []
+  const notes = ignored.slice(0, notesMax).map(({ line, option, why }) =>
+    (line > 0 ? `line ${line}: ` : '') + (option === 'note' ? why : `${option} is ignored: ${why}`))
+  const more = ignored.length - notes.length
+  if (more > 0) notes.push(`and ${more} more; 'gridnode explain' lists those of the script`)
+  return notes.map((note) => `gridnode: ${printable(note)}\n`)
+}

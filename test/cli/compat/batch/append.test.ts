@@ -1,0 +1,102 @@
+// Tests output files that are appended to: which options ask for it, and that a task's output is
+// appended once, wherever a copy-back is interrupted.
+
+import { spawnSync } from 'node:child_process'
+import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { appendOutput } from '../../../../cli/compat/batch/append-output.ts'
+import type { JobRecord } from '../../../../cli/compat/batch/records.ts'
+import { openRecords } from '../../../../cli/compat/batch/records.ts'
+import type { Terminal } from '../../../../cli/console/terminal.ts'
+import { assert, suite } from '../../../harness.ts'
+import type { Rig } from './submit-rig.ts'
+import { openRig, put } from './submit-rig.ts'
+
+const t = suite('appending to output files')
+const earlier = { o: 'earlier\n', e: 'earlier\n' }
+const read = (rig: Rig, name: string): string => readFileSync(join(rig.cwd, name), 'utf8')
+
+const cases: readonly (readonly [string, string, readonly string[], string, string])[] = [
+  ['lsf/bsub', '', ['-o', 'o', '-e', 'e', 'true'], 'earlier\nout\n', 'earlier\nerr\n'],
+  ['lsf/bsub', '', ['-oo', 'o', '-e', 'e', 'true'], 'out\n', 'earlier\nerr\n'],
+  ['lsf/bsub', '', ['-o', 'o', '-eo', 'e', 'true'], 'earlier\nout\n', 'err\n'],
+  ['grid_engine/qsub', '#$ -o o -e e', ['job.sh'], 'earlier\nout\n', 'earlier\nerr\n'],
+  ['grid_engine/qsub', '', ['-o', 'o', '-j', 'y', 'job.sh'], 'earlier\nout\nerr\n', 'earlier\n'],
+  ['posix/qsub', '#PBS -o o -e e', ['job.sh'], 'out\n', 'err\n'],
+  ['slurm/sbatch', '#SBATCH -o o -e e', ['job.sh'], 'out\n', 'err\n'],
+]
+
+t('each scheduler appends where its own command does', async (ctx) => {
+  for (const [command, directive, args, ...expected] of cases) {
+    const rig = await openRig(ctx)
+    put(rig, { ...earlier, 'job.sh': `#!/bin/sh\n${directive}\ntrue\n` })
+    const { code, err } = await rig.call(command, ...args)
+    assert.equal(code, 0, err)
+    rig.left = { ...earlier, stdout: 'out\n', stderr: 'err\n' }
+    await rig.call('slurm/squeue')
+    assert.equal([directive, args, read(rig, 'o'), read(rig, 'e')], [directive, args, ...expected])
+  }
+})
+
+t('each task appends once and in place, also when its copy-back is repeated', async (ctx) => {
+  const rig = await openRig(ctx)
+  put(rig, { o: 'earlier\n' })
+  const { ino } = statSync(join(rig.cwd, 'o'))
+  await rig.call('lsf/bsub', '-o', 'o', 'true')
+  const left = { o: 'earlier\n', stdout: 'same\n', result: '1' }
+  rig.left = [left, left]
+  // The refused file ends the copy-back after the streams.
+  put(rig, { '.gridnodeignore': './x\n' })
+  for (let round = 0; round < 2; round++) {
+    assert.match((await rig.call('slurm/squeue')).err, 'not back yet')
+    assert.equal(read(rig, 'o'), 'earlier\nsame\n')
+  }
+  put(rig, { '.gridnodeignore': '' })
+  assert.equal((await rig.call('slurm/squeue')).err, '')
+  assert.equal([read(rig, 'o'), statSync(join(rig.cwd, 'o')).ino], ['earlier\nsame\nsame\n', ino])
+  assert.equal(readdirSync(rig.cwd).toSorted(), ['.gridnodeignore', 'o', 'result'])
+  assert.equal(readdirSync(join(rig.env['HOME']!, '.local/state/gridnode/batch/append')), [])
+})
+
+function appender(home: string) {
+  const terminal = { env: { HOME: home }, nowEpochMs: () => 0 } as unknown as Terminal
+  return (job: string, text: () => string): Promise<void> => appendOutput(openRecords(terminal), {
+    record: { job, brought: [] } as unknown as JobRecord, task: 0, key: '', target: `${home}/log`,
+  }, (handle) => handle.writeFile(text()))
+}
+
+t('a failed download leaves the file as it was', async (ctx) => {
+  const home = ctx.tmp()
+  writeFileSync(join(home, 'log'), 'earlier\n')
+  await assert.rejects(appender(home)('a', () => { throw new Error('cut') }), /cut/)
+  assert.equal(readdirSync(home).toSorted(), ['.local', 'log'])
+  await appender(home)('a', () => 'a\n')
+  assert.equal(readFileSync(join(home, 'log'), 'utf8'), 'earlier\na\n')
+})
+
+t('an append that stops halfway is completed by the next one, of any job', async (ctx) => {
+  const source = join(import.meta.dirname, '../../../../cli/compat/batch')
+  const before = '-'.repeat(1_500)
+  const text = 'a'.repeat(1_000)
+  for (const foreign of ['', 'from the user\n']) {
+    const home = ctx.tmp()
+    const log = join(home, 'log')
+    writeFileSync(log, before)
+    const program = `
+      import { appendOutput } from ${JSON.stringify(`${source}/append-output.ts`)}
+      import { openRecords } from ${JSON.stringify(`${source}/records.ts`)}
+      const records = openRecords({ env: process.env, nowEpochMs: Date.now })
+      const append = { record: { job: 'a', brought: [] }, task: 0, key: '', target: 'log' }
+      await appendOutput(records, append, (handle) => handle.writeFile('${text}'))`
+    // The limit on the size of files acts as a full disk does.
+    spawnSync('prlimit', ['--fsize=2000', process.execPath, '--input-type=module', '-e', program],
+      { cwd: home, env: { HOME: home, PATH: '/usr/bin:/bin' } })
+    assert.equal(statSync(log).size, 2_000)
+    appendFileSync(log, foreign)
+    await appender(home)('b', () => 'b\n')
+    await appender(home)('a', () => text)
+    assert.equal(readFileSync(log, 'utf8'),
+      `${before}${text.slice(0, 500)}${foreign}${text.slice(500)}b\n`)
+    assert.equal(readdirSync(home).toSorted(), ['.local', 'log'])
+  }
+})
