@@ -71,7 +71,7 @@ export const jobScripts: readonly JobScript[] = [
   { name: 'helper', home: 'slurm', writes: 'kept.tsv' },
   {
     name: 'helper-outside', home: 'embedded', writes: 'run/annotated.txt',
-    submit: 'cd run; sbatch $WAIT job.sh',
+    submit: 'cd run; sbatch $WAIT job.sh', warned: { everywhere: /reference\/names\.tsv/ },
   },
   {
     name: 'parent-directory', home: 'slurm', writes: 'results/table.txt',
@@ -79,7 +79,8 @@ export const jobScripts: readonly JobScript[] = [
   },
   {
     name: 'home-software', home: 'sge', writes: 'environment.txt',
-    prepare: 'install -D conda.sh ~/miniconda3/etc/profile.d/conda.sh',
+    prepare: `mkdir -p ~/miniconda3/{conda-meta,etc/profile.d}
+      cat conda.sh >~/miniconda3/etc/profile.d/conda.sh`,
     warned: { everywhere: /miniconda3/ },
   },
   { name: 'requeue', home: 'sge', writes: 'model.txt', volatile: ['train.err'] },
