@@ -1,4 +1,4 @@
-// Finds the environment modules that a script loads, and warns about sites that do not publish them.
+// Finds the modules that a script loads, and warns about sites that do not publish them.
 // A shell continues after a failed `module load`, so such a job often exits with 0 and no results.
 // Offers have one version of each module, so only names are compared.
 
