@@ -33,8 +33,10 @@ import { considerOffer, offerAttributes } from '../../protocol/rules/market/offe
 import { compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
 import { readRuling, sealRuling } from '../../protocol/rules/ledger/ruling.ts'
 import { sbatchOptionNames, treatSbatchOption } from '../../protocol/scripts/slurm/options.ts'
+import { encodeAttributes, linkDestination } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
-  describeStageRefusal, manifestOf, packTree, unpackManifest, unpackRoot,
+  applyAttributes, describeStageRefusal, manifestOf, packTree, unpackManifest, unpackRoot,
+  withoutLinkCopies,
 } from '../../protocol/rules/jobs/manifest.ts'
 import {
   enterName, isHopeless, matchOutputs, parseOutputPatterns, matchAtRoot, takenBy,
@@ -281,6 +283,11 @@ const packed = must(packTree(must(manifestOf({
   ],
   directories: ['empty', 'a/d'],
 }))))
+const timed = {
+  files: [{ path: 'a/b', executable: 0, sizeBytes: 3, chunks: [chunk], modifiedEpochUs: 17 }],
+  directories: [],
+  links: [{ path: 'a/up', target: '../a/b' }, { path: 'python', target: '/usr/bin/python3' }],
+} as const
 const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
 
 const trees: readonly Target[] = [
@@ -298,6 +305,19 @@ const trees: readonly Target[] = [
       const again = packTree(manifest.value)
       demand(again.ok, 'what was read can be packed')
       if (again.ok) same(latin1(again.value.chunks[0]!.bytes), latin1(raw))
+    },
+  },
+  {
+    name: 'attributes of trees',
+    cost: 2,
+    seeds: () => [Buffer.from(encodeAttributes(timed.files, timed.links)!).toString()],
+    check(input) {
+      const manifest = applyAttributes(timed, Buffer.from(input))
+      demand(manifestOf(manifest).ok, 'attributes never make a manifest invalid')
+      for (const link of withoutLinkCopies(manifest).links ?? []) {
+        const to = linkDestination(link)
+        demand(!to?.split('/').includes('..'), 'a destination is inside the tree')
+      }
     },
   },
   {

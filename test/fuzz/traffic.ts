@@ -86,6 +86,11 @@ interface Doings extends Traffic {
   readonly hooks: Hooks
 }
 
+const unreturned = {
+  count: 2, files: [{ path: 'big.dat', reason: 'limit' }],
+  overflow: { bytes: 2, bytes_max: 1, files: 2, files_max: 9 },
+}
+
 function begin({ sites, happens }: Doings): void {
   const [founder, grantee] = sites as [Site, Site]
   happens(founder, {
@@ -295,6 +300,7 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
       return void happens(site, {
         kind: 'taskCollected', tranche, task, tree: 'ab'.repeat(32) as never, treeBytes: 9,
         missing: chance.chance(100) ? ['out.txt'] : [],
+        ...(task % 2 === 1 && { unreturned }),
       })
     }
     case 'takeResult': {

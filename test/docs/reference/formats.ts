@@ -2,11 +2,13 @@
 // read them and the comments beside these.
 
 import * as messages from '../../../protocol/machine/model/messages.ts'
+import * as attributes from '../../../protocol/rules/jobs/file-attributes.ts'
 import * as job from '../../../protocol/rules/jobs/job.ts'
 import * as manifest from '../../../protocol/rules/jobs/manifest.ts'
 import * as needs from '../../../protocol/rules/jobs/needs.ts'
 import * as request from '../../../protocol/rules/jobs/request.ts'
 import * as run from '../../../protocol/rules/jobs/run.ts'
+import * as unreturned from '../../../protocol/rules/jobs/unreturned.ts'
 import * as wishes from '../../../protocol/rules/jobs/wishes.ts'
 import * as membership from '../../../protocol/rules/ledger/membership.ts'
 import { bookShapes } from '../../../protocol/rules/ledger/snapshot.ts'
@@ -20,11 +22,13 @@ import { code, page, table } from './markdown.ts'
 
 const modules = {
   'protocol/machine/model/messages.ts': messages,
+  'protocol/rules/jobs/file-attributes.ts': attributes,
   'protocol/rules/jobs/job.ts': job,
   'protocol/rules/jobs/manifest.ts': manifest,
   'protocol/rules/jobs/needs.ts': needs,
   'protocol/rules/jobs/request.ts': request,
   'protocol/rules/jobs/run.ts': run,
+  'protocol/rules/jobs/unreturned.ts': unreturned,
   'protocol/rules/jobs/wishes.ts': wishes,
   'protocol/rules/ledger/membership.ts': membership,
   'protocol/rules/market/announce.ts': announce,
@@ -168,6 +172,7 @@ export function formatsPage(): string {
     fieldsOf(request.requestShape),
     '## Files', 'The root of a tree:', fieldsOf(manifest.rootShape),
     'The manifest:', fieldsOf(manifest.manifestShape),
+    'The file `.gridnode-attributes`:', fieldsOf(attributes.attributesShape),
     '## The book',
     'The records in [the book of a ledger](../LEDGER.md#the-book), by their tables.',
     table(['field', 'is'], bookRows()),

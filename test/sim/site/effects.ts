@@ -10,9 +10,11 @@ import { rangesSize, rangesValues } from '../../../protocol/base/ranges.ts'
 import { draft } from '../../../protocol/base/tables.ts'
 import { newlyLeft, withLeft } from '../../../protocol/machine/home/inherited-inputs.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
-import type { BidderAnswer } from '../../../protocol/machine/model/events.ts'
+import { keepsCheckpoints } from '../../../protocol/machine/host/records.ts'
+import type { BidderAnswer, EventOf } from '../../../protocol/machine/model/events.ts'
 import type { HostOrders } from '../../../protocol/machine/model/order-records.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { outcomeOf } from './batch-scheduler.ts'
 import type { Machine, Process } from './machine.ts'
@@ -120,6 +122,8 @@ function stage(machine: Machine, process: Process, { id, over }: Named): void {
     }
     demand(!mustInherit(job.document) || tranche.inputs !== undefined, 'INHERIT-4', () =>
       `${id} of ${job.job} runs without what its parents left`)
+    demand(!tranche.restarts || (rangesSize(tranche.tasks) === 1 && tranche.inputs !== undefined),
+      'RUN-12', () => `${id} of ${job.job} runs again without a checkpoint of its own`)
     spool.workspaces.add(id)
     result(machine, process, { kind: 'trancheStaged', tranche: id })
   })
@@ -211,8 +215,27 @@ function collect(
     const tree = treeOf(tranche, task)
     keepResult(spool, tranche, tree)
     const { missing } = outcomeOf(world.profile, { tag: tranche, task })
-    result(machine, process, { kind: 'taskCollected', tranche, task, tree, treeBytes: 7, missing })
+    result(machine, process, {
+      kind: 'taskCollected', tranche, task, tree, treeBytes: 7, missing,
+      ...endOfTree(process, { tranche, task, tree }),
+    })
   })
+}
+
+/** Some tasks requeue themselves up to twice, and a few leave more than their host can return. */
+function endOfTree(
+  process: Process, { tranche: id, task, tree }: { tranche: TrancheId; task: number; tree: string },
+): Pick<EventOf<'taskCollected'>, 'how' | 'unreturned'> {
+  const tranche = read(process, 'hostTranches', id)
+  const document = tranche && read(process, 'hostJobs', tranche.contract)?.document
+  if (!tranche || !keepsCheckpoints(tranche, document)) return {}
+  const draw = Number.parseInt(tree.slice(0, 2), 16)
+  const overflow = { bytes: 2, bytes_max: 1, files: 1, files_max: 1 }
+  const hasExited = read(process, 'hostTasks', taskKey(id, task))?.how === 'exited'
+  return {
+    ...(hasExited && tranche.restarts! < 2 && draw % 3 === 0 && { how: 'requeued' as const }),
+    ...(draw < 8 && { unreturned: { count: 1, files: [], overflow } }),
+  }
 }
 
 function remove(machine: Machine, process: Process, { id, over }: Named): void {
@@ -245,7 +268,9 @@ function lay(
       })
     }
     for (const one of left) {
-      demand(spool.taken.get(`${one.job}/${one.task}`) === one.left, 'INHERIT-1', () =>
+      const isHere = spool.taken.get(`${one.job}/${one.task}`) === one.left ||
+        spool.laid.has(one.left)
+      demand(isHere, 'INHERIT-1', () =>
         `${job} inherits from task ${one.task} of ${one.job}, whose result is not here`)
     }
     const known = read(process, 'inherited', job)
@@ -275,6 +300,8 @@ function take(
     const there = world.machine(host)
     if (!there || !hasResult(there.spool, tranche, tree)) return failed('the host has no such tree')
     spool.taken.set(`${job}/${task}`, tree)
+    const isCheckpoint = read(process, 'homeTasks', taskKey(job, task))?.report?.how === 'requeued'
+    if (isCheckpoint) spool.laid.add(tree)
     result(machine, process, { kind: 'resultTaken', ...named })
   })
 }
