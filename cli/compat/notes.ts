@@ -14,7 +14,7 @@ export const compatNotes = [
     'submission leaves behind sees to both (not with GRIDNODE_BATCH_HELPER=off); each squeue, ' +
     'sacct, qstat and bjobs brings files back, too. Until then the job is shown as still running ' +
     'or completing. At most 4 GiB (GRIDNODE_SHARE_BYTES) and 100,000 files go along; what the ' +
-    'sites have already is not sent again. Links to files and directories inside are followed. ' +
+    'sites have already is not sent again. File times are kept, and links stay links. ' +
     'What does not go along is named on standard error. Files called stdout and stderr at the ' +
     'top stay here.',
   'Files beside it. Files of yours in other directories go along if the script names them, as ' +

@@ -51,6 +51,11 @@ t('collects the same tree as the thorough way', async (ctx) => {
       const thorough = await collectTree(handle, assert.accepted(parseOutputPatterns(patterns)), {
         store, owner: 'out', bytesMax: MiB, streams: true,
       })
+      // Only the thorough way reports a file that has the name of a stream.
+      if (thorough.problems.length > 0) {
+        assert.equal([quick, thorough.problems[0]!.reason], [undefined, 'stream_name'])
+        continue
+      }
       const { treeHash, manifest, missing } = quick!
       assert.equal({ treeHash, manifest, missing, problems: [], problemCount: 0 }, thorough)
       for (const hash of quick!.chunks.keys()) assert.ok(await store.has(hash))

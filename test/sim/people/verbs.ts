@@ -91,7 +91,8 @@ export function withWait(world: World, machine: Machine, job: SignedJob, index: 
   const parents = [...(tables?.get('jobs') ?? new Map<string, unknown>()).keys()]
     .filter((id) => world.jobs.get(id as JobId)?.answered).toSorted((a, b) => a < b ? -1 : 1)
   const wait = waitOf(job, parents as JobId[], chance, world)
-  const inherits = wait.after && chance.chance(700) ? { inherits: 1 } : {}
+  // Without jobs to wait for, it still inherits from its own earlier runs.
+  const inherits = chance.chance(700) ? { inherits: 1 } : {}
   return jobWith({ ...job.document, ...wait, ...inherits })
 }
 

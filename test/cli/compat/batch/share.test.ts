@@ -151,7 +151,7 @@ t('of many versions of a file the first ones lie beside it, and that is said', a
   rig.left = Array.from({ length: 40 }, (_, task) => ({ ...script, made: `by ${task}` }))
   const { err } = await rig.call('slurm/squeue', '-h')
   assert.equal(err.split('\n').filter((line) => line.includes('more tasks')), [
-    `gridnode: job ${decimalOf(id)}, task 17: more tasks changed ${rig.cwd}/made than there are ` +
+    `gridnode: job ${decimalOf(id)}: more tasks changed ${rig.cwd}/made than there are ` +
       `versions beside it; 'gridnode fetch ${id}' has those of all`,
   ])
   const texts = readdirSync(rig.cwd).filter((name) => name.startsWith('made'))

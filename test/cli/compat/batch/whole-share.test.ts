@@ -49,7 +49,7 @@ t('what is written just after the submission reaches the job', async (ctx) => {
   assert.equal(await look(lookAfterMs), 0)
   const [{ verb, job, change } = {}] = rig.requests as
     { verb?: string; job?: string; change?: Record<string, unknown> }[]
-  assert.equal([verb, job, change?.['begin_ms'], change?.['inputs_bytes']], ['alter', id, 0, 19])
+  assert.equal([verb, job, change?.['begin_ms'], change?.['inputs_bytes']], ['alter', id, 0, 188])
   assert.equal(sent(rig, String(change?.['inputs'])), { ...script, late: 'here' })
   await rig.call('slurm/sbatch', '--begin', 'now+1hour', 'job.sh')
   assert.equal(await look(2 * lookAfterMs), 0)
