@@ -5,6 +5,7 @@ import { unshape } from '../../protocol/base/shape.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
+import { loadedModules } from '../../protocol/scripts/script-modules.ts'
 import type { Context } from '../console/command.ts'
 import { CommandFailure } from '../console/failure.ts'
 import { printable } from '../console/output.ts'
@@ -19,9 +20,11 @@ export async function preflight(
   context: Context, document: JobDocument, options: JobOptions,
 ): Promise<Preflight> {
   const { notify, notifyTo } = options
+  // Of the script the daemon needs only the modules.
+  const script = loadedModules(document.script).map((name) => `module load ${name}\n`).join('')
   try {
     const { budget, notes } = await context.client().post<PreflightResponse>('/v1/preflight', {
-      job: unshape({ ...document, script: '', args: [], environment: [] }),
+      job: unshape({ ...document, script, args: [], environment: [] }),
       wishes: { ...(notify && { notify }), ...(notifyTo !== undefined && { notify_to: notifyTo }) },
       has_budget: options.budget === undefined ? 0 : 1,
     })

@@ -4,13 +4,14 @@
 import { nearest } from '../../protocol/base/nearest.ts'
 import { shaped } from '../../protocol/base/shape.ts'
 import { formatCredits } from '../../protocol/base/units.ts'
-import { defaultBudget } from '../../protocol/machine/home/prices/default-budget.ts'
+import { defaultBudget, fitOffers } from '../../protocol/machine/home/prices/default-budget.ts'
 import { defaultBudgetMin } from '../../protocol/rules/jobs/budget.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { jobDocumentShape } from '../../protocol/rules/jobs/job.ts'
 import { configuredName, projectKey } from '../../protocol/rules/jobs/project-name.ts'
 import type { NoticeWishes } from '../../protocol/rules/jobs/wishes.ts'
 import { wishesShape } from '../../protocol/rules/jobs/wishes.ts'
+import { loadedModules, moduleWarning } from '../../protocol/scripts/script-modules.ts'
 import type { DraftAnswer } from '../http/api/drafts.ts'
 import type { PreflightNote, PreflightResponse } from '../http/api/quotes.ts'
 import { viewOf } from '../loop/tables.ts'
@@ -36,7 +37,7 @@ export function preflight(site: Site, request: PreflightRequest): PreflightRespo
     budget: String(budget),
     notes: [
       ...hasBudget ? [] : budgetNotes({ budget, needed }), ...projectNotes(site, job),
-      ...mailNotes(site, request.wishes),
+      ...mailNotes(site, request.wishes), ...moduleNotes(site, job),
     ],
   }
 }
@@ -68,6 +69,14 @@ function projectNotes({ self: { people } }: Site, { project }: JobDocument): Pre
   const text = `${project} is not a project of this site, so it is only a label and does not ` +
     `pay for the job; ${hint}`
   return [{ code: 'unknown_project', text }]
+}
+
+function moduleNotes({ self, tables }: Site, job: JobDocument): PreflightNote[] {
+  if (loadedModules(job.script).length === 0) return []
+  const foreign = fitOffers({ self, view: viewOf(tables), now: clock.now() }, job)
+    .map(({ site, attributes }) => ({ site, attributes: attributes.map(({ name }) => name) }))
+  const text = moduleWarning(job.script, foreign)
+  return text === undefined ? [] : [{ code: 'missing_module', text }]
 }
 
 function mailNotes(site: Site, { notify, notify_to: to = '' }: NoticeWishes): PreflightNote[] {

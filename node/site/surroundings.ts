@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { addressesMax } from '../../protocol/rules/ledger/membership.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Config } from '../config/config.ts'
+import { softwareAttribute } from '../../protocol/scripts/script-modules.ts'
 import type { SchedulerKind } from '../config/scheduler.ts'
 import type { Machine } from '../config/fields.ts'
 import { toldAddresses } from '../net/addresses.ts'
@@ -96,7 +97,7 @@ export async function survey(wanted: SchedulerKind | undefined): Promise<Survey>
   for (const [key, value] of Object.entries(taken?.keys ?? {})) set[`scheduler.${key}`] = value
   let published = 0
   for (const [name, version] of modules) {
-    const key = `software_${name.toLowerCase().replaceAll(/[^a-z0-9]/g, '_')}`
+    const key = softwareAttribute(name)
     if (published >= softwareMax || key.length > 64 || `attributes.${key}` in set) continue
     set[`attributes.${key}`] = JSON.stringify(version)
     published++

@@ -79,6 +79,12 @@ function offersToPrice(reader: Reader, document: JobDocument): readonly ClusterO
   return own && isFederated ? [own] : []
 }
 
+/** The offers of the other sites that could run the job. */
+export function fitOffers(reader: Reader, document: JobDocument): readonly ClusterOffer[] {
+  return [...reader.view.entries('offers')].map(([, { offer }]) => offer).filter((offer) =>
+    offer.site !== reader.self.site && whyUnfit(reader, document, offer) === undefined)
+}
+
 /** Ignores connections and open debts, which may change while the job waits. */
 function whyUnfit(
   { view, self, now }: Reader, document: JobDocument, offer: ClusterOffer,
