@@ -57,6 +57,12 @@ export const compatNotes = [
     'memory of each task; sacct knows jobs, not their steps. A job that was ended for a limit or ' +
     'by its owner never looks like success: 0:15, 271, 137. qstat of OpenPBS ends with 35 for a ' +
     'finished job, and shows it with -x.',
+  'Output files. They are written when a task has ended. sbatch --open-mode=append, bsub -o and ' +
+    '-e, and the qsub of Grid Engine append to an existing file; the others replace it. Options ' +
+    'that are accepted but not applied are named on standard error, except with sbatch --quiet.',
+  'DRMAA. With $drmaa_incr_ph$ in drmaa_wd, the directory above it is sent with every task. An ' +
+    'exit code of 130 or 141 is reported as SIGINT or SIGPIPE. If drmaa_v_env is a copy of the ' +
+    "client's environment, its unchanged variables are treated as sbatch treats yours.",
   'What is different. Interactive jobs, scontrol update, qmsg and a qconf that sets something ' +
     'are refused; scontrol shows jobs, the config, partitions and nodes, and holds, releases, ' +
     'requeues, suspends and resumes jobs. -M with names of sites selects those sites; any other ' +

@@ -121,8 +121,8 @@ function concluded(
   const answered = reading.open.filter(isAnswered)
   const left = reading.open.filter((fault) => !isAnswered(fault))
   const faults = [...reading.faults, ...left, ...grid.faults]
-  const ignored = answered.map(({ line, option }) =>
-    ({ line, option, why: 'what you say for gridnode itself counts over it' }))
+  const ignored = answered.map(({ line, option }): IgnoredDirective =>
+    ({ line, option, why: 'what you say for gridnode itself counts over it', overridden: true }))
   const understood: Directives = {
     options: overrideJobOptions(joinJobOptions(reading.options), joinJobOptions(grid.options)),
     lines: { ...reading.lines, ...grid.lines },

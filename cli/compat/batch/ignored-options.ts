@@ -6,7 +6,9 @@ import { printable } from '../../console/output.ts'
 const notesMax = 20
 
 /** Complete lines. `sbatch --quiet` has none. */
-export function ignoredNotes({ ignored, switches, dialect }: Directives): readonly string[] {
+export function ignoredNotes(directives: Directives): readonly string[] {
+  const { switches, dialect } = directives
+  const ignored = directives.ignored.filter(({ overridden }) => !overridden)
   if (dialect === 'slurm' && switches.quiet) return []
   const notes = ignored.slice(0, notesMax).map(({ line, option, why }) =>
     (line > 0 ? `line ${line}: ` : '') + (option === 'note' ? why : `${option} is ignored: ${why}`))

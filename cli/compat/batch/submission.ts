@@ -52,7 +52,7 @@ export interface BatchJob {
    * name.
    */
   readonly wholeEnvironment: boolean
-  readonly streams: { readonly out: string; readonly error: string; readonly join: boolean }
+  readonly streams: JobRecord['streams']
   readonly command: string
   /** The command ends only with the job. */
   readonly waits: boolean

@@ -25,9 +25,13 @@ import { waitForJob } from '../batch/wait.ts'
 const queueName = 'gridnode'
 
 export async function qsub(context: Context, args: readonly string[]): Promise<number> {
-  const terse = args.includes('-terse')
   const { job, directives } = await readBatchScript(context, 'grid_engine', args)
   const { out } = context.terminal
+  const { parsable: terse, testOnly } = directives.switches
+  if (testOnly) {
+    await out.write(`The job ("${job.fallbackName}") is valid, and was not submitted\n`)
+    return exitCodes.done
+  }
   const { id } = await submitBatch(context, job)
   const { array } = directives.options
   const tasks = array === undefined ? '' : `.${stepped(array.tasks)}`

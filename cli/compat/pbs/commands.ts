@@ -25,7 +25,7 @@ export function qsubOf(flavour: PbsFlavour) {
     const { site } = await context.client().get<NodeInfo>('/v1/info')
     const { id } = await submitBatch(context, job)
     const array = directives.options.array === undefined ? '' : '[]'
-    await context.terminal.out.write(`${id}${array}.${site}\n`)
+    if (!directives.switches.quiet) await context.terminal.out.write(`${id}${array}.${site}\n`)
     return directives.switches.wait ? waitForJob(context, id) : exitCodes.done
   }
 }

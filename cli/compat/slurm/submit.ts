@@ -21,8 +21,9 @@ export async function sbatch(context: Context, args: readonly string[]): Promise
   // Among several sites the auction decides later, so the federation stands for them.
   const cluster = switches.clusters === undefined ? undefined
     : sites?.length === 1 ? sites[0] : federationCluster
-  await out.write(switches.parsable ? `${cluster ? `${id};${cluster}` : id}\n`
-    : `Submitted batch job ${id}${cluster ? ` on cluster ${cluster}` : ''}\n`)
+  const line = switches.parsable ? `${cluster ? `${id};${cluster}` : id}\n`
+    : `Submitted batch job ${id}${cluster ? ` on cluster ${cluster}` : ''}\n`
+  if (!switches.quiet) await out.write(line)
   return switches.wait ? waitForJob(context, id) : exitCodes.done
 }
 

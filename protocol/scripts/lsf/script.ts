@@ -10,7 +10,7 @@ import { resolveLsf } from './resources.ts'
 import { treatLsfOption } from './options.ts'
 import type { Ask, DialectInput, OptionWord, Reading } from '../options/reading.ts'
 import {
-  faultOf, firstWins, ignore, newReading, otherDash, unknownOption, writtenAs,
+  faultOf, firstWins, newReading, otherDash, overridden, unknownOption, writtenAs,
 } from '../options/reading.ts'
 import { beginsWithOtherDash, continued, otherDashes } from '../options/script-lines.ts'
 
@@ -39,7 +39,7 @@ export function readLsf(input: DialectInput): Reading {
   const said = new Set(command.filter(({ name }) => !isList(name)).map(subjectOf))
   const silent = script.filter((ask) => {
     const isSaid = said.has(subjectOf(ask))
-    if (isSaid) ignore(reading, ask, 'the command line says otherwise, and counts')
+    if (isSaid) overridden(reading, ask, 'the command line says otherwise, and counts')
     return !isSaid
   })
   const weakest = readWords(reading, (input.defaults ?? []).map((text) => ({ text, line: 0 })))

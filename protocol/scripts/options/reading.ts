@@ -35,6 +35,8 @@ export interface IgnoredDirective {
   readonly line: number
   readonly option: string
   readonly why: string
+  /** Another option replaces it, as it would with the scheduler itself. */
+  readonly overridden?: true
 }
 
 export interface DirectiveFault {
@@ -151,6 +153,10 @@ export function refuseValue(reading: Reading, ask: Ask, { detail, unless }: BadV
 
 export function ignore(reading: Reading, ask: Ask, why: string): void {
   reading.ignored.push({ line: ask.line, option: ask.written, why })
+}
+
+export function overridden(reading: Reading, ask: Ask, why: string): void {
+  reading.ignored.push({ line: ask.line, option: ask.written, why, overridden: true })
 }
 
 export function unsupported(reading: Reading, ask: Ask, why: string): void {
@@ -279,7 +285,7 @@ function decided(
     const winner = winners.get(ask.name)!
     if (winner === ask || accumulates(ask.name)) return true
     if (winner.value !== ask.value || winner.written !== ask.written) {
-      ignore(reading, ask, `${place(winner)} says otherwise, and counts`)
+      overridden(reading, ask, `${place(winner)} says otherwise, and counts`)
     }
     return false
   })

@@ -118,7 +118,6 @@ const ignoredOptions: Readonly<Record<string, string>> = {
   'no-kill': 'a task that loses a node is lost',
   'ntasks-per-core': placement,
   'ntasks-per-socket': placement,
-  'open-mode': 'each task has output files of its own',
   overcommit: 'a task has its cores to itself',
   oversubscribe: 'a task has its cores to itself',
   prefer: 'it is a wish; say what is needed with #GRID --require',
@@ -146,7 +145,6 @@ const adviceForms: Readonly<Record<string, readonly [RegExp, string]>> = {
       'INVALID_DEPEND)(,+|$))+$', 'i'),
     'NONE, ALL or a list of BEGIN, END, FAIL, REQUEUE, TIME_LIMIT',
   ],
-  'open-mode': [/^[at]/i, 'append or truncate'],
 }
 
 const later = 'cannot be honoured'
@@ -178,11 +176,19 @@ const readers: Readonly<Record<string, (text: string) => Outcome<JobOptions, Bad
   'job-name': (text) => readJobOption('name', text),
   licenses: readLicences,
   'no-requeue': () => ok({ rerun: false }),
+  'open-mode': readOpenMode,
   output: (text) => readPath(noneIsNull(text), (stdoutPath) => ({ stdoutPath })),
   partition: readFirstQueue,
   requeue: () => ok({ rerun: true }),
   signal: readSignal,
   time: readSlurmTime,
+}
+
+/** sbatch reads only the first letter. */
+function readOpenMode(text: string): Outcome<JobOptions, BadValue> {
+  if (!/^[at]/i.test(text)) return badValue('append or truncate', text)
+  const appends = /^a/i.test(text)
+  return ok({ appendStdout: appends, appendStderr: appends })
 }
 
 function noneIsNull(path: string): string {

@@ -8,6 +8,8 @@ import { appendOutput } from '../../../../cli/compat/batch/append-output.ts'
 import type { JobRecord } from '../../../../cli/compat/batch/records.ts'
 import { openRecords } from '../../../../cli/compat/batch/records.ts'
 import type { Terminal } from '../../../../cli/console/terminal.ts'
+import { readDirectives } from '../../../../protocol/scripts/directives.ts'
+import { explainRows } from '../../../../protocol/scripts/explain-rows.ts'
 import { assert, suite } from '../../../harness.ts'
 import type { Rig } from './submit-rig.ts'
 import { openRig, put } from './submit-rig.ts'
@@ -24,6 +26,12 @@ const cases: readonly (readonly [string, string, readonly string[], string, stri
   ['grid_engine/qsub', '', ['-o', 'o', '-j', 'y', 'job.sh'], 'earlier\nout\nerr\n', 'earlier\n'],
   ['posix/qsub', '#PBS -o o -e e', ['job.sh'], 'out\n', 'err\n'],
   ['slurm/sbatch', '#SBATCH -o o -e e', ['job.sh'], 'out\n', 'err\n'],
+  ['slurm/sbatch', '#SBATCH -o o -e e --open-mode=append', ['job.sh'], 'earlier\nout\n',
+    'earlier\nerr\n'],
+  ['slurm/sbatch', '#SBATCH -o o', ['--open-mode=append', 'job.sh'], 'earlier\nout\nerr\n',
+    'earlier\n'],
+  ['slurm/sbatch', '#SBATCH -o o --open-mode=append', ['--open-mode=truncate', 'job.sh'],
+    'out\nerr\n', 'earlier\n'],
 ]
 
 t('each scheduler appends where its own command does', async (ctx) => {
@@ -36,6 +44,24 @@ t('each scheduler appends where its own command does', async (ctx) => {
     await rig.call('slurm/squeue')
     assert.equal([directive, args, read(rig, 'o'), read(rig, 'e')], [directive, args, ...expected])
   }
+})
+
+t('explain names the streams that are appended to, and the directive', () => {
+  const explained = (lines: string, args: readonly string[] = []): unknown => {
+    const dialect = lines.startsWith('#BSUB') ? 'lsf' : 'slurm'
+    const result = readDirectives(`#!/bin/sh\n${lines}\ntrue\n`, { dialect, args })
+    if (!result.ok) return result
+    const options = { site: {}, commandLine: {}, merged: result.value.options }
+    return explainRows({ directives: result.value, options, fallbackName: '', interpreter: '' })
+      .filter(({ what }) => what === 'append').map(({ value, option }) => `${option}: ${value}`)
+  }
+  assert.equal([
+    explained('#SBATCH --open-mode=append'), explained('#BSUB -oo o\n#BSUB -e e'),
+    explained('#BSUB -o o', ['-oo', 'other']),
+  ], [
+    ['#SBATCH --open-mode: stdout, stderr (by the batch commands)'],
+    ['#BSUB -e: stderr (by the batch commands)'], [],
+  ])
 })
 
 t('each task appends once and in place, also when its copy-back is repeated', async (ctx) => {

@@ -19,7 +19,20 @@ t('are named on standard error, from the script and from the command line', asyn
   assert.equal(await named('slurm/sbatch', '--nice=5', 's.sh'),
     ['--nice', 'line 2: #SBATCH --qos', 'line 4: #SBATCH'])
   assert.equal(await named('slurm/sbatch', '--quiet', 's.sh'), [])
+  assert.equal(await named('slurm/sbatch', '-t', '1', '-t', '2', '--wrap', 'true'), [])
   assert.equal(await named('posix/qsub', 'p.sh'), ['line 2: #PBS -k'])
   assert.equal(await named('grid_engine/qsub', 'g.sh'), ['line 2: #$ -R'])
   assert.equal(await named('lsf/bsub', '-We', '5', 'true'), ['-We'])
+})
+
+t('options for the submitting command itself are applied', async (ctx) => {
+  const rig = await openRig(ctx)
+  put(rig, { 'job.sh': '#!/bin/sh\n#$ -terse\ntrue\n' })
+  assert.match((await rig.call('grid_engine/qsub', '-verify', 'job.sh')).out, 'not submitted')
+  assert.throws(() => rig.job(), /nothing was/)
+  assert.match((await rig.call('grid_engine/qsub', 'job.sh')).out, /^\d+\n$/)
+  for (const [command, option] of [['posix/qsub', '-z'], ['slurm/sbatch', '-Q']] as const) {
+    const { code, out } = await rig.call(command, option, 'job.sh')
+    assert.equal([code, out], [0, ''])
+  }
 })

@@ -77,7 +77,7 @@ t('a job handed in while output comes back takes no half of it along', async (ct
   for (const before of [{}, { 'out.txt': 'of an earlier run' }]) {
     const rig = await openRig(ctx)
     put(rig, { ...script, ...before })
-    await rig.call('lsf/bsub', '-o', 'out.txt', 'true')
+    await rig.call('lsf/bsub', '-oo', 'out.txt', 'true')
     rig.left = { ...script, stdout: 'printed' }
     rig.meanwhile = () => rig.call('lsf/bsub', 'true')
     await rig.call('lsf/bjobs', '-a')
@@ -94,7 +94,7 @@ t('output goes where a link leads, and into a pipe', async (ctx) => {
   const pipe = join(rig.cwd, 'pipe')
   assert.equal(spawnSync('mkfifo', [pipe]).status, 0)
   put(rig, script)
-  await rig.call('lsf/bsub', '-o', 'out', '-e', 'pipe', 'true')
+  await rig.call('lsf/bsub', '-oo', 'out', '-eo', 'pipe', 'true')
   rig.left = { ...script, stdout: 'printed', stderr: 'complained' }
   const read = readFile(pipe, 'utf8')
   await rig.call('lsf/bjobs', '-a')

@@ -1,0 +1,24 @@
+// Output files that are appended to: the real Slurm and the real Grid Engine give the expected
+// content, and the batch commands give the same with a job that runs at the other site.
+// whole check only
+// takes 30 s
+
+import { assert, suite } from '../harness.ts'
+import { openCampus } from './campus.ts'
+
+const t = suite('appending on the campus')
+
+t('a log keeps the output of earlier runs', async (ctx) => {
+  const campus = await openCampus(ctx, { sites: { slurm: {}, sge: {} } })
+  const [slurm, sge] = [campus.site('slurm'), campus.site('sge')]
+  const logs = await Promise.all([
+    { home: slurm, host: sge, compat: 'slurm', submit: 'sbatch -Q -W -t 1 --open-mode=append' },
+    { home: sge, host: slurm, compat: 'grid_engine', submit: 'qsub >/dev/null -sync y -cwd -j y' },
+  ].flatMap(({ home, submit, ...federated }) => [{}, federated].map((options, at) => {
+    const ada = home.user('ada')
+    ada.write(`run${at}/job.sh`, '#!/bin/sh\n#$ -S /bin/sh\necho later\n')
+    return ada.run(`echo earlier >run.log && ${submit} -o run.log job.sh && cat run.log`,
+      { cwd: `run${at}`, ...options })
+  })))
+  assert.equal(logs, logs.map(() => 'earlier\nlater\n'))
+})
