@@ -1,15 +1,46 @@
-// Reports the submitter's environment variables that a job does not get.
+// Reports the parts of the submitter's environment that a job does not get, or gets only at its home.
 
-import { withheldVariables } from '../../protocol/scripts/job-environment.ts'
+import { inheritedVariables } from '../../protocol/scripts/job-environment.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../console/command.ts'
 import { printable } from '../console/output.ts'
 
+const namesShown = 20
+
+/** @param root the directory that is sent with the job */
 export async function reportVariables(
-  terminal: Context['terminal'], options: JobOptions,
+  terminal: Context['terminal'], options: JobOptions, root = terminal.cwd,
 ): Promise<void> {
-  const names = withheldVariables({ options, env: terminal.env })
-  if (names.length === 0) return
-  const list = printable(names.join(' '))
-  await terminal.err.write(`gridnode: possible secrets are not sent: ${list}\n`)
+  const { sent, withheld } = inheritedVariables({ options, env: terminal.env })
+  const byName = 'to send one, name it in --export, -v or --env'
+  const lines = [
+    ...listed(withheld.secret, (names) => `possible secrets are not sent: ${names}; ${byName}`),
+    ...listed(withheld.scheduler, (names) => `scheduler settings are not sent: ${names}; ${byName}`),
+    ...listed(withheld.unfit, (names) => `variables are too large to be sent, or misnamed: ${names}`),
+    ...(options.place === 'home' ? [] : softwareNotes(sent, root)),
+  ]
+  if (lines.length === 0) return
+  await terminal.err.write(lines.map((line) => `gridnode: ${printable(line)}\n`).join(''))
+}
+
+function softwareNotes(sent: ReadonlyMap<string, string>, root: string): string[] {
+  const defaults = sent.get('LMOD_SYSTEM_DEFAULT_MODULES')?.split(':') ?? []
+  const modules = (sent.get('LOADEDMODULES') ?? '').split(':').filter((module) =>
+    module !== '' && !defaults.some((one) => `${module}/`.startsWith(`${one}/`)))
+  // Many logins activate the base environment of conda, whatever the job needs.
+  const conda = sent.get('CONDA_DEFAULT_ENV') === 'base' ? undefined : sent.get('CONDA_PREFIX')
+  const outside = [sent.get('VIRTUAL_ENV'), conda]
+    .filter((path) => path !== undefined && path !== '' && !`${path}/`.startsWith(`${root}/`))
+  return [
+    ...listed(modules, (names) =>
+      `another site loads its own modules for ${names}; use --require to select sites that have them`),
+    ...outside.map((path) => `the active environment ${path} is not used at another site; create ` +
+      "it in the job's directory, or use --place home"),
+  ]
+}
+
+function listed(names: readonly string[], line: (names: string) => string): string[] {
+  if (names.length === 0) return []
+  const more = names.length > namesShown ? ` and ${names.length - namesShown} more` : ''
+  return [line(`${names.slice(0, namesShown).join(' ')}${more}`)]
 }

@@ -13,8 +13,13 @@ import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import { requiredGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
 import { clock } from '../system/clock.ts'
 import { processesOf } from './foreign-scripts/processes.ts'
+import { hasPreface } from './foreign-scripts/variables.ts'
+import { hostLogin } from './host-logins.ts'
 import { layOut, startName } from './job-directories.ts'
 import { localAccount } from './local-account.ts'
+import { scriptArguments } from './script-setup.ts'
+import type { TaskEnvironment } from './task-environment.ts'
+import { taskEnvironmentOf } from './task-environment.ts'
 import { get } from '../loop/tables.ts'
 import type { Loop } from '../loop/loop.ts'
 import type { Network } from '../net/door.ts'
@@ -72,7 +77,8 @@ export async function stageTranche(
   try {
     const account = await accountOf(work, signal)
     const manifest = await bringInputs(parts, work, signal)
-    await layOut(parts, { ...work, site: parts.site, manifest, account }, signal)
+    const environment = await environmentFor(parts, work, account)
+    await layOut(parts, { ...work, site: parts.site, manifest, account, environment }, signal)
     parts.loop.push({ kind: 'trancheStaged', tranche: id })
   } catch (error) {
     if (signal.aborted) return
@@ -117,6 +123,13 @@ async function accountOf(
   return account && await localAccount(account.name, account.owner.user, signal)
 }
 
+async function environmentFor(
+  parts: HostParts, { tranche, document }: Work, account: LocalAccount | undefined,
+): Promise<TaskEnvironment> {
+  const isHome = tranche.home === parts.site
+  return taskEnvironmentOf(document, { ...await hostLogin(parts, account), isHome })
+}
+
 export async function submitTranche(
   parts: HostParts, id: TrancheId, signal: AbortSignal,
 ): Promise<void> {
@@ -126,14 +139,15 @@ export async function submitTranche(
   const deadline = AbortSignal.any([signal, clock.deadline(submitTimeoutMs)])
   try {
     const account = await accountOf(work, deadline)
+    const environment = await environmentFor(parts, work, account)
     const submitted = await parts.driver.submit({
       tag: id,
       jobName: document.name,
       tasks: [...rangesValues(tranche.tasks)].map((taskIndex) => ({
         taskIndex, directory: parts.workspace.directory(id, taskIndex),
       })),
-      command: [`./.gridnode/${startName(document)}`, ...document.args],
-      environment: environmentOf(work, parts.site),
+      command: [`./.gridnode/${startName(document)}`, ...scriptArguments(document, environment)],
+      environment: variablesOf(work, environment, parts.site),
       resources: {
         coresPerTask: contract.cores,
         memoryBytesPerTask: contract.memoryMib * 2 ** 20,
@@ -179,11 +193,13 @@ export function moreResources(document: JobDocument): Partial<Resources> {
 }
 
 /** The job's own variables cannot replace ours, which have a prefix. */
-function environmentOf({ tranche, contract, document, job }: Work, site: string) {
-  const own: Record<string, string> = {}
-  for (const { name, value } of document.environment) own[name] = value
+function variablesOf(
+  { tranche, contract, document, job }: Work, environment: TaskEnvironment, site: string,
+) {
   return {
-    ...own,
+    ...Object.fromEntries(environment.variables),
+    // The task's wrappers find the scheduler's commands and bubblewrap by it.
+    ...(hasPreface(document) && { GRIDNODE_HOST_PATH: environment.hostPath }),
     GRIDNODE_JOB_ID: job,
     GRIDNODE_JOB_NAME: document.name,
     GRIDNODE_USER: document.user,

@@ -23,6 +23,8 @@ import type { Workspace } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
 import { startingFiles } from './starting-files.ts'
 import { codeOf } from '../system/failure.ts'
+import { scriptFiles } from './script-setup.ts'
+import type { TaskEnvironment } from './task-environment.ts'
 
 export interface LayOut {
   readonly tranche: HostTranche
@@ -33,6 +35,7 @@ export interface LayOut {
   readonly manifest: Manifest
   /** Undefined: the node's own. */
   readonly account: LocalAccount | undefined
+  readonly environment: TaskEnvironment
 }
 
 interface Places {
@@ -72,7 +75,8 @@ async function layOutSmall(
   if (!inputs) return tasks
   const own = (name: string, text: string): SmallFile =>
     ({ path: join(reservedName, name), bytes: Buffer.from(text), mode: programMode })
-  const files = [...inputs, own(scriptName, document.script)]
+  const scripts = [...scriptFiles(document.script, plan.environment)]
+  const files = [...inputs, ...scripts.map(([name, text]) => own(name, text))]
   const directories = [
     ...manifest.directories, ...(account ? [temporaryName] : []),
     ...(document.seen_at === undefined ? [] : [realProgramsName]),
@@ -119,7 +123,9 @@ async function layOutOne(
   // An earlier attempt has given the tree to the account, and root must not walk it again.
   if (account) await workspace.remove(directory)
   await workspace.place(manifest, directory, signal)
-  await writeProgram(join(directory, reservedName, scriptName), document.script)
+  for (const [name, text] of scriptFiles(document.script, plan.environment)) {
+    await writeProgram(join(directory, reservedName, name), text)
+  }
   const preface = prefaces(plan)(task)
   if (preface !== undefined) {
     await writeProgram(join(directory, reservedName, prefaceName), preface)

@@ -1,10 +1,13 @@
-// Selects the environment variables that a job document carries.
+// Selects the environment variables that a job document carries, and lists those that it omits.
 
-import { exceedsBytes } from '../base/encoding.ts'
 import type { Outcome } from '../base/outcome.ts'
 import { ok, refuse } from '../base/outcome.ts'
-import type { Dialect } from '../rules/jobs/job.ts'
-import type { EnvironmentOption, JobOptions } from './options/job-options.ts'
+import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
+import {
+  encodeVariables, isPossibleVariable, isSchedulerVariable, isSessionVariable,
+} from '../rules/jobs/job-variables.ts'
+import { looksSecret } from '../rules/jobs/secret-variables.ts'
+import type { JobOptions } from './options/job-options.ts'
 
 export interface EnvironmentRequest {
   readonly options: JobOptions
@@ -17,45 +20,69 @@ interface BadVariable {
   readonly detail: string
 }
 
-const bad = (detail: string) => refuse<BadVariable>({ reason: 'bad_job', detail })
-
-/** Variables of a session or a machine, which mean nothing elsewhere. */
-const staysHere = new RegExp('^(_|PWD|OLDPWD|SHLVL|HOME|USER|LOGNAME|SHELL|MAIL|TERM|TMPDIR|TMP|' +
-  'TEMP|HOSTNAME|DISPLAY|XAUTHORITY|LS_COLORS|BASHOPTS|SHELLOPTS|PPID|UID|EUID|' +
-  '(SSH|XDG|DBUS|GPG|SUDO|SLURM|SBATCH|PBS|LSB|LS|SGE|GRIDNODE|GNOME|KDE|WAYLAND)_.*)$')
-const isSecret = /(TOKEN|SECRET|PASSWORD|PASSWD|PASSPHRASE|CREDENTIAL|PRIVATE|APIKEY|_KEY)/i
-const valueBytesMax = 32_768
-const variablesMax = 512
-
-export function environmentOf(
-  { options, env, dialect }: EnvironmentRequest,
-): Outcome<readonly { name: string; value: string }[], BadVariable> {
-  const variables: readonly EnvironmentOption[] = options.environment ?? []
-  const values = new Map<string, string>()
-  for (const { name, value } of options.runVariables ?? []) values.set(name, value)
-  for (const [name, value] of Object.entries(options.wholeEnvironment === true ? env : {})) {
-    const travels = /^[A-Za-z_][A-Za-z0-9_]{0,255}$/.test(name) && !staysHere.test(name)
-    const fits = value !== undefined && !exceedsBytes(value, valueBytesMax)
-    if (isSecret.test(name) || value?.includes('\0')) continue
-    if (travels && fits && values.size < variablesMax / 2) values.set(name, value)
-  }
-  for (const variable of variables) {
-    const value = variable.value ?? env[variable.name]
-    // Schedulers pass over variables that are not set.
-    if (value === undefined && dialect !== undefined) continue
-    if (value === undefined) {
-      return bad(
-        `the variable ${variable.name} is not set here; write --env ${variable.name}=VALUE`,
-      )
-    }
-    values.set(variable.name, value)
-  }
-  return ok([...values].map(([name, value]) => ({ name, value })))
+/** The names of the submitter's variables that are not sent, by reason. */
+export interface Withheld {
+  readonly secret: string[]
+  /** Too long, or with a name that no process can get. */
+  readonly unfit: string[]
+  /** Settings for this site's scheduler, which another site's may not understand. */
+  readonly scheduler: string[]
 }
 
-/** The names of the submitter's variables that are withheld because they look like secrets. */
-export function withheldVariables({ options, env }: EnvironmentRequest): string[] {
-  const named = new Set(options.environment?.map(({ name }) => name))
-  return Object.keys(options.wholeEnvironment === true ? env : {})
-    .filter((name) => isSecret.test(name) && !staysHere.test(name) && !named.has(name))
+const bad = (detail: string) => refuse<BadVariable>({ reason: 'bad_job', detail })
+
+/** Leaves room for the script in a document of 1 MiB, also where the text needs escapes. */
+const inheritedLengthMax = 400_000
+
+/** Variables that every login has, or that the batch commands read as options. */
+const usualSettings = new RegExp('^(SBATCH_.*|SLURM_(CONF.*|TIME_FORMAT|CLUSTERS|HOME|ROOT|DIR)|' +
+  'PBS_(CONF_FILE|EXEC|HOME|SERVER|DEFAULT|DPREFIX)|SGE_(ROOT|CELL|CLUSTER_NAME|ARCH|.*_PORT)|' +
+  'LSB_(DEFAULT.*|SHAREDIR|CONFDIR))$')
+
+export function environmentOf(
+  request: EnvironmentRequest,
+): Outcome<JobDocument['environment'], BadVariable> {
+  const { options, env, dialect } = request
+  const named = new Map(options.runVariables?.map(({ name, value }) => [name, value]))
+  for (const { name, value = env[name] } of options.environment ?? []) {
+    // Schedulers ignore variables that are not set.
+    if (value === undefined && dialect !== undefined) continue
+    if (value === undefined) {
+      return bad(`the variable ${name} is not set here; write --env ${name}=VALUE`)
+    }
+    if (!isPossibleVariable(name, value)) {
+      return bad(`the variable ${JSON.stringify(name.slice(0, 80))} cannot be set: expected a ` +
+        'name without spaces and a value of at most 130000 bytes')
+    }
+    named.set(name, value)
+  }
+  return ok(encodeVariables({ named, inherited: inheritedVariables(request).sent }))
+}
+
+/** The submitter's variables that the job gets without naming them, and those that it does not. */
+export function inheritedVariables(
+  { options, env }: EnvironmentRequest,
+): { readonly sent: ReadonlyMap<string, string>; readonly withheld: Withheld } {
+  const sent = new Map<string, string>()
+  const withheld: Withheld = { secret: [], unfit: [], scheduler: [] }
+  if (options.wholeEnvironment !== true) return { sent, withheld }
+  const named = new Set([...options.runVariables ?? [], ...options.environment ?? []]
+    .filter(({ name, value }) => (value ?? env[name]) !== undefined).map(({ name }) => name))
+  // Inside a job, the scheduler's variables describe that job.
+  const isInJob = ['SLURM_JOB_ID', 'PBS_JOBID', 'LSB_JOBID', 'SGE_TASK_ID'].some((id) => id in env)
+  let room = inheritedLengthMax
+  for (const [name, value] of Object.entries(env)) {
+    if (value === undefined || named.has(name)) continue
+    if (isSessionVariable(name)) {
+      const isUsual = isInJob || !isSchedulerVariable(name) || usualSettings.test(name)
+      if (!isUsual) withheld.scheduler.push(name)
+    } else if (looksSecret(name, value)) withheld.secret.push(name)
+    else if (!isPossibleVariable(name, value) || name.length + value.length > room) {
+      withheld.unfit.push(name)
+    } else {
+      sent.set(name, value)
+      room -= name.length + value.length
+    }
+  }
+  return { sent, withheld }
 }

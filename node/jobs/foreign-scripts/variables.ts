@@ -6,6 +6,8 @@ import type { Ranges } from '../../../protocol/base/ranges.ts'
 import { aprunProgram } from './aprun.ts'
 import { shellChoice, stepWords, wrapperWords } from './host-launchers.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
+import { decodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import { jsrunProgram } from './jsrun.ts'
 import { ownJobCommands } from './own-job.ts'
 import { tasksPerNode } from './processes.ts'
@@ -41,8 +43,9 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
       '#!/bin/sh', nodesWords, ownJobCommands(facts), ...launchers, stepWords, runScript,
     ].join('\n')
   }
-  const given = new Set(facts.document.environment.map(({ name }) => name))
-  const own = variablesOf(facts, dialect).filter(([name]) => !given.has(name))
+  const { named, inherited } = variablesIn(facts.document)
+  const given = new Set([...named.keys(), ...inherited.keys()])
+  const own = variablesOf(facts, dialect).filter(([name]) => !named.has(name))
   const kept = keptOfPbs(facts.document, dialect)
   for (const name of kept) given.add(name)
   const lines = own.map(([name, value]) =>
@@ -55,6 +58,14 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
     ...(dialect === 'slurm' ? [] : [slurmNodesWords()]), ...setuidWords(facts.document),
     ...signalWords(dialect, facts.document), runScript,
   ].join('\n')
+}
+
+/** All tasks of an array have one document. */
+const decoded = new WeakMap<JobDocument, JobVariables>()
+
+function variablesIn(document: JobDocument): JobVariables {
+  if (!decoded.has(document)) decoded.set(document, decodeVariables(document))
+  return decoded.get(document)!
 }
 
 /**

@@ -35,8 +35,6 @@ import type {
   Observation,
   Submission, SubmitRefusal,
 } from '../driver.ts'
-import { ownEnvironment } from '../processes/own-environment.ts'
-import { softwareEnvironment } from '../processes/software-environment.ts'
 import { openStarter } from '../processes/starter.ts'
 import { seenAtFault } from '../processes/sandbox.ts'
 import { readStart } from '../processes/task-records.ts'
@@ -96,7 +94,6 @@ export class BatchDriver implements Driver {
     const store = trancheStore<Note>(join(this.#config.stateDirectory, 'tranches'))
     const session: Session = {
       store, tranches: new Map(), submitting: new Map(), sequence: 0, capacity: undefined,
-      software: undefined,
       hints: undefined, stopping: new AbortController(), accounting: undefined,
       accountingNotBeforeEpochMs: 0, accountingPauseMs: accountingPauseMsMin,
     }
@@ -345,9 +342,7 @@ export class BatchDriver implements Driver {
       resources: { ...others, walltimeSeconds, ...(model !== undefined && { gpuModel: model }) },
       ...(queues && { queue: queues.map(({ name }) => name).join(',') }),
     }
-    const environment = {
-      ...await this.#softwareOf(session, signal), ...this.#dialect.submitEnvironment,
-    }
+    const environment = this.#dialect.submitEnvironment
     const command = { environment, ...this.#dialect.submit(asked, script), account }
     const answer = await handIn(this.#scheduler, {
       command, tasks: tranche.tasks, find: () => this.find(tag, signal),
@@ -359,15 +354,6 @@ export class BatchDriver implements Driver {
     remember(session, tranche, answer.value.jobId)
     this.#hint(session)
     return ok({ localId: answer.value.jobId })
-  }
-
-  /** For schedulers that pass the submitter's environment on to jobs. */
-  async #softwareOf(
-    session: Session, signal: AbortSignal,
-  ): Promise<Readonly<Record<string, string>>> {
-    if (this.kind !== 'slurm' && this.kind !== 'lsf') return {}
-    session.software ??= await softwareEnvironment(this.#starter.run, ownEnvironment(), signal)
-    return session.software
   }
 
   /** As much as the longest queue allows. Jobs of several nodes run one task each. */

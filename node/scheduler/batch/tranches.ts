@@ -43,8 +43,6 @@ export interface Session {
   sequence: number
   /** The newest that was read. */
   capacity: Capacity | undefined
-  /** Variables of a login shell for the host's software. */
-  software: Readonly<Record<string, string>> | undefined
   hints: FSWatcher | undefined
   /** Aborted when the driver stops. */
   readonly stopping: AbortController

@@ -1,0 +1,77 @@
+// Reads the variables and exported functions that a login shell of the task's account has at this
+// host. Under plain `sbatch` a job inherits them from the submitter's login. The daemon is a service
+// without one, so it runs a login shell itself.
+
+import { isPossibleVariable, isSessionVariable } from '../../protocol/rules/jobs/job-variables.ts'
+import { looksSecret } from '../../protocol/rules/jobs/secret-variables.ts'
+import type { LocalAccount } from '../scheduler/driver.ts'
+import { SchedulerFailure } from '../scheduler/driver.ts'
+import { run } from '../scheduler/processes/exec.ts'
+import { ownEnvironment } from '../scheduler/processes/own-environment.ts'
+import { accountArguments } from '../scheduler/processes/sandbox.ts'
+import { isSiteVariable } from './task-environment.ts'
+
+export interface Login {
+  /** Undefined: the daemon's own. */
+  readonly account?: LocalAccount | undefined
+  /**
+   * A task in a sandbox cannot read the account's own profile. Of what that sets, it gets only the
+   * variables for software and storage.
+   */
+  readonly isSandboxed: boolean
+  /** The environment that the login shell starts with; the daemon's by default. */
+  readonly base?: Readonly<Record<string, string>>
+}
+
+const timeoutMs = 30_000
+/** Separates the variables from what a profile prints. */
+const marker = 'gridnode-environment'
+const print = `printf '\\0${marker}\\0'; exec /usr/bin/env -0`
+
+/**
+ * Omits secrets and the variables of the session. PATH includes the daemon's own. Without bash, the
+ * result has only that PATH.
+ *
+ * @throws SchedulerFailure when the login shell does not finish
+ */
+export async function loginEnvironment(
+  { account, isSandboxed, base = ownEnvironment() }: Login,
+): Promise<Map<string, string>> {
+  const env = {
+    ...base, ...(account && { HOME: account.home, USER: account.name, LOGNAME: account.name }),
+  }
+  const read = async (...args: readonly string[]): Promise<[string, string][]> => {
+    try {
+      const argv = [...accountArguments(account), 'bash', ...args]
+      return variablesIn((await run(argv, { timeoutMs, env, cwd: '/' })).stdout)
+    } catch (error) {
+      if (error instanceof SchedulerFailure && error.code === 'missing') return []
+      throw error
+    }
+  }
+  const [own, system] = await Promise.all([
+    read('-lc', print), isSandboxed ? read('--noprofile', '-lc', `. /etc/profile; ${print}`) : [],
+  ])
+  const found = new Map([...system, ...own.filter(([name]) => !isSandboxed || isSiteVariable(name))])
+  found.set('PATH', mergedPath({ login: found.get('PATH') ?? '', daemon: base['PATH'] ?? '' }))
+  return found
+}
+
+function variablesIn(output: string): [string, string][] {
+  const parts = output.split('\0')
+  if (!parts.includes(marker)) throw new SchedulerFailure('malformed', 'the login shell ended early')
+  return parts.slice(parts.indexOf(marker) + 1, -1)
+    .map((pair): [string, string] =>
+      [pair.slice(0, pair.indexOf('=')), pair.slice(pair.indexOf('=') + 1)])
+    .filter(([name, value]) =>
+      isPossibleVariable(name, value) && !isSessionVariable(name) && !looksSecret(name, value))
+}
+
+/** Debian's /etc/profile discards the daemon's PATH. What a profile prepends stays in front. */
+function mergedPath(paths: { readonly login: string; readonly daemon: string }): string {
+  const [login, daemon] = [paths.login.split(':'), paths.daemon.split(':')]
+  const shared = login.findIndex((entry) =>
+    daemon.includes(entry) || /^(\/usr(\/local)?)?\/s?bin$/.test(entry))
+  const all = [...login.slice(0, shared < 0 ? undefined : shared), ...daemon, ...login]
+  return [...new Set(all)].filter((entry) => entry !== '').join(':')
+}

@@ -1,0 +1,106 @@
+// Writes the programs that finish a task's environment on the compute node, directly before the job's
+// script: `module` for its shell, the submitter's modules, and exported functions [VAR-8]. Pure.
+//
+// Functions are set last, because dash removes them from the environment of the programs it starts.
+
+import { basename } from 'node:path'
+import { quote } from '../scheduler/processes/quote.ts'
+import type { TaskEnvironment } from './task-environment.ts'
+
+/** The name that the job's script has in `.gridnode` if a setup program takes its place. */
+const jobName = 'job'
+
+/**
+ * The files for the task's `.gridnode`, by name. `script` is always among them: the job's script if
+ * no setup is needed.
+ */
+export function scriptFiles(script: string, environment: TaskEnvironment): Map<string, string> {
+  const hasModules = environment.variables.has('MODULESHOME')
+  const own = hasModules ? withModuleCommand(script) : script
+  const lines = [
+    ...variableLines(environment), ...(hasModules ? [zshLine] : []), ...moduleLines(environment),
+  ]
+  if (lines.length === 0 && environment.special.size === 0) return new Map([['script', own]])
+  const special = [...environment.special].map(([name, value]) => quote(`${name}=${value}`))
+  const setup = [
+    '#!/bin/sh', `[ "$JOB_SCRIPT" != "$PWD/.gridnode/script" ] || JOB_SCRIPT=$PWD/.gridnode/${jobName}`,
+    `set -- ./.gridnode/${jobName} "$@"`, ...lines, `exec /usr/bin/env ${special.join(' ')} "$@"`, '',
+  ].join('\n')
+  return new Map([
+    ['script', setup], [jobName, own], ...(hasModules ? [['.zshenv', zshenv] as const] : []),
+  ])
+}
+
+function variableLines({ defaults, fallbacks, scratch }: TaskEnvironment): string[] {
+  return [
+    ...[...defaults].map(([name, value]) => `if [ -z "\${${name}+set}" ]; then
+  export ${name}=${quote(value)}
+elif [ "$${name}" != ${quote(value)} ]; then
+  echo "gridnode: ${name} keeps the value of the allocation: $${name}" >&2
+fi`),
+    ...[...fallbacks].map(([name, entries]) => `for gn_entry in ${entries.map(quote).join(' ')}; do
+  [ ! -e "$gn_entry" ] || export ${name}="\${${name}:+$${name}:}$gn_entry"
+done`),
+    ...scratch.map((name) => `export ${name}="$PWD/.gridnode/tmp"; mkdir -p "$${name}"`),
+  ]
+}
+
+/** Lmod sends its messages to stderr. Old versions of Environment Modules always return 0. */
+const loading = `gn_first=$1 gn_modules=$2
+shift 2
+set -f
+for gn_module in $gn_modules; do
+  set +f
+  case :$LOADEDMODULES: in *":$gn_module:"*) continue ;; esac
+  module load "$gn_module" >/dev/null 2>&1
+  case :$LOADEDMODULES: in *":$gn_module:"*) continue ;; esac
+  echo "gridnode: module $gn_module was loaded at submission, but $GRIDNODE_SITE cannot load it" >&2
+done
+case $PATH in *"$PWD/.gridnode/bin:"*) gn_first=$PWD/.gridnode/bin\${gn_first:+:$gn_first} ;; esac
+PATH=\${gn_first:+$gn_first:}$PATH
+exec "$@"`
+
+function moduleLines({ modules, ownPath }: TaskEnvironment): string[] {
+  if (modules.length === 0) return []
+  const words = [loading, 'gridnode-modules', ownPath.join(':'), modules.join(' ')]
+  return [`set -- bash -c ${words.map(quote).join(' ')} "$@"`]
+}
+
+/** zsh imports no functions, but each one reads `$ZDOTDIR/.zshenv`. */
+const zshLine = 'export GRIDNODE_ZDOTDIR="$ZDOTDIR" ZDOTDIR="$PWD/.gridnode"'
+
+const zshenv = `[[ ! -r $MODULESHOME/init/zsh ]] || source $MODULESHOME/init/zsh
+[[ ! -r \${GRIDNODE_ZDOTDIR:-$HOME}/.zshenv ]] || source \${GRIDNODE_ZDOTDIR:-$HOME}/.zshenv
+if [[ -o login || -o interactive ]]; then ZDOTDIR=\${GRIDNODE_ZDOTDIR:-$HOME}; fi
+`
+
+/** The text that defines `module` in a shell that inherits no definition, if the code uses it. */
+function definitionFor(shell: string, code: string): string {
+  if (!/(^|[\s;&|(])(module|ml)\s/.test(code)) return ''
+  const name = basename(shell)
+  if (/^t?csh$/.test(name)) {
+    return 'if ( -r "$MODULESHOME/init/csh" ) source "$MODULESHOME/init/csh"\n'
+  }
+  if (!/^(ba|da|m?k)?sh$/.test(name)) return ''
+  // On the script's own line, so that the line numbers in error messages stay right.
+  return 'command -v module >/dev/null || [ ! -r "$MODULESHOME/init/sh" ] || ' +
+    '. "$MODULESHOME/init/sh"; '
+}
+
+function withModuleCommand(script: string): string {
+  const [first, shell] = /^#!\s*(?:\S*\/env\s+(?:-S\s*)?)?(\S+).*\n/.exec(script) ?? []
+  if (first === undefined || shell === undefined) return script
+  const code = script.slice(first.length)
+  return `${first}${definitionFor(shell, code)}${code}`
+}
+
+/** The job's arguments. A command of the form `sh -c CODE` gets `module` as a script does. */
+export function scriptArguments(
+  { script, args }: { readonly script: string; readonly args: readonly string[] },
+  { variables }: TaskEnvironment,
+): readonly string[] {
+  const [shell = '', option = '', code, ...rest] = args
+  const isCode = script === '#!/bin/sh\nexec "$@"\n' && /^-[a-z]*c$/.test(option)
+  if (!isCode || code === undefined || !variables.has('MODULESHOME')) return args
+  return [shell, option, `${definitionFor(shell, code)}${code}`, ...rest]
+}

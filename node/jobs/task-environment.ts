@@ -1,0 +1,132 @@
+// Combines a job's variables with those of the host. Pure.
+//
+// [VAR-7] In order of precedence: the scheduler's allocation; variables that the user named; the
+// host's login; the submitter's shell. At the job's home the submitter's shell comes before the login,
+// as under plain `sbatch`. foreign-scripts/README.md has the details.
+
+import { posix } from 'node:path'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { decodeVariables, isPlainName } from '../../protocol/rules/jobs/job-variables.ts'
+
+export interface TaskHost {
+  readonly login: ReadonlyMap<string, string>
+  readonly isHome: boolean
+  readonly isSandboxed: boolean
+}
+
+export interface TaskEnvironment {
+  /** The variables that the driver sets. */
+  readonly variables: ReadonlyMap<string, string>
+  /** The PATH of the host's login. */
+  readonly hostPath: string
+  /** Exported functions, and other names that a shell cannot set. */
+  readonly special: ReadonlyMap<string, string>
+  /** Set only if the scheduler has not set them. */
+  readonly defaults: ReadonlyMap<string, string>
+  /** Entries that are appended to a search path if they exist on the compute node. */
+  readonly fallbacks: ReadonlyMap<string, readonly string[]>
+  /** The entries of PATH in the job's directory, which stay before those of modules. */
+  readonly ownPath: readonly string[]
+  /** Variables that get a temporary directory of the task. */
+  readonly scratch: readonly string[]
+  /** The submitter's modules that the host has to load. */
+  readonly modules: readonly string[]
+}
+
+type Job = Pick<JobDocument, 'environment' | 'dialect' | 'script' | 'seen_at'>
+
+const allocationNames = new RegExp('^((CUDA|ROCR|HIP|NVIDIA|HABANA)_VISIBLE_DEVICES|' +
+  'GPU_DEVICE_ORDINAL|ZE_AFFINITY_MASK|CUDA_MPS_[A-Z_]*|NSLOTS|NHOSTS|NQUEUES|PE_HOSTFILE|_CONDOR_.*)$')
+const moduleNames = new RegExp('^(BASH_ENV|ENV|FPATH|MODULE(PATH.*|SHOME|RCFILE|_VERSION.*)|' +
+  '_*(MODULES|LMOD)_.*|LOADEDMODULES.*|_LMFILES_.*|_ModuleTable.*|.*_modshare|' +
+  'BASH_FUNC_(module|ml|_module_raw|switchml|scl)(%%|\\(\\)))$')
+/** Variables that describe software which is installed at a site. */
+const installationNames = new RegExp('^(_?CONDA_.*|_CE_.*|MAMBA_.*|VIRTUAL_ENV.*|PYTHONHOME|' +
+  'LD_PRELOAD|ZDOTDIR|EB(ROOT|VERSION|DEVEL).*|SPACK_.*|LSF_.*|OPAL_PREFIX|' +
+  'BASH_FUNC_(_*conda.*|_*mamba.*|_?spack.*|which)(%%|\\(\\)))$')
+const searchPathNames = new RegExp('^(|MAN|INFO|PYTHON|C|CLASS|(LD_)?LIBRARY_|LD_RUN_|PKG_CONFIG_|' +
+  '(C|CPLUS)_INCLUDE_|CMAKE_PREFIX_)PATH$|^(PERL5LIB|R_LIBS(_USER|_SITE)?)$')
+const scratchNames = /^((LOCAL_|P|C)?SCRATCH|SCRATCH_?DIR)$/
+/** Preferences of the user, for which a login only has defaults. */
+const preferenceNames = /^(LANG|LANGUAGE|LC_.*|TZ|.*_NUM_THREADS)$/
+
+/** Whether the variable says where a site's software or storage is. */
+export function isSiteVariable(name: string): boolean {
+  return [moduleNames, installationNames, searchPathNames, scratchNames]
+    .some((names) => names.test(name))
+}
+
+export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
+  const { named, inherited } = decodeVariables(job)
+  const merged = host.isHome ? atHome(inherited, host) : elsewhere(job, inherited, host)
+  const all = [...[...merged.values].filter(([name]) => !allocationNames.test(name)), ...named]
+  const where = (keep: (name: string) => boolean) => new Map(all.filter(([name]) => keep(name)))
+  // In a sandbox, the host's scratch file system is read-only.
+  const scratch = [...new Set([...inherited.keys(), ...host.login.keys()])].filter((name) => {
+    const value = merged.values.get(name)
+    return scratchNames.test(name) && !named.has(name) &&
+      (value === undefined || (host.isSandboxed && !leadsToJob(job, name, value)))
+  })
+  return {
+    variables: where((name) => isPlainName(name) && !allocationNames.test(name)),
+    hostPath: host.login.get('PATH') ?? '',
+    special: where((name) => !isPlainName(name)),
+    defaults: where((name) => allocationNames.test(name)),
+    fallbacks: new Map([...merged.fallbacks].filter(([name]) => !named.has(name))),
+    ownPath: named.get('PATH')?.split(':') ?? merged.ownPath,
+    scratch,
+    modules: merged.modules,
+  }
+}
+
+interface Merged extends Pick<TaskEnvironment, 'fallbacks' | 'ownPath' | 'modules'> {
+  readonly values: ReadonlyMap<string, string>
+}
+
+function atHome(inherited: ReadonlyMap<string, string>, { login }: TaskHost): Merged {
+  // The state of a module system must come from one shell.
+  const kept = [...login].filter(([name]) => !inherited.has('MODULEPATH') ||
+    !moduleNames.test(name) || name.startsWith('BASH_FUNC_'))
+  return { values: new Map([...kept, ...inherited]), fallbacks: new Map(), ownPath: [], modules: [] }
+}
+
+function elsewhere(job: Job, inherited: ReadonlyMap<string, string>, { login }: TaskHost): Merged {
+  const values = new Map(login)
+  const fallbacks = new Map<string, string[]>()
+  let ownPath: string[] = []
+  for (const [name, value] of inherited) {
+    if (searchPathNames.test(name)) {
+      const entries = value.split(':').filter((entry) => entry !== '')
+      const own = entries.filter((entry) => !entry.startsWith('/') || isInJob(job, entry))
+      const hosts = login.get(name)?.split(':') ?? []
+      const others = entries.filter((entry) => !own.includes(entry) && !hosts.includes(entry))
+      if (own.length > 0) values.set(name, [...own, ...hosts].join(':'))
+      if (others.length > 0) fallbacks.set(name, others)
+      if (name === 'PATH') ownPath = own
+    } else if (leadsToJob(job, name, value) || preferenceNames.test(name)) values.set(name, value)
+    else if (!isSiteVariable(name) && !login.has(name)) values.set(name, value)
+  }
+  const loaded = (variables: ReadonlyMap<string, string>): string[] =>
+    (variables.get('LOADEDMODULES') ?? '').split(':').filter((name) => /^\w\S*$/.test(name))
+  const defaults = inherited.get('LMOD_SYSTEM_DEFAULT_MODULES')?.split(':') ?? []
+  const modules = loaded(inherited).filter((module) => !loaded(login).includes(module) &&
+    !defaults.some((one) => `${module}/`.startsWith(`${one}/`)))
+  return { values, fallbacks, ownPath, modules }
+}
+
+function isInJob({ seen_at: seenAt }: Job, path: string): boolean {
+  return seenAt !== undefined && `${posix.normalize(path)}/`.startsWith(`${seenAt}/`)
+}
+
+/**
+ * Whether the value is a path in the job's directory, or the script reaches that directory through
+ * the variable, as in `cd $SCRATCH/project`.
+ */
+function leadsToJob(job: Job, name: string, value: string): boolean {
+  if (moduleNames.test(name)) return false
+  if (isInJob(job, value)) return true
+  if (!value.startsWith('/') || !job.seen_at?.startsWith(`${value}/`)) return false
+  const [next] = job.seen_at.slice(value.length + 1).split('/')
+  const script = job.script.replaceAll(/["{}]/g, '')
+  return script.includes(`$${name}/${next}`)
+}

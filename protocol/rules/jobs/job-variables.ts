@@ -1,0 +1,117 @@
+// Encodes a job's variables in the `environment` of its document, and decodes them.
+//
+// Two reserved entries say what the list itself cannot. A host that does not know them
+// sets them as ordinary variables.
+//   GRIDNODE_NAMED    the names that the user gave explicitly; all others come from the submitter's shell
+//   GRIDNODE_MORE_<n> parts of a JSON list of [name, value]: functions, long values, further variables
+
+import { exceedsBytes } from '../../base/encoding.ts'
+import type { JobDocument } from './job.ts'
+
+export interface JobVariables {
+  /** Given explicitly, or derived from options. */
+  readonly named: ReadonlyMap<string, string>
+  /** From the submitter's shell. No name is in both maps. */
+  readonly inherited: ReadonlyMap<string, string>
+}
+
+type Entries = JobDocument['environment']
+
+const namedEntry = 'GRIDNODE_NAMED'
+const moreEntry = 'GRIDNODE_MORE_'
+const valueBytesMax = 32_768
+/** Leaves room for the reserved entries in a list of 512. */
+const plainEntriesMax = 400
+const partLength = 32_000
+
+/** Whether a shell can set a variable of this name. */
+export function isPlainName(name: string): boolean {
+  return /^[A-Za-z_][A-Za-z0-9_]{0,255}$/.test(name)
+}
+
+/** Whether a process can get this variable. Linux limits one to 128 KiB. */
+export function isPossibleVariable(name: string, value: string): boolean {
+  return /^[^-=\s\0][^=\s\0]{0,255}$/.test(name) && !value.includes('\0') &&
+    !exceedsBytes(value, 130_000)
+}
+
+export function encodeVariables({ named, inherited }: JobVariables): Entries {
+  const plain: { name: string; value: string }[] = []
+  const more: (readonly [string, string])[] = []
+  for (const [name, value] of [...named, ...inherited]) {
+    const fits = isPlainName(name) && !exceedsBytes(value, valueBytesMax)
+    if (fits && plain.length < plainEntriesMax) plain.push({ name, value })
+    else more.push([name, value])
+  }
+  // In ASCII, a part may end anywhere and has one byte for each character.
+  const text = more.length === 0 ? '' : JSON.stringify(more).replaceAll(/[\u007f-\uffff]/g,
+    (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+  for (let part = 0; part * partLength < text.length; part++) {
+    const value = text.slice(part * partLength, (part + 1) * partLength)
+    plain.push({ name: `${moreEntry}${part}`, value })
+  }
+  if (inherited.size === 0 && !named.has('PATH')) return plain
+  return [...plain, { name: namedEntry, value: [...named.keys()].join(' ') }]
+}
+
+/** Ignores packed entries that are malformed: only a modified client sends them. */
+export function decodeVariables(
+  document: Pick<JobDocument, 'environment' | 'dialect' | 'script'>,
+): JobVariables {
+  const all = new Map(document.environment.map(({ name, value }) => [name, value]))
+  const names = all.get(namedEntry)?.split(' ') ?? namedInOldDocument(document)
+  all.delete(namedEntry)
+  let text = ''
+  for (let part = 0; all.has(`${moreEntry}${part}`); part++) {
+    text += all.get(`${moreEntry}${part}`)
+    all.delete(`${moreEntry}${part}`)
+  }
+  for (const [name, value] of unpacked(text)) all.set(name, value)
+  const given = new Set(names ?? all.keys())
+  return {
+    named: new Map([...all].filter(([name]) => given.has(name))),
+    inherited: new Map([...all].filter(([name]) => !given.has(name))),
+  }
+}
+
+function unpacked(text: string): [string, string][] {
+  try {
+    const pairs: unknown = text === '' ? [] : JSON.parse(text)
+    return !Array.isArray(pairs) ? [] : pairs.filter((pair: unknown): pair is [string, string] =>
+      Array.isArray(pair) && typeof pair[0] === 'string' && typeof pair[1] === 'string' &&
+      isPossibleVariable(pair[0], pair[1]))
+  } catch {
+    return []
+  }
+}
+
+/**
+ * Version 0.2.0 and older do not mark names. They list the submitter's variables before the named
+ * ones, of which a batch command's first is the submission directory. Undefined: all are named.
+ */
+function namedInOldDocument(
+  { environment, dialect, script }: Parameters<typeof decodeVariables>[0],
+): string[] | undefined {
+  if (dialect === undefined) return undefined
+  const names = environment.map(({ name }) => name)
+  const where = names.findIndex((name) =>
+    /^(SLURM_SUBMIT_DIR|(PBS|SGE)_O_WORKDIR|LS_SUBCWD)$/.test(name))
+  const isWhole = where >= 0
+    || /^#(SBATCH\b.*--export\b.*\ball\b|(PBS|\$).*\s-V\b|BSUB\b.*-env\b.*\ball\b)/im.test(script)
+  if (!isWhole) return undefined
+  return names.filter((name, at) =>
+    (where >= 0 && at >= where) || /^(SLURM|PBS|LSB|SGE|GRIDNODE)_/.test(name))
+}
+
+/** Variables of a session, a machine or a scheduler. They never pass from a shell to a task. */
+export function isSessionVariable(name: string): boolean {
+  return sessionNames.test(name) || isSchedulerVariable(name)
+}
+
+export function isSchedulerVariable(name: string): boolean {
+  return /^((SLURMD?|SBATCH|PBS|LSB|SGE)_.*|LS_(SUBCWD|JOBPID|EXEC_T|EXECCWD))$/.test(name)
+}
+
+const sessionNames = new RegExp('^(_|PWD|OLDPWD|SHLVL|HOME|USER|LOGNAME|SHELL|MAIL|TERM|TMPDIR|' +
+  'TMP|TEMP|HOSTNAME|DISPLAY|XAUTHORITY|LS_COLORS|BASHOPTS|SHELLOPTS|PPID|UID|EUID|' +
+  '(SSH|XDG|DBUS|GPG|SUDO|GRIDNODE|GNOME|KDE|WAYLAND)_.*)$')
