@@ -1,4 +1,4 @@
-// Reports the parts of the submitter's environment that a job does not get, or gets only at its home.
+// Reports the submitter's variables and software that a job does not get, or gets only at its home.
 
 import { inheritedVariables } from '../../protocol/scripts/job-environment.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
@@ -15,8 +15,8 @@ export async function reportVariables(
   const byName = 'to send one, name it in --export, -v or --env'
   const lines = [
     ...listed(withheld.secret, (names) => `possible secrets are not sent: ${names}; ${byName}`),
-    ...listed(withheld.scheduler, (names) => `scheduler settings are not sent: ${names}; ${byName}`),
-    ...listed(withheld.unfit, (names) => `variables are too large to be sent, or misnamed: ${names}`),
+    ...listed(withheld.scheduler, (names) => `scheduler settings not sent: ${names}; ${byName}`),
+    ...listed(withheld.unfit, (names) => `variables too large or misnamed, not sent: ${names}`),
     ...(options.place === 'home' ? [] : softwareNotes(sent, root)),
   ]
   if (lines.length === 0) return
@@ -33,7 +33,7 @@ function softwareNotes(sent: ReadonlyMap<string, string>, root: string): string[
     .filter((path) => path !== undefined && path !== '' && !`${path}/`.startsWith(`${root}/`))
   return [
     ...listed(modules, (names) =>
-      `another site loads its own modules for ${names}; use --require to select sites that have them`),
+      `another site loads its own modules for ${names}; select sites with --require`),
     ...outside.map((path) => `the active environment ${path} is not used at another site; create ` +
       "it in the job's directory, or use --place home"),
   ]

@@ -1,6 +1,6 @@
 // Reads the variables and exported functions that a login shell of the task's account has at this
-// host. Under plain `sbatch` a job inherits them from the submitter's login. The daemon is a service
-// without one, so it runs a login shell itself.
+// host. Under plain `sbatch` a job inherits them from the submitter's login. The daemon is a
+// service without one, so it runs a login shell itself.
 
 import { isPossibleVariable, isSessionVariable } from '../../protocol/rules/jobs/job-variables.ts'
 import { looksSecret } from '../../protocol/rules/jobs/secret-variables.ts'
@@ -52,14 +52,15 @@ export async function loginEnvironment(
   const [own, system] = await Promise.all([
     read('-lc', print), isSandboxed ? read('--noprofile', '-lc', `. /etc/profile; ${print}`) : [],
   ])
-  const found = new Map([...system, ...own.filter(([name]) => !isSandboxed || isSiteVariable(name))])
+  const shown = own.filter(([name]) => !isSandboxed || isSiteVariable(name))
+  const found = new Map([...system, ...shown])
   found.set('PATH', mergedPath({ login: found.get('PATH') ?? '', daemon: base['PATH'] ?? '' }))
   return found
 }
 
 function variablesIn(output: string): [string, string][] {
   const parts = output.split('\0')
-  if (!parts.includes(marker)) throw new SchedulerFailure('malformed', 'the login shell ended early')
+  if (!parts.includes(marker)) throw new SchedulerFailure('malformed', 'the profile ended bash')
   return parts.slice(parts.indexOf(marker) + 1, -1)
     .map((pair): [string, string] =>
       [pair.slice(0, pair.indexOf('=')), pair.slice(pair.indexOf('=') + 1)])

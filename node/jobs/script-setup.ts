@@ -1,5 +1,6 @@
-// Writes the programs that finish a task's environment on the compute node, directly before the job's
-// script: `module` for its shell, the submitter's modules, and exported functions [VAR-8]. Pure.
+// Writes the programs that finish a task's environment on the compute node, directly before the
+// job's script: `module` for its shell, the submitter's modules, and exported functions [VAR-8].
+// Pure.
 //
 // Functions are set last, because dash removes them from the environment of the programs it starts.
 
@@ -23,8 +24,10 @@ export function scriptFiles(script: string, environment: TaskEnvironment): Map<s
   if (lines.length === 0 && environment.special.size === 0) return new Map([['script', own]])
   const special = [...environment.special].map(([name, value]) => quote(`${name}=${value}`))
   const setup = [
-    '#!/bin/sh', `[ "$JOB_SCRIPT" != "$PWD/.gridnode/script" ] || JOB_SCRIPT=$PWD/.gridnode/${jobName}`,
-    `set -- ./.gridnode/${jobName} "$@"`, ...lines, `exec /usr/bin/env ${special.join(' ')} "$@"`, '',
+    '#!/bin/sh',
+    `[ "$JOB_SCRIPT" != "$PWD/.gridnode/script" ] || JOB_SCRIPT=$PWD/.gridnode/${jobName}`,
+    `set -- ./.gridnode/${jobName} "$@"`, ...lines,
+    `exec /usr/bin/env ${special.join(' ')} "$@"`, '',
   ].join('\n')
   return new Map([
     ['script', setup], [jobName, own], ...(hasModules ? [['.zshenv', zshenv] as const] : []),

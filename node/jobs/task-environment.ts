@@ -1,8 +1,8 @@
 // Combines a job's variables with those of the host. Pure.
 //
 // [VAR-7] In order of precedence: the scheduler's allocation; variables that the user named; the
-// host's login; the submitter's shell. At the job's home the submitter's shell comes before the login,
-// as under plain `sbatch`. foreign-scripts/README.md has the details.
+// host's login; the submitter's shell. At the job's home the submitter's shell comes before the
+// login, as under plain `sbatch`. foreign-scripts/README.md has the details.
 
 import { posix } from 'node:path'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
@@ -36,7 +36,8 @@ export interface TaskEnvironment {
 type Job = Pick<JobDocument, 'environment' | 'dialect' | 'script' | 'seen_at'>
 
 const allocationNames = new RegExp('^((CUDA|ROCR|HIP|NVIDIA|HABANA)_VISIBLE_DEVICES|' +
-  'GPU_DEVICE_ORDINAL|ZE_AFFINITY_MASK|CUDA_MPS_[A-Z_]*|NSLOTS|NHOSTS|NQUEUES|PE_HOSTFILE|_CONDOR_.*)$')
+  'GPU_DEVICE_ORDINAL|ZE_AFFINITY_MASK|CUDA_MPS_[A-Z_]*|' +
+  'NSLOTS|NHOSTS|NQUEUES|PE_HOSTFILE|_CONDOR_.*)$')
 const moduleNames = new RegExp('^(BASH_ENV|ENV|FPATH|MODULE(PATH.*|SHOME|RCFILE|_VERSION.*)|' +
   '_*(MODULES|LMOD)_.*|LOADEDMODULES.*|_LMFILES_.*|_ModuleTable.*|.*_modshare|' +
   'BASH_FUNC_(module|ml|_module_raw|switchml|scl)(%%|\\(\\)))$')
@@ -44,8 +45,8 @@ const moduleNames = new RegExp('^(BASH_ENV|ENV|FPATH|MODULE(PATH.*|SHOME|RCFILE|
 const installationNames = new RegExp('^(_?CONDA_.*|_CE_.*|MAMBA_.*|VIRTUAL_ENV.*|PYTHONHOME|' +
   'LD_PRELOAD|ZDOTDIR|EB(ROOT|VERSION|DEVEL).*|SPACK_.*|LSF_.*|OPAL_PREFIX|' +
   'BASH_FUNC_(_*conda.*|_*mamba.*|_?spack.*|which)(%%|\\(\\)))$')
-const searchPathNames = new RegExp('^(|MAN|INFO|PYTHON|C|CLASS|(LD_)?LIBRARY_|LD_RUN_|PKG_CONFIG_|' +
-  '(C|CPLUS)_INCLUDE_|CMAKE_PREFIX_)PATH$|^(PERL5LIB|R_LIBS(_USER|_SITE)?)$')
+const searchPathNames = new RegExp('^(|MAN|INFO|PYTHON|C|CLASS|(LD_)?LIBRARY_|LD_RUN_|' +
+  'PKG_CONFIG_|(C|CPLUS)_INCLUDE_|CMAKE_PREFIX_)PATH$|^(PERL5LIB|R_LIBS(_USER|_SITE)?)$')
 const scratchNames = /^((LOCAL_|P|C)?SCRATCH|SCRATCH_?DIR)$/
 /** Preferences of the user, for which a login only has defaults. */
 const preferenceNames = /^(LANG|LANGUAGE|LC_.*|TZ|.*_NUM_THREADS)$/
@@ -87,7 +88,8 @@ function atHome(inherited: ReadonlyMap<string, string>, { login }: TaskHost): Me
   // The state of a module system must come from one shell.
   const kept = [...login].filter(([name]) => !inherited.has('MODULEPATH') ||
     !moduleNames.test(name) || name.startsWith('BASH_FUNC_'))
-  return { values: new Map([...kept, ...inherited]), fallbacks: new Map(), ownPath: [], modules: [] }
+  const values = new Map([...kept, ...inherited])
+  return { values, fallbacks: new Map(), ownPath: [], modules: [] }
 }
 
 function elsewhere(job: Job, inherited: ReadonlyMap<string, string>, { login }: TaskHost): Merged {

@@ -22,7 +22,7 @@ const hosts = [
 for (const [home, id, software, scratch] of hosts) {
   const host = () => campus.site(id)
 
-  t(`[VAR-7] [VAR-8] from ${home} at ${id}: the host's software, the submitter's values`, async () => {
+  t(`[VAR-7] [VAR-8] from ${home} at ${id}: software and variables`, async () => {
     const ada = campus.site(home).user('ada')
     ada.write(`${id}/bin/seqtool-own`, '#!/bin/sh\necho own\n')
     ada.write(`${id}/job.sh`, `#!/bin/bash -e
@@ -30,18 +30,18 @@ for (const [home, id, software, scratch] of hosts) {
 echo "$SCRATCH"
 command -v seqtool; seqtool --version; seqtool-own
 module load python; command -v python
-echo "$TOKENIZER $V600 $limit [$HF_TOKEN] [$CUDA_VISIBLE_DEVICES]"
+echo "$TOKENIZER $V600 $limit $root [$HF_TOKEN] [$CUDA_VISIBLE_DEVICES]"
 srun bash -c 'greet $task'
 `)
     const { err } = await ada.attempt(`module load seqtool/1.0; PATH=$PWD/bin:$PATH
       greet() { echo "hello $1"; }; export -f greet
       for n in $(seq 600); do export V$n=$n; done
-      export TOKENIZER=small HF_TOKEN=x CUDA_VISIBLE_DEVICES=0,1,2,3 limit=5 task=mine
+      export TOKENIZER=small HF_TOKEN=x CUDA_VISIBLE_DEVICES=0,1,2,3 limit=5 task=mine root=r
       sbatch -W -o log job.sh`, { cwd: id, compat: 'slurm', host: host() })
     const [first = '', ...lines] = ada.read(`${id}/log`).trim().split('\n')
     assert.equal([first, ...lines].slice(1), [
       `${software}/seqtool/1.0/bin/seqtool`, 'seqtool 1.0', 'own',
-      `${software}/python/3.11/bin/python`, 'small 600 5 [] []', 'hello mine',
+      `${software}/python/3.11/bin/python`, 'small 600 5 r [] []', 'hello mine',
     ], first)
     assert.match(first, scratch)
     assert.match(err, 'possible secrets are not sent: HF_TOKEN;')
@@ -61,14 +61,13 @@ srun bash -c 'greet $task'
   })
 }
 
-t('[VAR-7] the allocation overrides a named variable; a missing module is reported', async () => {
+t('[VAR-7] a named variable overrides the login; a missing module is reported', async () => {
   const ada = campus.site('sge').user('ada')
-  ada.write('gpu/job.sh', '#!/bin/sh\necho "$CUDA_VISIBLE_DEVICES $SLURM_JOB_GPUS $SCRATCH"\n')
+  ada.write('gpu/job.sh', '#!/bin/sh\necho "$SLURM_JOB_GPUS $SCRATCH"\n')
   await ada.run(`LOADEDMODULES=bwa/0.7 sbatch -W -t 1 --gpus 1 -o out -e err \\
-    --export=ALL,CUDA_VISIBLE_DEVICES=7,SCRATCH=/mine job.sh`,
+    --export=ALL,SCRATCH=/mine job.sh`,
   { cwd: 'gpu', compat: 'slurm', host: campus.site('slurm') })
-  assert.equal(ada.read('gpu/out'), '0 0 /mine\n')
-  assert.match(ada.read('gpu/err'), 'CUDA_VISIBLE_DEVICES keeps the value of the allocation: 0')
+  assert.equal(ada.read('gpu/out'), '0 /mine\n')
   assert.match(ada.read('gpu/err'), 'module bwa/0.7 was loaded at submission, but slurm.example')
 })
 

@@ -1,5 +1,5 @@
-// Tests that steps of srun and mpirun run in the job's directory at a foreign site with Slurm, on two
-// nodes and with the tools of RHEL 8.
+// Tests that steps of srun and mpirun run in the job's directory at a foreign site with Slurm, on
+// two nodes and with the tools of RHEL 8.
 // takes 60 s
 // whole check only
 
@@ -21,7 +21,8 @@ async function runJob(
   for (const [path, text] of Object.entries(files)) ada.write(`${name}/${path}`, text)
   const command = compat === 'slurm' ? 'sbatch -W -o log job.sh'
     : 'qsub -W block=true -j oe -o log job.sh'
-  const { code, err } = await ada.attempt(command, { cwd: name, compat, host: campus.site('slurm') })
+  const host = campus.site('slurm')
+  const { code, err } = await ada.attempt(command, { cwd: name, compat, host })
   const read = (file: string): string[] => ada.read(`${name}/${file}`).trim().split('\n').toSorted()
   assert.equal(code, 0, `${err}${ada.exists(`${name}/log`) ? read('log').join('\n') : ''}`)
   return read
@@ -29,7 +30,7 @@ async function runJob(
 
 const asRank = 'echo "$(hostname) $PWD $(cat input)"'
 
-t('[VAR-5] srun: the directory, the files and the id of the job, however it is called', async () => {
+t("[VAR-5] srun: the job's directory, files and id, however it is called", async () => {
   const read = await runJob('srun', {
     'input': 'data\n', 'sub/input': 'below\n', 'tool.sh': `#!/bin/sh\n${asRank}\n`,
     'programs': '# ranks\n0 cat input\n1 cat sub/input\n',

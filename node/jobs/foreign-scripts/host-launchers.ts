@@ -1,6 +1,6 @@
-// Wraps the launchers of the host's scheduler (srun, pbsdsh, blaunch and others) for a script of any
-// dialect [VAR-5]. A wrapper gives the launcher the scheduler's variables, which the script does not
-// see, and inserts `.gridnode/step` before the command. The result is part of the preface.
+// Wraps the launchers of the host's scheduler (srun, pbsdsh, blaunch and others) for a script of
+// any dialect [VAR-5]. A wrapper gives the launcher the scheduler's variables, which the script
+// does not see, and inserts `.gridnode/step` before the command. The result is part of the preface.
 
 import { stepProgram } from './step.ts'
 
@@ -65,12 +65,12 @@ const quoting = `gn_quote() {
 }`
 
 /**
- * Follows a header that sets `gn_program` (the real launcher), `gn_shell`, `gn_seen`, `gn_real`, and
- * any of these. Lists are shell patterns.
+ * Follows a header that sets `gn_program` (the real launcher), `gn_shell`, `gn_seen`, `gn_real`,
+ * and any of these. Lists are shell patterns.
  *
  * - `gn_flags`: options without a separate value.
  * - `gn_chdir`, `gn_files`: options whose value is the directory, or a file that the host opens.
- * - `gn_hosts`: the number of host names before the command, unless one of `gn_host_lists` is given.
+ * - `gn_hosts`: 1 if a host name precedes the command, unless one of `gn_host_lists` is given.
  * - `gn_remote_shell`: a shell on the other node parses the command.
  * - `gn_separator`: the word between the components of a heterogeneous step.
  */
@@ -223,8 +223,8 @@ const identity = 'SLURM_(JOB_?ID|JOB_(NAME|USER|ACCOUNT|PARTITION)|CLUSTER_NAME|
   'LSB_JOB(ID|INDEX|NAME)|LS_SUBCWD|JOB_(ID|NAME)|SGE_(TASK_[A-Z]*|O_WORKDIR)'
 
 /**
- * Writes the step program. Runs after the script's variables are set. Without Slurm, Open MPI starts
- * its daemons through a library or ssh, so it is told to start them as steps.
+ * Writes the step program. Runs after the script's variables are set. Without Slurm, Open MPI
+ * starts its daemons through a library or ssh, so it is told to start them as steps.
  */
 export const stepWords = `if [ -n "$gn_wrapped" ] || [ "$gn_real" != "$PWD" ]; then
   {

@@ -24,14 +24,14 @@ export interface LauncherWords {
   readonly read: string
 }
 
-/** The shell variables of the stand-ins. If the job exports one, its command gets the job's value. */
+/** The stand-ins' shell variables. If the job exports one, the command gets the job's value. */
 const ownNames = 'task tasks line from to gn mpi nodes file signal code got value each depth ' +
   'here hosts slots word number sets cores'
 
 /** Returns the program without its first line. */
 export function launcherProgram({ name, missing, numbers, read }: LauncherWords): string {
-  return `# Stands in for ${name} at a host without it: starts a command as often as the job has tasks, side
-# by side on this node; by mpiexec where there is one, so that processes of an MPI find each other.
+  return `# Stands in for ${name} at a host without it: starts a command as often as the job has
+# tasks, on this node; by mpiexec where there is one, so that processes of an MPI find each other.
 gn_restore=
 for gn_name in ${ownNames}; do
   eval "[ -n \\"\\\${$gn_name+set}\\" ] && gn_was_$gn_name=\\$$gn_name" &&

@@ -1,6 +1,7 @@
-// Writes `.gridnode/step`, the program that the host's launchers start in place of a user's command:
-// `step DIRECTORY COMMAND...`. A scheduler starts such processes itself, outside of the task's view
-// and with its own job id. The program enters the view and restores the job's id [VAR-5].
+// Writes `.gridnode/step`, the program that the host's launchers start in place of a user's
+// command: `step DIRECTORY COMMAND...`. A scheduler starts such processes itself, outside of the
+// task's view and with its own job id. The program enters the view and restores the job's id
+// [VAR-5].
 
 import { viewProgram } from '../../scheduler/batch/view.ts'
 import { quote } from '../../scheduler/processes/quote.ts'
@@ -13,8 +14,8 @@ esac
 exec "$@"`
 
 /**
- * The processes of a step on one node share a user namespace. Otherwise the kernel does not let them
- * read each other's memory, which MPI libraries do. The first process creates the namespace.
+ * The processes of a step on one node share a user namespace. Otherwise the kernel does not let
+ * them read each other's memory, which MPI libraries do. The first process creates the namespace.
  */
 const sharing = `gn_lock=.gridnode/shared/$SLURMD_NODENAME.$SLURM_STEP_ID.$SLURM_SRUN_COMM_PORT
   if [ "\${SLURM_STEP_NUM_TASKS:-1}" -le "\${SLURM_STEP_NUM_NODES:-1}" ]; then :

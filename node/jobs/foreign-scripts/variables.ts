@@ -154,8 +154,8 @@ const askedOtherwise = [
 ]
 
 /**
- * Puts the launchers on the PATH: wrappers of the host's own, and a stand-in if the dialect's is not
- * among them. The real srun gets none of the variables that are for the script alone.
+ * Puts the launchers on the PATH: wrappers of the host's own, and a stand-in if the dialect's is
+ * not among them. The real srun gets none of the variables that are for the script alone.
  */
 function launcherWords(
   dialect: Dialect | undefined, told: readonly string[], given: ReadonlySet<string>,

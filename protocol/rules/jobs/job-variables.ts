@@ -2,8 +2,8 @@
 //
 // Two reserved entries say what the list itself cannot. A host that does not know them
 // sets them as ordinary variables.
-//   GRIDNODE_NAMED    the names that the user gave explicitly; all others come from the submitter's shell
-//   GRIDNODE_MORE_<n> parts of a JSON list of [name, value]: functions, long values, further variables
+//   GRIDNODE_NAMED    the names that the user gave; all others come from the submitter's shell
+//   GRIDNODE_MORE_<n> parts of a JSON list of [name, value]: functions, long values, the overflow
 
 import { exceedsBytes } from '../../base/encoding.ts'
 import type { JobDocument } from './job.ts'
@@ -114,4 +114,4 @@ export function isSchedulerVariable(name: string): boolean {
 
 const sessionNames = new RegExp('^(_|PWD|OLDPWD|SHLVL|HOME|USER|LOGNAME|SHELL|MAIL|TERM|TMPDIR|' +
   'TMP|TEMP|HOSTNAME|DISPLAY|XAUTHORITY|LS_COLORS|BASHOPTS|SHELLOPTS|PPID|UID|EUID|' +
-  '(SSH|XDG|DBUS|GPG|SUDO|GRIDNODE|GNOME|KDE|WAYLAND)_.*)$')
+  'NODE_(DISABLE_)?COMPILE_CACHE|(SSH|XDG|DBUS|GPG|SUDO|GRIDNODE|GNOME|KDE|WAYLAND)_.*)$')

@@ -1,8 +1,11 @@
-// Tests the precedence of the submitter's variables and the host's, and what a login shell provides.
+// Tests the precedence of the submitter's variables and the host's, and what a login shell
+// provides.
 
-import { writeFileSync } from 'node:fs'
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { loginEnvironment } from '../../../node/jobs/login-environment.ts'
+import { scriptFiles } from '../../../node/jobs/script-setup.ts'
 import { taskEnvironmentOf } from '../../../node/jobs/task-environment.ts'
 import { encodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import { assert, suite } from '../../harness.ts'
@@ -11,14 +14,14 @@ const t = suite('environment of a task')
 const mapOf = (values: Readonly<Record<string, string>>) => new Map(Object.entries(values))
 
 const login = mapOf({
-  PATH: '/host/bin:/usr/bin', MODULEPATH: '/host/modules', SCRATCH: '/host/scratch', WORK: '/host/w',
-  LICENSE: 'host', OMP_NUM_THREADS: '1', CUDA_VISIBLE_DEVICES: '',
+  PATH: '/host/bin:/usr/bin', MODULEPATH: '/host/modules', SCRATCH: '/host/scratch',
+  WORK: '/host/w', LICENSE: 'host', OMP_NUM_THREADS: '1', CUDA_VISIBLE_DEVICES: '',
 })
 const inherited = mapOf({
-  PATH: '/scratch/ada/p/.venv/bin:/apps/bin:/usr/bin', MODULEPATH: '/apps/modules', BASH_ENV: '/apps/i',
+  PATH: '/scratch/ada/p/.venv/bin:/apps/bin:/usr/bin', MODULEPATH: '/apps/modules',
   SCRATCH: '/scratch/ada', WORK: '/w', VIRTUAL_ENV: '/scratch/ada/p/.venv', CONDA_PREFIX: '/conda',
   LD_LIBRARY_PATH: '/apps/lib', CUDA_VISIBLE_DEVICES: '0,1', OMP_NUM_THREADS: '8', SEED: '7',
-  LOADEDMODULES: 'bwa/1:gcc/9',
+  BASH_ENV: '/apps/i', LOADEDMODULES: 'bwa/1:gcc/9',
 })
 const named = mapOf({ LICENSE: 'mine', ROCR_VISIBLE_DEVICES: '3' })
 
@@ -38,13 +41,29 @@ t("[VAR-7] at another site the host's login overrides the submitter's shell", ()
   assert.equal([...fallbacks], [['PATH', ['/apps/bin']], ['LD_LIBRARY_PATH', ['/apps/lib']]])
 })
 
-t("[VAR-7] a variable by which the script reaches its directory keeps the submitter's value", () => {
+t("[VAR-7] a variable that leads the script to its directory keeps its value", () => {
   assert.equal(merged(false, 'cd "${SCRATCH}/p"').variables.get('SCRATCH'), '/scratch/ada')
 })
 
 t('[VAR-7] at its home a job has all of its shell but the allocation', () => {
   const { CUDA_VISIBLE_DEVICES: _gpus, ...expected } = Object.fromEntries(inherited)
   assert.equal(Object.fromEntries(merged(true).variables), { ...expected, LICENSE: 'mine' })
+})
+
+t('[VAR-7] the allocation overrides a named variable, with a message', (ctx) => {
+  const cwd = ctx.tmp()
+  mkdirSync(join(cwd, '.gridnode'))
+  const script = '#!/bin/sh\necho "$ROCR_VISIBLE_DEVICES"\n'
+  for (const [name, text] of scriptFiles(script, merged(true))) {
+    writeFileSync(join(cwd, '.gridnode', name), text, { mode: 0o700 })
+  }
+  const printed = (env: Readonly<Record<string, string>>): string[] => {
+    const { stdout, stderr } = spawnSync('.gridnode/script', { cwd, env, encoding: 'utf8' })
+    return [stdout, stderr]
+  }
+  assert.equal(printed({}), ['3\n', ''])
+  assert.equal(printed({ ROCR_VISIBLE_DEVICES: '1' }),
+    ['1\n', 'gridnode: ROCR_VISIBLE_DEVICES keeps the value of the allocation: 1\n'])
 })
 
 t("a login provides no secrets, and a sandbox only the profile's site variables", async (ctx) => {

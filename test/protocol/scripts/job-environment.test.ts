@@ -51,7 +51,7 @@ t('secrets are told from parameters', () => {
   assert.equal(parameters.split(' ').filter((name) => looksSecret(name, 'value')), [])
   assert.ok(looksSecret('DATABASE', 'postgres://ada:word@db/x'), 'a password in a URL')
   assert.ok(looksSecret('DATA_KEY', 'a1'.repeat(16)), 'a random value')
-  assert.equal([looksSecret('SERVER', 'https://db:80/x@y'), looksSecret('PASS', '2')], [false, false])
+  assert.ok(!looksSecret('SERVER', 'https://db:80/x@y') && !looksSecret('PASS', '2'), 'settings')
 })
 
 t('documents of released versions: inherited variables precede the submission directory', () => {
