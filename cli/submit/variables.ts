@@ -7,9 +7,10 @@ import { printable } from '../console/output.ts'
 
 const namesShown = 20
 
-/** @param root the directory that is sent with the job */
+/** @param root the directory that the job sees under its own path; undefined if there is none */
 export async function reportVariables(
-  terminal: Context['terminal'], options: JobOptions, root = terminal.cwd,
+  terminal: Context['terminal'], options: JobOptions,
+  { root }: { readonly root: string | undefined } = { root: terminal.cwd },
 ): Promise<void> {
   const { sent, withheld } = inheritedVariables({ options, env: terminal.env })
   const byName = 'to send one, name it in --export, -v or --env'
@@ -23,19 +24,20 @@ export async function reportVariables(
   await terminal.err.write(lines.map((line) => `gridnode: ${printable(line)}\n`).join(''))
 }
 
-function softwareNotes(sent: ReadonlyMap<string, string>, root: string): string[] {
+function softwareNotes(sent: ReadonlyMap<string, string>, root: string | undefined): string[] {
   const defaults = sent.get('LMOD_SYSTEM_DEFAULT_MODULES')?.split(':') ?? []
   const modules = (sent.get('LOADEDMODULES') ?? '').split(':').filter((module) =>
     module !== '' && !defaults.some((one) => `${module}/`.startsWith(`${one}/`)))
   // Many logins activate the base environment of conda, whatever the job needs.
   const conda = sent.get('CONDA_DEFAULT_ENV') === 'base' ? undefined : sent.get('CONDA_PREFIX')
   const outside = [sent.get('VIRTUAL_ENV'), conda]
-    .filter((path) => path !== undefined && path !== '' && !`${path}/`.startsWith(`${root}/`))
+    .filter((path) => path !== undefined && path !== '')
+    .filter((path) => root === undefined || !`${path}/`.startsWith(`${root}/`))
   return [
     ...listed(modules, (names) =>
       `another site loads its own modules for ${names}; select sites with --require`),
-    ...outside.map((path) => `the active environment ${path} is not used at another site; create ` +
-      "it in the job's directory, or use --place home"),
+    ...outside.map((path) => `the active environment ${path} is not used at another site; ` +
+      "activate one that is in the job's directory, or use --place home"),
   ]
 }
 
