@@ -37,7 +37,7 @@ t("[VAR-5] srun: the job's directory, files and id, however it is called", async
     'job.sh': `#!/bin/bash -e
 #SBATCH -t 2 -N 2 -n 2 --array=7
 srun tool.sh >plain
-srun -N 1 -n1 --exclusive -D sub --cpu-bind none ../tool.sh >chdir
+srun -N 1 -n1 --exclusive -D sub --time 1 ../tool.sh >chdir
 srun -lN1 -ln 1 --export=NONE -- /bin/cat "$PWD/input" >bare
 PATH=/usr/bin:/bin srun -o "$PWD/rank%t" cat input
 srun --multi-prog programs >multi
