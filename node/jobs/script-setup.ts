@@ -66,7 +66,7 @@ exec "$@"`
 function moduleLines({ modules, ownPath }: TaskEnvironment): string[] {
   if (modules.length === 0) return []
   const words = [loading, 'gridnode-modules', ownPath.join(':'), modules.join(' ')]
-  return [`set -- bash -c ${words.map(quote).join(' ')} "$@"`]
+  return [`set -- bash --norc -c ${words.map(quote).join(' ')} "$@"`]
 }
 
 /** zsh imports no functions, but each one reads `$ZDOTDIR/.zshenv`. */

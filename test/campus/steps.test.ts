@@ -1,6 +1,6 @@
 // Tests that steps of srun and mpirun run in the job's directory at a foreign site with Slurm, on
 // two nodes and with the tools of RHEL 8.
-// takes 60 s
+// takes 90 s
 // whole check only
 
 import { assert, suite } from '../harness.ts'
@@ -81,4 +81,18 @@ srun sh -c '${asRank}' >srun
   }, 'posix')
   const both = ['n1 /home/ada/pbs data', 'n2 /home/ada/pbs data']
   assert.equal([read('mpirun'), read('srun')], [both, both])
+})
+
+t('an unmodified snakemake --slurm finishes', async () => {
+  const ada = campus.site('embedded').user('ada')
+  ada.write('flow/input', 'data\n')
+  ada.write('flow/Snakefile', `rule copy:
+    input: "input"
+    output: "result"
+    resources: mem_mb=512, runtime=2
+    shell: "cat {input} >{output}; hostname >>{output}"
+`)
+  const options = { cwd: 'flow', compat: 'slurm', host: campus.site('slurm') } as const
+  await ada.run('snakemake --slurm --jobs 1 --latency-wait 60', options)
+  assert.match(ada.read('flow/result'), /^data\nn[12]\n$/)
 })

@@ -43,6 +43,8 @@ elif [ "$gn_seen" != "$gn_real" ]; then
   gn_path=$PATH PATH=$GRIDNODE_HOST_PATH
   ${sharing}
   PATH=$gn_path
+  # bash -c reads ~/.bashrc if its input is a socket.
+  [ "$gn_shell" = /bin/sh ] || gn_shell='/bin/bash --norc -p'
   exec $gn_shell -c ${quote(viewProgram)} gridnode-view "$gn_seen" ./.gridnode/step --entered "$@"
 fi
 cd "$1" || { echo "gridnode: cannot change to $1: using /tmp" >&2; cd /tmp; }

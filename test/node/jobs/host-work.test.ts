@@ -22,10 +22,11 @@ t('a task placed again outlives what is cleared up of its first try', async (ctx
   const [first, second] = ['a1'.repeat(8), 'b2'.repeat(8)] as [TrancheId, TrancheId]
   const tranche = (id: TrancheId): object =>
     ({ id, contract, home: 'home.example', tasks: [[3, 3]], phase: 'staging' })
+  const document = { inputs: '', script: '#!/bin/sh\n', environment: [] }
   const tables = new Map<string, Map<string, unknown>>([
     ['hostTranches', new Map([[first, tranche(first)], [second, tranche(second)]])],
     ['hostContracts', new Map([[contract, { id: contract }]])],
-    ['hostJobs', new Map([[contract, { document: { inputs: '', script: '#!/bin/sh\n' } }]])],
+    ['hostJobs', new Map([[contract, { document }]])],
   ]) as Tables
   const happened: string[] = []
   const parts = {
@@ -54,7 +55,7 @@ t('a tranche that is over while its inputs are on their way leaves nothing behin
     store: from.store, owner: 'job', base, inputs: [{ from: '.' }], bytesMax: MiB,
   })
   const [id, contract] = ['a1'.repeat(8) as TrancheId, 'c0'.repeat(8) as ContractId]
-  const document = { inputs: treeHash, inputs_bytes: MiB, script: '#!/bin/sh\n' }
+  const document = { inputs: treeHash, inputs_bytes: MiB, script: '#!/bin/sh\n', environment: [] }
   const tables = new Map<string, Map<string, unknown>>([
     ['hostTranches', new Map([[id, { id, contract, home: 'home.example', tasks: [[1, 2]] }]])],
     ['hostContracts', new Map([[contract, { id: contract }]])],

@@ -41,7 +41,7 @@ t("[VAR-7] at another site the host's login overrides the submitter's shell", ()
   assert.equal([...fallbacks], [['PATH', ['/apps/bin']], ['LD_LIBRARY_PATH', ['/apps/lib']]])
 })
 
-t("[VAR-7] a variable that leads the script to its directory keeps its value", () => {
+t('[VAR-7] a variable that leads the script to its directory keeps its value', () => {
   assert.equal(merged(false, 'cd "${SCRATCH}/p"').variables.get('SCRATCH'), '/scratch/ada')
 })
 

@@ -26,11 +26,14 @@ t('goes along but for what is ignored, and links that lead out of it', async (ct
   put(rig, { ...script, ...ignore, 'a/b': '1', 'a/c.tmp': '2', 'big/x': '3' })
   symlinkSync('/etc/passwd', join(rig.cwd, 'out'))
   symlinkSync('a/b', join(rig.cwd, 'in'))
+  rig.env['SECRET_TOKEN'] = 'x'
   const ran = await rig.call('slurm/sbatch', 'job.sh')
   const { id, body } = rig.job()
   assert.equal(ran, {
     code: 0, out: `Submitted batch job ${decimalOf(id)}\n`,
-    err: `gridnode: ${rig.cwd}/out is not sent: it is a link out of ${rig.cwd}, to /etc/passwd\n`,
+    err: `gridnode: ${rig.cwd}/out is not sent: it is a link out of ${rig.cwd}, to /etc/passwd\n` +
+      'gridnode: possible secrets are not sent: SECRET_TOKEN; to send one, name it in --export, ' +
+      '-v or --env\n',
   })
   const { '.gridnodeignore': _, ...files } = sent(rig)
   assert.equal(files, { ...script, 'a/b': '1', 'in': '1' })

@@ -43,7 +43,7 @@ function digest(text: string): string {
 export async function openRig(ctx: Context): Promise<Rig> {
   let sealed: ReturnType<typeof parseSealed> | undefined
   const env: Record<string, string> = {
-    HOME: ctx.tmp(), SECRET_TOKEN: 'x', COLOUR: 'red', PATH: '/usr/bin:/bin',
+    HOME: ctx.tmp(), COLOUR: 'red', PATH: '/usr/bin:/bin',
     GRIDNODE_BATCH_HELPER: 'off',
   }
   const cwd = ctx.tmp()
