@@ -9,7 +9,7 @@ import { quote } from '../scheduler/processes/quote.ts'
 import type { TaskEnvironment } from './task-environment.ts'
 
 /** The name that the job's script has in `.gridnode` if a setup program takes its place. */
-const jobName = 'job'
+const jobName = 'job-script'
 
 /**
  * The files for the task's `.gridnode`, by name. `script` is always among them: the job's script if

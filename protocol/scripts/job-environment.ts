@@ -44,6 +44,8 @@ export function environmentOf(
 ): Outcome<JobDocument['environment'], BadVariable> {
   const { options, env, dialect } = request
   const named = new Map(options.runVariables?.map(({ name, value }) => [name, value]))
+  // As sbatch does. The host then keeps the output from before a requeue.
+  if (dialect === 'slurm' && options.appendStdout) named.set('SLURM_OPEN_MODE', 'a')
   for (const { name, value = env[name] } of options.environment ?? []) {
     // Schedulers ignore variables that are not set.
     if (value === undefined && dialect !== undefined) continue
