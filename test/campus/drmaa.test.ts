@@ -1,7 +1,7 @@
-// DRMAA clients in C and Python submit at the Grid Engine site, and their jobs run at the Slurm
-// site. The C program is linked with Grid Engine's own library, which gives the expected results.
+// DRMAA clients in C and Python, whose jobs run at other sites than the one where they submit.
+// The C program is linked with Grid Engine's own library, which gives the expected results.
 // whole check only
-// takes 40 s
+// takes 60 s
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,17 +10,20 @@ import { openCampus } from './campus.ts'
 import type { Campus } from './campus.ts'
 
 const t = suite('DRMAA on the campus')
-const env = { GRIDNODE_BATCH_OPTIONS: '--sites slurm.example --walltime 2m --memory 200MiB' }
+const runAt = (host: string): Record<string, string> =>
+  ({ GRIDNODE_BATCH_OPTIONS: `--sites ${host}.example --walltime 2m --memory 200MiB` })
 const gridEngineLibrary = '/usr/lib/gridengine-drmaa/lib'
 let campus: Campus
 
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { sge: {}, slurm: { rhel8: true } } })
-  const ada = campus.site('sge').user('ada')
-  for (const name of ['drmaa-client.c']) {
-    ada.write(name, readFileSync(join(import.meta.dirname, name), 'utf8'))
+  campus = await openCampus(ctx, { sites: { sge: {}, embedded: {}, slurm: { rhel8: true } } })
+  for (const site of campus.sites) {
+    const ada = site.user('ada')
+    for (const name of ['drmaa-client.c', 'drmaa-client.py']) {
+      ada.write(name, readFileSync(join(import.meta.dirname, name), 'utf8'))
+    }
+    await ada.run('gridnode compat --drmaa lib && gridnode compat --drmaa lib')
   }
-  await ada.run('gridnode compat --drmaa lib && gridnode compat --drmaa lib')
 })
 
 t("a program that is linked with Grid Engine's library gets the same results", async () => {
@@ -32,7 +35,7 @@ t("a program that is linked with Grid Engine's library gets the same results", a
       ada.write(`run${at}/d.${task}/own`, `own ${task}\n`)
     }
     return ada.run('ulimit -c 0; ../client && cat d.*/out.%j && ls -A . d.2 | grep -v ^core',
-      { cwd: `run${at}`, env: { ...env, LD_LIBRARY_PATH: library } })
+      { cwd: `run${at}`, env: { ...runAt('slurm'), LD_LIBRARY_PATH: library } })
   }))
   const expected = [
     'kill -SEGV $$: SIGSEGV, reaped', 'exit 139: exited 139, reaped',
@@ -42,4 +45,21 @@ t("a program that is linked with Grid Engine's library gets the same results", a
   ]
   assert.equal(results.map((text) => text.split('\n')), [expected, expected])
   assert.match(await ada.run('gridnode status --all --json'), 'slurm.example')
+})
+
+t("a client that passes its environment has its functions and the host's modules", async () => {
+  await Promise.all(([
+    ['sge', 'slurm', '/apps'], ['slurm', 'embedded', '/opt/software'], ['embedded', 'sge', '/sw'],
+  ] as const).map(async ([home, host, software]) => {
+    const ada = campus.site(home).user('ada')
+    ada.write('python/.gridnodeignore', '')
+    const { code, out, err } = await ada.attempt('python3 ../drmaa-client.py', {
+      cwd: 'python',
+      env: { ...runAt(host), OWN: 'own', DRMAA_LIBRARY_PATH: `${ada.home}/lib/libdrmaa.so` },
+    })
+    assert.equal([host, code, out], [host, 0, 'False True SIGABRT False\n'], err)
+    assert.equal(err.match(/^gridnode: .*/gm), null)
+    assert.equal(ada.read('python/out'), `${software}/seqtool/1.0/bin/seqtool own added\n`)
+    assert.equal(ada.read('python/plain.out'), `${software}/seqtool/1.0/bin/seqtool\n`)
+  }))
 })

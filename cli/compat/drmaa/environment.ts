@@ -2,6 +2,7 @@
 // environment into it. Such a copy is treated as sbatch treats a login's environment, so that the
 // home's module paths do not override the host's, and secrets are not sent.
 
+import { isPossibleVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 
 type Variables = Readonly<Record<string, string>>
@@ -10,7 +11,7 @@ export interface JobEnvironment {
   readonly options: JobOptions
   /** The environment in which the job is submitted. */
   readonly env: Variables
-  /** Names that no job can have. */
+  /** Variables that no process can get: a name with spaces, or a value that is too long. */
   readonly dropped: readonly string[]
 }
 
@@ -18,7 +19,6 @@ export interface JobEnvironment {
 const copiedShareMin = 0.8
 /** The submission itself reads these. */
 const submissionNames = /^(USER|LOGNAME|(GRIDNODE|XDG|SBATCH|SGE|LSB|PBS)_.*)$/
-const variableName = /^[A-Za-z_][A-Za-z0-9_]{0,255}$/
 
 /** Reads `NAME=VALUE` entries. Of two with one name the last is taken. */
 export function variablesOf(entries: readonly string[]): Variables {
@@ -34,7 +34,7 @@ export function jobEnvironment(given: Variables, client: Variables): JobEnvironm
   const isCopy = ['HOME', 'PATH'].every((name) => copied.some(([other]) => other === name)) &&
     copied.length >= own.length * copiedShareMin
   const named = Object.entries(given).filter(([name, value]) => !isCopy || client[name] !== value)
-  const environment = named.filter(([name]) => variableName.test(name))
+  const environment = named.filter(([name, value]) => isPossibleVariable(name, value))
     .map(([name, value]) => ({ name, value }))
   return {
     options: {
@@ -43,6 +43,7 @@ export function jobEnvironment(given: Variables, client: Variables): JobEnvironm
     env: isCopy
       ? Object.fromEntries([...own.filter(([name]) => submissionNames.test(name)), ...copied])
       : client,
-    dropped: named.map(([name]) => name).filter((name) => !variableName.test(name)),
+    dropped: named.filter(([name, value]) => !isPossibleVariable(name, value))
+      .map(([name]) => name),
   }
 }

@@ -2,7 +2,8 @@
 // cannot tell a signal from `exit 139`, or a missing command from `exit 127`. So the script waits
 // for the command and, in those cases, leaves a record among the results (see task-end.ts).
 //
-// Invariant: the script needs only the builtins of a POSIX shell, so it runs at any host.
+// Invariant: the script needs only the builtins of a POSIX shell, so it runs at any host. Only a
+// job with bash functions needs bash.
 
 import { dirname, relative, resolve } from 'node:path'
 import { endRecordName } from '../batch/records.ts'
@@ -18,6 +19,8 @@ export interface TaskCommand {
   readonly subdirectory: string
   /** Relative to the working directory; '' for none. */
   readonly input: string
+  /** The job's environment has exported bash functions, which dash would remove. */
+  readonly hasFunctions: boolean
   /** Empty for a single job. */
   readonly tasks: readonly number[]
 }
@@ -41,7 +44,8 @@ export function taskScript(task: TaskCommand): string {
       : [`[ ! -f ${quoted(command)} ] || gn_exec ${quoted(`./${command}`)} "$@"`],
     `gn_exec ${quoted(command)} "$@"`,
   ]
-  return `#!/bin/sh
+  return `#!${task.hasFunctions ? '/bin/bash -p' : '/bin/sh'}
+${moduleLine}
 gn_record=$PWD/${endRecordName}
 ${replacing}
 gn_start() {
@@ -49,6 +53,10 @@ gn_start() {
 }
 ${waiting}`
 }
+
+/** dash has removed the host's function `module`, so a command that is bash defines it again. */
+const moduleLine = `[ -n "\${BASH_VERSION-}\${BASH_ENV-}" ] || [ ! -r "$MODULESHOME/init/bash" ] ||
+  export BASH_ENV="$MODULESHOME/init/bash"`
 
 /** After a failed `exec` bash runs no trap, but outside a subshell it can be told to continue. */
 const replacing = `gn_exec() {
@@ -91,9 +99,9 @@ exec 3>&1 4>&2
 function inputSteps({ input, directory, subdirectory, tasks }: TaskCommand): readonly string[] {
   if (input === '') return []
   const path = resolve(directory, subdirectory, input)
-  if (path.startsWith(`${directory}/`)) return [`exec <${withIndex(relative(directory, path))}`]
-  const opens = `exec <${withIndex(path)}`
-  if (!path.includes(indexPlaceholder)) return [opens]
+  const isInside = path.startsWith(`${directory}/`)
+  const opens = `exec <${withIndex(isInside ? relative(directory, path) : path)} || exit`
+  if (isInside || !path.includes(indexPlaceholder)) return [opens]
   // Files outside the job's directory are sent only if the script names them.
   const named = tasks.length > inputsNamedMax ? [aboveIndex(path)]
     : tasks.map((number) => path.replaceAll(indexPlaceholder, String(number)))

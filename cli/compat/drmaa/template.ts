@@ -92,6 +92,7 @@ export function readTemplate({ dialect, tasks, cwd, pairs }: Said): Template {
   const script = taskScript({
     command: homeAs(command), args: all('v_argv'), directory, subdirectory,
     input: path('input_path'), tasks: numbers,
+    hasFunctions: all('v_env').some((entry) => entry.startsWith('BASH_FUNC_')),
   })
   const inTaskDirectory = (pattern: string): string =>
     subdirectory === '' || pattern === '' || isAbsolute(pattern) ? pattern

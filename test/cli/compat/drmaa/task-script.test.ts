@@ -19,11 +19,13 @@ const stdio: ['ignore', 'pipe', 'pipe'] = ['ignore', 'pipe', 'pipe']
 
 function scriptIn(directory: string, task: Partial<TaskCommand>): string {
   return taskScript({
-    command: 'sh', args: [], directory, subdirectory: '', input: '', tasks: [7], ...task,
+    command: 'sh', args: [], directory, subdirectory: '', input: '', tasks: [7],
+    hasFunctions: false, ...task,
   })
 }
 
-for (const [shell, ...flags] of [['dash'], ['bash', '--posix']] as const) {
+for (const [shell, ...flags] of [['dash'], ['bash', '--posix'], ['bash', '-p']] as const) {
+  const name = [shell, ...flags].join(' ')
   const run = (cwd: string, task: Partial<TaskCommand>) => {
     writeFileSync(join(cwd, 'script'), `ulimit -c 0\n${scriptIn(cwd, task)}`)
     const { status, stdout, stderr } =
@@ -34,7 +36,7 @@ for (const [shell, ...flags] of [['dash'], ['bash', '--posix']] as const) {
     return { stat: failedStat(status!, record) & ~2_048, stdout, stderr }
   }
 
-  t(`${shell}: arguments and streams reach the command unchanged`, (ctx) => {
+  t(`${name}: arguments and streams reach the command unchanged`, (ctx) => {
     const cwd = ctx.tmp()
     mkdirSync(join(cwd, "d's.7"))
     writeFileSync(join(cwd, "d's.7/in put.7"), 'input')
@@ -47,7 +49,7 @@ for (const [shell, ...flags] of [['dash'], ['bash', '--posix']] as const) {
     assert.equal(existsSync(join(cwd, endRecordName)), false)
   })
 
-  t(`${shell}: an exit code, a signal and a failed start are told apart`, (ctx) => {
+  t(`${name}: an exit code, a signal and a failed start are told apart`, (ctx) => {
     const cwd = ctx.tmp()
     writeFileSync(join(cwd, 'plain'), '#!/bin/sh\n')
     writeFileSync(join(cwd, 'orphan'), '#!/nowhere/sh\n', { mode: 0o755 })
@@ -70,7 +72,7 @@ for (const [shell, ...flags] of [['dash'], ['bash', '--posix']] as const) {
     }
   })
 
-  t(`${shell}: a command that handles a signal finishes`, async (ctx) => {
+  t(`${name}: a command that handles a signal finishes`, async (ctx) => {
     const cwd = ctx.tmp()
     const args = ['-c', 'trap "exit 5" USR1; echo ready; while :; do sleep 0.05; done']
     writeFileSync(join(cwd, 'script'), scriptIn(cwd, { command: 'bash', args }))

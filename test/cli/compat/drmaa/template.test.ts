@@ -93,10 +93,10 @@ t("a copy of the client's environment is treated as sbatch treats a login's", ()
     environment: [{ name: 'B', value: 'changed' }], wholeEnvironment: true, workDirectory: '/data',
   })
   assert.equal([copy.env['A'], copy.env['REMOVED'], copy.dropped], ['1', undefined, []])
-  const few = read(['A=1', 'not-a-name=1'])
+  const few = read(['BASH_FUNC_f%%=() { :; }', 'not a name=1'])
   assert.equal(few.made.options,
-    { environment: [{ name: 'A', value: '1' }], workDirectory: '/data' })
-  assert.equal(few.dropped, ['not-a-name'])
+    { environment: [{ name: 'BASH_FUNC_f%%', value: '() { :; }' }], workDirectory: '/data' })
+  assert.equal(few.dropped, ['not a name'])
 })
 
 t('what cannot be read is named', () => {
