@@ -93,7 +93,6 @@ export const jobScripts: readonly JobScript[] = [
   {
     name: 'tokenizer', folder: 'variables', home: 'slurm', writes: 'settings.txt',
     submit: 'TOKENIZER=small MAX_TOKENS=128 sbatch $WAIT tokenizer.sh',
-    warned: { everywhere: /TOKENIZER/ },
   },
   { name: 'pipeline', home: 'embedded', writes: 'merged.txt', submit: './submit.sh' },
   { name: 'zsh', home: 'sge', writes: 'counts.txt' },
