@@ -15,7 +15,8 @@ export const orders: Readonly<Record<string, string>> = {
   'protocol/machine':
     'step → restart → operator | federation → home | host → ledger → links → model',
   'protocol/scripts': 'explain-rows | interpreter | site-defaults | site-templates → ' +
-    'job-document | directives → job-environment | slurm | pbs | lsf | grid-engine → options',
+    'script-modules → script-warnings | job-document | directives → ' +
+    'job-environment | slurm | pbs | lsf | grid-engine → options',
   'node':
     'start | service-manager → open-network → self | open-driver | perform → console → local → ' +
     'jobs | site → config | ledger → loop → http | net | scheduler | staging | store → system',
