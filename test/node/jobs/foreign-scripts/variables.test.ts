@@ -70,6 +70,13 @@ t('[VAR-1] [VAR-2] Slurm: the array, the nodes of the host, nothing of others', 
   }
 })
 
+t("[VAR-1] SLURM_JOB_GPUS has the numbers of the host's allocation", (ctx) => {
+  const gpus = (env: Variables): unknown =>
+    run(ctx, 'slurm', { gpus: 2, chunks: [] }, env).variables['SLURM_JOB_GPUS']
+  assert.equal(gpus({ ...hostVariables, SLURM_JOB_GPUS: '2,3', CUDA_VISIBLE_DEVICES: '0' }), '2,3')
+  assert.equal(gpus({ ...hostVariables, CUDA_VISIBLE_DEVICES: '1,4' }), '1,4')
+})
+
 t('what the document sets stays: tasks of the command line', (ctx) => {
   const environment = [{ name: 'SLURM_NTASKS', value: '8' }]
   const { variables } = run(ctx, 'slurm', { environment, array: 0 },
@@ -196,8 +203,8 @@ t('[VAR-2] scontrol without Slurm names the nodes of a job, one a line', (ctx) =
   assert.equal(of("scontrol show hostnames 'a,n[08-10,3]x,r[1-2]s[1-2]'"),
     'a\nn08x\nn09x\nn10x\nn3x\nr1s1\nr1s2\nr2s1\nr2s2\n')
   const other = slurmTask(ctx, 'scontrol update job 1')
-  assert.equal([other.code, other.err], [1, 'scontrol: error: this host has no Slurm: only ' +
-    "'show hostnames' and 'show hostlist' are answered\n"])
+  assert.equal([other.code, other.err], [1, "scontrol: error: 'update' is not available inside " +
+    "a gridnode job, only 'show' and 'requeue'\n"])
 })
 
 t('[VAR-4] a signal before the end goes to the script, or to what srun started', (ctx) => {
