@@ -54,10 +54,10 @@ srun bash -c 'greet $task'
     const shells = ['sh', 'zsh', 'csh']
     for (const shell of shells) ada.write(`${id}-${shell}`, `#!/bin/${shell}\n${code}`)
     const commands = [...shells.map((shell) => `${id}-${shell}`), `-- sh -c '${code}'`]
-    const logs = await Promise.all(commands.map((command) => ada.run(
-      `job=$(gridnode submit -q -t 1m -m 64MiB --sites ${host().name} ${command})
-      gridnode wait $job >/dev/null; gridnode logs $job`)))
-    assert.equal(logs, commands.map(() => 'seqtool 2.1\n'))
+    const ran = await Promise.all(commands.map((command) => ada.attempt(
+      `job=$(gridnode submit -qw -t 1m -m 64MiB --sites ${host().name} ${command})
+      gridnode status $job >&2; gridnode logs $job`)))
+    for (const { out, err } of ran) assert.equal(out, 'seqtool 2.1\n', err)
   })
 }
 
