@@ -89,8 +89,10 @@ function demandOurs(path: string): void {
 function launcherText(site: string, as: string): string {
   const program = fileURLToPath(new URL('../gridnode', import.meta.url))
   const quote = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`
-  return `#!/bin/sh\n${mark}\nsite=${quote(site)}\n` +
-    `exec ${quote(program)} compat --dir "\${GRIDNODE_DIR:-$site}" --as ${as} -- "$@"\n`
+  // dash would remove exported functions from the environment. With -p, bash reads no BASH_ENV.
+  const shell = existsSync('/bin/bash') ? '/bin/bash -p' : '/bin/sh'
+  return `#!${shell}\n${mark}\ngn_site=${quote(site)}\n` +
+    `exec ${quote(program)} compat --dir "\${GRIDNODE_DIR:-$gn_site}" --as ${as} -- "$@"\n`
 }
 
 function write(path: string, text: string): void {

@@ -27,6 +27,7 @@ import type { Work } from '../submit/job-script.ts'
 import { preflight, preflightIfRunning, printNotes } from '../submit/preflight.ts'
 import { carriedScript } from '../submit/script-text.ts'
 import { uploadSnapshot } from '../submit/upload.ts'
+import { reportVariables } from '../submit/variables.ts'
 import {
   checkExpressions, directorySeen, readWork, refusedText, ScriptRefused, whenOptions,
   wholeOptions,
@@ -149,6 +150,7 @@ async function runSubmit(context: Context): Promise<number> {
     await warnOfIgnored(context, directives)
     await warnOfScriptOptions(context)
   }
+  await reportVariables(terminal, merged, { root: seenAt })
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
   const from = commandLine.inputs ? terminal.cwd : work.scriptDirectory
   const inputs = (merged.inputs ?? []).map((input): PlacedInput => ({ ...input, from }))
