@@ -14,7 +14,7 @@ export const orders: Readonly<Record<string, string>> = {
   'protocol/rules': 'audit → market → jobs → ledger',
   'protocol/machine':
     'step → restart → operator | federation → home | host → ledger → links → model',
-  'protocol/scripts': 'explain-rows | interpreter | site-defaults | site-templates → ' +
+  'protocol/scripts': 'explain-rows | interpreter | site-defaults | site-templates | ' +
     'script-modules → script-warnings | job-document | directives → ' +
     'job-environment | slurm | pbs | lsf | grid-engine → options',
   'node':

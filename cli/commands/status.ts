@@ -1,31 +1,16 @@
 // `gridnode status`: lists jobs, or shows one in full.
 
-import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { isPattern, likeName } from '../../protocol/base/name-pattern.ts'
-import { ceilingsText } from '../../protocol/rules/jobs/wishes.ts'
-import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
-import type {
-  AskedRow, ContractRow, JobDetail, JobSummary, TaskRow, UsedRow,
-} from '../../node/http/api/jobs.ts'
-import { taskRowsMax } from '../../node/http/api/jobs.ts'
+import type { JobSummary } from '../../node/http/api/jobs.ts'
 import { numberOption } from '../console/arguments.ts'
 import type { Query } from '../console/client.ts'
-import { outputsText } from '../../protocol/rules/jobs/output-names.ts'
-import { unreturnedText } from '../jobs/unreturned-text.ts'
 import type { Command, Context } from '../console/command.ts'
-import { wrap } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
-import { failuresText } from '../jobs/failure-text.ts'
 import { passes, stateAsked } from '../jobs/job-filter.ts'
-import type { JobHome } from '../jobs/job-home.ts'
-import { adviceLines, givenBackText, paintState, tasksText } from '../jobs/job-text.ts'
-import {
-  age, clockText, credits, cut, inLocalTime, instant, jsonText, plural, printable,
-  table,
-} from '../console/output.ts'
+import { paintState } from '../jobs/job-text.ts'
+import { age, credits, cut, inLocalTime, jsonText, printable, table } from '../console/output.ts'
 import { warnOfQuarantine } from '../console/quarantine.ts'
-import { taskRowsOf } from '../jobs/task-rows.ts'
 
 export const status: Command = {
   usage: ['[options]', 'JOB...'],
@@ -63,19 +48,8 @@ const jobsThereMax = 200
 
 async function runStatus(context: Context): Promise<number> {
   const { args, terminal, json } = context
-  if (args.words.length > 0) {
-    const details: JobDetail[] = []
-    // Loaded only here: its packages for signatures are not needed for the list.
-    const { homeOf } = await import('../jobs/job-home.ts')
-    for (const word of args.words) {
-      const home = await homeOf(context, word)
-      const { detail, name } = home
-      details.push(name.tasks === undefined ? detail : await ofTasks(home, name.tasks))
-    }
-    if (json) await terminal.out.write(jsonText(details.length === 1 ? details[0] : details))
-    else await terminal.out.write(details.map((detail) => detailText(context, detail)).join('\n'))
-    return exitCodes.done
-  }
+  // Loaded only here: the list needs neither its packages for signatures nor its texts.
+  if (args.words.length > 0) return (await import('../jobs/show-jobs.ts')).showJobs(context)
   const chosen = (['all', 'open', 'ended'] as const).filter((name) => args.flag(name))
   if (chosen.length > 1) throw usageFailure(`choose one of --${chosen.join(' and --')}`)
   const limit = numberOption(args, 'limit', { max: jobsHereMax })
@@ -117,19 +91,6 @@ async function runStatus(context: Context): Promise<number> {
       : "no jobs. Hand one in with 'gridnode submit SCRIPT'.\n"))
   }
   return exitCodes.done
-}
-
-/** The job with the rows and failures of these tasks only. */
-async function ofTasks(home: JobHome, tasks: string): Promise<JobDetail> {
-  const { failures: _, ...detail } = home.detail
-  const taskRows = await taskRowsOf(home, home.detail, tasks)
-  const failed = taskRows.filter(({ state }) => state === 'failed').slice(0, taskRowsMax)
-  const { failures } = failed.length === 0 ? {} : await home.status(tasksRanges(failed))
-  return { ...detail, taskRows, ...(failures && { failures }) }
-}
-
-function tasksRanges(rows: readonly TaskRow[]): string {
-  return formatRanges(rangesOf(rows.map(({ task }) => task)))
 }
 
 /** Whether there are jobs behind those that were skipped. A node of version 1 cannot skip any. */
@@ -177,162 +138,4 @@ function listText(context: Context, jobs: readonly JobSummary[]): string {
     ]),
     { width: terminal.out.columns(), style },
   )
-}
-
-/** `18:00, 3h20m left`: the owner's times, while the job is open. */
-function timesOf({ deadlineEpochMs, startByEpochMs, endedEpochMs }: JobDetail, now: number) {
-  const shown = (epochMs: number): string => {
-    const clock = clockText(epochMs, now)
-    if (endedEpochMs !== undefined) return clock
-    return epochMs > now ? `${clock}, ${age(now, epochMs)} left`
-      : `${clock}, over for ${age(epochMs, now)}`
-  }
-  return [
-    ...(deadlineEpochMs === undefined ? [] : [shown(deadlineEpochMs)]),
-    ...(startByEpochMs === undefined ? [] : [`to start by ${shown(startByEpochMs)}`]),
-  ]
-}
-
-function detailText(context: Context, detail: JobDetail): string {
-  const { style, terminal } = context
-  const now = terminal.nowEpochMs()
-  const width = Math.min(terminal.out.columns(), 100)
-  const lines = [
-    `job ${style.bold(detail.job)} ${printable(detail.name)}, of ${printable(detail.user)}: ` +
-      paintState(detail.state, style),
-  ]
-  if (detail.note !== tasksText(detail.tasks)) {
-    const note = printable(inLocalTime(detail.note, now))
-    lines.push(...wrap(note, width - 2).map((line) => `  ${line}`))
-  }
-  lines.push(...adviceLines(detail.wait, width))
-  const fact = (name: string, text: string): void => {
-    const [first = '', ...more] = wrap(printable(text), width - 13)
-    lines.push(`  ${style.dim(name.padEnd(9))}  ${first}`)
-    lines.push(...more.map((line) => `${' '.repeat(13)}${line}`))
-  }
-  fact('tasks', tasksText(detail.tasks))
-  fact('each', `${plural(detail.cores, 'core')}, ${formatBytes(detail.memoryMib * 2 ** 20)}, ` +
-    `at most ${formatDuration(detail.walltimeSeconds)}`)
-  const ended = detail.endedEpochMs === undefined
-    ? `, ${age(detail.submittedEpochMs, now)} ago`
-    : `, ended after ${age(detail.submittedEpochMs, detail.endedEpochMs)}`
-  fact('submitted', `${instant(detail.submittedEpochMs)}${ended}`)
-  if (detail.endsAboutEpochMs !== undefined) {
-    fact('done', `at this pace at about ${clockText(detail.endsAboutEpochMs, now)}`)
-  }
-  timesOf(detail, now).forEach((text) => fact('deadline', text))
-  if (detail.sitesMax) fact('sites', `no more than ${detail.sitesMax} at a time`)
-  if (detail.atMost) fact('at most', `${ceilingsText(detail.atMost)}, of each bid`)
-  fact('money', `${credits(detail.spent)} cr spent, ${credits(detail.held)} cr held, ` +
-    `budget ${credits(detail.budget)} cr; ${detail.policy}`)
-  if (detail.allowance) fact('allowance', allowanceText(detail.allowance, detail.user))
-  if (detail.used !== undefined) fact('used', usedText(detail.used, detail.cores))
-  if (detail.heldTasks !== undefined) fact('held', `tasks ${detail.heldTasks}`)
-  if (detail.queue !== undefined) fact('queue', detail.queue)
-  if (detail.requirements !== '') fact('requires', detail.requirements)
-  if (detail.inputsBytes > 0) fact('inputs', formatBytes(detail.inputsBytes))
-  if (detail.outputs.length > 0) fact('outputs', outputsText(detail.outputs))
-  const restarts = Math.max(0, ...detail.taskRows.map((row) => row.restarts ?? 0))
-  if (restarts > 0) fact('requeued', `${plural(restarts, 'time')}, with the files of the last run`)
-  let text = `${lines.join('\n')}\n${givenBackText(context, detail.givenBack)}`
-  text += unreturnedText(context, detail)
-  if (detail.asked !== undefined) text += `\n${askedText(context, detail.asked)}`
-  if (detail.contracts.length > 0) text += `\n${contractsText(context, detail.contracts)}`
-  if (detail.taskRows.length > 0) text += `\n${taskRowsText(context, detail)}`
-  const failures = failuresText(context, detail, width)
-  return failures === '' ? text : `${text}\n${failures}`
-}
-
-function usedText({ cpuMs, cpuMsMax, memoryBytesPeak }: UsedRow, cores: number): string {
-  const part = cpuMsMax === 0 ? '' : ` (${Math.round((100 * cpuMs) / cpuMsMax)} % of ` +
-    `${cores === 1 ? 'its core' : `its ${cores} cores`})`
-  const memory = memoryBytesPeak === 0 ? '' : `; ${formatBytes(memoryBytesPeak)} of memory at most`
-  return `${formatDuration(Math.round(cpuMs / 1_000))} of processor time${part}${memory}`
-}
-
-const askedShown = 5
-
-/** The newest requests about the job, and the answers of the sites. */
-function askedText(context: Context, asked: readonly AskedRow[]): string {
-  const width = Math.min(context.terminal.out.columns(), 100)
-  const now = context.terminal.nowEpochMs()
-  const lines: string[] = []
-  for (const { verb, tasks, epochMs, detail, operator, sites } of asked.slice(-askedShown)) {
-    const by = operator === undefined ? '' : ` by the operator ${operator}`
-    const which = `${tasks === '' ? '' : ` [${tasks}]`}${by}`
-    const [first = '', ...more] = wrap(
-      printable(`${verb}${which}, ${age(epochMs, now)} ago: ${detail}`), width - 2,
-    )
-    lines.push(`  ${first}`, ...more.map((line) => `    ${line}`))
-    for (const site of sites) {
-      if (site.state === 'done') continue
-      const text = site.state === 'sent' ? 'has not answered yet' : site.words
-      const words = printable(`${site.site}, tasks ${site.tasks}: ${text}`)
-      lines.push(...wrap(words, width - 4).map((line) => `    ${line}`))
-    }
-  }
-  return `${lines.join('\n')}\n`
-}
-
-function contractsText(context: Context, contracts: readonly ContractRow[]): string {
-  const { style, terminal } = context
-  return table(
-    [
-      { title: 'CONTRACT' },
-      { title: 'SITE', shrinkTo: 8 },
-      { title: 'STATE', paint: (text) => paintState(text, style), shrinkTo: 6 },
-      { title: 'SLOTS', align: 'right' },
-      { title: 'TASKS', align: 'right' },
-      { title: 'HELD', align: 'right' },
-      { title: 'CLAIMED', align: 'right' },
-      { title: 'PAID', align: 'right' },
-    ],
-    contracts.map((row) => [
-      row.contract, row.site, row.state, String(row.slots), String(row.tasks),
-      credits(row.held), credits(row.claimed), credits(row.accepted),
-    ]),
-    { width: terminal.out.columns(), style },
-  )
-}
-
-interface TaskGroup {
-  readonly tasks: number[]
-  readonly row: TaskRow
-  readonly ran: string
-}
-
-/** Tasks with the same outcome share a line. Runs of different length do not. */
-function taskRowsText(context: Context, detail: JobDetail): string {
-  const { style, terminal } = context
-  const now = terminal.nowEpochMs()
-  const groups = new Map<string, TaskGroup>()
-  for (const row of detail.taskRows.toSorted((a, b) => a.task - b.task)) {
-    const ran = row.startedEpochMs === undefined
-      ? ''
-      : age(row.startedEpochMs, row.endedEpochMs ?? now)
-    const key = JSON.stringify([row.state, row.site, row.exitCode, row.detail, ran])
-    const group = groups.get(key)
-    if (group) group.tasks.push(row.task)
-    else groups.set(key, { tasks: [row.task], row, ran })
-  }
-  return table(
-    [
-      { title: 'TASKS' },
-      { title: 'STATE', paint: (text) => paintState(text, style) },
-      { title: 'SITE', shrinkTo: 8 },
-      { title: 'EXIT', align: 'right' },
-      { title: 'RAN', align: 'right' },
-      { title: 'DETAIL', shrinkTo: 10 },
-    ],
-    [...groups.values()].map(({ tasks, row, ran }) => [
-      tasksCell(tasks), row.state, row.site, row.exitCode === undefined ? '' : String(row.exitCode),
-      ran, inLocalTime(row.detail ?? '', now),
-    ]),
-    { width: terminal.out.columns(), style },
-  )
-}
-
-function tasksCell(tasks: readonly number[]): string {
-  return cut(formatRanges(rangesOf(tasks)), 24)
 }

@@ -88,7 +88,7 @@ export function configHelp(): string {
       const text = [key.means, `(${facts.join('; ')})`].map((part) => wrapped(part, '      ', 96))
       return `  ${key.name === '' ? 'NAME' : key.name}\n${text.join('')}`
     })
-    parts.push(`[${section}]\n${reloadText(keys)}\n\n${lines.join('')}`)
+    parts.push(`[${section}]\n${wrapped(reloadText(keys), '', 96)}\n${lines.join('')}`)
   }
   return parts.join('\n\n').replaceAll('\n\n\n', '\n\n')
 }

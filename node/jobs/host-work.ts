@@ -78,7 +78,10 @@ export async function stageTranche(
     const account = await accountOf(work, signal)
     const manifest = await bringInputs(parts, work, signal)
     const environment = await environmentFor(parts, work, account)
-    await layOut(parts, { ...work, site: parts.site, manifest, account, environment }, signal)
+    const isBatchHost = parts.driver.kind !== 'embedded'
+    await layOut(parts, {
+      ...work, site: parts.site, manifest, account, environment, isBatchHost,
+    }, signal)
     parts.loop.push({ kind: 'trancheStaged', tranche: id })
   } catch (error) {
     if (signal.aborted) return

@@ -36,6 +36,8 @@ export interface LayOut {
   /** Undefined: the node's own. */
   readonly account: LocalAccount | undefined
   readonly environment: TaskEnvironment
+  /** Whether the task runs under a batch scheduler, whose commands it could call. */
+  readonly isBatchHost?: boolean
 }
 
 interface Places {
@@ -75,7 +77,7 @@ async function layOutSmall(
   if (!inputs) return tasks
   const own = (name: string, text: string): SmallFile =>
     ({ path: join(reservedName, name), bytes: Buffer.from(text), mode: programMode })
-  const scripts = [...scriptFiles(document.script, plan.environment)]
+  const scripts = [...scriptsOf(plan)]
   const files = [...inputs, ...scripts.map(([name, text]) => own(name, text))]
   const directories = [
     ...manifest.directories, ...(account ? [temporaryName] : []),
@@ -123,7 +125,7 @@ async function layOutOne(
   // An earlier attempt has given the tree to the account, and root must not walk it again.
   if (account) await workspace.remove(directory)
   await workspace.place(manifest, directory, signal)
-  for (const [name, text] of scriptFiles(document.script, plan.environment)) {
+  for (const [name, text] of scriptsOf(plan)) {
     await writeProgram(join(directory, reservedName, name), text)
   }
   const preface = prefaces(plan)(task)
@@ -136,6 +138,11 @@ async function layOutOne(
   if (!account) return
   await mkdir(join(directory, temporaryName), { recursive: true, mode: 0o700 })
   await workspace.give(directory, account)
+}
+
+function scriptsOf({ document, environment, isBatchHost = false }: LayOut): Map<string, string> {
+  const refusesSubmissions = isBatchHost && !hasPreface(document)
+  return scriptFiles(document.script, environment, { refusesSubmissions })
 }
 
 /** What sets the variables of the job's dialect in a task, and then runs the script. */

@@ -6,6 +6,7 @@
 
 import { basename } from 'node:path'
 import { quote } from '../scheduler/processes/quote.ts'
+import { refuseSubmissions } from './foreign-scripts/own-job.ts'
 import type { TaskEnvironment } from './task-environment.ts'
 
 /** The name that the job's script has in `.gridnode` if a setup program takes its place. */
@@ -15,10 +16,13 @@ const jobName = 'job-script'
  * The files for the task's `.gridnode`, by name. `script` is always among them: the job's script if
  * no setup is needed.
  */
-export function scriptFiles(script: string, environment: TaskEnvironment): Map<string, string> {
+export function scriptFiles(
+  script: string, environment: TaskEnvironment, { refusesSubmissions = false } = {},
+): Map<string, string> {
   const hasModules = environment.variables.has('MODULESHOME')
-  const own = hasModules ? withModuleCommand(script) : script
+  const own = withPrologue(script, hasModules)
   const lines = [
+    ...(refusesSubmissions ? [refuseSubmissions] : []),
     ...variableLines(environment), ...(hasModules ? [zshLine] : []), ...moduleLines(environment),
   ]
   if (lines.length === 0 && environment.special.size === 0) return new Map([['script', own]])
@@ -90,11 +94,25 @@ function definitionFor(shell: string, code: string): string {
     '. "$MODULESHOME/init/sh"; '
 }
 
-function withModuleCommand(script: string): string {
+/**
+ * /etc/profile may reset the PATH. The task's own commands (own-job.ts) then become functions, so
+ * that the script does not reach the host's.
+ */
+function ownCommandsFor(firstLine: string, shell: string, code: string): string {
+  const isLogin = /\s(-[a-z]*l[a-z]*|--login)\b/.test(firstLine)
+  if (!/^(ba|da|m?k|z)?sh$/.test(basename(shell))) return ''
+  if (!isLogin && !/(source|\.)\s+\S*profile\b/.test(code)) return ''
+  return '[ -z "$GRIDNODE_COMMANDS" ] || { PATH=$GRIDNODE_COMMANDS:$PATH; ' +
+    'for gn_name in "$GRIDNODE_COMMANDS"/*; do gn_name=${gn_name##*/}; ' +
+    'eval "$gn_name() { \\"\\$GRIDNODE_COMMANDS/$gn_name\\" \\"\\$@\\"; }"; done; }; '
+}
+
+function withPrologue(script: string, hasModules: boolean): string {
   const [first, shell] = /^#!\s*(?:\S*\/env\s+(?:-S\s*)?)?(\S+).*\n/.exec(script) ?? []
   if (first === undefined || shell === undefined) return script
   const code = script.slice(first.length)
-  return `${first}${definitionFor(shell, code)}${code}`
+  const modules = hasModules ? definitionFor(shell, code) : ''
+  return `${first}${ownCommandsFor(first, shell, code)}${modules}${code}`
 }
 
 /** The job's arguments. A command of the form `sh -c CODE` gets `module` as a script does. */

@@ -16,6 +16,8 @@ const usualNames =
   /^(HOME|WORK|STORE|PROJECT|PROJECTS|ARCHIVE|PBS_O_HOME|SGE_O_HOME|\w*SCRATCH\w*)$/
 /** Sites give each job an empty directory there, which scripts use for temporary files. */
 const temporaryNames = /TMP|TEMP|LOCAL/
+const variable = /\$\{?([A-Za-z_]\w*)/g
+const literalVariable = /'\$\w+'|\\\$/g
 const tilde = /(?:^|[\s=:"'(])~(?:[a-z_][\w.-]*)?(?:\/|\s|$)/
 const namedEnvironment = /\b(?:conda|mamba|micromamba|source)\s+activate\s+([\w][\w.-]*)(?:\s|$)/
 const submitCommand = /(?:^|[;&|(`]|\b(?:then|else|do)\s)\s*(sbatch|qsub|qresub|bsub)(?:\s|$)/
@@ -53,7 +55,7 @@ export function siteDirectoryWarnings(
   }
   for (const { line, text } of lines) {
     if (tilde.test(text)) warn(line, 'HOME')
-    for (const [, name = ''] of text.matchAll(/\$\{?([A-Za-z_]\w*)/g)) {
+    for (const [, name = ''] of text.replaceAll(literalVariable, '').matchAll(variable)) {
       if (temporaryNames.test(name)) continue
       if (!seen.has(name) && (usualNames.test(name) || isOwnDirectory(name))) warn(line, name)
     }

@@ -47,7 +47,7 @@ t('the first screen of the readme says how to install, run and test it', () => {
   assert.equal(screen.filter((line) => line.length > 100), [], 'lines that are too long')
 })
 
-t('the list of changes begins with the version of the program', () => {
+t('the list of changes has the version of the program as its newest release', () => {
   const { version } = JSON.parse(read('package.json')) as { version: string }
-  assert.equal(/^## (.*)$/m.exec(read('docs/CHANGELOG.md'))?.[1], version)
+  assert.equal(/^## (?!Unreleased$)(.*)$/m.exec(read('docs/CHANGELOG.md'))?.[1], version)
 })

@@ -153,7 +153,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
     const { job } = await postJob(context, { note, sid, user, wishes, isSilent: true })
     await reportLeftBehind(context, left)
     await warnOfPaths(context, { batch, options, root: share.root, directory, manifest })
-    await reportVariables(terminal, options)
+    await reportVariables(terminal, options, { root: share.root })
     await printNotes(context, notes, 'gridnode')
     startHelper(context)
     return { job, id: decimalOf(job) }

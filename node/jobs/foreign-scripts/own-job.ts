@@ -33,6 +33,9 @@ const commandsOf: Readonly<Record<Dialect, OwnCommands>> = {
 
 const submitCommands = ['sbatch', 'salloc', 'qsub', 'qresub', 'bsub', 'condor_submit']
 
+const noSubmission = 'a gridnode job cannot submit jobs. To continue a long run, requeue the job ' +
+  '(scontrol requeue), or submit a chain beforehand (sbatch --dependency=singleton)'
+
 const common = `fail() { printf '%s: error: %s\\n' "$gn_command" "$1" >&2; exit 1; }
 gn_now=$(date +%s)
 gn_used=$((gn_now - gn_started))
@@ -79,10 +82,16 @@ requeue() {
   [ -z "$gn_no_requeue" ] || fail "$gn_no_requeue"
   end_job requeued
 }
-command_submit() {
-  fail "a gridnode job cannot submit jobs. To continue a long run, requeue the job (scontrol \\
-requeue \\$SLURM_JOB_ID), or submit a chain beforehand (sbatch --dependency=singleton)"
-}`
+command_submit() { fail ${quote(noSubmission)}; }`
+
+/** For a task without a preface at a host with a scheduler: shell that refuses submissions. */
+export const refuseSubmissions = `mkdir -p .gridnode/bin
+for gn_name in ${submitCommands.join(' ')}; do
+  ! command -v $gn_name >/dev/null || printf '#!/bin/sh\\necho %s: error: %s >&2; exit 1\\n' \\
+    $gn_name ${quote(quote(noSubmission))} >.gridnode/bin/$gn_name
+done
+chmod -R 700 .gridnode/bin
+PATH=$PWD/.gridnode/bin:$PATH`
 
 /**
  * Shell for the preface of a task: writes the commands to `.gridnode/bin`. It runs before the PATH
@@ -116,7 +125,8 @@ for gn_name in ${handlers.join(' ')}; do
   printf '%s\\n' '#!/bin/sh' "gn_command=\${gn_name%:*}"' gn_own=\${0%/*}/..' \\
     '. "$gn_own/commands"' "command_\${gn_name#*:}"' "$@"' >".gridnode/bin/\${gn_name%:*}"
 done
-chmod 700 .gridnode/bin/*`
+chmod 700 .gridnode/bin/*
+export GRIDNODE_COMMANDS="$PWD/.gridnode/bin"`
 }
 
 function whyNoRequeue({ document, restarts }: OwnJob): string {

@@ -22,7 +22,7 @@ t('the script gives the time back where the scheduler does, and else timeout(1) 
     torqueDialect(config).script,
   ].map((dialect) => {
     const script = batchScript(submission, dialect, { graceSeconds: 5, hintPath: '/dev/null' })
-    return [/^limit="timeout .*-k \$grace (.*)"$/m.exec(script)?.[1],
+    return [/^limit=.*"\$limit.* -k \$grace (.*)"$/m.exec(script)?.[1],
       script.includes('{ keep_walltime "$child"')]
   })
   assert.equal(limits, [['0', true], ['0', true], ['0', true], ['$walltime', false]])

@@ -109,7 +109,7 @@ t('a claim beyond the reports is listed with what to do, and disputed: the rest 
   const [row] = openRows(home.tables, home.name, world.nowMs)
   const told = [row!.kind, row!.role, row!.claimed, row!.pastDue]
   assert.equal(told, ['claim', 'home', '61000', false])
-  assert.match(row!.detail, /claims 1 tasks, 60 core-seconds.*has reported 1 tasks, 1 core-seconds/)
+  assert.match(row!.detail, /claims 1 task, 60 core-seconds.*has reported 1 task, 1 core-second,/)
   assert.equal(row!.todo[0], `accept ${sid.slice(0, 16)}`)
   const said: OperatorRequest = {
     verb: 'dispute', hold: sid.slice(0, 8), contested: credits(59_000), reason: '59 s too many',
