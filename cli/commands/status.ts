@@ -9,7 +9,7 @@ import { exitCodes, usageFailure } from '../console/failure.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
 import { passes, stateAsked } from '../jobs/job-filter.ts'
 import { paintState } from '../jobs/job-text.ts'
-import { age, credits, cut, inLocalTime, jsonText, printable, table } from '../console/output.ts'
+import { age, credits, jsonText, printable, table } from '../console/output.ts'
 import { warnOfQuarantine } from '../console/quarantine.ts'
 
 export const status: Command = {

@@ -12,7 +12,7 @@ import type { Context } from '../console/command.ts'
 import { wrap } from '../console/command.ts'
 import { exitCodes } from '../console/failure.ts'
 import {
-  age, clockText, credits, inLocalTime, instant, jsonText, plural, printable, table,
+  age, clockText, credits, cut, inLocalTime, instant, jsonText, plural, printable, table,
 } from '../console/output.ts'
 import { allowanceText } from './allowance-text.ts'
 import { failuresText } from './failure-text.ts'
