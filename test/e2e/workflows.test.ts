@@ -99,7 +99,8 @@ echo "$1" >both
   // It begins at once: what is written from now on is not sent after it.
   const alone = { ...here, env: { ...here.env, GRIDNODE_BATCH_HELPER: 'off' } }
   const said = attempt(alone, ['sbatch', 'job.sh', 'after'])
-  assert.equal([said.code, said.err], [0, ''])
+  assert.equal([said.code, said.err],
+    [0, 'gridnode: warning: line 4: a.big is not sent with the job\n'])
   assert.match(said.out, /^Submitted batch job \d+\n$/)
   const id = said.out.trim().split(' ').at(-1)!
   writeFileSync(join(directory, 'both'), 'changed here')

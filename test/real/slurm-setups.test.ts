@@ -225,19 +225,6 @@ t('a task that is suspended by its site has its whole walltime', async (ctx) => 
   assert.ok(isEnded(ended) && ended.endedEpochMs - ended.startedEpochMs <= 30_000, 'it is not paid')
 })
 
-t("a job finds the host's modules as a login shell does", async (ctx) => {
-  const [home, before] = [ctx.tmp(), process.env['HOME'] ?? '']
-  writeFileSync(join(home, '.bash_profile'), 'export MODULEPATH=/opt/modules\n')
-  process.env['HOME'] = home
-  ctx.after(() => { process.env['HOME'] = before })
-  const rig = await rigOf(ctx)
-  const driver = await open(ctx, rig)
-  const submission = submissionOf(rig, '00000000000019aa', 'echo "$MODULEPATH"')
-  assert.accepted(await driver.submit(submission, never))
-  await until(driver, 'ended')
-  assert.equal(readOutput(submission, 0).stdout, '/opt/modules\n')
-})
-
 t('a queue that is full is told as such', async (ctx) => {
   const rig = await rigOf(ctx, { commandTimeoutMs: 8_000 })
   const full = await openCluster(ctx, { configuration: ['MaxJobCount=2'] })

@@ -14,6 +14,7 @@ import type { BatchRow, ResultTree, TreeListing } from '../../../node/http/api/b
 import type { Context } from '../../console/command.ts'
 import { CommandFailure, failure, messageOf } from '../../console/failure.ts'
 import { printable } from '../../console/output.ts'
+import type { Merge } from './merge-results.ts'
 import { mergeResults } from './merge-results.ts'
 import type { JobRecord, Records } from './records.ts'
 import { endRecordName } from './records.ts'
@@ -99,8 +100,9 @@ interface Task {
   readonly crowded: Set<string>
 }
 
-/** Returns messages about what was not copied, or not under its name. */
-async function bringTask(context: Context, one: Task): Promise<readonly string[]> {
+type Messages = Pick<Merge, 'notes' | 'conflicts'>
+
+async function bringTask(context: Context, one: Task): Promise<Messages> {
   const { share, row, task, crowded } = one
   const client = context.client()
   let tree: ResultTree
@@ -108,8 +110,8 @@ async function bringTask(context: Context, one: Task): Promise<readonly string[]
     tree = await client.get<ResultTree>(`/v1/jobs/${row.job}/tree`, { task })
   } catch (error) {
     // It never ran, or its results could not be fetched. There is nothing to copy.
-    if (error instanceof CommandFailure && error.code === 'not_found') return []
-    throw error
+    if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error
+    return { notes: [], conflicts: [] }
   }
   for (const { path } of [...tree.files, ...tree.links ?? []]) demandPath(path)
   for (const path of tree.directories) demandPath(path)
@@ -126,9 +128,9 @@ async function bringTask(context: Context, one: Task): Promise<readonly string[]
   }
   const files = tree.files.filter(({ path }) =>
     !streamNames.includes(path) && !basename(path).startsWith(endRecordName))
-  const merge = { context, share, job: row.job, task, sent, crowded, notes }
+  const merge = { context, share, job: row.job, task, sent, crowded, notes, conflicts: [] }
   await mergeResults(merge, { ...tree, files })
-  return notes
+  return merge
 }
 
 function demandPath(path: string): void {
@@ -136,17 +138,22 @@ function demandPath(path: string): void {
   if (fault) throw failure('bad_path', `the node names a result '${path}' (${fault})`)
 }
 
-async function keepNotes(records: Records, one: Task, notes: readonly string[]): Promise<void> {
-  if (notes.length === 0) return
-  const { record, row, task } = one
+/** A conflict shows by the file beside the other, so the job's own output stays as it is. */
+async function keepNotes(
+  records: Records, { record, row, task }: Task, { notes, conflicts }: Messages,
+): Promise<void> {
+  if (notes.length + conflicts.length === 0) return
   const name = `job ${decimalOf(row.job)}${row.array ? `, task ${task}` : ''}`
-  const more = notes.length - notesMax
-  const text = [...notes.slice(0, notesMax), ...more > 0 ? [`and ${more} more such files`] : []]
-    .map((note) => `gridnode: ${name}: ${printable(note)}\n`).join('')
-  records.addNotes(row.job, text)
+  const textOf = (all: readonly string[]): string => {
+    const more = all.length - notesMax
+    return [...all.slice(0, notesMax), ...more > 0 ? [`and ${more} more such files`] : []]
+      .map((note) => `gridnode: ${name}: ${printable(note)}\n`).join('')
+  }
+  records.addNotes(row.job, textOf(notes) + textOf(conflicts))
   const { error } = streamFiles(record, row, task)
-  // The next command still prints them.
-  if (error !== '') await appendFile(resolve(record.directory, error), text).catch(() => undefined)
+  if (error === '' || notes.length === 0) return
+  // If this fails, the next command still prints them.
+  await appendFile(resolve(record.directory, error), textOf(notes)).catch(() => undefined)
 }
 
 async function tell(context: Context, text: string): Promise<void> {

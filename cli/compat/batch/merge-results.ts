@@ -29,8 +29,9 @@ export interface Merge {
   readonly sent: TreeListing
   /** Files with as many versions as this job may add, and links that were reported. */
   readonly crowded: Set<string>
-  /** Messages for the user are added here. */
+  /** Messages for the user: about files that are not copied, and about conflicts. */
   readonly notes: string[]
+  readonly conflicts: string[]
 }
 
 type ResultFile = ResultTree['files'][number]
@@ -94,7 +95,7 @@ async function touch({ share }: Merge, file: ResultFile): Promise<void> {
 async function mergeFile(
   merge: Merge, file: ResultFile, sentDigest: string | undefined,
 ): Promise<string | undefined> {
-  const { share: { root }, job, crowded, notes } = merge
+  const { share: { root }, job, crowded, notes, conflicts } = merge
   const direct = await placeFor(root, file.path)
   const target = direct ?? await placeBesideLink(merge, file.path)
   const expected = direct === undefined ? undefined : sentDigest
@@ -115,7 +116,7 @@ async function mergeFile(
       `'gridnode fetch ${job}' has those of all`)
     return undefined
   }
-  notes.push(target === undefined
+  conflicts.push(target === undefined
     ? `${path} cannot be written, because a file is in its path; the job's is ${into}`
     : `${path} was changed here while the job changed it too; the job's is ${into}`)
   return fetchInto(merge, file, into)

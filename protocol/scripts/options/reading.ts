@@ -35,7 +35,7 @@ export interface IgnoredDirective {
   readonly line: number
   readonly option: string
   readonly why: string
-  /** Another option replaces it, as it would with the scheduler itself. */
+  /** No note for the batch commands: another option replaces it, or they apply it themselves. */
   readonly overridden?: true
 }
 

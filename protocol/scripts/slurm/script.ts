@@ -7,8 +7,8 @@
 
 import type { Ask, DialectInput, NodeSize, OptionWord, Reading } from '../options/reading.ts'
 import {
-  alone, faultOf, honour, ignore, lastWins, local, newReading, noteQueues, noteWhole, place,
-  refuseValue, unknownOption, unlessSaid, unsupported, writtenAs,
+  alone, faultOf, honour, ignore, lastWins, local, newReading, noteQueues, noteWhole, overridden,
+  place, refuseValue, unknownOption, unlessSaid, unsupported, writtenAs,
 } from '../options/reading.ts'
 import type { ChunkOption, JobOptions } from '../options/job-options.ts'
 import { joinChunks, layoutFault } from '../options/node-layout.ts'
@@ -203,7 +203,9 @@ function treatAsk(reading: Reading, ask: Ask, isFirst: boolean): boolean {
       return false
     case 'layout': return true
     case 'ignored':
-      ignore(reading, ask, treatment.why)
+      // sbatch itself applies -M, so it must not report it as ignored.
+      if (ask.name === 'clusters') overridden(reading, ask, treatment.why)
+      else ignore(reading, ask, treatment.why)
       if (ask.name === 'quiet') reading.switches = { ...reading.switches, quiet: true }
       if (ask.name === 'clusters') reading.switches = { ...reading.switches, clusters: ask.value }
       return false

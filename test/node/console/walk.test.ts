@@ -6,7 +6,7 @@
 // takes 60 s
 
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobDetail } from '../../../node/http/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
@@ -95,6 +95,9 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   await page.keyboard.press('Enter')
   await tabTo(page, 'script')
   await page.keyboard.insertText(script)
+  // Times are part of a tree, and a browser knows them to the millisecond only.
+  const dropped = readdirSync(data).map((one) => join(data, one))
+  for (const path of [...dropped, join(folder, 'more.txt')]) utimesSync(path, 1e9, 1e9)
   await drop(page, data)
   const asked = page.waitForEvent('filechooser')
   await tabTo(page, 'files')
