@@ -14,10 +14,12 @@ import { configFileName } from '../config/config.ts'
 import { snapshotsDirectory } from '../store/snapshot-files.ts'
 import { openCommitCount } from '../store/commit-count.ts'
 import type { Store } from '../store/level.ts'
+import { clock } from '../system/clock.ts'
 import { syncDirectory } from '../system/files.ts'
 import { Problem } from '../system/failure.ts'
 import { databaseName } from './enrol.ts'
 import { keyPath } from './identity.ts'
+import { recordBackup } from './last-backup.ts'
 
 /** What people have chosen for the web console. */
 export const choicesDirectory = 'own-choices'
@@ -64,6 +66,7 @@ export async function backUp({ directory, store, target }: BackupOptions): Promi
     syncDirectory(partial)
     renameSync(partial, place)
     syncDirectory(dirname(place))
+    recordBackup(directory, { atEpochMs: clock.now(), target: place })
     return records
   } catch (error) {
     rmSync(partial, { recursive: true, force: true })

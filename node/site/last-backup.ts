@@ -1,0 +1,28 @@
+// Records the time and place of the newest backup in the data directory, for `gridnode health`.
+
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { replaceFile } from '../system/files.ts'
+
+export const lastBackupName = 'last-backup'
+
+export interface LastBackup {
+  readonly atEpochMs: number
+  readonly target: string
+}
+
+export function recordBackup(directory: string, backup: LastBackup): void {
+  replaceFile(join(directory, lastBackupName), `${JSON.stringify(backup)}\n`, 0o600)
+}
+
+/** Undefined when no backup was recorded, or the record is unreadable. */
+export function readLastBackup(directory: string): LastBackup | undefined {
+  try {
+    const text = readFileSync(join(directory, lastBackupName), 'utf8')
+    const { atEpochMs, target } = JSON.parse(text) as Record<string, unknown>
+    const isValid = Number.isSafeInteger(atEpochMs) && typeof target === 'string'
+    return isValid ? { atEpochMs: Number(atEpochMs), target } : undefined
+  } catch {
+    return undefined
+  }
+}
