@@ -10,6 +10,7 @@ import type { Agent, IncomingMessage } from 'node:http'
 import { join } from 'node:path'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import type { ApiError } from '../../node/http/api/jobs.ts'
+import { whyNoSocket } from './denied.ts'
 import { CommandFailure, exitCodes, failure } from './failure.ts'
 
 export type Query = Readonly<Record<string, string | number | undefined>>
@@ -168,7 +169,7 @@ async function sendRequest(
     throw await refusalOf(answer)
   } catch (cause) {
     if (call.signal?.aborted) throw call.signal.reason
-    throw explained(cause, directory)
+    throw explained(cause, directory, socket)
   }
 }
 
@@ -190,7 +191,7 @@ async function refusalOf(answer: IncomingMessage): Promise<CommandFailure> {
   }
 }
 
-function explained(cause: unknown, directory: string): unknown {
+function explained(cause: unknown, directory: string, socket: string): unknown {
   if (cause instanceof CommandFailure) return cause
   const { code } = cause as NodeJS.ErrnoException
   if (code === 'ENOENT' || code === 'ECONNREFUSED' || code === 'ENOTDIR') {
@@ -208,8 +209,7 @@ function explained(cause: unknown, directory: string): unknown {
   }
   if (code === 'EACCES' || code === 'EPERM') {
     return unreachable(
-      `you may not talk to the node of ${directory}: its socket belongs to another user. ` +
-        'Ask its administrator for access.',
+      `cannot connect to the daemon of ${directory}: ${whyNoSocket(join(directory, socket))}`,
     )
   }
   return code === 'ECONNRESET' || code === 'EPIPE' ? cutOff() : cause

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import { readSiteDefaults, siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
+import { blockedDirectory, whyUnreadable } from '../console/denied.ts'
 import { failure } from '../console/failure.ts'
 
 export function siteDefaults(directory: string): JobOptions {
@@ -11,8 +12,11 @@ export function siteDefaults(directory: string): JobOptions {
   let text: string
   try {
     text = readFileSync(path, 'utf8')
-  } catch {
-    return {}
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    // A data directory that the user cannot enter is reported with the first request.
+    if (code === 'ENOENT' || code === 'ENOTDIR' || blockedDirectory(path) !== undefined) return {}
+    throw failure('bad_defaults', code === 'EACCES' ? whyUnreadable(path) : `${path}: ${message}`)
   }
   const read = readSiteDefaults(text)
   if (read.ok) return read.value

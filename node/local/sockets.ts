@@ -1,9 +1,11 @@
 // Opens the sockets of the local API: one for everybody who may use the node, and, where that is
 // more than the node's own account, one for what speaks for the whole site.
 
+import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Config } from '../config/config.ts'
 import { adminSocketName, socketName, startServer } from '../http/server.ts'
+import { grantAccess } from '../site/directory-access.ts'
 import type { Opened } from '../system/opened.ts'
 import type { Report } from '../system/report.ts'
 import { actNoter } from './acts.ts'
@@ -33,5 +35,9 @@ export async function openSockets(
   if (isShared) await listen(join(directory, adminSocketName), 0o600, true)
   await listen(socketPath, socketMode, !isShared)
   if (isShared) makePeopleDirectory(directory, socketPath)
+  const access = { mode: socketMode | config.console.socketMode, gid: statSync(socketPath).gid }
+  for (const fix of grantAccess(directory, access)) {
+    report.warn('users lack a permission that they need to use the site', { fix })
+  }
   return socketPath
 }

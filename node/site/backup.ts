@@ -1,11 +1,15 @@
-// Copies a running site into a new directory: its database as it is at one moment, its config and
-// its keys, but the root key.
+// Copies a running site into a new directory: a consistent snapshot of its database, its config and
+// its keys, except the root key.
 //
-// Invariants: the copy appears as a whole or not at all. It does not start before `ledger recover`
-// has begun a new epoch in it: the site has signed more since, and would contradict itself.
+// Invariants: only the daemon's account can read a backup. It has a config file only when it is
+// complete. It does not start before `restore` or `ledger recover` has begun a new epoch: the site
+// has signed more since, and would contradict itself.
 
-import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync } from 'node:fs'
-import { basename, dirname, join, resolve, sep } from 'node:path'
+import {
+  chmodSync, closeSync, copyFileSync, existsSync, fsyncSync, mkdirSync, openSync, readdirSync,
+  statSync,
+} from 'node:fs'
+import { join, resolve, sep } from 'node:path'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
 import {
   ownTemplatesDirectory, templatesDirectory,
@@ -15,17 +19,17 @@ import { snapshotsDirectory } from '../store/snapshot-files.ts'
 import { openCommitCount } from '../store/commit-count.ts'
 import type { Store } from '../store/level.ts'
 import { clock } from '../system/clock.ts'
-import { syncDirectory } from '../system/files.ts'
-import { Problem } from '../system/failure.ts'
+import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { databaseName } from './enrol.ts'
 import { keyPath } from './identity.ts'
 import { recordBackup } from './last-backup.ts'
+import { fillDirectory } from './new-directory.ts'
 
 /** What people have chosen for the web console. */
 export const choicesDirectory = 'own-choices'
 
-/** Of the site's directory, besides the database. */
-const besides = [
+/** The entries of the data directory that a backup has besides the database. */
+export const backedUpFiles: readonly string[] = [
   configFileName, 'keys', snapshotsDirectory, siteDefaultsFile, templatesDirectory,
   ownTemplatesDirectory, choicesDirectory,
 ]
@@ -41,35 +45,55 @@ export interface BackupOptions {
 export async function backUp({ directory, store, target }: BackupOptions): Promise<number> {
   const place = resolve(target)
   if (`${place}${sep}`.startsWith(`${resolve(directory)}${sep}`)) {
-    throw new Problem('exists', `${place} lies in the data directory itself; a backup belongs on `
+    throw new Problem('exists', `${place} is inside the data directory; a backup belongs on `
       + 'another disk')
   }
-  if (existsSync(place) && readdirSync(place).length > 0) {
-    throw new Problem('exists', `there is something in ${place} already; name a new directory`)
-  }
-  const partial = join(dirname(place), `.${basename(place)}.partial`)
-  rmSync(partial, { recursive: true, force: true })
-  mkdirSync(partial, { recursive: true, mode: 0o700 })
-  try {
-    const database = join(partial, databaseName)
+  const occupied = (): Problem =>
+    new Problem('exists', `there is something in ${place} already; name a new directory`)
+  const copied = await fillDirectory(place, occupied, async (building) => {
+    const database = join(building, databaseName)
     const { commits, records } = await store.copyTo(database)
     const count = openCommitCount(database)
     count.set(commits + 1)
     count.close()
-    const rootKey = keyPath(directory, 'root')
-    for (const name of besides) {
-      if (!existsSync(join(directory, name))) continue
-      cpSync(join(directory, name), join(partial, name), {
-        recursive: true, preserveTimestamps: true, filter: (path) => path !== rootKey,
-      })
-    }
-    syncDirectory(partial)
-    renameSync(partial, place)
-    syncDirectory(dirname(place))
-    recordBackup(directory, { atEpochMs: clock.now(), target: place })
+    copyEntries(backedUpFiles, { from: directory, to: building })
+    protectAndSync(building)
     return records
-  } catch (error) {
-    rmSync(partial, { recursive: true, force: true })
-    throw error
+  }).catch((error: unknown) => {
+    if (![error, (error as Error).cause].some((one) => codeOf(one) === 'EROFS')) throw error
+    throw new Problem('system', `${messageOf(error)}. The daemon writes the backup: under systemd, `
+      + 'add its parent directory to ReadWritePaths of the unit', error)
+  })
+  recordBackup(directory, { atEpochMs: clock.now(), target: place })
+  return copied
+}
+
+/** Copies those that exist, without the root key. Symbolic links are replaced by their targets. */
+export function copyEntries(
+  names: readonly string[], { from, to }: { readonly from: string, readonly to: string },
+): void {
+  const rootKey = keyPath(from, 'root')
+  const copy = (source: string, target: string): void => {
+    if (source === rootKey || !existsSync(source)) return
+    if (!statSync(source).isDirectory()) {
+      copyFileSync(source, target)
+      return
+    }
+    mkdirSync(target, { recursive: true, mode: 0o700 })
+    for (const name of readdirSync(source)) copy(join(source, name), join(target, name))
+  }
+  for (const name of names) copy(join(from, name), join(to, name))
+}
+
+/** Gives a tree the modes 0700 and 0600, and writes it to the disk. */
+export function protectAndSync(path: string): void {
+  const isDirectory = statSync(path).isDirectory()
+  chmodSync(path, isDirectory ? 0o700 : 0o600)
+  if (isDirectory) for (const name of readdirSync(path)) protectAndSync(join(path, name))
+  const descriptor = openSync(path, 'r')
+  try {
+    fsyncSync(descriptor)
+  } finally {
+    closeSync(descriptor)
   }
 }

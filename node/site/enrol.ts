@@ -6,10 +6,8 @@
 // one commit, and from then on it is a member. Until then the same token can be used again, because
 // the request is the same (the genesis is kept in `join.pending`).
 
-import {
-  existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync,
-} from 'node:fs'
-import { basename, dirname, join as joinPath, resolve } from 'node:path'
+import { existsSync, readFileSync, rmSync } from 'node:fs'
+import { join as joinPath, resolve } from 'node:path'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { fromHex, toHex } from '../../protocol/base/crypto.ts'
 import type { FederationId, SiteName } from '../../protocol/base/ids.ts'
@@ -30,12 +28,13 @@ import { configFileName, localMachine, parseConfig, readConfig } from '../config
 import { configText } from '../config/text.ts'
 import type { SchedulerKind } from '../config/scheduler.ts'
 import { entropy } from '../system/entropy.ts'
-import { createFile, replaceFile, syncDirectory } from '../system/files.ts'
+import { createFile, replaceFile } from '../system/files.ts'
 import type { Keys } from './identity.ts'
 import { keyUses, makeKeys, readKeys, siteKeysOf } from './identity.ts'
 import { verifiedAnswer, refusalText } from './join-answer.ts'
 import type { Joined } from './join-answer.ts'
 import { acquireLock } from './lock.ts'
+import { fillDirectory } from './new-directory.ts'
 import { messageOf, Problem, codeOf } from '../system/failure.ts'
 import { isoTime } from '../../protocol/base/iso-time.ts'
 import { openStore } from '../store/level.ts'
@@ -91,22 +90,15 @@ export async function init(given: InitOptions): Promise<Initialized> {
   const { config, text } = plannedConfig(options, machine)
   const federationName = options.found
   if (federationName !== undefined) demandFederationName(federationName)
-  demandNothingThere(directory)
-  const building = joinPath(
-    dirname(directory), `.${basename(directory)}.${toHex(entropy.randomBytes(6))}`,
-  )
   try {
-    mkdirSync(dirname(directory), { recursive: true })
-    mkdirSync(building, { mode: 0o700 })
-    const keys = makeKeys(building)
-    createFile(joinPath(building, configFileName), text, 0o600)
-    const federation = federationName === undefined
-      ? undefined
-      : await found(building, config, keys, federationName)
-    syncDirectory(building)
-    // Takes the place of an empty directory, and fails when anything has come into it since.
-    renameSync(building, directory)
-    syncDirectory(dirname(directory))
+    const occupied = (names: readonly string[]): Problem => notEmpty(directory, names)
+    const federation = await fillDirectory(directory, occupied, async (building) => {
+      const keys = makeKeys(building)
+      createFile(joinPath(building, configFileName), text, 0o600)
+      return federationName === undefined
+        ? undefined
+        : await found(building, config, keys, federationName)
+    })
     return {
       directory,
       configPath: joinPath(directory, configFileName),
@@ -115,10 +107,7 @@ export async function init(given: InitOptions): Promise<Initialized> {
       notes: [...seen?.notes ?? await advice(config, machine), ...await sandboxNotes(config)],
     }
   } catch (cause) {
-    rmSync(building, { recursive: true, force: true })
     if (cause instanceof Problem) throw cause
-    const taken = ['ENOTEMPTY', 'EEXIST', 'ENOTDIR'].includes(codeOf(cause))
-    if (taken) demandNothingThere(directory)
     throw new Problem('system', `cannot make ${directory}: ${messageOf(cause)}`, cause)
   }
 }
@@ -161,18 +150,11 @@ function demandFederationName(name: string): void {
     `digits, - and ., got ${JSON.stringify(name)}`)
 }
 
-function demandNothingThere(directory: string): void {
-  const stats = statSync(directory, { throwIfNoEntry: false })
-  if (!stats) return
-  if (!stats.isDirectory()) {
-    throw new Problem('exists', `expected a new directory, but ${directory} is a file`)
-  }
-  const names = readdirSync(directory)
-  if (names.length === 0) return
+function notEmpty(directory: string, names: readonly string[]): Problem {
   const what = names.includes(configFileName)
     ? `${directory} is the data directory of a site already (it has a ${configFileName})`
     : `${directory} is not empty (it has ${names.slice(0, 3).join(', ')})`
-  throw new Problem('exists', `${what}; nothing was changed. Choose another --dir.`)
+  return new Problem('exists', `${what}; nothing was changed. Choose another --dir.`)
 }
 
 /** Opens the ledger of a new federation, with this site as its founder. */

@@ -1,8 +1,11 @@
 // What a copy of a running site has.
 
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import {
+  existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
 import { backUp } from '../../../node/site/backup.ts'
+import { readLastBackup } from '../../../node/site/last-backup.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('a backup')
@@ -15,6 +18,7 @@ t('has the config, keys and templates, and neither the root key nor the rest', a
     mkdirSync(dirname(join(directory, path)), { recursive: true })
     writeFileSync(join(directory, path), path)
   }
+  symlinkSync(join(directory, 'job-defaults'), join(directory, 'templates/linked.sh'))
   const store = {
     async copyTo(path: string) {
       mkdirSync(path, { recursive: true })
@@ -25,4 +29,8 @@ t('has the config, keys and templates, and neither the root key nor the rest', a
   assert.equal(kept.map((path) => readFileSync(join(target, path), 'utf8')), kept)
   assert.equal(['keys/root.key', 'chunks'].map((path) => existsSync(join(target, path))),
     [false, false])
+  const paths = ['', ...readdirSync(target, { recursive: true, encoding: 'utf8' })]
+  assert.ok(paths.includes('templates/linked.sh'))
+  assert.equal(paths.filter((path) => (statSync(join(target, path)).mode & 0o077) !== 0), [])
+  assert.equal(readLastBackup(directory)?.target, target)
 })

@@ -1,0 +1,124 @@
+// Fills a new or empty directory with the files of a site, for `init` and `backup`. The files are
+// built in a subdirectory, because the directory may be a mount point, or its parent read-only.
+//
+// Invariants: the config file is moved into place last, so a directory that has it is complete. A
+// failure leaves nothing behind. After a kill, the next attempt removes what was left.
+
+import {
+  chmodSync, chownSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync,
+  rmSync, statSync,
+} from 'node:fs'
+import { dirname, join } from 'node:path'
+import { configFileName } from '../config/config.ts'
+import { codeOf, messageOf, Problem } from '../system/failure.ts'
+import { replaceFile, syncDirectory } from '../system/files.ts'
+import type { Lock } from './lock.ts'
+import { acquireLock } from './lock.ts'
+
+const workName = '.unfinished'
+/** Lists the entries that are being moved into place. */
+const movingName = 'moving'
+
+/** What file systems create at their own top. */
+export const fileSystemEntries: readonly string[] =
+  ['lost+found', '.snapshot', '.snapshots', '.zfs']
+
+/**
+ * Leaves `directory` with mode 0700.
+ * @param occupied creates the error for a directory that has these entries
+ * @param build creates the files, the config among them, in the directory that it is given
+ */
+export async function fillDirectory<T>(
+  directory: string,
+  occupied: (names: readonly string[]) => Problem,
+  build: (building: string) => Promise<T>,
+): Promise<T> {
+  const requireEmpty = (): void => {
+    const names = foreignEntries(directory)
+    if (names.length > 0) throw occupied(names)
+  }
+  const isNew = createDirectory(directory)
+  requireEmpty()
+  takeOwnership(directory)
+  const work = join(directory, workName)
+  const lock = lockWork(work)
+  try {
+    requireEmpty()
+    const building = join(work, 'site')
+    for (const name of unfinishedEntries(directory)) remove(join(directory, name))
+    remove(building)
+    mkdirSync(building, { mode: 0o700 })
+    const result = await build(building)
+    const names = readdirSync(building).filter((name) => name !== configFileName)
+    replaceFile(join(work, movingName), names.join('\n'), 0o600)
+    for (const name of names) renameSync(join(building, name), join(directory, name))
+    syncDirectory(directory)
+    renameSync(join(building, configFileName), join(directory, configFileName))
+    syncDirectory(directory)
+    syncDirectory(dirname(directory))
+    return result
+  } catch (error) {
+    for (const name of unfinishedEntries(directory)) remove(join(directory, name))
+    throw error
+  } finally {
+    lock.release()
+    remove(work)
+    if (isNew && readdirSync(directory).length === 0) rmdirSync(directory)
+  }
+}
+
+/** Returns false if it exists. @throws Problem that says what root has to do */
+export function createDirectory(directory: string): boolean {
+  try {
+    const stats = statSync(directory, { throwIfNoEntry: false })
+    if (stats?.isDirectory()) return false
+    if (stats) throw new Problem('exists', `expected a new directory, but ${directory} is a file`)
+    mkdirSync(dirname(directory), { recursive: true })
+    mkdirSync(directory, { mode: 0o700 })
+    return true
+  } catch (cause) {
+    if (cause instanceof Problem) throw cause
+    const fix = codeOf(cause) === 'EACCES'
+      ? `. Create it as root: install -d -o ${process.getuid?.()} -m 700 ${directory}` : ''
+    throw new Problem('system', `cannot create ${directory}: ${messageOf(cause)}${fix}`, cause)
+  }
+}
+
+function lockWork(work: string): Lock {
+  try {
+    return acquireLock(work)
+  } catch (cause) {
+    if (codeOf(cause) !== 'locked') throw cause
+    throw new Problem('locked', `another process is writing to ${dirname(work)}`, cause)
+  }
+}
+
+/** The owner of the directory could replace the keys in it. */
+function takeOwnership(directory: string): void {
+  const uid = process.getuid?.()
+  const owner = statSync(directory).uid
+  if (uid !== undefined && owner !== uid) {
+    if (uid !== 0) {
+      throw new Problem('system', `${directory} belongs to user ${owner}. Run this command as `
+        + `that user, or as root: chown ${uid} ${directory}`)
+    }
+    chownSync(directory, 0, -1)
+  }
+  chmodSync(directory, 0o700)
+}
+
+function foreignEntries(directory: string): string[] {
+  const ignored = new Set([...fileSystemEntries, workName, ...unfinishedEntries(directory)])
+  return readdirSync(directory).filter((name) => !ignored.has(name))
+}
+
+/** The entries that an attempt moved into place without getting to the config file. */
+function unfinishedEntries(directory: string): string[] {
+  const list = join(directory, workName, movingName)
+  if (!existsSync(list) || existsSync(join(directory, configFileName))) return []
+  return readFileSync(list, 'utf8').split('\n').filter((name) => /^[\w][\w.-]*$/.test(name))
+}
+
+function remove(path: string): void {
+  rmSync(path, { recursive: true, force: true })
+}
