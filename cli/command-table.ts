@@ -203,6 +203,11 @@ export const commandTable: Readonly<Record<string, CommandEntry>> = {
     summary: 'copy a running site',
     load: async () => (await import('./commands/maintenance.ts')).backup,
   },
+  restore: {
+    group: site,
+    summary: 'restore a backup',
+    load: async () => (await import('./ledger/repair.ts')).restore,
+  },
   drain: {
     group: site,
     summary: 'take the site out of work',

@@ -71,6 +71,7 @@ const doors: readonly (readonly [module: string, mayImport: readonly string[]])[
 const lazyForCli = [
   'node/start.ts', 'node/service-manager.ts', 'node/site/enrol.ts', 'node/site/repair.ts',
   'node/site/lock.ts', 'node/config/reference.ts', 'node/console/offline.ts',
+  'node/site/restore.ts',
 ]
 
 /** What is wrong with the imports of one file, a sentence each, with the line. */

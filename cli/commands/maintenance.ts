@@ -47,9 +47,8 @@ export const backup: Command = {
   options: {},
   examples: [['gridnode backup /backup/$(date +%F)', 'each night, by cron']],
   notes:
-    'To put it back, copy DIR to where the site is to be, put the root key into its keys/, and ' +
-    "run 'gridnode ledger recover' there. Without that the copy does not start: the site has " +
-    'signed more since. What it lacks comes back from the other sites.',
+    "The daemon writes the backup, and only its account can read it. 'gridnode restore' " +
+    'restores it. A plain copy does not start, because the site has signed more since.',
   run: runBackup,
 }
 

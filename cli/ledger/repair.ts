@@ -1,19 +1,90 @@
-// `gridnode ledger recover` and `gridnode ledger rotate`: repair the ledger of a stopped site, with
-// its root key.
+// `gridnode restore`, `ledger recover` and `ledger rotate`: repair a stopped site.
 
+import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { Context } from '../console/command.ts'
+import type { Command, Context } from '../console/command.ts'
 import { wrap } from '../console/command.ts'
-import { exitCodes } from '../console/failure.ts'
+import { exitCodes, usageFailure } from '../console/failure.ts'
 import { jsonText, plural } from '../console/output.ts'
 
+interface Recovered {
+  readonly site: string
+  readonly epoch: number
+  readonly entries: number
+  readonly keys: string
+  readonly from?: { readonly site: string, readonly taken: number, readonly entries: number }
+  readonly jobsEnded: number
+  readonly tranchesEnded: number
+  readonly peers: readonly string[]
+}
+
+export const rootKeyOption = {
+  kind: 'value', value: 'FILE',
+  help: "the site's root key; '-' reads it from stdin (default: keys/root.key)",
+} as const
+
+export const restore: Command = {
+  usage: ['[options] BACKUP'],
+  about:
+    "Restores a backup of 'gridnode backup' into the data directory, and begins a new epoch of " +
+    "the ledger with new keys. Run it as the daemon's account while the daemon is stopped. The " +
+    'directory must be empty, or have this site with a damaged or older database. Open jobs end; ' +
+    'the other sites return the ledger entries that the backup lacks.',
+  options: {
+    'root-key': rootKeyOption,
+    replace: { kind: 'flag', help: 'also replace a database that is not older than the backup' },
+  },
+  examples: [
+    ['gridnode restore --root-key /media/root.key /backup/2026-03-01', 'after the loss of a disk'],
+  ],
+  notes:
+    'The command can be repeated after an interruption. Replaced files are kept in ' +
+    'replaced-TIME/ in the data directory. Create a new backup afterwards: older ones lack ' +
+    'the new keys.',
+  run: runRestore,
+}
+
+async function runRestore(context: Context): Promise<number> {
+  const { args, directory, terminal } = context
+  const [backup, ...more] = args.words
+  if (backup === undefined || more.length > 0) throw usageFailure('expected one backup directory')
+  const site = await import('../../node/site/restore.ts')
+  const done = await site.restore({
+    directory, backup: resolve(terminal.cwd, backup), rootKey: rootKeyOf(context),
+    replace: args.flag('replace'),
+  })
+  return await printRecovered(context, done,
+    done.replaced === undefined ? [] : [`the replaced files are in ${done.replaced}`])
+}
+
+function rootKeyOf(
+  { args, terminal }: Context,
+): { readonly path: string } | { readonly text: string } | undefined {
+  const path = args.value('root-key')
+  if (path === undefined) return undefined
+  return path === '-' ? { text: readFileSync(0, 'utf8') } : { path: resolve(terminal.cwd, path) }
+}
+
+function backupReminder({ args }: Context, keys: string): string {
+  const root = args.value('root-key') === undefined ? '; move keys/root.key off this machine' : ''
+  return `run 'gridnode backup' after the start: no backup has ${keys} yet${root}`
+}
+
 export async function recoverLedger(context: Context): Promise<number> {
-  const { args, directory, json, terminal } = context
+  const { args, directory, terminal } = context
   const from = args.value('from')
   const { recover } = await import('../../node/site/repair.ts')
   const done = await recover({
-    directory, ...(from === undefined ? {} : { from: resolve(terminal.cwd, from) }),
+    directory, rootKey: rootKeyOf(context),
+    ...(from === undefined ? {} : { from: resolve(terminal.cwd, from) }),
   })
+  return await printRecovered(context, done, [])
+}
+
+async function printRecovered(
+  context: Context, done: Recovered, notes: readonly string[],
+): Promise<number> {
+  const { json, terminal } = context
   if (json) {
     await terminal.out.write(jsonText(done))
     return exitCodes.done
@@ -31,7 +102,8 @@ export async function recoverLedger(context: Context): Promise<number> {
     ...wrap(`what the ledger has lost comes back from the peers once the site runs (${
       done.peers.join(', ') || 'there are none'}). Until a peer has agreed, nothing is begun with `
       + "it; 'gridnode peers' shows who has not. One that never comes back stays so.", 80),
-    `back up ${done.keys} now; keys/root.key may go back to its safe place`,
+    ...notes,
+    backupReminder(context, done.keys),
     `next: ${context.suggest('start')}`,
   ]
   await terminal.out.write(`${lines.join('\n')}\n`)
@@ -41,12 +113,12 @@ export async function recoverLedger(context: Context): Promise<number> {
 export async function rotateKeys(context: Context): Promise<number> {
   const { directory, json, terminal } = context
   const { rotate } = await import('../../node/site/repair.ts')
-  const done = await rotate({ directory })
+  const done = await rotate({ directory, rootKey: rootKeyOf(context) })
   await terminal.out.write(json
     ? jsonText(done)
     : `${done.site} has new statement and witness keys in ${done.keys}. What the old ones signed `
       + 'stays true;\nwhat they sign from now on counts nowhere, as soon as a peer has been told\n'
-      + `back up ${done.keys} now; keys/root.key may go back to its safe place\n`
+      + `${backupReminder(context, done.keys)}\n`
       + `next: ${context.suggest('start')}\n`)
   return exitCodes.done
 }

@@ -8,7 +8,8 @@
 
 import { existsSync, readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { toHex } from '../../protocol/base/crypto.ts'
+import type { KeyPair } from '../../protocol/base/crypto.ts'
+import { fromHex, keyPairFromSeed, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Signer } from '../../protocol/base/note.ts'
 import type { Draft } from '../../protocol/base/tables.ts'
@@ -35,8 +36,17 @@ import { openStore } from '../store/level.ts'
 import type { Store } from '../store/level.ts'
 import { checkMark, markName, markOf, raiseMark, raiseMarkTo } from '../store/mark.ts'
 
-export interface RecoverOptions {
+/** A key file, the content of one, or the key itself. */
+export type RootKeySource =
+  | { readonly path: string } | { readonly text: string } | { readonly pair: KeyPair }
+
+export interface RepairOptions {
   readonly directory: string
+  /** The default is `keys/root.key` in the data directory. */
+  readonly rootKey?: RootKeySource | undefined
+}
+
+export interface RecoverOptions extends RepairOptions {
   /** An exported ledger, our own or a peer's, if there is no database any more. */
   readonly from?: string
 }
@@ -55,7 +65,7 @@ export interface Recovered {
 
 /** @throws Problem, StoreError: what keeps it from being done, and what to do about it */
 export async function recover(options: RecoverOptions): Promise<Recovered> {
-  return stopped(options.directory, async ({ directory, config, root }) => {
+  return stopped(options, async ({ directory, config, root }) => {
     const database = join(directory, databaseName)
     const isThere = existsSync(database) && readdirSync(database).length > 0
     if (options.from !== undefined && isThere) {
@@ -92,16 +102,31 @@ interface Opened extends Stopped {
 }
 
 /** Changes a site whose node does not run. */
-async function stopped<T>(given: string, act: (site: Stopped) => Promise<T>): Promise<T> {
-  const directory = resolve(given)
+async function stopped<T>(given: RepairOptions, act: (site: Stopped) => Promise<T>): Promise<T> {
+  const directory = resolve(given.directory)
   const config = readConfig(join(directory, configFileName))
   const lock = acquireLock(directory)
   try {
-    const root = rootSigner(config.site.name, readKey(keyPath(directory, 'root')))
+    const root = rootSigner(config.site.name, rootKeyOf(directory, given.rootKey))
     return await act({ directory, config, root })
   } finally {
     lock.release()
   }
+}
+
+/** @throws Problem `key` */
+export function rootKeyOf(directory: string, source: RootKeySource | undefined): KeyPair {
+  if (source === undefined) {
+    const path = keyPath(directory, 'root')
+    if (existsSync(path)) return readKey(path)
+    throw new Problem('key', `the key ${path} cannot be used: there is no such file; name the `
+      + 'root key with --root-key FILE')
+  }
+  if ('pair' in source) return source.pair
+  if ('path' in source) return readKey(source.path)
+  const seed = fromHex(source.text.trim())
+  if (seed?.length === 32) return keyPairFromSeed(seed)
+  throw new Problem('key', 'expected the root key as 64 lower-case hexadecimal digits')
 }
 
 function exported(
@@ -147,7 +172,7 @@ async function beginEpoch(opened: Opened, from: ReadExport | undefined): Promise
   }
 }
 
-function demandMember({ directory, config, view }: Opened): void {
+function demandMember({ directory, config, view, root }: Opened): void {
   const head = ledgerHead(view)
   if (!head) {
     throw new Problem('config', `the database of ${directory} has no ledger; this site belongs to `
@@ -156,6 +181,9 @@ function demandMember({ directory, config, view }: Opened): void {
   if (head.site !== config.site.name) {
     throw new Problem('config', `the config says site.name = "${config.site.name}", but this `
       + `database is ${head.site}'s`)
+  }
+  if (view.get('ledgerMembers', head.site)?.root !== toHex(root.key.publicKey)) {
+    throw new Problem('key', `this is not the root key of ${head.site}; nothing was changed`)
   }
 }
 
@@ -188,8 +216,8 @@ export interface Rotated {
 }
 
 /** Makes new statement and witness keys. Old statements keep the old ones. @throws as `recover` */
-export async function rotate(options: { readonly directory: string }): Promise<Rotated> {
-  return stopped(options.directory, async (site) => {
+export async function rotate(options: RepairOptions): Promise<Rotated> {
+  return stopped(options, async (site) => {
     const store = await openStore(join(site.directory, databaseName))
     try {
       const view = draft<CoreTables>(await store.loadAll())

@@ -13,7 +13,7 @@ import { exitCodes, usageFailure } from '../../console/failure.ts'
 import { credits, cut, jsonText, plural, printable, table } from '../../console/output.ts'
 import { digest, documents, prune, snapshot } from '../../ledger/kept-records.ts'
 import { receipt } from '../../ledger/receipt.ts'
-import { recoverLedger, rotateKeys } from '../../ledger/repair.ts'
+import { recoverLedger, rootKeyOption, rotateKeys } from '../../ledger/repair.ts'
 import { statementOptions, statementUsage, statementVerbs } from '../../ledger/statements.ts'
 
 export const ledger: Command = {
@@ -31,7 +31,7 @@ export const ledger: Command = {
     "check: whether it holds, without a node. digest: a day's local work, with --json as " +
     "documents. documents: a job's private documents, as far as they are here, for 'gridnode " +
     "verify --documents'. snapshot: says the state of the books. prune: drops the first entries. " +
-    'recover and rotate need keys/root.key and a node that does not run. recover: begins a ' +
+    'recover and rotate need the root key and a node that does not run. recover: begins a ' +
     'new epoch after the database was put back from a backup or lost; open jobs are ended, what ' +
     'the ledger lacks comes back from the peers. rotate: new statement and witness keys, after a ' +
     'theft. open: what waits for a word on either side, and the commands for it; HOLD is the ' +
@@ -52,6 +52,7 @@ export const ledger: Command = {
     retention: {
       kind: 'value', value: 'TIME', help: "prune: nothing younger (default: the config's)",
     },
+    'root-key': { ...rootKeyOption, help: `recover, rotate: ${rootKeyOption.help}` },
     full: { kind: 'flag', help: 'entries: with all they say' },
     ...statementOptions,
   },

@@ -1,0 +1,177 @@
+// Restores a backup into a data directory and begins a new epoch of the ledger in it. The restored
+// site is built in a subdirectory first, so a wrong key or a damaged backup changes nothing.
+//
+// Invariants: no key is removed or overwritten, and the new epoch follows every epoch that the
+// directory has keys for. The database is moved into place last: until then the site does not
+// start, and the command can be repeated. Replaced files are kept. The root key is not stored.
+
+import {
+  chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync,
+} from 'node:fs'
+import { basename, join, resolve } from 'node:path'
+import type { KeyPair } from '../../protocol/base/crypto.ts'
+import { isoTime } from '../../protocol/base/iso-time.ts'
+import { draft } from '../../protocol/base/tables.ts'
+import type { CoreTables } from '../../protocol/machine/model/tables.ts'
+import { ledgerHead } from '../../protocol/rules/ledger/tables.ts'
+import type { LedgerHead } from '../../protocol/rules/ledger/tables.ts'
+import { configFileName } from '../config/config.ts'
+import { commitCountPath } from '../store/commit-count.ts'
+import { openStore } from '../store/level.ts'
+import { markName } from '../store/mark.ts'
+import { clock } from '../system/clock.ts'
+import { codeOf, Problem } from '../system/failure.ts'
+import { syncDirectory } from '../system/files.ts'
+import { backedUpFiles, copyEntries, protectAndSync } from './backup.ts'
+import { databaseName } from './enrol.ts'
+import { keyPath } from './identity.ts'
+import { readRings } from './key-rings.ts'
+import { lastBackupName } from './last-backup.ts'
+import { acquireLock, isLocked, lockName } from './lock.ts'
+import { createDirectory, fileSystemEntries } from './new-directory.ts'
+import type { Recovered } from './repair.ts'
+import { recover, rootKeyOf } from './repair.ts'
+import type { RootKeySource } from './repair.ts'
+
+export interface RestoreOptions {
+  readonly directory: string
+  readonly backup: string
+  /** The default is `keys/root.key` in the data directory. */
+  readonly rootKey?: RootKeySource | undefined
+  /** Also replaces a database that is not older than the backup. */
+  readonly replace?: boolean
+}
+
+export interface Restored extends Recovered {
+  /** The directory with the files that were replaced, if there were any. */
+  readonly replaced?: string
+}
+
+const workName = '.restoring'
+
+/** @throws Problem, StoreError */
+export async function restore(options: RestoreOptions): Promise<Restored> {
+  const [directory, backup] = [resolve(options.directory), resolve(options.backup)]
+  requireBackup(backup, directory)
+  const rootKey = rootKeyOf(directory, options.rootKey)
+  createDirectory(directory)
+  requireOwnSite(directory, backup)
+  const lock = acquireLock(directory)
+  const work = join(directory, workName)
+  try {
+    rmSync(work, { recursive: true, force: true })
+    mkdirSync(work, { mode: 0o700 })
+    copyEntries([...backedUpFiles, databaseName], { from: backup, to: work })
+    protectAndSync(work)
+    const head = await headIn(work)
+    if (!head) throw new Problem('config', `the database in ${backup} has no ledger`)
+    if (!options.replace) await requireOlder(directory, head)
+    const recovered = await beginEpoch({ directory, work, rootKey })
+    const replaced = moveIntoPlace(work, directory)
+    const keys = join(directory, 'keys', `e${recovered.epoch}`)
+    return { ...recovered, keys, ...(replaced === undefined ? {} : { replaced }) }
+  } finally {
+    rmSync(work, { recursive: true, force: true })
+    lock.release()
+  }
+}
+
+function requireBackup(backup: string, directory: string): void {
+  if (backup === directory) {
+    throw new Problem('config', `${backup} is the data directory itself. To begin a new epoch `
+      + 'with the database that it has, run gridnode ledger recover')
+  }
+  for (const name of [configFileName, 'keys/network.key', `${databaseName}/CURRENT`]) {
+    if (statSync(join(backup, name), { throwIfNoEntry: false })) continue
+    throw new Problem('config', `${backup} is not a complete backup: it has no ${name}`)
+  }
+  if (isLocked(backup)) throw new Problem('locked', `a daemon is running on ${backup}; stop it`)
+}
+
+/** The directory must be empty, or belong to the site of the backup. */
+function requireOwnSite(directory: string, backup: string): void {
+  const { uid } = statSync(directory)
+  if (uid !== process.getuid?.()) {
+    throw new Problem('system', `${directory} belongs to user ${uid}. Run this command as the `
+      + "daemon's account, which must own that directory")
+  }
+  const key = keyPath(directory, 'network')
+  if (existsSync(key)) {
+    if (readFileSync(key).equals(readFileSync(keyPath(backup, 'network')))) return
+    throw new Problem('exists', `${directory} has the keys of another site than ${backup}; `
+      + 'nothing was changed. Choose another --dir')
+  }
+  const allowed = new Set([...fileSystemEntries, workName, lockName, 'spool', 'keys'])
+  const names = readdirSync(directory).filter((name) => !allowed.has(name))
+  if (names.length === 0) return
+  throw new Problem('exists', `${directory} is not empty (it has ${names.slice(0, 3).join(', ')}) `
+    + 'and has no keys/network.key; nothing was changed. Empty it, or choose another --dir')
+}
+
+async function headIn(directory: string): Promise<LedgerHead | undefined> {
+  const store = await openStore(join(directory, databaseName), { acceptLostCommits: true })
+  try {
+    return ledgerHead(draft<CoreTables>(await store.loadAll()))
+  } finally {
+    await store.close()
+  }
+}
+
+async function requireOlder(directory: string, backup: LedgerHead): Promise<void> {
+  if (!existsSync(join(directory, databaseName))) return
+  const head = await headIn(directory).catch((error: unknown) => {
+    if (codeOf(error) !== 'CORRUPT') throw error
+  })
+  if (!head || (head.epoch - backup.epoch || head.frontier.size - backup.frontier.size) < 0) return
+  const position = ({ epoch, frontier }: LedgerHead): string =>
+    `epoch ${epoch}, ${frontier.size} ledger entries`
+  throw new Problem('exists', `the database in ${directory} (${position(head)}) is not older than `
+    + `the backup (${position(backup)}); nothing was changed. Start the site. If it reports `
+    + 'QUARANTINE, run gridnode ledger recover. To discard that database, add --replace')
+}
+
+async function beginEpoch(
+  { directory, work, rootKey }:
+  { readonly directory: string, readonly work: string, readonly rootKey: KeyPair },
+): Promise<Recovered> {
+  // Epochs that began after the backup must not be signed a second time.
+  const rings = readRings(directory).map((ring) => join('keys', basename(ring.directory)))
+  copyEntries(rings, { from: directory, to: work })
+  protectAndSync(join(work, 'keys'))
+  return await recover({ directory: work, rootKey: { pair: rootKey } })
+}
+
+function moveIntoPlace(work: string, directory: string): string | undefined {
+  if (!existsSync(keyPath(directory, 'network'))) chmodSync(directory, 0o700)
+  addKeys(join(work, 'keys'), join(directory, 'keys'))
+  protectAndSync(join(directory, 'keys'))
+  const replaced = join(directory, `replaced-${isoTime(clock.now()).replaceAll(':', '')}`)
+  const names = [
+    ...backedUpFiles.filter((name) => name !== 'keys'), markName, commitCountPath(databaseName),
+  ]
+  // The old database goes first, with what an interrupted open would put back in its place.
+  for (const name of [`${databaseName}.opening`, databaseName, lastBackupName, ...names]) {
+    if (!existsSync(join(directory, name))) continue
+    mkdirSync(replaced, { recursive: true, mode: 0o700 })
+    renameSync(join(directory, name), join(replaced, name))
+  }
+  for (const name of [...names, databaseName]) {
+    if (existsSync(join(work, name))) renameSync(join(work, name), join(directory, name))
+    syncDirectory(directory)
+  }
+  return existsSync(replaced) ? replaced : undefined
+}
+
+/** Moves the missing files, a ring's keys before the note that makes them valid. */
+function addKeys(source: string, target: string): void {
+  if (!existsSync(target)) {
+    renameSync(source, target)
+    return
+  }
+  if (!statSync(source).isDirectory()) return
+  const names = readdirSync(source)
+  const isKey = (name: string): boolean => name.endsWith('.key')
+  for (const name of [...names.filter(isKey), ...names.filter((one) => !isKey(one)).toSorted()]) {
+    addKeys(join(source, name), join(target, name))
+  }
+}
