@@ -47,6 +47,8 @@ const codePatterns: readonly Pattern[] = [
     pattern: /\.localeCompare\b|\.toLocale\w+\(|(?<![.\w$])Intl\b/g,
     message: 'order and text must not depend on the locale',
     only: ['protocol/', 'node/'],
+    // Intl is the only access to the time zone database. That file names its locale.
+    not: ['node/config/time-zone.ts'],
   },
   {
     pattern: /\bMath\.random\b/g,

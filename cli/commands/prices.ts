@@ -58,12 +58,14 @@ function pricesText({ terminal, style }: Context, answer: PricesAnswer): string 
 }
 
 /** `b.example, sat 14:05 there (+01:00): 6.00 cr a core-hour for this site now (…)` */
-function headText({ site, own, epochMs, offsetMinutes, now }: PricesAnswer): string {
+function headText({ site, own, epochMs, offsetMinutes, timeZone, now }: PricesAnswer): string {
   const there = own ? '' : ' there'
+  const zone = timeZone === undefined ? '' : `${printable(timeZone)}, `
   const when = offsetMinutes === undefined ? ''
-    : `, ${momentText(epochMs, offsetMinutes)}${there} (${offsetText(offsetMinutes)})`
+    : `, ${momentText(epochMs, { offsetMinutes })}${there} (${zone}${offsetText(offsetMinutes)})`
+  const cause = now.factorByProgram ? 'set by its bidding program' : 'for its load'
   const load = now.factorPermille === 1_000 ? ''
-    : ` ${credits(now.coreHour)}, ${timesText(now.factorPermille)} for its load`
+    : ` ${credits(now.coreHour)}, ${timesText(now.factorPermille)} ${cause}`
   const price = `${credits(now.askedCoreHour)} cr a core-hour`
   const whose = own ? 'other sites' : 'this site'
   return `${printable(site)}${when}: ${price} for ${whose} now (${printable(now.row)}${load})`

@@ -9,8 +9,6 @@ import { ok, refuse } from '../../protocol/base/outcome.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
 import { formatBytes, microcreditsMax } from '../../protocol/base/units.ts'
-import type { Span } from '../../protocol/rules/jobs/queue.ts'
-import { parseHours } from '../../protocol/rules/jobs/queue.ts'
 import type { GuestRules } from '../../protocol/rules/market/guests.ts'
 import type { HostPriceRow, HostPrices } from '../../protocol/rules/market/prices.ts'
 import {
@@ -18,18 +16,14 @@ import {
 } from '../../protocol/rules/market/prices.ts'
 import * as fields from './fields.ts'
 import { key, openKey, wanted } from './fields.ts'
+import type { ZoneRead } from './queues.ts'
+import { buildZone, hoursField } from './queues.ts'
 import type { SchedulerKind } from './scheduler.ts'
 
 const yearSeconds = 366 * 86_400
 const mebibyte = 2 ** 20
 const asTariff = { otherwise: 'as in [tariff]' }
 const amount = (): fields.Field<Microcredits> => fields.credits(microcreditsMax)
-
-/** Hours that were checked, and are kept as they were written: others read them in the offer. */
-const hours = fields.lines('hours', (text) => {
-  const read = parseHours(text)
-  return read.ok ? ok(text.trim().toLowerCase()) : read
-})
 
 const homes = fields.lines('names of sites', (text) => {
   const site = parseSiteName(text)
@@ -40,8 +34,13 @@ const homes = fields.lines('names of sites', (text) => {
 
 export const priceSchema = v.strictObject({
   hours: key(
-    'When it counts, such as "mon-fri 18:00-08:00" or "sat-sun", by queues.utc_offset.',
-    hours, [], { otherwise: 'always' },
+    'When it counts, such as "mon-fri 18:00-08:00" or "sat,sun", in queues.time_zone.',
+    hoursField(), [], { otherwise: 'always' },
+  ),
+  whole_walltime: key(
+    'Only for tasks whose whole walltime lies in these hours. Otherwise the time of the bid ' +
+      'decides, however long the task runs.',
+    fields.flag(), false,
   ),
   homes: key('The sites whose jobs it is for.', homes, [], { otherwise: 'all sites' }),
   gpus: openKey(
@@ -99,9 +98,9 @@ export const priceSections = {
 
 export const guestsSection = v.object({
   hours: key(
-    'When jobs of other sites may run here, such as "mon-fri 18:00-08:00", by queues.utc_offset. ' +
+    'When jobs of other sites may run here, such as "mon-fri 18:00-08:00", in queues.time_zone. ' +
       'Only tasks whose whole walltime ends in time are taken.',
-    fields.lines<readonly Span[]>('hours', parseHours), [], { otherwise: 'always' },
+    hoursField(), [], { otherwise: 'always' },
   ),
   cores: key(
     'On how many cores, all of them together. 0: no limit.',
@@ -111,21 +110,21 @@ export const guestsSection = v.object({
 
 export interface GuestsRead {
   readonly guests: v.InferOutput<typeof guestsSection>
-  readonly queues: { readonly utc_offset: number }
+  readonly queues: ZoneRead
 }
 
 /** Undefined: they may always run, on all cores. */
 export function buildGuests({ guests, queues }: GuestsRead): GuestRules | undefined {
   const { hours, cores } = guests
   if (hours.length === 0 && cores === 0) return undefined
-  return { hours: hours.flat(), offsetMinutes: queues.utc_offset, cores }
+  return { hours: hours.flatMap(({ spans }) => spans), ...buildZone(queues), cores }
 }
 
 type RowRead = v.InferOutput<typeof priceSchema>
 
 export interface PricesRead {
   readonly price: readonly (readonly [string, RowRead])[]
-  readonly queues: { readonly utc_offset: number }
+  readonly queues: ZoneRead
   readonly scheduler: { readonly kind?: SchedulerKind }
   readonly tariff: {
     readonly task: Microcredits
@@ -140,8 +139,11 @@ export interface PricesRead {
 export function buildPrices(
   { price, queues, tariff }: Pick<PricesRead, 'price' | 'queues' | 'tariff'>,
 ): HostPrices {
+  const { offsetMinutes, offsetChanges, timeZone } = buildZone(queues)
   return {
-    offset_minutes: queues.utc_offset,
+    offset_minutes: offsetMinutes,
+    ...(offsetChanges && { offset_changes: offsetChanges }),
+    ...(timeZone !== undefined && { time_zone: timeZone }),
     rows: price.map(([name, read]) => rowOf(name, read, tariff)),
   }
 }
@@ -155,7 +157,8 @@ function rowOf(name: string, read: RowRead, tariff: PricesRead['tariff']): HostP
   const { gpus, memory_min: memory, cores_min: cores, walltime_max: walltime } = read
   return {
     name,
-    ...(read.hours.length > 0 && { hours: read.hours }),
+    ...(read.hours.length > 0 && { hours: read.hours.map(({ text }) => text) }),
+    ...(read.whole_walltime && { whole_walltime: {} }),
     ...(read.homes.length > 0 && { homes: read.homes as readonly SiteName[] }),
     ...(gpus !== undefined && { gpus: Number(gpus) }),
     ...(memory !== undefined && { memory_mib_min: Math.ceil(memory / mebibyte) }),
@@ -180,6 +183,9 @@ export function* priceFaults(read: PricesRead): Iterable<readonly [readonly stri
     if (name === otherwiseName) {
       yield [['price', name], 'this name is that of [tariff]; choose another']
     }
+    if (row.whole_walltime && row.hours.length === 0) {
+      yield [['price', name, 'whole_walltime'], 'this key requires hours in the same section']
+    }
     const noQueues = withoutQueues[read.scheduler.kind ?? 'embedded']
     if (row.queue !== undefined && noQueues !== undefined) {
       yield [['price', name, 'queue'], `${noQueues} has no queues`]
@@ -191,7 +197,8 @@ export function* priceFaults(read: PricesRead): Iterable<readonly [readonly stri
   }
   const count = read.price.length
   if (count > rows) return void (yield [['price'], `${count} rows, at most ${rows}`])
-  const size = Buffer.byteLength(encode(unshape(buildPrices(read))))
+  const { offset_minutes, rows: built } = buildPrices(read)
+  const size = Buffer.byteLength(encode(unshape({ offset_minutes, rows: built })))
   if (size <= bytes) return
   yield [['price'], `the list takes ${formatBytes(size)} in offers, at most ` +
     `${formatBytes(bytes)}; give rows shorter names or fewer homes`]

@@ -4,10 +4,13 @@ import * as v from 'valibot'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
 import { projectPattern, userPattern } from '../../protocol/rules/jobs/account-map.ts'
-import type { QueueRule, QueueRules, Span } from '../../protocol/rules/jobs/queue.ts'
-import { parseHours } from '../../protocol/rules/jobs/queue.ts'
+import type { HoursPart } from '../../protocol/rules/jobs/hours.ts'
+import { parseHoursParts } from '../../protocol/rules/jobs/hours.ts'
+import type { QueueRule, QueueRules } from '../../protocol/rules/jobs/queue.ts'
 import * as fields from './fields.ts'
 import { key, openKey, wanted } from './fields.ts'
+import type { NamedZone } from './time-zone.ts'
+import { parseOffset, zoneNamed } from './time-zone.ts'
 
 const yearSeconds = 366 * 86_400
 const count = (means: string, max: number): fields.Field<number> =>
@@ -22,15 +25,25 @@ function parseAccess(text: string): Outcome<string, { readonly detail: string }>
   return refuse({ detail: `${form}, got ${JSON.stringify(text)}` })
 }
 
-/** `+01:00` as minutes. */
-function offset(): fields.Field<number> {
+/** A list of hours, or a single string. */
+export function hoursField(): fields.Field<readonly HoursPart[]> {
   return v.pipe(
-    fields.text('an offset such as "+01:00"', /^[+-](0\d|1[0-4]):[0-5]\d$/),
-    v.transform((text) => {
-      const minutes = Number(text.slice(1, 3)) * 60 + Number(text.slice(4))
-      return text.startsWith('-') ? -minutes : minutes
-    }),
+    v.unknown(),
+    v.transform((input): unknown => typeof input === 'string' ? [input] : input),
+    fields.lines('hours', parseHoursParts),
+    v.transform((entries) => entries.flat()),
+    v.metadata({ takes: 'hours, or a list of hours' }),
   )
+}
+
+export interface ZoneRead {
+  readonly time_zone: NamedZone
+  readonly utc_offset?: number | undefined
+}
+
+/** The zone of all hours in the config. */
+export function buildZone({ time_zone, utc_offset }: ZoneRead): NamedZone {
+  return utc_offset === undefined ? time_zone : { offsetMinutes: utc_offset }
 }
 
 export const queueSchema = v.strictObject({
@@ -51,8 +64,8 @@ export const queueSchema = v.strictObject({
     { otherwise: 'no limit', example: '"12h"' },
   ),
   hours: key(
-    'When its tasks are placed, such as "mon-fri 18:00-08:00" or "sat-sun".',
-    fields.lines<readonly Span[]>('hours', parseHours), [], { otherwise: 'always' },
+    'When its tasks are placed, such as "mon-fri 18:00-08:00" or "sat,sun", in queues.time_zone.',
+    hoursField(), [], { otherwise: 'always' },
   ),
 })
 
@@ -83,7 +96,16 @@ export const queuesSections = {
       'How long an urgent job that gets nowhere keeps the others back.',
       fields.seconds({ min: 1, max: yearSeconds }), '10m',
     ),
-    utc_offset: key('The time zone of the hours of queues, prices and guests.', offset(), '+00:00'),
+    time_zone: key(
+      'The time zone of the hours of queues, prices and guests, with its daylight saving. ' +
+        "'gridnode init' sets the zone of the machine.",
+      fields.textAs('the name of a time zone such as "Europe/Berlin"', zoneNamed), 'UTC',
+    ),
+    utc_offset: openKey(
+      'A fixed offset without daylight saving. It overrides time_zone.',
+      fields.textAs('an offset such as "+01:00" (names belong in time_zone)', parseOffset),
+      { otherwise: 'as in time_zone', example: '"+00:00"' },
+    ),
     owners: key('Points of single users.', fields.tableOf('owners', {
       expected: 'the name of a user', ok: (one) => /^[A-Za-z0-9._-]{1,64}$/.test(one), max: 10_000,
     }, points()), {}, { example: 'ada = 500' }),
@@ -118,7 +140,7 @@ export function buildQueues({ queues, queue }: QueuesRead): QueueRules | undefin
       tasksPerJob: read.tasks_per_job,
       coresPerTask: read.cores_per_task,
       walltimeSeconds: read.walltime ?? 0,
-      hours: read.hours.flat(),
+      hours: read.hours.flatMap(({ spans }) => spans),
     })),
     owners: new Map(queues.owners as readonly (readonly [string, number])[]),
     agePoints: queues.age_points,
@@ -126,7 +148,7 @@ export function buildQueues({ queues, queue }: QueuesRead): QueueRules | undefin
     fairHalfLifeSeconds: queues.fair_half_life,
     urgent: queues.urgent,
     urgentSeconds: queues.urgent_for,
-    offsetMinutes: queues.utc_offset,
+    ...buildZone(queues),
   }
 }
 

@@ -4,10 +4,11 @@ import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
 import { mulDivDown } from '../../protocol/base/units.ts'
+import { offsetAt } from '../../protocol/rules/jobs/hours.ts'
 import type { ClusterOffer } from '../../protocol/rules/market/offer.ts'
 import { askedPrice, pricesOf } from '../../protocol/rules/market/offer.ts'
-import type { PriceRow } from '../../protocol/rules/market/prices.ts'
-import { smallTask } from '../../protocol/rules/market/prices.ts'
+import type { PriceList, PriceRow } from '../../protocol/rules/market/prices.ts'
+import { smallTask, zoneOf } from '../../protocol/rules/market/prices.ts'
 import type { PriceRowAnswer, PricesAnswer } from '../http/api/prices.ts'
 import { get } from '../loop/tables.ts'
 
@@ -23,17 +24,35 @@ export function pricesAnswer(
     site,
     own: site === own,
     epochMs,
-    ...(offer.prices && { offsetMinutes: offer.prices.offset_minutes }),
+    ...(offer.prices && zoneAnswer(offer.prices, epochMs)),
     now: {
       row: row.name,
       coreHour: String(row.core_hour),
       askedCoreHour: askedCoreHour(offer, own, epochMs),
       factorPermille,
+      ...(isByProgram(offer, factorPermille) && { factorByProgram: true }),
     },
     ...(offer.guests && { guests: guestsAnswer(offer.guests) }),
     ...(reasons.length > 0 && { reasons }),
     rows: priceRows(offer),
   }
+}
+
+function zoneAnswer(
+  list: PriceList, epochMs: number,
+): Pick<PricesAnswer, 'offsetMinutes' | 'timeZone' | 'offsetChanges'> {
+  const { time_zone: timeZone, offset_changes: changes } = list
+  return {
+    offsetMinutes: offsetAt(zoneOf(list), epochMs).minutes,
+    ...(timeZone !== undefined && { timeZone }),
+    ...(changes && { offsetChanges: changes.filter(({ at_ms }) => at_ms > epochMs) }),
+  }
+}
+
+/** A released site does not say who set its factor, but the load never lowers a price. */
+function isByProgram(offer: ClusterOffer, factorPermille: number): boolean {
+  return factorPermille < 1_000
+    || (offer.factor_by_program === 1 && factorPermille === offer.factor_permille)
 }
 
 function guestsAnswer(
@@ -78,6 +97,7 @@ function rowAnswer(row: PriceRow): PriceRowAnswer {
     homes: row.homes ?? [],
     ...(row.gpus !== undefined && { gpus: row.gpus === 1 }),
     ...Object.fromEntries(told),
+    ...(row.whole_walltime && { wholeWalltime: true }),
     task: String(row.task),
     coreHour: String(row.core_hour),
     gibHour: String(row.gib_hour),

@@ -9,7 +9,8 @@ import { hasWaiting, inOrder, standings } from '../../protocol/machine/home/queu
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import type { CoreTables, Self } from '../../protocol/machine/model/tables.ts'
-import { opensAt, pointsOf, queueOf } from '../../protocol/rules/jobs/queue.ts'
+import { opensAt } from '../../protocol/rules/jobs/hours.ts'
+import { pointsOf, queueOf } from '../../protocol/rules/jobs/queue.ts'
 import type { DrainPreview, QueuePage, QueueRow } from '../http/api/console.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import { jobSummary } from './jobs/job-view.ts'
@@ -42,7 +43,7 @@ function opening(
   rules: Self['queues'], queue: string, now: number,
 ): Pick<QueueRow, 'opensEpochMs'> {
   const hours = rules && queueOf(rules, { queue })?.hours
-  const opensEpochMs = hours ? opensAt(hours, now, rules.offsetMinutes) : now
+  const opensEpochMs = hours ? opensAt(hours, now, rules) : now
   return opensEpochMs > now ? { opensEpochMs } : {}
 }
 

@@ -1,7 +1,8 @@
 // The words of a price list: for whom a row is, what a full site asks, and when it has guests.
 
 import { formatBytes, formatDuration } from '../base/units.ts'
-import { weekTime } from '../rules/jobs/queue.ts'
+import type { Zone } from '../rules/jobs/hours.ts'
+import { weekTime } from '../rules/jobs/hours.ts'
 
 /** Whose tasks a row is for, and of which size. What is left out does not matter. */
 export interface PriceTerms {
@@ -14,6 +15,8 @@ export interface PriceTerms {
   readonly coresMin?: number
   readonly coresMax?: number
   readonly walltimeSecondsMax?: number
+  /** Only for tasks whose whole walltime lies in the hours of the row. */
+  readonly wholeWalltime?: boolean
 }
 
 export function whoseText(row: PriceTerms): string {
@@ -24,6 +27,7 @@ export function whoseText(row: PriceTerms): string {
   if (row.walltimeSecondsMax !== undefined) {
     parts.push(`up to ${formatDuration(row.walltimeSecondsMax)}`)
   }
+  if (row.wholeWalltime) parts.push('whole walltime in hours')
   return parts.filter((part) => part !== '').join(', ') || 'all'
 }
 
@@ -34,23 +38,23 @@ interface Guests {
 }
 
 /** `guests from sat 00:00 until mon 00:00, on at most 64 cores`; '' where nothing limits them. */
-export function guestsText({ guests, epochMs, offsetMinutes = 0 }: {
+export function guestsText({ guests, epochMs, offsetMinutes = 0, offsetChanges }: Partial<Zone> & {
   readonly guests?: Guests
   readonly epochMs: number
-  readonly offsetMinutes?: number
 }): string {
   if (!guests) return ''
+  const zone = { offsetMinutes, offsetChanges }
   const { fromEpochMs, untilEpochMs, cores } = guests
-  const from = fromEpochMs > epochMs ? ` from ${momentText(fromEpochMs, offsetMinutes)}` : ''
+  const from = fromEpochMs > epochMs ? ` from ${momentText(fromEpochMs, zone)}` : ''
   const until = untilEpochMs === undefined ? ''
-    : ` until ${momentText(untilEpochMs, offsetMinutes)}`
+    : ` until ${momentText(untilEpochMs, zone)}`
   const most = cores === undefined ? '' : ` on at most ${coresText(cores)}`
   return `guests${from}${until}${most}`
 }
 
 /** `sat 14:05`, by the clock of the site */
-export function momentText(epochMs: number, offsetMinutes: number): string {
-  const { day, time } = weekTime(epochMs, offsetMinutes)
+export function momentText(epochMs: number, zone: Zone): string {
+  const { day, time } = weekTime(epochMs, zone)
   return `${day} ${time}`
 }
 

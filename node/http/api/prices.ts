@@ -1,6 +1,7 @@
 // Types of the local API for price lists. Amounts are microcredits as texts.
 
 import type { PriceTerms } from '../../../protocol/books/price-list.ts'
+import type { OffsetChange } from '../../../protocol/rules/jobs/hours.ts'
 
 export interface PriceRowAnswer extends PriceTerms {
   readonly name: string
@@ -18,8 +19,12 @@ export interface PricesAnswer {
   readonly site: string
   readonly own: boolean
   readonly epochMs: number
-  /** East of Greenwich, for all hours. Left out by an older site, which has no list. */
+  /** East of Greenwich, at present. Left out by an older site, which has no list. */
   readonly offsetMinutes?: number
+  /** Such as `Europe/Berlin`; absent: the offset is fixed. */
+  readonly timeZone?: string
+  /** The next changes of the offset. */
+  readonly offsetChanges?: readonly OffsetChange[]
   /** What a small task pays now: of this site, or at this site one of others. */
   readonly now: {
     readonly row: string
@@ -27,6 +32,8 @@ export interface PricesAnswer {
     /** That, with the factor for the load. */
     readonly askedCoreHour: string
     readonly factorPermille: number
+    /** The site's bidding program has set the factor, not its load. */
+    readonly factorByProgram?: true
   }
   /** When jobs of other sites may run there, now or next, and on how many cores. */
   readonly guests?: {

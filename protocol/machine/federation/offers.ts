@@ -15,7 +15,7 @@ import type {
 } from '../../rules/market/offer.ts'
 import { considerOffer, sealOffer } from '../../rules/market/offer.ts'
 import { guestSpan, guestWalltime } from '../../rules/market/guests.ts'
-import { priceEnds, smallTask } from '../../rules/market/prices.ts'
+import { offeredList, priceEnds, smallTask } from '../../rules/market/prices.ts'
 import type { Page } from '../links/directory.ts'
 import { namesOn, rosterOf, verifierOf } from '../links/directory.ts'
 import { isQuarantined } from '../links/quarantine.ts'
@@ -26,7 +26,7 @@ import { isMesh } from '../links/reach.ts'
 import type { Turn } from '../model/turn.ts'
 import { change, count, setTimer } from '../model/turn.ts'
 import { committed, coresLeft, gpusLeft, isDraining, memoryLeft } from '../host/capacity.ts'
-import { askForOffer, offeredFactor } from '../host/bidder.ts'
+import { askForOffer, offeredFactor, programFactor } from '../host/bidder.ts'
 import { postedPrices, pricesNow, publicPrices } from '../host/prices.ts'
 
 /** [DIRECTORY-3] The least time between two offers of a site, at least and for each member. */
@@ -87,10 +87,11 @@ export function refreshOffer(turn: Turn): boolean {
 
 /** [PRICE-5] [GUEST-4] When the hour changes what the offer says. */
 function hourChanges({ self, view, now }: Turn): number {
-  const prices = priceEnds(pricesNow({ self, view }), smallTask, now) ?? Infinity
+  const list = pricesNow({ self, view })
+  const prices = priceEnds(list, smallTask, now) ?? Infinity
   const most = view.get('capacity', 'own')?.walltimeSecondsMax ?? 0
   const guests = self.guests && guestWalltime(self.guests, most, now).untilEpochMs
-  return Math.min(prices, guests ?? Infinity)
+  return Math.min(prices, offeredList(list, now).untilMs, guests ?? Infinity)
 }
 
 /** Beside very many attributes there may be no room for the price list. */
@@ -144,6 +145,7 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
     rate_gib_hour: tariff.gib_hour,
     ...(!isMesh(turn) && self.credit.defaultLimit > 0n && { credit: self.credit.defaultLimit }),
     factor_permille: offeredFactor(turn, tariff.factor_permille_max),
+    ...(programFactor(turn) !== undefined && { factor_by_program: 1 }),
     prices: publicPrices(turn),
     attributes: attributesOf(self, capacity),
     ...(self.resultsMibMax !== undefined && { results_mib_max: self.resultsMibMax }),

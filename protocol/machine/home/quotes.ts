@@ -10,7 +10,8 @@ import { limits } from '../../base/limits.ts'
 import { parseRanges, rangesSize } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
 import { microcredits, microcreditsMax } from '../../base/units.ts'
-import { opensAt, queueOf } from '../../rules/jobs/queue.ts'
+import { opensAt } from '../../rules/jobs/hours.ts'
+import { queueOf } from '../../rules/jobs/queue.ts'
 import { allot, rankBids } from '../../rules/market/award.ts'
 import { timesOf } from '../../rules/market/in-time.ts'
 import type { BidAnswer } from '../../rules/market/bid.ts'
@@ -202,7 +203,7 @@ function quotedOf(present: Turn, { document, tasks, entries, unnamed }: Quote): 
 function closedQueue({ self, now }: Turn, document: WishedJob): Quoted['queue'] {
   const rule = self.queues && queueOf(self.queues, document)
   if (!self.queues || !rule) return undefined
-  const opensEpochMs = opensAt(rule.hours, now, self.queues.offsetMinutes)
+  const opensEpochMs = opensAt(rule.hours, now, self.queues)
   return opensEpochMs > now ? { name: rule.name, opensEpochMs } : undefined
 }
 

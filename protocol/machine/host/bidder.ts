@@ -105,9 +105,14 @@ export function onOfferPriced({ view }: Turn, answer: BidderAnswer): void {
 
 /** The factor of our offer, on prices with this maximum. */
 export function offeredFactor(turn: Turn, most: number): number {
-  const { factorPermille } = turn.view.get('offerFactor', 'own') ?? {}
-  const isOwn = factorPermille !== undefined && turn.self.market.bidderFails !== undefined
-  return isOwn ? Math.min(factorPermille, most) : loadFactor(turn, most)
+  const own = programFactor(turn)
+  return own === undefined ? loadFactor(turn, most) : Math.min(own, most)
+}
+
+/** The factor that the bidding program has set for our offer, if any. */
+export function programFactor({ self, view }: Turn): number | undefined {
+  if (self.market.bidderFails === undefined) return undefined
+  return view.get('offerFactor', 'own')?.factorPermille
 }
 
 export function closeQuestion(turn: Turn, key: string): OpenQuestion | undefined {

@@ -5,26 +5,23 @@ import { clip } from '../../base/clip.ts'
 import type { TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import { addRanges, emptyRanges, rangesSize, rangesValues } from '../../base/ranges.ts'
-import { whyNoGuest } from '../../rules/market/guests.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { change, count, setTimer } from '../model/turn.ts'
-import { coresOf, isAtScheduler, submitStaged, watchHours } from './guest-room.ts'
+import { coresOf, isAtScheduler, submitStaged, watchHours, whyTooLate } from './guest-room.ts'
 import { finishUnstarted } from './tranches.ts'
 
 const againMs = 30_000
 
-/** [GUEST-2] Its tasks that have not started could not end in time any more. */
+/** [GUEST-2] [PRICE-7] Its tasks that have not started could not end in time any more. */
 export function onHoursOver(turn: Turn, id: TrancheId): void {
-  const { view, self, now } = turn
+  const { view, now } = turn
   const tranche = view.get('hostTranches', id)
-  const contract = tranche && view.get('hostContracts', tranche.contract)
-  if (!tranche || !contract || !self.guests || tranche.open === 0) return
-  const why = whyNoGuest(self.guests, contract.walltimeSeconds, now)
+  if (!tranche || tranche.open === 0) return
+  const words = whyTooLate(turn, tranche)
   // The config has changed, or the clock.
-  if (why === undefined) return watchHours(turn, tranche)
-  const words = `${self.site} takes ${why}`
+  if (words === undefined) return watchHours(turn, tranche)
   if (tranche.phase === 'staging') return finishUnstarted(turn, tranche, words, 'stopped')
   if (!isAtScheduler(tranche)) return
   const tasks = waitingTasks(turn, tranche)

@@ -13,6 +13,7 @@ import type { HostContract, HostTranche } from '../model/host-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { change, setTimer } from '../model/turn.ts'
 import { committed } from './capacity.ts'
+import { contractStartBy, priceStartBy } from './prices.ts'
 import { queueSeconds } from './queue.ts'
 import { changeTranche } from './records.ts'
 
@@ -20,15 +21,19 @@ import { changeTranche } from './records.ts'
 export function stateForGuest(turn: Turn, call: Announcement, state: HostState): HostState {
   const { self, now } = turn
   const rules = self.guests
-  if (!rules || call.home === self.site) return state
-  const outOfHours = whyNoGuest(rules, call.walltime_seconds, now)
-  const startBy = guestStartBy(rules, call.walltime_seconds, now)
+  if (call.home === self.site) return state
+  const walltimeSeconds = call.walltime_seconds
+  const outOfHours = rules && whyNoGuest(rules, walltimeSeconds, now)
+  const startBy = earliest(rules && guestStartBy(rules, walltimeSeconds, now), priceStartBy(turn, {
+    home: call.home, cores: call.cores, memoryMib: call.memory_mib, walltimeSeconds,
+    gpus: call.needs?.gpus ?? 0,
+  }))
   const timed: HostState = {
     ...state,
     ...(outOfHours !== undefined && { outOfHours }),
     ...(startBy !== undefined && { startWithinSeconds: Math.floor((startBy - now) / 1_000) }),
   }
-  if (rules.cores === 0) return timed
+  if (!rules?.cores) return timed
   const left = rules.cores - committed(turn, ({ home }) => home !== self.site).cores
   const most = Math.floor(rules.cores / call.cores)
   return {
@@ -57,13 +62,32 @@ export function whyNoHold(
 /** Longer than the time from one look at the scheduler to the next. */
 const unseenMs = 10_000
 
-/** [GUEST-2] Sets when those of its tasks are given back that have not started. */
-export function watchHours(turn: Turn, { id, home, contract }: HostTranche): void {
+/** [GUEST-2] [PRICE-7] Sets when those of its tasks are given back that have not started. */
+export function watchHours(turn: Turn, tranche: HostTranche): void {
   const { self, view, now } = turn
-  const walltime = view.get('hostContracts', contract)?.walltimeSeconds ?? 0
-  const startBy = self.guests && home !== self.site
-    ? guestStartBy(self.guests, walltime, now) : undefined
-  setTimer(turn, `hours/${id}`, startBy && Math.max(now, startBy) + unseenMs)
+  const contract = view.get('hostContracts', tranche.contract)
+  if (!contract || tranche.home === self.site) return
+  const startBy = earliest(
+    self.guests && guestStartBy(self.guests, contract.walltimeSeconds, now),
+    contractStartBy(turn, contract),
+  )
+  const dueMs = startBy === undefined ? undefined : Math.max(now, startBy) + unseenMs
+  setTimer(turn, `hours/${tranche.id}`, dueMs)
+}
+
+/** Why its tasks may no longer start; undefined: they may. */
+export function whyTooLate(turn: Turn, tranche: HostTranche): string | undefined {
+  const { self, view, now } = turn
+  const contract = view.get('hostContracts', tranche.contract)
+  if (!contract || tranche.home === self.site) return undefined
+  const why = self.guests && whyNoGuest(self.guests, contract.walltimeSeconds, now)
+  if (why !== undefined) return `${self.site} takes ${why}`
+  return contractStartBy(turn, contract) !== 0 ? undefined
+    : `it could no longer end within the hours of its price at ${self.site}`
+}
+
+function earliest(one: number | undefined, other: number | undefined): number | undefined {
+  return one === undefined || other === undefined ? one ?? other : Math.min(one, other)
 }
 
 /** Hands a staged tranche to the scheduler, or has it wait until guests may have more cores. */

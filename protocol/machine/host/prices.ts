@@ -16,7 +16,7 @@ import type {
   HostPriceRow, HostPrices, PricedTask, PriceList, PriceRow,
 } from '../../rules/market/prices.ts'
 import {
-  isRowOpen, loadFactorOf, otherwiseName, ratesFor, rowFor, smallTask,
+  fits, isRowOpen, loadFactorOf, offeredList, otherwiseName, priceEnds, ratesFor, rowFor, smallTask,
 } from '../../rules/market/prices.ts'
 import { whyNoUrgentStatements } from '../links/readiness.ts'
 import type { HostContract } from '../model/host-records.ts'
@@ -43,9 +43,7 @@ export function priceListOf(
     gpu_hour: tariff.gpuHour ?? zeroMicrocredits,
     factor_permille_max: tariff.loadFactorMaxPermille,
   }
-  return {
-    offset_minutes: prices?.offset_minutes ?? 0, rows: [...prices?.rows ?? [], otherwise],
-  }
+  return { offset_minutes: 0, ...prices, rows: [...prices?.rows ?? [], otherwise] }
 }
 
 /**
@@ -67,9 +65,10 @@ export function pricesNow({ self, view }: Pick<Turn, 'self' | 'view'>): HostPric
 }
 
 /** As others may read it. */
-export function publicPrices(turn: Pick<Turn, 'self' | 'view'>): PriceList {
-  const list = pricesNow(turn)
-  return { ...list, rows: list.rows.map(({ queue: _, ...row }) => row) }
+export function publicPrices(turn: Pick<Turn, 'self' | 'view' | 'now'>): PriceList {
+  const own = pricesNow(turn)
+  const rows = own.rows.map(({ queue: _, ...row }) => row)
+  return offeredList({ ...own, rows }, turn.now).list
 }
 
 /**
@@ -134,6 +133,35 @@ export function isPriceOver(turn: Turn, contract: HostContract): boolean {
   const chosen = row !== undefined && isRowOpen(pricesNow(turn), row, now) ? row : undefined
   const price = askedFor(turn, { ...contract, gpus: contract.gpus ?? 0 }, chosen)
   return agreed !== undefined && keyOf(agreed) !== keyOf(price.rates)
+}
+
+/**
+ * [PRICE-7] Until when a task may start at the price of a row that requires the whole walltime;
+ * undefined: its price has no such limit.
+ */
+export function priceStartBy(turn: Turn, task: PricedTask): number | undefined {
+  if (!hasWholeWalltime(turn) || !askedFor(turn, task).row.whole_walltime) return undefined
+  return priceEnds(pricesNow(turn), task, turn.now)
+}
+
+/** The same for the tasks of a contract; 0: that time has passed. */
+export function contractStartBy(turn: Turn, contract: HostContract): number | undefined {
+  const { view, self } = turn
+  // A row that the bidding program has chosen applies to any task.
+  if (!hasWholeWalltime(turn) || contract.sid === '' || contract.row !== undefined) return undefined
+  const terms = view.get('ledgerContracts', contract.sid)?.terms
+  const agreed = terms && view.get('ledgerTariffs', terms.tariff)
+  if (!agreed) return undefined
+  const task = { ...contract, gpus: contract.gpus ?? 0 }
+  if (keyOf(askedFor(turn, task).rates) === keyOf(agreed)) return priceStartBy(turn, task)
+  const { rows } = pricesNow(turn)
+  const agreedRows = rows.filter((row) =>
+    fits(row, task) && keyOf(tariffOf(self, row, task)) === keyOf(agreed))
+  return agreedRows.length > 0 && agreedRows.every((row) => row.whole_walltime) ? 0 : undefined
+}
+
+function hasWholeWalltime({ self }: Turn): boolean {
+  return self.prices?.rows.some((row) => row.whole_walltime) ?? false
 }
 
 /** After a start: finds the tariffs that we have said before. */

@@ -7,13 +7,9 @@
 import type { Outcome } from '../../base/outcome.ts'
 import { ok, refuse } from '../../base/outcome.ts'
 import { matchesProject } from './account-map.ts'
+import type { Span, Zone } from './hours.ts'
+import { opensAt } from './hours.ts'
 import type { Wait } from './wait-reason.ts'
-
-/** A part of the week, in minutes from Monday 00:00; `until` may be in the next week. */
-export interface Span {
-  readonly from: number
-  readonly until: number
-}
 
 export interface QueueRule {
   readonly name: string
@@ -34,7 +30,7 @@ export interface QueueRule {
   readonly hours: readonly Span[]
 }
 
-export interface QueueRules {
+export interface QueueRules extends Zone {
   /** The queue of jobs that name none. */
   readonly byDefault: string
   readonly queues: readonly QueueRule[]
@@ -48,8 +44,6 @@ export interface QueueRules {
   /** 0 = no job is urgent. */
   readonly urgent: number
   readonly urgentSeconds: number
-  /** The time zone of `hours`, in minutes east of Greenwich. */
-  readonly offsetMinutes: number
 }
 
 export interface QueueAsk {
@@ -139,7 +133,7 @@ export function roomIn(
   use: { readonly user: string; readonly all: QueueUse; readonly own: QueueUse },
   { most, nowMs }: { readonly most: number; readonly nowMs: number },
 ): QueueRoom {
-  const opens = opensAt(queue.hours, nowMs, rules.offsetMinutes)
+  const opens = opensAt(queue.hours, nowMs, rules)
   if (opens > nowMs) {
     const wait = { reason: 'queue_closed', untilEpochMs: opens } as const
     return { tasks: 0, why: `queue ${queue.name} is closed at this hour`, wait }
@@ -151,91 +145,6 @@ export function roomIn(
   const why = left <= 0 ? `queue ${queue.name} has ${use.all.tasks} tasks under way, its most`
     : `${use.user} has ${use.own.tasks} tasks of queue ${queue.name} under way, a user's most`
   return { tasks: 0, why, wait: { reason: left <= 0 ? 'queue_limit' : 'queue_user_limit' } }
-}
-
-const minuteMs = 60_000
-const weekMinutes = 7 * 24 * 60
-/** 1 January 1970 was a Thursday. */
-const firstMonday = 4 * 24 * 60
-
-function minuteOfWeek(nowMs: number, offsetMinutes: number): number {
-  const minute = Math.floor(nowMs / minuteMs) + offsetMinutes
-  return ((minute - firstMonday) % weekMinutes + weekMinutes) % weekMinutes
-}
-
-/** Day and time of day at such an offset, as `sat` and `14:05`. */
-export function weekTime(
-  nowMs: number, offsetMinutes: number,
-): { readonly day: string; readonly time: string } {
-  const minute = minuteOfWeek(nowMs, offsetMinutes)
-  const two = (count: number): string => String(count).padStart(2, '0')
-  const time = `${two(Math.floor(minute / 60) % 24)}:${two(minute % 60)}`
-  return { day: days[Math.floor(minute / (24 * 60))]!, time }
-}
-
-/** `nowMs` when the queue is open, else the time when it opens. */
-export function opensAt(hours: readonly Span[], nowMs: number, offsetMinutes: number): number {
-  if (hours.length === 0) return nowMs
-  const ofWeek = minuteOfWeek(nowMs, offsetMinutes)
-  let wait = weekMinutes
-  for (const { from, until } of hours) {
-    for (const at of [ofWeek, ofWeek + weekMinutes]) {
-      if (at >= from && at < until) return nowMs
-    }
-    const ahead = (from - ofWeek + weekMinutes) % weekMinutes
-    wait = Math.min(wait, ahead)
-  }
-  return (Math.floor(nowMs / minuteMs) + wait) * minuteMs
-}
-
-/**
- * `nowMs` when it is closed, else the time when it closes, where spans that touch are one;
- * undefined: never.
- */
-export function closesAt(
-  hours: readonly Span[], nowMs: number, offsetMinutes: number,
-): number | undefined {
-  if (hours.length === 0) return undefined
-  if (opensAt(hours, nowMs, offsetMinutes) > nowMs) return nowMs
-  const ofWeek = minuteOfWeek(nowMs, offsetMinutes)
-  let end = ofWeek
-  for (;;) {
-    const before = end
-    for (const { from, until } of hours) {
-      for (const weeks of [0, weekMinutes]) {
-        if (from + weeks <= end && until + weeks > end) end = until + weeks
-        // A span of the last days of a week may reach into the next.
-        if (from - weeks <= end && until - weeks > end) end = until - weeks
-      }
-    }
-    if (end - ofWeek >= weekMinutes) return undefined
-    if (end === before) return (Math.floor(nowMs / minuteMs) + end - ofWeek) * minuteMs
-  }
-}
-
-const days = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun']
-
-/** Reads hours such as `mon-fri 18:00-08:00`, `sat-sun` or `12:00-13:00`: one span for each day. */
-export function parseHours(text: string): Outcome<readonly Span[], { readonly detail: string }> {
-  const form = 'expected days and hours such as "mon-fri 18:00-08:00", "sat-sun" or "12:00-13:00"'
-  const bad = refuse({ detail: `${form}, got ${JSON.stringify(text)}` })
-  const match = /^(?:([a-z]{3})(?:-([a-z]{3}))?)?\s*(?:(\d\d):(\d\d)-(\d\d):(\d\d))?$/
-    .exec(text.trim().toLowerCase())
-  if (!match || text.trim() === '') return bad
-  const [, firstDay, lastDay, h1 = '00', m1 = '00', h2 = '24', m2 = '00'] = match
-  const first = firstDay === undefined ? 0 : days.indexOf(firstDay)
-  const last = lastDay !== undefined ? days.indexOf(lastDay) : firstDay === undefined ? 6 : first
-  const [from, until] = [Number(h1) * 60 + Number(m1), Number(h2) * 60 + Number(m2)]
-  if (first < 0 || last < 0 || Number(m1) > 59 || Number(m2) > 59) return bad
-  if (from >= 24 * 60 || until > 24 * 60) return bad
-  const spans: Span[] = []
-  for (let day = first; ; day = (day + 1) % 7) {
-    const start = day * 24 * 60
-    // A span over midnight ends on the next day.
-    const end = until > from ? until : until + 24 * 60
-    spans.push({ from: start + from, until: start + end })
-    if (day === last) return ok(spans)
-  }
 }
 
 export interface Ranking {

@@ -22,7 +22,8 @@ import type { Microcredits } from '../../base/units.ts'
 import type { JobDocument } from '../jobs/job.ts'
 import type { Lack } from '../jobs/needs.ts'
 import { lackOf, misfitOf, needsOf, needsShape } from '../jobs/needs.ts'
-import { weekTime } from '../jobs/queue.ts'
+import { weekTime } from '../jobs/hours.ts'
+import { zoneOf } from './prices.ts'
 import type { ClusterOffer } from './offer.ts'
 import { offerHoldings } from './offer.ts'
 import type { Attributes, Requirement } from '../jobs/requirements.ts'
@@ -150,7 +151,7 @@ export function unfit(
 /** [GUEST-4] It may take jobs of other sites at other hours. */
 function closedText({ at, guests, prices }: ClusterOffer): string {
   if (!guests || guests.from_ms <= at) return 'the site takes no new work'
-  const { day, time } = weekTime(guests.from_ms, prices?.offset_minutes ?? 0)
+  const { day, time } = weekTime(guests.from_ms, zoneOf(prices ?? { offset_minutes: 0 }))
   return `the site takes guests from ${day} ${time} on, by its clock`
 }
 

@@ -2,14 +2,12 @@
 // walltime has to end while guests may be here.
 
 import { formatDuration } from '../../base/units.ts'
-import type { Span } from '../jobs/queue.ts'
-import { closesAt, opensAt, weekTime } from '../jobs/queue.ts'
+import type { Span, Zone } from '../jobs/hours.ts'
+import { closesAt, opensAt, weekTime } from '../jobs/hours.ts'
 
-export interface GuestRules {
+export interface GuestRules extends Zone {
   /** Empty: always. */
   readonly hours: readonly Span[]
-  /** The time zone of `hours`, in minutes east of Greenwich. */
-  readonly offsetMinutes: number
   /** Of all guests together, at any time; 0: no limit. */
   readonly cores: number
 }
@@ -20,9 +18,9 @@ export interface GuestSpan {
   readonly untilEpochMs?: number
 }
 
-export function guestSpan({ hours, offsetMinutes }: GuestRules, nowMs: number): GuestSpan {
-  const fromEpochMs = opensAt(hours, nowMs, offsetMinutes)
-  const untilEpochMs = closesAt(hours, fromEpochMs, offsetMinutes)
+export function guestSpan(rules: GuestRules, nowMs: number): GuestSpan {
+  const fromEpochMs = opensAt(rules.hours, nowMs, rules)
+  const untilEpochMs = closesAt(rules.hours, fromEpochMs, rules)
   return { fromEpochMs, ...(untilEpochMs !== undefined && { untilEpochMs }) }
 }
 
@@ -55,8 +53,8 @@ export function whyNoGuest(
 const dayMs = 24 * 3_600_000
 
 /** `08:00`, and with its day when that is not within a day. */
-function timeText({ offsetMinutes }: GuestRules, atMs: number, nowMs: number): string {
-  const { day, time } = weekTime(atMs, offsetMinutes)
+function timeText(rules: GuestRules, atMs: number, nowMs: number): string {
+  const { day, time } = weekTime(atMs, rules)
   return atMs - nowMs < dayMs ? time : `${day} ${time}`
 }
 

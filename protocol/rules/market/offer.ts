@@ -17,7 +17,7 @@ import type { Holdings } from '../jobs/needs.ts'
 import { abilityNames, largestMax, largestShape, licenceShape } from '../jobs/needs.ts'
 import type { PricedTask, PriceList, PriceRow } from './prices.ts'
 import {
-  loadFactorOf, otherwiseName, priceListShape, ratesFor, rowFor, smallTask,
+  listOfOffer, loadFactorOf, otherwiseName, priceListShape, ratesFor, rowFor, smallTask,
 } from './prices.ts'
 import type { Rates } from '../ledger/tariff.ts'
 import type { Attributes } from '../jobs/requirements.ts'
@@ -63,6 +63,8 @@ export const offerShape = openRecord({
   credit: optional(amount()),
   /** The present factor on the site's posted prices. */
   factor_permille: integer({ min: 1, max: 1_000_000 }),
+  /** 1: the site's bidding program has set that factor; absent: its load. */
+  factor_by_program: optional(integer({ min: 0, max: 1 })),
   attributes: list(
     union('kind', {
       text: openRecord({ name: attributeName, value: text({ bytesMax: 256 }) }),
@@ -218,7 +220,7 @@ export function offerAttributes(offer: ClusterOffer): Attributes {
 /** The site's price list; of an older site one row, in which graphics processors cost nothing. */
 export function pricesOf(offer: ClusterOffer): PriceList {
   const { rate_task: task, rate_core_hour: core_hour, rate_gib_hour: gib_hour } = offer
-  return offer.prices ?? {
+  return offer.prices ? listOfOffer(offer.prices) : {
     offset_minutes: 0,
     rows: [{
       name: otherwiseName, task, core_hour, gib_hour, gpu_hour: zeroMicrocredits,

@@ -11,9 +11,10 @@ import { amount, integer, list, openRecord, optional, siteName, text } from '../
 import type { Microcredits } from '../../base/units.ts'
 import { clampMicrocredits, mulDivDown, mulDivUp } from '../../base/units.ts'
 import type { Asking } from '../jobs/needs.ts'
-import type { Span } from '../jobs/queue.ts'
-import { closesAt, opensAt, parseHours } from '../jobs/queue.ts'
+import type { Span, Zone } from '../jobs/hours.ts'
+import { closesAt, longestOpenMs, offsetAt, opensAt, parseHours } from '../jobs/hours.ts'
 import type { Rates } from '../ledger/tariff.ts'
+import { guestMarginMs } from './guests.ts'
 
 export const priceLimits = {
   /** Without the last one, which counts for all else. */
@@ -43,6 +44,11 @@ export const rowShape = openRecord({
   cores_min: optional(size()),
   cores_max: optional(size()),
   walltime_seconds_max: optional(size()),
+  /**
+   * [PRICE-7] Only for tasks whose whole walltime lies in the hours. In an offer, `seconds_max` is
+   * the row's own limit, and `walltime_seconds_max` is for released homes.
+   */
+  whole_walltime: optional(openRecord({ seconds_max: optional(size()) })),
   task: amount(),
   core_hour: amount(),
   gib_hour: amount(),
@@ -50,9 +56,18 @@ export const rowShape = openRecord({
   factor_permille_max: integer({ min: 1, max: 1_000_000 }),
 })
 
+const offset = (): ReturnType<typeof integer> => integer({ min: -900, max: 900 })
+/** In an offer: a year of daylight saving. */
+const offsetChangesOffered = 2
+
 export const priceListShape = openRecord({
-  /** The time zone of all hours, east of Greenwich. */
-  offset_minutes: integer({ min: -900, max: 900 }),
+  /** The offset of all hours, east of Greenwich, until the first of `offset_changes`. */
+  offset_minutes: offset(),
+  /** [PRICE-8] In order of time; absent: the offset is fixed. */
+  offset_changes:
+    optional(list(openRecord({ at_ms: size(), offset_minutes: offset() }), { max: 8 })),
+  /** Such as `Europe/Berlin`, for display only. */
+  time_zone: optional(text({ bytesMax: 64 })),
   /** The first that matches counts; the last one counts for all else. */
   rows: list(rowShape, { min: 1, max: priceLimits.rows + 1 }),
 })
@@ -92,36 +107,43 @@ type Processors = Pick<PricedTask, 'cores' | 'gpus'>
 export const smallTask: PricedTask =
   { home: '', cores: 1, memoryMib: 1, walltimeSeconds: 1, gpus: 0 }
 
-interface Rows<Row extends PriceRow> {
-  readonly offset_minutes: number
+interface Rows<Row extends PriceRow> extends PriceList {
   readonly rows: readonly Row[]
+}
+
+export function zoneOf(list: Omit<PriceList, 'rows'>): Zone {
+  return { offsetMinutes: list.offset_minutes, offsetChanges: list.offset_changes }
 }
 
 /** The row by which such a task is paid for when it is bid for at `nowMs`. */
 export function rowFor<Row extends PriceRow>(
-  { offset_minutes: offset, rows }: Rows<Row>, task: PricedTask, nowMs: number,
+  list: Rows<Row>, task: PricedTask, nowMs: number,
 ): Row {
-  const last = rows.length - 1
-  return rows.find((row, at) =>
-    at === last || (fits(row, task) && isOpen(hoursOf(row), nowMs, offset)))!
+  const last = list.rows.length - 1
+  return list.rows.find((row, at) =>
+    at === last || (fits(row, task) && applies(timesOf(row, task), nowMs, zoneOf(list))))!
 }
 
 /** The rows that can apply to such a task at some time of the week; at least one. */
-export function rowsAtAnyTime({ rows }: PriceList, task: PricedTask): readonly PriceRow[] {
-  const fitting = rows.filter((row, at) => at === rows.length - 1 || fits(row, task))
+export function rowsAtAnyTime(list: PriceList, task: PricedTask): readonly PriceRow[] {
+  // The night in which daylight saving ends is longer.
+  const extraMs = list.offset_changes ? hourMs : 0
+  const isEverInHours = ({ hours, neededMs }: RowTimes): boolean =>
+    hours === undefined || neededMs <= longestOpenMs(hours) + extraMs
+  const fitting = list.rows.filter((row, at) => at === list.rows.length - 1
+    || (fits(row, task) && (!row.whole_walltime || isEverInHours(timesOf(row, task)))))
   const always = fitting.findIndex(({ hours }) => hours === undefined)
   return always < 0 ? fitting : fitting.slice(0, always + 1)
 }
 
 /** Whether the row of this name is there and its hours are now. */
-export function isRowOpen(
-  { offset_minutes: offset, rows }: PriceList, name: string, nowMs: number,
-): boolean {
-  const row = rows.find((one) => one.name === name)
-  return row !== undefined && isOpen(hoursOf(row), nowMs, offset)
+export function isRowOpen(list: PriceList, name: string, nowMs: number): boolean {
+  const row = list.rows.find((one) => one.name === name)
+  return row !== undefined && applies({ hours: hoursOf(row), neededMs: 0 }, nowMs, zoneOf(list))
 }
 
-function fits(row: PriceRow, task: PricedTask): boolean {
+/** Whether the row is for this home and size of task, at whatever time. */
+export function fits(row: PriceRow, task: PricedTask): boolean {
   const { homes, gpus } = row
   if (homes && !(homes as readonly string[]).includes(task.home)) return false
   if (gpus !== undefined && gpus !== Math.min(1, task.gpus)) return false
@@ -139,8 +161,29 @@ function hoursOf({ hours }: PriceRow): readonly Span[] | undefined {
   })
 }
 
-function isOpen(hours: readonly Span[] | undefined, nowMs: number, offset: number): boolean {
-  return hours === undefined || (hours.length > 0 && opensAt(hours, nowMs, offset) === nowMs)
+interface RowTimes {
+  readonly hours: readonly Span[] | undefined
+  /** For how long the hours must stay open after the start of the task. */
+  readonly neededMs: number
+}
+
+function timesOf(row: PriceRow, { walltimeSeconds }: PricedTask): RowTimes {
+  const neededMs = row.whole_walltime ? walltimeSeconds * 1_000 + guestMarginMs : 0
+  return { hours: hoursOf(row), neededMs }
+}
+
+function applies({ hours, neededMs }: RowTimes, nowMs: number, zone: Zone): boolean {
+  if (hours === undefined) return true
+  if (hours.length === 0 || opensAt(hours, nowMs, zone) > nowMs) return false
+  return neededMs === 0 || nowMs + neededMs < (closesAt(hours, nowMs, zone) ?? Infinity)
+}
+
+/** The next time after `nowMs` at which a row may begin or cease to apply. */
+function nextChange({ hours = [], neededMs }: RowTimes, nowMs: number, zone: Zone): number {
+  const opens = opensAt(hours, nowMs, zone)
+  if (opens > nowMs) return opens
+  const closes = closesAt(hours, nowMs, zone) ?? Infinity
+  return closes - neededMs > nowMs ? closes - neededMs : closes
 }
 
 /** The rates of a contract for such tasks; `core_hour` includes their graphics processors. */
@@ -169,27 +212,70 @@ export function coresAndGpus(
  * When other rates begin to count for such a task; undefined: never, as far as the list says. Rows
  * change only where hours begin or end, so no other moments are looked at.
  */
-export function priceEnds(
-  { offset_minutes: offset, rows }: PriceList, task: PricedTask, nowMs: number,
-): number | undefined {
-  const fitting = rows.filter((row, at) => at === rows.length - 1 || fits(row, task))
-    .map((row) => ({ row, hours: hoursOf(row) }))
+export function priceEnds(list: PriceList, task: PricedTask, nowMs: number): number | undefined {
+  const zone = zoneOf(list)
+  const fitting = list.rows.filter((row, at) => at === list.rows.length - 1 || fits(row, task))
+    .map((row) => ({ row, ...timesOf(row, task) }))
   const last = fitting.pop()!.row
-  const rowAt = (at: number): PriceRow =>
-    fitting.find(({ hours }) => isOpen(hours, at, offset))?.row ?? last
+  const rowAt = (at: number): PriceRow => fitting.find((one) => applies(one, at, zone))?.row ?? last
   const before = rowAt(nowMs)
   for (let at = nowMs; ;) {
-    const next = Math.min(...fitting.map(({ hours = [] }) => {
-      const opens = opensAt(hours, at, offset)
-      return opens > at ? opens : closesAt(hours, at, offset) ?? Infinity
-    }))
+    const next = Math.min(...fitting.map((one) => nextChange(one, at, zone)))
     if (next > nowMs + weekMs) return undefined
     if (!areSame(before, rowAt(next), task)) return next
     at = next
   }
 }
 
-const weekMs = 7 * 24 * 3_600_000
+const hourMs = 3_600_000
+const weekMs = 7 * 24 * hourMs
+const walltimeStepMs = 300_000
+
+/**
+ * [PRICE-7] [PRICE-8] The list as an offer has it, and until when that is right. Released homes
+ * read only `offset_minutes` and `walltime_seconds_max`, so both say what is true now.
+ */
+export function offeredList(
+  list: PriceList, nowMs: number,
+): { readonly list: PriceList; readonly untilMs: number } {
+  const zone = zoneOf(list)
+  const present = offsetAt(zone, nowMs)
+  let { untilMs } = present
+  const rows = list.rows.map((row): PriceRow => {
+    const hours = row.whole_walltime && hoursOf(row)
+    if (!hours) return row
+    const own = row.walltime_seconds_max
+    const whole_walltime = own === undefined ? {} : { seconds_max: own }
+    const opens = opensAt(hours, nowMs, zone)
+    const closes = closesAt(hours, opens, zone)
+    if (closes === undefined) return { ...row, whole_walltime }
+    const lastMs = closes - guestMarginMs - 1
+    const leftMs = Math.max(0, Math.floor((lastMs - opens) / walltimeStepMs) * walltimeStepMs)
+    untilMs = Math.min(untilMs, leftMs === 0 ? closes : lastMs - leftMs + 1)
+    const walltime_seconds_max = Math.min(own ?? Infinity, Math.floor(leftMs / 1_000))
+    return { ...row, whole_walltime, walltime_seconds_max }
+  })
+  const offset_changes =
+    list.offset_changes?.filter(({ at_ms }) => at_ms > nowMs).slice(0, offsetChangesOffered)
+  return {
+    list: {
+      ...list, offset_minutes: present.minutes, ...(offset_changes && { offset_changes }), rows,
+    },
+    untilMs,
+  }
+}
+
+/** Restores the rows' own walltime limits in the list of an offer. */
+export function listOfOffer(list: PriceList): PriceList {
+  if (!list.rows.some((row) => row.whole_walltime)) return list
+  const rows = list.rows.map((row): PriceRow => {
+    if (!row.whole_walltime) return row
+    const { walltime_seconds_max: _, ...rest } = row
+    const own = row.whole_walltime.seconds_max
+    return { ...rest, whole_walltime: {}, ...(own !== undefined && { walltime_seconds_max: own }) }
+  })
+  return { ...list, rows }
+}
 
 function areSame(one: PriceRow, other: PriceRow, task: PricedTask): boolean {
   const [a, b] = [ratesFor(one, task), ratesFor(other, task)]

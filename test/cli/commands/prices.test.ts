@@ -60,3 +60,13 @@ prices for the queue big do not count
 `)
   assert.equal((await run(ctx, ['prices', 'a', 'b', '--dir', directory])).code, 2)
 })
+
+t('names the time zone, a factor of the bidding program and a whole walltime', async (ctx) => {
+  const now = { ...answer.now, factorPermille: 694, factorByProgram: true }
+  const rows = [{ ...row, hours: ['20:00-07:00'], wholeWalltime: true }]
+  const json = { ...answer, timeZone: 'Europe/Berlin', now, rows }
+  const { directory } = await fixtureNode(ctx, { 'GET /v1/prices': { json } })
+  const { out } = await run(ctx, ['prices', 'b.example', '--dir', directory], { columns: 110 })
+  assert.match(out, /there \(Europe\/Berlin, \+01:00\).* 0\.694x set by its bidding program\)\n/)
+  assert.match(out, /20:00-07:00 +whole walltime in hours/)
+})

@@ -4,6 +4,7 @@ import { assert, suite } from '../../harness.ts'
 import type { Config } from '../../../node/config/config.ts'
 import { parseConfig } from '../../../node/config/config.ts'
 import { messageOf } from '../../../node/system/failure.ts'
+import { closesAt, opensAt } from '../../../protocol/rules/jobs/hours.ts'
 
 const t = suite('the price list in the config')
 
@@ -94,4 +95,31 @@ t('each fault names its key, what was expected and what came', () => {
   const homes = Array.from({ length: 16 }, (_, at) => `"site-${at}.example"`).join()
   assert.equal(fault(rows(16, `homes = [${homes}]`)), 'price: the list takes 6.2 KiB in offers, ' +
     'at most 4 KiB; give rows shorter names or fewer homes')
+})
+
+t('a named time zone applies to prices, guests and queues, with its daylight saving', () => {
+  const { prices, guests, queues } = read('[queues]\ntime_zone = "America/Los_Angeles"\n' +
+    '[queue.normal]\nhours = "sat,sun"\n[guests]\nhours = "mon-fri 8:00-18:00"\n' +
+    '[price.night]\nhours = "sat,sun 20:00-7:00"\nwhole_walltime = true\n')
+  assert.equal(prices.offset_changes?.slice(4, 6), [
+    { at_ms: Date.UTC(2027, 2, 14, 10), offset_minutes: -420 },
+    { at_ms: Date.UTC(2027, 10, 7, 9), offset_minutes: -480 },
+  ])
+  assert.equal([prices.time_zone, prices.rows[0]?.hours, prices.rows[0]?.whole_walltime],
+    ['America/Los_Angeles', ['sat 20:00-07:00', 'sun 20:00-07:00'], {}])
+  const friday = Date.UTC(2027, 2, 13, 3)
+  assert.equal(opensAt(guests!.hours, friday, guests!), Date.UTC(2027, 2, 15, 15))
+  assert.equal(closesAt(queues!.queues[0]!.hours, friday + 86_400_000, queues!),
+    Date.UTC(2027, 2, 15, 7))
+})
+
+t('utc_offset overrides the zone, and wrong zones are refused', () => {
+  assert.equal(read('[queues]\ntime_zone = "Europe/Berlin"\nutc_offset = "-03:30"\n').prices,
+    { offset_minutes: -210, rows: [] })
+  assert.equal(read('[queues]\ntime_zone = "Asia/Kathmandu"\n').prices,
+    { offset_minutes: 345, time_zone: 'Asia/Kathmandu', rows: [] })
+  assert.match(fault('[queues]\ntime_zone = "Europe/Berln"\n'), /expected the name of a time zone/)
+  assert.match(fault('[queues]\nutc_offset = "Europe/Berlin"\n'), /names belong in time_zone/)
+  assert.equal(fault('[price.night]\nwhole_walltime = true\n'),
+    'price.night.whole_walltime: this key requires hours in the same section')
 })

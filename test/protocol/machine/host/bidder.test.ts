@@ -2,6 +2,7 @@
 // Then what an operator sees of the last calls.
 
 import { assert, suite } from '../../../harness.ts'
+import { pricesAnswer } from '../../../../node/local/prices-view.ts'
 import type { BidderAnswer } from '../../../../protocol/machine/model/events.ts'
 import type { AnsweredCall, HostContract } from '../../../../protocol/machine/model/host-records.ts'
 import type { Self } from '../../../../protocol/machine/model/tables.ts'
@@ -223,8 +224,11 @@ t('[BIDDER-5] its factor for a stranger goes into the offer, and is asked for ag
   assert.equal(asked(host!).length, 2)
   say({ kind: 'price', factorPermille: 2_500 })
   assert.equal(offered(), 2_000, 'no more than the tariff covers')
+  const byProgram = () =>
+    pricesAnswer(host!.tables, host!.name, host!.name, made.nowMs)?.now.factorByProgram
+  assert.equal(byProgram(), true)
   say({ kind: 'nothing', why: 'it ended with 1' })
-  assert.equal(offered(), 1_000, 'the load decides again')
+  assert.equal([offered(), byProgram()], [1_000, undefined], 'the load decides again')
 })
 
 t('after a crash nobody waits for an answer', () => {

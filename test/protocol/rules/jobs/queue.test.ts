@@ -1,8 +1,10 @@
-// The queues of a home: admission in its order, hours over midnight and weeks, room, points.
+// The queues of a home: admission in its order, room, points.
 
-import type { QueueRule, QueueRules, Span } from '../../../../protocol/rules/jobs/queue.ts'
+import type { Span } from '../../../../protocol/rules/jobs/hours.ts'
+import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
+import type { QueueRule, QueueRules } from '../../../../protocol/rules/jobs/queue.ts'
 import {
-  admitted, closesAt, faded, noUse, opensAt, parseHours, pointParts, pointsOf, roomIn,
+  admitted, faded, noUse, pointParts, pointsOf, roomIn,
 } from '../../../../protocol/rules/jobs/queue.ts'
 import { assert, suite } from '../../../harness.ts'
 
@@ -67,39 +69,6 @@ function hours(...texts: readonly string[]): readonly Span[] {
     return read.ok ? read.value : assert.fail(read.refusal.detail)
   })
 }
-
-t('[QUEUE-5] hours: over midnight, over the weekend, in the site\'s own time', () => {
-  const night = hours('mon-fri 18:00-08:00', 'sat-sun')
-  const waits = (day: number, hour: number, offset = 0): number =>
-    (opensAt(night, at(day, hour), offset) - at(day, hour)) / 3_600_000
-  assert.equal(waits(0, 17), 1)
-  assert.equal(waits(0, 18), 0)
-  assert.equal(waits(1, 7), 0)
-  assert.equal(waits(1, 8), 10)
-  assert.equal(waits(4, 12), 6)
-  assert.equal(waits(5, 12), 0)
-  assert.equal(waits(6, 23), 0)
-  assert.equal(waits(0, 0), 18, 'Sunday ends at midnight')
-  assert.equal(waits(0, 17, 60), 0, 'it is six already where the site is')
-  const late = hours('sun 22:00-06:00')
-  assert.equal(opensAt(late, at(0, 5), 0), at(0, 5), 'the night of Sunday ends on Monday')
-  assert.equal(opensAt(late, at(0, 6), 0), at(6, 22))
-  assert.equal(opensAt(hours('12:00-13:00'), at(2, 13), 0), at(3, 12))
-  for (const wrong of ['', 'mo', 'mon-xyz', '25:00-26:00', '10:00', 'mon 10:61-11:00']) {
-    assert.ok(!parseHours(wrong).ok, wrong)
-  }
-})
-
-t('hours close where the last of the spans ends that touch', () => {
-  const night = hours('mon-fri 18:00-08:00', 'sat-sun')
-  assert.equal(closesAt(night, at(0, 18), 0), at(1, 8))
-  assert.equal(closesAt(night, at(1, 7, 59), 0), at(1, 8))
-  assert.equal(closesAt(night, at(1, 8), 0), at(1, 8), 'closed')
-  assert.equal(closesAt(night, at(4, 20), 0), at(7, 0), 'from Friday night to the end of Sunday')
-  assert.equal(closesAt(hours('sun 22:00-06:00'), at(0, 5), 0), at(0, 6))
-  assert.equal(closesAt(hours('mon-sun'), at(2, 5), 0), undefined)
-  assert.equal(closesAt([], at(2, 5), 0), undefined)
-})
 
 t('[QUEUE-5] room is what the limits leave, with the reason when there is none', () => {
   const room = (queue: Partial<QueueRule>, all: number, own: number) =>

@@ -3,7 +3,7 @@
 
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
-import { parseHours } from '../../../../protocol/rules/jobs/queue.ts'
+import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
 import type { GuestRules } from '../../../../protocol/rules/market/guests.ts'
 import { guestSpan, guestStartBy, whyNoGuest } from '../../../../protocol/rules/market/guests.ts'
 

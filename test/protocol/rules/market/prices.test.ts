@@ -6,7 +6,7 @@ import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 import { shaped, unshape } from '../../../../protocol/base/shape.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
-import { parseHours } from '../../../../protocol/rules/jobs/queue.ts'
+import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
 import { price } from '../../../../protocol/rules/ledger/tariff.ts'
 import type {
   PricedTask, PriceList, PriceRow,

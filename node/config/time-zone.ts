@@ -1,0 +1,69 @@
+// Converts the name of a time zone to the table of offset changes that the protocol computes with.
+// The rules come from the time zone database of Node.
+
+import type { OffsetChange, Zone } from '../../protocol/rules/jobs/hours.ts'
+
+export interface NamedZone extends Zone {
+  /** Absent for UTC and for a fixed offset. */
+  readonly timeZone?: string
+}
+
+const minuteMs = 60_000
+/** No zone changes its offset twice within this time. */
+const stepMs = 7 * 24 * 60 * minuteMs
+/** A fixed range, so that a config means the same whatever the clock shows when it is read. */
+const tableRange = { fromMs: Date.UTC(2025, 0, 1), untilMs: Date.UTC(2075, 0, 1) }
+
+const namePattern = /^[A-Za-z][A-Za-z0-9/_+-]{0,63}$/
+
+/** Health checks read the config again and again, and a table takes thousands of lookups. */
+let lastZone: NamedZone | undefined
+
+/** Undefined if there is no zone of this name. */
+export function zoneNamed(name: string): NamedZone | undefined {
+  if (name === 'UTC') return { offsetMinutes: 0 }
+  if (lastZone?.timeZone === name) return lastZone
+  const offsetOf = offsetReader(name)
+  if (!offsetOf) return undefined
+  const offsetMinutes = offsetOf(tableRange.fromMs)
+  const offsetChanges: OffsetChange[] = []
+  for (let at = tableRange.fromMs, before = offsetMinutes; at < tableRange.untilMs; at += stepMs) {
+    const after = offsetOf(at + stepMs)
+    if (after === before) continue
+    let [low, high] = [at / minuteMs, (at + stepMs) / minuteMs]
+    while (high - low > 1) {
+      const middle = Math.floor((low + high) / 2)
+      if (offsetOf(middle * minuteMs) === before) low = middle
+      else high = middle
+    }
+    offsetChanges.push({ at_ms: high * minuteMs, offset_minutes: after })
+    before = after
+  }
+  lastZone = { timeZone: name, offsetMinutes, ...(offsetChanges.length > 0 && { offsetChanges }) }
+  return lastZone
+}
+
+/** The zone of `TZ` or /etc/localtime; UTC if it has no name. */
+export function machineTimeZone(): string {
+  const name = new Intl.DateTimeFormat().resolvedOptions().timeZone as string | undefined
+  return name !== undefined && offsetReader(name) ? name : 'UTC'
+}
+
+/** `+01:00` as minutes. */
+export function parseOffset(text: string): number | undefined {
+  if (!/^[+-](0\d|1[0-4]):[0-5]\d$/.test(text)) return undefined
+  const minutes = Number(text.slice(1, 3)) * 60 + Number(text.slice(4))
+  return text.startsWith('-') ? 0 - minutes : minutes
+}
+
+function offsetReader(timeZone: string): ((epochMs: number) => number) | undefined {
+  if (!namePattern.test(timeZone)) return undefined
+  try {
+    const format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' })
+    // The text ends with `GMT+01:00`, or with `GMT` alone.
+    return (epochMs) => parseOffset(format.format(epochMs).slice(-6)) ?? 0
+  } catch (error) {
+    if (error instanceof RangeError) return undefined
+    throw error
+  }
+}

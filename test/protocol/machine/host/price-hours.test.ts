@@ -1,0 +1,130 @@
+// Price rows by the hour, between two machines: a row that requires the whole walltime, daylight
+// saving, and what released homes read of both in the offer.
+
+import { assert, suite } from '../../../harness.ts'
+import { pricesAnswer } from '../../../../node/local/prices-view.ts'
+import { microcredits } from '../../../../protocol/base/units.ts'
+import { pricesOf } from '../../../../protocol/rules/market/offer.ts'
+import type { PriceList, PriceRow } from '../../../../protocol/rules/market/prices.ts'
+import {
+  priceEnds, rowFor, rowsAtAnyTime, smallTask,
+} from '../../../../protocol/rules/market/prices.ts'
+import { jobWith } from '../../../sim/people/users.ts'
+import type { Site, World } from '../pair.ts'
+import { carry, federation, happen, hostTranches, pass, selfOf, submitJob, view } from '../pair.ts'
+import { bidFor } from './calls.ts'
+
+const t = suite('prices by the hour')
+const plain = selfOf({} as never, '' as never)
+const hourMs = 3_600_000
+const sunday = (hour: number, minute = 0): number => Date.UTC(2025, 5, 15, hour, minute)
+
+const cheap: PriceRow = {
+  name: 'cheap', hours: ['15:00-18:00'], whole_walltime: {}, task: microcredits(0n),
+  core_hour: microcredits(1_000_000n), gib_hour: microcredits(0n), gpu_hour: microcredits(0n),
+  factor_permille_max: 1_000,
+}
+
+/** It is 15:06:40 UTC on a Sunday. */
+function two(change: Partial<PriceList> = {}): [World, Site, Site] {
+  const credit = { ...plain.credit, defaultLimit: microcredits(10n ** 12n) }
+  const prices = { offset_minutes: 0, rows: [cheap], ...change }
+  const [world, home, host] = federation(2, [{}, { credit, prices }])
+  return [world, home!, host!]
+}
+
+const offerAt = (home: Site, host: Site) => view(home).get('offers', host.name)!.offer
+const taskOf = (walltimeSeconds: number) => ({ ...smallTask, walltimeSeconds })
+
+/** What a released home reads of the list. */
+function released({ offset_minutes, rows }: PriceList): PriceList {
+  return { offset_minutes, rows: rows.map(({ whole_walltime: _, ...row }) => row) }
+}
+
+t('[PRICE-7] only a task that ends within the hours is bid at their price', () => {
+  const [world, home, host] = two()
+  const rate = (walltime_seconds: number): bigint | undefined => {
+    const answer = bidFor(world, [home, host], { walltime_seconds })
+    return answer.kind === 'bid' ? view(host).get('ledgerTariffs', answer.tariff)?.core_hour : 0n
+  }
+  assert.equal([rate(10_000), rate(10_400), rate(80_000)], [1_000_000n, 3_600_000n, 3_600_000n])
+  pass(world, hourMs)
+  assert.equal([rate(6_000), rate(10_000)], [1_000_000n, 3_600_000n])
+})
+
+t('[PRICE-7] homes find the same row in the offer, for now and for later', () => {
+  const [world, home, host] = two({ rows: [{ ...cheap, walltime_seconds_max: 9_000 }] })
+  pass(world, hourMs)
+  const list = pricesOf(offerAt(home, host))
+  const tomorrow = sunday(15) + 24 * hourMs
+  assert.equal(rowFor(list, taskOf(8_000), world.nowMs).name, 'default')
+  assert.equal(priceEnds(list, taskOf(8_000), world.nowMs), tomorrow)
+  assert.equal(rowFor(list, taskOf(8_000), tomorrow).name, 'cheap')
+  assert.equal(rowFor(list, taskOf(9_001), tomorrow).name, 'default')
+  assert.equal(priceEnds(list, taskOf(3_600), world.nowMs), sunday(16, 59))
+  const [shown] = pricesAnswer(home.tables, home.name, host.name, world.nowMs)!.rows
+  assert.equal([shown?.wholeWalltime, shown?.walltimeSecondsMax], [true, 9_000])
+})
+
+t('[PRICE-7] a default budget ignores a row whose hours are too short for the task', () => {
+  const [, home, host] = two()
+  const names = (seconds: number): string[] =>
+    rowsAtAnyTime(pricesOf(offerAt(home, host)), taskOf(seconds)).map(({ name }) => name)
+  assert.equal([names(10_000), names(11_000)], [['cheap', 'default'], ['default']])
+})
+
+t('[PRICE-7] a released home reads the time that is left as the limit of the row', () => {
+  const [world, home, host] = two()
+  const limit = () => released(offerAt(home, host).prices!).rows[0]?.walltime_seconds_max
+  assert.equal(limit(), 10_200)
+  pass(world, sunday(17, 30) - world.nowMs)
+  assert.equal(limit(), 1_500)
+  pass(world, hourMs)
+  assert.equal(limit(), 10_500)
+})
+
+t('[PRICE-7] a task that waits until it cannot end within the hours is returned', () => {
+  const [world, home, host] = two()
+  submitJob(world, home, jobWith({
+    place: 'remote', inputs: '', inputs_bytes: 0, budget: microcredits(10n ** 12n),
+    tasks: '1-2', array: 1, walltime_seconds: 3_600,
+  }))
+  pass(world, 2_000)
+  const { id: tranche } = hostTranches(host)[0]!
+  happen(world, host, { kind: 'trancheStaged', tranche })
+  happen(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
+  const status = { kind: 'running', startedEpochMs: world.nowMs } as const
+  happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task: 1, status }] })
+  carry(world)
+  const cancelled = (): unknown[] =>
+    host.effects.flatMap((one) => one.kind === 'cancelTranche' ? [one.tasks] : [])
+  pass(world, sunday(16, 59) - world.nowMs)
+  assert.equal(cancelled(), [])
+  pass(world, 20_000)
+  assert.equal(cancelled(), [[[2, 2]]])
+})
+
+t('[PRICE-7] a task whose inputs arrive too late for the hours is not submitted', () => {
+  const [world, home, host] = two()
+  submitJob(world, home, jobWith({
+    place: 'remote', inputs: '', inputs_bytes: 0, budget: microcredits(10n ** 12n),
+    walltime_seconds: 10_200,
+  }))
+  pass(world, 180_000)
+  happen(world, host, { kind: 'trancheStaged', tranche: hostTranches(host)[0]!.id })
+  assert.ok(host.effects.every(({ kind }) => kind !== 'submitTranche'))
+  assert.equal([...view(host).entries('hostTasks')].map(([, { how }]) => how), ['stopped'])
+})
+
+t('[PRICE-8] the offer has the present offset and the next changes', () => {
+  const offset_changes = [-10, 16, 5_000, 9_000].map((hour, at) =>
+    ({ at_ms: sunday(hour), offset_minutes: at % 2 === 0 ? 120 : 60 }))
+  const [world, , host] = two({ offset_minutes: 60, offset_changes })
+  const offered = (): unknown[] => {
+    const { prices } = offerAt(host, host)
+    return [prices?.offset_minutes, prices?.offset_changes]
+  }
+  assert.equal(offered(), [120, offset_changes.slice(1, 3)])
+  pass(world, sunday(16) + 1_000 - world.nowMs)
+  assert.equal(offered(), [60, offset_changes.slice(2)])
+})

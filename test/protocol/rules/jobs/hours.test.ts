@@ -1,0 +1,90 @@
+// Weekly hours: their forms, and when they open and close, also across a change of the offset.
+
+import type { Span, Zone } from '../../../../protocol/rules/jobs/hours.ts'
+import {
+  closesAt, opensAt, parseHours, parseHoursParts, weekTime,
+} from '../../../../protocol/rules/jobs/hours.ts'
+import { assert, suite } from '../../../harness.ts'
+
+const t = suite('hours')
+const utc: Zone = { offsetMinutes: 0 }
+
+/** Day 0 is a Monday. */
+function at(day: number, hour: number, minute = 0): number {
+  return Date.UTC(1970, 0, 5 + day, hour, minute)
+}
+
+function hours(...texts: readonly string[]): readonly Span[] {
+  return texts.flatMap((text) => {
+    const read = parseHours(text)
+    return read.ok ? read.value : assert.fail(read.refusal.detail)
+  })
+}
+
+t('[QUEUE-5] hours: over midnight, over the weekend, in the site\'s own time', () => {
+  const night = hours('mon-fri 18:00-08:00', 'sat-sun')
+  const waits = (day: number, hour: number, offsetMinutes = 0): number =>
+    (opensAt(night, at(day, hour), { offsetMinutes }) - at(day, hour)) / 3_600_000
+  assert.equal(waits(0, 17), 1)
+  assert.equal(waits(0, 18), 0)
+  assert.equal(waits(1, 7), 0)
+  assert.equal(waits(1, 8), 10)
+  assert.equal(waits(4, 12), 6)
+  assert.equal(waits(5, 12), 0)
+  assert.equal(waits(6, 23), 0)
+  assert.equal(waits(0, 0), 18, 'Sunday ends at midnight')
+  assert.equal(waits(0, 17, 60), 0, 'it is six already where the site is')
+  const late = hours('sun 22:00-06:00')
+  assert.equal(opensAt(late, at(0, 5), utc), at(0, 5), 'the night of Sunday ends on Monday')
+  assert.equal(opensAt(late, at(0, 6), utc), at(6, 22))
+  assert.equal(opensAt(hours('12:00-13:00'), at(2, 13), utc), at(3, 12))
+  for (const wrong of ['', 'mo', 'mon-xyz', '25:00-26:00', '10:00', 'mon 10:61-11:00']) {
+    assert.ok(!parseHours(wrong).ok, wrong)
+  }
+})
+
+t('hours close where the last of the spans ends that touch', () => {
+  const night = hours('mon-fri 18:00-08:00', 'sat-sun')
+  assert.equal(closesAt(night, at(0, 18), utc), at(1, 8))
+  assert.equal(closesAt(night, at(1, 7, 59), utc), at(1, 8))
+  assert.equal(closesAt(night, at(1, 8), utc), at(1, 8), 'closed')
+  assert.equal(closesAt(night, at(4, 20), utc), at(7, 0), 'from Friday night to the end of Sunday')
+  assert.equal(closesAt(hours('sun 22:00-06:00'), at(0, 5), utc), at(0, 6))
+  assert.equal(closesAt(hours('mon-sun'), at(2, 5), utc), undefined)
+  assert.equal(closesAt([], at(2, 5), utc), undefined)
+})
+
+t('short hours and lists of days become the form that released sites parse', () => {
+  const texts = (text: string): string[] =>
+    assert.accepted(parseHoursParts(text)).map((part) => part.text)
+  assert.equal(texts('Mon-Fri 8:00-18:00'), ['mon-fri 08:00-18:00'])
+  assert.equal(texts('sat,sun'), ['sat', 'sun'])
+  assert.equal(texts('mon, fri-sun 22:30-6:00'), ['mon 22:30-06:00', 'fri-sun 22:30-06:00'])
+  assert.equal(texts('0:00-24:00'), ['00:00-24:00'])
+  assert.equal(hours('sat,sun'), hours('sat-sun'))
+  for (const wrong of ['sat,', ',sun', 'sat,,sun', 'sat sun', 'mon-tue-wed', '8-18', '8:0-9:00']) {
+    assert.ok(!parseHours(wrong).ok, wrong)
+  }
+})
+
+t('[PRICE-8] hours follow the local clock across both changes of the offset', () => {
+  const [stepMs, dayMs] = [30 * 60_000, 86_400_000]
+  const changeMs = at(6, 1)
+  for (const [before, after] of [[60, 120], [120, 60]] as const) {
+    const zone =
+      { offsetMinutes: before, offsetChanges: [{ at_ms: changeMs, offset_minutes: after }] }
+    assert.equal(weekTime(changeMs, zone), { day: 'sun', time: after === 120 ? '03:00' : '02:00' })
+    for (const text of ['20:00-07:00', '02:00-02:30', '02:30-03:00', '00:00-02:00', 'sun', 'mon']) {
+      const spans = hours(text)
+      const isOpen = (ms: number): boolean =>
+        opensAt(spans, ms + (ms < changeMs ? before : after) * 60_000, utc)
+          === ms + (ms < changeMs ? before : after) * 60_000
+      const first = (fromMs: number, wanted: boolean): number =>
+        isOpen(fromMs) === wanted ? fromMs : first(fromMs + stepMs, wanted)
+      for (let now = changeMs - dayMs; now < changeMs + dayMs; now += stepMs) {
+        assert.equal([opensAt(spans, now, zone), closesAt(spans, now, zone)],
+          [first(now, true), first(now, false)], `${text} at ${now}`)
+      }
+    }
+  }
+})
