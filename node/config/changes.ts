@@ -6,7 +6,7 @@ import { parseTree } from './toml.ts'
 /** Sections, and single keys, that a running node takes over; the rest counts from a start on. */
 const liveSections = new Set([
   'tariff', 'price', 'guests', 'market', 'credit', 'attributes', 'accounts', 'operators',
-  'queues', 'queue', 'notify', 'people', 'person', 'project',
+  'queues', 'queue', 'notify', 'people', 'person', 'project', 'billing',
 ])
 const liveKeys = new Set([
   'scheduler.draining', 'scheduler.speed', 'limits.jobs_open', 'staging.keep_results',

@@ -14,9 +14,11 @@ import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
 import type { AccountRules } from '../../protocol/rules/jobs/account-map.ts'
 import type { PeopleRules } from '../../protocol/rules/jobs/allowance.ts'
+import type { BillingRules } from '../../protocol/rules/jobs/billing-rules.ts'
 import type { QueueRules } from '../../protocol/rules/jobs/queue.ts'
 import type { GuestRules } from '../../protocol/rules/market/guests.ts'
 import type { HostPrices } from '../../protocol/rules/market/prices.ts'
+import { buildBilling } from './billing.ts'
 import type { ConsoleConfig } from './console.ts'
 import { buildConsole, consoleFaults } from './console.ts'
 import { describe, isTable } from './fields.ts'
@@ -86,6 +88,7 @@ export interface Config {
     readonly defaultLimitMicrocredits: Microcredits
     readonly limitsMicrocredits: ReadonlyMap<SiteName, Microcredits>
   }
+  readonly billing: BillingRules
   readonly ledger: {
     /** Where the log is served over HTTP for everybody. */
     readonly listen: ListenAddress | 'off'
@@ -349,6 +352,7 @@ function build(read: ConfigRead): Config {
       defaultLimitMicrocredits: credit.default_limit,
       limitsMicrocredits: new Map(credit.limits as readonly (readonly [SiteName, Microcredits])[]),
     },
+    billing: buildBilling(read.billing),
     ledger: {
       listen: read.ledger.listen, retentionSeconds: read.ledger.retention,
       usageRecords: read.ledger.usage_records,

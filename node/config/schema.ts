@@ -14,6 +14,7 @@ import { microcreditsMax } from '../../protocol/base/units.ts'
 import {
   accountPattern, parseExportRule, parseMapRule,
 } from '../../protocol/rules/jobs/account-map.ts'
+import { billingSchema } from './billing.ts'
 import { consoleSchema } from './console.ts'
 import * as fields from './fields.ts'
 import { key, wanted } from './fields.ts'
@@ -201,6 +202,7 @@ export const sections = {
       fields.flag(), false,
     ),
   }),
+  billing: billingSchema,
   metrics: v.object({
     listen: key(
       'Where to serve /metrics for Prometheus, and /healthz and /readyz.',
@@ -331,6 +333,7 @@ export function schemaFor(kind: unknown, machine: Machine) {
     market: optional(sections.market),
     credit: optional(sections.credit),
     ledger: optional(sections.ledger),
+    billing: optional(sections.billing),
     metrics: optional(sections.metrics),
     attributes: optional(sections.attributes),
     accounts: optional(sections.accounts),

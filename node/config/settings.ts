@@ -52,6 +52,7 @@ export function settingsOf(config: Config): Settings {
     jobsOpenMax: config.limits.jobsOpenMax,
     defaultBudgetMax: config.limits.defaultBudgetMicrocreditsMax,
     usageRecords: config.ledger.usageRecords,
+    billing: config.billing,
     tellsOwners: config.notify.run !== ''
       || (config.notify.mail !== '' && config.notify.mailDomains.length > 0),
     attributes: [...new Map([...ownMachine(), ...config.attributes])]

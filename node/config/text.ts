@@ -85,7 +85,7 @@ const comment = (text: string): string => wrapped(text, '# ', 100)
 
 /** Gives `section.key` a value: its line, commented out or not, is replaced, else one is added. */
 function setKey(text: string, path: string, value: string): string {
-  const match = /^(credit\.limits|[a-z_]+)\.([A-Za-z0-9_.-]+)$/.exec(path)
+  const match = /^(credit\.limits|billing\.addresses|[a-z_]+)\.([A-Za-z0-9_.-]+)$/.exec(path)
   if (!match || /[\r\n]/.test(value)) {
     const shape = 'section.key and a TOML value on one line'
     throw new Problem('config', `cannot set ${JSON.stringify(path)}: expected ${shape}`)

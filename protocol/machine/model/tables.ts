@@ -14,6 +14,7 @@ import { coldLedgerTables } from '../../rules/ledger/ledger.ts'
 import type { AccountRules } from '../../rules/jobs/account-map.ts'
 import type { QueueRules, QueueUse, Used } from '../../rules/jobs/queue.ts'
 import type { PeopleRules } from '../../rules/jobs/allowance.ts'
+import type { BillingRules } from '../../rules/jobs/billing-rules.ts'
 import type { InputTree, OpenBid } from '../../rules/market/contract.ts'
 import type { Ability, LargestTask, Licence } from '../../rules/jobs/needs.ts'
 import type { GuestRules } from '../../rules/market/guests.ts'
@@ -97,6 +98,7 @@ export interface Self {
   readonly defaultBudgetMax?: Microcredits
   /** Whether each final usage of other sites' work is noted for who keeps accounts. */
   readonly usageRecords?: boolean
+  readonly billing?: BillingRules
   /** Whether owners can be told of their jobs. */
   readonly tellsOwners?: boolean
   readonly draining: boolean
