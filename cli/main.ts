@@ -12,6 +12,7 @@ import type { Client } from './console/client.ts'
 import { helpText, sharedOptions, wrap } from './console/command.ts'
 import { commandTable } from './command-table.ts'
 import { CommandFailure, exitCodes, messageOf, usageFailure } from './console/failure.ts'
+import { requestSigner } from './console/identify.ts'
 import { inLocalTime, printable, styleFor } from './console/output.ts'
 import { processTerminal } from './console/terminal.ts'
 import type { Terminal } from './console/terminal.ts'
@@ -69,7 +70,7 @@ async function runCommand(
       client: () => (opened ??= openClient(directory, async (client) => {
         const { proveLogin } = await import('./console/prove-login.ts')
         await proveLogin(client, terminal)
-      }, nameOf(terminal))),
+      }, nameOf(terminal), requestSigner(terminal))),
       commands: commandTable,
     })
   } catch (error) {

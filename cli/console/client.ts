@@ -12,6 +12,8 @@ import { shellWord } from '../../protocol/base/shell-word.ts'
 import type { ApiError } from '../../node/http/api/jobs.ts'
 import { whyNoSocket } from './denied.ts'
 import { CommandFailure, exitCodes, failure } from './failure.ts'
+import type { SignRequest } from './identify.ts'
+import { identification } from './identify.ts'
 
 export type Query = Readonly<Record<string, string | number | undefined>>
 
@@ -41,15 +43,28 @@ const loadHttp = () => process.getBuiltinModule('node:http')
 /**
  * @param prove proves the user's login to a site that asks for it
  * @param user stands beside what is done for the whole site
+ * @param sign identifies the user at a shared socket
  */
 export function openClient(
-  directory: string, prove?: (client: Client) => Promise<void>, user?: string,
+  directory: string, prove?: (client: Client) => Promise<void>, user?: string, sign?: SignRequest,
 ): Client {
   let kept: Agent | undefined
   let proven: Promise<void> | undefined
+  const sendAsUser = async (call: Call): Promise<IncomingMessage> => {
+    const how = identification(directory, call)
+    if (how === 'admin') {
+      // A crash may have left admin.sock behind.
+      return sendRequest(directory, 'admin.sock', call).catch((error: unknown) => {
+        if (!isUnreachable(error)) throw error
+        return sendRequest(directory, 'node.sock', call)
+      })
+    }
+    const caller = how === 'signature' ? await sign?.(`${call.method} ${call.path}`) : undefined
+    return sendRequest(directory, 'node.sock', { ...call, caller })
+  }
   const send = async (call: Call): Promise<IncomingMessage> => {
     try {
-      return await sendRequest(directory, 'node.sock', { ...call, user })
+      return await sendAsUser({ ...call, user })
     } catch (refusal) {
       const code = refusal instanceof CommandFailure ? refusal.code : ''
       if (code !== 'not_admin' && code !== 'unproven') throw refusal
@@ -59,7 +74,7 @@ export function openClient(
         if (!isUnreachable(error)) throw error
         if (code !== 'unproven' || !prove) throw refusal
         await (proven ??= prove(client))
-        return sendRequest(directory, 'node.sock', call)
+        return sendAsUser(call)
       })
     }
   }
@@ -113,6 +128,7 @@ interface Call {
   readonly body?: Uint8Array
   readonly type?: string
   readonly user?: string | undefined
+  readonly caller?: string | undefined
   readonly agent?: Agent
   readonly signal?: AbortSignal | undefined
   /** After it has begun, the answer may pause for any time. */
@@ -148,6 +164,7 @@ async function sendRequest(
           ...(call.type === undefined ? {} : { 'content-type': call.type }),
           ...(call.body ? { 'content-length': call.body.length } : {}),
           ...(call.user && call.method === 'POST' ? { 'x-gridnode-user': call.user } : {}),
+          ...(call.caller ? { 'x-gridnode-caller': call.caller } : {}),
         },
       })
       outgoing.on('error', reject)

@@ -10,8 +10,9 @@ import { homedir, userInfo } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { fromHex, keyPairFromSeed, toHex } from '../../protocol/base/crypto.ts'
 import type { Signer } from '../../protocol/base/note.ts'
+import { signCaller } from '../../protocol/rules/jobs/caller.ts'
 import { userSignerName } from '../../protocol/rules/jobs/job.ts'
-import { failure, usageFailure } from './failure.ts'
+import { CommandFailure, failure, usageFailure } from './failure.ts'
 import type { Terminal } from './terminal.ts'
 
 export interface User {
@@ -25,6 +26,17 @@ export function openUser(terminal: Terminal): User {
   const path = userKeyPath(terminal)
   const key = keyPairFromSeed(readSeed(path) ?? makeSeed(path))
   return { name, signer: { name: userSignerName(name), key } }
+}
+
+/** Signs requests. An account that cannot create a key, such as a monitor's, stays anonymous. */
+export function callerSigner(terminal: Terminal): (target: string) => string | undefined {
+  try {
+    const { name, signer: { key } } = openUser(terminal)
+    return (target) => signCaller(name, key, { target, nowMs: terminal.nowEpochMs() })
+  } catch (error) {
+    if (error instanceof CommandFailure) throw error
+    return () => undefined
+  }
 }
 
 /** Random bytes in hexadecimal, by which two equal jobs differ. */
