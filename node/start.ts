@@ -99,8 +99,6 @@ import { watchScheduler } from './jobs/watch-scheduler.ts'
 const stagingLanes = 8
 const schedulingLanes = 4
 const clearingLanes = 2
-/** How often the local scheduler is looked at: while it has tasks of ours, and otherwise. */
-const lookMs = { embedded: { busy: 1_000, idle: 5_000 }, batch: { busy: 2_000, idle: 10_000 } }
 
 export interface StartOptions {
   readonly directory: string
@@ -369,7 +367,6 @@ function openWatch(
   { driver, loop, chunks }: { driver: Driver; loop: Loop; chunks: ChunkStore },
 ): Watch {
   const { scheduler } = config
-  const { busy, idle } = lookMs[scheduler.kind === 'embedded' ? 'embedded' : 'batch']
   const room = spoolRoom({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
   return watchScheduler({
     driver,
@@ -378,8 +375,7 @@ function openWatch(
     walltimeSecondsMax: scheduler.kind === 'embedded'
       ? scheduler.walltimeSecondsMax : Number.MAX_SAFE_INTEGER,
     spoolBytesFree: () => room.bytesFree(),
-    busyMs: busy,
-    idleMs: idle,
+    ...config.polling,
   })
 }
 

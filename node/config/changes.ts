@@ -10,7 +10,7 @@ const liveSections = new Set([
 ])
 const liveKeys = new Set([
   'scheduler.draining', 'scheduler.speed', 'limits.jobs_open', 'staging.keep_results',
-  'ledger.usage_records', 'limits.default_budget',
+  'ledger.usage_records', 'limits.default_budget', 'site.time_zone',
 ])
 
 /** Whether a running node takes over a new value of `section.key`. */

@@ -23,6 +23,8 @@ import type { ConsoleConfig } from './console.ts'
 import { buildConsole, consoleFaults } from './console.ts'
 import { describe, isTable } from './fields.ts'
 import { buildPeople, projectFaults } from './people.ts'
+import type { Polling } from './polling.ts'
+import { buildPolling } from './polling.ts'
 import { buildGuests, buildPrices, priceFaults } from './prices.ts'
 import { buildQueues, queueFaults } from './queues.ts'
 import type { SchedulerConfig } from './scheduler.ts'
@@ -59,6 +61,7 @@ export interface Config {
     /** Prices rise in proportion to the load from 1000 (idle) to this (full). */
     readonly loadFactorPermilleMax: number
   }
+  readonly polling: Polling
   readonly guests: GuestRules | undefined
   /** The rows that count before the tariff. */
   readonly prices: HostPrices
@@ -329,6 +332,7 @@ function build(read: ConfigRead): Config {
       gpuHourMicrocredits: tariff.gpu_hour,
       loadFactorPermilleMax: tariff.load_factor_max,
     },
+    polling: buildPolling(read.scheduler),
     guests: buildGuests(read),
     prices: buildPrices(read),
     market: {

@@ -34,7 +34,7 @@ const homes = fields.lines('names of sites', (text) => {
 
 export const priceSchema = v.strictObject({
   hours: key(
-    'When it counts, such as "mon-fri 18:00-08:00" or "sat,sun", in queues.time_zone.',
+    'When it counts, such as "mon-fri 18:00-08:00" or "sat,sun", in site.time_zone.',
     hoursField(), [], { otherwise: 'always' },
   ),
   whole_walltime: key(
@@ -98,7 +98,7 @@ export const priceSections = {
 
 export const guestsSection = v.object({
   hours: key(
-    'When jobs of other sites may run here, such as "mon-fri 18:00-08:00", in queues.time_zone. ' +
+    'When jobs of other sites may run here, such as "mon-fri 18:00-08:00", in site.time_zone. ' +
       'Only tasks whose whole walltime ends in time are taken.',
     hoursField(), [], { otherwise: 'always' },
   ),
@@ -108,23 +108,21 @@ export const guestsSection = v.object({
   ),
 })
 
-export interface GuestsRead {
+export interface GuestsRead extends ZoneRead {
   readonly guests: v.InferOutput<typeof guestsSection>
-  readonly queues: ZoneRead
 }
 
 /** Undefined: they may always run, on all cores. */
-export function buildGuests({ guests, queues }: GuestsRead): GuestRules | undefined {
-  const { hours, cores } = guests
+export function buildGuests(read: GuestsRead): GuestRules | undefined {
+  const { hours, cores } = read.guests
   if (hours.length === 0 && cores === 0) return undefined
-  return { hours: hours.flatMap(({ spans }) => spans), ...buildZone(queues), cores }
+  return { hours: hours.flatMap(({ spans }) => spans), ...buildZone(read), cores }
 }
 
 type RowRead = v.InferOutput<typeof priceSchema>
 
-export interface PricesRead {
+export interface PricesRead extends ZoneRead {
   readonly price: readonly (readonly [string, RowRead])[]
-  readonly queues: ZoneRead
   readonly scheduler: { readonly kind?: SchedulerKind }
   readonly tariff: {
     readonly task: Microcredits
@@ -137,9 +135,9 @@ export interface PricesRead {
 
 /** The rows before `[tariff]`, which is the last. */
 export function buildPrices(
-  { price, queues, tariff }: Pick<PricesRead, 'price' | 'queues' | 'tariff'>,
+  { price, tariff, ...zone }: Omit<PricesRead, 'scheduler'>,
 ): HostPrices {
-  const { offsetMinutes, offsetChanges, timeZone } = buildZone(queues)
+  const { offsetMinutes, offsetChanges, timeZone } = buildZone(zone)
   return {
     offset_minutes: offsetMinutes,
     ...(offsetChanges && { offset_changes: offsetChanges }),

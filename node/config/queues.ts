@@ -36,14 +36,20 @@ export function hoursField(): fields.Field<readonly HoursPart[]> {
   )
 }
 
+export const timeZoneKey = key(
+  'The time zone of the hours of queues, prices and guests, with its daylight saving. ' +
+    "'gridnode init' sets the zone of the machine.",
+  fields.textAs('the name of a time zone such as "Europe/Berlin"', zoneNamed), 'UTC',
+)
+
 export interface ZoneRead {
-  readonly time_zone: NamedZone
-  readonly utc_offset?: number | undefined
+  readonly site: { readonly time_zone: NamedZone }
+  readonly queues: { readonly utc_offset?: number | undefined }
 }
 
 /** The zone of all hours in the config. */
-export function buildZone({ time_zone, utc_offset }: ZoneRead): NamedZone {
-  return utc_offset === undefined ? time_zone : { offsetMinutes: utc_offset }
+export function buildZone({ site, queues }: ZoneRead): NamedZone {
+  return queues.utc_offset === undefined ? site.time_zone : { offsetMinutes: queues.utc_offset }
 }
 
 export const queueSchema = v.strictObject({
@@ -64,7 +70,7 @@ export const queueSchema = v.strictObject({
     { otherwise: 'no limit', example: '"12h"' },
   ),
   hours: key(
-    'When its tasks are placed, such as "mon-fri 18:00-08:00" or "sat,sun", in queues.time_zone.',
+    'When its tasks are placed, such as "mon-fri 18:00-08:00" or "sat,sun", in site.time_zone.',
     hoursField(), [], { otherwise: 'always' },
   ),
 })
@@ -96,15 +102,10 @@ export const queuesSections = {
       'How long an urgent job that gets nowhere keeps the others back.',
       fields.seconds({ min: 1, max: yearSeconds }), '10m',
     ),
-    time_zone: key(
-      'The time zone of the hours of queues, prices and guests, with its daylight saving. ' +
-        "'gridnode init' sets the zone of the machine.",
-      fields.textAs('the name of a time zone such as "Europe/Berlin"', zoneNamed), 'UTC',
-    ),
     utc_offset: openKey(
-      'A fixed offset without daylight saving. It overrides time_zone.',
-      fields.textAs('an offset such as "+01:00" (names belong in time_zone)', parseOffset),
-      { otherwise: 'as in time_zone', example: '"+00:00"' },
+      'A fixed offset for all hours, without daylight saving. It overrides site.time_zone.',
+      fields.textAs('an offset such as "+01:00" (names belong in site.time_zone)', parseOffset),
+      { otherwise: 'as in site.time_zone', example: '"+00:00"' },
     ),
     owners: key('Points of single users.', fields.tableOf('owners', {
       expected: 'the name of a user', ok: (one) => /^[A-Za-z0-9._-]{1,64}$/.test(one), max: 10_000,
@@ -119,13 +120,13 @@ export const queuesSections = {
   ),
 }
 
-interface QueuesRead {
+interface QueuesRead extends ZoneRead {
   readonly queues: v.InferOutput<typeof queuesSections.queues>
   readonly queue: readonly (readonly [string, v.InferOutput<typeof queueSchema>])[]
 }
 
 /** Undefined where no queue is set up: then all jobs are equal. */
-export function buildQueues({ queues, queue }: QueuesRead): QueueRules | undefined {
+export function buildQueues({ site, queues, queue }: QueuesRead): QueueRules | undefined {
   if (queue.length === 0) return undefined
   return {
     byDefault: queues.default,
@@ -148,7 +149,7 @@ export function buildQueues({ queues, queue }: QueuesRead): QueueRules | undefin
     fairHalfLifeSeconds: queues.fair_half_life,
     urgent: queues.urgent,
     urgentSeconds: queues.urgent_for,
-    ...buildZone(queues),
+    ...buildZone({ site, queues }),
   }
 }
 

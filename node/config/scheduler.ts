@@ -4,6 +4,7 @@ import * as v from 'valibot'
 import * as fields from './fields.ts'
 import { key, openKey, wanted } from './fields.ts'
 import type { Machine } from './fields.ts'
+import { pollingKeys } from './polling.ts'
 import type { TaskLimits } from '../scheduler/embedded/isolation.ts'
 import type { GridEngineConfig } from '../scheduler/grid-engine/driver.ts'
 import type { HtcondorConfig } from '../scheduler/htcondor/driver.ts'
@@ -171,6 +172,7 @@ const batch = {
     'Whether the scheduler ends jobs that use more memory than they asked for.',
     fields.flag(), false,
   ),
+  ...pollingKeys,
   job_worklife: key(
     'How long after its start a job of an array goes on with further tasks of the array. The ' +
       'scheduler is asked for so much more time. "0s": each task has a job of its own.',

@@ -21,7 +21,7 @@ import { key, wanted } from './fields.ts'
 import { notifySchema } from './notify.ts'
 import { peopleSections } from './people.ts'
 import { guestsSection, priceSections } from './prices.ts'
-import { queuesSections } from './queues.ts'
+import { queuesSections, timeZoneKey } from './queues.ts'
 import { schedulerSchema } from './scheduler.ts'
 import type { SchedulerRead } from './scheduler.ts'
 import type { Machine } from './fields.ts'
@@ -65,6 +65,7 @@ export const sections = {
         'signs, so it never changes.',
       fields.siteName(),
     ),
+    time_zone: timeZoneKey,
   }),
   network: v.object({
     listen: wanted(

@@ -6,6 +6,7 @@ import type { SchedulerKind } from './scheduler.ts'
 import type { Machine } from './fields.ts'
 import type { ConfigKey } from './reference.ts'
 import { configKeys, kindsText, wrapped } from './reference.ts'
+import { machineTimeZone } from './time-zone.ts'
 import { Problem } from '../system/failure.ts'
 
 export interface ConfigChoices {
@@ -27,6 +28,7 @@ export function configText(choices: ConfigChoices, machine: Machine): string {
     ['network.listen', `[${choices.listen.map((one) => JSON.stringify(one)).join(', ')}]`],
     ['scheduler.kind', JSON.stringify(choices.scheduler)],
     ['credit.default_limit', '"10000 cr"'],
+    ['site.time_zone', JSON.stringify(machineTimeZone())],
     ['limits.default_budget', '"5000 cr"'],
   ])
   if (choices.scheduler === 'embedded') {

@@ -1,6 +1,6 @@
 // Polls the local scheduler: one query for all tasks, and one for its capacity. It polls soon after
-// a hint, at a steady pace while it has tasks of ours, and slowly otherwise. Only changes become
-// events.
+// a hint, and less and less often while nothing changes, down to the configured intervals. Only
+// changes become events.
 //
 // Invariant: while the scheduler does not answer, no task changes. The site only stops bidding.
 
@@ -13,6 +13,7 @@ import type {
 import { gpuModelAttributes } from '../../protocol/rules/jobs/gpu-model.ts'
 import type { Ability } from '../../protocol/rules/jobs/needs.ts'
 import { abilityNames } from '../../protocol/rules/jobs/needs.ts'
+import type { Polling } from '../config/polling.ts'
 import { clock } from '../system/clock.ts'
 import type { Loop } from '../loop/loop.ts'
 import { messageOf } from '../system/failure.ts'
@@ -22,16 +23,13 @@ import type {
   Capacity, Driver, Isolation, NamedQueue, Observation, TaskStatus,
 } from '../scheduler/driver.ts'
 
-export interface WatchOptions {
+export interface WatchOptions extends Polling {
   readonly driver: Driver
   readonly loop: Loop
   readonly report: Report
   /** The largest walltime, where the scheduler sets none itself. */
   readonly walltimeSecondsMax: number
   spoolBytesFree(): Promise<number>
-  /** While tasks of ours are queued or running. */
-  readonly busyMs: number
-  readonly idleMs: number
 }
 
 export interface Watch {
@@ -45,12 +43,16 @@ const timeoutMs = 60_000
 const reasonsMax = 8
 const reasonBytesMax = 500
 const hintGapMs = 20
+/** The site does not bid until the scheduler answers again. */
+const retryMsMax = 10_000
 /**
  * Polls may take a twentieth of the time, so that their number does not grow with that of tasks.
  * After a quiet time more is allowed, so that new tasks are seen soon.
  */
 const pausePart = 20
 const creditMs = 2_000
+/** Polls come 2, 8 and 32 seconds after a change. One squeue is three calls to Slurm. */
+const pausePerQuiet = 3
 
 /** The capacity beyond cores and memory. */
 function moreOf(driver: Driver, capacity: Capacity): { more: CapacityMore } {
@@ -119,29 +121,48 @@ export function watchScheduler(options: WatchOptions): Watch {
   let restUntilMs = 0
   /** Until when earlier polls need pauses. */
   let paidUntilMs = 0
-  let capacityMs = 0
+  let capacityReadMs = -Infinity
+  /** The time of the last hint or change of a task. */
+  let activeMs = clock.now()
+  /** How many times the capacity is to be read before its interval is over. */
+  let capacityReadsOwed = 0
+
+  const noteActivity = (reads = 1): void => {
+    activeMs = clock.now()
+    capacityReadsOwed = Math.max(capacityReadsOwed, reads)
+  }
+  const hasOpenTasks = (): boolean => [...seen.values()].some((kind) => kind !== 'ended')
 
   /**
    * Hints come all the time while tasks come and go, and the capacity needs commands of its own.
    * While some tasks are left another poll follows soon, so it need not be read each time.
    */
-  const isRecent = (tasks: readonly Observation[]): boolean => {
-    const agoMs = clock.now() - capacityMs
-    return !failing && agoMs >= 0 && agoMs < options.busyMs
-      && tasks.some(({ status }) => status.kind !== 'ended')
+  const isCapacityDue = (): boolean => {
+    const agoMs = clock.now() - capacityReadMs
+    if (failing || agoMs < 0 || agoMs >= options.capacityMs) return true
+    return capacityReadsOwed > 0 && (agoMs >= options.busyMs || !hasOpenTasks())
   }
 
   const lookOnce = async (): Promise<void> => {
     const signal = AbortSignal.any([stopping.signal, clock.deadline(timeoutMs)])
     try {
-      const tasks = await driver.query(signal)
-      if (isRecent(tasks)) pushChanged(tasks)
-      else {
-        const askedMs = clock.now()
-        const capacity = await driver.capacity(signal)
-        pushChanged(tasks)
+      const changed = changesIn(await driver.query(signal))
+      // A node may still count the cores of a job that has just ended, so it is read twice.
+      const hasEnds = changed.some(({ status }) => status.kind === 'ended')
+      if (changed.length > 0) noteActivity(hasEnds ? 2 : 1)
+      const askedMs = clock.now()
+      let capacity: Capacity | undefined
+      try {
+        if (isCapacityDue()) {
+          capacityReadsOwed = Math.max(0, capacityReadsOwed - 1)
+          capacity = await driver.capacity(signal)
+        }
+      } finally {
+        if (changed.length > 0) loop.push({ kind: 'tasksObserved', tasks: changed })
+      }
+      if (capacity) {
         pushCapacity(capacityRecord(capacity, await options.spoolBytesFree()))
-        capacityMs = askedMs
+        capacityReadMs = askedMs
       }
       if (failing) report.info('the scheduler answers again')
       failing = false
@@ -153,7 +174,7 @@ export function watchScheduler(options: WatchOptions): Watch {
     }
   }
 
-  const pushChanged = (tasks: readonly Observation[]): void => {
+  const changesIn = (tasks: readonly Observation[]): readonly ObservedTask[] => {
     const changed: ObservedTask[] = []
     const present = new Set<string>()
     for (const { tag, taskIndex, status } of tasks) {
@@ -165,7 +186,7 @@ export function watchScheduler(options: WatchOptions): Watch {
       changed.push({ tranche: tag as TrancheId, task: taskIndex, status })
     }
     for (const key of seen.keys()) if (!present.has(key)) seen.delete(key)
-    if (changed.length > 0) loop.push({ kind: 'tasksObserved', tasks: changed })
+    return changed
   }
 
   /** Undefined where the scheduler does not show the queue. */
@@ -245,6 +266,17 @@ export function watchScheduler(options: WatchOptions): Watch {
   const soonMs = (): number =>
     Math.max(hintGapMs, Math.min(options.busyMs, restUntilMs - clock.now()))
 
+  /** The pause grows while nothing changes. */
+  const pauseMs = (): number => {
+    const { busyMs, tasksMs, capacityMs } = options
+    const now = clock.now()
+    if (capacityReadsOwed > 0 && !failing) return busyMs
+    const forTasks = Math.min(tasksMs, Math.max(busyMs, (now - activeMs) * pausePerQuiet))
+    if (failing) return Math.min(forTasks, retryMsMax)
+    const forCapacity = Math.min(capacityMs, Math.max(hintGapMs, capacityReadMs + capacityMs - now))
+    return hasOpenTasks() ? Math.min(forTasks, forCapacity) : forCapacity
+  }
+
   const look = (): void => {
     if (stopping.signal.aborted) return
     if (looking) {
@@ -259,19 +291,22 @@ export function watchScheduler(options: WatchOptions): Watch {
       const owedMs = Math.max(paidUntilMs, beganMs) + (endedMs - beganMs) * pausePart
       paidUntilMs = Math.min(owedMs, endedMs + options.busyMs + creditMs)
       restUntilMs = paidUntilMs - creditMs
-      const busy = [...seen.values()].some((kind) => kind !== 'ended')
-      schedule(again ? soonMs() : busy ? options.busyMs : options.idleMs)
+      schedule(again ? soonMs() : pauseMs())
     })
   }
 
   driver.onHint(() => {
+    noteActivity()
     if (looking) again = true
     else schedule(soonMs())
   })
   look()
 
   return {
-    look,
+    look() {
+      noteActivity()
+      look()
+    },
     async stop() {
       stopping.abort(new Error('the node is stopping'))
       timer?.stop()

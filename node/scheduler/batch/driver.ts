@@ -18,6 +18,7 @@ import { enterBatchTask } from './enter.ts'
 import { batchTasks, haveBegun, isAlive } from './task-state.ts'
 import type { BatchTask } from './task-state.ts'
 import { accountingPauseMsMin, poll } from './poll.ts'
+import { sharingAnswers, watchRecords } from './fewer-calls.ts'
 import { handIn } from './hand-in.ts'
 import { placeRows } from './rows.ts'
 import { batchScript } from './job-script.ts'
@@ -108,6 +109,7 @@ export class BatchDriver implements Driver {
     } catch {
       // This machine has no file watches left. The regular queries are enough.
     }
+    watchRecords(session, () => this.#hint(session))
     this.#session = session
   }
 
@@ -120,10 +122,11 @@ export class BatchDriver implements Driver {
 
   async capacity(signal: AbortSignal): Promise<Capacity> {
     const session = this.#ready(signal)
-    const seen = await this.#dialect.capacity(this.#shell, signal)
+    const shell = sharingAnswers(this.#shell)
+    const seen = await this.#dialect.capacity(shell, signal)
     const named: NamedQueue[] = []
     for (const { name, dialect } of this.#named) {
-      named.push({ name, capacity: await dialect.capacity(this.#shell, signal) })
+      named.push({ name, capacity: await dialect.capacity(shell, signal) })
     }
     session.capacity = named.length === 0 ? seen : { ...seen, named }
     return session.capacity

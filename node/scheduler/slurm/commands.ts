@@ -115,10 +115,15 @@ export const slurmScript: ScriptDialect = {
   identity: [
     'position=${SLURM_ARRAY_TASK_ID:-0}',
     'job=${SLURM_ARRAY_JOB_ID:-$SLURM_JOB_ID}',
+    // Slurm 26.05 names a job's control group by its SLUID, unless CgroupJobIdPaths is set.
+    'job_cgroup=job_$SLURM_JOB_ID',
+    '{ while read -r path; do case $path in 0::*slurmstepd.scope/s*/step_*)',
+    '  path=${path#*slurmstepd.scope/}; job_cgroup=${path%%/*} ;;',
+    'esac; done </proc/self/cgroup; } 2>/dev/null',
   ],
   signals: 'sent',
   reaches: 'all',
-  memoryGroup: 'job_$SLURM_JOB_ID',
+  memoryGroup: '$job_cgroup',
   standsBack: true,
   killsScriptLast: true,
 }

@@ -8,14 +8,15 @@ import { closesAt, opensAt } from '../../../protocol/rules/jobs/hours.ts'
 
 const t = suite('the price list in the config')
 
-const read = (text: string): Config => parseConfig(
-  `[site]\nname = "b.example"\n[network]\nlisten = ["/ip4/127.0.0.1/tcp/7700"]\n${text}`,
+const read = (text: string, zone = 'UTC'): Config => parseConfig(
+  `[site]\nname = "b.example"\ntime_zone = "${zone}"\n` +
+    `[network]\nlisten = ["/ip4/127.0.0.1/tcp/7700"]\n${text}`,
   'gridnode.toml', { cores: 4, memoryBytes: 2 ** 32 },
 )
 
-function fault(text: string): string {
+function fault(text: string, zone?: string): string {
   try {
-    read(text)
+    read(text, zone)
   } catch (error) {
     return messageOf(error).split(/:\d+: /).slice(1).join('; ').replaceAll(/\n */g, '')
   }
@@ -98,9 +99,10 @@ t('each fault names its key, what was expected and what came', () => {
 })
 
 t('a named time zone applies to prices, guests and queues, with its daylight saving', () => {
-  const { prices, guests, queues } = read('[queues]\ntime_zone = "America/Los_Angeles"\n' +
+  const { prices, guests, queues } = read(
     '[queue.normal]\nhours = "sat,sun"\n[guests]\nhours = "mon-fri 8:00-18:00"\n' +
-    '[price.night]\nhours = "sat,sun 20:00-7:00"\nwhole_walltime = true\n')
+    '[price.night]\nhours = "sat,sun 20:00-7:00"\nwhole_walltime = true\n',
+    'America/Los_Angeles')
   assert.equal(prices.offset_changes?.slice(4, 6), [
     { at_ms: Date.UTC(2027, 2, 14, 10), offset_minutes: -420 },
     { at_ms: Date.UTC(2027, 10, 7, 9), offset_minutes: -480 },
@@ -114,12 +116,12 @@ t('a named time zone applies to prices, guests and queues, with its daylight sav
 })
 
 t('utc_offset overrides the zone, and wrong zones are refused', () => {
-  assert.equal(read('[queues]\ntime_zone = "Europe/Berlin"\nutc_offset = "-03:30"\n').prices,
+  assert.equal(read('[queues]\nutc_offset = "-03:30"\n', 'Europe/Berlin').prices,
     { offset_minutes: -210, rows: [] })
-  assert.equal(read('[queues]\ntime_zone = "Asia/Kathmandu"\n').prices,
+  assert.equal(read('', 'Asia/Kathmandu').prices,
     { offset_minutes: 345, time_zone: 'Asia/Kathmandu', rows: [] })
-  assert.match(fault('[queues]\ntime_zone = "Europe/Berln"\n'), /expected the name of a time zone/)
-  assert.match(fault('[queues]\nutc_offset = "Europe/Berlin"\n'), /names belong in time_zone/)
+  assert.match(fault('', 'Europe/Berln'), /expected the name of a time zone/)
+  assert.match(fault('[queues]\nutc_offset = "Europe/Berlin"\n'), /names belong in site/)
   assert.equal(fault('[price.night]\nwhole_walltime = true\n'),
     'price.night.whole_walltime: this key requires hours in the same section')
 })

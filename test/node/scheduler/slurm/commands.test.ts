@@ -132,7 +132,7 @@ t("records what the job's own control group says of its memory", async (ctx) => 
     const one = submission({ resources, tasks: [{ taskIndex: 0, directory }] })
     const script = batchScript(one, slurmScript, {
       graceSeconds: 500, hintPath: '/no/such/directory/hint',
-    }).replace('/proc/self/cgroup', join(groups, 'self')).replace('/sys/fs/cgroup', groups)
+    }).replaceAll('/proc/self/cgroup', join(groups, 'self')).replace('/sys/fs/cgroup', groups)
     const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71', peak: '7' }
     const ran = await run(['sh', '-s'], { timeoutMs, input: script, env })
     assert.equal(ran, { code: 0, stdout: '', stderr: '' })
@@ -145,6 +145,10 @@ t("records what the job's own control group says of its memory", async (ctx) => 
   assert.equal(await peakIn(frozen + one), 101)
   const two = '0::/system.slice/slurmstepd.scope/job_71/step_batch/user/task_0\n'
   assert.equal(await peakIn(two), 102)
+  const bySluid = 'system.slice/n1_slurmstepd.scope/sEKNKTV3WPV500'
+  put(bySluid, 'memory.peak', '103')
+  put(bySluid, 'memory.stat', 'anon 0\nfile 5')
+  assert.equal(await peakIn(`0::/${bySluid}/step_batch/user/task_0\n`), 103, 'Slurm 26.05')
   put(second, 'memory.stat', 'anon 0\nfile 52')
   assert.equal(await peakIn(two), undefined, 'it was files')
   assert.equal(await peakIn(`${frozen}4:memory:/\n0::/system.slice/slurmd.service\n`), undefined)
