@@ -1,6 +1,7 @@
 // The scheduler that the config names.
 
-import { join } from 'node:path'
+import { existsSync, readdirSync, realpathSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { unreachable } from '../protocol/base/assert.ts'
 import type { SlurmConfig } from './config/scheduler.ts'
 import type { Config } from './config/config.ts'
@@ -13,6 +14,11 @@ import { lsfDriver } from './scheduler/lsf/driver.ts'
 import { pbsDriver } from './scheduler/pbs/driver.ts'
 import { slurmDriver } from './scheduler/slurm/driver.ts'
 import { torqueDriver } from './scheduler/pbs/torque.ts'
+import { keyPath } from './site/identity.ts'
+import { readLastBackup } from './site/last-backup.ts'
+
+/** Each is a mount in every sandbox, and bubblewrap limits its arguments. */
+const backupsMax = 1_000
 
 export function driverFor(config: Config, directory: string): Driver {
   const { scheduler } = config
@@ -27,7 +33,8 @@ export function driverFor(config: Config, directory: string): Driver {
       ...(scheduler.sandbox !== 'none' && {
         sandbox: {
           kind: scheduler.sandbox, hide: [directory], show: scheduler.sandboxShow,
-          network: scheduler.sandboxNetwork,
+          network: scheduler.sandboxNetwork, view: scheduler.sandboxView,
+          hideNow: () => knownBackups(directory),
         },
       }),
     })
@@ -68,6 +75,21 @@ export function unusable(config: Config, driver: Driver): string | undefined {
     if (why !== undefined) return why
   }
   if (config.accounts.map.length === 0 || driver.abilities.accounts) return undefined
-  return 'accounts.map needs a node that runs as root, and an embedded executor its sandbox ' +
-    '(bubblewrap): mend that, or take accounts.map out'
+  return 'with the embedded executor, accounts.map needs a node that runs as root, and the ' +
+    'sandbox (bubblewrap): fix that, or remove accounts.map'
+}
+
+/** The last backup, and the copies of a data directory beside it. */
+function knownBackups(directory: string): string[] {
+  const target = readLastBackup(directory)?.target
+  if (target === undefined) return []
+  try {
+    const parent = realpathSync(dirname(target))
+    return readdirSync(parent, { withFileTypes: true }).filter((entry) => entry.isDirectory())
+      .map(({ name }) => join(parent, name))
+      .filter((path) => existsSync(keyPath(path, 'network'))).slice(-backupsMax)
+  } catch {
+    // What the daemon cannot list may still be open under its name.
+    return [target]
+  }
 }

@@ -70,6 +70,7 @@ import type { Report } from './system/report.ts'
 import { stderrReport } from './system/report.ts'
 import { version } from './system/version.ts'
 import { openBidder } from './jobs/bidder.ts'
+import { withJobAccounts } from './jobs/sudo-workspace.ts'
 import { openTaskDoor } from './jobs/task-door.ts'
 import { openReload } from './config/reload.ts'
 import { membersOf, selfOf } from './self.ts'
@@ -185,9 +186,9 @@ async function run(parts: Parts): Promise<RunningNode> {
   })
   await releaseOrphans(parts.tables, chunks)
   const workspace = opened.add(
-    await openWorkspace({
+    withJobAccounts(await openWorkspace({
       spool: resolve(directory, config.staging.jobsDirectory), store: chunks, report,
-    }), (one) => one.close())
+    })), (one) => one.close())
   const measures = opened.add(openMeasures(), (one) => one.stop())
   const driver = opened.add(
     measuredDriver(driverFor(config, directory), measures.scheduler), (one) => one.stop())

@@ -1,6 +1,7 @@
 // `gridnode init`: makes the data directory of a new site, with its keys and its config.
 
 import { parseBytes } from '../../protocol/base/units.ts'
+import { accountPattern } from '../../protocol/rules/jobs/account-map.ts'
 import type { Arguments } from '../console/arguments.ts'
 import type { Command, Context } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
@@ -26,11 +27,16 @@ export const init: Command = {
     },
     cores: { kind: 'value', value: 'N', help: 'embedded: cores to offer (default: all)' },
     memory: { kind: 'value', value: 'SIZE', help: 'embedded: memory to offer (default: 3/4)' },
+    'job-accounts': {
+      kind: 'value', value: 'NAMES',
+      help: 'run tasks under these accounts (with commas): each user gets one of several',
+    },
     set: { kind: 'list', value: 'KEY=VALUE', help: 'any other key of the config (repeat)' },
   },
   examples: [
     ['gridnode init --found physics a.physics.example', 'the first site of a federation'],
-    ['gridnode init --dir /srv/grid --scheduler slurm b.physics.example', 'a Slurm cluster'],
+    ['gridnode init --job-accounts grid1,grid2 --set staging.jobs=/shared/grid b.physics.example',
+      'a cluster'],
     ['gridnode init --set market.window=200ms c.example', 'with one more key'],
   ],
   run: runInit,
@@ -75,6 +81,16 @@ function tomlOf(value: string): string {
   return isToml ? value : JSON.stringify(value)
 }
 
+function accountKeys(list: string | undefined): (readonly [string, string])[] {
+  if (list === undefined) return []
+  const names = [...new Set(list.split(','))]
+  if (names.some((name) => !accountPattern.test(name) || /^(root|pool|none)$/.test(name))) {
+    throw usageFailure(`--job-accounts: expected account names such as grid1,grid2, got '${list}'`)
+  }
+  return names.length === 1 ? [['accounts.map', `["* * * = ${names[0]}"]`]]
+    : [['accounts.map', '["* * * = pool"]'], ['accounts.pool', JSON.stringify(names)]]
+}
+
 const kinds = ['embedded', 'slurm', 'grid-engine', 'pbs', 'torque', 'lsf', 'htcondor'] as const
 
 interface Choices {
@@ -104,11 +120,12 @@ function choices(args: Arguments): Choices {
   if (memory !== undefined && memoryBytes === undefined) {
     throw usageFailure(`--memory: expected a size with its unit such as 4GiB, got '${memory}'`)
   }
-  const set = args.list('set').map((text) => {
+  const given = args.list('set').map((text) => {
     const at = text.indexOf('=')
     if (at < 1) throw usageFailure('--set: expected KEY=VALUE such as market.window=200ms')
     return [text.slice(0, at).trim(), tomlOf(text.slice(at + 1).trim())] as const
   })
+  const set = [...accountKeys(args.value('job-accounts')), ...given]
   const listen = args.list('listen')
   // With a number of cores or memory for jobs, this machine is meant.
   const machine = scheduler === undefined && (cores !== undefined || memoryBytes !== undefined)

@@ -81,6 +81,8 @@ function initArguments({ site, cores, memory, set }: Plan): string[] {
   return [
     'init', '--dir', site, ...(site === home ? ['--found', federationName] : []),
     '--listen', '/ip4/127.0.0.1/tcp/0', '--cores', String(cores), '--memory', memory,
+    // All sites belong to one user, and the demo must run without bubblewrap.
+    '--set', 'accounts.shared=true',
     ...Object.entries(set).flatMap(([key, value]) => ['--set', `${key}=${value}`]), site,
   ]
 }

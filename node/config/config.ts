@@ -123,7 +123,7 @@ export interface Config {
     readonly jobsDirectory: string
   }
   /** Under which local accounts jobs run, and whose of ours may go where. */
-  readonly accounts: AccountRules
+  readonly accounts: AccountRules & { readonly shared?: boolean | undefined }
   /** Names by user keys: who may control every job of this site, from any node. */
   readonly operators: ReadonlyMap<string, string>
   readonly limits: {

@@ -21,6 +21,7 @@ export interface EmbeddedConfig {
   readonly sandbox: 'auto' | 'bubblewrap' | 'none'
   /** Directories in those that a sandbox hides, which tasks may read all the same. */
   readonly sandboxShow: readonly string[]
+  readonly sandboxView: 'system' | 'all'
   readonly sandboxNetwork: boolean
   readonly limits: TaskLimits
   readonly speedPermille: number
@@ -101,6 +102,12 @@ export function embeddedSchema(machine: Machine) {
         'directory, a /tmp of its own, no home directories and nothing of the node. "auto": so, ' +
         'if bubblewrap works here. "none": all that its account sees.',
       fields.word('auto', 'bubblewrap', 'none'), 'auto',
+    ),
+    sandbox_view: key(
+      'Which files a task in the sandbox can read. "system": /usr, /etc, /opt, the usual ' +
+        'software directories such as /apps and /cvmfs, and sandbox_show. "all": also all other ' +
+        "file systems, with any copy of the site's keys there. 'gridnode init' sets \"system\".",
+      fields.word('system', 'all'), 'all',
     ),
     sandbox_show: key(
       'Directories that the sandbox hides and tasks may read all the same, such as software in ' +
@@ -298,6 +305,7 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
       walltimeSecondsMax: read.walltime_max!,
       sandbox: read.sandbox!,
       sandboxShow: read.sandbox_show!,
+      sandboxView: read.sandbox_view!,
       sandboxNetwork: read.sandbox_network!,
       limits: {
         processesMax: read.processes_max!, openFilesMax: read.open_files_max!,

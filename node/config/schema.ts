@@ -17,7 +17,7 @@ import {
 import { billingSchema } from './billing.ts'
 import { consoleSchema } from './console.ts'
 import * as fields from './fields.ts'
-import { key, wanted } from './fields.ts'
+import { key, openKey, wanted } from './fields.ts'
 import { notifySchema } from './notify.ts'
 import { peopleSections } from './people.ts'
 import { guestsSection, priceSections } from './prices.ts'
@@ -243,6 +243,13 @@ export const sections = {
         'pool for one of the pool, or none. Without rules all jobs run under the account of the ' +
         'node. Capitals in the name of a project do not matter.',
       fields.lines('rules HOME USER PROJECT = ACCOUNT', parseMapRule), [],
+    ),
+    shared: openKey(
+      "Whether tasks may run under the daemon's account without a sandbox, where they can read " +
+        "the site's keys and other tasks. With false, such a site takes no guest jobs, and no " +
+        'jobs at all if its socket is shared. scheduler.sandbox = "none" counts as true. ' +
+        "'gridnode init' sets false.",
+      fields.flag(), { otherwise: 'they may, and health warns', example: 'true' },
     ),
     pool: key(
       'Accounts that pool gives to one owner at a time.',

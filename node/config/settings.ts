@@ -3,6 +3,7 @@
 import { cpus, machine, platform, release } from 'node:os'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import { version } from '../system/version.ts'
+import type { UnisolatedUse } from '../../protocol/rules/jobs/account-map.ts'
 import type { Config } from './config.ts'
 
 const roundRetryMsMin = 2_000
@@ -60,10 +61,18 @@ export function settingsOf(config: Config): Settings {
     keepResultsSeconds: config.staging.keepResultsSeconds,
     resultsMibMax: Math.floor(resultBytesMax(config) / 2 ** 20),
     draining: config.draining,
-    accounts: config.accounts,
+    accounts: { ...config.accounts, unisolated: unisolatedUse(config) },
     queues: config.queues,
     people: config.people,
   }
+}
+
+/** Whose tasks may run under the daemon's account without a sandbox. */
+export function unisolatedUse({ accounts, scheduler, api }: Config): UnisolatedUse {
+  const isOff = scheduler.kind === 'embedded' && scheduler.sandbox === 'none'
+  if (accounts.shared !== false || isOff) return 'all'
+  // Only the daemon's own account can submit at a private socket.
+  return (api.socketMode & 0o077) === 0 ? 'own' : 'none'
 }
 
 /** One task may fill half of the spool, so that two at once always find room to be collected. */

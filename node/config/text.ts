@@ -27,13 +27,14 @@ export function configText(choices: ConfigChoices, machine: Machine): string {
     ['site.name', JSON.stringify(choices.site)],
     ['network.listen', `[${choices.listen.map((one) => JSON.stringify(one)).join(', ')}]`],
     ['scheduler.kind', JSON.stringify(choices.scheduler)],
+    ['accounts.shared', 'false'],
     ['credit.default_limit', '"10000 cr"'],
     ['site.time_zone', JSON.stringify(machineTimeZone())],
     ['limits.default_budget', '"5000 cr"'],
   ])
   if (choices.scheduler === 'embedded') {
     chosen.set('scheduler.cores', String(cores)).set('scheduler.memory', JSON.stringify(memory))
-      .set('scheduler.walltime_max', '"7d"')
+      .set('scheduler.walltime_max', '"7d"').set('scheduler.sandbox_view', '"system"')
   }
   const keys = configKeys(machine)
   const sections = Map.groupBy(keys, ({ section }) => section)

@@ -14,6 +14,7 @@ import { requiredGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
 import { clock } from '../system/clock.ts'
 import { processesOf } from './foreign-scripts/processes.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
+import { demandAccess } from './account-check.ts'
 import { hostLogin } from './host-logins.ts'
 import { layOut, startName } from './job-directories.ts'
 import { localAccount } from './local-account.ts'
@@ -26,6 +27,7 @@ import type { Network } from '../net/door.ts'
 import type { Report } from '../system/report.ts'
 import { messageOf, Problem } from '../system/failure.ts'
 import type { Driver, LocalAccount, Resources } from '../scheduler/driver.ts'
+import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { StagingError } from '../staging/staging-error.ts'
 import { loadTree } from '../staging/stored-tree.ts'
@@ -82,6 +84,9 @@ export async function stageTranche(
     await layOut(parts, {
       ...work, site: parts.site, manifest, account, environment, isBatchHost,
     }, signal)
+    if (account && isBatchHost && !usesSudo()) {
+      await demandAccess(account, parts.workspace.directory(id, work.tranche.tasks[0]![0]), signal)
+    }
     parts.loop.push({ kind: 'trancheStaged', tranche: id })
   } catch (error) {
     if (signal.aborted) return
@@ -130,7 +135,8 @@ async function environmentFor(
   parts: HostParts, { tranche, document }: Work, account: LocalAccount | undefined,
 ): Promise<TaskEnvironment> {
   const isHome = tranche.home === parts.site
-  return taskEnvironmentOf(document, { ...await hostLogin(parts, account), isHome })
+  const environment = taskEnvironmentOf(document, { ...await hostLogin(parts, account), isHome })
+  return account ? { ...environment, mayLackHome: true } : environment
 }
 
 export async function submitTranche(

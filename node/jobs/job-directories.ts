@@ -15,6 +15,7 @@ import { reservedName, sizeOf } from '../../protocol/rules/jobs/manifest.ts'
 import { realProgramsName } from '../scheduler/batch/view.ts'
 import type { LocalAccount } from '../scheduler/driver.ts'
 import { temporaryName } from '../scheduler/processes/sandbox.ts'
+import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { inParallel } from '../staging/parallel.ts'
 import type { SmallFile } from '../staging/small-files.ts'
@@ -24,6 +25,7 @@ import { clock } from '../system/clock.ts'
 import { startingFiles } from './starting-files.ts'
 import { codeOf } from '../system/failure.ts'
 import { scriptFiles } from './script-setup.ts'
+import { copyAsAccount, preparedName } from './sudo-workspace.ts'
 import type { TaskEnvironment } from './task-environment.ts'
 
 export interface LayOut {
@@ -60,6 +62,22 @@ export function startName(document: JobDocument): string {
 /** May be repeated after a crash. @throws what `Workspace.place` throws */
 export async function layOut(places: Places, given: LayOut, signal: AbortSignal): Promise<void> {
   const plan = { ...given, manifest: startingFiles(given, clock.now()) }
+  const { tranche, account } = plan
+  if (!account || !usesSudo()) return layOutAll(places, plan, signal)
+  const all = [...rangesValues(tranche.tasks)]
+  // Both copies exist for a moment, so large trees go one at a time.
+  const atOnce = sizeOf(plan.manifest) > smallBytes ? 1 : smallAtOnce
+  for (let at = 0; at < all.length; at += atOnce) {
+    const tasks = all.slice(at, at + atOnce)
+    const prepared = {
+      ...tranche, id: preparedName(tranche.id), tasks: tasks.map((task) => [task, task] as const),
+    }
+    await copyAsAccount(places.workspace, { tranche: tranche.id, tasks, account, signal }, () =>
+      layOutAll(places, { ...plan, tranche: prepared, account: undefined }, signal))
+  }
+}
+
+async function layOutAll(places: Places, plan: LayOut, signal: AbortSignal): Promise<void> {
   const left = await layOutSmall(places, plan, signal)
   await inParallel(left, tasksAtOnce, async (task) => {
     signal.throwIfAborted()

@@ -1,13 +1,14 @@
 // Looks up the local account under which a job of another site runs. It is looked up for each job,
 // so that changes of the administrator count at once.
 //
-// Invariants: no job ever runs as root. The node uses another account only if it is root itself. A
+// Invariants: no job ever runs as root. A job account is never the daemon's own. A
 // system account is used only if the config names it, never because a user of another site has the
 // same name.
 
 import { userInfo } from 'node:os'
 import type { LocalAccount } from '../scheduler/driver.ts'
 import { run } from '../scheduler/processes/exec.ts'
+import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import { Problem } from '../system/failure.ts'
 
 const timeoutMs = 60_000
@@ -40,10 +41,22 @@ export async function localAccount(
     throw new Problem('account', `${name} is an account of the system (its number is below ` +
       `${ownUidMin}); who is called so at another site does not get it`)
   }
-  const own = userInfo()
-  if (own.uid !== 0 && own.uid !== account.uid) {
-    const why = `only root can run jobs as ${name}, and this node runs as ${own.username}`
-    throw new Problem('account', why)
-  }
+  if (usesSudo()) demandSeparate(account, name === user)
   return account
+}
+
+/** For a daemon that is not root. A user's own account may be in the group of the sockets. */
+function demandSeparate({ name, uid, gid, groups }: LocalAccount, isUsersOwn: boolean): void {
+  const own = userInfo()
+  if (uid === own.uid) {
+    throw new Problem('account', `${name} is the daemon's account; a job account must be another`)
+  }
+  if (gid === own.gid || (!isUsersOwn && groups.includes(own.gid))) {
+    throw new Problem('account', `${name} is in the daemon's group and could reach its sockets; ` +
+      'remove it from that group')
+  }
+  if (!process.getgroups?.().includes(gid)) {
+    throw new Problem('account', `the daemon cannot read the results of ${name}; run ` +
+      `'usermod -aG ${gid} ${own.username}' and restart the daemon`)
+  }
 }

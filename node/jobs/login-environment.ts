@@ -8,7 +8,7 @@ import type { LocalAccount } from '../scheduler/driver.ts'
 import { SchedulerFailure } from '../scheduler/driver.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { ownEnvironment } from '../scheduler/processes/own-environment.ts'
-import { accountArguments } from '../scheduler/processes/sandbox.ts'
+import { accountArguments } from '../scheduler/processes/switch-account.ts'
 import { isSiteVariable } from './task-environment.ts'
 
 export interface Login {

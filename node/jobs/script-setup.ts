@@ -38,8 +38,11 @@ export function scriptFiles(
   ])
 }
 
-function variableLines({ defaults, fallbacks, scratch }: TaskEnvironment): string[] {
+function variableLines(environment: TaskEnvironment): string[] {
+  const { defaults, fallbacks, scratch, mayLackHome } = environment
   return [
+    ...(mayLackHome
+      ? ['[ -d "$HOME" ] || { export HOME="$PWD/.gridnode/tmp"; mkdir -p "$HOME"; }'] : []),
     ...[...defaults].map(([name, value]) => `if [ -z "\${${name}+set}" ]; then
   export ${name}=${quote(value)}
 elif [ "$${name}" != ${quote(value)} ]; then

@@ -29,6 +29,8 @@ export interface TaskEnvironment {
   readonly ownPath: readonly string[]
   /** Variables that get a temporary directory of the task. */
   readonly scratch: readonly string[]
+  /** A job account may have no home directory. The task then gets a temporary one. */
+  readonly mayLackHome?: true
   /** The submitter's modules that the host has to load. */
   readonly modules: readonly string[]
 }

@@ -40,8 +40,8 @@ export interface Chunk {
 }
 
 /**
- * The local account that a task runs under. Only a node that runs as root can use another than its
- * own.
+ * The local account that a task runs under. A daemon that is not root reaches it through sudo, on
+ * batch schedulers only.
  */
 export interface LocalAccount {
   readonly name: string

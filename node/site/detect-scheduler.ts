@@ -215,6 +215,16 @@ export async function detectModules(
   return parseModules(await answer(argv, environment))
 }
 
+/** The directories that hold a site's modules and their software, by MODULEPATH. */
+export async function detectSoftwareRoots(environment: Environment): Promise<string[]> {
+  const argv = ['bash', '-lc', 'printf "\\nroots=%s\\n" "$MODULEPATH:$MODULESHOME"']
+  const paths = /^roots=(.*)$/m.exec(await answer(argv, environment))?.[1]?.split(':') ?? []
+  const roots = paths.filter((path) => /^\/(?!(usr|etc|opt)\/)./.test(path))
+    .map((path) => path.replace(/(?<=.)\/(modulefiles|modules|share|lmod)(\/.*)?$/i, ''))
+  // A private module directory must not reveal the home directory.
+  return [...new Set(roots)].filter((root) => !`${environment['HOME']}/`.startsWith(`${root}/`))
+}
+
 const modulesMax = 200
 
 /** Lines `name/version`, perhaps with `(default)`; lines that end with `:` name directories. */

@@ -33,6 +33,7 @@ import type { Keys } from './identity.ts'
 import { keyUses, makeKeys, readKeys, siteKeysOf } from './identity.ts'
 import { verifiedAnswer, refusalText } from './join-answer.ts'
 import type { Joined } from './join-answer.ts'
+import { isolationAdvice } from './isolation-advice.ts'
 import { acquireLock } from './lock.ts'
 import { fillDirectory } from './new-directory.ts'
 import { messageOf, Problem, codeOf } from '../system/failure.ts'
@@ -78,6 +79,8 @@ export interface Initialized {
   readonly federation: FederationId | undefined
   /** Sentences for the administrator: what to look at next. */
   readonly notes: readonly string[]
+  /** The sudo rule for job accounts, if the site needs one. */
+  readonly sudoers?: string
 }
 
 /** @throws Problem `exists`, `config`, `system`; nothing is left behind then */
@@ -99,30 +102,19 @@ export async function init(given: InitOptions): Promise<Initialized> {
         ? undefined
         : await found(building, config, keys, federationName)
     })
+    const { notes, sudoers } = await isolationAdvice(config, directory)
     return {
       directory,
       configPath: joinPath(directory, configFileName),
       site: config.site.name,
       federation,
-      notes: [...seen?.notes ?? await advice(config, machine), ...await sandboxNotes(config)],
+      notes: [...seen?.notes ?? await advice(config, machine), ...notes],
+      ...(sudoers !== undefined && { sudoers }),
     }
   } catch (cause) {
     if (cause instanceof Problem) throw cause
     throw new Problem('system', `cannot make ${directory}: ${messageOf(cause)}`, cause)
   }
-}
-
-/** Warns if the embedded executor is to have a sandbox, and bubblewrap fails. */
-async function sandboxNotes({ scheduler }: Config): Promise<string[]> {
-  if (scheduler.kind !== 'embedded' || scheduler.sandbox === 'none') return []
-  const { openSandbox } = await import('../scheduler/processes/sandbox.ts')
-  const { fault } = await openSandbox({
-    kind: 'auto', hide: [], show: scheduler.sandboxShow, network: scheduler.sandboxNetwork,
-  })
-  if (fault === undefined) return []
-  const effect = scheduler.sandbox === 'auto'
-    ? "tasks run without a sandbox and can read this site's keys" : 'the daemon does not start'
-  return [`bubblewrap is installed but fails (${fault}). Until that is fixed, ${effect}.`]
 }
 
 function plannedConfig(

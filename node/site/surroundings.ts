@@ -85,7 +85,8 @@ const softwareMax = 40
 
 /** Finds a scheduler, of the `wanted` kind if there is one, and software modules. */
 export async function survey(wanted: SchedulerKind | undefined): Promise<Survey> {
-  const { detectModules, detectSchedulers } = await import('./detect-scheduler.ts')
+  const { detectModules, detectSchedulers, detectSoftwareRoots } =
+    await import('./detect-scheduler.ts')
   const only = wanted === undefined || wanted === 'embedded' ? undefined : wanted
   const [{ found: all, mute }, modules] = await Promise.all([
     detectSchedulers(process.env, only), detectModules(process.env),
@@ -111,6 +112,12 @@ export async function survey(wanted: SchedulerKind | undefined): Promise<Survey>
   }
   if (published > 0) {
     notes.push(`${published} software modules are published in [attributes].`)
+  }
+  const roots = scheduler === 'embedded' && modules.size > 0
+    ? await detectSoftwareRoots(process.env) : []
+  if (roots.length > 0) {
+    set['scheduler.sandbox_show'] = JSON.stringify(roots)
+    notes.push(`Tasks can read the software in ${roots.join(', ')} (scheduler.sandbox_show).`)
   }
   return { scheduler, set, notes }
 }

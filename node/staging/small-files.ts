@@ -110,6 +110,8 @@ export function placeSmall(root: Opened, request: PlaceSmall): number[] {
     if (bytes + freeBytesMin > bavail * bsize) throw new NotSmall()
     makeUnlessThere(root, tranche)
     using parent = directoryIn(root, tranche)
+    // The umask may have closed it to the account.
+    if (request.account) chmodSync(pathOf(parent), 0o711)
     return tasks.map((one) => unlessOdd(() => placeOne(parent, one, request)) === true)
   })
   return all.filter((_, index) => done?.[index] !== true)

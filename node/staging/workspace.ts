@@ -4,7 +4,7 @@
 
 import type { FileHandle } from 'node:fs/promises'
 import { chmod, chown, lchown, lstat, mkdir, readdir, rmdir, statfs } from 'node:fs/promises'
-import { isAbsolute, join, relative, resolve } from 'node:path'
+import { dirname, isAbsolute, join, relative, resolve } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
@@ -18,7 +18,7 @@ import type { Collected, CollectOptions } from './collect.ts'
 import { collectTree } from './collect.ts'
 import { collectParts } from './collect-parts.ts'
 import { below, makeDirectory, openAny, openDirectories, openDirectory } from './confined.ts'
-import { openRoot, pathOf, readAll, reopenForReading } from './confined.ts'
+import { isWithin, openRoot, pathOf, readAll, reopenForReading } from './confined.ts'
 import { lookAt } from './look.ts'
 import type { Looked } from './look.ts'
 import { placeTree } from './place.ts'
@@ -94,7 +94,11 @@ const peekBytesMax = 4 * 1024 * 1024
 export async function openWorkspace(options: WorkspaceOptions): Promise<Workspace> {
   const { store, report } = options
   const spool = resolve(options.spool)
-  await mkdir(spool, { recursive: true, mode: 0o700 })
+  const first = await mkdir(spool, { recursive: true, mode: 0o700 })
+  // Job accounts must be able to traverse the parents that were created.
+  for (let at = dirname(spool); first !== undefined && isWithin(at, first); at = dirname(at)) {
+    await chmod(at, 0o711)
+  }
   const root = await openRoot(spool)
   const freeBytesMin = options.freeBytesMin ?? freeBytesMinDefault
   /** The two names of a job's directory. */
@@ -218,6 +222,8 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     async give(directory, account) {
       // The account must be able to reach its directory, but not to list the others.
       await chmod(pathOf(root), 0o711)
+      await using parent = await openDirectory(root, namesOf(directory)[0])
+      await chmod(pathOf(parent), 0o711)
       await opened(directory, (handle) => giveTree(handle, account))
     },
     remove,

@@ -67,13 +67,13 @@ t('a user cannot read the keys or act for the site', async () => {
   assert.ok((await ada.attempt('gridnode drain')).code !== 0)
 })
 
-t('a job runs at each other site under its service account, also after a restart', async () => {
+t('a job runs at each other site under the right account, also after a restart', async () => {
   await campus.site('embedded').restart()
   await Promise.all(campus.sites.map(async (home, index) => {
     const host = campus.sites[(index + 1) % campus.sites.length]!
     const out = await home.user('ada').run(
-      `gridnode logs $(gridnode submit --quiet --wait --sites ${host.name} -- id -u)`)
-    assert.equal(out, `${host.user('gridnode').uid}\n`)
+      `gridnode logs $(gridnode submit --quiet --wait --sites ${host.name} -- id -un)`)
+    assert.match(out, host.id === 'embedded' ? /^gridnode\n$/ : /^gridjob\d\n$/)
   }))
 })
 

@@ -75,7 +75,7 @@ function requireCampus(ctx: Context, ids: readonly SiteId[]): void {
   const missing = [
     ...(ids.includes('slurm') ? slurmMissing() : []),
     ...(ids.includes('sge') ? gridEngineMissing() : []),
-    ...['bwrap', 'cc', 'lua5.3', 'tclsh']
+    ...['bwrap', 'sudo', 'cc', 'lua5.3', 'tclsh']
       .filter((name) => spawnSync('sh', ['-c', `command -v ${name}`]).status !== 0),
     ...(existsSync(join(modulePackages, 'complete')) ? [] : ['test/campus/install-modules']),
   ]

@@ -14,8 +14,8 @@ t.before(async (ctx) => {
 })
 
 const hosts = [
-  ['sge', 'slurm', '/apps', /^\/scratch\/gridnode$/],
-  ['slurm', 'sge', '/sw', /^\/lustre\/scratch\/gridnode$/],
+  ['sge', 'slurm', '/apps', /^\/scratch\/gridjob\d$/],
+  ['slurm', 'sge', '/sw', /^\/lustre\/scratch\/gridjob\d$/],
   ['sge', 'embedded', '/opt/software', /\/\.gridnode\/tmp$/],
 ] as const
 

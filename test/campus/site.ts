@@ -23,6 +23,11 @@ export type Flavour = typeof flavours[number]
 export interface SiteOptions {
   /** Config keys with TOML values, such as `{ 'tariff.core_hour': '"2 cr"' }`. */
   readonly set?: Readonly<Record<string, string>>
+  /**
+   * How a cluster runs tasks: under job accounts through `sudo` (default), under job accounts of a
+   * `root` daemon, or under the daemon's own account (`shared`).
+   */
+  readonly accounts?: 'sudo' | 'root' | 'shared'
   readonly modules?: ModuleSystem
   /** Whether `env` and `bwrap` reject the options that RHEL 8 lacks. */
   readonly rhel8?: boolean
@@ -78,6 +83,7 @@ const dataDirectory = '/srv/gridnode'
 const jobsDirectory = '/shared/gridnode'
 const flavours = ['slurm', 'posix', 'torque', 'grid_engine', 'lsf'] as const
 const users = ['ada', 'bob']
+const jobAccounts = [1, 2, 3, 4].map((n) => `gridjob${n}`)
 const cluster = { 'scheduler.bubblewrap': 'true', 'staging.jobs': `"${jobsDirectory}"` }
 
 const layouts: Readonly<Record<SiteId, Layout>> = {
@@ -117,32 +123,54 @@ export interface SitePlan extends SiteOptions, Pick<MachinePlan, 'network' | 'mo
 export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSite> {
   const { id, network, mounts } = plan
   const layout = layouts[id]
+  const mode = plan.accounts ?? (id === 'embedded' ? undefined : 'sudo')
   const accounts = ['gridnode', ...users].map((name, index) => ({
     name, uid: layout.firstUid + index, home: `${layout.homes}/${name}`,
     groups: users.includes(name) ? ['gridnode'] : [],
   }))
   const machine = await bootMachine(ctx, { hostname: `${id}-head`, accounts, network, mounts })
-  const [root, service] = [machine.account('root'), machine.account('gridnode')]
+  const root = machine.account('root')
+  const service = mode === 'root' ? root : machine.account('gridnode')
   const site: CampusSite = {
     id,
     name: `${id}.example`,
-    user: (name) => userOf(machine.account(name), layout),
-    ...daemonOf(ctx, service, id),
+    user: (name) => userOf(name === 'gridnode' ? service : machine.account(name), layout),
+    ...daemonOf(ctx, service, { id, limits: unitLimits(mode, machine.account('gridnode').uid) }),
   }
   await installSystem(root, layout)
   if (plan.rhel8 ?? layout.rhel8) await limitToRhel8(root)
   await startScheduler(root, plan)
   await installModules(root, plan.modules ?? layout.modules, layout.software)
+  if (mode === 'root') await root.run(`chown root ${dataDirectory} ${jobsDirectory}`)
   await plan.prepare?.(site)
+  const hasJobAccounts = mode === 'sudo' || mode === 'root'
   const settings = Object.entries({ ...everySite, ...layout.set, ...plan.set })
-  await service.run('mapfile -t args; gridnode init "${args[@]}" && chmod 750 "$GRIDNODE_DIR"', {
+  const printed = await service.run('mapfile -t args; gridnode init "${args[@]}"', {
     input: [
       `--scheduler=${layout.scheduler}`, `--listen=${plan.listen}`,
       ...(plan.found === undefined ? [] : [`--found=${plan.found}`]),
+      ...(hasJobAccounts ? [`--job-accounts=${jobAccounts.join()}`] : []),
+      ...(mode === 'shared' ? ['--set=accounts.shared=true'] : []),
       ...settings.map(([key, value]) => `--set=${key}=${value}`), site.name,
     ].join('\n'),
   })
+  if (hasJobAccounts) {
+    await root.run(`set -e
+${/run as root:\n([^]*)\nnext:/.exec(printed)![1]}
+      for name in ${jobAccounts.join(' ')}; do
+        install -d -o $name -g $name -m 700 ${layout.scratch}/$name
+      done`)
+  }
   return site
+}
+
+/** The options of setpriv that stand for the unit and the drop-in of each set-up. */
+function unitLimits(mode: SiteOptions['accounts'], gid: number): string[] {
+  if (mode === 'sudo') return []
+  return ['--no-new-privs', ...(mode !== 'root' ? [] : [
+    `--regid=${gid}`, '--keep-groups',
+    '--bounding-set=-all,+setuid,+setgid,+chown,+dac_override,+fowner,+kill',
+  ])]
 }
 
 async function installSystem(root: Account, layout: Layout): Promise<void> {
@@ -159,8 +187,6 @@ async function installSystem(root: Account, layout: Layout): Promise<void> {
     for name in gridnode ${users.join(' ')}; do
       install -d -o $name -g $name -m 700 ${layout.scratch}/$name
     done
-    # gridnode init builds the data directory next to its final path.
-    chown gridnode /srv
     install -d -o gridnode -g gridnode -m 750 ${dataDirectory} ${jobsDirectory}`)
 }
 
@@ -196,8 +222,10 @@ function userOf(account: Account, layout: Layout): User {
 
 type Daemon = Pick<CampusSite, 'client' | 'log' | 'start' | 'stop' | 'restart'>
 
-/** Runs the daemon as its systemd unit does: no login profile, umask 077, no new privileges. */
-function daemonOf(ctx: Context, service: Account, id: SiteId): Daemon {
+/** Runs the daemon as its systemd unit does: no login profile, and umask 077. */
+function daemonOf(
+  ctx: Context, service: Account, { id, limits }: { id: SiteId, limits: readonly string[] },
+): Daemon {
   const client = openClient(service.path(dataDirectory))
   let log = ''
   let current: { readonly pid: number, readonly ended: Promise<unknown> } | undefined
@@ -205,7 +233,7 @@ function daemonOf(ctx: Context, service: Account, id: SiteId): Daemon {
   ctx.after(() => (current = undefined))
   const start = async (): Promise<void> => {
     const child = spawn('nsenter', [
-      ...service.prefix.slice(1), 'setpriv', '--no-new-privs', 'sh', '-c',
+      ...service.prefix.slice(1), 'setpriv', ...limits, 'sh', '-c',
       `umask 077; cd /; echo $$; exec gridnode start --dir ${dataDirectory} >&2`,
     ], { stdio: ['ignore', 'pipe', 'pipe'], detached: true })
     child.stderr.setEncoding('utf8').on('data', (text: string) => (log += text))

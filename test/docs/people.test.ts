@@ -18,7 +18,10 @@ t('its lines of a config count as they stand there', () => {
     site: 'b.example', listen: ['/ip4/127.0.0.1/tcp/7700'], scheduler: 'embedded',
   }, machine)
   for (const example of examples) {
-    parseConfig(`${written}\n${example}`, 'gridnode.toml', machine)
-    assert.ok(configChanges(written, `${written}\n${example}`).live.length > 0, example)
+    // The page says that these keys go into the section that init has begun.
+    const text = example.startsWith('[accounts]')
+      ? written.replace('[accounts]\n', `${example}\n`) : `${written}\n${example}`
+    parseConfig(text, 'gridnode.toml', machine)
+    assert.ok(configChanges(written, text).live.length > 0, example)
   }
 })

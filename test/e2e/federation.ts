@@ -85,8 +85,11 @@ export async function openFederation(ctx: Context, plan: FederationPlan): Promis
       }),
       set: {
         ...quick,
+        'accounts.shared': 'true',
         // Tasks of tests tell what they did in files outside.
-        ...((one.scheduler ?? 'embedded') === 'embedded' && { 'scheduler.sandbox': '"none"' }),
+        ...((one.scheduler ?? 'embedded') === 'embedded' && {
+          'scheduler.sandbox': '"none"', 'scheduler.sandbox_view': '"all"',
+        }),
         ...plan.set, ...one.set,
       },
     })

@@ -27,6 +27,7 @@ for (const version of released) {
       today: ['--scheduler', 'slurm', ...[
         `scheduler.conf=${cluster.confPath}`, 'credit.default_limit=100000 cr',
         'tariff.core_hour=3600 cr', 'tariff.gpu_hour=7200 cr', 'tariff.load_factor_max=1',
+        'accounts.shared=true',
       ].flatMap((one) => ['--set', one])],
     })
     const { folder, earlier: home, today } = pair

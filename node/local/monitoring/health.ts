@@ -28,6 +28,10 @@ export interface HealthFacts {
   readonly startedEpochMs: number
   /** Undefined: it answered when it was last polled. */
   readonly schedulerSilent: { readonly sinceEpochMs: number; readonly words: string } | undefined
+  /** How tasks can reach the site's keys, unless the config accepts that. */
+  readonly exposure?: Pick<Finding, 'text' | 'todo'> | undefined
+  /** One message for each job account that cannot be used. */
+  readonly accountFaults?: readonly string[]
   /** Why tasks have no sandbox although bubblewrap is installed. */
   readonly sandboxFault?: string | undefined
   /** Of the data directory; undefined: the system does not tell. */
@@ -119,6 +123,14 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
       sinceEpochMs: found.sinceEpochMs,
     }
   },
+
+  job_accounts({ accountFaults = [] }) {
+    const [text] = accountFaults
+    const todo = 'fix the account, or remove it from accounts.map and accounts.pool'
+    return text === undefined ? undefined : { text, todo, count: accountFaults.length }
+  },
+
+  isolation: ({ exposure }) => exposure,
 
   sandbox({ sandboxFault }) {
     if (sandboxFault === undefined) return undefined

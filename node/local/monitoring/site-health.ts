@@ -12,6 +12,7 @@ import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { clock } from '../../system/clock.ts'
 import type { Measures } from '../../system/measures.ts'
 import { drainedByHand } from '../no-work.ts'
+import { openIsolationFacts } from './isolation-facts.ts'
 import { healthOf } from './health.ts'
 
 export interface SiteHealthParts {
@@ -47,6 +48,7 @@ const commitSecondsMax = 30
 
 export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
   const { directory, self, loop, measures } = parts
+  const isolationFacts = openIsolationFacts(parts)
   let kept: Kept | undefined
   const diskBytesFree = async (): Promise<number | undefined> =>
     statfs(directory).then(({ bavail, bsize }) => bavail * bsize, () => undefined)
@@ -64,6 +66,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       now: clock.now(),
       startedEpochMs: parts.startedEpochMs,
       schedulerSilent: parts.driver.silence(),
+      ...await isolationFacts(parts.config()),
       sandboxFault: parts.driver.isolation?.sandboxFault,
       diskBytesFree: disk,
       spool: { bytes: parts.chunks.usage().bytes, bytesMax: spoolBytesMax },

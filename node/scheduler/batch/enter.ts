@@ -5,10 +5,11 @@ import type { Outcome } from '../../../protocol/base/outcome.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import type { BatchTask } from './task-state.ts'
 import type { BatchShell, SchedulerDialect } from './dialect.ts'
+import { demandSuccess } from './shell.ts'
 import { viewArguments } from './view.ts'
 import { visitArguments } from './visit.ts'
 import type { ControlRefusal, Entered, Submission } from '../driver.ts'
-import { accountArguments } from '../processes/sandbox.ts'
+import { accountArguments } from '../processes/switch-account.ts'
 import { renamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
 
@@ -30,7 +31,11 @@ export async function enterBatchTask(
   const { directory } = submission.tasks[task.position]!
   const position = submission.tasks.length > 1 ? task.jobPosition : undefined
   const at = { jobId, position, directory }
-  const [program = '', ...args] = await dialect.enter(shell, at, signal)
+  const { account } = submission
+  // The scheduler may show a job to its owner alone.
+  const ask: BatchShell['ask'] = async (argv, stop) =>
+    demandSuccess(argv[0] ?? '', await shell.run({ argv, account }, stop))
+  const [program = '', ...args] = await dialect.enter({ ...shell, ask }, at, signal)
   const own = renamedVariables(taskEnvironment(submission, task.taskIndex))
   return ok({
     prefix: [

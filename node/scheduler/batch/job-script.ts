@@ -41,6 +41,9 @@ done`
 /** The exit code of a job whose task was started by another job. */
 export const claimedElsewhereCode = 121
 
+/** The exit code of a job that cannot enter its task's directory. It leaves no start record. */
+export const noDirectoryCode = 126
+
 export interface ScriptDialect {
   /**
    * POSIX shell lines that set `position` (the task's place in the submission, from 0) and `job`
@@ -118,7 +121,7 @@ claim() {
   return $1
 }
 place "$position" || exit ${claimedElsewhereCode}
-cd "$directory" && make_own || exit 126
+cd "$directory" && make_own || exit ${noDirectoryCode}
 job_base=$base
 how= child= interrupted= watcher=
 ${signalling}

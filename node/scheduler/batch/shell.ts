@@ -8,7 +8,7 @@ import type { SchedulerFailureCode } from '../driver.ts'
 import { run as runByItself } from '../processes/exec.ts'
 import type { RunResult } from '../processes/exec.ts'
 import { ownEnvironment } from '../processes/own-environment.ts'
-import { accountArguments } from '../processes/sandbox.ts'
+import { accountArguments } from '../processes/switch-account.ts'
 
 export interface ShellConfig {
   /** The directory of the commands; the PATH is searched when left out. */

@@ -9,7 +9,7 @@
 
 import { join } from 'node:path'
 import { clock } from '../../system/clock.ts'
-import { claimedElsewhereCode } from './job-script.ts'
+import { claimedElsewhereCode, noDirectoryCode } from './job-script.ts'
 import type { BatchPhase, BatchRow } from './dialect.ts'
 import type { EndedHow, EndedTask, Submission, TaskStatus } from '../driver.ts'
 import { readEnd, readRecord, readStart } from '../processes/task-records.ts'
@@ -207,6 +207,11 @@ function endOf(task: BatchTask, row: BatchRow): EndedTask | undefined {
   const now = clock.now()
   const endedEpochMs = row.endEpochMs || now
   const words = row.reason === '' ? {} : { words: row.reason }
+  if (began === undefined && how === 'exited' && exitCode === noDirectoryCode) {
+    const why = 'the task could not enter its directory on the compute node; the administrator ' +
+      'must check that staging.jobs is mounted there and open to the job account'
+    return { ...neverStarted(task, endedEpochMs, {}), how: 'lost', words: why }
+  }
   if (began === undefined && (how === 'cancelled' || (how === 'lost' && task.cancelled))) {
     const ended = neverStarted(task, endedEpochMs, words)
     if (task.cancelled || !row.startFailed) return ended

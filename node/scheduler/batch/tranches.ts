@@ -7,6 +7,7 @@ import { batchTasks } from './task-state.ts'
 import type { BatchTask } from './task-state.ts'
 import type { BatchRow, BatchShell, KnownJob, Target, SchedulerDialect } from './dialect.ts'
 import type { Capacity, Submission, SubmitRefusal } from '../driver.ts'
+import { usesSudo } from '../processes/switch-account.ts'
 import type { StoredTranche, TrancheStore } from '../tranche-store.ts'
 
 export interface Scheduler {
@@ -106,7 +107,18 @@ export async function askRows(
   }
   const only = onlyTag === undefined ? {} : { onlyTag }
   const command = dialect.query({ users: usersOf(scheduler, session), jobs, ...only })
-  const rows = dialect.readRows(await shell.run(command, signal))
+  const rows = [...dialect.readRows(await shell.run(command, signal))]
+  // A scheduler may show jobs only to their owner and to root, as Slurm does with PrivateData.
+  const seen = new Set(rows.map(({ tag }) => tag))
+  const unseen = !usesSudo() ? []
+    : (onlyTag === undefined ? jobs.map(({ tag }) => tag) : [onlyTag])
+      .flatMap((tag) => seen.has(tag) ? [] : session.tranches.get(tag)?.submission ?? [])
+  for (const own of Map.groupBy(unseen, ({ account }) => account?.name).values()) {
+    const { account } = own[0]!
+    if (!account) continue
+    const more = dialect.readRows(await shell.run({ ...command, account }, signal))
+    rows.push(...more.filter((row) => own.some(({ tag }) => tag === row.tag)))
+  }
   return onlyTag === undefined ? rows : rows.filter((row) => row.tag === onlyTag)
 }
 

@@ -10,7 +10,7 @@
 // its caller, and a minute after the caller's machine fails.
 
 import type { LocalAccount } from '../driver.ts'
-import { accountArguments } from '../processes/sandbox.ts'
+import { accountArguments } from '../processes/switch-account.ts'
 
 /**
  * Part of the job script: waits for `$pause`, or until a process on this machine writes to the

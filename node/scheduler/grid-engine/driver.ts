@@ -154,7 +154,7 @@ function abilitiesOf(config: GridEngineConfig): Abilities {
     accounting: true, memoryEnforced: config.memoryEnforced ?? false, walltimeEnforced: true,
     requeue: true, reservations: false, gpus: config.gpuComplex !== undefined,
     licences: (config.licenceComplexes ?? []).length > 0, nodes: false, chunks: false,
-    accounts: process.getuid?.() === 0, seenAt: false,
+    accounts: true, seenAt: false,
   }
 }
 

@@ -147,7 +147,7 @@ function abilitiesOf(config: HtcondorConfig): Abilities {
     requeue: true, reservations: false, gpus: config.gpus ?? false,
     licences: (config.licences ?? []).length > 0,
     // Only the parallel universe has several machines for a job, and few pools offer it.
-    nodes: false, chunks: false, accounts: process.getuid?.() === 0, seenAt: false,
+    nodes: false, chunks: false, accounts: true, seenAt: false,
   }
 }
 

@@ -173,7 +173,7 @@ function abilitiesOf(config: LsfConfig): Abilities {
     accounting: true, memoryEnforced: config.memoryEnforced ?? false, walltimeEnforced: true,
     requeue: true, reservations: true, gpus: config.gpus ?? false,
     licences: (config.licences ?? []).length > 0, nodes: true, chunks: true,
-    accounts: process.getuid?.() === 0, seenAt: false,
+    accounts: true, seenAt: false,
   }
 }
 

@@ -153,7 +153,7 @@ export function pbsAbilities(config: PbsConfig): Abilities {
     accounting: true, memoryEnforced: config.memoryEnforced ?? false, walltimeEnforced: true,
     requeue: operator, reservations: true, gpus: config.gpus ?? false,
     licences: (config.licences ?? []).length > 0, nodes: true, chunks: false,
-    accounts: process.getuid?.() === 0, seenAt: false,
+    accounts: true, seenAt: false,
   }
 }
 

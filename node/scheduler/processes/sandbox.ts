@@ -3,7 +3,8 @@
 //
 // In the sandbox a task sees: the system, read-only; its own directory, writable, also under a
 // second path if asked for; a `/tmp` of its own on the disk, removed with the directory. It sees no
-// home directories, nothing of the node, and no directory or process of other tasks. It has no
+// home directories, nothing of the node, and no directory or process of other tasks. With the view
+// `system` it sees no other file system either, and so no backup of the keys. It has no
 // capabilities and gets no new ones. A task that stays root sees none of the system's sockets. The
 // network is open, unless it is switched off.
 //
@@ -16,6 +17,7 @@ import type { LocalAccount } from '../driver.ts'
 import { SchedulerFailure } from '../driver.ts'
 import { run } from './exec.ts'
 import { ignoringArguments, nothingRestores, restoringArguments } from './signal-shield.ts'
+import { accountArguments } from './switch-account.ts'
 import { messageOf } from '../../system/failure.ts'
 
 export interface SandboxOptions {
@@ -23,6 +25,10 @@ export interface SandboxOptions {
   readonly hide: readonly string[]
   /** Paths below those that it may read all the same. */
   readonly show: readonly string[]
+  /** `system`: only the operating system, installed software and `show`. Default `all`. */
+  readonly view?: 'system' | 'all'
+  /** Further directories to hide, which may change while the daemon runs. */
+  readonly hideNow?: () => readonly string[]
   readonly network: boolean
   /** Arguments before a task's command, such as limits that count for its sandbox alone. */
   readonly before?: readonly string[]
@@ -49,6 +55,16 @@ const systemDirectories = [
   '/bin', '/boot', '/dev', '/etc', '/lib', '/lib32', '/lib64', '/libx32', '/proc', '/run', '/sbin',
   '/sys', '/usr',
 ]
+/** The view `system` also has the usual roots of installed software. */
+const systemView = [
+  ...systemDirectories, '/opt', '/app', '/apps', '/appl', '/sw', '/soft', '/software', '/spack',
+  '/cvmfs', '/nix', '/gnu', '/snap',
+]
+/** What programs read of /var: user lookups, font and TeX caches, package databases. */
+const systemState = [
+  'lib/sss/pipes', 'lib/sss/mc', 'lib/alternatives', 'lib/dpkg',
+  'lib/rpm', 'lib/texmf', 'lib/ghc', 'lib/gems', 'lib/ca-certificates', 'cache/fontconfig',
+].map((path) => `/var/${path}`)
 /** So many entries are shown where a directory is replaced by a copy with one more entry. */
 const entriesMax = 1_024
 
@@ -132,16 +148,6 @@ export function sandboxArguments(options: SandboxOptions, task: Sandboxed): stri
   ]
 }
 
-/** Runs the rest of the arguments under the account, with no way back. */
-export function accountArguments(account: LocalAccount | undefined): string[] {
-  if (!account) return []
-  const { uid, gid, groups } = account
-  return [
-    'setpriv', `--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join(',')}`,
-    '--inh-caps=-all', '--no-new-privs', '--',
-  ]
-}
-
 /**
  * Enters the directory and opens the streams of a task with the rights of its account. Others may
  * not be able to enter it, and the task may have put links in the place of the streams.
@@ -157,8 +163,18 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
   // Directories in /tmp, or in another hidden directory, are hidden with it.
   const isRoot = process.getuid?.() === 0 && !task.account
   const fromRoot = isRoot ? [hiddenFromRoot] : []
-  const all = [...new Set([...hiddenAlways, ...fromRoot, ...options.hide])]
-    .filter((path) => existsSync(path))
+  const isSystem = options.view === 'system'
+  // Links at the top, such as /home to /usr/home, reveal nothing by themselves.
+  const foreign = !isSystem ? [] : readdirSync('/', { withFileTypes: true })
+    .filter((entry) => entry.isDirectory()).map(({ name }) => `/${name}`)
+    .filter((path) => path !== '/tmp' && !systemView.includes(path))
+  const all = [...new Set([
+    ...hiddenAlways, ...fromRoot, ...foreign, ...options.hide, ...(options.hideNow?.() ?? []),
+  ])].filter((path) => existsSync(path))
+  const shown = [...(isSystem ? systemState : []), ...options.show]
+  // What `show` reveals may contain the data directory or a backup.
+  const covered = all.filter((path) => !foreign.includes(path) && !hiddenAlways.includes(path) &&
+    shown.some((one) => isBelow(path, one)))
   const hidden = all.filter((path) => !['/tmp', ...all].some((other) => isBelow(path, other)))
   const places = directory === undefined ? []
     : [directory, ...(seenAt === undefined ? [] : [normalize(seenAt)])]
@@ -167,7 +183,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     empty.some((one) => isBelow(path, one)) ? [] : closedOnWay(path) ?? [])
   const missing = places.flatMap((path) => baseToRebuild(path, empty) ?? [])
   const rebuilt = [...new Set([...closed, ...missing])].sort((a, b) => a.length - b.length)
-  const roots = ['/', ...empty, ...rebuilt]
+  const roots = ['/', ...empty, ...rebuilt, ...covered]
   return [
     ...ignoringArguments(shielded), 'bwrap',
     '--die-with-parent', '--unshare-pid', '--unshare-ipc', '--cap-drop', 'ALL',
@@ -176,11 +192,16 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     // Before the hidden paths, because it would show them.
     ...rebuilt.flatMap((path) => ['--tmpfs', path, ...entriesOf(path)]),
     ...hidden.flatMap((path) => ['--tmpfs', path]),
-    ...readable([...(isRoot ? shownToRoot : []), ...options.show.filter((one) => !inTmp(one))]),
+    ...(foreign.includes('/var') ? ['--dir', '/var/tmp', '--symlink', '/run', '/var/run'] : []),
+    ...readable(isRoot ? shownToRoot : []),
+    ...shown.filter((path) => !inTmp(path) && existsSync(path))
+      .flatMap((path) => [...wayTo(path, roots), ...readable([path])]),
     ...(directory === undefined ? ['--tmpfs', '/tmp']
       : ['--bind', join(directory, temporaryName), '/tmp']),
     // After the task's own /tmp, which would cover them.
     ...readable(options.show.filter(inTmp)),
+    ...covered.flatMap((path) => ['--tmpfs', path]),
+    ...readable(shown.filter((one) => covered.some((path) => isBelow(one, path)))),
     ...places.flatMap((path) => [...wayTo(path, roots), '--bind', directory!, path]),
     ...(directory === undefined || task.account ? [] : ['--chdir', seenAt ?? directory]),
     '--setenv', 'HOME', '/tmp', '--setenv', 'TMPDIR', '/tmp',
@@ -232,7 +253,8 @@ function isReadable(directory: string): boolean {
 
 /** Makes the directories on the way, open to every account. */
 function wayTo(path: string, roots: readonly string[]): string[] {
-  const root = roots.filter((one) => isBelow(path, one)).sort((a, b) => b.length - a.length)[0]!
+  const root = roots.filter((one) => isBelow(path, one)).sort((a, b) => b.length - a.length)[0]
+  if (root === undefined) return []
   const args: string[] = []
   let here = root
   for (const name of relative(root, path).split(sep).slice(0, -1)) {

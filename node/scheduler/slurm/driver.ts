@@ -146,7 +146,7 @@ function abilitiesOf(config: SlurmConfig): Abilities {
     arrays: true, hold: true, signal: true, suspend: true, startEstimate: true,
     accounting: true, memoryEnforced: config.memoryEnforced ?? false, walltimeEnforced: true,
     requeue: true, reservations: true, gpus: true, licences: true, nodes: true, chunks: true,
-    accounts: process.getuid?.() === 0, seenAt: false,
+    accounts: true, seenAt: false,
   }
 }
 

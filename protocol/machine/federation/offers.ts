@@ -23,6 +23,7 @@ import type {
   CapacityRecord, CoreTables, OwnFigures, Pace, QueueFigures, Self,
 } from '../model/tables.ts'
 import { isMesh } from '../links/reach.ts'
+import { whyUnisolated } from '../model/isolation.ts'
 import type { Turn } from '../model/turn.ts'
 import { change, count, setTimer } from '../model/turn.ts'
 import { committed, coresLeft, gpusLeft, isDraining, memoryLeft } from '../host/capacity.ts'
@@ -147,7 +148,7 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
     factor_permille: offeredFactor(turn, tariff.factor_permille_max),
     ...(programFactor(turn) !== undefined && { factor_by_program: 1 }),
     prices: publicPrices(turn),
-    attributes: attributesOf(self, capacity),
+    attributes: attributesOf(turn, capacity),
     ...(self.resultsMibMax !== undefined && { results_mib_max: self.resultsMibMax }),
     ...(self.accounts && self.accounts.map.length > 0 && { abilities: ['accounts' as const] }),
     ...largestOf(capacity),
@@ -244,8 +245,11 @@ function isWithin(one: LargestTask, other: LargestTask): boolean {
     && one.walltime_seconds <= other.walltime_seconds
 }
 
-function attributesOf(self: Self, { more }: CapacityRecord): ClusterOffer['attributes'] {
-  const said = [...(more?.attributes ?? []), ...self.attributes]
+function attributesOf(turn: Turn, { more }: CapacityRecord): ClusterOffer['attributes'] {
+  // The figures stay as they are, so that homes of all versions ask and receive the reason.
+  const closed = whyUnisolated(turn, 'guest') === undefined ? []
+    : [{ name: 'no_guests', value: 'neither job accounts nor a sandbox' }]
+  const said = [...closed, ...(more?.attributes ?? []), ...turn.self.attributes]
   return [...new Map(said.map((one) => [one.name, one])).values()].map(({ name, value }) =>
     typeof value === 'string' ? { kind: 'text', name, value } : { kind: 'number', name, value })
 }

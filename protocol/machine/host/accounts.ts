@@ -8,6 +8,7 @@ import { ok, refuse } from '../../base/outcome.ts'
 import type { Owner } from '../../rules/jobs/account-map.ts'
 import { accountFor } from '../../rules/jobs/account-map.ts'
 import type { ChosenAccount } from '../../rules/market/contract.ts'
+import { whyUnisolated } from '../model/isolation.ts'
 import type { Turn } from '../model/turn.ts'
 
 type NoAccount = { readonly reason: 'account'; readonly detail: string }
@@ -17,6 +18,8 @@ export function accountOf(
   turn: Turn, home: SiteName, named: Omit<Owner, 'home'> | undefined,
 ): Outcome<ChosenAccount | undefined, NoAccount> {
   const rules = turn.self.accounts
+  const unsafe = whyUnisolated(turn, home === turn.self.site ? 'own' : 'guest')
+  if (unsafe !== undefined) return refuse({ reason: 'account', detail: unsafe })
   if (!rules || rules.map.length === 0) return ok(undefined)
   if (!named) {
     const detail = 'tasks run under accounts of their owners here, and the call names nobody'

@@ -37,6 +37,17 @@ export interface AccountRules {
   readonly map: readonly MapRule[]
   readonly pool: readonly string[]
   readonly export: readonly ExportRule[]
+  /** Default `all`. */
+  readonly unisolated?: UnisolatedUse
+}
+
+/** Whose tasks may run under the daemon's account without a sandbox. `own`: the site's jobs. */
+export type UnisolatedUse = 'all' | 'own' | 'none'
+
+/** The accounts that the rules name, without those that `{user}` stands for. */
+export function namedAccounts({ map, pool }: AccountRules): string[] {
+  return [...new Set(map.flatMap(({ account }) =>
+    account === 'pool' ? pool : account === 'none' || account === '{user}' ? [] : [account]))]
 }
 
 export const accountPattern = /^[a-z_][a-z0-9_.-]{0,31}$/

@@ -38,6 +38,7 @@ t('has a default for all but the name and the addresses', () => {
     walltimeSecondsMax: 86_400,
     sandbox: 'auto',
     sandboxShow: [],
+    sandboxView: 'all',
     sandboxNetwork: true,
     limits: { processesMax: 10_000, openFilesMax: 65_536 },
     speedPermille: 1_000,
@@ -69,6 +70,7 @@ t('the file that init writes says every key, with the value it has by default', 
   assert.equal(limitsOf(written), [10_000_000_000n, 5_000_000_000n, 7 * 86_400])
   assert.equal(limitsOf(defaults), [0n, 100_000_000n, 86_400])
   const unset = text.replace(/^(default_limit|default_budget|walltime_max) = .*\n/gm, '')
+    .replace('\nshared = false\n', '\n').replace('\nsandbox_view = "system"\n', '\n')
   assert.equal(read(unset), defaults)
   for (const key of ['conf', 'bin', 'partition']) assert.match(text, new RegExp(`^#${key} = `, 'm'))
 })

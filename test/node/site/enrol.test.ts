@@ -110,7 +110,8 @@ t('init says whether the scheduler answers', async (ctx) => {
       directory: join(ctx.tmp(), 'data'), site: 'a', listen, scheduler: 'slurm',
       set: { 'scheduler.bin': JSON.stringify(bin), 'scheduler.conf': '"/some/slurm.conf"' },
     })
-    return made.notes.join('\n')
+    assert.match(made.notes.at(-1) ?? '', /no job accounts.*takes no guest jobs/)
+    return made.notes.slice(0, -1).join('\n')
   }
   assert.match(await slurm(), /Slurm does not answer yet \(cannot start .*sinfo/)
   writeFileSync(sinfo, '#!/bin/sh\necho "batch* 4 nodes, $SLURM_CONF"\n')

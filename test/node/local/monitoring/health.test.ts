@@ -69,6 +69,8 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     }
     home.tables.set('submitRefusals', new Map([['own', record]]))
   },
+  job_accounts: () => ({ accountFaults: ['there is no account grid1 here'] }),
+  isolation: () => ({ exposure: { text: 'tasks can read the keys', todo: 'set accounts.map' } }),
   sandbox: () => ({ sandboxFault: 'bwrap ended with 1: bwrap: No permissions' }),
   bidder({ home, host, world }) {
     const call = {

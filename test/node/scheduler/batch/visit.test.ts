@@ -12,7 +12,7 @@ import { visitArguments } from '../../../../node/scheduler/batch/visit.ts'
 import type { LocalAccount, Submission } from '../../../../node/scheduler/driver.ts'
 import type { Piped } from '../../../../node/scheduler/processes/exec.ts'
 import { run, spawnPiped } from '../../../../node/scheduler/processes/exec.ts'
-import { accountArguments } from '../../../../node/scheduler/processes/sandbox.ts'
+import { accountArguments } from '../../../../node/scheduler/processes/switch-account.ts'
 import type { Context } from '../../../harness.ts'
 import { assert, eventually, exitOf, suite } from '../../../harness.ts'
 

@@ -1,0 +1,50 @@
+// Builds the arguments that run a command under a job account: setpriv if the daemon is root,
+// otherwise sudo.
+//
+// Invariant: the sudo rule lets the daemon become a job account and nothing else. No command runs
+// as root, and a job account gains no right from the rule.
+
+import type { LocalAccount } from '../driver.ts'
+import { quote } from './quote.ts'
+
+/**
+ * Runs as the job account. The daemon may not signal it, so it watches the process that called sudo
+ * and that process's parent, and kills its own process group when either is gone. The umask lets
+ * the daemon read the task's files through the account's group.
+ */
+const asAccount = 'for pid in $1; do ({ tail -s 0.2 -f --pid="$pid" /dev/null; kill -s KILL 0; } ' +
+  '</dev/null >/dev/null 2>&1 &); done; export PATH="$2" HOME="$3"; shift 3; umask 027; ' +
+  'unset SUDO_COMMAND SUDO_USER SUDO_UID SUDO_GID SUDO_HOME; exec "$@"'
+
+/** Variables stay in the environment, because sudo logs its arguments. */
+const asDaemon = `user=$1; shift
+sudo -n -E -u "$user" -- /bin/sh -c ${quote(asAccount)} gridnode-job "$$ $PPID" "$PATH" "$@"
+exit $?`
+
+export function usesSudo(): boolean {
+  return process.getuid?.() !== 0
+}
+
+/** The caller must start the command in a process group of its own. */
+export function accountArguments(account: LocalAccount | undefined): string[] {
+  if (!account) return []
+  const { uid, gid, groups, home } = account
+  return usesSudo() ? sudoArguments(uid, home) : [
+    'setpriv', `--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join(',')}`,
+    '--inh-caps=-all', '--no-new-privs', '--',
+  ]
+}
+
+export function sudoArguments(uid: number, home = '/'): string[] {
+  return ['/bin/sh', '-c', asDaemon, 'gridnode-sudo', `#${uid}`, home]
+}
+
+/** The content of /etc/sudoers.d/gridnode. */
+export function sudoersText(daemon: string, accounts: readonly string[]): string {
+  return [
+    `Runas_Alias GRIDNODE_JOBS = ${accounts.join(', ')}`,
+    'Defaults>GRIDNODE_JOBS !requiretty, !use_pty, !pam_session',
+    `${daemon.replaceAll(/[^\w.@-]/g, '\\$&')} ALL = (GRIDNODE_JOBS) NOPASSWD:SETENV: /bin/sh`,
+    '',
+  ].join('\n')
+}

@@ -1,0 +1,76 @@
+// What a task can reach on a site that `gridnode init` has set up: on Slurm through sudo, on Grid
+// Engine under a root daemon, and in the sandbox of the embedded executor.
+// whole check only
+// takes 40 s
+
+import type { HealthAnswer } from '../../node/http/api/health.ts'
+import { assert, eventually, suite } from '../harness.ts'
+import { openCampus } from './campus.ts'
+import type { Campus, SiteId, User } from './campus.ts'
+
+const t = suite('job accounts')
+let campus: Campus
+t.before(async (ctx) => {
+  campus = await openCampus(ctx, { sites: { slurm: {}, sge: { accounts: 'root' }, embedded: {} } })
+})
+
+const submit = (host: SiteId): string => `gridnode submit --sites ${host}.example -t 5m`
+
+/** Returns the job's id and the real path of its directory, once its task runs. */
+async function startSleeper(user: User, host: SiteId): Promise<{ job: string; path: string }> {
+  const script = 'umask 077; echo private >secret; echo "at $PWD" >where; exec sleep 280'
+  const job = /[0-9a-f]{12}/.exec(await user.run(`${submit(host)} -- sh -c '${script}'`))![0]
+  const path = await eventually(async () =>
+    /^at (.*)$/m.exec((await user.attempt(`gridnode peek ${job} where`)).out)?.[1])
+  return { job, path }
+}
+
+for (const [host, home] of [['slurm', 'sge'], ['sge', 'slurm'], ['embedded', 'slurm']] as const) {
+  t(`a guest at ${host} reaches no key, socket, backup or other task`, async () => {
+    const site = campus.site(host)
+    const admin = site.user('gridnode')
+    await site.user('root').run(`install -d -o ${admin.name} -m 755 /backup`)
+    await admin.run('gridnode backup /backup/today && cp -a /backup/today /backup/copy.d')
+    const [ada, bob] = [campus.site(home).user('ada'), site.user('bob')]
+    const other = await startSleeper(bob, host)
+    const paths = [
+      '/srv/gridnode/keys', '/srv/gridnode/db', '/srv/gridnode/chunks', '/srv/gridnode/admin.sock',
+      '/srv/gridnode/node.sock', '/backup/today/keys', '/backup/copy.d/keys', other.path + '/.',
+    ]
+    ada.write(`${host}/probe.sh`, `#!/bin/sh
+      id -un
+      for path in ${paths.join(' ')}; do ! ls -d "$path" 2>/dev/null; done
+      chmod +x input && touch "$HOME/file" || echo 'cannot write'
+      ln -s /srv/gridnode/keys/network.key link
+      umask 077; mkdir closed; cp input closed/copy; chmod 700 . .gridnode`)
+    ada.write(`${host}/input`, 'data\n')
+    await ada.attempt(`${submit(host)} --in input --out closed --out 'l*' --fetch got probe.sh`,
+      { cwd: host })
+    const got = (name: string): Promise<string> =>
+      ada.run(`find got -name ${name} -type f -exec cat {} +`, { cwd: host })
+    assert.match(await got('stdout'), host === 'embedded' ? /^gridnode\n$/ : /^gridjob\d\n$/)
+    assert.equal(await got('copy'), 'data\n')
+    assert.equal(await got('link'), '')
+
+    assert.equal(await bob.run(`gridnode exec ${other.job} -- cat secret`), 'private\n')
+    assert.equal(await bob.run(`gridnode peek ${other.job} secret`), 'private\n')
+    await bob.run(`gridnode cancel ${other.job}`)
+    await eventually(() => !site.user('root').exists(other.path), { what: 'the cleanup' })
+    const { findings } = await site.client.get<HealthAnswer>('/v1/health')
+    assert.equal(findings.filter(({ check }) => /isolation|job_accounts/.test(check)), [])
+  })
+}
+
+t('without the sudo rule, health and the job name the cause', async () => {
+  const site = campus.site('slurm')
+  await site.user('root').run('rm /etc/sudoers.d/gridnode')
+  await site.restart()
+  const admin = site.user('gridnode')
+  const health = await eventually(async () =>
+    /.*cannot switch to gridjob1.*/.exec((await admin.attempt('gridnode health')).out))
+  assert.match(health[0], /sudo/)
+  const ada = site.user('ada')
+  const job = /[0-9a-f]{12}/.exec(await ada.run(`${submit('slurm')} -- true`))![0]
+  await eventually(async () =>
+    /cannot create its task directories/.test((await ada.attempt(`gridnode why ${job}`)).out))
+})
