@@ -82,7 +82,8 @@ export function describeLedgerRefusal(refusal: LedgerRefusal): string {
     case 'wrong_epoch': return `of epoch ${refusal.found}, expected epoch ${refusal.expected}`
     case 'bad_key': return `a key that must not sign: ${refusal.detail}`
     case 'bad_signature':
-      return `the signature of ${refusal.signer} does not hold, expected one of ${refusal.expected}`
+      return refusal.signer === refusal.expected ? `invalid signature of ${refusal.signer}`
+        : `invalid signature: signed by ${refusal.signer}, expected ${refusal.expected}`
     case 'gap': return `number ${refusal.found}, expected number ${refusal.expected}`
     case 'fork':
       return `a second statement with number ${refusal.n}: ${brief(refusal.known)} is known, `

@@ -145,7 +145,8 @@ t('what a job has cost at another site, for the administrator and for an auditor
   await page.waitForSelector('text=Every signature')
   await page.unroute(ledgers)
   await page.click('text=Check the ledgers')
-  await page.waitForSelector('text=All holds: 2 ledgers')
+  await page.waitForSelector('text=/Verified 2 ledgers/')
+  await page.waitForSelector('text=Who owes whom')
   await hasNoFaults(page)
 
   // A page that no node has sent.

@@ -28,7 +28,7 @@ function writeVectors(folder: string): readonly string[] {
 export async function saysWhatTheCommandSays(page: Page, folder: string): Promise<void> {
   const names = writeVectors(folder)
   await page.setInputFiles('input[type=file]', join(folder, 'ledgers'))
-  await page.waitForSelector('text=Something does not hold')
+  await page.waitForSelector('.verdict.failed')
   const saving = page.waitForEvent('download')
   await page.click('text=Save the report')
   const report = await verifyLogs(names.map((name) =>

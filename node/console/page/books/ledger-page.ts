@@ -43,8 +43,8 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
   if (error) return html`<h1>Ledger</h1><${Refusal} error=${error} />`
   if (!summary) return html`<h1>Ledger</h1>`
   const cosigned = federation?.cosigned ?? []
-  const seenBy = cosigned.map((one) => one.site)
-  const seenMs = Math.max(...cosigned.map(({ seconds }) => seconds * 1_000))
+  const witnesses = cosigned.map(({ site: witness, size, seconds }) =>
+    `${witness} signed ${grouped(size)} of them at ${clockText(seconds * 1_000)}`)
   const choose = (name: keyof typeof which) => (event: Event): void => {
     location.hash = linkTo('ledger', {
       ...which, [name]: (event.target as HTMLSelectElement).value.trim().toLowerCase(),
@@ -54,9 +54,8 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
     html`<option value=${word} selected=${word === chosen}>${word || 'all'}</option>`
   return html`<h1>Ledger</h1>
     <p class="answer">${plural(summary.entries, 'entry', 'entries')} of ${summary.site}. ${
-      seenBy.length === 0 ? 'No other site has signed its head yet.'
-        : `Its head is also signed by ${
-        seenBy.join(', ').replace(/, (?=[^,]*$)/, ' and ')}, last at ${clockText(seenMs)}.`}${' '}
+      witnesses.length === 0 ? 'No other site has signed its head yet.'
+        : `${witnesses.join('; ')}.`}${' '}
       <a href=${linkTo('verify')}>Check it</a></p>
     <${EvidenceWarning} />
     <div class="bar"><label>kind <select onChange=${choose('kind')}>${

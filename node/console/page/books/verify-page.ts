@@ -16,6 +16,7 @@ import { EvidenceWarning } from './evidence-warning.ts'
 import { openChecker } from './checker.ts'
 import type { Judged } from './ledger-check.ts'
 import { filesDropped, isThere, ledgersIn, siteFiles } from './ledger-files.ts'
+import { Debts, verdictOf } from './verdict.ts'
 import type { Column } from '../shared/parts.ts'
 import { Command, Table } from '../shared/parts.ts'
 import { linkTo } from '../shared/place.ts'
@@ -34,6 +35,7 @@ type Found = Awaited<ReturnType<typeof filesDropped>>
 export function Verify(): Shown {
   const [judged, setJudged] = useState<Judged>()
   const [check, setCheck] = useState<Check>()
+  const [members, setMembers] = useState<readonly string[]>([])
   const checker = useRef<Checker>(undefined)
   const checkerNow = (): Checker => {
     if (!checker.current) {
@@ -70,12 +72,15 @@ export function Verify(): Shown {
   }
   const checkSites = (): void => run(async (verify) => {
     const { site, pairs } = await ask<LedgerSummary>('v1/ledger')
+    setMembers(pairs.map((pair) => pair.site))
     const there = await Promise.all(pairs.map(async ({ site: other }) =>
       await isThere(other) ? [other] : []))
     return verifyLive([site, ...there.flat()], (sites) => verify(sites.map(siteFiles)))
   })
-  const checkFiles = (files: Found | Promise<Found>): void =>
+  const checkFiles = (files: Found | Promise<Found>): void => {
+    setMembers([])
     run(async (verify) => verify(await ledgersIn(await files)))
+  }
   const chosen = (event: Event): void => {
     const { files } = event.target as HTMLInputElement
     checkFiles([...files ?? []].map((file) =>
@@ -88,7 +93,7 @@ export function Verify(): Shown {
   const { site, isOffline } = doorNow()!
   return html`<div onDragOver=${(event: Event) => event.preventDefault()} onDrop=${dropped}>
     <h1>Verify</h1>
-    <p class="answer" role="status">${answerOf(check)}</p>
+    <p class="answer" role="status">${answerOf(check, members)}</p>
     <div class="bar">
       ${!isOffline && html`<button type="button" class="plain" onClick=${checkSites}>Check the
         ledgers of the federation</button>`}
@@ -122,7 +127,7 @@ function judgedText({ right, of }: Judged): string {
   return ` This browser has judged ${right} of ${of} known signatures rightly${then}.`
 }
 
-function answerOf(check: Check | undefined): string {
+function answerOf(check: Check | undefined, members: readonly string[]): Shown | string {
   switch (check?.kind) {
     case undefined:
       return 'Nothing is checked yet. This browser can check every signature, number, sum and '
@@ -130,14 +135,9 @@ function answerOf(check: Check | undefined): string {
     case 'runs': return 'Checking the ledgers.'
     case 'failed': return `The check has ended early: ${plain(check.problem)}`
     case 'done': {
-      const { verdict, findings, findingsMore, logs } = check.report
-      if (verdict === 'unusable') return 'Nothing can be said: an input is no ledger.'
-      if (verdict === 'broken') {
-        return `Something does not hold: ${plural(findings.length + findingsMore, 'fault')}.`
-      }
-      const entries = logs.reduce((sum, log) => sum + log.entries, 0)
-      return `All holds: ${plural(logs.length, 'ledger')}, ${plural(entries, 'entry', 'entries')}, `
-        + `${check.seconds.toFixed(1)} s in this browser.`
+      const { kind, headline, detail } = verdictOf(check.report, members)
+      return html`<strong class=${`verdict ${kind}`}>${headline}</strong> ${detail} Checked in ${
+        check.seconds.toFixed(1)} s in this browser.`
     }
   }
 }
@@ -168,6 +168,7 @@ function Result({ report }: { report: VerifyReport }): Shown {
     </ul>`}
     ${report.logs.length > 0 && html`<${Table} label="ledgers" columns=${columns}
       rows=${report.logs} keyOf=${({ path }: LogReport) => path} />`}
+    <${Debts} report=${report} />
     <div class="more">${notes.map((note) => html`<p class="note">${plain(note)}</p>`)}</div>
     <p class="more"><button type="button" class="plain" onClick=${() =>
       saveText(reportJson(report), 'verify.json', 'application/json')}>Save the report</button></p>`
