@@ -10,6 +10,7 @@ import { limits } from '../protocol/base/limits.ts'
 import type { Tables, Write } from '../protocol/base/tables.ts'
 import type { Effect } from '../protocol/machine/model/effects.ts'
 import { whyNoUrgentStatements } from '../protocol/machine/links/readiness.ts'
+import { schedulerAccountFor } from '../protocol/rules/jobs/billing-rules.ts'
 import type { Self } from '../protocol/machine/model/tables.ts'
 import { addressesMax } from '../protocol/rules/ledger/membership.ts'
 import { openConsole } from './console/door.ts'
@@ -239,7 +240,10 @@ async function run(parts: Parts): Promise<RunningNode> {
     opened.add(openLanes(width, report), (one) => one.stop())
   const bidder = opened.add(openBidder({ loop, report }, config.market.bidder), (one) => one.stop())
   late.doors = {
-    host: { ...shared, driver, workspace, outputBytesMax: resultBytesMax(config) },
+    host: {
+      ...shared, driver, workspace, outputBytesMax: resultBytesMax(config),
+      chargeAccount: (owner) => schedulerAccountFor(self.billing?.schedulerAccounts ?? [], owner),
+    },
     home: { ...shared, onProgress },
     network,
     watchers,

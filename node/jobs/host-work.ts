@@ -23,6 +23,7 @@ import type { TaskEnvironment } from './task-environment.ts'
 import { taskEnvironmentOf } from './task-environment.ts'
 import { get } from '../loop/tables.ts'
 import type { Loop } from '../loop/loop.ts'
+import type { Owner } from '../../protocol/rules/jobs/account-map.ts'
 import type { Network } from '../net/door.ts'
 import type { Report } from '../system/report.ts'
 import { messageOf, Problem } from '../system/failure.ts'
@@ -44,6 +45,8 @@ export interface HostParts {
   readonly report: Report
   /** The most that one task may leave behind. */
   readonly outputBytesMax: number
+  /** The scheduler's account for a job of this owner, by the current config. */
+  readonly chargeAccount?: (owner: Owner) => string | undefined
 }
 
 const submitTimeoutMs = 120_000
@@ -149,8 +152,11 @@ export async function submitTranche(
   try {
     const account = await accountOf(work, deadline)
     const environment = await environmentFor(parts, work, account)
+    const chargeAccount = parts.chargeAccount?.(
+      { home: tranche.home, user: document.user, project: document.project ?? '' })
     const submitted = await parts.driver.submit({
       tag: id,
+      ...(chargeAccount !== undefined && { chargeAccount }),
       jobName: document.name,
       tasks: [...rangesValues(tranche.tasks)].map((taskIndex) => ({
         taskIndex, directory: parts.workspace.directory(id, taskIndex),

@@ -71,6 +71,8 @@ export interface Submission {
   readonly environment: Readonly<Record<string, string>>
   readonly resources: Resources
   readonly queue?: string
+  /** The scheduler's account to charge. It overrides one in the configured arguments. */
+  readonly chargeAccount?: string
   /** Undefined: the node's own. */
   readonly account?: LocalAccount
   /**

@@ -2,6 +2,7 @@
 // for tasks that qstat no longer shows, qdel, qhold, qrls, qmod. Written against 8.1.9 (Son of Grid
 // Engine).
 
+import { withAccount } from '../batch/charge-account.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { BatchDriver } from '../batch/driver.ts'
 import type { BatchConfig } from '../batch/driver.ts'
@@ -192,7 +193,7 @@ function submitArguments(
     ...(submission.owner ? ['-ac', `owner=${ownerText(submission.owner)}`] : []),
     ...(submission.guest ? ['-p', '-100'] : []),
     ...(tasks.length > 1 ? ['-t', `1-${tasks.length}`] : []),
-    ...(config.extraArguments ?? []),
+    ...withAccount(config.extraArguments, '-A', submission),
   ]
 }
 

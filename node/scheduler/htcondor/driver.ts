@@ -187,6 +187,7 @@ export function submitFile(
       + ` && time() - EnteredCurrentStatus < ${keepSeconds}`,
     ...(submission.guest ? ['priority = -100'] : []),
     ...(config.extraLines ?? []),
+    ...(submission.chargeAccount ? [`accounting_group = ${submission.chargeAccount}`] : []),
     `queue ${tasks.length}`, '',
   ].join('\n')
 }

@@ -5,6 +5,7 @@
 // LSF counts run limits in minutes, and array indexes from 1. A job script is a file that is run by
 // its path. In a script on standard input, bsub would read every line that begins with #BSUB.
 
+import { withAccount } from '../batch/charge-account.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { BatchDriver } from '../batch/driver.ts'
 import type { BatchConfig } from '../batch/driver.ts'
@@ -193,7 +194,7 @@ export function submitArguments(
     '-W', String(Math.ceil(resources.walltimeSeconds / 60)),
     // Here several queues are separated by blanks.
     ...(queue === undefined ? [] : ['-q', queue.replaceAll(',', ' ')]),
-    ...(config.extraArguments ?? []),
+    ...withAccount(config.extraArguments, '-P', submission),
     // LSF joins the arguments and gives them to a shell.
     '/bin/sh', quote(script.path),
   ]

@@ -6,6 +6,7 @@
 // Ended jobs are in the query only where the server keeps history (job_history_enable). Elsewhere
 // the records of the job scripts are used.
 
+import { withAccount } from '../batch/charge-account.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { BatchDriver } from '../batch/driver.ts'
 import type { BatchConfig } from '../batch/driver.ts'
@@ -178,7 +179,7 @@ export function submitArguments(submission: Submission, config: PbsConfig): stri
     ...(queue === undefined ? [] : ['-q', queue]),
     ...(submission.guest ? ['-p', '-100'] : []),
     ...(tasks.length > 1 ? ['-J', `0-${tasks.length - 1}`] : []),
-    ...(config.extraArguments ?? []),
+    ...withAccount(config.extraArguments, '-A', submission),
   ]
 }
 

@@ -3,6 +3,7 @@
 // shares with OpenPBS is in driver.ts. Ended jobs stay in qstat for keep_completed; after that the
 // records of the job scripts are used.
 
+import { withAccount } from '../batch/charge-account.ts'
 import { dirname, join } from 'node:path'
 import { BatchDriver } from '../batch/driver.ts'
 import { jobNameOf } from '../batch/job-script.ts'
@@ -126,7 +127,7 @@ export function submitArguments(
     ...(queue === undefined ? [] : ['-q', queue]),
     ...(submission.guest ? ['-p', '-100'] : []),
     ...(tasks.length > 1 ? ['-t', `0-${tasks.length - 1}`] : []),
-    ...(config.extraArguments ?? []),
+    ...withAccount(config.extraArguments, '-A', submission),
   ]
 }
 

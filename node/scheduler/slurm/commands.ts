@@ -39,6 +39,7 @@ export function submitArguments(submission: Submission, options: SubmitOptions):
       ...(partition === undefined ? [] : [`--partition=${partition}`]),
       ...(submission.guest ? ['--nice=1000'] : []),
       ...options.extraArguments,
+      ...(submission.chargeAccount ? [`--account=${submission.chargeAccount}`] : []),
     ]),
   ]
 }

@@ -139,6 +139,13 @@ t('asks for minutes, slots on one host and memory with its unit', () => {
   assert.ok(perSlot.includes('rusage[mem=1MB] span[hosts=1]'))
 })
 
+t('the account of a job replaces the configured one', () => {
+  const words = submitArguments(submission({ chargeAccount: 'physics' }), script,
+    { ...config, extraArguments: ['-P', 'grid', '-x'] })
+  assert.equal(words.slice(-5, -2), ['-x', '-P', 'physics'])
+  assert.ok(!words.includes('grid'))
+})
+
 t('asks for chunks, processors and licences', () => {
   const resources = {
     coresPerTask: 16, memoryBytesPerTask: 2 ** 32, walltimeSeconds: 60,
