@@ -233,6 +233,16 @@ export const commandTable: Readonly<Record<string, CommandEntry>> = {
     summary: 'jobs of other sites that run here',
     load: async () => (await import('./commands/guests.ts')).guests,
   },
+  refund: {
+    group: site,
+    summary: "return a job's cost to its allowance",
+    load: async () => (await import('./commands/books/refund.ts')).refund,
+  },
+  topup: {
+    group: site,
+    summary: 'add to an allowance once',
+    load: async () => (await import('./commands/books/refund.ts')).topup,
+  },
   report: {
     group: site,
     summary: 'what was used and what it cost, by month',

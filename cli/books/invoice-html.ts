@@ -1,6 +1,8 @@
 // An invoice as an HTML page to print.
 
 import type { Invoice, InvoiceLine } from '../../protocol/books/invoice.ts'
+import type { InvoiceHead } from '../../protocol/books/invoice-document.ts'
+import { headFacts } from '../../protocol/books/invoice-document.ts'
 import type { MarkupElement } from '../../protocol/books/markup.ts'
 import { element } from '../../protocol/books/markup.ts'
 import { instant, plural } from '../console/output.ts'
@@ -17,7 +19,7 @@ export interface Provenance {
 }
 
 export function invoiceHtml(
-  invoice: Invoice, period: NamedPeriod, provenance: Provenance,
+  invoice: Invoice, period: NamedPeriod, provenance: Provenance, head?: InvoiceHead,
 ): string {
   const { us, them, lines, settlements } = invoice
   const title = `Account of ${us} with ${them}, ${periodText(period)}`
@@ -28,8 +30,9 @@ export function invoiceHtml(
   }
   if (settlements.length > 0) sections.push(...settlementsHtml(invoice))
   return printedPage(title,
-    element('h1', {}, 'Statement of account'),
+    element('h1', {}, head ? 'Invoice' : 'Statement of account'),
     element('p', {}, `${us} with ${them}, ${periodText(period)} (UTC)`),
+    ...(head ? [headHtml(head)] : []),
     element('h2', {}, 'Summary'),
     summaryHtml(invoice),
     ...sections,
@@ -40,6 +43,13 @@ export function invoiceHtml(
         `(${provenance.book}). Each amount was accepted by a signed statement at the entry ` +
         'that its line names, for the usage whose hash stands below it. Whoever has an export ' +
         'of either ledger finds both with gridnode verify and gridnode invoice.'))
+}
+
+function headHtml(head: InvoiceHead): MarkupElement {
+  return element('table', { class: 'summary' }, element('tbody', {},
+    ...headFacts(head).map(([label, text]) => element('tr', {},
+      element('td', {}, label),
+      element('td', {}, ...text.split('\n').map((line) => element('div', {}, line)))))))
 }
 
 function summaryHtml(invoice: Invoice): MarkupElement {

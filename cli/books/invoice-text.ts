@@ -1,17 +1,19 @@
 // Writes an invoice as text and as JSON.
 
 import type { Invoice, InvoiceLine, InvoiceSums } from '../../protocol/books/invoice.ts'
+import type { InvoiceHead } from '../../protocol/books/invoice-document.ts'
+import { headFacts } from '../../protocol/books/invoice-document.ts'
 import type { Style } from '../console/output.ts'
 import { credits, instant, plural, table } from '../console/output.ts'
 import type { NamedPeriod } from './period.ts'
 import { periodText } from './period.ts'
 
 /** One document; amounts are decimal strings of microcredits, times epoch ms. */
-export function invoiceJson(invoice: Invoice, period: NamedPeriod): string {
+export function invoiceJson(invoice: Invoice, period: NamedPeriod, head?: InvoiceHead): string {
   const { runs: _, ...rest } = invoice
   const plain = (__: string, value: unknown): unknown =>
     typeof value === 'bigint' ? String(value) : value
-  return `${JSON.stringify({ ...rest, period }, plain, 2)}\n`
+  return `${JSON.stringify({ ...rest, period, invoice: head }, plain, 2)}\n`
 }
 
 export interface TextLayout {
@@ -19,12 +21,15 @@ export interface TextLayout {
   readonly style: Style
 }
 
-export function invoiceText(invoice: Invoice, period: NamedPeriod, layout: TextLayout): string {
+export function invoiceText(
+  invoice: Invoice, period: NamedPeriod, layout: TextLayout, head?: InvoiceHead,
+): string {
   const { us, them, lines, settlements } = invoice
   const parts = [
     `account of ${layout.style.bold(us)} with ${layout.style.bold(them)}, ` +
       `${periodText(period)} (UTC)\n`,
   ]
+  if (head) parts.push(headText(head))
   for (const [host, home] of [[us, them], [them, us]] as const) {
     const part = lines.filter(({ creditor }) => creditor === host)
     if (part.length === 0) continue
@@ -38,6 +43,12 @@ export function invoiceText(invoice: Invoice, period: NamedPeriod, layout: TextL
 /** `0.025` without its unit. */
 export function amountText(amount: bigint): string {
   return credits(String(amount))
+}
+
+function headText(head: InvoiceHead): string {
+  const indent = ' '.repeat(9)
+  return headFacts(head).map(([label, text]) =>
+    `${label.padEnd(indent.length)}${text.replaceAll('\n', `\n${indent}`)}\n`).join('')
 }
 
 function linesText(lines: readonly InvoiceLine[], layout: TextLayout): string {

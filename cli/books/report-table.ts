@@ -16,11 +16,14 @@ export interface ReportTable {
 }
 
 export function reportTable({ by, rows, total, scope }: ReportAnswer): ReportTable {
+  const refunds: readonly Cell[] = total.refunded === undefined ? []
+    : [['refunded', ({ refunded = '0' }) => credits(refunded)]]
   const columns: readonly Cell[] = by.includes('job')
     ? [
         ['tasks', ({ tasks }) => String(tasks)],
         ['core-hours', ({ coreSeconds }) => hoursText(coreSeconds, 2)],
         ['credits', ({ amount }) => credits(amount)],
+        ...refunds,
       ]
     : [
         ['tasks', ({ tasks }) => String(tasks)], ['failed', ({ failed }) => String(failed)],
@@ -32,6 +35,7 @@ export function reportTable({ by, rows, total, scope }: ReportAnswer): ReportTab
         ['gib-hours', ({ gibSeconds }) => hoursText(gibSeconds, 1)],
         ...(scope === 'own' ? [['wait', waitText] as const] : []),
         [scope === 'own' ? 'cost' : 'earned', ({ amount }) => credits(amount)],
+        ...refunds,
         ['jobs', ({ jobs }) => String(jobs)],
       ]
   const cellsOf = (of: readonly string[], sums: ReportSumsAnswer): string[] => [

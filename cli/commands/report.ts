@@ -5,6 +5,7 @@ import type { ReportAnswer } from '../../node/http/api/report.ts'
 import { monthOf, parseMonths } from '../../protocol/base/months.ts'
 import { reportCsv } from '../../protocol/books/report-csv.ts'
 import { reportGroups, reportScopes } from '../../protocol/books/report.ts'
+import type { RecordFormat } from '../../protocol/books/usage-records.ts'
 import { jobRecords } from '../../protocol/books/usage-records.ts'
 import { reportHtml } from '../books/report-html.ts'
 import { reportTable } from '../books/report-table.ts'
@@ -41,8 +42,8 @@ export const report: Command = {
     queue: { kind: 'value', value: 'QUEUE', help: 'only jobs of this queue' },
     format: {
       kind: 'value', short: 'f', value: 'FORMAT',
-      help: 'text, csv, json, html (a page to print), or ur (OGF Usage Records 2.0 of own jobs); ' +
-        'default text',
+      help: 'text, csv, json, html (a page to print), or for own jobs ur (OGF Usage Records 2.0) ' +
+        'or apel (EMI CAR, for APEL); default text',
     },
     spreadsheet: { kind: 'flag', help: 'csv that spreadsheets open with the right letters' },
     comma: { kind: 'flag', help: 'csv with ; between columns, and decimals such as 1,5' },
@@ -58,7 +59,8 @@ export const report: Command = {
   ],
   notes:
     'USED is the part of its cores that tasks have kept busy, where hosts tell it; WAIT the mean ' +
-    'time from the submission of a job to the start of a task.\n\n' +
+    'time from the submission of a job to the start of a task. REFUNDED is the part of COST ' +
+    "that 'gridnode refund' has returned to users.\n\n" +
     'Other sites do not say whose jobs they send, so users and projects are known of own jobs ' +
     'alone. With job there is a row for each job and site, the dearest first. The newest 50,000 ' +
     'have one, also when the jobs themselves are forgotten. In CSV there is no row for the ' +
@@ -67,7 +69,7 @@ export const report: Command = {
   run: runReport,
 }
 
-const formats = ['text', 'csv', 'json', 'html', 'ur'] as const
+const formats = ['text', 'csv', 'json', 'html', 'ur', 'apel'] as const
 
 async function runReport(context: Context): Promise<number> {
   const { args, terminal, json } = context
@@ -78,9 +80,9 @@ async function runReport(context: Context): Promise<number> {
   const format = formats.find((one) => one === named)
   if (!format) throw usageFailure(`--format: expected ${formats.join(', ')}, got '${named}'`)
   if (isForm && format !== 'csv') throw usageFailure('--spreadsheet and --comma are for csv')
-  const isRecords = format === 'ur'
+  const isRecords = format === 'ur' || format === 'apel'
   if (isRecords && args.value('by') !== undefined) {
-    throw usageFailure('--by and --format ur exclude each other: each job has a record')
+    throw usageFailure(`--by and --format ${format} exclude each other: each job has a record`)
   }
   const by = (isRecords ? recordColumns : args.value('by') ?? 'month').split(',')
   const unknown = by.find((one) => !reportGroups.some((group) => group === one))
@@ -94,7 +96,8 @@ async function runReport(context: Context): Promise<number> {
   const only = Object.fromEntries((['home', 'site', 'user', 'project', 'queue'] as const)
     .flatMap((name) => args.value(name) === undefined ? [] : [[name, args.value(name)!]]))
   if (isRecords && scope !== 'own') {
-    throw usageFailure('--format ur is for own jobs; gridnode invoice SITE --format ur has others')
+    throw usageFailure(
+      `--format ${format} is for own jobs; gridnode invoice SITE --format ${format} has others`)
   }
   if (by.includes('job') && scope !== 'own') {
     throw usageFailure(`--by job is for own jobs, got --for ${scope}`)
@@ -111,7 +114,8 @@ async function runReport(context: Context): Promise<number> {
           : [...new Set([months.from, months.until])].join(' to '),
         nowEpochMs: terminal.nowEpochMs(),
       })
-        : isRecords ? recordsText(answer, terminal.nowEpochMs()) : reportText(context, answer))
+        : isRecords ? recordsText(answer, terminal.nowEpochMs(), format)
+          : reportText(context, answer))
   if (isRecords && answer.unlisted) await terminal.err.write(`no record: ${unlistedText(answer)}`)
   return exitCodes.done
 }
@@ -119,7 +123,9 @@ async function runReport(context: Context): Promise<number> {
 /** All that tells records of one job apart. */
 const recordColumns = 'month,user,queue,job'
 
-function recordsText({ site: home, by, rows }: ReportAnswer, nowEpochMs: number): string {
+function recordsText(
+  { site: home, by, rows }: ReportAnswer, nowEpochMs: number, format: RecordFormat,
+): string {
   return jobRecords(rows.map(({ of, ran, amount, ...sums }) => {
     const at = (column: string): string => of[by.indexOf(column)] ?? ''
     return {
@@ -127,7 +133,7 @@ function recordsText({ site: home, by, rows }: ReportAnswer, nowEpochMs: number)
       user: at('user'), project: at('project'), queue: at('queue'), job: at('job'),
       name: at('name'),
     }
-  }), nowEpochMs)
+  }), nowEpochMs, format)
 }
 
 function unlistedText({ unlisted }: ReportAnswer): string {

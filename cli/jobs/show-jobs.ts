@@ -93,6 +93,7 @@ function detailText(context: Context, detail: JobDetail): string {
   timesOf(detail, now).forEach((text) => fact('deadline', text))
   if (detail.sitesMax) fact('sites', `no more than ${detail.sitesMax} at a time`)
   if (detail.atMost) fact('at most', `${ceilingsText(detail.atMost)}, of each bid`)
+  if (detail.refunded !== undefined) fact('refund', `${credits(detail.refunded)} cr`)
   fact('money', `${credits(detail.spent)} cr spent, ${credits(detail.held)} cr held, ` +
     `budget ${credits(detail.budget)} cr; ${detail.policy}`)
   if (detail.allowance) fact('allowance', allowanceText(detail.allowance, detail.user))

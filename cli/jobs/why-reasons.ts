@@ -16,7 +16,7 @@ const reasons: Readonly<Record<Reason, string>> = {
   gpus: 'more graphics processors than there are',
   licences: 'more licences than there are',
   ability: 'the site cannot do what the job asks for',
-  budget: 'what is left of the budget does not cover one task',
+  budget: 'what is left of the budget, or of the allowance, does not cover one task',
   credit: 'your site may not owe that site more: ask your administrator',
   account: 'your jobs may not go there: ask your administrator',
   busy: 'neither a free slot nor room to wait, or its program for prices says no',

@@ -36,7 +36,7 @@ export const billingSchema = v.object({
   ),
   usage_format: key(
     'The format of the files that ledger.usage_records writes: "ur" (OGF Usage Record 2.0) or ' +
-      '"apel" (APEL job messages).',
+      '"apel" (EMI Compute Accounting Record, which APEL reads).',
     fields.word('ur', 'apel'), 'ur',
   ),
   scheduler_accounts: key(

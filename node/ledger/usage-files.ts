@@ -12,7 +12,7 @@ import type { UsageNotice } from '../../protocol/machine/model/notice-records.ts
 export const usageDirectory = 'usage'
 /** Further records wait in the database until some were read. */
 export const usageFilesMax = 10_000
-const hidden = /^\.([0-9a-f]{64})\.xml$/
+const hidden = /^\.([0-9a-f]{64})\.(xml|apel)$/
 
 export interface UsageFiles {
   /** Writes records to the disk; fewer or none while too many wait to be read. */
@@ -29,9 +29,9 @@ export function openUsageFiles(directory: string): UsageFiles {
       const written = notices.slice(0, Math.max(0, usageFilesMax - (await names()).length))
       if (written.length === 0) return written
       await mkdir(folder, { recursive: true, mode: 0o750 })
-      for (const { usage, epochMs, ...facts } of written) {
-        const text = usageRecords([{ host, usage, claimedEpochMs: epochMs, ...facts }])
-        await synced(join(folder, `.${usage}.xml`), 'w', text)
+      for (const { usage, epochMs, format, ...facts } of written) {
+        const text = usageRecords([{ host, usage, claimedEpochMs: epochMs, ...facts }], format)
+        await synced(join(folder, `.${usage}.${format ?? 'xml'}`), 'w', text)
       }
       await synced(folder, 'r')
       return written
@@ -40,7 +40,7 @@ export function openUsageFiles(directory: string): UsageFiles {
       for (const name of await names()) {
         const usage = hidden.exec(name)?.[1]
         if (usage === undefined || waits(usage)) continue
-        await rename(join(folder, name), join(folder, `${usage}.xml`))
+        await rename(join(folder, name), join(folder, name.slice(1)))
       }
     },
   }

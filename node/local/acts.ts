@@ -31,6 +31,10 @@ export const actWords: Readonly<Record<string, (asked: Asked) => readonly unknow
   'POST /v1/people/bind': ({ user, key }) => ['people', 'bind', user, String(key).slice(0, 40)],
   'POST /v1/people/forget': ({ user }) => ['people', 'forget', user],
   'POST /v1/credit': ({ site, limit }) => ['ledger', 'credit', site, credits(limit)],
+  'POST /v1/refunds': ({ job, amount, reason }) =>
+    ['refund', job, ...(amount === undefined ? [] : [credits(amount)]), '--reason', reason],
+  'POST /v1/topups': ({ payer, name, amount, reason }) =>
+    ['topup', credits(amount), `--${String(payer)}`, name, '--reason', reason],
   'POST /v1/ledger/snapshot': () => ['ledger', 'snapshot'],
   'POST /v1/ledger/prune': ({ below }) => ['ledger', 'prune', '--below', below],
   'POST /v1/ledger/export': ({ directory }) => ['ledger', 'export', directory],
@@ -52,7 +56,10 @@ export function actNoter(
   { loop, ...log }: Pick<LocalNode, 'loop' | 'tables' | 'store'>,
 ): (route: string, asked: object, who: string, answer: unknown) => void {
   return (route, asked, who, answer) => {
-    const words = actWords[route]?.({ ...asked }) ?? [route]
+    // A refund of everything has its amount only in the response.
+    const { amount } = { ...answer as object } as { amount?: string }
+    const result = route === 'POST /v1/refunds' && { amount: BigInt(amount ?? 0) }
+    const words = actWords[route]?.({ ...asked, ...result }) ?? [route]
     const { sid, sids = [] } = { ...answer as object } as { sid?: string; sids?: readonly string[] }
     const said = sid ?? sids.at(-1)
     if (said === undefined) return noteAct(loop, who, words)

@@ -9,8 +9,8 @@ import type { JobSummary } from '../http/api/jobs.ts'
 import { jobSummary } from './jobs/job-view.ts'
 
 const header = [
-  'job', 'name', 'user', 'state', 'note', 'submitted', 'ended', 'tasks', 'done', 'failed',
-  'cancelled', 'spent_credits', 'held_credits', 'sites', 'queue', 'project',
+  'job', 'name', 'user', 'state', 'note', 'submitted_utc', 'ended_utc', 'tasks', 'done',
+  'failed', 'cancelled', 'spent_credits', 'held_credits', 'sites', 'queue', 'project',
 ]
 const rowsAtOnce = 500
 

@@ -77,6 +77,7 @@ const numbers: Readonly<Record<StoredTable, number>> = {
   acts: 96,
   jobUsage: 97,
   allowancesTold: 98,
+  topups: 120,
   members: 33,
   invites: 34,
   delivery: 35,

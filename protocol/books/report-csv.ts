@@ -14,6 +14,7 @@ export interface SentReport {
     readonly coreSeconds: number
     readonly gibSeconds: number
     readonly amount: string
+    readonly refunded?: string
     readonly jobs: number
     readonly cpuSeconds?: number
     readonly gpuSeconds?: number
@@ -24,12 +25,13 @@ export interface SentReport {
 export function reportCsv({ by, rows }: SentReport, form?: CsvForm): string {
   return csvText(
     [...by, 'tasks', 'failed', 'core_hours', 'gib_hours', 'credits', 'jobs', 'cpu_hours',
-      'gpu_hours', 'waited_hours'],
+      'gpu_hours', 'waited_hours', 'refunded_credits'],
     rows.map((row): Cell[] => [
       ...row.of, row.tasks, row.failed, { decimal: hoursText(row.coreSeconds, 4) },
       { decimal: hoursText(row.gibSeconds, 4) }, { decimal: decimalCredits(BigInt(row.amount)) },
       row.jobs, ...[row.cpuSeconds, row.gpuSeconds, row.waitedSeconds].map((seconds = 0) =>
         ({ decimal: hoursText(seconds, 4) })),
+      { decimal: decimalCredits(BigInt(row.refunded ?? 0)) },
     ]),
     form,
   )

@@ -25,6 +25,8 @@ export interface ReportSums extends UsageDetails {
   readonly gib_s: number
   /** Microcredits. */
   readonly amount: bigint
+  /** The part of `amount` that was refunded to users. */
+  readonly refunded?: bigint
   readonly jobs: number
 }
 
@@ -156,7 +158,9 @@ export function restOf(all: ReportSums, part: ReportSums): ReportSums | undefine
 }
 
 function added(left: ReportSums, right: MonthOfUsage): ReportSums {
+  const refunded = (left.refunded ?? 0n) + (right.refunded ?? 0n)
   return {
+    ...(refunded > 0n && { refunded }),
     ...addDetails(left, right),
     tasks: left.tasks + right.tasks,
     failed: left.failed + right.failed,

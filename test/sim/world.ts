@@ -194,7 +194,9 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
           log(`user: ${signed.document.name} (${signed.id}) ${answer.kind}`)
           if (answer.kind === 'submitted') job.answered = true
           // The disk was put back to before its parent was handed in.
-          else if (answer.kind === 'refused' && answer.code === 'bad_dependency') {
+          else if (answer.kind === 'refused' && answer.code === 'over_allowance') {
+            world.jobs.delete(signed.id)
+          } else if (answer.kind === 'refused' && answer.code === 'bad_dependency') {
             world.jobs.delete(signed.id)
           } else if (answer.kind === 'refused' && ['too_late', 'bad_wish'].includes(answer.code)) {
             world.jobs.delete(signed.id)

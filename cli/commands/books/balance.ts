@@ -7,7 +7,9 @@ import { microcredits } from '../../../protocol/base/units.ts'
 import type { PairSums } from '../../../protocol/books/history.ts'
 import type { Debt, Netting } from '../../../protocol/books/netting.ts'
 import { findNetting } from '../../../protocol/books/netting.ts'
+import { billingOption, invoiceTerms } from '../../books/invoice-terms.ts'
 import { amountText } from '../../books/invoice-text.ts'
+import { debtAgeText, openDebtAges } from '../../books/debt-ages.ts'
 import type { Books } from '../../books/open-books.ts'
 import {
   chooseBook, expectMember, openBooks, siteArgument, walkBook,
@@ -28,13 +30,15 @@ export const balance: Command = {
     from: { kind: 'list', value: 'DIR', help: 'exported ledgers, or a directory of them' },
     as: { kind: 'value', value: 'SITE', help: 'whose balance, when several ledgers are given' },
     netting: { kind: 'flag', help: 'propose what several sites could settle together' },
+    billing: billingOption,
   },
   examples: [
     ['gridnode balance', 'with everybody'],
     ['gridnode balance b.example', 'with one site'],
     ['gridnode balance --netting --from ledgers', 'circles of debts in exported ledgers'],
   ],
-  notes: 'A positive amount is owed to this site, a negative one by it.',
+  notes: 'A positive amount is owed to this site, a negative one by it. Payments cover the ' +
+    "oldest charges first. A month's charges are due billing.payment_term after its end.",
   run: runBalance,
 }
 
@@ -59,13 +63,16 @@ async function runBalance(context: Context): Promise<number> {
     return exitCodes.done
   }
   const book = chooseBook(books, { as: args.value('as'), other })
-  const { history, members } = await walkBook(context, book, () => undefined)
+  const ages = openDebtAges(book.site)
+  const { history, members } = await walkBook(context, book, (event) => ages.take(event))
   if (other !== undefined) expectMember(other, members, book)
+  const terms = await invoiceTerms(context, books)
   const rows = balancesOf(book.site, history.sums())
     .filter(({ site }) => other === undefined || site === other)
+    .map((row) => ({ ...row, debt: ages.of(row, terms, terminal.nowEpochMs()) }))
   await terminal.out.write(json
     ? plainJson({ site: book.site, balances: rows, total: totalOf(rows) })
-    : balanceText(context, book.site, rows))
+    : balanceText(context, book.site, rows) + debtAgeText(context, rows))
   return exitCodes.done
 }
 

@@ -3,8 +3,11 @@
 
 import type { Invoice } from '../../../protocol/books/invoice.ts'
 import { openInvoice } from '../../../protocol/books/invoice.ts'
+import type { InvoiceHead } from '../../../protocol/books/invoice-document.ts'
+import { invoiceCsv, invoiceHead } from '../../../protocol/books/invoice-document.ts'
 import { factsOfRun, usageRecords } from '../../../protocol/books/usage-records.ts'
 import { invoiceHtml } from '../../books/invoice-html.ts'
+import { billingOption, invoiceTerms } from '../../books/invoice-terms.ts'
 import { invoiceJson, invoiceText } from '../../books/invoice-text.ts'
 import type { Book } from '../../books/open-books.ts'
 import {
@@ -28,10 +31,12 @@ export const invoice: Command = {
     },
     format: {
       kind: 'value', short: 'f', value: 'FORMAT',
-      help: 'text, json, html (to print), or ur (OGF Usage Records 2.0); default text',
+      help: 'text, json, csv, html (to print), ur (OGF Usage Records 2.0) or apel (EMI CAR, ' +
+        'for APEL); default text',
     },
     from: { kind: 'list', value: 'DIR', help: 'exported ledgers, or a directory of them' },
     as: { kind: 'value', value: 'SITE', help: 'whose account, when several ledgers are given' },
+    billing: billingOption,
   },
   examples: [
     ['gridnode invoice b.example --period 2026-03', 'March, as text'],
@@ -39,12 +44,13 @@ export const invoice: Command = {
     ['gridnode invoice b.example --from a-ledger', 'from an export, without a node'],
   ],
   notes:
-    'A statement belongs to the period that holds the time its author gave it. With ur there is ' +
-    'one record for each final usage, accepted or not.',
+    'A statement belongs to the period that holds the time its author gave it. With --period the ' +
+    'document is an invoice: it has a number, a due date, and the addresses and currency of ' +
+    '[billing]. With ur and apel there is one record for each final usage, accepted or not.',
   run: runInvoice,
 }
 
-const formats = ['text', 'json', 'html', 'ur'] as const
+const formats = ['text', 'json', 'csv', 'html', 'ur', 'apel'] as const
 type Format = (typeof formats)[number]
 
 async function runInvoice(context: Context): Promise<number> {
@@ -70,7 +76,11 @@ async function runInvoice(context: Context): Promise<number> {
     throw failure('too_many_lines',
       `more than ${written.refusal.max} items in this period; choose a shorter one`)
   }
-  await terminal.out.write(documentOf(context, { format, book, period }, written.value))
+  const isInvoice = args.value('period') !== undefined && format !== 'ur' && format !== 'apel'
+  const head = isInvoice
+    ? invoiceHead(written.value, await invoiceTerms(context, books), terminal.nowEpochMs())
+    : undefined
+  await terminal.out.write(documentOf(context, { format, book, period, head }, written.value))
   return exitCodes.done
 }
 
@@ -88,17 +98,20 @@ function formatOf({ args, json }: Context): Format {
 
 function documentOf(
   { terminal, style }: Context,
-  { format, book, period }: {
+  { format, book, period, head }: {
     readonly format: Format, readonly book: Book, readonly period: NamedPeriod,
+    readonly head: InvoiceHead | undefined,
   },
   found: Invoice,
 ): string {
   switch (format) {
-    case 'text': return invoiceText(found, period, { width: terminal.out.columns(), style })
-    case 'json': return invoiceJson(found, period)
+    case 'text': return invoiceText(found, period, { width: terminal.out.columns(), style }, head)
+    case 'json': return invoiceJson(found, period, head)
+    case 'csv': return invoiceCsv(found, head)
     case 'html': return invoiceHtml(found, period, {
       book: book.name, entries: book.entries, madeEpochMs: terminal.nowEpochMs(),
-    })
-    case 'ur': return usageRecords(found.runs.map(factsOfRun))
+    }, head)
+    case 'ur':
+    case 'apel': return usageRecords(found.runs.map(factsOfRun), format)
   }
 }

@@ -72,6 +72,8 @@ export interface JobSummary {
   readonly tasks: TaskCounts
   /** What was accepted and what is still held, in microcredits. */
   readonly spent: string
+  /** The part of the job's cost that was refunded; absent: none. */
+  readonly refunded?: string
   readonly held: string
   readonly sites: readonly string[]
   /** Of the home; absent when the job names none. */

@@ -16,6 +16,8 @@ export interface ReportSumsAnswer {
   readonly failedSeconds?: number
   /** Microcredits: what own jobs cost, or what jobs of others have earned. */
   readonly amount: string
+  /** The part of `amount` that was refunded to users; absent: none. */
+  readonly refunded?: string
   /** Each once: in the month and at the site of the first of its tasks that had run. */
   readonly jobs: number
 }
@@ -43,4 +45,11 @@ export interface ReportAnswer {
   readonly unlisted?: ReportSumsAnswer
   /** The first month that is kept; absent before anything has run. */
   readonly since?: string
+}
+
+/** The result of a refund or a top-up. */
+export interface AdjustmentResponse {
+  /** Microcredits. */
+  readonly amount: string
+  readonly detail: string
 }

@@ -57,6 +57,7 @@ export const forBrowsers: Readonly<Record<string, Audience>> = {
   'GET /v1/view/ledger/proof': 'all',
   'GET /v1/view/ledger/export': 'all',
   'GET /v1/ledger/receipt': 'all',
+  'GET /v1/billing': 'all',
   'GET /v1/evidence': 'all',
   'GET /v1/evidence/:hash': 'all',
   'GET /v1/sites/:site/pair': 'all',

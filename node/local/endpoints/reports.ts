@@ -1,6 +1,7 @@
 // The endpoints of the local API for what jobs have used and cost: by month, and what a person may
 // still spend.
 
+import { compareBytes } from '../../../protocol/base/ids.ts'
 import { monthOf, parseMonth } from '../../../protocol/base/months.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import type { ReportSums } from '../../../protocol/books/report.ts'
@@ -14,6 +15,7 @@ import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
 import { sorted } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
+import { uncountedCharges } from '../ledger/uncounted-charges.ts'
 import { heldAndDearest } from '../money-view.ts'
 import { spentDays } from '../spent-days.ts'
 import { endpoint } from './endpoint.ts'
@@ -41,7 +43,9 @@ export const reportEndpoints = [
       return refused('malformed', "by job there are only own jobs: other sites' are in "
         + 'gridnode invoice')
     }
-    const months = sorted(tables, 'usageMonths').map(([, record]) => record)
+    const months = [
+      ...await uncountedCharges(node), ...sorted(tables, 'usageMonths').map(([, record]) => record),
+    ].toSorted((a, b) => compareBytes(a.month, b.month))
     const kept = isByJob ? sorted(tables, 'jobUsage').map(([, record]) => record) : months
     const first = months[0]?.month
     const known = first === undefined ? undefined : { from: first, until: monthOf(clock.now()) }
@@ -85,6 +89,7 @@ function sumsAnswer(sums: ReportSums): ReportSumsAnswer {
   const { cpu_ms, measured_s, gpu_s, waited_s, failed_s } = sums
   return {
     tasks, failed, coreSeconds: core_s, gibSeconds: gib_s, amount: String(amount), jobs,
+    ...(sums.refunded !== undefined && { refunded: String(sums.refunded) }),
     ...(cpu_ms !== undefined && { cpuSeconds: Math.round(cpu_ms / 1_000) }),
     ...(measured_s !== undefined && { measuredSeconds: measured_s }),
     ...(gpu_s !== undefined && { gpuSeconds: gpu_s }),

@@ -1,6 +1,7 @@
 // All endpoints of the local API. They are for good: a route, its parameters and the keys of its
 // JSON keep their meaning, and new ones come beside them.
 
+import { billingEndpoints } from './billing.ts'
 import { consoleEndpoints } from './console.ts'
 import { consoleJobEndpoints } from './console-jobs.ts'
 import { jobEndpoints } from './jobs.ts'
@@ -14,4 +15,5 @@ import { templateEndpoints } from './templates.ts'
 export const endpoints = [
   ...siteEndpoints, ...jobEndpoints, ...quoteEndpoints, ...peopleEndpoints, ...ledgerEndpoints,
   ...reportEndpoints, ...consoleEndpoints, ...consoleJobEndpoints, ...templateEndpoints,
+  ...billingEndpoints,
 ]

@@ -108,6 +108,7 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
       cancelled: job.cancelled,
     },
     spent: String(job.spent),
+    ...(job.refunded !== undefined && { refunded: String(job.refunded) }),
     held: String(job.reserved),
     sites: sitesOf(tables, job),
     ...(job.incomplete && { tasksIncomplete: job.incomplete.tasks }),

@@ -18,7 +18,7 @@ export function onSliceRequested(turn: Turn, event: EventOf<'sliceRequested'>): 
   const { request, project, grantee, wanted } = event
   const rules = self.people?.projects.get(project)
   const own = allowanceFor(turn, { user: '', project })
-  const slice = rules?.allowance && own && nextSlice({ ...rules, allowance: rules.allowance }, {
+  const slice = rules?.allowance && own && nextSlice({ ...rules, allowance: own.payer.allowance }, {
     slices: slicesOf(view, { authority: self.site, project }),
     used: own.standing.spent + own.standing.held,
     grantee, wanted, nowMs: now,

@@ -27,7 +27,7 @@ export function allowanceFor(
 } | undefined {
   const found = payerAt(turn, who)
   if (!found) return undefined
-  const { each, ...whole } = found
+  const { each, ...whole } = withTopups(turn, found)
   const payer = who.user === '' || each === undefined ? whole : { ...whole, each }
   const [all, own] = spendingKeys(payer, who.user).map((key) => spendingAt(turn, payer, key))
   const spent = clampMicrocredits(all!.spent + givenAway(turn, payer))
@@ -35,6 +35,18 @@ export function allowanceFor(
   const sums = { ...all!, spent }
   const nearlySpent = nearlySpentOf(payer, sums, person)
   return { payer, standing: standingOf(payer, sums, person), nearlySpent }
+}
+
+/** Sorts by month. */
+export function topupKey({ name, isProject }: Payer, month: string): string {
+  return `${month}/${isProject ? 'project' : 'user'}/${name}`
+}
+
+/** [ALLOW-9] */
+function withTopups({ view, now }: SpendingReader, payer: Payer): Payer {
+  const gets = monthsOfPeriod(payer.allowance.period, now).reduce<bigint>(
+    (sum, month) => sum + (view.get('topups', topupKey(payer, month)) ?? 0n), payer.allowance.gets)
+  return { ...payer, allowance: { ...payer.allowance, gets: clampMicrocredits(gets) } }
 }
 
 /** [SLICE-3] What other homes got of a project's allowance in this period counts as spent. */
@@ -94,6 +106,12 @@ export function allowanceObstacle(
     detail: `needs up to ${formatCredits(taskCap)} for one task; ${name} ${has}`,
     advice: `request less walltime or fewer cores${isProject ? '' : ', or name a project'}`,
   }
+}
+
+/** The most that one task may cost in a period in which nothing is spent yet. */
+export function wholeAllowance(turn: Turn, who: JobPayer): Microcredits | undefined {
+  const payer = allowanceFor(turn, who)?.payer
+  return payer && mostOf(payer)
 }
 
 function mostOf(payer: Payer): Microcredits | undefined {

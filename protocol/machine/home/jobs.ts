@@ -8,7 +8,7 @@ import { openAuction } from './auction.ts'
 import { seeToTimes, tooLate } from './deadlines.ts'
 import { changeJob, documentOf, dropWaiting, tasksOf } from './records.ts'
 import { grantNamed } from './allocations.ts'
-import { obstacleOf } from './obstacle.ts'
+import { obstacleOf, overAllowance } from './obstacle.ts'
 import { forgetAt, waitsForQueue } from './placing.ts'
 import { countJob, hasWaiting, queueRefusal } from './queues.ts'
 import type { Job } from '../model/home-records.ts'
@@ -58,6 +58,10 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   const full = queueRefusal(turn, document, rangesSize(signed.tasks))
   if (full) {
     return answer(turn, request, { kind: 'refused', code: full.reason, detail: full.detail })
+  }
+  const excess = overAllowance(turn, { ...document, ...event.alter?.change })
+  if (excess !== undefined) {
+    return answer(turn, request, { kind: 'refused', code: 'over_allowance', detail: excess })
   }
   // Nothing below can fail.
   const submittedEpochMs = submittedAt(turn, document)

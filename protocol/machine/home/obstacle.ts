@@ -13,12 +13,12 @@ import { shortfallOf, sizeObstacle } from '../../rules/jobs/shortfall.ts'
 import type { Obstacle, ObstacleReason } from '../../rules/jobs/wait-reason.ts'
 import { balanceOf, creditLimit } from '../../rules/ledger/ledger.ts'
 import type { Candidate } from '../../rules/market/announce.ts'
-import { offerHoldings } from '../../rules/market/offer.ts'
+import { offerHoldings, pricesOf } from '../../rules/market/offer.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import type { WishedJob } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
-import { allowanceObstacle } from './allowances.ts'
+import { allowanceObstacle, wholeAllowance } from './allowances.ts'
 import { documentOf, grantFor } from './records.ts'
 import { candidateOf } from './shortlist.ts'
 
@@ -73,6 +73,32 @@ export function obstacleOf(turn: Turn, job: Job): Obstacle | undefined {
   const rest = unknown.length === 0 ? '' : ` (no current offer from ${
     unknown.length === 1 ? unknown[0] : `${unknown.length} sites`})`
   return { ...obstacle, detail: clip(obstacle.detail, 300) + rest }
+}
+
+/**
+ * [ALLOW-10] Why no period's allowance will ever cover a task. Undefined also while a site's offer
+ * is unknown, or its price may fall far enough with its load or at another hour.
+ */
+export function overAllowance(turn: Turn, document: WishedJob): string | undefined {
+  const { view, self, now } = turn
+  const most = wholeAllowance(turn, document)
+  if (most === undefined) return undefined
+  const requirement = volatile.test(document.requirements) ? undefined
+    : compiled(document.requirements)
+  let least: bigint | undefined
+  for (const site of new Set([self.site, ...[...view.entries('members')].map(([one]) => one)])) {
+    if (!isAllowed(turn, document, site)) continue
+    const kept = view.get('offers', site)
+    if (!kept || kept.expiresEpochMs <= now || kept.offer.cores_total === 0) return undefined
+    const idle = { ...kept.offer, cores_free: kept.offer.cores_total }
+    const offer = { ...idle, factor_permille: Math.min(idle.factor_permille, 1_000) }
+    const candidate = candidateOf(turn, document, { ...kept, offer })
+    if (unsuitable(document, requirement, candidate) ?? tooSmall(document, candidate)) continue
+    if (candidate.taskCap <= most || pricesOf(offer).rows.some((row) => row.hours)) return undefined
+    if (least === undefined || candidate.taskCap < least) least = candidate.taskCap
+  }
+  const obstacle = least === undefined ? undefined : allowanceObstacle(turn, document, least)
+  return obstacle && `the job ${obstacle.detail}; ${obstacle.advice}`
 }
 
 function isAllowed({ self }: Turn, { sites, place }: WishedJob, site: string): boolean {

@@ -9,6 +9,8 @@ import { zeroMicrocredits } from '../../base/units.ts'
 import type { Candidate, Unfit, UnfitReason } from '../../rules/market/announce.ts'
 import { compareCandidates, sealAnnouncement, unfit } from '../../rules/market/announce.ts'
 import { mayGo } from '../../rules/jobs/account-map.ts'
+import { formatCredits } from '../../base/units.ts'
+import { allowanceFor } from './allowances.ts'
 import { allocationNamed } from '../../rules/jobs/allowance.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import { needsOf } from '../../rules/jobs/needs.ts'
@@ -124,8 +126,17 @@ export function* judged(turn: Turn, sought: Sought): Iterable<Judged> {
     const why = compiled && !compiled.ok
       ? { reason: 'requirements' as const, detail: compiled.refusal.detail }
       : unfit(document, requirement, budgetLeft, candidate)
-    yield why ? { site, why } : { site, candidate }
+    yield why ? { site, why: namingAllowance(turn, sought, why) } : { site, candidate }
   }
+}
+
+/** `budgetLeft` is the smaller of the job's budget and what is left of its allowance. */
+function namingAllowance(turn: Turn, { document, budgetLeft }: Sought, why: Unfit): Unfit {
+  const found = why.reason === 'budget' ? allowanceFor(turn, document) : undefined
+  if (found?.standing.left !== budgetLeft) return why
+  const detail = `one task may cost more than the ${formatCredits(budgetLeft)} left of the ` +
+    `allowance of ${found.payer.name}`
+  return { ...why, detail }
 }
 
 /** [ANNOUNCE-11] Decides among equal sites, so that each is asked equally often. */

@@ -41,7 +41,9 @@ export function addToJob(
 }
 
 export function grown(known: UsageSums, more: UsageSums): UsageSums {
+  const refunded = clampMicrocredits((known.refunded ?? 0n) + (more.refunded ?? 0n))
   return {
+    ...(refunded > 0n && { refunded }),
     ...addUsage(known, more),
     ...addDetails(known, more),
     failed: known.failed + more.failed,

@@ -30,11 +30,13 @@ export function noteFinalUsage(
   const { view, self, now } = turn
   const terms = view.get('ledgerContracts', hold.contract)?.terms
   if (self.usageRecords !== true || !terms) return
-  const taken = view.get('hostTranches', trancheIdOf(hold.sid))?.takenEpochMs
+  const tranche = view.get('hostTranches', trancheIdOf(hold.sid))
   keepNotice(turn, `usage/${claim.sid}`, {
     kind: 'usage', epochMs: now, usage: claim.sid, hold: hold.sid, home: hold.home,
-    job: terms.job, cores: terms.cores, heldEpochMs: taken ?? hold.askedEpochMs,
+    job: terms.job, cores: terms.cores, heldEpochMs: tranche?.takenEpochMs ?? hold.askedEpochMs,
     used: claim.used, amount: claim.amount,
+    ...(tranche && { failed: tranche.failed ?? 0 }),
+    ...(self.billing?.usageFormat === 'apel' && { format: 'apel' }),
   })
 }
 

@@ -71,11 +71,11 @@ export function countSpending(turn: Turn): void {
   if (!self.people) return
   const oldest = monthAfter(monthOf(now), 1 - longestPeriodMonths)
   for (const [, used] of view.entries('usageMonths')) {
-    const { home, month, user, project, amount } = used
+    const { home, month, user, project, amount, refunded } = used
     const isOther = used.granted && !used.slice
     if (home !== self.site || month < oldest || user === '' || isOther) continue
     const paid = used.slice ? { allocation: project } : project !== '' && { project }
-    add(turn, { user, ...paid }, month, amount)
+    add(turn, { user, ...paid }, month, amount - (refunded ?? 0n))
   }
   for (const [, tranche] of view.entries('homeTranches')) {
     if (tranche.state.kind !== 'settled') noteHeld(turn, tranche, heldFor(turn, tranche))

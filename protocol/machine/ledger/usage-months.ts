@@ -6,7 +6,7 @@
 
 import { encode } from '../../base/encoding.ts'
 import { sha256Hex } from '../../base/crypto.ts'
-import type { ContractId, JobId, SiteName } from '../../base/ids.ts'
+import type { ContractId, JobId, SiteName, TrancheId } from '../../base/ids.ts'
 import { trancheIdOf } from '../../base/ids.ts'
 import { monthAfter, monthOf } from '../../base/months.ts'
 import type { Outcome } from '../../base/outcome.ts'
@@ -20,7 +20,7 @@ import type { LedgerRefusal } from '../../rules/ledger/ledger.ts'
 import type { Direction, HoldRecord } from '../../rules/ledger/tables.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { HostTranche } from '../model/host-records.ts'
-import type { UsageGroup } from '../model/log-records.ts'
+import type { JobUsage, UsageGroup } from '../model/log-records.ts'
 import type { CoreTables } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import type { CountedJob, UsageSums } from './job-usage.ts'
@@ -67,9 +67,10 @@ export function countingMoney<Logged>(
     },
   })
   if (!logged.ok) return logged
-  for (const { hold: { sid, home, host }, amount } of moves) {
+  for (const { hold: { sid, home, host, grant }, amount } of moves) {
     const job = view.get('homeTranches', trancheIdOf(sid))?.job
-    const who = home === self.site && job !== undefined ? ownerOf(books, job) : nobody
+    const who = home === self.site && job !== undefined ? ownerOf(books, job)
+      : { ...nobody, ...(grant !== '' && { granted: 1 as const }) }
     const group = { month: monthOf(saidEpochMs), home, site: host, ...who }
     add(books, group, { ...nothing, amount: clampMicrocredits(amount) },
       job === undefined ? undefined : { id: job })
@@ -108,9 +109,22 @@ export function countOwnWork(turn: Turn, job: JobId, amount: Microcredits): void
   noteOwnSpent(turn, job, month, amount)
 }
 
+/** [ALLOW-8] Records a refund in a record of `jobUsage` and in the sums of its group. */
+export function countRefund(
+  turn: Turn, { key, record }: { readonly key: string, readonly record: JobUsage },
+  refunded: Microcredits,
+): void {
+  const { month, home, site, user, project, queue } = record
+  const more = { ...nothing, refunded }
+  turn.view.put('jobUsage', key, { ...record, ...grown(record, more) })
+  add(turn, { month, home, site, user, project, queue }, more)
+}
+
 /** Counts a task of another site that has ended here. */
 export function countGuestTask(
-  turn: Turn, { home, contract }: Pick<HostTranche, 'home' | 'contract'>, report: TaskReport,
+  turn: Turn,
+  { id, home, contract }: Pick<HostTranche, 'home' | 'contract'> & { readonly id?: TrancheId },
+  report: TaskReport,
 ): void {
   const { self: { site }, view } = turn
   if (home === site || chargeable([report]).tasks === 0) return
@@ -120,6 +134,10 @@ export function countGuestTask(
   const details = { gpu_s: secondsFrom(report.started_ms, report.ended_ms) * gpus }
   countTask(turn, { home, site, ...nobody }, report, { isNew, details })
   if (isFirst) change(turn, 'hostContracts', contract, { counted: 1 })
+  const tranche = id && view.get('hostTranches', id)
+  if (tranche && verdictOf(report).kind === 'failed') {
+    change(turn, 'hostTranches', tranche.id, { failed: (tranche.failed ?? 0) + 1 })
+  }
 }
 
 /** Whether its job is, by another contract: tasks that are placed here again may have a new one. */
@@ -137,6 +155,9 @@ export function forgetUsage(turn: Turn): void {
   const oldest = monthAfter(monthOf(now), 1 - monthsKept)
   forgetJobUsage(turn, oldest)
   const needed = monthAfter(monthOf(now), 1 - longestPeriodMonths)
+  for (const [key] of Array.from(view.entries('topups'))) {
+    if (key < needed) view.remove('topups', key)
+  }
   let left = view.howMany('usageMonths', everyRecord) < namedRecordsMax ? 0 : foldedADay
   for (const [key, record] of Array.from(view.entries('usageMonths'))) {
     const { month, user, home, site } = record

@@ -26,6 +26,8 @@ export interface Job {
   readonly failed: number
   readonly cancelled: number
   readonly spent: Microcredits
+  /** What the administrator has refunded. It does not restore the job's budget. */
+  readonly refunded?: Microcredits
   /** Caps of the holds that are not resolved yet. */
   readonly reserved: Microcredits
   readonly round: number

@@ -74,6 +74,8 @@ export interface HostTranche {
   readonly taken: Ranges
   /** How many tasks have not ended. */
   readonly open: number
+  /** How many tasks have failed, for usage records; absent: none. */
+  readonly failed?: number
   readonly endedEpochMs: number
   readonly tries: number
   readonly detail: string

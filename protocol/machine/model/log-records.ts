@@ -58,6 +58,8 @@ export interface UsageMonth extends UsageGroup, UsageTotal, UsageDetails {
   readonly jobs?: number
   /** Accepted in that month, by whomever it is paid. */
   readonly amount: Microcredits
+  /** The part of `amount` that the home has refunded to its users. */
+  readonly refunded?: Microcredits
 }
 
 /** What one job of our users has used and cost. */
@@ -116,6 +118,8 @@ export interface LogTables {
   usageMonths: UsageMonth
   /** key of the group in `usageMonths`, and the job */
   jobUsage: JobUsage
+  /** key topupKey: one-time additions to an allowance */
+  topups: Microcredits
   /** key kind of a daily statement: the last day for which it was issued */
   daysSaid: number
   /** key documentsKey: when its lines were stored */

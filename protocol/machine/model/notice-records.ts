@@ -49,6 +49,10 @@ export interface UsageNotice {
   readonly heldEpochMs: number
   readonly used: UsageTotal
   readonly amount: Microcredits
+  /** How many of its tasks failed; absent: unknown. */
+  readonly failed?: number
+  /** Absent: an OGF usage record. */
+  readonly format?: 'apel'
 }
 
 export type Notice = JobNotice | UsageNotice

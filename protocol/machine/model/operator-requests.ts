@@ -38,6 +38,14 @@ export type OperatorRequest =
     }
   | { readonly verb: 'settle_agree'; readonly settle: string }
   | { readonly verb: 'close'; readonly site: SiteName; readonly forgive: boolean }
+  /** `job` is a prefix of its id. Without an amount: all that has not been refunded yet. */
+  | { readonly verb: 'refund'; readonly job: string; readonly amount?: Microcredits }
+  | {
+      readonly verb: 'topup'
+      readonly payer: 'user' | 'project'
+      readonly name: string
+      readonly amount: Microcredits
+    }
 
 /** The result of a request, for people. */
 export interface OperatorAnswer {
@@ -47,5 +55,7 @@ export interface OperatorAnswer {
   readonly note: string
   /** What is still open, with reasons. */
   readonly left: readonly string[]
+  /** The microcredits of a refund or a top-up, as a decimal string. */
+  readonly amount?: string
 }
 

@@ -1,11 +1,12 @@
 // Carries out an operator's requests about money. A request that the ledger would refuse, or that
 // makes no sense now, is refused with what to do instead. The same request again issues nothing
-// new.
+// new; only partial refunds and top-ups add up.
 
 import { unreachable } from '../../base/assert.ts'
 import type { EventOf } from '../model/events.ts'
 import * as holds from './holds.ts'
 import * as pairs from './pairs.ts'
+import { refund, topup } from './refunds.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
 import type { Answered } from './answers.ts'
 import type { Turn } from '../model/turn.ts'
@@ -34,6 +35,8 @@ function carryOut(turn: Turn, asked: OperatorRequest): Answered {
     case 'settle': return pairs.settle(turn, asked)
     case 'settle_agree': return pairs.agree(turn, asked)
     case 'close': return pairs.close(turn, asked)
+    case 'refund': return refund(turn, asked)
+    case 'topup': return topup(turn, asked)
     default: return unreachable(asked)
   }
 }

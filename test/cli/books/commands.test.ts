@@ -13,6 +13,12 @@ import { fixtureNode, lines, run } from '../fixture-node.ts'
 import { dayMs, exported, later, paid, ran, threeSites } from './three-sites.ts'
 
 const t = suite('books')
+const terms = {
+  creditValue: { currency: 'EUR', millionths: '250000', decimals: 2 },
+  paymentTermSeconds: 14 * 86_400,
+  addresses: { 'a.example': ['Uni A', '=1 <Road>'], 'b.example': ['Uni B'] },
+  note: ['IBAN 12'],
+}
 const wide = { columns: 110 }
 
 /** The three sites' exports in one folder. */
@@ -33,6 +39,7 @@ async function nodeOf(
     'GET /v1/ledger': {
       json: { site: name, federation: '', entries: notes.length, rootHash: '', pairs: [] },
     },
+    'GET /v1/billing': { json: terms },
     'GET /v1/peers': {
       json: challenged === undefined ? [] : [{ site: challenged, challenged: true }],
     },
@@ -60,6 +67,10 @@ in all          owed to us    0.20     0.00      0.00     0.00    -0.15
                 owed by us    0.35     0.00      0.00     0.15
 
 agreed is accepted and not settled; a positive balance is owed to this site
+
+DEBTOR     CREDITOR        AGE  DUE         OVERDUE
+a.example  b.example  259 days  2025-07-30     0.35
+c.example  a.example  259 days  2025-07-30     0.20
 ` })
   const one = parsed<{ balances: { site: string, net: string }[], total: { net: string } }>(
     await run(ctx, [...args, 'c.example', '--json']))
@@ -152,6 +163,39 @@ t('invoice: HTML is escaped, without scripts or anything loaded', async (ctx) =>
   assert.ok(css.includes('@page { size: A4') && !css.includes('&'), css)
 })
 
+t('invoice: every format has number, addresses, due date and the total in a currency',
+  async (ctx) => {
+    const { a, b } = threeSites()
+    const [atA, atB] = [await nodeOf(ctx, a), await nodeOf(ctx, b)]
+    const invoice = (site: string, directory: string, format: string) =>
+      run(ctx, ['invoice', site, '-p', '2025-06', '-f', format, '--dir', directory])
+    type Doc = { invoice: { number: string } }
+    const { invoice: head } = parsed<Doc>(await invoice(a.name, atB, 'json'))
+    assert.match(head.number, /^202506-[0-9A-F]{8}$/)
+    assert.equal(head as unknown, {
+      number: head.number, date: '2025-06-30', dueDate: '2025-07-14', isProvisional: false,
+      payee: { site: b.name, address: ['Uni B'] },
+      payer: { site: a.name, address: ['Uni A', '=1 <Road>'] },
+      total: '500000', money: { currency: 'EUR', perCredit: '0.25', total: '0.13' },
+      note: ['IBAN 12'],
+    })
+    assert.equal(parsed<Doc>(await invoice(b.name, atA, 'json')).invoice as unknown,
+      { ...head, note: [] })
+    for (const format of ['text', 'html', 'csv']) {
+      const { out } = await invoice(a.name, atB, format)
+      for (const fact of [head.number, '2025-07-14', 'Uni A', 'Uni B', '0.13', 'EUR', 'IBAN 12']) {
+        assert.match(out, fact)
+      }
+      if (format === 'html') assert.match(out, '=1 &lt;Road&gt;')
+    }
+  })
+
+t('balance: a debt has an age, a due date and a value', async (ctx) => {
+  const directory = await nodeOf(ctx, threeSites().a)
+  const { out } = await run(ctx, ['balance', 'b.example', '--dir', directory], wide)
+  assert.match(out, /\na\.example +b\.example +\d+ days +2025-07-14 +0\.35 +0\.09\n/)
+})
+
 t('invoice: a usage record for each final usage', async (ctx) => {
   const { a, b, deal } = threeSites()
   ran(deal, 100_000, dayMs)
@@ -241,7 +285,7 @@ t('what is wrong is refused, and says what was expected', async (ctx) => {
     [['invoice'], 2, "expected a site's name such as b.example, got nothing"],
     [['invoice', 'B_'], 2, "expected a site's name such as b.example, got 'B_'"],
     [['invoice', 'b.example', '-p', '2025'], 2, '--period: expected a month such as 2026-03'],
-    [['invoice', 'b.example', '-f', 'pdf'], 2, "expected text, json, html, ur, got 'pdf'"],
+    [['invoice', 'b.example', '-f', 'pdf'], 2, "expected text, json, csv, html, ur, apel, got 'pdf'"],
     [['invoice', 'b.example', '-f', 'ur', '--json'], 2, 'exclude each other'],
     [['invoice', 'b.example', 'c.example'], 2, 'expected one site, got b.example c.example'],
     [['invoice', 'b.example', '--from', b], 2, 'only the ledger of b.example itself was given'],

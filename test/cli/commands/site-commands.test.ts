@@ -165,8 +165,9 @@ t('report: a table for people, the same rows for spreadsheets', async (ctx) => {
   const csv = await run(ctx, [...words, '--format', 'csv'])
   assert.equal(csv.out, 'month,project,tasks,' +
     'failed,core_hours,gib_hours,credits,jobs,cpu_hours,gpu_hours,' +
-    'waited_hours\r\n"2026-02","",3,1,1.5000,0.0000,0.000000,2,0.0000,0.0000,0.0000\r\n' +
-    '"2026-02","\'=cmd()",3,1,1.5000,0.0000,12.000001,2,0.0000,0.0000,0.0000\r\n')
+    'waited_hours,refunded_credits\r\n' +
+    '"2026-02","",3,1,1.5000,0.0000,0.000000,2,0.0000,0.0000,0.0000,0.000000\r\n' +
+    '"2026-02","\'=cmd()",3,1,1.5000,0.0000,12.000001,2,0.0000,0.0000,0.0000,0.000000\r\n')
   const opened = await run(ctx, [...words, '--spreadsheet', '--comma'])
   assert.match(opened.out, '\ufeffmonth;project;')
   assert.match(opened.out, ';1,5000;0,0000;12,000001;2;0,0000;')

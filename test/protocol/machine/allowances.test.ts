@@ -94,10 +94,67 @@ t('[ALLOW-5] who has nothing left waits without losing patience, and reads why',
   assert.equal(placed(home!, job), 1)
 })
 
-t('an allowance that never covers a task keeps nobody waiting for ever', () => {
+/** The detail of the machine's response, or its kind. */
+function responseTo(world: World, home: Site, event: Parameters<typeof happen>[2]): string {
+  const [response] = happen(world, home, event)
+    .flatMap((effect) => effect.kind === 'answer' ? [effect.answer] : [])
+  carry(world)
+  return response && 'detail' in response ? response.detail : String(response?.kind)
+}
+
+t('[ALLOW-10] [ALLOW-9] a task beyond the whole allowance is refused, until a top-up', () => {
   const [world, home] = federation(2, withPeople(allowance(cap / 2n)))
-  const job = away({ start_within_seconds: 60 })
+  const job = away()
+  const submit = () => responseTo(world, home!, { kind: 'jobSubmitted', request: 'r', job })
+  assert.match(submit(), 'the job needs up to 0.061 cr for one task; ada gets 0.0305 cr a month')
+  assert.equal(view(home!).get('jobs', job.id), undefined)
+  const topup = (payer: 'user' | 'project') => responseTo(world, home!, {
+    kind: 'operatorRequested', request: 'o',
+    asked: { verb: 'topup', payer, name: 'ada', amount: microcredits(cap / 2n) },
+  })
+  assert.match(topup('project'), 'the project ada has no allowance')
+  assert.match(topup('user'), 'added 0.0305 cr to the allowance of ada until the end of 2025-06')
+  assert.equal([submit(), placed(home!, job)], ['submitted', 1])
+  within(world, home!, (turn) => {
+    const gets = (now: number) => allowanceFor({ ...turn, now }, job.document)?.payer.allowance.gets
+    assert.equal([gets(turn.now), gets(turn.now + 31 * 86_400_000)], [cap, cap / 2n])
+  })
+})
+
+t('[ALLOW-8] refunds restore the allowance, and never exceed the charge', () => {
+  const [world, home] = federation(1, withPeople(allowance(cap * 9n), { ownWorkPermille: 1_000 }))
+  const job = jobWith({ inputs: '', inputs_bytes: 0, walltime_seconds: 60 })
+  const refund = (amount?: bigint) => responseTo(world, home!, {
+    kind: 'operatorRequested', request: 'o',
+    asked: { verb: 'refund', job: job.id, ...(amount && { amount: microcredits(amount) }) },
+  })
+  const spent = (): bigint | undefined => allowanceFor(
+    { view: view(home!), self: home!.self, now: world.nowMs }, job.document)?.standing.spent
   submitJob(world, home!, job)
+  assert.match(refund(), 'has been charged')
+  runAll(world, home!, 10_000)
+  takeAll(world, home!)
+  assert.match(refund(11_001n), 'at most 0.011 cr')
+  assert.match(refund(1_000n), 'refunded 0.001 cr')
+  restart(world, home!)
+  assert.equal(spent(), 10_000n)
+  assert.match(refund(), 'refunded 0.01 cr')
+  assert.match(refund(), 'no charge left')
+  assert.equal([spent(), view(home!).get('jobs', job.id)!.refunded], [0n, 11_000n])
+  assert.equal([...view(home!).entries('usageMonths')].map(([, one]) => [one.amount, one.refunded]),
+    [[11_000n, 11_000n]])
+})
+
+t('an allowance that never covers a task keeps nobody waiting for ever', () => {
+  const [world, home] = federation(2, withPeople(allowance(cap)))
+  const job = away({ start_within_seconds: 60 })
+  happen(world, home!, { kind: 'jobSubmitted', request: 'r', job })
+  home!.self = { ...home!.self, ...withPeople(allowance(cap / 2n))[0] }
+  carry(world)
+  pass(world, 10_000)
+  const reasons = [...view(home!).entries('auctions')].flatMap(([, { entries }]) =>
+    Object.values(entries).map((entry) => entry.kind === 'unfit' ? entry.detail : ''))
+  assert.match(reasons.join(), 'more than the 0.0305 cr left of the allowance of ada')
   const { user } = job.document
   assert.equal(noteOf(home!, job), 'no site can run it now: it needs up to 0.061 cr for one task; '
     + `${user} gets 0.0305 cr a month`)
@@ -169,9 +226,8 @@ t('[ALLOW-4] people pay a part of the prices at home, from the same allowance', 
   assert.equal(placed(home!, job), 2, 'what was not used is free again')
 
   const [, poor] = world(ownCap - 1n)
-  submitJob(now, poor!, job)
-  assert.equal(placed(poor!, job), 0)
-  assert.match(noteOf(poor!, job), '0.0305 cr for one task; ada gets 0.030499 cr a month')
+  assert.match(responseTo(now, poor!, { kind: 'jobSubmitted', request: 'r', job }),
+    '0.0305 cr for one task; ada gets 0.030499 cr a month')
   const [later, free] = federation(1, [{ people: undefined }])
   submitJob(later, free!, job)
   assert.equal([placed(free!, job), homeTranches(free!)[0]!.cap], [2, 0n])

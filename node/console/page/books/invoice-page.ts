@@ -8,6 +8,8 @@ import { monthAfter, monthOf, monthStart, parseMonth } from '../../../../protoco
 import { openHistory } from '../../../../protocol/books/history.ts'
 import type { Invoice, InvoiceLine } from '../../../../protocol/books/invoice.ts'
 import { openInvoice } from '../../../../protocol/books/invoice.ts'
+import { headFacts, invoiceCsv, invoiceHead } from '../../../../protocol/books/invoice-document.ts'
+import type { InvoiceTerms } from '../../../../protocol/rules/jobs/billing-rules.ts'
 import { parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
 import { questionText, waitsForUs } from './account-words.ts'
 import { invoiceCommand } from './commands.ts'
@@ -20,6 +22,7 @@ import type { Column } from '../shared/parts.ts'
 import { Command, Money, Table } from '../shared/parts.ts'
 import type { PageProps } from '../shared/place.ts'
 import { linkTo } from '../shared/place.ts'
+import { saveCsv } from '../shared/save.ts'
 import { ask } from '../shared/session.ts'
 import { credits, grouped, hundredths, plain, plural, sentence } from '../shared/words.ts'
 
@@ -53,12 +56,23 @@ export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PagePro
       ${(month === undefined || months.includes(month) ? months : [month, ...months]).map((one) =>
         html`<option value=${one} selected=${one === month}>${one}</option>`)}
     </select></label></div>
-    ${typeof found === 'object' ? html`<${Sums} invoice=${found} />`
+    ${typeof found === 'object' ? html`<${Sums} invoice=${found} /><${Head} invoice=${found} />`
       : html`<p class="note" role="status">${plain(found ?? 'reading the ledger')}</p>`}
     <${Questions} them=${them} />
     ${isAdmin && html`<${Orders} them=${them} />`}
     <div class="foot"><a href=${linkTo('accounts')}>all accounts</a><${Command}
       words=${invoiceCommand(them, month)} /></div>`
+}
+
+function Head({ invoice }: { invoice: Invoice }): Shown {
+  const { value: terms } = useAnswer<InvoiceTerms>('v1/billing', lookEachMs)
+  if (!terms) return html``
+  const head = invoiceHead(invoice, terms, Date.now())
+  const name = `invoice-${head?.number ?? invoice.them}.csv`
+  return html`${head && html`<h2>Invoice</h2><dl class="sums">${headFacts(head).map(
+      ([label, text]) => html`<div><dt>${label}</dt><dd class="lines">${text}</dd></div>`)}</dl>`}
+    <p class="more"><button type="button" class="plain" onClick=${() =>
+      saveCsv(invoiceCsv(invoice, head), name)}>Save as CSV</button></p>`
 }
 
 /** What the other site asks now, whatever the period. */

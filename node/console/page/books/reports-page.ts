@@ -139,6 +139,10 @@ function columnsOf(
       title: scope === 'own' ? 'cost' : 'earned', number: true,
       cell: ({ amount }) => html`<${Money} amount=${amount} />`,
     },
+    ...(total.refunded === undefined ? [] : [{
+      title: 'refunded', number: true as const,
+      cell: ({ refunded = '0' }: Row) => html`<${Money} amount=${refunded} />`,
+    }]),
     { title: 'jobs', number: true, cell: ({ jobs }) => grouped(jobs) },
     {
       title: 'share', wide: true, cell: (row) => rows.includes(row)

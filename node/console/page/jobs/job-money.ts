@@ -22,11 +22,12 @@ const columns: readonly Column<ContractRow>[] = [
 ]
 
 /** `0.83 of at most 100.00 cr spent, 7.76 held, about 3.4 in the end` */
-export function MoneyLine({ job: { spent, held, budget, costsAbout } }: {
+export function MoneyLine({ job: { spent, held, budget, costsAbout, refunded } }: {
   job: JobDetail
 }): Shown {
   return html`<span><${Money} amount=${spent} /> of at most <${Money}
     amount=${budget} /> cr spent${held !== '0' && html`, <${Money} amount=${held} /> held`}${
+    refunded && html`, <${Money} amount=${refunded} /> refunded`}${
     costsAbout !== undefined && `, about ${roughly(costsAbout)} in the end`}</span>`
 }
 

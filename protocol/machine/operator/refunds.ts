@@ -1,0 +1,89 @@
+// Refunds jobs and tops up allowances [ALLOW-8] [ALLOW-9]. Both are between a home and its own
+// users: the ledger, the invoices and the cost in reports do not change.
+
+import { compareBytes } from '../../base/ids.ts'
+import { monthOf } from '../../base/months.ts'
+import { ok } from '../../base/outcome.ts'
+import { clampMicrocredits, formatCredits } from '../../base/units.ts'
+import { monthsOfPeriod, payerOf } from '../../rules/jobs/allowance.ts'
+import { topupKey } from '../home/allowances.ts'
+import { roundsSoon } from '../home/placing.ts'
+import { countSpending } from '../ledger/spending.ts'
+import { countRefund } from '../ledger/usage-months.ts'
+import type { JobUsage } from '../model/log-records.ts'
+import type { OperatorRequest } from '../model/operator-requests.ts'
+import type { Turn } from '../model/turn.ts'
+import type { Answered } from './answers.ts'
+import { conflict, notFound } from './answers.ts'
+
+type Request<Verb> = Extract<OperatorRequest, { readonly verb: Verb }>
+
+/** [ALLOW-8] A refund is recorded in the months of the job's charges, the newest first. */
+export function refund(turn: Turn, request: Request<'refund'>): Answered {
+  const { job: prefix, amount: requested } = request
+  const { view, self, now } = turn
+  const records = [...view.entries('jobUsage')].filter(([, { job }]) => job.startsWith(prefix))
+    .toSorted(([a], [b]) => compareBytes(b, a))
+  const newest = records[0]?.[1]
+  if (!newest) return notFound(`no job ${prefix} has been charged; see gridnode report --by job`)
+  const { job: id, user, project } = newest
+  if (records.some(([, { job }]) => job !== id)) {
+    return conflict(`several jobs begin with ${prefix}; add digits`)
+  }
+  if (records.some(([, { granted }]) => granted)) {
+    return conflict(`an allocation paid for ${id}; only its authority can add to that`)
+  }
+  const refundable = records.reduce((sum, [, record]) => sum + unrefunded(record), 0n)
+  const amount = requested ?? refundable
+  if (refundable === 0n) return conflict(`job ${id} has no charge left to refund`)
+  if (amount <= 0n || amount > refundable) {
+    return conflict(`expected more than 0 and at most ${formatCredits(refundable)} for job ${id}, `
+      + `got ${formatCredits(amount)}`)
+  }
+  // Nothing below can fail.
+  const payer = payerOf(self.people, { user, project })
+  const current = payer ? monthsOfPeriod(payer.allowance.period, now) : []
+  let [left, restored] = [amount, 0n]
+  for (const [key, record] of records) {
+    const part = left < unrefunded(record) ? left : unrefunded(record)
+    if (part === 0n) continue
+    countRefund(turn, { key, record }, clampMicrocredits(part))
+    left -= part
+    if (current.includes(record.month)) restored += part
+  }
+  const job = view.get('jobs', id)
+  const refunded = clampMicrocredits((job?.refunded ?? 0n) + amount)
+  if (job) view.put('jobs', id, { ...job, refunded })
+  countSpending(turn)
+  roundsSoon(turn)
+  const effect = !payer ? 'no allowance applies to it'
+    : restored === amount ? `${payer.name} can spend it again`
+    : `${formatCredits(amount - restored)} of it belongs to a period that has ended; `
+      + `gridnode topup adds to the current allowance of ${payer.name}`
+  return done(amount, `refunded ${formatCredits(amount)} for job ${id} of ${user}; ${effect}`)
+}
+
+/** [ALLOW-9] A top-up counts for the period that contains its month. */
+export function topup(turn: Turn, { payer: kind, name, amount }: Request<'topup'>): Answered {
+  const { view, self, now } = turn
+  const isProject = kind === 'project'
+  const payer = payerOf(self.people, isProject ? { user: '', project: name } : { user: name })
+  if (payer?.isProject !== isProject) {
+    return notFound(`the ${kind} ${name} has no allowance in this site's config`)
+  }
+  if (amount <= 0n) return conflict('expected more than 0 cr')
+  // Nothing below can fail.
+  const key = topupKey(payer, monthOf(now))
+  view.put('topups', key, clampMicrocredits((view.get('topups', key) ?? 0n) + amount))
+  roundsSoon(turn)
+  return done(amount, `added ${formatCredits(amount)} to the allowance of ${payer.name} until the `
+    + `end of ${monthsOfPeriod(payer.allowance.period, now).at(-1)!}`)
+}
+
+function unrefunded({ amount, refunded }: JobUsage): bigint {
+  return amount - (refunded ?? 0n)
+}
+
+function done(amount: bigint, detail: string): Answered {
+  return ok({ sids: [], detail, note: '', left: [], amount: String(amount) })
+}
