@@ -81,6 +81,7 @@ const exitCodesPage = `Exit codes
 
 'submit --wait' gives 0 when the job is done. If it failed: the exit code of its first failed
 task (the lowest task number), or 1 when that has none. Cancelled and expired jobs give 1.
+'health' has the codes of Nagios: 0 OK, 1 WARNING, 2 CRITICAL or not running, 3 UNKNOWN.
 With --json an error is one line on stderr: {"error":{"code":"...","message":"..."}}.
 `
 

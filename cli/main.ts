@@ -9,6 +9,7 @@ import { shellWord } from '../protocol/base/shell-word.ts'
 import { parseArguments } from './console/arguments.ts'
 import { openClient } from './console/client.ts'
 import type { Client } from './console/client.ts'
+import type { Command } from './console/command.ts'
 import { helpText, sharedOptions, wrap } from './console/command.ts'
 import { commandTable } from './command-table.ts'
 import { CommandFailure, exitCodes, messageOf, usageFailure } from './console/failure.ts'
@@ -47,6 +48,15 @@ async function runCommand(
   const entry = Object.hasOwn(commandTable, name) ? commandTable[name] : undefined
   if (!entry) throw unknownCommand(name)
   const command = await entry.load()
+  return runLoaded(name, command, args, terminal).catch((error: unknown) => {
+    if (!command.report) throw error
+    return command.report(error, terminal, args.includes('--json'))
+  })
+}
+
+async function runLoaded(
+  name: string, command: Command, args: readonly string[], terminal: Terminal,
+): Promise<number> {
   const parsed = parseArguments(args, {
     options: { ...command.options, ...sharedOptions },
     stopAtWord: command.stopAtWord ?? false,

@@ -56,6 +56,8 @@ export function openServiceManager(env: NodeJS.ProcessEnv): ServiceManager {
   const look = async (health: Pick<SiteHealth, 'isAlive' | 'look'>): Promise<void> => {
     const status = statusOf(await health.look())
     const lines = [
+      // Before systemd 246 a message is lost if `systemd-notify` exits before it is read.
+      ...(timer ? ['READY=1'] : []),
       ...(watchdog !== undefined && health.isAlive() ? ['WATCHDOG=1'] : []),
       ...(status === told ? [] : [`STATUS=${status}`]),
     ]

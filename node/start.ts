@@ -46,6 +46,7 @@ import { openTally } from './local/monitoring/tally.ts'
 import type { SiteMetrics } from './local/monitoring/site-metrics.ts'
 import { openSiteMetrics, serveMetrics } from './local/monitoring/site-metrics.ts'
 import { openSockets } from './local/sockets.ts'
+import { sendTestMail } from './local/tell.ts'
 import { openTrade } from './local/trade.ts'
 import { ownSamples, todayView } from './local/today.ts'
 import { historyName, historySamples, openHistory } from './local/history.ts'
@@ -264,7 +265,8 @@ async function run(parts: Parts): Promise<RunningNode> {
   late.watch = opened.add(openWatch(parts, { driver, loop, chunks }), (one) => one.stop())
   const health = openSiteHealth({
     directory, self: parts.self, loop, chunks, driver, measures, startedEpochMs: clock.now(),
-    config: () => counting, restartKeys: () => restartKeys,
+    config: () => counting, restartKeys: () => restartKeys, network,
+    configRefusal: (next) => unusable(next, driver),
   })
   late.notices = opened.add(openNotices({
     site: parts.self.site, loop, files: openUsageFiles(directory), report,
@@ -283,6 +285,7 @@ async function run(parts: Parts): Promise<RunningNode> {
     loop, network, serving, watchers, chunks, liveLog, requests, people, driver, health, metrics,
     counters, selfNow, tally, measures,
     mailDomains: () => counting.notify.mail === '' ? [] : counting.notify.mailDomains,
+    sendTestMail: (to) => sendTestMail(parts.self.site, counting.notify, to),
     taken: (next, later, nextSelf) => {
       [counting, restartKeys, self] = [next, later, nextSelf]
       bidder.use(next.market.bidder)
@@ -392,7 +395,7 @@ async function serve(
     health: SiteHealth; metrics: SiteMetrics; tally: Tally; measures: Measures
     counters: () => Readonly<Record<string, number>>
     selfNow: () => Self
-    mailDomains: () => readonly string[]
+    mailDomains: () => readonly string[]; sendTestMail: LocalNode['sendTestMail']
     taken: (config: Config, restartKeys: readonly string[], self: Self) => void
   },
 ): Promise<RunningNode> {
@@ -437,7 +440,7 @@ async function serve(
     snapshots: parts.snapshots,
     retentionSeconds: config.ledger.retentionSeconds,
     reload,
-    mailDomains: open.mailDomains,
+    mailDomains: open.mailDomains, sendTestMail: open.sendTestMail,
     info: () => ({
       site: self.site,
       version,

@@ -1,56 +1,123 @@
 // `gridnode health`, `metrics` and `version`: the state of a site and of its program, for people,
 // cron and monitoring programs.
 
-import { readFileSync } from 'node:fs'
+import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import type { Finding, HealthAnswer } from '../../node/http/api/health.ts'
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
+import { parseDurationSeconds } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../console/command.ts'
 import { wrap } from '../console/command.ts'
-import { CommandFailure, exitCodes, usageFailure } from '../console/failure.ts'
+import { CommandFailure, exitCodes, messageOf, usageFailure } from '../console/failure.ts'
 import { age, jsonText, plural, printable } from '../console/output.ts'
+import type { Terminal } from '../console/terminal.ts'
 
 export const health: Command = {
   usage: ['[options]'],
   about:
     'Says what is wrong at this site, the gravest first, each with the command that mends it. ' +
-    'The exit code is 0 if nothing is, 1 for warnings, 2 if something is critical, and 3 if the ' +
-    'node does not answer. The first line and the codes are those that Nagios and Icinga expect.',
+    'The first line and the exit code follow the Nagios conventions: 0 OK, 1 WARNING, 2 ' +
+    'CRITICAL (also when the daemon is not running or does not respond), 3 UNKNOWN (wrong ' +
+    'arguments, no site in the directory, or no permission).',
   options: {
     quiet: { kind: 'flag', short: 'q', help: 'print nothing if all is well, for cron' },
+    timeout: {
+      kind: 'value', short: 't', value: 'TIME', help: 'wait this long for the daemon (default 10s)',
+    },
+    'test-mail': {
+      kind: 'value', value: 'ADDRESS', help: 'have the running daemon send a test mail instead',
+    },
   },
   examples: [
     ['gridnode health', 'each morning'],
     ['gridnode health --quiet', 'from cron, which mails what is printed'],
+    ['gridnode health --test-mail admin@uni.example', 'checks notify.mail; for the administrator'],
   ],
+  report: reportFailure,
   run: runHealth,
 }
 
-const codes = { ok: 0, warning: 1, critical: 2 } as const
+const codes = { ok: 0, warning: 1, critical: 2, unknown: 3 } as const
+const timeoutSecondsMax = 120
+
+/** The daemon is not running or does not respond. */
+class DaemonDown extends CommandFailure {}
 
 async function runHealth(context: Context): Promise<number> {
   const { args, terminal, json } = context
   if (args.words.length > 0) throw usageFailure(`expected no words, got ${args.words.join(' ')}`)
-  const answer = await context.client().get<HealthAnswer>('/v1/health')
-    .catch((error: unknown) => {
-      const isSilent = error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
-      if (!isSilent || json) throw error
-      return error
-    })
-  if (answer instanceof CommandFailure) {
-    await terminal.out.write(`UNKNOWN: ${firstLine(answer.message)}\n`)
-    return exitCodes.unreachable
-  }
+  const to = args.value('test-mail')
+  if (to !== undefined) return sendTestMail(context, to)
+  const answer = await requestHealth(context, timeoutSeconds(args.value('timeout') ?? '10'))
   const isQuiet = args.flag('quiet') && answer.state === 'ok'
   if (!isQuiet) await terminal.out.write(json ? jsonText(answer) : healthText(context, answer))
   return codes[answer.state]
+}
+
+/** A bare number is seconds, as with every monitoring plugin. */
+function timeoutSeconds(text: string): number {
+  const seconds = /^\d+$/.test(text) ? Number(text) : parseDurationSeconds(text)
+  if (seconds !== undefined && seconds >= 1 && seconds <= timeoutSecondsMax) return seconds
+  throw usageFailure(`--timeout: expected 1 to ${timeoutSecondsMax} seconds, got '${text}'`)
+}
+
+async function requestHealth(
+  { client, directory }: Context, seconds: number,
+): Promise<HealthAnswer> {
+  const signal = AbortSignal.timeout(seconds * 1000)
+  try {
+    const parts: Uint8Array[] = []
+    for await (const part of client().bytes('/v1/health', {}, signal)) parts.push(part)
+    return JSON.parse(Buffer.concat(parts).toString()) as HealthAnswer
+  } catch (error) {
+    // EAGAIN: the socket's backlog is full, because the daemon accepts no connections.
+    if (signal.aborted || (error as NodeJS.ErrnoException).code === 'EAGAIN') {
+      throw new DaemonDown(codes.critical, 'timeout',
+        `the daemon of ${directory} did not respond within ${seconds} s`)
+    }
+    const isAway = error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
+    if (!isAway || !isAccessibleSite(directory)) throw error
+    throw new DaemonDown(codes.critical, error.code, error.message)
+  }
+}
+
+/** False if the directory is wrong or the caller lacks permission: the daemon may be running. */
+function isAccessibleSite(directory: string): boolean {
+  if (!existsSync(join(directory, 'gridnode.toml'))) return false
+  try {
+    accessSync(join(directory, 'node.sock'), constants.W_OK)
+    return true
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'ENOENT'
+  }
+}
+
+/** Monitoring programs read only stdout. */
+async function reportFailure(error: unknown, terminal: Terminal, json: boolean): Promise<number> {
+  const state = error instanceof DaemonDown ? 'critical' : 'unknown'
+  const message = messageOf(error)
+  if (json) {
+    const code = error instanceof CommandFailure ? error.code : 'internal'
+    throw new CommandFailure(codes[state], code, message)
+  }
+  await terminal.out.write(`${state.toUpperCase()}: ${firstLine(message)}\n`)
+  return codes[state]
+}
+
+async function sendTestMail({ client, terminal, json }: Context, to: string): Promise<number> {
+  const answer = await client().post<{ readonly to: string }>('/v1/mail/test', { to })
+  await terminal.out.write(json ? jsonText(answer)
+    : `OK: the mail program accepted a test mail to ${printable(to)}\n`)
+  return codes.ok
 }
 
 function healthText(context: Context, answer: HealthAnswer): string {
   const { site, state, findings, peersUp, peersKnown } = answer
   const [worst] = findings
   const told = findings.filter(({ severity }) => severity !== 'info').length
+  const condition = findings.some(({ check }) => check === 'drained') ? 'drained' : 'well'
   const summary = worst === undefined || state === 'ok'
-    ? `${site} is well, ${peersUp} of ${plural(peersKnown, 'other site')} can be reached`
+    ? `${site} is ${condition}, ${peersUp} of ${plural(peersKnown, 'other site')} can be reached`
     : `${worst.text}${told > 1 ? `; and ${told - 1} more` : ''}`
   const lines = findings.map((finding) => findingText(context, finding))
   return `${state.toUpperCase()}: ${firstLine(summary)}\n${lines.join('')}`
@@ -80,7 +147,8 @@ export const metrics: Command = {
   usage: ['[options]'],
   about:
     'Prints the metrics of the node in the text format of Prometheus: the same as /metrics under ' +
-    'metrics.listen in the config, for sites that want no port.',
+    'metrics.listen in the config, for sites that want no port. The process_* metrics are left ' +
+    'out, because node_exporter has its own of those names.',
   options: {},
   examples: [
     ['gridnode metrics | grep problems', 'what is wrong, for a program'],
@@ -95,7 +163,10 @@ export const metrics: Command = {
 
 async function runMetrics({ args, client, terminal }: Context): Promise<number> {
   if (args.words.length > 0) throw usageFailure(`expected no words, got ${args.words.join(' ')}`)
-  for await (const part of client().bytes('/v1/metrics')) await terminal.out.write(part)
+  const parts: Uint8Array[] = []
+  for await (const part of client().bytes('/v1/metrics')) parts.push(part)
+  const text = Buffer.concat(parts).toString()
+  await terminal.out.write(text.replaceAll(/^(?:# \w+ )?process_.*\n/gm, ''))
   return exitCodes.done
 }
 

@@ -13,7 +13,8 @@ export const peers: Command = {
   usage: ['[options]'],
   about:
     'Lists the other sites of the federation: whether they are connected, and what each side ' +
-    'may owe the other. A positive balance is owed to this site.',
+    'may owe the other. A positive balance is owed to this site. The version is - for a ' +
+    'site that is too old to send it, or was not connected since the daemon started.',
   options: {
     all: { kind: 'flag', help: 'also sites that are closed: away, and without credit here' },
     addresses: { kind: 'flag', short: 'a', help: 'their addresses and who admitted them, too' },
@@ -51,6 +52,7 @@ function peersText(context: Context, rows: readonly PeerRow[], addresses: boolea
       { title: 'MAY OWE US', align: 'right' },
       { title: 'WE MAY OWE', align: 'right' },
       { title: 'UNSENT', align: 'right' },
+      { title: 'VERSION' },
     ],
     rows.map((row) => [
       row.site,
@@ -60,6 +62,7 @@ function peersText(context: Context, rows: readonly PeerRow[], addresses: boolea
       credits(row.creditGiven),
       credits(row.creditReceived),
       String(row.undelivered),
+      row.version ?? '-',
     ]),
     { width: terminal.out.columns(), style },
   )

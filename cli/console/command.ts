@@ -31,6 +31,8 @@ export interface Command {
   readonly examples: readonly (readonly [command: string, what: string])[]
   /** More text for the end of the help. An empty line separates paragraphs. */
   readonly notes?: string
+  /** Replaces the usual report of a failure, including wrong arguments. Returns the exit code. */
+  report?(error: unknown, terminal: Terminal, json: boolean): Promise<number>
   /** Returns the exit code; throws a CommandFailure. */
   run(context: Context): Promise<number>
 }

@@ -105,6 +105,9 @@ export interface Config {
     readonly mail: string
     readonly mailDomains: readonly string[]
     readonly site: readonly string[]
+    /** '' for the default sender. */
+    readonly from: string
+    readonly backupAgeSecondsMax: number | 'off'
   }
   readonly metrics: {
     readonly listen: ListenAddress | 'off'
@@ -363,7 +366,7 @@ function build(read: ConfigRead): Config {
     },
     notify: {
       run: read.notify.run, mail: read.notify.mail, mailDomains: read.notify.mail_domains,
-      site: read.notify.site,
+      site: read.notify.site, from: read.notify.from, backupAgeSecondsMax: read.notify.backup_age,
     },
     metrics: {
       listen: read.metrics.listen, tokenFile: read.metrics.token_file,

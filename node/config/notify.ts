@@ -2,6 +2,7 @@
 
 import * as v from 'valibot'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
+import { parseDurationSeconds } from '../../protocol/base/units.ts'
 import { mailAddress } from '../../protocol/rules/jobs/wishes.ts'
 import * as fields from './fields.ts'
 import { key } from './fields.ts'
@@ -26,6 +27,12 @@ export const notifySchema = v.object({
       'the message on its standard input.',
     program(), '',
   ),
+  from: key(
+    'The sender address of mail.',
+    fields.textAs('a mail address, or ""', (text) =>
+      text === '' || mailAddress.test(text) ? text : undefined),
+    '', { otherwise: 'gridnode@ and the first of mail_domains, or else the site name' },
+  ),
   mail_domains: key(
     "Owners of jobs get mail only in these domains. Who names no address has the user's name " +
       'in the first.',
@@ -34,5 +41,12 @@ export const notifySchema = v.object({
   site: key(
     'Addresses that are told what gridnode health finds, after 5 minutes and when it is over.',
     addresses, [],
+  ),
+  backup_age: key(
+    'gridnode health warns when the last gridnode backup is older, or when a site with peers is ' +
+      'older and has none. Set "off" if the site is backed up in another way.',
+    fields.textAs('a time with its unit such as "2d", or "off"', (text) =>
+      text === 'off' ? text : parseDurationSeconds(text) || undefined),
+    '2d',
   ),
 })

@@ -21,6 +21,7 @@ const short = (hash: unknown): string => String(hash).slice(0, 12)
 
 /** By the route; each that speaks for the whole site and changes something is here. */
 export const actWords: Readonly<Record<string, (asked: Asked) => readonly unknown[]>> = {
+  'POST /v1/mail/test': ({ to }) => ['health', '--test-mail', to],
   'POST /v1/reload': () => ['reload'],
   'POST /v1/backup': ({ directory }) => ['backup', directory],
   'POST /v1/drain': ({ drain, reason }) =>

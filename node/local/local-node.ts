@@ -54,5 +54,7 @@ export interface LocalNode {
   readonly reload: Reload
   /** To which owners of jobs get mail, as the config is now. */
   mailDomains(): readonly string[]
+  /** Rejects with the mail program's error. */
+  sendTestMail(to: string): Promise<void>
   info(): Omit<NodeInfo, 'peersUp' | 'peersKnown' | 'federationName' | 'node'>
 }

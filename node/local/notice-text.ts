@@ -57,21 +57,55 @@ export function jsonLine(site: string, told: Told): string {
 
 /** A whole mail, of one message or of several. */
 export function mailText(
-  site: string, to: string, all: readonly [Told, ...Told[]],
+  site: string, { from, to }: Envelope, all: readonly [Told, ...Told[]],
 ): string {
   const [first] = all
   const subject = all.length > 1 ? `${all.length} messages about jobs` : subjectOf(first)
+  const message = { subject, id: noticeId(first), epochMs: first.epochMs }
+  return composeMail(site, { from, to }, { ...message, body: all.map(bodyOf).join('\n') })
+}
+
+export interface Envelope {
+  readonly from: string
+  readonly to: readonly string[]
+}
+
+export function composeMail(
+  site: string, { from, to }: Envelope,
+  { subject, id, epochMs, body }: Record<'subject' | 'id' | 'body', string> & { epochMs: number },
+): string {
+  const recipients = to.join(', ')
   const head = [
-    `To: ${to}`,
+    `From: ${from}`,
+    `To: ${recipients.length <= lineBytesMax - 'To: '.length ? recipients : to.join(',\n ')}`,
     `Subject: ${headerText(`[${site}] ${subject}`)}`,
-    `Date: ${new Date(first.epochMs).toUTCString().replace('GMT', '+0000')}`,
-    `Message-ID: <${noticeId(first)}@${site}>`,
+    `Date: ${new Date(epochMs).toUTCString().replace('GMT', '+0000')}`,
+    `Message-ID: <${id}@${site}>`,
     'Auto-Submitted: auto-generated',
     'MIME-Version: 1.0',
     'Content-Type: text/plain; charset=utf-8',
     'Content-Transfer-Encoding: 8bit',
   ]
-  return `${head.join('\n')}\n\n${all.map(bodyOf).join('\n')}`
+  return `${head.join('\n')}\n\n${body.split('\n').flatMap(splitLine).join('\n')}`
+}
+
+/** RFC 5322, 2.1.1. */
+const lineBytesMax = 998
+
+/** Splits between characters, so that each line is valid UTF-8. */
+function splitLine(line: string): string[] {
+  const lines = ['']
+  let bytes = 0
+  for (const character of line) {
+    const size = Buffer.byteLength(character)
+    if (bytes + size > lineBytesMax) {
+      lines.push('')
+      bytes = 0
+    }
+    lines[lines.length - 1] += character
+    bytes += size
+  }
+  return lines
 }
 
 /** The event, for the subject and for the first sentence. */

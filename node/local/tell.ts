@@ -2,10 +2,13 @@
 //
 // Invariant: a program that has taken a message does not get it again because the other has not.
 
+import { mailAddress } from '../../protocol/rules/jobs/wishes.ts'
 import type { Config } from '../config/config.ts'
 import { run } from '../scheduler/processes/exec.ts'
+import { clock } from '../system/clock.ts'
+import { messageOf } from '../system/failure.ts'
 import type { Told } from './notice-text.ts'
-import { jsonLine, mailText } from './notice-text.ts'
+import { composeMail, jsonLine, mailText } from './notice-text.ts'
 
 export type Messages = readonly [Told, ...Told[]]
 
@@ -15,6 +18,7 @@ export interface Teller {
 }
 
 const outputBytesMax = 64 * 1024
+const testMailMs = 20_000
 
 export function openTeller(parts: {
   readonly site: string
@@ -26,23 +30,20 @@ export function openTeller(parts: {
   /** Which program has taken a message that the other has not. */
   const half = new Map<string, 'run' | 'mail'>()
 
-  const give = async (argv: readonly string[], input: string): Promise<void> => {
-    const done = await run(argv, {
-      input, signal, timeoutMs: programMs, env: environment(), cwd: '/', outputBytesMax,
-    })
-    if (done.code === 0) return
-    throw new Error(`${argv[0]} ended with ${done.code}: ${done.stderr.trim().slice(-300)}`)
-  }
+  const give = (argv: readonly string[], input: string): Promise<void> =>
+    runProgram(argv, { input, signal, timeoutMs: programMs })
 
   return {
     async tell(id, to, all) {
-      const { run: program, mail } = parts.config()
+      const config = parts.config()
+      const { run: program, mail } = config
       const wanted: ['run' | 'mail', () => Promise<void>][] = []
       if (program !== '') {
         wanted.push(['run', () => give([program], all.map((one) => jsonLine(site, one)).join(''))])
       }
       if (mail !== '' && to.length > 0) {
-        wanted.push(['mail', () => give([mail, '-i', ...to], mailText(site, to.join(', '), all))])
+        const text = mailText(site, { from: senderOf(site, config), to }, all)
+        wanted.push(['mail', () => give(mailCommand(config, to), text)])
       }
       const taken = half.get(id)
       half.delete(id)
@@ -56,6 +57,41 @@ export function openTeller(parts: {
       throw failed.why
     },
   }
+}
+
+/** @throws if mail is not configured, or if the mail program fails or hangs */
+export async function sendTestMail(
+  site: string, config: Config['notify'], to: string,
+): Promise<void> {
+  if (config.mail === '') throw new Error('notify.mail is not set, so this site sends no mail')
+  if (!mailAddress.test(to) || to.startsWith('-')) {
+    throw new Error(`expected a mail address, got ${JSON.stringify(to)}`)
+  }
+  const epochMs = clock.now()
+  const input = composeMail(site, { from: senderOf(site, config), to: [to] }, {
+    subject: 'test mail', id: `test.${epochMs}`, epochMs,
+    body: `The gridnode daemon of ${site} can send mail.\n`,
+  })
+  await runProgram(mailCommand(config, [to]), { input, timeoutMs: testMailMs }).catch((cause) => {
+    throw new Error(`the test mail was not sent: ${messageOf(cause)}. Under systemd, sendmail ` +
+      'needs the drop-in setuid.conf', { cause })
+  })
+}
+
+function senderOf(site: string, { from, mailDomains }: Config['notify']): string {
+  return from || `gridnode@${mailDomains[0] ?? site}`
+}
+
+function mailCommand({ mail }: Config['notify'], to: readonly string[]): string[] {
+  return [mail, '-i', ...to]
+}
+
+async function runProgram(
+  argv: readonly string[], options: { input: string; timeoutMs: number; signal?: AbortSignal },
+): Promise<void> {
+  const done = await run(argv, { ...options, env: environment(), cwd: '/', outputBytesMax })
+  if (done.code === 0) return
+  throw new Error(`${argv[0]} ended with ${done.code}: ${done.stderr.trim().slice(-300)}`)
 }
 
 function environment(): Record<string, string> {

@@ -60,6 +60,10 @@ export interface Network {
   isUp(site: SiteName): boolean
   /** How far the site's clock was ahead of ours when it was linked, at least; negative: behind. */
   clockAheadMs(site: SiteName): number
+  /** Undefined if the site was not linked since the start, or is too old to send its version. */
+  versionOf(site: SiteName): string | undefined
+  /** Time without a link to the site, since the start at most; 0 while it is linked. */
+  unlinkedMs(site: SiteName): number
   /** Makes a link to a member that has none. `onPeer` reports the result. */
   reach(site: SiteName): void
   peersUp(): SiteName[]

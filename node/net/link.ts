@@ -23,6 +23,8 @@ export interface Hello {
   readonly opens: number
   /** The sender's clock at that time; absent in older versions. */
   readonly clockMs?: number
+  /** The sender's gridnode version; absent in older versions. */
+  readonly version?: string
 }
 
 export interface Link {

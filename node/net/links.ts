@@ -19,6 +19,7 @@ import type { Counters } from '../system/counters.ts'
 import { failure } from './failure.ts'
 import { frameKind, frameOf, readText } from './frames.ts'
 import { openLink } from './link.ts'
+import { version } from '../system/version.ts'
 import type { Hello, Link } from './link.ts'
 import type { Known, Members } from './members.ts'
 import type { LogLevel } from './door.ts'
@@ -50,6 +51,10 @@ export interface Links {
   get(id: string): Link | undefined
   /** How far the peer's clock was ahead of ours when it was linked, at least. */
   clockAheadMs(id: string): number
+  /** The version in the peer's last hello. */
+  versionOf(id: string): string | undefined
+  /** Time since the last link ended, or since the peer became known; 0 while it is linked. */
+  unlinkedMs(id: string): number
   /** Makes a link on demand. */
   reach(known: Known): void
   up(): SiteName[]
@@ -67,6 +72,9 @@ interface Peer {
   known: Known
   link: Link | undefined
   linkedMs: number
+  /** Monotonic. */
+  unlinkedSinceMs: number
+  version: string | undefined
   clockAheadMs: number
   /** When the next heartbeat is due. */
   heartbeatMs: number
@@ -96,8 +104,8 @@ function parseHello(text: string): Hello {
   } catch (cause) {
     throw failure('malformed', 'a hello that is not JSON', cause)
   }
-  const { incarnation, opens, clockMs } = (value ?? {}) as {
-    incarnation?: unknown; opens?: unknown; clockMs?: unknown
+  const { incarnation, opens, clockMs, version: named } = (value ?? {}) as {
+    incarnation?: unknown; opens?: unknown; clockMs?: unknown; version?: unknown
   }
   if (typeof incarnation !== 'string' || !/^[0-9a-f]{16}$/.test(incarnation)) {
     throw failure('malformed', 'a hello without an incarnation of 16 hexadecimal digits')
@@ -106,7 +114,8 @@ function parseHello(text: string): Hello {
     throw failure('malformed', 'a hello without a count of opened streams')
   }
   const told = Number.isSafeInteger(clockMs) ? { clockMs: clockMs as number } : {}
-  return { incarnation, opens: opens as number, ...told }
+  const isVersion = typeof named === 'string' && /^[\w.+-]{1,32}$/.test(named)
+  return { incarnation, opens: opens as number, ...told, ...(isVersion && { version: named }) }
 }
 
 /**
@@ -125,7 +134,7 @@ export function openLinks(options: LinksOptions): Links {
   let opens = 0
   let stopped = false
   const helloFrame = (): Uint8Array =>
-    frameOf(frameKind.hello, JSON.stringify({ incarnation, opens, clockMs: clock.now() }))
+    frameOf(frameKind.hello, JSON.stringify({ incarnation, opens, clockMs: clock.now(), version }))
   let heartbeatEveryMs = bounds.heartbeatMs
   // Links take turns, so that a thousand pings do not go out at once.
   const heartbeats = clock.every(Math.ceil(bounds.heartbeatMs / 20), () => {
@@ -165,6 +174,8 @@ export function openLinks(options: LinksOptions): Links {
         known,
         link: undefined,
         linkedMs: 0,
+        unlinkedSinceMs: clock.monotonicMs(),
+        version: undefined,
         clockAheadMs: 0,
         heartbeatMs: 0,
         opening: undefined,
@@ -208,6 +219,7 @@ export function openLinks(options: LinksOptions): Links {
       onText: (text) => options.onText(site, text),
       onEnd: (reason) => {
         peer.link = undefined
+        peer.unlinkedSinceMs = clock.monotonicMs()
         const livedMs = clock.monotonicMs() - peer.linkedMs
         peer.failures = livedMs >= bounds.linkStableMs ? 0 : peer.failures + 1
         counters.add('linksEnded')
@@ -224,6 +236,7 @@ export function openLinks(options: LinksOptions): Links {
     noteProcess(peer, remote, connection)
     const aheadMs = clockAheadMs(remote, sinceMs)
     peer.clockAheadMs = aheadMs
+    peer.version = remote.version
     if (Math.abs(aheadMs) > bounds.clockOffMs) {
       log('warn', 'the clock of a site and ours differ; mend the one that is wrong', {
         site, aheadSeconds: Math.round(aheadMs / 1_000),
@@ -350,6 +363,11 @@ export function openLinks(options: LinksOptions): Links {
     },
     get: (id) => peers.get(id)?.link,
     clockAheadMs: (id) => peers.get(id)?.clockAheadMs ?? 0,
+    versionOf: (id) => peers.get(id)?.version,
+    unlinkedMs(id) {
+      const peer = peers.get(id)
+      return !peer || peer.link ? 0 : clock.monotonicMs() - peer.unlinkedSinceMs
+    },
     reach(known) {
       const peer = peerOf(known)
       if (known.addresses.length === 0) reportAway(peer)

@@ -158,6 +158,8 @@ function networkOf(
       }
     },
     isUp: (site) => linkTo(members, links, site) !== undefined,
+    versionOf: (site) => links.versionOf(members.bySite(site)?.id ?? ''),
+    unlinkedMs: (site) => links.unlinkedMs(members.bySite(site)?.id ?? ''),
     clockAheadMs: (site) => links.clockAheadMs(members.bySite(site)?.id ?? ''),
     reach(site) {
       const known = members.bySite(site)

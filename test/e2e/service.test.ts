@@ -57,8 +57,8 @@ t('start --wait ends when it is up; systemd is told; SIGHUP reads the config', a
   const told = (): string =>
     existsSync(`${socket}.told`) ? readFileSync(`${socket}.told`, 'utf8') : ''
   await eventually(() => told().startsWith(`${socket}\nREADY=1\nSTATUS=site a.example is up`))
-  await eventually(() =>
-    told().includes('\nWATCHDOG=1\nSTATUS=0 of 0 other sites can be reached, all is well\n'))
+  await eventually(() => told().includes(
+    '\nREADY=1\nWATCHDOG=1\nSTATUS=0 of 0 other sites can be reached, all is well\n'))
   const logHas = (text: string): Promise<unknown> =>
     eventually(() => run(['version']).log.includes(text))
   process.kill(pid, 'SIGHUP')

@@ -58,3 +58,23 @@ tests:
         exp_samples:
           - { labels: '{severity="critical"}', value: 4 }
           - { labels: '{severity="warning"}', value: 8 }
+  - name: every critical check alerts, and so do the checks of a site's upkeep
+    interval: 1m
+    input_series:
+      - { series: 'gridnode_problems{check="database",severity="critical",instance="a"}', values: '1x1500' }
+      - { series: 'gridnode_problems{check="disk",severity="critical",instance="a"}', values: '1x1500' }
+      - { series: 'gridnode_problems{check="config_file",severity="warning",instance="a"}', values: '1x1500' }
+      - { series: 'gridnode_problems{check="peer_down",severity="warning",instance="a"}', values: '1x1500' }
+      - { series: 'gridnode_problems{check="backup",severity="warning",instance="a"}', values: '1x1500' }
+      - { series: 'gridnode_problems{check="overdue",severity="warning",instance="a"}', values: '1x1500' }
+      - { series: 'gridnode_problems{check="drained",severity="info",instance="a"}', values: '1x1500' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 24h30m
+        exp_samples:
+          - { labels: '{alertname="GridnodeCritical"}', value: 2 }
+          - { labels: '{alertname="GridnodeConfigInvalid"}', value: 1 }
+          - { labels: '{alertname="GridnodePeerDown"}', value: 1 }
+          - { labels: '{alertname="GridnodeBackupOld"}', value: 1 }
+          - { labels: '{alertname="GridnodeDebtOverdue"}', value: 1 }
+          - { labels: '{alertname="GridnodeDrained"}', value: 1 }

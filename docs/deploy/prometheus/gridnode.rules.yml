@@ -84,3 +84,44 @@ groups:
         annotations:
           summary: "hosts of {{ $labels.instance }} fell silent with its tasks"
           do: "gridnode peers"
+      - alert: GridnodeCritical
+        expr: gridnode_problems{check!~"quarantine|scheduler|evidence_own",severity="critical"} > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "the critical check {{ $labels.check }} fails at {{ $labels.instance }}"
+          do: "gridnode health"
+      - alert: GridnodeConfigInvalid
+        expr: gridnode_problems{check="config_file"} > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot restart with its config file"
+          do: "gridnode health names the line; fix it, then gridnode reload"
+      - alert: GridnodePeerDown
+        expr: gridnode_problems{check="peer_down"} > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} peers of {{ $labels.instance }} are down"
+          do: "gridnode peers --addresses"
+      - alert: GridnodeBackupOld
+        expr: gridnode_problems{check="backup"} > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has no recent backup"
+          do: "gridnode backup DIR"
+      - alert: GridnodeDebtOverdue
+        expr: gridnode_problems{check="overdue"} > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has overdue debts with {{ $value }} sites"
+          do: "gridnode balance"
+      - alert: GridnodeDrained
+        expr: gridnode_problems{check="drained"} > 0
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has been drained for a day"
+          do: "gridnode undrain"

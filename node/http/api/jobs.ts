@@ -388,6 +388,8 @@ export interface PeerRow {
   readonly state: 'up' | 'idle' | 'down'
   readonly addresses: readonly string[]
   readonly admittedBy: string
+  /** Absent if the site was not linked since the start, or is too old to send it. */
+  readonly version?: string
   readonly offerAgeSeconds?: number
   /** Microcredits: what it may owe us, and what we may owe it. */
   readonly creditGiven: string

@@ -3,7 +3,7 @@
 
 import { clip } from '../../../protocol/base/clip.ts'
 import { sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
-import type { Hash } from '../../../protocol/base/ids.ts'
+import type { Hash, SiteName } from '../../../protocol/base/ids.ts'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
@@ -131,7 +131,10 @@ export const siteEndpoints = [
 
   endpoint('GET /v1/peers', 'user', nothing,
     async ({ tables, self, network }): Reply<readonly PeerRow[]> =>
-      ok(peerRows(tables, self, clock.now(), (site) => network.clockAheadMs(site)))),
+      ok(peerRows(tables, self, clock.now(), (site) => network.clockAheadMs(site)).map((row) => {
+        const version = network.versionOf(row.site as SiteName)
+        return version === undefined ? row : { ...row, version }
+      }))),
 
   /** What was done for the whole site; for its administrator, here or in a browser. */
   endpoint('GET /v1/acts', 'user', query({
@@ -142,6 +145,11 @@ export const siteEndpoints = [
     isAdmin || viewer?.isAdmin ? ok(actsPage(tables, asked))
       : refused('not_admin', 'this is for the site\'s administrator: only who may open admin.sock '
         + 'may ask for it')),
+
+  /** Sends a test mail through `notify.mail`, under the daemon's account and restrictions. */
+  endpoint('POST /v1/mail/test', 'admin', json(record({ to: text({ bytesMax: 254 }) })),
+    async ({ sendTestMail }, { to }): Reply<{ readonly to: string }> =>
+      sendTestMail(to).then(() => ok({ to }), (error) => refused('conflict', messageOf(error)))),
 
   /** Reads the config again. */
   endpoint('POST /v1/reload', 'admin', json(record({})),

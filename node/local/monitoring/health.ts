@@ -3,9 +3,10 @@
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import { formatBytes, formatDuration } from '../../../protocol/base/units.ts'
+import { formatBytes, formatCredits, formatDuration } from '../../../protocol/base/units.ts'
 import { isFrozen } from '../../../protocol/machine/ledger/evidence.ts'
 import { alarmText } from '../../../protocol/machine/links/quarantine.ts'
+import { isNear } from '../../../protocol/machine/links/reach.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import { creditLimit, exposure } from '../../../protocol/rules/ledger/ledger.ts'
 import { policyOf } from '../../../protocol/rules/ledger/tables.ts'
@@ -17,9 +18,10 @@ import { isLoopback } from '../../net/addresses.ts'
 import { clockOffsets } from './clock-offsets.ts'
 import { drainedByHand, refusedWork } from '../no-work.ts'
 import { openRows } from '../ledger/open-view.ts'
+import { overdueDebts } from '../ledger/overdue-debts.ts'
 import { claimCommand, peerRows } from '../site-view.ts'
 
-type HealthSelf = 'site' | 'linkedToAll' | 'signer' | 'draining' | 'keepResultsSeconds'
+type HealthSelf = 'site' | 'linkedToAll' | 'signer' | 'draining' | 'keepResultsSeconds' | 'billing'
 
 export interface HealthFacts {
   readonly tables: Tables
@@ -43,6 +45,21 @@ export interface HealthFacts {
   readonly rootKeyEpochMs: number | undefined
   /** Changed keys of the config that count only after a restart. */
   readonly restartKeys: readonly string[]
+  /** Why the daemon would not start with the config file as it is on disk. */
+  readonly configFault?: string | undefined
+  /** Commands that would give users the access that they lack. */
+  readonly accessFixes?: readonly string[]
+  /** Absent if the check is off. */
+  readonly backup?: BackupFacts | undefined
+  /** Time without a link to a member. */
+  readonly unlinkedMs?: (site: SiteName) => number
+}
+
+export interface BackupFacts {
+  /** Undefined if no backup is recorded. */
+  readonly lastEpochMs: number | undefined
+  readonly siteCreatedEpochMs: number
+  readonly ageSecondsMax: number
 }
 
 interface Seen extends HealthFacts {
@@ -56,6 +73,9 @@ const hourMs = 60 * minuteMs
 /** Of a credit limit, in thousandths. */
 const creditPermille = 850n
 const clockOffMsMax = minuteMs
+const downMsMax = 5 * minuteMs
+/** Failed attempts of a link on demand, which take about `downMsMax` together. */
+const downTriesMax = 5
 
 export function healthOf(facts: HealthFacts): HealthAnswer {
   const { tables, self, now } = facts
@@ -140,6 +160,21 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     }
   },
 
+  config_file({ configFault }) {
+    return configFault === undefined ? undefined : {
+      text: `the daemon cannot reload or restart with its config file: ${configFault}`,
+      todo: 'fix gridnode.toml, then: gridnode reload',
+    }
+  },
+
+  permissions({ accessFixes = [] }) {
+    return accessFixes.length === 0 ? undefined : {
+      text: "users cannot reach the socket or read the site's job defaults and templates",
+      todo: accessFixes.slice(0, 5).join('; '),
+      count: accessFixes.length,
+    }
+  },
+
   bidder({ tables }) {
     const decided = sorted(tables, 'answeredCalls').map(([, call]) => call)
       .filter(({ by }) => by !== 'rules').toSorted((a, b) => b.epochMs - a.epochMs)
@@ -152,7 +187,8 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     }
   },
 
-  alone({ peers, now, startedEpochMs }) {
+  alone({ peers: members, now, startedEpochMs }) {
+    const peers = members.filter(isExpected)
     const isEarly = now - startedEpochMs < 2 * minuteMs
     if (isEarly || peers.length === 0 || peers.some(({ state }) => state !== 'down')) {
       return undefined
@@ -160,6 +196,24 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     return {
       text: `none of the ${peers.length} other sites can be reached`,
       todo: 'gridnode peers --addresses',
+    }
+  },
+
+  peer_down({ tables, self, peers, now, unlinkedMs = () => 0 }) {
+    const knowing = { view: viewOf(tables), self }
+    const down = peers.filter((row) => row.state === 'down' && isExpected(row))
+      .map(({ site }) => ({ site: site as SiteName, downMs: unlinkedMs(site as SiteName) }))
+      // A site that is linked on demand may have been idle for days before one attempt failed.
+      .filter(({ site, downMs }) => downMs >= downMsMax &&
+        (isNear(knowing, site) || (get(tables, 'unreached', site)?.tries ?? 0) >= downTriesMax))
+      .toSorted((a, b) => b.downMs - a.downMs)
+    const [first] = down
+    return first && {
+      text: `${first.site} is down: no connection for ${lasting(first.downMs)}` +
+        andMore(down.length),
+      todo: 'gridnode peers --addresses',
+      count: down.length,
+      sinceEpochMs: Math.round(now - first.downMs),
     }
   },
 
@@ -217,6 +271,21 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     }
   },
 
+  overdue({ tables, self, now }) {
+    const debts = overdueDebts(tables, self, now).toSorted((a, b) => a.dueEpochMs - b.dueEpochMs)
+    const [first] = debts
+    if (!first) return undefined
+    const who = first.direction === 'owed_to_us' ? `${first.site} owes this site`
+      : `this site owes ${first.site}`
+    return {
+      text: `${who} ${formatCredits(first.microcredits)}, overdue since ` +
+        `${instant(first.dueEpochMs).slice(0, 10)}${andMore(debts.length)}`,
+      todo: `gridnode balance ${first.site}`,
+      count: debts.length,
+      sinceEpochMs: first.dueEpochMs,
+    }
+  },
+
   peer({ peers }) {
     // A clock that is off has a check of its own.
     const troubled = peers.filter(({ problem }) => problem && problem.reason !== 'clock')
@@ -260,6 +329,21 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
     }
   },
 
+  backup({ backup, peers, now }) {
+    if (!backup) return undefined
+    const { lastEpochMs, siteCreatedEpochMs, ageSecondsMax } = backup
+    // A personal site has no ledger that other sites depend on.
+    if (lastEpochMs === undefined && peers.length === 0) return undefined
+    const dueEpochMs = (lastEpochMs ?? siteCreatedEpochMs) + ageSecondsMax * 1000
+    return now <= dueEpochMs ? undefined : {
+      text: `${lastEpochMs === undefined ? 'no backup of this site is recorded'
+        : `the last backup is ${lasting(now - lastEpochMs)} old`}; notify.backup_age is ${
+        formatDuration(ageSecondsMax)}`,
+      todo: 'gridnode backup DIR',
+      sinceEpochMs: dueEpochMs,
+    }
+  },
+
   root_key({ rootKeyEpochMs, now }) {
     if (rootKeyEpochMs === undefined || now - rootKeyEpochMs < 24 * hourMs) return undefined
     return {
@@ -293,6 +377,11 @@ const checks: Readonly<Record<HealthCheck, (seen: Seen) => Found | undefined>> =
       count: restartKeys.length,
     }
   },
+}
+
+/** False for a member that the administrator has closed or retired. */
+function isExpected({ closed }: PeerRow): boolean {
+  return !closed
 }
 
 /** Leaves out what is over: lies of an earlier epoch of ours, and sites with new credit. */

@@ -39,6 +39,7 @@ export interface MetricsFacts extends MoneyFacts {
   readonly consolePages: number
   readonly spool: { readonly bytes: number; readonly bytesMax: number }
   readonly diskBytesFree: number | undefined
+  readonly lastBackupEpochMs?: number | undefined
   readonly process: {
     readonly cpuSeconds: number
     readonly residentBytes: number
@@ -66,7 +67,7 @@ function timed(name: string, help: string, one: Readonly<Record<string, Histogra
 }
 
 function siteFamilies(facts: MetricsFacts): AnyFamily[] {
-  const { tables, self, now, health } = facts
+  const { tables, self, now, health, lastBackupEpochMs = 0 } = facts
   const isDrained = self.draining || drainedByHand(tables) !== undefined ||
     refusedWork(tables, now) !== undefined
   const labels = {
@@ -78,6 +79,8 @@ function siteFamilies(facts: MetricsFacts): AnyFamily[] {
     gauge('build_info', 'The program and the site; always 1.', { labels, value: 1 }),
     gauge('start_time_seconds', 'When the node started, since 1970.',
       { value: facts.startedEpochMs / 1000 }),
+    gauge('last_backup_time_seconds', 'When the last backup ended, since 1970; 0 if there is none.',
+      { value: lastBackupEpochMs / 1000 }),
     gauge('ready', '1 when the node answers.', { value: Number(facts.isReady) }),
     gauge('drained', '1 when the site takes no new work.', { value: Number(isDrained) }),
     gauge('problems', 'What gridnode health finds, by check.',

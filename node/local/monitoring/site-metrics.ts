@@ -73,6 +73,7 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
       consolePages: pages.count(),
       spool: { bytes: chunks.usage().bytes, bytesMax: config.staging.spoolBytesMax },
       diskBytesFree,
+      lastBackupEpochMs: health.lastBackupEpochMs(),
       process: {
         cpuSeconds: (user + system) / 1e6, residentBytes: process.memoryUsage.rss(), openFiles,
       },

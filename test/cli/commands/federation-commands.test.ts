@@ -107,9 +107,9 @@ peers('lists the others with what each may owe, and their trouble', async (ctx) 
   const { directory } = await fixtureNode(ctx, { 'GET /v1/peers': { json: peerRows } })
   const ran = await run(ctx, ['peers', '--dir', directory, '-a'], wide)
   assert.equal(ran, { code: 0, err: '', out: `\
-SITE       STATE  OFFER AGE  BALANCE  MAY OWE US  WE MAY OWE  UNSENT
-b.example  up           12s    -0.12       10.00       20.00       0
-c.example  down        none     0.00        0.00        5.00       3
+SITE       STATE  OFFER AGE  BALANCE  MAY OWE US  WE MAY OWE  UNSENT  VERSION
+b.example  up           12s    -0.12       10.00       20.00       0  -
+c.example  down        none     0.00        0.00        5.00       3  -
 b.example: admitted by a.example
   /ip4/127.0.0.1/tcp/4001
 c.example: connection refused since 2m

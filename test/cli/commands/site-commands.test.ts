@@ -1,6 +1,10 @@
 // Tests the commands of a site's administrator, with a node's answers: health for people and
 // monitoring programs, the jobs of other sites, and reports.
 
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
 import type { BidsAnswer, CallRow } from '../../../node/http/api/bids.ts'
 import type { GuestsAnswer } from '../../../node/http/api/guests.ts'
 import type { HealthAnswer } from '../../../node/http/api/health.ts'
@@ -33,7 +37,7 @@ const ill: HealthAnswer = {
 t('health: the first line and the code are for monitoring programs, the rest for people',
   async (ctx) => {
     for (const [answer, code, first] of [
-      [well, 0, 'OK: a.example is well, 2 of 3 other sites can be reached'],
+      [well, 0, 'OK: a.example is drained, 2 of 3 other sites can be reached'],
       [ill, 1, 'WARNING: the spool / is 95 % full; and 1 more'],
       [{ ...ill, state: 'critical' }, 2, 'CRITICAL: the spool / is 95 % full; and 1 more'],
     ] as const) {
@@ -46,7 +50,7 @@ t('health: the first line and the code are for monitoring programs, the rest for
     }
   })
 
-t('health: quiet says nothing while all is well; a node that is away is unknown', async (ctx) => {
+t('health: quiet says nothing while all is well; a missing site is unknown', async (ctx) => {
   const { directory, stop } = await fixtureNode(ctx, { 'GET /v1/health': { json: well } })
   const quiet = await run(ctx, ['health', '--quiet', '--dir', directory])
   assert.equal([quiet.code, quiet.out], [0, ''])
@@ -54,6 +58,24 @@ t('health: quiet says nothing while all is well; a node that is away is unknown'
   const away = await run(ctx, ['health', '--quiet', '--dir', directory])
   assert.equal([away.code, away.err], [3, ''])
   assert.match(away.out, /^UNKNOWN: there is no site at .*\n$/)
+})
+
+t('health: wrong arguments are unknown; a stopped or silent daemon is critical', async (ctx) => {
+  const directory = ctx.tmp()
+  writeFileSync(join(directory, 'gridnode.toml'), '')
+  const health = async (...args: string[]): Promise<string> => {
+    const { code, out } = await run(ctx, ['health', '--dir', directory, ...args])
+    return `${code} ${out}`
+  }
+  for (const wrong of ['--bogus', '--timeout=soon', 'word']) {
+    assert.match(await health(wrong), /^3 UNKNOWN: .*\n$/)
+  }
+  assert.match(await health(), /^2 CRITICAL: .* is not running/)
+  assert.equal(await health('--json'), '2 ')
+  const silent = createServer((socket) => socket.resume()).listen(join(directory, 'node.sock'))
+  ctx.after(() => void silent.close())
+  await once(silent, 'listening')
+  assert.match(await health('-t', '1'), /^2 CRITICAL: .* did not respond within 1 s\n$/)
 })
 
 const call: CallRow = {

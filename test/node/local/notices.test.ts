@@ -64,7 +64,9 @@ cd ${directory} && [ ! -e ${name}.down ] || exit 75
     report: createReport({
       sink: { write: () => undefined }, level: 'error', readable: true, linesPerSecondMax: 1,
     }),
-    config: () => ({ run, mail, mailDomains: ['uni.example'], site: people }),
+    config: () => ({
+      run, mail, mailDomains: ['uni.example'], site: people, from: '', backupAgeSecondsMax: 'off',
+    }),
     health: () => Promise.reject(new Error('nobody has asked')),
     lastLines: async () => 'no space left\non the device',
     ...more,
@@ -140,7 +142,8 @@ t('a message is tried until both programs have taken it, and each gets it once',
     ['end', site, name, { total: 3, done: 3, failed: 0, cancelled: 0 }])
   const [mail = ''] = got('mail')
   const [head = '', ...body] = mail.split('\n\n')
-  assert.match(head, /^-i Ada\.L@uni\.example\nTo: Ada\.L@uni\.example\nSubject: =\?UTF-8\?B\?/)
+  assert.match(head, /^-i Ada\.L@uni\.example\nFrom: gridnode@uni\.example\n/)
+  assert.match(head, /\nTo: Ada\.L@uni\.example\nSubject: =\?UTF-8\?B\?/)
   assert.ok(!/^Bcc/m.test(head), 'no line of a name is in the header')
   assert.match(body.join('\n\n'), /It has ended: done\. 3 of 3 tasks are done/)
 })
@@ -157,9 +160,17 @@ t('of an allowance people read what is spent of it, and the job keeps its own nu
     name: 'physics', spent: '90000000', gets: '100000000', until: '2026-12',
   }])
   assert.ok(noticeId(told) !== noticeId({ ...told, allowance: undefined } as never))
-  const mail = mailText(site, 'ada@uni.example', [told])
+  const mail = mailText(site, { from: 'grid@uni.example', to: ['ada@uni.example'] }, [told])
   assert.match(mail, 'Subject: [a.example] the allowance of physics is nearly spent\n')
   assert.match(mail, '\n90.00 cr of the 100.00 cr that physics pays with until the end of 2026-12')
+})
+
+t('no line of a mail exceeds 998 bytes, and no character is lost', () => {
+  const to = Array.from({ length: 100 }, (_, at) => `user${at}@uni.example`)
+  const told = { ...ended('3f2a') as JobNotice, lines: '€'.repeat(1_001) }
+  const mail = mailText(site, { from: 'grid@uni.example', to }, [told])
+  assert.equal(mail.split('\n').filter((line) => Buffer.byteLength(line) > 998), [])
+  assert.equal([mail.match(/€/g)?.length, mail.match(/user\d+@/g)?.length], [1_001, 100])
 })
 
 t('an owner of many jobs gets one message with the rest', async (ctx) => {

@@ -29,7 +29,6 @@ function Overview(): Shown {
   const { value: peers } = useAnswer<readonly PeerRow[]>('v1/peers', lookEachMs)
   if (error) return html`<h1>Site</h1><${Refusal} error=${error} />`
   if (!health) return html`<h1>Site</h1>`
-  const todo = health.findings.filter(({ severity }) => severity !== 'info').length
   const own = offers?.find((row) => row.own)
   const facts: (readonly [string, Inside])[] = [
     ['sites in reach', `${health.peersUp} of ${health.peersKnown}`],
@@ -43,8 +42,7 @@ function Overview(): Shown {
       ['runs for', html`<${Ago} at=${info.startedEpochMs} />`])
   }
   return html`<h1>${health.site}</h1>
-    <p class=${`answer health ${health.state}`} role="status">${todo === 0
-      ? 'All is well here.' : `${plural(todo, 'thing')} to do`}</p>
+    <${Headline} health=${health} />
     <ul class="findings">${health.findings.map((finding) =>
       html`<${FindingOf} key=${finding.check} finding=${finding} />`)}</ul>
     ${health.holding && html`<details><summary>${
@@ -62,10 +60,26 @@ function Overview(): Shown {
       <${Command} words="gridnode health" /></div>`
 }
 
+const signs = { ok: '✓', drained: '‖', warning: '▲', critical: '✕' } as const
+
+function Headline({ health: { state, findings } }: { health: HealthAnswer }): Shown {
+  const problems = findings.filter(({ severity }) => severity !== 'info').length
+  const isDrained = findings.some(({ check }) => check === 'drained')
+  const shown = state === 'ok' && isDrained ? 'drained' : state
+  const severity = state === 'critical' ? 'Critical' : 'Warning'
+  const text = [
+    ...(isDrained ? ['Drained'] : []),
+    ...(problems > 0 ? [`${severity}: ${plural(problems, 'problem')}`] : []),
+  ].join('. ') || 'All is well here.'
+  return html`<p class=${`answer health ${shown}`} role="status"><span aria-hidden="true">${
+    signs[shown]}</span> ${text}</p>`
+}
+
 /** Where one sees more, or does it at once. */
 const pageOf: Partial<Record<HealthCheck, readonly [link: string, words: string]>> = {
   credit_received: ['accounts', 'the accounts'], credit_given: ['accounts', 'the accounts'],
   claims: ['accounts', 'answer here'], peer: ['federation', 'the federation'],
+  peer_down: ['federation', 'the federation'], overdue: ['accounts', 'the accounts'],
   alone: ['federation', 'the federation'], evidence: ['ledger/evidence', 'the proofs'],
   evidence_own: ['ledger/evidence', 'the proofs'],
 }

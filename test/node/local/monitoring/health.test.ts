@@ -80,6 +80,22 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     const before = { ...call, epochMs: world.nowMs - 1, by: 'program' }
     home.tables.set('answeredCalls', new Map([['1', call], ['2', before]]))
   },
+  config_file: () => ({ configFault: 'line 3: colour: unknown key' }),
+  permissions: () => ({ accessFixes: ['chmod g+x /srv'] }),
+  peer_down({ home, host }) {
+    home.tables.get('links')!.delete(host.name)
+    return { unlinkedMs: () => 5 * 60_000 }
+  },
+  overdue({ home, host }) {
+    const [creditor, debtor] = [home.name, host.name]
+    const account = { creditor, debtor, held: 0n, asked: 0n, claimed: 0n, posted: 5n, settled: 0n }
+    home.tables.set('ledgerAccounts', new Map([[`${creditor}>${debtor}`, account]]))
+    const month = { month: '1971-01', home: debtor, site: creditor, amount: 5n }
+    home.tables.set('usageMonths', new Map([['1', month]]))
+  },
+  backup: ({ world }) => ({
+    backup: { lastEpochMs: world.nowMs - 2 * hourMs, siteCreatedEpochMs: 0, ageSecondsMax: 3_600 },
+  }),
   alone: ({ home }) => void home.tables.delete('links'),
   clock: (at) => lateOffers(at, -90_000),
   spool: () => ({ spool: { bytes: 0.95 * gibibyte, bytesMax: gibibyte } }),
@@ -176,4 +192,25 @@ t('a claim beyond the reports leads to the claims, not to the links', () => {
   const [found] = healthOf(factsOf(at)).findings
   assert.equal([found?.check, found?.text, found?.todo], ['peer',
     `${at.host.name}: it claims 2 tasks, but has reported 1 task`, 'gridnode ledger open'])
+})
+
+t('a member that is down for a moment, or closed, is no finding', () => {
+  const at = scene()
+  at.home.tables.get('links')!.delete(at.host.name)
+  assert.equal(healthOf(factsOf(at, { unlinkedMs: () => 299_000 })).findings, [])
+  const key = `${at.home.name}>${at.host.name}`
+  const credit = view(at.home).get('ledgerCredits', key)!
+  at.home.tables.get('ledgerCredits')!.set(key, { ...credit, limit: 0n })
+  assert.equal(healthOf(factsOf(at, { unlinkedMs: () => hourMs })).findings, [])
+})
+
+t('a missing backup is a finding only at a site that has peers and is not new', () => {
+  const checksOf = (at: Scene, ageMs: number): string[] => healthOf(factsOf(at, {
+    backup: {
+      lastEpochMs: undefined, siteCreatedEpochMs: at.world.nowMs - ageMs, ageSecondsMax: 3_600,
+    },
+  })).findings.map(({ check }) => check)
+  assert.equal([checksOf(scene(), hourMs), checksOf(scene(), 2 * hourMs)], [[], ['backup']])
+  const [world, home] = federation(1)
+  assert.equal(checksOf({ world, home: home!, host: home! }, 2 * hourMs), [])
 })
