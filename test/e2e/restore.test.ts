@@ -93,7 +93,10 @@ t('owners are told, and usage records go out', async () => {
   const files = readdirSync(usage).map((name) => readFileSync(join(usage, name), 'utf8'))
   const ids = (text: string): string => /<urf:RecordId>(.*)<\/urf:RecordId>/.exec(text)![1]!
   assert.equal(files.map(ids).toSorted(), records.map(ids).toSorted())
-  for (const record of records) assert.ok(files.some((file) => file.includes(record)), record)
+  // Only the host knows the status; the ledger does not record it.
+  for (const file of files) assert.match(file, '<urf:Status>completed</urf:Status>')
+  const plain = files.map((file) => file.replace(/ *<urf:Status>.*\n/, ''))
+  for (const record of records) assert.ok(plain.some((file) => file.includes(record)), record)
 })
 
 t('an older database is refused, recovered, and its site is paid again', async () => {
