@@ -4,6 +4,7 @@
 import type { JobSummary } from '../../node/http/api/jobs.ts'
 import { printable } from '../../protocol/base/printable.ts'
 import { openClient } from '../console/client.ts'
+import { requestSigner } from '../console/identify.ts'
 import type { Terminal } from '../console/terminal.ts'
 
 const jobsShown = 100
@@ -11,7 +12,7 @@ const jobsShown = 100
 /** Prints a line for each job: its id, a tab, its name and state. */
 export async function printJobIds(directory: string, terminal: Terminal): Promise<void> {
   try {
-    const jobs = await openClient(directory)
+    const jobs = await openClient(directory, undefined, undefined, requestSigner(terminal))
       .get<readonly JobSummary[]>('/v1/jobs', { state: 'all', limit: String(jobsShown) })
     const lines = jobs.map(({ job, name, state }) => `${job}\t${printable(name)}, ${state}\n`)
     await terminal.out.write(lines.join(''))

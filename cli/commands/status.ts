@@ -1,11 +1,12 @@
 // `gridnode status`: lists jobs, or shows one in full.
 
 import { isPattern, likeName } from '../../protocol/base/name-pattern.ts'
-import type { JobSummary } from '../../node/http/api/jobs.ts'
+import type { JobSummary, NodeInfo } from '../../node/http/api/jobs.ts'
 import { numberOption } from '../console/arguments.ts'
 import type { Query } from '../console/client.ts'
 import type { Command, Context } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
+import { isSharedSite } from '../console/identify.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
 import { passes, stateAsked } from '../jobs/job-filter.ts'
 import { paintState } from '../jobs/job-text.ts'
@@ -20,12 +21,14 @@ export const status: Command = {
       '3f2a[3-5] those alone; with a site as in 3f2a@b.example the job of that home. Processor ' +
       'time and memory are shown as far as the sites have measured them; brief tasks end before ' +
       'anybody has looked at their memory. Failed tasks are grouped by the last line of their ' +
-      'standard error, and the end of that log is shown.',
+      'standard error, and the end of that log is shown. At a shared site the list has only ' +
+      'your own jobs, and the script and logs of other users\' jobs are private.',
   options: {
     all: { kind: 'flag', short: 'a', help: 'all jobs the node remembers: 30 days after their end' },
     open: { kind: 'flag', help: 'only jobs that have not ended' },
     ended: { kind: 'flag', help: 'only jobs that have ended' },
     user: { kind: 'value', short: 'u', value: 'NAME', help: 'only jobs of this user' },
+    'all-users': { kind: 'flag', short: 'A', help: 'jobs of all users, with a column USER' },
     name: { kind: 'value', value: 'NAME', help: 'only jobs of this name, or like it with * and ?' },
     state: { kind: 'value', value: 'STATE', help: 'only jobs in this state: held, active, ...' },
     site: { kind: 'value', value: 'SITE', help: 'only jobs with tasks at this site' },
@@ -66,7 +69,11 @@ async function runStatus(context: Context): Promise<number> {
   const state = chosen[0] ?? 'all'
   const { state: is, ...facts } = filter
   const home = args.value('home')
-  const here = { state, is, ...facts, ...named, user: args.value('user') }
+  if (args.flag('all-users') && (home ?? args.value('user')) !== undefined) {
+    throw usageFailure('--all-users cannot be combined with --user or --home')
+  }
+  const own = home === undefined ? await defaultUser(context) : undefined
+  const here = { state, is, ...facts, ...named, user: args.value('user') ?? own }
   const looked = isFiltered ? jobsThereMax : Math.min(jobsThereMax, limit)
   const there = home === undefined ? undefined
     : await (await import('../jobs/job-home.ts')).jobsAt<readonly JobSummary[]>(context, home, {
@@ -88,9 +95,19 @@ async function runStatus(context: Context): Promise<number> {
   else {
     await terminal.out.write(older + (isPart
       ? "no job is like that; 'gridnode status' lists all\n"
+      : own !== undefined ? `${own} has no jobs; 'gridnode status --all-users' lists all users'\n`
       : "no jobs. Hand one in with 'gridnode submit SCRIPT'.\n"))
   }
   return exitCodes.done
+}
+
+/** The user whose jobs are listed unless an option selects others; undefined: all users. */
+async function defaultUser(context: Context): Promise<string | undefined> {
+  const { args, directory, terminal } = context
+  const isChosen = args.flag('all-users') || args.value('user') !== undefined
+  if (isChosen || !isSharedSite(directory)) return undefined
+  if ((await context.client().get<NodeInfo>('/v1/info')).showsAllJobs) return undefined
+  return (await import('../console/user-key.ts')).userName(terminal)
 }
 
 /** Whether there are jobs behind those that were skipped. A node of version 1 cannot skip any. */
@@ -115,9 +132,11 @@ async function nearlyText(
 function listText(context: Context, jobs: readonly JobSummary[]): string {
   const { style, terminal } = context
   const now = terminal.nowEpochMs()
+  const hasUser = context.args.flag('all-users')
   return table(
     [
       { title: 'JOB' },
+      ...hasUser ? [{ title: 'USER', shrinkTo: 8 }] : [],
       { title: 'NAME', shrinkTo: 8 },
       { title: 'STATE', paint: (text) => paintState(text, style) },
       { title: 'DONE', align: 'right' },
@@ -128,6 +147,7 @@ function listText(context: Context, jobs: readonly JobSummary[]): string {
     ],
     jobs.map((job) => [
       job.job,
+      ...hasUser ? [job.user] : [],
       job.name,
       job.state,
       `${job.tasks.done}/${job.tasks.total}`,

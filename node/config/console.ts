@@ -54,8 +54,8 @@ export const consoleSchema = v.object({
     fields.seconds({ min: 600, max: 366 * daySeconds }), '30d',
   ),
   others: key(
-    'What people see of jobs that are not theirs: "summary" is all but the script, the output ' +
-      'and the results.',
+    'What users see of other users\' jobs, in the console and at a shared socket. "summary": ' +
+      'name, state, resources and cost. "all": also scripts, logs and results. "none": nothing.',
     fields.word('summary', 'none', 'all'), 'summary',
   ),
   frames: key(

@@ -44,6 +44,8 @@ export interface Caller {
   readonly isAdmin: boolean
   /** Of a browser; absent on the sockets of the command line. */
   readonly viewer?: Viewer
+  /** The unverified header `x-gridnode-caller`, and the method and URL that it must cover. */
+  readonly signed?: { readonly header: string; readonly target: string }
   /** Fires when the client has gone or the server stops. A stream then ends at once. */
   readonly signal: AbortSignal
 }

@@ -269,7 +269,9 @@ async function answerTo(
   if (!asked.ok) return asked
   // A stop cuts streams, because they may never end. Other requests may finish.
   const signal = AbortSignal.any([gone, shared.stopping.signal])
-  const caller = { isAdmin: shared.admin, signal, ...(viewer && { viewer }) }
+  const header = request.headers['x-gridnode-caller']
+  const signed = typeof header === 'string' && { header, target: `${endpoint.method} ${url}` }
+  const caller = { isAdmin: shared.admin, signal, ...(viewer ? { viewer } : signed && { signed }) }
   const answer = await inTime(
     endpoint.answer(shared.node, asked.value, caller), gone, shared.bounds.answerMs)
   if (!answer.ok) return answer

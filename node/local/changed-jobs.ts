@@ -4,9 +4,9 @@
 import type { ChangedJobs, ChangesAnswer } from '../http/api/console.ts'
 import type { Viewer } from '../http/gate.ts'
 import { clock as systemClock } from '../system/clock.ts'
-import { maySee } from './endpoints/endpoint.ts'
 import { isOwn } from './job-requests.ts'
 import type { LocalNode } from './local-node.ts'
+import { maySee } from './readers.ts'
 
 type Parts = Pick<LocalNode, 'tables' | 'watchers' | 'info'>
 

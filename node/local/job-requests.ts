@@ -67,6 +67,8 @@ export interface JobRequests {
   ask(body: AskBody, isAdmin: boolean): Asked
   /** From another site; a text each way. */
   answer(from: SiteName, question: string): Promise<string>
+  /** Whether the config names this user key under `[operators]`. */
+  isOperator(key: string): boolean
 }
 
 const bytesMax = 256 * 1024
@@ -101,6 +103,8 @@ export function jobRequests(parts: RequestParts): JobRequests {
   const { self } = parts
   const rate = openRate(asksPerMinute, limits.sitesMax)
   return {
+    isOperator: (key) => parts.operators().has(key),
+
     async ask({ site, note, args }, isAdmin) {
       if (site === self.site) return answerHere(parts, { note, args, from: self.site, isAdmin })
       if (site === '') return locate(parts, note)

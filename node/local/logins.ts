@@ -49,7 +49,7 @@ export interface LoginParts extends Pick<ConsoleConfig, 'url' | 'staySeconds' | 
   readonly clock?: Pick<typeof systemClock, 'now'>
 }
 
-export interface Logins {
+export interface Logins extends Pick<ConsoleConfig, 'others'> {
   /** Takes the signed note of a user who wants to let a browser in. */
   begin(note: string, isAdmin: boolean): Reply<LoginAnswer>
   /** A browser shows the code of its link, or a key that is known. */
@@ -129,6 +129,7 @@ export function openLogins({
   }
 
   return {
+    others,
     async begin(note, isAdmin) {
       const read = readLogin(note)
       if (!read.ok) return refused('malformed', `the login: ${read.refusal}`)

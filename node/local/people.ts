@@ -11,6 +11,7 @@ import type { Event, EventOf } from '../../protocol/machine/model/events.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import type { KnownKey } from '../../protocol/machine/model/people-records.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Person } from '../../protocol/rules/jobs/person.ts'
 import { readPerson } from '../../protocol/rules/jobs/person.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
@@ -56,7 +57,7 @@ export interface People {
   whyTakenBack(key: string): ApiRefused | undefined
   /** Undefined when the job names no project, a mere label, or one that its owner belongs to. */
   whyNotInProject(
-    job: { readonly user: string, readonly project?: string },
+    job: Pick<JobDocument, 'user' | 'project' | 'allocation'>,
   ): Promise<ApiRefused | undefined>
   /** The allowance that pays for a job; undefined: there is none. */
   pays(job: Parameters<typeof allowanceFor>[1]): AllowanceRow | undefined
@@ -105,6 +106,17 @@ export function openPeople(parts: PeopleParts): People {
     proven: { user: person.user, about: person.about, ...proof },
   })
 
+  const whyNotMember = async (
+    user: string, named: string | undefined,
+  ): Promise<ApiRefused | undefined> => {
+    const project = configuredName(self().people, named)
+    const rules = project === undefined ? undefined : self().people?.projects.get(project)
+    const told = rules?.of === undefined ? [] : view().get('projects', project!)?.people ?? []
+    if (!rules || told.includes(user) || await belongs(user, rules.people)) return undefined
+    return refused('not_in_project', `${user} does not belong to ${project}; ask its `
+      + 'administrator')
+  }
+
   const claim = async (request: JobRequest): Reply<{ readonly detail: string }> => {
     const { person: note, signature } = request.claim ?? { person: '', signature: '' }
     const person = readPerson(note)
@@ -146,14 +158,9 @@ export function openPeople(parts: PeopleParts): People {
       return state === 'good' ? undefined : refused('not_yours', `the key ${key.slice(0, 8)} was `
         + 'taken back; remove its file, and a new key is made')
     },
-    async whyNotInProject({ user, project: named }) {
-      const project = configuredName(self().people, named)
-      const rules = project === undefined ? undefined : self().people?.projects.get(project)
-      const told = rules?.of === undefined ? [] : view().get('projects', project!)?.people ?? []
-      if (!rules || told.includes(user) || await belongs(user, rules.people)) return undefined
-      return refused('not_in_project', `${user} does not belong to ${project}; ask its `
-        + 'administrator')
-    },
+    // [SLICE-4] The slices of a project are allocations of its name.
+    whyNotInProject: async ({ user, project, allocation }) =>
+      await whyNotMember(user, project) ?? whyNotMember(user, allocation),
     pays: (job) => allowanceRow(books(), job),
     nearlySpentFor: (job) => nearlySpentFor(books(), job),
     withNearlySpent: (jobs) => withNearlySpent(books(), jobs),

@@ -4,6 +4,7 @@
 import { nearest } from '../../protocol/base/nearest.ts'
 import { shaped } from '../../protocol/base/shape.ts'
 import { formatCredits } from '../../protocol/base/units.ts'
+import { inherits, isSameOwner } from '../../protocol/machine/home/inherited-inputs.ts'
 import { defaultBudget, fitOffers } from '../../protocol/machine/home/prices/default-budget.ts'
 import { defaultBudgetMin } from '../../protocol/rules/jobs/budget.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
@@ -37,7 +38,7 @@ export function preflight(site: Site, request: PreflightRequest): PreflightRespo
     budget: String(budget),
     notes: [
       ...hasBudget ? [] : budgetNotes({ budget, needed }), ...projectNotes(site, job),
-      ...mailNotes(site, request.wishes), ...moduleNotes(site, job),
+      ...mailNotes(site, request.wishes), ...moduleNotes(site, job), ...parentNotes(site, job),
     ],
   }
 }
@@ -69,6 +70,15 @@ function projectNotes({ self: { people } }: Site, { project }: JobDocument): Pre
   const text = `${project} is not a project of this site, so it is only a label and does not ` +
     `pay for the job; ${hint}`
   return [{ code: 'unknown_project', text }]
+}
+
+function parentNotes({ tables }: Site, job: JobDocument): PreflightNote[] {
+  const view = viewOf(tables)
+  return (inherits(job) ? job.after ?? [] : []).flatMap(({ job: id }): PreflightNote[] => {
+    const parent = view.get('jobs', id)
+    const text = `job ${id} belongs to another user, so this job waits for it but gets no files`
+    return parent && !isSameOwner(view, parent, job) ? [{ code: 'foreign_parent', text }] : []
+  })
 }
 
 function moduleNotes({ self, tables }: Site, job: JobDocument): PreflightNote[] {

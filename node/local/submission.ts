@@ -49,11 +49,8 @@ export async function submit(
   const { document, id } = job.value
   const unproven = parts.people.whyTakenBack(document.key) ?? (parts.mustProve
     ? parts.people.whyUnproven(document.key, document.user) : undefined)
-  const { user, allocation } = document
+  const { user } = document
   const wrong = unproven ?? await parts.people.whyNotInProject(document)
-    // [SLICE-4] The slices of a project are allocations of its name.
-    ?? (allocation === undefined ? undefined
-      : await parts.people.whyNotInProject({ user, project: allocation }))
     ?? wrongDocument(parts, document)
   if (wrong) return wrong
   const wishes = alter === undefined || get(loop.tables, 'jobs', id) ? ok(undefined)

@@ -37,6 +37,8 @@ export interface NodeInfo {
   readonly node?: { readonly cores: number; readonly memoryMib: number }
   /** Whether owners of jobs can be told of them; absent: no. */
   readonly tellsOwners?: true
+  /** All users may read all jobs: `console.others` is "all". */
+  readonly showsAllJobs?: true
   /** Why this node issues no statements, and what its operator has to do. */
   readonly quarantine?: string
   /** Why the site takes no work: it was drained, or its scheduler gives no cores. */
@@ -83,7 +85,7 @@ export interface JobSummary {
   readonly allowance?: AllowanceRow
   /** The number of tasks that left files which were not returned; absent: none. */
   readonly tasksIncomplete?: number
-  /** In a browser that cannot control it. */
+  /** The caller cannot control it. */
   readonly isOthers?: true
 }
 
@@ -198,7 +200,7 @@ export interface JobDetail extends JobSummary {
   readonly givenBack?: readonly GivenBackRow[]
   /** The files that the first of `tasksIncomplete` did not return. */
   readonly unreturned?: Unreturned & { readonly task: number }
-  /** Somebody else's, in a browser: its script, output and results are not shown. */
+  /** Another user's job: its script, output and results are not shown. */
   readonly isSummary?: true
 }
 

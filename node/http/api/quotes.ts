@@ -53,7 +53,7 @@ export interface QuoteAnswer {
 export interface PreflightNote {
   readonly code:
     | 'budget_raised' | 'budget_limited' | 'unknown_project' | 'no_mail' | 'no_notifications'
-    | 'missing_module'
+    | 'missing_module' | 'foreign_parent'
   readonly text: string
 }
 

@@ -13,7 +13,6 @@ import type {
 } from '../../http/api/console.ts'
 import { jobStates } from '../../http/api/jobs.ts'
 import type { FileStream } from '../../http/endpoint.ts'
-import type { Viewer } from '../../http/gate.ts'
 import {
   atMost, count, json, note, nothing, oneOf, optional, query, words,
 } from '../../http/question.ts'
@@ -33,7 +32,9 @@ import { stagingRefusal } from '../refusals.ts'
 import type { JobFilter } from '../jobs/job-filter.ts'
 import { jobKinds, jobSorts } from '../jobs/kept-lists.ts'
 import { taskMap } from '../jobs/task-map.ts'
-import { asSeen, endpoint, maySee, ofJob } from './endpoint.ts'
+import type { Reader } from '../readers.ts'
+import { asSeen, maySee, readerOf, seesOnlyOwn } from '../readers.ts'
+import { endpoint, ofJob, whyHidden, whyNotAdmin } from './endpoint.ts'
 
 export type Audience = 'anybody' | 'all' | 'user' | 'auditor' | 'admin'
 
@@ -145,9 +146,8 @@ const whichJobs = {
 }
 
 /** The key of the person whose jobs are shown; undefined: those of all. */
-function seenBy(whose: 'own' | 'all', viewer: Viewer | undefined): string | undefined {
-  const seesAll = viewer?.isAdmin === true || viewer?.others !== 'none'
-  return whose === 'all' && seesAll ? undefined : viewer?.key
+function seenBy(whose: 'own' | 'all', reader: Reader | undefined): string | undefined {
+  return whose === 'all' && !seesOnlyOwn(reader) ? undefined : reader?.key
 }
 
 const offset = count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 })
@@ -231,11 +231,11 @@ export const consoleEndpoints = [
     ok(await today())),
 
   /** Jobs that wait for a place, the next one first. */
-  endpoint('GET /v1/view/queue', 'user', nothing, async ({ tables, self }): Reply<QueuePage> =>
-    ok(queuePage(tables, self, clock.now()))),
+  endpoint('GET /v1/view/queue', 'user', nothing, async (node, _, caller): Reply<QueuePage> =>
+    whyNotAdmin(node, caller) ?? ok(queuePage(node.tables, node.self, clock.now()))),
 
-  endpoint('GET /v1/view/drain', 'user', nothing, async ({ tables, self }): Reply<DrainPreview> =>
-    ok(drainPreview(tables, self.site))),
+  endpoint('GET /v1/view/drain', 'user', nothing, async (node, _, caller): Reply<DrainPreview> =>
+    whyHidden(node, caller) ?? ok(drainPreview(node.tables, node.self.site))),
 
   /** What each member and this site have paid one another in the last 30 days. */
   endpoint('GET /v1/view/trade', 'user', nothing, async ({ trade }): Reply<TradeAnswer> =>
@@ -252,26 +252,29 @@ export const consoleEndpoints = [
       return named.length <= rowsMax && named.every((one) => /^[0-9a-f]{12}$/.test(one)) ? named
         : undefined
     }),
-  }), async ({ tables }, asked, { viewer }): Reply<JobsPage> => {
+  }), async (node, asked, caller): Reply<JobsPage> => {
+    const { tables } = node
+    const reader = readerOf(node, caller)
     const { whose, kind, like, sort, skip, limit, until, shown, ...filter } = asked
     const page = jobsPage(tables, {
-      key: seenBy(whose, viewer), kind, like, sort, skip, limit, until, filter,
-      shown: shown?.filter((job) => maySee(tables, job, viewer, 'summary')),
+      key: seenBy(whose, reader), kind, like, sort, skip, limit, until, filter,
+      shown: shown?.filter((job) => maySee(tables, job, reader, 'summary')),
     })
-    return ok({ ...page, rows: page.rows.map((job) => asSeen(tables, viewer, job)) })
+    return ok({ ...page, rows: page.rows.map((job) => asSeen(tables, reader, job)) })
   }),
 
   /** All that `/v1/view/jobs` would show on its pages, as CSV. */
   endpoint('GET /v1/view/jobs/csv', 'user', query(whichJobs),
-    async ({ tables }, { whose, kind, like, sort, ...filter }, { viewer }): Reply<FileStream> => {
-      const key = seenBy(whose, viewer)
-      const jobs = jobsInOrder(tables, { key, kind, like, sort, filter })
-      return ok({ sizeBytes: undefined, bytes: jobsCsv(tables, jobs) })
+    async (node, { whose, kind, like, sort, ...filter }, caller): Reply<FileStream> => {
+      const reader = readerOf(node, caller)
+      const key = seenBy(whose, reader)
+      const jobs = jobsInOrder(node.tables, { key, kind, like, sort, filter })
+      return ok({ sizeBytes: undefined, bytes: jobsCsv(node.tables, jobs) })
     }),
 
   endpoint('GET /v1/view/jobs/values', 'user', query({ whose }),
-    async ({ tables }, asked, { viewer }): Reply<JobValues> =>
-      ok(jobValues(tables, seenBy(asked.whose, viewer)))),
+    async (node, asked, caller): Reply<JobValues> =>
+      ok(jobValues(node.tables, seenBy(asked.whose, readerOf(node, caller))))),
 
   endpoint('GET /v1/view/jobs/:id/map', 'user', query({
     fields: count({ min: 1, max: 1_000, otherwise: 240 }),

@@ -5,6 +5,7 @@ import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { parseRanges } from '../../../protocol/base/ranges.ts'
 import { list, record, text } from '../../../protocol/base/shape.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
 import { jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
 import { requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import type { ResultTree } from '../../http/api/batch.ts'
@@ -37,7 +38,9 @@ import { resultsTar } from '../jobs/results-tar.ts'
 import { submit } from '../submission.ts'
 import { taskPage, taskPageMax } from '../jobs/task-page.ts'
 import { stagingRefusal } from '../refusals.ts'
-import { asSeen, endpoint, maySee, ofJob } from './endpoint.ts'
+import type { Reader } from '../readers.ts'
+import { asSeen, maySee, publicDetail, publicTask, publicWhy, readerOf } from '../readers.ts'
+import { endpoint, ofJob } from './endpoint.ts'
 
 const jobsMax = 1_000
 const task = { min: 0, max: limits.taskNumberMax }
@@ -58,9 +61,12 @@ const submission: Question<{ readonly job: string; readonly alter?: string }> = 
   },
 }
 
-/** What others see of a job, unless the site shows them all. */
-function summaryOf({ streams: _, unreturned: __, ...detail }: JobDetail): JobDetail {
-  return { ...detail, script: '', outputs: [], isSummary: true }
+async function* eventsAsSeen(
+  tables: Tables, reader: Reader | undefined, events: AsyncIterable<JobEvent>,
+): AsyncIterable<JobEvent> {
+  for await (const event of events) {
+    yield 'summary' in event ? { ...event, summary: asSeen(tables, reader, event.summary) } : event
+  }
 }
 
 export const jobEndpoints = [
@@ -78,18 +84,22 @@ export const jobEndpoints = [
     is: oneOf(jobStates, undefined),
     name: words, like: words, owner: words, site: words, queue: words,
     project: words,
-  }), async ({ tables, people }, asked): Reply<readonly JobSummary[]> =>
-    ok(people.withNearlySpent(listJobs(tables, asked)))),
+  }), async (node, asked, caller): Reply<readonly JobSummary[]> => {
+    const { tables, people } = node
+    const reader = readerOf(node, caller)
+    const jobs = listJobs(tables, asked, ({ id }) => maySee(tables, id, reader, 'summary'))
+    return ok(people.withNearlySpent(jobs).map((job) => asSeen(tables, reader, job)))
+  }),
 
   endpoint('GET /v1/jobs/:id', 'user', query({
     tasks: optional('as ranges such as 3-5,9', (ranges) => parseRanges(ranges, { last: task.max })),
-  }), ofJob(async (node, job, { tasks }, { viewer }): Reply<JobDetail> => {
+  }), ofJob(async (node, job, { tasks }, { reader }): Reply<JobDetail> => {
     const { tables, people } = node
-    const detail = asSeen(tables, viewer, {
+    const detail = asSeen(tables, reader, {
       ...jobDetail(tables, job, tasks), ...(!tasks && paceOf(tables, job, clock.now())),
     })
-    if (!maySee(tables, job.id, viewer, 'contents')) return ok(summaryOf(detail))
-    const isOwn = maySee(tables, job.id, viewer, 'control')
+    if (!maySee(tables, job.id, reader, 'contents')) return ok(publicDetail(detail))
+    const isOwn = maySee(tables, job.id, reader, 'control')
     return ok(await withFailures(node, { ...detail, ...(isOwn && people.nearlySpentFor(job)) }))
   }, 'summary')),
 
@@ -99,14 +109,22 @@ export const jobEndpoints = [
     site: words,
     from: count({ ...task, otherwise: 0 }),
     limit: count({ min: 1, max: taskPageMax, otherwise: 50 }),
-  }), ofJob(async ({ tables }, job, asked): Reply<TasksPage> =>
-    ok(taskPage(tables, job, asked)), 'summary')),
+  }), ofJob(async ({ tables }, job, asked, { reader }): Reply<TasksPage> => {
+    const page = taskPage(tables, job, asked)
+    return ok(maySee(tables, job.id, reader, 'contents') ? page
+      : { ...page, rows: page.rows.map(publicTask) })
+  }, 'summary')),
 
   endpoint('GET /v1/jobs/:id/why', 'user', nothing,
-    ofJob(async ({ tables }, job): Reply<WhyAnswer> => ok(whyAnswer(tables, job)), 'summary')),
+    ofJob(async ({ tables }, job, _, { reader }): Reply<WhyAnswer> => {
+      const why = whyAnswer(tables, job)
+      return ok(maySee(tables, job.id, reader, 'contents') ? why : publicWhy(why))
+    }, 'summary')),
 
+  /** The note's signature authorizes this request. */
   endpoint('POST /v1/jobs/:id/cancel', 'user', note(limits.statementBytes),
-    ofJob(async (node, job, asked): Reply<JobDetail> => cancelJob(node, job, asked.note))),
+    ofJob(async (node, job, asked): Reply<JobDetail> => cancelJob(node, job, asked.note),
+      'summary')),
 
   /** What is asked of a job here or at another site. */
   endpoint('POST /v1/ask', 'user', json(askShape, 2 * requestBytesMax),
@@ -114,8 +132,9 @@ export const jobEndpoints = [
 
   /** Until the job has ended and its results are here. */
   endpoint('GET /v1/jobs/:id/events', 'user', nothing,
-    ofJob(async ({ tables, watchers }, job, _, { signal }): Reply<AsyncIterable<JobEvent>> =>
-      ok(jobEvents(tables, watchers, job.id, signal)))),
+    ofJob(async ({ tables, watchers }, job, _, caller): Reply<AsyncIterable<JobEvent>> =>
+      ok(eventsAsSeen(tables, caller.reader, jobEvents(tables, watchers, job.id, caller.signal))),
+    'summary')),
 
   /** `task` may be left out for a single job; `follow`: until the task has ended. */
   endpoint('GET /v1/jobs/:id/log', 'user', query({
@@ -183,8 +202,10 @@ export const jobEndpoints = [
     state: oneOf(['open', 'all'], 'open'),
     user: words,
     limit: count({ min: 1, max: 10_000, otherwise: jobsMax }),
-  }), async ({ tables }, asked): Reply<FileStream> =>
-    ok({ sizeBytes: undefined, type: 'application/json', bytes: batchText(tables, asked) })),
+  }), async (node, asked, caller): Reply<FileStream> => ok({
+    sizeBytes: undefined, type: 'application/json',
+    bytes: batchText(node.tables, asked, readerOf(node, caller)),
+  })),
 
   /** What a task left; `conflict` while it has not ended. */
   endpoint('GET /v1/jobs/:id/tree', 'user', query({ task: count({ ...task, otherwise: 0 }) }),

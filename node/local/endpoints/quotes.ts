@@ -37,8 +37,8 @@ export const quoteEndpoints = [
 
   /** The fields of a job, unsigned. Sites are asked for bids, and nothing is awarded. */
   endpoint('POST /v1/quotes', 'user', json(question, 2 * jobNoteBytesMax),
-    async ({ quotes }, { job, wishes = {}, times }): Reply<QuoteAnswer> =>
-      quotes.ask(job, wishes, times)),
+    async ({ quotes, people }, { job, wishes = {}, times }): Reply<QuoteAnswer> =>
+      await people.whyNotInProject(job) ?? quotes.ask(job, wishes, times)),
 
   /** A quote of the last ten minutes. */
   endpoint('GET /v1/quotes/:hash', 'user', nothing,

@@ -17,6 +17,7 @@ import { sorted } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { uncountedCharges } from '../ledger/uncounted-charges.ts'
 import { heldAndDearest } from '../money-view.ts'
+import { provenName, readerOf, seesOnlyOwn } from '../readers.ts'
 import { spentDays } from '../spent-days.ts'
 import { endpoint } from './endpoint.ts'
 
@@ -30,8 +31,13 @@ export const reportEndpoints = [
     scope: oneOf(reportScopes, 'own'),
     by: needed(`as some of ${reportGroups.join()}`, parseSplit),
     home: words, site: words, user: words, project: words, queue: words,
-  }), async (node, { from, until, scope, by, ...asked }, { viewer }): Reply<ReportAnswer> => {
+  }), async (node, { from, until, scope, by, ...asked }, caller): Reply<ReportAnswer> => {
     const { tables, self } = node
+    const reader = readerOf(node, caller)
+    // At a socket usage is as public as the list of jobs.
+    const viewer = caller.viewer
+      ?? (seesOnlyOwn(reader) ? { user: provenName(tables, reader), isAdmin: false } : undefined)
+    if (viewer?.user === '') return refused('unproven', 'run gridnode account to prove your key')
     const isAll = !viewer || viewer.isAdmin
     if (!isAll && (scope !== 'own' || (asked.user ?? viewer.user) !== viewer.user)) {
       return refused('not_admin', 'the report of all is for the administrator: '

@@ -41,22 +41,24 @@ import { promisesRows } from '../promises.ts'
 import { refusalOf, stagingRefusal } from '../refusals.ts'
 import { drainedByHand, refusedWork } from '../no-work.ts'
 import { offerRow, peerRows } from '../site-view.ts'
-import { endpoint } from './endpoint.ts'
+import { endpoint, whyHidden } from './endpoint.ts'
 
 /** So many names a refusal lists. */
 const namesTold = 20
 
 export const siteEndpoints = [
-  endpoint('GET /v1/info', 'user', nothing, async ({ tables, self, info }): Reply<NodeInfo> => {
+  endpoint('GET /v1/info', 'user', nothing, async (node): Reply<NodeInfo> => {
+    const { tables, self, info, logins } = node
     const held = get(tables, 'quarantine', 'own')
-    const node = wholeNodeOf(get(tables, 'capacity', 'own'))
+    const whole = wholeNodeOf(get(tables, 'capacity', 'own'))
     const drained = drainedByHand(tables) ?? refusedWork(tables, clock.now())
     return ok({
       ...info(),
       federationName: ledgerHead(viewOf(tables))?.federationName ?? '',
       peersUp: tables.get('links')?.size ?? 0,
       peersKnown: (tables.get('members')?.size ?? 1) - 1,
-      ...(node && { node }),
+      ...(whole && { node: whole }),
+      ...(logins.others === 'all' && { showsAllJobs: true }),
       ...(self.tellsOwners === true && { tellsOwners: true }),
       ...(held && { quarantine: alarmText(held.peer, held.detail) }),
       ...(drained && { drained }),
@@ -188,8 +190,8 @@ export const siteEndpoints = [
   /** Jobs of other sites that are here, the oldest first. */
   endpoint('GET /v1/guests', 'user',
     query({ limit: count({ min: 1, max: 10_000, otherwise: 1_000 }) }),
-    async ({ tables, self }, { limit }): Reply<GuestsAnswer> =>
-      ok(guestsAnswer(tables, self.site, limit))),
+    async (node, { limit }, caller): Reply<GuestsAnswer> =>
+      whyHidden(node, caller) ?? ok(guestsAnswer(node.tables, node.self.site, limit))),
 
   /** `id`: of the job, or what the scheduler calls it. */
   endpoint('POST /v1/guests/end', 'admin', json(record({

@@ -24,6 +24,8 @@ import type { FileStream } from '../../http/endpoint.ts'
 import type { ApiRefusal } from '../../http/refusal.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
+import type { Reader } from '../readers.ts'
+import { asSeen, maySee, publicTask } from '../readers.ts'
 import { byHomeClock } from './job-results.ts'
 import { fileBytes } from './job-streams.ts'
 import { firstJobs } from './job-list.ts'
@@ -43,17 +45,22 @@ export interface BatchQuery {
 const rowsAtOnce = 200
 
 /** An array of `BatchRow`, as JSON: the jobs that are known, the newest first. */
-export async function* batchText(tables: Tables, query: BatchQuery): AsyncIterable<Uint8Array> {
+export async function* batchText(
+  tables: Tables, query: BatchQuery, reader?: Reader,
+): AsyncIterable<Uint8Array> {
   const wanted = query.jobs && new Set<string>(query.jobs)
   const jobs = firstJobs(tables, 0, query.limit, (job) => (wanted?.has(job.id) ?? true) &&
     (query.state === 'all' || job.state.kind !== 'ended') &&
-    (query.user === undefined || job.user === query.user))
+    (query.user === undefined || job.user === query.user) &&
+    maySee(tables, job.id, reader, 'summary'))
   let [texts, before, rows]: [string[], string, number] = [[], '[', 0]
   for (const { id } of jobs) {
     // It may have been forgotten since.
     const job = get(tables, 'jobs', id)
     if (!job) continue
-    const row = batchRow(tables, job, tasksOf(tables, id))
+    const whole = asSeen(tables, reader, batchRow(tables, job, tasksOf(tables, id)))
+    const row = maySee(tables, id, reader, 'contents') ? whole
+      : { ...whole, seenAt: '', taskRows: whole.taskRows.map(publicTask) }
     texts.push(before, JSON.stringify(row))
     before = ',\n'
     rows += 1 + row.taskRows.length

@@ -31,9 +31,11 @@ export interface JobsQuery {
   readonly project?: string | undefined
 }
 
-export function listJobs(tables: Tables, query: JobsQuery): JobSummary[] {
+export function listJobs(
+  tables: Tables, query: JobsQuery, isVisible: (job: Job) => boolean = () => true,
+): JobSummary[] {
   const { skip = 0, limit, is, site } = query
-  return firstJobs(tables, skip, limit, (job) => isMeant(tables, job, query) &&
+  return firstJobs(tables, skip, limit, (job) => isMeant(tables, job, query) && isVisible(job) &&
     (is === undefined || stateName(tables, job) === is) &&
     (site === undefined || sitesOf(tables, job).some((one) => likeSite(site, one))))
     .map((job) => jobSummary(tables, job))

@@ -155,7 +155,7 @@ function parentsOf(view: Reads, job: Job, document: JobDocument): Job[] {
   const parents = new Map<JobId, Job>()
   for (const { kind, job: named } of document.after ?? []) {
     const parent = kind === 'singleton' ? undefined : view.get('jobs', named)
-    if (parent) parents.set(parent.id, parent)
+    if (parent && isSameOwner(view, parent, document)) parents.set(parent.id, parent)
     if (kind !== 'singleton') continue
     const { submittedEpochMs: sinceMs } = job
     for (const [, other] of view.entries('jobs')) {
@@ -166,4 +166,12 @@ function parentsOf(view: Reads, job: Job, document: JobDocument): Job[] {
     }
   }
   return [...parents.values()]
+}
+
+/** [NAME-7] A job may wait for any job, but inherits files only from its owner's jobs. */
+export function isSameOwner(view: Reads, parent: Job, { user, key }: JobDocument): boolean {
+  const parentKey = view.get('jobNotes', parent.id)?.document.key ?? ''
+  // The name of a forgotten user may belong to a new user.
+  return parentKey === key
+    || (parent.user === user && view.get('keys', parentKey)?.state !== 'forgotten')
 }
