@@ -1,6 +1,5 @@
 // `gridnode account`: the user's name at a site, and the keys by which the site knows them.
 
-import { readFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
 import type { AccountAnswer, KeyRow } from '../../node/http/api/people.ts'
@@ -10,6 +9,7 @@ import { signPerson } from '../../protocol/rules/jobs/person.ts'
 import type { CommandFailure } from '../console/failure.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
 import type { Command, Context } from '../console/command.ts'
+import { readKeyFile } from '../console/key-file.ts'
 import { day, jsonText, plural, printable, table } from '../console/output.ts'
 import { allowanceTable } from '../jobs/allowance-table.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
@@ -70,11 +70,7 @@ function changeOf(
     if (/^[0-9a-f]{4,64}$/.test(value)) return { remove: value }
     throw usageFailure(`expected the beginning of a key, 4 or more of 0-9 and a-f, got '${value}'`)
   }
-  const text = readFileSync(resolve(terminal.cwd, value), 'utf8').trim()
-  if (text.includes('PRIVATE KEY')) {
-    throw usageFailure(`${value} is the private half, which stays with you; name ${value}.pub`)
-  }
-  return { add: text }
+  return { add: readKeyFile(terminal, value) }
 }
 
 async function claim(context: Context, site: string, ssh: string | undefined): Promise<number> {

@@ -1,41 +1,42 @@
 // `gridnode people`: lists the users whose keys the site knows, for its administrator.
 
-import { readFileSync } from 'node:fs'
-import { resolve } from 'node:path'
-import type { PersonRow } from '../../node/http/api/people.ts'
+import type { ForgetResponse, PersonRow } from '../../node/http/api/people.ts'
 import type { Command, Context } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
-import { day, jsonText, printable, table } from '../console/output.ts'
+import { readKeyFile } from '../console/key-file.ts'
+import { day, jsonText, plural, printable, table } from '../console/output.ts'
 
 export const people: Command = {
-  usage: ['[options] [NAME]', 'bind NAME KEY', 'forget NAME'],
+  usage: ['[options] [NAME]', 'bind NAME KEY', 'forget [--cancel] NAME'],
   about:
     'Lists the people whose keys this site knows. People prove their keys by the login of the '
     + "machine, so there is nothing to do for most of them. 'bind' names a key for somebody "
     + "without a login here: a user key as 'gridnode account' shows it, or the .pub file of an "
     + "SSH key. 'forget' takes back all keys of a name, because the person has left or the name "
-    + 'has a new owner: nobody but operators controls its jobs then.',
-  options: {},
+    + 'has a new owner: nobody but operators controls its jobs then. It lists the open jobs, and '
+    + 'holds those that a project pays for.',
+  options: {
+    cancel: { kind: 'flag', help: "with forget: cancel the user's open jobs" },
+  },
   examples: [
     ['gridnode people', 'who is known here'],
     ['gridnode people bind bob bob.pub', 'let this SSH key vouch for bob'],
-    ['gridnode people forget eve', 'eve has left'],
+    ['gridnode people forget --cancel eve', 'eve has left: revoke her keys and cancel her jobs'],
   ],
   run: runPeople,
 }
 
 async function runPeople(context: Context): Promise<number> {
   const [verb, name, key, ...more] = context.args.words
-  if (more.length > 0) throw wrongUsage()
+  if (more.length > 0 || (context.args.flag('cancel') && verb !== 'forget')) throw wrongUsage()
   if (verb === 'bind') {
     if (name === undefined || key === undefined) throw wrongUsage()
-    const text = /^[0-9a-f]{64}$/.test(key) ? key
-      : readFileSync(resolve(context.terminal.cwd, key), 'utf8').trim()
+    const text = /^[0-9a-f]{64}$/.test(key) ? key : readKeyFile(context.terminal, key)
     return say(context, '/v1/people/bind', { user: name, key: text })
   }
   if (verb === 'forget') {
     if (name === undefined || key !== undefined) throw wrongUsage()
-    return say(context, '/v1/people/forget', { user: name })
+    return forget(context, name)
   }
   if (name !== undefined) throw wrongUsage()
   return list(context, verb)
@@ -49,6 +50,25 @@ function wrongUsage() {
 async function say(context: Context, path: string, body: object): Promise<number> {
   const done = await context.client().post<{ readonly detail: string }>(path, body)
   await context.terminal.out.write(context.json ? jsonText(done) : `${done.detail}\n`)
+  return exitCodes.done
+}
+
+async function forget(context: Context, user: string): Promise<number> {
+  const { terminal, style, json, args } = context
+  const done = await context.client().post<Partial<ForgetResponse>>('/v1/people/forget', {
+    user, ...(args.flag('cancel') && { cancel: 1 }),
+  })
+  await terminal.out.write(json ? jsonText(done) : `${done.detail}\n`)
+  const { openJobs = [], openJobsTotal = 0, cancelled } = done
+  if (json || openJobsTotal === 0) return exitCodes.done
+  const count = plural(openJobsTotal, 'open job')
+  await terminal.out.write(table(
+    [{ title: 'JOB' }, { title: 'NAME', shrinkTo: 8 }, { title: 'STATE' }, { title: 'PROJECT' }],
+    openJobs.map(({ job, name, state, project = '-' }) => [job, printable(name), state, project]),
+    { width: terminal.out.columns(), style },
+  ) + (cancelled ? `cancelled ${count}\n`
+    : `${user} has ${count}; to cancel: `
+      + `${context.suggest('cancel', '--operator', '--user', user)}\n`))
   return exitCodes.done
 }
 

@@ -10,6 +10,7 @@ export function signWithSsh(text: string, key: string): string {
     input: text, encoding: 'utf8',
   })
   if (signed.status === 0) return signed.stdout
-  const why = signed.error?.message ?? signed.stderr.trim()
+  const why = /(unknown|illegal|invalid) option -- '?Y/.test(signed.stderr ?? '')
+    ? 'it is too old; signatures need OpenSSH 8.1' : signed.error?.message ?? signed.stderr.trim()
   throw failure('no_ssh', `ssh-keygen could not sign with ${key}: ${why}`)
 }

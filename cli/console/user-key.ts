@@ -12,6 +12,7 @@ import { fromHex, keyPairFromSeed, toHex } from '../../protocol/base/crypto.ts'
 import type { Signer } from '../../protocol/base/note.ts'
 import { signCaller } from '../../protocol/rules/jobs/caller.ts'
 import { userSignerName } from '../../protocol/rules/jobs/job.ts'
+import { domainLogin } from '../../protocol/rules/jobs/login-name.ts'
 import { CommandFailure, failure, usageFailure } from './failure.ts'
 import type { Terminal } from './terminal.ts'
 
@@ -51,11 +52,11 @@ function userKeyPath(terminal: Terminal): string {
   return join(config || join(home || homedir(), '.config'), 'gridnode', 'user.key')
 }
 
-/** The user's name at the site: the login name, or $GRIDNODE_USER. */
+/** The user's name at the site: the login without its domain, or $GRIDNODE_USER. */
 export function userName(terminal: Terminal): string {
   let name = terminal.env['GRIDNODE_USER']
   try {
-    name ||= userInfo().username
+    name ||= domainLogin(userInfo().username)?.short ?? userInfo().username
   } catch {
     // A user id without an account, as in containers.
     name ||= `uid-${process.getuid?.() ?? 0}`

@@ -11,7 +11,8 @@ import { userPattern } from '../../protocol/rules/jobs/person.ts'
 import * as fields from './fields.ts'
 import { key, openKey, wanted } from './fields.ts'
 
-const memberPattern = /^%?[A-Za-z0-9._-]{1,64}(@[a-z0-9.-]{1,253})?$/
+/** Group names from a directory service may contain blanks, `@` and `\`. */
+const memberPattern = /^([A-Za-z0-9._-]{1,64}(@[a-z0-9.-]{1,253})?|%(?! )[^\p{Cc}:]{1,320}(?<! ))$/u
 
 const allowance = {
   gets: openKey(
@@ -118,7 +119,7 @@ export function* projectFaults(
     if (of !== undefined && beyond !== 'stop') {
       yield [['project', name, 'beyond'], 'its authority has it']
     }
-    if (beyond === 'warn' && people.some((one) => one.includes('@'))) {
+    if (beyond === 'warn' && people.some((one) => /^[^%].*@/.test(one))) {
       yield [['project', name, 'beyond'], '"warn" needs people of this site alone']
     }
   }

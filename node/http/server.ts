@@ -292,7 +292,7 @@ async function answerTo(
 /** What the command line calls its user. Whoever may open the socket can give any name. */
 function nameIn({ headers }: IncomingMessage): string {
   const name = headers['x-gridnode-user']
-  return typeof name === 'string' && /^[\w.-]{1,64}$/.test(name) ? name : 'somebody'
+  return typeof name === 'string' && /^[\w.@-]{1,64}$/.test(name) ? name : 'somebody'
 }
 
 /** Waits for the answer. `timeout` if it takes too long. @throws if the client goes away */

@@ -55,7 +55,7 @@ export interface RequestParts {
   readonly network: Pick<Network, 'request' | 'peersUp'>
   readonly serving: Pick<Serving, 'request'>
   readonly watchers: Watchers
-  readonly people: Pick<People, 'answer' | 'nearlySpentFor'>
+  readonly people: Pick<People, 'answer' | 'nearlySpentFor' | 'whyNotInProject'>
   /** Names by public keys in hexadecimal: theirs is every job of this site. */
   operators(): ReadonlyMap<string, string>
 }
@@ -115,7 +115,11 @@ export function jobRequests(parts: RequestParts): JobRequests {
       if (!isThereNow(parts, to)) {
         return refused('peer_down', `${to} is not connected now; try again later`)
       }
-      return passOn(parts, to, { note, args }, askTimeoutMs)
+      const answer = await passOn(parts, to, { note, args }, askTimeoutMs)
+      // `unproven` would make the command prove its login here, which the other site ignores.
+      return answer.ok || answer.refusal.reason !== 'unproven' ? answer
+        : refused('no_proof', `${to} does not know your key; an SSH key that it knows can vouch `
+          + `for it: gridnode account claim @${to} --ssh FILE`)
     },
 
     async answer(from, question) {
@@ -305,6 +309,10 @@ async function act(
   parts: RequestParts, job: Job, asked: JobRequest, operator: string | undefined,
 ): Asked {
   const { loop, watchers, chunks } = parts
+  // [NAME-8]
+  const document = asked.verb === 'release' && get(loop.tables, 'jobNotes', job.id)?.document
+  const notMember = document && await parts.people.whyNotInProject(document)
+  if (notMember) return notMember
   const inputs = parseHash(asked.change?.inputs ?? '')
   if (inputs && await keepInputs(chunks, job.id, inputs) > 0) {
     return refused('conflict', 'some of the inputs are not here; send them first')

@@ -16,9 +16,10 @@ import type { Person } from '../../protocol/rules/jobs/person.ts'
 import { readPerson } from '../../protocol/rules/jobs/person.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { configuredName } from '../../protocol/rules/jobs/project-name.ts'
+import { parseSshKey } from '../../protocol/rules/jobs/ssh-key.ts'
 import type { JobSummary } from '../http/api/jobs.ts'
 import type {
-  AccountAnswer, AllowanceRow, KeyRow, NonceAnswer, PersonRow, ProjectRow,
+  AccountAnswer, AllowanceRow, ForgetResponse, KeyRow, NonceAnswer, PersonRow, ProjectRow,
 } from '../http/api/people.ts'
 import type { ApiRefused, Reply } from '../http/refusal.ts'
 import { refused } from '../http/refusal.ts'
@@ -27,13 +28,15 @@ import { sorted, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import { openRate } from '../net/rate.ts'
 import { openGroups } from '../site/groups.ts'
-import { loginBehind } from '../site/prove-login.ts'
-import { isSshSigned, sshKeyOf } from '../site/prove-ssh.ts'
+import { loginBehind, removeStrayFiles } from '../site/prove-login.ts'
+import { isSshSigned } from '../site/prove-ssh.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
 import { allowanceRow, nearlySpentFor, withNearlySpent } from './allowance-row.ts'
+import { whyNotNamed } from './login-names.ts'
 import { projectRows } from './project-rows.ts'
 import { refusalOf } from './refusals.ts'
+import { forgetUser, holdJobsOfFormerMembers } from './remove-user.ts'
 
 const nonceMs = 60_000
 const noncesMax = 1_000
@@ -70,7 +73,11 @@ export interface People {
   proveByLogin(nonce: string): Reply<{ readonly detail: string }>
   /** The administrator says whose a key is; an SSH key as the line of its file. */
   bind(user: string, key: string): Reply<{ readonly detail: string }>
-  forget(user: string): Reply<{ readonly detail: string }>
+  forget(user: string, options: { readonly cancels: boolean }): Reply<ForgetResponse>
+  /** [NAME-8] Holds the jobs of users who have left their project, and returns their ids. */
+  recheckMembers(): Promise<readonly string[]>
+  /** Empties `people/` except for pending proofs. Returns names that it cannot remove. */
+  removeStrayFiles(): readonly string[]
   list(user: string | undefined): readonly PersonRow[]
   projects(name: string | undefined): readonly ProjectRow[]
   account(user: string): Promise<AccountAnswer>
@@ -89,32 +96,61 @@ export function makePeopleDirectory(directory: string, socketPath: string): void
 export function openPeople(parts: PeopleParts): People {
   const { self, directory, loop, watchers } = parts
   const { site } = self()
-  const belongs = openGroups()
+  const groups = openGroups()
+  let configured = self()
   const nonces = new Map<string, number>()
   const rate = openRate(sshChecksPerMinute, 1_000)
   const view = () => viewOf(loop.tables)
   const books = () => ({ self: self(), view: view(), now: clock.now() })
 
   const ask = async (
-    event: Asked<'keyProven'> | Asked<'keyRemoved'> | Asked<'personForgotten'>,
+    event: Asked<'keyProven'> | Asked<'keyRemoved'>,
   ): Reply<{ readonly detail: string }> => {
     const answer = await watchers.ask((request) => loop.push({ ...event, request }))
     return answer.kind === 'done' ? ok({ detail: answer.detail }) : refusalOf(answer)
   }
-  const prove = (person: Person, proof: Pick<KnownKey, 'how' | 'account'>) => ask({
+  const prove = (person: Person, proof: Pick<KnownKey, 'how' | 'account' | 'login'>) => ask({
     kind: 'keyProven', key: person.key,
     proven: { user: person.user, about: person.about, ...proof },
   })
 
-  const whyNotMember = async (
-    user: string, named: string | undefined,
-  ): Promise<ApiRefused | undefined> => {
-    const project = configuredName(self().people, named)
-    const rules = project === undefined ? undefined : self().people?.projects.get(project)
-    const told = rules?.of === undefined ? [] : view().get('projects', project!)?.people ?? []
-    if (!rules || told.includes(user) || await belongs(user, rules.people)) return undefined
-    return refused('not_in_project', `${user} does not belong to ${project}; ask its `
-      + 'administrator')
+  /** Undefined if the directory service or the project's authority has not responded yet. */
+  const isMember = async (user: string, project: string): Promise<boolean | undefined> => {
+    // Each reload creates a new object.
+    if (configured !== self()) groups.expire()
+    configured = self()
+    const rules = configured.people?.projects.get(project)
+    const remote = rules?.of === undefined ? [] : view().get('projects', project)?.people
+    if (!rules || remote?.includes(user) || rules.people.includes(user)) return true
+    const wanted = rules.people.filter((name) => name.startsWith('%'))
+    if (wanted.length === 0) return remote && false
+    const login = keysOf(view(), user)
+      .find(([, key]) => key.state !== 'forgotten' && key.login !== undefined)?.[1].login
+    const own = await groups.of(login ?? user)
+    return own?.some((name) => wanted.includes(`%${name}`)) || (own && remote && false)
+  }
+  /** [SLICE-4] The slices of a project are allocations of its name. */
+  const projectsOf = (job: Pick<JobDocument, 'project' | 'allocation'>): string[] =>
+    [job.project, job.allocation].flatMap((name) => configuredName(self().people, name) ?? [])
+
+  const projectLeft = async (job: JobDocument): Promise<string | undefined> => {
+    const isForgotten = view().get('keys', job.key)?.state === 'forgotten'
+    for (const project of projectsOf(job)) {
+      if (isForgotten || await isMember(job.user, project) === false) return project
+    }
+    return undefined
+  }
+
+  const bind = async (user: string, text: string): Reply<{ readonly detail: string }> => {
+    const proven = { user, how: 'bound' as const, account: -1, about: '' }
+    if (/^[0-9a-f]{64}$/.test(text)) return ask({ kind: 'keyProven', key: text, proven })
+    const ssh = parseSshKey(text)
+    if (!ssh.ok) return refused('malformed', ssh.refusal)
+    const { key, comment } = ssh.value
+    return ask({
+      kind: 'keyProven', key: sha256Hex(`${user} ${key}`),
+      proven: { ...proven, about: comment.slice(0, 100), ssh: key },
+    })
   }
 
   const claim = async (request: JobRequest): Reply<{ readonly detail: string }> => {
@@ -140,11 +176,11 @@ export function openPeople(parts: PeopleParts): People {
     if (keys.remove !== undefined) return ask({ kind: 'keyRemoved', user, key: keys.remove })
     if (keys.add === undefined) return ok({ detail: '' })
     // A user key has to prove itself: anybody may know its public half.
-    if (sshKeyOf(keys.add) === undefined) {
+    if (/^[0-9a-f]{64}$/.test(keys.add)) {
       return refused('malformed', 'expected the line of an SSH key (a .pub file); a user key '
         + 'proves itself by gridnode account')
     }
-    return ask(boundKey(user, keys.add))
+    return bind(user, keys.add)
   }
 
   return {
@@ -158,9 +194,17 @@ export function openPeople(parts: PeopleParts): People {
       return state === 'good' ? undefined : refused('not_yours', `the key ${key.slice(0, 8)} was `
         + 'taken back; remove its file, and a new key is made')
     },
-    // [SLICE-4] The slices of a project are allocations of its name.
-    whyNotInProject: async ({ user, project, allocation }) =>
-      await whyNotMember(user, project) ?? whyNotMember(user, allocation),
+    async whyNotInProject(job) {
+      for (const project of projectsOf(job)) {
+        if (await isMember(job.user, project)) continue
+        return refused('not_in_project', `${job.user} does not belong to ${project}; ask its `
+          + 'administrator')
+      }
+      return undefined
+    },
+    recheckMembers: () => holdJobsOfFormerMembers(parts, projectLeft),
+    removeStrayFiles: () => removeStrayFiles(join(directory, 'people'),
+      (name) => (nonces.get(name) ?? 0) >= clock.now()),
     pays: (job) => allowanceRow(books(), job),
     nearlySpentFor: (job) => nearlySpentFor(books(), job),
     withNearlySpent: (jobs) => withNearlySpent(books(), jobs),
@@ -186,15 +230,18 @@ export function openPeople(parts: PeopleParts): People {
       if (person.value.nonce !== nonce || person.value.site !== site) {
         return refused('no_proof', 'the file was written for another question')
       }
-      if (person.value.user !== user) {
-        return refused('not_yours', `you say that you are ${person.value.user}, and this account `
-          + `is ${user}: unset GRIDNODE_USER, or ask the administrator for gridnode people bind `
-          + `${person.value.user} ${person.value.key}`)
-      }
-      return prove(person.value, { how: 'login', account })
+      const wrongName = await whyNotNamed(loop.tables, login.value, person.value)
+      if (wrongName !== undefined) return refused('not_yours', wrongName)
+      return prove(person.value, {
+        how: 'login', account, ...(user !== person.value.user && { login: user }),
+      })
     },
-    bind: (user, key) => ask(boundKey(user, key)),
-    forget: (user) => ask({ kind: 'personForgotten', user }),
+    bind,
+    async forget(user, options) {
+      const done = await forgetUser(parts, user, options)
+      if (done.ok) await this.recheckMembers()
+      return done
+    },
     projects: (name) => projectRows({ self: self(), view: view(), now: clock.now() }, name),
     list(user) {
       const people = Map.groupBy(sorted(loop.tables, 'keys')
@@ -225,21 +272,6 @@ export function openPeople(parts: PeopleParts): People {
       return { user, site, keys, ...(projects.length > 0 && { projects }), allowances }
     },
   }
-}
-
-export const keyTextExpected =
-  'the line of an SSH key (a .pub file), or a user key, 64 of 0-9 and a-f'
-
-export function isKeyText(text: string): boolean {
-  return /^[0-9a-f]{64}$/.test(text) || sshKeyOf(text) !== undefined
-}
-
-function boundKey(user: string, key: string): Asked<'keyProven'> {
-  const ssh = sshKeyOf(key)
-  const about = ssh === undefined ? '' : key.trim().split(' ').slice(2).join(' ').slice(0, 100)
-  const proven = { user, how: 'bound' as const, account: -1, about }
-  return ssh === undefined ? { kind: 'keyProven', key, proven }
-    : { kind: 'keyProven', key: sha256Hex(`${user} ${ssh}`), proven: { ...proven, ssh } }
 }
 
 function keyRow(

@@ -4,7 +4,11 @@
 //
 // Invariant: a file counts only if nobody but its owner could have written what it says.
 
-import { closeSync, constants, fstatSync, openSync, readSync, rmSync } from 'node:fs'
+import {
+  closeSync, constants, existsSync, fstatSync, lstatSync, openSync, readdirSync, readSync,
+  rmdirSync, rmSync, unlinkSync,
+} from 'node:fs'
+import { join } from 'node:path'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
 import { run } from '../scheduler/processes/exec.ts'
@@ -38,6 +42,36 @@ export async function loginBehind(path: string): Promise<Outcome<Login, string>>
       + 'administrator for gridnode people bind')
   }
   return ok({ user, account, text })
+}
+
+/** The uid of a login; undefined if there is none. */
+export async function accountNamed(login: string): Promise<number | undefined> {
+  const passwd = await run(['getent', 'passwd', '--', login], { timeoutMs })
+  const uid = passwd.stdout.split(':')[2]
+  return passwd.code === 0 && uid !== undefined ? Number(uid) : undefined
+}
+
+/**
+ * Removes all entries of `directory` except pending proofs. It never descends into a directory,
+ * whose owner could redirect the removal by a link.
+ *
+ * @returns the names of some entries that remain
+ */
+export function removeStrayFiles(
+  directory: string, isPending: (name: string) => boolean,
+): string[] {
+  const names = existsSync(directory) ? readdirSync(directory) : []
+  return names.filter((name) => {
+    const path = join(directory, name)
+    try {
+      const found = lstatSync(path)
+      if (found.isDirectory()) rmdirSync(path)
+      else if (!isPending(name) || found.size > bytesMax) unlinkSync(path)
+      return false
+    } catch (error) {
+      return codeOf(error) !== 'ENOENT'
+    }
+  }).slice(0, 10)
 }
 
 function readProof(path: string): Outcome<{ account: number, text: string }, string> {

@@ -12,13 +12,6 @@ import { messageOf } from '../system/failure.ts'
 export const sshNamespace = 'gridnode'
 const timeoutMs = 10_000
 
-/** The type and the bytes of a public key, without its comment; undefined for anything else. */
-export function sshKeyOf(line: string): string | undefined {
-  const found = /^((?:sk-)?(?:ssh|ecdsa)-[a-z0-9@.-]+) ([A-Za-z0-9+/]{32,4000}={0,2})(?: .*)?$/
-    .exec(line.trim())
-  return found ? `${found[1]} ${found[2]}` : undefined
-}
-
 /** Whether one of `keys` has signed `text`. */
 export async function isSshSigned(
   text: string, signature: string, keys: readonly string[],
@@ -31,7 +24,11 @@ export async function isSshSigned(
     const checked = await run([
       'ssh-keygen', '-Y', 'verify', '-f', allowed, '-I', 'user', '-n', sshNamespace, '-s', signed,
     ], { timeoutMs, input: text })
-    return checked.code === 0 ? ok(true) : refuse('no SSH key that is known here has signed it')
+    if (checked.code === 0) return ok(true)
+    return refuse(/(unknown|illegal|invalid) option -- '?Y/.test(checked.stderr)
+      ? 'ssh-keygen at the site is too old: it needs OpenSSH 8.1. Ask the administrator for '
+        + 'gridnode people bind'
+      : 'no SSH key that is known here has signed it')
   } catch (error) {
     return refuse(`ssh-keygen cannot be run by the node: ${messageOf(error)}`)
   } finally {

@@ -3,6 +3,16 @@
 import type { NoticeWishes } from '../../../protocol/rules/jobs/wishes.ts'
 
 /** Of what a person is told for all jobs. */
+export interface ForgetResponse {
+  readonly detail: string
+  /** The newest 100 of the user's open jobs, before any were cancelled. */
+  readonly openJobs: readonly {
+    readonly job: string; readonly name: string; readonly state: string; readonly project?: string
+  }[]
+  readonly openJobsTotal: number
+  readonly cancelled: boolean
+}
+
 export interface NoticesAnswer extends NoticeWishes {
   /** Whether the site tells owners of their jobs at all. */
   readonly isSent: boolean

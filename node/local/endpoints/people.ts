@@ -1,19 +1,18 @@
 // The endpoints of the local API for the people of the site and their keys.
 
 import { ok } from '../../../protocol/base/outcome.ts'
-import { hex, record, text } from '../../../protocol/base/shape.ts'
+import { hex, integer, optional, record, text } from '../../../protocol/base/shape.ts'
 import { userPattern } from '../../../protocol/rules/jobs/person.ts'
 import { readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import { wishFields } from '../../../protocol/rules/jobs/wishes.ts'
 import type {
-  AccountAnswer, NonceAnswer, NoticesAnswer, PersonRow, ProjectRow,
+  AccountAnswer, ForgetResponse, NonceAnswer, NoticesAnswer, PersonRow, ProjectRow,
 } from '../../http/api/people.ts'
 import { json, note, nothing, query, words } from '../../http/question.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
 import { clock } from '../../system/clock.ts'
 import { usualNotices, wishNotices } from '../jobs/usual-notices.ts'
-import { isKeyText, keyTextExpected } from '../people.ts'
 import { requestReasons } from '../refusals.ts'
 import { endpoint } from './endpoint.ts'
 
@@ -77,11 +76,11 @@ export const peopleEndpoints = [
 
   /** `key`: a user's in hexadecimal, or the line of an SSH key. */
   endpoint('POST /v1/people/bind', 'admin', json(record({ user, key: text({ bytesMax: 8_192 }) })),
-    async ({ people }, asked): Reply<Done> => {
-      if (isKeyText(asked.key)) return people.bind(asked.user, asked.key)
-      return refused('malformed', `expected ${keyTextExpected}`)
-    }),
+    async ({ people }, asked): Reply<Done> => people.bind(asked.user, asked.key)),
 
-  endpoint('POST /v1/people/forget', 'admin', json(record({ user })),
-    async ({ people }, asked): Reply<Done> => people.forget(asked.user)),
+  /** `cancel`: 1 also cancels the user's open jobs. */
+  endpoint('POST /v1/people/forget', 'admin',
+    json(record({ user, cancel: optional(integer({ min: 0, max: 1 })) })),
+    async ({ people }, asked): Reply<ForgetResponse> =>
+      people.forget(asked.user, { cancels: asked.cancel === 1 })),
 ]

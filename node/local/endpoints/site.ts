@@ -155,8 +155,9 @@ export const siteEndpoints = [
 
   /** Reads the config again. */
   endpoint('POST /v1/reload', 'admin', json(record({})),
-    async ({ reload }): Reply<ReloadAnswer> => {
+    async ({ reload, people }): Reply<ReloadAnswer> => {
       const done = reload()
+      if (done.ok) await people.recheckMembers()
       return done.ok ? done : refused('malformed', done.refusal.detail)
     }),
 

@@ -8,6 +8,8 @@ export interface KnownKey {
   readonly user: string
   /** The number of the account of this machine that it was proven by; -1: none. */
   readonly account: number
+  /** The login that proved it, if that differs from `user`, as `ada@uni.example` does. */
+  readonly login?: string
   /** ssh: an SSH key vouched for it; bound: the administrator did; browser: a key of the person. */
   readonly how: 'login' | 'ssh' | 'bound' | 'browser'
   /** What the user or the administrator calls it. */

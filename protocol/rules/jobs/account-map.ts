@@ -50,7 +50,9 @@ export function namedAccounts({ map, pool }: AccountRules): string[] {
     account === 'pool' ? pool : account === 'none' || account === '{user}' ? [] : [account]))]
 }
 
-export const accountPattern = /^[a-z_][a-z0-9_.-]{0,31}$/
+export const accountPattern = /^[a-z_][a-z0-9_.-]{0,31}(@[A-Za-z0-9.-]{1,253})?$/
+/** The user's name at the home, optionally with the domain of this site's logins. */
+const sameNamePattern = /^\{user\}(@[A-Za-z0-9.-]{1,253})?$/
 export const userPattern = /^(\*|[A-Za-z0-9._-]{1,64})$/
 /** Some clusters write what a project is charged for after an @: `physics@gpu`. */
 export const projectPattern = /^[A-Za-z0-9._@-]{1,63}$/
@@ -68,7 +70,7 @@ export function parseMapRule(text: string): Outcome<MapRule, BadRule> {
   if (home !== '*' && !parseSiteName(home)) return bad('the name of a site or *', home)
   if (!userPattern.test(user)) return bad('a user or *', user)
   if (!isProjects(project)) return bad('a project or *', project)
-  const special = account === 'pool' || account === 'none' || account === '{user}'
+  const special = account === 'pool' || account === 'none' || sameNamePattern.test(account)
   if (!special && !accountPattern.test(account)) {
     return bad('an account, {user}, pool or none', account)
   }
@@ -137,9 +139,10 @@ export function accountFor(
     matches(one.user, owner.user) && matchesProject(one.project, owner.project))
   const who = `${owner.user} of ${owner.home}` + (owner.project === '' ? '' : `, ${owner.project}`)
   if (!rule || rule.account === 'none') return no(`${who} has no account here`)
-  if (rule.account === '{user}') {
+  if (sameNamePattern.test(rule.account)) {
     const fits = accountPattern.test(owner.user) && owner.user !== 'root'
-    return fits ? ok(owner.user) : no(`${owner.user} is no name of an account here`)
+    return fits ? ok(rule.account.replace('{user}', owner.user))
+      : no(`${owner.user} is no name of an account here`)
   }
   if (rule.account !== 'pool') return ok(rule.account)
   if (pool.had !== undefined && rules.pool.includes(pool.had)) return ok(pool.had)

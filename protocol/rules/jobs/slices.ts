@@ -37,11 +37,16 @@ export function mostOf({ gets, beyond, over }: Allowance): Microcredits {
 
 /** Users of other sites are named `user@site`; gives those of one site, without it. */
 export function peopleAt({ people }: Project, site: SiteName): readonly string[] {
-  return people.filter((one) => one.endsWith(`@${site}`)).map((one) => one.split('@')[0]!)
+  return people.filter((one) => homeOf(one) === site).map((one) => one.split('@')[0]!)
 }
 
 function homesOf({ people }: Project): number {
-  return new Set(people.map((one) => one.split('@')[1] ?? '')).size
+  return new Set(people.map(homeOf)).size
+}
+
+/** '' for this site. An `@` in a group's name introduces its domain, not a site. */
+function homeOf(member: string): string {
+  return member.startsWith('%') ? '' : member.split('@')[1] ?? ''
 }
 
 /** Undefined: none now. */

@@ -55,3 +55,15 @@ t('[NAME-3] whoever has no ssh-keygen reads so', async (ctx) => {
   assert.ok(!checked.ok)
   assert.match(checked.refusal, 'ssh-keygen cannot be run by the node')
 })
+
+t('[NAME-3] an ssh-keygen without -Y is reported as too old', async (ctx) => {
+  const path = process.env['PATH']
+  ctx.after(() => { process.env['PATH'] = path })
+  const bin = ctx.tmp()
+  writeFileSync(join(bin, 'ssh-keygen'), '#!/bin/sh\necho "unknown option -- Y" >&2; exit 1\n',
+    { mode: 0o755 })
+  process.env['PATH'] = bin
+  const checked = await isSshSigned('text', 'signature', ['ssh-ed25519 AAAA'])
+  assert.ok(!checked.ok)
+  assert.match(checked.refusal, 'too old: it needs OpenSSH 8.1')
+})

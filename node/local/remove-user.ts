@@ -1,0 +1,79 @@
+// Removes a user from the site: revokes the keys, and lists or cancels the open jobs. Also holds
+// the jobs of users who have left their project [NAME-8].
+
+import { toHex } from '../../protocol/base/crypto.ts'
+import { ok } from '../../protocol/base/outcome.ts'
+import { addRanges, rangesSize, subtractRanges } from '../../protocol/base/ranges.ts'
+import { keysOf } from '../../protocol/machine/home/people.ts'
+import { documentNow } from '../../protocol/machine/model/current-job.ts'
+import type { Job } from '../../protocol/machine/model/home-records.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import type { ForgetResponse } from '../http/api/people.ts'
+import type { Reply } from '../http/refusal.ts'
+import { get, viewOf } from '../loop/tables.ts'
+import { clock } from '../system/clock.ts'
+import { entropy } from '../system/entropy.ts'
+import { jobsNewestFirst } from './jobs/job-list.ts'
+import { jobSummary } from './jobs/job-view.ts'
+import type { PeopleParts } from './people.ts'
+import { refusalOf } from './refusals.ts'
+
+type Parts = Pick<PeopleParts, 'self' | 'loop' | 'watchers'>
+
+const listedMax = 100
+
+export async function forgetUser(
+  { loop, watchers }: Parts, user: string, { cancels }: { readonly cancels: boolean },
+): Reply<ForgetResponse> {
+  const { tables } = loop
+  const openJobs = (): Job[] =>
+    [...jobsNewestFirst(tables)].filter((job) => job.user === user && job.state.kind === 'open')
+  const hasKeys = keysOf(viewOf(tables), user).some(([, { state }]) => state !== 'forgotten')
+  let detail = `no key of ${user} is known here`
+  // The command may be repeated with --cancel after the keys are revoked.
+  if (hasKeys || openJobs().length === 0) {
+    const answer = await watchers.ask((request) =>
+      loop.push({ kind: 'personForgotten', request, user }))
+    if (answer.kind !== 'done') return refusalOf(answer)
+    detail = answer.detail
+  }
+  const jobs = openJobs()
+  const openJobsListed = jobs.slice(0, listedMax).map((job) => jobSummary(tables, job))
+  for (const { id } of cancels ? jobs : []) {
+    await watchers.ask((request) => loop.push({ kind: 'cancelRequested', request, job: id }))
+  }
+  return ok({ detail, openJobs: openJobsListed, openJobsTotal: jobs.length, cancelled: cancels })
+}
+
+/**
+ * Holds each job that has unplaced tasks and whose owner may no longer charge its project.
+ *
+ * @param projectLeft returns that project, or undefined
+ * @returns the ids of the jobs that it held
+ */
+export async function holdJobsOfFormerMembers(
+  { self, loop, watchers }: Parts, projectLeft: (job: JobDocument) => Promise<string | undefined>,
+): Promise<string[]> {
+  const { tables } = loop
+  const { site, people } = self()
+  const held: string[] = []
+  if (!people || people.projects.size === 0) return held
+  const placeable = [...viewOf(tables).entries('jobs')].map(([, job]) => job).filter((job) =>
+    job.state.kind === 'open' && rangesSize(subtractRanges(addRanges(job.waiting, job.parked),
+      get(tables, 'jobOrders', job.id)?.held ?? [])) > 0)
+  for (const { id } of placeable) {
+    const document = documentNow(viewOf(tables), id)
+    const project = document && await projectLeft(document)
+    if (!document || project === undefined) continue
+    const { user, key } = document
+    const answer = await watchers.ask((request) => loop.push({
+      kind: 'verbRequested', request, job: id, operator: `gridnode (${user} left ${project})`,
+      asked: {
+        verb: 'hold', job: id, user, key, home: site, via: site, at: clock.now(),
+        nonce: toHex(entropy.randomBytes(16)),
+      },
+    }))
+    if (answer.kind === 'done') held.push(id)
+  }
+  return held
+}

@@ -1,0 +1,17 @@
+// Derives user names from logins that include a domain, such as `ada@uni.example` (SSSD) and
+// `UNI\ada` (Winbind). User names travel to other sites, whose released versions accept neither.
+
+export interface DomainLogin {
+  readonly domain: string
+  /** `ada` */
+  readonly short: string
+  /** `ada.uni.example`, for a login whose short name is ambiguous. */
+  readonly long: string
+}
+
+/** Undefined for a login without a domain. */
+export function domainLogin(login: string): DomainLogin | undefined {
+  const { short, domain } = (/^(?<short>[^@\\]+)@(?<domain>[^@\\]+)$/.exec(login)
+    ?? /^(?<domain>[^@\\]+)\\(?<short>[^@\\]+)$/.exec(login))?.groups ?? {}
+  return short && domain ? { domain, short, long: `${short}.${domain}` } : undefined
+}
