@@ -54,6 +54,7 @@ import type { LocalNode } from './local/local-node.ts'
 import { openLogins } from './local/logins.ts'
 import type { People } from './local/people.ts'
 import { openPeople } from './local/people.ts'
+import { openPeopleUpkeep } from './local/people-upkeep.ts'
 import { get, viewOf } from './loop/tables.ts'
 import type { Watchers } from './loop/watchers.ts'
 import { openWatchers } from './loop/watchers.ts'
@@ -268,6 +269,8 @@ async function run(parts: Parts): Promise<RunningNode> {
     config: () => counting, restartKeys: () => restartKeys, network,
     configRefusal: (next) => unusable(next, driver),
   })
+  const upkeep = opened.add(
+    openPeopleUpkeep({ people, chunks, directory, report }), (one) => one.stop())
   late.notices = opened.add(openNotices({
     site: parts.self.site, loop, files: openUsageFiles(directory), report,
     config: () => counting.notify, health: () => health.look(),
@@ -292,6 +295,7 @@ async function run(parts: Parts): Promise<RunningNode> {
       driver.lookAt?.(queuesIn(next.prices))
       late.watch?.look()
       late.notices?.look()
+      upkeep.look()
     },
   })
 }

@@ -7,14 +7,15 @@ import { readKeyFile } from '../console/key-file.ts'
 import { day, jsonText, plural, printable, table } from '../console/output.ts'
 
 export const people: Command = {
-  usage: ['[options] [NAME]', 'bind NAME KEY', 'forget [--cancel] NAME'],
+  usage: ['[options] [NAME]', 'bind NAME KEY', 'forget [--cancel] NAME', 'erase NAME'],
   about:
     'Lists the people whose keys this site knows. People prove their keys by the login of the '
     + "machine, so there is nothing to do for most of them. 'bind' names a key for somebody "
     + "without a login here: a user key as 'gridnode account' shows it, or the .pub file of an "
     + "SSH key. 'forget' takes back all keys of a name, because the person has left or the name "
     + 'has a new owner: nobody but operators controls its jobs then. It lists the open jobs, and '
-    + 'holds those that a project pays for.',
+    + "holds those that a project pays for. 'erase' also deletes the user's ended jobs and "
+    + 'replaces the name in reports by a pseudonym. It cannot be undone.',
   options: {
     cancel: { kind: 'flag', help: "with forget: cancel the user's open jobs" },
   },
@@ -34,17 +35,18 @@ async function runPeople(context: Context): Promise<number> {
     const text = /^[0-9a-f]{64}$/.test(key) ? key : readKeyFile(context.terminal, key)
     return say(context, '/v1/people/bind', { user: name, key: text })
   }
-  if (verb === 'forget') {
+  if (verb === 'forget' || verb === 'erase') {
     if (name === undefined || key !== undefined) throw wrongUsage()
-    return forget(context, name)
+    return verb === 'forget' ? forget(context, name)
+      : say(context, '/v1/people/erase', { user: name })
   }
   if (name !== undefined) throw wrongUsage()
   return list(context, verb)
 }
 
 function wrongUsage() {
-  return usageFailure('expected: gridnode people [NAME], people bind NAME KEY, or '
-    + 'people forget NAME')
+  return usageFailure('expected: gridnode people [NAME], people bind NAME KEY, '
+    + 'people forget [--cancel] NAME, or people erase NAME')
 }
 
 async function say(context: Context, path: string, body: object): Promise<number> {

@@ -30,7 +30,10 @@ export const actWords: Readonly<Record<string, (asked: Asked) => readonly unknow
   'POST /v1/invites': ({ valid_seconds: seconds }) =>
     ['invite', '--valid', formatDuration(seconds as number)],
   'POST /v1/people/bind': ({ user, key }) => ['people', 'bind', user, String(key).slice(0, 40)],
-  'POST /v1/people/forget': ({ user }) => ['people', 'forget', user],
+  'POST /v1/people/forget': ({ user, cancel }) =>
+    ['people', 'forget', ...cancel === 1 ? ['--cancel'] : [], user],
+  // The audit log must not link the name to its pseudonym.
+  'POST /v1/people/erase': () => ['people', 'erase'],
   'POST /v1/credit': ({ site, limit }) => ['ledger', 'credit', site, credits(limit)],
   'POST /v1/refunds': ({ job, amount, reason }) =>
     ['refund', job, ...(amount === undefined ? [] : [credits(amount)]), '--reason', reason],

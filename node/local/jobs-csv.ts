@@ -7,6 +7,8 @@ import { csvRows, csvText } from '../../protocol/books/csv.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import type { JobSummary } from '../http/api/jobs.ts'
 import { jobSummary } from './jobs/job-view.ts'
+import type { Reader } from './readers.ts'
+import { asSeen } from './readers.ts'
 
 const header = [
   'job', 'name', 'user', 'state', 'note', 'submitted_utc', 'ended_utc', 'tasks', 'done',
@@ -15,12 +17,13 @@ const header = [
 const rowsAtOnce = 500
 
 export async function* jobsCsv(
-  tables: Tables, jobs: readonly Job[],
+  tables: Tables, jobs: readonly Job[], reader?: Reader,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   // By its mark a spreadsheet knows UTF-8.
   yield Buffer.from(`\ufeff${csvText(header, [])}`)
   for (let at = 0; at < jobs.length; at += rowsAtOnce) {
-    const some = jobs.slice(at, at + rowsAtOnce).map((job) => cellsOf(jobSummary(tables, job)))
+    const some = jobs.slice(at, at + rowsAtOnce)
+      .map((job) => cellsOf(asSeen(tables, reader, jobSummary(tables, job))))
     yield Buffer.from(csvRows(some))
   }
 }

@@ -170,7 +170,9 @@ function bodyOf(told: Told): string {
   const written = lines === '' ? ''
     : `\nIts last lines:\n${lines.split('\n').map((line) => `  ${printable(line)}\n`).join('')}\n`
   const more = told.kind === 'stuck' || told.state === 'expired' ? 'why' : 'logs'
-  return `Job ${job}, ${printable(name)}\n${sentence(told)}\n${causeOf(told)}${written}` +
+  // The owner chooses the recipients and the job's name, so the mail must identify the owner.
+  const title = `Job ${job}, ${printable(name)}\nSubmitted by ${told.user}.`
+  return `${title}\n${sentence(told)}\n${causeOf(told)}${written}` +
     `  gridnode status ${job}\n  gridnode ${more} ${job}\n`
 }
 

@@ -1,6 +1,8 @@
 // Removes a user from the site: revokes the keys, and lists or cancels the open jobs. Also holds
 // the jobs of users who have left their project [NAME-8].
 
+import { rmSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import { addRanges, rangesSize, subtractRanges } from '../../protocol/base/ranges.ts'
@@ -8,9 +10,13 @@ import { keysOf } from '../../protocol/machine/home/people.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { ownTemplatesDirectory } from '../../protocol/scripts/site-templates.ts'
 import type { ForgetResponse } from '../http/api/people.ts'
 import type { Reply } from '../http/refusal.ts'
+import { chunkGraceMs } from '../jobs/spool-room.ts'
 import { get, viewOf } from '../loop/tables.ts'
+import { choicesDirectory } from '../site/backup.ts'
+import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
 import { jobsNewestFirst } from './jobs/job-list.ts'
@@ -21,6 +27,8 @@ import { refusalOf } from './refusals.ts'
 type Parts = Pick<PeopleParts, 'self' | 'loop' | 'watchers'>
 
 const listedMax = 100
+/** Exists while files of an erased user may remain in the spool, also across a restart. */
+const erasureMark = 'erasure-pending'
 
 export async function forgetUser(
   { loop, watchers }: Parts, user: string, { cancels }: { readonly cancels: boolean },
@@ -43,6 +51,33 @@ export async function forgetUser(
     await watchers.ask((request) => loop.push({ kind: 'cancelRequested', request, job: id }))
   }
   return ok({ detail, openJobs: openJobsListed, openJobsTotal: jobs.length, cancelled: cancels })
+}
+
+/** [NAME-9] Also deletes the user's console settings and templates. */
+export async function eraseUser(
+  { loop, watchers, directory }: Pick<PeopleParts, 'loop' | 'watchers' | 'directory'>, user: string,
+): Reply<{ readonly detail: string }> {
+  const pseudonym = `erased-${toHex(entropy.randomBytes(4))}`
+  const answer = await watchers.ask((request) =>
+    loop.push({ kind: 'userErased', request, user, pseudonym }))
+  if (answer.kind !== 'done') return refusalOf(answer)
+  for (const folder of [choicesDirectory, ownTemplatesDirectory]) {
+    rmSync(join(directory, folder, `${user}.json`), { force: true })
+  }
+  writeFileSync(join(directory, erasureMark), '')
+  return ok({ detail: answer.detail })
+}
+
+/** The spool normally keeps unused files until it needs the space, and spares recent ones. */
+export async function collectErasedFiles(
+  directory: string, chunks: Pick<ChunkStore, 'gc'>,
+): Promise<void> {
+  const path = join(directory, erasureMark)
+  const erasedMs = () => statSync(path, { throwIfNoEntry: false })?.mtimeMs
+  const since = erasedMs()
+  if (since === undefined || clock.now() - since < 1.5 * chunkGraceMs) return
+  await chunks.gc()
+  if (erasedMs() === since) rmSync(path, { force: true })
 }
 
 /**

@@ -52,6 +52,7 @@ import { closeQuote, onQuoteRequested } from './home/quotes.ts'
 import { onHostUp, onRoundDue, placeMarked, roundsSoon } from './home/placing.ts'
 import { onDeclined, onHeld, onLeaseEnd, onReports, onVoid } from './home/reports.ts'
 import { onResultFailed, onResultRetry, onResultTaken } from './home/results.ts'
+import { eraseUser } from './home/erase-user.ts'
 import { onVerbRequested } from './home/requests.ts'
 import { onInputsLaid, onInputsNotLaid, onWaitDue } from './home/waiting.ts'
 import { ackMarked, onDocumentsWanted } from './home/tranches.ts'
@@ -152,6 +153,7 @@ function route(turn: Turn, event: Event): void {
     case 'keyProven': return onKeyProven(turn, event)
     case 'keyRemoved': return onKeyRemoved(turn, event)
     case 'projectHeard': return onProjectHeard(turn, event)
+    case 'userErased': return eraseUser(turn, event)
     case 'personForgotten': return onPersonForgotten(turn, event)
     case 'acted': return onActed(turn, event)
     case 'quoteRequested': return onQuoteRequested(turn, event)

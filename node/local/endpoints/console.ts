@@ -269,7 +269,7 @@ export const consoleEndpoints = [
       const reader = readerOf(node, caller)
       const key = seenBy(whose, reader)
       const jobs = jobsInOrder(node.tables, { key, kind, like, sort, filter })
-      return ok({ sizeBytes: undefined, bytes: jobsCsv(node.tables, jobs) })
+      return ok({ sizeBytes: undefined, bytes: jobsCsv(node.tables, jobs, reader) })
     }),
 
   endpoint('GET /v1/view/jobs/values', 'user', query({ whose }),

@@ -14,6 +14,7 @@ import { refused } from '../../http/refusal.ts'
 import { clock } from '../../system/clock.ts'
 import { usualNotices, wishNotices } from '../jobs/usual-notices.ts'
 import { requestReasons } from '../refusals.ts'
+import { eraseUser } from '../remove-user.ts'
 import { endpoint } from './endpoint.ts'
 
 type Done = { readonly detail: string }
@@ -83,4 +84,7 @@ export const peopleEndpoints = [
     json(record({ user, cancel: optional(integer({ min: 0, max: 1 })) })),
     async ({ people }, asked): Reply<ForgetResponse> =>
       people.forget(asked.user, { cancels: asked.cancel === 1 })),
+
+  endpoint('POST /v1/people/erase', 'admin', json(record({ user })),
+    async (node, asked): Reply<Done> => eraseUser(node, asked.user)),
 ]

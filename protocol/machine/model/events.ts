@@ -134,6 +134,12 @@ export type Event = { readonly at: number } & (
   /** Somebody has spoken for the whole site. */
   | { readonly kind: 'acted'; readonly who: string; readonly what: string; readonly entry?: number }
   | { readonly kind: 'personForgotten'; readonly request: string; readonly user: string }
+  | {
+      readonly kind: 'userErased'
+      readonly request: string
+      readonly user: string
+      readonly pseudonym: string
+    }
   | { readonly kind: 'cancelRequested'; readonly request: string; readonly job: JobId }
   /** A signed request about a job. It was checked: the owner or an operator has signed it. */
   | {
