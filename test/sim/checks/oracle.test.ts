@@ -101,6 +101,8 @@ t('sees money of people that their records, or the ledger, do not make', () => {
   const { world } = run(profileOf(28, { kind: 'allowances' }))
   const machine = change(world, 'spending', (amount) => microcredits(amount + 1n))
   assert.throws(() => checkAllowances(machine), /ALLOW-3: .* its records make/)
+  // The changed record may be one of held credit, which the ledger has not paid.
+  machine.process!.loop.tables.get('spending')!.set('/eve/2025-06', microcredits(1n))
   assert.throws(() => checkSpent(machine), /ALLOW-3: .* its ledger has paid/)
 })
 
