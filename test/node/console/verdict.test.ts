@@ -1,0 +1,19 @@
+// Tests the three verdicts of the console's verification.
+
+import { verdictOf } from '../../../node/console/page/books/verdict.ts'
+import type { VerifyReport } from '../../../protocol/books/verify/verify.ts'
+import { assert, suite } from '../../harness.ts'
+
+const t = suite('verdicts')
+
+function headline(verdict: VerifyReport['verdict'], members: readonly string[]): string {
+  const logs = [{ site: 'a', entries: 3 }, { site: 'b', entries: 4 }]
+  const report = { verdict, logs, pairs: [], findings: [], findingsMore: 0, unusable: [] }
+  return verdictOf(report as unknown as VerifyReport, members).headline
+}
+
+t('a check that leaves out ledgers of members is incomplete', () => {
+  assert.equal(headline('holds', ['b']), 'Verified')
+  assert.equal(headline('holds', ['b', 'c', 'd']), 'Incomplete: 2 of 4 ledgers')
+  assert.equal(headline('broken', ['b', 'c', 'd']), 'Failed')
+})
