@@ -112,6 +112,8 @@ the types in node/http/api/:
 An error is one line on stderr: {"error":{"code":"...","message":"..."}}. Codes of the program
 itself: usage, unreachable, no_script, no_input, bad_inputs, not_started, exists, cut_short,
 interrupted, and others that name what failed.
+
+Portals can use the daemon's HTTP API directly: docs/reference/api.md lists its routes.
 `
 
 const files = `Files and variables

@@ -1,9 +1,9 @@
 // `gridnode invite` and `gridnode join`: how a further site becomes a member of the federation. A
 // member makes a token, and the new site uses it.
 
-import { readFileSync } from 'node:fs'
 import type { InviteAnswer } from '../../node/http/api/site.ts'
 import { formatDuration, parseDurationSeconds } from '../../protocol/base/units.ts'
+import { readAtMost } from '../console/bounded-read.ts'
 import type { Command, Context } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
 import { instant, jsonText, plural } from '../console/output.ts'
@@ -68,7 +68,7 @@ async function runJoin(context: Context): Promise<number> {
   if (word === undefined || more.length > 0) {
     throw usageFailure("expected one token; a member makes it with 'gridnode invite'")
   }
-  const token = word === '-' ? readFileSync(0, 'utf8') : word
+  const token = word === '-' ? readToken() : word
   const enrol = await import('../../node/site/enrol.ts')
   let told = false
   const joined = await enrol.join({
@@ -85,4 +85,13 @@ async function runJoin(context: Context): Promise<number> {
       `${plural(joined.members.length, 'site')}\n  ${joined.members.join(', ')}\n` +
       `next: ${context.suggest('start')}\n`)
   return exitCodes.done
+}
+
+const tokenBytesMax = 64 * 1024
+
+function readToken(): string {
+  const read = readAtMost(0, tokenBytesMax)
+  if ('bytes' in read) return read.bytes.toString()
+  throw usageFailure(`the standard input has ${read.tooLarge} and is not a token; ` +
+    "a member creates one with 'gridnode invite'")
 }

@@ -34,6 +34,13 @@ async function runOffers(context: Context): Promise<number> {
   if (args.flag('attributes')) return listAttributes(context)
   const where = args.value('where')
   if (where?.trim() === '') throw usageFailure('--where: the expression is empty')
+  if (where !== undefined) {
+    // A longer expression would exceed the limit of request headers before the daemon checks it.
+    const { requirementBytesMax } = await import('../../protocol/rules/jobs/requirements.ts')
+    if (Buffer.byteLength(where) > requirementBytesMax) {
+      throw usageFailure(`--where: expected at most ${requirementBytesMax} bytes`)
+    }
+  }
   const all = await context.client().get<readonly OfferRow[]>('/v1/offers', { where })
   const rows = args.words.length === 0 ? all : all.filter((row) => args.words.includes(row.site))
   const unknown = args.words.find((word) => !all.some((row) => row.site === word))

@@ -20,6 +20,7 @@ import { exitCodes, usageFailure } from '../console/failure.ts'
 import type { Choice } from '../submit/choice.ts'
 import { choiceOf, choiceOptions, quotedTimes, settleChoice } from '../submit/choice.ts'
 import type { PlacedInput, Snapshot } from '../submit/inputs.ts'
+import { checkSpoolLimit } from '../submit/spool-limit.ts'
 import { demandProgram, sentPaths, takeSnapshot } from '../submit/inputs.ts'
 import { pathWarnings } from '../submit/path-warnings.ts'
 import { jobDocument } from '../submit/job-request.ts'
@@ -157,7 +158,7 @@ async function runSubmit(context: Context): Promise<number> {
   // The program may come from the jobs before this one.
   const [program] = merged.dependencies || seenAt !== undefined ? [] : args.rest ?? []
   if (program !== undefined) await demandProgram(program, terminal.cwd, inputs)
-  const snapshot = await takeSnapshot(inputs, line)
+  const snapshot = await takeSnapshot(inputs, line, (size) => checkSpoolLimit(context, size))
   if (!json && !args.flag('quiet')) await warnOfPaths(context, { work, merged, snapshot, from })
   const dry = args.flag('dry-run')
   const after = dry ? [] : await resolveDependencies(context, merged.dependencies)

@@ -67,6 +67,7 @@ const keptBytesMax = 32 * 1024 * 1024
 export async function takeSnapshot(
   inputs: readonly PlacedInput[],
   line: LiveLine,
+  checkSize?: (sizeBytes: number) => Promise<void>,
 ): Promise<Snapshot> {
   const found: Found = { files: [], directories: [], links: [] }
   if (inputs.length === 0) {
@@ -77,6 +78,7 @@ export async function takeSnapshot(
   checkUnique(found)
   const chunks = new Map<Hash, ChunkPlace>()
   const total = found.files.reduce((sum, file) => sum + file.sizeBytes, 0)
+  await checkSize?.(total)
   const files: ManifestFile[] = []
   let [done, kept] = [0, 0]
   const onBytes = (bytes: number): void => {

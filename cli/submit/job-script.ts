@@ -1,7 +1,6 @@
 // Reads the script or command of a job, with its own options and those of the command line, for
 // `submit`, `quote` and `explain`.
 
-import { readFileSync } from 'node:fs'
 import { basename, dirname, isAbsolute, resolve } from 'node:path'
 import { limits } from '../../protocol/base/limits.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
@@ -17,6 +16,8 @@ import { joinJobOptions, overrideJobOptions } from '../../protocol/scripts/optio
 import { ownOptionNames, readOwnOption } from '../../protocol/scripts/options/own-options.ts'
 import { asksOf, wrongAnswers } from '../../protocol/scripts/site-templates.ts'
 import type { Arguments, OptionTable } from '../console/arguments.ts'
+import type { BoundedRead } from '../console/bounded-read.ts'
+import { readAtMost } from '../console/bounded-read.ts'
 import type { Context } from '../console/command.ts'
 import { failure, usageFailure } from '../console/failure.ts'
 import { splitWords } from '../../protocol/scripts/options/script-lines.ts'
@@ -146,9 +147,9 @@ export function dialectNamed(word: string | undefined): Dialect | undefined {
 }
 
 function readScript(shown: string, source: string | number): ScriptText {
-  let bytes: Buffer
+  let read: BoundedRead
   try {
-    bytes = readFileSync(source)
+    read = readAtMost(source, limits.scriptBytes)
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException
     if (code === 'ENOENT') {
@@ -157,13 +158,13 @@ function readScript(shown: string, source: string | number): ScriptText {
     if (code === 'EISDIR') throw usageFailure(`${shown} is a directory, expected a script`)
     throw failure('no_script', `the script ${shown} cannot be read: ${message}`)
   }
-  if (bytes.length > limits.scriptBytes) {
+  if ('tooLarge' in read) {
     throw usageFailure(
-      `the script ${shown} has ${formatBytes(bytes.length)}, at most ` +
+      `the script ${shown} has ${read.tooLarge}, at most ` +
         `${formatBytes(limits.scriptBytes)} are taken; bring data with --in`,
     )
   }
-  const script = scriptText(bytes)
+  const script = scriptText(read.bytes)
   if (script) return script
   throw usageFailure(
     `${shown} is no text. To run a program: submit --in ${shown} -- ./${basename(shown)}`,
@@ -204,6 +205,9 @@ function commandLineOptions(args: Arguments): JobOptions {
   return joinJobOptions(found)
 }
 
+/** Shown on each side of the fault in an expression. */
+const excerptCharacters = 60
+
 /** Loaded only for a job with an expression. The node checks it again. */
 export async function checkExpressions({ requirements, rank }: JobOptions): Promise<void> {
   if (requirements === undefined && rank === undefined) return
@@ -213,8 +217,13 @@ export async function checkExpressions({ requirements, rank }: JobOptions): Prom
     const compiled = compile(text)
     if (compiled.ok) return
     const { position, detail } = compiled.refusal
-    const mark = `${' '.repeat(position)}^`
-    throw usageFailure(`--${option}: ${detail}\n  ${text.replaceAll('\n', ' ')}\n  ${mark}`)
+    const from = Math.max(0, position - excerptCharacters)
+    const to = position + excerptCharacters
+    const before = from > 0 ? '...' : ''
+    const excerpt = before + text.slice(from, to).replaceAll('\n', ' ') +
+      (to < text.length ? '...' : '')
+    const mark = `${' '.repeat(before.length + position - from)}^`
+    throw usageFailure(`--${option}: ${detail}\n  ${excerpt}\n  ${mark}`)
   }
   if (requirements !== undefined) check('require', requirements, language.compileRequirement)
   if (rank !== undefined) check('rank', rank, language.compileRank)

@@ -1,7 +1,7 @@
 // The config of a site: `gridnode.toml` in its data directory, read once at start. What it may hold
 // is in schema.ts; init writes it with comments (text.ts).
 //
-// Invariants: a config that was read is complete and within its bounds; every problem of a file is
+// Invariants: a config that was read is complete and within its bounds; up to 20 problems are
 // reported at once, each with file, line, key, what was expected and what came; no key is ever
 // ignored.
 
@@ -10,6 +10,7 @@ import { availableParallelism, totalmem } from 'node:os'
 import { dirname } from 'node:path'
 import { TomlError } from 'smol-toml'
 import * as v from 'valibot'
+import { clip } from '../../protocol/base/clip.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
 import type { AccountRules } from '../../protocol/rules/jobs/account-map.ts'
@@ -149,13 +150,17 @@ export interface ConfigFault {
   readonly message: string
 }
 
+const faultsShownMax = 20
+
 export class ConfigProblem extends Problem {
   readonly faults: readonly ConfigFault[]
 
   constructor(file: string, faults: readonly ConfigFault[]) {
-    const lines = faults.map(({ line, key, message }) =>
-      `  ${file}:${line}: ${key === '' ? '' : `${key}: `}${message}`)
-    const count = faults.length === 1 ? 'a problem' : `${faults.length} problems`
+    const lines = faults.slice(0, faultsShownMax).map(({ line, key, message }) =>
+      `  ${file}:${line}: ${key === '' ? '' : `${clip(key, 200)}: `}${clip(message, 1_000)}`)
+    const count = faults.length > faultsShownMax
+      ? `more than ${faultsShownMax} problems; the first are`
+      : faults.length === 1 ? 'a problem' : `${faults.length} problems`
     super('config', `the config has ${count}:\n${lines.join('\n')}`)
     this.faults = faults
   }
@@ -217,7 +222,10 @@ export function parseConfig(text: string, file: string, machine: Machine): Confi
   const complain = (path: readonly string[], message: string): void => {
     faults.push({ line: lines.lineOf(path), key: path.join('.'), message })
   }
-  for (const [path, message] of unknownKeys(tree, kind, machine)) complain(path, message)
+  for (const [path, message] of unknownKeys(tree, kind, machine)) {
+    complain(path, message)
+    if (faults.length > faultsShownMax) break
+  }
   const decoded = v.safeParse(schema, tree)
   if (!decoded.success) {
     for (const issue of decoded.issues) {

@@ -281,6 +281,8 @@ function isAddress(text: string, use: 'listen' | 'announce'): boolean {
   return use === 'announce' && /^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?$/.test(host)
 }
 
+const linesMax = 10_000
+
 /** A list of lines that `parse` reads one by one. */
 export function lines<T>(
   what: string, parse: (line: string) => Outcome<T, { readonly detail: string }>,
@@ -289,8 +291,12 @@ export function lines<T>(
     v.unknown(),
     v.rawTransform(({ dataset, addIssue, NEVER }) => {
       const input = dataset.value
-      if (!Array.isArray(input) || input.length > 10_000) {
+      if (!Array.isArray(input)) {
         addIssue({ message: `expected a list of ${what}, got ${describe(input)}` })
+        return NEVER
+      }
+      if (input.length > linesMax) {
+        addIssue({ message: `expected at most ${linesMax} ${what}, got ${input.length}` })
         return NEVER
       }
       const parsed: T[] = []
@@ -308,6 +314,9 @@ export function lines<T>(
     v.metadata({ takes: `a list of ${what}` }),
   )
 }
+
+/** TOML reads `b.example` without quotes as the key `example` of the table `b`. */
+const quotingHint = '; a name with a dot needs quotes, as in "a.b"'
 
 function placeIn(input: Record<string, unknown>, key: string): v.IssuePathItem {
   return { type: 'object', origin: 'value', input, key, value: input[key] }
@@ -330,8 +339,9 @@ export function section<const Entries extends v.ObjectEntries>(
       const keys = Object.keys(schema.entries)
       for (const { type, path, message } of read.issues) {
         const name = String(path?.[0]?.key)
+        const hint = isTable(input[name]) ? quotingHint : ''
         const what = type === 'strict_object' && !keys.includes(name)
-          ? `unknown key; expected one of ${keys.join(', ')}` : message
+          ? `unknown key; expected one of ${keys.join(', ')}${hint}` : message
         addIssue({ message: what, path: [placeIn(input, name)] })
       }
       return NEVER
@@ -342,7 +352,11 @@ export function section<const Entries extends v.ObjectEntries>(
 /** A table of the user's own keys, every value of one kind. */
 export function tableOf<T>(
   what: string,
-  key: { readonly expected: string; readonly ok: (key: string) => boolean; readonly max: number },
+  key: {
+    readonly expected: string; readonly ok: (key: string) => boolean; readonly max: number
+    /** The limit to report, if a later check enforces a lower one than `max`. */
+    readonly limit?: number
+  },
   value: Field<T>,
 ): Field<readonly (readonly [string, T])[]> {
   return v.pipe(
@@ -355,7 +369,8 @@ export function tableOf<T>(
       }
       const keys = Object.keys(input)
       if (keys.length > key.max) {
-        addIssue({ message: `expected at most ${key.max} ${what}, got ${keys.length}` })
+        const limit = key.limit ?? key.max
+        addIssue({ message: `expected at most ${limit} ${what}, got ${keys.length}` })
         return NEVER
       }
       const entries: [string, T][] = []
@@ -368,7 +383,10 @@ export function tableOf<T>(
         if (!key.ok(name)) complain(name, `expected ${key.expected} as the key`, [])
         const decoded = v.safeParse(value, input[name])
         if (decoded.success) entries.push([name, decoded.output])
-        else for (const { message, path } of decoded.issues) complain(name, message, path ?? [])
+        for (const { message, path } of decoded.issues ?? []) {
+          const hint = !path && isTable(input[name]) ? quotingHint : ''
+          complain(name, message + hint, path ?? [])
+        }
       }
       return failed ? NEVER : entries
     }),

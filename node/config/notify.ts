@@ -43,8 +43,8 @@ export const notifySchema = v.object({
     addresses, [],
   ),
   backup_age: key(
-    'gridnode health warns when the last gridnode backup is older, or when a site with peers is ' +
-      'older and has none. Set "off" if the site is backed up in another way.',
+    'The health check warns when the last backup is older, or when a site with peers is ' +
+      'older and has none. Set "off" if the site is not backed up by gridnode backup.',
     fields.textAs('a time with its unit such as "2d", or "off"', (text) =>
       text === 'off' ? text : parseDurationSeconds(text) || undefined),
     '2d',

@@ -91,7 +91,7 @@ export const priceSections = {
       'The first that matches counts, in the order of the file, and else [tariff].',
     fields.tableOf('prices', {
       expected: 'a name of a-z, 0-9 and - that begins with a letter', max: namesRead,
-      ok: (one) => priceNamePattern.test(one),
+      limit: priceLimits.rows, ok: (one) => priceNamePattern.test(one),
     }, fields.section('price.NAME', priceSchema)),
   ),
 }

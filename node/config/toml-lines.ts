@@ -10,6 +10,9 @@ export interface TomlLines {
   lineOf(path: readonly string[]): number
 }
 
+/** Deeper than any key of the config. The index grows with the square of a key's length. */
+const keyPartsMax = 8
+
 export function tomlLines(text: string): TomlLines {
   const lines = new Map<string, number>()
   const note = (path: readonly string[], line: number): void => {
@@ -66,7 +69,7 @@ function keyPath(text: string): { path: string[] } {
     if (!part) return { path }
     path.push(part[1] !== undefined ? unescape(part[1]) : (part[2] ?? part[3] ?? ''))
     rest = rest.slice(part[0].length)
-    if (!rest.startsWith('.')) return { path }
+    if (!rest.startsWith('.') || path.length === keyPartsMax) return { path }
     rest = rest.slice(1).trimStart()
   }
 }

@@ -24,9 +24,10 @@ function treeOf(text: string): Record<string, unknown> {
 function withoutEmpty(text: string): string {
   const headers = headersOf(text)
   const lines = text.split('\n')
-  headers.forEach(({ name, line, isEmpty }, at) => {
-    if (isEmpty && headers.slice(at + 1).some((later) => later.name === name)) lines[line - 1] = ''
-  })
+  const lastLines = new Map(headers.map(({ name, line }) => [name, line]))
+  for (const { name, line, isEmpty } of headers) {
+    if (isEmpty && lastLines.get(name) !== line) lines[line - 1] = ''
+  }
   return lines.join('\n')
 }
 

@@ -80,7 +80,11 @@ export function gateOf(
       if (isAsked && !path.startsWith('v1/')) {
         const [, ticket] = /^d\/([0-9a-f]{32})\/[^/]*$/.exec(path) ?? []
         if (ticket !== undefined) {
-          const found = logins.useTicket(ticket)
+          // The address alone, which proxies log, must not give the file again. So a resumed
+          // download has to present the ETag of the first response, and fails with any other.
+          const etag = /^"[0-9a-f]{64}"$/.exec(String(request.headers['if-range']))?.[0]
+          if (etag !== undefined) request.headers['if-match'] = etag
+          const found = logins.useTicket(ticket, etag !== undefined)
           return found ? ok({ url: found.path, viewer: found.viewer })
             : refuse({ reason: 'no_login', detail: 'this address was good once, for a minute' })
         }

@@ -22,6 +22,11 @@ export interface FileStream {
   /** `application/octet-stream` when left out. */
   readonly type?: 'application/json'
   readonly bytes: AsyncIterable<Uint8Array>
+  /** Present if a download can be resumed. `version` changes with the content. */
+  readonly resumable?: {
+    readonly version: string
+    from(offset: number): AsyncIterable<Uint8Array>
+  }
 }
 
 export function wholeFile(bytes: Uint8Array): FileStream {
@@ -57,6 +62,8 @@ export interface Endpoint<Node> {
   readonly role: Role
   /** Names of query parameters; others are refused. */
   readonly parameters: readonly string[]
+  /** Keys of a JSON body, for the reference. */
+  readonly bodyKeys: readonly string[]
   readonly bodyBytesMax: number
   /** Checks the form of a request. Its value is for `answer`. */
   read(request: Request): Outcome<object, ApiRefusal>
@@ -99,6 +106,7 @@ export function endpointsFor<Node>() {
       path,
       role,
       parameters: question.parameters,
+      bodyKeys: question.bodyKeys ?? [],
       bodyBytesMax: question.bodyBytesMax,
       read({ place, query, body }) {
         const named = readPlace(path, place)

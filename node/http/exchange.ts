@@ -10,6 +10,7 @@ import type { Outcome } from '../../protocol/base/outcome.ts'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
 import type { ApiError } from './api/jobs.ts'
 import type { FileStream } from './endpoint.ts'
+import { firstBytes, selectRange } from './range.ts'
 import type { ApiReason, ApiRefusal } from './refusal.ts'
 import { apiStatus } from './refusal.ts'
 import { clock } from '../system/clock.ts'
@@ -102,17 +103,39 @@ export async function writeAnswer(
     response.writeHead(200, { 'content-type': 'application/x-ndjson' })
     await pour(response, answer, line, options)
   } else if (isFile(answer)) {
-    // The connection is cut if there are fewer or more bytes than stated.
-    response.strictContentLength = true
-    const length = answer.sizeBytes === undefined ? {} : { 'content-length': answer.sizeBytes }
-    const type = answer.type ?? 'application/octet-stream'
-    response.writeHead(200, { 'content-type': type, ...length })
-    await pour(response, answer.bytes, (bytes) => bytes, options)
+    await writeFile(response, answer, options)
   } else {
     const body = Buffer.from(`${JSON.stringify(answer)}\n`)
     response.writeHead(200, { 'content-type': 'application/json', 'content-length': body.length })
     response.end(body)
   }
+}
+
+async function writeFile(
+  response: ServerResponse, { sizeBytes, type, bytes, resumable }: FileStream,
+  options: WriteOptions,
+): Promise<void> {
+  // The connection is cut if there are fewer or more bytes than stated.
+  response.strictContentLength = true
+  response.setHeader('content-type', type ?? 'application/octet-stream')
+  if (resumable && sizeBytes !== undefined) {
+    const etag = `"${resumable.version}"`
+    const selected = selectRange(response.req.headers, sizeBytes, etag)
+    if (selected.status === 412) return void response.writeHead(412).end()
+    response.setHeader('accept-ranges', 'bytes').setHeader('etag', etag)
+    if (selected.status === 416) {
+      return void response.writeHead(416, { 'content-range': `bytes */${sizeBytes}` }).end()
+    }
+    if (selected.status === 206) {
+      const { start, end } = selected
+      response.writeHead(206, {
+        'content-length': end - start, 'content-range': `bytes ${start}-${end - 1}/${sizeBytes}`,
+      })
+      return pour(response, firstBytes(resumable.from(start), end - start), (one) => one, options)
+    }
+  }
+  response.writeHead(200, sizeBytes === undefined ? {} : { 'content-length': sizeBytes })
+  return pour(response, bytes, (one) => one, options)
 }
 
 async function pour<Item>(

@@ -11,6 +11,8 @@ import { refused } from './refusal.ts'
 
 export interface Question<Asked extends object> {
   readonly parameters: readonly string[]
+  /** Keys of a JSON body, for the reference. */
+  readonly bodyKeys?: readonly string[]
   readonly bodyBytesMax: number
   read(query: URLSearchParams, body: Uint8Array): Outcome<Asked, ApiRefusal>
 }
@@ -47,6 +49,7 @@ export function json<T extends object>(
 ): Question<T> {
   return {
     parameters: [],
+    bodyKeys: 'fields' in shape ? Object.keys(shape.fields as object) : [],
     bodyBytesMax,
     read(_, body) {
       const read = readText(body)

@@ -31,6 +31,8 @@ const codesMax = 1_000
 const sessionMs = 15 * minuteMs
 const sessionsMax = 10_000
 const ticketMs = minuteMs
+const resumeMs = 24 * 60 * minuteMs
+const resumablePath = /^\/v1\/jobs\/\w+\/results\/(file\?|all$)/
 const ticketsMax = 1_000
 const clockMsMax = 5 * minuteMs
 /** Of one browser, in ten minutes. */
@@ -61,7 +63,10 @@ export interface Logins extends Pick<ConsoleConfig, 'others'> {
   viewerOf(session: string, idleSeconds?: number): Viewer | undefined
   /** An address for one download, good once. */
   ticket(path: string, viewer: Viewer): Reply<TicketAnswer>
-  useTicket(ticket: string): { readonly path: string; readonly viewer: Viewer } | undefined
+  /** `isResumed`: continues a download of results that this ticket began within a day. */
+  useTicket(
+    ticket: string, isResumed?: boolean,
+  ): { readonly path: string; readonly viewer: Viewer } | undefined
 }
 
 interface Code {
@@ -79,6 +84,7 @@ export function openLogins({
   const isSafe = url.startsWith('https:')
   const codes = new Map<string, Code>()
   const sessions = new Map<string, { readonly key: string; readonly untilEpochMs: number }>()
+  const begun = new Map<string, { path: string; viewer: Viewer; untilEpochMs: number }>()
   const tickets = new Map<string, {
     readonly path: string; readonly viewer: Viewer; readonly untilEpochMs: number
   }>()
@@ -219,11 +225,16 @@ export function openLogins({
       return ok({ ticket })
     },
 
-    useTicket(ticket) {
-      const found = tickets.get(ticket)
+    useTicket(ticket, isResumed = false) {
+      const now = clock.now()
+      const found = (isResumed ? begun : tickets).get(ticket)
       tickets.delete(ticket)
-      return found && found.untilEpochMs >= clock.now() && viewerWith(found.viewer.key)
-        ? found : undefined
+      if (!found || found.untilEpochMs < now || !viewerWith(found.viewer.key)) return undefined
+      if (!isResumed && resumablePath.test(found.path)) {
+        if (begun.size >= ticketsMax) begun.delete(begun.keys().next().value!)
+        begun.set(ticket, { ...found, untilEpochMs: now + resumeMs })
+      }
+      return found
     },
   }
 }

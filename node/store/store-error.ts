@@ -29,6 +29,12 @@ export function storeError(error: unknown, doing: string): StoreError {
   if (error instanceof StoreError) return error
   const codes = chainOf(error).map(({ code }) => code)
   const texts = chainOf(error).map(({ message }) => message).join(': ')
+  // LevelDB has one code for every failure to lock, and gives errno only as text.
+  const lacksLocks = /not implemented|not supported|no locks available/i.test(texts)
+  if (codes.includes('LEVEL_LOCKED') && lacksLocks) {
+    return new StoreError('STORE_FAILED', `${doing}: ${texts}; the data directory needs a file `
+      + 'system with POSIX locks (on Lustre, the mount option flock)', error)
+  }
   if (codes.includes('LEVEL_LOCKED')) {
     return new StoreError('LOCKED', `${doing}: another gridnode has it open; stop that one first, `
       + 'or start this one with a data directory of its own', error)

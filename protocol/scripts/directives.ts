@@ -5,6 +5,7 @@ import type { Outcome } from '../base/outcome.ts'
 import { ok, refuse } from '../base/outcome.ts'
 import { isAskLine, readAskLine } from './options/asks.ts'
 import { readLsf } from './lsf/script.ts'
+import { encodingFault } from './encoding-fault.ts'
 import type {
   DialectInput, DirectiveFault, IgnoredDirective, NodeSize, OpenFault, Reading, Setting,
   SubmitSwitches,
@@ -149,13 +150,8 @@ function wholeFault(script: string, dialect: Dialect | undefined): DirectiveFaul
   if (script.trim() === '') {
     return { reason: 'empty', line: 1, option: '', detail: 'the script is empty' }
   }
-  const carriageReturn = script.indexOf('\r\n')
-  if (carriageReturn >= 0) {
-    const line = script.slice(0, carriageReturn).split('\n').length
-    const detail = 'a DOS line break (CR LF), which shells do not understand; ' +
-      "convert the script: sed -i 's/\\r$//' SCRIPT"
-    return { reason: 'carriage_returns', line, option: '', detail }
-  }
+  const invisible = encodingFault(script)
+  if (invisible) return invisible
   if (!script.startsWith('#!') && (dialect === undefined || dialect === 'slurm')) {
     const first = (script.split('\n', 1)[0] ?? '').slice(0, 40)
     const detail = `expected #! and the path of an interpreter such as #!/bin/sh, got '${first}'`

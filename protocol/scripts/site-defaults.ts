@@ -11,7 +11,9 @@ export const siteDefaultsFile = 'job-defaults'
 
 /** Refuses with the first faults, a line each. */
 export function readSiteDefaults(text: string): Outcome<JobOptions, string> {
-  const lines = text.split('\n').map((line) => /^\s*(#|$)/.test(line) ? '#' : `#GRID ${line}`)
+  // No shell reads this file, so any editor's line ends will do.
+  const lines = text.replace(/^\ufeff/, '').split(/\r*\n|\r/)
+    .map((line) => /^\s*(#|$)/.test(line) ? '#' : `#GRID ${line}`)
   const read = readDirectives(`#!/bin/sh\n${lines.join('\n')}\n`)
   if (read.ok) return ok(read.value.options)
   return refuse(read.refusal.faults.slice(0, 5)

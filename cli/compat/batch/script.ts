@@ -1,9 +1,11 @@
 // Reads what a submitting command got, as its scheduler does: options of the command line before
 // those of the script, and the script from a file, from standard input, or made from a command.
 
-import { existsSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { basename, isAbsolute, join, resolve } from 'node:path'
 import { limits } from '../../../protocol/base/limits.ts'
+import { formatBytes } from '../../../protocol/base/units.ts'
+import { encodingFault } from '../../../protocol/scripts/encoding-fault.ts'
 import type { Directives } from '../../../protocol/scripts/directives.ts'
 import {
   describeFault, readArguments, readDirectives,
@@ -11,6 +13,8 @@ import {
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { overrideJobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
+import type { BoundedRead } from '../../console/bounded-read.ts'
+import { readAtMost } from '../../console/bounded-read.ts'
 import type { Context } from '../../console/command.ts'
 import { CommandFailure } from '../../console/failure.ts'
 import { withNodeSize } from '../../submit/node-size.ts'
@@ -208,19 +212,19 @@ function locate(word: string, cwd: string, path = ''): string {
 }
 
 function readText(manner: Manner, source: string | number, shown: string): ScriptText {
-  let bytes: Buffer
+  let read: BoundedRead
   try {
-    bytes = readFileSync(source)
+    read = readAtMost(source, limits.scriptBytes)
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException
     const why = code === 'ENOENT' ? 'there is none' : message
     throw refused(manner.command, [`Unable to open file ${shown}: ${why}`])
   }
-  if (bytes.length > limits.scriptBytes) {
-    const most = `at most ${limits.scriptBytes} are taken`
-    throw refused(manner.command, [`${shown} has ${bytes.length} bytes, ${most}`])
+  if ('tooLarge' in read) {
+    const most = `at most ${formatBytes(limits.scriptBytes)} are taken`
+    throw refused(manner.command, [`${shown} has ${read.tooLarge}, ${most}`])
   }
-  const script = scriptText(bytes)
+  const script = scriptText(read.bytes)
   if (script) return script
   throw refused(manner.command, [`${shown} is no text`])
 }
@@ -233,6 +237,8 @@ function faultsOfScript(manner: Manner, { script, directives }: FoundScript): st
       'instead of expected UNIX line breaks (\\n).',
     ]
   }
+  const fault = encodingFault(directives)
+  if (fault && !directives.includes('\r\n')) return [fault.detail]
   if (manner.shell === undefined && !script.startsWith('#!')) {
     return [
       'This does not look like a batch script.  The first',

@@ -33,6 +33,8 @@ export interface NodeInfo {
   readonly scheduler: string
   readonly peersUp: number
   readonly peersKnown: number
+  /** `staging.spool_max`; absent in older versions. */
+  readonly spoolBytesMax?: number
   /** What a task gets that takes a whole node. Absent while the scheduler does not answer. */
   readonly node?: { readonly cores: number; readonly memoryMib: number }
   /** Whether owners of jobs can be told of them; absent: no. */

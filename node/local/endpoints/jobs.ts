@@ -31,10 +31,10 @@ import { withFailures } from '../jobs/failures.ts'
 import { listJobs } from '../jobs/job-list.ts'
 import { logPartsOf, taskMeant } from '../job-requests.ts'
 import { resultList, resultNamed } from '../jobs/job-results.ts'
-import { fileBytes, jobEvents, taskLog } from '../jobs/job-streams.ts'
+import { jobEvents, taskLog } from '../jobs/job-streams.ts'
 import { jobDetail, whyAnswer } from '../jobs/job-view.ts'
 import { paceOf } from '../jobs/pace.ts'
-import { resultsTar } from '../jobs/results-tar.ts'
+import { resultDownload, resultsTar } from '../jobs/results-tar.ts'
 import { submit } from '../submission.ts'
 import { taskPage, taskPageMax } from '../jobs/task-page.ts'
 import { stagingRefusal } from '../refusals.ts'
@@ -159,7 +159,7 @@ export const jobEndpoints = [
   }), ofJob(async ({ tables, chunks }, job, { path }): Reply<FileStream> => {
     const found = await resultNamed(tables, chunks, job, path)
     if (!found) return refused('not_found', `job ${job.id} has no result ${path}`)
-    return ok({ sizeBytes: found.sizeBytes, bytes: fileBytes(chunks, found) })
+    return ok(resultDownload(chunks, found))
   }, 'contents')),
 
   /** All of them as one tar. */

@@ -54,6 +54,7 @@ export const siteEndpoints = [
     const drained = drainedByHand(tables) ?? refusedWork(tables, clock.now())
     return ok({
       ...info(),
+      spoolBytesMax: node.chunks.usage().bytesMax,
       federationName: ledgerHead(viewOf(tables))?.federationName ?? '',
       peersUp: tables.get('links')?.size ?? 0,
       peersKnown: (tables.get('members')?.size ?? 1) - 1,

@@ -1,7 +1,9 @@
-// All that a job has left, as one archive that is made while it is sent.
+// Resumable downloads of a job's results: one file, or all as an archive made while it is sent.
 
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import type { ResultFile } from '../../http/api/jobs.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
@@ -21,15 +23,29 @@ export async function resultsTar(tables: Tables, store: ChunkStore, job: Job): P
     tarHead(placed(entry), (entry.modifiedEpochUs ?? job.submittedEpochMs * 1_000) / 1_000)
   const sizeBytes = entries.reduce((sum, entry) =>
     sum + head(entry).length + entry.sizeBytes + tarPadding(entry.sizeBytes).length, tarEnd.length)
-  async function* bytes(): AsyncGenerator<Uint8Array, void, undefined> {
-    for (const entry of entries) {
-      yield head(entry)
-      const file = entry.directory ? undefined : await resultNamed(tables, store, job, entry.path)
-      if (!file) continue
-      yield* fileBytes(store, file)
-      yield tarPadding(entry.sizeBytes)
+  async function* from(offset: number): AsyncGenerator<Uint8Array, void, undefined> {
+    let skip = offset
+    const skipped = (length: number): number => {
+      const count = Math.min(skip, length)
+      skip -= count
+      return count
     }
-    yield tarEnd
+    const rest = (part: Uint8Array): Uint8Array => part.subarray(skipped(part.length))
+    for (const entry of entries) {
+      yield rest(head(entry))
+      const start = skipped(entry.sizeBytes)
+      const file = start < entry.sizeBytes && await resultNamed(tables, store, job, entry.path)
+      if (file) yield* fileBytes(store, file, start)
+      yield rest(tarPadding(entry.sizeBytes))
+    }
+    yield rest(tarEnd)
   }
-  return { sizeBytes, bytes: bytes() }
+  const version = sha256Hex(JSON.stringify([job.id, job.submittedEpochMs, entries]))
+  return { sizeBytes, bytes: from(0), resumable: { version, from } }
+}
+
+export function resultDownload(store: ChunkStore, file: ManifestFile): FileStream {
+  const from = (offset: number): AsyncIterable<Uint8Array> => fileBytes(store, file, offset)
+  const version = sha256Hex(file.chunks.join())
+  return { sizeBytes: file.sizeBytes, bytes: from(0), resumable: { version, from } }
 }
