@@ -37,11 +37,12 @@ export async function localAccount(
     throw new Problem('account', `the groups of ${name} cannot be read: ${groups.stderr.trim()}`)
   }
   if (account.uid === 0) throw new Problem('account', `${name} is root; no job runs as root`)
-  if (name === user && account.uid < ownUidMin) {
+  const isUsersOwn = name.split('@')[0] === user
+  if (isUsersOwn && account.uid < ownUidMin) {
     throw new Problem('account', `${name} is an account of the system (its number is below ` +
       `${ownUidMin}); who is called so at another site does not get it`)
   }
-  if (usesSudo()) demandSeparate(account, name === user)
+  if (usesSudo()) demandSeparate(account, isUsersOwn)
   return account
 }
 

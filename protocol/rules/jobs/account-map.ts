@@ -47,7 +47,8 @@ export type UnisolatedUse = 'all' | 'own' | 'none'
 /** The accounts that the rules name, without those that `{user}` stands for. */
 export function namedAccounts({ map, pool }: AccountRules): string[] {
   return [...new Set(map.flatMap(({ account }) =>
-    account === 'pool' ? pool : account === 'none' || account === '{user}' ? [] : [account]))]
+    account === 'pool' ? pool
+      : account === 'none' || sameNamePattern.test(account) ? [] : [account]))]
 }
 
 export const accountPattern = /^[a-z_][a-z0-9_.-]{0,31}(@[A-Za-z0-9.-]{1,253})?$/
