@@ -97,6 +97,8 @@ import { openWorkspace } from './staging/workspace.ts'
 import type { Store } from './store/level.ts'
 import { openStore } from './store/level.ts'
 import { checkMark, markName, markOf, raiseMarkTo } from './store/mark.ts'
+import { submittedGuestCores } from '../protocol/machine/host/guest-room.ts'
+import { withGuestCores } from './jobs/guest-cores.ts'
 import type { Watch } from './jobs/watch-scheduler.ts'
 import { watchScheduler } from './jobs/watch-scheduler.ts'
 
@@ -193,8 +195,12 @@ async function run(parts: Parts): Promise<RunningNode> {
       spool: resolve(directory, config.staging.jobsDirectory), store: chunks, report,
     })), (one) => one.close())
   const measures = opened.add(openMeasures(), (one) => one.stop())
-  const driver = opened.add(
-    measuredDriver(driverFor(config, directory), measures.scheduler), (one) => one.stop())
+  const measured = measuredDriver(driverFor(config, directory), measures.scheduler)
+  const driver = opened.add(withGuestCores(measured, {
+    stateDirectory: join(directory, config.scheduler.kind, 'guests'), report,
+    coresMax: (): number => counting.guests?.cores ?? 0,
+    submittedCores: () => submittedGuestCores(viewOf(parts.tables), parts.self.site),
+  }), (one) => one.stop())
   await driver.start().catch((cause: unknown) => {
     const why = messageOf(cause)
     throw new Problem('scheduler', `the ${driver.kind} scheduler cannot be used: ${why}`)

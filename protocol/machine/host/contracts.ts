@@ -109,7 +109,7 @@ function noRoom(
   if (hold.amount < capOf(turn, contract, hold.tasks)) return 'amount'
   if (exposedTo(turn, hold.from) !== undefined) return 'exposure'
   if (isPriceOver(turn, contract)) return 'contract_closed'
-  const guest = whyNoHold(turn, contract, hold.tasks)
+  const guest = whyNoHold(turn, contract)
   if (guest !== undefined) return guest
   const fits = hold.tasks * contract.cores <= coresLeft(turn, contract.queue)
   if (!contract.open && !fits) return 'contract_closed'

@@ -9,7 +9,7 @@ import type { HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { change, count, setTimer } from '../model/turn.ts'
-import { coresOf, isAtScheduler, submitStaged, watchHours, whyTooLate } from './guest-room.ts'
+import { isAtScheduler, submitStaged, taskCoresOf, watchHours, whyTooLate } from './guest-room.ts'
 import { finishUnstarted } from './tranches.ts'
 
 const againMs = 30_000
@@ -48,7 +48,7 @@ export function reviseGuests(turn: Turn): void {
   for (const [, tranche] of Array.from(turn.view.entries('hostTranches'))) {
     if (tranche.open === 0 || tranche.home === turn.self.site) continue
     watchHours(turn, tranche)
-    if (tranche.phase !== 'staging' || coresOf(turn, tranche) <= most) continue
+    if (tranche.phase !== 'staging' || taskCoresOf(turn, tranche) <= most) continue
     const words = `${turn.self.site} gives guests at most ${most} cores now`
     finishUnstarted(turn, tranche, words, 'stopped')
   }

@@ -1,21 +1,27 @@
 // Keeps the tasks of other sites within the hours and the cores that this site gives to guests.
 //
 // [GUEST-1] What cannot end in time is not taken.
-// [GUEST-3] The scheduler has no more of their tasks at a time than the cores allow. Others wait
-//   here, staged, in the order in which they came. A tranche goes to the scheduler as a whole.
+// [GUEST-3] A tranche waits here, staged, until the cores for one of its tasks are free. The daemon
+//   then submits its tasks as far as the cores allow (node/jobs/guest-cores.ts).
 
-import type { TrancheId } from '../../base/ids.ts'
+import type { SiteName, TrancheId } from '../../base/ids.ts'
 import { compareBytes } from '../../base/ids.ts'
+import type { View } from '../../base/tables.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
 import type { HostState } from '../../rules/market/bid.ts'
 import { guestStartBy, whyNoGuest } from '../../rules/market/guests.ts'
 import type { HostContract, HostTranche } from '../model/host-records.ts'
+import type { CoreTables } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { change, setTimer } from '../model/turn.ts'
 import { committed } from './capacity.ts'
 import { contractStartBy, priceStartBy } from './prices.ts'
 import { queueSeconds } from './queue.ts'
 import { changeTranche } from './records.ts'
+
+interface Reader {
+  readonly view: Pick<View<CoreTables>, 'get' | 'entries'>
+}
 
 /** What a host considers for a call of another site. */
 export function stateForGuest(turn: Turn, call: Announcement, state: HostState): HostState {
@@ -41,9 +47,7 @@ export function stateForGuest(turn: Turn, call: Announcement, state: HostState):
     coresTotal: Math.min(state.coresTotal, rules.cores),
     coresPerTaskMax: Math.min(state.coresPerTaskMax, rules.cores),
     coresFree: Math.min(state.coresFree, left + state.coresReserved),
-    // A home may commit half as much again [CONTRACT-5], and a tranche has to fit as a whole.
-    tasksTaken: Math.min(state.tasksTaken ?? most,
-      call.tasks <= most ? most : Math.max(1, Math.floor((most * 2) / 3))),
+    tasksTaken: Math.min(state.tasksTaken ?? most, most),
     secondsUntilStart: Math.max(
       state.secondsUntilStart, queueSeconds(turn, call, { guestCores: rules.cores })),
   }
@@ -51,12 +55,12 @@ export function stateForGuest(turn: Turn, call: Announcement, state: HostState):
 
 /** Why such a hold is declined; undefined: guests may run its tasks now. */
 export function whyNoHold(
-  { self, now }: Turn, { home, cores, walltimeSeconds }: HostContract, tasks: number,
+  { self, now }: Turn, { home, cores, walltimeSeconds }: HostContract,
 ): string | undefined {
   const { guests } = self
   if (!guests || home === self.site) return undefined
   if (whyNoGuest(guests, walltimeSeconds, now) !== undefined) return 'contract_closed'
-  return guests.cores > 0 && tasks * cores > guests.cores ? 'no_room' : undefined
+  return guests.cores > 0 && cores > guests.cores ? 'no_room' : undefined
 }
 
 /** Longer than the time from one look at the scheduler to the next. */
@@ -91,28 +95,34 @@ function earliest(one: number | undefined, other: number | undefined): number | 
 }
 
 /** Hands a staged tranche to the scheduler, or has it wait until guests may have more cores. */
-export function submitWhole(turn: Turn, { id, home }: HostTranche): void {
+export function submitOrWait(turn: Turn, { id, home }: HostTranche): void {
   if (!turn.self.guests?.cores || home === turn.self.site) return submit(turn, id)
   change(turn, 'hostTranches', id, { isStaged: true })
   submitStaged(turn)
 }
 
-/** Guests may have more cores than before. */
+/**
+ * Guests may have more cores than before. A tranche is overtaken only while older ones alone keep
+ * it waiting, so that large tasks neither block free cores for long nor starve.
+ */
 export function submitStaged(turn: Turn): void {
   const { view, self } = turn
-  const staged: HostTranche[] = []
-  let used = 0
-  for (const [, tranche] of view.entries('hostTranches')) {
-    if (tranche.home === self.site) continue
-    if (tranche.phase === 'staging' && tranche.isStaged) staged.push(tranche)
-    else if (isAtScheduler(tranche)) used += coresOf(turn, tranche)
-  }
+  const tranches = [...view.entries('hostTranches')].map(([, tranche]) => tranche)
+    .filter((one) => one.home !== self.site
+      && (isAtScheduler(one) || (one.phase === 'staging' && one.isStaged)))
+    .sort((a, b) => a.takenEpochMs - b.takenEpochMs || compareBytes(a.id, b.id))
   const most = self.guests?.cores || Infinity
-  staged.sort((a, b) => a.takenEpochMs - b.takenEpochMs || compareBytes(a.id, b.id))
-  for (const tranche of staged) {
-    used += coresOf(turn, tranche)
-    if (used > most) return
-    submit(turn, tranche.id)
+  let used = tranches.filter(isAtScheduler).reduce((sum, one) => sum + coresOf(turn, one), 0)
+  let usedByOlder = 0
+  for (const tranche of tranches) {
+    if (!isAtScheduler(tranche)) {
+      const cores = taskCoresOf(turn, tranche)
+      if (usedByOlder + cores > most) continue
+      if (used + cores > most) return
+      submit(turn, tranche.id)
+      used += coresOf(turn, tranche)
+    }
+    usedByOlder += coresOf(turn, tranche)
   }
 }
 
@@ -121,8 +131,21 @@ export function isAtScheduler({ phase }: HostTranche): boolean {
 }
 
 /** Of its tasks that have not ended. */
-export function coresOf({ view }: Turn, { open, contract }: HostTranche): number {
-  return open * (view.get('hostContracts', contract)?.cores ?? 0)
+export function coresOf(turn: Reader, tranche: HostTranche): number {
+  return tranche.open * taskCoresOf(turn, tranche)
+}
+
+export function taskCoresOf({ view }: Reader, { contract }: HostTranche): number {
+  return view.get('hostContracts', contract)?.cores ?? 0
+}
+
+/** The cores of the unfinished tasks of each guest tranche that the scheduler has taken. */
+export function submittedGuestCores(
+  view: Reader['view'], site: SiteName,
+): readonly (readonly [TrancheId, number])[] {
+  return [...view.entries('hostTranches')]
+    .filter(([, { home, phase }]) => home !== site && phase === 'running')
+    .map(([, tranche]) => [tranche.id, coresOf({ view }, tranche)])
 }
 
 function submit(turn: Turn, id: TrancheId): void {

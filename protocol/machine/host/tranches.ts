@@ -25,7 +25,7 @@ import { jobFits } from './capacity.ts'
 import { askRemoval, claimIfDue, finishIfAccepted } from './claims.ts'
 import { openContract, takeTranche } from './contracts.ts'
 import { doOrders, heldBack, resumeOrders } from './task-orders.ts'
-import { submitWhole, watchHours, whyTooLate } from './guest-room.ts'
+import { submitOrWait, watchHours, whyTooLate } from './guest-room.ts'
 import { keptOut } from './kept-out.ts'
 import { startMeter } from './meter.ts'
 import type { HostContract, HostTask, HostTranche } from '../model/host-records.ts'
@@ -267,7 +267,7 @@ export function onStaged(turn: Turn, event: EventOf<'trancheStaged'>): void {
   const late = whyTooLate(turn, tranche)
   if (late !== undefined) return finishUnstarted(turn, tranche, late, 'stopped')
   watchHours(turn, tranche)
-  submitWhole(turn, tranche)
+  submitOrWait(turn, tranche)
 }
 
 export function onStagingFailed(turn: Turn, event: EventOf<'trancheStagingFailed'>): void {

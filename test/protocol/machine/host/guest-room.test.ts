@@ -88,7 +88,7 @@ t('[GUEST-2] what has waited too long is taken out of the queue, what runs is le
   assert.equal([job?.state.kind, job?.waiting], ['open', [[2, 3]]], 'they are placed again')
 })
 
-t('[GUEST-3] guests never have more cores than they may, and all of their tasks run', () => {
+t('[GUEST-3] a tranche is submitted only when a task of it fits, and all tasks run', () => {
   const [world, home, host] = two('', 3)
   const chance = random(1, 'guests')
   for (let job = 0; job < 6; job++) {
@@ -106,12 +106,12 @@ t('[GUEST-3] guests never have more cores than they may, and all of their tasks 
       if (view(host).get('hostTranches', id)?.phase !== 'submitting') continue
       happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
       const { cores } = view(host).get('hostContracts', contract)!
+      most = Math.max(most, [...running.values()].reduce((sum, one) => sum + one.cores, cores))
       for (const task of rangesValues(tasks)) {
         const ends = world.nowMs + chance.between(1, 60) * 1_000
         running.set(`${id}/${task}`, { cores, tranche: id, task, ends })
       }
     }
-    most = Math.max(most, [...running.values()].reduce((sum, { cores }) => sum + cores, 0))
     for (const [key, { tranche, task, ends }] of running) {
       if (ends > world.nowMs) continue
       running.delete(key)
@@ -129,6 +129,34 @@ t('[GUEST-3] guests never have more cores than they may, and all of their tasks 
     pass(world, 10_000)
   }
   assert.equal([openJobs(home), most], [0, 3])
+})
+
+/** Submits these jobs one after the other to a host with four cores for guests, and stages them. */
+function staged(...jobs: Parameters<typeof work>[0][]): [World, Site, () => string[]] {
+  const [world, home, host] = two('', 4)
+  for (const job of jobs) {
+    submitJob(world, home, work(job))
+    pass(world, 2_000)
+  }
+  const ordered = () => hostTranches(host).toSorted((a, b) => a.takenEpochMs - b.takenEpochMs)
+  for (const { id } of ordered()) happen(world, host, { kind: 'trancheStaged', tranche: id })
+  return [world, host, () => ordered().map(({ open, phase }) => `${open} ${phase}`)]
+}
+
+t('[GUEST-3] a tranche with more tasks than free cores does not wait for a long task', () => {
+  const [, , phases] = staged({ walltime_seconds: 600 }, { tasks: '1-4', array: 1 })
+  assert.equal(phases(), ['1 submitting', '4 submitting'])
+})
+
+t('[GUEST-3] a large task is overtaken only while older tranches keep it waiting', () => {
+  const [world, host, phases] = staged({}, { cores: 4 }, {})
+  assert.equal(phases(), ['1 submitting', '1 staging', '1 submitting'])
+  const [first] = hostTranches(host).toSorted((a, b) => a.takenEpochMs - b.takenEpochMs)
+  happen(world, host, { kind: 'trancheSubmitRefused', tranche: first!.id, detail: 'no' })
+  pass(world, 20_000)
+  const again = hostTranches(host).find(({ phase, isStaged }) => phase === 'staging' && !isStaged)
+  happen(world, host, { kind: 'trancheStaged', tranche: again!.id })
+  assert.equal(phases().slice(-3), ['1 staging', '1 submitting', '1 staging'])
 })
 
 const openJobs = (home: Site): number =>
