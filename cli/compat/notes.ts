@@ -64,10 +64,10 @@ export const compatNotes = [
     'exit code of 130 or 141 is reported as SIGINT or SIGPIPE. If drmaa_v_env is a copy of the ' +
     "client's environment, its unchanged variables are treated as sbatch treats yours.",
   'What is different. Interactive jobs, scontrol update, qmsg and a qconf that sets something ' +
-    'are refused; scontrol shows jobs, the config, partitions and nodes, and holds, releases, ' +
-    'requeues, suspends and resumes jobs. -M with names of sites selects those sites; any other ' +
-    'cluster is taken for the federation, with a warning. sshare and sacctmgr list your own ' +
-    'projects. squeue --start shows begin times and the estimates of hosts. ' +
+    'are refused; scontrol shows jobs, the config, partitions, nodes and licenses, and holds, ' +
+    'releases, requeues, suspends and resumes jobs. -M with names of sites selects those sites; ' +
+    'any other cluster is taken for the federation, with a warning. sshare and sacctmgr list ' +
+    'your own projects. squeue --start shows begin times and the estimates of hosts. ' +
     'Torque and Grid Engine start in the directory of submission, never in the home directory. ' +
     "Without -o LSF would send the output as mail; here 'gridnode logs' shows it.",
 ].join('\n\n')

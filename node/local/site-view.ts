@@ -41,6 +41,7 @@ export function offerRow(
     memoryMibTotal: offer.memory_mib_total,
     memoryMibFree: offer.memory_mib_free,
     ...(offer.gpus_total && { gpusTotal: offer.gpus_total, gpusFree: offer.gpus_free ?? 0 }),
+    ...(offer.licences?.length && { licences: offer.licences }),
     tasksQueued: offer.tasks_queued,
     tasksRunning: offer.tasks_running,
     coresPerTaskMax: offer.cores_per_task_max,

@@ -96,8 +96,7 @@ const emptyMsMax = 60_000
 const notesBytesMax = 16 * 1024
 
 export function openRecords(terminal: Terminal): Records {
-  const { XDG_STATE_HOME: states, HOME: home } = terminal.env
-  const folder = join(states || join(home || homedir(), '.local', 'state'), 'gridnode', 'batch')
+  const folder = stateFolder(terminal)
   const [openFolder, wholeFolder, sentFolder, lateFolder] =
     ['open', 'whole', 'sent', 'late'].map((name) => join(folder, name)) as
       [string, string, string, string]
@@ -234,4 +233,15 @@ function takeAway(file: string): void {
     // Another process was faster.
   }
   rmSync(aside, { force: true })
+}
+
+function stateFolder({ env: { XDG_STATE_HOME: states, HOME: home } }: Terminal): string {
+  return join(states || join(home || homedir(), '.local', 'state'), 'gridnode', 'batch')
+}
+
+/** The working directory of jobs that ask for `/`, as programs do that need none. */
+export function emptyDirectory(terminal: Terminal): string {
+  const directory = join(stateFolder(terminal), 'empty')
+  mkdirSync(directory, { recursive: true, mode: 0o700 })
+  return directory
 }

@@ -23,6 +23,7 @@ import { scriptText } from '../../submit/script-text.ts'
 import { defaultOptions, strongerOptions, weakerOptions } from './defaults.ts'
 import { ignoredNotes } from './ignored-options.ts'
 import type { Dialect, JobRecord } from './records.ts'
+import { emptyDirectory } from './records.ts'
 import { sequence } from './stream-files.ts'
 import type { BatchJob } from './submission.ts'
 
@@ -109,7 +110,10 @@ export async function readBatchScript(
   const options = overrideJobOptions(read.value.options, made?.options ?? {})
   const name = options.name ?? found.name
   const place = options.workDirectory ?? '.'
-  const directory = resolve(terminal.cwd, place)
+  const directory = place === '/' ? emptyDirectory(terminal) : resolve(terminal.cwd, place)
+  if (place === '/') {
+    await terminal.err.write(`gridnode: / is not sent; the job gets an empty directory\n`)
+  }
   if (!statSync(directory, { throwIfNoEntry: false })?.isDirectory()) {
     throw refused(manner.command, [`there is no directory ${directory}`])
   }
@@ -126,6 +130,7 @@ export async function readBatchScript(
       args: found.args,
       fallbackName: name,
       directory,
+      ...(place === '/' && { hasNoDirectory: true }),
       wholeEnvironment: options.wholeEnvironment ?? takesAll(dialect, read.value),
       streams: streamsOf(manner, options, { name, directory }),
       command: found.path,

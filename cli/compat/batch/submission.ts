@@ -47,6 +47,8 @@ export interface BatchJob {
   readonly fallbackName: string
   /** The absolute path where the task starts. */
   readonly directory: string
+  /** It asked for `/`, so `directory` is an empty one, which the task need not see by its path. */
+  readonly hasNoDirectory?: true
   /**
    * Whether all variables of the submitter are sent that may be; else only those that the options
    * name.
@@ -121,7 +123,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
     dialect: batch.dialect,
     after,
     beginEpochMs: isLate ? Math.max(begins, now + beginAfterMs) : begins || undefined,
-    seenAt: share.root,
+    ...(!batch.hasNoDirectory && { seenAt: share.root }),
   })
   const { document: drawn, notes } = await preflight(context, draft, options)
   const document = terminal.env['GRIDNODE_SHORT_IDS'] === 'on'

@@ -5,6 +5,7 @@ import { isAbsolute, join } from 'node:path'
 import type { NodeInfo, OfferRow } from '../../../node/http/api/jobs.ts'
 import type { Context } from '../../console/command.ts'
 import { CommandFailure, exitCodes } from '../../console/failure.ts'
+import { printable } from '../../console/output.ts'
 import { aboutText } from '../batch/about.ts'
 import type { Asks } from '../batch/asking.ts'
 import { askEach, signalOf } from '../batch/asking.ts'
@@ -113,7 +114,7 @@ export async function scontrol(context: Context, args: readonly string[]): Promi
     })
   }
   throw badUsage('scontrol', `'${[verb, what].join(' ').trim()}' is not done by gridnode; ` +
-    `show job, config, partition and node, ${Object.keys(scontrolVerbs).join(', ')} are`)
+    `show job, config, partition, node and licenses, ${Object.keys(scontrolVerbs).join(', ')} are`)
 }
 
 async function shown(
@@ -124,6 +125,7 @@ async function shown(
     case 'config': return [await showConfig(context)]
     case 'partition': case 'partitions': return [await showPartition(context)]
     case 'node': case 'nodes': return showNodes(context, names)
+    case 'lic': case 'license': case 'licenses': return showLicenses(context, names)
     case 'hostnames': case 'hostname': {
       const list = names.length > 0 ? names.join(',') : context.terminal.env['SLURM_JOB_NODELIST']
       if (list === undefined) throw badUsage('scontrol', 'host list is empty')
@@ -135,6 +137,18 @@ async function shown(
         a.localeCompare(b, 'en', { numeric: true })))]
     default: throw badUsage('scontrol', `invalid entity: ${what}`)
   }
+}
+
+/** A job runs at one site, so the total is that of the site with the most. Offers have no use. */
+async function showLicenses(
+  context: Context, names: readonly string[],
+): Promise<readonly string[]> {
+  const offered = (await offersOf(context)).flatMap(({ licences = [] }) => licences)
+  if (offered.length === 0) return ['No licenses configured in Slurm.']
+  return [...Map.groupBy(offered, ({ name }) => name)]
+    .filter(([name]) => names.length === 0 || names.includes(name))
+    .map(([name, all]) => `LicenseName=${printable(name)}\n` +
+      `    Total=${Math.max(...all.map(({ count }) => count))} Remote=no`)
 }
 
 /** Names, or the absolute path of a file with names. */

@@ -1,7 +1,7 @@
 // The fields of `squeue --Format`, by the names in squeue(1).
 
 import type { SlurmField } from './fields.ts'
-import { eligibleTime, findLetter, findField } from './fields.ts'
+import { eligibleTime, exitCode, findLetter, findField } from './fields.ts'
 import type { Line } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'
 import { slurmInstant } from '../batch/value-text.ts'
@@ -33,8 +33,7 @@ const others: Readonly<Record<string, readonly [string, SlurmField['value']]>> =
   deadline: ['DEADLINE', ({ row: { deadlineEpochMs: due } }) =>
     due === undefined ? 'N/A' : slurmInstant(due)],
   delayboot: ['DELAY_BOOT', fixed('0:00')],
-  derivedec: ['DERIVED_EXIT_CODE', fixed('0')], exit_code: ['EXIT_CODE', ({ exitCode }) =>
-    String(exitCode)],
+  derivedec: ['DERIVED_EXIT_CODE', fixed('0')], exit_code: ['EXIT_CODE', waitStatus],
   hetjobid: ['HET_JOB_ID', none], hetjobidset: ['HET_JOB_ID_SET', none],
   hetjoboffset: ['HET_JOB_OFFSET', none], packjobid: ['HET_JOB_ID', none],
   packjobidset: ['HET_JOB_ID_SET', none], packjoboffset: ['HET_JOB_OFFSET', none],
@@ -59,6 +58,12 @@ const others: Readonly<Record<string, readonly [string, SlurmField['value']]>> =
   'tres-freq': ['TRES_FREQ', none], 'tres-per-job': ['TRES_PER_JOB', none],
   'tres-per-socket': ['TRES_PER_SOCKET', none], 'tres-per-step': ['TRES_PER_STEP', none],
   'tres-per-task': ['TRES_PER_TASK', none], wait4switch: ['WAIT4SWITCH', fixed('0')],
+}
+
+/** squeue prints the wait status: 768 for exit code 3. */
+function waitStatus(line: Line): string {
+  const [code = 0, signal = 0] = exitCode(line).split(':').map(Number)
+  return String(Math.max(0, code) * 256 + signal)
 }
 
 function cpus({ row }: Line): string {

@@ -51,6 +51,8 @@ const fields: readonly (readonly [letter: string, name: string, title: string])[
   ['M', 'PreemptMode', 'PREEMPT_MODE'], ['B', 'MaxCPUsPerNode', 'MAX_CPUS_PER_NODE'],
   ['v', 'Version', 'VERSION'], ['V', 'Cluster', 'CLUSTER'], ['S', 'AllocNodes', 'ALLOCNODES'],
   ['i', 'Reservation', 'RESERVATION'],
+  // Slurm has no letters for these.
+  ['j', 'AllocMem', 'ALLOCMEM'], ['k', 'GresUsed', 'GRES_USED'],
 ]
 
 export async function sinfo(context: Context, args: readonly string[]): Promise<number> {
@@ -112,6 +114,7 @@ function cellsOf(rows: readonly OfferRow[]): Readonly<Record<string, string>> {
   const nodes = (...states: readonly string[]): number =>
     rows.filter((row) => states.includes(nodeState(row))).length
   const [busy, idle, out] = [nodes('allocated', 'mixed'), nodes('idle'), nodes('down', 'drained')]
+  const { coresTotal, coresPerTaskMax, gpusTotal = 0, gpusFree = 0 } = first!
   const sites = rows.map(({ site }) => site).join(',')
   return {
     P: `${partitionDefault}*`, R: partitionDefault, a: 'up', L: 'n/a',
@@ -123,6 +126,9 @@ function cellsOf(rows: readonly OfferRow[]): Readonly<Record<string, string>> {
     G: gres(first!), s: '1-infinite', p: '1', I: '1', A: `${busy}/${idle}`,
     F: `${busy}/${idle}/${out}/${rows.length}`, g: 'all', h: 'NO', r: 'no', E: 'none',
     u: 'Unknown', H: 'Unknown', w: '1', d: '0', X: '1', Y: String(first!.coresTotal), Z: '1',
-    z: `1:${first!.coresTotal}:1`, M: 'OFF', B: 'UNLIMITED', V: 'gridnode', S: 'all', i: '',
+    z: `1:${first!.coresTotal}:1`, M: 'OFF', V: 'gridnode', S: 'all', i: '',
+    B: coresPerTaskMax > 0 && coresPerTaskMax < coresTotal ? String(coresPerTaskMax) : 'UNLIMITED',
+    j: String(Math.max(0, first!.memoryMibTotal - first!.memoryMibFree)),
+    k: gres(first!).replace(/\d+$/, String(gpusTotal - gpusFree)),
   }
 }

@@ -327,6 +327,8 @@ export interface OfferRow {
   /** Absent at a site without GPUs. */
   readonly gpusTotal?: number
   readonly gpusFree?: number
+  /** Absent at a site without licenses. */
+  readonly licences?: readonly { readonly name: string; readonly count: number }[]
   readonly tasksQueued: number
   readonly tasksRunning: number
   readonly coresPerTaskMax: number
