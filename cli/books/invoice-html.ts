@@ -6,7 +6,7 @@ import { headFacts } from '../../protocol/books/invoice-document.ts'
 import type { MarkupElement } from '../../protocol/books/markup.ts'
 import { element } from '../../protocol/books/markup.ts'
 import { instant, plural } from '../console/output.ts'
-import { amountText } from './invoice-text.ts'
+import { amountText, customer } from './invoice-text.ts'
 import type { NamedPeriod } from './period.ts'
 import { periodText } from './period.ts'
 import { numberCell, printedPage, tableHead } from './printed-page.ts'
@@ -26,7 +26,8 @@ export function invoiceHtml(
   const sections: MarkupElement[] = []
   for (const [host, home] of [[us, them], [them, us]] as const) {
     const part = lines.filter(({ creditor }) => creditor === host)
-    if (part.length > 0) sections.push(...linesHtml(`What ${host} ran for ${home}`, part))
+    const heading = `What ${host} ran for ${customer(invoice, home)}`
+    if (part.length > 0) sections.push(...linesHtml(heading, part))
   }
   if (settlements.length > 0) sections.push(...settlementsHtml(invoice))
   return printedPage(title,

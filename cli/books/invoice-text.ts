@@ -33,11 +33,15 @@ export function invoiceText(
   for (const [host, home] of [[us, them], [them, us]] as const) {
     const part = lines.filter(({ creditor }) => creditor === host)
     if (part.length === 0) continue
-    parts.push(`what ${host} ran for ${home}\n${linesText(part, layout)}`)
+    parts.push(`what ${host} ran for ${customer(invoice, home)}\n${linesText(part, layout)}`)
   }
   if (settlements.length > 0) parts.push(`settlements\n${settlementsText(invoice, layout)}`)
   parts.push(summaryText(invoice))
   return parts.join('\n')
+}
+
+export function customer({ account }: Invoice, site: string): string {
+  return account === 'allocations' ? `allocations of ${site}` : site
 }
 
 /** `0.025` without its unit. */
@@ -78,7 +82,8 @@ function linesText(lines: readonly InvoiceLine[], layout: TextLayout): string {
       line.usage.sid.slice(0, 12),
     ]),
     layout,
-  ) + (lines.some(({ grant }) => grant !== '') ? '* paid by an allocation, owed by nobody\n' : '')
+  ) + (lines.some(({ grant }) => grant !== '')
+    ? '* paid by an allocation, owed by its authority\n' : '')
 }
 
 function settlementsText({ settlements }: Invoice, layout: TextLayout): string {
@@ -102,7 +107,7 @@ function summaryText(invoice: Invoice): string {
   const { us, them, owedToUs, owedByUs, openingBalance, closingBalance, open } = invoice
   const rows: (readonly [string, string])[] = [
     ['opening balance', amountText(openingBalance)],
-    ...sumRows(`${us} ran for ${them}`, owedToUs, `${them} settled`),
+    ...sumRows(`${us} ran for ${customer(invoice, them)}`, owedToUs, `${them} settled`),
     ...sumRows(`${them} ran for ${us}`, owedByUs, `${us} settled`),
     ['closing balance', amountText(closingBalance)],
   ]

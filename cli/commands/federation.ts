@@ -10,23 +10,29 @@ import { numberOption } from '../console/arguments.ts'
 import type { Command, Context } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
 import { credits, instant, jsonText, plural, table } from '../console/output.ts'
+import { requestStatement } from '../ledger/statements.ts'
 
 export const federation: Command = {
   usage: [
     '[options]',
     'policy --witness SITE [--quorum N] [--authority SITE]',
     'grant SITE NAME CREDITS [--for TIME]',
+    'retire SITE [--forgive | --undo]',
   ],
   about:
     'Without a word: the policy of the federation, its allocations, and which witnesses have ' +
     "signed that this site's ledger only grows. policy: set by the founder; a quorum of the " +
     'witnesses (more than two thirds) must have signed a head before an allocation is spent. ' +
-    'grant: an authority gives SITE an allocation NAME, which jobs name by --allocation.',
+    'grant: an authority gives SITE an allocation NAME, which jobs name by --allocation. ' +
+    "retire: does what 'gridnode ledger close' does, and refuses work and credit even if SITE " +
+    'connects again. Every member retires it for itself.',
   options: {
     witness: { kind: 'list', value: 'SITE', help: 'policy: a witness (repeat)' },
     quorum: { kind: 'value', value: 'N', help: 'policy: so many are enough (default: the least)' },
     authority: { kind: 'list', value: 'SITE', help: 'policy: may grant allocations (repeat)' },
     for: { kind: 'value', value: 'TIME', help: 'grant: valid for so long (default 365d)' },
+    forgive: { kind: 'flag', help: 'retire: also give up what is claimed and not accepted' },
+    undo: { kind: 'flag', help: 'retire: reinstate the site' },
   },
   examples: [
     ['gridnode federation', 'what is in force'],
@@ -35,6 +41,7 @@ export const federation: Command = {
       'four witnesses, of whom three are a quorum',
     ],
     ['gridnode federation grant b.example physics 5000 --for 90d', 'an allocation'],
+    ['gridnode federation retire d.example', 'a member has left for good'],
   ],
   run: runFederation,
 }
@@ -45,8 +52,18 @@ async function runFederation(context: Context): Promise<number> {
     case undefined: return show(context)
     case 'policy': return setPolicy(context, words)
     case 'grant': return grant(context, words)
-    default: throw usageFailure(`expected 'policy' or 'grant', got '${verb}'`)
+    case 'retire': return retire(context, words)
+    default: throw usageFailure(`expected 'policy', 'grant' or 'retire', got '${verb}'`)
   }
+}
+
+function retire(context: Context, words: readonly string[]): Promise<number> {
+  if (words.length !== 1) throw usageFailure(`expected one SITE, got '${words.join(' ')}'`)
+  const site = siteOf(words[0]!, 'SITE')
+  const [undo, forgive] = [context.args.flag('undo'), context.args.flag('forgive')]
+  if (undo && forgive) throw usageFailure('--undo and --forgive exclude each other')
+  return undo ? requestStatement(context, { site }, '/v1/federation/reinstate')
+    : requestStatement(context, { site, forgive: forgive ? 1 : 0 }, '/v1/federation/retire')
 }
 
 async function show(context: Context): Promise<number> {

@@ -1,26 +1,35 @@
 // `gridnode guests`: lists jobs of other sites that run here, and lets the administrator end them.
 
 import type { GuestRow, GuestsAnswer, GuestsEnded } from '../../node/http/api/guests.ts'
+import type { BlockRow } from '../../node/http/api/relations.ts'
+import { parseSiteName } from '../../protocol/base/ids.ts'
 import { numberOption } from '../console/arguments.ts'
 import type { Command, Context } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
-import { age, credits, jsonText, plural, printable, table } from '../console/output.ts'
+import { age, credits, day, jsonText, plural, printable, table } from '../console/output.ts'
+import { requestStatement } from '../ledger/statements.ts'
 
 export const guests: Command = {
-  usage: ['[options]', 'end ID --reason TEXT'],
+  usage: [
+    '[options]', 'end ID --reason TEXT',
+    'block [USER@]SITE --reason TEXT', 'unblock [USER@]SITE', 'blocked',
+  ],
   about:
     'Lists the jobs of other sites that are here: home, owner, cores in use, since when, the id ' +
     "at the local scheduler, and the credits that the home has set aside. 'end' ends one of " +
     'them: its home places the tasks elsewhere, and its owner reads the reason in status and ' +
     'why. ID is the id of the job, or what the scheduler calls it. For a day this site starts ' +
-    'nothing more of that job.',
+    "nothing more of that job. 'block' ends and refuses all jobs of a site or of one of its " +
+    "users until 'unblock'; the allocations of a blocked site are refused, too. 'blocked' " +
+    'lists the blocks.',
   options: {
-    reason: { kind: 'value', value: 'TEXT', help: 'with end: why, for the owner of the job' },
+    reason: { kind: 'value', value: 'TEXT', help: "with end, block: why, for the job's owner" },
     limit: { kind: 'value', short: 'n', value: 'N', help: 'at most so many (default: 1000)' },
   },
   examples: [
     ['gridnode guests', 'whose jobs run on this cluster'],
     ['gridnode guests end 48213 --reason "it fills /scratch"', 'end the job that squeue calls so'],
+    ['gridnode guests block eve@b.example --reason "mining"', 'refuse one guest from now on'],
   ],
   run: runGuests,
 }
@@ -29,6 +38,8 @@ async function runGuests(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const [verb, id, ...more] = args.words
   const reason = args.value('reason')
+  if (verb === 'block' || verb === 'unblock') return changeBlock(context, verb)
+  if (verb === 'blocked' && id === undefined && reason === undefined) return listBlocks(context)
   if (verb !== undefined) {
     if (verb !== 'end' || id === undefined || more.length > 0) {
       throw usageFailure('expected: gridnode guests, or gridnode guests end ID --reason TEXT')
@@ -42,6 +53,35 @@ async function runGuests(context: Context): Promise<number> {
   const limit = numberOption(args, 'limit', { max: 10_000 }) ?? 1_000
   const answer = await context.client().get<GuestsAnswer>('/v1/guests', { limit })
   await terminal.out.write(json ? jsonText(answer) : listText(context, answer))
+  return exitCodes.done
+}
+
+function changeBlock(context: Context, verb: 'block' | 'unblock'): Promise<number> {
+  const [, name = '', ...more] = context.args.words
+  const at = name.lastIndexOf('@')
+  const site = parseSiteName(name.slice(at + 1))
+  if (site === undefined || at === 0 || more.length > 0) {
+    throw usageFailure(`expected SITE or USER@SITE, got '${[name, ...more].join(' ')}'`)
+  }
+  const reason = context.args.value('reason')?.trim()
+  if (verb === 'block' && !reason) {
+    throw usageFailure('--reason is needed: the owner of the job reads it')
+  }
+  if (verb === 'unblock' && reason !== undefined) throw usageFailure('unblock takes no --reason')
+  const body = { site, ...(at > 0 && { user: name.slice(0, at) }), ...(reason && { reason }) }
+  return requestStatement(context, body, `/v1/guests/${verb}`)
+}
+
+async function listBlocks(context: Context): Promise<number> {
+  const { terminal, json, style } = context
+  const rows = await context.client().get<readonly BlockRow[]>('/v1/guests/blocked')
+  await terminal.out.write(json ? jsonText(rows) : rows.length === 0 ? 'nobody is blocked\n'
+    : table(
+      [{ title: 'BLOCKED' }, { title: 'SINCE' }, { title: 'REASON', shrinkTo: 10 }],
+      rows.map(({ site, user, reason, sinceEpochMs }) =>
+        [user === undefined ? site : `${user}@${site}`, day(sinceEpochMs), printable(reason)]),
+      { width: terminal.out.columns(), style },
+    ))
   return exitCodes.done
 }
 

@@ -15,7 +15,8 @@ export function lastDay({ untilEpochMs }: AllowanceRow): string {
 
 /** `physics has 410.00 left until 2026-12-31`, and from nine tenths on what is spent */
 export function allowanceText(row: AllowanceRow, user: string): string {
-  const { project, left, spent, held, gets, beyond, of, nearlySpent: nearly } = row
+  const { project, left, held, gets, beyond, of, nearlySpent: nearly } = row
+  const spent = String(BigInt(row.spent) + BigInt(row.granted ?? 0))
   const more = nearly && left !== undefined
     ? `: ${credits(nearly.spent)} of ${credits(nearly.gets)} are spent` : ''
   if (of !== undefined) {

@@ -26,6 +26,9 @@ export const statementOptions: OptionTable = {
   ruling: { kind: 'value', value: 'FILE', help: 'resolve: brings the arbiter\'s word' },
   'paid-by': { kind: 'value', value: 'us|them', help: 'settle: who has paid outside' },
   reference: { kind: 'value', value: 'TEXT', help: 'settle, forgive: names the payment, once' },
+  allocations: {
+    kind: 'flag', help: 'settle: SITE has paid this site for work on its allocations',
+  },
   forgive: { kind: 'flag', help: 'close: gives up what is claimed and not accepted, too' },
 }
 
@@ -38,6 +41,7 @@ export const statementUsage = [
   'forgive HOLD|SITE CREDITS [--reference TEXT]',
   'rule HOLD CREDITS',
   'settle SITE CREDITS --paid-by us|them --reference TEXT',
+  'settle SITE CREDITS --allocations --reference TEXT',
   'settle --agree STATEMENT',
   'close SITE [--forgive]',
 ]
@@ -122,6 +126,15 @@ function settle(context: Context, words: readonly string[]): Promise<number> {
     return requestStatement(context, { verb: 'settle_agree', settle: holdArgument(sid) })
   }
   const [site, amount] = between(words, ['SITE', 'CREDITS'])
+  if (args.flag('allocations')) {
+    if ((args.value('paid-by') ?? 'them') !== 'them') {
+      throw usageFailure('--allocations: the host records the payment; expected --paid-by them')
+    }
+    return requestStatement(context, {
+      verb: 'settle_allocations', site: siteArgument(site), amount: money(amount),
+      reference: needed(context, 'reference'),
+    })
+  }
   const payer = needed(context, 'paid-by')
   if (payer !== 'us' && payer !== 'them') {
     throw usageFailure(`--paid-by: expected us or them, got '${payer}'`)
@@ -172,9 +185,12 @@ function fileBytes(path: string): Buffer {
   }
 }
 
-async function requestStatement(context: Context, body: object): Promise<number> {
+/** Sends an operator's request, and prints what was done and what is still open. */
+export async function requestStatement(
+  context: Context, body: object, route = '/v1/ledger/word',
+): Promise<number> {
   const { terminal, json } = context
-  const answer = await context.client().post<SpokenAnswer>('/v1/ledger/word', body)
+  const answer = await context.client().post<SpokenAnswer>(route, body)
   if (json) {
     await terminal.out.write(jsonText(answer))
     return exitCodes.done

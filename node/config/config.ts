@@ -91,6 +91,7 @@ export interface Config {
   readonly credit: {
     readonly defaultLimitMicrocredits: Microcredits
     readonly limitsMicrocredits: ReadonlyMap<SiteName, Microcredits>
+    readonly allocationsMicrocredits: ReadonlyMap<string, Microcredits>
   }
   readonly billing: BillingRules
   readonly ledger: {
@@ -365,6 +366,7 @@ function build(read: ConfigRead): Config {
     },
     credit: {
       defaultLimitMicrocredits: credit.default_limit,
+      allocationsMicrocredits: new Map(credit.allocations),
       limitsMicrocredits: new Map(credit.limits as readonly (readonly [SiteName, Microcredits])[]),
     },
     billing: buildBilling(read.billing),

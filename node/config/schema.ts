@@ -187,6 +187,16 @@ export const sections = {
       'The limits of single sites.', fields.tableOf('credit limits', bySite, amount()), {},
       { example: '"site-b.example" = "500 cr"' },
     ),
+    allocations: key(
+      'For each authority, how much unpaid work its allocations and shared projects may have ' +
+        'here; "0 cr" refuses them. "*" applies to all other authorities. Without an entry the ' +
+        "limit equals the authority's credit limit, and is counted separately from it.",
+      fields.tableOf('allocation limits', {
+        ...bySite, expected: 'the name of a site, or *',
+        ok: (name: string): boolean => name === '*' || bySite.ok(name),
+      }, amount()), {},
+      { example: '"site-a.example" = "5000 cr"' },
+    ),
   }),
   ledger: v.object({
     listen: key(

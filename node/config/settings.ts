@@ -45,6 +45,7 @@ export function settingsOf(config: Config): Settings {
     credit: {
       defaultLimit: config.credit.defaultLimitMicrocredits,
       limits: config.credit.limitsMicrocredits,
+      allocations: config.credit.allocationsMicrocredits,
     },
     offers: {
       validSeconds: config.market.offerValiditySeconds,

@@ -7,6 +7,7 @@ import {
 import type { Shaped } from '../../protocol/base/shape.ts'
 import { projectPattern } from '../../protocol/rules/jobs/account-map.ts'
 import { userPattern } from '../../protocol/rules/jobs/person.ts'
+import { usageMark } from './usage-reports.ts'
 
 /** Some homes refuse an answer that says more than who the people are. They ask for `people`. */
 const marks = { people: 'gridnode/project\n', all: 'gridnode/project2\n' } as const
@@ -33,7 +34,7 @@ export type ProjectQuestion = Shaped<typeof questionShape>
 export type ProjectAnswer = Shaped<typeof answerShape>
 
 export function isProjectQuestion(said: string): boolean {
-  return said.startsWith(marks.people) || said.startsWith(marks.all)
+  return [marks.people, marks.all, usageMark].some((mark) => said.startsWith(mark))
 }
 
 /** `request` takes a question to the authority. */

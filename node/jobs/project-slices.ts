@@ -17,6 +17,7 @@ import { clock } from '../system/clock.ts'
 import type { Report } from '../system/report.ts'
 import type { ProjectAnswer, ProjectQuestion } from './project-question.ts'
 import { answerTo, askAboutProject, readProjectQuestion } from './project-question.ts'
+import { readUsageReport, usageMark, usageReporter, usageTaken } from './usage-reports.ts'
 import { wantedFor } from './wanted-slice.ts'
 
 /** How often this site looks whether there is something to ask. */
@@ -90,7 +91,12 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
     })
   }
 
+  const reportUsage = usageReporter((authority, text) =>
+    network.request(authority, text, { timeoutMs: requestMs }))
+
   const look = (): void => {
+    reportUsage(viewOf(loop.tables), self().site, clock.monotonicMs()).catch((error: unknown) =>
+      report.warn('cannot report the use of allocations to their authority', { error }))
     for (const [project, { of }] of self().people?.projects ?? []) {
       if (of === undefined) continue
       askFor(project, of).catch((error: unknown) =>
@@ -126,6 +132,11 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
 
   return {
     async answer(from, question) {
+      if (question.startsWith(usageMark)) {
+        const usage = rate.allow(from) ? readUsageReport(question) : undefined
+        if (usage) loop.push({ kind: 'usageReported', home: from, usage })
+        return usage ? usageTaken : ''
+      }
       const read = readProjectQuestion(question)
       if (!read || !rate.allow(from)) return ''
       return answerTo(question, await give(from, read))

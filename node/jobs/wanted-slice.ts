@@ -3,6 +3,7 @@
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
+import { withoutResting } from '../../protocol/machine/home/allocations.ts'
 import { cheapestTask, offersUnpaid } from '../../protocol/machine/home/prices/unpaid-task.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import { needsOf } from '../../protocol/rules/jobs/needs.ts'
@@ -25,8 +26,9 @@ export async function wantedFor(
 ): Promise<bigint> {
   const view = viewOf(tables)
   const now = clock.now()
-  const own = [...view.entries('ledgerGrants')].map(([, grant]) => grant).filter((grant) =>
+  const known = [...view.entries('ledgerGrants')].map(([, grant]) => grant).filter((grant) =>
     grant.grantee === here && isSameProject(grant.name, project) && grant.untilEpochMs > now)
+  const own = withoutResting(view, known)
   const free = own.reduce<bigint>((most, grant) => freeOf(grant) > most ? freeOf(grant) : most, 0n)
   const left = own.reduce((sum, grant) => sum + freeOf(grant), 0n)
   const all = own.reduce((sum, { amount }) => sum + amount, 0n)

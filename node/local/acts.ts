@@ -17,6 +17,7 @@ const entriesSearched = 100
 type Asked = Readonly<Record<string, unknown>>
 
 const credits = (amount: unknown): string => formatCredits(amount as bigint).replace(' cr', '')
+const guest = ({ site, user }: Asked): string => [user, site].filter(Boolean).join('@')
 const short = (hash: unknown): string => String(hash).slice(0, 12)
 
 /** By the route; each that speaks for the whole site and changes something is here. */
@@ -27,6 +28,11 @@ export const actWords: Readonly<Record<string, (asked: Asked) => readonly unknow
   'POST /v1/drain': ({ drain, reason }) =>
     drain === 1 ? ['drain', ...(reason === '' ? [] : ['--reason', reason])] : ['undrain'],
   'POST /v1/guests/end': ({ id, reason }) => ['guests', 'end', id, '--reason', reason],
+  'POST /v1/guests/block': (asked) => ['guests', 'block', guest(asked), '--reason', asked.reason],
+  'POST /v1/guests/unblock': (asked) => ['guests', 'unblock', guest(asked)],
+  'POST /v1/federation/retire': ({ site, forgive }) =>
+    ['federation', 'retire', site, ...(forgive === 1 ? ['--forgive'] : [])],
+  'POST /v1/federation/reinstate': ({ site }) => ['federation', 'retire', site, '--undo'],
   'POST /v1/invites': ({ valid_seconds: seconds }) =>
     ['invite', '--valid', formatDuration(seconds as number)],
   'POST /v1/people/bind': ({ user, key }) => ['people', 'bind', user, String(key).slice(0, 40)],

@@ -1,11 +1,11 @@
 // Shows what pays for jobs: how much of an allowance, or of a project's slices, is spent and left.
 
-import { monthAfter, monthStart } from '../../protocol/base/months.ts'
-import { allowanceFor } from '../../protocol/machine/home/allowances.ts'
+import { monthAfter, monthOf, monthStart } from '../../protocol/base/months.ts'
+import { strandedHolds, withoutResting } from '../../protocol/machine/home/allocations.ts'
+import { allowanceFor, givenAway } from '../../protocol/machine/home/allowances.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { monthsOfPeriod, slicedProject } from '../../protocol/rules/jobs/allowance.ts'
-import type { GrantRecord } from '../../protocol/rules/ledger/tables.ts'
 import { freeOf } from '../../protocol/rules/ledger/tables.ts'
 import { isSameProject } from '../../protocol/rules/jobs/project-name.ts'
 import type { JobSummary } from '../http/api/jobs.ts'
@@ -26,11 +26,13 @@ export function allowanceRow(
   }
   if (!found) return undefined
   const { payer: { name, isProject, allowance: { gets, period, beyond } }, standing } = found
+  const granted = givenAway(books, found.payer)
   const next = monthAfter(monthsOfPeriod(period, books.now).at(-1)!)
   return {
     ...(isProject && { project: name }),
     gets: String(gets), period, beyond,
-    spent: String(standing.spent), held: String(standing.held),
+    spent: String(standing.spent - granted), held: String(standing.held),
+    ...(granted > 0n && { granted: String(granted) }),
     ...(standing.left !== undefined && { left: String(standing.left) }),
     untilEpochMs: monthStart(next),
     ...nearly,
@@ -63,20 +65,35 @@ export function withNearlySpent(
   })
 }
 
-/** [SLICE-4] What the project's authority has given to this site, and what is left of it. */
+/**
+ * [SLICE-4] This month's figures of a project that another site pays. Slices end at other times
+ * than months, so `spent` comes from the sums that `gridnode report` shows.
+ */
 function slicesRow(
   { self, view, now }: Books, project: string, leftOfPerson: bigint | undefined,
 ): AllowanceRow {
-  const slices = [...view.entries('ledgerGrants')].map(([, grant]) => grant).filter((grant) =>
-    grant.grantee === self.site && isSameProject(grant.name, project) && grant.untilEpochMs > now)
-  const sum = (of: (grant: GrantRecord) => bigint): bigint =>
-    slices.reduce((all, grant) => all + of(grant), 0n)
-  const free = sum(freeOf)
+  const month = monthOf(now)
+  const all = [...view.entries('ledgerGrants')].map(([, grant]) => grant).filter((grant) =>
+    grant.grantee === self.site && isSameProject(grant.name, project))
+  const slices = withoutResting(view, all.filter(({ untilEpochMs }) => untilEpochMs > now))
+  const stranded = strandedHolds(view, self.site)
+  const free = total(slices.map(freeOf))
+  const held = total(all.map((grant) => grant.held))
+    - total(all.flatMap(({ sid }) => stranded.get(sid) ?? []).map(({ amount }) => amount))
+  let spent = 0n
+  for (const [, used] of view.entries('usageMonths')) {
+    const isOurs = used.slice && used.month === month && used.home === self.site
+    if (isOurs && isSameProject(used.project, project)) spent += used.amount
+  }
   const left = leftOfPerson !== undefined && leftOfPerson < free ? leftOfPerson : free
   return {
     project, of: self.people!.projects.get(project)!.of!, period: 'month', beyond: 'stop',
-    gets: String(sum(({ amount }) => amount)), spent: String(sum(({ spent }) => spent)),
-    held: String(sum(({ held }) => held)), left: String(left),
-    untilEpochMs: Math.max(now, ...slices.map(({ untilEpochMs }) => untilEpochMs)),
+    gets: String(spent + held + free), spent: String(spent), held: String(held), left: String(left),
+    untilEpochMs: slices.length === 0 ? monthStart(monthAfter(month))
+      : Math.max(...slices.map(({ untilEpochMs }) => untilEpochMs)),
   }
+}
+
+function total(amounts: readonly bigint[]): bigint {
+  return amounts.reduce((sum, amount) => sum + amount, 0n)
 }

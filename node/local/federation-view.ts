@@ -4,6 +4,7 @@
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
+import type { GrantRecord } from '../../protocol/rules/ledger/tables.ts'
 import { freeOf, openHead } from '../../protocol/rules/ledger/tables.ts'
 import type { FederationAnswer } from '../http/api/jobs.ts'
 import { get, viewOf } from '../loop/tables.ts'
@@ -18,9 +19,8 @@ export function federationView(tables: Tables, self: SiteName): FederationAnswer
     grantee: grant.grantee,
     authority: grant.authority,
     amount: String(grant.amount),
-    // Only the grantee's own log has all holds on the allocation.
-    ...(grant.grantee === self && { held: String(grant.held), spent: String(grant.spent),
-      free: String(freeOf(grant)) }),
+    // Only the grantee's own log has all holds on the allocation. It reports to the authority.
+    ...sumsOf(grant, grant.grantee === self ? grant : view.get('allocationUsage', sid)),
     startsEpochMs: grant.startsEpochMs,
     untilEpochMs: grant.untilEpochMs,
   }))
@@ -45,4 +45,13 @@ export function federationView(tables: Tables, self: SiteName): FederationAnswer
     cosigned: cosigned.toSorted((a, b) => compareBytes(a.site, b.site)),
     held: held.toSorted((a, b) => compareBytes(a.origin, b.origin)),
   }
+}
+
+function sumsOf(
+  grant: GrantRecord, used: Pick<GrantRecord, 'held' | 'spent'> | undefined,
+): Pick<FederationAnswer['grants'][number], 'held' | 'spent' | 'free'> {
+  if (!used) return {}
+  const { held, spent } = used
+  const free = freeOf({ ...grant, held, spent })
+  return { held: String(held), spent: String(spent), free: String(free) }
 }

@@ -99,7 +99,9 @@ export function peerRows(
       ?? problemOf('clock', clockTrouble(clocks.get(site) ?? -clockAheadMs(site)))
     const acked = get(tables, 'delivery', site)?.acked ?? 0
     const isThereNow = isThere({ view, self, now }, site)
-    const isClosed = !isThereNow && view.get('ledgerCredits', `${own}>${site}`)?.limit === 0n
+    const departed = view.get('departed', site)?.kind
+    const isClosed = departed !== undefined
+      || (!isThereNow && view.get('ledgerCredits', `${own}>${site}`)?.limit === 0n)
     return {
       site,
       state: get(tables, 'links', site) ? 'up' : isThereNow ? 'idle' : 'down',
@@ -112,6 +114,7 @@ export function peerRows(
       undelivered: lastIssued(view, own, site) - acked,
       ...(challenged.has(site) && { challenged: true as const }),
       ...(isFrozen(view, site) && { frozen: true as const }),
+      ...(departed === 'retired' && { retired: true as const }),
       ...(isClosed && { closed: true as const }),
       ...(problem && {
         trouble: problem.reason === 'claim' ? `${problem.text}; ${claimCommand}` : problem.text,
@@ -140,6 +143,7 @@ function clockTrouble(oursAheadMs: number): string | undefined {
  * Why no work is begun with a site: one of the two ledgers begins anew, and they have not agreed.
  */
 function whyNoWorkWith(view: View<CoreTables>, site: SiteName): string | undefined {
+  if (view.get('departed', site)) return undefined
   if (isRecovering(view, site)) {
     return 'our ledger has begun a new epoch: nothing is begun with this site until it has given '
       + 'back what it holds of ours and closed the old one'
@@ -209,4 +213,5 @@ export function entryRow(index: number, note: string): LedgerEntryRow {
 export function sitesToAsk(tables: Tables, self: SiteName): SiteName[] {
   return sorted(tables, 'members').map(([name]) => name as SiteName)
     .filter((name) => name !== self && isRecovering(viewOf(tables), name))
+    .filter((name) => !get(tables, 'departed', name))
 }

@@ -129,6 +129,8 @@ export interface History {
   openHolds(): readonly HoldHistory[]
   /** Each pair of creditor and debtor with an amount that is not 0, sorted by names. */
   sums(): readonly PairSums[]
+  /** The site that granted an allocation. */
+  authorityOf(grant: Sid): SiteName | undefined
   /** The credit limit that `creditor` last granted `debtor`. */
   limit(creditor: SiteName, debtor: SiteName): Microcredits
   /** The newest time of a statement of `from` to `to`, epoch ms; 0 without any. */
@@ -164,12 +166,14 @@ export function openHistory(log: SiteName): History {
     limits: new Map(),
     newest: new Map(),
   }
+  const authorities = new Map<Sid, SiteName>()
   return {
     log,
     take({ index, sid, statement }) {
       if (statement.kind === 'federation') return []
       const { kind, from: by, at } = statement
       const said: SaidAt = { index, sid, kind, by, at }
+      if (statement.kind === 'grant') authorities.set(sid, by)
       if (statement.kind === 'evidence') {
         const { accused, epoch, proof } = statement
         return [{ kind: 'accused', said, accused, epoch, proof }]
@@ -177,6 +181,7 @@ export function openHistory(log: SiteName): History {
       return isBetweenSites(statement) ? takePair(books, statement, said) : []
     },
     openHolds: () => [...books.holds.values()],
+    authorityOf: (grant) => authorities.get(grant),
     sums: () => sumsOf(books),
     limit: (creditor, debtor) =>
       books.limits.get(directionKey(creditor, debtor)) ?? zeroMicrocredits,
@@ -387,7 +392,8 @@ function settle(books: Books, statement: StatementOf<'settle'>, at: SaidAt): His
     books.settlements.delete(statement.settle)
     settled = { said: at, ...offered }
   }
-  add(books.settled, directionKey(settled.creditor, settled.debtor), settled.amount)
+  const pair = directionKey(settled.creditor, settled.debtor)
+  if (settled.amount > 0n) add(books.settled, pair, settled.amount)
   return [{ kind: 'settled', ...settled }]
 }
 

@@ -60,7 +60,8 @@ export function invoiceHead(
   const pair = sha256Hex(encode([us, them].toSorted(compareBytes))).slice(0, 8).toUpperCase()
   const { creditValue: value, paymentTermSeconds } = terms
   return {
-    number: [...dates.map((date) => date.replaceAll('-', '')), pair].join('-'),
+    number: [...dates.map((date) => date.replaceAll('-', '')), pair].join('-')
+      + (invoice.account === 'allocations' ? '-A' : ''),
     date: dayText(untilEpochMs - 1),
     dueDate: dayText(dueDateOfCharge(untilEpochMs - 1, paymentTermSeconds)),
     isProvisional: nowEpochMs < untilEpochMs,

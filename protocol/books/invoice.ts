@@ -12,6 +12,7 @@ import { microcredits } from '../base/units.ts'
 import type {
   Claim, History, HistoryEvent, HoldHistory, PairSums, SaidAt, Settled,
 } from './history.ts'
+import { allocationPaymentOf } from '../rules/ledger/allocation-payment.ts'
 import type { Usage } from '../rules/ledger/statement.ts'
 
 /** Nobody would read a longer document. A shorter period has fewer lines. */
@@ -62,6 +63,8 @@ export interface Invoice {
   readonly us: SiteName
   readonly them: SiteName
   readonly period: Period
+  /** `allocations`: the work that `us` did on allocations of `them`. Absent: their balance. */
+  readonly account?: 'allocations'
   /** Positive when the other site owes us. */
   readonly openingBalance: Microcredits
   readonly closingBalance: Microcredits
@@ -85,7 +88,7 @@ export interface InvoiceWriter {
 }
 
 export function openInvoice(
-  { us, them, period }: Pick<Invoice, 'us' | 'them' | 'period'>,
+  { us, them, period, account }: Pick<Invoice, 'us' | 'them' | 'period' | 'account'>,
 ): InvoiceWriter {
   let openingBalance = 0n
   const lines: InvoiceLine[] = []
@@ -118,6 +121,7 @@ export function openInvoice(
         case 'settled': {
           const { kind: _, ...settled } = event
           if (!isOurs(settled.creditor, settled.debtor)) return
+          if (settled.how === 'forgiven' && allocationPaymentOf(settled)) return
           const place = when(settled.said.at)
           if (place === 'in') keep(settlements, settled)
           if (place === 'before') openingBalance -= signed(us, settled.creditor, settled.amount)
@@ -137,6 +141,7 @@ export function openInvoice(
         us,
         them,
         period,
+        ...(account && { account }),
         openingBalance: microcredits(openingBalance),
         closingBalance: microcredits(openingBalance + moved),
         lines,
@@ -144,7 +149,8 @@ export function openInvoice(
         runs,
         owedToUs: sumsFor(us, lines, settlements),
         owedByUs: sumsFor(them, lines, settlements),
-        open: history.sums().filter(({ creditor, debtor }) => isOurs(creditor, debtor)),
+        open: account ? []
+          : history.sums().filter(({ creditor, debtor }) => isOurs(creditor, debtor)),
       })
     },
   }

@@ -12,7 +12,7 @@ import type { PairStatement } from '../rules/ledger/statement.ts'
 import { everybody } from '../rules/ledger/statement.ts'
 import { deliver, resend } from './ledger/delivery.ts'
 import { onCharter, onGrantRequested, onPolicyRequested } from './federation/charter.ts'
-import { onSliceRequested } from './federation/slices.ts'
+import { onSliceRequested, onUsageReported } from './federation/slices.ts'
 import type { Effect } from './model/effects.ts'
 import type { Event } from './model/events.ts'
 import * as evidence from './ledger/evidence.ts'
@@ -164,6 +164,7 @@ function route(turn: Turn, event: Event): void {
     case 'policyRequested': return onPolicyRequested(turn, event)
     case 'grantRequested': return onGrantRequested(turn, event)
     case 'sliceRequested': return onSliceRequested(turn, event)
+    case 'usageReported': return onUsageReported(turn, event)
     case 'entriesRead': return onEntriesRead(turn, event)
     case 'placeTaken': return evidence.noteInclusions(turn, event.first, event.second)
     case 'snapshotRequested': return days.onSnapshotRequested(turn, event)

@@ -1,5 +1,5 @@
-// An allocation among real sites that give one another no credit at all: it is spent under a quorum
-// of witnesses, at a host that replays the payer's log, and not while the quorum is away.
+// An allocation among real sites that give credit only to its authority: it is spent under a
+// quorum of witnesses, at a host that replays the payer's log, and not while the quorum is away.
 // whole check only
 // takes 150 s
 
@@ -27,6 +27,11 @@ t.before(async (ctx) => {
     sites: names.map((name) => ({ name, cores: 2, memoryMib: 1_024 })),
     set: { 'credit.default_limit': '"0 cr"' },
   })
+  for (const { name, client } of federation.sites.slice(1)) {
+    await eventually(() => client.post('/v1/credit', { site: names[0], limit: '100000000000' }), {
+      what: `${name} gives the authority credit`,
+    })
+  }
 })
 
 const job = {

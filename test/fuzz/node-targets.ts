@@ -13,6 +13,7 @@ import { ConfigProblem, parseConfig } from '../../node/config/config.ts'
 import { configText } from '../../node/config/text.ts'
 import { tomlLines } from '../../node/config/toml-lines.ts'
 import { readAnswer } from '../../node/jobs/bidder-lines.ts'
+import { readUsageReport, usageMark } from '../../node/jobs/usage-reports.ts'
 import { logHeader, openPeerLog } from '../../node/ledger/peer-log.ts'
 import { endpoints } from '../../node/local/endpoints/table.ts'
 import { netBounds } from '../../node/net/bounds.ts'
@@ -250,6 +251,22 @@ const texts: readonly Target[] = [
       demand(Buffer.byteLength(words) <= 512 && words.isWellFormed(), 'words that a refusal takes')
       const factor = answer.kind === 'price' ? answer.factorPermille ?? 1 : 1
       demand(Number.isSafeInteger(factor) && factor >= 1 && factor <= 1_000_000, 'a factor of bids')
+    },
+  },
+  {
+    name: "a home's report of its allocations",
+    cost: 1,
+    seeds: () => [encode({
+      allocations: [{
+        sid: sha256Hex('slice'), held: '7', spent: '1',
+        stranded: [{ host: 'd.example', amount: '7' }],
+      }],
+      months: [{ project: 'climate', month: '2026-03', users: [{ user: 'ada', spent: '1' }] }],
+    })],
+    check(input) {
+      for (const { project, month } of readUsageReport(usageMark + input)?.months ?? []) {
+        demand(!`${project}${month}`.includes('/'), 'parts of a key')
+      }
     },
   },
   {

@@ -4,9 +4,13 @@
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
+import {
+  chargedToAuthority, openAllocationBalances,
+} from '../../../protocol/books/allocation-account.ts'
 import type { PairSums } from '../../../protocol/books/history.ts'
 import type { Debt, Netting } from '../../../protocol/books/netting.ts'
 import { findNetting } from '../../../protocol/books/netting.ts'
+import { allocationText } from '../../books/allocation-text.ts'
 import { billingOption, invoiceTerms } from '../../books/invoice-terms.ts'
 import { amountText } from '../../books/invoice-text.ts'
 import { debtAgeText, openDebtAges } from '../../books/debt-ages.ts'
@@ -64,15 +68,27 @@ async function runBalance(context: Context): Promise<number> {
   }
   const book = chooseBook(books, { as: args.value('as'), other })
   const ages = openDebtAges(book.site)
-  const { history, members } = await walkBook(context, book, (event) => ages.take(event))
+  const [granted, grantedAges] = [openAllocationBalances(), openDebtAges(book.site)]
+  const { history, members } = await walkBook(context, book, (event, known) => {
+    ages.take(event)
+    const charged = chargedToAuthority(event, known)
+    if (charged) for (const sums of [granted, grantedAges]) sums.take(charged)
+  })
   if (other !== undefined) expectMember(other, members, book)
   const terms = await invoiceTerms(context, books)
   const rows = balancesOf(book.site, history.sums())
     .filter(({ site }) => other === undefined || site === other)
     .map((row) => ({ ...row, debt: ages.of(row, terms, terminal.nowEpochMs()) }))
+  const allocations = granted.result().filter(({ site }) => other === undefined || site === other)
+    .map((row) => ({ ...row, debt: grantedAges.of(row, terms, terminal.nowEpochMs()) }))
+  const parts = [
+    rows.length === 0 && allocations.length > 0 ? ''
+      : balanceText(context, book.site, rows) + debtAgeText(context, rows),
+    allocationText(context, allocations) + debtAgeText(context, allocations),
+  ]
   await terminal.out.write(json
-    ? plainJson({ site: book.site, balances: rows, total: totalOf(rows) })
-    : balanceText(context, book.site, rows) + debtAgeText(context, rows))
+    ? plainJson({ site: book.site, balances: rows, total: totalOf(rows), allocations })
+    : parts.filter(Boolean).join('\n'))
   return exitCodes.done
 }
 

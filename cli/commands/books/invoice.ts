@@ -1,6 +1,7 @@
 // `gridnode invoice`: lists what two sites have accepted and settled in a period, with the
 // statements.
 
+import { chargedToAuthority } from '../../../protocol/books/allocation-account.ts'
 import type { Invoice } from '../../../protocol/books/invoice.ts'
 import { openInvoice } from '../../../protocol/books/invoice.ts'
 import type { InvoiceHead } from '../../../protocol/books/invoice-document.ts'
@@ -37,10 +38,14 @@ export const invoice: Command = {
     from: { kind: 'list', value: 'DIR', help: 'exported ledgers, or a directory of them' },
     as: { kind: 'value', value: 'SITE', help: 'whose account, when several ledgers are given' },
     billing: billingOption,
+    allocations: {
+      kind: 'flag', help: "the work that this site did on SITE's allocations and shared projects",
+    },
   },
   examples: [
     ['gridnode invoice b.example --period 2026-03', 'March, as text'],
     ['gridnode invoice b.example -p 2026-03 -f html > march.html', 'a page to print'],
+    ['gridnode invoice a.example -p 2026-03 --allocations', 'to the authority of a project'],
     ['gridnode invoice b.example --from a-ledger', 'from an export, without a node'],
   ],
   notes:
@@ -68,8 +73,15 @@ async function runInvoice(context: Context): Promise<number> {
   if (book.site === them) {
     throw usageFailure(`${them} has no account with itself; expected another site`)
   }
-  const writer = openInvoice({ us: book.site, them, period })
-  const { history, members } = await walkBook(context, book, (event) => writer.take(event))
+  const account = args.flag('allocations') ? 'allocations' as const : undefined
+  const writer = openInvoice({ us: book.site, them, period, ...(account && { account }) })
+  let hasAllocationWork = false
+  const { history, members } = await walkBook(context, book, (event, known) => {
+    const charged = chargedToAuthority(event, known)
+    hasAllocationWork ||= charged?.kind === 'accepted' && charged.hold.home === them
+    const taken = account ? charged : event
+    if (taken) writer.take(taken)
+  })
   expectMember(them, members, book)
   const written = writer.result(history)
   if (!written.ok) {
@@ -81,6 +93,10 @@ async function runInvoice(context: Context): Promise<number> {
     ? invoiceHead(written.value, await invoiceTerms(context, books), terminal.nowEpochMs())
     : undefined
   await terminal.out.write(documentOf(context, { format, book, period, head }, written.value))
+  if (hasAllocationWork && !account) {
+    await terminal.err.write(`work on allocations of ${them} is invoiced separately: add ` +
+      '--allocations\n')
+  }
   return exitCodes.done
 }
 

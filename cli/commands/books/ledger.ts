@@ -14,11 +14,13 @@ import { credits, cut, jsonText, plural, printable, table } from '../../console/
 import { digest, documents, prune, snapshot } from '../../ledger/kept-records.ts'
 import { receipt } from '../../ledger/receipt.ts'
 import { recoverLedger, rootKeyOption, rotateKeys } from '../../ledger/repair.ts'
-import { statementOptions, statementUsage, statementVerbs } from '../../ledger/statements.ts'
+import {
+  requestStatement, statementOptions, statementUsage, statementVerbs,
+} from '../../ledger/statements.ts'
 
 export const ledger: Command = {
   usage: [
-    '[options]', 'entries', 'export DIR', 'credit SITE CREDITS',
+    '[options]', 'entries', 'export DIR', 'credit SITE CREDITS|default',
     'receipt SID|INDEX', 'receipt check FILE --ledger DIR...', 'digest DAY',
     'documents JOB', 'snapshot', 'prune', 'recover', 'rotate',
     ...statementUsage,
@@ -61,6 +63,7 @@ export const ledger: Command = {
     ['gridnode ledger entries --limit 5 --full', 'the last five statements'],
     ['gridnode ledger export /tmp/a-ledger', 'for an auditor; then gridnode verify /tmp/a-ledger'],
     ['gridnode ledger credit b.example 100', 'b.example may owe us up to 100 credits'],
+    ['gridnode ledger credit b.example default', 'the config decides its limit again'],
     ['gridnode ledger receipt 41 --out hold.proof', 'to show to an arbiter, say'],
     ['gridnode ledger receipt check hold.proof --ledger ledgers', 'does it hold?'],
     ['gridnode ledger open', 'claims, disputes and payments that wait for a word, and what to do'],
@@ -218,6 +221,7 @@ async function giveCredit(context: Context, words: readonly string[]): Promise<n
   if (parseSiteName(site) === undefined) {
     throw usageFailure(`expected a site's name such as b.example, got '${site}'`)
   }
+  if (text === 'default') return requestStatement(context, { verb: 'credit_default', site })
   const limit = parseCredits(text)
   if (limit === undefined) throw usageFailure(`expected credits such as 100 or 0.5, got '${text}'`)
   const body = { site, limit: String(limit) }

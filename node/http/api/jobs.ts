@@ -409,6 +409,8 @@ export interface PeerRow {
   readonly frozen?: true
   /** It is away, and an operator has taken its credit here: it is not waited for. */
   readonly closed?: true
+  /** It gets no work and no credit, even if it connects. Such a site is `closed`, too. */
+  readonly retired?: true
   readonly trouble?: string
   /** The code of `trouble`, and its text without the command to run. */
   readonly problem?: {

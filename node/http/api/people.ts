@@ -60,6 +60,8 @@ export interface AllowanceRow {
   readonly period: 'month' | 'quarter' | 'year'
   readonly spent: string
   readonly held: string
+  /** At a project's authority: its slices for other homes, which are not in `spent`. */
+  readonly granted?: string
   /** Absent: nothing is refused, because it only warns. */
   readonly left?: string
   readonly untilEpochMs: number

@@ -28,6 +28,8 @@ const words = {
   rule: record({ hold: hash(), amount: amount() }),
   settle: record({ site: siteName(), amount: amount(), payer: oneOf('us', 'them'), reference }),
   settle_agree: record({ settle: holdPrefix }),
+  settle_allocations: record({ site: siteName(), amount: amount(), reference }),
+  credit_default: record({ site: siteName() }),
   close: record({ site: siteName(), forgive: integer({ min: 0, max: 1 }) }),
 }
 

@@ -8,6 +8,7 @@ import { jobEndpoints } from './jobs.ts'
 import { ledgerEndpoints } from './ledger.ts'
 import { peopleEndpoints } from './people.ts'
 import { quoteEndpoints } from './quotes.ts'
+import { relationEndpoints } from './relations.ts'
 import { reportEndpoints } from './reports.ts'
 import { siteEndpoints } from './site.ts'
 import { templateEndpoints } from './templates.ts'
@@ -16,4 +17,5 @@ export const endpoints = [
   ...siteEndpoints, ...jobEndpoints, ...quoteEndpoints, ...peopleEndpoints, ...ledgerEndpoints,
   ...reportEndpoints, ...consoleEndpoints, ...consoleJobEndpoints, ...templateEndpoints,
   ...billingEndpoints,
+  ...relationEndpoints,
 ]

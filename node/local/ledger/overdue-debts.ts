@@ -6,6 +6,7 @@ import { monthStart } from '../../../protocol/base/months.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Charge } from '../../../protocol/books/debt-age.ts'
 import { ageOfDebt } from '../../../protocol/books/debt-age.ts'
+import { owedByAuthority } from '../../../protocol/machine/host/allocation-limits.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import { defaultTerms } from '../../../protocol/rules/jobs/billing-rules.ts'
 import { balanceOf } from '../../../protocol/rules/ledger/ledger.ts'
@@ -36,7 +37,7 @@ export function overdueDebts(
     charges.set(`${site}>${home}`, ofPair)
   }
   const termSeconds = (self.billing ?? defaultTerms).paymentTermSeconds
-  return sorted(tables, 'members').flatMap(([, { site }]): OverdueDebt[] => {
+  const balances = sorted(tables, 'members').flatMap(([, { site }]): OverdueDebt[] => {
     const balance = site === self.site ? 0n : balanceOf(view, self.site, site)
     if (balance === 0n) return []
     const [debt, pair, direction] = balance > 0n
@@ -46,4 +47,18 @@ export function overdueDebts(
       { termSeconds, nowEpochMs: now, otherwiseEpochMs })
     return overdue > 0n ? [{ site, direction, microcredits: overdue, dueEpochMs }] : []
   })
+  // The monthly sums do not name the authority, so its charges date from each allocation's end.
+  const byAuthority = Map.groupBy(sorted(tables, 'ledgerGrants').map(([, grant]) => grant)
+    .filter(({ authority, grantee, spent }) =>
+      spent > 0n && authority !== self.site && grantee !== self.site), (grant) => grant.authority)
+  return [...balances, ...[...byAuthority].flatMap(([site, grants]): OverdueDebt[] => {
+    const debt = owedByAuthority({ view, self }, site)
+    if (debt <= 0n) return []
+    const work = grants.map(({ untilEpochMs, spent }) =>
+      ({ epochMs: Math.min(untilEpochMs - 1, now), amount: spent }))
+    const { overdue, dueEpochMs } =
+      ageOfDebt(debt, work, { termSeconds, nowEpochMs: now, otherwiseEpochMs })
+    return overdue > 0n ? [{ site, direction: 'owed_to_us', microcredits: overdue, dueEpochMs }]
+      : []
+  })]
 }

@@ -12,6 +12,7 @@ import type {
   FederationPolicy, GrantFields, ParsedStatement,
 } from '../../rules/ledger/statement.ts'
 import { everybody, parseStatement } from '../../rules/ledger/statement.ts'
+import { isRetired } from '../ledger/credit-limits.ts'
 import { onStatementRefused } from '../ledger/evidence-search.ts'
 import type { EventOf } from '../model/events.ts'
 import type { MessageOf } from '../model/messages.ts'
@@ -77,6 +78,11 @@ export function onPolicyRequested(turn: Turn, event: EventOf<'policyRequested'>)
   if (stranger !== undefined) {
     return refused(turn, event.request, 'not_member', `${stranger} is not a member`)
   }
+  const retired = [...event.policy.witnesses, ...event.policy.authorities]
+    .find((site) => isRetired(view, site))
+  if (retired !== undefined) {
+    return refused(turn, event.request, 'not_member', `${retired} is retired`)
+  }
   const version = (view.get('ledgerPolicy', 'federation')?.version ?? 0) + 1
   issue(turn, event.request, { kind: 'policy', about: 'federation', version, ...event.policy })
 }
@@ -86,6 +92,9 @@ export function onGrantRequested(turn: Turn, event: EventOf<'grantRequested'>): 
   if (!isMember(turn.view, event.grant.grantee)) {
     const detail = `${event.grant.grantee} is not a member; see gridnode peers`
     return refused(turn, event.request, 'not_member', detail)
+  }
+  if (isRetired(turn.view, event.grant.grantee)) {
+    return refused(turn, event.request, 'not_member', `${event.grant.grantee} is retired`)
   }
   issue(turn, event.request, { kind: 'grant', ...event.grant })
 }

@@ -15,6 +15,7 @@ import {
 } from '../../rules/ledger/membership.ts'
 import { parseStatement } from '../../rules/ledger/statement.ts'
 import { charterDigest, sendCharter } from './charter.ts'
+import { isRetired, noteSources } from '../ledger/credit-limits.ts'
 import { askCounter, grantCredit, onPeerUp as deliverOnUp } from '../ledger/delivery.ts'
 import type { Answer } from '../model/effects.ts'
 import {
@@ -56,6 +57,7 @@ export function onStarted(turn: Turn, event: EventOf<'started'>): void {
   change(turn, 'members', site, { addresses: event.addresses })
   openRoster(turn.view)
   turn.effects.push({ kind: 'connectMembers' })
+  noteSources(turn)
   for (const member of turn.self.credit.limits.keys()) grantCredit(turn, member)
   reachOpen(turn)
   setTimer(turn, 'exchange/', turn.now + exchangeMs)
@@ -65,6 +67,7 @@ export function onPeerUp(turn: Turn, site: SiteName): void {
   if (!isMember(turn.view, site)) return
   turn.view.put('links', site, { up: true, sentThrough: 0, heard: false, told: false })
   noteReached(turn, site)
+  if (turn.view.get('departed', site)?.kind === 'closed') turn.view.remove('departed', site)
   // Other sites link for a purpose, and learn the rest from their own neighbours.
   if (isNear(turn, site)) {
     // First of all: an old database must be found out before it issues anything.
@@ -374,6 +377,10 @@ export function onCreditRequested(turn: Turn, event: EventOf<'creditRequested'>)
     const detail = `${event.site} is not another member; see gridnode peers`
     answer(turn, event.request, { kind: 'refused', code: 'not_member', detail })
     return
+  }
+  if (isRetired(turn.view, event.site)) {
+    const detail = `${event.site} is retired; see gridnode federation retire --undo`
+    return answer(turn, event.request, { kind: 'refused', code: 'not_member', detail })
   }
   if (hasUnissuedEvidence(turn, event.site) && whyNoPublicStatements(turn)) {
     const detail = `what is known of ${event.site} has to be said before, and this node has just `

@@ -3,6 +3,7 @@
 // Invariant: a slice is worked out in the step that issues it. What tasks hold and what other homes
 // got until then is in its books, so together they never are more than the project gets.
 
+import { monthAfter, monthOf } from '../../base/months.ts'
 import { allowanceFor } from '../home/allowances.ts'
 import { slicesOf } from '../home/allocations.ts'
 import type { EventOf } from '../model/events.ts'
@@ -11,6 +12,9 @@ import { answer } from '../model/turn.ts'
 import { nextSlice } from '../../rules/jobs/slices.ts'
 import { projectKey } from '../../rules/jobs/project-name.ts'
 import { onGrantRequested } from './charter.ts'
+import { isOfPresentEpoch } from './epoch-start.ts'
+
+const monthsKept = 120
 
 /** The answer is the allocation's sid, or '' when there is none now. */
 export function onSliceRequested(turn: Turn, event: EventOf<'sliceRequested'>): void {
@@ -19,7 +23,9 @@ export function onSliceRequested(turn: Turn, event: EventOf<'sliceRequested'>): 
   const rules = self.people?.projects.get(project)
   const own = allowanceFor(turn, { user: '', project })
   const slice = rules?.allowance && own && nextSlice({ ...rules, allowance: own.payer.allowance }, {
-    slices: slicesOf(view, { authority: self.site, project }),
+    // A restored home may be unable to spend its last slice, so it need not wait an hour.
+    slices: slicesOf(view, { authority: self.site, project })
+      .filter((one) => one.grantee !== grantee || isOfPresentEpoch(view, one)),
     used: own.standing.spent + own.standing.held,
     grantee, wanted, nowMs: now,
   })
@@ -29,4 +35,25 @@ export function onSliceRequested(turn: Turn, event: EventOf<'sliceRequested'>): 
     kind: 'grantRequested', at: event.at, request,
     grant: { grantee, name: projectKey(project), amount, starts: now, until },
   })
+}
+
+/** [SLICE-5] Stores a home's report, as far as it concerns allocations that this site gave it. */
+export function onUsageReported(turn: Turn, { home, usage }: EventOf<'usageReported'>): void {
+  const { view, self, now } = turn
+  const given = [...view.entries('ledgerGrants')].map(([, grant]) => grant)
+    .filter(({ authority, grantee }) => authority === self.site && grantee === home)
+  const sids = new Set(given.map(({ sid }) => sid))
+  const names = new Set(given.map(({ name }) => name))
+  for (const one of usage.allocations) {
+    if (sids.has(one.sid)) view.put('allocationUsage', one.sid, one)
+  }
+  const [first, last] = [monthAfter(monthOf(now), 1 - monthsKept), monthAfter(monthOf(now))]
+  for (const { month, users, project: name } of usage.months) {
+    const project = projectKey(name)
+    if (!names.has(project) || month < first || month > last) continue
+    view.put('projectUsage', `${project}/${home}/${month}`, { project, home, month, users })
+  }
+  for (const [key, { month }] of Array.from(view.entries('projectUsage'))) {
+    if (month < first) view.remove('projectUsage', key)
+  }
 }

@@ -50,7 +50,7 @@ function withTopups({ view, now }: SpendingReader, payer: Payer): Payer {
 }
 
 /** [SLICE-3] What other homes got of a project's allowance in this period counts as spent. */
-function givenAway(
+export function givenAway(
   { view, self, now }: SpendingReader, { name, isProject, allowance }: Payer,
 ): bigint {
   if (!isProject) return 0n

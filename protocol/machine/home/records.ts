@@ -57,8 +57,8 @@ export function payableAt(turn: Turn, id: JobId, host: SiteName): Microcredits {
 
 export function payableFor(turn: Turn, document: JobDocument, host: SiteName): Microcredits {
   if (allocationNamed(turn.self.people, document) === undefined) return creditLeft(turn, host)
-  const grant = restOfAllocations(turn) === undefined ? grantFor(turn, document) : undefined
-  return grant ? freeOf(grant) : zeroMicrocredits
+  const grant = grantFor(turn, document)
+  return grant && restOfAllocations(turn, grant) === undefined ? freeOf(grant) : zeroMicrocredits
 }
 
 export const nothingReported: ReportedUsage = { ended: emptyRanges, tasks: 0, core_s: 0, gib_s: 0 }

@@ -203,7 +203,8 @@ export function candidateOf(turn: Turn, document: JobDocument, kept: KeptOffer):
     offer,
     own,
     up: isThere(turn, offer.site),
-    apart: whyNoWorkWith(turn, offer.site) ?? (isGranted ? restOfAllocations(turn) : undefined),
+    apart: whyNoWorkWith(turn, offer.site)
+      ?? (isGranted ? restOfAllocations(turn, grantFor(turn, document)) : undefined),
     rank: rankOf(turn, document, offer),
     attributes: attributesOf(turn, document, offer, document.requirements),
     mayGo: own || mayGo(turn.self.accounts, {

@@ -16,6 +16,7 @@ import type { PairStatement, StatementOf } from '../../rules/ledger/statement.ts
 import { parseStatement, witnessSignerName } from '../../rules/ledger/statement.ts'
 import type { EventOf } from '../model/events.ts'
 import { openHead, policyOf } from '../../rules/ledger/tables.ts'
+import { isOfPresentEpoch } from '../federation/epoch-start.ts'
 import { answerHold, closeIfOver, decline } from './contracts.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
@@ -66,7 +67,9 @@ export function onHoldProof(turn: Turn, from: SiteName, message: MessageOf<'hold
   }
   // [GRANT-3] After a new epoch the home's log may lack what it had spent. The hosts that know of
   //   it have closed the sequence of before.
-  const closedBy = member.epoch === 1 ? [] : [...view.entries('ledgerMembers')]
+  const grant = view.get('ledgerGrants', view.get('ledgerHolds', message.hold)?.grant ?? '')
+  const isComplete = member.epoch === 1 || (grant !== undefined && isOfPresentEpoch(view, grant))
+  const closedBy = isComplete ? [] : [...view.entries('ledgerMembers')]
     .map(([site]) => site as SiteName).filter((site) => site !== from).sort(compareBytes)
   const { size, rootHash } = proven.value.checkpoint
   change(turn, 'holdChecks', message.hold, { size })

@@ -17,6 +17,8 @@ import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
 import { capFor } from '../../rules/ledger/tariff.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import { accountOf } from './accounts.ts'
+import { authorityRoom } from './allocation-limits.ts'
+import { whyBlocked } from './blocks.ts'
 import { noteCall, noteOutcome } from './answered-calls.ts'
 import { answerMsFor, askBidder, closeQuestion } from './bidder.ts'
 import {
@@ -76,6 +78,10 @@ function consider(
 ): Outcome<Considered, { reason: BidRefusalReason; detail: string }> {
   const apart = whyNoWorkWith(turn, call.home)
   if (apart !== undefined) return refuse({ reason: 'draining', detail: apart })
+  const blocked = whyBlocked(turn, call.home, call.owner?.user)
+  if (blocked !== undefined) {
+    return refuse({ reason: call.owner ? 'account' : 'credit', detail: blocked })
+  }
   const task = taskOf(call)
   const price = askedFor(turn, task, chosen)
   const factorPermille = said ?? loadFactor(turn, price.rates.factor_permille_max, price.row.queue)
@@ -247,7 +253,10 @@ function hostStateFor(
     ? `there is proof that ${home} lied: gridnode evidence` : undefined
   const exposed = frozen ?? exposedTo(turn, home)
   const paid = payable(turn, home, call)
-  const left = paid - bids.worth
+  const room = call.grant === undefined || home === self.site ? undefined
+    : authorityRoom(turn, call.grant)
+  const limited = room && room.left < paid ? room : undefined
+  const left = (limited?.left ?? paid) - bids.worth
   return {
     coresFree: free.cores,
     coresReserved: ours.cores,
@@ -265,9 +274,9 @@ function hostStateFor(
     spoolBytesFree: capacity.spoolBytesFree,
     tasksAffordable: home === self.site ? limits.tasksPerJob
       : exposed === undefined ? affordable(left, cap) : 0,
-    creditDetail: exposed ?? `one task may cost ${formatCredits(cap)}, ` +
-      `${home} may ${call.grant === undefined ? 'owe' : 'pay'} us ` +
-      `${formatCredits(left > 0n ? left : 0n)} more`,
+    creditDetail: exposed ?? `one task may cost ${formatCredits(cap)}, ` + (limited?.detail
+      ?? `${home} may ${call.grant === undefined ? 'owe' : 'pay'} us ` +
+        `${formatCredits(left > 0n ? left : 0n)} more`),
     secondsUntilStart: queueSeconds(turn, call, { queue }),
   }
 }

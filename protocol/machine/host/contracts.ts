@@ -11,6 +11,9 @@ import type { ContractOffer, PairStatement, StatementOf } from '../../rules/ledg
 import { capFor } from '../../rules/ledger/tariff.ts'
 import { issue } from '../ledger/delivery.ts'
 import { isFrozen } from '../ledger/evidence.ts'
+import { isRetired } from '../ledger/credit-limits.ts'
+import { authorityRoom } from './allocation-limits.ts'
+import { whyBlocked } from './blocks.ts'
 import { noteOutcome, noteTasks } from './answered-calls.ts'
 import { onAuctionClosed } from './bids.ts'
 import { forgetContract, placesOf } from './records.ts'
@@ -104,6 +107,9 @@ function noRoom(
     return 'bid_expired'
   }
   if (isFrozen(turn.view, hold.from)) return 'frozen'
+  if (isRetired(turn.view, hold.from) || whyBlocked(turn, hold.from)) return 'credit'
+  const room = hold.grant === '' ? undefined : authorityRoom(turn, hold.grant)
+  if (room && hold.amount > room.left) return 'credit'
   if (hold.tasks > limits.tasksPerTranche) return 'no_room'
   // The host loses what goes beyond the hold, so the hold must cover all that the tasks may cost.
   if (hold.amount < capOf(turn, contract, hold.tasks)) return 'amount'

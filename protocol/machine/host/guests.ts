@@ -5,6 +5,7 @@
 
 import { clip } from '../../base/clip.ts'
 import type { EventOf } from '../model/events.ts'
+import type { HostTranche } from '../model/host-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { answer, count } from '../model/turn.ts'
 import { keepOut } from './kept-out.ts'
@@ -17,15 +18,20 @@ export function onGuestsEndRequested(turn: Turn, event: EventOf<'guestsEndReques
   let tasks = 0
   for (const id of event.tranches) {
     const tranche = view.get('hostTranches', id)
-    if (!tranche || tranche.home === self.site || tranche.open === 0) continue
-    const { phase, open } = tranche
-    const isSubmitted = phase === 'submitting' || phase === 'running'
-    if (!isSubmitted && phase !== 'waiting' && phase !== 'staging') continue
-    keepOut(turn, tranche, words)
-    if (isSubmitted) stopWithNotice(turn, tranche, words)
-    else finishUnstarted(turn, tranche, words)
-    tasks += open
+    const ended = tranche ? endGuest(turn, tranche, words) : 0
+    if (tranche && ended > 0) keepOut(turn, tranche, words)
+    tasks += ended
   }
   if (tasks > 0) count(turn, 'guests_ended')
   answer(turn, event.request, { kind: 'done', detail: String(tasks) })
+}
+
+/** Returns the number of tasks that are being ended. */
+export function endGuest(turn: Turn, tranche: HostTranche, reason: string): number {
+  const { home, phase, open } = tranche
+  if (home === turn.self.site || open === 0) return 0
+  if (phase === 'submitting' || phase === 'running') stopWithNotice(turn, tranche, reason)
+  else if (phase === 'waiting' || phase === 'staging') finishUnstarted(turn, tranche, reason)
+  else return 0
+  return open
 }

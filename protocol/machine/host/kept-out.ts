@@ -1,6 +1,7 @@
 // Remembers which jobs of other sites this host's administrator has ended. For a day, the host
 // starts nothing more of them.
 
+import { whyBlocked } from './blocks.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { setTimer } from '../model/turn.ts'
@@ -18,7 +19,10 @@ export function keepOut(turn: Turn, tranche: HostTranche, words: string): void {
 /** The administrator's reason; undefined when the job may run here. */
 export function keptOut(turn: Turn, tranche: HostTranche): string | undefined {
   const key = keyOf(turn, tranche)
-  return key === undefined ? undefined : turn.view.get('guestsEnded', key)?.words
+  if (key === undefined) return undefined
+  // [BLOCK-1] A call may not name the owner, but the signed job always does.
+  const user = turn.view.get('hostJobs', tranche.contract)?.document.user
+  return whyBlocked(turn, tranche.home, user) ?? turn.view.get('guestsEnded', key)?.words
 }
 
 export function onKeptOutEnded(turn: Turn, key: string): void {

@@ -13,6 +13,7 @@ import {
   directionOf, issueStatement, lastIssued, receiveStatement,
 } from '../../rules/ledger/ledger.ts'
 import type { PairStatement, StatementInput } from '../../rules/ledger/statement.ts'
+import { noteSource, wantedLimit } from './credit-limits.ts'
 import { isFrozen } from './evidence.ts'
 import { onOldStatement, onStatementRefused } from './evidence-search.ts'
 import type { MessageOf } from '../model/messages.ts'
@@ -265,14 +266,18 @@ export function grantCredit(
   const granted = view.get('ledgerCredits', `${self.site}>${site}`)
   // Only an operator gives credit to a proven liar, and may give it the same as before.
   if (force === undefined && isFrozen(turn.view, site)) return undefined
-  // The default is for new members. A limit that an operator granted stays until one changes it.
-  const limit = force ?? self.credit.limits.get(site) ?? granted?.limit ?? self.credit.defaultLimit
+  const { limit, source } = force === undefined ? wantedLimit(turn, site)
+    : { limit: force, source: 'operator' as const }
   const isGranted = (granted?.limit ?? zeroMicrocredits) === limit && !isFrozen(turn.view, site)
-  if (isGranted) return undefined
+  if (isGranted) {
+    noteSource(turn, site, source)
+    return undefined
+  }
   // The default limit is granted to sites that are linked. No link is made for it.
   const isForAll = force === undefined && !self.credit.limits.has(site)
   const silent = isForAll ? whyNoStatementsTo(turn, site) : undefined
   if (silent) return silent
   const issued = issue(turn, { kind: 'credit', to: site, limit })
+  if (issued.ok) noteSource(turn, site, source)
   return issued.ok ? undefined : issued.refusal
 }

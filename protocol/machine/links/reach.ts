@@ -131,5 +131,6 @@ function workingWith({ view }: Turn): Set<SiteName> {
 function owesCredit({ view, self }: Turn, site: SiteName): boolean {
   const wanted = self.credit.limits.get(site)
   if (wanted === undefined || view.get('ledgerFrozen', site)) return false
+  if (view.get('departed', site)) return false
   return wanted !== (view.get('ledgerCredits', `${self.site}>${site}`)?.limit ?? 0n)
 }

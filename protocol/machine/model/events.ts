@@ -18,6 +18,7 @@ import type { EvidenceSearch, Included } from './effects.ts'
 import type { Message } from './messages.ts'
 import type { OperatorRequest } from './operator-requests.ts'
 import type { HeardProject, KnownKey } from './people-records.ts'
+import type { UsageReport } from './relation-records.ts'
 import type { CapacityRecord, InheritedInputs } from './tables.ts'
 
 /** The terms of the federation that the founder's operator sets. */
@@ -167,6 +168,8 @@ export type Event = { readonly at: number } & (
       /** What its dearest task that waits may cost. */
       readonly wanted: Microcredits
     }
+  /** A home has reported its use of allocations that this site granted. */
+  | { readonly kind: 'usageReported'; readonly home: SiteName; readonly usage: UsageReport }
   /** A peer holds a head with our signature that is not in our log. */
   | { readonly kind: 'headDenied'; readonly from: SiteName; readonly size: number }
   /** Our head of that size was signed and shown. */

@@ -2,9 +2,11 @@
 
 import type { Hash, Sid, SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
+import type { RelationRequest } from './relation-records.ts'
 
 /** `hold` is the beginning of the hold's sid; a tranche's id is one. */
 export type OperatorRequest =
+  | RelationRequest
   /** Without an amount: the whole claim. */
   | { readonly verb: 'accept'; readonly hold: string; readonly amount?: Microcredits }
   | {

@@ -81,6 +81,8 @@ export interface Self {
   readonly credit: {
     readonly defaultLimit: Microcredits
     readonly limits: ReadonlyMap<SiteName, Microcredits>
+    /** By authority, or `*`: the most unpaid work on its allocations [GRANT-5]. */
+    readonly allocations?: ReadonlyMap<string, Microcredits>
   }
   readonly offers: { readonly validSeconds: number; readonly heartbeatMs: number }
   readonly attributes: readonly { readonly name: string; readonly value: string | number }[]

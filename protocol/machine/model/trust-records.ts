@@ -4,6 +4,7 @@
 import type { ContractId, Hash, Sid, SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { EvidenceKind } from '../../rules/ledger/statement.ts'
+import type { RelationTables } from './relation-records.ts'
 
 /** The newest head of another log that this site has checked and cosigned. */
 export interface HeldHead {
@@ -73,7 +74,7 @@ export interface KeptEvidence {
   readonly epochMs: number
 }
 
-export interface TrustTables {
+export interface TrustTables extends RelationTables {
   /** key sid: policies and allocations, in the order of arrival */
   charter: { readonly note: string; readonly order: number }
   /** key origin */

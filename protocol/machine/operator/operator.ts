@@ -7,6 +7,7 @@ import type { EventOf } from '../model/events.ts'
 import * as holds from './holds.ts'
 import * as pairs from './pairs.ts'
 import { refund, topup } from './refunds.ts'
+import * as relations from './relations.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
 import type { Answered } from './answers.ts'
 import type { Turn } from '../model/turn.ts'
@@ -37,6 +38,12 @@ function carryOut(turn: Turn, asked: OperatorRequest): Answered {
     case 'close': return pairs.close(turn, asked)
     case 'refund': return refund(turn, asked)
     case 'topup': return topup(turn, asked)
+    case 'settle_allocations': return pairs.settleAllocations(turn, asked)
+    case 'credit_default': return relations.creditByConfig(turn, asked)
+    case 'retire': return relations.retire(turn, asked)
+    case 'reinstate': return relations.reinstate(turn, asked)
+    case 'block': return relations.block(turn, asked)
+    case 'unblock': return relations.unblock(turn, asked)
     default: return unreachable(asked)
   }
 }

@@ -8,6 +8,9 @@ import type { HoldRecord } from '../../rules/ledger/tables.ts'
 import { openHead } from '../../rules/ledger/tables.ts'
 import { balanceOf, creditLimit, exposure, isMember } from '../../rules/ledger/ledger.ts'
 import { readRuling, sealRuling } from '../../rules/ledger/ruling.ts'
+import { paymentReference } from '../../rules/ledger/allocation-payment.ts'
+import { owedByAuthority } from '../host/allocation-limits.ts'
+import { noteSource } from '../ledger/credit-limits.ts'
 import { issue, issueUnchecked } from '../ledger/delivery.ts'
 import { giveUpHost } from '../home/reports.ts'
 import { abandon, endUnusedHold } from '../host/claims.ts'
@@ -23,7 +26,7 @@ type RequestOf<V> = Extract<OperatorRequest, { readonly verb: V }>
 
 const paymentsMax = 10_000
 
-function unknownSite(turn: Turn, site: SiteName): Answered | undefined {
+export function unknownSite(turn: Turn, site: SiteName): Answered | undefined {
   if (site !== turn.self.site && isMember(turn.view, site)) return undefined
   return notFound(`${site} is not another member; see gridnode peers`)
 }
@@ -138,6 +141,31 @@ export function forgive(
   return answerFromLedger(issued, site, detail)
 }
 
+/** [GRANT-6] The host's receipt needs no agreement: it only lowers its own claim. */
+export function settleAllocations(
+  turn: Turn, { site, amount, reference }: RequestOf<'settle_allocations'>,
+): Answered {
+  const unknown = unknownSite(turn, site)
+  if (unknown) return unknown
+  const said = { kind: 'forgive', amount, payer: 'them' } as const
+  // One bank transfer may pay both accounts, so their references are kept apart.
+  const name = `allocations: ${reference}`
+  const known = knownPayment(turn, site, name, said)
+  if (known) return known
+  const owed = microcredits(owedByAuthority(turn, site))
+  if (amount === 0n || amount > owed) {
+    return conflict(`${site} owes ${formatCredits(owed)} for work on its allocations: expected ` +
+      'an amount above 0 and at most that')
+  }
+  const issued = issue(turn, {
+    kind: 'settle', to: site, side: 'forgive', amount: zeroMicrocredits,
+    reference: paymentReference({ amount, reference }),
+  })
+  if (issued.ok) keepPayment(turn, paymentKey(site, name), { ...said, sid: issued.value.sid })
+  return answerFromLedger(issued, site, `recorded that ${site} has paid ${formatCredits(amount)} ` +
+    `of ${formatCredits(owed)} for work on its allocations`)
+}
+
 /** A signed text for the two sites. This site's ledger gets no entry. */
 export function rule(turn: Turn, { hold, amount }: RequestOf<'rule'>): Answered {
   const { view, self, now } = turn
@@ -184,6 +212,10 @@ export function close(turn: Turn, { site, forgive: gift }: RequestOf<'close'>): 
     const issued = issueUnchecked(turn, { kind: 'credit', to: site, limit: zeroMicrocredits })
     if (issued.ok) sids.push(issued.value.sid)
   }
+  if (creditLimit(view, self.site, site) === zeroMicrocredits) noteSource(turn, site, 'operator')
+  if (!view.get('departed', site)) {
+    view.put('departed', site, { kind: 'closed', sinceEpochMs: turn.now })
+  }
   const open = openHolds(turn, site)
   const ended = before.size - open.length
   const detail = `closed with ${site}: ${ended} holds ended, ${tasks} tranches of ours there ` +
@@ -207,8 +239,14 @@ function forgiveAll(turn: Turn, site: SiteName, sids: Sid[]): void {
   }
 }
 
-function whyOpen({ self }: Turn, hold: HoldRecord): string {
+function whyOpen({ self, view }: Turn, hold: HoldRecord): string {
   const name = `hold ${hold.sid.slice(0, 16)}`
+  const grant = hold.grant === '' ? undefined : view.get('ledgerGrants', hold.grant)
+  if (hold.home === self.site && grant) {
+    return `${name} of this site there keeps ${formatCredits(hold.amount - hold.accepted)} of ` +
+      `the allocation ${grant.name}: a project gets that back when ${grant.authority} also ` +
+      `closes with ${hold.host}`
+  }
   if (hold.home === self.site) {
     return `${name} of this site there, ${formatCredits(hold.amount)}: only ${hold.host} can ` +
       'give it up; it keeps nothing of a budget here'

@@ -11,6 +11,7 @@ import type { Microcredits } from '../../base/units.ts'
 import {
   clampMicrocredits, microcredits, microcreditsMax, zeroMicrocredits,
 } from '../../base/units.ts'
+import { allocationPaymentOf } from './allocation-payment.ts'
 import type { Account, LedgerTables, Proposal } from './tables.ts'
 import { account, directionKey } from './tables.ts'
 import type { LedgerRefusal } from './refusal.ts'
@@ -104,6 +105,11 @@ export function settlePair(
       return settled
     }
     case 'forgive': {
+      const payment = statement.from === entry.self ? allocationPaymentOf(statement) : undefined
+      if (payment) {
+        const before = view.get('ledgerAllocationsPaid', statement.to) ?? 0n
+        view.put('ledgerAllocationsPaid', statement.to, clampMicrocredits(before + payment.amount))
+      }
       const gift = { creditor: statement.from, debtor: statement.to, amount: statement.amount }
       return addSettled(view, gift, statement.from === entry.self)
     }

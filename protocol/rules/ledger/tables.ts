@@ -249,6 +249,8 @@ export interface LedgerTables {
   ledgerReconciled: Reconciled
   /** key site: the author of this log has seen a proof that it lied, and gave it no credit since */
   ledgerFrozen: { readonly epoch: number, readonly sid: Sid }
+  /** key authority: what it has paid this site for work on its allocations; not in the book */
+  ledgerAllocationsPaid: Microcredits
   /** COLD, key entryKey(index): the leaf, a signed note */
   ledgerEntries: string
   /** COLD, key nodeKey(level, index): the hash of a complete subtree of 2^level leaves */

@@ -71,3 +71,16 @@ t('of another authority have left what their slices have, whatever one person ma
   const [row] = projectRows({ self: home!.self, view: view(home!), now: startMs }, 'climate')
   assert.equal(row!.allowance?.left, '70')
 })
+
+t('of another authority show what this month has cost, also after their slice has ended', () => {
+  const of = 'site-b.example' as SiteName
+  const projects = new Map([['climate', { people: [], of }]])
+  const [, home] = federation(1, [{ people: { people: new Map(), projects } }])
+  const used = (month: string, amount: bigint): [string, UsageMonth] => [month, {
+    month, home: home!.name, site: of, user: 'ada', project: 'climate', queue: '', tasks: 1,
+    core_s: 1, gib_s: 0, failed: 0, amount: microcredits(amount), granted: 1, slice: 1,
+  }]
+  home!.tables.set('usageMonths', new Map([used('2025-05', 5n), used('2025-06', 7n)]))
+  const [row] = projectRows({ self: home!.self, view: view(home!), now: startMs }, 'climate')
+  assert.equal([row!.allowance?.spent, row!.allowance?.untilEpochMs], ['7', Date.UTC(2025, 6)])
+})

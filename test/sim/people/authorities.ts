@@ -80,7 +80,8 @@ function drawn({ time }: World, chance: Random, grantee: SiteName): GrantFields 
     grantee,
     name: allocation,
     amount: microcredits(BigInt(chance.pick([5_000, 100_000, 2_000_000, 1_000_000_000]))),
-    starts: now - yearMs,
+    // A restored home can spend at once what starts after its new epoch.
+    starts: now % 2 === 0 ? now : now - yearMs,
     until: isShort ? now + chance.between(20_000, 120_000) : now + yearMs,
   }
 }

@@ -54,10 +54,11 @@ function leave(world: World, machine: Machine): void {
   const chance = random(world.profile.seed, 'closing')
   for (const other of world.machines) {
     if (other === machine) continue
+    const verb = world.machines.indexOf(other) % 2 === 0 ? 'retire' : 'close'
     const say = (): void => world.ask(other, {
       times: 1_000,
       ask: (request) => ({
-        kind: 'operatorRequested', request, asked: { verb: 'close', site, forgive: true },
+        kind: 'operatorRequested', request, asked: { verb, site, forgive: true },
       }),
       answered(answer) {
         world.log(`operator of ${other.identity.site} closes with ${site}: ${answer.kind}`)

@@ -16,6 +16,7 @@ const wordsPerRun = 12
 
 export function startOperators(world: World): void {
   const { profile, time, machines } = world
+  if (profile.faults.grantEveryMs > 0) startRelations(world)
   for (let index = 0; index < wordsPerRun; index++) {
     const chance = random(profile.seed, `operator ${index}`)
     const machine = chance.pick(machines)
@@ -28,6 +29,28 @@ export function startOperators(world: World): void {
         ask: (request) => ({ kind: 'operatorRequested', request, asked: word }),
         answered: (answer) => world.log(`operator of ${machine.identity.site}: ${answer.kind}`),
       })
+    })
+  }
+}
+
+/** Where there are allocations: a host records a payment, and blocks a site for some seconds. */
+function startRelations(world: World): void {
+  const chance = random(world.profile.seed, 'relations')
+  for (const machine of world.machines) {
+    const { site } = chance.pick(world.machines).identity
+    const amount = microcredits(BigInt(chance.between(1, 2_000)))
+    const say = (asked: OperatorRequest, then?: () => void): void => world.ask(machine, {
+      times: 1_000,
+      ask: (request) => ({ kind: 'operatorRequested', request, asked }),
+      answered(answer) {
+        world.log(`operator of ${machine.identity.site}: ${asked.verb} ${site}: ${answer.kind}`)
+        then?.()
+      },
+    })
+    world.time.after(chance.int(world.profile.minutes * 60_000), () => {
+      say({ verb: 'settle_allocations', site, amount, reference: 'a transfer' })
+      say({ verb: 'block', site, reason: 'a whim' }, () =>
+        world.time.after(5_000, () => say({ verb: 'unblock', site })))
     })
   }
 }

@@ -1,0 +1,31 @@
+// Tells whether an allocation is newer than its grantee's present epoch [GRANT-3]. A home spends no
+// allocation before its start, so no earlier epoch can have spent such a one.
+
+import type { SiteName } from '../../base/ids.ts'
+import { parseStatement } from '../../rules/ledger/statement.ts'
+import type { GrantRecord } from '../../rules/ledger/tables.ts'
+import type { Turn } from '../model/turn.ts'
+
+type Reader = Pick<Turn['view'], 'get' | 'entries'>
+
+export function isOfPresentEpoch(
+  view: Reader, { grantee, startsEpochMs }: Pick<GrantRecord, 'grantee' | 'startsEpochMs'>,
+): boolean {
+  const epoch = view.get('ledgerMembers', grantee)?.epoch ?? 1
+  return epoch === 1 || startsEpochMs > epochStart(view, grantee, epoch)
+}
+
+/** The site dates its genesis itself, so the last sight of an earlier log is a lower bound. */
+function epochStart(view: Reader, site: SiteName, epoch: number): number {
+  let start = Infinity
+  for (const note of view.get('members', site)?.renewals ?? []) {
+    const parsed = parseStatement(note)
+    const statement = parsed.ok ? parsed.value.statement : undefined
+    if (statement?.kind === 'genesis' && statement.e === epoch) start = statement.at
+  }
+  for (const [origin, head] of view.entries('heads')) {
+    const isEarlier = head.site === site && !origin.endsWith(`/e${epoch}`)
+    if (isEarlier) start = Math.max(start, head.seenEpochMs)
+  }
+  return start
+}

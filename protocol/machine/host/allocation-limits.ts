@@ -1,0 +1,59 @@
+// Limits the unpaid work that a host does on the allocations of one authority [GRANT-5].
+
+import type { Sid, SiteName } from '../../base/ids.ts'
+import { clampMicrocredits, formatCredits } from '../../base/units.ts'
+import { wantedLimit } from '../ledger/credit-limits.ts'
+import { isFrozen } from '../ledger/evidence.ts'
+import type { SpendingReader } from '../ledger/spending.ts'
+import type { Turn } from '../model/turn.ts'
+
+/** Accepted work on the authority's allocations, less its payments. */
+export function owedByAuthority(
+  { view, self }: Pick<SpendingReader, 'view' | 'self'>,
+  authority: SiteName,
+): bigint {
+  let spent = 0n
+  for (const [, grant] of view.entries('ledgerGrants')) {
+    // For allocations of other homes this log has only the holds at this site.
+    if (grant.authority === authority && grant.grantee !== self.site) spent += grant.spent
+  }
+  return spent - (view.get('ledgerAllocationsPaid', authority) ?? 0n)
+}
+
+/** How much more this host accepts on an allocation, and why. Undefined: it sets no limit. */
+export function authorityRoom(
+  turn: Turn, grant: Sid,
+): { readonly left: bigint, readonly detail: string } | undefined {
+  const { view, self } = turn
+  const authority = view.get('ledgerGrants', grant)?.authority
+  const limit = authority === undefined ? undefined : limitOf(turn, authority)
+  if (authority === undefined || limit === undefined) return undefined
+  if (limit === 0n) {
+    return { left: 0n, detail: `${self.site} accepts no allocations of ${authority}` }
+  }
+  const used = owedByAuthority(turn, authority) + heldFor(turn, authority)
+  const [most, open] = [limit, used].map((amount) => formatCredits(clampMicrocredits(amount)))
+  const detail = `${self.site} accepts allocations of ${authority} up to ${most}, of which ` +
+    `${open} are held or unpaid`
+  return { left: limit > used ? limit - used : 0n, detail }
+}
+
+function limitOf(turn: Turn, authority: SiteName): bigint | undefined {
+  const { view, self } = turn
+  const { allocations } = self.credit
+  if (authority === self.site) return allocations?.get(authority)
+  const isRefused = view.get('departed', authority) || view.get('blocked', authority)
+  if (isRefused || isFrozen(view, authority)) return 0n
+  return allocations?.get(authority) ?? allocations?.get('*') ?? wantedLimit(turn, authority).limit
+}
+
+/** Holds that are only asked do not count: each is checked when it is answered. */
+function heldFor({ view, self }: Turn, authority: SiteName): bigint {
+  let held = 0n
+  for (const [, hold] of view.entries('ledgerHolds')) {
+    if (hold.grant === '' || hold.state !== 'held' || hold.host !== self.site) continue
+    if (view.get('ledgerGrants', hold.grant)?.authority !== authority) continue
+    held += hold.amount - hold.accepted
+  }
+  return held
+}

@@ -1,0 +1,18 @@
+// Looks up whether this host's administrator has blocked a site or one of its users [BLOCK-1].
+
+import type { SiteName } from '../../base/ids.ts'
+import type { Block } from '../model/relation-records.ts'
+import type { Turn } from '../model/turn.ts'
+
+export function blockKey({ site, user }: Pick<Block, 'site' | 'user'>): string {
+  return user === undefined ? site : `${user}@${site}`
+}
+
+/** The message for the job's owner; undefined if the job may run. Without `user`: of the site. */
+export function whyBlocked(
+  { view, self }: Turn, site: SiteName, user?: string,
+): string | undefined {
+  const block = view.get('blocked', site)
+    ?? (user === undefined ? undefined : view.get('blocked', blockKey({ site, user })))
+  return block && `${self.site} has blocked ${blockKey(block)}: ${block.reason}`
+}

@@ -1,0 +1,60 @@
+// Decides which credit limit a member should have, and remembers who set the one that it has. The
+// ledger does not record whether a limit came from the config or from an operator.
+
+import type { SiteName } from '../../base/ids.ts'
+import type { Microcredits } from '../../base/units.ts'
+import { zeroMicrocredits } from '../../base/units.ts'
+import type { CoreTables } from '../model/tables.ts'
+import type { Turn } from '../model/turn.ts'
+
+type Source = CoreTables['creditSources']['source']
+
+export function isRetired(view: Pick<Turn['view'], 'get'>, site: SiteName): boolean {
+  return view.get('departed', site)?.kind === 'retired'
+}
+
+export function configuredLimit({ self }: Turn, site: SiteName): Microcredits {
+  return self.credit.limits.get(site) ?? self.credit.defaultLimit
+}
+
+/** A line of the config overrides an operator's limit, which overrides the default. */
+export function wantedLimit(
+  turn: Turn, site: SiteName,
+): { readonly limit: Microcredits, readonly source: Source } {
+  if (isRetired(turn.view, site)) return { limit: zeroMicrocredits, source: 'config' }
+  const stays = !turn.self.credit.limits.has(site) && sourceOf(turn, site) === 'operator'
+  return stays ? { limit: grantedTo(turn, site) ?? zeroMicrocredits, source: 'operator' }
+    : { limit: configuredLimit(turn, site), source: 'config' }
+}
+
+/** Records the source of the limit that the ledger has now. */
+export function noteSource(turn: Turn, site: SiteName, source: Source): void {
+  const limit = grantedTo(turn, site) ?? zeroMicrocredits
+  const known = turn.view.get('creditSources', site)
+  if (known?.limit === limit && known.source === source) return
+  turn.view.put('creditSources', site, { limit, source })
+}
+
+/** At a start, before a reload can change the config that unrecorded limits are compared with. */
+export function noteSources(turn: Turn): void {
+  const prefix = `${turn.self.site}>`
+  for (const [key] of Array.from(turn.view.entries('ledgerCredits'))) {
+    const site = key.slice(prefix.length) as SiteName
+    if (key.startsWith(prefix)) noteSource(turn, site, sourceOf(turn, site))
+  }
+}
+
+/**
+ * A limit from an older version or from a restore has no record. It counts as an operator's unless
+ * it equals the configured one, so that no site gets credit that was withdrawn by hand.
+ */
+function sourceOf(turn: Turn, site: SiteName): Source {
+  const granted = grantedTo(turn, site)
+  const known = turn.view.get('creditSources', site)
+  if (known?.limit === (granted ?? zeroMicrocredits)) return known.source
+  return granted === undefined || granted === configuredLimit(turn, site) ? 'config' : 'operator'
+}
+
+function grantedTo({ view, self }: Turn, site: SiteName): Microcredits | undefined {
+  return view.get('ledgerCredits', `${self.site}>${site}`)?.limit
+}

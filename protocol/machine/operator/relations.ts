@@ -1,0 +1,95 @@
+// Carries out an operator's requests about a lasting relation with another member: retire it, block
+// it or one of its users, and return its credit limit to the config.
+
+import { ok } from '../../base/outcome.ts'
+import { formatCredits } from '../../base/units.ts'
+import { blockKey, whyBlocked } from '../host/blocks.ts'
+import { endGuest } from '../host/guests.ts'
+import { configuredLimit, isRetired, noteSource } from '../ledger/credit-limits.ts'
+import { grantCredit } from '../ledger/delivery.ts'
+import { isFrozen } from '../ledger/evidence.ts'
+import { reach } from '../links/reach.ts'
+import type { RelationRequest } from '../model/relation-records.ts'
+import type { Turn } from '../model/turn.ts'
+import type { Answered } from './answers.ts'
+import { answered, conflict, notFound } from './answers.ts'
+import { close, unknownSite } from './pairs.ts'
+
+type RequestOf<V> = Extract<RelationRequest, { readonly verb: V }>
+
+const blocksMax = 10_000
+
+/** [CLOSE-2] Closes with a site, and refuses work and credit even if it connects again. */
+export function retire(turn: Turn, { site, forgive }: RequestOf<'retire'>): Answered {
+  const { view } = turn
+  const unknown = unknownSite(turn, site)
+  if (unknown) return unknown
+  if (reach(turn, site)) {
+    return conflict(`${site} is connected; retire it after its node has stopped. To refuse its ` +
+      `jobs now: gridnode guests block ${site} --reason TEXT`)
+  }
+  const closed = close(turn, { verb: 'close', site, forgive })
+  if (!closed.ok) return closed
+  view.put('departed', site, { ...view.get('departed', site)!, kind: 'retired' })
+  const { witnesses = [], authorities = [] } = view.get('ledgerPolicy', 'federation') ?? {}
+  const named = [...witnesses, ...authorities].includes(site)
+    ? [`the policy names ${site}: the founder removes it with gridnode federation policy`] : []
+  return ok({
+    ...closed.value, left: [...closed.value.left, ...named],
+    detail: `${site} is retired at this site; every member does this for itself; ` +
+      closed.value.detail,
+  })
+}
+
+export function reinstate(turn: Turn, { site }: RequestOf<'reinstate'>): Answered {
+  if (!isRetired(turn.view, site)) return notFound(`${site} is not retired; see gridnode peers`)
+  turn.view.remove('departed', site)
+  noteSource(turn, site, 'config')
+  grantCredit(turn, site)
+  return answered(`${site} is no longer retired, and gets the credit limit of the config`)
+}
+
+/** [BLOCK-1] Also ends the tasks that are here. */
+export function block(turn: Turn, { verb: _, ...asked }: RequestOf<'block'>): Answered {
+  const { view, now } = turn
+  const unknown = unknownSite(turn, asked.site)
+  if (unknown) return unknown
+  const key = blockKey(asked)
+  const known = view.get('blocked', key)
+  if (!known && [...view.entries('blocked')].length >= blocksMax) {
+    return conflict(`there are ${blocksMax} blocks; remove one with gridnode guests unblock`)
+  }
+  view.put('blocked', key, { ...asked, sinceEpochMs: known?.sinceEpochMs ?? now })
+  let tasks = 0
+  for (const [id] of Array.from(view.entries('hostTranches'))) {
+    const tranche = view.get('hostTranches', id)
+    if (tranche?.home !== asked.site) continue
+    const user = view.get('hostJobs', tranche.contract)?.document.user
+    const why = whyBlocked(turn, tranche.home, user)
+    if (why !== undefined) tasks += endGuest(turn, tranche, why)
+  }
+  return answered(`${key} is blocked; tasks being ended: ${tasks}`)
+}
+
+export function unblock({ view }: Turn, asked: RequestOf<'unblock'>): Answered {
+  const key = blockKey(asked)
+  if (!view.get('blocked', key)) {
+    return notFound(`${key} is not blocked; see gridnode guests blocked`)
+  }
+  view.remove('blocked', key)
+  const still = view.get('blocked', asked.site) ? `, but all of ${asked.site} still is` : ''
+  return answered(`${key} is no longer blocked${still}`)
+}
+
+export function creditByConfig(turn: Turn, { site }: RequestOf<'credit_default'>): Answered {
+  const unknown = unknownSite(turn, site)
+  if (unknown) return unknown
+  if (isRetired(turn.view, site)) return conflict(`${site} is retired, and gets no credit`)
+  if (isFrozen(turn.view, site)) {
+    return conflict(`there is proof that ${site} lied; only an amount lifts the freeze`)
+  }
+  noteSource(turn, site, 'config')
+  const later = grantCredit(turn, site) ? ', as soon as it is connected' : ''
+  return answered(`${site} gets the credit limit of the config, ` +
+    `${formatCredits(configuredLimit(turn, site))}${later}`)
+}

@@ -1,0 +1,28 @@
+// Encodes a host's receipt for an authority's payment of work that its allocations paid [GRANT-6].
+//
+// That work is in no account of the pair, so its payment must not change their balance. The receipt
+// is therefore a `settle` `forgive` of amount 0, and its reference holds the amount. Every verifier
+// accepts it, both logs have it, and a restore brings it back.
+
+import type { Microcredits } from '../../base/units.ts'
+import { microcredits, microcreditsMax } from '../../base/units.ts'
+
+export interface AllocationPayment {
+  readonly amount: Microcredits
+  readonly reference: string
+}
+
+const pattern = /^allocations paid, ([1-9]\d{0,18}) microcredits: (.+)$/su
+
+export function paymentReference({ amount, reference }: AllocationPayment): string {
+  return `allocations paid, ${amount} microcredits: ${reference}`
+}
+
+/** Reads a `settle` `forgive` from a host to an authority. Undefined: it is no such receipt. */
+export function allocationPaymentOf(forgiven: AllocationPayment): AllocationPayment | undefined {
+  if (forgiven.amount !== 0n) return undefined
+  const [, digits, reference] = pattern.exec(forgiven.reference) ?? []
+  if (digits === undefined || reference === undefined) return undefined
+  const amount = BigInt(digits)
+  return amount > microcreditsMax ? undefined : { amount: microcredits(amount), reference }
+}

@@ -1,0 +1,194 @@
+// Relations with other members: limits for allocations and their payment, credit limits from the
+// config, blocks, and retired members.
+
+import { overdueDebts } from '../../../../node/local/ledger/overdue-debts.ts'
+import { microcredits } from '../../../../protocol/base/units.ts'
+import { slicesOf } from '../../../../protocol/machine/home/allocations.ts'
+import { owedByAuthority } from '../../../../protocol/machine/host/allocation-limits.ts'
+import type { OperatorRequest } from '../../../../protocol/machine/model/operator-requests.ts'
+import { balanceOf, creditLimit } from '../../../../protocol/rules/ledger/ledger.ts'
+import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
+import { assert, suite } from '../../../harness.ts'
+import { jobWith } from '../../../sim/people/users.ts'
+import type { Site, World } from '../pair.ts'
+import {
+  carry, federation, happen, homeTranches, hostTranches, meet, pass, restart, runAll, submitJob,
+  takeAll, untilHeardMs, view,
+} from '../pair.ts'
+
+const t = suite('relations')
+
+function operate(world: World, site: Site, asked: OperatorRequest): string {
+  const effects = happen(world, site, { kind: 'operatorRequested', request: 'o', asked })
+  carry(world)
+  const answer = effects.find((effect) => effect.kind === 'answer')?.answer
+  return answer?.kind === 'refused' ? `refused: ${answer.detail}` : answer?.kind ?? ''
+}
+
+function configure(world: World, site: Site, credit: Partial<Site['self']['credit']>): void {
+  site.self = { ...site.self, credit: { ...site.self.credit, ...credit } }
+  happen(world, site, { kind: 'configured' })
+  carry(world)
+}
+
+function submitTo(world: World, home: Site, host: Site, more: Partial<JobDocument> = {}): void {
+  submitJob(world, home, jobWith({
+    place: 'remote', inputs: '', inputs_bytes: 0, sites: [host.name], ...more,
+  }))
+  pass(world, 2_000)
+}
+
+function refusals(host: Site): string {
+  return [...view(host).entries('answeredCalls')].map(([, { outcome }]) =>
+    outcome.kind === 'refused' ? `${outcome.reason}: ${outcome.detail}\n` : '').join('')
+}
+
+function funded(): [World, Site, Site, Site] {
+  const [world, home, host, authority] = federation(3)
+  pass(world, untilHeardMs)
+  happen(world, home!, {
+    kind: 'policyRequested', request: 'p',
+    policy: { witnesses: [authority!.name], quorum: 1, authorities: [authority!.name] },
+  })
+  carry(world)
+  const grant = {
+    grantee: home!.name, name: 'sky', amount: microcredits(1_000_000_000n), starts: world.nowMs,
+    until: world.nowMs + 86_400_000,
+  }
+  happen(world, authority!, { kind: 'grantRequested', request: 'g', grant })
+  carry(world)
+  return [world, home!, host!, authority!]
+}
+
+function prove(world: World, home: Site, host: Site): void {
+  const hold = homeTranches(home)[0]!.hold as never
+  happen(world, host, { kind: 'payerReplayed', hold, holds: true, detail: '' })
+  carry(world)
+}
+
+t('[GRANT-5] a host that gives the authority no credit refuses, until its config accepts', () => {
+  const [world, home, host, authority] = funded()
+  configure(world, host, { defaultLimit: microcredits(0n) })
+  submitTo(world, home, host, { allocation: 'sky' })
+  assert.match(refusals(host), new RegExp(`^credit: .* no allocations of ${authority.name}`))
+  assert.equal(homeTranches(home), [])
+  configure(world, host, { allocations: new Map([['*', microcredits(100_000_000n)]]) })
+  pass(world, 10_000)
+  assert.equal(homeTranches(home).length, 1)
+})
+
+t('[GRANT-5] a hold beyond the limit is declined', () => {
+  const [world, home, host, authority] = funded()
+  submitTo(world, home, host, { allocation: 'sky' })
+  configure(world, host, { allocations: new Map([[authority.name, microcredits(1n)]]) })
+  const { hold } = homeTranches(home)[0]!
+  prove(world, home, host)
+  assert.equal(view(home).get('ledgerHolds', hold)?.state, 'declined')
+})
+
+t('[GRANT-6] the authority owes the work, and its payment changes no balance', () => {
+  const [world, home, host, authority] = funded()
+  submitTo(world, home, host, { allocation: 'sky' })
+  prove(world, home, host)
+  runAll(world, host)
+  takeAll(world, home)
+  const owed = (): bigint => owedByAuthority({ view: view(host), self: host.self }, authority.name)
+  const pay = (amount: bigint, reference: string): string => operate(world, host, {
+    verb: 'settle_allocations', site: authority.name, amount: microcredits(amount), reference,
+  })
+  const before = owed()
+  assert.ok(before > 100n)
+  const overdue = (days: number): bigint[] =>
+    overdueDebts(host.tables, host.self, world.nowMs + days * 86_400_000)
+      .map((debt) => debt.microcredits)
+  assert.equal([overdue(1), overdue(90)], [[], [before]])
+  assert.match(pay(before + 1n, 'too much'), /^refused/)
+  assert.equal([pay(100n, 'bank 1'), pay(100n, 'bank 1')], ['spoken', 'spoken'])
+  assert.equal(owed(), before - 100n)
+  for (const site of [host, authority]) {
+    assert.equal(balanceOf(view(site), host.name, authority.name), 0n)
+  }
+})
+
+t('a reload changes every credit limit except those granted by hand', () => {
+  const [world, host, plain, listed, byHand] = federation(4)
+  const limits = (): bigint[] =>
+    [plain!, listed!, byHand!].map(({ name }) => creditLimit(view(host!), host!.name, name))
+  const limit = host!.self.credit.defaultLimit
+  happen(world, host!, { kind: 'creditRequested', request: 'r', site: byHand!.name, limit })
+  const lines = new Map([[listed!.name, microcredits(5n)]])
+  configure(world, host!, { defaultLimit: microcredits(7n), limits: lines })
+  assert.equal(limits(), [7n, 5n, limit])
+  configure(world, host!, { defaultLimit: microcredits(0n), limits: new Map() })
+  assert.equal(limits(), [0n, 0n, limit])
+  operate(world, host!, { verb: 'credit_default', site: byHand!.name })
+  assert.equal(limits(), [0n, 0n, 0n])
+})
+
+t('after an upgrade a limit that differs from the config stays', () => {
+  const [world, host, plain, other] = federation(3)
+  const limit = microcredits(3n)
+  happen(world, host!, { kind: 'creditRequested', request: 'r', site: other!.name, limit })
+  carry(world)
+  host!.tables.delete('creditSources')
+  restart(world, host!)
+  configure(world, host!, { defaultLimit: microcredits(9n) })
+  for (const site of [plain!, other!]) meet(world, host!, site)
+  assert.equal([plain!, other!].map(({ name }) => creditLimit(view(host!), host!.name, name)),
+    [9n, 3n])
+})
+
+t('[BLOCK-1] a blocked site gets no bid until it is unblocked', () => {
+  const [world, home, host] = federation(2)
+  operate(world, host!, { verb: 'block', site: home!.name, reason: 'unpaid' })
+  submitTo(world, home!, host!)
+  assert.match(refusals(host!), /^credit: .* has blocked .*: unpaid/)
+  operate(world, host!, { verb: 'unblock', site: home!.name })
+  pass(world, 10_000)
+  assert.equal(hostTranches(host!).length, 1)
+})
+
+t("[BLOCK-1] a blocked guest's job is never staged, though the call names nobody", () => {
+  const [world, home, host] = federation(2)
+  const staged = (): number => host!.effects.filter(({ kind }) => kind === 'stageTranche').length
+  operate(world, host!, { verb: 'block', site: home!.name, user: 'eve', reason: 'mining' })
+  submitTo(world, home!, host!, { user: 'eve' })
+  assert.equal(staged(), 0)
+  assert.match([...view(home!).entries('jobs')][0]![1].refusedBy?.[0]?.words ?? '', /eve@.*mining/)
+  submitTo(world, home!, host!, { user: 'ada' })
+  assert.equal(staged(), 1)
+})
+
+t('[CLOSE-2] a retired site gets no credit and no work when it comes back', () => {
+  const [world, site, gone] = federation(2)
+  const retire = { verb: 'retire', site: gone!.name, forgive: false } as const
+  assert.match(operate(world, site!, retire), /is connected/)
+  restart(world, gone!)
+  assert.equal(operate(world, site!, retire), 'spoken')
+  meet(world, site!, gone!)
+  configure(world, site!, { limits: new Map([[gone!.name, microcredits(9n)]]) })
+  assert.equal(creditLimit(view(site!), site!.name, gone!.name), 0n)
+  submitTo(world, site!, gone!)
+  assert.equal(homeTranches(site!), [])
+  operate(world, site!, { verb: 'reinstate', site: gone!.name })
+  assert.equal(creditLimit(view(site!), site!.name, gone!.name), 9n)
+})
+
+t('[SLICE-6] a stranded hold returns to the project only when the authority has closed', () => {
+  const [world, home, host, authority] = funded()
+  const given = (): bigint[] =>
+    slicesOf(view(authority), { authority: authority.name, project: 'sky' })
+      .map(({ amount }) => amount)
+  const { sid } = [...view(authority).entries('ledgerGrants')][0]![1]
+  const amount = microcredits(41n)
+  const stranded = [{ host: host.name, amount }]
+  const usage = { allocations: [{ sid, held: amount, spent: amount, stranded }], months: [] }
+  happen(world, authority, { kind: 'usageReported', home: host.name, usage })
+  assert.equal(view(authority).get('allocationUsage', sid), undefined, 'only its grantee reports')
+  happen(world, authority, { kind: 'usageReported', home: home.name, usage })
+  assert.equal(given(), [1_000_000_000n])
+  pass(world, 1_000)
+  restart(world, host)
+  operate(world, authority, { verb: 'close', site: host.name, forgive: false })
+  assert.equal(given(), [1_000_000_000n - 41n])
+})
