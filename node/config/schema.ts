@@ -195,7 +195,7 @@ export const sections = {
         ...bySite, expected: 'the name of a site, or *',
         ok: (name: string): boolean => name === '*' || bySite.ok(name),
       }, amount()), {},
-      { example: '"site-a.example" = "5000 cr"' },
+      { example: '"site-b.example" = "5000 cr"' },
     ),
   }),
   ledger: v.object({
