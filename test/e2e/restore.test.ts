@@ -172,7 +172,6 @@ t.slow('a copy that was made while the site ran comes up at another place', asyn
   await paidWork()
   const owed = await balance(host())
   await host().kill()
-  // As the manual has it.
   cpSync(copy, moved, { recursive: true })
   const site = siteAt(ctx, 'b.example', moved)
   const early = site.launch()

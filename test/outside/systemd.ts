@@ -1,12 +1,18 @@
-// The unit of docs/deploy under a real systemd, which is the first process of a virtual machine: a
-// kernel that runs as a process (User Mode Linux). It only reads the files of this machine.
+// The unit of docs/deploy and the steps of docs/OPERATING.md under a real systemd, which is the
+// first process of a virtual machine: a kernel that runs as a process (User Mode Linux).
 
 import { spawnSync } from 'node:child_process'
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { writeArchive } from '../../cli/archive.ts'
 import { bundleProgram } from '../../cli/bundle.ts'
 import { read, root } from '../docs/pages.ts'
 import { assert, suite } from '../harness.ts'
+import { openTerminal } from '../manual/terminal.ts'
+import { bootVirtualMachine } from '../manual/virtual-machine.ts'
+import { followTheRest, loseAndRestore, setUp, upgradeAndProbe } from '../manual/walk.ts'
+import type { Member } from '../manual/walk.ts'
+import { slurmMissing } from '../real/slurm-cluster.ts'
 
 const t = suite('under systemd')
 
@@ -93,4 +99,29 @@ exec /lib/systemd/systemd --unit=trial.service
     [...new Set(['batch', 'setuid'].map((name) => what!.replace('$name', name)))])
   assert.equal([...stdout.matchAll(/^SEEN (.*?)\r?$/gm)].map(([, what]) => what), wanted,
     stdout.slice(-6_000))
+})
+
+t('OPERATING, word for word, ends in a safe site on Slurm', async (ctx) => {
+  if (spawnSync('linux.uml', ['--version']).status !== 0) ctx.skip('needs user-mode-linux')
+  if (slurmMissing().length > 0) ctx.skip(`needs ${slurmMissing().join(', ')}`)
+  const { shell, shared } = bootVirtualMachine(ctx)
+  await writeArchive(root, shared)
+  const site = openTerminal('b', shell)
+  await site.quietly('root', `set -e
+    cp /admin/shared/gridnode-*.tar.gz .
+    mkdir /opt/other && tar -xzf gridnode-*.tar.gz -C /opt/other --strip-components=1
+    useradd --create-home other
+    cd /admin/checkout && /opt/other/node_modules/node-*/bin/node test/manual/start-slurm.ts`)
+  // The other site is on the same machine, under an account of its own.
+  const other = 'PATH=/opt/other/cli:$PATH; export GRIDNODE_DIR=~/site; '
+  await site.quietly('other', `${other} gridnode init --found physics --cores 1 `
+    + '--listen /ip4/127.0.0.1/tcp/7701 --set market.window=15s a.example && gridnode start --wait')
+  const member: Member = {
+    invite: async () => (await site.quietly('other', `${other} gridnode invite`)).trim(),
+    asUser: (command) => site.run('other', other + command),
+  }
+  await setUp(site, member)
+  await loseAndRestore(site, member)
+  await upgradeAndProbe(site, member)
+  await followTheRest(site)
 })

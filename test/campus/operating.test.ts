@@ -1,0 +1,103 @@
+// Types docs/OPERATING.md word for word on two machines. b.example has Slurm and today's archive.
+// a.example runs the last release, and is upgraded. test/manual/systemctl applies the shipped unit.
+// whole check only
+// takes 80 s
+
+import { copyFileSync, realpathSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { writeArchive } from '../../cli/archive.ts'
+import { read } from '../docs/pages.ts'
+import { demandNamespaces, openStar } from '../e2e/namespaces.ts'
+import { assert, eventually, suite } from '../harness.ts'
+import { openTerminal, untypedSteps } from '../manual/terminal.ts'
+import type { Terminal } from '../manual/terminal.ts'
+import { followTheRest, loseAndRestore, setUp, upgradeAndProbe } from '../manual/walk.ts'
+import type { Member } from '../manual/walk.ts'
+import { readableTree } from '../readable-tree.ts'
+import { slurmMissing } from '../real/slurm-cluster.ts'
+import { allReleased, checkout, programOf } from '../released/versions.ts'
+import { bootMachine } from './machine.ts'
+import { checkoutMount } from './software.ts'
+
+const t = suite('OPERATING, word for word')
+
+let a: Terminal
+let b: Terminal
+const member: Member = {
+  async invite() {
+    await a.follow('Get an invitation')
+    return (await a.quietly('gridnode', 'cat token')).trim()
+  },
+  asUser: (command) => a.run('ada', command),
+}
+
+t.before(async (ctx) => {
+  if (process.getuid?.() !== 0) ctx.skip('needs root, to create namespaces and accounts')
+  demandNamespaces(ctx)
+  if (slurmMissing().length > 0) ctx.skip(`needs ${slurmMissing().join(', ')}; see .ci/run`)
+  const network = openStar(ctx, ['a', 'b'])
+  const release = dirname(dirname(programOf(ctx, allReleased.at(-1)!)))
+  const archive = await writeArchive(checkout, ctx.tmp())
+  const mounts = {
+    [checkoutMount]: checkout,
+    '/admin/release': release,
+    '/opt/node_modules': readableTree(ctx, realpathSync(join(release, 'node_modules'))),
+  }
+  const boot = async (name: string): Promise<Terminal> => {
+    const root = (await bootMachine(ctx,
+      { hostname: name, accounts: [], network: network.within(name), mounts })).account('root')
+    root.write('/usr/local/bin/systemctl', read('test/manual/systemctl'))
+    copyFileSync(archive, root.path(basename(archive)))
+    return openTerminal(name, (script) => root.attempt(script))
+  }
+  a = await boot('a')
+  b = await boot('b')
+  const started = [
+    b.quietly('root', `cd ${checkoutMount} && node_modules/.bin/node test/manual/start-slurm.ts`),
+    installRelease(),
+  ]
+  await Promise.allSettled(started)
+  await Promise.all(started)
+})
+
+/** The release needs a writable parent for its data directory, and a chmod for its users. */
+async function installRelease(): Promise<void> {
+  await a.quietly('root', `set -e
+    cp -r /admin/release /opt/gridnode && chmod -R a+rX /opt/gridnode
+    rm -rf /opt/gridnode/node_modules && ln -s /opt/node_modules /opt/gridnode/
+    ln -s /opt/gridnode/cli/gridnode /usr/local/bin/
+    useradd --system --create-home gridnode && useradd --create-home --groups gridnode ada
+    install -d -o gridnode -m 755 /srv /backup/gridnode
+    echo 'export GRIDNODE_DIR=/srv/gridnode' >/etc/profile.d/gridnode.sh
+    runuser -u gridnode -- gridnode init --dir /srv/gridnode --found physics --cores 1 \\
+      --memory 2GiB --set api.socket_mode=0660 --set market.window=15s a.example
+    chmod 750 /srv/gridnode && chown root /srv
+    cp /opt/gridnode/docs/deploy/systemd/gridnode.service /etc/systemd/system/
+    systemctl start gridnode`)
+}
+
+t('the first steps end in a site that runs jobs under job accounts', async () => {
+  await setUp(b, member)
+  const status = await b.quietly('root', 'cat /proc/$(cat /run/gridnode.pid)/status')
+  assert.match(status, /^Umask:\s+0077$/m)
+})
+
+t('a backup restores a lost site, and its balance', () => loseAndRestore(b, member))
+
+t('a site of the last release is upgraded while its job runs', async () => {
+  const job = (await a.run('ada', 'gridnode submit --quiet --sites a.example -- '
+    + "sh -c 'echo began; until [ -e go ]; do sleep 0.2; done; echo ended'")).trim()
+  await eventually(() => a.quietly('root', 'grep -rl ^began /srv/gridnode/spool'))
+  await a.follow('Upgrade')
+  await a.quietly('root', 'for task in /srv/gridnode/spool/*/*/; do touch $task/go; done')
+  assert.match(await a.run('ada', `gridnode logs --follow ${job}`),
+    /^began\nended$/m)
+})
+
+t('keys, sockets, backups and files of other users are out of reach',
+  () => upgradeAndProbe(b, member))
+
+t('all other commands and config examples work', async () => {
+  await followTheRest(b)
+  assert.equal(untypedSteps(), [])
+})

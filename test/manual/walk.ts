@@ -1,0 +1,149 @@
+// Follows docs/OPERATING.md on the machine of `b.example`, from the installation through restore
+// and upgrade, and then checks what a guest's job and a second user can reach. It runs on the
+// campus and under a real systemd.
+
+import type { PeerRow } from '../../node/http/api/jobs.ts'
+import type { LedgerSummary } from '../../node/http/api/ledger.ts'
+import { shellWord } from '../../protocol/base/shell-word.ts'
+import { assert, eventually } from '../harness.ts'
+import type { Terminal } from './terminal.ts'
+import { transcribe } from './terminal.ts'
+
+/** The running site `a.example`. */
+export interface Member {
+  invite(): Promise<string>
+  /** Runs a command as one of its users, and returns the output. */
+  asUser(command: string): Promise<string>
+}
+
+const mountDisk = 'mkdir -p /srv/gridnode && mount -t tmpfs -o mode=755 disk /srv/gridnode && '
+  + 'mkdir -m 700 /srv/gridnode/lost+found'
+
+/** The machine has Slurm, and the archive in root's home directory. */
+export async function setUp(site: Terminal, member: Member): Promise<void> {
+  await site.quietly('root', 'for name in ada bob eve; do useradd -m -s /bin/bash $name; done; '
+    + 'install -d -m 700 /media/usb')
+  await site.run('root', mountDisk)
+  await site.follow('Install')
+  await site.follow('Create job accounts')
+  const printed = await site.follow('Create the site')
+  for (const line of (await site.quietly('root', 'cat /etc/sudoers.d/gridnode')).split('\n')) {
+    assert.ok(printed.includes(line), `init prints the manual's sudo rule: ${line}`)
+  }
+  await site.quietly('gridnode', `echo ${shellWord(await member.invite())} >token`)
+  await site.follow('Join the federation')
+  await site.follow('Remove the root key')
+  await site.follow('Start the service')
+  await site.follow('Let people in')
+  await site.run('root', 'usermod -aG gridnode bob')
+  await site.follow('Backups')
+  await linked(site)
+  const checked = await site.follow('Check the site')
+  assert.match(checked, /^[^\n]*\bOK\b[^]*^gridjob\d$/m)
+}
+
+/** Loses the data directory after a guest has paid for work that no backup has. */
+export async function loseAndRestore(site: Terminal, member: Member): Promise<void> {
+  assert.match(await member.asUser(asJob('sleep 1; id -un')), /^gridjob\d$/m)
+  const owed = await eventually(async () => {
+    const pair = await pairOf(site)
+    return Number(pair?.balance) > 0 && Number(pair?.heldByThem) === 0 && pair?.balance
+  }, { what: 'the guest has paid' })
+  transcribe('\n## The disk is replaced\n')
+  await site.run('root', 'systemctl stop gridnode && umount --lazy /srv/gridnode')
+  await site.run('root', `${mountDisk} && chown gridnode /srv/gridnode`)
+  assert.match(await site.follow('Restore a backup'), /b\.example is in epoch 2/)
+  await eventually(async () => (await pairOf(site))?.balance === owed,
+    { what: 'the balance is back' })
+  await site.run('gridnode', 'gridnode ledger')
+  await linked(site)
+}
+
+/** Upgrades while a job of ada runs, and checks the site before that job ends. */
+export async function upgradeAndProbe(site: Terminal, member: Member): Promise<void> {
+  transcribe('\n## A user submits a job\n')
+  const script = 'echo "$SECRET" | tee result; pwd; until [ -e go ]; do sleep 0.2; done'
+  const job = (await site.run('ada', 'gridnode submit --quiet --sites b.example '
+    + `--env SECRET=confidential --out result -- sh -c '${script}'`)).trim()
+  const directory = await eventually(async () =>
+    /^\/shared\/.*/m.exec(await site.quietly('ada', `gridnode logs ${job} || true`))?.[0],
+  { what: "ada's job runs" })
+  await site.follow('Upgrade')
+  await linked(site)
+  await checkAccess(site, member, `${directory}/result`)
+  await site.quietly('root', `touch ${directory}/go`)
+  await site.run('ada', `gridnode logs --follow ${job} && gridnode fetch ${job} got`)
+  assert.equal(await site.run('ada', 'find got -name result -exec cat {} +'), 'confidential\n')
+  for (const command of [`logs ${job}`, `fetch ${job} got`, 'ledger credit a.example 777']) {
+    const { code, out, err } = await site.attempt('bob', `gridnode ${command}`)
+    assert.ok(code !== 0 && !out.includes('confidential'), `bob may not: ${command}`)
+    assert.match(err, /owner|administrator|your/)
+  }
+  const seen = await site.attempt('bob', `gridnode status --json ${job}; gridnode status`)
+  assert.ok(!/confidential|tee result/.test(seen.out), "bob does not see ada's script")
+  const outsider = await site.attempt('eve', 'gridnode status')
+  assert.match(outsider.err, /open to the group gridnode, and you are not in it/)
+  await site.run('gridnode', 'gridnode health')
+}
+
+async function checkAccess(site: Terminal, member: Member, taskFile: string): Promise<void> {
+  transcribe("\n## What a guest's job and a second user can reach\n")
+  const list = async (find: string): Promise<string[]> =>
+    (await site.quietly('root', `find ${find}`)).trim().split('\n')
+  // Every file is tried by its name: a directory that cannot be listed may still be traversed.
+  const paths = await list(`/srv/gridnode /backup/gridnode ${taskFile} ! -type l`)
+  for (const end of ['/keys/network.key', '/admin.sock', '/db/CURRENT', '/result']) {
+    assert.ok(paths.some((path) => path.endsWith(end)), `there is a ${end}`)
+  }
+  await site.quietly('root', `printf '%s\\n' ${paths.map(shellWord).join(' ')} >/etc/probed`)
+  const probe = 'test -d /srv/gridnode -a -d /backup/gridnode && while read -r path; do '
+    + 'if [ -r "$path" -o -w "$path" ]; then echo "open: $path"; fi; done </etc/probed && '
+    + 'echo "tried $(wc -l </etc/probed) paths as $(id -un)"'
+  const opened = (output: string): string[] => {
+    assert.match(output, new RegExp(`^tried ${paths.length} paths as (gridjob\\d|bob)$`, 'm'))
+    return [...output.matchAll(/^open: (.*)/gm)].map(([, path = '']) => path).toSorted()
+  }
+  assert.equal(opened(await member.asUser(asJob(probe))), [])
+  assert.equal(opened(await site.run('bob', probe)),
+    ['console.sock', 'node.sock', 'people'].map((name) => `/srv/gridnode/${name}`))
+  assert.equal(opened(await site.run('bob', asJob(probe))), [])
+}
+
+/** The sections that are not part of the set-up. */
+export async function followTheRest(site: Terminal): Promise<void> {
+  assert.match(await site.follow('Monthly reports'), /month,user,project/i)
+  await site.follow('Maintenance')
+  await site.run('gridnode', `sh -c "$(cut -d ' ' -f 7- /etc/cron.d/gridnode)"`)
+  await site.run('gridnode', 'umask 077; cd /srv/gridnode; mkdir templates; '
+    + 'echo "#!/bin/sh" >templates/empty.sh')
+  const submit = 'gridnode submit --quiet --template empty'
+  assert.match((await site.attempt('ada', submit)).err,
+    /chmod go\+rX \/srv\/gridnode\/templates/)
+  await site.run('gridnode', 'umask 077; echo "--walltime 7m" >/srv/gridnode/job-defaults')
+  assert.match((await site.attempt('ada', 'gridnode submit -- true')).err,
+    /chmod go\+rX \/srv\/gridnode\/job-defaults/)
+  assert.match(await site.follow('Leave quarantine'), /b\.example is in epoch 3/)
+  // The restart has made both readable.
+  assert.match(await site.run('ada', `gridnode status --json $(${submit})`), /walltime\w*": 420/)
+  await site.follow('Monitoring')
+  assert.match(await site.follow('Prices and credit'), /night[^]*partners/)
+}
+
+/** A command that runs the script at b.example and prints its output. */
+function asJob(script: string): string {
+  return `job=$(gridnode submit --quiet --sites b.example -- sh -c '${script}') && `
+    + 'gridnode logs --follow $job'
+}
+
+async function pairOf(site: Terminal): Promise<LedgerSummary['pairs'][number] | undefined> {
+  const text = await site.quietly('gridnode', 'gridnode ledger --json')
+  return (JSON.parse(text) as LedgerSummary).pairs[0]
+}
+
+async function linked(site: Terminal): Promise<void> {
+  await eventually(async () => {
+    const text = await site.quietly('gridnode', 'gridnode peers --json')
+    return (JSON.parse(text) as PeerRow[])
+      .some(({ state, trouble }) => state === 'up' && trouble === undefined)
+  }, { what: 'b.example is linked to a.example' })
+}
