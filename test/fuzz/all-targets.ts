@@ -6,12 +6,13 @@ import { nodeTargets } from './node-targets.ts'
 import { rulesTargets } from './rules-targets.ts'
 import { stepTargets } from './step-targets.ts'
 import type { Target } from './target.ts'
+import { userTargets } from './user-targets.ts'
 import { walkTarget } from './walk-target.ts'
 
 export function allTargets(): Target[] {
   const recorded = corpus()
   return [
     ...baseTargets(recorded), ...rulesTargets(recorded), ...nodeTargets(recorded),
-    ...stepTargets(recorded), walkTarget(recorded),
+    ...userTargets(), ...stepTargets(recorded), walkTarget(recorded),
   ]
 }

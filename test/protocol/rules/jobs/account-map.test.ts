@@ -32,6 +32,12 @@ function account(from: AccountRules, whose: Owner, pool = nobodyElse): string {
   return outcome.ok ? outcome.value : outcome.refusal.detail
 }
 
+t('an account may have the domain of a directory service', () => {
+  const map = rules(['* ada * = lovelace@uni.example', '* * * = {user}@uni.example'])
+  assert.equal(account(map, owner('ada')), 'lovelace@uni.example')
+  assert.equal(account(map, owner('bob')), 'bob@uni.example')
+})
+
 t('[ACCOUNT-1] the first rule that matches counts', () => {
   const map = rules([
     'a.example ada * = ada_at_a', '* eve * = none', '* * physics = phys', 'b.example * * = {user}',
