@@ -22,10 +22,11 @@ export type JobPart = 'control' | 'contents' | 'summary'
 
 /** Undefined if the caller may read everything. */
 export function readerOf(
-  { logins: { others }, requests }: Pick<LocalNode, 'logins' | 'requests'>,
+  { logins, requests }: Pick<LocalNode, 'logins' | 'requests'>,
   { viewer, isAdmin, signed }: Caller,
 ): Reader | undefined {
   if (viewer) return viewer
+  const { others } = logins
   if (isAdmin || others === 'all') return undefined
   const { user = '', key = '' } =
     (signed && readCaller(signed.header, { target: signed.target, nowMs: clock.now() })) ?? {}

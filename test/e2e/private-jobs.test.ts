@@ -1,7 +1,7 @@
 // Requests another user's job on every route of the endpoint table: at the shared socket with and
 // without a signature, and as a browser. A route that the test cannot call makes it fail.
 // whole check only
-// takes 15 s
+// takes 25 s
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

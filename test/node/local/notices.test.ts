@@ -108,6 +108,7 @@ t('a failure is told with the last lines of its task', async (ctx) => {
   const { lines } = JSON.parse(got('run')[0]!) as { lines: string }
   assert.equal(lines, 'no space left\non the device')
   assert.match(got('mail')[0]!, 'Its last lines:\n  no space left\n  on the device\n')
+  assert.match(got('mail')[0]!, '\nSubmitted by ada.\n')
   const many = Array.from({ length: 30 }, (_, at) => `line ${at}`).join('\n')
   assert.equal(endOf(`${many}\n\n`).split('\n').length, 20)
 })
