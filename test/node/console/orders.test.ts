@@ -102,7 +102,7 @@ t('each page names the command that shows the same', () => {
     listCommand({ kind, asked: readWords(words).asked, user })
   assert.equal([list('', ''), list('open', 'a b'), list('failed', 's?', '')], [
     'gridnode status --user ada', "gridnode status --user ada --open --name '*a b*'",
-    "gridnode status --state failed --name 's?'",
+    "gridnode status --all-users --state failed --name 's?'",
   ])
   assert.equal([list('', 'state:held site:birch queue:night x'), list('open', 'project:physics')], [
     "gridnode status --user ada --name '*x*' --state held --site birch --queue night",

@@ -79,7 +79,8 @@ export function listCommand({ kind, asked: { like = '', ...asked }, user }: {
     && !value.includes(',') && (name !== 'user' || !/[*?]/.test(value)))
   if (hasTwo || !isSaid) return undefined
   return [
-    'gridnode status', ...(user === '' ? [] : [`--user ${commandWord(user)}`]),
+    'gridnode status',
+    ...(user !== '' ? [`--user ${commandWord(user)}`] : 'user' in asked ? [] : ['--all-users']),
     ...(Object.hasOwn(kinds, kind) ? [kinds[kind]] : []),
     ...Object.entries(given).map(([name, value]) => `--${name} ${commandWord(value)}`),
   ].join(' ')

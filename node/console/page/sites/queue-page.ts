@@ -33,7 +33,7 @@ export function Queue(): Shown {
         + 'by the wish of the user (--priority), and less for what the user has used lately.'
       : 'This site has no queues: the oldest job goes first.'}</p>
     <div class="foot"><a href=${linkTo('site')}>the site</a>
-      <${Command} words="gridnode status" /></div>`
+      <${Command} words="gridnode status --all-users" /></div>`
 }
 
 function JobLink({ row: { job, name } }: { row: QueueRow }): Shown {
