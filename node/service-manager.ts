@@ -70,7 +70,8 @@ export function openServiceManager(env: NodeJS.ProcessEnv): ServiceManager {
 function statusOf({ peersUp, peersKnown, findings }: HealthAnswer): string {
   const [worst, ...more] = findings.filter(({ severity }) => severity !== 'info')
   const sites = `${peersUp} of ${peersKnown} other sites can be reached`
-  if (!worst) return `${sites}, all is well`
+  const isDrained = findings.some(({ check }) => check === 'drained')
+  if (!worst) return `${sites}, ${isDrained ? 'drained' : 'all is well'}`
   return printable(`${sites}; ${worst.severity}: ${worst.text}${
     more.length > 0 ? ` (+${more.length})` : ''}`)
 }

@@ -16,7 +16,7 @@ export const peers: Command = {
     'may owe the other. A positive balance is owed to this site. The version is - for a ' +
     'site that is too old to send it, or was not connected since the daemon started.',
   options: {
-    all: { kind: 'flag', help: 'also sites that are closed: away, and without credit here' },
+    all: { kind: 'flag', help: 'also retired sites, and closed ones: away, without credit here' },
     addresses: { kind: 'flag', short: 'a', help: 'their addresses and who admitted them, too' },
   },
   examples: [['gridnode peers', 'who is there'], ['gridnode peers --addresses', 'and where']],
@@ -56,7 +56,7 @@ function peersText(context: Context, rows: readonly PeerRow[], addresses: boolea
     ],
     rows.map((row) => [
       row.site,
-      row.state,
+      row.retired ? 'retired' : row.state,
       row.offerAgeSeconds === undefined ? 'none' : formatDuration(row.offerAgeSeconds),
       credits(row.balance),
       credits(row.creditGiven),
