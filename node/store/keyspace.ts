@@ -38,7 +38,7 @@ const numbers: Readonly<Record<StoredTable, number>> = {
   ledgerReconciled: 18,
   ledgerFrozen: 19,
   ledgerAllocationsPaid: 20,
-  creditSources: 120,
+  creditSources: 125,
   departed: 121,
   blocked: 122,
   allocationUsage: 123,
