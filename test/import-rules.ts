@@ -16,7 +16,7 @@ export const orders: Readonly<Record<string, string>> = {
     'step → restart → operator | federation → home | host → ledger → links → model',
   'protocol/scripts': 'explain-rows | interpreter | site-defaults | site-templates | ' +
     'script-modules → script-warnings | job-document | directives → ' +
-    'job-environment | slurm | pbs | lsf | grid-engine → options',
+    'encoding-fault | job-environment | slurm | pbs | lsf | grid-engine → options',
   'node':
     'start | service-manager → open-network → self | open-driver | perform → console → local → ' +
     'jobs | site → config | ledger → loop → http | net | scheduler | staging | store → system',

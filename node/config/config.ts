@@ -207,7 +207,8 @@ export function readText(path: string): string {
     throw new Problem('config', `cannot read the config ${path}: ${messageOf(cause)}`, cause)
   }
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes)
+    // TOML allows a CR alone nowhere, so it can only be a line end.
+    return new TextDecoder('utf-8', { fatal: true }).decode(bytes).replaceAll(/\r(?!\n)/g, '\n')
   } catch {
     throw new ConfigProblem(path, [{ line: 1, key: '', message: 'expected UTF-8 text' }])
   }

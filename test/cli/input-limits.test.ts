@@ -3,7 +3,7 @@
 import { truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { readAtMost } from '../../cli/console/bounded-read.ts'
-import { parseConfig } from '../../node/config/config.ts'
+import { parseConfig, readText } from '../../node/config/config.ts'
 import { storeError } from '../../node/store/store-error.ts'
 import { readDirectives } from '../../protocol/scripts/directives.ts'
 import { readSiteDefaults } from '../../protocol/scripts/site-defaults.ts'
@@ -67,6 +67,12 @@ t('a script with a byte order mark or CR line ends is refused with the fix', () 
   assert.match(fault('\ufeff#PBS -l walltime=1:00\ntrue\n'), 'byte order mark')
   assert.match(fault('#!/bin/sh\r#SBATCH -t 5\rtrue\r'), '(CR) alone')
   assert.equal(fault('#!/bin/sh\nprintf "a\rb"\n'), '')
+})
+
+t('the config may have CR line ends', (ctx) => {
+  const path = join(ctx.tmp(), 'gridnode.toml')
+  writeFileSync(path, '# a comment\r[site]\r')
+  assert.equal(readText(path), '# a comment\n[site]\n')
 })
 
 t('job-defaults may have any line ends', () => {

@@ -39,9 +39,9 @@ t('config, backup, drain, mail and versions', async (ctx) => {
   assert.match(await run('health', '--test-mail', 'ada@uni.example'), /^0 OK: /)
   assert.match(readFileSync(`${mail}.sent`, 'utf8'), /^From: hpc@uni.example\nTo: ada@uni.example/)
 
-  await eventually(async () => /^1 WARNING: no backup/.test(await run('health')))
+  await eventually(async () => (await run('health')).startsWith('1 WARNING: no backup'))
   assert.match(await run('backup', join(folder, 'copy')), /^0 /)
-  await eventually(async () => /^1 WARNING: the last backup is/.test(await run('health')))
+  await eventually(async () => (await run('health')).startsWith('1 WARNING: the last backup'))
   const metrics = await run('metrics')
   assert.match(metrics, /^gridnode_last_backup_time_seconds [1-9]/m)
   assert.ok(!/^(# \w+ )?process_/m.test(metrics))
