@@ -65,8 +65,9 @@ export function removeStrayFiles(
     const path = join(directory, name)
     try {
       const found = lstatSync(path)
+      if (isPending(name) && (found.isDirectory() || found.size <= bytesMax)) return false
       if (found.isDirectory()) rmdirSync(path)
-      else if (!isPending(name) || found.size > bytesMax) unlinkSync(path)
+      else unlinkSync(path)
       return false
     } catch (error) {
       return codeOf(error) !== 'ENOENT'
