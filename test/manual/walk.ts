@@ -25,7 +25,7 @@ export async function setUp(site: Terminal, member: Member): Promise<void> {
     + 'install -d -m 700 /media/usb')
   await site.run('root', mountDisk)
   await site.follow('Install')
-  await site.follow('Create job accounts')
+  await site.follow('Job accounts')
   const printed = await site.follow('Create the site')
   for (const line of (await site.quietly('root', 'cat /etc/sudoers.d/gridnode')).split('\n')) {
     assert.ok(printed.includes(line), `init prints the manual's sudo rule: ${line}`)
@@ -34,7 +34,7 @@ export async function setUp(site: Terminal, member: Member): Promise<void> {
   await site.follow('Join the federation')
   await site.follow('Remove the root key')
   await site.follow('Start the service')
-  await site.follow('Let people in')
+  await site.follow('Give users access')
   await site.run('root', 'usermod -aG gridnode bob')
   await site.follow('Backups')
   await linked(site)
