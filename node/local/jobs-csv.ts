@@ -10,9 +10,10 @@ import { jobSummary } from './jobs/job-view.ts'
 import type { Reader } from './readers.ts'
 import { asSeen } from './readers.ts'
 
+// Released columns keep their titles and positions, so the zone has a column of its own.
 const header = [
-  'job', 'name', 'user', 'state', 'note', 'submitted_utc', 'ended_utc', 'tasks', 'done',
-  'failed', 'cancelled', 'spent_credits', 'held_credits', 'sites', 'queue', 'project',
+  'job', 'name', 'user', 'state', 'note', 'submitted', 'ended', 'tasks', 'done', 'failed',
+  'cancelled', 'spent_credits', 'held_credits', 'sites', 'queue', 'project', 'time_zone',
 ]
 const rowsAtOnce = 500
 
@@ -33,7 +34,7 @@ function cellsOf({ tasks, ...job }: JobSummary): readonly Cell[] {
     job.job, job.name, job.user, job.state, job.note, dateText(job.submittedEpochMs),
     job.endedEpochMs === undefined ? '' : dateText(job.endedEpochMs),
     tasks.total, tasks.done, tasks.failed, tasks.cancelled, credits(job.spent), credits(job.held),
-    job.sites.join(' '), job.queue ?? '', job.project ?? '',
+    job.sites.join(' '), job.queue ?? '', job.project ?? '', 'UTC',
   ]
 }
 
