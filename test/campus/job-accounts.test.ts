@@ -11,7 +11,8 @@ import type { Campus, SiteId, User } from './campus.ts'
 const t = suite('job accounts')
 let campus: Campus
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { slurm: {}, sge: { accounts: 'root' }, embedded: {} } })
+  const slurm = { slurm: { configuration: ['PrivateData=jobs'] } }
+  campus = await openCampus(ctx, { sites: { slurm, sge: { accounts: 'root' }, embedded: {} } })
 })
 
 const submit = (host: SiteId): string => `gridnode submit --sites ${host}.example -t 5m`
@@ -54,12 +55,41 @@ for (const [host, home] of [['slurm', 'sge'], ['sge', 'slurm'], ['embedded', 'sl
 
     assert.equal(await bob.run(`gridnode exec ${other.job} -- cat secret`), 'private\n')
     assert.equal(await bob.run(`gridnode peek ${other.job} secret`), 'private\n')
+    const sleeps = async (): Promise<boolean> =>
+      (await site.user('root').attempt('pgrep -fx "sleep 279"')).code === 0
+    const client = await bob.run(
+      `gridnode exec ${other.job} -- sleep 279 </dev/null >/dev/null 2>&1 & echo $!`)
+    await eventually(sleeps, { what: 'the process starts' })
+    await bob.run(`kill ${client}`)
+    await eventually(async () => !await sleeps(), { what: 'the process ends with its client' })
     await bob.run(`gridnode cancel ${other.job}`)
     await eventually(() => !site.user('root').exists(other.path), { what: 'the cleanup' })
     const { findings } = await site.client.get<HealthAnswer>('/v1/health')
     assert.equal(findings.filter(({ check }) => /isolation|job_accounts/.test(check)), [])
   })
 }
+
+t("an older site's sandbox shows other file systems, but not the backups", async () => {
+  const site = campus.site('embedded')
+  const admin = site.user('gridnode')
+  await admin.run('echo tool >/backup/tool; sed -i /^sandbox_view/d /srv/gridnode/gridnode.toml')
+  await site.restart()
+  const out = await site.user('ada').run(
+    `gridnode logs $(${submit('embedded')} --quiet --wait -- find /backup -type f)`)
+  assert.equal(out, '/backup/tool\n')
+  assert.match((await admin.attempt('gridnode health')).out, /any copy of this site's keys/)
+})
+
+t('a task whose directory is missing on the compute node is lost by the site', async () => {
+  const site = campus.site('slurm')
+  await site.user('root').run(`for pid in $(pgrep -x slurmd); do
+    nsenter --target=$pid --mount mount -t tmpfs none /shared; done`)
+  const ada = site.user('ada')
+  const job = (await ada.run(`${submit('slurm')} --quiet -- true`)).trim()
+  await eventually(async () => /could not enter its directory/.test(
+    (await ada.attempt(`gridnode why ${job}; gridnode status ${job}`)).out))
+  await ada.attempt(`gridnode cancel ${job}`)
+})
 
 t('without the sudo rule, health and the job name the cause', async () => {
   const site = campus.site('slurm')
