@@ -12,9 +12,13 @@ import { quote } from './quote.ts'
  * and that process's parent, and kills its own process group when either is gone. The umask lets
  * the daemon read the task's files through the account's group.
  */
-const asAccount = 'for pid in $1; do ({ tail -s 0.2 -f --pid="$pid" /dev/null; kill -s KILL 0; } ' +
-  '</dev/null >/dev/null 2>&1 &); done; export PATH="$2" HOME="$3"; shift 3; umask 027; ' +
-  'unset SUDO_COMMAND SUDO_USER SUDO_UID SUDO_GID SUDO_HOME; exec "$@"'
+const asAccount = [
+  'for pid in $1; do ({ trap "" TERM; tail -s 0.2 -f --pid="$pid" /dev/null;',
+  // srun ends its step at SIGTERM. After SIGKILL the step would go on.
+  'kill -s TERM 0; kill -0 $$ && sleep 5; kill -s KILL 0; } </dev/null >/dev/null 2>&1 &); done;',
+  'export PATH="$2" HOME="$3"; shift 3; umask 027;',
+  'unset SUDO_COMMAND SUDO_USER SUDO_UID SUDO_GID SUDO_HOME; exec "$@"',
+].join(' ')
 
 /** Variables stay in the environment, because sudo logs its arguments. */
 const asDaemon = `user=$1; shift
