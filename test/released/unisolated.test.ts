@@ -1,4 +1,4 @@
-// A new site on Slurm without job accounts refuses the jobs of the oldest released version, which
+// A new site on Slurm without job accounts refuses the jobs of the last released version, which
 // shows the reason, until its config accepts the risk.
 // whole check only
 // takes 10 s
@@ -15,7 +15,7 @@ import { released } from './versions.ts'
 
 const t = suite('a host that cannot isolate tasks')
 
-for (const version of released.slice(0, 1)) {
+for (const version of released.slice(-1)) {
   t(`[ACCOUNT-1] refuses version ${version.name} and says why`, async (ctx) => {
     const missing = slurmMissing()
     if (missing.length > 0) ctx.skip(`needs ${missing.join(', ')}: apt install slurm-wlm munge`)
