@@ -12,7 +12,7 @@ import { answer } from '../model/turn.ts'
 import { nextSlice } from '../../rules/jobs/slices.ts'
 import { projectKey } from '../../rules/jobs/project-name.ts'
 import { onGrantRequested } from './charter.ts'
-import { isOfPresentEpoch } from './epoch-start.ts'
+import { isOfPresentEpoch } from '../links/epoch-start.ts'
 
 const monthsKept = 120
 

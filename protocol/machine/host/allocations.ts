@@ -16,7 +16,7 @@ import type { PairStatement, StatementOf } from '../../rules/ledger/statement.ts
 import { parseStatement, witnessSignerName } from '../../rules/ledger/statement.ts'
 import type { EventOf } from '../model/events.ts'
 import { openHead, policyOf } from '../../rules/ledger/tables.ts'
-import { isOfPresentEpoch } from '../federation/epoch-start.ts'
+import { isOfPresentEpoch } from '../links/epoch-start.ts'
 import { answerHold, closeIfOver, decline } from './contracts.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'

@@ -6,7 +6,6 @@ import type { SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
 import { openHead } from '../../rules/ledger/tables.ts'
 import { directionOf } from '../../rules/ledger/ledger.ts'
-import { isRetired } from '../ledger/credit-limits.ts'
 import { isQuarantined } from './quarantine.ts'
 import type { CoreTables } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
@@ -100,7 +99,7 @@ export function whyNoWorkWith(turn: Turn, peer: SiteName): string | undefined {
   const { view, self } = turn
   if (isQuarantined(turn)) return 'this site is in quarantine: gridnode ledger recover'
   if (peer === self.site) return undefined
-  if (isRetired(view, peer)) return `${self.site} has retired ${peer}`
+  if (view.get('departed', peer)?.kind === 'retired') return `${self.site} has retired ${peer}`
   if (isRecovering(view, peer)) return 'our ledger begins anew, and the site has not agreed yet'
   if (awaitsOurClose(view, peer)) return 'its ledger begins anew'
   // A site that is not linked tells its counter as soon as there is a link.

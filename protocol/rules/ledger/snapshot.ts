@@ -27,7 +27,9 @@ import type { LedgerTables } from './tables.ts'
 import { listedSitesMax } from './statement.ts'
 
 type Cold = 'ledgerEntries' | 'ledgerNodes' | 'ledgerNumbers'
-export type SnapshotTable = Exclude<keyof LedgerTables, Cold>
+export type SnapshotTable = Exclude<
+  keyof LedgerTables, Cold | 'ledgerAllocationsPaid'
+>
 
 /** What is in a shape, for the reference of the formats. */
 interface Described {
