@@ -80,7 +80,7 @@ t('a site is scraped, and all that rules and dashboard name is there', async (ct
   const names = new Set(await ask<string[]>('label/__name__/values'))
   const alerts = [...readFileSync(rules, 'utf8').matchAll(/^ +expr: (.*)$/gm)]
     .map(([, one]) => one!)
-  assert.equal(alerts.length, 12)
+  assert.equal(alerts.length, 18)
   for (const expr of [...alerts, ...expressions()]) {
     await query(expr)
     for (const [name] of expr.matchAll(/\b(gridnode|process)_[a-z_]+/g)) {
