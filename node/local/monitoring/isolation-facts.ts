@@ -35,8 +35,8 @@ function exposureOf(config: Config, isSandboxed: boolean): HealthFacts['exposure
   }
   const text = {
     all: "tasks run under the daemon's account without a sandbox and can read this site's keys",
-    own: "the site takes no guest jobs: they would run as the daemon without a sandbox",
-    none: "the site takes no jobs: they would run as the daemon without a sandbox",
+    own: 'the site takes no guest jobs: they would run as the daemon without a sandbox',
+    none: 'the site takes no jobs: they would run as the daemon without a sandbox',
   }[unisolatedUse(config)]
   const fix = isEmbedded ? 'install bubblewrap and restart the daemon'
     : 'set up job accounts in accounts.map'
