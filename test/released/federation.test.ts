@@ -195,6 +195,9 @@ load_factor_max = 1
     // A host of version 1 takes no more of them than have a free core.
     await work(today(), founder(), 2, '--allocation', 'physics')
     await work(late(), today(), 4, '--allocation', 'biology')
+    // The receipt stands in the log of the earlier version, too.
+    await as(today(), 'ledger', 'settle', founder().name, '0.5', '--allocations',
+      '--reference', 'bank 17')
     await booksHold()
   })
 

@@ -18,7 +18,7 @@ import { hasCheckpoint, unstartedTask } from '../../rules/jobs/run.ts'
 import type { GrantRecord } from '../../rules/ledger/tables.ts'
 import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
 import { withinAllowance } from './allowances.ts'
-import { grantNamed, restOfAllocations } from './allocations.ts'
+import { grantNamed, restOfAllocations, withoutResting } from './allocations.ts'
 import { account, freeOf } from '../../rules/ledger/tables.ts'
 import { noteAllowance } from './allowance-notices.ts'
 import { noteJobChange } from './notices.ts'
@@ -47,7 +47,9 @@ export function allocationOf(turn: Turn, id: JobId): GrantRecord | undefined {
 
 export function grantFor(turn: Turn, document: JobDocument): GrantRecord | undefined {
   const allocation = allocationNamed(turn.self.people, document)
-  return allocation === undefined ? undefined : grantNamed(turn, allocation)
+  const grant = allocation === undefined ? undefined : grantNamed(turn, allocation)
+  // A project whose slices all rest has no money, which makes this site request a new slice.
+  return grant && document.allocation === undefined ? withoutResting(turn.view, [grant])[0] : grant
 }
 
 /** What the job can still pay at a host: from its allocation, or on our credit there. */
