@@ -109,7 +109,7 @@ export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDo
     get(loop.tables, 'hostTasks', taskKey(tranche, task))?.state === 'running'
 
   const drop = (session: Session): void => {
-    session.process?.kill()
+    session.process?.terminate()
     sessions.delete(session.key)
     spent.set(session.key, clock.monotonicMs())
   }

@@ -120,6 +120,8 @@ export interface Piped {
   resume(): void
   /** Kills its whole process group. */
   kill(): void
+  /** Sends SIGTERM first: srun cancels its step then, and leaves it running after SIGKILL. */
+  terminate(): void
 }
 
 /**
@@ -162,6 +164,13 @@ export function spawnPiped(
     pause: () => both.forEach((stream) => stream.pause()),
     resume: () => both.forEach((stream) => stream.resume()),
     kill: () => killGroup(child, 'SIGKILL'),
+    terminate() {
+      const group = child.pid
+      if (over || group === undefined) return
+      killGroup(child, 'SIGTERM')
+      // The leader may have ended by then, and the rest of its group not.
+      clock.after(graceMs, () => void signalGroup(group, 'SIGKILL'))
+    },
   }
 }
 
