@@ -9,6 +9,7 @@ import { bundleProgram } from '../../cli/bundle.ts'
 import { read, root } from '../docs/pages.ts'
 import { assert, suite } from '../harness.ts'
 import { openTerminal } from '../manual/terminal.ts'
+import type { Terminal } from '../manual/terminal.ts'
 import { bootVirtualMachine } from '../manual/virtual-machine.ts'
 import { followTheRest, loseAndRestore, setUp, upgradeAndProbe } from '../manual/walk.ts'
 import type { Member } from '../manual/walk.ts'
@@ -101,12 +102,16 @@ exec /lib/systemd/systemd --unit=trial.service
     stdout.slice(-6_000))
 })
 
-t('OPERATING, word for word, ends in a safe site on Slurm', async (ctx) => {
+const manual = suite('OPERATING under systemd')
+let site: Terminal
+let member: Member
+
+manual.before(async (ctx) => {
   if (spawnSync('linux.uml', ['--version']).status !== 0) ctx.skip('needs user-mode-linux')
   if (slurmMissing().length > 0) ctx.skip(`needs ${slurmMissing().join(', ')}`)
   const { shell, shared } = bootVirtualMachine(ctx)
   await writeArchive(root, shared)
-  const site = openTerminal('b', shell)
+  site = openTerminal('b', shell)
   await site.quietly('root', `set -e
     cp /admin/shared/gridnode-*.tar.gz .
     mkdir /opt/other && tar -xzf gridnode-*.tar.gz -C /opt/other --strip-components=1
@@ -116,12 +121,13 @@ t('OPERATING, word for word, ends in a safe site on Slurm', async (ctx) => {
   const other = 'PATH=/opt/other/cli:$PATH; export GRIDNODE_DIR=~/site; '
   await site.quietly('other', `${other} gridnode init --found physics --cores 1 `
     + '--listen /ip4/127.0.0.1/tcp/7701 --set market.window=15s a.example && gridnode start --wait')
-  const member: Member = {
+  member = {
     invite: async () => (await site.quietly('other', `${other} gridnode invite`)).trim(),
     asUser: (command) => site.run('other', other + command),
   }
-  await setUp(site, member)
-  await loseAndRestore(site, member)
-  await upgradeAndProbe(site, member)
-  await followTheRest(site)
 })
+
+manual('the first steps end in a site that uses job accounts', () => setUp(site, member))
+manual('a backup restores a lost site, and its balance', () => loseAndRestore(site, member))
+manual('after an upgrade, private files are out of reach', () => upgradeAndProbe(site, member))
+manual('all other commands and config examples work', () => followTheRest(site))
