@@ -69,7 +69,8 @@ function changeBlock(context: Context, verb: 'block' | 'unblock'): Promise<numbe
   }
   if (verb === 'unblock' && reason !== undefined) throw usageFailure('unblock takes no --reason')
   const body = { site, ...(at > 0 && { user: name.slice(0, at) }), ...(reason && { reason }) }
-  return requestStatement(context, body, `/v1/guests/${verb}`)
+  const path = verb === 'block' ? '/v1/guests/block' : '/v1/guests/unblock'
+  return requestStatement(context, body, path)
 }
 
 async function listBlocks(context: Context): Promise<number> {

@@ -15,7 +15,8 @@ export function encodingFault(script: string): DirectiveFault | undefined {
     return { reason: 'carriage_returns', line, option: '', detail }
   }
   // A CR within a command may be data. In a first line that is a comment it hides the rest.
-  if (/^\s*#[^\n]*\r/.test(script) || (script.includes('\r') && !script.includes('\n'))) {
+  const text = script.trimEnd()
+  if (/^\s*#[^\n]*\r/.test(text) || (text.includes('\r') && !text.includes('\n'))) {
     const detail = 'lines end with a carriage return (CR) alone, which shells do not ' +
       "understand; convert the script: sed -i 's/\\r/\\n/g' SCRIPT"
     return { reason: 'carriage_returns', line: 1, option: '', detail }

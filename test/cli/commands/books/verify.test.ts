@@ -152,7 +152,7 @@ t('a changed entry is named by site and number', async (ctx) => {
   assert.equal(verifyExitCode(report), 1)
   assert.ok(report.findings.some(({ site, index, rule }) =>
     site === home.name && index === hold && rule === 'I1'))
-  assert.match(text(report), new RegExp(`home\\.example ${hold} I1: the signature of`))
+  assert.match(text(report), new RegExp(`home\\.example ${hold} I1: invalid signature of`))
 })
 
 t('missing and cut files are named', async (ctx) => {
