@@ -48,7 +48,11 @@ t('are passed over in every record of an offer', () => {
     guests: { from_ms: nowMs },
     prices: {
       offset_minutes: 0,
+      offset_changes: [{ at_ms: nowMs + 1, offset_minutes: 60 }],
       rows: [{
+        name: 'night', task: free, core_hour: free, gib_hour: free, gpu_hour: free,
+        factor_permille_max: 1_000, whole_walltime: {},
+      }, {
         name: 'default', task: free, core_hour: free, gib_hour: free, gpu_hour: free,
         factor_permille_max: 1_000,
       }],
