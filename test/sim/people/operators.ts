@@ -49,6 +49,8 @@ function startRelations(world: World): void {
     })
     world.time.after(chance.int(world.profile.minutes * 60_000), () => {
       say({ verb: 'settle_allocations', site, amount, reference: 'a transfer' })
+      // A block ends running tasks, and a calm run promises one attempt for each.
+      if (world.profile.name === 'calm') return
       say({ verb: 'block', site, reason: 'a whim' }, () =>
         world.time.after(5_000, () => say({ verb: 'unblock', site })))
     })
