@@ -1,25 +1,14 @@
 // Weekly hours: their forms, and when they open and close, also across a change of the offset.
 
-import type { Span, Zone } from '../../../../protocol/rules/jobs/hours.ts'
+import type { Zone } from '../../../../protocol/rules/jobs/hours.ts'
 import {
   closesAt, opensAt, parseHours, parseHoursParts, weekTime,
 } from '../../../../protocol/rules/jobs/hours.ts'
 import { assert, suite } from '../../../harness.ts'
+import { at, hours } from './week.ts'
 
 const t = suite('hours')
 const utc: Zone = { offsetMinutes: 0 }
-
-/** Day 0 is a Monday. */
-function at(day: number, hour: number, minute = 0): number {
-  return Date.UTC(1970, 0, 5 + day, hour, minute)
-}
-
-function hours(...texts: readonly string[]): readonly Span[] {
-  return texts.flatMap((text) => {
-    const read = parseHours(text)
-    return read.ok ? read.value : assert.fail(read.refusal.detail)
-  })
-}
 
 t('[QUEUE-5] hours: over midnight, over the weekend, in the site\'s own time', () => {
   const night = hours('mon-fri 18:00-08:00', 'sat-sun')

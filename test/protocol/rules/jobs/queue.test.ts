@@ -1,12 +1,11 @@
 // The queues of a home: admission in its order, room, points.
 
-import type { Span } from '../../../../protocol/rules/jobs/hours.ts'
-import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
 import type { QueueRule, QueueRules } from '../../../../protocol/rules/jobs/queue.ts'
 import {
   admitted, faded, noUse, pointParts, pointsOf, roomIn,
 } from '../../../../protocol/rules/jobs/queue.ts'
 import { assert, suite } from '../../../harness.ts'
+import { at, hours } from './week.ts'
 
 const t = suite('queues')
 
@@ -57,18 +56,6 @@ t('[QUEUE-3] [QUEUE-4] no larger jobs and no more of them', () => {
   assert.equal(reason(rules({ jobsPerUser: 2 }), {}, { user: { jobs: 2, tasks: 0 } }), 'queue_full')
   assert.equal(reason(rules({ jobsPerUser: 2 }), {}, { all: { jobs: 9, tasks: 0 } }), 'normal')
 })
-
-/** Of the week that began on Monday, 5 January 1970. */
-function at(day: number, hour: number, minute = 0): number {
-  return Date.UTC(1970, 0, 5 + day, hour, minute)
-}
-
-function hours(...texts: readonly string[]): readonly Span[] {
-  return texts.flatMap((text) => {
-    const read = parseHours(text)
-    return read.ok ? read.value : assert.fail(read.refusal.detail)
-  })
-}
 
 t('[QUEUE-5] room is what the limits leave, with the reason when there is none', () => {
   const room = (queue: Partial<QueueRule>, all: number, own: number) =>

@@ -1,0 +1,17 @@
+// Builds times and opening hours for tests.
+
+import type { Span } from '../../../../protocol/rules/jobs/hours.ts'
+import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
+import { assert } from '../../../harness.ts'
+
+/** Of the week that began on Monday, 5 January 1970. */
+export function at(day: number, hour: number, minute = 0): number {
+  return Date.UTC(1970, 0, 5 + day, hour, minute)
+}
+
+export function hours(...texts: readonly string[]): readonly Span[] {
+  return texts.flatMap((text) => {
+    const read = parseHours(text)
+    return read.ok ? read.value : assert.fail(read.refusal.detail)
+  })
+}
