@@ -2,7 +2,7 @@
 // each key. The reader, the file that init writes and the reference are made from it.
 //
 // config.ts gives the values that were read to the program. changes.ts says which keys count at
-// once after `gridnode reload`. docs/HACKING.md lists what a new key needs.
+// once after `gridnode reload`. docs/CONTRIBUTING.md lists what a new key needs.
 
 import * as v from 'valibot'
 import type { Outcome } from '../../protocol/base/outcome.ts'

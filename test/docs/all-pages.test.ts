@@ -29,7 +29,7 @@ t('local links lead somewhere', () => {
 })
 
 t('what administrators read links only to what an installed package has', () => {
-  const pages = ['START', 'USING', 'OPERATING', 'PEOPLE', 'ACCOUNTS', 'deploy/README']
+  const pages = ['START', 'USING', 'OPERATING', 'USERS', 'ACCOUNTING', 'deploy/README']
   for (const path of pages.map((name) => `docs/${name}.md`)) {
     for (const [, target = ''] of read(path).matchAll(/\]\(([^)\s#]+)/g)) {
       if (/^[a-z]+:/.test(target)) continue

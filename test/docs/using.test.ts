@@ -15,7 +15,7 @@ function commandsIn(text: string): string[] {
   return code.map(([, line, span]) => (line ?? span)!.split(/ [#|&>]| 2>|…|\.\.\./)[0]!.trim())
 }
 
-const manual = ['USING', 'OPERATING', 'ACCOUNTS', 'PEOPLE'].map((name) => `docs/${name}.md`)
+const manual = ['USING', 'OPERATING', 'ACCOUNTING', 'USERS'].map((name) => `docs/${name}.md`)
 for (const path of ['README.md', ...manual]) {
   t(path, async () => {
     const commands = commandsIn(read(path))

@@ -107,7 +107,7 @@ t('one of four witnesses may be away; without a second one nothing is spent', as
 
 t('people of two homes spend a project of a third site, and go on while that is away', async () => {
   // As the manual says it.
-  const manual = section(read('docs/PEOPLE.md'), (heading) => heading.includes('several sites'))
+  const manual = section(read('docs/USERS.md'), (heading) => heading.includes('several sites'))
   const [, ofAuthority = '', ofOthers = ''] = blocksOf(manual)
   for (const { name, directory, client } of federation.sites) {
     const lines = name === 'a.example' ? ofAuthority : ofOthers

@@ -76,7 +76,7 @@ function most(values: readonly number[]): number {
   return values.reduce((found, value) => Math.max(found, value), -Infinity)
 }
 
-/** One row for each depth of the queue, as docs/FIGURES.md has them. */
+/** One row for each depth of the queue, as docs/BENCHMARKS.md has them. */
 export function imageTable(
   depths: readonly number[], options: Omit<ImageOptions, 'queueAheadPermille'>,
 ): string[] {

@@ -1,7 +1,7 @@
 // A federation of very many sites in a steady state: the production core and loop at each, on
 // virtual time, with nothing that fails. Users submit jobs that have to leave home.
 //
-// What is left out, and said in docs/FIGURES.md: sites begin as members that are connected, have
+// What is left out, and said in docs/BENCHMARKS.md: sites begin as members that are connected, have
 // heard one another and know one another's offers; homes of jobs get credit from some of the
 // others; and an offer that gossip brings is read and its signature checked once, not once at each
 // site that it reaches.

@@ -1,4 +1,4 @@
-// The table of docs/FIGURES.md: federations of several sizes, a column each.
+// The table of docs/BENCHMARKS.md: federations of several sizes, a column each.
 
 import type { Group, Measured, ScaleOptions } from './measure.ts'
 import { measureScale } from './measure.ts'

@@ -1,4 +1,4 @@
-// Each example of a config in docs/PEOPLE.md counts below the file that init writes, typed as it
+// Each example of a config in docs/USERS.md counts below the file that init writes, typed as it
 // stands there. Real sites share a project by it in test/e2e/allocation.test.ts.
 
 import { configChanges } from '../../node/config/changes.ts'
@@ -7,11 +7,11 @@ import { configText } from '../../node/config/text.ts'
 import { assert, suite } from '../harness.ts'
 import { blocksOf, read } from './pages.ts'
 
-const t = suite('PEOPLE')
+const t = suite('USERS')
 const machine = { cores: 4, memoryBytes: 2 ** 32 }
 
 t('its lines of a config count as they stand there', () => {
-  const examples = blocksOf(read('docs/PEOPLE.md').replace('5f3c…', '5f'.repeat(32)))
+  const examples = blocksOf(read('docs/USERS.md').replace('5f3c…', '5f'.repeat(32)))
     .filter((block) => block.startsWith('['))
   assert.ok(examples.length >= 5)
   const written = configText({
