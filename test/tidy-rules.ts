@@ -85,6 +85,14 @@ const codePatterns: readonly Pattern[] = [
     pattern: /(?:\bas|[:<|&,]|=>)\s*any\b(?!\s*[(:.?])/g,
     message: 'no any: parse at the edge into a type that cannot be wrong',
   },
+  ...[
+    /(\.note|\bdetail|(?<!args)\.words)\??\.(startsWith|endsWith|includes|match)\(/g,
+    /\.(test|exec)\(([\w?.]+\.(note|detail|words)|note|detail)\b/g,
+    /(?<!typeof [\w?.]*)(\.note|\bdetail|\.words) [!=]== ['`] /g,
+  ].map((pattern) => ({
+    pattern, message: 'branch on a reason code, not on the text of a message',
+    not: ['protocol/rules/jobs/legacy-reasons.ts', 'test/'],
+  })),
   { pattern: /;[ \t]*$/gm, message: 'no semicolons at the end of a line' },
 ]
 
