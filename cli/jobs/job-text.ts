@@ -1,6 +1,7 @@
 // Sentences about jobs that several commands print. Returns text only.
 
 import type { GivenBackRow, JobDetail, JobSummary, TaskCounts } from '../../node/http/api/jobs.ts'
+import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import type { Context } from '../console/command.ts'
 import { wrap } from '../console/command.ts'
 import type { Style } from '../console/output.ts'
@@ -61,7 +62,7 @@ export function givenBackText(context: Context, rows: readonly GivenBackRow[] = 
 export function failedTasksText(context: Context, detail: JobDetail): string {
   const columns = context.terminal.err.columns()
   const failures = failuresText(context, detail, columns)
-  if (failures !== '' || detail.note === tasksText(detail.tasks)) return failures
+  if (failures !== '' || isCountsNote(detail)) return failures
   const note = inLocalTime(detail.note, context.terminal.nowEpochMs())
   return wrap(printable(note), Math.min(columns, 100) - 2).map((line) => `  ${line}\n`).join('')
 }

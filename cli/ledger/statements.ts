@@ -231,7 +231,7 @@ function openText(context: Context, rows: readonly OpenRow[]): string {
       { title: 'CLAIMED', align: 'right' },
       { title: 'ACCEPTED', align: 'right' },
       { title: 'AGE', align: 'right' },
-      { title: 'DUE', paint: (word) => word === 'past due' ? style.red(word) : word },
+      { title: 'DUE', paint: (text) => text === pastDueText ? style.red(text) : text },
     ],
     rows.map((row) => [
       row.kind, row.sid.slice(0, 16), row.site, row.role, credits(row.amount),
@@ -246,7 +246,9 @@ function openText(context: Context, rows: readonly OpenRow[]): string {
   return `${text}${late > 0 ? `${plural(late, 'item')} past due\n` : ''}${notes}`
 }
 
+const pastDueText = 'past due'
+
 function dueText({ dueEpochMs, pastDue }: OpenRow, now: number): string {
-  if (pastDue) return 'past due'
+  if (pastDue) return pastDueText
   return dueEpochMs === undefined ? '' : `in ${age(now, dueEpochMs)}`
 }

@@ -21,6 +21,9 @@ export interface Malformed {
   readonly detail: string
 }
 
+/** The `detail` of text that does not parse. The published test vectors contain it. */
+export const notJson = 'not JSON'
+
 export function malformed(detail: string): { readonly ok: false; readonly refusal: Malformed } {
   return refuse({ reason: 'malformed', detail })
 }
@@ -43,12 +46,13 @@ export function decode(
   try {
     parsed = JSON.parse(text)
   } catch {
-    return malformed('not JSON')
+    return malformed(notJson)
   }
   const fault: Fault = { detail: undefined }
   const canonical = write(parsed, 0, fault)
   if (fault.detail !== undefined) return malformed(fault.detail)
   if (canonical !== text) {
+    // The published test vectors contain "not canonical".
     return malformed('not canonical: keys sorted and unique, no spaces, shortest escapes')
   }
   return ok(parsed as Value)
@@ -149,6 +153,7 @@ function isSorted(keys: readonly string[]): boolean {
   return true
 }
 
+// The published test vectors contain "safe integer", "nesting deeper" and "the key".
 function fail(fault: Fault, detail: string): string {
   fault.detail ??= detail
   return ''

@@ -114,6 +114,7 @@ function circleOf(found: readonly SiteName[], amount: Microcredits): Circle {
   const least = inOrder(found)[0] as SiteName
   const start = found.indexOf(least)
   const sites = [...found.slice(start), ...found.slice(0, start)]
+  // All sites must compute the same reference, so neither of its prefixes may change.
   const named = sha256Hex(`gridnode netting\n${encode([String(amount), ...sites])}`)
   return {
     sites,

@@ -10,6 +10,7 @@ import { tasksVariable } from './slurm/layout.ts'
 import { ceilingsText } from '../rules/jobs/wishes.ts'
 
 export interface ExplainRow {
+  /** Identifies the row in `explain --json` and in the web console, so it must not change. */
   readonly what: string
   readonly value: string
   /** `line`: of the script. */

@@ -43,10 +43,12 @@ exit 3
     /^working\r\n.*--- stderr ---.*\r\n.*not found/)
 })
 
-t('a job that lacks memory.csv is FAILED, and sacct lists it last', async () => {
-  const ran = await ada().attempt('gridnode submit --wait -t 1m -J lacks --out memory.csv -- true')
-  assert.equal(ran.code, 1)
-  assert.match(await ada().run('sacct -nP -o JobName,State', slurm), /\nlacks\|FAILED\n$/)
+t('a job that lacks memory.csv or walltimes.txt is FAILED, and sacct lists it last', async () => {
+  for (const file of ['memory.csv', 'walltimes.txt']) {
+    const ran = await ada().attempt(`gridnode submit --wait -t 1m -J lacks --out ${file} -- true`)
+    assert.equal(ran.code, 1)
+    assert.match(await ada().run('sacct -nP -o JobName,State', slurm), /\nlacks\|FAILED\n$/)
+  }
 })
 
 t('each submitting command warns of a job that no site can run, and queues it', async () => {

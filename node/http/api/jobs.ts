@@ -69,6 +69,8 @@ export interface JobSummary {
   readonly state: JobStateName
   /** One sentence: why it is in this state, and what it waits for. */
   readonly note: string
+  /** The note only repeats the counts in `tasks`. */
+  readonly noteRepeatsCounts?: true
   /** Why tasks that no site has are waiting, as a code. Absent: none are. */
   readonly wait?: Wait
   readonly submittedEpochMs: number

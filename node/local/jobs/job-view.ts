@@ -96,6 +96,7 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
     note: noteOf(job.note === words ? { ...job, note: parkedFor } : job, {
       ...now, failed, waitsFor: placing.text, parkedFor, missed: orders?.missed,
     }),
+    ...(noteRepeatsCounts(job, orders) && { noteRepeatsCounts: true }),
     ...(wait && { wait }),
     submittedEpochMs: job.submittedEpochMs,
     ...ended,
@@ -115,6 +116,12 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
     ...(queue !== undefined && { queue }),
     ...(project !== undefined && { project }),
   }
+}
+
+/** Returns whether the job has finished and its note gives no reason beyond the task counts. */
+function noteRepeatsCounts({ state, cancelled }: Job, orders: JobOrders | undefined): boolean {
+  if (state.kind !== 'ended' || state.how === 'failed' || state.how === 'expired') return false
+  return !orders?.missed?.tasks && (cancelled === 0 || !orders?.words)
 }
 
 function instantText(epochMs: number): string {

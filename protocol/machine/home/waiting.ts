@@ -193,9 +193,7 @@ function waitStateNow(
   const standing = waitStateOf(pending, document, {
     nowMs: turn.now, parent: (parent) => parentOf(turn, parent as JobId), earlier,
   })
-  const jobs = [...new Set([earlier, ...(document.after ?? []).map((parent) => parent.job)])]
-    .filter((id) => id !== '' && standing.words.includes(id))
-  const wait = standing.words === '' ? undefined : { reason: 'dependency', jobs } as const
+  const wait = standing.jobs && { reason: 'dependency', jobs: standing.jobs } as const
   const beginMs = document.begin_ms ?? 0
   if (beginMs <= turn.now) return { ...standing, ...(wait && { wait }) }
   const untilMs = Math.min(beginMs, standing.untilMs ?? beginMs)

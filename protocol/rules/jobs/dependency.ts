@@ -40,6 +40,8 @@ export interface WaitState {
   readonly untilMs: number | undefined
   /** What the other tasks wait for, or why tasks are dead; '' when all are ready. */
   readonly words: string
+  /** The jobs that `words` names. */
+  readonly jobs?: readonly string[]
 }
 
 /** [JOB-9] Combines the dependencies: all must be fulfilled, or one of them. */
@@ -48,7 +50,10 @@ export function waitStateOf(
   family: KnownJobs,
 ): WaitState {
   if (after.length === 0) return { ready: tasks, dead: emptyRanges, untilMs: undefined, words: '' }
-  const each = after.map((dependency) => standingOfOne(tasks, dependency, family))
+  const each = after.map((dependency) => ({
+    ...standingOfOne(tasks, dependency, family),
+    job: dependency.kind === 'singleton' ? family.earlier : dependency.job,
+  }))
   const [union, common] = [addRanges, commonRanges]
   const [ofReady, ofDead] = anyOne === 1 ? [union, common] : [common, union]
   const both = {
@@ -58,16 +63,16 @@ export function waitStateOf(
   const dead = subtractRanges(both.dead, both.ready)
   const times = each.flatMap(({ untilMs }) => untilMs ?? [])
   const isOpen = ({ ready }: WaitState): boolean => rangesSize(subtractRanges(tasks, ready)) > 0
-  const words = rangesSize(dead) > 0
-    ? each.filter((one) => rangesSize(one.dead) > 0).map((one) => one.words)
-    : each.filter(isOpen).map((one) => one.words)
-  const more = words.length > 3 ? `, and ${words.length - 3} more` : ''
-  const joined = words.slice(0, 3).join(anyOne === 1 ? ' or ' : ', ')
+  const unmet = each.filter(rangesSize(dead) > 0 ? (one) => rangesSize(one.dead) > 0 : isOpen)
+  const named = unmet.slice(0, 3)
+  const more = unmet.length > 3 ? `, and ${unmet.length - 3} more` : ''
+  const joined = named.map((one) => one.words).join(anyOne === 1 ? ' or ' : ', ')
   return {
     ready: both.ready,
     dead,
     untilMs: times.length === 0 ? undefined : times.reduce((a, b) => Math.min(a, b)),
     words: `${joined}${more}`,
+    ...(named.length > 0 && { jobs: [...new Set(named.map((one) => one.job))] }),
   }
 }
 

@@ -42,6 +42,14 @@ export function legacyWaitReason(note: string): WaitReason | undefined {
   return waitMessages.find(([pattern]) => pattern.test(note))?.[1]
 }
 
+/** Returns whether a job's note only repeats its task counts. Older daemons send no such flag. */
+export function isCountsNote(
+  job: { readonly note: string; readonly noteRepeatsCounts?: true },
+): boolean {
+  return job.noteRepeatsCounts
+    ?? /^\d+ of \d+ tasks? done(, \d+ (failed|cancelled))*$/.test(job.note)
+}
+
 /** Why a task failed, from its record or its row in the API. Undefined if it has not failed. */
 export function taskReasonOf(
   task: { readonly state: string; readonly reason?: TaskReason; readonly detail?: string },

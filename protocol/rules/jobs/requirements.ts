@@ -26,6 +26,12 @@ export interface AttributeKind {
   /** `texts` is a map from name to text: software["gcc"]; `integers` to a number. */
   readonly kind: 'integer' | 'text' | 'texts' | 'integers' | 'list'
   readonly help: string
+  /** For a GLUE 2 name, the attribute that it stands for. */
+  readonly synonymOf?: string
+}
+
+function glueSynonym(kind: AttributeKind['kind'], synonymOf: string): AttributeKind {
+  return { kind, help: `GLUE 2 for ${synonymOf}`, synonymOf }
 }
 
 /** Every name that an expression may use, with its unit. */
@@ -75,25 +81,23 @@ export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
   reputation_permille: {
     kind: 'integer', help: 'how it kept its word to us; 500: a stranger',
   },
-  product_name: { kind: 'text', help: 'GLUE 2 for scheduler' },
-  total_logical_cpus: { kind: 'integer', help: 'GLUE 2 for cores_total' },
-  free_slots: { kind: 'integer', help: 'GLUE 2 for cores_free' },
-  waiting_jobs: { kind: 'integer', help: 'GLUE 2 for tasks_queued' },
-  running_jobs: { kind: 'integer', help: 'GLUE 2 for tasks_running' },
-  max_slots_per_job: { kind: 'integer', help: 'GLUE 2 for cores_per_task_max' },
-  max_main_memory: { kind: 'integer', help: 'GLUE 2 for memory_mib_per_task_max' },
-  max_wall_time: { kind: 'integer', help: 'GLUE 2 for walltime_seconds_max' },
-  platform: { kind: 'text', help: 'GLUE 2 for arch' },
-  os_family: { kind: 'text', help: 'GLUE 2 for os' },
-  network_info: { kind: 'text', help: 'GLUE 2 for interconnect' },
+  product_name: glueSynonym('text', 'scheduler'),
+  total_logical_cpus: glueSynonym('integer', 'cores_total'),
+  free_slots: glueSynonym('integer', 'cores_free'),
+  waiting_jobs: glueSynonym('integer', 'tasks_queued'),
+  running_jobs: glueSynonym('integer', 'tasks_running'),
+  max_slots_per_job: glueSynonym('integer', 'cores_per_task_max'),
+  max_main_memory: glueSynonym('integer', 'memory_mib_per_task_max'),
+  max_wall_time: glueSynonym('integer', 'walltime_seconds_max'),
+  platform: glueSynonym('text', 'arch'),
+  os_family: glueSynonym('text', 'os'),
+  network_info: glueSynonym('text', 'interconnect'),
 }
 
 /** Names of the GLUE 2 information model (GFD.147) that differ from ours. */
 const synonyms: readonly (readonly [glue: string, own: string])[] =
-  Object.entries(requirementAttributes).flatMap(([name, { help }]) => {
-    const own = /^GLUE 2 for ([a-z_]+)$/.exec(help)?.[1]
-    return own === undefined ? [] : [[name, own] as const]
-  })
+  Object.entries(requirementAttributes).flatMap(([name, { synonymOf }]) =>
+    synonymOf === undefined ? [] : [[name, synonymOf] as const])
 
 /** Values that GLUE 2 has for its names, and those of the own names. */
 const glueValues: Readonly<Record<string, ReadonlyMap<unknown, string>>> = {

@@ -61,10 +61,10 @@ export function hasCheckpoint({ how, tree, unreturned }: TaskReport): boolean {
   return how === 'requeued' && tree !== '' && !unreturned?.overflow
 }
 
-/** The reason of a `void` when no task was refused. */
+/** The reason of a `void` when no task was refused. Released sites match this exact text. */
 export const nothingRan = 'nothing was run'
 
-/** The first word of a refusal tells its meaning. The scheduler's own text follows. */
+/** A refusal is `CODE: scheduler message`. Released sites match these codes and the colon. */
 const refusalWords = {
   tooLarge: 'never', full: 'later', queueUnknown: 'site', refused: 'site',
 } as const

@@ -13,5 +13,6 @@ export interface Session {
 }
 
 export function sessionText({ site, key, at, code, about }: Session): string {
+  // This text is signed, so it must not change.
   return `gridnode session\n${site}\n${key}\n${at}\n${code}\n${about}\n`
 }

@@ -12,6 +12,7 @@ export interface AllocationPayment {
   readonly reference: string
 }
 
+// Signed statements contain this prefix and sites parse it on replay, so it must not change.
 const pattern = /^allocations paid, ([1-9]\d{0,18}) microcredits: (.+)$/su
 
 export function paymentReference({ amount, reference }: AllocationPayment): string {

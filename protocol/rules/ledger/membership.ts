@@ -4,7 +4,7 @@
 
 import { fromBase64, sha256Hex, toBase64 } from '../../base/crypto.ts'
 import type { Malformed } from '../../base/encoding.ts'
-import { decode, encode, fromUtf8, malformed } from '../../base/encoding.ts'
+import { decode, encode, fromUtf8, malformed, notJson } from '../../base/encoding.ts'
 import type { Hash } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { Outcome } from '../../base/outcome.ts'
@@ -92,7 +92,7 @@ export function parseJoinToken(token: string): Outcome<JoinToken, Malformed> {
   if (parsed.ok) return parsed
   const { detail } = parsed.refusal
   // A token that was cut is no JSON, but saying so would send people looking for the wrong thing.
-  return malformed(detail === 'not JSON' ? broken : `${broken} (${detail})`)
+  return malformed(detail === notJson ? broken : `${broken} (${detail})`)
 }
 
 /** The valid ones among the addresses, which can be passed on to a newcomer. */

@@ -128,6 +128,21 @@ t('parked jobs and arrays at their limit have codes, with the time and the job',
   assert.equal(later.job().eligibleEpochMs, untilEpochMs)
 })
 
+t('a summary marks a note that only repeats the task counts', () => {
+  const [world, home] = federation(1)
+  const parent = submit(world, home!, { begin_ms: startMs + 60_000 })
+  const { id } = parent.job()
+  const child = submit(world, home!, { after: [{ kind: 'afterok', job: id, delay_seconds: 0 }] })
+  const plain = submit(world, home!, { place: 'remote' })
+  const repeats = ({ job }: typeof plain) => jobSummary(home!.tables, job()).noteRepeatsCounts
+  assert.equal(repeats(plain), undefined)
+  for (const { job } of [plain, parent]) {
+    happen(world, home!, { kind: 'cancelRequested', request: 'c', job: job().id })
+  }
+  pass(world, 1_000)
+  assert.equal([child.job().state.kind, repeats(child), repeats(plain)], ['ended', undefined, true])
+})
+
 t('messages of released versions map to codes, and names within them do not', () => {
   const failed = (detail: string) => taskReasonOf({ state: 'failed', detail })
   assert.equal([
