@@ -23,9 +23,6 @@ const copied = [
   'cli/compat/drmaa/libdrmaa.c', 'cli/compat/drmaa/session.h',
 ]
 
-/** A thread of the web console, which checks ledgers. */
-const pageThread = 'node/console/page/books/verify-worker.ts'
-
 /** Processes and threads that the program starts by their file. */
 const companions = [
   'node/scheduler/processes/starter-process.ts',
@@ -63,24 +60,10 @@ export async function bundleProgram(
     plugins: [filesBesideTheSource(root)],
     logLevel: 'warning',
   })
-  const page = await build({
-    metafile: true,
-    absWorkingDir: root,
-    entryPoints: ['node/console/page/console-page.ts', pageThread],
-    alias: { 'node:crypto': './node/console/page/shared/node-crypto.ts' },
-    outdir: join(folder, 'lib'),
-    entryNames: '[name]',
-    chunkNames: 'page/[name]-[hash]',
-    bundle: true,
-    splitting: true,
-    minify: true,
-    format: 'esm',
-    target: 'es2022',
-    legalComments: 'none',
-    plugins: [threadBesideThePage],
-    logLevel: 'warning',
-  })
-  const inputs = Object.keys({ ...metafile.inputs, ...page.metafile.inputs })
+  const { buildPage } = await import('../node/console/page-build.ts')
+  const page = buildPage(root)
+  writeFileSync(join(folder, 'lib/console-page.json'), JSON.stringify(page.scripts))
+  const inputs = [...Object.keys(metafile.inputs), ...page.inputs]
   writeFileSync(join(folder, 'lib/LICENCES.txt'), licencesOf(root, inputs))
   if (folder === root) return
   for (const path of copied) cpSync(join(root, path), join(folder, path), { recursive: true })
@@ -104,18 +87,6 @@ function filesBesideTheSource(root: string): Plugin {
       })
     },
   }
-}
-
-/** What starts the thread is loaded later, so it is in a folder below it. */
-const threadBesideThePage: Plugin = {
-  name: 'thread beside the page',
-  setup(bundle) {
-    bundle.onLoad({ filter: /\/console\/page\/.*\.ts$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replace(`'./${basename(pageThread)}', import.meta.url`,
-        `'../${basename(pageThread, '.ts')}.js', import.meta.url`),
-      loader: 'ts',
-    }))
-  },
 }
 
 if (import.meta.main) {

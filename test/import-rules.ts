@@ -57,12 +57,11 @@ const doors: readonly (readonly [module: string, mayImport: readonly string[]])[
   ['smol-toml', ['node/config/']],
   ['valibot', ['node/']],
   ['preact', ['node/console/page/']],
-  ['htm', ['node/console/page/']],
   ['playwright-core', ['test/node/console/']],
   ['axe-core', ['test/node/console/']],
   ['uvu', ['test/harness.ts']],
   ['fast-check', ['test/property.ts']],
-  ['esbuild', ['cli/bundle.ts', 'test/sim/mutants/bundle.ts']],
+  ['esbuild', ['cli/bundle.ts', 'node/console/page-build.ts', 'test/sim/mutants/bundle.ts']],
   ['node:test', []],
   ['node:assert', []],
 ]
@@ -71,7 +70,7 @@ const doors: readonly (readonly [module: string, mayImport: readonly string[]])[
 const lazyForCli = [
   'node/start.ts', 'node/service-manager.ts', 'node/site/enrol.ts', 'node/site/repair.ts',
   'node/site/lock.ts', 'node/config/reference.ts', 'node/console/offline.ts',
-  'node/site/restore.ts',
+  'node/site/restore.ts', 'node/console/page-build.ts',
 ]
 
 /** What is wrong with the imports of one file, a sentence each, with the line. */
@@ -92,7 +91,7 @@ const sides: Readonly<Record<string, readonly string[]>> = {
 }
 
 function relativeProblem(path: string, one: Import): string | undefined {
-  if (!one.specifier.endsWith('.ts')) return `'${one.specifier}' must end in .ts`
+  if (!/\.tsx?$/.test(one.specifier)) return `'${one.specifier}' must end in .ts or .tsx`
   const target = posix.join(posix.dirname(path), one.specifier)
   if (path.startsWith('test/')) return undefined
   if (target.startsWith('test/')) return `nothing outside test/ imports ${target}`

@@ -1,19 +1,18 @@
-// The files of the page. In a checkout they are sources, whose types are taken out when the first
-// of them is asked for; the installed program has them in few files (cli/bundle.ts).
+// Serves the static files of the web console. A checkout compiles the scripts on the first request;
+// an installed package reads the result that cli/bundle.ts stored.
 //
 // Invariants: a file is served under a hash of all, so a browser keeps it for ever and never mixes
 // two versions. Nothing but what the page imports can be asked for.
 
 import { readFileSync } from 'node:fs'
-import { stripTypeScriptTypes } from 'node:module'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { fileURLToPath } from 'node:url'
 import { gzipSync } from 'node:zlib'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { PageFile } from '../http/gate.ts'
+import { buildPage, type PageScripts } from './page-build.ts'
 
-const start = fileURLToPath(new URL('./page/console-page.ts', import.meta.url))
-/** In the place of Node's own. */
-const hashes = fileURLToPath(new URL('./page/shared/node-crypto.ts', import.meta.url))
+const root = fileURLToPath(new URL('../../', import.meta.url))
+const prebuilt = fileURLToPath(new URL('../../lib/console-page.json', import.meta.url))
 const style = fileURLToPath(new URL('./page/console-page.css', import.meta.url))
 const frame = fileURLToPath(new URL('./page/console-page.html', import.meta.url))
 const icon = fileURLToPath(new URL('./page/icon.svg', import.meta.url))
@@ -69,13 +68,12 @@ export function openPages(frames: readonly string[] = []): Pages {
 }
 
 function readAll(): ReadonlyMap<string, Content> {
-  const scripts = scriptsOf(start)
-  const texts = [...[...scripts.values()].map(({ text }) => text),
+  const scripts = loadScripts()
+  const texts = [...Object.values(scripts.texts),
     readFileSync(style, 'utf8'), readFileSync(icon, 'utf8')]
   const folder = `a/${sha256Hex(texts.join('\0')).slice(0, 16)}`
   const script = 'text/javascript; charset=utf-8'
-  const [first = '', ...others] = [...scripts].filter(([, { isLater }]) => !isLater)
-    .map(([name]) => name)
+  const [first = '', ...others] = scripts.initial
   const ahead = others.map((name) => `<link rel="modulepreload" href="${folder}/${name}">`)
   const html = readFileSync(frame, 'utf8').replaceAll('FOLDER', folder)
     .replace('FIRST', first).replace('<!-- ahead -->', ahead.join('\n'))
@@ -83,7 +81,7 @@ function readAll(): ReadonlyMap<string, Content> {
     ['', content('text/html; charset=utf-8', html)],
     [`${folder}/page.css`, content('text/css; charset=utf-8', readFileSync(style, 'utf8'))],
     [`${folder}/icon.svg`, content('image/svg+xml', readFileSync(icon, 'utf8'))],
-    ...[...scripts].map(([name, { text }]) =>
+    ...Object.entries(scripts.texts).map(([name, text]) =>
       [`${folder}/${name}`, content(script, text)] as const),
   ])
 }
@@ -93,52 +91,8 @@ function content(type: string, text: string): Content {
   return { type, plain, zipped: gzipSync(plain) }
 }
 
-/** Statements, and no text that happens to have the same words. */
-const imports = /((?:^|;)(?:import|export)\b(?:[^'"`;()=]*\bfrom)?\s*)['"]([^'"\n]+)['"]/gm
-/** Of what is loaded when it is first wanted, and of threads. */
-const laterImports = /(\bimport\(|\bnew URL\()['"](\.{1,2}\/[^'"\n]+)['"]/g
-
-interface Script {
-  readonly text: string
-  /** The first page does without it. */
-  readonly isLater: boolean
-}
-
-/** A file and all that it imports, each under a name of its own; the first is `path`. */
-function scriptsOf(path: string): ReadonlyMap<string, Script> {
-  const names = new Map<string, string>()
-  const nameOf = (file: string): string => {
-    const known = names.get(file)
-    if (known !== undefined) return known
-    const name = `${names.size}-${file.replace(/^.*\//, '').replace(/\.\w+$/, '')}.js`
-    names.set(file, name)
-    return name
-  }
-  const scripts = new Map<string, Script>()
-  const later: string[] = []
-  const add = (file: string, isLater: boolean): void => {
-    const name = nameOf(file)
-    if (scripts.has(name)) return
-    const source = readFileSync(file, 'utf8')
-    const plain = file.endsWith('.ts') ? stripTypeScriptTypes(source) : source
-    const resolve = (asked: string): string => asked === 'node:crypto' ? hashes : fileURLToPath(
-      asked.startsWith('.') ? new URL(asked, pathToFileURL(file)) : import.meta.resolve(asked))
-    const now: string[] = []
-    const linked = plain
-      .replace(imports, (_, before: string, asked: string) => {
-        now.push(resolve(asked))
-        return `${before}'./${nameOf(now.at(-1)!)}'`
-      })
-      .replace(laterImports, (_, before: string, asked: string) => {
-        later.push(resolve(asked))
-        return `${before}'./${nameOf(later.at(-1)!)}'`
-      })
-      .replace(/\n\/\/# sourceMappingURL=.*/, '')
-    scripts.set(name, { text: linked, isLater })
-    for (const one of now) add(one, isLater)
-  }
-  add(path, false)
-  // It grows while it is gone through.
-  for (const file of later) add(file, true)
-  return scripts
+/** A checkout ignores `lib/`, which may be older than the sources. */
+function loadScripts(): PageScripts {
+  if (import.meta.filename.endsWith('.ts')) return buildPage(root).scripts
+  return JSON.parse(readFileSync(prebuilt, 'utf8')) as PageScripts
 }

@@ -71,12 +71,12 @@ t('is installed from the packed file, without scripts, and run by another user',
   run('npm', ['pack', '--silent', '--pack-destination', folder], { cwd: repositoryWith(ctx) })
   const file = join(folder, `gridnode-${version}.tgz`)
   const files = run('tar', ['-tzf', file], { cwd: folder }).split('\n')
-  const others = files.filter((path) => /\.ts$|\/test\/|node_modules/.test(path))
+  const others = files.filter((path) => /\.tsx?$|\/test\/|node_modules/.test(path))
   assert.equal(others, [], 'only what runs')
   const page = ['console-page.html', 'console-page.css', 'icon.svg']
     .map((name) => `node/console/page/${name}`)
   for (const path of ['LICENSE', 'README.md', 'lib/main.js', 'lib/LICENCES.txt',
-    'lib/console-page.js', ...page]) {
+    'lib/console-page.json', ...page]) {
     assert.ok(files.includes(`package/${path}`), path)
   }
   const prefix = join(folder, 'a prefix')

@@ -14,7 +14,8 @@ export interface Checker {
   stop(): void
 }
 
-const file = new URL('./verify-worker.ts', import.meta.url).href
+/** The build emits verify-worker.ts under this name, next to all other scripts. */
+const file = new URL('./verify-worker.js', import.meta.url).href
 
 interface ScriptAddresses {
   createScriptURL(_?: ''): string

@@ -1,0 +1,75 @@
+// Compiles the scripts of the web console with esbuild. cli/bundle.ts stores the result in the
+// package; a checkout compiles on the first request. Nothing is written to disk.
+
+import { createRequire } from 'node:module'
+import { basename } from 'node:path'
+import type * as Esbuild from 'esbuild'
+import { assert } from '../../protocol/base/assert.ts'
+
+export interface PageScripts {
+  /** Script text by file name. All scripts are served from one directory. */
+  readonly texts: Readonly<Record<string, string>>
+  /** The entry script, followed by the scripts that it imports statically. */
+  readonly initial: readonly string[]
+}
+
+export interface PageBuild {
+  readonly scripts: PageScripts
+  /** Paths of all compiled source files, relative to the checkout. */
+  readonly inputs: readonly string[]
+}
+
+const entry = 'node/console/page/console-page.tsx'
+const worker = 'node/console/page/books/verify-worker.ts'
+
+/** @param root the root directory of the checkout */
+export function buildPage(root: string): PageBuild {
+  const { outputFiles, metafile } = loadEsbuild().buildSync({
+    absWorkingDir: root,
+    entryPoints: [entry, worker],
+    alias: { 'node:crypto': './node/console/page/shared/node-crypto.ts' },
+    outdir: 'lib',
+    write: false,
+    metafile: true,
+    entryNames: '[name]',
+    chunkNames: '[name]-[hash]',
+    bundle: true,
+    splitting: true,
+    minify: true,
+    format: 'esm',
+    target: 'es2022',
+    legalComments: 'none',
+    logLevel: 'warning',
+  })
+  const first = Object.entries(metafile.outputs).find(([, { entryPoint }]) => entryPoint === entry)
+  assert(first !== undefined, 'esbuild emits the entry script')
+  // The loop also visits the paths that it adds.
+  const initial = new Set([first[0]])
+  for (const output of initial) {
+    for (const { path, kind } of metafile.outputs[output]?.imports ?? []) {
+      if (kind === 'import-statement') initial.add(path)
+    }
+  }
+  return {
+    scripts: {
+      texts: Object.fromEntries(outputFiles.map(({ path, text }) => [basename(path), text])),
+      initial: [...initial].map((path) => basename(path)),
+    },
+    inputs: Object.keys(metafile.inputs),
+  }
+}
+
+/**
+ * Loads esbuild on demand, because an installed package does not include it. By default
+ * `buildSync` leaves a thread and a child process running; the variable disables both.
+ */
+function loadEsbuild(): typeof Esbuild {
+  const previous = process.env['ESBUILD_WORKER_THREADS']
+  process.env['ESBUILD_WORKER_THREADS'] = '0'
+  try {
+    return createRequire(import.meta.url)('esbuild') as typeof Esbuild
+  } finally {
+    if (previous === undefined) delete process.env['ESBUILD_WORKER_THREADS']
+    else process.env['ESBUILD_WORKER_THREADS'] = previous
+  }
+}

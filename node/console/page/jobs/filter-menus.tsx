@@ -1,0 +1,62 @@
+// Menus that write the words by which jobs are looked for.
+
+import type { JobValues } from '../../../http/api/console.ts'
+import type { Field } from './filter-words.ts'
+import { states, withWord, wordOf } from './filter-words.ts'
+import type { Shown } from '../shared/html.ts'
+import { useAnswer } from '../shared/live.ts'
+import { withQuery } from '../shared/place.ts'
+import { grouped } from '../shared/words.ts'
+
+const everyMs = 60_000
+
+export function FilterMenus({
+  text,
+  whose,
+  write,
+}: {
+  text: string
+  whose: string
+  write: (text: string) => void
+}): Shown {
+  const { value } = useAnswer<JobValues>(withQuery('v1/view/jobs/values', { whose }), everyMs)
+  const menu = (field: Field, choices: readonly (readonly [string, string])[]): Shown => {
+    const now = wordOf(text, field)
+    const isOther = now !== '' && !choices.some(([choice]) => choice === now)
+    return (
+      <label key={field}>
+        <span>{field}</span>
+        <select
+          value={now}
+          aria-label={field}
+          onChange={(event: Event) =>
+            write(withWord(text, field, (event.target as HTMLSelectElement).value))
+          }
+        >
+          <option value="">any</option>
+          {isOther && <option value={now}>{now}</option>}
+          {choices.map(([choice, shown]) => (
+            <option key={choice} value={choice}>
+              {shown}
+            </option>
+          ))}
+        </select>
+      </label>
+    )
+  }
+  const counted = (field: keyof JobValues): readonly (readonly [string, string])[] =>
+    (value?.[field] ?? []).map(({ value: one, jobs }) => [one, `${one} (${grouped(jobs)})`])
+  return (
+    <div class="form menus" role="group" aria-label="which jobs">
+      {menu(
+        'state',
+        states.map((state) => [state, state]),
+      )}
+      {(['site', 'queue', 'project'] as const).map((field) =>
+        (value && value[field].length > 0) || wordOf(text, field) !== ''
+          ? menu(field, counted(field))
+          : '',
+      )}
+    </div>
+  )
+}

@@ -1,0 +1,123 @@
+// One job: what it is, and behind tabs how its tasks are, why they are where they are, what they
+// write and what they left.
+
+import type { JobDetail } from '../../../http/api/jobs.ts'
+import type { Shown } from '../shared/html.ts'
+import { jobCommand } from './commands.ts'
+import { JobMoney } from './job-money.tsx'
+import { JobTasks } from './job-tasks.tsx'
+import { later } from '../shared/later.tsx'
+import { useAnswer } from '../shared/live.ts'
+import { Ago, Command, JobState, ReadOut, Refusal } from '../shared/parts.tsx'
+import type { Place } from '../shared/place.ts'
+import { linkTo } from '../shared/place.ts'
+import { age, clockText, noteText, plain } from '../shared/words.ts'
+
+const JobOrders = later('JobOrders', () => import('./job-orders.tsx'))
+const JobActs = later('JobActs', () => import('./job-acts.tsx'))
+const Log = later('Log', () => import('./log/log-page.tsx'))
+const Results = later('Results', () => import('./results-page.tsx'))
+const TellEnd = later('TellEnd', () => import('./tell-end.tsx'))
+const Why = later('Why', () => import('./why-page.tsx'))
+
+function Script({ job }: { job: JobDetail }): Shown {
+  return (
+    <pre class="text" tabIndex={0} aria-label="script">
+      {plain(job.script)}
+    </pre>
+  )
+}
+
+/** By the word in the address; the first one has none. */
+const tabs: Readonly<Record<string, (props: { job: JobDetail; query: Place['query'] }) => Shown>> =
+  {
+    '': JobTasks,
+    why: Why,
+    log: Log,
+    results: Results,
+    money: JobMoney,
+    script: Script,
+    acts: JobActs,
+  }
+
+const labels: Readonly<Record<string, string>> = { '': 'tasks', why: 'placement' }
+
+/** Not of jobs of others, unless the site shows them all. */
+const contents: readonly string[] = ['log', 'results', 'script', 'acts']
+
+export function JobView({
+  place: {
+    words: [, id = '', asked = ''],
+    query,
+  },
+}: {
+  place: Place
+}): Shown {
+  const { value: job, error } = useAnswer<JobDetail>(`v1/jobs/${id}`)
+  if (error)
+    return (
+      <>
+        <h1>Job {id}</h1>
+        <Refusal error={error} />
+      </>
+    )
+  if (!job) return <h1>Job {id}</h1>
+  const shown = Object.keys(tabs).filter(
+    (name) =>
+      (!job.isSummary || !contents.includes(name)) && (name !== 'acts' || job.asked !== undefined),
+  )
+  const tab = shown.includes(asked) ? asked : ''
+  const Tab = tabs[tab] ?? JobTasks
+  const short = job.job.slice(0, 4)
+  return (
+    <>
+      <header class="job">
+        <h1>
+          {plain(job.name) || short} <span class="id">{job.job}</span>
+        </h1>
+        <p class="facts">
+          {plain(job.user)} · handed in {clockText(job.submittedEpochMs)},{' '}
+          {age(job.submittedEpochMs)} ago
+          {job.endedEpochMs !== undefined && (
+            <>
+              {' '}
+              · took <Ago at={job.submittedEpochMs} until={job.endedEpochMs} />
+            </>
+          )}
+          {!job.isOthers && (
+            <>
+              {' '}
+              · <a href={linkTo('submit', { again: job.job })}>hand in again</a>
+            </>
+          )}
+        </p>
+        <p class="sentence">
+          <JobState job={job} />
+        </p>
+        <ReadOut text={`${job.state}: ${noteText(job)}`} />
+        {job.endedEpochMs === undefined && (
+          <>
+            <JobOrders job={job} />
+            <TellEnd key={job.job} job={job} />
+          </>
+        )}
+      </header>
+      <nav class="tabs" aria-label="about this job">
+        {shown.map((name) => (
+          <a
+            href={linkTo(name === '' ? `jobs/${job.job}` : `jobs/${job.job}/${name}`, {
+              stream: name === 'log' && job.tasks.failed > 0 ? 'both' : '',
+            })}
+            aria-current={name === tab ? 'page' : undefined}
+          >
+            {labels[name] ?? name}
+          </a>
+        ))}
+      </nav>
+      <Tab job={job} query={query} />
+      <div class="foot">
+        <Command words={jobCommand(job, tab, query)} />
+      </div>
+    </>
+  )
+}

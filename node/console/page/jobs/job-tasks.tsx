@@ -1,0 +1,279 @@
+// How the tasks of a job are: counts, a map in which nothing hides, what is wrong, and what was
+// used and spent.
+
+import type { TaskMap } from '../../../http/api/console.ts'
+import type { JobDetail, TaskRow, TasksPage } from '../../../http/api/jobs.ts'
+import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
+import { outputsText } from '../../../../protocol/rules/jobs/output-names.ts'
+import { unreturnedWarnings } from '../../../../protocol/rules/jobs/unreturned-text.ts'
+import type { Shown } from '../shared/html.ts'
+import { memoryText } from './memory-text.ts'
+import { MoneyLine } from './job-money.tsx'
+import { FailedAgain } from './failed-again.tsx'
+import { Failures } from './failures.tsx'
+import { ObstacleAdvice } from './obstacle.tsx'
+import { later } from '../shared/later.tsx'
+import { useAnswer } from '../shared/live.ts'
+import type { Column } from '../shared/parts.tsx'
+import { Ago, Refusal, StateMark, Table, Typed } from '../shared/parts.tsx'
+import type { Place } from '../shared/place.ts'
+import { linkTo, withQuery } from '../shared/place.ts'
+import { TaskFields } from './task-fields.tsx'
+import { causesOf, taskWords } from './task-words.ts'
+import { clockText, grouped, plain } from '../shared/words.ts'
+
+const JobOrders = later('JobOrders', () => import('./job-orders.tsx'))
+
+const states = ['done', 'running', 'returning', 'queued', 'waiting', 'failed', 'cancelled'] as const
+
+/** Of the tasks that are told of one by one. */
+const rowsMax = 10
+/** Six rows of them, or eight where there is little room. */
+const fieldsMax = innerWidth < 740 ? 42 : 240
+
+export function JobTasks({ job, query }: { job: JobDetail; query: Place['query'] }): Shown {
+  const chosen = rangesIn(query.get('tasks') ?? '')
+  const choose = (tasks: string): void => {
+    location.hash = linkTo(`jobs/${job.job}`, { tasks })
+  }
+  const { tasks } = job
+  return (
+    <>
+      <ObstacleAdvice job={job} />
+      <div class="counts-line">
+        {states
+          .filter((state) => tasks[state] > 0)
+          .map((state) => (
+            <StateMark key={state} state={state} words={`${grouped(tasks[state])} ${state}`} />
+          ))}
+        <span class="note">{paceOf(job)}</span>
+        {tasks.total > 1 && <Numbers chosen={chosen} choose={choose} />}
+      </div>
+      {tasks.total > 1 && <MapOf job={job} chosen={chosen} choose={choose} />}
+      {chosen === '' && tasks.failed > 0 ? (
+        <Failed job={job} from={Number(query.get('failed') ?? 0) || 0} />
+      ) : chosen === '' ? (
+        <Rows job={job} rows={job.taskRows.slice(0, rowsMax)} label="tasks" />
+      ) : (
+        <Chosen job={job} numbers={chosen} />
+      )}
+      <Facts job={job} />
+    </>
+  )
+}
+
+const rangesPattern = '[0-9]+(-[0-9]+)?(,[0-9]+(-[0-9]+)?)*'
+
+/** Whoever made the link could have written anything there. */
+function rangesIn(text: string): string {
+  return new RegExp(`^${rangesPattern}$`).test(text) ? text : ''
+}
+
+/** Which tasks are meant, as on the command line. */
+function Numbers({ chosen, choose }: { chosen: string; choose: (numbers: string) => void }): Shown {
+  const change = (event: Event): void => {
+    const input = event.target as HTMLInputElement
+    if (input.reportValidity()) choose(input.value)
+  }
+  return (
+    <label class="search">
+      tasks{' '}
+      <Typed
+        size={12}
+        value={chosen}
+        onChange={change}
+        placeholder="such as 3-5,9"
+        title="numbers and ranges, such as 3-5,9"
+        pattern={rangesPattern}
+      />
+    </label>
+  )
+}
+
+function paceOf({ endsAboutEpochMs: end }: JobDetail): string {
+  return end === undefined ? '' : `at this pace done at about ${clockText(end)}`
+}
+
+function MapOf({
+  job,
+  chosen,
+  choose,
+}: {
+  job: JobDetail
+  chosen: string
+  choose: (numbers: string) => void
+}): Shown {
+  const { value } = useAnswer<TaskMap>(`v1/view/jobs/${job.job}/map?fields=${fieldsMax}`)
+  return value ? <TaskFields map={value} chosen={chosen} choose={choose} /> : <div class="fields" />
+}
+
+/** @param from the first task of this part */
+function Failed({ job, from }: { job: JobDetail; from: number }): Shown {
+  const known = job.taskRows.filter(({ state }) => state === 'failed')
+  const rows = known.filter(({ task }) => task >= from).slice(0, rowsMax + 1)
+  const isKnown = rows.length > rowsMax || known.length === job.tasks.failed
+  const causes = causesOf(known)
+  const about =
+    known.length < 2
+      ? ''
+      : known.length < job.tasks.failed
+        ? `of the first ${known.length}: ${causes}`
+        : causes
+  return (
+    <>
+      <Failures job={job} />
+      {isKnown ? (
+        <FailedRows job={job} rows={rows} about={about} />
+      ) : (
+        <FailedBeyond job={job} from={from} about={about} />
+      )}
+      {!job.isOthers && <FailedAgain job={job} />}
+    </>
+  )
+}
+
+/** Those that do not come with the job, because they are too many. */
+function FailedBeyond({
+  job,
+  from,
+  about,
+}: {
+  job: JobDetail
+  from: number
+  about: string
+}): Shown {
+  const { value, error } = useAnswer<TasksPage>(
+    withQuery(`v1/view/jobs/${job.job}/tasks`, { state: 'failed', from, limit: rowsMax + 1 }),
+  )
+  return error ? (
+    <Refusal error={error} />
+  ) : (
+    <FailedRows job={job} rows={value?.rows ?? []} about={about} />
+  )
+}
+
+/** @param rows one more than are shown, if there is one */
+function FailedRows({
+  job,
+  rows,
+  about,
+}: {
+  job: JobDetail
+  rows: readonly TaskRow[]
+  about: string
+}): Shown {
+  const next = rows[rowsMax]?.task
+  return (
+    <>
+      <Rows job={job} rows={rows.slice(0, rowsMax)} label="failed tasks" about={about} />
+      {next !== undefined && (
+        <p class="more">
+          <a href={linkTo(`jobs/${job.job}`, { failed: next })}>from task {grouped(next)} on</a>
+        </p>
+      )}
+    </>
+  )
+}
+
+function Chosen({ job, numbers }: { job: JobDetail; numbers: string }): Shown {
+  const { value, error } = useAnswer<JobDetail>(`v1/jobs/${job.job}?tasks=${numbers}`)
+  if (error) return <Refusal error={error} />
+  const rows = value?.taskRows ?? []
+  return (
+    <>
+      {job.endedEpochMs === undefined && <JobOrders job={job} tasks={numbers} />}
+      <Rows job={job} rows={rows} label={`tasks ${numbers}`} />
+      {value && rows.length === 0 && (
+        <p class="empty">{numbers.includes('-') ? 'These tasks wait.' : 'This task waits.'}</p>
+      )}
+    </>
+  )
+}
+
+function Rows({
+  job,
+  rows,
+  label,
+  about = '',
+}: {
+  job: JobDetail
+  rows: readonly TaskRow[]
+  label: string
+  about?: string
+}): Shown {
+  if (rows.length === 0) return <span />
+  const columns: readonly Column<TaskRow>[] = [
+    { title: 'task', number: true, cell: ({ task }) => grouped(task) },
+    { title: 'state', cell: ({ state }) => <StateMark state={state} /> },
+    { title: 'where', cell: ({ site }) => site },
+    {
+      title: 'ran',
+      number: true,
+      cell: ({ startedEpochMs, endedEpochMs }) =>
+        startedEpochMs === undefined ? '–' : <Ago at={startedEpochMs} until={endedEpochMs} />,
+    },
+    ...(job.isSummary
+      ? []
+      : [
+          {
+            title: 'log',
+            plain: true,
+            cell: ({ task, state }: TaskRow) => {
+              const stream = state === 'failed' ? 'both' : ''
+              const which = { task: job.tasks.total > 1 ? task : '', stream }
+              return (
+                <a href={linkTo(`jobs/${job.job}/log`, which)}>
+                  log<span class="unseen"> of task {task}</span>
+                </a>
+              )
+            },
+          },
+        ]),
+    { title: 'what', wide: true, cell: (row) => taskWords(row, job.memoryMib) },
+  ]
+  return (
+    <>
+      <h2>{label}</h2>
+      {about !== '' && <p class="note">{about}</p>}
+      <Table label={label} columns={columns} rows={rows} keyOf={(row: TaskRow) => row.task} />
+    </>
+  )
+}
+
+function Facts({ job }: { job: JobDetail }): Shown {
+  const { used, cores, memoryMib, walltimeSeconds } = job
+  const facts: (readonly [string, string | Shown])[] = [
+    [
+      'asked',
+      `${cores === 1 ? '1 core' : `${cores} cores`}, ${formatBytes(
+        memoryMib * 2 ** 20,
+      )}, ${formatDuration(walltimeSeconds)} a task`,
+    ],
+  ]
+  if (used && used.cpuMsMax > 0) {
+    const share = Math.round((100 * used.cpuMs) / used.cpuMsMax)
+    const peak = used.memoryBytesPeak
+    const memory = peak > 0 ? `, ${memoryText(peak, memoryMib)}` : ''
+    facts.push(['used', `its cores were busy ${share} % of the time${memory}`])
+  }
+  facts.push(['money', <MoneyLine job={job} />])
+  const { requirements, queue, startByEpochMs, deadlineEpochMs, heldTasks, outputs } = job
+  if (requirements !== '') facts.push(['needs', plain(requirements)])
+  if (queue !== undefined) facts.push(['queue', queue])
+  if (startByEpochMs !== undefined) facts.push(['started by', clockText(startByEpochMs)])
+  if (deadlineEpochMs !== undefined) facts.push(['done by', clockText(deadlineEpochMs)])
+  if (heldTasks !== undefined) facts.push(['held', `tasks ${heldTasks}`])
+  if (job.inputsBytes > 0) facts.push(['brings', formatBytes(job.inputsBytes)])
+  if (outputs.length > 0) facts.push(['outputs', plain(outputsText(outputs))])
+  for (const text of unreturnedWarnings(job)) facts.push(['warning', plain(text)])
+  return (
+    <dl class="facts">
+      {facts.map(([name, text]) => (
+        <div>
+          <dt>{name}</dt>
+          <dd>{text}</dd>
+        </div>
+      ))}
+    </dl>
+  )
+}

@@ -1,0 +1,205 @@
+// What a job has left: its files with their sizes, to be looked at and saved.
+
+import { useState } from 'preact/hooks'
+import type { ResultsPage } from '../../../http/api/console.ts'
+import type { JobDetail, ResultFile } from '../../../http/api/jobs.ts'
+import { formatBytes } from '../../../../protocol/base/units.ts'
+import type { Shown } from '../shared/html.ts'
+import { useAnswer } from '../shared/live.ts'
+import type { Column } from '../shared/parts.tsx'
+import { Refusal, Table, Typed } from '../shared/parts.tsx'
+import type { Place } from '../shared/place.ts'
+import { linkTo, withQuery } from '../shared/place.ts'
+import { ResultView } from './result-view.tsx'
+import { download, Refused } from '../shared/session.ts'
+import { plain, plural } from '../shared/words.ts'
+
+export function Results({ job, query }: { job: JobDetail; query: Place['query'] }): Shown {
+  const from = Number(query.get('from') ?? 0) || ''
+  const { value, error } = useAnswer<ResultsPage>(
+    withQuery(`v1/view/jobs/${job.job}/results`, { from }),
+  )
+  const [problem, setProblem] = useState<Refused>()
+  if (error) return <Refusal error={error} />
+  if (!value) return <span />
+  const { files, nextTask, leftOut } = value
+  const isArray = job.tasks.total > 1
+  if (files.length === 0 && from !== '') {
+    return (
+      <p class="empty">
+        No task from {from} on has left results.{' '}
+        <a href={linkTo(`jobs/${job.job}/results`)}>From the first</a>
+      </p>
+    )
+  }
+  if (files.length === 0) {
+    return (
+      <p class="empty">
+        {job.endedEpochMs === undefined
+          ? 'Results appear here as tasks end.'
+          : 'It left no results.'}
+      </p>
+    )
+  }
+  const own = `/v1/jobs/${job.job}/results`
+  const bring = (path: string, name: string): void => {
+    download(path, name).then(
+      () => setProblem(undefined),
+      (cause) =>
+        setProblem(
+          cause instanceof Refused ? cause : new Refused('away', 'the site does not answer'),
+        ),
+    )
+  }
+  const pathOf = (path: string): string => `${own}/file?path=${encodeURIComponent(path)}`
+  const acts: Acts = {
+    save: (path) => bring(pathOf(path), path.replace(/^.*\//, '')),
+    linkOf: (path) => linkTo(`jobs/${job.job}/results`, { from, file: path }),
+  }
+  const shown = files.find(({ path }) => path === query.get('file'))
+  const groups = groupsOf(files, isArray ? taskOf : folderOf)
+  const isPart = from !== '' || nextTask !== undefined
+  return (
+    <>
+      <p class="answer">
+        {plural(files.length, 'file')}, {sizeOf(files)}
+        {isPart && ' on this page'}{' '}
+        <button type="button" class="plain" onClick={() => bring(`${own}/all`, `${job.job}.tar`)}>
+          Save all
+        </button>
+        {isArray && isPart && <FromTask job={job.job} from={from} />}
+      </p>
+      {problem && <Refusal error={problem} />}
+      {shown && (
+        <>
+          <h2>{plain(shown.path)}</h2>
+          <p class="head">
+            <a href={acts.linkOf('')}>close</a>{' '}
+            <button type="button" class="link" onClick={() => acts.save(shown.path)}>
+              save as a file
+            </button>
+          </p>
+          <ResultView path={pathOf(shown.path)} file={shown} />
+        </>
+      )}
+      <Table
+        label="results"
+        columns={
+          isArray
+            ? inGroups('task', acts)
+            : groups.length > 1
+              ? inGroups('folder', acts)
+              : ofOne(acts)
+        }
+        rows={isArray || groups.length > 1 ? groups : groupsOf(files, ({ path }) => path)}
+        keyOf={(group: Group) => group.name}
+      />
+      {leftOut > 0 && (
+        <p class="note">{plural(leftOut, 'more file')}: all of them are saved together.</p>
+      )}
+      {nextTask !== undefined && (
+        <p class="more">
+          <a href={linkTo(`jobs/${job.job}/results`, { from: nextTask })}>
+            from task {nextTask} on
+          </a>
+        </p>
+      )}
+    </>
+  )
+}
+
+function FromTask({ job, from }: { job: string; from: number | '' }): Shown {
+  const go = (event: Event): void => {
+    const { value } = event.target as HTMLInputElement
+    location.hash = linkTo(`jobs/${job}/results`, { from: value })
+  }
+  return (
+    <label class="from">
+      from task <Typed type="number" min="0" value={String(from)} onChange={go} />
+    </label>
+  )
+}
+
+const sizeOf = (files: readonly ResultFile[]): string =>
+  formatBytes(files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))
+
+interface Group {
+  readonly name: string
+  readonly files: readonly ResultFile[]
+}
+
+const taskOf = ({ path }: ResultFile): string => path.replace(/\/.*/, '')
+/** '' at the top. */
+const folderOf = ({ path }: ResultFile): string => path.replace(/[^/]*$/, '')
+
+function groupsOf(
+  files: readonly ResultFile[],
+  nameOf: (file: ResultFile) => string,
+): readonly Group[] {
+  return [...Map.groupBy(files, nameOf)]
+    .map(([name, own]) => ({ name, files: own }))
+    .toSorted((one, other) => Number(other.name === '') - Number(one.name === ''))
+}
+
+interface Acts {
+  save(path: string): void
+  /** To the page that shows it. */
+  linkOf(path: string): string
+}
+
+function inGroups(title: 'task' | 'folder', acts: Acts): readonly Column<Group>[] {
+  const isTask = title === 'task'
+  return [
+    { title, number: isTask, cell: ({ name }) => plain(name) || '.' },
+    {
+      title: 'size',
+      number: true,
+      cell: ({ files }) => sizeOf(files),
+    },
+    {
+      title: 'files',
+      wide: true,
+      cell: ({ name, files }) => (
+        <ul class="files">
+          {files.map((file) => (
+            <li>
+              <File
+                file={file}
+                acts={acts}
+                name={file.path.slice(name.length + (isTask ? 1 : 0))}
+              />{' '}
+              <span class="note">{formatBytes(file.sizeBytes)}</span>
+            </li>
+          ))}
+        </ul>
+      ),
+    },
+  ]
+}
+
+function ofOne(acts: Acts): readonly Column<Group>[] {
+  return [
+    {
+      title: 'file',
+      cell: ({ name, files: [file] }) => file && <File file={file} acts={acts} name={name} />,
+    },
+    { title: 'size', wide: true, cell: ({ files: [file] }) => formatBytes(file!.sizeBytes) },
+  ]
+}
+
+function File({ file, name, acts }: { file: ResultFile; name: string; acts: Acts }): Shown {
+  return (
+    <>
+      <a href={acts.linkOf(file.path)}>{plain(name)}</a>{' '}
+      <button
+        type="button"
+        class="link"
+        title="save"
+        aria-label={`save ${plain(name)}`}
+        onClick={() => acts.save(file.path)}
+      >
+        ↓
+      </button>
+    </>
+  )
+}

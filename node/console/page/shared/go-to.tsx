@@ -1,0 +1,42 @@
+// Goes to a page, a job or a site by its name: what `/` opens where a page has no search of its
+// own.
+
+import { useEffect, useRef } from 'preact/hooks'
+import type { Shown } from './html.ts'
+import { linkTo } from './place.ts'
+import { placeOf } from './place-of.ts'
+
+export function GoTo({
+  pages,
+  close,
+}: {
+  /** By the first word of their addresses. */
+  pages: readonly string[]
+  close: () => void
+}): Shown {
+  const dialog = useRef<HTMLDialogElement>(null)
+  useEffect(() => dialog.current!.showModal(), [])
+  const go = (event: SubmitEvent): void => {
+    const { elements } = event.target as HTMLFormElement
+    const typed = (elements.namedItem('where') as HTMLInputElement).value.trim()
+    if (typed === '') return
+    const { path, like } = placeOf(typed, pages)
+    location.hash = linkTo(path, { like })
+  }
+  return (
+    <dialog ref={dialog} aria-label="go to" onClose={close}>
+      <form method="dialog" onSubmit={go}>
+        <label>
+          go to{' '}
+          <input type="search" name="where" maxLength={100} placeholder="a job, a site or a page" />
+        </label>
+        <p class="choices">
+          <button class="plain strong">Go</button>{' '}
+          <button type="button" class="plain" onClick={() => dialog.current!.close()}>
+            Stay here
+          </button>
+        </p>
+      </form>
+    </dialog>
+  )
+}

@@ -1,0 +1,99 @@
+// Single keys, for those who like them: nothing needs them, and they can be switched off.
+
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { choiceOf, choose, isExact } from './choices.ts'
+import type { Shown } from './html.ts'
+
+const setting = 'single keys'
+const goMs = 1_500
+
+export const hasKeys = (): boolean => choiceOf(setting) !== 'off'
+
+export function turnKeys(isOn: boolean): void {
+  choose(setting, isOn ? '' : 'off')
+}
+
+const known = [
+  ['/', 'search, or go to a job, site or page'],
+  ['j k', 'next and previous row'],
+  ['g j', 'jobs'],
+  ['g s', 'sites'],
+  ['x', 'whole dates and exact sums, on and off'],
+  ['?', 'this list'],
+] as const
+
+/**
+ * @param search what `/` does
+ * @param redraw shows the page anew
+ */
+export function Keys({ search, redraw }: { search: () => void; redraw: () => void }): Shown {
+  const [isOn, setOn] = useState(hasKeys)
+  const turnExact = (): void => {
+    choose('exact', isExact() ? '' : 'on')
+    redraw()
+  }
+  const dialog = useRef<HTMLDialogElement>(null)
+  useEffect(() => {
+    let goneEpochMs = 0
+    const press = (event: KeyboardEvent): void => {
+      const isTyping = (event.target as Element).matches('input, textarea, select, dialog *')
+      if (!hasKeys() || isTyping || event.ctrlKey || event.metaKey || event.altKey) return
+      const isGo = Date.now() - goneEpochMs < goMs
+      goneEpochMs = event.key === 'g' ? Date.now() : 0
+      if (event.key === '?') dialog.current?.showModal()
+      else if (event.key === '/') search()
+      else if (event.key === 'x') turnExact()
+      else if (isGo && event.key === 'j') location.hash = '#/jobs'
+      else if (isGo && event.key === 's') location.hash = '#/sites'
+      else if (event.key === 'j' || event.key === 'k') step(event.key === 'j' ? 1 : -1)
+      else return
+      event.preventDefault()
+    }
+    addEventListener('keydown', press)
+    return () => removeEventListener('keydown', press)
+  }, [])
+  const turn = (event: Event): void => {
+    const { checked } = event.target as HTMLInputElement
+    turnKeys(checked)
+    setOn(checked)
+  }
+  return (
+    <>
+      <footer>
+        <label>
+          <input type="checkbox" checked={isExact()} onChange={turnExact} /> whole dates and exact
+          sums
+        </label>{' '}
+        <button type="button" class="link" onClick={() => dialog.current?.showModal()}>
+          keyboard
+        </button>
+      </footer>
+      <dialog ref={dialog} aria-label="keys">
+        <dl>
+          {known.map(([key, what]) => (
+            <div>
+              <dt>
+                <kbd>{key}</kbd>
+              </dt>
+              <dd>{what}</dd>
+            </div>
+          ))}
+        </dl>
+        <label>
+          <input type="checkbox" checked={isOn} onChange={turn} /> use single keys
+        </label>
+        <form method="dialog">
+          <button class="plain">Close</button>
+        </form>
+      </dialog>
+    </>
+  )
+}
+
+/** From row to row, by the first link or button of each. */
+function step(by: 1 | -1): void {
+  const rows = [...document.querySelectorAll<HTMLElement>('tbody tr')]
+  const at = rows.findIndex((row) => row.contains(document.activeElement))
+  const row = rows[at < 0 ? 0 : at + by]
+  row?.querySelector<HTMLElement>('a, button')?.focus()
+}

@@ -1,0 +1,109 @@
+// Draws lines over some days: dashes and names tell them apart, not their colours alone.
+
+import { useEffect, useState } from 'preact/hooks'
+import type { Shown } from '../shared/html.ts'
+import { wholeDate } from '../shared/words.ts'
+import type { ChartLine } from './chart-shape.ts'
+import { chartShape, shortNames } from './chart-shape.ts'
+
+/** As many as there are colours in the style. */
+export const dashes = ['', '9 4', '2 5', '12 4 2 4', '5 5', '1 7'] as const
+const narrowScreen = matchMedia('(max-width: 46rem)')
+const lettersMax = { wide: 19, narrow: 11 } as const
+
+export function useNarrow(): boolean {
+  const [isNarrow, setNarrow] = useState(narrowScreen.matches)
+  useEffect(() => {
+    const tell = (): void => setNarrow(narrowScreen.matches)
+    // It may have changed since the first picture was drawn.
+    tell()
+    narrowScreen.addEventListener('change', tell)
+    return () => narrowScreen.removeEventListener('change', tell)
+  }, [])
+  return isNarrow
+}
+
+export function Chart({
+  title,
+  lines,
+  most = 0,
+  span,
+  marks = [],
+  text,
+  beside = lines.map(({ name }) => name),
+}: {
+  title: string
+  lines: readonly ChartLine[]
+  /** The top of the scale at the least. */
+  most?: number
+  span: { readonly fromMs: number; readonly untilMs: number; readonly stepMs: number }
+  /** Moments with a mark below. */
+  marks?: readonly number[]
+  text: (value: number) => string
+  /** Names for which there is room, so that charts below one another have one width. */
+  beside?: readonly string[]
+}): Shown {
+  const isNarrow = useNarrow()
+  const offsetMs = -new Date(span.untilMs).getTimezoneOffset() * 60_000
+  const lettersOf = lettersMax[isNarrow ? 'narrow' : 'wide']
+  const letters = Math.max(...shortNames(beside, lettersOf).map((name) => name.length))
+  const shape = chartShape({ lines, most, ...span, isNarrow, offsetMs, letters })
+  const { width, height, left, right, bottom } = shape
+  const names = shortNames(
+    lines.map(({ name }) => name),
+    lettersOf,
+  )
+  return (
+    <svg
+      class="chart"
+      viewBox={`0 0 ${width} ${height}`}
+      role="img"
+      aria-label={`${title}; the table below says the same`}
+    >
+      {shape.values.map(({ value, y }) => (
+        <>
+          <path class="scale" d={`M${left} ${y}H${right}`} />
+          <text x={left - 6} y={y + 4} text-anchor="end">
+            {text(value)}
+          </text>
+        </>
+      ))}
+      {shape.moments.map(({ epochMs, x }) => (
+        <>
+          <path class="scale" d={`M${x} ${bottom}v5`} />
+          <text x={x} y={bottom + 19} text-anchor="middle">
+            {dayText(epochMs, span)}
+          </text>
+        </>
+      ))}
+      {marks.map((epochMs) => (
+        <path class="mark" d={`M${shape.xOf(epochMs)} ${bottom - 9}l5 9h-10z`} />
+      ))}
+      {shape.lines.map(({ path, y }, at) => (
+        <>
+          <path class={`line c${at}`} d={path} stroke-dasharray={dashes[at]} />
+          <path class={`line c${at}`} d={`M${right + 8} ${y}h22`} stroke-dasharray={dashes[at]} />
+          <text class="name" x={right + 36} y={y + 4}>
+            {names[at]}
+          </text>
+        </>
+      ))}
+    </svg>
+  )
+}
+
+const weekdays = ['Sun', 'Mon', 'Tue', 'Wed', 'Thu', 'Fri', 'Sat'] as const
+const monthsFromMs = 20 * 86_400_000
+
+/** `Mon 21`, `06:00` between two days, and `12-21` where there are many. */
+function dayText(
+  epochMs: number,
+  { fromMs, untilMs }: { readonly fromMs: number; readonly untilMs: number },
+): string {
+  const at = new Date(epochMs)
+  const date = wholeDate(epochMs)
+  if (at.getHours() !== 0) return date.slice(11, 16)
+  return untilMs - fromMs > monthsFromMs
+    ? date.slice(5, 10)
+    : `${weekdays[at.getDay()]} ${at.getDate()}`
+}

@@ -1,0 +1,225 @@
+// The federation as this site sees it: as a picture and as a table.
+
+import type { TradeAnswer } from '../../../http/api/console.ts'
+import type { OfferRow, PeerRow } from '../../../http/api/jobs.ts'
+import type { LedgerSummary } from '../../../http/api/ledger.ts'
+import type { Shown } from '../shared/html.ts'
+import { useAnswer } from '../shared/live.ts'
+import { percentText } from '../shared/limits.ts'
+import { Command, Money, Refusal } from '../shared/parts.tsx'
+import type { PageProps } from '../shared/place.ts'
+import { linkTo } from '../shared/place.ts'
+import type { SortedColumn } from '../shared/sorted-table.tsx'
+import { numberColumn, SortedTable, sumColumn, textColumn } from '../shared/sorted-table.tsx'
+import { credits, grouped, plural } from '../shared/words.ts'
+import { useNarrow } from './chart.tsx'
+import type { MapPlace } from './federation-map.ts'
+import { federationMap, nameMax } from './federation-map.ts'
+import type { FederationRow } from './federation-rows.ts'
+import { debtText, federationRows, roomText, troubleText } from './federation-rows.ts'
+import { Members } from './members-page.tsx'
+
+const lookEachMs = 10_000
+const tradeEachMs = 300_000
+
+export function Federation({ place, who }: PageProps): Shown {
+  return place.words[1] === 'members' ? <Members who={who} /> : <Overview />
+}
+
+function Overview(): Shown {
+  const { value: peers, error } = useAnswer<readonly PeerRow[]>('v1/peers', lookEachMs)
+  const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', lookEachMs)
+  const { value: ledger } = useAnswer<LedgerSummary>('v1/ledger', lookEachMs)
+  const { value: trade } = useAnswer<TradeAnswer>('v1/view/trade', tradeEachMs)
+  if (error)
+    return (
+      <>
+        <h1>Federation</h1>
+        <Refusal error={error} />
+      </>
+    )
+  if (!peers || !offers || !ledger) return <h1>Federation</h1>
+  const rows = federationRows({ peers, offers, pairs: ledger.pairs, trade: trade?.rows ?? [] })
+  const dark = rows.filter(({ isLinked }) => !isLinked).length
+  return (
+    <>
+      <h1>Federation</h1>
+      <p class="answer">
+        {rows.length === 0
+          ? 'No other site is here yet.'
+          : dark === 0
+            ? `${ledger.site} reaches ${
+                rows.length === 1
+                  ? 'the other site'
+                  : rows.length === 2
+                    ? 'both other sites'
+                    : `all ${grouped(rows.length)} other sites`
+              }.`
+            : `${ledger.site} reaches ${grouped(rows.length - dark)} of ${plural(
+                rows.length,
+                'other site',
+              )}.`}
+      </p>
+      {rows.length > 0 && (
+        <>
+          <Picture own={ledger.site} rows={rows} />
+          <SortedTable
+            label="sites of the federation"
+            columns={columns}
+            rows={rows}
+            file="federation.csv"
+            keyOf={({ site }: FederationRow) => site}
+          />
+        </>
+      )}
+      <div class="foot">
+        <a href={linkTo('federation/members')}>members and invitations</a>
+        <Command words="gridnode peers" />
+      </div>
+    </>
+  )
+}
+
+const short = (name: string): string =>
+  name.length <= nameMax ? name : `${name.slice(0, nameMax - 1)}…`
+
+function Picture({ own, rows }: { own: string; rows: readonly FederationRow[] }): Shown {
+  const { width, height, own: frame, places, others } = federationMap(own, rows, useNarrow())
+  return (
+    <figure class="federation">
+      <svg
+        viewBox={`0 0 ${width} ${height}`}
+        role="group"
+        aria-label={`${own} and the sites around it; the table below says the same`}
+      >
+        {places.map((one) => (
+          <Link key={`line ${one.row.site}`} place={one} />
+        ))}
+        <rect
+          class="own"
+          x={frame.x}
+          y={frame.y}
+          width={frame.width}
+          height={frame.height}
+          rx="4"
+        />
+        <text
+          class="name"
+          x={frame.x + frame.width / 2}
+          y={frame.y + frame.height / 2 + 5}
+          text-anchor="middle"
+        >
+          {short(own)}
+        </text>
+        {places.map((one) => (
+          <Name key={one.row.site} place={one} />
+        ))}
+        {others && (
+          <text class="more" x={others.x} y={others.y + 5}>
+            {plural(others.count, 'other')}
+          </text>
+        )}
+      </svg>
+      <figcaption class="note">
+        The wider a line, the more work was charged in the last 30 days. An arrow points to who is
+        owed. A dashed line: no link.
+      </figcaption>
+    </figure>
+  )
+}
+
+function Link({ place: { row, line, width, arrow } }: { place: MapPlace<FederationRow> }): Shown {
+  return (
+    <g aria-hidden="true">
+      <path class={row.isLinked ? 'link' : 'link dark'} d={line} stroke-width={width} />
+      {arrow !== '' && <path class="arrow" d={arrow} />}
+    </g>
+  )
+}
+
+function Name({ place: { row, x, y, side } }: { place: MapPlace<FederationRow> }): Shown {
+  const anchor = side === 'left' ? 'end' : 'start'
+  const about = [roomText(row), debtText(row)].filter((text) => text !== '').join(', ')
+  return (
+    <a href={linkTo(`accounts/${row.site}`)}>
+      <rect
+        class="target"
+        x={side === 'left' ? x - 256 : x - 4}
+        y={y - 22}
+        width="260"
+        height="44"
+      />
+      <text class="name" x={x} y={y - 2} text-anchor={anchor}>
+        {short(row.site)}
+      </text>{' '}
+      <text class="about" x={x} y={y + 15} text-anchor={anchor}>
+        {about}
+      </text>
+    </a>
+  )
+}
+
+const barWidth = 60
+
+function Limit({ row: { limit } }: { row: FederationRow }): Shown | string {
+  if (!limit) return 'no credit'
+  const { percent, who, used, limit: most } = limit
+  const words = `${who === 'we' ? 'we owe and hold' : 'they owe and hold'} ${credits(
+    String(used),
+  )} of ${credits(String(most))} cr`
+  return (
+    <span title={words}>
+      <svg class="progress" width={barWidth} height="8" aria-hidden="true">
+        <rect class="rest" width={barWidth} height="8" />
+        <rect
+          class={percent >= 90 ? 'failed' : 'amount'}
+          height="8"
+          width={Math.min(barWidth, (barWidth * percent) / 100)}
+        />
+      </svg>
+      {percentText(limit)}
+      <span class="unseen"> ({words})</span>
+    </span>
+  )
+}
+
+const columns: readonly SortedColumn<FederationRow>[] = [
+  textColumn(
+    'site',
+    ({ site }) => site,
+    ({ site }) => (
+      <a class="name" href={linkTo(`accounts/${site}`)}>
+        {site}
+      </a>
+    ),
+  ),
+  textColumn(
+    'link',
+    ({ peer }) => peer.state,
+    ({ peer: { state } }) => (state === 'down' ? <span class="failed">down</span> : state),
+  ),
+  numberColumn(
+    'cores free',
+    ({ coresFree }) => coresFree,
+    ({ coresFree }) => (coresFree === undefined ? '?' : grouped(coresFree)),
+  ),
+  numberColumn(
+    'core-hour now',
+    ({ asks }) => (asks === undefined ? undefined : BigInt(asks)),
+    ({ asks }) => (asks === undefined ? '?' : <Money amount={asks} />),
+    'credits',
+  ),
+  sumColumn('charged in 30 days', ({ traded }) => traded),
+  sumColumn('we owe', ({ balance }) => -balance),
+  sumColumn('they owe', ({ balance }) => balance),
+  {
+    ...numberColumn(
+      'limits used',
+      ({ limit }) => limit?.percent,
+      (row) => <Limit row={row} />,
+      'percent',
+    ),
+    number: false,
+  },
+  { ...textColumn('note', troubleText), wide: true },
+]

@@ -1,0 +1,361 @@
+// How the sites were in the last days: what they asked, how busy they were and, of this one, which
+// calls it has won.
+
+import { useState } from 'preact/hooks'
+import type {
+  HistoryAnswer,
+  HistoryPoint,
+  MarketAnswer,
+  TariffRow,
+} from '../../../http/api/console.ts'
+import type { OfferRow } from '../../../http/api/jobs.ts'
+import type { Inside, Shown } from '../shared/html.ts'
+import { useAnswer } from '../shared/live.ts'
+import type { Column } from '../shared/parts.tsx'
+import { Command, Money, Refusal, Table } from '../shared/parts.tsx'
+import type { PageProps } from '../shared/place.ts'
+import { linkTo, withQuery } from '../shared/place.ts'
+import { saveCsv } from '../shared/save.ts'
+import { clockText, grouped, hundredths, plain, wholeDate } from '../shared/words.ts'
+import type { ChartPoint } from './chart-shape.ts'
+import { Chart } from './chart.tsx'
+import type { MarketRow } from './market-rows.ts'
+import { marketCsv, marketRows, sitesMax, sitesShown, spans, wonOfTen } from './market-rows.ts'
+import { boundsOf, Spark } from './spark.tsx'
+
+const dayMs = 86_400_000
+const lookEachMs = 300_000
+/** Of new prices the newest are named. */
+const tariffsNamed = 6
+/** Calls are rare: so many steps are put together. */
+const callSteps = 12
+
+interface Figure {
+  readonly title: string
+  value(point: HistoryPoint): number
+  text(point: HistoryPoint): string
+}
+
+const busy: Figure = {
+  title: 'cores busy',
+  value: ({ loadPermille }) => loadPermille,
+  text: ({ loadPermille }) => `${Math.round(loadPermille / 10)} %`,
+}
+const asked: Figure = {
+  title: 'asked for a core-hour',
+  value: ({ coreHour }) => Number(coreHour),
+  text: ({ coreHour }) => `${hundredths(coreHour)} cr`,
+}
+const free: Figure = {
+  title: 'cores free',
+  value: ({ coresFree }) => coresFree,
+  text: ({ coresFree }) => grouped(coresFree),
+}
+
+/** On the page of a site; of this one when none is named. */
+export function LastDays({ site = '' }: { site?: string }): Shown {
+  const [nowMs] = useState(Date.now())
+  const [days, setDays] = useState<number>(spans[0])
+  const fromMs = nowMs - days * dayMs
+  const { value } = useAnswer<HistoryAnswer>(
+    withQuery('v1/view/history', { site, from: fromMs }),
+    lookEachMs,
+  )
+  const isKnown = value && value.points.length > 1
+  return (
+    <section class="history">
+      <h2>Prices and load</h2>
+      <p class="spans">
+        {spans.map((one) => (
+          <button
+            type="button"
+            class="link"
+            key={one}
+            aria-pressed={one === days}
+            onClick={() => setDays(one)}
+          >
+            {one} days
+          </button>
+        ))}
+      </p>
+      {isKnown &&
+        [busy, free, asked].map((figure) => (
+          <FigureOf key={figure.title} figure={figure} answer={value} fromMs={fromMs} />
+        ))}
+      {isKnown && (
+        <p class="note ends">
+          <span>{days} days ago</span> <span>now</span>
+        </p>
+      )}
+      {value && !isKnown && (
+        <p class="note">
+          Nothing is known of that time yet: price and load are written down every five minutes.
+        </p>
+      )}
+    </section>
+  )
+}
+
+function FigureOf({
+  figure,
+  answer: { points, stepSeconds },
+  fromMs,
+}: {
+  figure: Figure
+  answer: HistoryAnswer
+  fromMs: number
+}): Shown {
+  const { title, value, text } = figure
+  const [least, most] = boundsOf(points, value)
+  const at = (point: HistoryPoint): string => `${text(point)} at ${clockText(point.epochMs)}`
+  return (
+    <figure>
+      <figcaption>
+        {title} <b>{text(points.at(-1)!)}</b>
+      </figcaption>
+      <Spark
+        points={points}
+        fromMs={fromMs}
+        stepMs={stepSeconds * 1_000}
+        title={title}
+        value={value}
+        text={at}
+        isFitted
+      />
+      <p class="note">
+        {text(least) === text(most) ? 'always the same' : `${text(least)} to ${text(most)}`}
+      </p>
+    </figure>
+  )
+}
+
+/** By itself: several sites side by side. */
+export function History({ query }: Pick<PageProps['place'], 'query'>): Shown {
+  const { value: offers, error } = useAnswer<readonly OfferRow[]>('v1/offers', lookEachMs)
+  const days = spans.find((one) => String(one) === query.get('days')) ?? spans[0]
+  const shown = offers && sitesShown(offers, query)
+  const choose = (event: Event): void => {
+    const form = (event.target as HTMLInputElement).form!
+    const sites = [...form.querySelectorAll<HTMLInputElement>(':checked')]
+      .slice(0, sitesMax)
+      .map(({ value }) => value)
+      .join(',')
+    location.hash = linkTo('site/history', { days, sites })
+  }
+  return (
+    <>
+      <h1>Prices and load</h1>
+      <div class="bar">
+        <nav class="tabs" aria-label="time">
+          {spans.map((one) => (
+            <a
+              href={linkTo('site/history', { days: one, sites: query.get('sites') ?? undefined })}
+              aria-current={one === days ? 'page' : undefined}
+            >
+              {one} days
+            </a>
+          ))}
+        </nav>
+      </div>
+      {error && <Refusal error={error} />}
+      {offers && offers.length > 1 && (
+        <details class="columns">
+          <summary>
+            {shown?.length} of {offers.length} sites: choose
+          </summary>
+          <form>
+            <fieldset>
+              {offers.map(({ site }) => (
+                <label>
+                  <input
+                    type="checkbox"
+                    name="site"
+                    value={site}
+                    checked={shown?.includes(site)}
+                    onChange={choose}
+                    disabled={shown?.length === sitesMax && !shown.includes(site)}
+                  />{' '}
+                  {plain(site)}
+                </label>
+              ))}
+            </fieldset>
+          </form>
+        </details>
+      )}
+      {shown && <Market sites={shown} days={days} us={offers.find(({ own }) => own)?.site ?? ''} />}
+      <div class="foot">
+        <a href={linkTo('site')}>the site</a>
+        <Command words="gridnode offers" />
+      </div>
+    </>
+  )
+}
+
+function Market({
+  sites,
+  days,
+  us,
+}: {
+  sites: readonly string[]
+  days: (typeof spans)[number]
+  us: string
+}): Shown {
+  const { value, error } = useAnswer<MarketAnswer>(
+    withQuery('v1/view/market', { sites: sites.join(','), days }),
+    lookEachMs,
+  )
+  if (error) return <Refusal error={error} />
+  if (!value) return <p class="empty">…</p>
+  if (value.sites.every(({ points }) => points.length < 2)) {
+    return (
+      <p class="empty">
+        Nothing is known of that time yet. Load and price are written down every five minutes.
+      </p>
+    )
+  }
+  const { own, tariffs, stepSeconds } = value
+  const untilMs = Math.max(...value.sites.map(({ points }) => points.at(-1)?.epochMs ?? 0))
+  const span = { fromMs: untilMs - days * dayMs, untilMs, stepMs: stepSeconds * 1_000 }
+  const linesOf = (of: (point: HistoryPoint) => number) =>
+    value.sites.map(({ site, points }) => ({
+      name: site,
+      points: points.map((point) => ({ epochMs: point.epochMs, value: of(point) })),
+    }))
+  const table = { sites: value.sites, days }
+  const callsMs = span.stepMs * callSteps
+  const calls = wonOfTen(own, callsMs)
+  return (
+    <>
+      <h2>Asked for a core-hour, in credits</h2>
+      <Chart
+        title="asked for a core-hour"
+        lines={linesOf(({ coreHour }) => Number(coreHour) / 1e6)}
+        span={span}
+        text={String}
+        marks={tariffs.map(({ epochMs }) => epochMs)}
+      />
+      {tariffs.length > 0 && <Tariffs rows={tariffs} />}
+      <AsTable
+        {...table}
+        label="asked for a core-hour"
+        value={asked.value}
+        cell={(amount: number) => <Money amount={String(Math.round(amount))} />}
+      />
+      <h2>Cores busy</h2>
+      <Chart
+        title="cores busy"
+        most={100}
+        lines={linesOf(({ loadPermille }) => loadPermille / 10)}
+        span={span}
+        text={(percent: number) => `${percent} %`}
+      />
+      <AsTable
+        {...table}
+        label="cores busy"
+        value={busy.value}
+        cell={(permille: number) => `${Math.round(permille / 10)} %`}
+      />
+      <h2>Calls won by {plain(us)}, of 10 that it bid for</h2>
+      {calls.length === 0 ? (
+        <p class="empty">
+          No call of another site was decided in this time:<code>gridnode bids</code> has the last
+          ones.
+        </p>
+      ) : (
+        <>
+          <Chart
+            title="calls won"
+            most={10}
+            lines={[{ name: us, points: calls }]}
+            beside={value.sites.map(({ site }) => site)}
+            span={{ ...span, stepMs: callsMs }}
+            text={String}
+          />
+          <details>
+            <summary>as a table</summary>
+            <Table
+              label="calls won"
+              columns={callColumns}
+              rows={calls.toReversed()}
+              keyOf={({ epochMs }: ChartPoint) => epochMs}
+            />
+          </details>
+        </>
+      )}
+      <p class="more">
+        <button
+          type="button"
+          class="plain"
+          onClick={() => saveCsv(marketCsv(value, us), `prices-${days}-days.csv`)}
+        >
+          Save as CSV
+        </button>
+      </p>
+    </>
+  )
+}
+
+const callColumns: readonly Column<ChartPoint>[] = [
+  { title: 'around', cell: ({ epochMs }) => wholeDate(epochMs).slice(0, 16) },
+  { title: 'won of 10', number: true, cell: ({ value }) => value.toFixed(1) },
+]
+
+function Tariffs({ rows }: { rows: readonly TariffRow[] }): Shown {
+  const named = rows.slice(-tariffsNamed).toReversed()
+  return (
+    <p class="note">
+      ▲ new prices:{' '}
+      {named.map(({ site, epochMs, index }, at) => (
+        <>
+          {at > 0 && ' · '}
+          {plain(site)} {clockText(epochMs)} (
+          <a href={linkTo(`ledger/${index}`)}>ledger entry {index}</a>)
+        </>
+      ))}
+      {rows.length > named.length && ` · and ${rows.length - named.length} before`}
+    </p>
+  )
+}
+
+function AsTable({
+  sites,
+  days,
+  label,
+  value,
+  cell,
+}: {
+  sites: MarketAnswer['sites']
+  days: number
+  label: string
+  value: (point: HistoryPoint) => number
+  cell: (value: number) => Inside
+}): Shown {
+  const [isOpen, setOpen] = useState(false)
+  const columns: readonly Column<MarketRow>[] = [
+    {
+      title: days <= 2 ? 'hour' : 'day',
+      cell: ({ epochMs }) => wholeDate(epochMs).slice(0, days <= 2 ? 16 : 10),
+    },
+    ...sites.map(({ site }, at): Column<MarketRow> => ({
+      title: plain(site),
+      number: true,
+      cell: ({ values }) => {
+        const known = values[at]
+        return known === undefined ? '' : cell(known)
+      },
+    })),
+  ]
+  return (
+    <details onToggle={(event: Event) => setOpen((event.target as HTMLDetailsElement).open)}>
+      <summary>as a table</summary>
+      {isOpen && (
+        <Table
+          label={label}
+          columns={columns}
+          rows={marketRows(sites, days, -new Date().getTimezoneOffset() * 60_000, value)}
+          keyOf={({ epochMs }: MarketRow) => epochMs}
+        />
+      )}
+    </details>
+  )
+}

@@ -1,0 +1,145 @@
+// Jobs of this site that wait for a place: which goes next, by what points, and when.
+
+import type { QueuePage, QueueRow } from '../../../http/api/console.ts'
+import type { Shown } from '../shared/html.ts'
+import { useAnswer } from '../shared/live.ts'
+import { Command, Refusal } from '../shared/parts.tsx'
+import { linkTo } from '../shared/place.ts'
+import type { SortedColumn } from '../shared/sorted-table.tsx'
+import { numberColumn, SortedTable, textColumn } from '../shared/sorted-table.tsx'
+import { grouped, plain } from '../shared/words.ts'
+import { useNarrow } from './chart.tsx'
+import { queueCsv } from './site-files.ts'
+import { goesWhen, pointsText, queueWords } from './site-words.ts'
+
+const lookEachMs = 10_000
+
+export function Queue(): Shown {
+  const { value, error } = useAnswer<QueuePage>('v1/view/queue', lookEachMs)
+  const isNarrow = useNarrow()
+  if (error)
+    return (
+      <>
+        <h1>Queue</h1>
+        <Refusal error={error} />
+      </>
+    )
+  if (!value) return <h1>Queue</h1>
+  const rows = value.rows.map((row, at): Placed => ({ ...row, place: at + 1 }))
+  const hasPoints = rows.some(({ parts }) => parts !== undefined)
+  return (
+    <>
+      <h1>Queue</h1>
+      <p class="answer">{queueWords(value)}</p>
+      {rows.length > 0 && (
+        <SortedTable
+          label="jobs that wait"
+          columns={
+            isNarrow
+              ? [...short, ...(hasPoints ? [sumOfPoints] : []), goes]
+              : hasPoints
+                ? [...before, ...points, goes]
+                : [...before, goes]
+          }
+          rows={rows}
+          keyOf={({ job }: Placed) => job}
+          file="queue.csv"
+          csv={queueCsv}
+        />
+      )}
+      <p class="note more">
+        {hasPoints
+          ? 'Points are those of the queue and the user, more for each hour of waiting, more or less ' +
+            'by the wish of the user (--priority), and less for what the user has used lately.'
+          : 'This site has no queues: the oldest job goes first.'}
+      </p>
+      <div class="foot">
+        <a href={linkTo('site')}>the site</a>
+        <Command words="gridnode status --all-users" />
+      </div>
+    </>
+  )
+}
+
+function JobLink({ row: { job, name } }: { row: QueueRow }): Shown {
+  return (
+    <a class="name" href={linkTo(`jobs/${job}`)}>
+      {plain(name) || job.slice(0, 4)}
+    </a>
+  )
+}
+
+type Placed = QueueRow & { readonly place: number }
+type Part = keyof NonNullable<QueueRow['parts']>
+type Column = SortedColumn<Placed>
+
+const user = textColumn<Placed>('user', (row) => plain(row.user))
+const tasks = numberColumn<Placed>(
+  'tasks',
+  (row) => row.tasks,
+  (row) => grouped(row.tasks),
+)
+const total = numberColumn<Placed>(
+  'points',
+  (row) => row.points,
+  (row) => <b>{grouped(row.points ?? 0)}</b>,
+)
+
+const before: readonly Column[] = [
+  {
+    ...numberColumn<Placed>(
+      'next',
+      (row) => row.place,
+      (row) => row.place,
+    ),
+    isDescending: false,
+  },
+  textColumn(
+    'job',
+    ({ name }) => name,
+    (row) => <JobLink row={row} />,
+  ),
+  user,
+  tasks,
+]
+
+const part = (title: string, name: Part): Column =>
+  numberColumn(
+    title,
+    ({ parts }) => parts?.[name],
+    ({ parts }) => (parts?.[name] ? grouped(parts[name]) : ''),
+    'points',
+  )
+
+const points: readonly Column[] = [
+  textColumn('queue', ({ queue }) => queue),
+  total,
+  part('= queue', 'queue'),
+  part('+ user', 'owner'),
+  part('+ waited', 'waited'),
+  part('+ wish', 'priority'),
+  part('− used', 'used'),
+]
+
+/** For a phone, where each column is a line. */
+const short: readonly Column[] = [
+  textColumn(
+    'job',
+    ({ name }) => name,
+    (row) => (
+      <>
+        {row.place}. <JobLink row={row} />
+      </>
+    ),
+  ),
+  user,
+  {
+    ...tasks,
+    cell: (row) =>
+      `${grouped(row.tasks)}${row.queue === undefined ? '' : `, queue ${plain(row.queue)}`}`,
+  },
+]
+
+const sumOfPoints: Column = { ...total, cell: (row) => pointsText(row) }
+
+const goes: Column = { ...textColumn('goes when', goesWhen), wide: true }

@@ -1,0 +1,173 @@
+// The site, for its administrator: is anything wrong, and what is to be done.
+
+import type { Finding, HealthAnswer, HealthCheck } from '../../../http/api/health.ts'
+import type { NodeInfo, OfferRow, PeerRow } from '../../../http/api/jobs.ts'
+import type { Inside, Shown } from '../shared/html.ts'
+import { later } from '../shared/later.tsx'
+import { useAnswer } from '../shared/live.ts'
+import { Ago, Command, Refusal } from '../shared/parts.tsx'
+import type { PageProps } from '../shared/place.ts'
+import { linkTo } from '../shared/place.ts'
+import { SiteOrders } from './site-orders.tsx'
+import { Tiles } from './site-tiles.tsx'
+import { clockText, hundredths, plural, sentence, wholeDate } from '../shared/words.ts'
+
+const History = later('History', () => import('./history-page.tsx'))
+const lookEachMs = 10_000
+const Queue = later('Queue', () => import('./queue-page.tsx'))
+
+export function Site({ place: { words, query } }: Pick<PageProps, 'place'>): Shown {
+  return words[1] === 'queue' ? (
+    <Queue />
+  ) : words[1] === 'history' ? (
+    <History query={query} />
+  ) : (
+    <Overview />
+  )
+}
+
+function Overview(): Shown {
+  const { value: health, error } = useAnswer<HealthAnswer>('v1/health', lookEachMs)
+  const { value: info } = useAnswer<NodeInfo>('v1/info', lookEachMs)
+  const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', lookEachMs)
+  const { value: peers } = useAnswer<readonly PeerRow[]>('v1/peers', lookEachMs)
+  if (error)
+    return (
+      <>
+        <h1>Site</h1>
+        <Refusal error={error} />
+      </>
+    )
+  if (!health) return <h1>Site</h1>
+  const own = offers?.find((row) => row.own)
+  const facts: (readonly [string, Inside])[] = [
+    ['sites in reach', `${health.peersUp} of ${health.peersKnown}`],
+  ]
+  if (peers) {
+    facts.push([
+      'accounts',
+      sumsText(
+        ['owes', 'is owed'],
+        peers.map(({ balance }) => [positive(-BigInt(balance)), positive(BigInt(balance))]),
+      ),
+    ])
+  }
+  if (info) {
+    facts.push(['version', info.version], ['runs for', <Ago at={info.startedEpochMs} />])
+  }
+  return (
+    <>
+      <h1>{health.site}</h1>
+      <Headline health={health} />
+      <ul class="findings">
+        {health.findings.map((finding) => (
+          <FindingOf key={finding.check} finding={finding} />
+        ))}
+      </ul>
+      {health.holding && (
+        <details>
+          <summary>
+            {plural(health.holding.length, 'check')}{' '}
+            {health.holding.length === 1 ? 'holds' : 'hold'}
+          </summary>
+          <p class="note">{health.holding.map((check) => check.replace('_', ' ')).join(', ')}</p>
+        </details>
+      )}
+      <SiteOrders isDrained={health.findings.some(({ todo: how }) => how === 'gridnode undrain')} />
+      <Tiles offer={own} />
+      <dl class="figures">
+        {facts.map(([name, text]) => (
+          <div>
+            <dt>{name}</dt>
+            <dd>{text}</dd>
+          </div>
+        ))}
+      </dl>
+      <div class="foot">
+        <a href={linkTo('site/queue')}>the queue</a>
+        <a href={linkTo('site/history')}>prices and load</a>
+        <a href={linkTo('acts')}>who has changed something</a>
+        <Command words="gridnode health" />
+      </div>
+    </>
+  )
+}
+
+const signs = { ok: '✓', drained: '‖', warning: '▲', critical: '✕' } as const
+
+function Headline({ health: { state, findings } }: { health: HealthAnswer }): Shown {
+  const problems = findings.filter(({ severity }) => severity !== 'info').length
+  const isDrained = findings.some(({ check }) => check === 'drained')
+  const shown = state === 'ok' && isDrained ? 'drained' : state
+  const severity = state === 'critical' ? 'Critical' : 'Warning'
+  const text =
+    [
+      ...(isDrained ? ['Drained'] : []),
+      ...(problems > 0 ? [`${severity}: ${plural(problems, 'problem')}`] : []),
+    ].join('. ') || 'All is well here.'
+  return (
+    <p class={`answer health ${shown}`} role="status">
+      <span aria-hidden="true">{signs[shown]}</span> {text}
+    </p>
+  )
+}
+
+/** Where one sees more, or does it at once. */
+const pageOf: Partial<Record<HealthCheck, readonly [link: string, words: string]>> = {
+  credit_received: ['accounts', 'the accounts'],
+  credit_given: ['accounts', 'the accounts'],
+  claims: ['accounts', 'answer here'],
+  peer: ['federation', 'the federation'],
+  peer_down: ['federation', 'the federation'],
+  overdue: ['accounts', 'the accounts'],
+  alone: ['federation', 'the federation'],
+  evidence: ['ledger/evidence', 'the proofs'],
+  evidence_own: ['ledger/evidence', 'the proofs'],
+}
+
+function FindingOf({ finding }: { finding: Finding }): Shown {
+  const { check, severity, text, todo, sinceEpochMs } = finding
+  // Some trouble with a site is a claim that waits for an answer.
+  const page = pageOf[todo === 'gridnode ledger open' ? 'claims' : check]
+  const isCommand = /^gridnode [a-z]/.test(todo)
+  return (
+    <li class={severity}>
+      <p>
+        <b>{severity}</b> {sentence(text)}
+        {sinceEpochMs !== undefined && (
+          <>
+            {' '}
+            <time
+              class="whole"
+              dateTime={new Date(sinceEpochMs).toISOString()}
+              title={wholeDate(sinceEpochMs)}
+            >
+              since {clockText(sinceEpochMs)}
+            </time>
+          </>
+        )}
+      </p>
+      <p class="orders">
+        {isCommand ? <Command words={sentence(todo)} /> : sentence(todo)}
+        {page && (
+          <>
+            {' '}
+            <a href={linkTo(page[0])}>{page[1]}</a>
+          </>
+        )}
+      </p>
+    </li>
+  )
+}
+
+/** `earned 1.20, spent 1.60 cr` */
+function sumsText(
+  [one, other]: readonly [string, string],
+  amounts: readonly (readonly [bigint, bigint])[],
+): string {
+  const sum = (of: 0 | 1): string =>
+    hundredths(String(amounts.reduce((total, pair) => total + pair[of], 0n)))
+  return `${one} ${sum(0)}, ${other} ${sum(1)} cr`
+}
+
+const positive = (amount: bigint): bigint => (amount > 0n ? amount : 0n)

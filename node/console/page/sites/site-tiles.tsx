@@ -1,0 +1,149 @@
+// The figures of the site with a small picture of the last hours beside each, and what there was
+// today.
+
+import { useState } from 'preact/hooks'
+import type { HistoryAnswer, TodayAnswer } from '../../../http/api/console.ts'
+import type { OfferRow } from '../../../http/api/jobs.ts'
+import { formatPermille } from '../../../../protocol/base/units.ts'
+import type { Inside, Shown } from '../shared/html.ts'
+import { useAnswer } from '../shared/live.ts'
+import { Ago } from '../shared/parts.tsx'
+import { linkTo, withQuery } from '../shared/place.ts'
+import { grouped, hundredths, plain, plural } from '../shared/words.ts'
+import { secondsText, todayWords } from './site-words.ts'
+import { Spark } from './spark.tsx'
+
+const lookEachMs = 60_000
+const shownMs = 43_200_000
+const stepMs = 300_000
+
+export function Tiles({ offer }: { offer: OfferRow | undefined }): Shown {
+  const [fromMs] = useState(Date.now() - shownMs)
+  const { value: history } = useAnswer<HistoryAnswer>(
+    withQuery('v1/view/history', { from: fromMs }),
+    lookEachMs,
+  )
+  const { value: today } = useAnswer<TodayAnswer>('v1/view/today', lookEachMs)
+  const points = history?.points ?? []
+  const span = { fromMs, stepMs }
+  const newest = points.at(-1)
+  // The history has the price of minutes ago.
+  const prices =
+    !offer || !newest
+      ? points
+      : [...points, { ...newest, epochMs: newest.epochMs + 1, coreHour: offer.askedCoreHour }]
+  return (
+    <>
+      <dl class="tiles">
+        {offer && (
+          <Tile
+            name="cores"
+            link="site/history"
+            figure={`${grouped(
+              offer.coresTotal - offer.coresFree,
+            )} of ${grouped(offer.coresTotal)} busy`}
+            about={`${plural(offer.tasksRunning, 'task')} under way`}
+            picture={
+              <Spark
+                {...span}
+                points={points}
+                title="cores busy"
+                value={({ loadPermille }: (typeof points)[number]) => loadPermille}
+                text={({ loadPermille }: (typeof points)[number]) =>
+                  `${Math.round(loadPermille / 10)} %`
+                }
+              />
+            }
+          />
+        )}
+        {today && (
+          <Tile
+            name="queue"
+            link="site/queue"
+            figure={today.tasksWaiting === 0 ? 'empty' : plural(today.tasksWaiting, 'task')}
+            about={
+              today.waitsSinceEpochMs === undefined ? (
+                'no task waits for a place'
+              ) : (
+                <>
+                  the oldest for <Ago at={today.waitsSinceEpochMs} />
+                </>
+              )
+            }
+            picture={
+              <Spark
+                {...span}
+                points={today.points}
+                title="tasks that waited"
+                value={({ tasksWaiting }: (typeof today.points)[number]) => tasksWaiting}
+                text={({ tasksWaiting }: (typeof today.points)[number]) => grouped(tasksWaiting)}
+              />
+            }
+          />
+        )}
+        {offer && (
+          <Tile
+            name="asks for a core-hour"
+            link="site/history"
+            figure={`${hundredths(offer.askedCoreHour)} cr`}
+            about={`${hundredths(offer.rateCoreHour)} × ${formatPermille(offer.factorPermille)}`}
+            picture={
+              <Spark
+                {...span}
+                points={prices}
+                title="asked for a core-hour"
+                value={({ coreHour }: (typeof points)[number]) => Number(coreHour)}
+                text={({ coreHour }: (typeof points)[number]) => `${hundredths(coreHour)} cr`}
+              />
+            }
+          />
+        )}
+        {today && offer && (
+          <Tile
+            name="scheduler"
+            figure={plain(offer.scheduler)}
+            about={
+              today.silentSinceEpochMs === undefined ? (
+                `answers within ${secondsText(today.schedulerSeconds)}`
+              ) : (
+                <span class="failed">
+                  silent for <Ago at={today.silentSinceEpochMs} />
+                </span>
+              )
+            }
+          />
+        )}
+      </dl>
+      {today && (
+        <p class="today">
+          <b>Today</b> {todayWords(today)}
+        </p>
+      )}
+    </>
+  )
+}
+
+function Tile({
+  name,
+  figure,
+  about,
+  picture,
+  link,
+}: {
+  name: string
+  figure: string
+  about: Inside
+  picture?: Inside
+  link?: string
+}): Shown {
+  return (
+    <div>
+      <dt>{link === undefined ? name : <a href={linkTo(link)}>{name}</a>}</dt>
+      <dd>
+        <b>{figure}</b>
+        <span class="note">{about}</span>
+        {picture}
+      </dd>
+    </div>
+  )
+}

@@ -1,0 +1,44 @@
+// A button that copies the job as a command. Where the browser lets no page copy, the command is
+// shown.
+
+import { useState } from 'preact/hooks'
+import type { Shown } from '../shared/html.ts'
+
+/** @param leftOut what the command cannot bring along, in words */
+export function CopyCommand({
+  command,
+  leftOut,
+  isReady,
+}: {
+  command: () => string
+  leftOut: string
+  isReady: boolean
+}): Shown {
+  const [copied, setCopied] = useState({ text: '', isShown: false })
+  const copy = async (): Promise<void> => {
+    const text = command()
+    const isShown = await (
+      navigator.clipboard?.writeText(text) ?? Promise.reject(new Error())
+    ).then(
+      () => false,
+      () => true,
+    )
+    setCopied({ text, isShown })
+  }
+  const isPresent = copied.text !== '' && copied.text === command()
+  return (
+    <>
+      <button type="button" class="link" disabled={!isReady} onClick={() => void copy()}>
+        copy as command
+      </button>
+      <span class="said" role="status">
+        {isPresent && !copied.isShown && `copied${leftOut}`}
+      </span>
+      {isPresent && copied.isShown && (
+        <pre class="text" tabIndex={0} aria-label="command">
+          {copied.text}
+        </pre>
+      )}
+    </>
+  )
+}
