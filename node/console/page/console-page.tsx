@@ -219,7 +219,7 @@ function Frame({ place, who }: { place: Place; who: SessionAnswer }): Shown {
   }, [name, job])
   const isUser = !who.isAdmin && !who.isAuditor
   const links = Object.entries(pages)
-    .filter(([, page]) => isFor(page, who) && page.title !== 'Me')
+    .filter(([to, page]) => isFor(page, who) && to !== 'me')
     .map(([to, { title, isLinked }]) => ({
       to,
       title,

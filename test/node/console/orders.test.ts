@@ -93,7 +93,7 @@ t('a browser can change what the command line can change, and send its signals',
   assert.equal(asked, [{ begin: '16:00', after: 'afterok:3f' }])
   assert.equal(read, {
     change: { budget: '2500000', begin_ms: 5, after: [], after_any: 0 },
-    wrong: { walltime: 'expected such as 90m or 1:30:00' },
+    wrong: { walltime: 'expected a duration such as 90m or 1:30:00' },
   })
 })
 

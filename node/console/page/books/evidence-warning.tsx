@@ -9,17 +9,20 @@ import { sentence } from '../shared/words.ts'
 
 const lookEachMs = 60_000
 
+/** Kinds of evidence that consist of two conflicting signed texts. */
+const equivocations: ReadonlySet<string> = new Set(['fork_head', 'fork_leaf', 'double_number'])
+
 /** @param hold all ledgers were checked, and none has a fault */
 export function EvidenceWarning({ hold = false }: { hold?: boolean }): Shown {
   const { value: rows = [] } = useAnswer<readonly EvidenceRow[]>('v1/evidence', lookEachMs)
   return (
     <ul class="findings">
-      {rows.map(({ id, accused, what }) => (
+      {rows.map(({ id, accused, kind, what }) => (
         <li class="critical" key={id}>
           <p>
             <b>There is proof that {accused} has lied:</b> it {sentence(what)}.{' '}
             <a href={linkTo(`ledger/evidence/${id}`)}>See both texts</a>
-            {hold && what.includes(' two ') && (
+            {hold && equivocations.has(kind) && (
               <>
                 <br />
                 Each ledger holds by itself all the same: {accused} signed two texts, and each

@@ -64,7 +64,7 @@ export function AlterForm({
 }
 
 function Input({
-  change: { option, label, now, choices, expected },
+  change: { option, label, now, choices, expected, example },
   job,
   wrong,
 }: {
@@ -72,7 +72,7 @@ function Input({
   job: JobDetail
   wrong: string | undefined
 }): Shown {
-  const hint = now?.(job) || expected.replace(/.*such as /, '')
+  const hint = now?.(job) || (example ?? expected)
   const shared = { name: option, 'aria-invalid': wrong ? true : undefined }
   return (
     <label>

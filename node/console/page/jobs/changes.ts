@@ -22,6 +22,8 @@ export interface Change {
   /** Undefined when it does not fit. Without it the site reads the words. */
   readonly read?: (text: string) => Value | undefined
   readonly expected: string
+  /** A valid value, shown as the placeholder and in the error message. */
+  readonly example?: string
   /** What `none` makes of it; absent: it cannot be taken away. */
   readonly none?: Value
 }
@@ -31,7 +33,7 @@ const count = (most: number) => (text: string): number | undefined =>
 const anyText = (text: string): string => text
 const clock = (at: number | undefined): string | undefined =>
   at === undefined ? undefined : clockText(at)
-const time = { expected: 'such as 16:00 or now+2hours' } as const
+const time = { expected: 'a time', example: '16:00 or now+2hours' } as const
 
 export const changes: readonly Change[] = [
   {
@@ -45,11 +47,11 @@ export const changes: readonly Change[] = [
   {
     option: 'walltime', label: 'walltime', name: 'walltime_seconds', read: parseDurationSeconds,
     now: ({ walltimeSeconds }) => formatDuration(walltimeSeconds),
-    expected: 'such as 90m or 1:30:00',
+    expected: 'a duration', example: '90m or 1:30:00',
   },
   {
     option: 'budget', label: 'budget', name: 'budget', now: ({ budget }) => credits(budget),
-    read: (text) => parseCredits(text)?.toString(), expected: 'credits such as 12.50',
+    read: (text) => parseCredits(text)?.toString(), expected: 'credits', example: '12.50',
   },
   {
     option: 'at-once', label: 'tasks at once', name: 'tasks_at_once', read: count(1_000_000),
@@ -70,11 +72,11 @@ export const changes: readonly Change[] = [
   },
   {
     option: 'after', label: 'after other jobs', name: 'after', none: [],
-    expected: 'such as afterok:3f2a',
+    expected: 'a dependency', example: 'afterok:3f2a',
   },
   {
     option: 'at-most', label: 'a bid may ask', name: 'at_most', none: {},
-    expected: 'such as core-hour=2',
+    expected: 'a price limit', example: 'core-hour=2',
   },
   {
     option: 'sites', label: 'sites', name: 'sites', none: [], expected: 'names with commas',
@@ -93,7 +95,7 @@ export const changes: readonly Change[] = [
   },
   {
     option: 'notify', label: 'tell me of', name: 'notify', none: [],
-    expected: 'such as end,fail,budget',
+    expected: 'events', example: 'end,fail,budget',
   },
   {
     option: 'notify-to', label: 'by mail to', name: 'notify_to', read: anyText,
@@ -116,7 +118,7 @@ export async function readChange(
   const change: Record<string, Value> = {}
   const wrong: Record<string, string> = {}
   const asked: Record<string, string> = {}
-  for (const { option, name, read, none, expected } of changes) {
+  for (const { option, name, read, none, expected, example } of changes) {
     const text = (typed[option] ?? '').trim()
     if (text === '') continue
     if (text === 'none' && none !== undefined) {
@@ -125,7 +127,8 @@ export async function readChange(
     } else if (!read) asked[option] = text
     else {
       const value = read(text)
-      if (value === undefined) wrong[option] = `expected ${expected}`
+      const suffix = example === undefined ? '' : ` such as ${example}`
+      if (value === undefined) wrong[option] = `expected ${expected}${suffix}`
       else change[name] = value
     }
   }

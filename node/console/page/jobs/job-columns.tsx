@@ -10,6 +10,7 @@ import { linkTo } from '../shared/place.ts'
 import { TaskBar } from './task-bar.tsx'
 import { plain } from '../shared/words.ts'
 
+// Stored preferences contain this name and the column titles, so neither may change.
 const setting = 'job columns'
 
 const first: Column<JobSummary> = {

@@ -120,7 +120,7 @@ function Invite(): Shown {
           good for{' '}
           <select name="valid">
             {Object.entries(validFor).map(([words, seconds]) => (
-              <option value={seconds} selected={words === 'a day'}>
+              <option value={seconds} selected={seconds === 86_400}>
                 {words}
               </option>
             ))}

@@ -91,7 +91,8 @@ export function OneSite({ name }: { name: string }): Shown {
 
 function stateOf(offer: OfferRow): string {
   const word = stateWord(offer)
-  if (word?.startsWith('from')) return `It takes tasks ${word}`
+  const isReachable = !offer.frozen && (offer.own || offer.up)
+  if (isReachable && offer.guestsFromEpochMs !== undefined) return `It takes tasks ${word}`
   if (word !== undefined) return `It is ${word}`
   return offer.coresFree === 0
     ? 'No core is free now'
