@@ -75,7 +75,7 @@ const lazyForCli = [
 
 /** What is wrong with the imports of one file, a sentence each, with the line. */
 export function importViolations(path: string, source: string): string[] {
-  return importsOf(source).flatMap((one) => {
+  return importsOf(source, path).flatMap((one) => {
     const problem = one.specifier.startsWith('.')
       ? relativeProblem(path, one)
       : doorProblem(path, one.specifier)
@@ -129,7 +129,7 @@ function orderProblem(path: string, target: string): string | undefined {
 function placeIn(order: string, name: string): number {
   const steps = order.split(' → ').map((step) => step.split(' | '))
   const exact = steps.findIndex((names) => names.includes(name))
-  return exact >= 0 ? exact : steps.findIndex((names) => names.includes(name.replace(/\.ts$/, '')))
+  return exact >= 0 ? exact : steps.findIndex((names) => names.includes(name.replace(/\.tsx?$/, '')))
 }
 
 function doorProblem(path: string, specifier: string): string | undefined {

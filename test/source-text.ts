@@ -1,8 +1,9 @@
 // Splits TypeScript source into code, comments, strings, templates and regular expressions, without
 // a parser, so that the rules of tidy.test.ts look at code only. Positions are kept: what is masked
 // becomes blanks, line breaks stay. Where a slash could be either, the token before it decides.
+// In a .tsx file, JSX text and quoted attribute values are pieces too.
 
-export type PieceKind = 'comment' | 'string' | 'template' | 'regex'
+export type PieceKind = 'comment' | 'string' | 'template' | 'regex' | 'jsx'
 
 export interface Piece {
   readonly kind: PieceKind
@@ -19,9 +20,10 @@ export interface Import {
 }
 
 /** What is no code, in order. The `${…}` of a template is code and lies between two pieces. */
-export function pieces(source: string): Piece[] {
+export function pieces(source: string, path = ''): Piece[] {
+  const hasJsx = path.endsWith('.tsx')
   const found: Piece[] = []
-  const braces: ('block' | 'template')[] = []
+  const braces: ('block' | 'template' | 'tag' | 'children')[] = []
   let last = ''
   let at = 0
   const take = (kind: PieceKind, end: number): void => {
@@ -32,7 +34,26 @@ export function pieces(source: string): Piece[] {
   while (at < source.length) {
     const char = source[at] ?? ''
     const next = source[at + 1]
-    if (char === '/' && next === '/') take('comment', orEnd(source, source.indexOf('\n', at)))
+    const context = braces.at(-1)
+    if (context === 'children' && char !== '<' && char !== '{') {
+      take('jsx', at + source.slice(at).search(/[<{]|$/))
+    } else if (context === 'children' && char === '<' && next === '/') {
+      braces.pop()
+      at = orEnd(source, source.indexOf('>', at)) + 1
+      last = ')'
+    } else if (
+      hasJsx && char === '<' && (context === 'children' || opensElement(source, at, last))
+    ) {
+      braces.push('tag')
+      at += 1
+    } else if (context === 'tag' && (char === '>' || (char === '/' && next === '>'))) {
+      braces.pop()
+      if (char === '>') braces.push('children')
+      at += char === '>' ? 1 : 2
+      last = ')'
+    } else if (context === 'tag' && (char === '"' || char === "'")) {
+      take('jsx', orEnd(source, source.indexOf(char, at + 1)) + 1)
+    } else if (char === '/' && next === '/') take('comment', orEnd(source, source.indexOf('\n', at)))
     else if (at === 0 && char === '#' && next === '!') take('comment', source.indexOf('\n'))
     else if (char === '/' && next === '*') take('comment', blockEnd(source, at))
     else if (char === "'" || char === '"') take('string', stringEnd(source, at))
@@ -57,12 +78,12 @@ export function pieces(source: string): Piece[] {
 }
 
 /** The source with every piece of the kinds blanked out. Quotes stay, what is between them goes. */
-export function masked(source: string, kinds: readonly PieceKind[]): string {
+export function masked(source: string, kinds: readonly PieceKind[], path = ''): string {
   let result = ''
   let at = 0
-  for (const piece of pieces(source)) {
+  for (const piece of pieces(source, path)) {
     if (!kinds.includes(piece.kind)) continue
-    const inner = piece.kind === 'comment' ? 0 : 1
+    const inner = piece.kind === 'comment' || piece.kind === 'jsx' ? 0 : 1
     const text = source.slice(piece.start + inner, piece.end - inner)
     result += source.slice(at, piece.start + inner) + text.replace(/[^\n]/g, ' ')
     at = Math.max(piece.start + inner, piece.end - inner)
@@ -70,9 +91,9 @@ export function masked(source: string, kinds: readonly PieceKind[]): string {
   return result + source.slice(at)
 }
 
-/** Code alone: comments, strings, templates and regular expressions are blank. */
-export function codeOf(source: string): string {
-  return masked(source, ['comment', 'string', 'template', 'regex'])
+/** Returns only the code: all other pieces are blank. */
+export function codeOf(source: string, path = ''): string {
+  return masked(source, ['comment', 'string', 'template', 'regex', 'jsx'], path)
 }
 
 const importForms = [
@@ -82,8 +103,8 @@ const importForms = [
 ]
 
 /** Every module that the source names: imports, re-exports, `import()`. */
-export function importsOf(source: string): Import[] {
-  const code = codeOf(source)
+export function importsOf(source: string, path = ''): Import[] {
+  const code = codeOf(source, path)
   return importForms.flatMap((form, index) => [...code.matchAll(form)].map((match) => {
     const start = match.index + match[0].length
     const end = code.indexOf(match[1] ?? "'", start)
@@ -143,6 +164,13 @@ function regexEnd(source: string, at: number): number {
     }
   }
   return at + 1
+}
+
+/** After a value, `<` is a comparison or a type argument. `<T,>` and `<T extends` are generics. */
+function opensElement(source: string, at: number, last: string): boolean {
+  const start = /<(>|[A-Za-z][\w.-]*(?![\w.-]|,| extends ))/y
+  start.lastIndex = at
+  return regexMayFollow(last) && source[at - 1] !== '<' && start.test(source)
 }
 
 const beforeRegex = new Set(['return', 'typeof', 'case', 'in', 'of', 'delete', 'void', 'throw',

@@ -274,6 +274,16 @@ text('tells code from comments, strings, templates and regular expressions', () 
   for (const [source, code] of cases) assert.equal(codeOf(source), code)
 })
 
+text('tells code from JSX text and attribute values in a .tsx file', () => {
+  const cases: readonly (readonly [source: string, code: string])[] = [
+    ["f(<p>it's a/b</p>, c)", 'f(<p>        </p>, c)'],
+    ['f(<a href="//x" id={b} />, c / d / e)', 'f(<a href=      id={b} />, c / d / e)'],
+    ["f(<>x{a > b && <i>'</i>}//</>) // y", 'f(<> {a > b && <i> </i>}  </>)     '],
+    ["f(<T,>(a: A<T>) => a <b, 'c')", "f(<T,>(a: A<T>) => a <b, ' ')"],
+  ]
+  for (const [source, code] of cases) assert.equal(codeOf(source, 'a.tsx'), code)
+})
+
 text('finds every way to import', () => {
   const found = importsOf([
     "import a from 'one'",
