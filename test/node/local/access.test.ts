@@ -4,6 +4,7 @@
 import { request } from 'node:http'
 import type { RequestOptions } from 'node:http'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import type { Config } from '../../../node/config/config.ts'
 import { openConsole } from '../../../node/console/door.ts'
 import { startMonitor } from '../../../node/http/monitor.ts'
@@ -64,7 +65,7 @@ sweoA ---- -  POST /v1/ask
 sweoA ---- -  GET /v1/jobs/:id/events
 -w-oA -u-a -  GET /v1/jobs/:id/log
 -w-oA ---- -  GET /v1/jobs/:id/results
------ ---- -  GET /v1/jobs/:id/results/file
+-w-oA -u-a -  GET /v1/jobs/:id/results/file
 -w-oA -u-a -  GET /v1/jobs/:id/results/all
 -w-oA ---- -  POST /v1/jobs/:id/results/files
 sweoA ---- -  GET /v1/batch
@@ -189,11 +190,14 @@ function instrument(ctx: Context): void {
       nonce: '0'.repeat(32), ...fields,
     }, { name: userSignerName('ada'), key: pairOf('ada') })
     endpoint.read = () => ok({ id: job, scope: 'own', note })
-    endpoint.answer = async (...args) => {
-      const result = await original.answer(...args).catch(() => ok(undefined))
+    endpoint.answer = async (daemon, params, caller) => {
+      const call = (on: LocalNode) => original.answer(on, params, caller).catch(() => ok(undefined))
+      const result = await call(daemon)
       if (result.ok) return refused('conflict', 'allowed')
       const { reason } = result.refusal
-      const isHidden = reason === 'not_found' && endpoint.path.includes(':id')
+      // A hidden job gets the same response as a job that does not exist.
+      const isHidden = endpoint.path.includes(':id')
+        && isDeepStrictEqual(result, await call({ ...daemon, tables: new Map() }))
       const isDenied = isHidden || fields !== undefined || denials.includes(reason)
       return isDenied ? result : refused('conflict', 'allowed')
     }
@@ -266,6 +270,7 @@ t('console.others = "all" opens the contents of jobs to all users of the socket'
   assert.equal(rows.filter((row) => !matrix.includes(row)), [
     'sweoA -u-a -  GET /v1/jobs/:id/log',
     'sweoA ---- -  GET /v1/jobs/:id/results',
+    'sweoA -u-a -  GET /v1/jobs/:id/results/file',
     'sweoA -u-a -  GET /v1/jobs/:id/results/all',
     'sweoA ---- -  POST /v1/jobs/:id/results/files',
     'sweoA ---- -  GET /v1/jobs/:id/tree',
