@@ -15,7 +15,6 @@ import type { ApiServer } from '../http/server.ts'
 import { startServer } from '../http/server.ts'
 import { actNoter } from '../local/acts.ts'
 import type { LocalNode } from '../local/local-node.ts'
-import { forBrowsers } from '../local/endpoints/console.ts'
 import { endpoints } from '../local/endpoints/table.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Opened } from '../system/opened.ts'
@@ -43,9 +42,9 @@ export async function openConsole(
 ): Promise<void> {
   const { url, frames, listen, socketMode } = config.console
   const shared = {
-    admin: false, endpoints, node, report, gate: gateOf(node.logins, openPages(frames), url),
+    endpoints, node, report, gate: gateOf(node.logins, openPages(frames), url),
     bounds: { connectionsMax: config.limits.consoleConnectionsMax, requestMs: uploadMs },
-    acted: actNoter(node),
+    logAction: actNoter(node),
   }
   const open = async (name: string, starting: Promise<ApiServer>): Promise<void> => {
     const server = await starting.catch((error: unknown) => {
@@ -66,6 +65,7 @@ export function gateOf(
 ): Gate {
   return {
     headers,
+    isPublic: true,
     admit(request) {
       const host = request.headers.host ?? ''
       if (!isOurs(host, url)) {
@@ -85,7 +85,7 @@ export function gateOf(
           const etag = /^"[0-9a-f]{64}"$/.exec(String(request.headers['if-range']))?.[0]
           if (etag !== undefined) request.headers['if-match'] = etag
           const found = logins.useTicket(ticket, etag !== undefined)
-          return found ? ok({ url: found.path, viewer: found.viewer })
+          return found ? ok({ url: found.path, caller: { via: 'browser', viewer: found.viewer } })
             : refuse({ reason: 'no_login', detail: 'this address was good once, for a minute' })
         }
         const file = pages.file(path.split('?')[0]!, takesGzip(request))
@@ -96,19 +96,9 @@ export function gateOf(
       const idle = /^\d{1,9}$/.exec(String(request.headers['x-gridnode-idle']))?.[0]
       const viewer = typeof session === 'string'
         ? logins.viewerOf(session, idle === undefined ? undefined : Number(idle)) : undefined
-      return ok({ url: `/${path}`, viewer })
-    },
-    whyNot(route, viewer) {
-      const who = forBrowsers[route]
-      if (who === 'anybody') return undefined
-      if (!viewer) return { reason: 'no_login', detail: 'log in first: gridnode open' }
-      if (who === undefined) {
-        return { reason: 'not_found', detail: 'this is not for browsers; use the command line' }
-      }
-      const role = viewer.isAuditor ? 'auditor' : 'user'
-      if (who === 'all' || who === role || viewer.isAdmin) return undefined
-      return viewer.isAuditor ? { reason: 'not_admin', detail: 'auditors see the books alone' }
-        : { reason: 'not_admin', detail: 'this is for the administrator: gridnode open --admin' }
+      return ok({
+        url: `/${path}`, caller: viewer ? { via: 'browser', viewer } : { via: 'anonymous' },
+      })
     },
   }
 }

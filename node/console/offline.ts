@@ -13,8 +13,8 @@ import { createReport } from '../system/report.ts'
 import { consoleSocketName, gateOf } from './door.ts'
 import { openPages } from './pages.ts'
 
-const door = endpointsFor<object>()('GET /v1/view/door', 'user', nothing,
-  async (): Reply<DoorAnswer> => ok({
+const door = endpointsFor<object>()('GET /v1/view/door', { socket: 'none', browser: 'public' },
+  nothing, async (): Reply<DoorAnswer> => ok({
     site: '', federationName: '', nowEpochMs: clock.now(), isOffline: true,
   }))
 
@@ -28,7 +28,7 @@ export async function openOffline(directory: string): Promise<OfflinePage> {
   const socketPath = join(directory, consoleSocketName)
   const nobody = { viewerOf: () => undefined, useTicket: () => undefined }
   const server = await startServer({
-    socketPath, socketMode: 0o600, admin: false, endpoints: [door], node: {},
+    socketPath, socketMode: 0o600, endpoints: [door], node: {},
     report: createReport({
       sink: process.stderr, level: 'error', readable: true, linesPerSecondMax: 10,
     }),

@@ -1,4 +1,4 @@
-// Defines an endpoint of the local API: route, role, question and answer in one entry of a table.
+// Defines an endpoint of the local API: route, access, parameters and handler in one table entry.
 // The entries are in node/local/endpoints/.
 //
 // An answer is sent as JSON, with three exceptions. An async iterable is sent as lines of JSON, a
@@ -8,13 +8,10 @@ import type { Hash, SiteName } from '../../protocol/base/ids.ts'
 import { parseHash, parseSiteName } from '../../protocol/base/ids.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import { ok } from '../../protocol/base/outcome.ts'
-import type { Viewer } from './gate.ts'
+import type { Access, AllowedCaller, BrowserAccess, Caller, SocketAccess } from './caller.ts'
 import type { Question } from './question.ts'
 import type { ApiRefusal, Reply } from './refusal.ts'
 import { refused } from './refusal.ts'
-
-/** `admin`: acts for the whole site, and is served on the administrator's socket only. */
-export type Role = 'user' | 'admin'
 
 export interface FileStream {
   /** The exact size of the stream; undefined if it is not known yet. */
@@ -45,21 +42,26 @@ export interface Request {
   readonly body: Uint8Array
 }
 
-export interface Caller {
-  readonly isAdmin: boolean
-  /** Of a browser; absent on the sockets of the command line. */
-  readonly viewer?: Viewer
-  /** The unverified header `x-gridnode-caller`, and the method and URL that it must cover. */
-  readonly signed?: { readonly header: string; readonly target: string }
-  /** Fires when the client has gone or the server stops. A stream then ends at once. */
+/** The last argument of a handler. */
+export type Call<Allowed extends Caller = Caller> = Allowed & {
+  /** Fires when the client disconnects or the server stops. A stream then ends immediately. */
   readonly signal: AbortSignal
 }
+
+/** Returns the arguments of the equivalent command, which the admin log records. */
+type AdminLogArgs<Params> = (params: Params, response: unknown) => readonly unknown[]
+
+/** Requires `log` of every endpoint by which the administrator changes something. */
+type LogRequired<Route, Socket> =
+  Route extends `GET ${string}` ? unknown : Socket extends 'admin' ? { log: unknown } : unknown
 
 /** `Node` is the type that handlers get. */
 export interface Endpoint<Node> {
   readonly method: string
   readonly path: string
-  readonly role: Role
+  readonly access: Access
+  /** Present if successful requests are recorded in the admin log. */
+  readonly log: AdminLogArgs<object> | undefined
   /** Names of query parameters; others are refused. */
   readonly parameters: readonly string[]
   /** Keys of a JSON body, for the reference. */
@@ -67,7 +69,8 @@ export interface Endpoint<Node> {
   readonly bodyBytesMax: number
   /** Checks the form of a request. Its value is for `answer`. */
   read(request: Request): Outcome<object, ApiRefusal>
-  answer(node: Node, asked: object, caller: Caller): Reply<unknown>
+  /** Runs the handler. The caller must have passed `authorize`. */
+  answer(node: Node, asked: object, caller: Call): Reply<unknown>
 }
 
 /** Types of the variable place of a path, by its name. */
@@ -96,15 +99,24 @@ const places: {
 
 /** Returns the function that makes the entries of a table. */
 export function endpointsFor<Node>() {
-  return <const Route extends `${'GET' | 'POST' | 'PUT'} /v1/${string}`, Asked extends object>(
-    route: Route, role: Role, question: Question<Asked>,
-    answer: (node: Node, asked: Asked & PlaceOf<Route>, caller: Caller) => Reply<unknown>,
+  return <
+    const Route extends `${'GET' | 'POST' | 'PUT'} /v1/${string}`, Socket extends SocketAccess,
+    Browser extends BrowserAccess, Asked extends object,
+  >(
+    route: Route,
+    { socket, browser, log }:
+      Access<Socket, Browser> & { readonly log?: AdminLogArgs<Asked> } & LogRequired<Route, Socket>,
+    question: Question<Asked>,
+    answer: (
+      node: Node, asked: Asked & PlaceOf<Route>, caller: Call<AllowedCaller<Socket, Browser>>,
+    ) => Reply<unknown>,
   ): Endpoint<Node> => {
     const [method = '', path = ''] = route.split(' ')
     return {
       method,
       path,
-      role,
+      access: { socket, browser },
+      log: log && ((params, response) => log(params as Asked, response)),
       parameters: question.parameters,
       bodyKeys: question.bodyKeys ?? [],
       bodyBytesMax: question.bodyBytesMax,
@@ -115,7 +127,8 @@ export function endpointsFor<Node>() {
         return asked.ok ? ok({ ...asked.value, ...named.value }) : asked
       },
       answer: async (node, asked, caller) =>
-        answer(node, asked as Asked & PlaceOf<Route>, caller),
+        answer(node, asked as Asked & PlaceOf<Route>,
+          caller as Call<AllowedCaller<Socket, Browser>>),
     }
   }
 }

@@ -1,25 +1,11 @@
-// Who stands before a socket that browsers reach: what they get without a login, and which
-// endpoints are for whom. A socket of the command line has no gate, because its mode says who may
-// come.
+// Authenticates the requests of a listener. This file has the gate of the Unix sockets; that of the
+// web console is in node/console/.
 
 import type { IncomingMessage } from 'node:http'
 import type { Outcome } from '../../protocol/base/outcome.ts'
+import { ok } from '../../protocol/base/outcome.ts'
+import type { Caller } from './caller.ts'
 import type { ApiRefusal } from './refusal.ts'
-
-/** Who has logged a browser in. */
-export interface Viewer {
-  readonly user: string
-  /** Of the browser. */
-  readonly key: string
-  /** Its name, such as `Firefox on Linux`. */
-  readonly browser: string
-  /** Sees the whole site, and not only what is the user's own. */
-  readonly isAdmin: boolean
-  /** What they see of jobs of others: all, all but script, output and results, or nothing. */
-  readonly others: 'all' | 'summary' | 'none'
-  /** Sees the books of the site, and no jobs; `user` has let the browser in. */
-  readonly isAuditor?: true
-}
 
 /** A file of the page, as it is sent. */
 export interface PageFile {
@@ -28,16 +14,33 @@ export interface PageFile {
   readonly body: Uint8Array
 }
 
-/** A request to an endpoint; its address may differ from the one that came. */
+/** An authenticated request to an endpoint. `url` may differ from the requested URL. */
 export interface Admitted {
   readonly url: string
-  readonly viewer: Viewer | undefined
+  readonly caller: Caller
 }
 
 export interface Gate {
-  /** Sent with every answer. */
+  /** Headers to send with every response. */
   readonly headers: Readonly<Record<string, string>>
+  /** Whether anonymous clients can connect. They may then use at most half of the connections. */
+  readonly isPublic: boolean
   admit(request: IncomingMessage): Outcome<Admitted | PageFile, ApiRefusal>
-  /** Why this endpoint is not for them; undefined when it is. */
-  whyNot(route: string, viewer: Viewer | undefined): ApiRefusal | undefined
+}
+
+/** Returns the gate of a Unix socket, whose file mode restricts who can connect. */
+export function socketGate({ isAdmin }: { readonly isAdmin: boolean }): Gate {
+  return {
+    headers: {},
+    isPublic: false,
+    admit({ method = '', url = '', headers }) {
+      const { 'x-gridnode-user': name, 'x-gridnode-caller': header } = headers
+      const isValidName = typeof name === 'string' && /^[\w.@-]{1,64}$/.test(name)
+      const caller: Caller = {
+        via: 'socket', isAdmin, claimedName: isValidName ? name : 'somebody',
+        ...(typeof header === 'string' && { signed: { header, target: `${method} ${url}` } }),
+      }
+      return ok({ url, caller })
+    },
+  }
 }

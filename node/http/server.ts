@@ -18,6 +18,7 @@ import { nearestFew } from '../../protocol/base/nearest.ts'
 import { messageOf, Problem, codeOf } from '../system/failure.ts'
 import { http } from '../system/http.ts'
 import type { Report } from '../system/report.ts'
+import { authorize, callerName } from './caller.ts'
 import type { BodyBudget } from './exchange.ts'
 import {
   isStream, rawRefusal, readBody, StalledReader, writeAnswer, writeRefusal,
@@ -69,17 +70,15 @@ type Place =
   | { readonly listen: { readonly host: string; readonly port: number } }
 
 export type ApiServerOptions<Node> = Place & {
-  /** Whether endpoints of the role `admin` are served; yes when left out. */
-  readonly admin?: boolean
   readonly endpoints: readonly Endpoint<Node>[]
   /** What the endpoints work with. */
   readonly node: Node
   readonly report: Report
   readonly bounds?: Partial<ApiBounds>
-  /** Of a socket that browsers reach. */
-  readonly gate?: Gate
-  /** Told of each change for the whole site that was made, with its answer, and of who asked. */
-  readonly acted?: (route: string, asked: object, who: string, answer: unknown) => void
+  /** Authenticates each request. */
+  readonly gate: Gate
+  /** Called after each successful request to an endpoint that has `log`. */
+  readonly logAction?: (user: string, args: readonly unknown[], response: unknown) => void
 }
 
 export interface ApiServer {
@@ -93,7 +92,6 @@ export interface ApiServer {
 
 /** What one server's requests share. */
 interface Shared<Node = unknown> {
-  readonly admin: boolean
   readonly endpoints: readonly Endpoint<Node>[]
   readonly node: Node
   readonly report: Report
@@ -101,9 +99,9 @@ interface Shared<Node = unknown> {
   readonly budget: BodyBudget
   readonly counters: Counters
   readonly stopping: AbortController
-  readonly gate: Gate | undefined
+  readonly gate: Gate
   readonly strangers: Strangers | undefined
-  readonly acted: ApiServerOptions<Node>['acted']
+  readonly logAction: ApiServerOptions<Node>['logAction']
 }
 
 /** @throws Problem `socket` */
@@ -118,7 +116,6 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
   })
   server.maxConnections = bounds.connectionsMax
   const shared: Shared<Node> = {
-    admin: options.admin ?? true,
     endpoints: options.endpoints,
     node: options.node,
     report: options.report,
@@ -127,8 +124,9 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
     counters: openCounters(),
     stopping: new AbortController(),
     gate: options.gate,
-    strangers: options.gate && boundStrangers(server, Math.ceil(bounds.connectionsMax / 2)),
-    acted: options.acted,
+    strangers: options.gate.isPublic
+      ? boundStrangers(server, Math.ceil(bounds.connectionsMax / 2)) : undefined,
+    logAction: options.logAction,
   }
   const serve = (request: IncomingMessage, response: ServerResponse): void => {
     void serveOne(shared, request, response)
@@ -214,7 +212,7 @@ async function serveOne(
   // These are handled by `close`.
   request.on('error', () => {})
   response.on('error', () => {})
-  for (const [name, value] of Object.entries(shared.gate?.headers ?? {})) {
+  for (const [name, value] of Object.entries(shared.gate.headers)) {
     response.setHeader(name, value)
   }
   try {
@@ -235,27 +233,21 @@ async function answerTo(
   if (shared.stopping.signal.aborted) {
     return refuse({ reason: 'stopping', detail: 'the node is stopping; start it again first' })
   }
-  const admitted = shared.gate?.admit(request) ?? ok({ url: request.url ?? '', viewer: undefined })
+  const admitted = shared.gate.admit(request)
   if (!admitted.ok) return admitted
   if ('body' in admitted.value) {
     const { status, headers, body } = admitted.value
     response.writeHead(status, headers).end(body)
     return ok(undefined)
   }
-  const { url, viewer } = admitted.value
-  if (viewer) shared.strangers?.know(request.socket)
+  const { url, caller } = admitted.value
+  if (caller.via !== 'anonymous') shared.strangers?.know(request.socket)
   const [path, search] = split(url, '?')
   const found = findEndpoint(shared.endpoints, request.method ?? '', path)
   if (!found.ok) return found
   const { endpoint, place } = found.value
-  const whyNot = shared.gate?.whyNot(`${endpoint.method} ${endpoint.path}`, viewer)
-  if (whyNot) return refuse(whyNot)
-  // A gate says which of these a browser may ask for.
-  if (endpoint.role === 'admin' && !shared.admin && !viewer?.isAdmin) {
-    const detail = `this is for the site's administrator: only who may open ${adminSocketName} ` +
-      'may ask for it'
-    return refuse({ reason: 'not_admin', detail })
-  }
+  const denied = authorize(endpoint.access, caller)
+  if (denied) return refuse(denied)
   const query = new URLSearchParams(search)
   const wrong = wrongQuery(query, endpoint.parameters)
   if (wrong) return refuse(wrong)
@@ -269,15 +261,11 @@ async function answerTo(
   if (!asked.ok) return asked
   // A stop cuts streams, because they may never end. Other requests may finish.
   const signal = AbortSignal.any([gone, shared.stopping.signal])
-  const header = request.headers['x-gridnode-caller']
-  const signed = typeof header === 'string' && { header, target: `${endpoint.method} ${url}` }
-  const caller = { isAdmin: shared.admin, signal, ...(viewer ? { viewer } : signed && { signed }) }
   const answer = await inTime(
-    endpoint.answer(shared.node, asked.value, caller), gone, shared.bounds.answerMs)
+    endpoint.answer(shared.node, asked.value, { ...caller, signal }), gone, shared.bounds.answerMs)
   if (!answer.ok) return answer
-  if (endpoint.role === 'admin' && endpoint.method !== 'GET') {
-    shared.acted?.(`${endpoint.method} ${endpoint.path}`, asked.value,
-      viewer ? `${viewer.user}, ${viewer.browser}` : nameIn(request), answer.value)
+  if (endpoint.log) {
+    shared.logAction?.(callerName(caller), endpoint.log(asked.value, answer.value), answer.value)
   }
   const streams = isStream(answer.value)
   if (streams) shared.counters.add('api_streams_open')
@@ -287,12 +275,6 @@ async function answerTo(
     if (streams) shared.counters.add('api_streams_open', -1)
   }
   return ok(undefined)
-}
-
-/** What the command line calls its user. Whoever may open the socket can give any name. */
-function nameIn({ headers }: IncomingMessage): string {
-  const name = headers['x-gridnode-user']
-  return typeof name === 'string' && /^[\w.@-]{1,64}$/.test(name) ? name : 'somebody'
 }
 
 /** Waits for the answer. `timeout` if it takes too long. @throws if the client goes away */

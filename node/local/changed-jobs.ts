@@ -2,11 +2,10 @@
 // for what it shows of them.
 
 import type { ChangedJobs, ChangesAnswer } from '../http/api/console.ts'
-import type { Viewer } from '../http/gate.ts'
+import type { Viewer } from '../http/caller.ts'
 import { clock as systemClock } from '../system/clock.ts'
-import { isOwn } from './job-requests.ts'
 import type { LocalNode } from './local-node.ts'
-import { maySee } from './readers.ts'
+import { isOwn, maySee } from './readers.ts'
 
 type Parts = Pick<LocalNode, 'tables' | 'watchers' | 'info'>
 

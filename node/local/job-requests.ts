@@ -15,7 +15,6 @@ import { ok } from '../../protocol/base/outcome.ts'
 import { parseRanges, rangesHave } from '../../protocol/base/ranges.ts'
 import { record, shaped, text } from '../../protocol/base/shape.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
-import { speaksFor } from '../../protocol/machine/home/people.ts'
 import { noMemberText } from '../../protocol/machine/links/directory.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import type { Knowing } from '../../protocol/machine/links/reach.ts'
@@ -42,6 +41,7 @@ import type { LogParts } from './jobs/job-streams.ts'
 import { noteAct } from './acts.ts'
 import { resultList, resultNamed } from './jobs/job-results.ts'
 import type { People } from './people.ts'
+import { isOwn } from './readers.ts'
 import { requestReasons } from './refusals.ts'
 import { withFailures } from './jobs/failures.ts'
 import { jobDetail, jobSummary, whyAnswer } from './jobs/job-view.ts'
@@ -293,12 +293,6 @@ function listOf(
     .sort((a, b) => b.submittedEpochMs - a.submittedEpochMs || compareBytes(a.id, b.id))
     .slice(0, limit ?? listMax)
     .map((job) => jobSummary(tables, job))
-}
-
-/** [NAME-4] Signed by this key, or by another one of the same person. */
-export function isOwn(tables: Tables, job: string, key: string): boolean {
-  const owner = get(tables, 'jobNotes', job)?.document.key
-  return owner !== undefined && speaksFor(viewOf(tables), key, owner)
 }
 
 const verbReasons: Readonly<Record<string, ApiReason>> = {

@@ -18,7 +18,7 @@ const header = [
 const rowsAtOnce = 500
 
 export async function* jobsCsv(
-  tables: Tables, jobs: readonly Job[], reader?: Reader,
+  tables: Tables, jobs: readonly Job[], reader: Reader,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   // By its mark a spreadsheet knows UTF-8.
   yield Buffer.from(`\ufeff${csvText(header, [])}`)

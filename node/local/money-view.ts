@@ -7,8 +7,8 @@ import type { Job } from '../../protocol/machine/model/home-records.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import type { MoneyAnswer } from '../http/api/console.ts'
 import { jobsInOrder } from './jobs/console-views.ts'
-import { isOwn } from './job-requests.ts'
 import { jobSummary } from './jobs/job-view.ts'
+import { isOwn } from './readers.ts'
 
 const dearestMax = 5
 const holdsMoney = ({ reserved }: Job): boolean => reserved > 0n

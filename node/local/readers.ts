@@ -1,61 +1,49 @@
-// Decides who is reading, and how much of a job that reader may see [NAME-7]. Browsers and the
-// users of a shared socket follow the same rules, which `console.others` selects.
+// Decides how much of a job a reader may see [NAME-7]. Browsers and the users of a shared socket
+// follow the same rules, which `console.others` selects.
 //
 // Invariant: a summary has no free text from a job, its host or its owner's requests, because such
 // text can quote file names and arguments. The job's name is the exception.
 
 import type { Tables } from '../../protocol/base/tables.ts'
-import { readCaller } from '../../protocol/rules/jobs/caller.ts'
+import { speaksFor } from '../../protocol/machine/home/people.ts'
 import type { JobDetail, JobSummary, TaskRow, WhyAnswer } from '../http/api/jobs.ts'
-import type { Caller } from '../http/endpoint.ts'
-import type { Viewer } from '../http/gate.ts'
-import { get } from '../loop/tables.ts'
-import { clock } from '../system/clock.ts'
-import { isOwn } from './job-requests.ts'
-import type { LocalNode } from './local-node.ts'
+import type { Viewer } from '../http/caller.ts'
+import { get, viewOf } from '../loop/tables.ts'
 
 /** `user` is only a claim at a socket, so access depends on `key`. Both are '' without a key. */
-export type Reader = Pick<Viewer, 'user' | 'key' | 'isAdmin' | 'others'>
+export type UserReader = Pick<Viewer, 'user' | 'key' | 'isAdmin' | 'others'>
+
+/** An `unrestricted` reader sees all jobs in full, and owns none. */
+export type Reader = UserReader | 'unrestricted'
 
 /** What a response reveals of a job. Only its owner and operators have `control`. */
 export type JobPart = 'control' | 'contents' | 'summary'
 
-/** Undefined if the caller may read everything. */
-export function readerOf(
-  { logins, requests }: Pick<LocalNode, 'logins' | 'requests'>,
-  { viewer, isAdmin, signed }: Caller,
-): Reader | undefined {
-  if (viewer) return viewer
-  const { others } = logins
-  if (isAdmin || others === 'all') return undefined
-  const { user = '', key = '' } =
-    (signed && readCaller(signed.header, { target: signed.target, nowMs: clock.now() })) ?? {}
-  return { user, key, isAdmin: requests.isOperator(key), others }
+/** [NAME-4] Whether this key, or another key of the same user, signed the job. */
+export function isOwn(tables: Tables, job: string, key: string): boolean {
+  const owner = get(tables, 'jobNotes', job)?.document.key
+  return owner !== undefined && speaksFor(viewOf(tables), key, owner)
 }
 
 /** Whether jobs of other users do not exist for this reader. */
-export function seesOnlyOwn(reader: Reader | undefined): reader is Reader {
-  return reader !== undefined && !reader.isAdmin && reader.others === 'none'
+export function seesOnlyOwn(reader: Reader): reader is UserReader {
+  return reader !== 'unrestricted' && !reader.isAdmin && reader.others === 'none'
 }
 
 /** The reader's name if the site has confirmed it, otherwise ''. */
-export function provenName(tables: Tables, { key }: Reader): string {
+export function provenName(tables: Tables, { key }: UserReader): string {
   const known = get(tables, 'keys', key)
   return known?.state === 'good' ? known.user : ''
 }
 
-export function maySee(
-  tables: Tables, job: string, reader: Reader | undefined, part: JobPart,
-): boolean {
-  if (reader === undefined || reader.isAdmin || isOwn(tables, job, reader.key)) return true
+export function maySee(tables: Tables, job: string, reader: Reader, part: JobPart): boolean {
+  if (reader === 'unrestricted' || reader.isAdmin || isOwn(tables, job, reader.key)) return true
   return part === 'summary' ? reader.others !== 'none'
     : part === 'contents' && reader.others === 'all'
 }
 
 /** Marks a job that the reader does not control, and removes what is private. */
-export function asSeen<Job extends JobSummary>(
-  tables: Tables, reader: Reader | undefined, job: Job,
-): Job {
+export function asSeen<Job extends JobSummary>(tables: Tables, reader: Reader, job: Job): Job {
   if (maySee(tables, job.job, reader, 'control')) return job
   const { allowance: _, ...rest } = job
   const note = maySee(tables, job.job, reader, 'contents') ? job.note : publicNote(job)

@@ -4,6 +4,7 @@
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Config } from '../config/config.ts'
+import { socketGate } from '../http/gate.ts'
 import { adminSocketName, socketName, startServer } from '../http/server.ts'
 import { grantAccess } from '../site/directory-access.ts'
 import type { Opened } from '../system/opened.ts'
@@ -23,11 +24,11 @@ export async function openSockets(
 ): Promise<string> {
   const socketPath = join(directory, socketName)
   const { socketMode } = config.api
-  const listen = async (path: string, mode: number, admin: boolean): Promise<void> => {
+  const listen = async (path: string, mode: number, isAdmin: boolean): Promise<void> => {
     const server = opened.add(await startServer({
-      socketPath: path, socketMode: mode, admin, endpoints, node, report,
+      socketPath: path, socketMode: mode, gate: socketGate({ isAdmin }), endpoints, node, report,
       bounds: { connectionsMax: config.limits.apiConnectionsMax },
-      acted: actNoter(node),
+      logAction: actNoter(node),
     }), (one) => one.stop())
     node.metrics.addDoor(path === socketPath ? 'socket' : 'admin', () => server.counters())
   }

@@ -152,7 +152,7 @@ async function routesRevealing(door: Door, user: string, needle = secret): Promi
 }
 
 t('every route is called with a valid request, or is known to select no job', () => {
-  const untried = endpoints.filter((one) => one.role === 'user').filter((one) =>
+  const untried = endpoints.filter((one) => one.access.socket !== 'admin').filter((one) =>
     callsOf(one.method, one.path, 'eve').some(({ url, body }) => !one.read({
       place: one.path.includes(':id') ? job : one.path.includes(':site') ? home : '0'.repeat(64),
       query: new URLSearchParams(url.split('?')[1]), body: Buffer.from(body),

@@ -3,6 +3,7 @@
 
 import { connect } from 'node:net'
 import { join } from 'node:path'
+import { socketGate } from '../../node/http/gate.ts'
 import { startServer } from '../../node/http/server.ts'
 import type { Report } from '../../node/system/report.ts'
 import { assert, suite } from '../harness.ts'
@@ -50,6 +51,7 @@ t(`takes ${requests} changed requests and goes on`, async (ctx) => {
   const socketPath = join(ctx.tmp(), 'api.sock')
   const server = await startServer({
     socketPath, socketMode: 0o600, endpoints, node: fakeNode(), report,
+    gate: socketGate({ isAdmin: true }),
   })
   ctx.after(() => server.stop())
   const chance = random(seed, 'http')

@@ -8,6 +8,7 @@ import { defaultTerms } from '../../../protocol/rules/jobs/billing-rules.ts'
 import type { AdjustmentResponse } from '../../http/api/report.ts'
 import { json, nothing } from '../../http/question.ts'
 import type { Reply } from '../../http/refusal.ts'
+import { creditsArg } from '../acts.ts'
 import type { LocalNode } from '../local-node.ts'
 import { refusalOf } from '../refusals.ts'
 import { endpoint } from './endpoint.ts'
@@ -15,19 +16,30 @@ import { endpoint } from './endpoint.ts'
 const reason = text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]+$/ })
 
 export const billingEndpoints = [
-  endpoint('GET /v1/billing', 'user', nothing, async ({ self }): Reply<InvoiceTerms> => {
-    const { creditValue, paymentTermSeconds, addresses, note } = self.billing ?? defaultTerms
-    return ok({ creditValue, paymentTermSeconds, addresses, note })
-  }),
+  endpoint('GET /v1/billing', { socket: 'user', browser: 'login' }, nothing,
+    async ({ self }): Reply<InvoiceTerms> => {
+      const { creditValue, paymentTermSeconds, addresses, note } = self.billing ?? defaultTerms
+      return ok({ creditValue, paymentTermSeconds, addresses, note })
+    }),
 
   /** Without an amount: all that has not been refunded yet. */
-  endpoint('POST /v1/refunds', 'admin', json(record({
+  endpoint('POST /v1/refunds', {
+    socket: 'admin', browser: 'none',
+    // The amount of a full refund is only in the response.
+    log: ({ job, reason }, response) =>
+      ['refund', job, creditsArg(BigInt((response as AdjustmentResponse).amount)), '--reason',
+        reason],
+  }, json(record({
     job: text({ bytesMax: 12, pattern: /^[0-9a-f]{4,12}$/ }), amount: optional(amount()), reason,
   })), async (node, { reason: _, ...params }): Reply<AdjustmentResponse> =>
     adjust(node, { verb: 'refund', ...params })),
 
   /** Adds to an allowance for its current period. */
-  endpoint('POST /v1/topups', 'admin', json(record({
+  endpoint('POST /v1/topups', {
+    socket: 'admin', browser: 'none',
+    log: ({ payer, name, amount, reason }) =>
+      ['topup', creditsArg(amount), `--${payer}`, name, '--reason', reason],
+  }, json(record({
     payer: oneOf('user', 'project'),
     name: text({ bytesMax: 64, pattern: /^[A-Za-z0-9._@-]+$/ }),
     amount: amount(),

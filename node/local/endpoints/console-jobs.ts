@@ -16,7 +16,7 @@ import type { JobOptions } from '../../../protocol/scripts/options/job-options.t
 import { readSiteDefaults, siteDefaultsFile } from '../../../protocol/scripts/site-defaults.ts'
 import type { AgainAnswer, DraftAnswer, TreeAnswer } from '../../http/api/drafts.ts'
 import type { VerbAnswer } from '../../http/api/requests.ts'
-import type { Viewer } from '../../http/gate.ts'
+import type { Viewer } from '../../http/caller.ts'
 import { json, note, nothing } from '../../http/question.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
@@ -27,9 +27,9 @@ import { alteredIn, jobAgain } from '../jobs/job-again.ts'
 import type { Draft } from '../jobs/job-draft.ts'
 import { readDraft } from '../jobs/job-draft.ts'
 import { jobsNewestFirst } from '../jobs/job-list.ts'
-import { isOwn } from '../job-requests.ts'
 import { draftPrices } from '../jobs/draft-prices.ts'
 import type { LocalNode } from '../local-node.ts'
+import { isOwn } from '../readers.ts'
 import { requestReasons, stagingRefusal } from '../refusals.ts'
 import { withPreflight } from '../preflight.ts'
 import { endpoint, ofJob } from './endpoint.ts'
@@ -64,16 +64,17 @@ const treeShape = record({
 
 export const consoleJobEndpoints = [
   /** Understood as `gridnode submit` would; nothing is handed in. */
-  endpoint('POST /v1/view/draft', 'user', json(draftShape, 2 * limits.scriptBytes + 1_048_576),
+  endpoint('POST /v1/view/draft', { socket: 'none', browser: 'user' },
+    json(draftShape, 2 * limits.scriptBytes + 1_048_576),
     async (node, draft, { viewer }): Reply<DraftAnswer> => {
-      if (!viewer) return refused('no_login', 'for browsers')
       const answer = await drafted(node, draft, viewer)
       const prices = answer.job && await draftPrices(node, answer.job)
       return ok({ ...answer, ...(prices && { prices }) })
     }),
 
   /** Makes one tree of files whose chunks are here or come later. */
-  endpoint('POST /v1/view/tree', 'user', json(treeShape, manifestBytesMax),
+  endpoint('POST /v1/view/tree', { socket: 'user', browser: 'user' },
+    json(treeShape, manifestBytesMax),
     async ({ chunks }, { files, directories, again }): Reply<TreeAnswer> => {
       const before = again === undefined ? undefined
         : await loadTree(chunks, again).catch(() => undefined)
@@ -95,9 +96,8 @@ export const consoleJobEndpoints = [
     }),
 
   /** To hand a job in once more, with changes. */
-  endpoint('GET /v1/view/jobs/:id/again', 'user', nothing,
+  endpoint('GET /v1/view/jobs/:id/again', { socket: 'none', browser: 'user' }, nothing,
     ofJob(async (node, job, _, { viewer }): Reply<AgainAnswer> => {
-      if (!viewer) return refused('no_login', 'for browsers')
       const { document } = get(node.tables, 'jobNotes', job.id)!
       const now = { year: 2000, month: 1, day: 1, hour: 0, minute: 0, second: 0 }
       const alone = { script: document.script, fileName: 'script', args: '', options: [], now }
@@ -114,12 +114,13 @@ export const consoleJobEndpoints = [
     })),
 
   /** What changes a job, signed by the browser's own key. */
-  endpoint('POST /v1/view/jobs/:id/order', 'user', note(requestBytesMax),
+  endpoint('POST /v1/view/jobs/:id/order', { socket: 'none', browser: 'user' },
+    note(requestBytesMax),
     ofJob(async ({ self: { site }, requests }, job, asked, { viewer }): Reply<VerbAnswer> => {
       const read = readRequest(asked.note, { site, from: site, nowMs: clock.now() })
       if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
       const request = read.value
-      if (!isVerb(request.verb) || request.job !== job.id || request.key !== viewer?.key) {
+      if (!isVerb(request.verb) || request.job !== job.id || request.key !== viewer.key) {
         return refused('malformed', `expected an order for job ${job.id}, signed by this browser`)
       }
       const answer = await requests.ask({ site, note: asked.note, args: {} }, viewer.isAdmin)

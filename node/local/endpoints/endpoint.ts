@@ -4,51 +4,88 @@ import type { Outcome } from '../../../protocol/base/outcome.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
-import type { Caller } from '../../http/endpoint.ts'
+import { readCaller } from '../../../protocol/rules/jobs/caller.ts'
+import type { Caller, SocketCaller } from '../../http/caller.ts'
+import type { Call } from '../../http/endpoint.ts'
 import { endpointsFor } from '../../http/endpoint.ts'
 import type { ApiRefusal, ApiRefused, Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
 import { get } from '../../loop/tables.ts'
+import { clock } from '../../system/clock.ts'
 import type { LocalNode } from '../local-node.ts'
 import type { JobPart, Reader } from '../readers.ts'
-import { maySee, readerOf, seesOnlyOwn } from '../readers.ts'
+import { maySee, seesOnlyOwn } from '../readers.ts'
 
 export const endpoint = endpointsFor<LocalNode>()
 
-/** Finds the job that `:id` in the path means, and checks that the caller may see `part` of it. */
-export function ofJob<Asked extends { readonly id: string }, T>(
-  answer: (
-    node: LocalNode, job: Job, asked: Asked,
-    caller: Caller & { readonly reader: Reader | undefined },
-  ) => Reply<T>,
-  part: JobPart = 'control',
-): (node: LocalNode, asked: Asked, caller: Caller) => Reply<T> {
-  return async (node, asked, caller) => {
-    const reader = readerOf(node, caller)
-    // For a browser a job without the right to `part` does not exist.
-    const job = jobNamed(node.tables, asked.id, reader, caller.viewer ? part : 'summary')
-    if (!job.ok) return job
-    const refusal = reader && !caller.viewer && whyPrivate(node, job.value, reader, part)
-    return refusal || answer(node, job.value, asked, { ...caller, reader })
+/** Returns the identity that determines which jobs the caller may see [NAME-7]. */
+export function readerOf(node: LocalNode, caller: Caller): Reader {
+  switch (caller.via) {
+    case 'socket': return socketReader(node, caller)
+    case 'browser': return caller.viewer
+    case 'anonymous': return { user: '', key: '', isAdmin: false, others: 'none' }
   }
 }
 
-/** Refuses a list of all users' jobs where `console.others` is "none". */
-export function whyHidden(node: LocalNode, caller: Caller): ApiRefused | undefined {
-  return seesOnlyOwn(readerOf(node, caller))
-    ? refused('not_admin', 'at this site only operators see the jobs of other users') : undefined
+function socketReader({ logins, requests }: LocalNode, { isAdmin, signed }: SocketCaller): Reader {
+  const { others } = logins
+  if (isAdmin || others === 'all') return 'unrestricted'
+  const { user = '', key = '' } =
+    (signed && readCaller(signed.header, { target: signed.target, nowMs: clock.now() })) ?? {}
+  return { user, key, isAdmin: requests.isOperator(key), others }
 }
 
-/** Refuses a response with private details of all users' jobs. */
-export function whyNotAdmin(node: LocalNode, caller: Caller): ApiRefused | undefined {
-  return readerOf(node, caller)?.isAdmin === false
-    ? refused('not_admin', 'only operators see these details of other users\' jobs') : undefined
+/** Whether the caller may act under any user name without proving its key [NAME-1]. */
+export function isTrusted(caller: Caller): boolean {
+  switch (caller.via) {
+    case 'socket': return caller.isAdmin
+    case 'browser': case 'anonymous': return false
+  }
+}
+
+/** Finds the job that `:id` in the path means, and checks that the caller may see `part` of it. */
+export function ofJob<Asked extends { readonly id: string }, Allowed extends Call, T>(
+  answer: (
+    node: LocalNode, job: Job, asked: Asked, caller: Allowed & { readonly reader: Reader },
+  ) => Reply<T>,
+  part: JobPart = 'control',
+): (node: LocalNode, asked: Asked, caller: Allowed) => Reply<T> {
+  return async (node, asked, caller) => {
+    const reader = readerOf(node, caller)
+    const job = jobNamed(node.tables, asked.id, reader, partToFind(caller, part))
+    if (!job.ok) return job
+    return whyPrivate(node, job.value, reader, part)
+      ?? answer(node, job.value, asked, { ...caller, reader })
+  }
+}
+
+/** Returns the part that the caller must be allowed to see, or else the job is "not found". */
+function partToFind(caller: Caller, part: JobPart): JobPart {
+  switch (caller.via) {
+    case 'socket': return 'summary'
+    case 'browser': case 'anonymous': return part
+  }
+}
+
+/** Checks that the caller may see `part` of all users' jobs. */
+export function ofAllJobs<Params, T>(
+  handler: (node: LocalNode, params: Params) => Reply<T>, part: 'summary' | 'control',
+): (node: LocalNode, params: Params, caller: Caller) => Reply<T> {
+  return async (node, params, caller) => {
+    const reader = readerOf(node, caller)
+    if (part === 'control' && reader !== 'unrestricted' && !reader.isAdmin) {
+      return refused('not_admin', 'only operators see these details of other users\' jobs')
+    }
+    return seesOnlyOwn(reader)
+      ? refused('not_admin', 'at this site only operators see the jobs of other users')
+      : handler(node, params)
+  }
 }
 
 function whyPrivate(
   { tables, people }: LocalNode, job: Job, reader: Reader, part: JobPart,
 ): ApiRefused | undefined {
-  if (maySee(tables, job.id, reader, 'control')) return undefined
+  if (reader === 'unrestricted' || maySee(tables, job.id, reader, 'control')) return undefined
   // The command proves a new key of the owner, and repeats the request.
   if (job.user === reader.user && !get(tables, 'keys', reader.key)) {
     return people.whyUnproven(reader.key, reader.user)
@@ -58,7 +95,7 @@ function whyPrivate(
 }
 
 function jobNamed(
-  tables: Tables, id: string, reader: Reader | undefined, part: JobPart,
+  tables: Tables, id: string, reader: Reader, part: JobPart,
 ): Outcome<Job, ApiRefusal> {
   const exact = get(tables, 'jobs', id)
   if (exact && maySee(tables, id, reader, part)) return ok(exact)

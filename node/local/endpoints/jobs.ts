@@ -39,8 +39,8 @@ import { submit } from '../submission.ts'
 import { taskPage, taskPageMax } from '../jobs/task-page.ts'
 import { stagingRefusal } from '../refusals.ts'
 import type { Reader } from '../readers.ts'
-import { asSeen, maySee, publicDetail, publicTask, publicWhy, readerOf } from '../readers.ts'
-import { endpoint, ofJob } from './endpoint.ts'
+import { asSeen, maySee, publicDetail, publicTask, publicWhy } from '../readers.ts'
+import { endpoint, isTrusted, ofJob, readerOf } from './endpoint.ts'
 
 const jobsMax = 1_000
 const task = { min: 0, max: limits.taskNumberMax }
@@ -62,7 +62,7 @@ const submission: Question<{ readonly job: string; readonly alter?: string }> = 
 }
 
 async function* eventsAsSeen(
-  tables: Tables, reader: Reader | undefined, events: AsyncIterable<JobEvent>,
+  tables: Tables, reader: Reader, events: AsyncIterable<JobEvent>,
 ): AsyncIterable<JobEvent> {
   for await (const event of events) {
     yield 'summary' in event ? { ...event, summary: asSeen(tables, reader, event.summary) } : event
@@ -71,12 +71,12 @@ async function* eventsAsSeen(
 
 export const jobEndpoints = [
   /** The same job again gives the same answer. */
-  endpoint('POST /v1/jobs', 'user', submission,
-    async (node, { job, alter }, { isAdmin }): Reply<SubmitAnswer> =>
-      submit({ ...node, mustProve: !isAdmin }, job, alter)),
+  endpoint('POST /v1/jobs', { socket: 'user', browser: 'user' }, submission,
+    async (node, { job, alter }, caller): Reply<SubmitAnswer> =>
+      submit({ ...node, mustProve: !isTrusted(caller) }, job, alter)),
 
   /** Newest first. `like`: a name with * and ?; `owner`: a public key; `site`: with tasks there. */
-  endpoint('GET /v1/jobs', 'user', query({
+  endpoint('GET /v1/jobs', { socket: 'user', browser: 'none' }, query({
     state: oneOf(['open', 'ended', 'all'], 'open'),
     user: words,
     limit: count({ min: 1, max: jobsMax, otherwise: 100 }),
@@ -91,7 +91,7 @@ export const jobEndpoints = [
     return ok(people.withNearlySpent(jobs).map((job) => asSeen(tables, reader, job)))
   }),
 
-  endpoint('GET /v1/jobs/:id', 'user', query({
+  endpoint('GET /v1/jobs/:id', { socket: 'user', browser: 'user' }, query({
     tasks: optional('as ranges such as 3-5,9', (ranges) => parseRanges(ranges, { last: task.max })),
   }), ofJob(async (node, job, { tasks }, { reader }): Reply<JobDetail> => {
     const { tables, people } = node
@@ -104,7 +104,7 @@ export const jobEndpoints = [
   }, 'summary')),
 
   /** In order of their numbers, from `from` on. A page may have fewer rows, and yet a next one. */
-  endpoint('GET /v1/view/jobs/:id/tasks', 'user', query({
+  endpoint('GET /v1/view/jobs/:id/tasks', { socket: 'user', browser: 'user' }, query({
     state: oneOf(taskStates, undefined),
     site: words,
     from: count({ ...task, otherwise: 0 }),
@@ -115,29 +115,30 @@ export const jobEndpoints = [
       : { ...page, rows: page.rows.map(publicTask) })
   }, 'summary')),
 
-  endpoint('GET /v1/jobs/:id/why', 'user', nothing,
+  endpoint('GET /v1/jobs/:id/why', { socket: 'user', browser: 'user' }, nothing,
     ofJob(async ({ tables }, job, _, { reader }): Reply<WhyAnswer> => {
       const why = whyAnswer(tables, job)
       return ok(maySee(tables, job.id, reader, 'contents') ? why : publicWhy(why))
     }, 'summary')),
 
   /** The note's signature authorizes this request. */
-  endpoint('POST /v1/jobs/:id/cancel', 'user', note(limits.statementBytes),
+  endpoint('POST /v1/jobs/:id/cancel', { socket: 'user', browser: 'none' },
+    note(limits.statementBytes),
     ofJob(async (node, job, asked): Reply<JobDetail> => cancelJob(node, job, asked.note),
       'summary')),
 
   /** What is asked of a job here or at another site. */
-  endpoint('POST /v1/ask', 'user', json(askShape, 2 * requestBytesMax),
+  endpoint('POST /v1/ask', { socket: 'user', browser: 'none' }, json(askShape, 2 * requestBytesMax),
     async (node, asked, { isAdmin }): Reply<AskAnswer> => node.requests.ask(asked, isAdmin)),
 
   /** Until the job has ended and its results are here. */
-  endpoint('GET /v1/jobs/:id/events', 'user', nothing,
+  endpoint('GET /v1/jobs/:id/events', { socket: 'user', browser: 'none' }, nothing,
     ofJob(async ({ tables, watchers }, job, _, caller): Reply<AsyncIterable<JobEvent>> =>
       ok(eventsAsSeen(tables, caller.reader, jobEvents(tables, watchers, job.id, caller.signal))),
     'summary')),
 
   /** `task` may be left out for a single job; `follow`: until the task has ended. */
-  endpoint('GET /v1/jobs/:id/log', 'user', query({
+  endpoint('GET /v1/jobs/:id/log', { socket: 'user', browser: 'user' }, query({
     task: count({ ...task, otherwise: undefined }),
     stream: oneOf(['stdout', 'stderr'], 'stdout'),
     follow: yesOrNo,
@@ -149,11 +150,12 @@ export const jobEndpoints = [
   }, 'contents')),
 
   /** `directories`: with promised folders that are empty. */
-  endpoint('GET /v1/jobs/:id/results', 'user', query({ directories: yesOrNo }),
+  endpoint('GET /v1/jobs/:id/results', { socket: 'user', browser: 'none' },
+    query({ directories: yesOrNo }),
     ofJob(async ({ tables, chunks }, job, asked): Reply<readonly ResultFile[]> =>
       resultList(tables, chunks, job, asked).then(ok, stagingRefusal))),
 
-  endpoint('GET /v1/jobs/:id/results/file', 'user', query({
+  endpoint('GET /v1/jobs/:id/results/file', { socket: 'user', browser: 'user' }, query({
     path: needed('with the path of a result as the list of results has it',
       atMost(limits.pathBytes + 16)),
   }), ofJob(async ({ tables, chunks }, job, { path }): Reply<FileStream> => {
@@ -163,12 +165,12 @@ export const jobEndpoints = [
   }, 'contents')),
 
   /** All of them as one tar. */
-  endpoint('GET /v1/jobs/:id/results/all', 'user', nothing,
+  endpoint('GET /v1/jobs/:id/results/all', { socket: 'user', browser: 'user' }, nothing,
     ofJob(async ({ tables, chunks }, job): Reply<FileStream> =>
       resultsTar(tables, chunks, job).then(ok, stagingRefusal), 'contents')),
 
   /** Many small ones, as chunk-bundle.ts says, in the order in which they are named. */
-  endpoint('POST /v1/jobs/:id/results/files', 'user',
+  endpoint('POST /v1/jobs/:id/results/files', { socket: 'user', browser: 'none' },
     json(record({
       paths: list(text({ bytesMax: limits.pathBytes + 16 }), { min: 1, max: bundleChunksMax }),
     }), limits.apiBodyBytes),
@@ -193,7 +195,7 @@ export const jobEndpoints = [
     })),
 
   /** For the batch commands: a list of `BatchRow`, without jobs that are not known. */
-  endpoint('GET /v1/batch', 'user', query({
+  endpoint('GET /v1/batch', { socket: 'user', browser: 'none' }, query({
     jobs: optional(`with at most ${jobsMax} whole ids, 12 of 0-9 and a-f each`, (ids) => {
       const named = ids.split(',')
       const fits = named.length <= jobsMax && named.every((one) => /^[0-9a-f]{12}$/.test(one))
@@ -208,11 +210,12 @@ export const jobEndpoints = [
   })),
 
   /** What a task left; `conflict` while it has not ended. */
-  endpoint('GET /v1/jobs/:id/tree', 'user', query({ task: count({ ...task, otherwise: 0 }) }),
+  endpoint('GET /v1/jobs/:id/tree', { socket: 'user', browser: 'none' },
+    query({ task: count({ ...task, otherwise: 0 }) }),
     ofJob(async (node, job, asked): Reply<ResultTree> =>
       resultTree(node, job.id, asked.task).catch(stagingRefusal))),
 
-  endpoint('GET /v1/jobs/:id/tree/file', 'user', query({
+  endpoint('GET /v1/jobs/:id/tree/file', { socket: 'user', browser: 'none' }, query({
     task: count({ ...task, otherwise: 0 }),
     path: needed('with the path of a file as the tree has it', atMost(limits.pathBytes)),
   }), ofJob(async (node, job, asked): Reply<FileStream> =>

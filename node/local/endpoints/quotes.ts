@@ -26,21 +26,24 @@ const preflightRequest = record({
 
 export const quoteEndpoints = [
   /** The default budget of an unsigned job, and notes for its owner. No other site is asked. */
-  endpoint('POST /v1/preflight', 'user', json(preflightRequest, 2 * jobNoteBytesMax),
+  endpoint('POST /v1/preflight', { socket: 'user', browser: 'none' },
+    json(preflightRequest, 2 * jobNoteBytesMax),
     async (node, { job, wishes = {}, has_budget }): Reply<PreflightResponse> =>
       ok(preflight(node, { job, wishes, hasBudget: has_budget === 1 }))),
 
   /** Notes on the addresses that would get no mail about a job. */
-  endpoint('POST /v1/preflight/mail', 'user', json(record({ notify_to: wishFields.notify_to })),
+  endpoint('POST /v1/preflight/mail', { socket: 'user', browser: 'none' },
+    json(record({ notify_to: wishFields.notify_to })),
     async (node, { notify_to: to = '' }): Reply<readonly PreflightNote[]> =>
       ok(addressNotes(node, to))),
 
   /** The fields of a job, unsigned. Sites are asked for bids, and nothing is awarded. */
-  endpoint('POST /v1/quotes', 'user', json(question, 2 * jobNoteBytesMax),
+  endpoint('POST /v1/quotes', { socket: 'user', browser: 'user' },
+    json(question, 2 * jobNoteBytesMax),
     async ({ quotes, people }, { job, wishes = {}, times }): Reply<QuoteAnswer> =>
       await people.whyNotInProject(job) ?? quotes.ask(job, wishes, times)),
 
   /** A quote of the last ten minutes. */
-  endpoint('GET /v1/quotes/:hash', 'user', nothing,
+  endpoint('GET /v1/quotes/:hash', { socket: 'user', browser: 'none' }, nothing,
     async ({ quotes }, { hash }): Reply<QuoteAnswer> => quotes.kept(hash)),
 ]

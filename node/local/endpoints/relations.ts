@@ -20,27 +20,41 @@ const guest = { site: siteName(), user: optional(text({ bytesMax: 64, pattern: u
 const reason = text({ bytesMax: 200, pattern: /^[^\u0000-\u001f\u007f]+$/ })
 
 export const relationEndpoints = [
-  endpoint('GET /v1/guests/blocked', 'admin', nothing,
+  endpoint('GET /v1/guests/blocked', { socket: 'admin', browser: 'none' }, nothing,
     async ({ tables }): Reply<readonly BlockRow[]> =>
       ok(sorted(tables, 'blocked').map(([, block]) => block))),
 
   /** Without `user`: the whole site. */
-  endpoint('POST /v1/guests/block', 'admin', json(record({ ...guest, reason })),
+  endpoint('POST /v1/guests/block', {
+    socket: 'admin', browser: 'none',
+    log: (params) => ['guests', 'block', guestArg(params), '--reason', params.reason],
+  }, json(record({ ...guest, reason })),
     async (node, asked): Reply<SpokenAnswer> => carryOut(node, { verb: 'block', ...asked })),
 
-  endpoint('POST /v1/guests/unblock', 'admin', json(record(guest)),
+  endpoint('POST /v1/guests/unblock', {
+    socket: 'admin', browser: 'none',
+    log: (params) => ['guests', 'unblock', guestArg(params)],
+  }, json(record(guest)),
     async (node, asked): Reply<SpokenAnswer> => carryOut(node, { verb: 'unblock', ...asked })),
 
-  endpoint('POST /v1/federation/retire', 'admin',
+  endpoint('POST /v1/federation/retire', {
+    socket: 'admin', browser: 'none',
+    log: ({ site, forgive }) =>
+      ['federation', 'retire', site, ...(forgive === 1 ? ['--forgive'] : [])],
+  },
     json(record({ site: siteName(), forgive: integer({ min: 0, max: 1 }) })),
     async (node, { site, forgive }): Reply<SpokenAnswer> =>
       carryOut(node, { verb: 'retire', site, forgive: forgive === 1 })),
 
-  endpoint('POST /v1/federation/reinstate', 'admin', json(record({ site: siteName() })),
+  endpoint('POST /v1/federation/reinstate', {
+    socket: 'admin', browser: 'none',
+    log: ({ site }) => ['federation', 'retire', site, '--undo'],
+  }, json(record({ site: siteName() })),
     async (node, { site }): Reply<SpokenAnswer> => carryOut(node, { verb: 'reinstate', site })),
 
   /** Without `month`: the present period of the project's allowance. */
-  endpoint('GET /v1/projects/homes', 'admin', query({ name: words, month: words }),
+  endpoint('GET /v1/projects/homes', { socket: 'admin', browser: 'none' },
+    query({ name: words, month: words }),
     async ({ tables, self }, { name = '', month }): Reply<ProjectHomesResponse> => {
       if (month !== undefined && !/^\d{4}-(0[1-9]|1[0-2])$/.test(month)) {
         return refused('malformed', 'expected a month such as 2026-03')
@@ -49,6 +63,10 @@ export const relationEndpoints = [
       return homes ? ok(homes) : refused('not_found', `the config has no section [project.${name}]`)
     }),
 ]
+
+function guestArg({ site, user }: { readonly site: string; readonly user?: string }): string {
+  return user ? `${user}@${site}` : site
+}
 
 async function carryOut(
   { loop, watchers }: Pick<LocalNode, 'loop' | 'watchers'>, asked: RelationRequest,

@@ -10,22 +10,24 @@ import {
 } from '../../../protocol/books/report.ts'
 import type { MoneyAnswer } from '../../http/api/console.ts'
 import type { ReportAnswer, ReportSumsAnswer } from '../../http/api/report.ts'
+import type { Caller } from '../../http/caller.ts'
 import { needed, nothing, oneOf, query, words } from '../../http/question.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
 import { sorted } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { uncountedCharges } from '../ledger/uncounted-charges.ts'
+import type { LocalNode } from '../local-node.ts'
 import { heldAndDearest } from '../money-view.ts'
-import { provenName, readerOf, seesOnlyOwn } from '../readers.ts'
+import { provenName, seesOnlyOwn } from '../readers.ts'
 import { spentDays } from '../spent-days.ts'
-import { endpoint } from './endpoint.ts'
+import { endpoint, readerOf } from './endpoint.ts'
 
 const month = needed('as a month such as 2026-03', parseMonth)
 
 export const reportEndpoints = [
   /** Both months are included. `by` is a list of columns; home to queue choose exact values. */
-  endpoint('GET /v1/report', 'user', query({
+  endpoint('GET /v1/report', { socket: 'user', browser: 'user' }, query({
     from: month,
     until: month,
     scope: oneOf(reportScopes, 'own'),
@@ -33,17 +35,16 @@ export const reportEndpoints = [
     home: words, site: words, user: words, project: words, queue: words,
   }), async (node, { from, until, scope, by, ...asked }, caller): Reply<ReportAnswer> => {
     const { tables, self } = node
-    const reader = readerOf(node, caller)
-    // At a socket usage is as public as the list of jobs.
-    const viewer = caller.viewer
-      ?? (seesOnlyOwn(reader) ? { user: provenName(tables, reader), isAdmin: false } : undefined)
-    if (viewer?.user === '') return refused('unproven', 'run gridnode account to prove your key')
-    const isAll = !viewer || viewer.isAdmin
-    if (!isAll && (scope !== 'own' || (asked.user ?? viewer.user) !== viewer.user)) {
+    const usage = visibleUsage(node, caller)
+    const isAll = usage === 'all'
+    if (!isAll && usage.user === '') {
+      return refused('unproven', 'run gridnode account to prove your key')
+    }
+    if (!isAll && (scope !== 'own' || (asked.user ?? usage.user) !== usage.user)) {
       return refused('not_admin', 'the report of all is for the administrator: '
         + 'gridnode open --admin')
     }
-    const only = isAll ? asked : { ...asked, user: viewer.user }
+    const only = isAll ? asked : { ...asked, user: usage.user }
     const isByJob = by.includes('job')
     if (isByJob && scope !== 'own') {
       return refused('malformed', "by job there are only own jobs: other sites' are in "
@@ -78,9 +79,8 @@ export const reportEndpoints = [
   }),
 
   /** Of who has logged the browser in. */
-  endpoint('GET /v1/view/money', 'user', nothing,
+  endpoint('GET /v1/view/money', { socket: 'none', browser: 'user' }, nothing,
     async ({ tables, people }, _, { viewer }): Reply<MoneyAnswer> => {
-      if (!viewer) return refused('no_login', 'this is for browsers; see gridnode account')
       const { allowances } = await people.account(viewer.user)
       const { user, key } = viewer
       return ok({
@@ -89,6 +89,19 @@ export const reportEndpoints = [
       })
     }),
 ]
+
+/** Returns whose usage the caller may see. `user` is '' if the caller's name is not verified. */
+function visibleUsage(node: LocalNode, caller: Caller): 'all' | { readonly user: string } {
+  switch (caller.via) {
+    case 'socket': {
+      // At a socket, usage is as public as the list of jobs.
+      const reader = readerOf(node, caller)
+      return seesOnlyOwn(reader) ? { user: provenName(node.tables, reader) } : 'all'
+    }
+    case 'browser': return caller.viewer.isAdmin ? 'all' : { user: caller.viewer.user }
+    case 'anonymous': return { user: '' }
+  }
+}
 
 function sumsAnswer(sums: ReportSums): ReportSumsAnswer {
   const { tasks, failed, core_s, gib_s, amount, jobs } = sums

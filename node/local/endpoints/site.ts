@@ -8,6 +8,7 @@ import { parseSiteName } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { hash, integer, list, record, text } from '../../../protocol/base/shape.ts'
+import { formatDuration } from '../../../protocol/base/units.ts'
 import { alarmText } from '../../../protocol/machine/links/quarantine.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import { compileRequirement } from '../../../protocol/rules/jobs/requirements.ts'
@@ -41,41 +42,44 @@ import { promisesRows } from '../promises.ts'
 import { refusalOf, stagingRefusal } from '../refusals.ts'
 import { drainedByHand, refusedWork } from '../no-work.ts'
 import { offerRow, peerRows } from '../site-view.ts'
-import { endpoint, whyHidden } from './endpoint.ts'
+import { endpoint, ofAllJobs } from './endpoint.ts'
 
 /** So many names a refusal lists. */
 const namesTold = 20
 
 export const siteEndpoints = [
-  endpoint('GET /v1/info', 'user', nothing, async (node): Reply<NodeInfo> => {
-    const { tables, self, info, logins } = node
-    const held = get(tables, 'quarantine', 'own')
-    const whole = wholeNodeOf(get(tables, 'capacity', 'own'))
-    const drained = drainedByHand(tables) ?? refusedWork(tables, clock.now())
-    return ok({
-      ...info(),
-      spoolBytesMax: node.chunks.usage().bytesMax,
-      federationName: ledgerHead(viewOf(tables))?.federationName ?? '',
-      peersUp: tables.get('links')?.size ?? 0,
-      peersKnown: (tables.get('members')?.size ?? 1) - 1,
-      ...(whole && { node: whole }),
-      ...(logins.others === 'all' && { showsAllJobs: true }),
-      ...(self.tellsOwners === true && { tellsOwners: true }),
-      ...(held && { quarantine: alarmText(held.peer, held.detail) }),
-      ...(drained && { drained }),
-    })
-  }),
+  endpoint('GET /v1/info', { socket: 'user', browser: 'login' }, nothing,
+    async (node): Reply<NodeInfo> => {
+      const { tables, self, info, logins } = node
+      const held = get(tables, 'quarantine', 'own')
+      const whole = wholeNodeOf(get(tables, 'capacity', 'own'))
+      const drained = drainedByHand(tables) ?? refusedWork(tables, clock.now())
+      return ok({
+        ...info(),
+        spoolBytesMax: node.chunks.usage().bytesMax,
+        federationName: ledgerHead(viewOf(tables))?.federationName ?? '',
+        peersUp: tables.get('links')?.size ?? 0,
+        peersKnown: (tables.get('members')?.size ?? 1) - 1,
+        ...(whole && { node: whole }),
+        ...(logins.others === 'all' && { showsAllJobs: true }),
+        ...(self.tellsOwners === true && { tellsOwners: true }),
+        ...(held && { quarantine: alarmText(held.peer, held.detail) }),
+        ...(drained && { drained }),
+      })
+    }),
 
   /** What is wrong here, and what mends it. */
-  endpoint('GET /v1/health', 'user', nothing, async ({ health }): Reply<HealthAnswer> =>
-    ok(await health.look())),
+  endpoint('GET /v1/health', { socket: 'user', browser: 'admin' }, nothing,
+    async ({ health }): Reply<HealthAnswer> =>
+      ok(await health.look())),
 
   /** In the text format of Prometheus. */
-  endpoint('GET /v1/metrics', 'user', nothing, async ({ metrics }): Reply<FileStream> =>
-    ok(wholeFile(Buffer.from((await metrics.text('')).text)))),
+  endpoint('GET /v1/metrics', { socket: 'user', browser: 'none' }, nothing,
+    async ({ metrics }): Reply<FileStream> =>
+      ok(wholeFile(Buffer.from((await metrics.text('')).text)))),
 
   /** Which of these chunks the node lacks. */
-  endpoint('POST /v1/chunks/missing', 'user',
+  endpoint('POST /v1/chunks/missing', { socket: 'user', browser: 'user' },
     json(record({ hashes: list(hash(), { max: limits.filesPerManifest }) }), limits.apiBodyBytes),
     async ({ chunks }, { hashes }): Reply<{ readonly missing: readonly Hash[] }> => {
       const here = await Promise.all(hashes.map((one) => chunks.has(one)))
@@ -83,7 +87,7 @@ export const siteEndpoints = [
     }),
 
   /** Many small ones (chunk-bundle.ts). */
-  endpoint('PUT /v1/chunks', 'user', bytes(bundleBytesMax),
+  endpoint('PUT /v1/chunks', { socket: 'user', browser: 'user' }, bytes(bundleBytesMax),
     async ({ chunks }, asked): Reply<undefined> => {
       const all = decodeBundle(asked.bytes)
       if (!all) return refused('malformed', 'expected small chunks, each after its length')
@@ -92,12 +96,12 @@ export const siteEndpoints = [
     }),
 
   /** Refused with `malformed` unless the bytes have this hash. */
-  endpoint('PUT /v1/chunks/:hash', 'user', bytes(limits.chunkBytes),
+  endpoint('PUT /v1/chunks/:hash', { socket: 'user', browser: 'user' }, bytes(limits.chunkBytes),
     async ({ chunks }, asked): Reply<undefined> =>
       chunks.put(asked.hash, asked.bytes).then(() => ok(undefined), stagingRefusal)),
 
   /** Of all sites, or of those that `where` is true for. */
-  endpoint('GET /v1/offers', 'user', query({ where: words }),
+  endpoint('GET /v1/offers', { socket: 'user', browser: 'login' }, query({ where: words }),
     async ({ tables, self }, { where }): Reply<readonly OfferRow[]> => {
       const compiled = where === undefined ? undefined : compileRequirement(where)
       if (compiled && !compiled.ok) {
@@ -115,7 +119,7 @@ export const siteEndpoints = [
     }),
 
   /** Of this site, unless another one is named. */
-  endpoint('GET /v1/prices', 'user', query({ site: words }),
+  endpoint('GET /v1/prices', { socket: 'user', browser: 'login' }, query({ site: words }),
     async ({ tables, self }, { site = self.site }): Reply<PricesAnswer> => {
       const answer = pricesAnswer(tables, self.site, site, clock.now())
       if (answer) return ok(answer)
@@ -128,11 +132,11 @@ export const siteEndpoints = [
     }),
 
   /** Of all other sites with an offer, by this site's own ledger. */
-  endpoint('GET /v1/view/promises', 'user', nothing,
+  endpoint('GET /v1/view/promises', { socket: 'user', browser: 'login' }, nothing,
     async ({ tables, self }): Reply<readonly PromisesRow[]> =>
       ok(promisesRows({ view: viewOf(tables), self, now: clock.now() }))),
 
-  endpoint('GET /v1/peers', 'user', nothing,
+  endpoint('GET /v1/peers', { socket: 'user', browser: 'auditor' }, nothing,
     async ({ tables, self, network }): Reply<readonly PeerRow[]> =>
       ok(peerRows(tables, self, clock.now(), (site) => network.clockAheadMs(site)).map((row) => {
         const version = network.versionOf(row.site as SiteName)
@@ -140,22 +144,25 @@ export const siteEndpoints = [
       }))),
 
   /** What was done for the whole site; for its administrator, here or in a browser. */
-  endpoint('GET /v1/acts', 'user', query({
+  endpoint('GET /v1/acts', { socket: 'admin', browser: 'admin' }, query({
     sort: oneOf(actSorts, 'when'),
     skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
     limit: count({ min: 1, max: 1_000, otherwise: 100 }),
-  }), async ({ tables }, asked, { isAdmin, viewer }): Reply<ActsPage> =>
-    isAdmin || viewer?.isAdmin ? ok(actsPage(tables, asked))
-      : refused('not_admin', 'this is for the site\'s administrator: only who may open admin.sock '
-        + 'may ask for it')),
+  }), async ({ tables }, asked): Reply<ActsPage> => ok(actsPage(tables, asked))),
 
   /** Sends a test mail through `notify.mail`, under the daemon's account and restrictions. */
-  endpoint('POST /v1/mail/test', 'admin', json(record({ to: text({ bytesMax: 254 }) })),
+  endpoint('POST /v1/mail/test', {
+    socket: 'admin', browser: 'none',
+    log: ({ to }) => ['health', '--test-mail', to],
+  }, json(record({ to: text({ bytesMax: 254 }) })),
     async ({ sendTestMail }, { to }): Reply<{ readonly to: string }> =>
       sendTestMail(to).then(() => ok({ to }), (error) => refused('conflict', messageOf(error)))),
 
   /** Reads the config again. */
-  endpoint('POST /v1/reload', 'admin', json(record({})),
+  endpoint('POST /v1/reload', {
+    socket: 'admin', browser: 'admin',
+    log: () => ['reload'],
+  }, json(record({})),
     async ({ reload, people }): Reply<ReloadAnswer> => {
       const done = reload()
       if (done.ok) await people.recheckMembers()
@@ -163,7 +170,10 @@ export const siteEndpoints = [
     }),
 
   /** Copies the site, all but the root key, into a new directory of the node's machine. */
-  endpoint('POST /v1/backup', 'admin',
+  endpoint('POST /v1/backup', {
+    socket: 'admin', browser: 'none',
+    log: ({ directory }) => ['backup', directory],
+  },
     json(record({ directory: text({ bytesMax: 4_096, pattern: /^\// }) })),
     async ({ directory, store }, asked): Reply<BackupAnswer> => {
       try {
@@ -175,7 +185,11 @@ export const siteEndpoints = [
     }),
 
   /** `drain`: 1 takes the site out of work, 0 gives it back. */
-  endpoint('POST /v1/drain', 'admin',
+  endpoint('POST /v1/drain', {
+    socket: 'admin', browser: 'admin',
+    log: ({ drain, reason }) =>
+      drain === 1 ? ['drain', ...(reason === '' ? [] : ['--reason', reason])] : ['undrain'],
+  },
     json(record({ drain: integer({ min: 0, max: 1 }), reason: text({ bytesMax: 256 }) })),
     async ({ loop, watchers }, { drain, reason }): Reply<{ readonly detail: string }> => {
       const answer = await watchers.ask((request) =>
@@ -184,19 +198,22 @@ export const siteEndpoints = [
     }),
 
   /** The last calls of other sites for bids. They name the jobs of others. */
-  endpoint('GET /v1/bids', 'admin', query({
+  endpoint('GET /v1/bids', { socket: 'admin', browser: 'none' }, query({
     limit: count({ min: 1, max: 1_000, otherwise: 20 }),
     home: optional('with the name of a site', parseSiteName),
   }), async ({ tables }, asked): Reply<BidsAnswer> => ok(bidsAnswer(tables, asked))),
 
   /** Jobs of other sites that are here, the oldest first. */
-  endpoint('GET /v1/guests', 'user',
+  endpoint('GET /v1/guests', { socket: 'user', browser: 'none' },
     query({ limit: count({ min: 1, max: 10_000, otherwise: 1_000 }) }),
-    async (node, { limit }, caller): Reply<GuestsAnswer> =>
-      whyHidden(node, caller) ?? ok(guestsAnswer(node.tables, node.self.site, limit))),
+    ofAllJobs(async ({ tables, self }, { limit }): Reply<GuestsAnswer> =>
+      ok(guestsAnswer(tables, self.site, limit)), 'summary')),
 
   /** `id`: of the job, or what the scheduler calls it. */
-  endpoint('POST /v1/guests/end', 'admin', json(record({
+  endpoint('POST /v1/guests/end', {
+    socket: 'admin', browser: 'none',
+    log: ({ id, reason }) => ['guests', 'end', id, '--reason', reason],
+  }, json(record({
     id: text({ bytesMax: 64, pattern: /^[\w.:[\]@-]+$/ }),
     reason: text({ bytesMax: 256, pattern: /\S/ }),
   })), async ({ tables, self, loop, watchers }, { id, reason }): Reply<GuestsEnded> => {
@@ -211,7 +228,10 @@ export const siteEndpoints = [
   }),
 
   /** A token with which another site joins the federation. */
-  endpoint('POST /v1/invites', 'admin',
+  endpoint('POST /v1/invites', {
+    socket: 'admin', browser: 'admin',
+    log: ({ valid_seconds: seconds }) => ['invite', '--valid', formatDuration(seconds)],
+  },
     json(record({ valid_seconds: integer({ min: 60, max: 90 * 86_400 }) })),
     async (node, { valid_seconds: validSeconds }): Reply<InviteAnswer> => {
       const { self, loop, tables, watchers, network, networkKey } = node

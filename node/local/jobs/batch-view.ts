@@ -46,7 +46,7 @@ const rowsAtOnce = 200
 
 /** An array of `BatchRow`, as JSON: the jobs that are known, the newest first. */
 export async function* batchText(
-  tables: Tables, query: BatchQuery, reader?: Reader,
+  tables: Tables, query: BatchQuery, reader: Reader,
 ): AsyncIterable<Uint8Array> {
   const wanted = query.jobs && new Set<string>(query.jobs)
   const jobs = firstJobs(tables, 0, query.limit, (job) => (wanted?.has(job.id) ?? true) &&

@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Config } from '../../../node/config/config.ts'
+import { socketGate } from '../../../node/http/gate.ts'
 import { startServer } from '../../../node/http/server.ts'
 import { endpoints } from '../../../node/local/endpoints/table.ts'
 import type { LocalNode } from '../../../node/local/local-node.ts'
@@ -18,6 +19,7 @@ const report = createReport({
 const node = { logins: {}, metrics: { addDoor: () => undefined } } as unknown as LocalNode
 const other = await startServer({
   socketPath: join(directory, 'node.sock'), socketMode: 0o600, endpoints, node, report,
+  gate: socketGate({ isAdmin: true }),
 })
 
 const look = (): readonly [number, number] => {

@@ -1,43 +1,67 @@
-// docs/reference/api.md: the routes of the local API, from the endpoint table.
+// Generates docs/reference/api.md from the endpoint table of the local API.
 
+import type { BrowserAccess, SocketAccess } from '../../../node/http/caller.ts'
 import { apiStatus } from '../../../node/http/refusal.ts'
 import { endpoints } from '../../../node/local/endpoints/table.ts'
 import { routeMeanings } from './api-meanings.ts'
 import { block, code, page, table } from './markdown.ts'
 
+const socketLevels: Readonly<Record<SocketAccess, string>> = {
+  user: 'Clients of `node.sock` and `admin.sock`.',
+  admin: 'Clients of `admin.sock`, or of `node.sock` if it is not shared with other accounts.',
+  none: 'None.',
+}
+
+const browserLevels: Readonly<Record<BrowserAccess, string>> = {
+  public: 'All browsers; no login is required.',
+  login: 'Users, auditors and administrators.',
+  user: 'Users and administrators.',
+  auditor: 'Auditors and administrators.',
+  admin: 'Administrators.',
+  none: 'None.',
+}
+
 export function apiPage(): string {
   const rows = endpoints.filter(({ path }) => !path.startsWith('/v1/view/')).map((endpoint) => {
-    const { method, path, role, parameters, bodyKeys } = endpoint
+    const { method, path, access, parameters, bodyKeys } = endpoint
     const route = `${method} ${path}`
     const meaning = routeMeanings[route]
-    if (meaning === undefined) throw new Error(`${route} needs a line in api-meanings.ts`)
-    return [code(route), role, [...parameters, ...bodyKeys].map(code).join(', '), meaning]
+    if (meaning === undefined) throw new Error(`${route} has no description in api-meanings.ts`)
+    const names = [...parameters, ...bodyKeys].map(code).join(', ')
+    return [code(route), access.socket, access.browser, names, meaning]
   })
   const statuses = [...Map.groupBy(Object.entries(apiStatus), ([, status]) => status)]
     .toSorted(([a], [b]) => a - b)
   return page([
     '# Local API',
     'The daemon serves HTTP on Unix sockets in its data directory. The command line uses this ' +
-      'API, and portals can too. Routes, parameters and JSON keys keep their meaning in later ' +
-      'versions. `npm run docs` makes this page from the program.',
+      'API, and so can portals. Routes, parameters and JSON keys remain compatible in later ' +
+      'versions. `npm run docs` generates this page from the source code.',
     block(['curl --unix-socket /srv/gridnode/node.sock http://localhost/v1/offers']),
     [
-      '- Routes with the role `user` are served on `node.sock` and `admin.sock`, those with the ' +
-        'role `admin` only on `admin.sock`.',
-      '- A request that submits or changes a job is signed with the key of a user; see ' +
-        "[formats](formats.md). On `node.sock` of a shared site, a job's logs and results " +
-        'also require the header `x-gridnode-caller`, signed by its owner or an operator.',
-      '- Parameters of `GET` are in the query, those of `POST` are keys of a JSON body. `:id` is ' +
-        'a job id or a unique prefix of at least four digits.',
-      '- Responses are JSON, one JSON value a line for streams, or bytes for files. Their types ' +
-        'are in `node/http/api/`. Amounts are strings of microcredits, and times are ' +
-        'milliseconds since 1970.',
-      '- Routes under `/v1/view/` serve the pages of the web console and are not listed.',
+      '- `GET` takes its parameters in the query string, and `POST` as keys of a JSON body. ' +
+        '`:id` is a job ID or a unique prefix of at least four digits.',
+      '- Responses are JSON. Streams have one JSON value per line, and files are sent as raw ' +
+        'bytes. Amounts are strings in microcredits, and times are milliseconds since the Unix ' +
+        'epoch. The source code defines the response types in `node/http/api/`.',
+      '- Routes under `/v1/view/` serve the web console and are not listed.',
     ].join('\n'),
+    '## Access',
+    'Each route has one access level for the sockets and one for browsers, which connect to the ' +
+      'web console.',
+    table(['listener', 'level', 'allowed callers'], [
+      ...Object.entries(socketLevels).map((level) => ['socket', ...level]),
+      ...Object.entries(browserLevels).map((level) => ['browser', ...level]),
+    ]),
+    'A request that submits or modifies a job must be signed with a user key; see ' +
+      "[formats](formats.md). On a shared `node.sock`, reading a job's logs and results also " +
+      "requires the header `x-gridnode-caller`, signed by the job's owner or an operator. " +
+      "The config key `console.others` sets how much of other users' jobs is visible. The " +
+      'metrics listener serves none of these routes.',
     '## Routes',
-    table(['route', 'role', 'parameters', 'meaning'], rows),
+    table(['route', 'socket', 'browser', 'parameters', 'description'], rows),
     '## Errors',
-    'The body of an error is `{"error":{"code":"...","message":"..."}}`.',
+    'An error response has the body `{"error":{"code":"...","message":"..."}}`.',
     table(['status', 'codes'], statuses.map(([status, all]) =>
       [String(status), all.map(([name]) => code(name)).join(', ')])),
   ])

@@ -39,7 +39,7 @@ t('a browser takes keys back, and lets none in', async () => {
     const viewer = {
       user: 'ada', key: viewerKey, browser: '', isAdmin: true, others: 'all' as const,
     }
-    const caller = { isAdmin: false, signal: new AbortController().signal, viewer }
+    const caller = { via: 'browser' as const, signal: new AbortController().signal, viewer }
     const answer = await endpoint.answer(node, read.value, caller)
     return answer.ok ? answer.value : answer.refusal.reason
   }

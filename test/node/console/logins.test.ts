@@ -14,10 +14,8 @@ import { sessionText } from '../../../protocol/rules/jobs/session-text.ts'
 import { gateOf } from '../../../node/console/door.ts'
 import { signatureVectors } from '../../../node/console/page/books/signature-vectors.ts'
 import { openPages } from '../../../node/console/pages.ts'
+import { authorize } from '../../../node/http/caller.ts'
 import { refused } from '../../../node/http/refusal.ts'
-import { actWords } from '../../../node/local/acts.ts'
-import type { Audience } from '../../../node/local/endpoints/console.ts'
-import { forBrowsers } from '../../../node/local/endpoints/console.ts'
 import { endpoints } from '../../../node/local/endpoints/table.ts'
 import type { LoginParts, Logins } from '../../../node/local/logins.ts'
 import { openLogins } from '../../../node/local/logins.ts'
@@ -174,44 +172,19 @@ const none: Pick<Logins, 'viewerOf' | 'useTicket'> = {
 }
 const gate = gateOf(none, openPages(), 'https://grid.example/a/')
 
-/** Who may ask: nobody, a user, an auditor, the administrator. */
-const mayAsk: Readonly<Record<Audience, readonly boolean[]>> = {
-  anybody: [true, true, true, true],
-  all: [false, true, true, true],
-  user: [false, true, false, true],
-  auditor: [false, false, true, true],
-  admin: [false, false, false, true],
-}
-
-/** All that a browser may do for the whole site; the administrator's alone. */
-const ordersOfSite = [
-  'POST /v1/drain', 'POST /v1/invites', 'POST /v1/reload', 'POST /v1/credit',
-  'POST /v1/ledger/word',
-]
-
-t('each endpoint is for browsers that may ask for it, and new ones are for none', () => {
-  const routes = endpoints.map(({ method, path }) => `${method} ${path}`)
-  for (const route of Object.keys(forBrowsers)) assert.ok(routes.includes(route), route)
-  const browsers = [
-    undefined, viewer, { ...viewer, isAuditor: true as const }, { ...viewer, isAdmin: true },
-  ]
-  for (const { method, path, role } of endpoints) {
+t('auditors change nothing and see no jobs, and each denial has its reason code', () => {
+  const auditor = { via: 'browser', viewer: { ...viewer, isAuditor: true } } as const
+  for (const { method, path, access } of endpoints) {
     const route = `${method} ${path}`
-    const who = forBrowsers[route]
-    const answers = browsers.map((browser) => gate.whyNot(route, browser)?.reason)
-    assert.equal(answers.map((reason) => reason === undefined),
-      who === undefined ? [false, false, false, false] : mayAsk[who], route)
-    if (who !== 'anybody') assert.equal(answers[0], 'no_login', route)
-    if (role === 'admin') {
-      assert.equal(who, ordersOfSite.includes(route) ? 'admin' : undefined, route)
-      assert.ok(method === 'GET' || actWords[route], `${route} is written down as a command`)
-    }
-    // An auditor reads the books, and changes nothing. A ticket leads to what they may read.
-    if ((who === 'auditor' || who === 'all') && route !== 'POST /v1/ticket') {
+    if (access.browser === 'public') continue
+    assert.equal(authorize(access, { via: 'anonymous' })?.reason, 'no_login', route)
+    const reason = authorize(access, auditor)?.reason
+    if (reason !== undefined) {
+      assert.equal(reason, access.browser === 'none' ? 'not_found' : 'not_admin', route)
+    } else if (route !== 'POST /v1/ticket') {
+      // A ticket grants only what its holder may read.
       assert.equal(method, 'GET', route)
-    }
-    if (/jobs|results|money|report|people|acts|health/.test(path)) {
-      assert.equal(answers[2] === undefined, false, `${route} is not for auditors`)
+      assert.ok(!/jobs|results|money|report|people|acts|health/.test(path), route)
     }
   }
 })

@@ -2,8 +2,7 @@
 
 import type { JobDetail } from '../../../node/http/api/jobs.ts'
 import type { JobsPage } from '../../../node/http/api/console.ts'
-import type { Viewer } from '../../../node/http/gate.ts'
-import { forBrowsers } from '../../../node/local/endpoints/console.ts'
+import type { Viewer } from '../../../node/http/caller.ts'
 import { endpoints } from '../../../node/local/endpoints/table.ts'
 import type { LocalNode } from '../../../node/local/local-node.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
@@ -31,7 +30,7 @@ t('all but script, output and results, unless the site says otherwise', async ()
       place: id, query: new URLSearchParams(query), body: Buffer.from(''),
     })
     assert.ok(asked.ok, route)
-    const caller = { isAdmin: false, signal: new AbortController().signal, viewer }
+    const caller = { via: 'browser' as const, signal: new AbortController().signal, viewer }
     const answer = await endpoint.answer(node, asked.value, caller)
     return answer.ok ? answer.value : answer.refusal.reason
   }
@@ -62,7 +61,9 @@ t('all but script, output and results, unless the site says otherwise', async ()
   assert.equal([await failures(eve('all')), await failures(eve('summary'))], [1, undefined],
     'the ends of logs are only for those who may read the logs')
 
-  const ofJobs = Object.keys(forBrowsers).filter((route) => route.includes('/jobs/:id'))
+  const ofJobs = endpoints
+    .filter(({ path, access }) => access.browser !== 'none' && path.includes('/jobs/:id'))
+    .map(({ method, path }) => `${method} ${path}`)
   for (const route of ofJobs) {
     assert.equal(await ask(route, eve('none'), 'path=x').catch(String), 'not_found', route)
   }

@@ -9,6 +9,7 @@ import { dirname, join } from 'node:path'
 import { openClient } from '../../../cli/console/client.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
+import { socketGate } from '../../../node/http/gate.ts'
 import type { ApiBounds, ApiServer } from '../../../node/http/server.ts'
 import { startServer } from '../../../node/http/server.ts'
 import { createReport } from '../../../node/system/report.ts'
@@ -49,7 +50,8 @@ async function run(
     linesPerSecondMax: 1_000,
   })
   const server = await startServer({
-    socketPath: path, socketMode: 0o600, admin, endpoints, node, report,
+    socketPath: path, socketMode: 0o600, endpoints, node, report,
+    gate: socketGate({ isAdmin: admin }),
     bounds: { checkMs: 50, ...bounds },
   })
   ctx.after(() => server.stop())
@@ -114,7 +116,7 @@ t('takes what speaks for the site at the administrator\'s socket only', async (c
   const limit = { site: 'site-b', limit: '7' }
   const got = await ask('POST', '/v1/credit', JSON.stringify(limit))
   assert.equal(got.status, 403)
-  assert.match(got.error, /^not_admin: this is for the site's administrator/)
+  assert.match(got.error, /^not_admin: only the site's administrator/)
   assert.equal((await ask('GET', '/v1/info')).status, 200)
   // The command goes to the other socket by itself, if it may.
   const client = openClient(dirname(path))
@@ -125,6 +127,7 @@ t('takes what speaks for the site at the administrator\'s socket only', async (c
   })
   const admin = await startServer({
     socketPath: join(dirname(path), 'admin.sock'), socketMode: 0o600, endpoints, node, report,
+    gate: socketGate({ isAdmin: true }),
   })
   ctx.after(() => admin.stop())
   await client.post('/v1/credit', limit)
@@ -316,7 +319,8 @@ t('makes the socket over what a crash left, and not over a live one', async (ctx
   assert.equal(statSync(path).mode & 0o777, 0o600)
   const sink = { write: () => {} }
   const report = createReport({ sink, level: 'error', readable: true, linesPerSecondMax: 1 })
-  const again = { socketPath: path, socketMode: 0o660, endpoints, node, report }
+  const gate = socketGate({ isAdmin: true })
+  const again = { socketPath: path, socketMode: 0o660, gate, endpoints, node, report }
   await assert.rejects(startServer(again), /another process serves .*node.sock; stop it/)
   assert.ok(existsSync(path))
   await server.stop()

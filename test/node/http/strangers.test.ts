@@ -4,7 +4,8 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import { ok } from '../../../protocol/base/outcome.ts'
-import type { Gate, Viewer } from '../../../node/http/gate.ts'
+import type { Viewer } from '../../../node/http/caller.ts'
+import type { Gate } from '../../../node/http/gate.ts'
 import { startServer } from '../../../node/http/server.ts'
 import { createReport } from '../../../node/system/report.ts'
 import { assert, eventually, suite } from '../../harness.ts'
@@ -15,9 +16,10 @@ const t = suite('strangers')
 const viewer: Viewer = { user: 'ada', key: '', browser: '', isAdmin: false, others: 'none' }
 const gate: Gate = {
   headers: {},
-  admit: ({ url = '', headers }) =>
-    ok({ url, viewer: headers['x-gridnode-session'] ? viewer : undefined }),
-  whyNot: () => undefined,
+  isPublic: true,
+  admit: ({ url = '', headers }) => ok({
+    url, caller: headers['x-gridnode-session'] ? { via: 'browser', viewer } : { via: 'anonymous' },
+  }),
 }
 
 t('the oldest makes room for a new one, and nobody who is logged in', async (ctx) => {
@@ -25,7 +27,7 @@ t('the oldest makes room for a new one, and nobody who is logged in', async (ctx
     sink: { write: () => {} }, level: 'error', readable: false, linesPerSecondMax: 1,
   })
   const server = await startServer({
-    listen: { host: '127.0.0.1', port: 0 }, admin: false, endpoints, node: fakeNode(), report, gate,
+    listen: { host: '127.0.0.1', port: 0 }, endpoints, node: fakeNode(), report, gate,
     bounds: { connectionsMax: 8 },
   })
   ctx.after(() => server.stop())
@@ -45,7 +47,7 @@ t('the oldest makes room for a new one, and nobody who is logged in', async (ctx
   assert.equal([known, ...strangers].map(({ closed }) => closed),
     [false, true, true, false, false, false, false])
   const taken = startServer({
-    listen: { host: '127.0.0.1', port: server.port }, endpoints, node: fakeNode(), report,
+    listen: { host: '127.0.0.1', port: server.port }, endpoints, node: fakeNode(), report, gate,
   })
   await assert.rejects(taken, /cannot serve on 127.0.0.1 port \d+: .*in use/)
 })

@@ -1,6 +1,6 @@
 // When an open page of the console is told of changes, and of which jobs.
 
-import type { Viewer } from '../../../node/http/gate.ts'
+import type { Viewer } from '../../../node/http/caller.ts'
 import { nextChanges } from '../../../node/local/changed-jobs.ts'
 import { openWatchers } from '../../../node/loop/watchers.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'

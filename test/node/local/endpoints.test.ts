@@ -78,17 +78,18 @@ t('say what was expected of what they cannot read', () => {
   }
 })
 
-t('keep for the administrator what speaks for the whole site', () => {
-  const open = endpoints.filter(({ method, role }) => method !== 'GET' && role === 'user')
-  assert.equal(open.map(({ path }) => path), [
-    '/v1/chunks/missing', '/v1/chunks', '/v1/chunks/:hash', '/v1/jobs', '/v1/jobs/:id/cancel',
-    '/v1/ask', '/v1/jobs/:id/results/files', '/v1/preflight', '/v1/preflight/mail', '/v1/quotes',
-    '/v1/people/nonce', '/v1/people',
-    '/v1/view/account', '/v1/view/notices',
-    '/v1/view/ledger/draft', '/v1/logins', '/v1/session', '/v1/view/choices',
-    '/v1/ticket', '/v1/view/draft', '/v1/view/tree', '/v1/view/jobs/:id/order',
-    '/v1/view/templates',
-  ])
+t('record each change by the administrator as the equivalent command', () => {
+  const logged = (path: string, body: object, response?: object): string | undefined =>
+    endpoints.find((one) => one.method === 'POST' && one.path === path)
+      ?.log?.(read(`POST ${path}`, '', JSON.stringify(body)) as object, response).join(' ')
+  assert.equal(logged('/v1/refunds', { job: 'abcd', reason: 'outage' }, { amount: '2500000' }),
+    'refund abcd 2.50 --reason outage')
+  assert.equal(logged('/v1/guests/unblock', { site: 'site-b', user: 'eve' }),
+    'guests unblock eve@site-b')
+  assert.equal(logged('/v1/people/erase', { user: 'eve' }), 'people erase')
+  for (const { method, path, access, log } of endpoints) {
+    assert.equal(log !== undefined, method !== 'GET' && access.socket === 'admin', path)
+  }
 })
 
 t('are there for every path that the command line names', () => {

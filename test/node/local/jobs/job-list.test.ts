@@ -40,14 +40,15 @@ t('the batch commands get all jobs, and others their answers meanwhile', async (
   const asked = { jobs: undefined, state: 'open', user: undefined } as const
   const parts: Uint8Array[] = []
   let turns = 0
-  for await (const part of batchText(tables, { ...asked, limit: 10_000 })) {
+  for await (const part of batchText(tables, { ...asked, limit: 10_000 }, 'unrestricted')) {
     parts.push(part)
     setImmediate(() => turns++)
   }
   const rows = JSON.parse(Buffer.concat(parts).toString()) as BatchRow[]
   assert.equal([rows.length, rows[0]?.name, rows.at(-1)?.name], [1_501, 'other', 'align-1'])
   assert.equal([parts.length, turns], [8, 7])
-  for await (const none of batchText(tables, { ...asked, limit: 9, user: 'nobody' })) {
+  const noJobs = { ...asked, limit: 9, user: 'nobody' }
+  for await (const none of batchText(tables, noJobs, 'unrestricted')) {
     assert.equal(JSON.parse(String(none)), [])
   }
 })
