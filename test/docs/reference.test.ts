@@ -17,6 +17,6 @@ for (const [name, make] of Object.entries(referencePages)) {
 
 t('no page is left that the program made and makes no more', () => {
   const made = readdirSync(join(root, 'docs/reference')).filter((name) =>
-    read(`docs/reference/${name}`).includes('`npm run docs` makes '))
+    /`npm run docs` (makes|generates) /.test(read(`docs/reference/${name}`)))
   assert.equal(made.toSorted(), Object.keys(referencePages).toSorted())
 })
