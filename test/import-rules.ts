@@ -18,7 +18,8 @@ export const orders: Readonly<Record<string, string>> = {
     'script-modules → script-warnings | job-document | directives → ' +
     'encoding-fault | job-environment | slurm | pbs | lsf | grid-engine → options',
   'node':
-    'start | service-manager → open-network → self | open-driver | perform → console → local → ' +
+    'start | service-manager → open-frontends → open-core → open-storage | open-network → ' +
+    'self | open-driver | perform → console → local → ' +
     'jobs | site → config | ledger → loop → http | net | scheduler | staging | store → system',
   'node/scheduler':
     'measured-driver → slurm | grid-engine | pbs | lsf | htcondor → batch | embedded → ' +

@@ -17,8 +17,6 @@ import { decodeRequest } from '../staging/frames.ts'
 import { serve } from '../staging/serve.ts'
 import { loadTree } from '../staging/stored-tree.ts'
 import type { Workspace } from '../staging/workspace.ts'
-import { isProjectQuestion } from './project-question.ts'
-import type { TaskDoor } from './task-door.ts'
 import { toBase64 } from '../../protocol/base/crypto.ts'
 
 export interface ServingParts {
@@ -28,20 +26,27 @@ export interface ServingParts {
   readonly log: PeerLog
   /** Bytes of inputs that left for a contract, for whoever watches the job. */
   onServed(contract: string, bytes: number): void
-  readonly tasks: TaskDoor
-  /** A question about a job, from a member's node. */
-  answerAsk(from: SiteName, question: string): Promise<string>
-  /** A question about a project that several sites share. */
-  answerProject(from: SiteName, question: string): Promise<string>
 }
 
 /** The prefix of a question about a job. Other requests between nodes are JSON. */
 export const askMark = 'gridnode/ask\n'
 
+export function isJobRequest(text: string): boolean {
+  return text.startsWith(askMark)
+}
+
 /** Trees whose chunks are kept in memory, because a transfer has many requests. */
 const treesKept = 64
 
+/** Handles one kind of request from other sites. */
+export interface RequestHandler {
+  readonly matches: (text: string) => boolean
+  readonly handle: (from: SiteName, text: string) => Promise<string>
+}
+
 export interface Serving {
+  /** Adds a handler. It overrides earlier handlers that match the same request. */
+  register(handler: RequestHandler): void
   fetch(from: SiteName, header: string, signal: AbortSignal): AsyncIterable<Uint8Array>
   request(from: SiteName, text: string): Promise<string>
 }
@@ -57,7 +62,9 @@ export function openServing(parts: ServingParts): Serving {
     if (trees.size > treesKept) trees.delete(trees.keys().next().value!)
     return set
   }
+  const handlers: RequestHandler[] = []
   return {
+    register: (handler) => void handlers.push(handler),
     async *fetch(from, header, signal) {
       if (parts.log.isAsked(header)) {
         yield* parts.log.serve(from, header)
@@ -74,10 +81,11 @@ export function openServing(parts: ServingParts): Serving {
         if (contract) parts.onServed(contract, piece.length)
       }
     },
-    request: (from, text) => text.startsWith(askMark) ? parts.answerAsk(from, text)
-      : isProjectQuestion(text) ? parts.answerProject(from, text)
-      : parts.tasks.isAsked(text) ? parts.tasks.answer(from, text)
-      : answerPeek(parts, from, text),
+    request(from, text) {
+      const handler = handlers.findLast(({ matches }) => matches(text))
+      // A peek has no prefix. Its parser also rejects unknown requests, which newer sites rely on.
+      return handler ? handler.handle(from, text) : answerPeek(parts, from, text)
+    },
   }
 }
 

@@ -22,3 +22,21 @@ export class Opened {
     }
   }
 }
+
+/** A group of services that are opened and closed together. */
+export interface Phase {
+  close(): Promise<void>
+}
+
+/** Runs `open`. If it throws, closes everything that it has added to `opened` and rethrows. */
+export async function openPhase<T extends object>(
+  report: Report, open: (opened: Opened) => Promise<T>,
+): Promise<T & Phase> {
+  const opened = new Opened()
+  try {
+    return { ...await open(opened), close: () => opened.close(report) }
+  } catch (error) {
+    await opened.close(report)
+    throw error
+  }
+}

@@ -1,0 +1,286 @@
+// The second phase of startup: starts the scheduler driver, the event loop and the network, and
+// then recovers the work that was in progress.
+
+import { join, resolve } from 'node:path'
+import type { Write } from '../protocol/base/tables.ts'
+import type { Effect } from '../protocol/machine/model/effects.ts'
+import { whyNoUrgentStatements } from '../protocol/machine/links/readiness.ts'
+import { schedulerAccountFor } from '../protocol/rules/jobs/billing-rules.ts'
+import { addressesMax } from '../protocol/rules/ledger/membership.ts'
+import { clock } from './system/clock.ts'
+import { queuesIn } from './config/prices.ts'
+import { cosignaturesOf } from './ledger/cosignatures.ts'
+import type { LiveLog } from './ledger/live-log.ts'
+import { openLiveLog } from './ledger/live-log.ts'
+import { openPeerLog } from './ledger/peer-log.ts'
+import { openPayerReplays } from './ledger/replay-payer.ts'
+import type { Lanes } from './loop/lanes.ts'
+import { openLanes } from './loop/lanes.ts'
+import { progressOf } from './local/jobs/transfer-progress.ts'
+import { openOverview } from './local/jobs/overview.ts'
+import type { Tally } from './local/monitoring/tally.ts'
+import { openTally } from './local/monitoring/tally.ts'
+import { get, viewOf } from './loop/tables.ts'
+import type { Watchers } from './loop/watchers.ts'
+import { openWatchers } from './loop/watchers.ts'
+import type { Loop, LoopPorts } from './loop/loop.ts'
+import { createLoop } from './loop/loop.ts'
+import type { Network } from './net/door.ts'
+import type { PerformParts } from './perform.ts'
+import { perform } from './perform.ts'
+import type { Opened } from './system/opened.ts'
+import type { Measures } from './system/measures.ts'
+import { openMeasures } from './system/measures.ts'
+import { messageOf, Problem } from './system/failure.ts'
+import { openBidder } from './jobs/bidder.ts'
+import { withJobAccounts } from './jobs/sudo-workspace.ts'
+import { openTaskDoor } from './jobs/task-door.ts'
+import { membersOf } from './self.ts'
+import { driverFor, unusable } from './open-driver.ts'
+import { openNetwork } from './open-network.ts'
+import { openProjectSlices } from './jobs/project-slices.ts'
+import type { Serving } from './jobs/serving.ts'
+import { openServing } from './jobs/serving.ts'
+import { spoolRoom } from './jobs/spool-room.ts'
+import type { Driver } from './scheduler/driver.ts'
+import type { MeasuredDriver } from './scheduler/measured-driver.ts'
+import { measuredDriver } from './scheduler/measured-driver.ts'
+import { resultBytesMax } from './config/settings.ts'
+import { openWorkspace } from './staging/workspace.ts'
+import { markName, markOf, raiseMarkTo } from './store/mark.ts'
+import { submittedGuestCores } from '../protocol/machine/host/guest-room.ts'
+import { withGuestCores } from './jobs/guest-cores.ts'
+import type { Watch } from './jobs/watch-scheduler.ts'
+import { watchScheduler } from './jobs/watch-scheduler.ts'
+import type { CurrentConfig } from './config/current-config.ts'
+import { Listeners } from './system/listeners.ts'
+import type { Phase } from './system/opened.ts'
+import { openPhase } from './system/opened.ts'
+import { isProjectQuestion } from './jobs/project-question.ts'
+import { isJobRequest } from './jobs/serving.ts'
+import type { Storage, StorageParts } from './open-storage.ts'
+import type { Overview } from './local/jobs/overview.ts'
+
+const stagingLanes = 8
+const schedulingLanes = 4
+const clearingLanes = 2
+
+export interface CoreOptions {
+  /** Called after an error from which the daemon cannot recover. The event loop has stopped. */
+  readonly onFatal?: (error: Error) => void
+  /**
+   * For tests with few sites: the number of sites that are linked to all others, and the idle
+   * timeout of other links. The timeout must exceed the time until two idle ledgers are reconciled.
+   */
+  readonly links?: { readonly toAll: number; readonly idleMs: number }
+}
+
+export interface CoreParts extends StorageParts, Omit<Storage, 'close'> {
+  readonly current: CurrentConfig
+  readonly options: CoreOptions
+}
+
+export interface Core extends Phase {
+  readonly loop: Loop
+  readonly driver: MeasuredDriver
+  readonly network: Network
+  readonly serving: Serving
+  readonly watchers: Watchers
+  readonly liveLog: LiveLog
+  readonly measures: Measures
+  readonly overview: Overview
+  readonly tally: Tally
+  /** Notified when the state machine has queued notifications for users. */
+  readonly noticesQueued: Listeners
+}
+
+export function openCore(parts: CoreParts): Promise<Core> {
+  return openPhase(parts.report, (opened) => openServices(parts, opened))
+}
+
+async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core, 'close'>> {
+  const { directory, config, current, report, tables, chunks } = parts
+  const { site } = parts.self
+  const watchers = openWatchers()
+  const workspace = opened.add(
+    withJobAccounts(await openWorkspace({
+      spool: resolve(directory, config.staging.jobsDirectory), store: chunks, report,
+    })), (one) => one.close())
+  const measures = opened.add(openMeasures(), (one) => one.stop())
+  const driver = await startDriver(parts, opened, measures)
+  const overview = openOverview(tables, site)
+  const tally = openTally(tables, site)
+  const writing = (writes: readonly Write[]): void => {
+    overview.writing(writes)
+    tally.writing(writes)
+  }
+  // Effects are dropped until the network is open. The `started` event reissues the pending ones.
+  const effects = new Listeners<[Effect]>()
+  const loop = opened.add(
+    openLoop(parts, { commit: measures.commit, writing }, (effect) => effects.notify(effect)),
+    (one) => one.stop())
+  const { onServed, onProgress } = progressOf(loop, watchers)
+  const liveLog = await openLog(parts)
+  const log = openPeerLog(liveLog)
+  const serving = openServing({ loop, store: chunks, workspace, log, onServed })
+  const tasks = opened.add(openTaskDoor({ loop, workspace, driver }), (one) => one.stop())
+  serving.register({ matches: tasks.isAsked, handle: tasks.answer })
+  // These services need the network. Until they have registered, peers get an empty response.
+  for (const matches of [isJobRequest, isProjectQuestion]) {
+    serving.register({ matches, handle: async () => '' })
+  }
+  const network = await openNetwork(parts, { loop, serving, watchers })
+  opened.add(network, (one) => one.stop())
+  const slices = opened.add(
+    openProjectSlices({ self: () => current.self, loop, watchers, network, report }),
+    (one) => one.stop())
+  serving.register({ matches: isProjectQuestion, handle: slices.answer })
+  const shared = { site, loop, network, store: chunks, report }
+  const lanes = (width: number): Lanes =>
+    opened.add(openLanes(width, report), (one) => one.stop())
+  const bidder = opened.add(openBidder({ loop, report }, config.market.bidder), (one) => one.stop())
+  const noticesQueued = new Listeners()
+  const pollRequested = new Listeners()
+  const performers: PerformParts = {
+    host: {
+      ...shared, driver, workspace, outputBytesMax: resultBytesMax(config),
+      chargeAccount: (owner) =>
+        schedulerAccountFor(current.self.billing?.schedulerAccounts ?? [], owner),
+    },
+    home: { ...shared, onProgress },
+    network,
+    watchers,
+    log: liveLog,
+    snapshots: parts.snapshots,
+    payers: openPayerReplays(network),
+    ledger: parts.store,
+    bidder,
+    staging: lanes(stagingLanes),
+    scheduling: lanes(schedulingLanes),
+    clearing: lanes(clearingLanes),
+    connectMembers: () => network.setMembers(membersOf(parts)),
+    raiseMark: () => keepMark(parts, loop),
+    lookSoon: () => pollRequested.notify(),
+    giveNotices: () => noticesQueued.notify(),
+  }
+  effects.add((effect) => perform(performers, effect))
+  loop.push({ kind: 'started', addresses: [...network.addresses()].slice(0, addressesMax) })
+  const watch = opened.add(openWatch(parts, driver, loop), (one) => one.stop())
+  pollRequested.add(() => watch.look())
+  current.reloaded.add(() => {
+    bidder.use(current.config.market.bidder)
+    driver.lookAt?.(queuesIn(current.config.prices))
+    watch.look()
+  })
+  return {
+    loop, driver, network, serving, watchers, liveLog, measures, overview, tally, noticesQueued,
+  }
+}
+
+async function startDriver(
+  { directory, config, current, report, tables, self }: CoreParts,
+  opened: Opened,
+  measures: Measures,
+): Promise<MeasuredDriver> {
+  const measured = measuredDriver(driverFor(config, directory), measures.scheduler)
+  const driver = opened.add(withGuestCores(measured, {
+    stateDirectory: join(directory, config.scheduler.kind, 'guests'), report,
+    coresMax: () => current.config.guests?.cores ?? 0,
+    submittedCores: () => submittedGuestCores(viewOf(tables), self.site),
+  }), (one) => one.stop())
+  await driver.start().catch((cause: unknown) => {
+    const why = messageOf(cause)
+    throw new Problem('scheduler', `the ${driver.kind} scheduler cannot be used: ${why}`)
+  })
+  const error = driver.isolation?.sandboxFault
+  if (error !== undefined) report.warn('tasks run without a sandbox', { error })
+  driver.lookAt?.(queuesIn(config.prices))
+  const why = unusable(config, driver)
+  if (why !== undefined) throw new Problem('config', why)
+  return driver
+}
+
+/** Raises the high-water mark, so that an older copy of the database is rejected. */
+function keepMark({ directory, tables, report, options }: CoreParts, loop: Loop): void {
+  try {
+    const head = get(tables, 'ledgerHead', 'head')
+    if (head) raiseMarkTo(join(directory, markName), markOf(head))
+  } catch (error) {
+    loop.stop()
+    report.error('the node cannot go on; start it again when this is mended', {
+      error: messageOf(error),
+    })
+    options.onFatal?.(asError(error))
+  }
+}
+
+function openLoop(
+  { report, store, tables, self, options }: CoreParts,
+  { commit, writing }: Pick<Measures, 'commit'> & Pick<LoopPorts, 'writing'>,
+  act: (effect: Effect) => void,
+): Loop {
+  return createLoop(self, tables, {
+    now: () => clock.now(),
+    after: (milliseconds, fn) => {
+      const timer = clock.after(milliseconds, fn)
+      return () => timer.stop()
+    },
+    commit: (writes, written) => {
+      const end = commit.begin()
+      void store.commit(writes).then(() => undefined, asError).then((failure) => {
+        end()
+        written(failure)
+      })
+    },
+    ...(writing && { writing }),
+    perform: act,
+    broken: (kind, error) => {
+      report.error('a step broke and was left out; this is a bug of gridnode', {
+        kind, error: error.stack ?? error.message,
+      })
+    },
+    failed: (error) => {
+      report.error('the node cannot go on; start it again when this is mended', {
+        error: error.message,
+      })
+      options.onFatal?.(error)
+    },
+  })
+}
+
+function openLog({ directory, keys, store, tables, snapshots }: CoreParts): Promise<LiveLog> {
+  const markPath = join(directory, markName)
+  // A database that is behind its mark was refused before this.
+  return openLiveLog({
+    store,
+    logKey: keys.log,
+    markPath,
+    quarantined: () => get(tables, 'quarantine', 'own')?.detail,
+    early: () => {
+      const why = whyNoUrgentStatements({ view: viewOf(tables), now: clock.now() })
+      return why?.reason === 'not_heard'
+    },
+    cosignatures: ({ size, text }) => cosignaturesOf(tables, { size, text }),
+    snapshots,
+  })
+}
+
+function openWatch(
+  { directory, config, report, chunks }: CoreParts, driver: Driver, loop: Loop,
+): Watch {
+  const { scheduler } = config
+  const room = spoolRoom({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
+  return watchScheduler({
+    driver,
+    loop,
+    report,
+    walltimeSecondsMax: scheduler.kind === 'embedded'
+      ? scheduler.walltimeSecondsMax : Number.MAX_SAFE_INTEGER,
+    spoolBytesFree: () => room.bytesFree(),
+    ...config.polling,
+  })
+}
+
+function asError(error: unknown): Error {
+  return error instanceof Error ? error : new Error(messageOf(error))
+}

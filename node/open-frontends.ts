@@ -1,0 +1,163 @@
+// The last phase of startup: opens the services for users and administrators, which are the local
+// API, the web console, the ledger server, metrics and notifications.
+
+import { join } from 'node:path'
+import { openConsole } from './console/door.ts'
+import { clock } from './system/clock.ts'
+import type { Config } from './config/config.ts'
+import { configFileName } from './config/config.ts'
+import type { LiveLog } from './ledger/live-log.ts'
+import { openUsageFiles } from './ledger/usage-files.ts'
+import { startLogServer } from './ledger/serve-log.ts'
+import type { SiteHealth } from './local/monitoring/site-health.ts'
+import { openSiteHealth } from './local/monitoring/site-health.ts'
+import { lastLines } from './local/last-lines.ts'
+import { openNotices } from './local/notices.ts'
+import { openSiteMetrics, serveMetrics } from './local/monitoring/site-metrics.ts'
+import { openSockets } from './local/sockets.ts'
+import { sendTestMail } from './local/tell.ts'
+import { openTrade } from './local/trade.ts'
+import { ownSamples, todayView } from './local/today.ts'
+import { historyName, historySamples, openHistory } from './local/history.ts'
+import type { LocalNode } from './local/local-node.ts'
+import { openLogins } from './local/logins.ts'
+import { openPeople } from './local/people.ts'
+import { openPeopleUpkeep } from './local/people-upkeep.ts'
+import type { Opened } from './system/opened.ts'
+import type { Report } from './system/report.ts'
+import { version } from './system/version.ts'
+import { openReload } from './config/reload.ts'
+import { unusable } from './open-driver.ts'
+import { jobRequests } from './local/job-requests.ts'
+import { openQuotes } from './local/quotes.ts'
+import type { Phase } from './system/opened.ts'
+import { openPhase } from './system/opened.ts'
+import { isJobRequest } from './jobs/serving.ts'
+import type { Core, CoreParts } from './open-core.ts'
+import type { Reload } from './config/reload.ts'
+
+export interface FrontendParts extends CoreParts {
+  /** The text of the configuration file at startup. */
+  readonly configText: string
+}
+
+export interface Frontends extends Phase {
+  readonly socketPath: string
+  readonly health: SiteHealth
+  readonly reload: Reload
+}
+
+export function openFrontends(parts: FrontendParts, core: Core): Promise<Frontends> {
+  const { directory, config, report } = parts
+  return openPhase(report, async (opened) => {
+    const node = openLocalNode(parts, core, opened)
+    const listening = { directory, config, opened, report }
+    const socketPath = await openSockets(listening, node)
+    await openConsole(listening, node)
+    await serveLog(listening, core.liveLog)
+    await serveMetrics({ ...listening, metrics: node.metrics, health: node.health })
+    return { socketPath, health: node.health, reload: node.reload }
+  })
+}
+
+/** Opens the services behind the endpoints of the local API. */
+function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): LocalNode {
+  const { directory, config, current, report, keys, store, chunks, self } = parts
+  const { loop, driver, network, serving, watchers, measures, overview, tally } = core
+  const startedEpochMs = clock.now()
+  const people = openPeople({ self: () => current.self, directory, loop, watchers })
+  const requests = jobRequests({
+    self, loop, chunks, network, serving, watchers, people,
+    operators: () => current.config.operators,
+  })
+  serving.register({ matches: isJobRequest, handle: requests.answer })
+  const health = openSiteHealth({
+    directory, self, loop, chunks, driver, measures, startedEpochMs, network,
+    config: () => current.config, restartKeys: () => current.restartKeys,
+    configRefusal: (next) => unusable(next, driver),
+  })
+  const upkeep = opened.add(
+    openPeopleUpkeep({ people, chunks, directory, report }), (one) => one.stop())
+  const notices = opened.add(openNotices({
+    site: self.site, loop, files: openUsageFiles(directory), report,
+    config: () => current.config.notify, health: () => health.look(),
+    lastLines: (job) => lastLines(loop.tables, chunks, job),
+  }), (one) => one.stop())
+  core.noticesQueued.add(() => notices.look())
+  current.reloaded.add(() => {
+    notices.look()
+    upkeep.look()
+  })
+  const counters = (): Readonly<Record<string, number>> => ({
+    ...Object.fromEntries((loop.tables.get('counters') ?? new Map()) as Map<string, number>),
+    ...network.counters(),
+  })
+  const metrics = openSiteMetrics({
+    self: () => current.self, loop, overview, tally, measures, health, chunks, driver, version,
+    counters, startedEpochMs, config: () => current.config,
+  })
+  const reload = openReload({
+    path: join(directory, configFileName), self, loop, report,
+    refusal: (next) => unusable(next, driver),
+    taken: (...reloaded) => current.update(...reloaded),
+  }, parts.configText)
+  const history = opened.add(openHistory({
+    path: join(directory, historyName), report,
+    sample: () => historySamples(loop.tables, self.site, clock.now()),
+    own: ownSamples(loop.tables, tally),
+  }), (one) => one.stop())
+  const trade = openTrade({ tables: loop.tables, store, own: self.site })
+  return {
+    directory,
+    get self() {
+      return current.self
+    },
+    loop,
+    tables: loop.tables,
+    store,
+    network,
+    watchers,
+    chunks,
+    serving,
+    requests,
+    quotes: openQuotes({ self, loop, watchers }),
+    people,
+    logins: openLogins({ ...config.console, loop, watchers, people, site: self.site }),
+    logKey: keys.log,
+    networkKey: keys.network,
+    liveLog: core.liveLog,
+    health,
+    metrics,
+    history,
+    trade,
+    today: () => todayView({ ...core, tables: loop.tables, history, trade }),
+    snapshots: parts.snapshots,
+    retentionSeconds: config.ledger.retentionSeconds,
+    reload,
+    mailDomains() {
+      const { mail, mailDomains } = current.config.notify
+      return mail === '' ? [] : mailDomains
+    },
+    sendTestMail: (to) => sendTestMail(self.site, current.config.notify, to),
+    info: () => ({
+      site: self.site,
+      version,
+      federation: self.federation,
+      pid: process.pid,
+      startedEpochMs,
+      scheduler: config.scheduler.kind,
+      counters: counters(),
+    }),
+  }
+}
+
+/** Serves the ledger over HTTP without authentication, if `ledger.listen` is set. */
+async function serveLog(
+  { config, opened, report }: { config: Config; opened: Opened; report: Report }, log: LiveLog,
+): Promise<void> {
+  const { listen } = config.ledger
+  if (listen === 'off') return
+  const server = await startLogServer({ listen, log, report: report.with({ part: 'log' }) })
+  opened.add(server, (one) => one.stop())
+  report.info('the ledger is served', { host: listen.host, port: server.port })
+}
