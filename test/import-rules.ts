@@ -13,7 +13,8 @@ export const orders: Readonly<Record<string, string>> = {
   'protocol': 'machine | scripts | books → rules → base',
   'protocol/rules': 'audit → market → jobs → ledger',
   'protocol/machine':
-    'step → restart → operator | federation → home | host → ledger → links → model',
+    'step → timers → restart | refresh → operator | federation → home | host → ledger → links → ' +
+    'model',
   'protocol/scripts': 'explain-rows | interpreter | site-defaults | site-templates | ' +
     'script-modules → script-warnings | job-document | directives → ' +
     'encoding-fault | job-environment | slurm | pbs | lsf | grid-engine → options',

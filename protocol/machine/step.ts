@@ -3,84 +3,72 @@
 // same writes and effects on every machine.
 
 import { unreachable } from '../base/assert.ts'
-import type { ContractId, JobId, Sid, SiteName, TrancheId } from '../base/ids.ts'
+import type { SiteName } from '../base/ids.ts'
 import type { Tables, View, Write } from '../base/tables.ts'
 import { draft } from '../base/tables.ts'
 import type { Logged } from '../rules/ledger/ledger.ts'
 import { directionOf } from '../rules/ledger/ledger.ts'
 import type { PairStatement } from '../rules/ledger/statement.ts'
 import { everybody } from '../rules/ledger/statement.ts'
-import { deliver, resend } from './ledger/delivery.ts'
+import { deliver } from './ledger/delivery.ts'
 import { onCharter, onGrantRequested, onPolicyRequested } from './federation/charter.ts'
 import { onSliceRequested, onUsageReported } from './federation/slices.ts'
 import type { Effect } from './model/effects.ts'
 import type { Event } from './model/events.ts'
 import * as evidence from './ledger/evidence.ts'
 import { onNoticeGiven } from './ledger/notices.ts'
-import { onStuckDue } from './home/notices.ts'
-import { checkWalltime } from './home/walltime-notices.ts'
 import { onEntriesRead } from './ledger/evidence-search.ts'
 import type { Message } from './model/messages.ts'
 import { decodeMessage } from './model/messages.ts'
-import {
-  onChallengeDue, onCosigned, onHead, onHeadDenied, onHeadWanted, onHeads,
-} from './ledger/heads.ts'
-import { keepJudged, keepOffer, refreshOffer } from './federation/offers.ts'
+import { onCosigned, onHead, onHeadDenied, onHeadWanted, onHeads } from './ledger/heads.ts'
+import { keepJudged, keepOffer } from './federation/offers.ts'
 import * as peers from './federation/members.ts'
 import * as receipts from './ledger/receipts.ts'
 import * as days from './ledger/daily.ts'
 import { onNotReached } from './links/reach.ts'
-import { onConfigured, onDrainRequested, onPublicDue, onStarted } from './restart.ts'
+import { onConfigured, onDrainRequested, onStarted } from './restart.ts'
 import * as recovery from './federation/recovery.ts'
 import type { CoreTables, Self } from './model/tables.ts'
 import type { Turn } from './model/turn.ts'
-import { count, dueTimers, isUp } from './model/turn.ts'
-import { closeAuction, giveUpCalls, onAnswer, sendWaitingCalls } from './home/auction.ts'
+import { count, isUp } from './model/turn.ts'
+import { giveUpCalls, onAnswer, sendWaitingCalls } from './home/auction.ts'
 import { closeContractsWithAccused } from './home/records.ts'
 import { acceptDueOf, onUsage } from './home/claims.ts'
 import { onActed } from './operator/acts.ts'
-import { onHeadShown, onProofDue, proveMarked } from './home/proofs.ts'
-import { answerClause, onClause } from './home/clause.ts'
-import { onCancelRequested, onForget, onJobSubmitted } from './home/jobs.ts'
-import { onControlled, tellOrders } from './home/task-orders.ts'
+import { onHeadShown, proveMarked } from './home/proofs.ts'
+import { onClause } from './home/clause.ts'
+import { onCancelRequested, onJobSubmitted } from './home/jobs.ts'
+import { onControlled } from './home/task-orders.ts'
 import { onPulse } from './home/leases.ts'
-import {
-  onKeyEnded, onKeyProven, onKeyRemoved, onPersonForgotten, onProjectHeard,
-} from './home/people.ts'
+import { onKeyProven, onKeyRemoved, onPersonForgotten, onProjectHeard } from './home/people.ts'
 import { onEstimateRequested } from './home/prices/estimate.ts'
-import { closeQuote, onQuoteRequested } from './home/quotes.ts'
-import { onHostUp, onRoundDue, placeMarked, roundsSoon } from './home/placing.ts'
-import { onDeclined, onHeld, onLeaseEnd, onReports, onVoid } from './home/reports.ts'
-import { onResultFailed, onResultRetry, onResultTaken } from './home/results.ts'
+import { onQuoteRequested } from './home/quotes.ts'
+import { onHostUp, placeMarked, roundsSoon } from './home/placing.ts'
+import { onDeclined, onHeld, onReports, onVoid } from './home/reports.ts'
+import { onResultFailed, onResultTaken } from './home/results.ts'
 import { eraseUser } from './home/erase-user.ts'
 import { onVerbRequested } from './home/requests.ts'
-import { onInputsLaid, onInputsNotLaid, onWaitDue } from './home/waiting.ts'
+import { onInputsLaid, onInputsNotLaid } from './home/waiting.ts'
 import { ackMarked, onDocumentsWanted } from './home/tranches.ts'
-import {
-  dropBidsToAccused, onAnnounce, onAuctionClosed, onBidExpiry, onBidderAnswered, onBidderLate,
-} from './host/bids.ts'
+import { dropBidsToAccused, onAnnounce, onAuctionClosed, onBidderAnswered } from './host/bids.ts'
 import { offerQuestion, onOfferPriced } from './host/bidder.ts'
-import {
-  claimIfDue, finishResolvedOf, onAccept, onKeepEnded, onTrancheRemoved,
-} from './host/claims.ts'
-import { doOrders, onControl, onOrderDone, onOrderFailed } from './host/task-orders.ts'
-import { onContractClosed, onContractOffer, onIdle } from './host/contracts.ts'
+import { finishResolvedOf, onAccept, onTrancheRemoved } from './host/claims.ts'
+import { onControl, onOrderDone, onOrderFailed } from './host/task-orders.ts'
+import { onContractClosed, onContractOffer } from './host/contracts.ts'
 import { noteTimes } from './host/clause.ts'
-import { onHoursOver } from './host/guest-hours.ts'
-import { submitStaged } from './host/guest-room.ts'
 import { onGuestsEndRequested } from './host/guests.ts'
-import { onKeptOutEnded } from './host/kept-out.ts'
-import { onCheckDue, onHold, onHoldProof, onPayerReplayed } from './host/allocations.ts'
-import { onMeter } from './host/meter.ts'
+import { onHold, onHoldProof, onPayerReplayed } from './host/allocations.ts'
 import { onOperatorRequest } from './operator/operator.ts'
-import { onPeerUp as quietOnUp, onReconcileDue, onReconciled } from './federation/reconcile.ts'
-import { onHomeUp, onPulseDue, onPulseHeard } from './host/pulse.ts'
+import { onPeerUp as quietOnUp, onReconciled } from './federation/reconcile.ts'
+import { onHomeUp, onPulseHeard } from './host/pulse.ts'
 import { reportMarked } from './host/reports.ts'
 import { onTaskCollectFailed, onTaskCollected, onTasksObserved } from './host/tasks.ts'
 import {
-  giveBackHeld, onAck, onDocuments, onRetry, onStaged, onStagingFailed, onStopRetry, onSubmitFailed,
-  onSubmitRefused, onSubmitted,
+  giveBackHeld, onAck, onDocuments, onStaged, onStagingFailed, onSubmitFailed, onSubmitRefused,
+  onSubmitted,
 } from './host/tranches.ts'
+import { refresh } from './refresh.ts'
+import { onWoken } from './timers.ts'
 
 export { wakeAt } from './model/turn.ts'
 
@@ -201,12 +189,6 @@ function route(turn: Turn, event: Event): void {
   }
 }
 
-/** Publishes the offer. If this site has more room, jobs that wait here may use it. */
-function refresh(turn: Turn): void {
-  if (turn.self.guests?.cores) submitStaged(turn)
-  if (refreshOffer(turn)) roundsSoon(turn)
-}
-
 function onPeerUp(turn: Turn, site: SiteName): void {
   peers.onPeerUp(turn, site)
   if (turn.view.get('links', site)) {
@@ -300,60 +282,5 @@ function onStatement(turn: Turn, logged: Logged<PairStatement>): void {
       return statement.side === 'close' ? recovery.onClose(turn, from)
         : onReconciled(turn, from, logged.sid, statement)
     default: return unreachable(statement)
-  }
-}
-
-/** Handles each deadline that has passed. A handler sets its next one itself. */
-function onWoken(turn: Turn): void {
-  for (const name of dueTimers(turn.view, turn.now)) {
-    turn.view.remove('timers', name)
-    const slash = name.indexOf('/')
-    onTimer(turn, name.slice(0, slash), name.slice(slash + 1))
-  }
-}
-
-function onTimer(turn: Turn, kind: string, name: string): void {
-  switch (kind) {
-    case 'deliver': return resend(turn, name as SiteName)
-    case 'recover': return recovery.onRetry(turn, name as SiteName)
-    case 'exchange': return peers.onExchange(turn)
-    case 'challenge': return onChallengeDue(turn, name)
-    case 'speak': return onPublicDue(turn)
-    case 'proof': return onProofDue(turn, name as Sid)
-    case 'check': return onCheckDue(turn, name as Sid)
-    case 'evidence': return evidence.onEvidenceDue(turn, name)
-    case 'day': return days.onDay(turn)
-    case 'receipts': return receipts.onReceiptsDue(turn, name as SiteName)
-    case 'wanted': return receipts.onWantedDue(turn, name as SiteName)
-    case 'offer': return refresh(turn)
-    case 'invite': return peers.onInviteExpiry(turn, name)
-    case 'key': return onKeyEnded(turn, name)
-    case 'round': return onRoundDue(turn, name as JobId)
-    case 'late': return void turn.toPlace.add(name as JobId)
-    case 'stuck': return onStuckDue(turn, name as JobId)
-    case 'walltime': return checkWalltime(turn, name as JobId)
-    case 'window': return closeAuction(turn, name)
-    case 'quote': return closeQuote(turn, name)
-    case 'wait': return onWaitDue(turn, name as JobId)
-    case 'control': return tellOrders(turn, name as TrancheId)
-    case 'order': return doOrders(turn, name as TrancheId)
-    case 'lease': return onLeaseEnd(turn, name as TrancheId)
-    case 'result': return onResultRetry(turn, name)
-    case 'forget': return onForget(turn, name as JobId)
-    case 'bid': return onBidExpiry(turn, name)
-    case 'bidder': return onBidderLate(turn, name)
-    case 'idle': return onIdle(turn, name as ContractId)
-    case 'report': return void turn.toReport.add(name as TrancheId)
-    case 'pulse': return onPulseDue(turn, name as SiteName)
-    case 'guest': return onKeptOutEnded(turn, name)
-    case 'hours': return onHoursOver(turn, name as TrancheId)
-    case 'keep': return onKeepEnded(turn, name as TrancheId)
-    case 'meter': return onMeter(turn, name as TrancheId)
-    case 'clause': return answerClause(turn, name as TrancheId)
-    case 'reconcile': return onReconcileDue(turn, name as SiteName)
-    case 'claim': return claimIfDue(turn, name as TrancheId)
-    case 'retry': return onRetry(turn, name as TrancheId)
-    case 'stop': return onStopRetry(turn, name as TrancheId)
-    default: return count(turn, 'timer_unknown')
   }
 }

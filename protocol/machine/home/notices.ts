@@ -55,7 +55,7 @@ export function noteJobStart(turn: Turn, id: JobId): void {
 
 /** The hour begins when tasks may be placed and none is at a site. It ends when one is placed. */
 function watchPlacing(turn: Turn, job: Job): void {
-  const name = `stuck/${job.id}`
+  const name = `stuck/${job.id}` as const
   if (!isIdle(job)) return setTimer(turn, name, undefined)
   if (isDue(turn, 'stuck', job.id) && turn.view.get('timers', name) === undefined) {
     setTimer(turn, name, turn.now + stuckMs)

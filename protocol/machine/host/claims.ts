@@ -168,7 +168,7 @@ export function finishResolvedOf(turn: Turn, peer: SiteName): void {
 function finishTranche(turn: Turn, tranche: HostTranche): void {
   if (tranche.phase === 'settled') return
   change(turn, 'hostTranches', tranche.id, { phase: 'settled' })
-  for (const name of ['report', 'keep', 'retry', 'stop', 'meter', 'claim', 'order']) {
+  for (const name of ['report', 'keep', 'retry', 'stop', 'meter', 'claim', 'order'] as const) {
     setTimer(turn, `${name}/${tranche.id}`, undefined)
   }
   askRemoval(turn, tranche)

@@ -160,7 +160,7 @@ function stopReporting(turn: Turn, id: TrancheId): void {
   const next = turn.now + pulseMs(turn, tranche.contract)
   const isLeased = tranche.directive === 'go' || tranche.directive === 'stop'
   setTimer(turn, `report/${id}`, isLeased ? undefined : next)
-  const pulse = `pulse/${tranche.home}`
+  const pulse = `pulse/${tranche.home}` as const
   if (isLeased && turn.view.get('timers', pulse) === undefined) setTimer(turn, pulse, next)
 }
 

@@ -11,6 +11,7 @@ import type { Draft, Tables } from '../../base/tables.ts'
 import type { Answer, Effect } from './effects.ts'
 import type { Message } from './messages.ts'
 import type { CoreTables, Self } from './tables.ts'
+import type { TimerName } from './timer-names.ts'
 
 export interface Turn {
   readonly self: Self
@@ -61,8 +62,8 @@ export function isUp(turn: Turn, site: SiteName): boolean {
   return site === turn.self.site || turn.view.get('links', site) !== undefined
 }
 
-/** Sets, moves or (with undefined) clears the deadline `name`, such as `lease/7f3a…`. */
-export function setTimer(turn: Turn, name: string, epochMs: number | undefined): void {
+/** Sets or moves a timer, or clears it if `epochMs` is undefined. */
+export function setTimer(turn: Turn, name: TimerName, epochMs: number | undefined): void {
   if (epochMs !== undefined) turn.view.put('timers', name, epochMs)
   else if (turn.view.get('timers', name) !== undefined) turn.view.remove('timers', name)
 }

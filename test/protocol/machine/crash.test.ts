@@ -12,7 +12,7 @@ import type { Profile } from '../../sim/profile.ts'
 import { noFaults } from '../../sim/profile.ts'
 import { jobAt, rest } from '../../sim/run.ts'
 import { jobWith } from '../../sim/people/users.ts'
-import type { World } from '../../sim/world.ts'
+import type { World } from '../../sim/world-state.ts'
 import { createWorld, startEpochMs } from '../../sim/world.ts'
 
 const leaseSeconds = 40

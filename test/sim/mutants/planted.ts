@@ -218,7 +218,7 @@ export const mutants: readonly Mutant[] = [
     name: 'drop-a-timer',
     says: 'staging or submitting that has failed is not tried again',
     edits: [{
-      file: 'protocol/machine/step.ts',
+      file: 'protocol/machine/timers.ts',
       find: `    case 'retry': return onRetry(turn, name as TrancheId)\n`,
       replace: `    case 'retry': return undefined\n`,
     }],

@@ -1,0 +1,19 @@
+// The names of timers. They are keys of the stored table `timers`, so a kind is never renamed.
+
+const timerKinds = [
+  'bid', 'bidder', 'challenge', 'check', 'claim', 'clause', 'control', 'day', 'deliver', 'evidence',
+  'exchange', 'forget', 'guest', 'hours', 'idle', 'invite', 'keep', 'key', 'late', 'lease', 'meter',
+  'offer', 'order', 'proof', 'pulse', 'quote', 'receipts', 'reconcile', 'recover', 'report',
+  'result', 'retry', 'round', 'speak', 'stop', 'stuck', 'wait', 'walltime', 'wanted', 'window',
+] as const
+
+export type TimerKind = (typeof timerKinds)[number]
+
+/** A kind and the key of the record that the timer belongs to, such as `lease/7f3a…`. */
+export type TimerName = `${TimerKind}/${string}`
+
+const known: ReadonlySet<string> = new Set(timerKinds)
+
+export function isTimerKind(kind: string): kind is TimerKind {
+  return known.has(kind)
+}

@@ -1,0 +1,24 @@
+// Timer names: the compiler rejects an unknown kind, and the state machine tolerates a stored one.
+
+import { applyWrites, draft } from '../../../protocol/base/tables.ts'
+import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import type { Turn } from '../../../protocol/machine/model/turn.ts'
+import { setTimer } from '../../../protocol/machine/model/turn.ts'
+import { assert, suite } from '../../harness.ts'
+import type { Site, World } from './pair.ts'
+import { federation, happen, view } from './pair.ts'
+
+const t = suite('timers')
+
+t('a misspelled timer does not compile, and a stored one is counted and removed', () => {
+  const [world, site] = federation(1) as [World, Site]
+  const turn = { view: draft<CoreTables>(site.tables) } as Turn
+  setTimer(turn, 'lease/unknown', 0)
+  // @ts-expect-error: `laese` is not a kind of timer
+  setTimer(turn, 'laese/unknown', 0)
+  applyWrites(site.tables, turn.view.writes(), new Set())
+  happen(world, site, { kind: 'woken' })
+  assert.equal(view(site).get('counters', 'timer_unknown'), 1)
+  assert.equal(view(site).get('timers', 'laese/unknown'), undefined)
+  assert.equal(view(site).get('timers', 'lease/unknown'), undefined)
+})
