@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import { pack, unpack } from '../../protocol/base/record.ts'
 import type { Spill } from '../../protocol/books/verify/verify-log.ts'
-import type { Records } from '../../protocol/rules/audit/replay.ts'
+import type { Records } from '../../protocol/rules/audit/replay-tables.ts'
 
 export interface DiskSpill extends Spill {
   /** How many bytes were written to the disk. */

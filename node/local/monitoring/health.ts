@@ -7,7 +7,6 @@ import { formatBytes, formatCredits, formatDuration } from '../../../protocol/ba
 import { isFrozen } from '../../../protocol/machine/ledger/evidence.ts'
 import { alarmText } from '../../../protocol/machine/links/quarantine.ts'
 import { isNear } from '../../../protocol/machine/links/reach.ts'
-import type { Self } from '../../../protocol/machine/model/tables.ts'
 import { creditLimit, exposure } from '../../../protocol/rules/ledger/ledger.ts'
 import { policyOf } from '../../../protocol/rules/ledger/tables.ts'
 import type { Finding, HealthAnswer, HealthCheck, Severity } from '../../http/api/health.ts'
@@ -20,47 +19,7 @@ import { drainedByHand, refusedWork } from '../no-work.ts'
 import { openRows } from '../ledger/open-view.ts'
 import { overdueDebts } from '../ledger/overdue-debts.ts'
 import { claimCommand, peerRows } from '../site-view.ts'
-
-type HealthSelf = 'site' | 'linkedToAll' | 'signer' | 'draining' | 'keepResultsSeconds' | 'billing'
-
-export interface HealthFacts {
-  readonly tables: Tables
-  readonly self: Pick<Self, HealthSelf>
-  readonly now: number
-  readonly startedEpochMs: number
-  /** Undefined: it answered when it was last polled. */
-  readonly schedulerSilent: { readonly sinceEpochMs: number; readonly words: string } | undefined
-  /** How tasks can reach the site's keys, unless the config accepts that. */
-  readonly exposure?: Pick<Finding, 'text' | 'todo'> | undefined
-  /** One message for each job account that cannot be used. */
-  readonly accountFaults?: readonly string[]
-  /** Why tasks have no sandbox although bubblewrap is installed. */
-  readonly sandboxFault?: string | undefined
-  /** Of the data directory; undefined: the system does not tell. */
-  readonly diskBytesFree: number | undefined
-  readonly spool: { readonly bytes: number; readonly bytesMax: number }
-  /** The longest commit of the last minutes, even if it has not ended. */
-  readonly commitSeconds: number
-  /** When the root key was put on this machine; undefined: it is not here. */
-  readonly rootKeyEpochMs: number | undefined
-  /** Changed keys of the config that count only after a restart. */
-  readonly restartKeys: readonly string[]
-  /** Why the daemon would not start with the config file as it is on disk. */
-  readonly configFault?: string | undefined
-  /** Commands that would give users the access that they lack. */
-  readonly accessFixes?: readonly string[]
-  /** Absent if the check is off. */
-  readonly backup?: BackupFacts | undefined
-  /** Time without a link to a member. */
-  readonly unlinkedMs?: (site: SiteName) => number
-}
-
-export interface BackupFacts {
-  /** Undefined if no backup is recorded. */
-  readonly lastEpochMs: number | undefined
-  readonly siteCreatedEpochMs: number
-  readonly ageSecondsMax: number
-}
+import type { HealthFacts } from './health-facts.ts'
 
 interface Seen extends HealthFacts {
   readonly peers: readonly PeerRow[]

@@ -5,7 +5,7 @@ import type { Config } from '../../config/config.ts'
 import { unisolatedUse } from '../../config/settings.ts'
 import { openAccountCheck } from '../../jobs/account-check.ts'
 import type { Driver } from '../../scheduler/driver.ts'
-import type { HealthFacts } from './health.ts'
+import type { HealthFacts } from './health-facts.ts'
 
 export function openIsolationFacts(
   parts: { readonly directory: string; readonly driver: Driver; config(): Config },

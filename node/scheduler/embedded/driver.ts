@@ -25,7 +25,7 @@ import {
 import type { TaskQueue, Task, Tranche } from './queue.ts'
 import { control, applySuspension } from './control.ts'
 import { openIsolation } from './isolation.ts'
-import type { IsolationConfig, OpenIsolation } from './isolation.ts'
+import type { OpenIsolation } from './isolation.ts'
 import { inspect } from './inspect.ts'
 import { groupOf, launch, limitsOf, offerAhead, recall } from './launch.ts'
 import type { Launcher } from './launch.ts'
@@ -36,33 +36,15 @@ import { noteHalt } from '../processes/halt.ts'
 import type { HaltReason } from '../processes/halt.ts'
 import { ownEnvironment } from '../processes/own-environment.ts'
 import { bootId } from '../processes/process-table.ts'
-import { seenAtFault } from '../processes/sandbox.ts'
 import { openStarter } from '../processes/starter.ts'
 import { supervisorArgv, supervisorProgram } from '../processes/supervisor.ts'
 import { enterTask } from './enter.ts'
 import { claimCancelled, readStart } from '../processes/task-records.ts'
-import { faultOf, trancheStore } from '../tranche-store.ts'
+import { trancheStore } from '../tranche-store.ts'
 import type { TrancheStore } from '../tranche-store.ts'
-
-export interface EmbeddedConfig extends IsolationConfig {
-  /** An absolute path. Only this executor uses it. */
-  readonly stateDirectory: string
-  readonly cores: number
-  readonly memoryBytes: number
-  readonly walltimeSecondsMax: number
-  /** The configured speed, which is not measured; 1000 is the federation's reference core. */
-  readonly speedPermille: number
-  /** `default` when left out. */
-  readonly queue?: string
-  /** Between SIGTERM and SIGKILL; 10 when left out. */
-  readonly graceSeconds?: number
-  /** For each output stream of a task; the rest is dropped. 64 MiB when left out. */
-  readonly outputBytesMax?: number
-  /** The number of tasks that may wait; 100,000 when left out. */
-  readonly tasksQueuedMax?: number
-  /** How often memory and output are checked; 1,000 when left out. */
-  readonly sampleMs?: number
-}
+import { submitRefusal } from './admission.ts'
+import type { EmbeddedConfig } from './config.ts'
+import { queueName } from './config.ts'
 
 interface Note {
   readonly forgotten: boolean
@@ -90,7 +72,6 @@ const retryMs = 1_000
 const startsPerBatch = 8
 const graceSecondsDefault = 10
 const outputBytesMaxDefault = 64 * 1024 * 1024
-const tasksQueuedMaxDefault = 100_000
 const sampleMsDefault = 1_000
 const sampleMsMax = 10_000
 const samplePart = 50
@@ -160,7 +141,8 @@ export class EmbeddedDriver implements Driver {
   }
 
   async capacity(signal: AbortSignal): Promise<Capacity> {
-    return capacityOf(this.#ready(signal).taskQueue, this.#queue, this.config.walltimeSecondsMax)
+    const { taskQueue } = this.#ready(signal)
+    return capacityOf(taskQueue, queueName(this.config), this.config.walltimeSecondsMax)
   }
 
   async submit(
@@ -170,7 +152,7 @@ export class EmbeddedDriver implements Driver {
     const session = this.#ready(signal)
     const { tag } = submission
     if (session.taskQueue.tranches.has(tag)) return ok({ localId: tag })
-    const refusal = this.#refusal(session.taskQueue, submission)
+    const refusal = submitRefusal(this, session.taskQueue, submission)
     if (refusal) return refuse(refusal)
     const sequence = ++session.sequence
     session.store.save({ sequence, submission, note: { forgotten: false } })
@@ -268,10 +250,6 @@ export class EmbeddedDriver implements Driver {
     return this.#isolation?.report
   }
 
-  get #queue(): string {
-    return this.config.queue ?? 'default'
-  }
-
   get #outputBytesMax(): number {
     return this.config.outputBytesMax ?? outputBytesMaxDefault
   }
@@ -284,41 +262,6 @@ export class EmbeddedDriver implements Driver {
     if (signal.aborted) throw new SchedulerFailure('aborted', 'the caller gave up', signal.reason)
     if (!this.#session) throw new SchedulerFailure('stopped', 'the executor is not started')
     return this.#session
-  }
-
-  #refusal(taskQueue: TaskQueue, submission: Submission): SubmitRefusal | undefined {
-    const { coresPerTask, memoryBytesPerTask, walltimeSeconds } = submission.resources
-    const fault = faultOf(submission)
-    if (fault) return { reason: 'refused', words: fault }
-    if (submission.queue !== undefined && submission.queue !== this.#queue) {
-      const words = `expected queue ${this.#queue}, the only one here, got ${submission.queue}`
-      return { reason: 'queueUnknown', words }
-    }
-    const unable = this.#unable(submission)
-    if (unable !== undefined) return { reason: 'refused', words: unable }
-    const asked: readonly [what: string, most: number, came: number][] = [
-      ['cores', this.config.cores, coresPerTask],
-      ['bytes of memory', this.config.memoryBytes, memoryBytesPerTask],
-      ['seconds of walltime', this.config.walltimeSecondsMax, walltimeSeconds],
-    ]
-    for (const [what, most, came] of asked) {
-      if (came <= most) continue
-      const words = `expected at most ${most} ${what} for a task, got ${came}; ask for less`
-      return { reason: 'tooLarge', words }
-    }
-    const most = this.config.tasksQueuedMax ?? tasksQueuedMaxDefault
-    if (taskQueue.tasksQueued + submission.tasks.length <= most) return undefined
-    const words = `${taskQueue.tasksQueued} tasks wait and at most ${most} may; submit again later`
-    return { reason: 'full', words }
-  }
-
-  #unable({ seenAt, account }: Submission): string | undefined {
-    if (account !== undefined && !this.abilities.accounts) {
-      return `expected no other account, got ${account.name}: the node is not root or unsandboxed`
-    }
-    if (seenAt === undefined) return undefined
-    return this.abilities.seenAt ? seenAtFault(seenAt)
-      : 'expected no path to show the directory under: there is no sandbox'
   }
 
   #add(session: Session, entry: {

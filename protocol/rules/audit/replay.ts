@@ -7,26 +7,23 @@ import { unreachable } from '../../base/assert.ts'
 import { fromUtf8 } from '../../base/encoding.ts'
 import { compareBytes } from '../../base/ids.ts'
 import type { FederationId, Hash, Sid, SiteName } from '../../base/ids.ts'
-import type { TreeNode } from '../../base/merkle.ts'
 import { emptyFrontier, root } from '../../base/merkle.ts'
 import type { View } from '../../base/tables.ts'
 import { openCauses } from './causes.ts'
 import type { Documents } from './documents.ts'
 import type {
-  Account, ContractRecord, Direction, GrantRecord, HoldRecord, LedgerTables, MemberKeys,
+  Account, Direction, GrantRecord, HoldRecord, LedgerTables, MemberKeys,
 } from '../ledger/tables.ts'
-import {
-  appendLeaf, coldLedgerTables, directionKey, ledgerHead, openHead, pairKey, putHead,
-} from '../ledger/tables.ts'
+import { appendLeaf, directionKey, ledgerHead, openHead, putHead } from '../ledger/tables.ts'
 import type { SignatureCheck } from '../ledger/entry.ts'
 import { logFederation, logPlaced } from '../ledger/entry.ts'
 import { contractsForgotten } from '../ledger/pairs.ts'
 import type { LedgerRefusal } from '../ledger/refusal.ts'
 import { describeLedgerRefusal } from '../ledger/refusal.ts'
-import type { LoadedLedger } from '../ledger/snapshot.ts'
-import { ledgerState } from '../ledger/snapshot.ts'
 import type { ParsedStatement, PlacedStatement, Statement, Usage } from '../ledger/statement.ts'
 import { everybody, parseStatement } from '../ledger/statement.ts'
+import type { ReplayTables, TableOptions } from './replay-tables.ts'
+import { isEnded, openReplayTables } from './replay-tables.ts'
 
 /** The invariants of docs/LEDGER.md that a checker asserts. */
 export type Invariant =
@@ -108,39 +105,17 @@ export interface Replay {
   summary(): LogSummary | undefined
 }
 
-/** The records of one table, such as a Map. */
-export interface Records {
-  get(key: string): unknown
-  set(key: string, value: unknown): unknown
-  delete(key: string): unknown
-  /** The records that are not dead. */
-  entries(): Iterable<readonly [string, unknown]>
-  /** All records, the dead ones included. */
-  all?(): Iterable<readonly [string, unknown]>
-}
-
-export interface ReplayOptions {
-  /** Called with each node that the tree completes. */
-  readonly onNode?: (node: TreeNode) => void
-  /**
-   * Where a table keeps its records; a Map by default. `isDead` marks records that later entries
-   * may still name, but that count in no sum. They need not stay in memory.
-   */
-  readonly recordsOf?: (
-    table: string, isDead: ((value: unknown) => boolean) | undefined,
-  ) => Records
+export interface ReplayOptions extends TableOptions {
   /** Private documents that the auditor was shown. */
   readonly documents?: Documents
-  /** A snapshot to replay from, instead of from the first entry. */
-  readonly from?: LoadedLedger
 }
 
 /** Replays the log of `self`. */
 export function openReplay(
   self: SiteName, check: SignatureCheck, options: ReplayOptions = {},
 ): Replay {
-  const book = openBook(options)
-  const { view } = book
+  const tables = openReplayTables(options)
+  const { view } = tables
   const from = ledgerHead(view)?.frontier.size ?? 0
   const causes = openCauses()
   const seen = openSeen(self)
@@ -156,10 +131,10 @@ export function openReplay(
     const parsed = 'reason' in read ? undefined : read
     const before = options.documents && parsed?.statement.kind === 'usage'
       ? view.get('ledgerHolds', parsed.statement.hold)?.used : undefined
-    const state = parsed && isSnapshotOf(self, parsed.statement, view) ? book.state() : undefined
+    const state = parsed && isSnapshotOf(self, parsed.statement, view) ? tables.state() : undefined
     const refusals = 'reason' in read ? [read] : index === 0
       ? first(view, self, read, check)
-      : later(book, self, read, { check, index })
+      : later(tables, self, read, { check, index })
     if ((ledgerHead(view)?.frontier.size ?? 0) === index) refuseLeaf(view, self, bytes)
     if (parsed) seen.entry(parsed.statement, { index, isSound: refusals.length === 0 })
     const findings = refusals.map((refusal): Finding => {
@@ -243,7 +218,7 @@ function first(
 }
 
 function later(
-  { view, forgetBefore }: Book,
+  { view, forgetBefore }: ReplayTables,
   self: SiteName,
   parsed: ParsedStatement,
   { check, index }: { readonly check: SignatureCheck, readonly index: number },
@@ -343,94 +318,6 @@ function invariantOf(refusal: LedgerRefusal): Invariant {
     case 'wrong_amount': return 'I12'
     default: return unreachable(refusal)
   }
-}
-
-interface Book {
-  readonly view: View<LedgerTables>
-  /**
-   * After a reconciliation: forgets holds of the pair that had ended before the entry `before`, and
-   * older contracts without any other hold.
-   */
-  forgetBefore(pair: { readonly from: SiteName, readonly to: SiteName }, before: Forgotten): void
-  /** The state that a snapshot of this ledger would have. */
-  state(): Hash
-}
-
-interface Forgotten {
-  readonly index: number
-  readonly contractsEpochMs: number
-}
-
-/** Ledger tables without entries and tree. */
-function openBook({ onNode, recordsOf = () => new Map(), from }: ReplayOptions): Book {
-  const tables = new Map<string, Records>()
-  const forgotten = new Map<string, Forgotten>()
-  const table = (name: string): Records => {
-    let records = tables.get(name)
-    if (!records) tables.set(name, records = recordsOf(name, isDeadIn[name]))
-    return records
-  }
-  // The rules remove forgotten records one by one, but they do not see the dead ones.
-  const isForgotten = ({ endedIndex, home, host }: HoldRecord): boolean =>
-    endedIndex > 0 && endedIndex < (forgotten.get(pairKey(home, host))?.index ?? 0)
-  const view: View<LedgerTables> = {
-    get(name, key) {
-      const value = tables.get(name)?.get(key)
-      const isGone = name === 'ledgerHolds' && forgotten.size > 0 && value !== undefined
-        && isForgotten(value as HoldRecord)
-      return (isGone ? undefined : value) as never
-    },
-    put(name, key, value) {
-      if (!coldLedgerTables.has(name)) table(name).set(key, value)
-      else if (name === 'ledgerNodes') onNode?.(nodeOf(key, value as Uint8Array))
-    },
-    remove: (name, key) => void tables.get(name)?.delete(key),
-    entries: (name) => table(name).entries() as never,
-  }
-  const allOf = (name: string): Iterable<readonly [string, unknown]> => {
-    const records = table(name)
-    return records.all?.() ?? records.entries()
-  }
-  for (const { table: name, key, value } of from?.records ?? []) table(name).set(key, value)
-  return {
-    view,
-    forgetBefore({ from: one, to: other }, before) {
-      const key = pairKey(one, other)
-      const last = forgotten.get(key)
-      forgotten.set(key, {
-        index: Math.max(before.index, last?.index ?? 0),
-        contractsEpochMs: Math.max(before.contractsEpochMs, last?.contractsEpochMs ?? 0),
-      })
-    },
-    state() {
-      const holds = Array.from(allOf('ledgerHolds')) as [string, HoldRecord][]
-      const kept = holds.filter(([, hold]) => !isForgotten(hold))
-      const used = new Set(kept.map(([, { contract }]) => contract))
-      const contracts = (Array.from(allOf('ledgerContracts')) as [string, ContractRecord][])
-        .filter(([, { sid, home, host, offeredEpochMs }]) => used.has(sid)
-          || offeredEpochMs >= (forgotten.get(pairKey(home, host))?.contractsEpochMs ?? 0))
-      return ledgerState({
-        entries: (name) => (name === 'ledgerHolds' ? kept : name === 'ledgerContracts'
-          ? contracts : table(name).entries()) as never,
-      })
-    },
-  }
-}
-
-const isDeadIn: Readonly<Record<string, (value: unknown) => boolean>> = {
-  ledgerHolds: (value) => isEnded(value as HoldRecord),
-  // Nothing tells when a contract is over, and only its holds refer to it. A forgotten contract is
-  // too old for a new hold.
-  ledgerContracts: () => true,
-}
-
-function nodeOf(key: string, hash: Uint8Array): TreeNode {
-  const [level = '', index = ''] = key.split('/')
-  return { level: Number(level), index: Number(index), hash }
-}
-
-function isEnded({ endedIndex }: HoldRecord): boolean {
-  return endedIndex > 0
 }
 
 function summarise(

@@ -2,7 +2,7 @@
 
 import type { HealthCheck } from '../../../../node/http/api/health.ts'
 import { healthChecks } from '../../../../node/http/api/health.ts'
-import type { HealthFacts } from '../../../../node/local/monitoring/health.ts'
+import type { HealthFacts } from '../../../../node/local/monitoring/health-facts.ts'
 import { healthOf } from '../../../../node/local/monitoring/health.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { assert, suite } from '../../../harness.ts'

@@ -5,7 +5,8 @@ import { spawn } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { inspect } from '../../../../node/scheduler/embedded/inspect.ts'
-import { EmbeddedDriver, type EmbeddedConfig } from '../../../../node/scheduler/embedded/driver.ts'
+import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
+import type { EmbeddedConfig } from '../../../../node/scheduler/embedded/config.ts'
 import type { EndedTask, Submission } from '../../../../node/scheduler/driver.ts'
 import {
   bootId, readDescendants, readProcess,

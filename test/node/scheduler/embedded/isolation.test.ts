@@ -9,7 +9,7 @@ import {
   chmodSync, chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import type { EmbeddedConfig } from '../../../../node/scheduler/embedded/driver.ts'
+import type { EmbeddedConfig } from '../../../../node/scheduler/embedded/config.ts'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
 import { lowered } from '../../../../node/scheduler/embedded/isolation.ts'
 import type { EndedTask, LocalAccount, Submission } from '../../../../node/scheduler/driver.ts'

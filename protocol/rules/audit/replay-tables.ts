@@ -1,0 +1,125 @@
+// The ledger tables that a replay writes to. The caller chooses where records are stored, so that
+// those of finished holds need not stay in memory.
+
+import type { Hash, SiteName } from '../../base/ids.ts'
+import type { TreeNode } from '../../base/merkle.ts'
+import type { View } from '../../base/tables.ts'
+import type { ContractRecord, HoldRecord, LedgerTables } from '../ledger/tables.ts'
+import { coldLedgerTables, pairKey } from '../ledger/tables.ts'
+import type { LoadedLedger } from '../ledger/snapshot.ts'
+import { ledgerState } from '../ledger/snapshot.ts'
+
+/** The records of one table, such as a Map. */
+export interface Records {
+  get(key: string): unknown
+  set(key: string, value: unknown): unknown
+  delete(key: string): unknown
+  /** The records that are not dead. */
+  entries(): Iterable<readonly [string, unknown]>
+  /** All records, the dead ones included. */
+  all?(): Iterable<readonly [string, unknown]>
+}
+
+export interface TableOptions {
+  /** Called with each node that the tree completes. */
+  readonly onNode?: (node: TreeNode) => void
+  /**
+   * Where a table keeps its records; a Map by default. `isDead` marks records that later entries
+   * may still name, but that count in no sum. They need not stay in memory.
+   */
+  readonly recordsOf?: (
+    table: string, isDead: ((value: unknown) => boolean) | undefined,
+  ) => Records
+  /** A snapshot to replay from, instead of from the first entry. */
+  readonly from?: LoadedLedger
+}
+
+export interface ReplayTables {
+  readonly view: View<LedgerTables>
+  /**
+   * After a reconciliation: forgets holds of the pair that had ended before the entry `before`, and
+   * older contracts without any other hold.
+   */
+  forgetBefore(pair: { readonly from: SiteName, readonly to: SiteName }, before: Forgotten): void
+  /** The state that a snapshot of this ledger would have. */
+  state(): Hash
+}
+
+interface Forgotten {
+  readonly index: number
+  readonly contractsEpochMs: number
+}
+
+/** Opens ledger tables that store neither the entries nor the Merkle tree. */
+export function openReplayTables(
+  { onNode, recordsOf = () => new Map(), from }: TableOptions,
+): ReplayTables {
+  const tables = new Map<string, Records>()
+  const forgotten = new Map<string, Forgotten>()
+  const table = (name: string): Records => {
+    let records = tables.get(name)
+    if (!records) tables.set(name, records = recordsOf(name, isDeadIn[name]))
+    return records
+  }
+  // The rules remove forgotten records one by one, but they do not see the dead ones.
+  const isForgotten = ({ endedIndex, home, host }: HoldRecord): boolean =>
+    endedIndex > 0 && endedIndex < (forgotten.get(pairKey(home, host))?.index ?? 0)
+  const view: View<LedgerTables> = {
+    get(name, key) {
+      const value = tables.get(name)?.get(key)
+      const isGone = name === 'ledgerHolds' && forgotten.size > 0 && value !== undefined
+        && isForgotten(value as HoldRecord)
+      return (isGone ? undefined : value) as never
+    },
+    put(name, key, value) {
+      if (!coldLedgerTables.has(name)) table(name).set(key, value)
+      else if (name === 'ledgerNodes') onNode?.(nodeOf(key, value as Uint8Array))
+    },
+    remove: (name, key) => void tables.get(name)?.delete(key),
+    entries: (name) => table(name).entries() as never,
+  }
+  const allOf = (name: string): Iterable<readonly [string, unknown]> => {
+    const records = table(name)
+    return records.all?.() ?? records.entries()
+  }
+  for (const { table: name, key, value } of from?.records ?? []) table(name).set(key, value)
+  return {
+    view,
+    forgetBefore({ from: one, to: other }, before) {
+      const key = pairKey(one, other)
+      const last = forgotten.get(key)
+      forgotten.set(key, {
+        index: Math.max(before.index, last?.index ?? 0),
+        contractsEpochMs: Math.max(before.contractsEpochMs, last?.contractsEpochMs ?? 0),
+      })
+    },
+    state() {
+      const holds = Array.from(allOf('ledgerHolds')) as [string, HoldRecord][]
+      const kept = holds.filter(([, hold]) => !isForgotten(hold))
+      const used = new Set(kept.map(([, { contract }]) => contract))
+      const contracts = (Array.from(allOf('ledgerContracts')) as [string, ContractRecord][])
+        .filter(([, { sid, home, host, offeredEpochMs }]) => used.has(sid)
+          || offeredEpochMs >= (forgotten.get(pairKey(home, host))?.contractsEpochMs ?? 0))
+      return ledgerState({
+        entries: (name) => (name === 'ledgerHolds' ? kept : name === 'ledgerContracts'
+          ? contracts : table(name).entries()) as never,
+      })
+    },
+  }
+}
+
+const isDeadIn: Readonly<Record<string, (value: unknown) => boolean>> = {
+  ledgerHolds: (value) => isEnded(value as HoldRecord),
+  // Nothing tells when a contract is over, and only its holds refer to it. A forgotten contract is
+  // too old for a new hold.
+  ledgerContracts: () => true,
+}
+
+function nodeOf(key: string, hash: Uint8Array): TreeNode {
+  const [level = '', index = ''] = key.split('/')
+  return { level: Number(level), index: Number(index), hash }
+}
+
+export function isEnded({ endedIndex }: HoldRecord): boolean {
+  return endedIndex > 0
+}
