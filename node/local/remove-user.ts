@@ -9,22 +9,29 @@ import { addRanges, rangesSize, subtractRanges } from '../../protocol/base/range
 import { keysOf } from '../../protocol/machine/home/people.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
+import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { ownTemplatesDirectory } from '../../protocol/scripts/site-templates.ts'
 import type { ForgetResponse } from '../http/api/people.ts'
 import type { Reply } from '../http/refusal.ts'
 import { chunkGraceMs } from '../jobs/spool-room.ts'
+import type { Loop } from '../loop/loop.ts'
 import { get, viewOf } from '../loop/tables.ts'
+import type { Watchers } from '../loop/watchers.ts'
 import { choicesDirectory } from '../site/backup.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
 import { jobsNewestFirst } from './jobs/job-list.ts'
 import { jobSummary } from './jobs/job-view.ts'
-import type { PeopleParts } from './people.ts'
 import { refusalOf } from './refusals.ts'
 
-type Parts = Pick<PeopleParts, 'self' | 'loop' | 'watchers'>
+interface Parts {
+  /** Returns the current settings. */
+  self(): Pick<Self, 'site' | 'people'>
+  readonly loop: Loop
+  readonly watchers: Watchers
+}
 
 const listedMax = 100
 /** Exists while files of an erased user may remain in the spool, also across a restart. */
@@ -55,7 +62,8 @@ export async function forgetUser(
 
 /** [NAME-9] Also deletes the user's console settings and templates. */
 export async function eraseUser(
-  { loop, watchers, directory }: Pick<PeopleParts, 'loop' | 'watchers' | 'directory'>, user: string,
+  { loop, watchers, directory }: Omit<Parts, 'self'> & { readonly directory: string },
+  user: string,
 ): Reply<{ readonly detail: string }> {
   const pseudonym = `erased-${toHex(entropy.randomBytes(4))}`
   const answer = await watchers.ask((request) =>

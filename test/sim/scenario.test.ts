@@ -21,7 +21,7 @@ import { recoverMachine } from './site/restoring.ts'
 import { enrolledMs, jobAt, rest } from './run.ts'
 import { renamed } from './transcript.ts'
 import { jobWith } from './people/users.ts'
-import type { World } from './world.ts'
+import type { World } from './world-state.ts'
 import { createWorld, startEpochMs } from './world.ts'
 
 const folder = join(import.meta.dirname, '..', 'scenarios')

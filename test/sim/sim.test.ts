@@ -17,7 +17,7 @@ import { profileOf } from './profile.ts'
 import { startMachine } from './site/process.ts'
 import { enrolledMs, jobAt, rest, run } from './run.ts'
 import { jobWith } from './people/users.ts'
-import type { World } from './world.ts'
+import type { World } from './world-state.ts'
 import { createWorld, startEpochMs } from './world.ts'
 
 /** Seeds that have found something once, other than those among the first. */

@@ -3,19 +3,16 @@
 // run.ts.
 
 import { checkAllowances } from './allowances.ts'
-import type { JobId, SiteName } from '../../protocol/base/ids.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { microcredits } from '../../protocol/base/units.ts'
 import type { Answer } from '../../protocol/machine/model/effects.ts'
 import { encodeMessage } from '../../protocol/machine/model/messages.ts'
 import type { SignedJob } from '../../protocol/rules/jobs/job.ts'
-import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { encodeJoinRequest } from '../../protocol/rules/ledger/membership.ts'
 import { found, genesisOf, join } from './site/identity.ts'
 import { checkLeases } from './checks/lives.ts'
 import type { Machine, Surroundings } from './site/machine.ts'
 import { openMachine } from './site/machine.ts'
-import type { Network } from './network.ts'
 import { createNetwork } from './network.ts'
 import { checkIndex } from './checks/check-index.ts'
 import { checkHeard, checkSent, checkSite } from './checks/oracle.ts'
@@ -24,48 +21,10 @@ import type { Profile } from './profile.ts'
 import { noFaults } from './profile.ts'
 import type { Random } from './random.ts'
 import { random, spread } from './random.ts'
-import type { Asking, SubmittedJob } from './people/users.ts'
-import type { VirtualTime } from './virtual-time.ts'
 import { virtualTime } from './virtual-time.ts'
+import type { SubmittedJob, World } from './world-state.ts'
 
 export const startEpochMs = 1_750_000_000_000
-
-export interface Overheard {
-  readonly from: SiteName
-  readonly to: SiteName
-  readonly encoded: string
-  /** Virtual time. */
-  readonly atMs: number
-}
-
-export interface World {
-  readonly profile: Profile
-  readonly time: VirtualTime
-  readonly network: Network
-  readonly machines: readonly Machine[]
-  readonly jobs: Map<JobId, SubmittedJob>
-  /** The newest messages that were sent, for those who replay them. */
-  readonly overheard: Overheard[]
-  /** Whether a machine crashes at a point; replaced by whoever plans the crashes. */
-  point: (machine: Machine, what: string) => boolean
-  healed: boolean
-  /** How long a crashed machine stays down. */
-  downMs: () => number
-  ask(machine: Machine, asking: Asking): void
-  /** `alter`: wishes that come with it. */
-  submit(machine: Machine, signed: SignedJob, alter?: JobRequest): void
-  cancel(machine: Machine, job: JobId): void
-  /** Founds the federation and has the others join, one after the other. */
-  enrol(): void
-  log(text: string): void
-  /** The transcript: all of it if traced, else its end. */
-  readonly lines: string[]
-  hash(): string
-  counts(): {
-    readonly lines: number; readonly commits: number; readonly crashes: number
-    readonly messages: number
-  }
-}
 
 export interface WorldOptions {
   /** Called with each line of the transcript. */

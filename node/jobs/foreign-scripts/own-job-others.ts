@@ -1,7 +1,7 @@
 // The commands of PBS, Torque, LSF and Grid Engine for a task's own job, as shell functions for
 // own-job.ts.
 
-import type { OwnCommands } from './own-job.ts'
+import type { OwnCommands } from './own-commands.ts'
 
 /** These commands take the job as their last argument. */
 const lastArgument = 'require_last() { word=; for word; do :; done; require_own "$word"; }'

@@ -1,7 +1,7 @@
 // The Slurm commands inside a task, as shell functions for own-job.ts: `scontrol`, `squeue` and
 // `scancel` for the task's own job, and `scontrol show hostnames` for hosts without Slurm.
 
-import type { OwnCommands } from './own-job.ts'
+import type { OwnCommands } from './own-commands.ts'
 
 const times = `instant() { date -d "@$1" +%Y-%m-%dT%H:%M:%S; }
 # As scontrol prints a duration, and as squeue does.

@@ -6,6 +6,7 @@
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { quote } from '../../scheduler/processes/quote.ts'
+import type { OwnCommands } from './own-commands.ts'
 import { gridEngineCommands, lsfCommands, pbsCommands } from './own-job-others.ts'
 import { slurmCommands } from './own-job-slurm.ts'
 
@@ -18,12 +19,6 @@ export interface OwnJob {
   readonly task: number
   /** Absent: the home accepts no checkpoints. */
   readonly restarts?: number | undefined
-}
-
-/** Shell functions `command_NAME`, and the names. */
-export interface OwnCommands {
-  readonly names: readonly string[]
-  readonly functions: string
 }
 
 const commandsOf: Readonly<Record<Dialect, OwnCommands>> = {

@@ -11,16 +11,8 @@
 
 import { readFileSync } from 'node:fs'
 import { sendSignal } from './process-table.ts'
+import type { Member } from './task-processes.ts'
 import { membersOf } from './task-processes.ts'
-
-export interface Member {
-  readonly pid: number
-  readonly parent: number
-  /** The name of the file that it runs. */
-  readonly program: string
-  /** Whether it has a handler for SIGTERM. */
-  readonly catches: boolean
-}
 
 export interface Choice {
   readonly ask: readonly number[]

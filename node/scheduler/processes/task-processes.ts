@@ -6,9 +6,17 @@
 
 import { existsSync, openSync, readFileSync, readSync, readlinkSync } from 'node:fs'
 import { basename } from 'node:path'
-import type { Member } from './end-request.ts'
 import { readDescendants, readProcess, readSessions, sendSignal } from './process-table.ts'
 import { firstProcess } from './sandbox.ts'
+
+export interface Member {
+  readonly pid: number
+  readonly parent: number
+  /** The name of the file that it runs. */
+  readonly program: string
+  /** Whether it has a handler for SIGTERM. */
+  readonly catches: boolean
+}
 
 /** Programs around a command. If they ended, the command would end with them. */
 const between: ReadonlySet<string> = new Set(['bwrap', 'setpriv', 'env'])

@@ -3,15 +3,16 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
+import type { JobDocument } from '../../rules/jobs/job.ts'
+import type { Wishes } from '../../rules/jobs/wishes.ts'
 import type { Unfit } from '../../rules/market/announce.ts'
 import type { Plan } from '../../rules/market/plans.ts'
-import type { WishedJob } from './current-job.ts'
 import type { Auction } from './home-records.ts'
 
 export interface Quote extends Pick<Auction, 'id' | 'openedEpochMs' | 'entries' | 'unnamed'> {
   /** The caller that waits for the answer. */
   readonly request: string
-  readonly document: WishedJob
+  readonly document: JobDocument & Wishes
   readonly tasks: number
   /** The signed call, for sites that a link is still made to. */
   readonly call: string

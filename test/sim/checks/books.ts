@@ -15,7 +15,7 @@ import { remaining } from '../people/liars.ts'
 import type { Machine } from '../site/machine.ts'
 import { demand } from './oracle.ts'
 import { holdSums } from './sums.ts'
-import type { World } from '../world.ts'
+import type { World } from '../world-state.ts'
 
 export function checkBooks(world: World): void {
   const machines = remaining(world.machines)

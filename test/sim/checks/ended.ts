@@ -3,7 +3,7 @@
 
 import { profileOf } from '../profile.ts'
 import { run } from '../run.ts'
-import type { World } from '../world.ts'
+import type { World } from '../world-state.ts'
 
 let given: { readonly world: World; readonly restore: () => void } | undefined
 

@@ -12,7 +12,7 @@ import type { Machine } from '../site/machine.ts'
 import { checkSent, checkSite } from './oracle.ts'
 import { profileOf } from '../profile.ts'
 import { run, whatIsOpen } from '../run.ts'
-import type { World } from '../world.ts'
+import type { World } from '../world-state.ts'
 
 const t = suite('the oracle')
 

@@ -10,7 +10,7 @@ import type { Profile } from '../profile.ts'
 import type { Random } from '../random.ts'
 import { random } from '../random.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import type { World } from '../world.ts'
+import type { World } from '../world-state.ts'
 
 const allocation = 'sky'
 const policyWithinMs = 3_000

@@ -9,7 +9,7 @@ import type { JobRequest } from '../../../protocol/rules/jobs/request.ts'
 import type { Machine } from '../site/machine.ts'
 import { demand } from '../checks/oracle.ts'
 import { random } from '../random.ts'
-import type { World } from '../world.ts'
+import type { World } from '../world-state.ts'
 
 /** Between the last chance of a task and its end: orders that are lost are told again. */
 const endedWithinMs = 75_000

@@ -12,7 +12,7 @@ import { selfOf } from '../site/machine.ts'
 import { demand } from '../checks/oracle.ts'
 import type { Random } from '../random.ts'
 import { random } from '../random.ts'
-import type { Overheard, World } from '../world.ts'
+import type { Overheard, World } from '../world-state.ts'
 
 /** What may change by the word of a site that is not the author: what it says of itself. */
 const harmless = new Set([

@@ -7,7 +7,7 @@ import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { Machine } from '../site/machine.ts'
 import { crash } from '../site/machine.ts'
 import { random } from '../random.ts'
-import type { World } from '../world.ts'
+import type { World } from '../world-state.ts'
 
 const lookMs = 2_000
 const patienceMs = 120_000

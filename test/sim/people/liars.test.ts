@@ -7,7 +7,7 @@ import { assert, sampled, suite } from '../../harness.ts'
 import { honest } from './liars.ts'
 import { lieNames, profileOf } from '../profile.ts'
 import { run } from '../run.ts'
-import type { World } from '../world.ts'
+import type { World } from '../world-state.ts'
 
 const t = suite('liars')
 

@@ -14,7 +14,7 @@ import type { Machine } from '../site/machine.ts'
 import { lieNames } from '../profile.ts'
 import type { Random } from '../random.ts'
 import { random } from '../random.ts'
-import type { World } from '../world.ts'
+import type { World } from '../world-state.ts'
 
 type Send = Extract<Effect, { readonly kind: 'send' }>
 type Statements = Extract<Message, { readonly kind: 'statements' }>

@@ -9,7 +9,7 @@ import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { Machine } from '../site/machine.ts'
 import type { Random } from '../random.ts'
 import { random } from '../random.ts'
-import type { World } from '../world.ts'
+import type { World } from '../world-state.ts'
 
 /** Words said in the course of a run; some are refused. */
 const wordsPerRun = 12

@@ -2,26 +2,15 @@
 // answered, and change their minds about some.
 
 import { toHex } from '../../../protocol/base/crypto.ts'
-import type { SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import { readJob, signJob, userSignerName } from '../../../protocol/rules/jobs/job.ts'
-import type { Answer } from '../../../protocol/machine/model/effects.ts'
-import type { Happening } from '../../../node/loop/loop.ts'
-import { drawnOwner } from '../allowances.ts'
+import { drawnOwner } from './allowance-draws.ts'
 import { paidFrom } from './authorities.ts'
 import { keyFor, must } from '../site/identity.ts'
 import type { Profile } from '../profile.ts'
 import type { Random } from '../random.ts'
 import { random } from '../random.ts'
-
-export interface SubmittedJob {
-  readonly site: SiteName
-  readonly signed: SignedJob
-  /** The site has answered with the job's id: from here on it must not be lost. */
-  answered: boolean
-  cancelled: boolean
-}
 
 const user = 'ada'
 
@@ -92,13 +81,4 @@ function oddity(chance: Random): Partial<JobDocument> {
     case 7: return { place: 'remote' }
     default: return {}
   }
-}
-
-/** Puts a question to a site again and again until it is answered, or hope is lost. */
-export interface Asking {
-  readonly times: number
-  readonly ask: (request: string) => Happening
-  readonly answered: (answer: Answer) => void
-  /** Before each try, such as putting the inputs there again. */
-  readonly before?: () => void
 }

@@ -11,7 +11,7 @@ import type { Machine } from '../site/machine.ts'
 import type { Random } from '../random.ts'
 import { random } from '../random.ts'
 import { jobWith } from './users.ts'
-import type { World } from '../world.ts'
+import type { World } from '../world-state.ts'
 
 const drawn: readonly Verb[] = [
   'hold', 'hold', 'release', 'release', 'suspend', 'suspend', 'resume', 'requeue', 'requeue',

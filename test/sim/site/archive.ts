@@ -11,7 +11,7 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Machine, Process } from './machine.ts'
 import type { Random } from '../random.ts'
 import { random } from '../random.ts'
-import type { World } from '../world.ts'
+import type { World } from '../world-state.ts'
 
 type Kept = Extract<Effect, { readonly kind: 'storeSnapshot' | 'dropEntries' }>
 

@@ -11,7 +11,7 @@ import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { PeopleRules } from '../../../protocol/rules/jobs/allowance.ts'
 import type { Happening, Loop } from '../../../node/loop/loop.ts'
-import { peopleOf } from '../allowances.ts'
+import { peopleOf } from '../people/allowance-draws.ts'
 import type { BatchScheduler } from './batch-scheduler.ts'
 import { batchScheduler } from './batch-scheduler.ts'
 import type { Disk } from './disk.ts'
@@ -22,7 +22,6 @@ import type { Endpoint, Network } from '../network.ts'
 import type { Faults, Profile, SiteProfile } from '../profile.ts'
 import type { Random } from '../random.ts'
 import { random } from '../random.ts'
-import type { Mark } from './restoring.ts'
 import type { Spool } from './spool.ts'
 import { emptySpool } from './spool.ts'
 import type { VirtualTime } from '../virtual-time.ts'
@@ -224,3 +223,10 @@ export function crash(machine: Machine, why: string): void {
   world.crashed(machine, why)
 }
 
+
+/** The high-water mark: the newest head that the site has published. */
+export interface Mark {
+  readonly epoch: number
+  readonly size: number
+  readonly root: string
+}

@@ -20,13 +20,6 @@ import { random } from '../random.ts'
 import type { Random } from '../random.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 
-/** A head that was shown to somebody. */
-export interface Mark {
-  readonly epoch: number
-  readonly size: number
-  readonly root: string
-}
-
 /** What was shown is remembered outside the database, before it leaves. */
 export function raiseMark(machine: Machine): void {
   const head = machine.disk.get('ledgerHead', 'head') as CoreTables['ledgerHead'] | undefined
