@@ -35,7 +35,7 @@ export function settingsOf(config: Config): Settings {
       exposurePermille: config.market.exposurePermille,
       autoPermille: config.market.autoAcceptPermille,
       arbiter: config.market.arbiter,
-      awardSeconds: config.market.awardWithinSeconds,
+      awardWithinSeconds: config.market.awardWithinSeconds,
       shortlistSites: config.market.shortlistSites,
       queueAheadPermille: config.market.queueAheadPermille,
       bidderFails: config.market.bidder === '' ? undefined : config.market.bidderFails,

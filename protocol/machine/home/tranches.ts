@@ -127,7 +127,7 @@ function commitTranche(turn: Turn, id: ContractId, wanted: number): number {
   for (const task of rangesValues(tasks)) commitTask(turn, tranche, task)
   const reserved = clampMicrocredits(job.reserved + cap)
   changeJob(turn, job.id, { waiting: rest, reserved })
-  setTimer(turn, `lease/${tranche.id}`, now + self.market.awardSeconds * 1000)
+  setTimer(turn, `lease/${tranche.id}`, now + self.market.awardWithinSeconds * 1000)
   lookInTime(turn, contract)
   sendDocuments(turn, tranche.id)
   return rangesSize(tasks)
@@ -179,10 +179,10 @@ function sendDocuments(turn: Turn, id: TrancheId): void {
  */
 export function resumeAward(turn: Turn, found: HomeTranche): void {
   const { id, hold, host, state } = found
-  const { awardSeconds, leaseSeconds } = turn.self.market
+  const { awardWithinSeconds, leaseSeconds } = turn.self.market
   const own = hold === ''
   if (state.kind === 'awarded' && own) {
-    setTimer(turn, `lease/${id}`, turn.now + awardSeconds * 1000)
+    setTimer(turn, `lease/${id}`, turn.now + awardWithinSeconds * 1000)
     sendDocuments(turn, id)
   }
   if (state.kind !== 'live') return

@@ -66,7 +66,7 @@ export interface Self {
     /** Share of a hold that the clause may take while we stay silent; 0: nothing. */
     readonly autoPermille: number
     readonly arbiter: SiteName | ''
-    readonly awardSeconds: number
+    readonly awardWithinSeconds: number
     readonly shortlistSites: number
     /** How much work is taken beyond free cores, in thousandths of all cores. */
     readonly queueAheadPermille: number

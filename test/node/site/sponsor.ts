@@ -118,7 +118,7 @@ function selfOf(
     market: {
       windowMs: 100, bidValidSeconds: 10, leaseSeconds: 60, acceptSeconds: 60,
       interimSeconds: 900, exposurePermille: 500, autoPermille: 0, arbiter: '',
-      awardSeconds: 10,
+      awardWithinSeconds: 10,
       shortlistSites: 4, queueAheadPermille: 0, roundRetryMsMin: 100, roundRetryMsMax: 1_000,
     },
     credit: { defaultLimit: microcredits(5n), limits: new Map() },

@@ -190,7 +190,7 @@ export function selfOf(
     market: {
       windowMs: 1_000, bidValidSeconds: 30, leaseSeconds: 60, acceptSeconds: 86_400,
       interimSeconds: 900, exposurePermille: 500, autoPermille: 0, arbiter: '',
-      awardSeconds: 20, shortlistSites: 8, queueAheadPermille: 500, roundRetryMsMin: 2_000,
+      awardWithinSeconds: 20, shortlistSites: 8, queueAheadPermille: 500, roundRetryMsMin: 2_000,
       roundRetryMsMax: 60_000,
     },
     credit: { defaultLimit: microcredits(100_000_000n), limits: new Map() },

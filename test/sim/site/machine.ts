@@ -169,7 +169,7 @@ export function selfOf(machine: Machine, federation: FederationId): Self {
       interimSeconds: world.profile.interimSeconds,
       exposurePermille: world.profile.exposurePermille,
       autoPermille: 0, arbiter: '',
-      awardSeconds: 20,
+      awardWithinSeconds: 20,
       shortlistSites: 8,
       queueAheadPermille: world.profile.queueAheadPermille ?? 500,
       bidderFails: profile.strategy?.bid ? 'refuse' : world.profile.bidderFails,
