@@ -1,0 +1,31 @@
+// The phases of startup close what they have opened, in reverse order, also after a failure.
+
+import type { Opened } from '../../../node/system/opened.ts'
+import { openPhase } from '../../../node/system/opened.ts'
+import type { Report } from '../../../node/system/report.ts'
+import { assert, suite } from '../../harness.ts'
+
+const t = suite('opened')
+const report = {} as Report
+
+t('a failed phase closes its own services, and then the earlier phases', async () => {
+  const closed: string[] = []
+  const add = (opened: Opened, ...names: string[]): void => {
+    for (const name of names) opened.add(name, () => void closed.push(name))
+  }
+  const failure = new Error('the port is in use')
+  const outcome = await openPhase(report, async (phases) => {
+    const storage = await openPhase(report, async (opened) => {
+      add(opened, 'lock', 'database')
+      return {}
+    })
+    phases.add(storage, (phase) => phase.close())
+    assert.equal(closed, [])
+    return openPhase(report, async (opened) => {
+      add(opened, 'driver', 'loop')
+      throw failure
+    })
+  }).catch((error: unknown) => error)
+  assert.equal(outcome, failure)
+  assert.equal(closed, ['loop', 'driver', 'database', 'lock'])
+})
