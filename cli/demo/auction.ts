@@ -1,18 +1,31 @@
-// Waits for the end of a job's first auction, so that there is something to explain.
+// Waits for a job's first auction to close and shows the bids.
 
 import type { WhyAnswer } from '../../node/http/api/jobs.ts'
-import type { Parts } from './federation.ts'
+import { credits, plural } from '../console/output.ts'
+import type { Demo } from './federation.ts'
 import { home } from './federation.ts'
-import { until } from './waiting.ts'
+import { pollUntil } from './waiting.ts'
 
 const auctionSeconds = 600
 
-/** Resolves when the first round of bids is over. */
-export function auctionOver(parts: Parts, job: string): Promise<true> {
-  const { visitor, signal } = parts
-  const what = `the auction of job ${job} to close`
-  return until({ what, seconds: auctionSeconds, signal }, async () => {
-    const { rounds } = await visitor.client(home).get<WhyAnswer>(`/v1/jobs/${job}/why`)
-    return rounds.some(({ closedEpochMs }) => closedEpochMs !== undefined) ? true : undefined
+export async function showAuction(demo: Demo, job: string): Promise<void> {
+  const { screen, user, signal } = demo
+  await screen.detail.line()
+  await screen.detail.paragraph(
+    `${home} requests firm bids from the sites in the plan and awards the tasks. If the bids ` +
+      'were more expensive or slower than the quote, the job would not run.',
+  )
+  await screen.detail.line()
+  const what = `the auction for job ${job} to close`
+  const round = await pollUntil({ what, seconds: auctionSeconds, signal }, async () => {
+    const { rounds } = await user.client(home).get<WhyAnswer>(`/v1/jobs/${job}/why`)
+    return rounds.find(({ closedEpochMs }) => closedEpochMs !== undefined)
   })
+  await user.run(home, ['why', job])
+  for (const { site, verdict, slots = 0, taskPrice = '0' } of round.rows) {
+    if (verdict !== 'bid') continue
+    const price = site === home ? 'free for its own users'
+      : `at most ${credits(taskPrice)} credits per task`
+    await screen.brief.line(`  ${site} bids ${plural(slots, 'slot')}, ${price}`)
+  }
 }

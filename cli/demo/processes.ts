@@ -1,6 +1,5 @@
-// Starts and ends the demo's processes: nodes, and commands that need a process of their own. Each
-// is stored with its identity when it starts. At the end all of them have ended, with their own
-// child processes, and no others were touched.
+// Starts and stops the demo's child processes. The identity of each is recorded when it starts, so
+// that cleanup stops all of them and their descendants, and never signals an unrelated process.
 
 import type { ChildProcess } from 'node:child_process'
 import { spawn } from 'node:child_process'
@@ -10,170 +9,197 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import type { ProcessIdentity } from './process-identity.ts'
 import { identify, isAlive, signalProcess, taskProcesses } from './process-identity.ts'
-import { writeRecord } from './record.ts'
-import { until, within } from './waiting.ts'
+import { writeState } from './state-file.ts'
+import { pollUntil, withTimeout } from './waiting.ts'
 
-/** The program itself, as users start it. */
+/** The gridnode executable. */
 export const program = fileURLToPath(new URL('../gridnode', import.meta.url))
 
-export interface Node {
-  readonly site: string
+type Environment = Readonly<Record<string, string | undefined>>
+
+export interface BackgroundProcess {
   readonly logPath: string
-  readonly identity: ProcessIdentity
-  /** Undefined while it runs. */
-  exit(): string | undefined
+  /** Describes how the process exited; undefined while it is running. */
+  exitStatus(): string | undefined
 }
 
-export interface Ran {
+export interface Daemon extends BackgroundProcess {
+  readonly site: string
+  readonly identity: ProcessIdentity
+}
+
+export interface CommandResult {
   readonly code: number
   readonly out: string
   readonly err: string
 }
 
 export interface Processes {
-  readonly nodes: readonly Node[]
-  /** All processes that were started, in order. */
+  readonly daemons: readonly Daemon[]
+  /** Returns all processes started so far, in order. */
   started(): readonly ProcessIdentity[]
-  startNode(site: string): void
-  /** Runs one command to its end. `stdin` is its whole input. */
+  startDaemon(site: string): void
+  /** Starts a command that may outlive the demo. Its output goes to `NAME.log`. */
+  startBackground(name: string, args: readonly string[], extraEnv: Environment): BackgroundProcess
+  /** Runs a command to completion with `stdin` as its input. */
   run(args: readonly string[], options: {
-    readonly stdin?: string; readonly signal: AbortSignal
-  }): Promise<Ran>
-  /** Asks the nodes to stop, and waits until they have. */
-  stopNodes(): Promise<void>
-  /** Lets the nodes go on when this program ends. */
+    readonly stdin: string; readonly signal: AbortSignal
+  }): Promise<CommandResult>
+  /** Sends SIGTERM to the daemons and waits for them to exit. */
+  stopDaemons(): Promise<void>
+  /** Lets the daemons keep running after the demo exits. */
   leaveRunning(): void
 }
 
 export interface ProcessOptions {
   readonly directory: string
-  readonly env: Readonly<Record<string, string | undefined>>
-  /** Called when a node has ended that was not asked to. */
-  readonly onLost: (error: Error) => void
+  readonly env: Environment
+  /** Called when a daemon exits although the demo did not stop it. */
+  readonly onUnexpectedExit: (error: Error) => void
+}
+
+interface Spawned {
+  readonly child: ChildProcess
+  readonly identity: ProcessIdentity | undefined
+  readonly closed: Promise<void>
+  readonly exitStatus: () => string | undefined
 }
 
 const commandSeconds = 600
-const politeSeconds = 30
-const killedSeconds = 120
+const graceSeconds = 30
+const killSeconds = 120
 
-export function openProcesses({ directory, env, onLost }: ProcessOptions): Processes {
+export function openProcesses({ directory, env, onUnexpectedExit }: ProcessOptions): Processes {
   const started: ProcessIdentity[] = []
-  const nodes: (Node & { readonly child: ChildProcess })[] = []
+  const daemons: (Daemon & { readonly child: ChildProcess })[] = []
   const owner = identify(process.pid)!
-  let expected = false
-  const note = (kept: boolean): void =>
-    writeRecord(directory, { demo: 'gridnode', owner, kept, processes: started })
-  note(false)
-  const launch = (args: readonly string[], stdio: ('pipe' | 'ignore' | number)[]): Started => {
-    // In a session of its own, so that Ctrl-C reaches only the demo, which ends everything in
-    // order.
-    const child = spawn(program, args, { cwd: directory, env, stdio, detached: true })
-    let end: string | undefined
-    const ended = new Promise<void>((resolve, reject) => {
+  let exitExpected = false
+  let kept = false
+  const saveState = (): void =>
+    writeState(directory, { demo: 'gridnode', owner, kept, processes: started })
+  saveState()
+  const launch = (
+    args: readonly string[], stdio: ('pipe' | 'ignore' | number)[], extraEnv: Environment = {},
+  ): Spawned => {
+    // Each child gets its own session, so that Ctrl-C reaches only the demo, which then stops the
+    // children in order.
+    const child = spawn(program, args, {
+      cwd: directory, env: { ...env, ...extraEnv }, stdio, detached: true,
+    })
+    let status: string | undefined
+    const closed = new Promise<void>((resolve, reject) => {
       child.once('error', (cause) => {
-        end = cause.message
+        status = cause.message
         reject(new Error(`cannot run ${program}: ${cause.message}`, { cause }))
       })
       child.once('exit', (code, signal) => {
-        end = signal === null ? `exit code ${code}` : `signal ${signal}`
+        status = signal === null ? `exit code ${code}` : `signal ${signal}`
       })
       child.once('close', () => resolve())
     })
-    ended.catch(() => undefined)
+    closed.catch(() => undefined)
     const identity = child.pid === undefined ? undefined : identify(child.pid)
     if (identity) {
       started.push(identity)
-      note(false)
+      saveState()
     }
-    return { child, identity, ended, end: () => end }
+    return { child, identity, closed, exitStatus: () => status }
+  }
+  const launchWithLog = (name: string, args: readonly string[], extraEnv: Environment = {}):
+    Spawned & BackgroundProcess => {
+    const logPath = join(directory, `${name}.log`)
+    const log = openSync(logPath, 'a', 0o600)
+    try {
+      return { ...launch(args, ['ignore', log, log], extraEnv), logPath }
+    } finally {
+      closeSync(log)
+    }
   }
   return {
-    nodes,
+    daemons,
     started: () => started,
-    startNode(site) {
-      const logPath = join(directory, `${site}.log`)
-      const log = openSync(logPath, 'a', 0o600)
-      try {
-        const { child, identity, end } = launch(
-          ['start', '--dir', site], ['ignore', 'ignore', log])
-        if (!identity) throw new Error(`the node of ${site} ended at once`)
-        nodes.push({ site, logPath, identity, exit: end, child })
-        child.once('exit', () => {
-          if (!expected) onLost(new Error(`the node of ${site} has ended: ${end()}`))
-        })
-      } finally {
-        closeSync(log)
-      }
+    startDaemon(site) {
+      const { child, identity, exitStatus, logPath } = launchWithLog(site, ['start', '--dir', site])
+      if (!identity) throw new Error(`the daemon of ${site} exited immediately`)
+      daemons.push({ site, logPath, identity, exitStatus, child })
+      child.once('exit', () => {
+        if (exitExpected) return
+        onUnexpectedExit(new Error(`the daemon of ${site} exited unexpectedly: ${exitStatus()}`))
+      })
+    },
+    startBackground(name, args, extraEnv) {
+      const background = launchWithLog(name, args, extraEnv)
+      background.child.unref()
+      return background
     },
     async run(args, { stdin, signal }) {
-      const { child, ended } = launch(args, ['pipe', 'pipe', 'pipe'])
+      const { child, closed } = launch(args, ['pipe', 'pipe', 'pipe'])
       child.stdin!.on('error', () => undefined)
-      child.stdin!.end(stdin ?? '')
-      const whole = Promise.all([text(child.stdout!), text(child.stderr!), ended])
+      child.stdin!.end(stdin)
+      const output = Promise.all([text(child.stdout!), text(child.stderr!), closed])
       const what = `gridnode ${args[0] ?? ''}`
-      const [out, err] = await within({ what, seconds: commandSeconds, signal }, whole)
+      const [out, err] = await withTimeout({ what, seconds: commandSeconds, signal }, output)
       return { code: child.exitCode ?? 1, out, err }
     },
-    async stopNodes() {
-      expected = true
-      for (const { identity } of nodes) signalProcess(identity, 'SIGTERM')
-      await gone(nodes.map(({ identity }) => identity), politeSeconds)
+    async stopDaemons() {
+      exitExpected = true
+      for (const { identity } of daemons) signalProcess(identity, 'SIGTERM')
+      await waitForExit(daemons.map(({ identity }) => identity), graceSeconds)
     },
     leaveRunning() {
-      expected = true
-      note(true)
-      for (const { child } of nodes) child.unref()
+      exitExpected = true
+      kept = true
+      saveState()
+      for (const { child } of daemons) child.unref()
     },
   }
-}
-
-interface Started {
-  readonly child: ChildProcess
-  readonly identity: ProcessIdentity | undefined
-  readonly ended: Promise<void>
-  end(): string | undefined
 }
 
 /**
- * Ends these processes and the tasks of the sites in `directory`, and removes it. A process that
- * does not stop when it is asked is killed.
+ * Stops these processes and the tasks of the sites in `directory`, then deletes the directory.
+ * Processes that ignore SIGTERM are killed after a grace period.
  */
-export async function endEverything(
+export async function stopAndRemove(
   directory: string, processes: readonly ProcessIdentity[],
 ): Promise<void> {
-  for (const one of processes) signalProcess(one, 'SIGTERM')
-  await endAtLast(() => processes)
-  for (const one of taskProcesses(directory).supervisors) signalProcess(one, 'SIGTERM')
+  signalAll(processes, 'SIGTERM')
+  await waitOrKill(() => processes)
+  signalAll(taskProcesses(directory).supervisors, 'SIGTERM')
   const seen: ProcessIdentity[] = []
-  await endAtLast(() => {
-    // Sessions outlive their supervisors, so every process that was seen is remembered.
+  await waitOrKill(() => {
+    // A session can outlive its supervisor, so processes found earlier stay on the list.
     seen.push(...taskProcesses(directory).all)
     return seen
   })
   rmSync(directory, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 })
 }
 
-async function endAtLast(processes: () => readonly ProcessIdentity[]): Promise<void> {
+/** Like `stopAndRemove`, but synchronous and with SIGKILL, for use in an exit handler. */
+export function killAndRemove(directory: string, processes: readonly ProcessIdentity[]): void {
+  signalAll(processes, 'SIGKILL')
+  signalAll(taskProcesses(directory).all, 'SIGKILL')
+  rmSync(directory, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 })
+}
+
+function signalAll(processes: readonly ProcessIdentity[], signal: NodeJS.Signals): void {
+  for (const identity of processes) signalProcess(identity, signal)
+}
+
+async function waitOrKill(processes: () => readonly ProcessIdentity[]): Promise<void> {
   try {
-    await until({ what: 'the end', seconds: politeSeconds }, () => allGone(processes()))
+    const what = 'processes to exit'
+    await pollUntil({ what, seconds: graceSeconds }, () => allExited(processes()))
   } catch {
-    for (const one of processes()) signalProcess(one, 'SIGKILL')
-    await gone(processes(), killedSeconds)
+    signalAll(processes(), 'SIGKILL')
+    await waitForExit(processes(), killSeconds)
   }
 }
 
-function gone(processes: readonly ProcessIdentity[], seconds: number): Promise<true> {
-  const what = `the end of ${processes.map(({ pid }) => pid).join(', ')}`
-  return until({ what, seconds }, () => allGone(processes))
+function waitForExit(processes: readonly ProcessIdentity[], seconds: number): Promise<true> {
+  const what = `processes ${processes.map(({ pid }) => pid).join(', ')} to exit`
+  return pollUntil({ what, seconds }, () => allExited(processes))
 }
 
-function allGone(processes: readonly ProcessIdentity[]): true | undefined {
+function allExited(processes: readonly ProcessIdentity[]): true | undefined {
   return processes.some(isAlive) ? undefined : true
-}
-
-/** For a program that must end at once: kills without asking or waiting. */
-export function killEverything(directory: string, processes: readonly ProcessIdentity[]): void {
-  for (const one of processes) signalProcess(one, 'SIGKILL')
-  for (const one of taskProcesses(directory).all) signalProcess(one, 'SIGKILL')
-  rmSync(directory, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 })
 }

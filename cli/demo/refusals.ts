@@ -1,71 +1,67 @@
-// Shows jobs that not every site can take, or none: which sites refuse, and why.
+// Shows jobs that some or all sites cannot run, and the reasons that the sites give.
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { WhyAnswer } from '../../node/http/api/jobs.ts'
 import { exitCodes } from '../console/failure.ts'
-import type { Parts } from './federation.ts'
+import type { Demo } from './federation.ts'
 import { home } from './federation.ts'
 
 const sampleBytes = 16 * 2 ** 20
 
-/** Returns the jobs that cost something. */
-export async function showRefusals(parts: Parts): Promise<string[]> {
-  const { screen } = parts
-  await screen.section('Refusals')
-  const paid = await showBigJob(parts)
-  await showImpossibleJob(parts)
-  return [paid]
-}
-
-async function showBigJob(parts: Parts): Promise<string> {
-  const { screen, visitor, directory } = parts
-  writeSample(join(directory, 'sample.txt'))
-  await screen.say(
-    'Now a job that asks for more memory than alder has, with more input than the spool of cedar ' +
-      'takes. With --fetch the command stays and tells:',
-  )
-  await screen.line()
-  await visitor.type(home, [
-    'submit', '--memory', '1536MiB', '--walltime', '2m', '--in', 'sample.txt', '--fetch', 'digest',
-    '--', 'sha256sum', 'sample.txt',
-  ])
-  await screen.line()
-  const job = await visitor.newestJob(home)
-  const { rounds } = await visitor.ask<WhyAnswer>(home, ['why', job])
-  const rows = rounds[0]?.rows ?? []
-  const refused = rows.filter(({ verdict }) => verdict !== 'bid').map(({ site }) => site)
-  if (refused.length !== 2) throw new Error(`expected two refusals, got: ${refused.join(', ')}`)
-  const said = readFileSync(join(directory, 'digest', 'stdout'), 'utf8')
-  const expected = sha256Hex(readFileSync(join(directory, 'sample.txt')))
-  if (said !== `${expected}  sample.txt\n`) throw new Error(`expected ${expected}, got ${said}`)
-  await screen.check(`The digest that came back, ${expected.slice(0, 16)}..., is that of the file.`)
+/** Returns the ID of the job that ran. */
+export async function showRefusals(demo: Demo): Promise<string> {
+  await demo.screen.section('Sites refuse jobs that exceed their limits')
+  const job = await showLargeJob(demo)
+  await showImpossibleJob(demo)
   return job
 }
 
-/**
- * Writes the texts again and again in numbered lines, so that no two parts of the file are the
- * same.
- */
+async function showLargeJob(demo: Demo): Promise<string> {
+  const { screen, user, directory } = demo
+  writeSample(join(directory, 'sample.txt'))
+  await screen.line('A second job needs 1.5 GiB of memory and has a 16 MiB input file.')
+  await screen.detail.line('With --fetch, the command waits for the job and reports its progress:')
+  await screen.detail.line()
+  await user.run(home, [
+    'submit', '--memory', '1536MiB', '--walltime', '2m', '--in', 'sample.txt', '--fetch', 'digest',
+    '--', 'sha256sum', 'sample.txt',
+  ])
+  await screen.detail.line()
+  const job = await user.latestJob(home)
+  const { rounds } = await user.json<WhyAnswer>(home, ['why', job])
+  const outcomes = (rounds[0]?.rows ?? []).map(({ site, verdict, reason }) =>
+    `${site} ${verdict === 'bid' ? verdict : reason}`).toSorted().join(', ')
+  if (outcomes !== 'alder memory, birch bid, cedar spool') {
+    throw new Error(`unexpected auction result for job ${job}: ${outcomes}`)
+  }
+  const actual = readFileSync(join(directory, 'digest', 'stdout'), 'utf8')
+  const expected = `${sha256Hex(readFileSync(join(directory, 'sample.txt')))}  sample.txt\n`
+  if (actual !== expected) throw new Error(`wrong checksum: expected ${expected}, got ${actual}`)
+  await screen.check('alder has too little memory, cedar too little spool space; birch runs it.')
+  return job
+}
+
+/** Writes the sample texts repeatedly, with numbered lines so that no two chunks are equal. */
 function writeSample(path: string): void {
   const texts = join(path, '..', 'job', 'texts')
   const lines = readdirSync(texts).toSorted((a, b) => (a < b ? -1 : 1))
     .flatMap((name) => readFileSync(join(texts, name), 'utf8').split('\n'))
-  const parts: string[] = []
+  const numbered: string[] = []
   let size = 0
   for (let number = 0; size < sampleBytes; number++) {
     const line = `${number} ${lines[number % lines.length]}\n`
-    parts.push(line)
+    numbered.push(line)
     size += line.length
   }
-  writeFileSync(path, parts.join('').slice(0, sampleBytes))
+  writeFileSync(path, numbered.join('').slice(0, sampleBytes))
 }
 
-async function showImpossibleJob(parts: Parts): Promise<void> {
-  const { screen, visitor } = parts
-  await screen.line()
-  await screen.say('And one that nobody can run. It could wait for a site that can:')
-  await screen.line()
-  await visitor.type(home, ['quote', '--cores', '64', '--', 'true'], exitCodes.failed)
+async function showImpossibleJob(demo: Demo): Promise<void> {
+  const { screen, user } = demo
+  await screen.detail.line()
+  await screen.detail.line('No site can run the next job. If submitted, it would wait for one:')
+  await screen.detail.line()
+  await user.run(home, ['quote', '--cores', '64', '--', 'true'], exitCodes.failed)
 }

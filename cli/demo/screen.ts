@@ -1,69 +1,85 @@
-// Prints the demo: numbered sections, text in 80 columns, commands as they would be typed, and
-// their output. All of it goes to one stream, in order.
+// Prints the demo to one stream, in 80 columns: numbered sections, paragraphs, and commands as a
+// user would type them. The default output is a summary; `--verbose` adds the details.
 
 import { wrap } from '../console/command.ts'
 import type { Style } from '../console/output.ts'
 import { styleFor } from '../console/output.ts'
 import type { Sink, Terminal } from '../console/terminal.ts'
 
-export interface Screen {
-  readonly style: Style
-  /** The stream for commands that print to the demo's screen. */
-  readonly sink: Sink
-  /** The present section, for the report of a failure. */
-  readonly current: () => string
-  section(title: string): Promise<void>
-  /** Prints a paragraph. */
-  say(text: string): Promise<void>
+export interface Printer {
+  /** Prints text wrapped to the screen width. */
+  paragraph(text: string): Promise<void>
   line(text?: string): Promise<void>
-  /** Prints a command that can be typed in the demo's directory. */
-  command(words: readonly string[]): Promise<void>
-  /** Prints a fact that was checked and is true. */
+  /** Prints a gridnode command that can be run in the demo directory. */
+  command(args: readonly string[]): Promise<void>
+}
+
+export interface Screen extends Printer {
+  readonly style: Style
+  readonly verbose: boolean
+  /** Prints only with `--verbose`. */
+  readonly detail: Printer
+  /** Prints only without `--verbose`, in place of the output of a command. */
+  readonly brief: Printer
+  /** The output stream for commands that the demo runs. */
+  readonly sink: Sink
+  /** Returns the title of the current section, for error reports. */
+  readonly currentSection: () => string
+  section(title: string): Promise<void>
+  /** Prints a result that the demo has verified. */
   check(text: string): Promise<void>
 }
 
 const width = 80
 
-export function openScreen(terminal: Terminal): Screen {
-  const { out } = terminal
+export function openScreen({ out }: Terminal, verbose: boolean): Screen {
   const style = styleFor(out.colours)
   let number = 0
-  let current = 'the start'
-  const line = (text = ''): Promise<void> => out.write(`${text}\n`)
+  let current = 'startup'
+  const printer = (enabled: boolean): Printer => {
+    const line = async (text = ''): Promise<void> => {
+      if (enabled) await out.write(`${text}\n`)
+    }
+    return {
+      line,
+      paragraph: (text) => line(wrap(text, width).join('\n')),
+      command: (args) => line(style.cyan(formatCommand(args))),
+    }
+  }
+  const always = printer(true)
   return {
+    ...always,
     style,
-    // Tables have 80 columns even if no terminal shows them.
+    verbose,
+    detail: printer(verbose),
+    brief: printer(!verbose),
+    // Tables are limited to 80 columns even when the output is not a terminal.
     sink: {
       write: (data) => out.write(data),
       tty: out.tty,
       colours: out.colours,
       columns: () => Math.min(width, out.columns()),
     },
-    current: () => current,
+    currentSection: () => current,
     section(title) {
       number += 1
       current = `${number}. ${title}`
       const rule = '-'.repeat(Math.max(2, width - 4 - current.length))
-      return line(`\n${style.bold(`-- ${current} ${rule}`)}\n`)
+      const heading = style.bold(`-- ${current} ${rule}`)
+      return always.line(`${number > 1 ? '\n' : ''}${heading}${verbose ? '\n' : ''}`)
     },
-    say: (text) => line(wrap(text, width).join('\n')),
-    line,
-    command: (words) => line(style.cyan(commandText(words))),
-    check: (text) => {
-      const [first = '', ...more] = wrap(text, width - 4)
-      return line(`${style.green('ok')}  ${[first, ...more].join('\n    ')}`)
-    },
+    check: (text) => always.line(`${style.green('ok')}  ${wrap(text, width - 4).join('\n    ')}`),
   }
 }
 
-/** `$ gridnode …`, on several lines if it is long. An option stays beside its value. */
-export function commandText(words: readonly string[]): string {
+/** Formats `$ gridnode …`, wrapping long commands without separating an option from its value. */
+function formatCommand(args: readonly string[]): string {
   const groups: string[] = []
-  let option = false
-  for (const word of words) {
-    if (option && !word.startsWith('-')) groups.push(`${groups.pop() ?? ''} ${shellWord(word)}`)
-    else groups.push(shellWord(word))
-    option = word.startsWith('--') && word !== '--' && !option
+  let afterOption = false
+  for (const arg of args) {
+    if (afterOption && !arg.startsWith('-')) groups.push(`${groups.pop() ?? ''} ${shellQuote(arg)}`)
+    else groups.push(shellQuote(arg))
+    afterOption = arg.startsWith('--') && arg !== '--' && !afterOption
   }
   const lines: string[] = []
   let line = '$ gridnode'
@@ -76,7 +92,7 @@ export function commandText(words: readonly string[]): string {
   return [...lines, line].join('\n')
 }
 
-/** Quotes a text so that it can be pasted into a shell. */
-export function shellWord(text: string): string {
+/** Quotes a string so that it can be pasted into a shell. */
+export function shellQuote(text: string): string {
   return /^[A-Za-z0-9_./:@%+=,-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
 }

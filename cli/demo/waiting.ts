@@ -1,29 +1,33 @@
-// Waits for a condition, with a deadline and a description for the error.
+// Waits for a condition or a promise, with a timeout and a description for the error message.
 
 import { setTimeout as delay } from 'node:timers/promises'
 
-const askAgainMs = 100
+const pollIntervalMs = 100
 
-export interface Waiting {
+export interface Wait {
   readonly what: string
   readonly seconds: number
   readonly signal?: AbortSignal
 }
 
-/** The first answer that is not undefined. @throws when the time is up, or the signal's reason */
-export async function until<Answer>(
-  waiting: Waiting,
-  ask: () => Answer | undefined | Promise<Answer | undefined>,
-): Promise<Answer> {
-  const { what, seconds, signal } = waiting
+/** Polls until the result is not undefined. @throws on timeout, or the signal's reason on abort */
+export async function pollUntil<Result>(
+  wait: Wait,
+  poll: () => Result | undefined | Promise<Result | undefined>,
+): Promise<Result> {
+  const { seconds, signal } = wait
   const deadline = performance.now() + seconds * 1_000
   for (;;) {
     signal?.throwIfAborted()
-    const answer = await ask()
-    if (answer !== undefined) return answer
-    if (performance.now() > deadline) throw new Error(`waited ${seconds} s in vain for ${what}`)
-    await pause(askAgainMs, signal)
+    const result = await poll()
+    if (result !== undefined) return result
+    if (performance.now() > deadline) throw timeoutError(wait)
+    await pause(pollIntervalMs, signal)
   }
+}
+
+function timeoutError({ what, seconds }: Wait): Error {
+  return new Error(`timed out after ${seconds} s waiting for ${what}`)
 }
 
 async function pause(milliseconds: number, signal: AbortSignal | undefined): Promise<void> {
@@ -34,18 +38,18 @@ async function pause(milliseconds: number, signal: AbortSignal | undefined): Pro
   }
 }
 
-/** The promise's outcome, unless the time is up or the signal comes first. */
-export async function within<Value>(waiting: Waiting, promise: Promise<Value>): Promise<Value> {
-  const over = new AbortController()
-  const { what, seconds, signal } = waiting
-  const alarm = async (): Promise<never> => {
-    const either = signal ? AbortSignal.any([signal, over.signal]) : over.signal
-    await pause(seconds * 1_000, either)
-    throw new Error(`waited ${seconds} s in vain for ${what}`)
+/** Waits for the promise. @throws on timeout, or the signal's reason on abort */
+export async function withTimeout<Value>(wait: Wait, promise: Promise<Value>): Promise<Value> {
+  const finished = new AbortController()
+  const { seconds, signal } = wait
+  const timeout = async (): Promise<never> => {
+    const combined = signal ? AbortSignal.any([signal, finished.signal]) : finished.signal
+    await pause(seconds * 1_000, combined)
+    throw timeoutError(wait)
   }
   try {
-    return await Promise.race([promise, alarm()])
+    return await Promise.race([promise, timeout()])
   } finally {
-    over.abort()
+    finished.abort()
   }
 }

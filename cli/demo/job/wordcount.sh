@@ -4,7 +4,7 @@
 #GRID --in texts --out counts.txt
 #GRID --policy balanced --budget 5
 #
-# Task N counts the words of texts/N-*.txt, the most frequent first.
+# Task N counts the words in texts/N-*.txt and lists them by descending frequency.
 set -eu
 export LC_ALL=C
 
@@ -19,7 +19,7 @@ while [ "$n" -le "$paragraphs" ]; do
     tr 'A-Z' 'a-z' | tr -cs 'a-z' '\n' | grep . >paragraph
   cat paragraph >>words
   echo "$text: paragraph $n of $paragraphs, $(awk 'END { print NR }' paragraph) words"
-  sleep 0.4 # so that it can be watched
+  sleep 0.4 # slow enough to follow on the screen
   n=$((n + 1))
 done
 

@@ -1,4 +1,4 @@
-// Counts the words itself, to check the results of the demo's job.
+// Counts words locally to verify the results of the demo job.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,7 +6,7 @@ import { compareBytes } from '../../protocol/base/ids.ts'
 
 export type Counts = ReadonlyMap<string, number>
 
-/** The same as the job: counts runs of the letters a to z, without regard to case. */
+/** Counts words as the job does: sequences of the letters a to z, ignoring case. */
 export function countWords(text: string): Counts {
   const counts = new Map<string, number>()
   for (const [word] of text.toLowerCase().matchAll(/[a-z]+/g)) {
@@ -15,12 +15,12 @@ export function countWords(text: string): Counts {
   return counts
 }
 
-/** Reads the lines `N WORD` of a task's `counts.txt`. @throws when a line is malformed */
+/** Parses the `N WORD` lines of a task's `counts.txt`. @throws if a line is malformed */
 export function readCounts(text: string, path: string): Counts {
   const counts = new Map<string, number>()
   for (const line of text.trimEnd().split('\n')) {
     const [, count, word = ''] = /^([1-9][0-9]{0,8}) ([a-z]+)$/.exec(line) ?? []
-    if (count === undefined) throw new Error(`${path}: '${line}' is no count of a word`)
+    if (count === undefined) throw new Error(`${path}: invalid word count '${line}'`)
     counts.set(word, Number(count))
   }
   return counts
@@ -28,15 +28,15 @@ export function readCounts(text: string, path: string): Counts {
 
 export function merge(all: readonly Counts[]): Counts {
   const counts = new Map<string, number>()
-  for (const [word, count] of all.flatMap((one) => [...one])) {
+  for (const [word, count] of all.flatMap((part) => [...part])) {
     counts.set(word, (counts.get(word) ?? 0) + count)
   }
   return counts
 }
 
-/** The most frequent first, then by the alphabet. */
+/** Sorts by descending frequency, then alphabetically. */
 export function ranked(counts: Counts): (readonly [word: string, count: number])[] {
-  return [...counts].sort(([a, some], [b, others]) => others - some || compareBytes(a, b))
+  return [...counts].sort(([a, countA], [b, countB]) => countB - countA || compareBytes(a, b))
 }
 
 export function total(counts: Counts): number {
@@ -48,18 +48,19 @@ export interface TextCount {
   readonly counts: Counts
 }
 
-/** Compares the result of each task with the text that it got. @throws when they differ */
+/** Compares each task's result with a local count of its input. @throws if they differ */
 export function checkResults(textsDirectory: string, resultsDirectory: string): TextCount[] {
   const names = readdirSync(textsDirectory).toSorted(compareBytes)
   return names.map((name, task) => {
-    const own = countWords(readFileSync(join(textsDirectory, name), 'utf8'))
+    const local = countWords(readFileSync(join(textsDirectory, name), 'utf8'))
     const path = join(resultsDirectory, String(task), 'counts.txt')
     const counts = readCounts(readFileSync(path, 'utf8'), path)
-    const words = new Set([...own.keys(), ...counts.keys()])
+    const words = new Set([...local.keys(), ...counts.keys()])
     for (const word of words) {
-      const [expected, came] = [own.get(word) ?? 0, counts.get(word) ?? 0]
-      if (expected === came) continue
-      throw new Error(`${name} has '${word}' ${expected} times, task ${task} counted ${came}`)
+      const [expected, actual] = [local.get(word) ?? 0, counts.get(word) ?? 0]
+      if (expected === actual) continue
+      throw new Error(
+        `task ${task} counted '${word}' ${actual} times in ${name}, expected ${expected}`)
     }
     return { name, counts }
   })
