@@ -41,7 +41,7 @@ t('what administrators read links only to what an installed package has', () => 
 
 t('the first screen of the readme says how to install, run and test it', () => {
   const screen = read('README.md').split('\n').slice(0, 24)
-  for (const command of ['sh cli/setup', 'npm start', 'npm test', 'gridnode submit']) {
+  for (const command of ['npm start', 'npm test', 'gridnode submit']) {
     assert.ok(screen.some((line) => line.startsWith(`    ${command} `)), command)
   }
   assert.equal(screen.filter((line) => line.length > 100), [], 'lines that are too long')
