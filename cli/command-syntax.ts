@@ -2,8 +2,8 @@
 // also parse them.
 
 import type { OptionTable } from './console/arguments.ts'
-import type { Command, CommandEntry } from './console/command.ts'
-import { sharedOptions } from './console/command.ts'
+import type { Command, CommandTable } from './console/command.ts'
+import { commandAliases, sharedOptions } from './console/command.ts'
 import { helpPages, tablePages } from './help-pages.ts'
 
 export interface CommandWords {
@@ -12,6 +12,10 @@ export interface CommandWords {
   readonly options: OptionTable
   /** The possible first arguments of the command; empty when users choose them. */
   readonly words: readonly string[]
+  /** Other top-level names of the command. */
+  readonly aliases: readonly string[]
+  /** For a group: each subcommand, and the command whose options it takes. */
+  readonly subcommands: readonly (readonly [word: string, command: string])[]
   /** Its arguments are ids of jobs. */
   readonly takesJobs: boolean
   /** Absent for the demo, which has a help of its own. */
@@ -19,23 +23,30 @@ export interface CommandWords {
 }
 
 export async function commandSyntax(
-  commands: Readonly<Record<string, CommandEntry>>,
+  commands: CommandTable,
 ): Promise<readonly CommandWords[]> {
   const { demoOptions } = await import('./demo.ts')
   const rows = await Promise.all(Object.entries(commands).map(async ([name, entry]) => {
     const command = await entry.load()
     const { summary } = entry
+    const subcommands = Object.entries(entry.subcommands ?? {})
+      .map(([word, target]) => [word, target.command] as const)
     return {
       name, summary, command, options: { ...command.options, ...sharedOptions },
       takesJobs: command.usage.some((line) => /(^|\] )JOB\b/.test(line)),
-      words: name === 'help' ? subjects(commands) : verbsOf(command),
+      aliases: commandAliases(entry), subcommands,
+      words: name === 'help' ? subjects(commands)
+        : [...subcommands.map(([word]) => word), ...verbsOf(command)],
     }
   }))
-  const summary = 'three sites at work on this machine'
-  return [...rows, { name: 'demo', summary, options: demoOptions, words: [], takesJobs: false }]
+  const summary = 'run a federation of three sites on this machine'
+  return [...rows, {
+    name: 'demo', summary, options: demoOptions, words: [], aliases: [], subcommands: [],
+    takesJobs: false,
+  }]
 }
 
-function subjects(commands: Readonly<Record<string, CommandEntry>>): readonly string[] {
+function subjects(commands: CommandTable): readonly string[] {
   return [...Object.keys(commands), 'demo', ...Object.keys(helpPages), ...Object.keys(tablePages)]
 }
 

@@ -1,291 +1,331 @@
-// Lists the commands in the order of the help. Each is loaded only when it is called, so that
-// `gridnode version` starts quickly.
+// Lists the commands in the order in which the help shows them. A command is loaded only when it
+// runs, which keeps startup fast.
 
-import type { CommandEntry } from './console/command.ts'
+import type { CommandTable, Subcommand } from './console/command.ts'
 
-const jobs = 'Jobs'
-const federation = 'The federation'
-const site = 'A site'
+/** Returns subcommands that run the top-level commands of the same names. */
+function members(...names: readonly string[]): Record<string, Subcommand> {
+  return Object.fromEntries(names.map((command) => [command, { command }]))
+}
 
-export const commandTable: Readonly<Record<string, CommandEntry>> = {
+export const commandTable: CommandTable = {
   submit: {
-    group: jobs,
-    summary: 'hand in a script or a command',
+    role: 'user',
+    isCommon: true,
+    summary: 'submit a script or a command as a job',
     load: async () => (await import('./commands/submit.ts')).submit,
   },
-  quote: {
-    group: jobs,
-    summary: 'what a job would cost, and when it would be done',
-    load: async () => (await import('./commands/quote.ts')).quote,
-  },
-  explain: {
-    group: jobs,
-    summary: 'what a script asks for, line by line',
-    load: async () => (await import('./commands/explain.ts')).explain,
-  },
   status: {
-    group: jobs,
-    summary: 'list jobs, or show one',
+    role: 'user',
+    isCommon: true,
+    summary: 'list jobs, or show the details of a job',
+    aliases: ['jobs', 'list', 'ls', 'ps', 'queue', 'show', 'info'],
     load: async () => (await import('./commands/status.ts')).status,
   },
-  why: {
-    group: jobs,
-    summary: 'explain where a job runs: bids, refusals, awards',
-    load: async () => (await import('./commands/why.ts')).why,
-  },
   logs: {
-    group: jobs,
-    summary: 'print what a job writes, as it appears',
+    role: 'user',
+    isCommon: true,
+    summary: 'print the output of a job',
+    aliases: ['log'],
     load: async () => (await import('./commands/logs.ts')).logs,
   },
-  open: {
-    group: jobs,
-    summary: 'look at your jobs in a browser',
-    load: async () => (await import('./commands/open.ts')).open,
-  },
   fetch: {
-    group: jobs,
-    summary: 'bring the results here',
+    role: 'user',
+    isCommon: true,
+    summary: 'download the results of a job',
+    aliases: ['download'],
     load: async () => (await import('./commands/fetch.ts')).fetch,
   },
   cancel: {
-    group: jobs,
-    summary: 'end a job',
+    role: 'user',
+    isCommon: true,
+    summary: 'cancel jobs',
+    aliases: ['kill'],
     load: async () => (await import('./commands/cancel.ts')).cancel,
   },
+  open: {
+    role: 'user',
+    isCommon: true,
+    summary: 'open the web console in a browser',
+    load: async () => (await import('./commands/open.ts')).open,
+  },
+  quote: {
+    role: 'user',
+    summary: 'estimate the cost and completion time of a job',
+    load: async () => (await import('./commands/quote.ts')).quote,
+  },
+  explain: {
+    role: 'user',
+    summary: 'show the options that a script sets, line by line',
+    load: async () => (await import('./commands/explain.ts')).explain,
+  },
+  why: {
+    role: 'user',
+    summary: "explain a job's placement: bids, refusals and awards",
+    load: async () => (await import('./commands/why.ts')).why,
+  },
   peek: {
-    group: jobs,
-    summary: 'look at the files of a running task',
+    role: 'user',
+    summary: 'list or print the files of a running task',
     load: async () => (await import('./commands/logs.ts')).peek,
   },
   exec: {
-    group: jobs,
-    summary: 'run a command beside a running task',
+    role: 'user',
+    summary: "run a command in a running task's environment",
     load: async () => (await import('./commands/exec.ts')).exec,
   },
   shell: {
-    group: jobs,
-    summary: 'open a shell beside a running task',
+    role: 'user',
+    summary: "open a shell in a running task's environment",
     load: async () => (await import('./commands/exec.ts')).shell,
   },
   hold: {
-    group: jobs,
-    summary: 'keep tasks from being started',
+    role: 'user',
+    summary: 'prevent pending tasks from starting',
     load: async () => (await import('./commands/verbs.ts')).hold,
   },
   release: {
-    group: jobs,
-    summary: 'take a hold back',
+    role: 'user',
+    summary: 'release a job hold',
     load: async () => (await import('./commands/verbs.ts')).release,
   },
   alter: {
-    group: jobs,
-    summary: 'change what a job asks for',
+    role: 'user',
+    summary: 'change the options of a submitted job',
     load: async () => (await import('./commands/alter.ts')).alter,
   },
   signal: {
-    group: jobs,
+    role: 'user',
     summary: 'send a signal to running tasks',
     load: async () => (await import('./commands/verbs.ts')).signal,
   },
   suspend: {
-    group: jobs,
-    summary: 'stop running tasks where they are',
+    role: 'user',
+    summary: 'suspend running tasks',
     load: async () => (await import('./commands/verbs.ts')).suspend,
   },
   resume: {
-    group: jobs,
-    summary: 'let suspended tasks go on',
+    role: 'user',
+    summary: 'resume suspended tasks',
     load: async () => (await import('./commands/verbs.ts')).resume,
   },
   requeue: {
-    group: jobs,
-    summary: 'start tasks anew',
+    role: 'user',
+    summary: 'stop tasks and queue them again',
     load: async () => (await import('./commands/verbs.ts')).requeue,
   },
   move: {
-    group: jobs,
-    summary: 'take tasks to other sites',
+    role: 'user',
+    summary: 'move tasks to other sites',
     load: async () => (await import('./commands/verbs.ts')).move,
   },
+  account: {
+    role: 'user',
+    summary: 'show your user name, allowance and keys',
+    load: async () => (await import('./commands/account.ts')).account,
+  },
   compat: {
-    group: jobs,
-    summary: 'sbatch, qsub, bsub and the like as gridnode commands',
+    role: 'user',
+    summary: 'install sbatch, qsub, bsub and related commands',
     load: async () => (await import('./commands/compat.ts')).compat,
   },
+  completion: {
+    role: 'user',
+    summary: 'print a completion script for bash, zsh or fish',
+    load: async () => (await import('./completion.ts')).completion,
+  },
+  version: {
+    role: 'user',
+    summary: 'print the versions of the client and the daemon',
+    load: async () => (await import('./commands/health.ts')).version,
+  },
+  help: {
+    role: 'user',
+    summary: 'show help for a command or a topic',
+    load: async () => (await import('./help.ts')).help,
+  },
+  sites: {
+    role: 'user',
+    summary: 'list the sites of the federation',
+    subcommands: {
+      list: { command: 'offers', summary: "same as 'offers'; the default" },
+      ...members('offers', 'prices', 'peers', 'federation', 'reputation'),
+    },
+    load: async () => (await import('./commands/offers.ts')).offers,
+  },
   offers: {
-    group: federation,
-    summary: 'what the sites have and what it costs',
+    role: 'user',
+    summary: "list each site's capacity and current price",
     load: async () => (await import('./commands/offers.ts')).offers,
   },
   prices: {
-    group: federation,
-    summary: 'what an hour costs at a site, when and for whom',
+    role: 'user',
+    summary: 'show the price list of a site',
     load: async () => (await import('./commands/prices.ts')).prices,
   },
   peers: {
-    group: federation,
-    summary: 'who is connected, who owes whom',
+    role: 'user',
+    summary: 'show the connection and credit limit of each peer',
     load: async () => (await import('./commands/peers.ts')).peers,
   },
   federation: {
-    group: federation,
-    summary: 'its policy, witnesses and allocations',
+    role: 'user',
+    summary: 'show or change policy, witnesses and allocations',
     load: async () => (await import('./commands/federation.ts')).federation,
   },
-  invite: {
-    group: federation,
-    summary: 'make a token by which a site joins',
-    load: async () => (await import('./commands/join.ts')).invite,
-  },
-  ledger: {
-    group: federation,
-    summary: 'balances, entries, export',
-    load: async () => (await import('./commands/books/ledger.ts')).ledger,
-  },
-  evidence: {
-    group: federation,
-    summary: 'proofs that a site lied',
-    load: async () => (await import('./commands/books/evidence.ts')).evidence,
-  },
-  verify: {
-    group: federation,
-    summary: 'check exported ledgers, without a node',
-    load: async () => (await import('./commands/books/verify.ts')).verify,
-  },
-  audit: {
-    group: federation,
-    summary: "check another site's ledger, live",
-    load: async () => (await import('./commands/books/audit.ts')).audit,
-  },
-  balance: {
-    group: federation,
-    summary: 'what is owed: agreed, claimed, disputed; netting',
-    load: async () => (await import('./commands/books/balance.ts')).balance,
-  },
-  account: {
-    group: federation,
-    summary: 'who you are at a site, and your keys',
-    load: async () => (await import('./commands/account.ts')).account,
-  },
-  invoice: {
-    group: federation,
-    summary: 'the account with a site over a period',
-    load: async () => (await import('./commands/books/invoice.ts')).invoice,
-  },
   reputation: {
-    group: federation,
-    summary: 'how far a site has kept its word',
+    role: 'user',
+    summary: 'show the reliability score of a site',
     load: async () => (await import('./commands/books/reputation.ts')).reputation,
   },
   init: {
-    group: site,
-    summary: 'make a site: directory, keys, configuration',
+    role: 'administrator',
+    isCommon: true,
+    summary: 'create a site: data directory, keys and configuration',
     load: async () => (await import('./commands/init.ts')).init,
   },
-  join: {
-    group: site,
-    summary: 'join a federation by a token',
-    load: async () => (await import('./commands/join.ts')).join,
-  },
   start: {
-    group: site,
-    summary: 'run the site, in the foreground',
+    role: 'administrator',
+    isCommon: true,
+    summary: 'start the daemon',
     load: async () => (await import('./commands/start.ts')).start,
   },
+  join: {
+    role: 'administrator',
+    isCommon: true,
+    summary: 'join a federation with an invitation token',
+    load: async () => (await import('./commands/join.ts')).join,
+  },
+  health: {
+    role: 'administrator',
+    isCommon: true,
+    summary: 'check the site and suggest fixes',
+    load: async () => (await import('./commands/health.ts')).health,
+  },
+  invite: {
+    role: 'administrator',
+    summary: 'create an invitation token for a new site',
+    load: async () => (await import('./commands/join.ts')).invite,
+  },
   reload: {
-    group: site,
-    summary: 'have the node read its config again',
+    role: 'administrator',
+    summary: 'reload the configuration',
     load: async () => (await import('./commands/maintenance.ts')).reload,
   },
-  backup: {
-    group: site,
-    summary: 'copy a running site',
-    load: async () => (await import('./commands/maintenance.ts')).backup,
-  },
-  restore: {
-    group: site,
-    summary: 'restore a backup',
-    load: async () => (await import('./ledger/repair.ts')).restore,
-  },
   drain: {
-    group: site,
-    summary: 'take the site out of work',
+    role: 'administrator',
+    summary: 'stop accepting new tasks',
     load: async () => (await import('./commands/maintenance.ts')).drain,
   },
   undrain: {
-    group: site,
-    summary: 'take the site back into work',
+    role: 'administrator',
+    summary: 'resume accepting new tasks',
     load: async () => (await import('./commands/maintenance.ts')).undrain,
   },
-  health: {
-    group: site,
-    summary: 'what is wrong here, and what mends it',
-    load: async () => (await import('./commands/health.ts')).health,
+  backup: {
+    role: 'administrator',
+    summary: 'back up a running site',
+    load: async () => (await import('./commands/maintenance.ts')).backup,
+  },
+  restore: {
+    role: 'administrator',
+    summary: 'restore a site from a backup',
+    load: async () => (await import('./ledger/repair.ts')).restore,
   },
   metrics: {
-    group: site,
-    summary: 'figures for Prometheus',
+    role: 'administrator',
+    summary: 'print metrics in the Prometheus text format',
     load: async () => (await import('./commands/health.ts')).metrics,
   },
+  users: {
+    role: 'administrator',
+    summary: 'list users and manage their keys',
+    formerName: 'people',
+    load: async () => (await import('./commands/people.ts')).people,
+  },
   guests: {
-    group: site,
-    summary: 'jobs of other sites that run here',
+    role: 'administrator',
+    summary: 'list, cancel or block jobs from other sites',
     load: async () => (await import('./commands/guests.ts')).guests,
   },
+  bids: {
+    role: 'administrator',
+    summary: 'list recent calls for bids and their outcomes',
+    load: async () => (await import('./commands/bids.ts')).bids,
+  },
+  man: {
+    role: 'administrator',
+    summary: 'generate the manual pages',
+    load: async () => (await import('./man.ts')).man,
+  },
+  billing: {
+    role: 'administrator',
+    summary: 'show and manage costs, balances and invoices',
+    subcommands: members('balance', 'invoice', 'report', 'project', 'refund', 'topup', 'ledger'),
+    load: async () => (await import('./commands/billing.ts')).billing,
+  },
+  balance: {
+    role: 'administrator',
+    summary: 'show the amounts owed between sites',
+    load: async () => (await import('./commands/books/balance.ts')).balance,
+  },
+  invoice: {
+    role: 'administrator',
+    summary: 'print the invoice for a site and a period',
+    load: async () => (await import('./commands/books/invoice.ts')).invoice,
+  },
+  report: {
+    role: 'administrator',
+    summary: 'report usage and cost by month',
+    load: async () => (await import('./commands/report.ts')).report,
+  },
+  project: {
+    role: 'administrator',
+    summary: 'show the allowance and spending of projects',
+    load: async () => (await import('./commands/project.ts')).project,
+  },
   refund: {
-    group: site,
-    summary: "return a job's cost to its allowance",
+    role: 'administrator',
+    summary: 'refund the cost of a job to its allowance',
     load: async () => (await import('./commands/books/refund.ts')).refund,
   },
   topup: {
-    group: site,
-    summary: 'add to an allowance once',
+    role: 'administrator',
+    summary: 'add credits to an allowance once',
     load: async () => (await import('./commands/books/refund.ts')).topup,
   },
-  report: {
-    group: site,
-    summary: 'what was used and what it cost, by month',
-    load: async () => (await import('./commands/report.ts')).report,
+  ledger: {
+    role: 'administrator',
+    summary: 'inspect, export and maintain the ledger',
+    load: async () => (await import('./commands/books/ledger.ts')).ledger,
   },
-  bids: {
-    group: site,
-    summary: 'what other sites asked for, at which price, and what came of it',
-    load: async () => (await import('./commands/bids.ts')).bids,
+  audit: {
+    role: 'auditor',
+    summary: "verify another site's ledger over the network",
+    subcommands: {
+      site: { command: 'audit', summary: "verify another site's ledger; the default" },
+      ...members('verify', 'evidence', 'admin-log'),
+      receipt: {
+        command: 'ledger', args: ['receipt'],
+        summary: 'create or check a receipt for a ledger entry',
+      },
+    },
+    load: async () => (await import('./commands/books/audit.ts')).audit,
   },
-  acts: {
-    group: site,
-    summary: 'who has changed something for the whole site',
+  verify: {
+    role: 'auditor',
+    summary: 'verify exported ledgers offline',
+    load: async () => (await import('./commands/books/verify.ts')).verify,
+  },
+  evidence: {
+    role: 'auditor',
+    summary: 'list or verify evidence that a site misbehaved',
+    load: async () => (await import('./commands/books/evidence.ts')).evidence,
+  },
+  'admin-log': {
+    role: 'auditor',
+    summary: 'list the actions of administrators',
+    formerName: 'acts',
     load: async () => (await import('./commands/acts.ts')).acts,
-  },
-  people: {
-    group: site,
-    summary: 'whose keys this site knows',
-    load: async () => (await import('./commands/people.ts')).people,
-  },
-  project: {
-    group: site,
-    summary: 'what projects have left, and who has spent it',
-    load: async () => (await import('./commands/project.ts')).project,
-  },
-  version: {
-    group: site,
-    summary: 'the version of this program and of the node',
-    load: async () => (await import('./commands/health.ts')).version,
-  },
-  completion: {
-    group: site,
-    summary: 'what bash, zsh and fish need to complete commands',
-    load: async () => (await import('./completion.ts')).completion,
-  },
-  man: {
-    group: site,
-    summary: 'write the manual pages',
-    load: async () => (await import('./man.ts')).man,
-  },
-  help: {
-    group: site,
-    summary: 'this list; help COMMAND for more',
-    load: async () => (await import('./help.ts')).help,
   },
 }

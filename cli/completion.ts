@@ -34,8 +34,14 @@ async function runCompletion({ args, terminal, commands }: Context): Promise<num
 }
 
 /** Each way to write an option: `--name`, `-n`. */
-function forms([name, { short }]: readonly [string, OptionSpec]): readonly string[] {
-  return [`--${name}`, ...(short === undefined ? [] : [`-${short}`])]
+function forms([name, { short, shownAs }]: readonly [string, OptionSpec]): readonly string[] {
+  return [`--${shownAs ?? name}`, ...(short === undefined ? [] : [`-${short}`])]
+}
+
+/** Returns each `GROUP SUBCOMMAND` pair with the command that it runs. */
+function groupedNames(rows: readonly CommandWords[]): readonly (readonly [string, string])[] {
+  return rows.flatMap(({ name, subcommands }) =>
+    subcommands.map(([word, command]) => [`${name} ${word}`, command] as const))
 }
 
 function quoted(text: string): string {
@@ -44,24 +50,31 @@ function quoted(text: string): string {
 
 function bash(rows: readonly CommandWords[]): string {
   const names = rows.map(({ name }) => name).join(' ')
-  const cases = rows.map(({ name, options, words, takesJobs }) => {
+  const cases = rows.map(({ name, aliases, options, words, takesJobs }) => {
     const all = Object.entries(options)
     const valued = all.filter(([, { kind }]) => kind !== 'flag').flatMap(forms)
-    return `    ${name}) options=${quoted(all.flatMap(forms).join(' '))}\n` +
+    const pattern = [name, ...aliases].join('|')
+    return `    ${pattern}) options=${quoted(all.flatMap(forms).join(' '))}\n` +
       `      valued=${quoted(` ${valued.join(' ')} `)} words=${quoted(words.join(' '))}${
       takesJobs ? ' jobs=1' : ''} ;;`
   })
+  const groups = groupedNames(rows)
+    .map(([pair, command]) => `    ${quoted(pair)}) command=${command} first=3 ;;`)
   return `# Completes gridnode in bash. Where it has no word of its own, bash completes files.
 _gridnode() {
   local word=\${COMP_WORDS[COMP_CWORD]} before=\${COMP_WORDS[COMP_CWORD - 1]}
   local options='--help --version' valued=' ' words=${quoted(names)} jobs=
+  local command=\${COMP_WORDS[1]} first=2
   COMPREPLY=()
+  ((COMP_CWORD > 2)) && case "$command \${COMP_WORDS[2]}" in
+${groups.join('\n')}
+  esac
   if ((COMP_CWORD > 1)); then
     words=
-    case \${COMP_WORDS[1]} in
+    case $command in
 ${cases.join('\n')}
     esac
-    ((COMP_CWORD == 2)) || words=
+    ((COMP_CWORD == first)) || words=
   fi
   case $valued in *" $before "*) return ;; esac
   case $word in
@@ -75,7 +88,7 @@ complete -o default -F _gridnode gridnode
 }
 
 function zsh(rows: readonly CommandWords[]): string {
-  const cases = rows.map(({ name, options, words, takesJobs }) => {
+  const cases = rows.map(({ name, aliases, options, words, takesJobs }) => {
     const specs = Object.entries(options).flatMap((one) => forms(one).map((form) => {
       const [, { kind, value = 'VALUE', help }] = one
       const joint = kind === 'flag' ? '' : form.startsWith('--') ? '=' : '+'
@@ -85,10 +98,13 @@ function zsh(rows: readonly CommandWords[]): string {
     }))
     if (words.length > 0) specs.push(`1:word:(${words.join(' ')})`)
     specs.push(takesJobs ? '*:job:_gridnode_jobs' : '*:file:_files')
-    return `    ${name}) _arguments ${specs.map(quoted).join(' \\\n      ')} ;;`
+    const pattern = [name, ...aliases].join('|')
+    return `    ${pattern}) _arguments ${specs.map(quoted).join(' \\\n      ')} ;;`
   })
   const names = rows.map(({ name, summary }) =>
     `    ${quoted(`${name}:${summary.replaceAll(':', '\\:')}`)}`)
+  const groups = groupedNames(rows).map(([pair, command]) =>
+    `    ${quoted(pair)}) shift words; ((CURRENT--)); words[1]=${command} ;;`)
   return `#compdef gridnode
 # Completes gridnode in zsh.
 _gridnode_jobs() {
@@ -106,6 +122,9 @@ ${names.join('\n')}
   fi
   shift words
   ((CURRENT--))
+  ((CURRENT > 2)) && case "$words[1] $words[2]" in
+${groups.join('\n')}
+  esac
   case $words[1] in
 ${cases.join('\n')}
     *) _files ;;
@@ -124,19 +143,27 @@ function fish(rows: readonly CommandWords[]): string {
       : [`complete -c gridnode -n '__gridnode_in ${name}' -f -a ${text(words.join(' '))}`]),
     ...(takesJobs
       ? [`complete -c gridnode -n '__gridnode_in ${name}' -f -a '(${askIds})'`] : []),
-    ...Object.entries(options).map(([option, { kind, short, help }]) => {
-      const form = `-l ${option}${short === undefined ? '' : ` -s ${short}`}`
+    ...Object.entries(options).map(([option, { kind, short, shownAs, help }]) => {
+      const form = `-l ${shownAs ?? option}${short === undefined ? '' : ` -s ${short}`}`
       const takes = kind === 'flag' ? '' : ' -r'
       return `complete -c gridnode -n '__gridnode_in ${name}' ${form}${takes} -d ${text(help)}`
     }),
   ])
+  const renames = [
+    ...rows.flatMap(({ name, aliases }) => aliases.map((alias) => [`${alias} *`, name] as const)),
+    ...groupedNames(rows),
+  ].map(([pattern, command]) => `    case ${text(pattern)}\n      set words[2] ${command}`)
   return `# Completes gridnode in fish.
 function __gridnode_first
   test (count (commandline -opc)) -eq 1
 end
 function __gridnode_in
   set -l words (commandline -opc)
-  test (count $words) -gt 1; and test $words[2] = $argv[1]
+  test (count $words) -gt 1; or return
+  switch "$words[2] $words[3]"
+${renames.join('\n')}
+  end
+  test $words[2] = $argv[1]
 end
 ${lines.join('\n')}
 `

@@ -1,5 +1,4 @@
-// Pages of the help that are not about one command: script options, expressions, exit codes, JSON,
-// files, a site's own program for prices.
+// Help topics: script directives, expressions, exit codes, JSON output, files, and custom pricing.
 
 import { reasonsHelp } from './jobs/why-reasons.ts'
 
@@ -8,10 +7,10 @@ export interface HelpPage {
   readonly text: string
 }
 
-const directives = `What a script can ask for
+const directives = `Script directives
 
-A script starts with #! and an interpreter. Lines before its first command that start
-with #GRID (in the first column) carry the options of 'gridnode submit', in the same words:
+A job script starts with #! and an interpreter. Before its first command, lines that start with
+#GRID in the first column set options, with the same syntax as 'gridnode submit':
 
   #!/bin/sh
   #GRID --name count --cores 2 --memory 512MiB --walltime 10m
@@ -19,143 +18,161 @@ with #GRID (in the first column) carry the options of 'gridnode submit', in the 
   #GRID --in texts --out "counts/*.txt"
   wc -w texts/$GRIDNODE_TASK_ID.txt > counts/$GRIDNODE_TASK_ID.txt
 
-  --name --cores --memory --walltime --array --in --out --env
-  --budget --allocation --policy --require --rank --place --sites
-  --start-within --gpus --queue --project --priority
-  --after --begin --deadline --start-by --late --at-most --sites-max --licences
-  --notify --notify-to
+  Job            --name --array
+  Resources      --cores --memory --walltime --gpus --licenses
+  Files          --in --out --env
+  Scheduling     --queue --priority --after --begin --start-by --start-within --deadline --late
+  Placement      --place --sites --max-sites --policy --require --rank
+  Cost           --budget --max-price --project --allocation
+  Notifications  --notify --notify-to
+  Aliases        --cpus --mem --time --licences --sites-max --at-most
 
-Quotes and backslashes work as in a shell, and # starts a comment. Relative paths of --in
-are meant from the script's directory (on the command line: from the current one).
+Quotes and backslashes work as in a shell, and # starts a comment. In a directive, a relative --in
+path is resolved against the script's directory; on the command line, against the current one.
 
-Scripts of Slurm (#SBATCH), PBS and Torque (#PBS), LSF (#BSUB) and Grid Engine (#$) run as
-they are: each is read with its own scheduler's rules, and finds that scheduler's variables
-wherever it runs. The first directive says which it is, or --dialect. Advice such as --nice is
-ignored with a note; what cannot be honoured is an error that names its line.
-#GRID counts over those of a scheduler, the command line over both.
+Scripts for Slurm (#SBATCH), PBS and Torque (#PBS), LSF (#BSUB) and Grid Engine (#$) run
+unchanged. Each is parsed by its scheduler's rules and receives that scheduler's environment
+variables at every site. The first directive determines the dialect, unless --dialect is given.
+Advisory options such as --nice are ignored with a note; an unsupported option is an error that
+reports the line number. #GRID lines override scheduler directives, and the command line
+overrides both.
 
-A script can ask whoever hands it in: the web console makes a form of it, elsewhere the default
-counts, or --cores and --env MODEL=large. Capitals are a variable, others an option:
+A script can declare parameters, which the web console displays as a form. On the command line,
+the defaults apply unless overridden, as in --cores 8 or --env MODEL=large. An uppercase name
+sets an environment variable; any other name sets an option:
 
   #GRID-ASK cores "How many cores?" 4 1-64
   #GRID-ASK MODEL "Which model?" small small,large
 
-  gridnode explain job.sh      what was understood, from which line
+'gridnode explain job.sh' shows the resulting options and the line that set each one.
 `
 
-const expressions = `Expressions over what sites publish
+const expressions = `Expressions over site attributes
 
-For 'submit --require' and 'offers --where', and with a whole number as their value for
-'submit --rank', in CEL (Common Expression Language):
+'submit --require' and 'offers --where' take a Boolean expression, and 'submit --rank' takes an
+integer expression. Expressions are written in CEL (Common Expression Language):
 
   cores_total >= 64 && speed_permille > 1000
   os == "linux" && arch in ["x86_64", "aarch64"]
   "gcc" in software && software["gcc"] >= "12.2"
   kernel >= "2.6.32" && licences["matlab"] >= 2
   sandbox == "bubblewrap" && memory_kept_by == "cgroups"
-  price_core_hour <= 50000     (what it asks now, in microcredits: millionths of a credit)
+  price_core_hour <= 50000     (the current price, in microcredits: millionths of a credit)
 
   && || ! == != < <= > >= + - * / % in ?: ( ) [ ]
   size() has() contains() startsWith() endsWith()
 
-Numbers are integers. Texts are ordered as versions are: "gcc-9" < "gcc-12"; == compares them
-letter by letter. A site that does not publish a name that is needed does not fit.
+All numbers are integers. Strings are ordered as version numbers, so "gcc-9" < "gcc-12", but ==
+compares them exactly. A site that does not publish a required attribute does not match.
 
-os, arch, kernel and cpu_model are those of the node's machine unless the site's administrator
-wrote others down; os_version, interconnect and software are there only if written down. Slurm
-provides the GPU models. gpu_model == "a100", alone or as (EXPR) && gpu_model == "a100", fits any
-of a site's models, ignoring case; other expressions see gpu_model only where there is just one.
-gridnode_version is there from 0.2.0 on. How tasks are kept (sandbox to connectivity_out)
-the embedded executor finds out at its start; of other schedulers the administrator can say it.
+os, arch, kernel and cpu_model describe the daemon's machine unless the administrator overrides
+them. os_version, interconnect and software are published only if configured. GPU models are
+detected from Slurm. gpu_model == "a100", alone or as (EXPR) && gpu_model == "a100", matches any
+of a site's models, ignoring case; in other expressions, gpu_model is defined only for sites with
+a single model. gridnode_version is published by version 0.2.0 and later. The embedded executor
+detects the isolation attributes (sandbox through connectivity_out) at startup; for other
+schedulers, the administrator can configure them.
 
-'gridnode offers --attributes' lists the names, 'gridnode offers SITE' the values of a site.
+'gridnode sites --attributes' lists the attributes, and 'gridnode sites SITE' shows their values.
 `
 
 const exitCodesPage = `Exit codes
 
-    0  done
-    1  refused, or failed; 'verify', 'audit': something does not hold
-    2  wrong usage; nothing was done
-    3  the node is not running or does not answer
-  130  Ctrl-C; a job that was waited for goes on
+    0  success
+    1  the request was rejected or failed; for 'verify' and 'audit', verification failed
+    2  invalid usage; nothing was changed
+    3  the daemon is not running or does not respond
+  130  interrupted by Ctrl-C; a job being waited for keeps running
 
-'submit --wait' gives 0 when the job is done. If it failed: the exit code of its first failed
-task (the lowest task number), or 1 when that has none. Cancelled and expired jobs give 1.
-'health' has the codes of Nagios: 0 OK, 1 WARNING, 2 CRITICAL or not running, 3 UNKNOWN.
-With --json an error is one line on stderr: {"error":{"code":"...","message":"..."}}.
+'submit --wait' exits with 0 if the job succeeds. If the job fails, it exits with the exit code of
+the failed task with the lowest number, or with 1 if there is no such code. It also exits with 1
+if the job is cancelled or expires.
+'health' uses the Nagios codes: 0 OK, 1 WARNING, 2 CRITICAL or not running, 3 UNKNOWN.
+With --json, an error is one line on stderr: {"error":{"code":"...","message":"..."}}.
 `
 
-const json = `JSON
+const json = `JSON output
 
-With --json each command prints one document; 'submit --wait' and 'logs' print one a line.
-Amounts are texts of microcredits, times milliseconds since 1970, sizes bytes. The shapes are
-the types in node/http/api/:
+With --json, a command prints one JSON document; 'submit --wait' and 'logs' print one per line.
+'metrics' rejects --json because it prints only the Prometheus text format. Amounts are strings
+in microcredits, timestamps are milliseconds since the Unix epoch, and sizes are in bytes.
 
-  submit           SubmitAnswer: {"job":"7ff273a03337","already":false}
-  submit --wait    {"kind":"submitted","job":...}, then a JobEvent a line
-  status           a list of JobSummary; with one JOB a JobDetail, with several a list
-  why              WhyAnswer: rounds of rows
+  submit           {"job":"7ff273a03337","already":false}
+  submit --wait    {"kind":"submitted","job":...}, then one job event per line
+  status           a list of job summaries; with one JOB, its details; with several, a list
+  why              the auction rounds, each with one row per site
   explain          understood, options, size, settings, ignored, refused
-  logs             {"task":7,"stream":"stdout","text":"..."} a line
-  fetch            {"job":...,"directory":...,"files":...,"sizeBytes":...}; with --list a
-                   list of ResultFile
-  cancel           a JobDetail, or a list
-  offers, peers    a list of OfferRow, of PeerRow
-  ledger           LedgerSummary; entries: a list of LedgerEntryRow; export: ExportAnswer;
+  logs             {"task":7,"stream":"stdout","text":"..."} per line
+  fetch            {"job":...,"directory":...,"files":...,"sizeBytes":...}; with --list, a
+                   list of result files
+  cancel           the details of the job, or a list for several jobs
+  offers, peers    a list with one object per site
+  ledger           a summary; entries: a list of entries; export: the result of the export;
                    credit: {"sid":...}
   verify, audit    verdict, logs, pairs, openHolds, findings, unusable, notes
-  balance          {"site":...,"balances":[...],"total":...}; with --netting the circles
-  invoice          an Invoice with its period
-  reputation       a list of Reputation, one for each observer
-  version          {"version":...,"node_js":...,"node":NodeInfo}
+  balance          {"site":...,"balances":[...],"total":...}; with --netting, the debt cycles
+  invoice          the invoice and its period
+  reputation       a list with one score per observer
+  version          {"version":...,"node_js":...,"node":...}; "node" describes the daemon
 
-An error is one line on stderr: {"error":{"code":"...","message":"..."}}. Codes of the program
-itself: usage, unreachable, no_script, no_input, bad_inputs, not_started, exists, cut_short,
-interrupted, and others that name what failed.
+An error is one line on stderr: {"error":{"code":"...","message":"..."}}. The client's own error
+codes include usage, unreachable, no_script, no_input, bad_inputs, not_started, exists, cut_short
+and interrupted.
 
-Portals can use the daemon's HTTP API directly: docs/reference/api.md lists its routes.
+Most commands print the response of the daemon's HTTP API, which portals can also call directly.
+See docs/reference/api.md for its routes.
 `
 
-const files = `Files and variables
+const files = `Files and environment variables
 
-  --dir DIR, $GRIDNODE_DIR, ~/.gridnode     the site's data directory, the first that is set
-  $GRIDNODE_USER_KEY                        your key; without it gridnode/user.key in
-                                            $XDG_CONFIG_HOME or ~/.config (made on first use)
-  $GRIDNODE_USER                            your name at the site, if not your login name
-  $NO_COLOR                                 no colours
-  $GRIDNODE_DEBUG                           the whole of an unforeseen error
+  --dir DIR, $GRIDNODE_DIR, ~/.gridnode     the site's data directory, in order of precedence
+  $GRIDNODE_USER_KEY                        your key file; default: gridnode/user.key in
+                                            $XDG_CONFIG_HOME or ~/.config, created on first use
+  $GRIDNODE_USER                            your user name at the site; default: your login name
+  $NO_COLOR                                 disables colors
+  $GRIDNODE_DEBUG                           prints the stack trace of an unexpected error
 
-Whoever has the user key can cancel your jobs: keep it to yourself, and keep a copy.
+Anyone who has your user key can cancel your jobs. Keep it private, and back it up.
 
-In the data directory, for administrators:
+The data directory contains the following. Some entries exist only when they are needed.
 
-  gridnode.toml              the config
-  keys/                      root, statement, log, witness, network: Ed25519 seeds. A key that
-                             others could read is not used
-  db/                        everything that the node remembers, the ledger included
-  db.commits, ledger.mark    how new db/ must be at the least
-  db.opening/                the files of db/ while it is opened; put back if that fails
-  snapshots/                 the newest four states of the ledger that it has committed to
-  chunks/                    files of jobs, by content
-  spool/                     directories of running tasks, TRANCHE/TASK/
-  embedded/, slurm/, ...     what the driver has submitted
-  history                    load and prices of 90 days; may be deleted
-  node.sock, admin.sock, console.sock, node.lock/
-                             the sockets of the command line and of the web console; who
-                             runs here
-  join.pending               a join that was begun
+  gridnode.toml              the configuration
+  job-defaults               default options for all jobs, written by the administrator
+  templates/                 job templates for all users (NAME.sh), written by the administrator
+  keys/                      Ed25519 seeds: root, statement, log, witness and network. A key file
+                             that other users can read is rejected
+  db/                        the database: jobs, contracts, users and the ledger
+  db.commits, ledger.mark    high-water marks that detect a rollback of db/
+  db.opening/                the files of db/ while it is being opened; restored if that fails
+  snapshots/                 the four most recent ledger snapshots
+  chunks/                    input and result files of jobs, stored by content hash
+  spool/                     working directories of running tasks, TRANCHE/TASK/
+  embedded/, slurm/, ...     the scheduler driver's records of submitted tasks
+  own-templates/             job templates that users saved in the web console
+  own-choices/               users' web console preferences
+  people/                    temporary files with which users prove their login
+  usage/                     usage records for an accounting system, which deletes them
+  history                    load and price history for 90 days; safe to delete
+  last-backup                a record of the most recent backup
+  node.sock, admin.sock      the command line's sockets, for users and for administrators
+  console.sock               the web console's socket
+  node.lock/                 the lock that prevents a second daemon from starting
+  join.pending               the state of an incomplete 'gridnode join'
+  erasure-pending            marks an incomplete 'gridnode users erase'
+  .unfinished/, .restoring/  temporary files while a site is being created or restored
+  replaced-TIME/             the data that 'gridnode restore' replaced
 
-The config, the keys and the small files have mode 0600, node.sock that of api.socket_mode and
-console.sock that of console.socket_mode.
+The configuration, the keys and the daemon's small state files have mode 0600. The mode of
+node.sock is set by api.socket_mode, and that of console.sock by console.socket_mode.
 `
 
-const bidder = `A program of your own for prices
+const bidder = `Custom pricing programs
 
-Prices rise with the load, from [tariff] to load_factor_max times that. If you know better,
-write a program that says it, in any language:
+By default, prices rise with the load, from the [tariff] prices up to load_factor_max times those
+prices. To apply your own pricing policy, write a bidder program in any language:
 
 #!/usr/bin/env python3
-# What an hour costs here: less while the cluster is idle and at night, more as it fills up.
+# Lowers the price at night and while the cluster is idle, and raises it with the load.
 import json, sys, time
 
 friends = {"b.example": 0.5}                                  # half the price
@@ -172,66 +189,66 @@ for line in sys.stdin:
         answer = {"id": call["id"], "refuse": "no long jobs while we are busy"}
     print(json.dumps(answer))
 
-In the shell jq does it. Whatever you use has to write each line at once: jq wants an option for
-that, awk an fflush(), Python nothing.
+A shell script can use jq. The program must flush its output after each line: jq needs
+--unbuffered and awk needs fflush(), while Python needs no extra step.
 
 #!/bin/sh
 exec jq -c --unbuffered '{id, factor: (if .waiting > 0 then 1.5 else 0.8 end)}'
 
-Make it executable and name it in gridnode.toml. 'gridnode reload' starts it, also when only the
-program has changed:
+Make the program executable and set its path in gridnode.toml. 'gridnode reload' starts it, and
+restarts it even if only the program has changed:
 
   [market]
   bidder = "/etc/gridnode/bid"
-  bidder_fails = "refuse"          or "posted": what counts when it does not answer
+  bidder_fails = "refuse"          or "posted": the fallback if the program does not respond
 
-The node starts it once, as its own user. For each call of another site that could be taken here
-it writes a line, and reads one. Give your program such a line by hand to try it:
+The daemon starts the program once, under the daemon's account. For each call for bids that this
+site is able to serve, it writes a one-line request and reads a one-line response. To test your
+program, send it a request such as this one, on a single line:
 
   {"id":7,"kind":"call","home":"a.example","tasks":16,"cores":1,"memory_mib":1024,"gpus":0,
    "walltime_s":3600,"slots":3,"row":"default","core_hour":"1000000","factor":1.25,
    "cores_free":3,"cores_total":4,"waiting":0,"owes":"107499","may_owe":"100000000",
    "reputation":830,"answer_ms":500}
 
-Cores, memory and walltime are those of one task, so many 'slots' could start at once, so many
-tasks are 'waiting' here. Amounts are in microcredits; core_hour covers the task's GPUs, too.
-'reputation' says how the home has paid you: 500 is a stranger, 1000 the best.
+Cores, memory and walltime are per task. 'slots' is the number of tasks that could start
+immediately, and 'waiting' is the number of tasks pending at this site. Amounts are in
+microcredits; core_hour includes the task's GPUs. 'reputation' rates the payment history of the
+job's home site, from 0 to 1000; a site with no history has 500. The possible responses are:
 
-  {"id":7,"factor":0.8}              so many times the prices of the row, at most its
-                                     load_factor_max
-  {"id":7,"row":"partners"}          the prices of this row of your price list, with or
-                                     without a factor
-  {"id":7,"refuse":"not this week"}  no bid; the owner of the job reads the words in 'why'
-  {"id":7}                           the load decides, as without a program: the factor of
-                                     the question
+  {"id":7,"factor":0.8}              multiply the prices of the price list row by this factor,
+                                     up to the row's load_factor_max
+  {"id":7,"row":"partners"}          use this row of the price list, optionally with a factor
+  {"id":7,"refuse":"not this week"}  do not bid; the job's owner sees the reason in 'why'
+  {"id":7}                           use the load-based factor given in the request
 
-It has answer_ms to answer. One that ends, or that answers nothing for ten seconds, is started
-again. What it writes to stderr stands in the node's log. Every half minute a line with
-"kind":"offer" and no name in 'home' asks what a stranger would pay: other sites see that in
-'gridnode offers'. 'gridnode bids' shows the factor of each bid, who decided it, and whether it won.
+The program must respond within answer_ms. It is restarted if it exits or does not respond for ten
+seconds. Its stderr is copied to the daemon's log. Every 30 seconds, a request with "kind":"offer"
+and an empty 'home' determines the price for an arbitrary site, which other sites see in
+'gridnode sites'. 'gridnode bids' shows the factor of each bid, its source, and whether it won.
 `
 
-/** Pages that are made from tables. The tables are loaded only for them. */
+/** Topics generated from tables, which are loaded on demand. */
 export const tablePages: Readonly<Record<string, {
   readonly summary: string
   readonly load: () => Promise<string>
 }>> = {
   config: {
-    summary: 'every key of gridnode.toml',
+    summary: 'configuration keys in gridnode.toml',
     load: async () => (await import('../node/config/reference.ts')).configHelp(),
   },
   counters: {
-    summary: 'what the counters of a node count',
+    summary: "the daemon's counters",
     load: async () => (await import('../node/http/api/counter-table.ts')).countersHelp(),
   },
 }
 
 export const helpPages: Readonly<Record<string, HelpPage>> = {
-  directives: { summary: 'what a script can ask for in its comments', text: directives },
-  expressions: { summary: 'how to say what a site must have', text: expressions },
-  reasons: { summary: 'why a site does not run a job', text: reasonsHelp() },
-  'exit-codes': { summary: 'what the exit codes mean', text: exitCodesPage },
-  json: { summary: 'what --json prints', text: json },
-  files: { summary: 'where things lie, and variables', text: files },
-  bidder: { summary: 'a program of your own that sets the prices of a site', text: bidder },
+  directives: { summary: 'options in job scripts: #GRID, #SBATCH and others', text: directives },
+  expressions: { summary: 'expressions that select and rank sites', text: expressions },
+  reasons: { summary: 'reasons why a site does not run a job', text: reasonsHelp() },
+  'exit-codes': { summary: 'exit codes', text: exitCodesPage },
+  json: { summary: 'the output of --json', text: json },
+  files: { summary: 'the data directory and environment variables', text: files },
+  bidder: { summary: 'setting prices with a custom program', text: bidder },
 }

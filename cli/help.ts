@@ -1,68 +1,115 @@
-// Prints the help: the list of commands, the help of one command, or a page on a subject.
+// Implements `gridnode help`: the command lists, the help of one command, and the help topics.
 
-import type { Command, Context } from './console/command.ts'
-import { helpText } from './console/command.ts'
+import type { Command, CommandTable, Context, HelpRow } from './console/command.ts'
+import { helpText, resolveCommand, roles, rowLines } from './console/command.ts'
 import { exitCodes, usageFailure } from './console/failure.ts'
 import { helpPages, tablePages } from './help-pages.ts'
 import { nearest } from '../protocol/base/nearest.ts'
 import { jsonText } from './console/output.ts'
 
 export const help: Command = {
-  usage: ['[COMMAND | SUBJECT]'],
-  about: 'Without a word: the commands and subjects. With one: all about it.',
-  options: {},
+  usage: ['[--all | --short]', 'COMMAND [SUBCOMMAND]', 'TOPIC'],
+  about:
+    'Shows the help for a command or a topic. Without arguments, lists the most common commands; ' +
+    'if standard output is not a terminal, lists all commands so that the list can be searched.',
+  options: {
+    all: { kind: 'flag', short: 'a', help: 'list all commands by role, and the help topics' },
+    short: { kind: 'flag', help: 'list only the most common commands' },
+  },
   examples: [
-    ['gridnode help submit', 'how to hand in a job'],
-    ['gridnode help directives', 'what a script can ask for'],
+    ['gridnode help submit', 'show how to submit a job'],
+    ['gridnode help billing invoice', 'show the help for a subcommand'],
+    ['gridnode help directives', 'list the options that a job script can set'],
   ],
   run: runHelp,
 }
 
-const subjects = { ...helpPages, ...tablePages }
+const topics = { ...helpPages, ...tablePages }
+
+const header = 'gridnode: run batch jobs across many clusters, without a central server.\n\n' +
+  'Usage: gridnode COMMAND [options]'
 
 async function runHelp(context: Context): Promise<number> {
   const { args, terminal, json, commands } = context
-  const [word, ...more] = args.words
-  if (more.length > 0) {
-    throw usageFailure(`expected one command or subject, got ${args.words.length}`)
+  if (args.words.length > 0) {
+    const text = await pageText(commands, args.words)
+    await terminal.out.write(json ? jsonText({ text }) : text)
+  } else if (json) {
+    const rows = [...summaryRows(commands, Object.keys(commands)), ...formerNameRows(commands)]
+    await terminal.out.write(jsonText(rows.map(([name, summary]) => ({ name, summary }))))
+  } else {
+    // Scripts discover the commands by parsing `gridnode help`, so a pipe gets the full list.
+    const isFull = args.flag('all') || !(terminal.out.tty || args.flag('short'))
+    await terminal.out.write(`${(isFull ? fullList : shortList)(context).join('\n\n')}\n`)
   }
-  if (word === undefined) {
-    const names = Object.entries(commands).map(([name, { summary }]) => ({ name, summary }))
-    await terminal.out.write(json ? jsonText(names) : overview(context))
-    return exitCodes.done
-  }
-  const entry = Object.hasOwn(commands, word) ? commands[word] : undefined
-  const page = word === 'demo' ? { text: (await import('./demo.ts')).demoHelp }
-    : Object.hasOwn(tablePages, word) ? { text: await tablePages[word]!.load() }
-    : Object.hasOwn(helpPages, word) ? helpPages[word] : undefined
-  if (!entry && !page) {
-    const near = nearest(word, [...Object.keys(commands), ...Object.keys(subjects)])
-    const hint = near === undefined ? '' : ` Did you mean '${near}'?`
-    throw usageFailure(`there is no help on '${word}'.${hint} 'gridnode help' lists the subjects.`)
-  }
-  const text = entry ? helpText(word, await entry.load()) : page!.text
-  await terminal.out.write(json ? jsonText({ text }) : text)
   return exitCodes.done
 }
 
-function overview(context: Context): string {
-  const { style, commands } = context
-  const names = [...Object.keys(commands), ...Object.keys(subjects)]
-  const width = Math.max(...names.map((name) => name.length)) + 2
-  const groups = new Map<string, string[]>()
-  for (const [name, { group, summary }] of Object.entries(commands)) {
-    const lines = groups.get(group) ?? []
-    groups.set(group, [...lines, `  ${name.padEnd(width)}${summary}`])
+async function pageText(commands: CommandTable, words: readonly string[]): Promise<string> {
+  const resolved = resolveCommand(commands, words)
+  if (resolved) return helpText(commands, resolved, await commands[resolved.name]!.load())
+  const [word = '', ...more] = words
+  if (more.length > 0) throw usageFailure(`expected one command or topic, got '${words.join(' ')}'`)
+  if (word === 'demo') return (await import('./demo.ts')).demoHelp
+  if (Object.hasOwn(tablePages, word)) return tablePages[word]!.load()
+  if (Object.hasOwn(helpPages, word)) return helpPages[word]!.text
+  const near = nearest(word, [...Object.keys(commands), ...Object.keys(topics)])
+  const hint = near === undefined ? '' : ` Did you mean '${near}'?`
+  throw usageFailure(
+    `no help for '${word}'.${hint} 'gridnode help --all' lists the commands and topics.`)
+}
+
+function summaryRows(commands: CommandTable, names: readonly string[]): readonly HelpRow[] {
+  return names.map((name) => [name, commands[name]!.summary])
+}
+
+function formerNameRows(commands: CommandTable): readonly HelpRow[] {
+  return Object.entries(commands).flatMap(([name, { formerName }]): HelpRow[] =>
+    formerName === undefined ? [] : [[formerName, `same as '${name}'`]])
+}
+
+/** Returns the paragraphs of the short list, which must fit on a screen of 24 lines. */
+function shortList({ style, commands }: Context): readonly string[] {
+  const section = (heading: string, role: string): string => {
+    const names = Object.keys(commands)
+      .filter((name) => commands[name]!.isCommon && commands[name]!.role === role)
+    return `${style.bold(heading)}\n${rowLines(summaryRows(commands, names), 7)}`
   }
-  const pages = Object.entries(subjects).map(([name, { summary }]) =>
-    `  ${name.padEnd(width)}${summary}`)
-  const parts = [
-    'gridnode: batch jobs over many clusters, with no master.\n\n' +
-      'Usage: gridnode COMMAND [options]',
-    ...[...groups].map(([group, lines]) => `${style.bold(group)}\n${lines.join('\n')}`),
-    `${style.bold('Subjects')}\n${pages.join('\n')}`,
-    "'gridnode help COMMAND' or 'gridnode COMMAND --help' shows options and examples.\n" +
-      "New here? 'gridnode demo' runs a federation of three sites on this machine.",
+  return [
+    header,
+    section('Run jobs', 'user'),
+    section('Operate a site', 'administrator'),
+    "'gridnode help COMMAND' shows the options of a command, with examples.\n" +
+      "'gridnode help --all' lists all commands and help topics.\n" +
+      "'gridnode demo' runs a federation of three sites on this machine.",
   ]
-  return `${parts.join('\n\n')}\n`
+}
+
+/** Returns the paragraphs of the full list: for each role, its commands and then its groups. */
+function fullList({ style, commands }: Context): readonly string[] {
+  const width = Math.max(...Object.keys({ ...commands, ...topics }).map((name) => name.length))
+  const section = (heading: string, rows: readonly HelpRow[]): string[] =>
+    rows.length === 0 ? [] : [`${style.bold(heading)}\n${rowLines(rows, width)}`]
+  const membersOf = (group: string): readonly string[] =>
+    Object.entries(commands[group]!.subcommands ?? {})
+      .filter(([word, { command }]) => word === command).map(([word]) => word)
+  const grouped = new Set(Object.keys(commands).flatMap(membersOf))
+  const byRole = roles.flatMap((role) => {
+    const names = Object.keys(commands)
+      .filter((name) => commands[name]!.role === role && !grouped.has(name))
+    return [
+      ...section(`Commands for ${role}s`, summaryRows(commands, names)),
+      ...names.flatMap((name) =>
+        section(`Subcommands of 'gridnode ${name}'`, summaryRows(commands, membersOf(name)))),
+    ]
+  })
+  return [
+    header,
+    ...byRole,
+    ...section('Former names', formerNameRows(commands)),
+    ...section('Help topics', Object.entries(topics).map(([name, { summary }]) => [name, summary])),
+    "The subcommands above also work on their own, as in 'gridnode balance'.\n" +
+      "'gridnode help NAME' shows the help for a command or a topic.\n" +
+      "'gridnode demo' runs a federation of three sites on this machine.",
+  ]
 }

@@ -1,16 +1,17 @@
-// Runs the command line: finds the command, parses its arguments, runs it, and turns a failure into
-// a message and an exit code. Loads only the called command. libp2p is loaded only by a command
-// that starts a node.
+// Entry point of the command line: resolves the command, parses its arguments, runs it, and reports
+// a failure as a message and an exit code. Only the invoked command is loaded, so libp2p is loaded
+// only by commands that start the daemon.
 
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { nearest } from '../protocol/base/nearest.ts'
 import { shellWord } from '../protocol/base/shell-word.ts'
+import type { Arguments, OptionTable } from './console/arguments.ts'
 import { parseArguments } from './console/arguments.ts'
 import { openClient } from './console/client.ts'
 import type { Client } from './console/client.ts'
-import type { Command } from './console/command.ts'
-import { helpText, sharedOptions, wrap } from './console/command.ts'
+import type { Command, ResolvedCommand } from './console/command.ts'
+import { commandAliases, helpText, resolveCommand, sharedOptions, wrap } from './console/command.ts'
 import { commandTable } from './command-table.ts'
 import { CommandFailure, exitCodes, messageOf, usageFailure } from './console/failure.ts'
 import { requestSigner } from './console/identify.ts'
@@ -23,7 +24,7 @@ export async function runGridnode(args: readonly string[], terminal: Terminal): 
   try {
     const [first, ...rest] = args
     if (first === undefined || first === '--help' || first === '-h') {
-      return await runCommand('help', first === undefined ? [] : rest, terminal)
+      return await runCommand('help', ['--short', ...rest], terminal)
     }
     if (first === '--version' || first === '-V') return await runCommand('version', rest, terminal)
     if (first === 'complete') {
@@ -41,29 +42,29 @@ export async function runGridnode(args: readonly string[], terminal: Terminal): 
 }
 
 async function runCommand(
-  name: string,
+  word: string,
   args: readonly string[],
   terminal: Terminal,
 ): Promise<number> {
-  const entry = Object.hasOwn(commandTable, name) ? commandTable[name] : undefined
-  if (!entry) throw unknownCommand(name)
-  const command = await entry.load()
-  return runLoaded(name, command, args, terminal).catch((error: unknown) => {
+  const resolved = resolveCommand(commandTable, [word, ...args])
+  if (!resolved) throw unknownCommand(word)
+  const command = await commandTable[resolved.name]!.load()
+  return runLoaded(resolved, command, terminal).catch((error: unknown) => {
     if (!command.report) throw error
     return command.report(error, terminal, args.includes('--json'))
   })
 }
 
 async function runLoaded(
-  name: string, command: Command, args: readonly string[], terminal: Terminal,
+  resolved: ResolvedCommand, command: Command, terminal: Terminal,
 ): Promise<number> {
-  const parsed = parseArguments(args, {
+  const parsed = parseArguments(resolved.args, {
     options: { ...command.options, ...sharedOptions },
     stopAtWord: command.stopAtWord ?? false,
-    command: name,
+    command: resolved.title,
   })
   if (parsed.flag('help')) {
-    await terminal.out.write(helpText(name, command))
+    await terminal.out.write(helpText(commandTable, resolved, command))
     return exitCodes.done
   }
   const directory = dataDirectory(parsed.value('dir'), terminal)
@@ -72,7 +73,7 @@ async function runLoaded(
   try {
     return await command.run({
       terminal,
-      args: parsed,
+      args: withReleasedSubcommand(parsed, command),
       json: parsed.flag('json'),
       directory,
       style: styleFor(terminal.out.colours),
@@ -84,23 +85,39 @@ async function runLoaded(
       commands: commandTable,
     })
   } catch (error) {
-    if (chosen !== undefined && error instanceof Error) {
-      const text = forSite(error.message, chosen)
-      // The message of some errors cannot be set. None of them names a command.
+    if (error instanceof Error) {
+      const named = withTypedNames(error.message, command.options, resolved.args)
+      const text = chosen === undefined ? named : forSite(named, chosen)
+      // Some errors have a read-only message, but those never mention a command or an option.
       if (text !== error.message) error.message = text
     }
     throw error
   }
 }
 
-/** Behind sudo it is the person, and not root. */
+/** Replaces the standard name of a subcommand with the released name that the command expects. */
+function withReleasedSubcommand(args: Arguments, { renamedSubcommands = {} }: Command): Arguments {
+  const [first = '', ...rest] = args.words
+  if (!Object.hasOwn(renamedSubcommands, first)) return args
+  return { ...args, words: [renamedSubcommands[first]!, ...rest] }
+}
+
+/** Rewrites the option names in an error message to the spellings that the user typed. */
+function withTypedNames(message: string, options: OptionTable, args: readonly string[]): string {
+  const typed = new Set(args.map((arg) => arg.split('=')[0]))
+  return message.replaceAll(/(?<=^| )--([a-z-]+)/g, (whole, key: string) => {
+    const { shownAs = key, aliases = [] } = Object.hasOwn(options, key) ? options[key]! : {}
+    return [key, shownAs, ...aliases.map(({ name }) => name)]
+      .map((name) => `--${name}`).find((spelling) => typed.has(spelling)) ?? whole
+  })
+}
+
+/** Returns the user's name. Under sudo, this is the invoking user rather than root. */
 function nameOf({ env }: Terminal): string | undefined {
   return env['GRIDNODE_USER'] || env['SUDO_USER'] || env['LOGNAME'] || env['USER']
 }
 
-/**
- * Adds the chosen site to the commands that a message names, so that they are for the same site.
- */
+/** Adds --dir to the commands suggested in a message, so that they act on the same site. */
 function forSite(message: string, chosen: string): string {
   const ofSites =
     /gridnode (?:join|start|status|offers|peers|evidence|ledger(?: [a-z]+)?)\b(?![a-z ]* --dir)/g
@@ -109,7 +126,7 @@ function forSite(message: string, chosen: string): string {
 
 function dataDirectory(chosen: string | undefined, terminal: Terminal): string {
   const named = chosen ?? terminal.env['GRIDNODE_DIR']
-  if (named === '') throw usageFailure('the data directory is empty; write --dir DIR')
+  if (named === '') throw usageFailure('the data directory path is empty; use --dir DIR')
   if (named !== undefined) return resolve(terminal.cwd, named)
   return join(terminal.env['HOME'] ?? homedir(), '.gridnode')
 }
@@ -119,23 +136,48 @@ function suggestion(verb: string, words: readonly string[], chosen: string | und
   return ['gridnode', verb, ...dir, ...words].join(' ')
 }
 
+/** Maps command names known from other tools to the equivalent gridnode command. */
+const equivalents = new Map(Object.entries({
+  'submit': ['sbatch', 'qsub', 'bsub', 'condor_submit', 'batch'],
+  'submit --wait': ['run', 'srun', 'wait'],
+  'status': ['squeue', 'qstat', 'bjobs', 'condor_q', 'job', 'describe', 'inspect'],
+  'status --all': ['sacct', 'qacct', 'bhist', 'history'],
+  'cancel': ['scancel', 'qdel', 'bkill', 'condor_rm', 'rm', 'del', 'delete', 'remove', 'abort'],
+  'sites': ['sinfo', 'qhost', 'pbsnodes', 'bhosts', 'condor_status', 'nodes', 'hosts', 'clusters'],
+  'alter': ['scontrol', 'qalter', 'bmod', 'update', 'modify', 'edit'],
+  'hold': ['qhold'],
+  'release': ['qrls', 'unhold'],
+  'suspend': ['pause', 'bstop'],
+  'requeue': ['retry', 'rerun'],
+  'logs': ['tail', 'cat', 'output', 'bpeek'],
+  'fetch': ['get', 'pull', 'results'],
+  'shell': ['ssh', 'attach'],
+  'open': ['console', 'ui', 'web', 'login'],
+  'account': ['whoami', 'keys'],
+  'billing report': ['sreport', 'usage', 'cost'],
+  'help config': ['config'],
+}).flatMap(([command, words]) => words.map((word) => [word, command] as const)))
+
 function unknownCommand(name: string): CommandFailure {
+  const list = "'gridnode help --all' lists the commands."
   if (name.startsWith('-')) {
     return usageFailure(
-      `expected a command before ${name}, as in 'gridnode status ${name}'. ` +
-        "'gridnode help' lists the commands.",
-    )
+      `expected a command before ${name}, as in 'gridnode status ${name}'. ${list}`)
   }
   if (name === 'stop' || name === 'restart') {
-    return usageFailure('a node is stopped with Ctrl-C, or by what started it, such as ' +
-      `'systemctl ${name} gridnode'; its jobs go on, and it finds them again`)
+    const forJobs = name === 'stop' ? 'cancel' : 'requeue'
+    return usageFailure(`unknown command '${name}'. To ${name} a job, use ` +
+      `'gridnode ${forJobs} JOB'. To ${name} the daemon, use Ctrl-C or your service manager, ` +
+      `such as 'systemctl ${name} gridnode'; running jobs are not affected.`)
   }
-  const near = nearest(name, [...Object.keys(commandTable), 'demo'])
+  const aliases = Object.values(commandTable).flatMap(commandAliases)
+  const near = equivalents.get(name)
+    ?? nearest(name, [...Object.keys(commandTable), 'demo', ...aliases])
   const hint = near === undefined ? '' : ` Did you mean '${near}'?`
-  return usageFailure(`unknown command '${name}'.${hint} 'gridnode help' lists the commands.`)
+  return usageFailure(`unknown command '${name}'.${hint} ${list}`)
 }
 
-/** Prints one message on stderr, as JSON if that was asked for. */
+/** Prints an error on stderr, as JSON if --json was given. Returns the exit code. */
 async function report(
   error: unknown,
   args: readonly string[],
@@ -145,7 +187,7 @@ async function report(
   const { code: word } = error as { code?: unknown }
   const own = args.includes('--') ? args.slice(0, args.indexOf('--')) : args
   const message = messageOf(error)
-  // A refusal may quote text from another site.
+  // The message may quote untrusted text from another site, so control characters are replaced.
   const local = inLocalTime(message, terminal.nowEpochMs())
   const shown = local.split('\n').map(printable).join('\n')
   if (own.includes('--json')) {
@@ -156,15 +198,12 @@ async function report(
     await terminal.err.write(`${styleFor(terminal.err.colours).red('gridnode:')}${text}\n`)
   }
   if (known) return error.exitCode
-  // An unexpected error: all of it is printed, for a report of the fault.
+  // The stack trace of an unexpected error is useful in a bug report.
   if (terminal.env['GRIDNODE_DEBUG']) await terminal.err.write(`${inspectError(error)}\n`)
   return exitCodes.failed
 }
 
-/**
- * Breaks lines at blanks, where a terminal would break them within a word. Commands stay whole, so
- * that they can be copied.
- */
+/** Wraps a message at word boundaries. Quoted commands are not split, so they can be copied. */
 function fitted(message: string, width: number): string {
   return message.split('\n').map((line) => {
     if (line.length <= width) return line

@@ -2,7 +2,10 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import type { Command, Context } from './console/command.ts'
+import type { Command, CommandTable, Context, HelpRow } from './console/command.ts'
+import {
+  aliasRows, longForm, optionSections, otherNames, roles, subcommandRows, usageLines,
+} from './console/command.ts'
 import { exitCodes, usageFailure } from './console/failure.ts'
 import { helpPages, tablePages } from './help-pages.ts'
 import type { CommandWords } from './command-syntax.ts'
@@ -23,14 +26,18 @@ async function runMan({ args, terminal, commands }: Context): Promise<number> {
   if (folder === undefined || more.length > 0) throw usageFailure('expected one directory')
   const top = resolve(terminal.cwd, folder)
   const rows = await commandSyntax(commands)
-  const write = (name: string, section: number, text: string): void => {
-    mkdirSync(join(top, `man${section}`), { recursive: true })
-    const title = `.TH ${name.toUpperCase()} ${section} "" gridnode\n`
-    writeFileSync(join(top, `man${section}`, `${name}.${section}`), title + text)
+  const write = (name: string, number: number, text: string): void => {
+    mkdirSync(join(top, `man${number}`), { recursive: true })
+    const title = `.TH ${name.toUpperCase()} ${number} "" gridnode\n`
+    writeFileSync(join(top, `man${number}`, `${name}.${number}`), title + text)
   }
-  write('gridnode', 1, mainPage(rows))
+  write('gridnode', 1, mainPage(commands, rows))
   for (const row of rows) {
-    if (row.command) write(`gridnode-${row.name}`, 1, commandPage(row, row.command))
+    if (!row.command) continue
+    const page = commandPage(commands, row, row.command)
+    const { formerName } = commands[row.name]!
+    write(`gridnode-${row.name}`, 1, page)
+    if (formerName !== undefined) write(`gridnode-${formerName}`, 1, page)
   }
   write('gridnode.toml', 5, textPage(
     'gridnode.toml', tablePages['config']!.summary, await tablePages['config']!.load()))
@@ -52,32 +59,46 @@ function verbatim(text: string): string {
   return `.nf\n${roff(text.trimEnd())}\n.fi\n`
 }
 
-function items(rows: readonly (readonly [term: string, text: string])[]): string {
+function items(rows: readonly HelpRow[]): string {
   return rows.map(([term, text]) => `.TP\n.B ${roff(term)}\n${roff(text)}\n`).join('')
 }
 
-function mainPage(rows: readonly CommandWords[]): string {
-  return nameSection('gridnode', 'batch jobs over many clusters, with no master') +
-    `.SH SYNOPSIS\n.B gridnode\nCOMMAND [options]\n.SH COMMANDS\n` +
-    items(rows.map(({ name, summary }) => [name, summary])) +
+/** Returns a section of tagged paragraphs, or nothing if there are no rows. */
+function section(heading: string, rows: readonly HelpRow[]): string {
+  return rows.length === 0 ? '' : `.SH ${heading.toUpperCase()}\n${items(rows)}`
+}
+
+function mainPage(commands: CommandTable, rows: readonly CommandWords[]): string {
+  const lists = roles.map((role) => section(`commands for ${role}s`, rows
+    .filter(({ name }) => (commands[name]?.role ?? 'user') === role)
+    .map(({ name, summary }) => {
+      const grouped = rows.find(({ subcommands }) => subcommands.some(([word]) => word === name))
+      return [grouped ? `[${grouped.name}] ${name}` : name, summary]
+    })))
+  return nameSection('gridnode', 'run batch jobs across many clusters, without a central server') +
+    `.SH SYNOPSIS\n.B gridnode\nCOMMAND [options]\n${lists.join('')}` +
     `.SH FILES AND VARIABLES\n${verbatim(helpPages['files']!.text)}` +
     `.SH EXIT STATUS\n${verbatim(helpPages['exit-codes']!.text)}` +
     '.SH SEE ALSO\n.BR gridnode.toml (5),\n.BR gridnode\\-expressions (7),\n' +
     'and for each command its own page, such as\n.BR gridnode\\-submit (1)\n'
 }
 
-function commandPage({ name, summary, options }: CommandWords, command: Command): string {
-  const optionRows = Object.entries(options).map(([option, { short, kind, value, help }]) => {
-    const shown = `${short === undefined ? '' : `-${short}, `}--${option}`
-    return [kind === 'flag' ? shown : `${shown} ${value ?? 'VALUE'}`, help] as const
-  })
-  const examples = command.examples.length === 0 ? '' : `.SH EXAMPLES\n${items(command.examples)}`
+function commandPage(
+  commands: CommandTable, { name, summary, options }: CommandWords, command: Command,
+): string {
+  const optionLists = optionSections(options).map(([heading, table]) =>
+    section(heading, Object.entries(table).map(([key, spec]) =>
+      [`${spec.short === undefined ? '' : `-${spec.short}, `}${longForm(key, spec)}`, spec.help])))
+  const others = otherNames(commands, name)
+    .map((other): HelpRow => [`gridnode ${other}`, `same as gridnode ${name}`])
   const notes = command.notes === undefined ? ''
     : `.SH NOTES\n${roff(command.notes).replaceAll('\n\n', '\n.PP\n')}\n`
   return `${nameSection(`gridnode-${name}`, summary)}.SH SYNOPSIS\n` +
-    verbatim(command.usage.map((line) => `gridnode ${name} ${line}`).join('\n')) +
-    `.SH DESCRIPTION\n${roff(command.about)}\n.SH OPTIONS\n${items(optionRows)}` +
-    `${examples}${notes}.SH SEE ALSO\n.BR gridnode (1)\n`
+    verbatim(usageLines(name, commands[name]!, command).join('\n')) +
+    `.SH DESCRIPTION\n${roff(command.about)}\n` +
+    section('subcommands', subcommandRows(commands, name)) + optionLists.join('') +
+    section('aliases', [...others, ...aliasRows(command)]) + section('examples', command.examples) +
+    `${notes}.SH SEE ALSO\n.BR gridnode (1)\n`
 }
 
 function textPage(name: string, summary: string, text: string): string {

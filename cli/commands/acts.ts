@@ -1,4 +1,4 @@
-// `gridnode acts`: what was done for the whole site, when and by whom.
+// `gridnode admin-log`: what was done for the whole site, when and by whom.
 
 import type { ActsPage } from '../../node/http/api/console.ts'
 import type { Command, Context } from '../console/command.ts'
@@ -15,7 +15,7 @@ export const acts: Command = {
   options: {
     limit: { kind: 'value', short: 'n', value: 'N', help: 'at most so many (default: 20)' },
   },
-  examples: [['gridnode acts', 'who has changed something here?']],
+  examples: [['gridnode admin-log', 'list the most recent admin actions']],
   run: runActs,
 }
 

@@ -8,6 +8,7 @@ import { readSlurmDependency } from '../../protocol/scripts/options/dependency-w
 import { readSlurmBegin } from '../../protocol/scripts/options/begin-time.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import { readJobOption } from '../../protocol/scripts/options/job-options.ts'
+import { slurmAliases } from '../../protocol/scripts/options/own-options.ts'
 import type { JobChange } from '../../protocol/rules/jobs/request.ts'
 import type { Command, Context } from '../console/command.ts'
 import { usageFailure } from '../console/failure.ts'
@@ -25,12 +26,18 @@ export const alter: Command = {
   options: {
     rename: { kind: 'value', value: 'NAME', help: 'another name' },
     priority: { kind: 'value', short: 'p', value: 'N', help: '0 to 2047 among your own jobs' },
-    walltime: { kind: 'value', short: 't', value: 'TIME', help: 'of a task, such as 2h30m' },
+    walltime: {
+      kind: 'value', short: 't', value: 'TIME', aliases: [slurmAliases.time],
+      help: 'time limit per task, such as 2h30m',
+    },
     budget: {
       kind: 'value', short: 'b', value: 'CREDITS',
       help: 'for the whole job, no less than is spent or held',
     },
-    'at-once': { kind: 'value', value: 'N', help: 'tasks at once over all sites; 0: no limit' },
+    'at-once': {
+      kind: 'value', value: 'N', shownAs: 'max-running',
+      help: 'maximum number of concurrent tasks across all sites; 0: no limit',
+    },
     begin: { kind: 'value', value: 'WHEN', help: 'not before now+2h, or 2030-01-20T12:00:00' },
     deadline: {
       kind: 'value', value: 'WHEN', help: "every task has ended by then; 'none': whenever",
@@ -39,10 +46,12 @@ export const alter: Command = {
       kind: 'value', value: 'WHEN', help: "every task has started by then; 'none': whenever",
     },
     'at-most': {
-      kind: 'value', value: 'LIST', help: "the most that a bid may ask: core-hour=2; 'none': any",
+      kind: 'value', value: 'LIST', shownAs: 'max-price',
+      help: "highest acceptable price: core-hour=2; 'none': no limit",
     },
     'sites-max': {
-      kind: 'value', value: 'N', help: "at no more sites at a time: 1 to 3; 'none': any number",
+      kind: 'value', value: 'N', shownAs: 'max-sites',
+      help: "maximum number of sites used concurrently: 1 to 3; 'none': no limit",
     },
     late: { kind: 'value', value: 'HOW', help: 'tasks that cannot make it: end or finish' },
     notify: {
@@ -90,7 +99,7 @@ async function changeOf(context: Context): Promise<JobChange> {
   const change: { -readonly [K in keyof JobChange]: JobChange[K] | undefined } = {
     name: args.value('rename'),
     priority: one('priority', count(2_047), 'a number from 0 to 2047'),
-    walltime_seconds: one('walltime', parseDurationSeconds, 'a time such as 90m or 1:30:00'),
+    walltime_seconds: one('walltime', walltimeSeconds, 'a time such as 90m or 1:30:00'),
     budget: one('budget', parseCredits, 'credits such as 12.50'),
     tasks_at_once: one('at-once', count(limits.tasksPerJob), 'a number, or 0 for no limit'),
     begin_ms: one('begin', (text) => beginMs(text, terminal.nowEpochMs()),
@@ -104,6 +113,11 @@ async function changeOf(context: Context): Promise<JobChange> {
   const given = Object.entries(change).filter(([, value]) => value !== undefined)
   if (given.length === 0) throw usageFailure('say what to alter; gridnode help alter lists it')
   return Object.fromEntries(given) as JobChange
+}
+
+function walltimeSeconds(text: string): number | undefined {
+  const read = readJobOption('walltime', text)
+  return read.ok ? read.value.walltimeSeconds : parseDurationSeconds(text)
 }
 
 /** Reads the changes from options with the names of those of `submit`. `none` removes a time. */

@@ -20,7 +20,7 @@ const all: readonly Flavour[] = ['slurm', 'posix', 'lsf']
 const mark = '# Made by gridnode compat.'
 
 export const compat: Command = {
-  usage: ['[--flavour NAME] DIR'],
+  usage: ['[--flavor NAME] DIR'],
   about:
     'Makes DIR with the batch commands of another scheduler (sbatch, qsub, bsub and what belongs ' +
       'to them). Put it first in PATH, and scripts and workflow managers that call them run on ' +
@@ -28,7 +28,7 @@ export const compat: Command = {
       'job changes there comes back when it has ended.',
   options: {
     flavour: {
-      kind: 'value', short: 'f', value: 'NAME',
+      kind: 'value', short: 'f', value: 'NAME', shownAs: 'flavor',
       help: 'slurm, posix, torque, grid_engine, lsf, or all: slurm, posix, lsf (default slurm)',
     },
     drmaa: {
@@ -39,7 +39,7 @@ export const compat: Command = {
   },
   examples: [
     ['gridnode compat ~/grid-bin && export PATH=~/grid-bin:$PATH', 'Slurm commands first in PATH'],
-    ['gridnode compat --flavour grid_engine ~/ge-bin', 'qsub, qstat, qdel, qacct as Grid Engine'],
+    ['gridnode compat --flavor grid_engine ~/ge-bin', 'qsub, qstat, qdel, qacct as Grid Engine'],
     ['gridnode compat --drmaa ~/grid-bin && export DRMAA_LIBRARY_PATH=~/grid-bin/libdrmaa.so',
       'jobs by DRMAA; their native specifications are options of sbatch'],
     ['snakemake --cluster "sbatch --parsable" --jobs 50', 'a workflow over the federation'],

@@ -21,7 +21,7 @@ export const exec: Command = {
     "scheduler gave it. Its output comes as one; its exit code is this command's.",
   options: {
     ...task,
-    input: { kind: 'flag', short: 'i', help: 'hand on what is piped in here' },
+    input: { kind: 'flag', short: 'i', shownAs: 'stdin', help: 'forward standard input' },
   },
   examples: [
     ['gridnode exec 3f2a -- ps ax', 'what it is doing'],

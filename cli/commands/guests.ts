@@ -11,24 +11,25 @@ import { requestStatement } from '../ledger/statements.ts'
 
 export const guests: Command = {
   usage: [
-    '[options]', 'end ID --reason TEXT',
+    '[options]', 'cancel ID --reason TEXT',
     'block [USER@]SITE --reason TEXT', 'unblock [USER@]SITE', 'blocked',
   ],
   about:
     'Lists the jobs of other sites that are here: home, owner, cores in use, since when, the id ' +
-    "at the local scheduler, and the credits that the home has set aside. 'end' ends one of " +
+    "at the local scheduler, and the credits that the home has set aside. 'cancel' ends one of " +
     'them: its home places the tasks elsewhere, and its owner reads the reason in status and ' +
     'why. ID is the id of the job, or what the scheduler calls it. For a day this site starts ' +
     "nothing more of that job. 'block' ends and refuses all jobs of a site or of one of its " +
     "users until 'unblock'; the allocations of a blocked site are refused, too. 'blocked' " +
     'lists the blocks.',
+  renamedSubcommands: { cancel: 'end' },
   options: {
-    reason: { kind: 'value', value: 'TEXT', help: "with end, block: why, for the job's owner" },
+    reason: { kind: 'value', value: 'TEXT', help: "with cancel, block: why, for the job's owner" },
     limit: { kind: 'value', short: 'n', value: 'N', help: 'at most so many (default: 1000)' },
   },
   examples: [
     ['gridnode guests', 'whose jobs run on this cluster'],
-    ['gridnode guests end 48213 --reason "it fills /scratch"', 'end the job that squeue calls so'],
+    ['gridnode guests cancel 48213 --reason "it fills /scratch"', 'cancel by local job id'],
     ['gridnode guests block eve@b.example --reason "mining"', 'refuse one guest from now on'],
   ],
   run: runGuests,
@@ -42,14 +43,14 @@ async function runGuests(context: Context): Promise<number> {
   if (verb === 'blocked' && id === undefined && reason === undefined) return listBlocks(context)
   if (verb !== undefined) {
     if (verb !== 'end' || id === undefined || more.length > 0) {
-      throw usageFailure('expected: gridnode guests, or gridnode guests end ID --reason TEXT')
+      throw usageFailure('expected: gridnode guests, or gridnode guests cancel ID --reason TEXT')
     }
     if (reason === undefined || reason.trim() === '') {
       throw usageFailure('--reason is needed: the owner of the job reads it')
     }
     return end(context, id, reason.trim())
   }
-  if (reason !== undefined) throw usageFailure('--reason belongs to: gridnode guests end ID')
+  if (reason !== undefined) throw usageFailure('--reason belongs to: gridnode guests cancel ID')
   const limit = numberOption(args, 'limit', { max: 10_000 }) ?? 1_000
   const answer = await context.client().get<GuestsAnswer>('/v1/guests', { limit })
   await terminal.out.write(json ? jsonText(answer) : listText(context, answer))

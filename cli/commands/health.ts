@@ -161,7 +161,11 @@ export const metrics: Command = {
   run: runMetrics,
 }
 
-async function runMetrics({ args, client, terminal }: Context): Promise<number> {
+async function runMetrics({ args, client, terminal, json }: Context): Promise<number> {
+  if (json) {
+    throw usageFailure("metrics does not support --json; use 'gridnode health --json' for the " +
+      "site's state or 'gridnode version --json' for its counters")
+  }
   if (args.words.length > 0) throw usageFailure(`expected no words, got ${args.words.join(' ')}`)
   const parts: Uint8Array[] = []
   for await (const part of client().bytes('/v1/metrics')) parts.push(part)

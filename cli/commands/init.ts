@@ -3,6 +3,7 @@
 import { parseBytes } from '../../protocol/base/units.ts'
 import { accountPattern } from '../../protocol/rules/jobs/account-map.ts'
 import type { Arguments } from '../console/arguments.ts'
+import { slurmAliases } from '../../protocol/scripts/options/own-options.ts'
 import type { Command, Context } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
 import { jsonText } from '../console/output.ts'
@@ -25,8 +26,14 @@ export const init: Command = {
       kind: 'list', value: 'ADDRESS',
       help: 'where to take connections (default: all addresses, port 7700; repeat)',
     },
-    cores: { kind: 'value', value: 'N', help: 'embedded: cores to offer (default: all)' },
-    memory: { kind: 'value', value: 'SIZE', help: 'embedded: memory to offer (default: 3/4)' },
+    cores: {
+      kind: 'value', value: 'N', aliases: [slurmAliases.cpus],
+      help: 'embedded: cores to offer (default: all)',
+    },
+    memory: {
+      kind: 'value', value: 'SIZE', aliases: [slurmAliases.mem],
+      help: 'embedded: memory to offer (default: 3/4)',
+    },
     'job-accounts': {
       kind: 'value', value: 'NAMES',
       help: 'run tasks under these accounts (with commas): each user gets one of several',

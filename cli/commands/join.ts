@@ -15,7 +15,8 @@ export const invite: Command = {
     "site uses it with 'gridnode join'. The token is printed alone on stdout.",
   options: {
     valid: {
-      kind: 'value', value: 'TIME', help: 'how long it can be used: 1m to 90d (default 1d)',
+      kind: 'value', value: 'TIME', shownAs: 'expires-in',
+      help: 'lifetime of the token: 1m to 90d (default 1d)',
     },
   },
   examples: [

@@ -10,6 +10,7 @@ import type { JobHome, JobReader, LogWanted } from '../jobs/job-home.ts'
 import { askTask, homeOf } from '../jobs/job-home.ts'
 import { jobName } from '../jobs/job-name.ts'
 import { taskMeant } from '../jobs/task-meant.ts'
+import { printBoth } from '../jobs/task-output.ts'
 import { taskRowsOf } from '../jobs/task-rows.ts'
 
 type Stream = LogWanted['stream']
@@ -115,27 +116,6 @@ async function printStream(
     else await terminal.out.write(piece)
   }
   if (json) await writeText(decoder.decode())
-}
-
-/** A heading marks each change of stream, as tail(1) does for files. */
-async function printBoth(
-  { terminal, style }: Context, read: (stream: Stream) => AsyncIterable<Uint8Array>,
-  follow: boolean,
-): Promise<void> {
-  let current: Stream = 'stdout'
-  let isLineOpen = false
-  const print = async (stream: Stream): Promise<void> => {
-    for await (const piece of read(stream)) {
-      if (piece.length === 0) continue
-      const heading = stream === current ? ''
-        : `${isLineOpen ? '\n' : ''}${style.dim(`--- ${stream} ---`)}\n`
-      current = stream
-      isLineOpen = piece.at(-1) !== 0x0a
-      await terminal.out.write(Buffer.concat([Buffer.from(heading), piece]))
-    }
-  }
-  if (follow) await Promise.all([print('stdout'), print('stderr')])
-  else await print('stdout').then(() => print('stderr'))
 }
 
 export const peek: Command = {

@@ -1,4 +1,4 @@
-// `gridnode people`: lists the users whose keys the site knows, for its administrator.
+// `gridnode users`: lists the users whose keys the site knows, for its administrator.
 
 import type { ForgetResponse, PersonRow } from '../../node/http/api/people.ts'
 import type { Command, Context } from '../console/command.ts'
@@ -7,22 +7,23 @@ import { readKeyFile } from '../console/key-file.ts'
 import { day, jsonText, plural, printable, table } from '../console/output.ts'
 
 export const people: Command = {
-  usage: ['[options] [NAME]', 'bind NAME KEY', 'forget [--cancel] NAME', 'erase NAME'],
+  usage: ['[options] [NAME]', 'bind NAME KEY', 'remove [--cancel] NAME', 'erase NAME'],
   about:
     'Lists the people whose keys this site knows. People prove their keys by the login of the '
     + "machine, so there is nothing to do for most of them. 'bind' names a key for somebody "
     + "without a login here: a user key as 'gridnode account' shows it, or the .pub file of an "
-    + "SSH key. 'forget' takes back all keys of a name, because the person has left or the name "
+    + "SSH key. 'remove' takes back all keys of a name, because the person has left or the name "
     + 'has a new owner: nobody but operators controls its jobs then. It lists the open jobs, and '
     + "holds those that a project pays for. 'erase' also deletes the user's ended jobs and "
     + 'replaces the name in reports by a pseudonym. It cannot be undone.',
+  renamedSubcommands: { remove: 'forget' },
   options: {
-    cancel: { kind: 'flag', help: "with forget: cancel the user's open jobs" },
+    cancel: { kind: 'flag', help: "with remove: cancel the user's open jobs" },
   },
   examples: [
-    ['gridnode people', 'who is known here'],
-    ['gridnode people bind bob bob.pub', 'let this SSH key vouch for bob'],
-    ['gridnode people forget --cancel eve', 'eve has left: revoke her keys and cancel her jobs'],
+    ['gridnode users', 'who is known here'],
+    ['gridnode users bind bob bob.pub', 'let this SSH key vouch for bob'],
+    ['gridnode users remove --cancel eve', 'eve has left: revoke her keys and cancel her jobs'],
   ],
   run: runPeople,
 }
@@ -45,8 +46,8 @@ async function runPeople(context: Context): Promise<number> {
 }
 
 function wrongUsage() {
-  return usageFailure('expected: gridnode people [NAME], people bind NAME KEY, '
-    + 'people forget [--cancel] NAME, or people erase NAME')
+  return usageFailure('expected: gridnode users [NAME], users bind NAME KEY, '
+    + 'users remove [--cancel] NAME, or users erase NAME')
 }
 
 async function say(context: Context, path: string, body: object): Promise<number> {

@@ -46,7 +46,10 @@ export const report: Command = {
         'or apel (EMI CAR, for APEL); default text',
     },
     spreadsheet: { kind: 'flag', help: 'csv that spreadsheets open with the right letters' },
-    comma: { kind: 'flag', help: 'csv with ; between columns, and decimals such as 1,5' },
+    comma: {
+      kind: 'flag', shownAs: 'decimal-comma',
+      help: 'csv with ; between columns, and decimals such as 1,5',
+    },
   },
   examples: [
     ['gridnode report --by month,project', 'what each project has used'],

@@ -17,16 +17,17 @@ export const status: Command = {
   usage: ['[options]', 'JOB...'],
   about:
     'Without JOB: the jobs that have not ended and those that ended lately, newest first. With ' +
-      'JOB (an id, or the first 4 or more digits of one): everything about it; with tasks as in ' +
-      '3f2a[3-5] those alone; with a site as in 3f2a@b.example the job of that home. Processor ' +
+      'JOB (an id, its first 4 or more digits, or a job name): everything about it; with tasks ' +
+      'as in 3f2a[3-5] those alone; with a site as in 3f2a@b.example the job of that home. A ' +
+      'name selects your newest job of that name; --name lists all of them. Processor ' +
       'time and memory are shown as far as the sites have measured them; brief tasks end before ' +
       'anybody has looked at their memory. Failed tasks are grouped by the last line of their ' +
       'standard error, and the end of that log is shown. At a shared site the list has only ' +
       'your own jobs, and the script and logs of other users\' jobs are private.',
   options: {
     all: { kind: 'flag', short: 'a', help: 'all jobs the node remembers: 30 days after their end' },
-    open: { kind: 'flag', help: 'only jobs that have not ended' },
-    ended: { kind: 'flag', help: 'only jobs that have ended' },
+    open: { kind: 'flag', shownAs: 'unfinished', help: 'only pending and running jobs' },
+    ended: { kind: 'flag', shownAs: 'finished', help: 'only finished jobs' },
     user: { kind: 'value', short: 'u', value: 'NAME', help: 'only jobs of this user' },
     'all-users': { kind: 'flag', short: 'A', help: 'jobs of all users, with a column USER' },
     name: { kind: 'value', value: 'NAME', help: 'only jobs of this name, or like it with * and ?' },
@@ -52,7 +53,10 @@ const jobsThereMax = 200
 async function runStatus(context: Context): Promise<number> {
   const { args, terminal, json } = context
   // Loaded only here: the list needs neither its packages for signatures nor its texts.
-  if (args.words.length > 0) return (await import('../jobs/show-jobs.ts')).showJobs(context)
+  if (args.words.length > 0) {
+    const { showJobs } = await import('../jobs/show-jobs.ts')
+    return showJobs(context, async () => args.value('user') ?? await defaultUser(context))
+  }
   const chosen = (['all', 'open', 'ended'] as const).filter((name) => args.flag(name))
   if (chosen.length > 1) throw usageFailure(`choose one of --${chosen.join(' and --')}`)
   const limit = numberOption(args, 'limit', { max: jobsHereMax })

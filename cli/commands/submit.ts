@@ -13,9 +13,11 @@ import type { Wishes } from '../../protocol/rules/jobs/wishes.ts'
 import { ceilingsText } from '../../protocol/rules/jobs/wishes.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
+import { slurmAliases } from '../../protocol/scripts/options/own-options.ts'
 import type { OptionTable } from '../console/arguments.ts'
+import { spellingsOf } from '../console/arguments.ts'
 import type { Command, Context } from '../console/command.ts'
-import { wrap } from '../console/command.ts'
+import { underHeading, wrap } from '../console/command.ts'
 import { exitCodes, usageFailure } from '../console/failure.ts'
 import type { Choice } from '../submit/choice.ts'
 import { choiceOf, choiceOptions, quotedTimes, settleChoice } from '../submit/choice.ts'
@@ -30,8 +32,7 @@ import { carriedScript } from '../submit/script-text.ts'
 import { uploadSnapshot } from '../submit/upload.ts'
 import { reportVariables } from '../submit/variables.ts'
 import {
-  checkExpressions, directorySeen, readWork, refusedText, ScriptRefused, whenOptions,
-  wholeOptions,
+  checkExpressions, directorySeen, readWork, refusedText, ScriptRefused, wholeOptions,
 } from '../submit/job-script.ts'
 import { beginEpochMs, resolveDependencies } from '../submit/job-when.ts'
 import { postJob, wishesOf } from '../submit/wishes.ts'
@@ -42,75 +43,131 @@ import type { SubmitAnswer } from '../../node/http/api/jobs.ts'
 import { freshNonce, openUser, userName } from '../console/user-key.ts'
 import { watchJob } from '../jobs/watch.ts'
 
-/** The options for a job's needs, for `submit` and `explain`. */
+/** The options that describe a job, shared by `submit`, `quote` and `explain`. */
 export const jobOptionTable: OptionTable = {
-  name: {
-    kind: 'value', short: 'J', value: 'NAME', help: "at most 128 bytes (default: the script's)",
-  },
-  cores: { kind: 'value', short: 'c', value: 'N', help: 'cores of each task (default 1)' },
-  memory: { kind: 'value', short: 'm', value: 'SIZE', help: 'memory of each task (default 1GiB)' },
-  walltime: {
-    kind: 'value', short: 't', value: 'TIME',
-    help: 'longest run of each task: 90s, 2h (default 1h)',
-  },
-  array: {
-    kind: 'value', short: 'a', value: 'TASKS',
-    help: 'many tasks: 0-15, 1-9:2, 1,5,7-9; %4 = at most 4 at once',
-  },
-  in: {
-    kind: 'list', short: 'i', value: 'PATH[=NAME]',
-    help: "bring a file or directory into the job's directory (repeat)",
-  },
-  out: {
-    kind: 'list', short: 'o', value: 'PATTERN',
-    help: 'return what matches, such as results/*.csv (repeat); default for a script with ' +
-      'scheduler directives: all new and changed files',
-  },
-  env: {
-    kind: 'list', short: 'e', value: 'NAME[=VALUE]',
-    help: 'set a variable; without =VALUE as it is here (repeat)',
-  },
-  budget: {
-    kind: 'value', value: 'CREDITS',
-    help: "the most the job may cost (default: by its size, from 100 up to the site's limit)",
-  },
-  allocation: {
-    kind: 'value', value: 'NAME', help: "pay at other sites from this allocation of the home's",
-  },
-  policy: { kind: 'value', value: 'POLICY', help: 'cheapest, soonest or balanced (default)' },
-  require: {
-    kind: 'value', value: 'EXPR', help: "what a site must have: 'speed_permille >= 1500'",
-  },
-  rank: {
-    kind: 'value', value: 'EXPR', help: "which site is best, the larger the better: 'cores_free'",
-  },
-  place: { kind: 'value', value: 'PLACE', help: 'anywhere (default), home or remote' },
-  sites: { kind: 'value', value: 'A,B', help: 'only these sites' },
-  'start-within': {
-    kind: 'value', value: 'TIME', help: 'give up if no task can be placed for so long (default 7d)',
-  },
-  notify: {
-    kind: 'value', value: 'LIST',
-    help: 'tell me of: start, end, fail (the first failed task), stuck, budget (90 % spent), all' +
-      '; also walltime-50, -80, -90 and -100 (percent used)',
-  },
-  'notify-to': { kind: 'value', value: 'ADDRESS', help: 'by mail to these addresses: A,B' },
-  gpus: { kind: 'value', value: 'N', help: 'graphics processors of each task' },
-  queue: { kind: 'value', value: 'NAME', help: 'a queue of this site' },
-  project: { kind: 'value', value: 'NAME', help: 'the project it is for' },
-  priority: {
-    kind: 'value', value: 'N',
-    help: 'among your own jobs: 1 to 2047, the larger, the sooner (default 1024)',
-  },
-  template: {
-    kind: 'value', value: 'NAME', help: 'the SCRIPT is one that the site offers to everybody',
-  },
-  ...whenOptions,
+  ...underHeading('Job', {
+    name: {
+      kind: 'value', short: 'J', value: 'NAME', help: "at most 128 bytes (default: the script's)",
+    },
+    array: {
+      kind: 'value', short: 'a', value: 'TASKS',
+      help: 'many tasks: 0-15, 1-9:2, 1,5,7-9; %4 = at most 4 at once',
+    },
+    template: {
+      kind: 'value', value: 'NAME', help: 'the SCRIPT is one that the site offers to everybody',
+    },
+    dialect: {
+      kind: 'value', value: 'NAME',
+      help: 'read the script as slurm, pbs, torque, lsf or grid_engine does',
+    },
+  }),
+  ...underHeading('Resources', {
+    cores: {
+      kind: 'value', short: 'c', value: 'N', aliases: [slurmAliases.cpus],
+      help: 'cores per task (default 1)',
+    },
+    memory: {
+      kind: 'value', short: 'm', value: 'SIZE', aliases: [slurmAliases.mem],
+      help: 'memory per task (default 1GiB)',
+    },
+    walltime: {
+      kind: 'value', short: 't', value: 'TIME', aliases: [slurmAliases.time],
+      help: 'time limit per task: 90s, 2h (default 1h)',
+    },
+    gpus: {
+      kind: 'value', value: 'N',
+      help: 'GPUs per task',
+    },
+    licences: {
+      kind: 'value', value: 'LIST', shownAs: 'licenses',
+      help: 'licenses per task: matlab:2,ansys',
+    },
+  }),
+  ...underHeading('Files and environment', {
+    in: {
+      kind: 'list', short: 'i', value: 'PATH[=NAME]',
+      help: "bring a file or directory into the job's directory (repeat)",
+    },
+    out: {
+      kind: 'list', short: 'o', value: 'PATTERN',
+      help: 'return what matches, such as results/*.csv (repeat); default for a script with ' +
+        'scheduler directives: all new and changed files',
+    },
+    env: {
+      kind: 'list', short: 'e', value: 'NAME[=VALUE]',
+      help: 'set a variable; without =VALUE as it is here (repeat)',
+    },
+  }),
+  ...underHeading('Scheduling', {
+    queue: { kind: 'value', value: 'NAME', help: 'a queue of this site' },
+    priority: {
+      kind: 'value', value: 'N',
+      help: 'among your own jobs: 1 to 2047, the larger, the sooner (default 1024)',
+    },
+    hold: { kind: 'flag', help: "wait for 'gridnode release'" },
+    after: {
+      kind: 'value', value: 'LIST',
+      help: 'wait for jobs: afterok:3f2a:41bb,afterany:77c0 (? for any of them)',
+    },
+    begin: { kind: 'value', value: 'WHEN', help: 'not before now+2hours, 16:00, 2030-01-20T12:00' },
+    'start-by': { kind: 'value', value: 'WHEN', help: 'every task has started by then' },
+    'start-within': {
+      kind: 'value', value: 'TIME',
+      help: 'give up if no task can be placed for so long (default 7d)',
+    },
+    deadline: {
+      kind: 'value', value: 'WHEN', help: 'every task has ended by then; a time as for --begin',
+    },
+    late: {
+      kind: 'value', value: 'HOW', help: 'tasks that cannot make it: end (default) or finish',
+    },
+  }),
+  ...underHeading('Placement', {
+    place: { kind: 'value', value: 'PLACE', help: 'anywhere (default), home or remote' },
+    sites: { kind: 'value', value: 'A,B', help: 'only these sites' },
+    'sites-max': {
+      kind: 'value', value: 'N', shownAs: 'max-sites',
+      help: 'maximum number of sites used concurrently: 1, 2 or 3',
+    },
+    policy: { kind: 'value', value: 'POLICY', help: 'cheapest, soonest or balanced (default)' },
+    require: {
+      kind: 'value', value: 'EXPR', help: "what a site must have: 'speed_permille >= 1500'",
+    },
+    rank: {
+      kind: 'value', value: 'EXPR', help: "which site is best, the larger the better: 'cores_free'",
+    },
+  }),
+  ...underHeading('Cost', {
+    budget: {
+      kind: 'value', value: 'CREDITS',
+      help: "the most the job may cost (default: by its size, from 100 up to the site's limit)",
+    },
+    'at-most': {
+      kind: 'value', value: 'LIST', shownAs: 'max-price',
+      help: 'highest acceptable price: core-hour=2,gpu-hour=15',
+    },
+    project: { kind: 'value', value: 'NAME', help: 'the project it is for' },
+    allocation: {
+      kind: 'value', value: 'NAME', help: "pay at other sites from this allocation of the home's",
+    },
+  }),
+  ...underHeading('Notifications', {
+    notify: {
+      kind: 'value', value: 'LIST',
+      help: 'notify on: start, end, fail (the first failed task), stuck, budget (90 % spent), ' +
+        'all; also walltime-50, -80, -90 and -100 (percent used)',
+    },
+    'notify-to': { kind: 'value', value: 'ADDRESS', help: 'by mail to these addresses: A,B' },
+  }),
 }
 
 const options: OptionTable = {
   ...jobOptionTable,
-  wait: { kind: 'flag', short: 'w', help: "show what happens and end with the job's exit code" },
+  wait: {
+    kind: 'flag', short: 'w',
+    help: "show progress and exit with the job's exit code; on a terminal, also print the " +
+      'output of a single-task job',
+  },
   fetch: { kind: 'value', value: 'DIR', help: 'wait, then bring the results into DIR' },
   ...choiceOptions,
   'dry-run': { kind: 'flag', help: 'show what would be submitted, and do nothing' },
@@ -246,9 +303,9 @@ async function warnOfIgnored({ terminal }: Context, directives: Directives): Pro
  */
 async function warnOfScriptOptions({ args, terminal }: Context): Promise<void> {
   const [script, ...scriptArgs] = args.words
-  const own = scriptArgs.find((word) => /^--./.test(word) && Object.hasOwn(
-    options, word.slice(2).replace(/=.*/, ''),
-  ))
+  const names = spellingsOf(options)
+  const own = scriptArgs.find((word) =>
+    /^--./.test(word) && names.has(word.slice(2).split('=')[0]!))
   if (own === undefined) return
   await terminal.err.write(`note: ${own} goes to ${script}; options of submit stand before it\n`)
 }

@@ -4,6 +4,7 @@
 
 import { parseArgs } from 'node:util'
 import { nearest } from '../../protocol/base/nearest.ts'
+import type { Outcome } from '../../protocol/base/outcome.ts'
 import { usageFailure } from './failure.ts'
 
 export interface OptionSpec {
@@ -12,6 +13,19 @@ export interface OptionSpec {
   /** The placeholder of the value in the help. */
   readonly value?: string
   readonly help: string
+  /** The heading under which the help lists the option. */
+  readonly heading?: string
+  /** The standard name, if the key in the table is a released name that is now an alias. */
+  readonly shownAs?: string
+  readonly aliases?: readonly OptionAlias[]
+}
+
+export interface OptionAlias {
+  readonly name: string
+  /** Describes how `convert` interprets the value, for the help. */
+  readonly note?: string
+  /** Converts the value to the syntax of the option itself. */
+  readonly convert?: (text: string) => Outcome<string, { readonly detail: string }>
 }
 
 export type OptionTable = Readonly<Record<string, OptionSpec>>
@@ -38,6 +52,24 @@ export interface ParseRules {
   readonly command: string
 }
 
+/** Returns the spellings of an option other than its standard name. */
+export function aliasesOf(key: string, spec: OptionSpec): readonly OptionAlias[] {
+  return [...spec.shownAs === undefined ? [] : [{ name: key }], ...spec.aliases ?? []]
+}
+
+interface Spelling extends OptionAlias {
+  /** The key in the option table, by which commands read the option. */
+  readonly key: string
+  readonly spec: OptionSpec
+}
+
+/** Returns every long name that the parser accepts. */
+export function spellingsOf(options: OptionTable): ReadonlyMap<string, Spelling> {
+  return new Map(Object.entries(options).flatMap(([key, spec]) =>
+    [{ name: spec.shownAs ?? key }, ...aliasesOf(key, spec)]
+      .map((alias) => [alias.name, { ...alias, key, spec }] as const)))
+}
+
 /** The value of an option that takes a whole number. Throws a usage failure for any other value. */
 export function numberOption(
   args: Arguments, name: string, { min = 1, max }: { readonly min?: number; readonly max?: number },
@@ -56,7 +88,8 @@ export function parseArguments(args: readonly string[], rules: ParseRules): Argu
   const given: Arguments['given'][number][] = []
   const words: string[] = []
   let rest: string[] | undefined
-  for (const token of tokensOf(args, rules.options)) {
+  const spellings = spellingsOf(rules.options)
+  for (const token of tokensOf(args, spellings)) {
     if (token.kind === 'option-terminator') {
       rest = args.slice(token.index + 1)
       break
@@ -67,20 +100,26 @@ export function parseArguments(args: readonly string[], rules: ParseRules): Argu
       words.push(...args.slice(token.index + 1))
       break
     }
-    const spec = Object.hasOwn(rules.options, token.name) ? rules.options[token.name] : undefined
-    if (!spec) throw unknownOption(token.rawName, rules)
+    const spelling = spellings.get(token.name)
+    if (!spelling) throw unknownOption(token.rawName, rules)
+    const { key, spec, convert } = spelling
     if (spec.kind === 'flag' && token.value !== undefined) {
       throw usageFailure(`${token.rawName} takes no value, got '${token.value}'`)
     }
     if (spec.kind !== 'flag') checkValue(token, spec)
-    const values = found.get(token.name) ?? []
-    if (spec.kind === 'value' && values.length > 0 && values[0] !== token.value) {
+    const converted = convert?.(token.value ?? '')
+    if (converted && !converted.ok) {
+      throw usageFailure(`${token.rawName}: ${converted.refusal.detail}`)
+    }
+    const value = converted?.value ?? token.value
+    const values = found.get(key) ?? []
+    if (spec.kind === 'value' && values.length > 0 && values[0] !== value) {
       throw usageFailure(
-        `--${token.name} is given twice: '${values[0]}' and '${token.value}'; keep one of them`,
+        `--${spec.shownAs ?? key} is given twice: '${values[0]}' and '${value}'; keep one of them`,
       )
     }
-    found.set(token.name, [...values, token.value ?? ''])
-    given.push({ name: token.name, value: token.value })
+    found.set(key, [...values, value ?? ''])
+    given.push({ name: key, value })
   }
   return {
     flag: (name) => found.has(name),
@@ -99,13 +138,13 @@ interface OptionToken {
   readonly inlineValue?: boolean | undefined
 }
 
-function tokensOf(args: readonly string[], table: OptionTable) {
+function tokensOf(args: readonly string[], spellings: ReadonlyMap<string, Spelling>) {
   const options: Record<string, { type: 'string' | 'boolean'; short?: string; multiple: true }> = {}
-  for (const [name, spec] of Object.entries(table)) {
+  for (const [name, { key, spec }] of spellings) {
     options[name] = {
       type: spec.kind === 'flag' ? 'boolean' : 'string',
       multiple: true,
-      ...(spec.short === undefined ? {} : { short: spec.short }),
+      ...(spec.short === undefined || name !== key ? {} : { short: spec.short }),
     }
   }
   return parseArgs({
@@ -125,9 +164,10 @@ function checkValue(token: OptionToken, spec: OptionSpec): void {
   }
 }
 
-/** Options of Slurm's commands, and their names here. */
+/** Maps options of other schedulers to the option that is suggested instead. */
 const namesHere = new Map([
-  ['job-name', 'name'], ['time', 'walltime'], ['cpus-per-task', 'cores'], ['ntasks', 'cores'],
+  ['job-name', 'name'], ['cpus-per-task', 'cores'], ['ntasks', 'cores'], ['ncpus', 'cores'],
+  ['cpu', 'cores'], ['mail-type', 'notify'], ['mail-user', 'notify-to'], ['gres', 'gpus'],
   ['export', 'env'], ['partition', 'queue'], ['account', 'project'], ['dependency', 'after'],
 ])
 
@@ -136,7 +176,9 @@ function unknownOption(rawName: string, rules: ParseRules): Error {
     return usageFailure(`expected no number below 0, got ${rawName}`)
   }
   const word = rawName.replace(/^-+/, '')
-  const near = nearest(namesHere.get(word) ?? word, Object.keys(rules.options))
+  const names = [...spellingsOf(rules.options).keys()]
+  const meant = namesHere.get(word) ?? word
+  const near = names.includes(meant) ? meant : nearest(meant, names)
   const hint = near === undefined ? '' : ` Did you mean --${near}?`
   return usageFailure(
     `unknown option ${rawName}.${hint} 'gridnode help ${rules.command}' lists the options.`,

@@ -1,7 +1,8 @@
-// The type of a command, and its help. Options are named only in the command's table: both parsing
-// and help use it.
+// Defines commands, resolves their names and formats their help. Each option is declared once, in
+// the command's option table, which both the parser and the help use.
 
-import type { Arguments, OptionTable } from './arguments.ts'
+import type { Arguments, OptionSpec, OptionTable } from './arguments.ts'
+import { aliasesOf } from './arguments.ts'
 import type { Client } from './client.ts'
 import type { Style } from './output.ts'
 import type { Terminal } from './terminal.ts'
@@ -19,7 +20,7 @@ export interface Context {
   /** Opened on first use. The node need not run. */
   client(): Client
   /** All commands, by name, in the order in which the help lists them. */
-  readonly commands: Readonly<Record<string, CommandEntry>>
+  readonly commands: CommandTable
 }
 
 export interface Command {
@@ -28,6 +29,8 @@ export interface Command {
   readonly about: string
   readonly options: OptionTable
   readonly stopAtWord?: boolean
+  /** Maps the standard name of a subcommand to its released name, which `run` receives. */
+  readonly renamedSubcommands?: Readonly<Record<string, string>>
   readonly examples: readonly (readonly [command: string, what: string])[]
   /** More text for the end of the help. An empty line separates paragraphs. */
   readonly notes?: string
@@ -37,40 +40,161 @@ export interface Command {
   run(context: Context): Promise<number>
 }
 
-/** An entry of the command table. The command is loaded when it is called. */
+export const roles = ['user', 'administrator', 'auditor'] as const
+
+/** An entry of the command table. */
 export interface CommandEntry {
-  readonly group: string
+  readonly role: (typeof roles)[number]
+  /** Whether the short help lists the command. */
+  readonly isCommon?: boolean
   readonly summary: string
+  /** The name under which the command was released. It remains valid. */
+  readonly formerName?: string
+  readonly aliases?: readonly string[]
+  /** Makes the entry a group. Without a subcommand, the command returned by `load` runs. */
+  readonly subcommands?: Readonly<Record<string, Subcommand>>
   load(): Promise<Command>
+}
+
+export type CommandTable = Readonly<Record<string, CommandEntry>>
+
+export interface Subcommand {
+  /** The top-level command that runs. */
+  readonly command: string
+  /** Arguments inserted before the user's. */
+  readonly args?: readonly string[]
+  /** Default: the summary of `command`. */
+  readonly summary?: string
+}
+
+export interface ResolvedCommand {
+  /** The key in the command table. */
+  readonly name: string
+  /** The name shown in help and errors, such as `billing balance`. */
+  readonly title: string
+  readonly args: readonly string[]
 }
 
 export const sharedOptions: OptionTable = {
   dir: { kind: 'value', value: 'DIR', help: 'data directory (or $GRIDNODE_DIR, ~/.gridnode)' },
-  json: { kind: 'flag', help: 'print JSON for programs' },
-  help: { kind: 'flag', short: 'h', help: 'this help' },
+  json: { kind: 'flag', help: 'print JSON' },
+  help: { kind: 'flag', short: 'h', help: 'show this help' },
 }
 
-export function helpText(name: string, command: Command): string {
-  const usage = command.usage
-    .map((line, i) => `${i === 0 ? 'Usage:' : '      '} gridnode ${name} ${line}`.trimEnd())
-    .join('\n')
+/** Returns the other top-level names of a command. */
+export function commandAliases({ formerName, aliases = [] }: CommandEntry): readonly string[] {
+  return formerName === undefined ? aliases : [formerName, ...aliases]
+}
+
+/** Resolves aliases and groups in a command line. Returns undefined for an unknown command. */
+export function resolveCommand(
+  commands: CommandTable, [word = '', ...args]: readonly string[],
+): ResolvedCommand | undefined {
+  const found = Object.entries(commands)
+    .find(([name, entry]) => name === word || commandAliases(entry).includes(word))
+  if (!found) return undefined
+  const [name, { subcommands = {} }] = found
+  // Shared options may precede the subcommand: `gridnode billing --dir DIR balance`.
+  let at = 0
+  while (/^(--dir(=|$)|--json$|--help$|-h$)/.test(args[at] ?? '')) {
+    at += args[at] === '--dir' ? 2 : 1
+  }
+  const next = args[at] ?? ''
+  if (!Object.hasOwn(subcommands, next)) return { name, title: name, args }
+  const { command, args: inserted = [] } = subcommands[next]!
+  const title = inserted.length > 0 || command === name ? command : `${name} ${next}`
+  return { name: command, title, args: args.toSpliced(at, 1, ...inserted) }
+}
+
+export type HelpRow = readonly [term: string, text: string]
+
+/** Returns the usage lines of a command, each starting with `gridnode`. */
+export function usageLines(title: string, entry: CommandEntry, command: Command): string[] {
+  return [...command.usage, ...entry.subcommands ? ['SUBCOMMAND [options]'] : []]
+    .map((line) => `gridnode ${title} ${line}`.trimEnd())
+}
+
+/** Returns the name and summary of each subcommand of a group. */
+export function subcommandRows(commands: CommandTable, name: string): readonly HelpRow[] {
+  return Object.entries(commands[name]!.subcommands ?? {})
+    .map(([word, { command, summary }]) => [word, summary ?? commands[command]!.summary])
+}
+
+/** Returns the other ways to invoke a command: its aliases and its names in groups. */
+export function otherNames(commands: CommandTable, name: string): readonly string[] {
+  const grouped = Object.entries(commands).flatMap(([group, { subcommands = {} }]) =>
+    Object.entries(subcommands).filter(([, { command, args }]) => command === name && !args)
+      .map(([word]) => `${group} ${word}`))
+  return [...grouped, ...commandAliases(commands[name]!)]
+}
+
+/** Returns the alternative spellings of a command's subcommands and options. */
+export function aliasRows({ options, renamedSubcommands = {} }: Command): readonly HelpRow[] {
+  return [
+    ...Object.entries(renamedSubcommands)
+      .map(([name, former]): HelpRow => [former, `same as '${name}'`]),
+    ...Object.entries(options).flatMap(([key, spec]) => aliasesOf(key, spec)
+      .map(({ name, note }): HelpRow =>
+        [`--${name}`, `same as --${spec.shownAs ?? key}${note === undefined ? '' : `; ${note}`}`])),
+  ]
+}
+
+/** Groups options by heading. Options without a heading come last. */
+export function optionSections(options: OptionTable): (readonly [string, OptionTable])[] {
+  const all = Object.entries(options)
+  const rest = all.some(([, { heading }]) => heading !== undefined) ? 'Other options' : 'Options'
+  return [...Map.groupBy(all, ([, { heading }]) => heading ?? rest)]
+    .toSorted(([a], [b]) => Number(a === rest) - Number(b === rest))
+    .map(([heading, group]) => [heading, Object.fromEntries(group)])
+}
+
+/** Returns the options with the heading under which the help lists them. */
+export function underHeading(heading: string, options: OptionTable): OptionTable {
+  return Object.fromEntries(
+    Object.entries(options).map(([key, spec]) => [key, { ...spec, heading }]))
+}
+
+/** Returns the long form of an option, such as `--cores N`. */
+export function longForm(key: string, { shownAs = key, kind, value }: OptionSpec): string {
+  return kind === 'flag' ? `--${shownAs}` : `--${shownAs} ${value ?? 'VALUE'}`
+}
+
+export function helpText(
+  commands: CommandTable, { name, title }: Omit<ResolvedCommand, 'args'>, command: Command,
+): string {
+  const usage = usageLines(title, commands[name]!, command)
+    .map((line, i) => `${i === 0 ? 'Usage:' : '      '} ${line}`).join('\n')
+  const parts = [usage, wrap(command.about, 80).join('\n')]
+  const subcommands = subcommandRows(commands, name)
+  if (subcommands.length > 0) parts.push(`Subcommands:\n${rowLines(subcommands)}`)
   const options = { ...command.options, ...sharedOptions }
-  const about = wrap(command.about, 80).join('\n')
-  const parts = [usage, about, `Options:\n${optionLines(options)}`]
+  const width = termWidth(optionRows(options))
+  for (const [heading, section] of optionSections(options)) {
+    parts.push(`${heading}:\n${rowLines(optionRows(section), width)}`)
+  }
+  const aliases = aliasRows(command).map(([term, text]): HelpRow => [`    ${term}`, text])
+  if (aliases.length > 0) parts.push(`Aliases:\n${rowLines(aliases)}`)
   if (command.examples.length > 0) parts.push(`Examples:\n${exampleLines(command.examples)}`)
   const notes = command.notes?.split('\n\n') ?? []
+  const others = [name, ...otherNames(commands, name)].filter((other) => other !== title)
+  if (others.length > 0) notes.push(`Other names for this command: ${others.join(', ')}.`)
   parts.push(...notes.map((paragraph) => wrap(paragraph, 80).join('\n')))
   return `${parts.join('\n\n')}\n`
 }
 
-function optionLines(options: OptionTable): string {
-  const rows = Object.entries(options).map(([name, spec]) => {
-    const short = spec.short === undefined ? '    ' : `-${spec.short}, `
-    const value = spec.kind === 'flag' ? '' : ` ${spec.value ?? 'VALUE'}`
-    return [`  ${short}--${name}${value}`, spec.help] as const
-  })
-  const width = Math.max(...rows.map(([left]) => left.length)) + 2
-  return rows.map(([left, help]) => left.padEnd(width) + wrapAt(help, width)).join('\n')
+function optionRows(options: OptionTable): readonly HelpRow[] {
+  return Object.entries(options).map(([key, spec]) =>
+    [`${spec.short === undefined ? '    ' : `-${spec.short}, `}${longForm(key, spec)}`, spec.help])
+}
+
+function termWidth(rows: readonly HelpRow[]): number {
+  return Math.max(...rows.map(([term]) => term.length))
+}
+
+/** Formats rows as two indented columns, wrapped at 80 characters. */
+export function rowLines(rows: readonly HelpRow[], width = termWidth(rows)): string {
+  return rows.map(([term, text]) => `  ${term.padEnd(width)}  ${wrapAt(text, width + 4)}`)
+    .join('\n')
 }
 
 function wrapAt(text: string, indent: number): string {

@@ -17,16 +17,19 @@ import {
 import { allowanceText } from './allowance-text.ts'
 import { failuresText } from './failure-text.ts'
 import type { JobHome } from './job-home.ts'
-import { homeOf } from './job-home.ts'
+import { homeByIdOrName } from './job-lookup.ts'
 import { adviceLines, givenBackText, paintState, tasksText } from './job-text.ts'
 import { taskRowsOf } from './task-rows.ts'
 import { unreturnedText } from './unreturned-text.ts'
 
-export async function showJobs(context: Context): Promise<number> {
+/** @param userOf returns the user whose jobs are searched by name; undefined: all users */
+export async function showJobs(
+  context: Context, userOf: () => Promise<string | undefined>,
+): Promise<number> {
   const { args, terminal, json } = context
   const details: JobDetail[] = []
   for (const word of args.words) {
-    const home = await homeOf(context, word)
+    const home = await homeByIdOrName(context, word, userOf)
     const { detail, name } = home
     details.push(name.tasks === undefined ? detail : await ofTasks(home, name.tasks))
   }

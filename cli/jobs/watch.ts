@@ -5,7 +5,7 @@ import type { JobDetail, JobEvent, JobSummary } from '../../node/http/api/jobs.t
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import type { Context } from '../console/command.ts'
 import { wrap } from '../console/command.ts'
-import { CommandFailure, exitCodes } from '../console/failure.ts'
+import { CommandFailure, exitCodes, messageOf } from '../console/failure.ts'
 import { fetchResults } from './fetch-results.ts'
 import { jobHere } from './job-home.ts'
 import { endedText, failedTasksText } from './job-text.ts'
@@ -13,6 +13,7 @@ import { credits, inLocalTime, plural, printable } from '../console/output.ts'
 import type { LiveLine } from '../console/progress.ts'
 import { bar, liveLine, transferText } from '../console/progress.ts'
 import type { Terminal } from '../console/terminal.ts'
+import { printBoth } from './task-output.ts'
 import { unreturnedText } from './unreturned-text.ts'
 import { bidText } from './why-text.ts'
 
@@ -222,12 +223,15 @@ async function printBids(
 
 async function finish(context: Context, watch: Watch, summary: JobSummary): Promise<number> {
   const { terminal, json, style } = context
+  const showsOutput = terminal.out.tty && !json && !watch.quiet && summary.tasks.total === 1
+  const isOutputShown = showsOutput && await printOutput(context, watch.job)
   if (!json && !watch.quiet) await terminal.out.write(`${endedText(summary, style)}\n`)
   const job = jobHere(context.client(), watch.job)
   let detail: JobDetail | undefined
   if (summary.state !== 'done') {
     detail = await job.status()
-    if (!json) await terminal.err.write(failedTasksText(context, detail))
+    const shown = isOutputShown ? withoutLogTails(detail) : detail
+    if (!json) await terminal.err.write(failedTasksText(context, shown))
   }
   if (summary.tasksIncomplete && !json) {
     await terminal.err.write(unreturnedText(context, detail ?? await job.status()))
@@ -244,6 +248,31 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
     await terminal.err.write(`results: ${context.suggest('fetch', watch.job)}\n`)
   }
   return detail ? exitCodeOf(detail) : exitCodes.done
+}
+
+/**
+ * Prints the output of a single-task job and returns whether it did. A read error is only a
+ * warning, because the exit code must remain that of the job.
+ */
+async function printOutput(context: Context, id: string): Promise<boolean> {
+  const { terminal } = context
+  const job = jobHere(context.client(), id)
+  try {
+    const [row] = (await job.status()).taskRows
+    if (row?.state !== 'done' && row?.state !== 'failed') return false
+    const isLineOpen = await printBoth(
+      context, (stream) => job.log({ task: row.task, stream, follow: false }), false)
+    if (isLineOpen) await terminal.out.write('\n')
+    return true
+  } catch (error) {
+    await terminal.err.write(`warning: cannot read the output: ${printable(messageOf(error))}\n`)
+    return false
+  }
+}
+
+function withoutLogTails(detail: JobDetail): JobDetail {
+  const failures = detail.failures?.map(({ tail: _, ...group }) => group)
+  return { ...detail, ...(failures && { failures }) }
 }
 
 /** The exit code of the first failed task that has one, so that scripts can tell failures apart. */

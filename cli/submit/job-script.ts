@@ -15,7 +15,7 @@ import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import { joinJobOptions, overrideJobOptions } from '../../protocol/scripts/options/job-options.ts'
 import { ownOptionNames, readOwnOption } from '../../protocol/scripts/options/own-options.ts'
 import { asksOf, wrongAnswers } from '../../protocol/scripts/site-templates.ts'
-import type { Arguments, OptionTable } from '../console/arguments.ts'
+import type { Arguments } from '../console/arguments.ts'
 import type { BoundedRead } from '../console/bounded-read.ts'
 import { readAtMost } from '../console/bounded-read.ts'
 import type { Context } from '../console/command.ts'
@@ -36,34 +36,6 @@ export interface Work {
   /** The directory to which inputs named in the script are relative. */
   readonly scriptDirectory: string
   readonly directives: Directives
-}
-
-/** Options of `submit` and `explain` that have readers of their own. */
-export const whenOptions: OptionTable = {
-  after: {
-    kind: 'value', value: 'LIST',
-    help: 'wait for jobs: afterok:3f2a:41bb,afterany:77c0 (? for any of them)',
-  },
-  begin: { kind: 'value', value: 'WHEN', help: 'not before now+2hours, 16:00, 2030-01-20T12:00' },
-  deadline: {
-    kind: 'value', value: 'WHEN', help: 'every task has ended by then; a time as for --begin',
-  },
-  'start-by': { kind: 'value', value: 'WHEN', help: 'every task has started by then' },
-  late: {
-    kind: 'value', value: 'HOW', help: 'tasks that cannot make it: end (default) or finish',
-  },
-  'at-most': {
-    kind: 'value', value: 'LIST', help: 'the most that a bid may ask: core-hour=2,gpu-hour=15',
-  },
-  'sites-max': {
-    kind: 'value', value: 'N', help: 'the job is at no more sites at a time: 1, 2 or 3',
-  },
-  hold: { kind: 'flag', help: "wait for 'gridnode release'" },
-  licences: { kind: 'value', value: 'LIST', help: 'of each task: matlab:2,ansys' },
-  dialect: {
-    kind: 'value', value: 'NAME',
-    help: 'read the script as slurm, pbs, torque, lsf or grid_engine does',
-  },
 }
 
 /** Thrown for the faults of a script. The caller adds the context. */

@@ -15,7 +15,7 @@ import { faultOf, honour, newReading, unknownOption } from './options/reading.ts
 import { readGridEngine } from './grid-engine/script.ts'
 import type { JobOptions } from './options/job-options.ts'
 import { joinJobOptions, overrideJobOptions } from './options/job-options.ts'
-import { ownOptionNames, readOwnOption } from './options/own-options.ts'
+import { ownOptionAliases, ownOptionNames, readOwnOption } from './options/own-options.ts'
 import { pbsFlavour, readPbs } from './pbs/script.ts'
 import { firstCommandLine, otherDashes, splitWords } from './options/script-lines.ts'
 import { readSlurm } from './slurm/script.ts'
@@ -252,8 +252,10 @@ function readGridWords(reading: Reading, words: readonly string[], line: number)
       faultOf(reading, { line, written: '#GRID' }, 'stray_word', detail)
       continue
     }
-    const [, name = '', joined] = match
-    const written = `#GRID --${name}`
+    const [, typed = '', joined] = match
+    const alias = ownOptionAliases.find((one) => one.name === typed)
+    const name = alias?.option ?? typed
+    const written = `#GRID --${typed}`
     const next = words[at + 1]
     const separate = joined === undefined && next !== undefined && !next.startsWith('--')
     if (separate) at++
@@ -267,7 +269,8 @@ function readGridWords(reading: Reading, words: readonly string[], line: number)
       faultOf(reading, { line, written }, 'missing_value', 'a value is missing')
       continue
     }
-    const read = readOwnOption(name, value)!
+    const converted = alias?.convert?.(value) ?? ok(value)
+    const read = converted.ok ? readOwnOption(name, converted.value)! : converted
     if (read.ok) honour(reading, { name, value, line, written }, read.value)
     else faultOf(reading, { line, written }, 'bad_value', read.refusal.detail)
   }

@@ -44,10 +44,13 @@ t('bash completes commands, options and first words, and leaves the rest to file
     'try gridnode sub', 'try gridnode submit --cor', 'try gridnode completion ""',
     'try gridnode help exp', 'try gridnode submit --in sub', 'try gridnode submit job',
     'try gridnode why 3', 'try gridnode cancel 3f2a91c0b7d4 ""',
+    'try gridnode billing inv', 'try gridnode billing invoice --per', 'try gridnode kill 3',
+    'try gridnode billing ledger ent', 'try gridnode submit --max-p',
   ]
   assert.equal(shell(ctx, 'bash', ['-c', `. "$0"\n${lines.join('\n')}`, script]).split('\n'), [
     'submit', '--cores', 'bash zsh fish', 'explain expressions', '', '',
-    '3f2a91c0b7d4', '3f2a91c0b7d4 41bb02c9d1aa', '',
+    '3f2a91c0b7d4', '3f2a91c0b7d4 41bb02c9d1aa',
+    'invoice', '--period', '3f2a91c0b7d4', 'entries', '--max-price', '',
   ])
 })
 
@@ -58,6 +61,8 @@ t('fish completes them, with what they are', async (ctx) => {
   assert.equal(ask('gridnode subm'), `submit\t${commandTable['submit']!.summary}\n`)
   assert.match(ask('gridnode submit --cor'), /^--cores\t.+\n$/)
   assert.equal(ask('gridnode completion '), 'bash\nfish\nzsh\n')
+  assert.equal(ask('gridnode billing inv'), 'invoice\n')
+  assert.match(ask('gridnode billing invoice --per'), /^--period\t.+\n$/)
   assert.equal(ask('gridnode why 41'), '41bb02c9d1aa\tsweep, active\n')
 })
 
@@ -75,6 +80,8 @@ zpty -n -w z $'--cor\\t'
 zpty -r z out '*--cores*'
 zpty -n -w z $'\\C-ugridnode why 41\\t'
 zpty -r z out '*41bb02c9d1aa*'
+zpty -n -w z $'\\C-ugridnode billing invoice --per\\t'
+zpty -r z out '*--period*'
 zpty -d z
 echo done
 `)

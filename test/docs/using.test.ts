@@ -1,6 +1,7 @@
 // The pages that people read name only commands and options that there are.
 
-import { sharedOptions } from '../../cli/console/command.ts'
+import { spellingsOf } from '../../cli/console/arguments.ts'
+import { resolveCommand, sharedOptions } from '../../cli/console/command.ts'
 import { commandTable } from '../../cli/command-table.ts'
 import { helpPages } from '../../cli/help-pages.ts'
 import { jobOptionNames } from '../../protocol/scripts/options/job-options.ts'
@@ -23,14 +24,15 @@ for (const path of ['README.md', ...manual]) {
     for (const command of commands) {
       const [, name = '', ...words] = command.split(/\s+/)
       if (name === 'demo' || !/^[a-z]/.test(name)) continue
-      const entry = Object.hasOwn(commandTable, name) ? commandTable[name] : undefined
-      assert.ok(entry, `${path}: there is no command in: ${command}`)
-      const known = { ...(await entry.load()).options, ...sharedOptions }
+      const resolved = resolveCommand(commandTable, [name, ...words])
+      assert.ok(resolved, `${path}: there is no command in: ${command}`)
+      const { options } = await commandTable[resolved.name]!.load()
+      const known = spellingsOf({ ...options, ...sharedOptions })
       const end = words.includes('--') ? words.indexOf('--') : words.length
       for (const word of words.slice(0, end)) {
         const option = /^--([a-z-]+)/.exec(word)?.[1]
         if (option === undefined) continue
-        assert.ok(Object.hasOwn(known, option), `${path}: there is no ${word} in: ${command}`)
+        assert.ok(known.has(option), `${path}: there is no ${word} in: ${command}`)
       }
     }
   })

@@ -155,10 +155,22 @@ status('paints on a colour terminal only, and lets no job steer it', async (ctx)
   assert.notMatch(painted.out, '\u001b[2J')
 })
 
+status('accepts a job name and shows the newest job of that name', async (ctx) => {
+  const older = { ...activeJob, job: '41bb02c9d1aa' }
+  const { directory, asked } = await fixtureNode(ctx, {
+    'GET /v1/jobs': { json: [activeJob, older] },
+    [`GET /v1/jobs/${activeJob.job}`]: { json: activeDetail },
+  })
+  const ran = await run(ctx, ['status', '--dir', directory, 'count-words'])
+  assert.match(JSON.stringify(asked[0]), /name.{1,3}count-words/)
+  assert.match(ran.out, `job ${activeJob.job} `)
+  assert.match(ran.err, /newest job of this name.* --all --name count-words\n$/)
+})
+
 status('says which id is meant, and what the node answers to one it does not know', async (ctx) => {
-  const bad = await ask(ctx, {}, ['status', 'count-words'])
+  const bad = await ask(ctx, { 'GET /v1/jobs': { json: [] } }, ['status', 'count-words'])
   assert.equal(bad.code, 2)
-  assert.match(bad.err, /expected a job's id \(12 hexadecimal digits, or at least its first 4\)/)
+  assert.match(bad.err, "job 'count-words' not found")
   const many = refused(409, 'ambiguous', '3f2a is the start of 2 jobs: 3f2a91.., 3f2abb..')
   const ambiguous = await ask(ctx, { 'GET /v1/jobs/3f2a': many }, ['status', '3f2a'])
   assert.equal(ambiguous, {

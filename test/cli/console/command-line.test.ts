@@ -16,11 +16,20 @@ const usage = suite('wrong usage')
 usage('exits 2, does nothing, and says what was meant', async (ctx) => {
   const cases: readonly (readonly [args: readonly string[], words: string])[] = [
     [['statsu'], "unknown command 'statsu'. Did you mean 'status'?"],
-    [['stop'], 'a node is stopped with Ctrl-C, or by what started it'],
-    [['frobnicate'], "unknown command 'frobnicate'. 'gridnode help' lists the commands."],
+    [['stop'], "use 'gridnode cancel JOB'. To stop the daemon, use Ctrl-C"],
+    [['frobnicate'], "unknown command 'frobnicate'. 'gridnode help --all' lists the commands."],
     [['--json'], "expected a command before --json, as in 'gridnode status --json'"],
     [['status', '--opn'], 'unknown option --opn. Did you mean --open?'],
-    [['submit', '--time=10', 'x'], 'unknown option --time. Did you mean --walltime?'],
+    [['submit', '--partition=a', 'x'], 'unknown option --partition. Did you mean --queue?'],
+    [['submit', '--time=0', 'x'], '--time: expected a time limit such as 30 (minutes)'],
+    [['submit', '--time=5', '-t', '2h', 'x'], "--walltime is given twice: '5m' and '2h'"],
+    [['submit', '--cpus=x', '--', 'true'], '--cpus: expected a number of cores'],
+    [['status', '--unfinished', '--finished'], 'choose one of --unfinished and --finished'],
+    [['run'], "Did you mean 'submit --wait'?"],
+    [['scancel'], "Did you mean 'cancel'?"],
+    [['sinfo'], "Did you mean 'sites'?"],
+    [['billing', 'invoce'], "unknown subcommand 'billing invoce'. Did you mean 'invoice'?"],
+    [['metrics', '--json'], 'metrics does not support --json'],
     [['status', '-z'], 'unknown option -z.'],
     [['ledger', 'credit', 'a.example', '-5'], 'expected no number below 0, got -5'],
     [['status', '--limit'], '--limit needs a value: --limit=N'],
@@ -42,8 +51,8 @@ usage('exits 2, does nothing, and says what was meant', async (ctx) => {
     [['init', '--cores', 'x', 'a.example'], "--cores: expected a number of cores, got 'x'"],
     [['join'], 'expected one token'],
     [['start', 'now'], 'expected no words, got now'],
-    [['help', 'stats'], "there is no help on 'stats'. Did you mean 'status'?"],
-    [['status', '--dir', ''], 'the data directory is empty'],
+    [['help', 'stats'], "no help for 'stats'. Did you mean 'status'?"],
+    [['status', '--dir', ''], 'the data directory path is empty'],
   ]
   for (const [args, words] of cases) {
     const ran = await run(ctx, args)
@@ -73,7 +82,7 @@ usage('is shown in lines that fit, with commands whole', async (ctx) => {
 const help = suite('help')
 
 help('has a page for each command and subject, within 80 columns', async (ctx) => {
-  const overview = await run(ctx, [])
+  const overview = await run(ctx, ['help', '--all'])
   assert.equal(overview.code, 0)
   for (const name of Object.keys(commandTable)) {
     assert.match(overview.out, `  ${name} `)
@@ -91,6 +100,73 @@ help('has a page for each command and subject, within 80 columns', async (ctx) =
     const page = await run(ctx, ['help', name])
     assert.equal([name, page.code], [name, 0])
     assert.equal([name, page.out.split('\n').filter((line) => line.length > 100)], [name, []])
+  }
+})
+
+help('lists ten commands on one screen, and all commands in a pipe', async (ctx) => {
+  const { out } = await run(ctx, ['help'], { columns: 80 })
+  assert.equal(out.match(/(?<=^ {2})[a-z]+/gm)?.join(' '),
+    'submit status logs fetch cancel open init start join health')
+  assert.ok(out.split('\n').length <= 24, out)
+  for (const args of [[], ['--help']]) assert.equal((await run(ctx, args)).out, out)
+  const all = await run(ctx, ['help', '--all'], { columns: 80 })
+  assert.equal((await run(ctx, ['help'])).out, all.out)
+  assert.match(all.out, /for users\n[^]*for administrators\n[^]*for auditors\n[^]*Help topics\n/)
+  assert.match(all.out, /^ {2}people {2}.*\n {2}acts {2}/m)
+})
+
+help('shows subcommands, option headings and aliases', async (ctx) => {
+  const page = async (...args: string[]): Promise<string> => (await run(ctx, args)).out
+  assert.match(await page('billing'), /^Subcommands:\n {2}balance /m)
+  assert.match(await page('help', 'billing', 'invoice'), 'Usage: gridnode billing invoice ')
+  assert.equal(await page('sites', 'peers', '-h'), await page('help', 'sites', 'peers'))
+  assert.equal(await page('help', 'people'), await page('help', 'users'))
+  const submit = await page('submit', '--help')
+  assert.match(submit, /^Resources:\n {2}-c, --cores[^]*^Cost:\n[^]*--max-price LIST/m)
+  assert.match(submit, /^ {6}--at-most +same as --max-price$/m)
+})
+
+const aliases = suite('aliases')
+
+aliases('and grouped commands send the same request as the released form', async (ctx) => {
+  const pairs = [
+    ['sites', 'offers'], ['sites list', 'offers'], ['sites peers', 'peers'],
+    ['billing ledger entries', 'ledger entries'], ['audit site b.example', 'audit b.example'],
+    ['audit receipt 4', 'ledger receipt 4'], ['audit admin-log', 'acts'], ['users', 'people'],
+    ['users remove eve', 'people forget eve'], ['jobs --unfinished', 'status --open'],
+    ['guests cancel 7 --reason x', 'guests end 7 --reason x'], ['kill 3f2a', 'cancel 3f2a'],
+    ['download 3f2a', 'fetch 3f2a'], ['invite --expires-in 2d', 'invite --valid 2d'],
+  ]
+  const { directory, asked } = await fixtureNode(ctx, {})
+  const requestsOf = async (line: string): Promise<unknown> => {
+    const [name = '', ...rest] = line.split(' ')
+    const before = asked.length
+    const { err } = await run(ctx, [name, '--dir', directory, ...rest])
+    assert.ok(asked.length > before, `${line}: ${err}`)
+    return asked.slice(before)
+  }
+  for (const [alias = '', released = ''] of pairs) {
+    assert.equal(await requestsOf(alias), await requestsOf(released), alias)
+  }
+})
+
+aliases('--cpus, --mem and --time work as options and in #GRID lines', async (ctx) => {
+  const cwd = ctx.tmp()
+  const documentOf = async (options: string, directive: string): Promise<unknown> => {
+    writeFileSync(join(cwd, 'job.sh'), `#!/bin/sh\n#GRID ${directive}\ntrue\n`)
+    const ran = await run(ctx, ['submit', ...options.split(' '), 'job.sh'], { cwd })
+    assert.equal(ran.code, 0, ran.err)
+    return { ...JSON.parse(ran.out) as object, script: '' }
+  }
+  for (const [alias, standard] of [
+    ['--cpus 4 --mem 4000 --time 90', '--cores 4 --memory 4000MiB --walltime 90m'],
+    ['--mem=4G --time=0:00:30', '--memory 4GiB --walltime 30s'],
+    ['--time 2-12', '--walltime 60h'], ['--time 10:00', '--walltime 10m'],
+    ['--time 2h --max-sites 2 --licenses a:2', '--walltime 2h --sites-max 2 --licences a:2'],
+  ] as const) {
+    const expected = await documentOf(`--dry-run ${standard}`, '')
+    assert.equal(await documentOf(`--dry-run ${alias}`, ''), expected, alias)
+    assert.equal(await documentOf('--dry-run', alias), expected, alias)
   }
 })
 

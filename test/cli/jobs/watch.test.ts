@@ -110,6 +110,27 @@ watch('draws a bar on a terminal, within its width', async (ctx) => {
   assert.ok(drawn.every((line) => line.length < 60), 'no drawn line reaches the edge')
 })
 
+watch('prints the output of a single task, but only on a terminal', async (ctx) => {
+  const summary = { ...ended, tasks: counts({ total: 1, done: 1 }) }
+  const taskRows = [{ ...failedDetail.taskRows[0]!, task: 0, state: 'done' }]
+  const detail = { [`GET /v1/jobs/${job}`]: { json: { ...failedDetail, ...summary, taskRows } } }
+  const end = lines({ kind: 'end', summary })
+  const log = { [`GET /v1/jobs/${job}/log`]: { bytes: 'Linux' } }
+  const { directory } = await node(ctx, end, { ...detail, ...log })
+  const submit = (dir: string, ...more: string[]): string[] =>
+    ['submit', '--dir', dir, '--wait', ...more, '--', 'uname']
+  const tty = { columns: 80 }
+  const shown = await run(ctx, submit(directory), tty)
+  assert.match(shown.out, /\nLinux\n--- stderr ---\nLinux\njob /)
+  assert.notMatch((await run(ctx, submit(directory))).out, 'Linux')
+  for (const flag of ['--json', '--quiet']) {
+    assert.notMatch((await run(ctx, submit(directory, flag), tty)).out, 'Linux')
+  }
+  const unreadable = await run(ctx, submit((await node(ctx, end, detail)).directory), tty)
+  assert.equal(unreadable.code, 0)
+  assert.match(unreadable.err, 'warning: cannot read the output')
+})
+
 watch('ends with the exit code of the first failed task, and says why it failed', async (ctx) => {
   const { directory } = await node(ctx, lines({ kind: 'end', summary: { ...failedJob, job } }))
   const ran = await run(ctx, ['submit', '--dir', directory, '--wait', '-q', '--', 'false'])
