@@ -1,8 +1,8 @@
-# promtool test rules gridnode.rules.test.yml: each alert comes when it should, and not otherwise.
+# Checks that each alert fires only when it should: promtool test rules gridnode.rules.test.yml
 rule_files: [gridnode.rules.yml]
 evaluation_interval: 1m
 tests:
-  - name: a site that is well, and has no members, alerts nobody
+  - name: a healthy site without peers raises no alerts
     interval: 1m
     input_series:
       - { series: 'up{job="gridnode",instance="a"}', values: '1x600' }
@@ -34,7 +34,7 @@ tests:
       - { eval_time: 9h, alertname: GridnodeClaimPastDue, exp_alerts: [] }
       - { eval_time: 9h, alertname: GridnodeNothingPlaced, exp_alerts: [] }
       - { eval_time: 9h, alertname: GridnodeTasksLost, exp_alerts: [] }
-  - name: each thing that goes wrong has its alert
+  - name: each failure raises its alert
     interval: 1m
     input_series:
       - { series: 'up{job="gridnode",instance="a"}', values: '0x600' }
@@ -58,7 +58,7 @@ tests:
         exp_samples:
           - { labels: '{severity="critical"}', value: 4 }
           - { labels: '{severity="warning"}', value: 8 }
-  - name: every critical check alerts, and so do the checks of a site's upkeep
+  - name: critical checks and maintenance checks raise alerts
     interval: 1m
     input_series:
       - { series: 'gridnode_problems{check="database",severity="critical",instance="a"}', values: '1x1500' }

@@ -1,5 +1,5 @@
-# Alerts for gridnode. Load it under rule_files; the job that scrapes the sites is called gridnode.
-# Each alert says what is wrong (summary) and what to do (do).
+# Alert rules for gridnode. List this file under rule_files, and name the scrape job gridnode.
+# Each alert describes the problem (summary) and suggests an action (do).
 groups:
   - name: gridnode
     rules:
@@ -8,95 +8,95 @@ groups:
         for: 3m
         labels: { severity: critical }
         annotations:
-          summary: "the node at {{ $labels.instance }} does not answer"
-          do: "systemctl status gridnode; its log says why it stopped"
+          summary: "the daemon at {{ $labels.instance }} is not responding"
+          do: "run systemctl status gridnode and check the log for the cause"
       - alert: GridnodeQuarantined
         expr: gridnode_problems{check="quarantine"} > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} issues no statements any more: its database is older than what it has said"
+          summary: "{{ $labels.instance }} is in quarantine: its database is older than statements that it has issued"
           do: "gridnode health"
       - alert: GridnodeSchedulerSilent
         expr: gridnode_scheduler_up == 0
         for: 10m
         labels: { severity: critical }
         annotations:
-          summary: "the scheduler of {{ $labels.instance }} does not answer"
-          do: "try squeue, qstat or bjobs as the user of the node"
+          summary: "the scheduler at {{ $labels.instance }} is not responding"
+          do: "run squeue, qstat or bjobs under the daemon's account"
       - alert: GridnodeEvidence
         expr: gridnode_problems{check=~"evidence|evidence_own"} > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} holds a proof that a site lied"
+          summary: "{{ $labels.instance }} has evidence that a site signed contradictory statements"
           do: "gridnode evidence"
       - alert: GridnodeRefusesWork
         expr: gridnode_problems{check="submissions"} > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "the scheduler of {{ $labels.instance }} refuses all submissions"
-          do: "gridnode health says its words; mend that, then gridnode reload"
+          summary: "the scheduler at {{ $labels.instance }} rejects all submissions"
+          do: "gridnode health shows the scheduler's error; fix it, then run gridnode reload"
       - alert: GridnodeDiskFull
         expr: gridnode_disk_free_bytes < 1e9 or predict_linear(gridnode_disk_free_bytes[6h], 86400) < 0
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "the disk of {{ $labels.instance }} is full, or will be within a day"
-          do: "make room in the data directory, or lower staging.spool_max"
+          summary: "the disk at {{ $labels.instance }} is full or will fill up within a day"
+          do: "free up space in the data directory, or lower staging.spool_max"
       - alert: GridnodeSpoolFull
         expr: gridnode_spool_bytes{part="used"} / ignoring(part) gridnode_spool_bytes{part="limit"} > 0.9
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "inputs and results fill {{ $value | humanizePercentage }} of the spool of {{ $labels.instance }}"
+          summary: "the spool at {{ $labels.instance }} is {{ $value | humanizePercentage }} full"
           do: "raise staging.spool_max, or lower staging.keep_results"
       - alert: GridnodeAlone
         expr: gridnode_peers{state="up"} == 0 and on(instance, job) sum by (instance, job) (gridnode_peers) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} reaches no other site"
+          summary: "{{ $labels.instance }} cannot reach any other site"
           do: "gridnode peers --addresses"
       - alert: GridnodeCreditNearEnd
         expr: gridnode_peer_credit_used_ratio > 0.85
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "credit {{ $labels.direction }} with {{ $labels.peer }} is {{ $value | humanizePercentage }} used"
+          summary: "credit with {{ $labels.peer }} ({{ $labels.direction }}) is {{ $value | humanizePercentage }} used"
           do: "gridnode balance {{ $labels.peer }}"
       - alert: GridnodeClaimPastDue
         expr: gridnode_open_claims{waits_for="us",past_due="yes"} > 0
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} claims wait for {{ $labels.instance }} and are past due"
+          summary: "{{ $value }} overdue claims require a response from {{ $labels.instance }}"
           do: "gridnode ledger open"
       - alert: GridnodeNothingPlaced
         expr: gridnode_oldest_wait_seconds > 6 * 3600 and on(instance, job) sum by (instance, job) (gridnode_cores{state="free"}) > 0
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "a job of {{ $labels.instance }} waits for {{ $value | humanizeDuration }} although cores are free"
+          summary: "a job at {{ $labels.instance }} has waited {{ $value | humanizeDuration }} despite free cores"
           do: "gridnode status --state waiting, then gridnode why JOB"
       - alert: GridnodeTasksLost
         expr: increase(gridnode_events_total{event="leases_lapsed"}[1h]) > 5
         labels: { severity: warning }
         annotations:
-          summary: "hosts of {{ $labels.instance }} fell silent with its tasks"
+          summary: "{{ $labels.instance }} lost tasks because their hosts stopped responding"
           do: "gridnode peers"
       - alert: GridnodeCritical
         expr: gridnode_problems{check!~"quarantine|scheduler|evidence_own",severity="critical"} > 0
         labels: { severity: critical }
         annotations:
-          summary: "the critical check {{ $labels.check }} fails at {{ $labels.instance }}"
+          summary: "critical check {{ $labels.check }} is failing at {{ $labels.instance }}"
           do: "gridnode health"
       - alert: GridnodeConfigInvalid
         expr: gridnode_problems{check="config_file"} > 0
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} cannot restart with its config file"
-          do: "gridnode health names the line; fix it, then gridnode reload"
+          summary: "{{ $labels.instance }} has an invalid configuration file and cannot restart"
+          do: "gridnode health shows the invalid line; fix it, then run gridnode reload"
       - alert: GridnodePeerDown
         expr: gridnode_problems{check="peer_down"} > 0
         for: 10m
