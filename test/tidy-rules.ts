@@ -148,14 +148,14 @@ const kebab = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|d))?(\.[a-z0-9]+)?$/
 export function violations(path: string, source: string): string[] {
   const found = [...nameViolations(path), ...against(textPatterns, path, source, source)]
   if (posix.basename(path) === 'package-lock.json') found.push(...lockViolations(path, source))
-  if (!path.endsWith('.ts')) return found
-  const comments = masked(source, ['string', 'template', 'regex'])
+  if (!/\.tsx?$/.test(path)) return found
+  const comments = masked(source, ['string', 'template', 'regex', 'jsx'], path)
   return [
     ...found,
     ...shapeViolations(path, source),
     ...importViolations(path, source),
-    ...against(codePatterns, path, codeOf(source), source),
-    ...against(commentPatterns, path, commentsOf(source), comments),
+    ...against(codePatterns, path, codeOf(source, path), source),
+    ...against(commentPatterns, path, commentsOf(source, path), comments),
     ...quoteViolations(path, source),
   ]
 }
@@ -179,7 +179,7 @@ function nameViolations(path: string): string[] {
   if (inTree && !path.split('/').every((part) => kebab.test(part) || part === 'README.md')) {
     found.push(`${path}: file and folder names are kebab-case`)
   }
-  if (path.endsWith('.ts') && bannedNames.has(stem)) {
+  if (/\.tsx?$/.test(path) && bannedNames.has(stem)) {
     found.push(`${path}: name the file for the thing it decides, not '${stem}'`)
   }
   return found
@@ -206,8 +206,8 @@ function shapeViolations(path: string, source: string): string[] {
 }
 
 /** Comments in place, everything else blank. */
-function commentsOf(source: string): string {
-  const comments = pieces(source).filter((piece) => piece.kind === 'comment')
+function commentsOf(source: string, path: string): string {
+  const comments = pieces(source, path).filter((piece) => piece.kind === 'comment')
   let result = ''
   for (const { start, end } of comments) {
     result += source.slice(result.length, start).replace(/[^\n]/g, ' ') + source.slice(start, end)
@@ -216,7 +216,7 @@ function commentsOf(source: string): string {
 }
 
 function quoteViolations(path: string, source: string): string[] {
-  return pieces(source)
+  return pieces(source, path)
     .filter(({ kind, start }) => kind === 'string' && source[start] === '"')
     .filter(({ start, end }) => !source.slice(start, end).includes("'"))
     .map(({ start }) => `${path}:${lineAt(source, start)}: single quotes`)

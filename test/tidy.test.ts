@@ -70,7 +70,7 @@ type Planted = readonly [path: string, source: string, said: RegExp | undefined]
 function plant(name: string, planted: readonly Planted[]): void {
   rules(name, () => {
     for (const [path, source, said] of planted) {
-      const found = violations(path, path.endsWith('.ts') ? `// What it is.\n${source}\n` : source)
+      const found = violations(path, /\.tsx?$/.test(path) ? `// What it is.\n${source}\n` : source)
       if (said === undefined) assert.equal(found, [], `${path} keeps the rules: ${source}`)
       else assert.match(found.join('\n'), said, `${path} breaks ${String(said)}: ${source}`)
     }
@@ -80,6 +80,7 @@ function plant(name: string, planted: readonly Planted[]): void {
 const base = 'protocol/base/units.ts'
 const award = 'protocol/rules/market/award.ts'
 const loop = 'node/loop/loop.ts'
+const page = 'node/console/page/jobs/job-page.tsx'
 const command = 'cli/commands/submit.ts'
 const tests = 'test/protocol/base/units.test.ts'
 
@@ -148,6 +149,12 @@ plant('a start loads no client for the web', [
 plant('imports end in .ts', [
   [base, "import { a } from './ids'", /must end in \.ts/],
   [base, "import { a } from './ids.js'", /must end in \.ts/],
+])
+
+plant('the rules apply to .tsx files', [
+  [page, "import { A } from './a.tsx'\nconst a = <A b=\"c\">it's, any; export default</A>", undefined],
+  [page, "const a = <p>it's {b as any}</p>", /no any/],
+  [page, "const a = <p>it's</p>\nimport('chalk')", /'chalk'/],
 ])
 
 plant('protocol/ is pure', [
