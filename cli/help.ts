@@ -8,13 +8,11 @@ import { nearest } from '../protocol/base/nearest.ts'
 import { jsonText } from './console/output.ts'
 
 export const help: Command = {
-  usage: ['[--all | --short]', 'COMMAND [SUBCOMMAND]', 'TOPIC'],
+  usage: ['[--all]', 'COMMAND [SUBCOMMAND]', 'TOPIC'],
   about:
-    'Shows the help for a command or a topic. Without arguments, lists the most common commands; ' +
-    'if standard output is not a terminal, lists all commands so that the list can be searched.',
+    'Shows the help for a command or a topic. Without arguments, lists the most common commands.',
   options: {
     all: { kind: 'flag', short: 'a', help: 'list all commands by role, and the help topics' },
-    short: { kind: 'flag', help: 'list only the most common commands' },
   },
   examples: [
     ['gridnode help submit', 'show how to submit a job'],
@@ -38,8 +36,7 @@ async function runHelp(context: Context): Promise<number> {
     const rows = [...summaryRows(commands, Object.keys(commands)), ...formerNameRows(commands)]
     await terminal.out.write(jsonText(rows.map(([name, summary]) => ({ name, summary }))))
   } else {
-    // Scripts discover the commands by parsing `gridnode help`, so a pipe gets the full list.
-    const isFull = args.flag('all') || !(terminal.out.tty || args.flag('short'))
+    const isFull = args.flag('all')
     await terminal.out.write(`${(isFull ? fullList : shortList)(context).join('\n\n')}\n`)
   }
   return exitCodes.done

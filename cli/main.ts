@@ -24,7 +24,7 @@ export async function runGridnode(args: readonly string[], terminal: Terminal): 
   try {
     const [first, ...rest] = args
     if (first === undefined || first === '--help' || first === '-h') {
-      return await runCommand('help', ['--short', ...rest], terminal)
+      return await runCommand('help', rest, terminal)
     }
     if (first === '--version' || first === '-V') return await runCommand('version', rest, terminal)
     if (first === 'complete') {

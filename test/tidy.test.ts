@@ -224,6 +224,14 @@ plant('exports are named, types are known, nothing is silenced or unfinished', [
   [loop, '// TO' + 'DO: later', /finish it/],
 ])
 
+plant('only legacy-reasons.ts matches the text of a message', [
+  [command, 'const a = /memory/.test(task.detail)', /branch on a reason code/],
+  [command, "const a = row.note.includes('begin')", /branch on a reason code/],
+  [command, "const a = orders.words === 'held'", /branch on a reason code/],
+  [command, "const a = task.detail === '' || task.reason === 'memory'", undefined],
+  ['protocol/rules/jobs/legacy-reasons.ts', 'const a = /memory/.test(task.detail)', undefined],
+])
+
 plant('files have their shape and their names', [
   [loop, 'const a = 1\n'.repeat(500), /501 lines|502 lines/],
   [loop, `// ${'x'.repeat(98)}`, /101 columns/],

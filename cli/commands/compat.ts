@@ -17,6 +17,7 @@ import { inLocalTime, jsonText } from '../console/output.ts'
 const flavourNames = Object.keys(commandSets) as readonly Flavour[]
 /** Schedulers whose commands have different names, so that they fit into one folder. */
 const all: readonly Flavour[] = ['slurm', 'posix', 'lsf']
+// Files that released versions created are recognized by this exact line.
 const mark = '# Made by gridnode compat.'
 
 export const compat: Command = {

@@ -2,6 +2,7 @@
 
 import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
+import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { outputsText } from '../../protocol/rules/jobs/output-names.ts'
 import { ceilingsText } from '../../protocol/rules/jobs/wishes.ts'
 import type {
@@ -73,7 +74,7 @@ function detailText(context: Context, detail: JobDetail): string {
     `job ${style.bold(detail.job)} ${printable(detail.name)}, of ${printable(detail.user)}: ` +
       paintState(detail.state, style),
   ]
-  if (detail.note !== tasksText(detail.tasks)) {
+  if (!isCountsNote(detail)) {
     const note = printable(inLocalTime(detail.note, now))
     lines.push(...wrap(note, width - 2).map((line) => `  ${line}`))
   }

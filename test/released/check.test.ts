@@ -34,15 +34,16 @@ if (existsSync(check) || !inCi) {
 
 for (const version of existsSync(check) ? [] : released) {
   t(`has each command and option of version ${version.name}`, async (ctx) => {
-    const [before, now] = [await optionsOf(programOf(ctx, version)), await optionsOf(program)]
+    const before = await optionsOf(programOf(ctx, version), ['help'])
+    const now = await optionsOf(program, ['help', '--all'])
     assert.ok(before.includes('submit --array') && before.includes('status -a'), before.join())
     assert.equal(before.filter((option) => !now.includes(option)), [])
   })
 }
 
 /** Such as `submit --array`, from the tables in the program's help. */
-async function optionsOf(own: string): Promise<string[]> {
-  const commands = (await run(own, ['help'])).out.matchAll(/^ {2}([a-z][a-z-]*) {2}/gm)
+async function optionsOf(own: string, listAll: string[]): Promise<string[]> {
+  const commands = (await run(own, listAll)).out.matchAll(/^ {2}([a-z][a-z-]*) {2}/gm)
   const options: string[] = []
   for (const [, name = ''] of commands) {
     const { code, out } = await run(own, ['help', name])
