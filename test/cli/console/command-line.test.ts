@@ -103,7 +103,7 @@ help('has a page for each command and subject, within 80 columns', async (ctx) =
   }
 })
 
-help('lists ten commands on one screen, and all commands in a pipe', async (ctx) => {
+help('lists ten commands on one screen, and all with --all', async (ctx) => {
   const { out } = await run(ctx, ['help'], { columns: 80 })
   assert.equal(out.match(/(?<=^ {2})[a-z]+/gm)?.join(' '),
     'submit status logs fetch cancel open init start join health')
