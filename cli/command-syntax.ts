@@ -1,9 +1,9 @@
 // The commands, options and first arguments for completion and manual pages, from the tables that
 // also parse them.
 
-import type { OptionTable } from './console/arguments.ts'
-import type { Command, CommandTable } from './console/command.ts'
-import { commandAliases, sharedOptions } from './console/command.ts'
+import type { OptionTable } from './base/arguments.ts'
+import type { Command, CommandTable } from './base/command.ts'
+import { commandAliases, sharedOptions } from './base/command.ts'
 import { helpPages, tablePages } from './help-pages.ts'
 
 export interface CommandWords {

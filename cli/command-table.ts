@@ -1,7 +1,7 @@
 // Lists the commands in the order in which the help shows them. A command is loaded only when it
 // runs, which keeps startup fast.
 
-import type { CommandTable, Subcommand } from './console/command.ts'
+import type { CommandTable, Subcommand } from './base/command.ts'
 
 /** Returns subcommands that run the top-level commands of the same names. */
 function members(...names: readonly string[]): Record<string, Subcommand> {
@@ -82,12 +82,12 @@ export const commandTable: CommandTable = {
   hold: {
     role: 'user',
     summary: 'prevent pending tasks from starting',
-    load: async () => (await import('./commands/verbs.ts')).hold,
+    load: async () => (await import('./commands/job-control.ts')).hold,
   },
   release: {
     role: 'user',
     summary: 'release a job hold',
-    load: async () => (await import('./commands/verbs.ts')).release,
+    load: async () => (await import('./commands/job-control.ts')).release,
   },
   alter: {
     role: 'user',
@@ -97,27 +97,27 @@ export const commandTable: CommandTable = {
   signal: {
     role: 'user',
     summary: 'send a signal to running tasks',
-    load: async () => (await import('./commands/verbs.ts')).signal,
+    load: async () => (await import('./commands/job-control.ts')).signal,
   },
   suspend: {
     role: 'user',
     summary: 'suspend running tasks',
-    load: async () => (await import('./commands/verbs.ts')).suspend,
+    load: async () => (await import('./commands/job-control.ts')).suspend,
   },
   resume: {
     role: 'user',
     summary: 'resume suspended tasks',
-    load: async () => (await import('./commands/verbs.ts')).resume,
+    load: async () => (await import('./commands/job-control.ts')).resume,
   },
   requeue: {
     role: 'user',
     summary: 'stop tasks and queue them again',
-    load: async () => (await import('./commands/verbs.ts')).requeue,
+    load: async () => (await import('./commands/job-control.ts')).requeue,
   },
   move: {
     role: 'user',
     summary: 'move tasks to other sites',
-    load: async () => (await import('./commands/verbs.ts')).move,
+    load: async () => (await import('./commands/job-control.ts')).move,
   },
   account: {
     role: 'user',
@@ -176,7 +176,7 @@ export const commandTable: CommandTable = {
   reputation: {
     role: 'user',
     summary: 'show the reliability score of a site',
-    load: async () => (await import('./commands/books/reputation.ts')).reputation,
+    load: async () => (await import('./commands/ledger/reputation.ts')).reputation,
   },
   init: {
     role: 'administrator',
@@ -230,7 +230,7 @@ export const commandTable: CommandTable = {
   restore: {
     role: 'administrator',
     summary: 'restore a site from a backup',
-    load: async () => (await import('./ledger/repair.ts')).restore,
+    load: async () => (await import('./commands/ledger/repair.ts')).restore,
   },
   metrics: {
     role: 'administrator',
@@ -241,7 +241,7 @@ export const commandTable: CommandTable = {
     role: 'administrator',
     summary: 'list users and manage their keys',
     formerName: 'people',
-    load: async () => (await import('./commands/people.ts')).people,
+    load: async () => (await import('./commands/users.ts')).people,
   },
   guests: {
     role: 'administrator',
@@ -267,12 +267,12 @@ export const commandTable: CommandTable = {
   balance: {
     role: 'administrator',
     summary: 'show the amounts owed between sites',
-    load: async () => (await import('./commands/books/balance.ts')).balance,
+    load: async () => (await import('./commands/ledger/balance.ts')).balance,
   },
   invoice: {
     role: 'administrator',
     summary: 'print the invoice for a site and a period',
-    load: async () => (await import('./commands/books/invoice.ts')).invoice,
+    load: async () => (await import('./commands/ledger/invoice.ts')).invoice,
   },
   report: {
     role: 'administrator',
@@ -287,17 +287,17 @@ export const commandTable: CommandTable = {
   refund: {
     role: 'administrator',
     summary: 'refund the cost of a job to its allowance',
-    load: async () => (await import('./commands/books/refund.ts')).refund,
+    load: async () => (await import('./commands/ledger/refund.ts')).refund,
   },
   topup: {
     role: 'administrator',
     summary: 'add credits to an allowance once',
-    load: async () => (await import('./commands/books/refund.ts')).topup,
+    load: async () => (await import('./commands/ledger/refund.ts')).topup,
   },
   ledger: {
     role: 'administrator',
     summary: 'inspect, export and maintain the ledger',
-    load: async () => (await import('./commands/books/ledger.ts')).ledger,
+    load: async () => (await import('./commands/ledger/ledger.ts')).ledger,
   },
   audit: {
     role: 'auditor',
@@ -310,22 +310,22 @@ export const commandTable: CommandTable = {
         summary: 'create or check a receipt for a ledger entry',
       },
     },
-    load: async () => (await import('./commands/books/audit.ts')).audit,
+    load: async () => (await import('./commands/ledger/audit.ts')).audit,
   },
   verify: {
     role: 'auditor',
     summary: 'verify exported ledgers offline',
-    load: async () => (await import('./commands/books/verify.ts')).verify,
+    load: async () => (await import('./commands/ledger/verify.ts')).verify,
   },
   evidence: {
     role: 'auditor',
     summary: 'list or verify evidence that a site misbehaved',
-    load: async () => (await import('./commands/books/evidence.ts')).evidence,
+    load: async () => (await import('./commands/ledger/evidence.ts')).evidence,
   },
   'admin-log': {
     role: 'auditor',
     summary: 'list the actions of administrators',
     formerName: 'acts',
-    load: async () => (await import('./commands/acts.ts')).acts,
+    load: async () => (await import('./commands/admin-log.ts')).acts,
   },
 }

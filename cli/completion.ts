@@ -1,9 +1,9 @@
 // Makes the script by which a shell completes commands, options and first arguments (`gridnode
 // completion`). The script is static: only for ids of jobs a Tab asks the node, for a second.
 
-import type { OptionSpec } from './console/arguments.ts'
-import type { Command, Context } from './console/command.ts'
-import { exitCodes, usageFailure } from './console/failure.ts'
+import type { OptionSpec } from './base/arguments.ts'
+import type { Command, Context } from './base/command.ts'
+import { exitCodes, usageFailure } from './base/failure.ts'
 import type { CommandWords } from './command-syntax.ts'
 import { commandSyntax } from './command-syntax.ts'
 

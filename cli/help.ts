@@ -1,11 +1,11 @@
 // Implements `gridnode help`: the command lists, the help of one command, and the help topics.
 
-import type { Command, CommandTable, Context, HelpRow } from './console/command.ts'
-import { helpText, resolveCommand, roles, rowLines } from './console/command.ts'
-import { exitCodes, usageFailure } from './console/failure.ts'
+import type { Command, CommandTable, Context, HelpRow } from './base/command.ts'
+import { helpText, resolveCommand, roles, rowLines } from './base/command.ts'
+import { exitCodes, usageFailure } from './base/failure.ts'
 import { helpPages, tablePages } from './help-pages.ts'
 import { nearest } from '../protocol/base/nearest.ts'
-import { jsonText } from './console/output.ts'
+import { jsonText } from './base/output.ts'
 
 export const help: Command = {
   usage: ['[--all]', 'COMMAND [SUBCOMMAND]', 'TOPIC'],

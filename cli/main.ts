@@ -6,18 +6,18 @@ import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { nearest } from '../protocol/base/nearest.ts'
 import { shellWord } from '../protocol/base/shell-word.ts'
-import type { Arguments, OptionTable } from './console/arguments.ts'
-import { parseArguments } from './console/arguments.ts'
-import { openClient } from './console/client.ts'
-import type { Client } from './console/client.ts'
-import type { Command, ResolvedCommand } from './console/command.ts'
-import { commandAliases, helpText, resolveCommand, sharedOptions, wrap } from './console/command.ts'
+import type { Arguments, OptionTable } from './base/arguments.ts'
+import { parseArguments } from './base/arguments.ts'
+import { openClient } from './base/client.ts'
+import type { Client } from './base/client.ts'
+import type { Command, ResolvedCommand } from './base/command.ts'
+import { commandAliases, helpText, resolveCommand, sharedOptions, wrap } from './base/command.ts'
 import { commandTable } from './command-table.ts'
-import { CommandFailure, exitCodes, messageOf, usageFailure } from './console/failure.ts'
-import { requestSigner } from './console/identify.ts'
-import { inLocalTime, printable, styleFor } from './console/output.ts'
-import { processTerminal } from './console/terminal.ts'
-import type { Terminal } from './console/terminal.ts'
+import { CommandFailure, exitCodes, messageOf, usageFailure } from './base/failure.ts'
+import { requestSigner } from './base/identify.ts'
+import { inLocalTime, printable, styleFor } from './base/output.ts'
+import { processTerminal } from './base/terminal.ts'
+import type { Terminal } from './base/terminal.ts'
 
 /** Runs one command line (without `gridnode` itself). Returns the exit code. */
 export async function runGridnode(args: readonly string[], terminal: Terminal): Promise<number> {
@@ -79,7 +79,7 @@ async function runLoaded(
       style: styleFor(terminal.out.colours),
       suggest: (verb, ...words) => suggestion(verb, words, chosen),
       client: () => (opened ??= openClient(directory, async (client) => {
-        const { proveLogin } = await import('./console/prove-login.ts')
+        const { proveLogin } = await import('./base/login-proof.ts')
         await proveLogin(client, terminal)
       }, nameOf(terminal), requestSigner(terminal))),
       commands: commandTable,

@@ -2,11 +2,11 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import type { Command, CommandTable, Context, HelpRow } from './console/command.ts'
+import type { Command, CommandTable, Context, HelpRow } from './base/command.ts'
 import {
   aliasRows, longForm, optionSections, otherNames, roles, subcommandRows, usageLines,
-} from './console/command.ts'
-import { exitCodes, usageFailure } from './console/failure.ts'
+} from './base/command.ts'
+import { exitCodes, usageFailure } from './base/failure.ts'
 import { helpPages, tablePages } from './help-pages.ts'
 import type { CommandWords } from './command-syntax.ts'
 import { commandSyntax } from './command-syntax.ts'

@@ -5,15 +5,15 @@ import type { Tables } from '../protocol/base/tables.ts'
 import { judgeGossip } from '../protocol/machine/federation/gossip.ts'
 import type { Self } from '../protocol/machine/model/tables.ts'
 import type { Config } from './config/config.ts'
-import type { Serving } from './jobs/serving.ts'
+import type { Serving } from './serving.ts'
 import type { Loop } from './loop/loop.ts'
 import { viewOf } from './loop/tables.ts'
 import type { Watchers } from './loop/watchers.ts'
-import type { GossipTopic, GossipVerdict, Network } from './net/door.ts'
+import type { GossipTopic, GossipVerdict, Network } from './net/interface.ts'
 import { startNetwork } from './net/network.ts'
 import { membersOf } from './self.ts'
 import { clock } from './system/clock.ts'
-import type { Report } from './system/report.ts'
+import type { Report } from './system/logger.ts'
 
 interface NetworkParts {
   readonly config: Config

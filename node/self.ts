@@ -10,7 +10,7 @@ import { statementSigner, witnessSignerName } from '../protocol/rules/ledger/sta
 import type { Config } from './config/config.ts'
 import type { Keys } from './site/identity.ts'
 import { get, viewOf } from './loop/tables.ts'
-import type { Member } from './net/door.ts'
+import type { Member } from './net/interface.ts'
 import { Problem } from './system/failure.ts'
 import { settingsOf } from './config/settings.ts'
 

@@ -3,7 +3,7 @@
 
 import { printable } from '../protocol/base/printable.ts'
 import type { HealthAnswer } from './http/api/health.ts'
-import type { SiteHealth } from './local/monitoring/site-health.ts'
+import type { SiteHealth } from './monitoring/site-health.ts'
 import { run } from './scheduler/processes/exec.ts'
 import type { Timer } from './system/clock.ts'
 import { clock } from './system/clock.ts'

@@ -3,7 +3,7 @@
 
 import { symlinkSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { bundleProgram } from '../cli/bundle.ts'
+import { bundleProgram } from '../cli/build/bundle.ts'
 import type { Context } from './harness.ts'
 
 const root = join(import.meta.dirname, '..')

@@ -10,25 +10,25 @@ import { importsOf, type Import } from './source-text.ts'
  * are joined by `|` do not import each other. Folders that are not here need no order.
  */
 export const orders: Readonly<Record<string, string>> = {
-  'protocol': 'machine | scripts | books → rules → base',
+  'protocol': 'machine | scripts | accounting → rules → base',
   'protocol/rules': 'audit → market → jobs → ledger',
   'protocol/machine':
     'step → timers → restart | refresh → operator | federation → home | host → ledger → links → ' +
     'model',
   'protocol/scripts': 'explain-rows | interpreter | site-defaults | site-templates | ' +
     'script-modules → script-warnings | job-document | directives → ' +
-    'encoding-fault | job-environment | slurm | pbs | lsf | grid-engine → options',
+    'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → options',
   'node':
     'start | service-manager → open-frontends → open-core → open-storage | open-network → ' +
-    'self | open-driver | perform → console → local → ' +
-    'jobs | site → config | ledger → loop → http | net | scheduler | staging | store → system',
+    'self | open-driver | perform → console → api → notify | monitoring | users → ' +
+    'views | serving → home | host | site → config | ledger → loop → http | net | scheduler | staging | store → system',
   'node/scheduler':
     'measured-driver → slurm | grid-engine | pbs | lsf | htcondor → batch | embedded → ' +
     'processes → tranche-store | largest → driver',
   'cli':
-    'archive → bundle → bundle-licences | main → command-table → help | completion | man → ' +
-    'command-syntax → demo.ts | help-pages → commands → compat | demo | ledger → books | ' +
-    'submit → jobs | verify → console',
+    'build | main → command-table → help | completion | man → ' +
+    'command-syntax → demo.ts | help-pages → commands → compat | demo → accounting | ' +
+    'submit → jobs | verify → base',
   'cli/compat': 'command-set → slurm | pbs | lsf | grid-engine | drmaa → batch',
 }
 
@@ -39,13 +39,13 @@ const doors: readonly (readonly [module: string, mayImport: readonly string[]])[
   ['@marcbachmann/cel-js', ['protocol/rules/jobs/requirements.ts']],
   ['node:crypto', [
     'protocol/base/crypto.ts', 'node/system/entropy.ts', 'node/site/identity.ts',
-    'cli/console/user-key.ts', 'test/',
+    'cli/base/user-key.ts', 'test/',
   ]],
   ['node:child_process', [
     'node/scheduler/processes/exec.ts', 'node/scheduler/processes/starter.ts',
     'node/scheduler/processes/starter-process.ts', 'cli/demo/',
-    'cli/compat/batch/copy-back-helper.ts', 'cli/compat/drmaa/library.ts', 'cli/archive.ts',
-    'cli/commands/start.ts', 'cli/console/sign-ssh.ts', 'cli/console/open-browser.ts', 'test/',
+    'cli/compat/batch/copy-back-helper.ts', 'cli/compat/drmaa/library.ts', 'cli/build/archive.ts',
+    'cli/commands/start.ts', 'cli/base/sign-ssh.ts', 'cli/base/open-browser.ts', 'test/',
   ]],
   ['node:timers', ['node/system/clock.ts', 'cli/', 'test/']],
   ['node:perf_hooks', ['node/system/clock.ts', 'test/']],
@@ -63,14 +63,14 @@ const doors: readonly (readonly [module: string, mayImport: readonly string[]])[
   ['axe-core', ['test/node/console/']],
   ['uvu', ['test/harness.ts']],
   ['fast-check', ['test/property.ts']],
-  ['esbuild', ['cli/bundle.ts', 'node/console/page-build.ts', 'test/sim/mutants/bundle.ts']],
+  ['esbuild', ['cli/build/bundle.ts', 'node/console/page-build.ts', 'test/sim/mutants/bundle.ts']],
   ['node:test', []],
   ['node:assert', []],
 ]
 
 /** What the command line may load, but only when the command that needs it runs. */
 const lazyForCli = [
-  'node/start.ts', 'node/service-manager.ts', 'node/site/enrol.ts', 'node/site/repair.ts',
+  'node/start.ts', 'node/service-manager.ts', 'node/site/enroll.ts', 'node/site/repair.ts',
   'node/site/lock.ts', 'node/config/reference.ts', 'node/console/offline.ts',
   'node/site/restore.ts', 'node/console/page-build.ts',
 ]

@@ -31,7 +31,7 @@ const codePatterns: readonly Pattern[] = [
   ...pure(/(?<![.\w$])this\b/g, 'no this in protocol/'),
   // An audit reads files that its caller has anywhere.
   ...pure(/(?<![.\w$])(async|await|Promise)\b/g, 'protocol/ is synchronous',
-    ['protocol/books/verify/']),
+    ['protocol/accounting/verify/']),
   ...pure(/(?<![.\w$])(setTimeout|setInterval|setImmediate|queueMicrotask)\b/g,
     'protocol/ is synchronous'),
   ...pure(/(?<![.\w$])(Date|performance|Temporal)\b/g, 'time comes into protocol/ with the event'),

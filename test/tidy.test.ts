@@ -92,20 +92,20 @@ plant('folders import in their order', [
   [award, "import { a } from './contract.ts'", undefined],
   [award, "import { a } from '../jobs/job.ts'", undefined],
   [award, "import { a } from '../audit/replay.ts'", /market imports no audit/],
-  [award, "export { a } from '../../books/reputation.ts'", /rules imports no books/],
+  [award, "export { a } from '../../accounting/reputation.ts'", /rules imports no accounting/],
   [award, "import type { A } from '../../machine/model/tables.ts'", /rules imports no machine/],
   [award, "import { a } from '../../../node/loop/loop.ts'", /protocol\/ imports only/],
   ['protocol/machine/home/jobs.ts', "import { a } from '../host/bids.ts'", /home imports no host/],
   ['protocol/machine/home/jobs.ts', "import { a } from '../model/tables.ts'", undefined],
   ['protocol/extra/a.ts', "import { a } from '../base/ids.ts'", /extra has no place/],
-  [command, "import { a } from '../console/output.ts'", undefined],
+  [command, "import { a } from '../base/output.ts'", undefined],
   [command, "import { a } from '../demo.ts'", /commands imports no demo\.ts/],
   [command, "import { a } from '../demo/tour.ts'", undefined],
 ])
 
 plant('node/, cli/ and test/ keep to their sides', [
   [loop, "import { step } from '../../protocol/machine/step.ts'", undefined],
-  [loop, "import { a } from '../../cli/console/output.ts'", /node\/ imports only/],
+  [loop, "import { a } from '../../cli/base/output.ts'", /node\/ imports only/],
   [loop, "import { a } from '../../test/harness.ts'", /nothing outside test/],
   [command, "import { a } from '../../node/http/api/jobs.ts'", undefined],
   [command, "import { a } from '../../node/config/config.ts'", /cli\/ imports only/],

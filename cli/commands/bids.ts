@@ -2,10 +2,10 @@
 
 import type { BidsAnswer, CallRow } from '../../node/http/api/bids.ts'
 import { formatDuration, formatPermille } from '../../protocol/base/units.ts'
-import { numberOption } from '../console/arguments.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes, usageFailure } from '../console/failure.ts'
-import { credits, jsonText, plural, table } from '../console/output.ts'
+import { numberOption } from '../base/arguments.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
+import { credits, jsonText, plural, table } from '../base/output.ts'
 
 export const bids: Command = {
   usage: ['[options]'],

@@ -1,9 +1,9 @@
 // `gridnode billing` without a valid subcommand. The subcommands are listed in command-table.ts.
 
 import { nearest } from '../../protocol/base/nearest.ts'
-import type { Command, Context } from '../console/command.ts'
-import { helpText } from '../console/command.ts'
-import { exitCodes, usageFailure } from '../console/failure.ts'
+import type { Command, Context } from '../base/command.ts'
+import { helpText } from '../base/command.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
 
 export const billing: Command = {
   usage: [],

@@ -3,14 +3,14 @@
 import type { JobDetail, SignedRequest } from '../../node/http/api/jobs.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { seal } from '../../protocol/base/envelope.ts'
-import type { Command, Context } from '../console/command.ts'
-import { CommandFailure, exitCodes } from '../console/failure.ts'
+import type { Command, Context } from '../base/command.ts'
+import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { askVerb, homeOf } from '../jobs/job-home.ts'
 import { jobName } from '../jobs/job-name.ts'
 import { paintState, tasksText } from '../jobs/job-text.ts'
-import { jsonText, printable } from '../console/output.ts'
-import { freshNonce, openUser } from '../console/user-key.ts'
-import { filterOptions, jobsMeant, verbOptions } from '../jobs/verb-command.ts'
+import { jsonText, printable } from '../base/output.ts'
+import { freshNonce, openUser } from '../base/user-key.ts'
+import { filterOptions, jobsMeant, verbOptions } from '../jobs/control-command.ts'
 
 export const cancel: Command = {
   usage: ['[options] JOB...', '[options] --name NAME'],

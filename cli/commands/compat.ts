@@ -10,9 +10,9 @@ import { helperName, libraryName, makeLibrary } from '../compat/drmaa/library.ts
 import { commandSets, ownSet } from '../compat/command-set.ts'
 import { compatNotes } from '../compat/notes.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
-import type { Command, Context } from '../console/command.ts'
-import { CommandFailure, exitCodes, failure, usageFailure } from '../console/failure.ts'
-import { inLocalTime, jsonText } from '../console/output.ts'
+import type { Command, Context } from '../base/command.ts'
+import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
+import { inLocalTime, jsonText } from '../base/output.ts'
 
 const flavourNames = Object.keys(commandSets) as readonly Flavour[]
 /** Schedulers whose commands have different names, so that they fit into one folder. */

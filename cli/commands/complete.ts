@@ -3,9 +3,9 @@
 
 import type { JobSummary } from '../../node/http/api/jobs.ts'
 import { printable } from '../../protocol/base/printable.ts'
-import { openClient } from '../console/client.ts'
-import { requestSigner } from '../console/identify.ts'
-import type { Terminal } from '../console/terminal.ts'
+import { openClient } from '../base/client.ts'
+import { requestSigner } from '../base/identify.ts'
+import type { Terminal } from '../base/terminal.ts'
 
 const jobsShown = 100
 

@@ -2,13 +2,13 @@
 
 import { fromBase64, toBase64 } from '../../protocol/base/crypto.ts'
 import type { Exec } from '../../protocol/rules/jobs/request.ts'
-import type { OptionTable } from '../console/arguments.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes, usageFailure } from '../console/failure.ts'
+import type { OptionTable } from '../base/arguments.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
 import type { JobHome } from '../jobs/job-home.ts'
 import { askTask, homeOf } from '../jobs/job-home.ts'
-import { taskMeant } from '../jobs/task-meant.ts'
-import { freshNonce } from '../console/user-key.ts'
+import { taskMeant } from '../jobs/select-task.ts'
+import { freshNonce } from '../base/user-key.ts'
 
 const task: OptionTable = {
   task: { kind: 'value', short: 't', value: 'N', help: 'this task of an array' },

@@ -6,11 +6,11 @@ import type { FederationAnswer } from '../../node/http/api/jobs.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { formatCredits, parseCredits, parseDurationSeconds } from '../../protocol/base/units.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
-import { numberOption } from '../console/arguments.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes, usageFailure } from '../console/failure.ts'
-import { credits, instant, jsonText, plural, table } from '../console/output.ts'
-import { requestStatement } from '../ledger/statements.ts'
+import { numberOption } from '../base/arguments.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
+import { credits, instant, jsonText, plural, table } from '../base/output.ts'
+import { requestStatement } from './ledger/statements.ts'
 
 export const federation: Command = {
   usage: [

@@ -2,12 +2,12 @@
 
 import type { ResultFile } from '../../node/http/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes, usageFailure } from '../console/failure.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
 import { fetchResults } from '../jobs/fetch-results.ts'
 import { homeOf } from '../jobs/job-home.ts'
 import { unreturnedText } from '../jobs/unreturned-text.ts'
-import { jsonText, plural, table } from '../console/output.ts'
+import { jsonText, plural, table } from '../base/output.ts'
 
 export const fetch: Command = {
   usage: ['[options] JOB [DIR]'],

@@ -3,11 +3,11 @@
 import type { GuestRow, GuestsAnswer, GuestsEnded } from '../../node/http/api/guests.ts'
 import type { BlockRow } from '../../node/http/api/relations.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
-import { numberOption } from '../console/arguments.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes, usageFailure } from '../console/failure.ts'
-import { age, credits, day, jsonText, plural, printable, table } from '../console/output.ts'
-import { requestStatement } from '../ledger/statements.ts'
+import { numberOption } from '../base/arguments.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
+import { age, credits, day, jsonText, plural, printable, table } from '../base/output.ts'
+import { requestStatement } from './ledger/statements.ts'
 
 export const guests: Command = {
   usage: [

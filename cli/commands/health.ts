@@ -6,11 +6,11 @@ import { join } from 'node:path'
 import type { Finding, HealthAnswer } from '../../node/http/api/health.ts'
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import { parseDurationSeconds } from '../../protocol/base/units.ts'
-import type { Command, Context } from '../console/command.ts'
-import { wrap } from '../console/command.ts'
-import { CommandFailure, exitCodes, messageOf, usageFailure } from '../console/failure.ts'
-import { age, jsonText, plural, printable } from '../console/output.ts'
-import type { Terminal } from '../console/terminal.ts'
+import type { Command, Context } from '../base/command.ts'
+import { wrap } from '../base/command.ts'
+import { CommandFailure, exitCodes, messageOf, usageFailure } from '../base/failure.ts'
+import { age, jsonText, plural, printable } from '../base/output.ts'
+import type { Terminal } from '../base/terminal.ts'
 
 export const health: Command = {
   usage: ['[options]'],

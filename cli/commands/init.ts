@@ -1,12 +1,12 @@
 // `gridnode init`: makes the data directory of a new site, with its keys and its config.
 
 import { parseBytes } from '../../protocol/base/units.ts'
-import { accountPattern } from '../../protocol/rules/jobs/account-map.ts'
-import type { Arguments } from '../console/arguments.ts'
-import { slurmAliases } from '../../protocol/scripts/options/own-options.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes, usageFailure } from '../console/failure.ts'
-import { jsonText } from '../console/output.ts'
+import { accountPattern } from '../../protocol/rules/jobs/users/account-map.ts'
+import type { Arguments } from '../base/arguments.ts'
+import { slurmAliases } from '../../protocol/scripts/options/native-options.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
+import { jsonText } from '../base/output.ts'
 
 export const init: Command = {
   usage: ['[options] --found FEDERATION SITE', '[options] SITE'],
@@ -58,7 +58,7 @@ async function runInit(context: Context): Promise<number> {
         "federation: 'gridnode init --found NAME SITE'; those that join it: 'gridnode init SITE'",
     )
   }
-  const enrol = await import('../../node/site/enrol.ts')
+  const enrol = await import('../../node/site/enroll.ts')
   const made = await enrol.init({ directory, site, ...choices(args) })
   if (json) {
     await terminal.out.write(jsonText(made))

@@ -3,10 +3,10 @@
 
 import type { InviteAnswer } from '../../node/http/api/site.ts'
 import { formatDuration, parseDurationSeconds } from '../../protocol/base/units.ts'
-import { readAtMost } from '../console/bounded-read.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes, usageFailure } from '../console/failure.ts'
-import { instant, jsonText, plural } from '../console/output.ts'
+import { readAtMost } from '../base/bounded-read.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
+import { instant, jsonText, plural } from '../base/output.ts'
 
 export const invite: Command = {
   usage: ['[options]'],
@@ -70,7 +70,7 @@ async function runJoin(context: Context): Promise<number> {
     throw usageFailure("expected one token; a member makes it with 'gridnode invite'")
   }
   const token = word === '-' ? readToken() : word
-  const enrol = await import('../../node/site/enrol.ts')
+  const enrol = await import('../../node/site/enroll.ts')
   let told = false
   const joined = await enrol.join({
     directory,

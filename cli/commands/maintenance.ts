@@ -2,9 +2,9 @@
 
 import { resolve } from 'node:path'
 import type { BackupAnswer, ReloadAnswer } from '../../node/http/api/site.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes, usageFailure } from '../console/failure.ts'
-import { jsonText, plural } from '../console/output.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
+import { jsonText, plural } from '../base/output.ts'
 
 export const reload: Command = {
   usage: ['[options]'],

@@ -4,9 +4,9 @@ import type { OfferRow } from '../../node/http/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { offeredGpuModels } from '../../protocol/rules/jobs/gpu-model.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes, failure, usageFailure } from '../console/failure.ts'
-import { clockText, credits, jsonText, printable, table } from '../console/output.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes, failure, usageFailure } from '../base/failure.ts'
+import { clockText, credits, jsonText, printable, table } from '../base/output.ts'
 
 export const offers: Command = {
   usage: ['[options] [SITE...]'],

@@ -3,11 +3,11 @@
 import type { PeerRow } from '../../node/http/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes } from '../console/failure.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes } from '../base/failure.ts'
 import { paintState } from '../jobs/job-text.ts'
-import { credits, jsonText, plural, printable, table } from '../console/output.ts'
-import { warnOfQuarantine } from '../console/quarantine.ts'
+import { credits, jsonText, plural, printable, table } from '../base/output.ts'
+import { warnOfQuarantine } from '../base/quarantine.ts'
 
 export const peers: Command = {
   usage: ['[options]'],

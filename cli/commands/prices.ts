@@ -1,10 +1,10 @@
 // `gridnode prices`: the price list of this site, or of another one.
 
 import type { PricesAnswer } from '../../node/http/api/prices.ts'
-import { guestsText, momentText, timesText, whoseText } from '../../protocol/books/price-list.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes, usageFailure } from '../console/failure.ts'
-import { credits, jsonText, printable, table } from '../console/output.ts'
+import { guestsText, momentText, timesText, whoseText } from '../../protocol/accounting/price-list.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
+import { credits, jsonText, printable, table } from '../base/output.ts'
 
 export const prices: Command = {
   usage: ['[SITE]'],

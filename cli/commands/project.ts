@@ -1,10 +1,10 @@
 // `gridnode project`: what the site's projects may still spend, and who has spent it.
 
-import type { ProjectRow } from '../../node/http/api/people.ts'
+import type { ProjectRow } from '../../node/http/api/users.ts'
 import type { ProjectHomesResponse } from '../../node/http/api/relations.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes, failure, usageFailure } from '../console/failure.ts'
-import { credits, jsonText, printable, table } from '../console/output.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes, failure, usageFailure } from '../base/failure.ts'
+import { credits, jsonText, printable, table } from '../base/output.ts'
 import { allowanceTable } from '../jobs/allowance-table.ts'
 
 export const project: Command = {

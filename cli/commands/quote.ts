@@ -1,11 +1,11 @@
 // `gridnode quote`: what a job would cost and when it would be done, before it is submitted.
 
 import type { QuoteAnswer } from '../../node/http/api/quotes.ts'
-import type { OptionTable } from '../console/arguments.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes } from '../console/failure.ts'
-import { clockText, credits, jsonText, printable } from '../console/output.ts'
-import { askQuote, sameCommand } from '../submit/choice.ts'
+import type { OptionTable } from '../base/arguments.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes } from '../base/failure.ts'
+import { clockText, credits, jsonText, printable } from '../base/output.ts'
+import { askQuote, sameCommand } from '../submit/plan-selection.ts'
 import { noPlan, plansText, sizeText } from '../submit/quote-text.ts'
 import { quotedJob } from '../submit/quoted-job.ts'
 import { jobOptionTable } from './submit.ts'

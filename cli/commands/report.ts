@@ -3,15 +3,15 @@
 
 import type { ReportAnswer } from '../../node/http/api/report.ts'
 import { monthOf, parseMonths } from '../../protocol/base/months.ts'
-import { reportCsv } from '../../protocol/books/report-csv.ts'
-import { reportGroups, reportScopes } from '../../protocol/books/report.ts'
-import type { RecordFormat } from '../../protocol/books/usage-records.ts'
-import { jobRecords } from '../../protocol/books/usage-records.ts'
-import { reportHtml } from '../books/report-html.ts'
-import { reportTable } from '../books/report-table.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes, usageFailure } from '../console/failure.ts'
-import { credits, jsonText, plural, table } from '../console/output.ts'
+import { reportCsv } from '../../protocol/accounting/report-csv.ts'
+import { reportGroups, reportScopes } from '../../protocol/accounting/report.ts'
+import type { RecordFormat } from '../../protocol/accounting/usage-records.ts'
+import { jobRecords } from '../../protocol/accounting/usage-records.ts'
+import { reportHtml } from '../accounting/report-html.ts'
+import { reportTable } from '../accounting/report-table.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
+import { credits, jsonText, plural, table } from '../base/output.ts'
 
 export const report: Command = {
   usage: ['[options]'],

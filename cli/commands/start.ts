@@ -6,8 +6,8 @@ import { spawn } from 'node:child_process'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
-import type { Command, Context } from '../console/command.ts'
-import { CommandFailure, exitCodes, failure, usageFailure } from '../console/failure.ts'
+import type { Command, Context } from '../base/command.ts'
+import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
 
 export const start: Command = {
   usage: ['[options]'],

@@ -2,16 +2,16 @@
 
 import { isPattern, likeName } from '../../protocol/base/name-pattern.ts'
 import type { JobSummary, NodeInfo } from '../../node/http/api/jobs.ts'
-import { numberOption } from '../console/arguments.ts'
-import type { Query } from '../console/client.ts'
-import type { Command, Context } from '../console/command.ts'
-import { exitCodes, usageFailure } from '../console/failure.ts'
-import { isSharedSite } from '../console/identify.ts'
+import { numberOption } from '../base/arguments.ts'
+import type { Query } from '../base/client.ts'
+import type { Command, Context } from '../base/command.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
+import { isSharedSite } from '../base/identify.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
 import { passes, stateAsked } from '../jobs/job-filter.ts'
 import { paintState } from '../jobs/job-text.ts'
-import { age, credits, jsonText, printable, table } from '../console/output.ts'
-import { warnOfQuarantine } from '../console/quarantine.ts'
+import { age, credits, jsonText, printable, table } from '../base/output.ts'
+import { warnOfQuarantine } from '../base/quarantine.ts'
 
 export const status: Command = {
   usage: ['[options]', 'JOB...'],
@@ -111,7 +111,7 @@ async function defaultUser(context: Context): Promise<string | undefined> {
   const isChosen = args.flag('all-users') || args.value('user') !== undefined
   if (isChosen || !isSharedSite(directory)) return undefined
   if ((await context.client().get<NodeInfo>('/v1/info')).showsAllJobs) return undefined
-  return (await import('../console/user-key.ts')).userName(terminal)
+  return (await import('../base/user-key.ts')).userName(terminal)
 }
 
 /** Whether there are jobs behind those that were skipped. A node of version 1 cannot skip any. */
@@ -126,7 +126,7 @@ async function nearlyText(
   { terminal }: Context, jobs: readonly JobSummary[],
 ): Promise<string> {
   if (!jobs.some(({ allowance }) => allowance)) return ''
-  const { userName } = await import('../console/user-key.ts')
+  const { userName } = await import('../base/user-key.ts')
   const own = userName(terminal)
   const lines = jobs.flatMap(({ allowance, user }) => allowance && user === own
     ? [`nearly spent: ${printable(allowanceText(allowance, user))}\n`] : [])

@@ -4,15 +4,15 @@
 import type { WhyAnswer, WhyRow } from '../../node/http/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
-import { numberOption } from '../console/arguments.ts'
-import type { Command, Context } from '../console/command.ts'
-import { wrap } from '../console/command.ts'
-import { exitCodes, failure, usageFailure } from '../console/failure.ts'
+import { numberOption } from '../base/arguments.ts'
+import type { Command, Context } from '../base/command.ts'
+import { wrap } from '../base/command.ts'
+import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { adviceLines, givenBackText } from '../jobs/job-text.ts'
 import { homeOf } from '../jobs/job-home.ts'
 import {
   age, credits, inLocalTime, jsonText, plural, printable, table,
-} from '../console/output.ts'
+} from '../base/output.ts'
 import { reasonText, verdictText } from '../jobs/why-text.ts'
 
 export const why: Command = {

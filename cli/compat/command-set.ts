@@ -1,7 +1,7 @@
 // Lists the batch commands of each scheduler, and what each does. `gridnode compat` makes its
 // folders from this table.
 
-import type { Context } from '../console/command.ts'
+import type { Context } from '../base/command.ts'
 import type { Flavour } from './batch/about.ts'
 import type { Dialect } from './batch/records.ts'
 import type { PbsFlavour } from './pbs/fields.ts'
@@ -27,7 +27,7 @@ function drmaaOf(dialect: Dialect): () => Promise<Run> {
 const slurmControl = () => import('./slurm/control.ts')
 const slurmQueries = () => import('./slurm/queries.ts')
 const pbs = () => import('./pbs/commands.ts')
-const pbsPlaces = () => import('./pbs/places.ts')
+const pbsPlaces = () => import('./pbs/nodes.ts')
 const pbsControl = () => import('./pbs/control.ts')
 const gridEngine = () => import('./grid-engine/commands.ts')
 const lsf = () => import('./lsf/commands.ts')

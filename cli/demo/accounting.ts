@@ -3,8 +3,8 @@
 
 import type { JobDetail, PeerRow } from '../../node/http/api/jobs.ts'
 import type { LedgerSummary } from '../../node/http/api/ledger.ts'
-import type { Column, Style } from '../console/output.ts'
-import { credits, table } from '../console/output.ts'
+import type { Column, Style } from '../base/output.ts'
+import { credits, table } from '../base/output.ts'
 import type { Demo } from './federation.ts'
 import { home, siteNames } from './federation.ts'
 import { pollUntil } from './waiting.ts'

@@ -1,7 +1,7 @@
 // Waits for a job's first auction to close and shows the bids.
 
 import type { WhyAnswer } from '../../node/http/api/jobs.ts'
-import { credits, plural } from '../console/output.ts'
+import { credits, plural } from '../base/output.ts'
 import type { Demo } from './federation.ts'
 import { home } from './federation.ts'
 import { pollUntil } from './waiting.ts'

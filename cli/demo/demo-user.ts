@@ -3,10 +3,10 @@
 
 import { join } from 'node:path'
 import type { JobSummary } from '../../node/http/api/jobs.ts'
-import type { Client } from '../console/client.ts'
-import { openClient } from '../console/client.ts'
-import { exitCodes } from '../console/failure.ts'
-import type { Terminal } from '../console/terminal.ts'
+import type { Client } from '../base/client.ts'
+import { openClient } from '../base/client.ts'
+import { exitCodes } from '../base/failure.ts'
+import type { Terminal } from '../base/terminal.ts'
 import type { Screen } from './screen.ts'
 
 /** The entry point of the command line: `runGridnode` in cli/main.ts. */

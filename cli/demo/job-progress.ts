@@ -3,9 +3,9 @@
 
 import type { JobEvent, JobSummary } from '../../node/http/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
-import type { Client } from '../console/client.ts'
-import type { Style } from '../console/output.ts'
-import { plural, printable } from '../console/output.ts'
+import type { Client } from '../base/client.ts'
+import type { Style } from '../base/output.ts'
+import { plural, printable } from '../base/output.ts'
 import { siteNames } from './federation.ts'
 import type { Screen } from './screen.ts'
 import { withTimeout } from './waiting.ts'

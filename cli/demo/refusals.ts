@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { WhyAnswer } from '../../node/http/api/jobs.ts'
-import { exitCodes } from '../console/failure.ts'
+import { exitCodes } from '../base/failure.ts'
 import type { Demo } from './federation.ts'
 import { home } from './federation.ts'
 

@@ -1,10 +1,10 @@
 // Prints the demo to one stream, in 80 columns: numbered sections, paragraphs, and commands as a
 // user would type them. The default output is a summary; `--verbose` adds the details.
 
-import { wrap } from '../console/command.ts'
-import type { Style } from '../console/output.ts'
-import { styleFor } from '../console/output.ts'
-import type { Sink, Terminal } from '../console/terminal.ts'
+import { wrap } from '../base/command.ts'
+import type { Style } from '../base/output.ts'
+import { styleFor } from '../base/output.ts'
+import type { Sink, Terminal } from '../base/terminal.ts'
 
 export interface Printer {
   /** Prints text wrapped to the screen width. */

@@ -3,7 +3,7 @@
 
 import { readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { usageFailure } from '../console/failure.ts'
+import { usageFailure } from '../base/failure.ts'
 import type { ProcessIdentity } from './process-identity.ts'
 import { isAlive } from './process-identity.ts'
 

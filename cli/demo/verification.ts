@@ -2,8 +2,8 @@
 
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
-import { credits } from '../console/output.ts'
-import { exitCodes } from '../console/failure.ts'
+import { credits } from '../base/output.ts'
+import { exitCodes } from '../base/failure.ts'
 import type { Demo } from './federation.ts'
 import { home, siteNames } from './federation.ts'
 import { forge } from './tamper.ts'

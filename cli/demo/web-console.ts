@@ -2,7 +2,7 @@
 // console only while it runs, so the demo runs it in the background until `--stop`.
 
 import { readFileSync } from 'node:fs'
-import type { Terminal } from '../console/terminal.ts'
+import type { Terminal } from '../base/terminal.ts'
 import type { Demo } from './federation.ts'
 import { home } from './federation.ts'
 import { pollUntil } from './waiting.ts'

@@ -1,8 +1,8 @@
 // What pays for jobs, a row each: what it gets, has spent and has left.
 
-import type { AllowanceRow } from '../../node/http/api/people.ts'
-import type { Context } from '../console/command.ts'
-import { credits, table } from '../console/output.ts'
+import type { AllowanceRow } from '../../node/http/api/users.ts'
+import type { Context } from '../base/command.ts'
+import { credits, table } from '../base/output.ts'
 import { lastDay, thenText } from './allowance-text.ts'
 
 export function allowanceTable(

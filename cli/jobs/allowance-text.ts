@@ -1,7 +1,7 @@
 // Words for what a person or a project may still spend.
 
-import type { AllowanceRow } from '../../node/http/api/people.ts'
-import { credits, day } from '../console/output.ts'
+import type { AllowanceRow } from '../../node/http/api/users.ts'
+import { credits, day } from '../base/output.ts'
 
 /** What becomes of jobs when an allowance is spent. */
 export const thenText = {

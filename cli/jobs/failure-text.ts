@@ -3,9 +3,9 @@
 import type { FailureGroup, JobDetail, TaskRow } from '../../node/http/api/jobs.ts'
 import { taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { exitCodeAdvice, exitCodeText } from '../../protocol/rules/jobs/task-reason.ts'
-import type { Context } from '../console/command.ts'
-import { wrap } from '../console/command.ts'
-import { cut, plural, printable } from '../console/output.ts'
+import type { Context } from '../base/command.ts'
+import { wrap } from '../base/command.ts'
+import { cut, plural, printable } from '../base/output.ts'
 
 const groupsShown = 10
 

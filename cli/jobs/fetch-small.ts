@@ -7,7 +7,7 @@ import type { ResultFile } from '../../node/http/api/jobs.ts'
 import {
   bundleBytesMax, bundleChunksMax, bundledBytesMax, decodeBundle,
 } from '../../node/http/api/chunk-bundle.ts'
-import { CommandFailure, failure } from '../console/failure.ts'
+import { CommandFailure, failure } from '../base/failure.ts'
 import type { JobReader } from './job-home.ts'
 
 export interface SmallResult extends ResultFile {

@@ -1,12 +1,12 @@
 // Chooses jobs by name, user, state, site, queue or project.
 
 import { likeName, likeSite } from '../../protocol/base/name-pattern.ts'
-import { projectKey } from '../../protocol/rules/jobs/project-name.ts'
+import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 import type { JobStateName, JobSummary } from '../../node/http/api/jobs.ts'
-import type { Arguments } from '../console/arguments.ts'
-import type { Query } from '../console/client.ts'
-import type { Context } from '../console/command.ts'
-import { usageFailure } from '../console/failure.ts'
+import type { Arguments } from '../base/arguments.ts'
+import type { Query } from '../base/client.ts'
+import type { Context } from '../base/command.ts'
+import { usageFailure } from '../base/failure.ts'
 
 export interface Filter {
   readonly name?: string | undefined

@@ -10,12 +10,12 @@ import { fromBase64, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { signRequest } from '../../protocol/rules/jobs/request.ts'
-import type { Client } from '../console/client.ts'
-import type { Context } from '../console/command.ts'
-import { CommandFailure, exitCodes, failure } from '../console/failure.ts'
+import type { Client } from '../base/client.ts'
+import type { Context } from '../base/command.ts'
+import { CommandFailure, exitCodes, failure } from '../base/failure.ts'
 import type { JobName } from './job-name.ts'
 import { jobName } from './job-name.ts'
-import { freshNonce, openUser } from '../console/user-key.ts'
+import { freshNonce, openUser } from '../base/user-key.ts'
 
 /** What can be read of a job, wherever its home is. */
 export interface JobReader {

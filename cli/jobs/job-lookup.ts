@@ -2,9 +2,9 @@
 
 import type { JobSummary } from '../../node/http/api/jobs.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
-import type { Context } from '../console/command.ts'
-import { CommandFailure, usageFailure } from '../console/failure.ts'
-import { printable } from '../console/output.ts'
+import type { Context } from '../base/command.ts'
+import { CommandFailure, usageFailure } from '../base/failure.ts'
+import { printable } from '../base/output.ts'
 import type { JobHome } from './job-home.ts'
 import { homeOf } from './job-home.ts'
 

@@ -2,10 +2,10 @@
 
 import type { GivenBackRow, JobDetail, JobSummary, TaskCounts } from '../../node/http/api/jobs.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
-import type { Context } from '../console/command.ts'
-import { wrap } from '../console/command.ts'
-import type { Style } from '../console/output.ts'
-import { age, credits, inLocalTime, plural, printable } from '../console/output.ts'
+import type { Context } from '../base/command.ts'
+import { wrap } from '../base/command.ts'
+import type { Style } from '../base/output.ts'
+import { age, credits, inLocalTime, plural, printable } from '../base/output.ts'
 import { failuresText } from './failure-text.ts'
 
 /** `3 of 16 done, 5 running, 8 queued`. States without tasks are left out. */

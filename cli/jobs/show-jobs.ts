@@ -4,17 +4,17 @@ import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { outputsText } from '../../protocol/rules/jobs/output-names.ts'
-import { ceilingsText } from '../../protocol/rules/jobs/wishes.ts'
+import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'
 import type {
   AskedRow, ContractRow, JobDetail, TaskRow, UsedRow,
 } from '../../node/http/api/jobs.ts'
 import { taskRowsMax } from '../../node/http/api/jobs.ts'
-import type { Context } from '../console/command.ts'
-import { wrap } from '../console/command.ts'
-import { exitCodes } from '../console/failure.ts'
+import type { Context } from '../base/command.ts'
+import { wrap } from '../base/command.ts'
+import { exitCodes } from '../base/failure.ts'
 import {
   age, clockText, credits, cut, inLocalTime, instant, jsonText, plural, printable, table,
-} from '../console/output.ts'
+} from '../base/output.ts'
 import { allowanceText } from './allowance-text.ts'
 import { failuresText } from './failure-text.ts'
 import type { JobHome } from './job-home.ts'

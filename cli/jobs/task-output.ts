@@ -1,6 +1,6 @@
 // Prints a task's standard output and standard error on a terminal, for `logs` and `submit --wait`.
 
-import type { Context } from '../console/command.ts'
+import type { Context } from '../base/command.ts'
 import type { LogWanted } from './job-home.ts'
 
 type Stream = LogWanted['stream']

@@ -6,7 +6,7 @@ import { namedRowsMax, taskRowsMax } from '../../node/http/api/jobs.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import type { Ranges } from '../../protocol/base/ranges.ts'
 import { commonRanges, formatRanges, parseRanges, takeRanges } from '../../protocol/base/ranges.ts'
-import { failure } from '../console/failure.ts'
+import { failure } from '../base/failure.ts'
 import type { JobReader } from './job-home.ts'
 
 /** In order of their numbers. Throws if the job has none of `tasks`; undefined: all tasks. */

@@ -2,9 +2,9 @@
 
 import type { JobDetail } from '../../node/http/api/jobs.ts'
 import { unreturnedWarnings } from '../../protocol/rules/jobs/unreturned-text.ts'
-import type { Context } from '../console/command.ts'
-import { wrap } from '../console/command.ts'
-import { printable } from '../console/output.ts'
+import type { Context } from '../base/command.ts'
+import { wrap } from '../base/command.ts'
+import { printable } from '../base/output.ts'
 
 /** Ends with a newline, or is empty. */
 export function unreturnedText({ terminal }: Context, detail: JobDetail): string {

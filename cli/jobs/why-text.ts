@@ -2,7 +2,7 @@
 
 import type { WhyRow } from '../../node/http/api/jobs.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
-import { credits, plural } from '../console/output.ts'
+import { credits, plural } from '../base/output.ts'
 
 const verdicts: Readonly<Record<WhyRow['verdict'], string>> = {
   bid: 'bids',

@@ -21,9 +21,9 @@ import {
   describeStageRefusal, faultTexts, manifestOf, packedSizeOf, packTree, pathFault,
 } from '../../protocol/rules/jobs/manifest.ts'
 import { bundledBytesMax } from '../../node/http/api/chunk-bundle.ts'
-import { failure, usageFailure } from '../console/failure.ts'
-import type { LiveLine } from '../console/progress.ts'
-import { transferText } from '../console/progress.ts'
+import { failure, usageFailure } from '../base/failure.ts'
+import type { LiveLine } from '../base/progress.ts'
+import { transferText } from '../base/progress.ts'
 import { readLink } from './links.ts'
 import { withDirectoriesAbove } from './path-warnings.ts'
 

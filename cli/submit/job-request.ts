@@ -3,7 +3,7 @@
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
 import { jobDocument as described } from '../../protocol/scripts/job-document.ts'
-import { usageFailure } from '../console/failure.ts'
+import { usageFailure } from '../base/failure.ts'
 
 /** Throws a usage failure that names what is not possible. */
 export function jobDocument(request: JobRequest): JobDocument {

@@ -3,8 +3,8 @@
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import type { DirectivesRefusal, NodeSize } from '../../protocol/scripts/directives.ts'
-import type { Context } from '../console/command.ts'
-import { CommandFailure } from '../console/failure.ts'
+import type { Context } from '../base/command.ts'
+import { CommandFailure } from '../base/failure.ts'
 
 /** Undefined when no node answers, or when it does not know its scheduler's nodes. */
 async function nodeSizeHere(context: Context): Promise<NodeSize | undefined> {

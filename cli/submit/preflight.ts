@@ -6,9 +6,9 @@ import type { Microcredits } from '../../protocol/base/units.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import { loadedModules } from '../../protocol/scripts/script-modules.ts'
-import type { Context } from '../console/command.ts'
-import { CommandFailure } from '../console/failure.ts'
-import { printable } from '../console/output.ts'
+import type { Context } from '../base/command.ts'
+import { CommandFailure } from '../base/failure.ts'
+import { printable } from '../base/output.ts'
 
 export interface Preflight {
   /** With the budget to sign. */

@@ -4,11 +4,11 @@ import type { PlanRow, QuoteAnswer, QuotedSite } from '../../node/http/api/quote
 import { formatBytes, formatCredits, formatDuration } from '../../protocol/base/units.ts'
 import { siteCountsText } from '../../protocol/rules/market/site-counts.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import type { Wishes } from '../../protocol/rules/jobs/wishes.ts'
-import type { Context } from '../console/command.ts'
-import { wrap } from '../console/command.ts'
-import { failure } from '../console/failure.ts'
-import { clockText, credits, inLocalTime, plural, printable, table } from '../console/output.ts'
+import type { Wishes } from '../../protocol/rules/jobs/constraints.ts'
+import type { Context } from '../base/command.ts'
+import { wrap } from '../base/command.ts'
+import { failure } from '../base/failure.ts'
+import { clockText, credits, inLocalTime, plural, printable, table } from '../base/output.ts'
 import { reasonText, verdictText } from '../jobs/why-text.ts'
 
 const sitesNamed = 2

@@ -2,20 +2,20 @@
 // script.
 
 import { toHex } from '../../protocol/base/crypto.ts'
-import type { Context } from '../console/command.ts'
-import { usageFailure } from '../console/failure.ts'
-import { openUser } from '../console/user-key.ts'
-import { quotedTimes } from './choice.ts'
+import type { Context } from '../base/command.ts'
+import { usageFailure } from '../base/failure.ts'
+import { openUser } from '../base/user-key.ts'
+import { quotedTimes } from './plan-selection.ts'
 import { sizeOfInputs } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
 import {
   checkExpressions, directorySeen, readWork, refusedText, ScriptRefused, wholeOptions,
 } from './job-script.ts'
-import { beginEpochMs } from './job-when.ts'
+import { beginEpochMs } from './start-conditions.ts'
 import { preflight, printNotes } from './preflight.ts'
 import type { QuotedJob } from './quote-text.ts'
 import { carriedScript } from './script-text.ts'
-import { wishesOf } from './wishes.ts'
+import { wishesOf } from './constraints.ts'
 
 /** @throws what `submit` would refuse, too */
 export async function quotedJob(context: Context): Promise<QuotedJob> {

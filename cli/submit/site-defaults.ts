@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import { readSiteDefaults, siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
-import { blockedDirectory, whyUnreadable } from '../console/denied.ts'
-import { failure } from '../console/failure.ts'
+import { blockedDirectory, whyUnreadable } from '../base/denied.ts'
+import { failure } from '../base/failure.ts'
 
 export function siteDefaults(directory: string): JobOptions {
   const path = join(directory, siteDefaultsFile)

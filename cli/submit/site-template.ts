@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import {
   templateFile, templateNames, templatesDirectory,
 } from '../../protocol/scripts/site-templates.ts'
-import { whyUnreadable } from '../console/denied.ts'
-import { failure, usageFailure } from '../console/failure.ts'
+import { whyUnreadable } from '../base/denied.ts'
+import { failure, usageFailure } from '../base/failure.ts'
 
 /** @throws a usage failure that names those that there are */
 export function siteTemplate(siteDirectory: string, name: string): string {

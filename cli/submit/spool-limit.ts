@@ -2,8 +2,8 @@
 
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
-import type { Context } from '../console/command.ts'
-import { CommandFailure, failure } from '../console/failure.ts'
+import type { Context } from '../base/command.ts'
+import { CommandFailure, failure } from '../base/failure.ts'
 
 /** Smaller inputs are read quickly, and the upload reports a full spool. */
 const uncheckedBytesMax = 64 * 2 ** 20

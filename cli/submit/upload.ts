@@ -7,10 +7,10 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import {
   bundleBytesMax, bundleChunksMax, bundledBytesMax, encodeBundle,
 } from '../../node/http/api/chunk-bundle.ts'
-import type { Client } from '../console/client.ts'
-import { CommandFailure } from '../console/failure.ts'
-import type { LiveLine } from '../console/progress.ts'
-import { transferText } from '../console/progress.ts'
+import type { Client } from '../base/client.ts'
+import { CommandFailure } from '../base/failure.ts'
+import type { LiveLine } from '../base/progress.ts'
+import { transferText } from '../base/progress.ts'
 import type { Snapshot } from './inputs.ts'
 import { changed, readFully } from './inputs.ts'
 

@@ -2,8 +2,8 @@
 
 import { inheritedVariables } from '../../protocol/scripts/job-environment.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
-import type { Context } from '../console/command.ts'
-import { printable } from '../console/output.ts'
+import type { Context } from '../base/command.ts'
+import { printable } from '../base/output.ts'
 
 const namesShown = 20
 

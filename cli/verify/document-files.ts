@@ -3,9 +3,9 @@
 // Invariant: the number of documents is bounded.
 
 import { createReadStream } from 'node:fs'
-import type { DocumentLine } from '../../protocol/books/verify/document-lines.ts'
-import { documentLines } from '../../protocol/books/verify/document-lines.ts'
-import type { DocumentFiles } from '../../protocol/books/verify/verify.ts'
+import type { DocumentLine } from '../../protocol/accounting/verify/document-lines.ts'
+import { documentLines } from '../../protocol/accounting/verify/document-lines.ts'
+import type { DocumentFiles } from '../../protocol/accounting/verify/verify.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { openDocuments } from '../../protocol/rules/audit/documents.ts'
 

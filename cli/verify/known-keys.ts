@@ -12,9 +12,9 @@ import type { MemberKeys } from '../../protocol/rules/ledger/tables.ts'
 import type { SignatureCheck } from '../../protocol/rules/ledger/entry.ts'
 import { checkNow } from '../../protocol/rules/ledger/entry.ts'
 import { logOrigin, parseStatement } from '../../protocol/rules/ledger/statement.ts'
-import { bundlesOf } from '../../protocol/books/verify/bundles.ts'
-import type { LogFiles } from '../../protocol/books/verify/log-files.ts'
-import { readHead } from '../../protocol/books/verify/log-head.ts'
+import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
+import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
+import { readHead } from '../../protocol/accounting/verify/log-head.ts'
 
 /** The signers of all others follow from these statements alone. */
 const keyKinds: ReadonlySet<string> = new Set(['federation', 'genesis', 'key', 'policy'])

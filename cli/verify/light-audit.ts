@@ -18,12 +18,12 @@ import { parseTlogProof, verifyTlogProof } from '../../protocol/base/tlog-proof.
 import { directionKey } from '../../protocol/rules/ledger/tables.ts'
 import type { PlacedStatement } from '../../protocol/rules/ledger/statement.ts'
 import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
-import { bundlesOf } from '../../protocol/books/verify/bundles.ts'
-import type { LogFiles } from '../../protocol/books/verify/log-files.ts'
-import { readHead } from '../../protocol/books/verify/log-head.ts'
-import type { LogHead } from '../../protocol/books/verify/log-head.ts'
-import type { TreeFiles } from '../../protocol/books/verify/tree-files.ts'
-import { nodeName, openTreeFiles } from '../../protocol/books/verify/tree-files.ts'
+import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
+import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
+import { readHead } from '../../protocol/accounting/verify/log-head.ts'
+import type { LogHead } from '../../protocol/accounting/verify/log-head.ts'
+import type { TreeFiles } from '../../protocol/accounting/verify/tree-files.ts'
+import { nodeName, openTreeFiles } from '../../protocol/accounting/verify/tree-files.ts'
 
 /** What this site knows of the other one. */
 export interface KnownPair {

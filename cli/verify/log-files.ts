@@ -2,7 +2,7 @@
 
 import { open, readdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { LogFiles } from '../../protocol/books/verify/log-files.ts'
+import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
 
 export function directoryFiles(directory: string): LogFiles {
   return {

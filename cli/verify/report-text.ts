@@ -1,13 +1,13 @@
 // Prints the result of a verification: ledgers, pairs, faults with their first causes, open holds,
 // and the verdict.
 
-import { findingText, firstCauses } from '../../protocol/books/verify/report.ts'
-import type { VerifyReport } from '../../protocol/books/verify/verify.ts'
+import { findingText, firstCauses } from '../../protocol/accounting/verify/report.ts'
+import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
 import type { PairReport } from '../../protocol/rules/audit/pairs.ts'
-import type { Context } from '../console/command.ts'
-import { wrap } from '../console/command.ts'
-import { instant, plural, printable, table } from '../console/output.ts'
+import type { Context } from '../base/command.ts'
+import { wrap } from '../base/command.ts'
+import { instant, plural, printable, table } from '../base/output.ts'
 
 const shownMax = 50
 

@@ -6,7 +6,7 @@
 // protocol/base/crypto.ts. If libsodium refuses one, `verify` decides. So both ways give the same
 // result, and `verify` alone decides where libsodium cannot be loaded.
 
-import type { Signed } from '../../protocol/books/verify/signature-batch.ts'
+import type { Signed } from '../../protocol/accounting/verify/signature-batch.ts'
 import { checkPublicKey, toHex, verify } from '../../protocol/base/crypto.ts'
 
 // The prebuilt addon needs glibc 2.33, which RHEL 8 lacks.

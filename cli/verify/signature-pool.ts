@@ -6,8 +6,8 @@
 
 import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
-import type { SignatureBatch, SignaturePool } from '../../protocol/books/verify/signature-batch.ts'
-import { openPlainPool } from '../../protocol/books/verify/signature-batch.ts'
+import type { SignatureBatch, SignaturePool } from '../../protocol/accounting/verify/signature-batch.ts'
+import { openPlainPool } from '../../protocol/accounting/verify/signature-batch.ts'
 import type { BatchAnswer, BatchRequest } from './signature-worker.ts'
 
 /** Starting a thread takes as long as a few hundred signatures. */

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import { pack, unpack } from '../../protocol/base/record.ts'
-import type { Spill } from '../../protocol/books/verify/verify-log.ts'
+import type { Spill } from '../../protocol/accounting/verify/verify-log.ts'
 import type { Records } from '../../protocol/rules/audit/replay-tables.ts'
 
 export interface DiskSpill extends Spill {

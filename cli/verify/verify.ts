@@ -1,9 +1,9 @@
 // Verifies ledgers with what a whole machine has: threads for the signatures, and the disk for
-// records that need not be in memory. What is checked is in protocol/books/verify/.
+// records that need not be in memory. What is checked is in protocol/accounting/verify/.
 
-import type { LogFiles } from '../../protocol/books/verify/log-files.ts'
-import type { VerifyOptions, VerifyReport } from '../../protocol/books/verify/verify.ts'
-import { verifyLogs as verifyWith } from '../../protocol/books/verify/verify.ts'
+import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
+import type { VerifyOptions, VerifyReport } from '../../protocol/accounting/verify/verify.ts'
+import { verifyLogs as verifyWith } from '../../protocol/accounting/verify/verify.ts'
 import { openSignaturePool, threadsFor } from './signature-pool.ts'
 import { openSpill } from './spilled-records.ts'
 

@@ -3,7 +3,7 @@
 import * as v from 'valibot'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
 import { parseDurationSeconds } from '../../protocol/base/units.ts'
-import { mailAddress } from '../../protocol/rules/jobs/wishes.ts'
+import { mailAddress } from '../../protocol/rules/jobs/constraints.ts'
 import * as fields from './fields.ts'
 import { key } from './fields.ts'
 

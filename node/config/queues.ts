@@ -3,7 +3,7 @@
 import * as v from 'valibot'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
-import { projectPattern, userPattern } from '../../protocol/rules/jobs/account-map.ts'
+import { projectPattern, userPattern } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { HoursPart } from '../../protocol/rules/jobs/hours.ts'
 import { parseHoursParts } from '../../protocol/rules/jobs/hours.ts'
 import type { QueueRule, QueueRules } from '../../protocol/rules/jobs/queue.ts'

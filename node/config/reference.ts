@@ -4,7 +4,7 @@
 import * as v from 'valibot'
 import { countsAtOnce } from './changes.ts'
 import type { KeyNotes, Machine } from './fields.ts'
-import { personSchema, projectSchema } from './people.ts'
+import { personSchema, projectSchema } from './users.ts'
 import { priceSchema } from './prices.ts'
 import { queueSchema } from './queues.ts'
 import { schedulerKinds } from './scheduler.ts'

@@ -10,7 +10,7 @@ import type { ConfigChanges } from './changes.ts'
 import { configChanges } from './changes.ts'
 import type { Loop } from '../loop/loop.ts'
 import { messageOf } from '../system/failure.ts'
-import type { Report } from '../system/report.ts'
+import type { Report } from '../system/logger.ts'
 import { settingsOf } from './settings.ts'
 
 export interface Reloading {

@@ -3,7 +3,7 @@
 import { cpus, machine, platform, release } from 'node:os'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import { version } from '../system/version.ts'
-import type { UnisolatedUse } from '../../protocol/rules/jobs/account-map.ts'
+import type { UnisolatedUse } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { Config } from './config.ts'
 
 const roundRetryMsMin = 2_000

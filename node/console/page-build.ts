@@ -1,4 +1,4 @@
-// Compiles the scripts of the web console with esbuild. cli/bundle.ts stores the result in the
+// Compiles the scripts of the web console with esbuild. cli/build/bundle.ts stores the result in the
 // package; a checkout compiles on the first request. Nothing is written to disk.
 
 import { createRequire } from 'node:module'
@@ -20,7 +20,7 @@ export interface PageBuild {
 }
 
 const entry = 'node/console/page/console-page.tsx'
-const worker = 'node/console/page/books/verify-worker.ts'
+const worker = 'node/console/page/accounting/verify-worker.ts'
 
 /** @param root the root directory of the checkout */
 export function buildPage(root: string): PageBuild {

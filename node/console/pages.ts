@@ -1,5 +1,5 @@
 // Serves the static files of the web console. A checkout compiles the scripts on the first request;
-// an installed package reads the result that cli/bundle.ts stored.
+// an installed package reads the result that cli/build/bundle.ts stored.
 //
 // Invariants: a file is served under a hash of all, so a browser keeps it for ever and never mixes
 // two versions. Nothing but what the page imports can be asked for.
@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { gzipSync } from 'node:zlib'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
-import type { PageFile } from '../http/gate.ts'
+import type { PageFile } from '../http/browser-gateway.ts'
 import { buildPage, type PageScripts } from './page-build.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))

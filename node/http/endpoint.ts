@@ -1,5 +1,5 @@
 // Defines an endpoint of the local API: route, access, parameters and handler in one table entry.
-// The entries are in node/local/endpoints/.
+// The entries are in node/api/endpoints/.
 //
 // An answer is sent as JSON, with three exceptions. An async iterable is sent as lines of JSON, a
 // `FileStream` as bytes, and undefined as an empty answer.
@@ -9,7 +9,7 @@ import { parseHash, parseSiteName } from '../../protocol/base/ids.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import type { Access, AllowedCaller, BrowserAccess, Caller, SocketAccess } from './caller.ts'
-import type { Question } from './question.ts'
+import type { Question } from './params.ts'
 import type { ApiRefusal, Reply } from './refusal.ts'
 import { refused } from './refusal.ts'
 

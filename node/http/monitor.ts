@@ -11,7 +11,7 @@ import { clock } from '../system/clock.ts'
 import { openCounters } from '../system/counters.ts'
 import { messageOf, Problem } from '../system/failure.ts'
 import { http } from '../system/http.ts'
-import type { Report } from '../system/report.ts'
+import type { Report } from '../system/logger.ts'
 
 export interface MonitorOptions {
   /** Port 0 takes a free one. */

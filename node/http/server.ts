@@ -17,17 +17,17 @@ import { openCounters } from '../system/counters.ts'
 import { nearestFew } from '../../protocol/base/nearest.ts'
 import { messageOf, Problem, codeOf } from '../system/failure.ts'
 import { http } from '../system/http.ts'
-import type { Report } from '../system/report.ts'
+import type { Report } from '../system/logger.ts'
 import { authorize, callerName } from './caller.ts'
 import type { BodyBudget } from './exchange.ts'
 import {
   isStream, rawRefusal, readBody, StalledReader, writeAnswer, writeRefusal,
 } from './exchange.ts'
 import type { Endpoint } from './endpoint.ts'
-import type { Gate } from './gate.ts'
+import type { Gate } from './browser-gateway.ts'
 import type { ApiReason, ApiRefusal, Reply } from './refusal.ts'
-import type { Strangers } from './strangers.ts'
-import { boundStrangers } from './strangers.ts'
+import type { Strangers } from './unauthenticated.ts'
+import { boundStrangers } from './unauthenticated.ts'
 
 export const socketName = 'node.sock'
 /** For the administrator alone, if the other socket is open to a group. */

@@ -2,7 +2,7 @@
 // database.
 //
 // Invariants: a head is signed only when it is on the disk and the high-water mark
-// (node/store/mark.ts) was raised to it, one at a time, so that the mark never falls. One size is
+// (node/store/high-water-mark.ts) was raised to it, one at a time, so that the mark never falls. One size is
 // signed once. Nothing beyond the newest signed head is shown. A node in quarantine signs nothing.
 
 import type { KeyPair } from '../../protocol/base/crypto.ts'
@@ -24,7 +24,7 @@ import { logOrigin } from '../../protocol/rules/ledger/statement.ts'
 import type { Store } from '../store/level.ts'
 import { prunedName, snapshotsName } from '../store/ledger-export.ts'
 import { prunedBelow, readTile, withNodes } from '../store/log-tiles.ts'
-import { markOf, raiseMarkTo, readMark } from '../store/mark.ts'
+import { markOf, raiseMarkTo, readMark } from '../store/high-water-mark.ts'
 import { StoreError } from '../store/store-error.ts'
 import type { SnapshotFiles } from '../store/snapshot-files.ts'
 

@@ -4,7 +4,7 @@
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { parseTilePath } from '../../protocol/base/tiles.ts'
 import { clock } from '../system/clock.ts'
-import type { Network } from '../net/door.ts'
+import type { Network } from '../net/interface.ts'
 import { failure } from '../net/failure.ts'
 import { fileAbsent, filePresent, logHeader } from './peer-log.ts'
 import { codeOf } from '../system/failure.ts'

@@ -12,7 +12,7 @@ import type { Replay } from '../../protocol/rules/audit/replay.ts'
 import { openReplay } from '../../protocol/rules/audit/replay.ts'
 import { unclosed } from '../../protocol/rules/audit/pairs.ts'
 import { checkNow } from '../../protocol/rules/ledger/entry.ts'
-import type { Network } from '../net/door.ts'
+import type { Network } from '../net/interface.ts'
 import { remoteLog } from './remote-log.ts'
 
 export interface Replayed {

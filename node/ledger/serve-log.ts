@@ -15,7 +15,7 @@ import type { Counters } from '../system/counters.ts'
 import { openCounters } from '../system/counters.ts'
 import { messageOf, Problem } from '../system/failure.ts'
 import { http } from '../system/http.ts'
-import type { Report } from '../system/report.ts'
+import type { Report } from '../system/logger.ts'
 import { StoreError } from '../store/store-error.ts'
 import type { LiveLog, LogFile } from './live-log.ts'
 

@@ -6,7 +6,7 @@
 
 import { mkdir, open, readdir, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { usageRecords } from '../../protocol/books/usage-records.ts'
+import { usageRecords } from '../../protocol/accounting/usage-records.ts'
 import type { UsageNotice } from '../../protocol/machine/model/notice-records.ts'
 
 export const usageDirectory = 'usage'

@@ -2,7 +2,7 @@
 // name that is asked for again while it waits or runs is the same piece. Work that waits for a peer
 // names that peer, and even a slow one leaves half of the lanes to others.
 
-import type { Report } from '../system/report.ts'
+import type { Report } from '../system/logger.ts'
 import { messageOf } from '../system/failure.ts'
 
 export interface Lanes {

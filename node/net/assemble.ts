@@ -18,7 +18,7 @@ import type { ConnectionGater, Libp2p, PrivateKey } from '@libp2p/interface'
 import type { gossipsub, GossipSub } from '@chainsafe/libp2p-gossipsub'
 import { Server } from 'node:net'
 import type { Multiaddr } from '@multiformats/multiaddr'
-import type { NetBounds } from './bounds.ts'
+import type { NetBounds } from './limits.ts'
 import type { Transports } from './dial.ts'
 
 export type Node = Libp2p<{

@@ -11,7 +11,7 @@ import type { Multiaddr } from '@multiformats/multiaddr'
 import { limits } from '../../protocol/base/limits.ts'
 import { clock } from '../system/clock.ts'
 import type { Timer } from '../system/clock.ts'
-import type { NetBounds } from './bounds.ts'
+import type { NetBounds } from './limits.ts'
 import { failure } from './failure.ts'
 import { messageOf } from '../system/failure.ts'
 

@@ -7,7 +7,7 @@
 
 import type { Stream } from '@libp2p/interface'
 import { clock } from '../system/clock.ts'
-import type { NetBounds } from './bounds.ts'
+import type { NetBounds } from './limits.ts'
 import { failure, isForPeer, remoteFailure } from './failure.ts'
 import { frameKind, frameOf, readBody, readHeader, readText, textOf } from './frames.ts'
 import { openPipe } from './pipe.ts'

@@ -6,9 +6,9 @@
 import type { Connection } from '@libp2p/interface'
 import { clock } from '../system/clock.ts'
 import type { Node } from './assemble.ts'
-import type { NetBounds } from './bounds.ts'
+import type { NetBounds } from './limits.ts'
 import type { Counters } from '../system/counters.ts'
-import type { NetworkOptions } from './door.ts'
+import type { NetworkOptions } from './interface.ts'
 import type { Known } from './members.ts'
 import { messageOf } from '../system/failure.ts'
 

@@ -8,7 +8,7 @@ import type { PeerId } from '@libp2p/interface'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { peerIdOfKey } from './keys.ts'
-import type { LogLevel, Member } from './door.ts'
+import type { LogLevel, Member } from './interface.ts'
 import { messageOf } from '../system/failure.ts'
 
 export interface Known {

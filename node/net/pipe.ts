@@ -10,7 +10,7 @@
 import type { Stream } from '@libp2p/interface'
 import { clock } from '../system/clock.ts'
 import { failure } from './failure.ts'
-import type { NetBounds } from './bounds.ts'
+import type { NetBounds } from './limits.ts'
 
 export interface PipeEnd {
   /** Fires when the stream has ended, on either side. */

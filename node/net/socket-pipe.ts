@@ -3,7 +3,7 @@
 
 import type { Socket } from 'node:net'
 import { clock } from '../system/clock.ts'
-import type { NetBounds } from './bounds.ts'
+import type { NetBounds } from './limits.ts'
 import { failure } from './failure.ts'
 import type { Inbox } from './inbox.ts'
 import type { PipeEnd, ReadingPipe, WritingPipe } from './pipe.ts'

@@ -1,7 +1,7 @@
 // Measures how long the scheduler takes for each call, and since when it does not answer.
 
 import { clock } from '../system/clock.ts'
-import type { Measures } from '../system/measures.ts'
+import type { Measures } from '../system/measurements.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Driver } from './driver.ts'
 

@@ -3,7 +3,7 @@
 
 import { userInfo } from 'node:os'
 import { isAbsolute, relative, resolve } from 'node:path'
-import { namedAccounts } from '../../protocol/rules/jobs/account-map.ts'
+import { namedAccounts } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { Config } from '../config/config.ts'
 import { unisolatedUse } from '../config/settings.ts'
 import { sudoersText, usesSudo } from '../scheduler/processes/switch-account.ts'

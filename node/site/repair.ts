@@ -25,7 +25,7 @@ import { rootSigner } from '../../protocol/rules/ledger/statement.ts'
 import { clock } from '../system/clock.ts'
 import type { Config } from '../config/config.ts'
 import { configFileName, readConfig } from '../config/config.ts'
-import { databaseName } from './enrol.ts'
+import { databaseName } from './enroll.ts'
 import { keyPath, readKey } from './identity.ts'
 import { keepNote, openRing, readRings } from './key-rings.ts'
 import type { ReadExport } from '../ledger/read-export.ts'
@@ -34,7 +34,7 @@ import { acquireLock } from './lock.ts'
 import { Problem } from '../system/failure.ts'
 import { openStore } from '../store/level.ts'
 import type { Store } from '../store/level.ts'
-import { checkMark, markName, markOf, raiseMark, raiseMarkTo } from '../store/mark.ts'
+import { checkMark, markName, markOf, raiseMark, raiseMarkTo } from '../store/high-water-mark.ts'
 
 /** A key file, the content of one, or the key itself. */
 export type RootKeySource =

@@ -27,7 +27,7 @@ import { openChunkOwners } from './chunk-owners.ts'
 import { readAll, writeAll } from './confined.ts'
 import type {
   KeepChunk, KeptChunk, ReadChunk, TouchChunk, TouchedChunk,
-} from './keep-chunk.ts'
+} from './small-chunks.ts'
 import type { BufferPool } from './parallel.ts'
 import { inParallel, openBufferPool } from './parallel.ts'
 import { spoolFull, StagingError, writeError } from './staging-error.ts'

@@ -19,7 +19,7 @@ import { isWithin, openAny, openDirectory, realPathOf } from './confined.ts'
 import type { BuiltTree, TreeBuilder } from './tree-builder.ts'
 import { openTreeBuilder } from './tree-builder.ts'
 import { walkTree } from './walk.ts'
-import { openWanted } from './wanted.ts'
+import { openWanted } from './output-filter.ts'
 import { codeOf } from '../system/failure.ts'
 
 export interface CollectOptions {

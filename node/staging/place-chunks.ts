@@ -9,7 +9,7 @@ import { constants } from 'node:fs'
 import type { Hash } from '../../protocol/base/ids.ts'
 import type { Opened } from './confined.ts'
 import { below } from './confined.ts'
-import { readChunk } from './keep-chunk.ts'
+import { readChunk } from './small-chunks.ts'
 import type { Held } from './small-files.ts'
 import {
   directoryIn, held, makeUnlessThere, NotSmall, setTime, unlessOdd, writeAll,

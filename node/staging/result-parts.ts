@@ -16,8 +16,8 @@ import { below, O_PATH, pathOf } from './confined.ts'
 import type { Held } from './small-files.ts'
 import { directoryIn, held, NotSmall, readSmallFile, unlessOdd } from './small-files.ts'
 import { walkEntriesMax } from './walk.ts'
-import type { Wanted } from './wanted.ts'
-import { openWanted } from './wanted.ts'
+import type { Wanted } from './output-filter.ts'
+import { openWanted } from './output-filter.ts'
 
 export interface CollectPart {
   /** A number of the caller's own, the same for all parts of a task. */

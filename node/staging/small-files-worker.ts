@@ -3,8 +3,8 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import type {
   KeepChunk, KeptChunk, ReadChunk, TouchChunk, TouchedChunk,
-} from './keep-chunk.ts'
-import { keepChunk, readChunk, touchChunk } from './keep-chunk.ts'
+} from './small-chunks.ts'
+import { keepChunk, readChunk, touchChunk } from './small-chunks.ts'
 import type { CollectPart, ResultPart } from './result-parts.ts'
 import { openResultParts } from './result-parts.ts'
 import type { PlaceChunks } from './place-chunks.ts'

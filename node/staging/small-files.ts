@@ -24,8 +24,8 @@ import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { Opened } from './confined.ts'
 import { below, O_PATH, pathOf } from './confined.ts'
 import { manifestFrom, withTime } from './tree-builder.ts'
-import type { Wanted } from './wanted.ts'
-import { openWanted } from './wanted.ts'
+import type { Wanted } from './output-filter.ts'
+import { openWanted } from './output-filter.ts'
 import { codeOf } from '../system/failure.ts'
 
 export interface SmallFile {

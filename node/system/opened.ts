@@ -1,7 +1,7 @@
 // What a start has opened, so that a stop, or a start that fails, closes all of it.
 
 import { messageOf } from './failure.ts'
-import type { Report } from './report.ts'
+import type { Report } from './logger.ts'
 
 /** Things to close, the last opened first. */
 export class Opened {

@@ -3,7 +3,7 @@
 import { refreshOffer } from './federation/offers.ts'
 import type { Turn } from './model/turn.ts'
 import { roundsSoon } from './home/placing.ts'
-import { submitStaged } from './host/guest-room.ts'
+import { submitStaged } from './host/guest-capacity.ts'
 
 /** Publishes the offer. If the free capacity has grown, pending local jobs may use it. */
 export function refresh(turn: Turn): void {

@@ -3,9 +3,9 @@
 
 import type { Outcome } from '../base/outcome.ts'
 import { ok, refuse } from '../base/outcome.ts'
-import { isAskLine, readAskLine } from './options/asks.ts'
+import { isAskLine, readAskLine } from './options/prompts.ts'
 import { readLsf } from './lsf/script.ts'
-import { encodingFault } from './encoding-fault.ts'
+import { encodingFault } from './encoding-check.ts'
 import type {
   DialectInput, DirectiveFault, IgnoredDirective, NodeSize, OpenFault, Reading, Setting,
   SubmitSwitches,
@@ -15,7 +15,7 @@ import { faultOf, honour, newReading, unknownOption } from './options/reading.ts
 import { readGridEngine } from './grid-engine/script.ts'
 import type { JobOptions } from './options/job-options.ts'
 import { joinJobOptions, overrideJobOptions } from './options/job-options.ts'
-import { ownOptionAliases, ownOptionNames, readOwnOption } from './options/own-options.ts'
+import { ownOptionAliases, ownOptionNames, readOwnOption } from './options/native-options.ts'
 import { pbsFlavour, readPbs } from './pbs/script.ts'
 import { firstCommandLine, otherDashes, splitWords } from './options/script-lines.ts'
 import { readSlurm } from './slurm/script.ts'

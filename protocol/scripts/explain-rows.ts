@@ -7,7 +7,7 @@ import type { Directives } from './directives.ts'
 import type { BeginOption, JobOptions } from './options/job-options.ts'
 import { jobDefaults, sizeOf } from './job-document.ts'
 import { tasksVariable } from './slurm/layout.ts'
-import { ceilingsText } from '../rules/jobs/wishes.ts'
+import { ceilingsText } from '../rules/jobs/constraints.ts'
 
 export interface ExplainRow {
   /** Identifies the row in `explain --json` and in the web console, so it must not change. */

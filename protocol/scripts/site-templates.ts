@@ -1,9 +1,9 @@
 // Scripts that a site's administrator offers to everybody, which ask for what they need (see
-// options/asks.ts): the files `templates/NAME.sh` in the site's directory.
+// options/prompts.ts): the files `templates/NAME.sh` in the site's directory.
 
 import { compareBytes } from '../base/ids.ts'
-import { isAskLine, readAskLine, whyNoAnswer } from './options/asks.ts'
-import type { AskLine } from './options/asks.ts'
+import { isAskLine, readAskLine, whyNoAnswer } from './options/prompts.ts'
+import type { AskLine } from './options/prompts.ts'
 import { firstCommandLine } from './options/script-lines.ts'
 
 export const templatesDirectory = 'templates'

@@ -10,7 +10,7 @@ import {
 import { appendEntry, openHead, putHead } from '../../protocol/rules/ledger/tables.ts'
 import { changeKeys, logPublic, sealKeys } from '../../protocol/rules/ledger/ledger.ts'
 import { parseStatement, rootSigner } from '../../protocol/rules/ledger/statement.ts'
-import type { VerifyReport } from '../../protocol/books/verify/verify.ts'
+import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { verifyLogs } from '../../cli/verify/verify.ts'
 import type { Context } from '../harness.ts'
 import { assert, suite } from '../harness.ts'

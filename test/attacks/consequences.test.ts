@@ -18,7 +18,7 @@ import {
   carry, federation, happen, homeTranches, hostTranches, pass, runAll, submitJob, takeAll, tell,
   view, within,
 } from '../protocol/machine/pair.ts'
-import { jobWith } from '../sim/people/users.ts'
+import { jobWith } from '../sim/actors/users.ts'
 import { another, signedText } from './liar.ts'
 import {
   accusations, allKnow, announce, crafted, credit, entriesOf, evidenceOf, nobodyKnows, prove,

@@ -13,7 +13,7 @@ import { assert, suite } from '../harness.ts'
 import type { Site } from '../protocol/machine/pair.ts'
 import { carry, happen, pass, submitJob, tell, view } from '../protocol/machine/pair.ts'
 import { keyFor, must } from '../sim/site/identity.ts'
-import { jobWith } from '../sim/people/users.ts'
+import { jobWith } from '../sim/actors/users.ts'
 import { another, shownLog, signedText } from './liar.ts'
 import {
   accusations, allKnow, crafted, credit, entriesOf, evidenceOf, nobodyKnows, remote, running, show,

@@ -16,7 +16,7 @@ import {
   carry, commit, federation, homeTranches, pass, submitJob, tell, view,
 } from '../protocol/machine/pair.ts'
 import { must } from '../sim/site/identity.ts'
-import { jobWith } from '../sim/people/users.ts'
+import { jobWith } from '../sim/actors/users.ts'
 import { shownLog, signedText } from './liar.ts'
 
 export interface Four {

@@ -14,8 +14,8 @@ import { submit } from '../e2e/jobs.ts'
 import type { Site } from '../e2e/site.ts'
 import { eventually } from '../harness.ts'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
-import type { Figure } from './figures.ts'
-import { paired, rateFigure, seconds } from './figures.ts'
+import type { Figure } from './results.ts'
+import { paired, rateFigure, seconds } from './results.ts'
 import { benchContext } from './submit.ts'
 
 const tasks = Number(process.env['GRIDNODE_BENCH_TASKS'] ?? 1_000)

@@ -8,8 +8,8 @@ import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { buildGoVerifier, goMissing, timeGoVerifier } from '../verifiers/go-verifier.ts'
-import type { Figure } from './figures.ts'
-import { paired, rateFigure, seconds } from './figures.ts'
+import type { Figure } from './results.ts'
+import { paired, rateFigure, seconds } from './results.ts'
 import { writeLogs } from './ledger-log.ts'
 
 const entriesTimed = 70_000

@@ -6,9 +6,9 @@ import { Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ChangesAnswer } from '../../node/http/api/console.ts'
-import { ageMaxMs, restMs } from '../../node/console/page/shared/while-seen.ts'
+import { ageMaxMs, restMs } from '../../node/console/page/shared/while-visible.ts'
 import type { Site } from '../e2e/site.ts'
-import type { Page } from '../node/console/browser.ts'
+import type { Page } from '../node/console/rig/browser.ts'
 
 export interface Questions {
   /** Of the page's session. */

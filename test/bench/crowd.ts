@@ -6,9 +6,9 @@ import {
   commit, federation, pass, runAll, submitJob, takeAll, view,
 } from '../protocol/machine/pair.ts'
 import type { Site, World } from '../protocol/machine/pair.ts'
-import { jobWith } from '../sim/people/users.ts'
-import type { Figure } from './figures.ts'
-import { paired, timeFigure } from './figures.ts'
+import { jobWith } from '../sim/actors/users.ts'
+import type { Figure } from './results.ts'
+import { paired, timeFigure } from './results.ts'
 
 const others = 10_000
 const rounds = 15

@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { EmbeddedDriver } from '../../node/scheduler/embedded/driver.ts'
 import { eventually } from '../harness.ts'
-import type { Figure } from './figures.ts'
-import { paired, rateFigure, seconds } from './figures.ts'
+import type { Figure } from './results.ts'
+import { paired, rateFigure, seconds } from './results.ts'
 import { benchContext } from './submit.ts'
 
 const never = new AbortController().signal

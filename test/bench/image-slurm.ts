@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
 import type { SlurmCluster } from '../real/slurm-cluster.ts'
 import { imageTasks } from '../sim/image.ts'
-import type { Figure } from './figures.ts'
+import type { Figure } from './results.ts'
 import type { Timed } from './image.ts'
 import {
   fastTasks, idealSeconds, imageFigure, imageScript, openImage, runOnce, stampsOf,

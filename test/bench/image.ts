@@ -14,7 +14,7 @@ import type { Federation, SitePlan } from '../e2e/federation.ts'
 import { ended, openFederation } from '../e2e/federation.ts'
 import { submit } from '../e2e/jobs.ts'
 import { idealRounds, imageTasks } from '../sim/image.ts'
-import type { Figure } from './figures.ts'
+import type { Figure } from './results.ts'
 import { benchContext } from './submit.ts'
 
 const taskSeconds = 3

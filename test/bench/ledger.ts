@@ -18,8 +18,8 @@ import {
 import { rootSigner, statementSigner } from '../../protocol/rules/ledger/statement.ts'
 import type { Store } from '../../node/store/level.ts'
 import { openStore } from '../../node/store/level.ts'
-import type { Figure } from './figures.ts'
-import { paired, rateFigure, seconds } from './figures.ts'
+import type { Figure } from './results.ts'
+import { paired, rateFigure, seconds } from './results.ts'
 
 const groupSize = 256
 const statements = 4_096

@@ -4,8 +4,8 @@
 import { availableParallelism, cpus } from 'node:os'
 import { join } from 'node:path'
 import { buildProgram } from '../runner/build-program.ts'
-import type { Figure } from './figures.ts'
-import { printFigures } from './figures.ts'
+import type { Figure } from './results.ts'
+import { printFigures } from './results.ts'
 
 const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   ledger: async () => (await import('./ledger.ts')).ledgerFigures(),

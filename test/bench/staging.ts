@@ -13,15 +13,15 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { entropy } from '../../node/system/entropy.ts'
-import type { Network } from '../../node/net/door.ts'
+import type { Network } from '../../node/net/interface.ts'
 import { startNetwork } from '../../node/net/network.ts'
 import { openChunkStore } from '../../node/staging/chunk-store.ts'
 import { fetchTree } from '../../node/staging/transfer.ts'
 import { openWorkspace } from '../../node/staging/workspace.ts'
 import { keyPairFromSeed, sha256, sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash, SiteName, TrancheId } from '../../protocol/base/ids.ts'
-import type { Figure } from './figures.ts'
-import { paired, seconds, timeFigure } from './figures.ts'
+import type { Figure } from './results.ts'
+import { paired, seconds, timeFigure } from './results.ts'
 
 const sizeBytes = 256 * 2 ** 20
 const smallFiles = 5_000

@@ -5,9 +5,9 @@ import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import { bundleProgram } from '../../cli/bundle.ts'
-import type { Figure } from './figures.ts'
-import { paired, timeFigure } from './figures.ts'
+import { bundleProgram } from '../../cli/build/bundle.ts'
+import type { Figure } from './results.ts'
+import { paired, timeFigure } from './results.ts'
 import { benchContext } from './submit.ts'
 
 const rounds = 9

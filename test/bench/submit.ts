@@ -10,8 +10,8 @@ import { openFederation } from '../e2e/federation.ts'
 import type { Context } from '../harness.ts'
 import { eventually } from '../harness.ts'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
-import type { Figure } from './figures.ts'
-import { paired, timeFigure } from './figures.ts'
+import type { Figure } from './results.ts'
+import { paired, timeFigure } from './results.ts'
 
 const rounds = 5
 const gridnode = join(import.meta.dirname, '..', '..', 'cli', 'gridnode')

@@ -4,7 +4,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { bundleProgram } from '../../cli/bundle.ts'
+import { bundleProgram } from '../../cli/build/bundle.ts'
 import type { OfferRow } from '../../node/http/api/jobs.ts'
 import type { InviteAnswer } from '../../node/http/api/site.ts'
 import { demandNamespaces, openStar } from '../e2e/namespaces.ts'

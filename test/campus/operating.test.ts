@@ -5,7 +5,7 @@
 
 import { copyFileSync, realpathSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { writeArchive } from '../../cli/archive.ts'
+import { writeArchive } from '../../cli/build/archive.ts'
 import { read } from '../docs/pages.ts'
 import { demandNamespaces, openStar } from '../e2e/namespaces.ts'
 import { assert, eventually, suite } from '../harness.ts'

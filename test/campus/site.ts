@@ -3,8 +3,8 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import type { Client } from '../../cli/console/client.ts'
-import { openClient } from '../../cli/console/client.ts'
+import type { Client } from '../../cli/base/client.ts'
+import { openClient } from '../../cli/base/client.ts'
 import type { SchedulerKind } from '../../node/config/scheduler.ts'
 import type { Ran } from '../e2e/command.ts'
 import type { Context } from '../harness.ts'

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
 import { runGridnode } from '../../cli/main.ts'
 import { decodeBundle } from '../../node/http/api/chunk-bundle.ts'
-import type { Keyboard, Sink, Terminal } from '../../cli/console/terminal.ts'
+import type { Keyboard, Sink, Terminal } from '../../cli/base/terminal.ts'
 import type { Context } from '../harness.ts'
 
 export interface Asked {

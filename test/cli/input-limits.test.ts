@@ -2,7 +2,7 @@
 
 import { truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { readAtMost } from '../../cli/console/bounded-read.ts'
+import { readAtMost } from '../../cli/base/bounded-read.ts'
 import { parseConfig, readText } from '../../node/config/config.ts'
 import { storeError } from '../../node/store/store-error.ts'
 import { readDirectives } from '../../protocol/scripts/directives.ts'

@@ -34,7 +34,7 @@ t('what administrators read links only to what an installed package has', () => 
     for (const [, target = ''] of read(path).matchAll(/\]\(([^)\s#]+)/g)) {
       if (/^[a-z]+:/.test(target)) continue
       const found = normalize(join(dirname(path), target))
-      assert.match(found, /^(docs\/|node\/(scheduler|jobs)\/.*README\.md$)/, `${path}: ${target}`)
+      assert.match(found, /^(docs\/|node\/(scheduler|host)\/.*README\.md$)/, `${path}: ${target}`)
     }
   }
 })

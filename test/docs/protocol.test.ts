@@ -3,7 +3,7 @@
 
 import { limits } from '../../protocol/base/limits.ts'
 import { tariffsAskedMax, tariffsKeptMax } from '../../protocol/machine/host/prices.ts'
-import { ordersOpenMax } from '../../protocol/machine/model/order-records.ts'
+import { ordersOpenMax } from '../../protocol/machine/model/control-records.ts'
 import { proposalsMax } from '../../protocol/rules/ledger/accounts.ts'
 import { contractLifeMs, openClaimsMax } from '../../protocol/rules/ledger/holds.ts'
 import { requirementBytesMax } from '../../protocol/rules/jobs/requirements.ts'

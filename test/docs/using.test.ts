@@ -1,7 +1,7 @@
 // The pages that people read name only commands and options that there are.
 
-import { spellingsOf } from '../../cli/console/arguments.ts'
-import { resolveCommand, sharedOptions } from '../../cli/console/command.ts'
+import { spellingsOf } from '../../cli/base/arguments.ts'
+import { resolveCommand, sharedOptions } from '../../cli/base/command.ts'
 import { commandTable } from '../../cli/command-table.ts'
 import { helpPages } from '../../cli/help-pages.ts'
 import { jobOptionNames } from '../../protocol/scripts/options/job-options.ts'

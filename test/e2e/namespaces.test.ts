@@ -12,7 +12,7 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { VerifyReport } from '../../protocol/books/verify/verify.ts'
+import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import type { PeerRow } from '../../node/http/api/jobs.ts'
 import { suite, assert, eventually } from '../harness.ts'
 import { seed } from '../seed.ts'

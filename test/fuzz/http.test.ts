@@ -3,9 +3,9 @@
 
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { socketGate } from '../../node/http/gate.ts'
+import { socketGate } from '../../node/http/browser-gateway.ts'
 import { startServer } from '../../node/http/server.ts'
-import type { Report } from '../../node/system/report.ts'
+import type { Report } from '../../node/system/logger.ts'
 import { assert, suite } from '../harness.ts'
 import { endpoints, fakeNode } from '../node/http/fake-endpoints.ts'
 import { random } from '../sim/random.ts'

@@ -23,7 +23,7 @@ import {
 import { genesisOf, identityOf } from '../sim/site/identity.ts'
 import { headShown, proofShown, receiptsShown, replayed } from '../sim/site/show-head.ts'
 import type { Random } from '../sim/random.ts'
-import { jobWith } from '../sim/people/users.ts'
+import { jobWith } from '../sim/actors/users.ts'
 
 export type Happening = Event extends infer E ? (E extends Event ? Omit<E, 'at'> : never) : never
 

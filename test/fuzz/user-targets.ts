@@ -1,8 +1,8 @@
 // The readers of what identifies a user: the signed header of a request, and public SSH keys.
 
 import { keyPairFromSeed, toBase64 } from '../../protocol/base/crypto.ts'
-import { readCaller, signCaller } from '../../protocol/rules/jobs/caller.ts'
-import { parseSshKey } from '../../protocol/rules/jobs/ssh-key.ts'
+import { readCaller, signCaller } from '../../protocol/rules/jobs/users/caller.ts'
+import { parseSshKey } from '../../protocol/rules/jobs/users/ssh-key.ts'
 import { demand, same } from './demand.ts'
 import type { Target } from './target.ts'
 

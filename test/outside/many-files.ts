@@ -7,8 +7,8 @@ import { gridnodeAs } from '../e2e/command.ts'
 import { ended, openFederation } from '../e2e/federation.ts'
 import { logOf } from '../e2e/jobs.ts'
 import { assert, suite } from '../harness.ts'
-import { drop, openChromium } from '../node/console/browser.ts'
-import { openConsole } from '../node/console/open-console.ts'
+import { drop, openChromium } from '../node/console/rig/browser.ts'
+import { openConsole } from '../node/console/rig/open-console.ts'
 
 const t = suite('many files in a browser')
 const files = limits.filesPerManifest

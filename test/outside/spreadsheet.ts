@@ -3,8 +3,8 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { csvText } from '../../protocol/books/csv.ts'
-import { reportCsv } from '../../protocol/books/report-csv.ts'
+import { csvText } from '../../protocol/accounting/csv.ts'
+import { reportCsv } from '../../protocol/accounting/report-csv.ts'
 import type { Context } from '../harness.ts'
 import { assert, suite } from '../harness.ts'
 

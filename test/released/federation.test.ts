@@ -7,7 +7,7 @@
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { VerifyReport } from '../../protocol/books/verify/verify.ts'
+import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { configFileName } from '../../node/config/config.ts'
 import type { FederationAnswer, JobSummary } from '../../node/http/api/jobs.ts'
 import type { QuoteAnswer } from '../../node/http/api/quotes.ts'

@@ -12,8 +12,8 @@ const keptMs = 86_400_000
 export async function buildProgram(
   root: string, scratch: string,
 ): Promise<Readonly<Record<string, string>>> {
-  if (!existsSync(join(root, 'cli/bundle.ts'))) return {}
-  const { bundleProgram } = await import('../../cli/bundle.ts')
+  if (!existsSync(join(root, 'cli/build/bundle.ts'))) return {}
+  const { bundleProgram } = await import('../../cli/build/bundle.ts')
   await bundleProgram(root, scratch)
   const hash = createHash('sha256')
   for (const path of readdirSync(scratch, { recursive: true, encoding: 'utf8' }).toSorted()) {

@@ -12,8 +12,8 @@ const limitSecondsDefault = 1_800
 const headLines = 20
 /** Small files of these folders share processes: loading the modules costs more than the tests. */
 const shared = new RegExp(`^test/(${[
-  'protocol/(base|rules|scripts|books|machine)', 'attacks', 'cli/(books|commands|compat|submit)',
-  'node/(ledger|staging|store|local|console|config|http)',
+  'protocol/(base|rules|scripts|accounting|machine)', 'attacks', 'cli/(accounting|commands|compat|submit)',
+  'node/(ledger|staging|store|api|views|notify|users|monitoring|console|config|http)',
 ].join('|')})/`)
 const sharedMax = 12
 

@@ -7,13 +7,13 @@ import { draft } from '../../protocol/base/tables.ts'
 import type { View } from '../../protocol/base/tables.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import type { PeopleRules } from '../../protocol/rules/jobs/allowance.ts'
+import type { PeopleRules } from '../../protocol/rules/jobs/users/allowance.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import { leavesOf } from './checks/books.ts'
+import { leavesOf } from './checks/accounting.ts'
 import type { Machine } from './site/machine.ts'
 import { demand } from './checks/oracle.ts'
 import { holdSums } from './checks/sums.ts'
-import { project } from './people/allowance-draws.ts'
+import { project } from './actors/allowance-draws.ts'
 
 /** `physics`, `physics/ada`, or `/ada`: all that a job's money counts for. */
 function namesFor({ user, project: named }: Pick<JobDocument, 'user' | 'project'>): string[] {

@@ -4,7 +4,7 @@
 import { microcredits } from '../../protocol/base/units.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
 import { random } from './random.ts'
-import type { Strategy } from './people/strategies.ts'
+import type { Strategy } from './actors/strategies.ts'
 import type { Outcome, Size } from './site/batch-scheduler.ts'
 
 export interface SiteProfile {

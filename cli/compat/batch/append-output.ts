@@ -14,11 +14,11 @@ import {
 } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import { failure } from '../../console/failure.ts'
+import { failure } from '../../base/failure.ts'
 import { isGone } from './file-hashes.ts'
 import type { JobRecord, Records } from './records.ts'
 import { partPrefix } from './share.ts'
-import type { Write } from './write-whole.ts'
+import type { Write } from './atomic-write.ts'
 
 export interface Append {
   readonly record: JobRecord

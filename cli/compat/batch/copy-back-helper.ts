@@ -8,9 +8,9 @@
 
 import { spawn } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
-import type { Context } from '../../console/command.ts'
-import { CommandFailure, exitCodes } from '../../console/failure.ts'
-import type { Terminal } from '../../console/terminal.ts'
+import type { Context } from '../../base/command.ts'
+import { CommandFailure, exitCodes } from '../../base/failure.ts'
+import type { Terminal } from '../../base/terminal.ts'
 import { listAgain } from './late-files.ts'
 import type { Records } from './records.ts'
 import { openRecords } from './records.ts'

@@ -9,8 +9,8 @@ import {
   isJobOptionName, joinJobOptions, readJobOption,
 } from '../../../protocol/scripts/options/job-options.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
-import { usageFailure } from '../../console/failure.ts'
-import type { Terminal } from '../../console/terminal.ts'
+import { usageFailure } from '../../base/failure.ts'
+import type { Terminal } from '../../base/terminal.ts'
 import type { Dialect } from './records.ts'
 
 type Variables = Readonly<Record<string, string | undefined>>

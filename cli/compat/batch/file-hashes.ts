@@ -10,8 +10,8 @@ import { join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import { failure } from '../../console/failure.ts'
-import type { Terminal } from '../../console/terminal.ts'
+import { failure } from '../../base/failure.ts'
+import type { Terminal } from '../../base/terminal.ts'
 
 /** A file that has changed more recently could change again within the same tick of its clock. */
 const quietMs = 2_000

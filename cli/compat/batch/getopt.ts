@@ -2,7 +2,7 @@
 // long ones also by any clear abbreviation), and those with one dash and a word (`-terse`, `-o F`),
 // as Grid Engine and LSF have them.
 
-import { CommandFailure } from '../../console/failure.ts'
+import { CommandFailure } from '../../base/failure.ts'
 
 export interface Given {
   readonly name: string

@@ -10,9 +10,9 @@ import { join } from 'node:path'
 import type { Ignore } from 'ignore'
 import ignore from 'ignore'
 import { formatBytes } from '../../../protocol/base/units.ts'
-import { messageOf, usageFailure } from '../../console/failure.ts'
-import { printable } from '../../console/output.ts'
-import { mistakeIn } from './ignore-mistakes.ts'
+import { messageOf, usageFailure } from '../../base/failure.ts'
+import { printable } from '../../base/output.ts'
+import { mistakeIn } from './ignore-lint.ts'
 
 export const ignoreName = '.gridnodeignore'
 

@@ -1,7 +1,7 @@
 // Describes the options that a batch command accepts but does not apply, for standard error.
 
 import type { Directives } from '../../../protocol/scripts/directives.ts'
-import { printable } from '../../console/output.ts'
+import { printable } from '../../base/output.ts'
 
 const notesMax = 20
 

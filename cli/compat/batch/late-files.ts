@@ -5,9 +5,9 @@
 // Invariant: if the directory is not listed again, the job still begins, a little later, with the
 // files that it had first.
 
-import type { Context } from '../../console/command.ts'
-import { CommandFailure } from '../../console/failure.ts'
-import { freshNonce } from '../../console/user-key.ts'
+import type { Context } from '../../base/command.ts'
+import { CommandFailure } from '../../base/failure.ts'
+import { freshNonce } from '../../base/user-key.ts'
 import { askVerb } from '../../jobs/job-home.ts'
 import { packSnapshot } from '../../submit/inputs.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'

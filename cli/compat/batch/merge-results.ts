@@ -12,13 +12,13 @@ import {
 } from '../../../protocol/rules/jobs/file-attributes.ts'
 import { besideNames } from '../../../protocol/rules/jobs/inherit.ts'
 import type { ResultTree, TreeListing } from '../../../node/http/api/batch.ts'
-import type { Context } from '../../console/command.ts'
-import { failure } from '../../console/failure.ts'
+import type { Context } from '../../base/command.ts'
+import { failure } from '../../base/failure.ts'
 import { withDirectoriesAbove } from '../../submit/path-warnings.ts'
 import { ignoreName } from './ignore-file.ts'
 import type { Share } from './share.ts'
 import { digestNow } from './share.ts'
-import { writeWhole } from './write-whole.ts'
+import { writeWhole } from './atomic-write.ts'
 
 export interface Merge {
   readonly context: Context

@@ -1,8 +1,8 @@
 // Finds jobs for commands that take names of jobs as well as ids.
 
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
-import type { Context } from '../../console/command.ts'
-import { ownJobs } from '../../submit/job-when.ts'
+import type { Context } from '../../base/command.ts'
+import { ownJobs } from '../../submit/start-conditions.ts'
 import { readId } from './job-ids.ts'
 
 /**

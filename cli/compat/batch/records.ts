@@ -15,7 +15,7 @@ import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { TreeListing } from '../../../node/http/api/batch.ts'
-import type { Terminal } from '../../console/terminal.ts'
+import type { Terminal } from '../../base/terminal.ts'
 
 export type Dialect = 'slurm' | 'pbs' | 'torque' | 'lsf' | 'grid_engine'
 

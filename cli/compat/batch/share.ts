@@ -20,9 +20,9 @@ import { epochUsOf, linksMax } from '../../../protocol/rules/jobs/file-attribute
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { faultTexts, pathFault } from '../../../protocol/rules/jobs/manifest.ts'
 import { ownSoftwareFix } from '../../../protocol/scripts/script-warnings.ts'
-import { failure, usageFailure } from '../../console/failure.ts'
+import { failure, usageFailure } from '../../base/failure.ts'
 import type { ChunkPlace } from '../../submit/inputs.ts'
-import type { Terminal } from '../../console/terminal.ts'
+import type { Terminal } from '../../base/terminal.ts'
 import type { FoundLink } from '../../submit/links.ts'
 import { readLink } from '../../submit/links.ts'
 import {

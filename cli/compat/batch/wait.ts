@@ -1,6 +1,6 @@
 // Waits until all tasks of a job have ended and their files are back.
 
-import type { Context } from '../../console/command.ts'
+import type { Context } from '../../base/command.ts'
 import { endedStates, findLines } from './rows.ts'
 import type { Line } from './rows.ts'
 

@@ -3,14 +3,14 @@
 import { mkdir } from 'node:fs/promises'
 import { dirname, isAbsolute, join } from 'node:path'
 import type { BatchRow, ResultTree } from '../../../node/http/api/batch.ts'
-import type { Context } from '../../console/command.ts'
-import { failure } from '../../console/failure.ts'
+import type { Context } from '../../base/command.ts'
+import { failure } from '../../base/failure.ts'
 import { appendOutput } from './append-output.ts'
 import type { JobRecord } from './records.ts'
 import { openRecords } from './records.ts'
 import { streamFiles } from './stream-files.ts'
-import type { Write } from './write-whole.ts'
-import { writeOutput } from './write-whole.ts'
+import type { Write } from './atomic-write.ts'
+import { writeOutput } from './atomic-write.ts'
 
 export interface EndedTask {
   readonly record: JobRecord

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { lstatSync, readlinkSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { failure } from '../../console/failure.ts'
+import { failure } from '../../base/failure.ts'
 
 export const libraryName = 'libdrmaa.so'
 /** The library finds its process beside itself. */

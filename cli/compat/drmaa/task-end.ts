@@ -2,8 +2,8 @@
 // before its command started.
 
 import { join, relative } from 'node:path'
-import type { Context } from '../../console/command.ts'
-import { CommandFailure } from '../../console/failure.ts'
+import type { Context } from '../../base/command.ts'
+import { CommandFailure } from '../../base/failure.ts'
 import { endRecordName } from '../batch/records.ts'
 import type { Line } from '../batch/rows.ts'
 

@@ -1,19 +1,19 @@
 // `qsub`, `qstat` and `qselect`, as OpenPBS and Torque have them.
 
 import type { NodeInfo } from '../../../node/http/api/jobs.ts'
-import type { Context } from '../../console/command.ts'
-import { exitCodes } from '../../console/failure.ts'
+import type { Context } from '../../base/command.ts'
+import { exitCodes } from '../../base/failure.ts'
 import { readBatchScript } from '../batch/script.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
 import type { PbsFlavour, PbsJob, PbsView } from './fields.ts'
 import { isOver, pbsAttributes, pbsId, pbsJobs, pbsQueue, pbsState, pbsTime } from './fields.ts'
 import { readId } from '../batch/job-ids.ts'
 import { eachTask, elapsedSeconds, findLines } from '../batch/rows.ts'
-import { showLimits, showQueues, showServer } from './places.ts'
+import { showLimits, showQueues, showServer } from './nodes.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { escaped } from '../batch/value-text.ts'
 import { waitForJob } from '../batch/wait.ts'
-import { isSameProject } from '../../../protocol/rules/jobs/project-name.ts'
+import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 
 /** The exit code when there is no such job. */
 export const unknownJobCode = 153

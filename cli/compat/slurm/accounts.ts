@@ -1,10 +1,10 @@
 // `sshare` and `sacctmgr`: list the caller's projects as Slurm accounts. A job may name any other
 // account as a label, so a site without projects lists nothing.
 
-import type { Context } from '../../console/command.ts'
-import { exitCodes } from '../../console/failure.ts'
-import { userName } from '../../console/user-key.ts'
-import { askAccount } from '../../jobs/ask-account.ts'
+import type { Context } from '../../base/command.ts'
+import { exitCodes } from '../../base/failure.ts'
+import { userName } from '../../base/user-key.ts'
+import { askAccount } from '../../jobs/account-query.ts'
 import type { Parsed } from '../batch/getopt.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
 import { federationCluster } from './clusters.ts'

@@ -3,8 +3,8 @@
 
 import type { NodeInfo, PeerRow } from '../../../node/http/api/jobs.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
-import type { Context } from '../../console/command.ts'
-import { printable } from '../../console/output.ts'
+import type { Context } from '../../base/command.ts'
+import { printable } from '../../base/output.ts'
 import type { Line } from '../batch/rows.ts'
 
 export const federationCluster = 'gridnode'

@@ -1,8 +1,8 @@
 // `squeue` and `sacct`: list jobs in the columns that were asked for, as Slurm prints them.
 
-import type { Context } from '../../console/command.ts'
-import { CommandFailure, exitCodes } from '../../console/failure.ts'
-import { userName } from '../../console/user-key.ts'
+import type { Context } from '../../base/command.ts'
+import { CommandFailure, exitCodes } from '../../base/failure.ts'
+import { userName } from '../../base/user-key.ts'
 import type { Parsed } from '../batch/getopt.ts'
 import { badUsage, getopt, withVariables } from '../batch/getopt.ts'
 import { splitIds } from '../batch/job-ids.ts'

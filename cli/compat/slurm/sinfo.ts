@@ -1,8 +1,8 @@
 // `sinfo`: shows each site as a node of the one partition.
 
 import type { OfferRow } from '../../../node/http/api/jobs.ts'
-import type { Context } from '../../console/command.ts'
-import { exitCodes } from '../../console/failure.ts'
+import type { Context } from '../../base/command.ts'
+import { exitCodes } from '../../base/failure.ts'
 import { badUsage, getopt, withVariables } from '../batch/getopt.ts'
 import { sitesOfClusters } from './clusters.ts'
 import { partitionDefault, sacctTime } from './fields.ts'

@@ -1,7 +1,7 @@
 // `sbatch`: submits a job, and prints only the one line that its callers read.
 
-import type { Context } from '../../console/command.ts'
-import { CommandFailure, exitCodes } from '../../console/failure.ts'
+import type { Context } from '../../base/command.ts'
+import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { readBatchScript } from '../batch/script.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { waitForJob } from '../batch/wait.ts'

@@ -5,19 +5,19 @@ import { useEffect, useState } from 'preact/hooks'
 import type { SessionAnswer } from '../../http/api/console.ts'
 import type { Shown } from './shared/html.ts'
 import { Jobs } from './jobs/jobs-page.tsx'
-import { isExact, showColours } from './shared/choices.ts'
+import { isExact, showColours } from './shared/preferences.ts'
 import { Keys } from './shared/keys.tsx'
-import { later } from './shared/later.tsx'
+import { later } from './shared/lazy-page.tsx'
 import { useLoss, watchChanges } from './shared/live.ts'
 import { Menu } from './shared/menu.tsx'
-import { Command } from './shared/parts.tsx'
-import type { PageProps, Place } from './shared/place.ts'
-import { usePlace } from './shared/place.ts'
+import { Command } from './shared/components.tsx'
+import type { PageProps, Place } from './shared/route.ts'
+import { usePlace } from './shared/route.ts'
 import { doorNow, logIn, Refused, takeCode } from './shared/session.ts'
-import { clockText, plain, wordExactly } from './shared/words.ts'
+import { clockText, plain, wordExactly } from './shared/format.ts'
 
 const JobView = later('JobView', () => import('./jobs/job-page.tsx'))
-const Verify = later('Verify', () => import('./books/verify-page.tsx'))
+const Verify = later('Verify', () => import('./accounting/verify-page.tsx'))
 const GoTo = later('GoTo', () => import('./shared/go-to.tsx'))
 const Site = later('Site', () => import('./sites/site-page.tsx'))
 const OneSite = later('OneSite', () => import('./sites/one-site-page.tsx'))
@@ -150,19 +150,19 @@ const pages: Readonly<Record<string, PageEntry>> = {
   money: {
     title: 'Money',
     for: 'user',
-    show: later('Money', () => import('./books/money-page.tsx')),
+    show: later('Money', () => import('./accounting/usage-page.tsx')),
   },
   reports: {
     title: 'Reports',
     for: 'user',
     isLinked: true,
-    show: later('Reports', () => import('./books/reports-page.tsx')),
+    show: later('Reports', () => import('./accounting/reports-page.tsx')),
   },
   me: {
     title: 'Me',
     for: 'user',
     isLinked: true,
-    show: later('Me', () => import('./me/me-page.tsx')),
+    show: later('Me', () => import('./profile/profile-page.tsx')),
   },
   site: { title: 'Site', for: 'admin', show: ({ place }) => <Site place={place} /> },
   federation: {
@@ -173,13 +173,13 @@ const pages: Readonly<Record<string, PageEntry>> = {
   accounts: {
     title: 'Accounts',
     for: 'auditor',
-    show: later('Accounts', () => import('./books/accounts-page.tsx')),
+    show: later('Accounts', () => import('./accounting/accounts-page.tsx')),
   },
   ledger: {
     title: 'Ledger',
     for: 'all',
     isLinked: 'for users',
-    show: later('Ledger', () => import('./books/ledger-page.tsx')),
+    show: later('Ledger', () => import('./accounting/ledger-page.tsx')),
   },
   verify: {
     title: 'Verify',
@@ -193,7 +193,7 @@ const pages: Readonly<Record<string, PageEntry>> = {
     for: 'admin',
     isLinked: true,
     within: 'site',
-    show: later('Acts', () => import('./sites/acts-page.tsx')),
+    show: later('Acts', () => import('./sites/admin-log-page.tsx')),
   },
 }
 

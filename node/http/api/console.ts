@@ -1,7 +1,7 @@
 // Types of the questions and answers of the local API that the web console has for itself.
 
 import type { JobSummary, ResultFile, TaskRow } from './jobs.ts'
-import type { AllowanceRow } from './people.ts'
+import type { AllowanceRow } from './users.ts'
 
 export interface LoginAnswer {
   readonly site: string

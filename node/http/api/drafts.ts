@@ -1,7 +1,7 @@
 // Types of the answers of the local API about a job that is being written in the web console.
 
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
-import type { AskLine } from '../../../protocol/scripts/options/asks.ts'
+import type { AskLine } from '../../../protocol/scripts/options/prompts.ts'
 
 /** Canonical JSON (protocol/base/encoding.ts). */
 export type Value = string | number | readonly Value[] | { readonly [key: string]: Value }

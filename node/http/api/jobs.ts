@@ -1,4 +1,4 @@
-// Types of the answers of the node's local API; its endpoints are in node/local/endpoints/. The
+// Types of the answers of the node's local API; its endpoints are in node/api/endpoints/. The
 // command line is its client; it is served on a unix socket in the data directory (mode 0600, or
 // group-readable by config). Amounts are decimal strings of microcredits, times epoch milliseconds,
 // sizes bytes. Any non-2xx answer carries an `ApiError`.
@@ -6,7 +6,7 @@
 import type { TaskReason } from '../../../protocol/rules/jobs/task-reason.ts'
 import type { Obstacle, Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
-import type { AllowanceRow } from './people.ts'
+import type { AllowanceRow } from './users.ts'
 import type { PriceRowAnswer } from './prices.ts'
 
 /** The most rows of tasks in an answer about a job. */

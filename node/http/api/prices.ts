@@ -1,6 +1,6 @@
 // Types of the local API for price lists. Amounts are microcredits as texts.
 
-import type { PriceTerms } from '../../../protocol/books/price-list.ts'
+import type { PriceTerms } from '../../../protocol/accounting/price-list.ts'
 import type { OffsetChange } from '../../../protocol/rules/jobs/hours.ts'
 
 export interface PriceRowAnswer extends PriceTerms {

@@ -169,7 +169,7 @@ export interface SchedulerDialect {
   submit(submission: Submission, script: JobScript): BatchCommand
   /**
    * The job's id, or the scheduler's refusal. Output that may hide a submission is a failure: then
-   * the job is looked up by its name (hand-in.ts).
+   * the job is looked up by its name (submit.ts).
    */
   readSubmitted(result: RunResult): Outcome<{ readonly jobId: string }, SubmitRefusal>
   /**

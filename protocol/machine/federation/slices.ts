@@ -4,13 +4,13 @@
 // got until then is in its books, so together they never are more than the project gets.
 
 import { monthAfter, monthOf } from '../../base/months.ts'
-import { allowanceFor } from '../home/allowances.ts'
-import { slicesOf } from '../home/allocations.ts'
+import { allowanceFor } from '../home/users/allowances.ts'
+import { slicesOf } from '../home/users/allocations.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Turn } from '../model/turn.ts'
 import { answer } from '../model/turn.ts'
-import { nextSlice } from '../../rules/jobs/slices.ts'
-import { projectKey } from '../../rules/jobs/project-name.ts'
+import { nextSlice } from '../../rules/jobs/users/slices.ts'
+import { projectKey } from '../../rules/jobs/users/project-name.ts'
 import { onGrantRequested } from './charter.ts'
 import { isOfPresentEpoch } from '../links/epoch-start.ts'
 

@@ -16,10 +16,10 @@ import { limits } from '../../base/limits.ts'
 import { formatDuration } from '../../base/units.ts'
 import { lackOf, needsOf } from '../../rules/jobs/needs.ts'
 import { compileRequirement } from '../../rules/jobs/requirements.ts'
-import type { Times } from '../../rules/market/in-time.ts'
+import type { Times } from '../../rules/market/deadlines.ts'
 import {
   latestStart, reserveMs, runMs, tasksInTime, timesOf,
-} from '../../rules/market/in-time.ts'
+} from '../../rules/market/deadlines.ts'
 import { offerHoldings } from '../../rules/market/offer.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import type { WishedJob } from '../model/current-job.ts'
@@ -31,7 +31,7 @@ import {
   closeContract, documentOf, dropWaiting, openContracts, unplaced,
 } from './records.ts'
 import { attributesOf } from './shortlist.ts'
-import { order, roomFor, tranchesWith } from './task-orders.ts'
+import { order, roomFor, tranchesWith } from './task-control.ts'
 
 /** A host that does not report within this time that a task is held may be unable to hold it. */
 const holdMsMax = 60_000

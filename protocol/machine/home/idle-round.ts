@@ -6,8 +6,8 @@ import type { Auction, AuctionEntry, Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { obstacleOf } from './obstacle.ts'
 import { budgetLeft, payableAt } from './records.ts'
-import { noPlanNote, wantsPlan } from './whole.ts'
-import { nearestLeftOut } from './wishes.ts'
+import { noPlanNote, wantsPlan } from './job-plan.ts'
+import { nearestLeftOut } from './constraints.ts'
 
 /** The first that any site gave is the job's reason: that site is the nearest to running it. */
 const reasonsOfSites: readonly (readonly [WaitReason, readonly string[]])[] = [

@@ -3,9 +3,9 @@
 
 import type { SiteName, TrancheId } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
-import type { Leased } from '../../rules/market/pulse.ts'
-import { leasedDigest } from '../../rules/market/pulse.ts'
-import { standsStill } from './patience.ts'
+import type { Leased } from '../../rules/market/heartbeat.ts'
+import { leasedDigest } from '../../rules/market/heartbeat.ts'
+import { standsStill } from './stall-timeout.ts'
 import type { HomeTranche } from '../model/home-records.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'

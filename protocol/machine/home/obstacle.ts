@@ -3,7 +3,7 @@
 
 import { clip } from '../../base/clip.ts'
 import { formatCredits } from '../../base/units.ts'
-import { allocationNamed, slicedProject } from '../../rules/jobs/allowance.ts'
+import { allocationNamed, slicedProject } from '../../rules/jobs/users/allowance.ts'
 import { offeredGpuModels, requiredGpuModel, withGpuModel } from '../../rules/jobs/gpu-model.ts'
 import { lackOf, misfitOf, needsOf } from '../../rules/jobs/needs.ts'
 import type { Requirement } from '../../rules/jobs/requirements.ts'
@@ -18,7 +18,7 @@ import { isFrozen } from '../ledger/evidence.ts'
 import type { WishedJob } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
-import { allowanceObstacle, wholeAllowance } from './allowances.ts'
+import { allowanceObstacle, wholeAllowance } from './users/allowances.ts'
 import { documentOf, grantFor } from './records.ts'
 import { candidateOf } from './shortlist.ts'
 

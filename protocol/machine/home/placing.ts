@@ -11,14 +11,14 @@ import { openAuction, whyUnpaid } from './auction.ts'
 import {
   atOnceLeft, changeJob, closeContract, documentOf, dropWaiting, openContracts, runningAuction,
 } from './records.ts'
-import { goesBeforeSlow } from './allowances.ts'
+import { goesBeforeSlow } from './users/allowances.ts'
 import { seeToTimes } from './deadlines.ts'
-import { firstOf, goesFirst, hasWaiting, queueRoom } from './queues.ts'
+import { firstOf, goesFirst, hasWaiting, queueRoom } from './users/queues.ts'
 import type { HomeContract, Job } from '../model/home-records.ts'
 import { isBrief, sharedOut } from './sharing.ts'
 import { commitTasks } from './tranches.ts'
 import { updateWaiting, wakeChildren } from './waiting.ts'
-import { leavePlan, leftInPlan, whyNotWhole } from './whole.ts'
+import { leavePlan, leftInPlan, whyNotWhole } from './job-plan.ts'
 import type { Turn } from '../model/turn.ts'
 import { setTimer } from '../model/turn.ts'
 

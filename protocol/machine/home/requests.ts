@@ -1,6 +1,6 @@
 // Carries out requests about a submitted job: hold, release, alter, signal, suspend, resume,
 // requeue, move and cancel. The home alone decides. Hosts that have tasks of the job get orders
-// (task-orders.ts).
+// (task-control.ts).
 
 import { limits } from '../../base/limits.ts'
 import type { Outcome } from '../../base/outcome.ts'
@@ -17,12 +17,12 @@ import { alter } from './alter.ts'
 import {
   changeJob, closeContract, documentOf, dropWaiting, openContracts, tasksOf, unplaced,
 } from './records.ts'
-import { order, roomFor, tranchesWith } from './task-orders.ts'
+import { order, roomFor, tranchesWith } from './task-control.ts'
 import { cancelJob } from './jobs.ts'
 import type { Job } from '../model/home-records.ts'
 import { updateWaiting } from './waiting.ts'
-import type { HostVerb, JobOrders, Order, Told } from '../model/order-records.ts'
-import { heardMax, noOrders, toldMax } from '../model/order-records.ts'
+import type { HostVerb, JobOrders, Order, Told } from '../model/control-records.ts'
+import { heardMax, noOrders, toldMax } from '../model/control-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { answer, change } from '../model/turn.ts'
 

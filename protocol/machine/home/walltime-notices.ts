@@ -4,13 +4,13 @@
 
 import type { JobId } from '../../base/ids.ts'
 import { rangesValues } from '../../base/ranges.ts'
-import { walltimeNoticeKinds, walltimePercentOf } from '../../rules/jobs/wishes.ts'
+import { walltimeNoticeKinds, walltimePercentOf } from '../../rules/jobs/constraints.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { setTimer } from '../model/turn.ts'
-import { isDue, noteOnce } from './owner-notice.ts'
+import { isDue, noteOnce } from './users/owner-notice.ts'
 
 /** Reports the shares that were reached, and sets the timer for the next one. */
 export function checkWalltime(turn: Turn, id: JobId): void {

@@ -13,7 +13,7 @@ import { openBidKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { setTimer } from '../model/turn.ts'
 import { capacityIn, coresLeft } from './capacity.ts'
-import { payerStandingOf } from './payer-standing.ts'
+import { payerStandingOf } from './payment-history.ts'
 import type { AskedPrice } from './prices.ts'
 import { askedFor, loadFactor } from './prices.ts'
 

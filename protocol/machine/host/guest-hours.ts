@@ -9,7 +9,7 @@ import type { HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { change, count, setTimer } from '../model/turn.ts'
-import { isAtScheduler, submitStaged, taskCoresOf, watchHours, whyTooLate } from './guest-room.ts'
+import { isAtScheduler, submitStaged, taskCoresOf, watchHours, whyTooLate } from './guest-capacity.ts'
 import { finishUnstarted } from './tranches.ts'
 
 const againMs = 30_000

@@ -8,7 +8,7 @@ import type { EventOf } from '../model/events.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { answer, count } from '../model/turn.ts'
-import { keepOut } from './kept-out.ts'
+import { keepOut } from './excluded-jobs.ts'
 import { stopWithNotice } from './meter.ts'
 import { finishUnstarted } from './tranches.ts'
 

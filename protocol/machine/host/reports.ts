@@ -1,4 +1,4 @@
-// Reports changes of tranches to their homes, again until they are answered. Pulses (pulse.ts)
+// Reports changes of tranches to their homes, again until they are answered. Pulses (heartbeat.ts)
 // stand in for reports while nothing changes.
 
 import type { SiteName } from '../../base/ids.ts'

@@ -14,7 +14,7 @@ import {
   changeTranche, keepsCheckpoints, noteRanHere, releaseSlots, reportOfTask,
 } from './records.ts'
 import { claimIfDue } from './claims.ts'
-import { requeuedIn } from './task-orders.ts'
+import { requeuedIn } from './task-control.ts'
 import { gatherLocal } from '../ledger/daily.ts'
 import { countGuestTask } from '../ledger/usage-months.ts'
 import { taskKey } from '../model/tables.ts'

@@ -8,10 +8,10 @@ import type { JobId, SiteName, Sid } from '../../base/ids.ts'
 import { trancheIdOf } from '../../base/ids.ts'
 import { monthAfter, monthOf } from '../../base/months.ts'
 import { clampMicrocredits, zeroMicrocredits } from '../../base/units.ts'
-import type { Payer, Spending } from '../../rules/jobs/allowance.ts'
+import type { Payer, Spending } from '../../rules/jobs/users/allowance.ts'
 import {
   longestPeriodMonths, monthsOfPeriod, payerOf, slicedProject,
-} from '../../rules/jobs/allowance.ts'
+} from '../../rules/jobs/users/allowance.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { HomeTranche } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'

@@ -4,8 +4,8 @@ import type { Ranges } from '../../base/ranges.ts'
 import { commonRanges, emptyRanges, subtractRanges } from '../../base/ranges.ts'
 import type { View } from '../../base/tables.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
-import type { Wishes } from '../../rules/jobs/wishes.ts'
-import type { JobOrders } from './order-records.ts'
+import type { Wishes } from '../../rules/jobs/constraints.ts'
+import type { JobOrders } from './control-records.ts'
 import type { CoreTables } from './tables.ts'
 
 /** A job with the wishes of its owner, which only the home heeds. */

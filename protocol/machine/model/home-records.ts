@@ -20,7 +20,7 @@ export interface Job {
   readonly total: number
   /** Tasks that no host has, and that may be placed. */
   readonly waiting: Ranges
-  /** Tasks that may not be placed yet; see order-records.ts. */
+  /** Tasks that may not be placed yet; see control-records.ts. */
   readonly parked: Ranges
   readonly done: number
   readonly failed: number

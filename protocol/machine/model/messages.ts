@@ -3,7 +3,7 @@
 // parties can check them. A message may be lost, doubled or late. So every handler accepts every
 // message at any time, and everything that waits for an answer has a retry.
 
-import { ordersOpenMax } from './order-records.ts'
+import { ordersOpenMax } from './control-records.ts'
 import type { Malformed } from '../../base/encoding.ts'
 import { decode, encode } from '../../base/encoding.ts'
 import { limits } from '../../base/limits.ts'
@@ -203,7 +203,7 @@ export const messageShape = union('kind', {
   reports: openRecord({ reports: list(reportShape, { max: 256 }) }),
   /** What the home has taken in of tranches, and their leases. */
   acks: openRecord({ acks: list(ackShape, { max: 256 }) }),
-  /** The host still has all tranches of the home: `leased` is their hash, see market/pulse.ts. */
+  /** The host still has all tranches of the home: `leased` is their hash, see market/heartbeat.ts. */
   pulse: openRecord({ at: count, leased: hash() }),
   /** All leases are renewed. With 0 seconds the two sites differ: the host reports each tranche. */
   pulse_heard: openRecord({ at: count, lease_seconds: integer({ min: 0, max: 1_000_000_000 }) }),

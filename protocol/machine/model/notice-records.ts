@@ -3,10 +3,10 @@
 
 import type { JobId, Sid, SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
-import type { NearlySpent } from '../../rules/jobs/allowance.ts'
+import type { NearlySpent } from '../../rules/jobs/users/allowance.ts'
 import type { UsageTotal } from '../../rules/jobs/run.ts'
 import type { TaskReason } from '../../rules/jobs/task-reason.ts'
-import type { NoticeKind } from '../../rules/jobs/wishes.ts'
+import type { NoticeKind } from '../../rules/jobs/constraints.ts'
 
 /** A job as it was then. */
 export interface JobNotice {

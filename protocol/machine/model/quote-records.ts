@@ -4,7 +4,7 @@
 import type { SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
-import type { Wishes } from '../../rules/jobs/wishes.ts'
+import type { Wishes } from '../../rules/jobs/constraints.ts'
 import type { Unfit } from '../../rules/market/announce.ts'
 import type { Plan } from '../../rules/market/plans.ts'
 import type { Auction } from './home-records.ts'

@@ -14,8 +14,8 @@ import { issue } from '../ledger/delivery.ts'
 import { freeIfEnded, hasAllResults } from '../home/claims.ts'
 import { finishResolvedOf } from '../host/claims.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
-import type { Answered } from './answers.ts'
-import { answered, answerFromLedger, conflict, notFound } from './answers.ts'
+import type { Answered } from './responses.ts'
+import { answered, answerFromLedger, conflict, notFound } from './responses.ts'
 import type { Turn } from '../model/turn.ts'
 
 type RequestOf<V> = Extract<OperatorRequest, { readonly verb: V }>

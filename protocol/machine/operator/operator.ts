@@ -9,7 +9,7 @@ import * as pairs from './pairs.ts'
 import { refund, topup } from './refunds.ts'
 import * as relations from './relations.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
-import type { Answered } from './answers.ts'
+import type { Answered } from './responses.ts'
 import type { Turn } from '../model/turn.ts'
 import { answer, count } from '../model/turn.ts'
 

@@ -11,8 +11,8 @@ import { isFrozen } from '../ledger/evidence.ts'
 import { reach } from '../links/reach.ts'
 import type { RelationRequest } from '../model/relation-records.ts'
 import type { Turn } from '../model/turn.ts'
-import type { Answered } from './answers.ts'
-import { answered, conflict, notFound } from './answers.ts'
+import type { Answered } from './responses.ts'
+import { answered, conflict, notFound } from './responses.ts'
 import { close, unknownSite } from './pairs.ts'
 
 type RequestOf<V> = Extract<RelationRequest, { readonly verb: V }>

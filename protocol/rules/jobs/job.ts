@@ -20,7 +20,7 @@ import {
   amount, hex, integer, list, oneOf, optional, record, shaped, siteName, text, unshape,
 } from '../../base/shape.ts'
 import { formatBytes } from '../../base/units.ts'
-import { projectPattern } from './account-map.ts'
+import { projectPattern } from './users/account-map.ts'
 import { chunkFault, chunkShape, licenceShape } from './needs.ts'
 import { grantNamePattern } from '../ledger/statement.ts'
 

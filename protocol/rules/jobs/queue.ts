@@ -6,7 +6,7 @@
 
 import type { Outcome } from '../../base/outcome.ts'
 import { ok, refuse } from '../../base/outcome.ts'
-import { matchesProject } from './account-map.ts'
+import { matchesProject } from './users/account-map.ts'
 import type { Span, Zone } from './hours.ts'
 import { opensAt } from './hours.ts'
 import type { Wait } from './wait-reason.ts'

@@ -14,7 +14,7 @@ import {
   amount, hex, integer, list, oneOf, optional, record, shaped, siteName, text, unshape,
 } from '../../base/shape.ts'
 import { afterShape, userSignerName } from './job.ts'
-import { wishFields } from './wishes.ts'
+import { wishFields } from './constraints.ts'
 
 /** Verbs that change a job, and then those that only read. */
 export const verbs = [

@@ -9,7 +9,7 @@ import { compareBytes } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 import { microcredits } from '../../base/units.ts'
 import type { Policy } from '../jobs/job.ts'
-import { sitesAtOnceMax } from '../jobs/wishes.ts'
+import { sitesAtOnceMax } from '../jobs/constraints.ts'
 import type { RankedBid } from './award.ts'
 
 export interface PlanBid extends Omit<RankedBid, 'note'> {

@@ -6,7 +6,7 @@ import { encode } from '../../base/encoding.ts'
 import type { Hash } from '../../base/ids.ts'
 import { unshape } from '../../base/shape.ts'
 import type { JobDocument } from '../jobs/job.ts'
-import type { Wishes } from '../jobs/wishes.ts'
+import type { Wishes } from '../jobs/constraints.ts'
 
 /**
  * Leaves out what differs between two runs of one command: moments, data, variables. `times` are

@@ -2,8 +2,8 @@
 
 import { ok } from '../../base/outcome.ts'
 import { readAs, readGridEngineBegin } from '../options/begin-time.ts'
-import { readHoldJid } from '../options/dependency-words.ts'
-import { mailOptions, takeMail, takeMailUser } from '../options/mail-words.ts'
+import { readHoldJid } from '../options/dependency-syntax.ts'
+import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
 import type { Ask, Reading } from '../options/reading.ts'
 import {
   entry, faultOf, honour, ignore, local, note, noteQueues, take, unsupported,

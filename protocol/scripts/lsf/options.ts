@@ -2,8 +2,8 @@
 
 import { ok } from '../../base/outcome.ts'
 import { readAs, readLsfBegin } from '../options/begin-time.ts'
-import { readLsfDependency } from '../options/dependency-words.ts'
-import { notTold, takeMailUser } from '../options/mail-words.ts'
+import { readLsfDependency } from '../options/dependency-syntax.ts'
+import { notTold, takeMailUser } from '../options/mail-events.ts'
 import type { Ask, Reading } from '../options/reading.ts'
 import {
   cameFrom, entry, faultOf, honour, ignore, local, note, noteQueues, take, unsupported,

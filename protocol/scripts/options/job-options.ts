@@ -12,13 +12,13 @@ import type { Ranges } from '../../base/ranges.ts'
 import { addRanges, rangesOf, rangesSize } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
 import { divUp, parseBytes, parseCredits, parseDurationSeconds } from '../../base/units.ts'
-import { projectPattern } from '../../rules/jobs/account-map.ts'
-import type { Ceilings, NoticeKind } from '../../rules/jobs/wishes.ts'
+import { projectPattern } from '../../rules/jobs/users/account-map.ts'
+import type { Ceilings, NoticeKind } from '../../rules/jobs/constraints.ts'
 import {
   everyNoticeKind, mailAddresses, noticeKinds, sitesAtOnceMax,
-} from '../../rules/jobs/wishes.ts'
+} from '../../rules/jobs/constraints.ts'
 import { grantNamePattern } from '../../rules/ledger/statement.ts'
-import { projectKey } from '../../rules/jobs/project-name.ts'
+import { projectKey } from '../../rules/jobs/users/project-name.ts'
 
 export interface ArrayOption {
   readonly tasks: Ranges

@@ -1,8 +1,8 @@
 // Reads the options of qsub (PBS Pro and Torque), except for -l (resources.ts).
 
 import { readPosixBegin } from '../options/begin-time.ts'
-import { readPbsDependency } from '../options/dependency-words.ts'
-import { mailOptions, takeMail, takeMailUser } from '../options/mail-words.ts'
+import { readPbsDependency } from '../options/dependency-syntax.ts'
+import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
 import type { Ask, PbsFlavour, Reading } from '../options/reading.ts'
 import { entry, faultOf, honour, ignore, local, take, unsupported } from '../options/reading.ts'
 import {

@@ -1,11 +1,11 @@
 // Lists the options of Slurm's sbatch (22.05): which take a value, which may be abbreviated, and
 // what becomes of each. layout.ts computes the cores, nodes and memory that they ask for together.
 
-import { mailUser, noAddress, notTold, slurmMailOptions } from '../options/mail-words.ts'
+import { mailUser, noAddress, notTold, slurmMailOptions } from '../options/mail-events.ts'
 import type { Outcome } from '../../base/outcome.ts'
 import { ok } from '../../base/outcome.ts'
 import { readAs, readSlurmBegin } from '../options/begin-time.ts'
-import { readLicences, readSlurmDependency } from '../options/dependency-words.ts'
+import { readLicences, readSlurmDependency } from '../options/dependency-syntax.ts'
 import { entry } from '../options/reading.ts'
 import type { BadValue, JobOptions } from '../options/job-options.ts'
 import { badValue, readArray, readJobOption, readProject } from '../options/job-options.ts'

@@ -5,12 +5,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Config } from '../../../node/config/config.ts'
-import { socketGate } from '../../../node/http/gate.ts'
+import { socketGate } from '../../../node/http/browser-gateway.ts'
 import { startServer } from '../../../node/http/server.ts'
-import { endpoints } from '../../../node/local/endpoints/table.ts'
-import type { LocalNode } from '../../../node/local/local-node.ts'
+import { endpoints } from '../../../node/api/endpoints/table.ts'
+import type { LocalNode } from '../../../node/api/services.ts'
 import type { Opened } from '../../../node/system/opened.ts'
-import { createReport } from '../../../node/system/report.ts'
+import { createReport } from '../../../node/system/logger.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'gridnode-bench-'))
 const report = createReport({
@@ -31,7 +31,7 @@ const look = (): readonly [number, number] => {
 
 const [bytes, timers] = look()
 const servers: { stop(): unknown }[] = []
-const { openConsole } = await import('../../../node/console/door.ts')
+const { openConsole } = await import('../../../node/console/listener.ts')
 const config = {
   console: { socketMode: 0o600, url: '', frames: [], listen: 'off' },
   limits: { consoleConnectionsMax: 64 },

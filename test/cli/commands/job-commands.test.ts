@@ -4,7 +4,7 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { allowanceText } from '../../../cli/jobs/allowance-text.ts'
-import type { AllowanceRow } from '../../../node/http/api/people.ts'
+import type { AllowanceRow } from '../../../node/http/api/users.ts'
 import { encodeBundle } from '../../../node/http/api/chunk-bundle.ts'
 import { parseSealed, verifySealed } from '../../../protocol/base/envelope.ts'
 import { fromHex, keyPairFromSeed } from '../../../protocol/base/crypto.ts'

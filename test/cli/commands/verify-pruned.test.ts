@@ -2,7 +2,7 @@
 // tree. Changes in the tiles, in the accounts or behind the snapshot are found.
 
 import { assert, suite } from '../../harness.ts'
-import type { VerifyReport } from '../../../protocol/books/verify/verify.ts'
+import type { VerifyReport } from '../../../protocol/accounting/verify/verify.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
 import { parseTilePath } from '../../../protocol/base/tiles.ts'
 import { ledgerState, ledgerText } from '../../../protocol/rules/ledger/snapshot.ts'

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import * as ed from '@noble/ed25519'
 import { assert, suite } from '../../harness.ts'
-import type { Signed } from '../../../protocol/books/verify/signature-batch.ts'
+import type { Signed } from '../../../protocol/accounting/verify/signature-batch.ts'
 import { isQuickYes, isSigned } from '../../../cli/verify/signature-check.ts'
 import { fromHex, keyPairFromSeed, sha256, sign, verify } from '../../../protocol/base/crypto.ts'
 

@@ -2,7 +2,7 @@
 
 import type { BrowserAccess, SocketAccess } from '../../../node/http/caller.ts'
 import { apiStatus } from '../../../node/http/refusal.ts'
-import { endpoints } from '../../../node/local/endpoints/table.ts'
+import { endpoints } from '../../../node/api/endpoints/table.ts'
 import { routeMeanings } from './api-meanings.ts'
 import { block, code, page, table } from './markdown.ts'
 

@@ -9,7 +9,7 @@ import * as needs from '../../../protocol/rules/jobs/needs.ts'
 import * as request from '../../../protocol/rules/jobs/request.ts'
 import * as run from '../../../protocol/rules/jobs/run.ts'
 import * as unreturned from '../../../protocol/rules/jobs/unreturned.ts'
-import * as wishes from '../../../protocol/rules/jobs/wishes.ts'
+import * as wishes from '../../../protocol/rules/jobs/constraints.ts'
 import * as membership from '../../../protocol/rules/ledger/membership.ts'
 import { bookShapes } from '../../../protocol/rules/ledger/snapshot.ts'
 import * as announce from '../../../protocol/rules/market/announce.ts'
@@ -29,7 +29,7 @@ const modules = {
   'protocol/rules/jobs/request.ts': request,
   'protocol/rules/jobs/run.ts': run,
   'protocol/rules/jobs/unreturned.ts': unreturned,
-  'protocol/rules/jobs/wishes.ts': wishes,
+  'protocol/rules/jobs/constraints.ts': wishes,
   'protocol/rules/ledger/membership.ts': membership,
   'protocol/rules/market/announce.ts': announce,
   'protocol/rules/market/bid.ts': bid,

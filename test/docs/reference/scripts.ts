@@ -4,7 +4,7 @@
 import { commandSets } from '../../../cli/compat/command-set.ts'
 import { explainRows } from '../../../protocol/scripts/explain-rows.ts'
 import { interpreterOf } from '../../../protocol/scripts/interpreter.ts'
-import { dialectPreface } from '../../../node/jobs/foreign-scripts/variables.ts'
+import { dialectPreface } from '../../../node/host/foreign-scripts/variables.ts'
 import { readDirectives } from '../../../protocol/scripts/directives.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { streamPaths } from '../../../protocol/rules/jobs/output-paths.ts'

@@ -12,7 +12,7 @@ import type { Answer, Call, Dialect } from '../batch-commands/service.ts'
 import { each, fileOf, isOver, jobName, lookUp } from './pbs-jobs.ts'
 import {
   byteCount, jobEnvironment, pbsFault, pbsText, secondsOf, serverName, taskName, usedTime,
-} from './pbs-words.ts'
+} from './pbs-output.ts'
 
 export interface OpenPbsOptions {
   /** job_history_enable of the server. */

@@ -4,7 +4,7 @@ import { getopt } from '../batch-commands/options.ts'
 import type { Options } from '../batch-commands/options.ts'
 import type { FakeJob, FakeMachine, FakeTask } from '../batch-commands/machine.ts'
 import type { Answer, Call } from '../batch-commands/service.ts'
-import { pbsFault, serverName } from './pbs-words.ts'
+import { pbsFault, serverName } from './pbs-output.ts'
 
 export function fileOf(path: string | undefined): string {
   return path === undefined ? '/dev/null' : path.slice(path.indexOf(':') + 1)

@@ -14,7 +14,7 @@ import type { Answer, Call, Dialect } from '../batch-commands/service.ts'
 import { each, fileOf, isOver, jobName } from './pbs-jobs.ts'
 import {
   byteCount, jobEnvironment, pbsFault, secondsOf, serverName, taskName, usedTime,
-} from './pbs-words.ts'
+} from './pbs-output.ts'
 
 const known = new Set([
   'walltime', 'nodes', 'mem', 'pmem', 'vmem', 'ncpus', 'procs', 'software', 'file', 'nice',

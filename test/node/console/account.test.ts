@@ -1,7 +1,7 @@
 // What a browser may do with the keys of its person.
 
-import { endpoints } from '../../../node/local/endpoints/table.ts'
-import type { LocalNode } from '../../../node/local/local-node.ts'
+import { endpoints } from '../../../node/api/endpoints/table.ts'
+import type { LocalNode } from '../../../node/api/services.ts'
 import { clock } from '../../../node/system/clock.ts'
 import { keyPairFromSeed, toHex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'

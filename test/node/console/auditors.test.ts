@@ -1,8 +1,8 @@
 // What auditors have in the console: proofs of lies with their signed texts, and a check of ledgers
 // that says where a browser's memory ends.
 
-import { checkMemory } from '../../../node/console/page/books/browser-memory.ts'
-import { differences, signedTexts } from '../../../node/console/page/books/evidence-texts.ts'
+import { checkMemory } from '../../../node/console/page/accounting/browser-memory.ts'
+import { differences, signedTexts } from '../../../node/console/page/accounting/evidence-texts.ts'
 import { encodeEvidence } from '../../../protocol/rules/ledger/evidence.ts'
 import { assert, suite } from '../../harness.ts'
 import { ledgerExamples } from '../../ledger-examples.ts'

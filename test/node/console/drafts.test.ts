@@ -3,15 +3,15 @@
 import { spawnSync } from 'node:child_process'
 import {
   answerIn, withAnswer, withoutAnswers,
-} from '../../../node/console/page/submit/answers.ts'
+} from '../../../node/console/page/submit/prompt-values.ts'
 import { submitCommand } from '../../../node/console/page/submit/as-command.ts'
 import { itemsOf, placed } from '../../../node/console/page/submit/dropped.ts'
 import {
   startText, submitLabel, understoodText,
-} from '../../../node/console/page/submit/submit-words.ts'
-import { alteredIn, jobAgain } from '../../../node/local/jobs/job-again.ts'
-import type { Draft } from '../../../node/local/jobs/job-draft.ts'
-import { readDraft } from '../../../node/local/jobs/job-draft.ts'
+} from '../../../node/console/page/submit/submit-text.ts'
+import { alteredIn, jobAgain } from '../../../node/views/jobs/resubmission.ts'
+import type { Draft } from '../../../node/views/jobs/job-draft.ts'
+import { readDraft } from '../../../node/views/jobs/job-draft.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'

@@ -1,6 +1,6 @@
 // The check of one entry in the browser: what holds is said, and whatever was changed is found.
 
-import { checkEntry } from '../../../node/console/page/books/entry-check.ts'
+import { checkEntry } from '../../../node/console/page/accounting/entry-check.ts'
 import type { EntryProof } from '../../../node/http/api/ledger.ts'
 import { formatCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { keyPairFromSeed, toHex } from '../../../protocol/base/crypto.ts'

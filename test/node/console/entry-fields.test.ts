@@ -1,7 +1,7 @@
 // What the console says of the fields of an entry of the ledger.
 
-import { fieldsOf, valueText } from '../../../node/console/page/books/entry-fields.ts'
-import { says } from '../../../node/console/page/books/entry-says.ts'
+import { fieldsOf, valueText } from '../../../node/console/page/accounting/entry-fields.ts'
+import { says } from '../../../node/console/page/accounting/entry-summary.ts'
 import type { LedgerEntryRow } from '../../../node/http/api/ledger.ts'
 import { assert, suite } from '../../harness.ts'
 

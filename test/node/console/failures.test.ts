@@ -5,16 +5,16 @@
 
 import { join } from 'node:path'
 import type { JobDetail } from '../../../node/http/api/jobs.ts'
-import { init } from '../../../node/site/enrol.ts'
+import { init } from '../../../node/site/enroll.ts'
 import type { Place } from '../../e2e/batch-place.ts'
 import { follow, place } from '../../e2e/batch-place.ts'
 import type { Site } from '../../e2e/site.ts'
 import { program, siteAt } from '../../e2e/site.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { freePort } from '../../real/free-ports.ts'
-import type { Page } from './browser.ts'
-import { openChromium } from './browser.ts'
-import { hasNoFaults, openConsole } from './open-console.ts'
+import type { Page } from './rig/browser.ts'
+import { openChromium } from './rig/browser.ts'
+import { hasNoFaults, openConsole } from './rig/open-console.ts'
 
 const t = suite('failures in the console')
 let site: Site

@@ -1,6 +1,6 @@
 // What goes on in a page by itself: questions only while it is seen.
 
-import { ageMaxMs, restMs, whileSeen } from '../../../node/console/page/shared/while-seen.ts'
+import { ageMaxMs, restMs, whileSeen } from '../../../node/console/page/shared/while-visible.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('live pages')

@@ -8,8 +8,8 @@ import {
   endOf, keptBytesMax, linesIn, noText, startOf, withNewer, withOlder,
 } from '../../../node/console/page/jobs/log/log-text.ts'
 import { policyRows } from '../../../node/console/page/jobs/policies.ts'
-import { endWords } from '../../../node/console/page/jobs/task-words.ts'
-import { answerOf } from '../../../node/console/page/jobs/why-words.ts'
+import { endWords } from '../../../node/console/page/jobs/task-text.ts'
+import { answerOf } from '../../../node/console/page/jobs/why-text.ts'
 import type { JobDetail, JobSummary, WhyRow } from '../../../node/http/api/jobs.ts'
 import { assert, suite } from '../../harness.ts'
 

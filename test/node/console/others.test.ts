@@ -3,13 +3,13 @@
 import type { JobDetail } from '../../../node/http/api/jobs.ts'
 import type { JobsPage } from '../../../node/http/api/console.ts'
 import type { Viewer } from '../../../node/http/caller.ts'
-import { endpoints } from '../../../node/local/endpoints/table.ts'
-import type { LocalNode } from '../../../node/local/local-node.ts'
+import { endpoints } from '../../../node/api/endpoints/table.ts'
+import type { LocalNode } from '../../../node/api/services.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { federation, submitJob, view } from '../../protocol/machine/pair.ts'
-import { jobWith } from '../../sim/people/users.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 
 const t = suite('jobs of others')
 

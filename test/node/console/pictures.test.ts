@@ -16,11 +16,11 @@ import { openFederation } from '../../e2e/federation.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import type { JobDetail } from '../../../node/http/api/jobs.ts'
 import type { EntriesPage } from '../../../node/http/api/ledger.ts'
-import { openChromium } from './browser.ts'
-import { fillDays, fillQueue } from './filled-days.ts'
-import { faultsOf, openConsole } from './open-console.ts'
-import { giveTrouble } from './troubled-site.ts'
-import { sendMail } from './usual-mail.ts'
+import { openChromium } from './rig/browser.ts'
+import { fillDays, fillQueue } from './rig/filled-days.ts'
+import { faultsOf, openConsole } from './rig/open-console.ts'
+import { giveTrouble } from './rig/troubled-site.ts'
+import { sendMail } from './rig/mail-defaults.ts'
 
 const t = suite('pictures of the console')
 const folder = process.env['GRIDNODE_PICTURES']

@@ -6,8 +6,8 @@ import { assert, suite } from '../../harness.ts'
 import type { JobSummary } from '../../../node/http/api/jobs.ts'
 import { gridnodeAs } from '../../e2e/command.ts'
 import { openFederation } from '../../e2e/federation.ts'
-import { openChromium } from './browser.ts'
-import { openConsole } from './open-console.ts'
+import { openChromium } from './rig/browser.ts'
+import { openConsole } from './rig/open-console.ts'
 
 const t = suite('resumed downloads')
 

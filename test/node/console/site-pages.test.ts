@@ -5,9 +5,9 @@ import { actsCsv, queueCsv } from '../../../node/console/page/sites/site-files.t
 import {
   drainWords, goesWhen, membersWords, pointsText, promisesText, queueWords, reloadWords,
   secondsText, stateWord, todayWords, versionOf,
-} from '../../../node/console/page/sites/site-words.ts'
+} from '../../../node/console/page/sites/site-text.ts'
 import type { OfferRow } from '../../../node/http/api/jobs.ts'
-import { clockText } from '../../../node/console/page/shared/words.ts'
+import { clockText } from '../../../node/console/page/shared/format.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('pages of a site')

@@ -2,8 +2,8 @@
 
 import type { Valued } from '../../../node/console/page/shared/sorted-rows.ts'
 import { rowsCsv, sortedRows } from '../../../node/console/page/shared/sorted-rows.ts'
-import { millionths } from '../../../node/console/page/shared/words.ts'
-import { actSorts, actsPage } from '../../../node/local/acts.ts'
+import { millionths } from '../../../node/console/page/shared/format.ts'
+import { actSorts, actsPage } from '../../../node/api/admin-log.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('sorted rows')

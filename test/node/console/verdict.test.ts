@@ -1,7 +1,7 @@
 // Tests the three verdicts of the console's verification.
 
-import { verdictOf } from '../../../node/console/page/books/verdict.ts'
-import type { VerifyReport } from '../../../protocol/books/verify/verify.ts'
+import { verdictOf } from '../../../node/console/page/accounting/verdict.ts'
+import type { VerifyReport } from '../../../protocol/accounting/verify/verify.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('verdicts')

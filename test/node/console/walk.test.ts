@@ -16,12 +16,12 @@ import {
 } from '../../e2e/federation.ts'
 import { newUser } from '../../e2e/jobs.ts'
 import { randomBytes } from '../../seed.ts'
-import { drop, openChromium, tabTo } from './browser.ts'
-import { fillSite } from './filled-site.ts'
-import { isForEverybody } from './for-everybody.ts'
-import { measureFirstPage, weigh } from './first-page.ts'
-import { findsPlantedFaults, hasNoFaults, openConsole } from './open-console.ts'
-import { isClosedToOthers, staysEnded } from './other-browsers.ts'
+import { drop, openChromium, tabTo } from './rig/browser.ts'
+import { fillSite } from './rig/filled-site.ts'
+import { isForEverybody } from './rig/accessibility.ts'
+import { measureFirstPage, weigh } from './rig/first-page.ts'
+import { findsPlantedFaults, hasNoFaults, openConsole } from './rig/open-console.ts'
+import { isClosedToOthers, staysEnded } from './rig/other-browsers.ts'
 
 const t = suite('the console in a browser')
 

@@ -8,7 +8,7 @@ import { amount, hash, list, record, siteName } from '../../../protocol/base/sha
 import { endpointsFor } from '../../../node/http/endpoint.ts'
 import {
   bytes, count, json, note, nothing, oneOf, query, words, yesOrNo,
-} from '../../../node/http/question.ts'
+} from '../../../node/http/params.ts'
 import { refused } from '../../../node/http/refusal.ts'
 
 export interface FakeNode {

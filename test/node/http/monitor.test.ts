@@ -2,7 +2,7 @@
 
 import { startMonitor } from '../../../node/http/monitor.ts'
 import type { MonitorOptions } from '../../../node/http/monitor.ts'
-import { createReport } from '../../../node/system/report.ts'
+import { createReport } from '../../../node/system/logger.ts'
 import type { Context } from '../../harness.ts'
 import { assert, suite } from '../../harness.ts'
 

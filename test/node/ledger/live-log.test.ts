@@ -4,7 +4,7 @@
 import { join } from 'node:path'
 import type { LiveLog, LiveLogParts } from '../../../node/ledger/live-log.ts'
 import { openLiveLog } from '../../../node/ledger/live-log.ts'
-import { markOf, raiseMark, readMark } from '../../../node/store/mark.ts'
+import { markOf, raiseMark, readMark } from '../../../node/store/high-water-mark.ts'
 import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { cosign, openCosignatures } from '../../../protocol/base/cosignature.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'

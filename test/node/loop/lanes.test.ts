@@ -1,6 +1,6 @@
 // Pieces of work in lanes: one piece a name, so many at once, and no peer takes them all.
 
-import type { Report } from '../../../node/system/report.ts'
+import type { Report } from '../../../node/system/logger.ts'
 import { openLanes } from '../../../node/loop/lanes.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 

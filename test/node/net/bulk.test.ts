@@ -3,9 +3,9 @@
 
 import { createHash } from 'node:crypto'
 import { headerOf, frameKind, frameOf } from '../../../node/net/frames.ts'
-import { netBounds } from '../../../node/net/bounds.ts'
+import { netBounds } from '../../../node/net/limits.ts'
 import { protocolsOf } from '../../../node/net/serve.ts'
-import type { NetworkOptions } from '../../../node/net/door.ts'
+import type { NetworkOptions } from '../../../node/net/interface.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Context } from '../../harness.ts'
 import { startRaw, streamOver } from './raw.ts'

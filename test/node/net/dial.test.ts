@@ -4,7 +4,7 @@
 import type { Connection } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import { toldAddresses } from '../../../node/net/addresses.ts'
-import { netBounds } from '../../../node/net/bounds.ts'
+import { netBounds } from '../../../node/net/limits.ts'
 import { openDialer } from '../../../node/net/dial.ts'
 import type { Dial } from '../../../node/net/dial.ts'
 import { assert, suite } from '../../harness.ts'

@@ -1,9 +1,9 @@
 // Who is no member may ask to join, within bounds, and may do nothing else.
 
-import { netBounds } from '../../../node/net/bounds.ts'
+import { netBounds } from '../../../node/net/limits.ts'
 import { frameKind, frameOf } from '../../../node/net/frames.ts'
 import { joinVia } from '../../../node/net/network.ts'
-import type { JoinOptions } from '../../../node/net/door.ts'
+import type { JoinOptions } from '../../../node/net/interface.ts'
 import { protocolsOf } from '../../../node/net/serve.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Context } from '../../harness.ts'

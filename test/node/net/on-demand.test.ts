@@ -3,7 +3,7 @@
 // takes 20 s
 
 import { keyPairFromSeed } from '../../../protocol/base/crypto.ts'
-import type { Member } from '../../../node/net/door.ts'
+import type { Member } from '../../../node/net/interface.ts'
 import type { Context } from '../../harness.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Site } from './site.ts'

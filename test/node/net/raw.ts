@@ -7,7 +7,7 @@ import { peerIdOfKey, privateKeyOfSeed } from '../../../node/net/keys.ts'
 import { addressOf } from '../../../node/net/members.ts'
 import { openPipe } from '../../../node/net/pipe.ts'
 import type { Pipe } from '../../../node/net/pipe.ts'
-import type { Member } from '../../../node/net/door.ts'
+import type { Member } from '../../../node/net/interface.ts'
 import type { Context } from '../../harness.ts'
 import { networkKeyOf, patientBounds, seedOf } from './site.ts'
 

@@ -16,7 +16,7 @@ import { formatJoinToken, secretHashOf } from '../../../protocol/rules/ledger/me
 import type { JoinToken } from '../../../protocol/rules/ledger/membership.ts'
 import { statementSigner, witnessSignerName } from '../../../protocol/rules/ledger/statement.ts'
 import { clock } from '../../../node/system/clock.ts'
-import { init } from '../../../node/site/enrol.ts'
+import { init } from '../../../node/site/enroll.ts'
 import { entropy } from '../../../node/system/entropy.ts'
 import { readKeys, runningKeyUses } from '../../../node/site/identity.ts'
 import { startNetwork } from '../../../node/net/network.ts'

@@ -2,7 +2,7 @@
 
 import type { Opened } from '../../../node/system/opened.ts'
 import { openPhase } from '../../../node/system/opened.ts'
-import type { Report } from '../../../node/system/report.ts'
+import type { Report } from '../../../node/system/logger.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('opened')

@@ -7,7 +7,7 @@ import type { Hash } from '../../../protocol/base/ids.ts'
 import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { checkpointText } from '../../../protocol/rules/ledger/ledger.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
-import { jobWith } from '../../sim/people/users.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import { assert, suite } from '../../harness.ts'
 import type { Site, World } from './pair.ts'
 import {

@@ -6,12 +6,12 @@
 
 import { microcredits } from '../../../protocol/base/units.ts'
 import { assert, sampled, suite } from '../../harness.ts'
-import { checkBooks, leavesOf } from '../../sim/checks/books.ts'
+import { checkBooks, leavesOf } from '../../sim/checks/accounting.ts'
 import { holdSums } from '../../sim/checks/sums.ts'
 import type { Profile } from '../../sim/profile.ts'
 import { noFaults } from '../../sim/profile.ts'
 import { jobAt, rest } from '../../sim/run.ts'
-import { jobWith } from '../../sim/people/users.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import type { World } from '../../sim/world-state.ts'
 import { createWorld, startEpochMs } from '../../sim/world.ts'
 

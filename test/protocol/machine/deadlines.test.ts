@@ -10,7 +10,7 @@ import { auctionKey } from '../../../protocol/machine/model/tables.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobChange, JobRequest } from '../../../protocol/rules/jobs/request.ts'
-import { jobWith } from '../../sim/people/users.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import { assert, suite } from '../../harness.ts'
 import type { Site, World } from './pair.ts'
 import {

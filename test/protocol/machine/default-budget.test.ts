@@ -5,7 +5,7 @@ import { defaultBudget } from '../../../protocol/machine/home/prices/default-bud
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { assert, suite } from '../../harness.ts'
-import { jobWith } from '../../sim/people/users.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import { federation, view } from './pair.ts'
 
 const t = suite('default budget')

@@ -4,7 +4,7 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { HomeTranche } from '../../../protocol/machine/model/home-records.ts'
 import { cosignaturesNeeded } from '../../../protocol/rules/ledger/quorum.ts'
-import { jobWith } from '../../sim/people/users.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import { assert, suite } from '../../harness.ts'
 import type { Site, World } from './pair.ts'
 import {

@@ -1,11 +1,11 @@
 // What a member that means harm can make of the core: each test is a lie, and what it must not do.
 
 import { genesisOf, identityOf, must } from '../../sim/site/identity.ts'
-import { jobWith } from '../../sim/people/users.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import { assert, suite } from '../../harness.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { ContractId, Sid, TrancheId } from '../../../protocol/base/ids.ts'
-import { peerRows } from '../../../node/local/site-view.ts'
+import { peerRows } from '../../../node/views/site/site-view.ts'
 import { applyWrites } from '../../../protocol/base/tables.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { microcredits } from '../../../protocol/base/units.ts'

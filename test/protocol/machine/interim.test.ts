@@ -1,7 +1,7 @@
 // Claims while tasks run, between two machines: what is claimed when, what the home pays of it, and
 // what the host does about a home that pays nothing.
 
-import { jobWith } from '../../sim/people/users.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import { assert, suite } from '../../harness.ts'
 import type { Sid, TrancheId } from '../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'

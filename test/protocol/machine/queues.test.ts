@@ -3,12 +3,12 @@
 import { microcredits } from '../../../protocol/base/units.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { onForget } from '../../../protocol/machine/home/jobs.ts'
-import { firstOf, inOrder } from '../../../protocol/machine/home/queues.ts'
+import { firstOf, inOrder } from '../../../protocol/machine/home/users/queues.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { QueueRule, QueueRules } from '../../../protocol/rules/jobs/queue.ts'
 import { assert, suite } from '../../harness.ts'
-import { jobWith } from '../../sim/people/users.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import type { Site } from './pair.ts'
 import {
   federation, homeTranches, pass, runAll, submitJob, takeAll, view, within,

@@ -1,7 +1,7 @@
 // Usage by month: what the home and the host of a job count.
 
 import type { ContractId } from '../../../protocol/base/ids.ts'
-import { parseSplit, reportOf } from '../../../protocol/books/report.ts'
+import { parseSplit, reportOf } from '../../../protocol/accounting/report.ts'
 import { forgetJobUsage } from '../../../protocol/machine/ledger/job-usage.ts'
 import { countGuestTask, countOwnTask } from '../../../protocol/machine/ledger/usage-months.ts'
 import type { HostTranche } from '../../../protocol/machine/model/host-records.ts'
@@ -9,7 +9,7 @@ import type { UsageMonth } from '../../../protocol/machine/model/log-records.ts'
 import type { TaskReport } from '../../../protocol/rules/jobs/run.ts'
 import { unstartedTask } from '../../../protocol/rules/jobs/run.ts'
 import { assert, suite } from '../../harness.ts'
-import { jobWith } from '../../sim/people/users.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import { must } from '../rules/ledger/sites.ts'
 import type { Site } from './pair.ts'
 import {

@@ -1,12 +1,12 @@
-// The index of jobs and tasks (node/local/jobs/overview.ts) says what a slow count of the records
+// The index of jobs and tasks (node/views/jobs/overview.ts) says what a slow count of the records
 // says.
 
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { draft } from '../../../protocol/base/tables.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
-import { inOrder } from '../../../node/local/jobs/kept-lists.ts'
-import type { Overview } from '../../../node/local/jobs/overview.ts'
-import { activeStates, countTasks, isTelling, usedBy } from '../../../node/local/jobs/overview.ts'
+import { inOrder } from '../../../node/views/jobs/cached-lists.ts'
+import type { Overview } from '../../../node/views/jobs/overview.ts'
+import { activeStates, countTasks, isTelling, usedBy } from '../../../node/views/jobs/overview.ts'
 import type { Machine } from '../site/machine.ts'
 import { demand } from './oracle.ts'
 

@@ -5,7 +5,7 @@
 import { append, emptyFrontier } from '../../../protocol/base/merkle.ts'
 import { pack, unpack } from '../../../protocol/base/record.ts'
 import { assert, suite } from '../../harness.ts'
-import { leavesOf } from './books.ts'
+import { leavesOf } from './accounting.ts'
 import { endedWorld } from './ended.ts'
 import { checkBytes, checkInvariants, checkMirror, checkMoney } from './invariants.ts'
 import { checkDocuments } from './invariants-documents.ts'

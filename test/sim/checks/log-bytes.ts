@@ -2,7 +2,7 @@
 // was written by. The invariants are said over these.
 
 import { createHash } from 'node:crypto'
-import { leavesOf } from './books.ts'
+import { leavesOf } from './accounting.ts'
 import type { Machine } from '../site/machine.ts'
 
 export type Json = { readonly [name: string]: unknown }

@@ -152,7 +152,7 @@ export const mutants: readonly Mutant[] = [
       find: 'Math.max(tranche.leaseUntilEpochMs, tranche.sentEpochMs + ack.lease_seconds * 1000)',
       replace: 'turn.now + ack.lease_seconds * 1000',
     }, {
-      file: 'protocol/machine/host/pulse.ts',
+      file: 'protocol/machine/host/heartbeat.ts',
       find: '  const leaseUntilEpochMs = at + lease_seconds * 1000\n',
       replace: '  const leaseUntilEpochMs = now + lease_seconds * 1000\n',
     }],
@@ -254,7 +254,7 @@ export const mutants: readonly Mutant[] = [
     name: 'order-twice',
     says: 'an order that comes again is done again',
     edits: [{
-      file: 'protocol/machine/host/task-orders.ts',
+      file: 'protocol/machine/host/task-control.ts',
       find: '    if (one.n <= last || !fits',
       replace: '    if (!fits',
     }],

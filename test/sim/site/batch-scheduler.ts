@@ -6,7 +6,7 @@
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
 import { parseRanges, rangesHave } from '../../../protocol/base/ranges.ts'
-import type { Order } from '../../../protocol/machine/model/order-records.ts'
+import type { Order } from '../../../protocol/machine/model/control-records.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import { random } from '../random.ts'

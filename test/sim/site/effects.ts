@@ -12,7 +12,7 @@ import { newlyLeft, withLeft } from '../../../protocol/machine/home/inherited-in
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import { keepsCheckpoints } from '../../../protocol/machine/host/records.ts'
 import type { BidderAnswer, EventOf } from '../../../protocol/machine/model/events.ts'
-import type { HostOrders } from '../../../protocol/machine/model/order-records.ts'
+import type { HostOrders } from '../../../protocol/machine/model/control-records.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'

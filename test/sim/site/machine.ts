@@ -2,16 +2,16 @@
 // one runs. A crash can come at every point that the process passes: before and after a commit,
 // before and after an effect, before the result of one.
 
-import type { Overview } from '../../../node/local/jobs/overview.ts'
+import type { Overview } from '../../../node/views/jobs/overview.ts'
 import type { FederationId, SiteName } from '../../../protocol/base/ids.ts'
 import type { Microcredits } from '../../../protocol/base/units.ts'
 import { microcredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
-import type { PeopleRules } from '../../../protocol/rules/jobs/allowance.ts'
+import type { PeopleRules } from '../../../protocol/rules/jobs/users/allowance.ts'
 import type { Happening, Loop } from '../../../node/loop/loop.ts'
-import { peopleOf } from '../people/allowance-draws.ts'
+import { peopleOf } from '../actors/allowance-draws.ts'
 import type { BatchScheduler } from './batch-scheduler.ts'
 import { batchScheduler } from './batch-scheduler.ts'
 import type { Disk } from './disk.ts'

@@ -13,7 +13,7 @@ import { isNear } from '../../../protocol/machine/links/reach.ts'
 import type { CoreTables, Self } from '../../../protocol/machine/model/tables.ts'
 import { createLoop } from '../../../node/loop/loop.ts'
 import type { Happening } from '../../../node/loop/loop.ts'
-import { openOverview } from '../../../node/local/jobs/overview.ts'
+import { openOverview } from '../../../node/views/jobs/overview.ts'
 import { performKept } from './archive.ts'
 import { askBidder, performWork } from './effects.ts'
 import {

@@ -1,14 +1,14 @@
 // Compares ways to price work over the same window of logs: what they do to waiting times and to
 // what each site earns. Rules only, without nodes and messages, so a month takes seconds.
 
-import type { Strategy, StrategyName } from '../people/strategies.ts'
-import { strategyOf } from '../people/strategies.ts'
+import type { Strategy, StrategyName } from '../actors/strategies.ts'
+import { strategyOf } from '../actors/strategies.ts'
 import type { Ran } from './central.ts'
-import { boundedSlowdown, quantile, waitSeconds } from './figures.ts'
+import { boundedSlowdown, quantile, waitSeconds } from './results.ts'
 import { runMarket } from './quick.ts'
 import type { Windows } from './replay.ts'
 import { aligned, offsetOf, readWorkloads } from './replay.ts'
-import { thrifty, withDeadline } from './wishes.ts'
+import { thrifty, withDeadline } from './constraints.ts'
 import type { TraceJob, Workload } from './workload.ts'
 
 interface Scene {

@@ -9,7 +9,7 @@ import { runQueue } from './central.ts'
 import { easyScheduler } from './easy-scheduler.ts'
 import {
   boundedSlowdown, busyCoreMs, figuresOf, quantile, spanMsOf, waitSeconds,
-} from './figures.ts'
+} from './results.ts'
 import { runScenes } from './market-table.ts'
 import { waitsPlot } from './plot.ts'
 import { runMarket } from './quick.ts'

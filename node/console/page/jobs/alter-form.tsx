@@ -7,9 +7,9 @@ import type { Change } from './changes.ts'
 import { changes, readChange } from './changes.ts'
 import type { Shown } from '../shared/html.ts'
 import { ask, Refused, signerNow } from '../shared/session.ts'
-import { plain } from '../shared/words.ts'
-import { timed } from '../submit/moments.ts'
-import { draftBody } from '../submit/understood.ts'
+import { plain } from '../shared/format.ts'
+import { timed } from '../submit/timestamps.ts'
+import { draftBody } from '../submit/parsed-draft.ts'
 
 export function AlterForm({
   job,

@@ -6,7 +6,7 @@ import type { JobDetail } from '../../../http/api/jobs.ts'
 import {
   formatDuration, parseCredits, parseDurationSeconds,
 } from '../../../../protocol/base/units.ts'
-import { clockText, credits } from '../shared/words.ts'
+import { clockText, credits } from '../shared/format.ts'
 
 type Members = Readonly<Record<string, Value>>
 

@@ -1,7 +1,7 @@
 // The commands that show what the pages about a job show.
 
 import type { JobDetail } from '../../../http/api/jobs.ts'
-import { commandWord } from '../shared/command-word.ts'
+import { commandWord } from '../shared/shell-quote.ts'
 
 /** Which task's log is shown when none is named: the first that failed, else the first. */
 export function logTask({ taskRows, tasks }: JobDetail, asked: string | null): string {

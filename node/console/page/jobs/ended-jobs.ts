@@ -6,12 +6,12 @@
 
 import type { ChangedJobs } from '../../../http/api/console.ts'
 import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
-import { wishedEnds, wishEnd } from './end-wishes.ts'
-import { endWords } from './task-words.ts'
+import { wishedEnds, wishEnd } from './watched-jobs.ts'
+import { endWords } from './task-text.ts'
 import { onNews } from '../shared/live.ts'
-import { linkTo } from '../shared/place.ts'
+import { linkTo } from '../shared/route.ts'
 import { ask, Refused } from '../shared/session.ts'
-import { isConcerned } from '../shared/while-seen.ts'
+import { isConcerned } from '../shared/while-visible.ts'
 
 /** A page that is not seen gets no news. */
 const lookMs = 15_000

@@ -1,7 +1,7 @@
 // From one failed task of an array to the next.
 
 import type { JobDetail } from '../../../http/api/jobs.ts'
-import { grouped } from '../shared/words.ts'
+import { grouped } from '../shared/format.ts'
 
 export interface Steps {
   readonly before?: number

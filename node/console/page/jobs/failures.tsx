@@ -3,9 +3,9 @@
 import type { FailureGroup, JobDetail } from '../../../http/api/jobs.ts'
 import { exitCodeAdvice } from '../../../../protocol/rules/jobs/task-reason.ts'
 import type { Shown } from '../shared/html.ts'
-import { linkTo } from '../shared/place.ts'
-import { plain, plural } from '../shared/words.ts'
-import { taskWords } from './task-words.ts'
+import { linkTo } from '../shared/route.ts'
+import { plain, plural } from '../shared/format.ts'
+import { taskWords } from './task-text.ts'
 
 const groupsMax = 3
 const rangesCharactersMax = 40

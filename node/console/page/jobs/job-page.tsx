@@ -4,20 +4,20 @@
 import type { JobDetail } from '../../../http/api/jobs.ts'
 import type { Shown } from '../shared/html.ts'
 import { jobCommand } from './commands.ts'
-import { JobMoney } from './job-money.tsx'
+import { JobMoney } from './job-cost.tsx'
 import { JobTasks } from './job-tasks.tsx'
-import { later } from '../shared/later.tsx'
+import { later } from '../shared/lazy-page.tsx'
 import { useAnswer } from '../shared/live.ts'
-import { Ago, Command, JobState, ReadOut, Refusal } from '../shared/parts.tsx'
-import type { Place } from '../shared/place.ts'
-import { linkTo } from '../shared/place.ts'
-import { age, clockText, noteText, plain } from '../shared/words.ts'
+import { Ago, Command, JobState, ReadOut, Refusal } from '../shared/components.tsx'
+import type { Place } from '../shared/route.ts'
+import { linkTo } from '../shared/route.ts'
+import { age, clockText, noteText, plain } from '../shared/format.ts'
 
-const JobOrders = later('JobOrders', () => import('./job-orders.tsx'))
-const JobActs = later('JobActs', () => import('./job-acts.tsx'))
+const JobOrders = later('JobOrders', () => import('./job-actions.tsx'))
+const JobActs = later('JobActs', () => import('./job-history.tsx'))
 const Log = later('Log', () => import('./log/log-page.tsx'))
 const Results = later('Results', () => import('./results-page.tsx'))
-const TellEnd = later('TellEnd', () => import('./tell-end.tsx'))
+const TellEnd = later('TellEnd', () => import('./notify-button.tsx'))
 const Why = later('Why', () => import('./why-page.tsx'))
 
 function Script({ job }: { job: JobDetail }): Shown {

@@ -8,21 +8,21 @@ import { outputsText } from '../../../../protocol/rules/jobs/output-names.ts'
 import { unreturnedWarnings } from '../../../../protocol/rules/jobs/unreturned-text.ts'
 import type { Shown } from '../shared/html.ts'
 import { memoryText } from './memory-text.ts'
-import { MoneyLine } from './job-money.tsx'
-import { FailedAgain } from './failed-again.tsx'
+import { MoneyLine } from './job-cost.tsx'
+import { FailedAgain } from './resubmit-failed.tsx'
 import { Failures } from './failures.tsx'
 import { ObstacleAdvice } from './obstacle.tsx'
-import { later } from '../shared/later.tsx'
+import { later } from '../shared/lazy-page.tsx'
 import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/parts.tsx'
-import { Ago, Refusal, StateMark, Table, Typed } from '../shared/parts.tsx'
-import type { Place } from '../shared/place.ts'
-import { linkTo, withQuery } from '../shared/place.ts'
+import type { Column } from '../shared/components.tsx'
+import { Ago, Refusal, StateMark, Table, Typed } from '../shared/components.tsx'
+import type { Place } from '../shared/route.ts'
+import { linkTo, withQuery } from '../shared/route.ts'
 import { TaskFields } from './task-fields.tsx'
-import { causesOf, taskWords } from './task-words.ts'
-import { clockText, grouped, plain } from '../shared/words.ts'
+import { causesOf, taskWords } from './task-text.ts'
+import { clockText, grouped, plain } from '../shared/format.ts'
 
-const JobOrders = later('JobOrders', () => import('./job-orders.tsx'))
+const JobOrders = later('JobOrders', () => import('./job-actions.tsx'))
 
 const states = ['done', 'running', 'returning', 'queued', 'waiting', 'failed', 'cancelled'] as const
 

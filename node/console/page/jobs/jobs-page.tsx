@@ -4,20 +4,20 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JobsPage } from '../../../http/api/console.ts'
 import type { JobSummary } from '../../../http/api/jobs.ts'
 import type { Shown } from '../shared/html.ts'
-import { listCommand, readWords } from './filter-words.ts'
+import { listCommand, readWords } from './filter-syntax.ts'
 import { useColumns } from './job-columns.tsx'
-import { later } from '../shared/later.tsx'
+import { later } from '../shared/lazy-page.tsx'
 import { useAnswer } from '../shared/live.ts'
-import type { Column, Order } from '../shared/parts.tsx'
-import { Command, Refusal, Table } from '../shared/parts.tsx'
-import type { Place } from '../shared/place.ts'
-import { linkTo, replacePlace, withQuery } from '../shared/place.ts'
+import type { Column, Order } from '../shared/components.tsx'
+import { Command, Refusal, Table } from '../shared/components.tsx'
+import type { Place } from '../shared/route.ts'
+import { linkTo, replacePlace, withQuery } from '../shared/route.ts'
 import type { Refused } from '../shared/session.ts'
 import { download, signerNow } from '../shared/session.ts'
-import { grouped, plain, plural } from '../shared/words.ts'
+import { grouped, plain, plural } from '../shared/format.ts'
 
 const FilterMenus = later('FilterMenus', () => import('./filter-menus.tsx'))
-const ChosenOrders = later('ChosenOrders', () => import('./job-orders.tsx'))
+const ChosenOrders = later('ChosenOrders', () => import('./job-actions.tsx'))
 
 const kinds = ['open', 'failed', 'done', 'cancelled'] as const
 const pageSize = 40

@@ -1,7 +1,7 @@
 // What it means to move whole jobs, in numbers.
 
 import type { JobSummary } from '../../../http/api/jobs.ts'
-import { grouped, plural } from '../shared/words.ts'
+import { grouped, plural } from '../shared/format.ts'
 
 export function movedText(jobs: readonly JobSummary[]): string {
   const sum = (of: 'running' | 'queued' | 'waiting'): number =>

@@ -3,9 +3,9 @@
 import type { JobDetail } from '../../../http/api/jobs.ts'
 import { amountText } from '../../../../protocol/rules/jobs/shortfall.ts'
 import type { Shown } from '../shared/html.ts'
-import { linkTo } from '../shared/place.ts'
-import { plain } from '../shared/words.ts'
-import { smallerRequest } from './again.ts'
+import { linkTo } from '../shared/route.ts'
+import { plain } from '../shared/format.ts'
+import { smallerRequest } from './resubmit-tasks.ts'
 
 export function ObstacleAdvice({ job }: { job: JobDetail }): Shown {
   const obstacle = job.wait?.obstacle

@@ -2,7 +2,7 @@
 
 import type { TaskCounts } from '../../../http/api/jobs.ts'
 import type { Shown } from '../shared/html.ts'
-import { grouped, signs } from '../shared/words.ts'
+import { grouped, signs } from '../shared/format.ts'
 
 const width = 80
 

@@ -8,10 +8,10 @@ import type { PolicyRow } from './policies.ts'
 import { policyRows } from './policies.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/parts.tsx'
-import { Money, Refusal, Table } from '../shared/parts.tsx'
-import { clockText, credits, plain, plural, sentence } from '../shared/words.ts'
-import { answerOf } from './why-words.ts'
+import type { Column } from '../shared/components.tsx'
+import { Money, Refusal, Table } from '../shared/components.tsx'
+import { clockText, credits, plain, plural, sentence } from '../shared/format.ts'
+import { answerOf } from './why-text.ts'
 
 type Round = WhyAnswer['rounds'][number]
 

@@ -3,8 +3,8 @@
 
 import { useEffect, useRef } from 'preact/hooks'
 import type { Shown } from './html.ts'
-import { linkTo } from './place.ts'
-import { placeOf } from './place-of.ts'
+import { linkTo } from './route.ts'
+import { placeOf } from './search-target.ts'
 
 export function GoTo({
   pages,

@@ -7,9 +7,9 @@
 
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { ChangedJobs, ChangesAnswer, SessionAnswer } from '../../../http/api/console.ts'
-import { withQuery } from './place.ts'
+import { withQuery } from './route.ts'
 import { ask, Refused } from './session.ts'
-import { ageMaxMs, restMs, whileSeen } from './while-seen.ts'
+import { ageMaxMs, restMs, whileSeen } from './while-visible.ts'
 
 export interface Answered<Answer> {
   readonly value?: Answer

@@ -5,7 +5,7 @@
 
 import type { DoorAnswer, SessionAnswer, TicketAnswer } from '../../../http/api/console.ts'
 import type { ApiError } from '../../../http/api/jobs.ts'
-import { sessionText } from '../../../../protocol/rules/jobs/session-text.ts'
+import { sessionText } from '../../../../protocol/rules/jobs/users/session-text.ts'
 import type { BrowserKey } from './notes.ts'
 import { hex } from './notes.ts'
 import { idleSeconds } from './idle.ts'

@@ -1,8 +1,8 @@
 // Puts the rows of a table in the order that its reader has asked for, and writes them as a file.
 
-import type { Cell } from '../../../../protocol/books/csv.ts'
-import { csvText } from '../../../../protocol/books/csv.ts'
-import { credits } from './words.ts'
+import type { Cell } from '../../../../protocol/accounting/csv.ts'
+import { csvText } from '../../../../protocol/accounting/csv.ts'
+import { credits } from './format.ts'
 
 /** A bigint is microcredits. Undefined: not known, which stands last in either order. */
 export type Value = string | number | bigint | undefined

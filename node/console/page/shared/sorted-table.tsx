@@ -2,13 +2,13 @@
 // time, and saved whole. Order and part are in the address, so a page has one such table.
 
 import type { Shown } from './html.ts'
-import type { Column } from './parts.tsx'
-import { Money, Table } from './parts.tsx'
-import { linkTo, usePlace } from './place.ts'
+import type { Column } from './components.tsx'
+import { Money, Table } from './components.tsx'
+import { linkTo, usePlace } from './route.ts'
 import { saveCsv } from './save.ts'
 import type { Valued } from './sorted-rows.ts'
 import { rowsCsv, sortedRows } from './sorted-rows.ts'
-import { grouped } from './words.ts'
+import { grouped } from './format.ts'
 
 export type SortedColumn<Row> = Column<Row> & Valued<Row>
 

@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from 'preact/hooks'
 import type { Shown } from '../shared/html.ts'
-import { wholeDate } from '../shared/words.ts'
+import { wholeDate } from '../shared/format.ts'
 import type { ChartLine } from './chart-shape.ts'
 import { chartShape, shortNames } from './chart-shape.ts'
 

@@ -7,7 +7,7 @@ import type { LedgerSummary } from '../../../http/api/ledger.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import type { Used } from '../shared/limits.ts'
 import { usedOfOurs, usedOfTheirs } from '../shared/limits.ts'
-import { grouped, hundredths, sentence } from '../shared/words.ts'
+import { grouped, hundredths, sentence } from '../shared/format.ts'
 import type { MapSite } from './federation-map.ts'
 
 export interface FederationRow extends MapSite {

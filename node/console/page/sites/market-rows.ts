@@ -3,8 +3,8 @@
 
 import type { HistoryPoint, MarketAnswer, OwnPoint } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
-import type { Cell } from '../../../../protocol/books/csv.ts'
-import { csvText } from '../../../../protocol/books/csv.ts'
+import type { Cell } from '../../../../protocol/accounting/csv.ts'
+import { csvText } from '../../../../protocol/accounting/csv.ts'
 import type { ChartPoint } from './chart-shape.ts'
 
 export const spans = [2, 14, 90] as const

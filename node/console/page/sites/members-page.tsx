@@ -7,13 +7,13 @@ import type { OfferRow, PeerRow } from '../../../http/api/jobs.ts'
 import type { InviteAnswer } from '../../../http/api/site.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import { Command, Refusal } from '../shared/parts.tsx'
-import { linkTo } from '../shared/place.ts'
+import { Command, Refusal } from '../shared/components.tsx'
+import { linkTo } from '../shared/route.ts'
 import { ask, Refused } from '../shared/session.ts'
 import type { SortedColumn } from '../shared/sorted-table.tsx'
 import { SortedTable, textColumn } from '../shared/sorted-table.tsx'
-import { clockText, plain, wholeDate } from '../shared/words.ts'
-import { membersWords, versionOf } from './site-words.ts'
+import { clockText, plain, wholeDate } from '../shared/format.ts'
+import { membersWords, versionOf } from './site-text.ts'
 
 const lookEachMs = 30_000
 const tradeEachMs = 300_000

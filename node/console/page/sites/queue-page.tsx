@@ -3,14 +3,14 @@
 import type { QueuePage, QueueRow } from '../../../http/api/console.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import { Command, Refusal } from '../shared/parts.tsx'
-import { linkTo } from '../shared/place.ts'
+import { Command, Refusal } from '../shared/components.tsx'
+import { linkTo } from '../shared/route.ts'
 import type { SortedColumn } from '../shared/sorted-table.tsx'
 import { numberColumn, SortedTable, textColumn } from '../shared/sorted-table.tsx'
-import { grouped, plain } from '../shared/words.ts'
+import { grouped, plain } from '../shared/format.ts'
 import { useNarrow } from './chart.tsx'
 import { queueCsv } from './site-files.ts'
-import { goesWhen, pointsText, queueWords } from './site-words.ts'
+import { goesWhen, pointsText, queueWords } from './site-text.ts'
 
 const lookEachMs = 10_000
 

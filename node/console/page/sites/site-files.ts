@@ -1,8 +1,8 @@
 // The tables of an administrator as files for a spreadsheet. Times are UTC, as on the ledger.
 
 import type { ActRow, QueueRow } from '../../../http/api/console.ts'
-import type { Cell } from '../../../../protocol/books/csv.ts'
-import { csvText } from '../../../../protocol/books/csv.ts'
+import type { Cell } from '../../../../protocol/accounting/csv.ts'
+import { csvText } from '../../../../protocol/accounting/csv.ts'
 
 const nothing: Cell = { decimal: '' }
 const time = (epochMs: number): string => new Date(epochMs).toISOString()

@@ -3,14 +3,14 @@
 import type { Finding, HealthAnswer, HealthCheck } from '../../../http/api/health.ts'
 import type { NodeInfo, OfferRow, PeerRow } from '../../../http/api/jobs.ts'
 import type { Inside, Shown } from '../shared/html.ts'
-import { later } from '../shared/later.tsx'
+import { later } from '../shared/lazy-page.tsx'
 import { useAnswer } from '../shared/live.ts'
-import { Ago, Command, Refusal } from '../shared/parts.tsx'
-import type { PageProps } from '../shared/place.ts'
-import { linkTo } from '../shared/place.ts'
-import { SiteOrders } from './site-orders.tsx'
+import { Ago, Command, Refusal } from '../shared/components.tsx'
+import type { PageProps } from '../shared/route.ts'
+import { linkTo } from '../shared/route.ts'
+import { SiteOrders } from './site-actions.tsx'
 import { Tiles } from './site-tiles.tsx'
-import { clockText, hundredths, plural, sentence, wholeDate } from '../shared/words.ts'
+import { clockText, hundredths, plural, sentence, wholeDate } from '../shared/format.ts'
 
 const History = later('History', () => import('./history-page.tsx'))
 const lookEachMs = 10_000

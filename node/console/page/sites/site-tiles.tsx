@@ -7,11 +7,11 @@ import type { OfferRow } from '../../../http/api/jobs.ts'
 import { formatPermille } from '../../../../protocol/base/units.ts'
 import type { Inside, Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import { Ago } from '../shared/parts.tsx'
-import { linkTo, withQuery } from '../shared/place.ts'
-import { grouped, hundredths, plain, plural } from '../shared/words.ts'
-import { secondsText, todayWords } from './site-words.ts'
-import { Spark } from './spark.tsx'
+import { Ago } from '../shared/components.tsx'
+import { linkTo, withQuery } from '../shared/route.ts'
+import { grouped, hundredths, plain, plural } from '../shared/format.ts'
+import { secondsText, todayWords } from './site-text.ts'
+import { Spark } from './sparkline.tsx'
 
 const lookEachMs = 60_000
 const shownMs = 43_200_000

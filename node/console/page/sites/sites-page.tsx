@@ -6,13 +6,13 @@ import type { OfferRow } from '../../../http/api/jobs.ts'
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import { Command, Money } from '../shared/parts.tsx'
-import type { Place } from '../shared/place.ts'
-import { linkTo, replacePlace, withQuery } from '../shared/place.ts'
+import { Command, Money } from '../shared/components.tsx'
+import type { Place } from '../shared/route.ts'
+import { linkTo, replacePlace, withQuery } from '../shared/route.ts'
 import type { SortedColumn } from '../shared/sorted-table.tsx'
 import { numberColumn, SortedTable, textColumn } from '../shared/sorted-table.tsx'
-import { grouped, plain, plural } from '../shared/words.ts'
-import { offersCommand, stateWord } from './site-words.ts'
+import { grouped, plain, plural } from '../shared/format.ts'
+import { offersCommand, stateWord } from './site-text.ts'
 
 const lookEachMs = 10_000
 const seldomMs = 60_000

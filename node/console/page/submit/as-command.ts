@@ -5,11 +5,11 @@ import type { DraftAnswer } from '../../../http/api/drafts.ts'
 import type { PlanRow } from '../../../http/api/quotes.ts'
 import { quotedWord } from '../../../../protocol/base/shell-word.ts'
 import { splitWords } from '../../../../protocol/scripts/options/script-lines.ts'
-import { credits } from '../shared/words.ts'
+import { credits } from '../shared/format.ts'
 import type { Dropped } from './dropped.ts'
 import { droppedAs, itemsOf } from './dropped.ts'
-import type { DraftText } from './understood.ts'
-import { saidOf } from './understood.ts'
+import type { DraftText } from './parsed-draft.ts'
+import { saidOf } from './parsed-draft.ts'
 
 export function submitCommand({ written, dropped, draft, plan }: {
   readonly written: DraftText

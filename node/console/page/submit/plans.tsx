@@ -2,9 +2,9 @@
 
 import type { PlanRow, QuoteAnswer } from '../../../http/api/quotes.ts'
 import type { Shown } from '../shared/html.ts'
-import type { Column } from '../shared/parts.tsx'
-import { Table } from '../shared/parts.tsx'
-import { clockText, credits, hundredths, sentence } from '../shared/words.ts'
+import type { Column } from '../shared/components.tsx'
+import { Table } from '../shared/components.tsx'
+import { clockText, credits, hundredths, sentence } from '../shared/format.ts'
 
 export function Plans({
   answer,

@@ -5,10 +5,10 @@ import { formatBytes } from '../../../../protocol/base/units.ts'
 import type { Dropped, Item } from './dropped.ts'
 import { itemsOf, ofTheSystem, without } from './dropped.ts'
 import { fromChosen } from './from-drop.ts'
-import type { Ahead } from './look-ahead.ts'
+import type { Ahead } from './upload-check.ts'
 import type { Shown } from '../shared/html.ts'
-import { aheadText } from './submit-words.ts'
-import { plain, plural } from '../shared/words.ts'
+import { aheadText } from './submit-text.ts'
+import { plain, plural } from '../shared/format.ts'
 
 export interface Kept {
   readonly job: string

@@ -4,10 +4,10 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Template, TemplateNames } from '../../../http/api/drafts.ts'
 import type { Shown } from '../shared/html.ts'
-import { Refusal, Typed } from '../shared/parts.tsx'
-import { withQuery } from '../shared/place.ts'
+import { Refusal, Typed } from '../shared/components.tsx'
+import { withQuery } from '../shared/route.ts'
 import { ask, Refused } from '../shared/session.ts'
-import { plain } from '../shared/words.ts'
+import { plain } from '../shared/format.ts'
 
 interface Change {
   readonly was?: string

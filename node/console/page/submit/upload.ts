@@ -3,7 +3,7 @@
 
 import type { TreeAnswer } from '../../../http/api/drafts.ts'
 import type { Dropped } from './dropped.ts'
-import { keepTrying } from './keep-trying.ts'
+import { keepTrying } from './retry.ts'
 import type { Part, ReadFile } from './read-files.ts'
 import { bytesOf, readAll, Unreadable } from './read-files.ts'
 import { ask, Refused } from '../shared/session.ts'

@@ -9,7 +9,7 @@ import { onStatementRefused } from '../../ledger/evidence-search.ts'
 import type { AuctionEntry } from '../../model/home-records.ts'
 import type { MessageOf } from '../../model/messages.ts'
 import type { Turn } from '../../model/turn.ts'
-import { ownTaskCap } from './own-price.ts'
+import { ownTaskCap } from './local-price.ts'
 import { taskCapOf } from './task-cap.ts'
 
 export type BidEntry = Extract<AuctionEntry, { kind: 'bid' }>

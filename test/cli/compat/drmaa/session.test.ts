@@ -1,7 +1,7 @@
 // Questions of a DRMAA client about its jobs, and how often the node is asked for them.
 
 import { drmaaSession } from '../../../../cli/compat/drmaa/session.ts'
-import type { Context } from '../../../../cli/console/command.ts'
+import type { Context } from '../../../../cli/base/command.ts'
 import { rows } from '../batch/rows.ts'
 import { assert, suite } from '../../../harness.ts'
 

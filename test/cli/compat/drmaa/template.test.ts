@@ -1,7 +1,7 @@
 // Job templates of DRMAA, as a client's library sends them.
 
 import { readTemplate } from '../../../../cli/compat/drmaa/template.ts'
-import { beginEpochMs } from '../../../../cli/submit/job-when.ts'
+import { beginEpochMs } from '../../../../cli/submit/start-conditions.ts'
 import { expandPattern } from '../../../../protocol/rules/jobs/output-paths.ts'
 import { assert, suite } from '../../../harness.ts'
 

@@ -8,7 +8,7 @@ import { viewArguments } from '../../../../node/scheduler/batch/view.ts'
 import {
   openSandbox, sandboxArguments, temporaryName,
 } from '../../../../node/scheduler/processes/sandbox.ts'
-import { init } from '../../../../node/site/enrol.ts'
+import { init } from '../../../../node/site/enroll.ts'
 import type { Context } from '../../../harness.ts'
 import { assert, eventually, suite } from '../../../harness.ts'
 

@@ -1,6 +1,6 @@
 // Joins with a token, in a process of its own that can be killed.
 
-import { join } from '../../../../node/site/enrol.ts'
+import { join } from '../../../../node/site/enroll.ts'
 
 const [directory = '', token = ''] = process.argv.slice(2)
 await join({ directory, token })

@@ -1,6 +1,6 @@
 // Two machines that have become quiet: who says what about the books, when, and what is forgotten.
 
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import { assert, suite } from '../../../harness.ts'
 import type { Message } from '../../../../protocol/machine/model/messages.ts'
 import { account } from '../../../../protocol/rules/ledger/tables.ts'

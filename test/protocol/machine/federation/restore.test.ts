@@ -18,7 +18,7 @@ import {
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import { assert, suite } from '../../../harness.ts'
 import { keyFor, must } from '../../../sim/site/identity.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import type { Site, World } from '../pair.ts'
 import {
   carry, commit, federation, happen, hostTranches, meet, pass, restart, runAll, submitJob, takeAll,

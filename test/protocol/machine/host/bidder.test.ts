@@ -2,17 +2,17 @@
 // Then what an operator sees of the last calls.
 
 import { assert, suite } from '../../../harness.ts'
-import { pricesAnswer } from '../../../../node/local/prices-view.ts'
+import { pricesAnswer } from '../../../../node/views/site/prices-view.ts'
 import type { BidderAnswer } from '../../../../protocol/machine/model/events.ts'
 import type { AnsweredCall, HostContract } from '../../../../protocol/machine/model/host-records.ts'
 import type { Self } from '../../../../protocol/machine/model/tables.ts'
-import { callsKept, noteCall } from '../../../../protocol/machine/host/answered-calls.ts'
-import { bidsAnswer } from '../../../../node/local/bids-view.ts'
+import { callsKept, noteCall } from '../../../../protocol/machine/host/recent-calls.ts'
+import { bidsAnswer } from '../../../../node/views/site/bids-view.ts'
 import { isPriceOver } from '../../../../protocol/machine/host/prices.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import type { PriceRow } from '../../../../protocol/rules/market/prices.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import type { Site, World } from '../pair.ts'
 import {
   capacity, carry, federation, happen, pass, restart, submitJob, tell, view, within,

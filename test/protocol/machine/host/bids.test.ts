@@ -1,7 +1,7 @@
 // What a host bids for, from what its scheduler says of itself.
 
 import { assert, suite } from '../../../harness.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import { capacity, federation, happen, hostTranches, pass, submitJob, view } from '../pair.ts'
 
 const t = suite('bids of a host')

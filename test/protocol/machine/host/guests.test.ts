@@ -2,8 +2,8 @@
 
 import { assert, suite } from '../../../harness.ts'
 import type { TrancheId } from '../../../../protocol/base/ids.ts'
-import { guestNamed, guestsAnswer } from '../../../../node/local/guests-view.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { guestNamed, guestsAnswer } from '../../../../node/views/site/guests-view.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import type { Site, World } from '../pair.ts'
 import { carry, federation, happen, hostTranches, pass, submitJob, view } from '../pair.ts'
 

@@ -2,14 +2,14 @@
 // saving, and what released homes read of both in the offer.
 
 import { assert, suite } from '../../../harness.ts'
-import { pricesAnswer } from '../../../../node/local/prices-view.ts'
+import { pricesAnswer } from '../../../../node/views/site/prices-view.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { pricesOf } from '../../../../protocol/rules/market/offer.ts'
 import type { PriceList, PriceRow } from '../../../../protocol/rules/market/prices.ts'
 import {
   priceEnds, rowFor, rowsAtAnyTime, smallTask,
 } from '../../../../protocol/rules/market/prices.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import type { Site, World } from '../pair.ts'
 import { carry, federation, happen, hostTranches, pass, selfOf, submitJob, view } from '../pair.ts'
 import { bidFor } from './calls.ts'

@@ -8,7 +8,7 @@ import type { Self } from '../../../../protocol/machine/model/tables.ts'
 import { tariffsAskedMax, tariffsKeptMax } from '../../../../protocol/machine/host/prices.ts'
 import type { SignedJob } from '../../../../protocol/rules/jobs/job.ts'
 import type { PriceRow } from '../../../../protocol/rules/market/prices.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import type { Site, World } from '../pair.ts'
 import {
   capacity, carry, federation, happen, hostTranches, pass, restart, selfOf, submitJob, takeAll,

@@ -5,7 +5,7 @@ import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { coresLeft } from '../../../../protocol/machine/host/capacity.ts'
 import { queueSeconds } from '../../../../protocol/machine/host/queue.ts'
 import { assert, suite } from '../../../harness.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import type { Site, World } from '../pair.ts'
 import {
   capacity, federation, happen, hostTranches, submitJob, view, within,

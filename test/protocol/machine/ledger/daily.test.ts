@@ -15,7 +15,7 @@ import type { Statement } from '../../../../protocol/rules/ledger/statement.ts'
 import { parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
 import { assert, suite } from '../../../harness.ts'
 import { readNow } from '../../../sim/checks/read-now.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import type { Site, World } from '../pair.ts'
 import {
   federation, happen, hostTranches, meet, pass, restart, runAll, submitJob, takeAll,

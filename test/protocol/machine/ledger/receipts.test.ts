@@ -11,7 +11,7 @@ import { openHead } from '../../../../protocol/rules/ledger/tables.ts'
 import { logOrigin, parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
 import { assert, suite } from '../../../harness.ts'
 import { receiptsShown } from '../../../sim/site/show-head.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import type { Site, World } from '../pair.ts'
 import { carry, federation, happen, pass, runAll, submitJob, takeAll, tell, view } from '../pair.ts'
 

@@ -12,7 +12,7 @@ import { openHead } from '../../../../protocol/rules/ledger/tables.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import type { Turn } from '../../../../protocol/machine/model/turn.ts'
 import { assert, suite } from '../../../harness.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import type { Site, World } from '../pair.ts'
 import { carry, federation, happen, pass, renewals, tell, view, within } from '../pair.ts'
 

@@ -9,7 +9,7 @@ import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import type { HostTranche } from '../../../../protocol/machine/model/host-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../../harness.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import type { Site, World } from '../pair.ts'
 import {
   federation, happen, hostTranches, pass, submitJob, takeAll, view, within,

@@ -1,7 +1,7 @@
 // What two operators do by hand about claims that do not settle by themselves, and about each
 // other.
 
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import { assert, suite } from '../../../harness.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { Sid } from '../../../../protocol/base/ids.ts'
@@ -14,8 +14,8 @@ import { account } from '../../../../protocol/rules/ledger/tables.ts'
 import type { HoldRecord } from '../../../../protocol/rules/ledger/tables.ts'
 import { chargeFor } from '../../../../protocol/rules/ledger/holds.ts'
 import { balanceOf } from '../../../../protocol/rules/ledger/ledger.ts'
-import { draftedWord } from '../../../../node/local/ledger/ledger-draft.ts'
-import { openRows } from '../../../../node/local/ledger/open-view.ts'
+import { draftedWord } from '../../../../node/api/ledger/ledger-draft.ts'
+import { openRows } from '../../../../node/views/site/open-items.ts'
 import type { Site, World } from '../pair.ts'
 import {
   carry, federation, happen, homeTranches, hostTranches, pass, runAll, selfOf, state, submitJob,

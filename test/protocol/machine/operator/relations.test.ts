@@ -1,15 +1,15 @@
 // Relations with other members: limits for allocations and their payment, credit limits from the
 // config, blocks, and retired members.
 
-import { overdueDebts } from '../../../../node/local/ledger/overdue-debts.ts'
+import { overdueDebts } from '../../../../node/monitoring/overdue-debts.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
-import { slicesOf } from '../../../../protocol/machine/home/allocations.ts'
+import { slicesOf } from '../../../../protocol/machine/home/users/allocations.ts'
 import { owedByAuthority } from '../../../../protocol/machine/host/allocation-limits.ts'
 import type { OperatorRequest } from '../../../../protocol/machine/model/operator-requests.ts'
 import { balanceOf, creditLimit } from '../../../../protocol/rules/ledger/ledger.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { assert, suite } from '../../../harness.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import type { Site, World } from '../pair.ts'
 import {
   carry, federation, happen, homeTranches, hostTranches, meet, pass, restart, runAll, submitJob,

@@ -14,7 +14,7 @@ import {
   carry, federation, happen, hostTranches, pass, submitJob, view,
 } from '../../machine/pair.ts'
 import { random } from '../../../sim/random.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 
 const t = suite('run')
 

@@ -3,7 +3,7 @@
 
 import { readFileSync, readdirSync } from 'node:fs'
 import { join, relative } from 'node:path'
-import type { LogFiles } from '../../../../protocol/books/verify/log-files.ts'
+import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import { exportLedger } from '../../../../node/store/ledger-export.ts'
 import type { Store } from '../../../../node/store/level.ts'
 import type { TestSite } from './sites.ts'

@@ -24,7 +24,7 @@ import {
 } from '../../machine/pair.ts'
 import { must } from '../../../sim/site/identity.ts'
 import { random } from '../../../sim/random.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import {
   everySubset, fed, goodCall, goodOffer, home, host, members, otherFed, shuffled, siteNamed,
   stranger, verifierFor,

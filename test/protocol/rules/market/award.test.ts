@@ -2,7 +2,7 @@
 // cases; what a late bid and a winner that stays silent come to, between sites in memory.
 
 import { assert, suite } from '../../../harness.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import type { RankedBid } from '../../../../protocol/rules/market/award.ts'
 import { allot, completionSeconds, rankBids } from '../../../../protocol/rules/market/award.ts'

@@ -15,7 +15,7 @@ import type { Asking, Needs } from '../../../../protocol/rules/jobs/needs.ts'
 import { needsOf } from '../../../../protocol/rules/jobs/needs.ts'
 import type { Message } from '../../../../protocol/machine/model/messages.ts'
 import { must } from '../../../sim/site/identity.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import type { Site, World } from '../../machine/pair.ts'
 import {
   capacity, carry, federation, happen, hostTranches, pass, tell, view,

@@ -23,7 +23,7 @@ import {
   federation, homeTranches, hostTranches, pass, runAll, submitJob, tell, view,
 } from '../../machine/pair.ts'
 import { random } from '../../../sim/random.ts'
-import { jobWith } from '../../../sim/people/users.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 
 const t = suite('contract')
 

@@ -8,7 +8,7 @@ import type { LogReader } from './log-reader.ts'
 import type { Block } from './log-text.ts'
 import { linesIn, startOf } from './log-text.ts'
 import type { Shown } from '../../shared/html.ts'
-import { grouped, plural } from '../../shared/words.ts'
+import { grouped, plural } from '../../shared/format.ts'
 
 /** Nearer to an edge than this, what is behind it is asked for. */
 const nearPixels = 600

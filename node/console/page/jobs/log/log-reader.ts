@@ -5,9 +5,9 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import type { LogPart } from '../../../../http/api/console.ts'
 import type { LogText } from './log-text.ts'
 import { endOf, keptBytesMax, noText, startOf, withNewer, withOlder } from './log-text.ts'
-import { withQuery } from '../../shared/place.ts'
+import { withQuery } from '../../shared/route.ts'
 import { ask, Refused } from '../../shared/session.ts'
-import { whileSeen } from '../../shared/while-seen.ts'
+import { whileSeen } from '../../shared/while-visible.ts'
 
 /** Of an output whose end is shown first. */
 const lastBytes = 500_000

@@ -4,7 +4,7 @@
 // Invariant: a block that is followed by another one never changes, so the browser lays out only
 // what is new, however long the log is.
 
-import { plain } from '../../shared/words.ts'
+import { plain } from '../../shared/format.ts'
 
 export interface Block {
   /** Bytes of the whole output: its first, and the first behind it. */

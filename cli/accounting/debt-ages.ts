@@ -1,0 +1,82 @@
+// The age, due date and value of the debts that `gridnode balance` lists.
+
+import type { SiteName } from '../../protocol/base/ids.ts'
+import type { DebtAge } from '../../protocol/accounting/debt-age.ts'
+import { ageOfDebt } from '../../protocol/accounting/debt-age.ts'
+import type { HistoryEvent } from '../../protocol/accounting/history.ts'
+import { dayText, inCurrency } from '../../protocol/accounting/invoice-document.ts'
+import type { InvoiceTerms } from '../../protocol/rules/jobs/users/billing-rules.ts'
+import type { Context } from '../base/command.ts'
+import { plural, table } from '../base/output.ts'
+import { amountText } from './invoice-text.ts'
+
+export interface AgedDebt extends DebtAge {
+  readonly debtor: SiteName
+  readonly creditor: SiteName
+  readonly ageDays: number
+  /** The whole debt, as a decimal string. */
+  readonly money?: { readonly currency: string, readonly amount: string }
+}
+
+export interface DebtAges {
+  take(event: HistoryEvent): void
+  /** `net` is positive if `site` owes us. Undefined: nothing is owed. */
+  of(
+    balance: { readonly site: SiteName, readonly net: bigint }, terms: InvoiceTerms,
+    nowEpochMs: number,
+  ): AgedDebt | undefined
+}
+
+const dayMs = 86_400_000
+
+export function openDebtAges(us: SiteName): DebtAges {
+  /** By `creditor>debtor`, then by the start of the day. */
+  const charges = new Map<string, Map<number, bigint>>()
+  /** An overpayment is a debt that no charge explains, and dates from the last settlement. */
+  const settledEpochMs = new Map<SiteName, number>()
+  return {
+    take(event) {
+      if (event.kind === 'settled') {
+        settledEpochMs.set(event.creditor === us ? event.debtor : event.creditor, event.said.at)
+      }
+      if (event.kind !== 'accepted' || event.hold.grant !== '') return
+      const pair = `${event.hold.host}>${event.hold.home}`
+      const days = charges.get(pair) ?? new Map<number, bigint>()
+      const day = event.said.at - event.said.at % dayMs
+      charges.set(pair, days.set(day, (days.get(day) ?? 0n) + event.moved))
+    },
+    of({ site, net }, { paymentTermSeconds: termSeconds, creditValue: value }, nowEpochMs) {
+      if (net === 0n) return undefined
+      const [creditor, debtor, debt] = net > 0n ? [us, site, net] : [site, us, -net]
+      const days = [...charges.get(`${creditor}>${debtor}`) ?? []]
+      const age = ageOfDebt(debt, days.map(([epochMs, amount]) => ({ epochMs, amount })),
+        { termSeconds, nowEpochMs, otherwiseEpochMs: settledEpochMs.get(site) ?? nowEpochMs })
+      return {
+        debtor, creditor, ...age,
+        ageDays: Math.max(0, Math.floor((nowEpochMs - age.sinceEpochMs) / dayMs)),
+        ...(value && { money: { currency: value.currency, amount: inCurrency(debt, value) } }),
+      }
+    },
+  }
+}
+
+export function debtAgeText(
+  { terminal, style }: Context, rows: readonly { readonly debt: AgedDebt | undefined }[],
+): string {
+  const debts = rows.flatMap(({ debt }) => debt ?? [])
+  if (debts.length === 0) return ''
+  const currency = debts[0]?.money?.currency
+  return `\n${table(
+    [
+      { title: 'DEBTOR', shrinkTo: 8 }, { title: 'CREDITOR', shrinkTo: 8 },
+      { title: 'AGE', align: 'right' }, { title: 'DUE' }, { title: 'OVERDUE', align: 'right' },
+      ...(currency === undefined ? []
+        : [{ title: `DEBT IN ${currency}`, align: 'right' } as const]),
+    ],
+    debts.map(({ debtor, creditor, ageDays, dueEpochMs, overdue, money }) => [
+      debtor, creditor, plural(ageDays, 'day'), dayText(dueEpochMs), amountText(overdue),
+      ...(money ? [money.amount] : []),
+    ]),
+    { width: terminal.out.columns(), style },
+  )}`
+}

@@ -1,0 +1,52 @@
+// The table of `gridnode report`, for the terminal and for a page to print.
+
+import type { ReportAnswer, ReportSumsAnswer } from '../../node/http/api/report.ts'
+import { hoursText } from '../../protocol/accounting/report-csv.ts'
+import { usedText, waitText } from '../../protocol/accounting/report-values.ts'
+import { credits } from '../base/output.ts'
+
+type Cell = readonly [title: string, cell: (sums: ReportSumsAnswer) => string]
+
+export interface ReportTable {
+  readonly titles: readonly string[]
+  /** Those after the values by which the report is split are numbers. */
+  readonly splits: number
+  /** The last one is the total. */
+  readonly rows: readonly (readonly string[])[]
+}
+
+export function reportTable({ by, rows, total, scope }: ReportAnswer): ReportTable {
+  const refunds: readonly Cell[] = total.refunded === undefined ? []
+    : [['refunded', ({ refunded = '0' }) => credits(refunded)]]
+  const columns: readonly Cell[] = by.includes('job')
+    ? [
+        ['tasks', ({ tasks }) => String(tasks)],
+        ['core-hours', ({ coreSeconds }) => hoursText(coreSeconds, 2)],
+        ['credits', ({ amount }) => credits(amount)],
+        ...refunds,
+      ]
+    : [
+        ['tasks', ({ tasks }) => String(tasks)], ['failed', ({ failed }) => String(failed)],
+        ['core-hours', ({ coreSeconds }) => hoursText(coreSeconds, 1)],
+        ['used', usedText],
+        ...(total.gpuSeconds === undefined ? [] : [
+          ['gpu-hours', ({ gpuSeconds = 0 }) => hoursText(gpuSeconds, 1)] as const,
+        ]),
+        ['gib-hours', ({ gibSeconds }) => hoursText(gibSeconds, 1)],
+        ...(scope === 'own' ? [['wait', waitText] as const] : []),
+        [scope === 'own' ? 'cost' : 'earned', ({ amount }) => credits(amount)],
+        ...refunds,
+        ['jobs', ({ jobs }) => String(jobs)],
+      ]
+  const cellsOf = (of: readonly string[], sums: ReportSumsAnswer): string[] => [
+    ...of.map((value) => value === '' ? '(none)' : value), ...columns.map(([, cell]) => cell(sums)),
+  ]
+  return {
+    titles: [...by, ...columns.map(([title]) => title)],
+    splits: by.length,
+    rows: [
+      ...rows.map((row) => cellsOf(row.of, row)),
+      cellsOf(by.map((_, at) => at === 0 ? 'in all' : ' '), total),
+    ],
+  }
+}

@@ -1,0 +1,35 @@
+// Reads the file of a public key that the user names, without reading more than a key can have.
+
+import { closeSync, openSync, readSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { sshKeyBytesMax } from '../../protocol/rules/jobs/users/ssh-key.ts'
+import { messageOf, usageFailure } from './failure.ts'
+import type { Terminal } from './terminal.ts'
+
+export function readKeyFile({ cwd }: Terminal, name: string): string {
+  const bytes = Buffer.alloc(sshKeyBytesMax + 1)
+  let size = 0
+  try {
+    const file = openSync(resolve(cwd, name), 'r')
+    try {
+      // A pipe may deliver the key in several parts.
+      for (let count = 1; count > 0 && size < bytes.length; size += count) {
+        count = readSync(file, bytes, size, bytes.length - size, null)
+      }
+    } finally {
+      closeSync(file)
+    }
+  } catch (error) {
+    throw usageFailure((error as NodeJS.ErrnoException).code === 'ENOENT'
+      ? `there is no file ${name}; expected the .pub file of an SSH key`
+      : `cannot read ${name}: ${messageOf(error)}`)
+  }
+  if (size > sshKeyBytesMax) {
+    throw usageFailure(`${name} is not a key: it has more than ${sshKeyBytesMax} bytes`)
+  }
+  const text = bytes.toString('utf8', 0, size).trim()
+  if (/PRIVATE KEY|^PuTTY-User-Key-File/.test(text)) {
+    throw usageFailure(`${name} is the private half, which stays with you; name ${name}.pub`)
+  }
+  return text
+}

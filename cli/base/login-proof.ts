@@ -1,0 +1,32 @@
+// Proves to a site whose socket several people use that the user key of this process belongs to its
+// login: a file that only this account could have written says so.
+
+import { chmodSync, rmSync, writeFileSync } from 'node:fs'
+import { hostname } from 'node:os'
+import { join } from 'node:path'
+import { toHex } from '../../protocol/base/crypto.ts'
+import type { SiteName } from '../../protocol/base/ids.ts'
+import { signPerson } from '../../protocol/rules/jobs/users/user-note.ts'
+import type { NonceAnswer } from '../../node/http/api/users.ts'
+import type { Client } from './client.ts'
+import type { Terminal } from './terminal.ts'
+import { openUser } from './user-key.ts'
+
+export async function proveLogin(client: Client, terminal: Terminal): Promise<void> {
+  const { name: user, signer } = openUser(terminal)
+  const { site, nonce, directory } = await client.post<NonceAnswer>('/v1/people/nonce', {})
+  const path = join(directory, nonce)
+  const note = signPerson({
+    user, key: toHex(signer.key.publicKey), site: site as SiteName, nonce,
+    at: terminal.nowEpochMs(), about: hostname().slice(0, 100),
+  }, signer)
+  try {
+    writeFileSync(path, note, { flag: 'wx', mode: 0o644 })
+    // Whatever the umask took away.
+    chmodSync(path, 0o644)
+    await client.post('/v1/people', { nonce })
+  } finally {
+    rmSync(path, { force: true })
+  }
+  await terminal.err.write(`your key is known at ${site} as ${user}'s from now on\n`)
+}

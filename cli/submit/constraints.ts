@@ -1,0 +1,88 @@
+// Wishes beside a job: until when and where it may run. They are signed as a request that goes to
+// the home together with the job, and to nobody else.
+
+import type { NodeInfo, SubmitAnswer } from '../../node/http/api/jobs.ts'
+import { toHex } from '../../protocol/base/crypto.ts'
+import type { Sid, SiteName } from '../../protocol/base/ids.ts'
+import { jobIdOf } from '../../protocol/rules/jobs/job.ts'
+import type { JobChange } from '../../protocol/rules/jobs/request.ts'
+import { signRequest } from '../../protocol/rules/jobs/request.ts'
+import { timelessWishes } from '../../protocol/scripts/job-document.ts'
+import { beginText } from '../../protocol/scripts/explain-rows.ts'
+import type { BeginOption, JobOptions } from '../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../base/command.ts'
+import { usageFailure } from '../base/failure.ts'
+import { clockText, printable } from '../base/output.ts'
+import type { User } from '../base/user-key.ts'
+import { freshNonce } from '../base/user-key.ts'
+import { beginEpochMs } from './start-conditions.ts'
+
+/** Undefined when nothing is wished. Throws a usage failure for a time that is over. */
+export function wishesOf(options: JobOptions, nowEpochMs: number): JobChange | undefined {
+  const { deadline, startBy } = options
+  const timeless = timelessWishes(options)
+  if (!timeless.ok) throw usageFailure(timeless.refusal.detail)
+  const change: JobChange = {
+    ...(deadline && { deadline_ms: timeToCome('deadline', deadline, nowEpochMs) }),
+    ...(startBy && { start_by_ms: timeToCome('start-by', startBy, nowEpochMs) }),
+    ...timeless.value,
+  }
+  return Object.keys(change).length === 0 ? undefined : change
+}
+
+/** The times of the wishes in words that are the same in each run of one command; '': none. */
+export function typedTimes({ deadline, startBy }: JobOptions): string {
+  if (!deadline && !startBy) return ''
+  return [deadline, startBy].map((time) => time ? beginText(time) : 'any time').join(', ')
+}
+
+export function timeToCome(option: string, time: BeginOption, nowEpochMs: number): number {
+  const at = beginEpochMs(time, nowEpochMs)!
+  if (at > nowEpochMs) return at
+  throw usageFailure(`--${option}: ${clockText(at, nowEpochMs)} is over; expected a time to come`)
+}
+
+interface Posted {
+  readonly note: string
+  readonly sid: Sid
+  readonly user: User
+  readonly wishes: JobChange | undefined
+  /** Prints no note about wishes that this site ignores. Warnings are printed regardless. */
+  readonly isSilent?: boolean
+}
+
+/** Submits a signed job with its wishes, and warns if no known site can run it. */
+export async function postJob(context: Context, posted: Posted): Promise<SubmitAnswer> {
+  const answer = await post(context, posted)
+  if (answer.obstacle) {
+    const { detail, advice } = answer.obstacle
+    await context.terminal.err.write(
+      `gridnode: warning: no known site can run this job: it ${printable(detail)}\n` +
+        `gridnode: it stays queued until one can; to run it now, ${printable(advice)}\n`)
+  }
+  return answer
+}
+
+async function post(
+  context: Context, { note, sid, user, wishes, isSilent = false }: Posted,
+): Promise<SubmitAnswer> {
+  const client = context.client()
+  if (!wishes) return client.post<SubmitAnswer>('/v1/jobs', note)
+  const info = await client.get<NodeInfo>('/v1/info')
+  const site = info.site as SiteName
+  const heeded = info.tellsOwners === true || !wishes.notify ? wishes : withoutMessages(wishes)
+  if (heeded !== wishes && !isSilent && (wishes.notify ?? []).length > 0) {
+    await context.terminal.err.write('note: this site sends no messages; gridnode status tells ' +
+      'the state\n')
+  }
+  if (Object.keys(heeded).length === 0) return client.post<SubmitAnswer>('/v1/jobs', note)
+  const alter = signRequest({
+    verb: 'alter', job: jobIdOf(sid), user: user.name, key: toHex(user.signer.key.publicKey),
+    home: site, via: site, at: context.terminal.nowEpochMs(), nonce: freshNonce(), change: heeded,
+  }, user.signer)
+  return client.post<SubmitAnswer>('/v1/jobs', { job: note, alter })
+}
+
+function withoutMessages({ notify: _, notify_to: __, ...others }: JobChange): JobChange {
+  return others
+}

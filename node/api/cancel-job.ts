@@ -1,0 +1,60 @@
+// Cancels a job of this site for its owner, who signs a request of its own kind.
+
+import { fromHex } from '../../protocol/base/crypto.ts'
+import { parseSealed, verifySealed } from '../../protocol/base/envelope.ts'
+import { limits } from '../../protocol/base/limits.ts'
+import { ok } from '../../protocol/base/outcome.ts'
+import { integer, jobId, literal, record, shaped } from '../../protocol/base/shape.ts'
+import { keysOf, speaksFor } from '../../protocol/machine/home/users/users.ts'
+import type { Job } from '../../protocol/machine/model/home-records.ts'
+import { userSignerName } from '../../protocol/rules/jobs/job.ts'
+import type { JobDetail } from '../http/api/jobs.ts'
+import type { ApiRefused, Reply } from '../http/refusal.ts'
+import { refused } from '../http/refusal.ts'
+import { get, viewOf } from '../loop/tables.ts'
+import { clock } from '../system/clock.ts'
+import { jobDetail } from '../views/jobs/job-view.ts'
+import type { LocalNode } from './services.ts'
+import { refusalOf } from '../loop/refusals.ts'
+
+const requestShape = record({
+  verb: literal('cancel'), job: jobId(), at: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+})
+const requestAgeMsMax = 10 * 60_000
+
+export async function cancelJob(node: LocalNode, job: Job, note: string): Reply<JobDetail> {
+  const refusal = ownerAsked(node, job, note)
+  if (refusal) return refusal
+  const answer = await node.watchers.ask((request) =>
+    node.loop.push({ kind: 'cancelRequested', request, job: job.id }))
+  if (answer.kind !== 'done') return refusalOf(answer)
+  return ok(jobDetail(node.tables, get(node.tables, 'jobs', job.id) ?? job))
+}
+
+/** Undefined when the job's owner signed this request just now. */
+function ownerAsked(node: LocalNode, job: Job, note: string): ApiRefused | undefined {
+  const sealed = parseSealed(note, { bytesMax: limits.statementBytes })
+  if (!sealed.ok) return refused('malformed', `not a signed request: ${sealed.refusal.detail}`)
+  const asked = shaped(requestShape, sealed.value.body)
+  if (!asked.ok || sealed.value.kind !== 'request') {
+    return refused('malformed', asked.ok ? 'not a request' : asked.refusal.detail)
+  }
+  const { document } = get(node.tables, 'jobNotes', job.id)!
+  const verifier = { name: userSignerName(document.user), publicKey: fromHex(document.key)! }
+  if (asked.value.job === job.id && sealed.value.signerName !== verifier.name
+    && verifySealed(sealed.value, { ...verifier, name: sealed.value.signerName })) {
+    const how = `repeat the command with GRIDNODE_USER=${document.user}`
+    return refused('not_owner', `job ${job.id} was submitted as ${document.user}; ${how}`)
+  }
+  // [NAME-4] All good keys of the person who owns it.
+  const view = viewOf(node.tables)
+  const person = view.get('keys', document.key)?.user ?? document.user
+  const isOwners = [document.key, ...keysOf(view, person).map(([key]) => key)].some((key) =>
+    speaksFor(view, key, document.key) && fromHex(key)?.length === 32
+    && verifySealed(sealed.value, { ...verifier, publicKey: fromHex(key)! }))
+  if (asked.value.job !== job.id || !isOwners) {
+    return refused('not_owner', `job ${job.id} belongs to ${document.user}, who has another key`)
+  }
+  const isOld = Math.abs(clock.now() - asked.value.at) > requestAgeMsMax
+  return isOld ? refused('conflict', 'the request is too old; ask again') : undefined
+}

@@ -1,0 +1,28 @@
+// What a job that is being written would cost, by the offers that this site knows. No site is
+// asked, so it may be asked for at each pause in typing.
+
+import { shaped } from '../../protocol/base/shape.ts'
+import { jobDocumentShape } from '../../protocol/rules/jobs/job.ts'
+import { wishesShape } from '../../protocol/rules/jobs/constraints.ts'
+import type { DraftJob, DraftPrices } from '../http/api/drafts.ts'
+import type { LocalNode } from './services.ts'
+
+/** Undefined for a job that would be refused. */
+export async function draftPrices(
+  { loop, watchers }: Pick<LocalNode, 'loop' | 'watchers'>, draft: DraftJob,
+): Promise<DraftPrices | undefined> {
+  const document = shaped(jobDocumentShape, draft.document)
+  const { notify: _, notify_to: __, ...rest } = draft.wishes
+  const wishes = shaped(wishesShape, rest)
+  if (!document.ok || !wishes.ok) return undefined
+  const answer = await watchers.ask((request) => loop.push({
+    kind: 'estimateRequested', request, document: { ...document.value, ...wishes.value },
+  }))
+  if (answer.kind !== 'estimated') return undefined
+  const { tasks, budget, sites, more, highest, unfit, moreUnfit } = answer
+  return {
+    tasks, more, unfit, moreUnfit,
+    budget: String(budget), highest: String(highest),
+    sites: sites.map((site) => ({ ...site, cost: String(site.cost) })),
+  }
+}

@@ -1,0 +1,172 @@
+// The endpoints of the local API by which the web console hands in and changes jobs.
+
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Hash } from '../../../protocol/base/ids.ts'
+import { parseHash } from '../../../protocol/base/ids.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import { ok } from '../../../protocol/base/outcome.ts'
+import { hash, integer, list, optional, record, text } from '../../../protocol/base/shape.ts'
+import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import {
+  chunksOf, describeStageRefusal, manifestBytesMax, manifestOf, packedSizeOf, packTree,
+} from '../../../protocol/rules/jobs/manifest.ts'
+import { isVerb, readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { readSiteDefaults, siteDefaultsFile } from '../../../protocol/scripts/site-defaults.ts'
+import type { AgainAnswer, DraftAnswer, TreeAnswer } from '../../http/api/drafts.ts'
+import type { VerbAnswer } from '../../http/api/requests.ts'
+import type { Viewer } from '../../http/caller.ts'
+import { json, note, nothing } from '../../http/params.ts'
+import type { Reply } from '../../http/refusal.ts'
+import { refused } from '../../http/refusal.ts'
+import { get } from '../../loop/tables.ts'
+import { loadTree } from '../../staging/stored-tree.ts'
+import { clock } from '../../system/clock.ts'
+import { alteredIn, jobAgain } from '../../views/jobs/resubmission.ts'
+import type { Draft } from '../../views/jobs/job-draft.ts'
+import { readDraft } from '../../views/jobs/job-draft.ts'
+import { jobsNewestFirst } from '../../views/jobs/job-list.ts'
+import { draftPrices } from '../draft-prices.ts'
+import type { LocalNode } from '../services.ts'
+import { isOwn } from '../../views/jobs/visibility.ts'
+import { requestReasons, stagingRefusal } from '../../loop/refusals.ts'
+import { withPreflight } from '../preflight.ts'
+import { endpoint, ofJob } from './endpoint.ts'
+import { wholeNodeOf } from './site.ts'
+
+const part = (max: number) => integer({ min: 0, max })
+const draftShape = record({
+  script: text({ bytesMax: limits.scriptBytes }),
+  fileName: text({ bytesMax: 128 }),
+  args: text({ bytesMax: 65_536 }),
+  options: list(
+    record({ name: text({ bytesMax: 40 }), value: text({ bytesMax: 65_536 }) }), { max: 1_000 },
+  ),
+  now: record({
+    year: part(9_999), month: part(12), day: part(31), hour: part(23), minute: part(59),
+    second: part(60),
+  }),
+})
+
+const treeShape = record({
+  files: list(record({
+    path: text({ bytesMax: 4 * limits.pathBytes }),
+    sizeBytes: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+    executable: integer({ min: 0, max: 1 }),
+    chunks: list(hash(), { max: manifestBytesMax }),
+    modifiedEpochUs: optional(integer({ min: 1, max: Number.MAX_SAFE_INTEGER })),
+  }), { max: limits.filesPerManifest }),
+  directories: list(text({ bytesMax: 4 * limits.pathBytes }), { max: limits.filesPerManifest }),
+  /** The inputs of an earlier job, beside and below these. */
+  again: optional(hash()),
+})
+
+export const consoleJobEndpoints = [
+  /** Understood as `gridnode submit` would; nothing is handed in. */
+  endpoint('POST /v1/view/draft', { socket: 'none', browser: 'user' },
+    json(draftShape, 2 * limits.scriptBytes + 1_048_576),
+    async (node, draft, { viewer }): Reply<DraftAnswer> => {
+      const answer = await drafted(node, draft, viewer)
+      const prices = answer.job && await draftPrices(node, answer.job)
+      return ok({ ...answer, ...(prices && { prices }) })
+    }),
+
+  /** Makes one tree of files whose chunks are here or come later. */
+  endpoint('POST /v1/view/tree', { socket: 'user', browser: 'user' },
+    json(treeShape, manifestBytesMax),
+    async ({ chunks }, { files, directories, again }): Reply<TreeAnswer> => {
+      const before = again === undefined ? undefined
+        : await loadTree(chunks, again).catch(() => undefined)
+      if (again !== undefined && !before) {
+        return refused('not_found', 'the inputs of that job are no longer here; bring them again')
+      }
+      const own = files.map((file): ManifestFile =>
+        ({ ...file, executable: file.executable === 1 ? 1 : 0 }))
+      const manifest = manifestOf(withEarlier({ files: own, directories }, before?.manifest))
+      if (!manifest.ok) return refused('malformed', describeStageRefusal(manifest.refusal))
+      const packed = packTree(manifest.value)
+      if (!packed.ok) return refused('malformed', describeStageRefusal(packed.refusal))
+      try {
+        for (const one of packed.value.chunks) await chunks.put(one.hash, one.bytes)
+      } catch (error) {
+        return stagingRefusal(error)
+      }
+      return ok({ treeHash: packed.value.treeHash, sizeBytes: packedSizeOf(manifest.value) })
+    }),
+
+  /** To hand a job in once more, with changes. */
+  endpoint('GET /v1/view/jobs/:id/again', { socket: 'none', browser: 'user' }, nothing,
+    ofJob(async (node, job, _, { viewer }): Reply<AgainAnswer> => {
+      const { document } = get(node.tables, 'jobNotes', job.id)!
+      const now = { year: 2000, month: 1, day: 1, hour: 0, minute: 0, second: 0 }
+      const alone = { script: document.script, fileName: 'script', args: '', options: [], now }
+      const scripted = await drafted(node, alone, viewer)
+      const changed = get(node.tables, 'jobOrders', job.id)?.changed ?? {}
+      const latest = { ...document, ...alteredIn(changed) }
+      const inputs = parseHash(latest.inputs)
+      const kept = inputs && await keptInputs(node, inputs)
+      return ok({
+        ...jobAgain(latest, scripted.job),
+        ...(kept ? { inputs: kept }
+          : inputs && { inputsGone: { sizeBytes: latest.inputs_bytes } }),
+      })
+    })),
+
+  /** What changes a job, signed by the browser's own key. */
+  endpoint('POST /v1/view/jobs/:id/order', { socket: 'none', browser: 'user' },
+    note(requestBytesMax),
+    ofJob(async ({ self: { site }, requests }, job, asked, { viewer }): Reply<VerbAnswer> => {
+      const read = readRequest(asked.note, { site, from: site, nowMs: clock.now() })
+      if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
+      const request = read.value
+      if (!isVerb(request.verb) || request.job !== job.id || request.key !== viewer.key) {
+        return refused('malformed', `expected an order for job ${job.id}, signed by this browser`)
+      }
+      const answer = await requests.ask({ site, note: asked.note, args: {} }, viewer.isAdmin)
+      if (!answer.ok) return answer
+      return answer.value.kind === 'value' ? ok(answer.value.value as VerbAnswer)
+        : refused('internal', 'the node gave an answer that does not fit')
+    })),
+]
+
+async function drafted(node: LocalNode, draft: Draft, viewer: Viewer): Promise<DraftAnswer> {
+  const { tables, directory } = node
+  const { user, key } = viewer
+  const answer = readDraft(draft, {
+    user, key, site: await siteOptions(directory),
+    node: wholeNodeOf(get(tables, 'capacity', 'own')),
+    * ownJobs() {
+      for (const job of jobsNewestFirst(tables)) {
+        if (isOwn(tables, job.id, key)) yield job
+      }
+    },
+  })
+  return withPreflight(node, answer)
+}
+
+/** Faults in that file are told by the command line, which refuses then. */
+async function siteOptions(directory: string): Promise<JobOptions> {
+  const written = await readFile(join(directory, siteDefaultsFile), 'utf8').catch(() => '')
+  const read = readSiteDefaults(written)
+  return read.ok ? read.value : {}
+}
+
+/** Undefined when some of the files are gone. */
+async function keptInputs(
+  { chunks }: LocalNode, inputs: Hash,
+): Promise<AgainAnswer['inputs'] | undefined> {
+  const tree = await loadTree(chunks, inputs).catch(() => undefined)
+  if (!tree || (await chunks.missing(chunksOf(tree.manifest))).size > 0) return undefined
+  const { manifest } = tree
+  return { treeHash: inputs, sizeBytes: packedSizeOf(manifest), files: manifest.files.length }
+}
+
+/** New files take the place of earlier ones of their names. */
+function withEarlier(own: Manifest, earlier: Manifest | undefined): Manifest {
+  const paths = new Set(own.files.map(({ path }) => path))
+  const kept = earlier?.files.filter(({ path }) => !paths.has(path)) ?? []
+  const directories = new Set([...own.directories, ...earlier?.directories ?? []])
+  const links = earlier?.links?.filter(({ path }) => !paths.has(path)) ?? []
+  return { files: [...own.files, ...kept], directories: [...directories], links }
+}

@@ -1,0 +1,111 @@
+// Makes the entries of the table of endpoints (table.ts).
+
+import type { Outcome } from '../../../protocol/base/outcome.ts'
+import { ok } from '../../../protocol/base/outcome.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import { readCaller } from '../../../protocol/rules/jobs/users/caller.ts'
+import type { Caller, SocketCaller } from '../../http/caller.ts'
+import type { Call } from '../../http/endpoint.ts'
+import { endpointsFor } from '../../http/endpoint.ts'
+import type { ApiRefusal, ApiRefused, Reply } from '../../http/refusal.ts'
+import { refused } from '../../http/refusal.ts'
+import { get } from '../../loop/tables.ts'
+import { clock } from '../../system/clock.ts'
+import type { LocalNode } from '../services.ts'
+import type { JobPart, Reader } from '../../views/jobs/visibility.ts'
+import { maySee, seesOnlyOwn } from '../../views/jobs/visibility.ts'
+
+export const endpoint = endpointsFor<LocalNode>()
+
+/** Returns the identity that determines which jobs the caller may see [NAME-7]. */
+export function readerOf(node: LocalNode, caller: Caller): Reader {
+  switch (caller.via) {
+    case 'socket': return socketReader(node, caller)
+    case 'browser': return caller.viewer
+    case 'anonymous': return { user: '', key: '', isAdmin: false, others: 'none' }
+  }
+}
+
+function socketReader({ logins, requests }: LocalNode, { isAdmin, signed }: SocketCaller): Reader {
+  const { others } = logins
+  if (isAdmin || others === 'all') return 'unrestricted'
+  const { user = '', key = '' } =
+    (signed && readCaller(signed.header, { target: signed.target, nowMs: clock.now() })) ?? {}
+  return { user, key, isAdmin: requests.isOperator(key), others }
+}
+
+/** Whether the caller may act under any user name without proving its key [NAME-1]. */
+export function isTrusted(caller: Caller): boolean {
+  switch (caller.via) {
+    case 'socket': return caller.isAdmin
+    case 'browser': case 'anonymous': return false
+  }
+}
+
+/** Finds the job that `:id` in the path means, and checks that the caller may see `part` of it. */
+export function ofJob<Asked extends { readonly id: string }, Allowed extends Call, T>(
+  answer: (
+    node: LocalNode, job: Job, asked: Asked, caller: Allowed & { readonly reader: Reader },
+  ) => Reply<T>,
+  part: JobPart = 'control',
+): (node: LocalNode, asked: Asked, caller: Allowed) => Reply<T> {
+  return async (node, asked, caller) => {
+    const reader = readerOf(node, caller)
+    const job = jobNamed(node.tables, asked.id, reader, partToFind(caller, part))
+    if (!job.ok) return job
+    return whyPrivate(node, job.value, reader, part)
+      ?? answer(node, job.value, asked, { ...caller, reader })
+  }
+}
+
+/** Returns the part that the caller must be allowed to see, or else the job is "not found". */
+function partToFind(caller: Caller, part: JobPart): JobPart {
+  switch (caller.via) {
+    case 'socket': return 'summary'
+    case 'browser': case 'anonymous': return part
+  }
+}
+
+/** Checks that the caller may see `part` of all users' jobs. */
+export function ofAllJobs<Params, T>(
+  handler: (node: LocalNode, params: Params) => Reply<T>, part: 'summary' | 'control',
+): (node: LocalNode, params: Params, caller: Caller) => Reply<T> {
+  return async (node, params, caller) => {
+    const reader = readerOf(node, caller)
+    if (part === 'control' && reader !== 'unrestricted' && !reader.isAdmin) {
+      return refused('not_admin', 'only operators see these details of other users\' jobs')
+    }
+    return seesOnlyOwn(reader)
+      ? refused('not_admin', 'at this site only operators see the jobs of other users')
+      : handler(node, params)
+  }
+}
+
+function whyPrivate(
+  { tables, people }: LocalNode, job: Job, reader: Reader, part: JobPart,
+): ApiRefused | undefined {
+  if (reader === 'unrestricted' || maySee(tables, job.id, reader, 'control')) return undefined
+  // The command proves a new key of the owner, and repeats the request.
+  if (job.user === reader.user && !get(tables, 'keys', reader.key)) {
+    return people.whyUnproven(reader.key, reader.user)
+  }
+  return maySee(tables, job.id, reader, part) ? undefined : refused('not_owner',
+    `job ${job.id} belongs to ${job.user}; only its owner and operators may read its contents`)
+}
+
+function jobNamed(
+  tables: Tables, id: string, reader: Reader, part: JobPart,
+): Outcome<Job, ApiRefusal> {
+  const exact = get(tables, 'jobs', id)
+  if (exact && maySee(tables, id, reader, part)) return ok(exact)
+  const found: Job[] = []
+  for (const [key, job] of (tables.get('jobs') ?? new Map()) as Map<string, Job>) {
+    if (key.startsWith(id) && maySee(tables, key, reader, part)) found.push(job)
+  }
+  if (found.length > 1) {
+    return refused('ambiguous', `${found.length} jobs begin with ${id}; add digits`)
+  }
+  const only = found[0]
+  return only ? ok(only) : refused('not_found', `no job ${id} at this site; see gridnode status`)
+}

@@ -1,0 +1,73 @@
+// All that a browser needs to check an entry of this log by itself: who has signed it, that it is
+// in the log, and that its addressee has it, too.
+
+import type { SiteName } from '../../../protocol/base/ids.ts'
+import { ok } from '../../../protocol/base/outcome.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import { keysAt, logVerifier } from '../../../protocol/rules/ledger/keys.ts'
+import type { Statement } from '../../../protocol/rules/ledger/statement.ts'
+import { parseStatement, signerNameOf } from '../../../protocol/rules/ledger/statement.ts'
+import type { LedgerHead } from '../../../protocol/rules/ledger/tables.ts'
+import { entryKey, openHead } from '../../../protocol/rules/ledger/tables.ts'
+import type { EntryProof, NamedKey, ProvenPlace } from '../../http/api/ledger.ts'
+import type { Reply } from '../../http/refusal.ts'
+import { refused } from '../../http/refusal.ts'
+import { get, viewOf } from '../../loop/tables.ts'
+import { codeOf, messageOf } from '../../system/failure.ts'
+import { receiptOf } from './ledger-maintenance.ts'
+import { ownLogFile } from './site-log.ts'
+import type { LocalNode } from '../services.ts'
+
+export async function entryProof(
+  node: Pick<LocalNode, 'tables' | 'store' | 'self' | 'liveLog'>, index: number,
+): Reply<EntryProof> {
+  const { tables, store, liveLog } = node
+  const note = await store.get('ledgerEntries', entryKey(index))
+  const parsed = typeof note === 'string' ? parseStatement(note) : undefined
+  if (!parsed?.ok) return refused('not_found', `there is no entry ${index} here`)
+  const head = openHead(viewOf(tables))
+  const signer = signerOf(tables, parsed.value.statement)
+  const own = logOf(tables, head, { site: head.site, epoch: head.epoch })
+  if (!signer || !own) return refused('not_found', `the keys for entry ${index} are not known here`)
+  try {
+    // Not before this node knows that its database is the newest.
+    const shown = await ownLogFile(liveLog, 'checkpoint')
+    const proof = shown && await liveLog.receipt(index, Buffer.from(shown.bytes).toString())
+    if (proof === undefined) return refused('not_found', `no signed head has entry ${index} yet`)
+    const there = await receiptOf(node, String(index))
+    const theirs = there.ok ? placeOf(tables, head, there.value) : undefined
+    return ok({ note: note as string, signer, here: { site: head.site, index, proof, log: own },
+      ...(theirs && { there: theirs }) })
+  } catch (error) {
+    return refused(codeOf(error) === 'EARLY' ? 'busy' : 'conflict', messageOf(error))
+  }
+}
+
+/** Genesis and keys are signed by the root key, all else by the key that counts at its place. */
+function signerOf(tables: Tables, statement: Statement): NamedKey | undefined {
+  const name = signerNameOf(statement)
+  if (statement.kind === 'federation') return { name, publicKey: statement.root }
+  const member = get(tables, 'ledgerMembers', statement.from)
+  const isByRoot = statement.kind === 'genesis' || statement.kind === 'key'
+  const publicKey = member && (isByRoot ? member.root : keysAt(member, statement)?.statement)
+  return publicKey === undefined ? undefined : { name, publicKey }
+}
+
+function logOf(
+  tables: Tables, { federation: fed }: Pick<LedgerHead, 'federation'>,
+  { site, epoch }: { readonly site: SiteName; readonly epoch: number },
+): NamedKey | undefined {
+  const member = get(tables, 'ledgerMembers', site)
+  const log = member && logVerifier(member, site, { fed, epoch })
+  return log && { name: log.name, publicKey: Buffer.from(log.publicKey).toString('hex') }
+}
+
+/** A receipt names its log by the epoch that its site was in. */
+function placeOf(
+  tables: Tables, head: Pick<LedgerHead, 'federation'>,
+  { site, siteIndex: index, proof }: { site: string; siteIndex: number; proof: string },
+): ProvenPlace | undefined {
+  const epoch = Number(/\/e([1-9]\d*)$/m.exec(proof)?.[1])
+  const log = logOf(tables, head, { site: site as SiteName, epoch })
+  return log && { site, index, proof, log }
+}

@@ -1,0 +1,134 @@
+// Finds entries of the node's own log: the newest of a kind, with a site or of a hold, and all that
+// belongs to a hold, from its contract to its payment.
+//
+// Invariant: one question reads at most `entriesMax` entries in each direction.
+
+import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import type { StatementKind } from '../../../protocol/rules/ledger/statement.ts'
+import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
+import type { EntriesPage, LedgerEntryRow } from '../../http/api/ledger.ts'
+import { get } from '../../loop/tables.ts'
+import type { Store } from '../../store/level.ts'
+import { entryRow } from '../../views/site/site-view.ts'
+
+const entriesMax = 20_000
+const pageEntries = 256
+
+interface Log {
+  readonly tables: Tables
+  readonly store: Pick<Store, 'get' | 'range'>
+}
+
+interface Asked {
+  readonly kind?: StatementKind | undefined
+  readonly site?: SiteName | undefined
+  /** How its sid begins: the hold itself, and what names it. */
+  readonly hold?: string | undefined
+  /** Only entries before this one; absent: up to the newest. */
+  readonly until?: number | undefined
+  readonly limit: number
+}
+
+/** The newest first. */
+export async function searchEntries(
+  log: Log, { kind, site, hold, until, limit }: Asked,
+): Promise<EntriesPage> {
+  const size = get(log.tables, 'ledgerHead', 'head')?.frontier.size ?? 0
+  const start = Math.min(until ?? size, size)
+  const rows: LedgerEntryRow[] = []
+  const next = await walkBack(log, start, (index, note) => {
+    if (kind !== undefined && !isKind(note, kind)) return false
+    // Parsing takes long, and a site may have few of them.
+    if (site !== undefined && !note.includes(site)) return false
+    if (hold !== undefined && !note.includes(hold) && !isKind(note, 'hold')) return false
+    const row = entryRow(index, note)
+    if (hold !== undefined && !holdOf(row)?.startsWith(hold)) return false
+    if (site === undefined || row.from === site || row.to === site) rows.push(row)
+    return rows.length === limit
+  })
+  return { rows, ...(next > firstOf(log) && { next }) }
+}
+
+/** Goes from the entry before `until` to older ones while `isFound` is false; gives the last. */
+async function walkBack(
+  log: Log, until: number, isFound: (index: number, note: string) => boolean,
+): Promise<number> {
+  const first = Math.max(firstOf(log), until - entriesMax)
+  for (let end = until; end > first; end -= pageEntries) {
+    const page = await notesIn(log, Math.max(first, end - pageEntries), end)
+    for (const [index, note] of page.toReversed()) if (isFound(index, note)) return index
+  }
+  return first
+}
+
+const holdOf = ({ kind, sid, body }: LedgerEntryRow): Sid | undefined =>
+  (kind === 'hold' ? sid : body['hold']) as Sid | undefined
+const firstOf = ({ tables }: Log): number => get(tables, 'pruned', 'own')?.below ?? 0
+const isKind = (note: string, kind: StatementKind): boolean =>
+  note.startsWith(`gridnode/v1/${kind}\n`)
+
+async function notesIn(
+  { store }: Log, from: number, until: number,
+): Promise<readonly (readonly [number, string])[]> {
+  const page: (readonly [number, string])[] = []
+  for await (const [key, note] of store.range('ledgerEntries', entryKey(from), entryKey(until))) {
+    page.push([Number(key), note as string])
+  }
+  return page
+}
+
+/**
+ * All entries about the hold that entry `index` is about, in order; none if it is about no hold.
+ * What is too far away is left out.
+ */
+export async function holdWalk(log: Log, index: number): Promise<readonly LedgerEntryRow[]> {
+  const [[, note] = []] = await notesIn(log, index, index + 1)
+  if (note === undefined) return []
+  const row = entryRow(index, note)
+  const sid = holdOf(row)
+  if (sid === undefined) return []
+  const known = get(log.tables, 'ledgerHolds', sid)
+  const hold = row.kind === 'hold' ? row : await entryOf(log, 'hold', sid, known?.index, index)
+  if (!hold) return [row]
+  const terms = String(hold.body['contract']) as Sid
+  const offer = await entryOf(log, 'contract', terms,
+    get(log.tables, 'ledgerContracts', terms)?.index, hold.index)
+  return [...offer ? [offer] : [], ...await following(log, (offer ?? hold).index, { sid, terms })]
+}
+
+async function entryOf(
+  log: Log, kind: StatementKind, sid: Sid, known: number | undefined, before: number,
+): Promise<LedgerEntryRow | undefined> {
+  let found: LedgerEntryRow | undefined
+  await walkBack(log, known === undefined ? before : known + 1, (index, note) => {
+    const row = isKind(note, kind) ? entryRow(index, note) : undefined
+    if (row?.sid === sid) found = row
+    return found !== undefined
+  })
+  return found
+}
+
+/** The hold, its contract's agreement, and all that names the hold up to its last word. */
+async function following(
+  log: Log, after: number, { sid, terms }: { readonly sid: Sid; readonly terms: Sid },
+): Promise<readonly LedgerEntryRow[]> {
+  const rows: LedgerEntryRow[] = []
+  const size = get(log.tables, 'ledgerHead', 'head')?.frontier.size ?? 0
+  const end = Math.min(size, after + entriesMax)
+  for (let at = after; at < end; at += pageEntries) {
+    for (const [index, note] of await notesIn(log, at, Math.min(at + pageEntries, end))) {
+      // Parsing takes long, and most entries are about something else.
+      if (!note.includes(sid) && !note.includes(terms)) continue
+      const row = entryRow(index, note)
+      const { kind, body } = row
+      const isAgreed = kind === 'contract' && body['contract'] === terms
+      if (row.sid !== sid && body['hold'] !== sid && !isAgreed) continue
+      rows.push(row)
+      const isOver = kind === 'void' || kind === 'declined'
+        || (kind === 'accept' && body['final'] === 1)
+      if (isOver) return rows
+    }
+  }
+  return rows
+}

@@ -1,0 +1,45 @@
+// The site's ledger as one archive, with the files that `gridnode ledger export` writes: for an
+// auditor, who has no account on the machine.
+//
+// Invariant: the head is signed first, and all that follows is of the log up to that head.
+
+import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
+import { headBounds, parseNote } from '../../../protocol/base/note.ts'
+import { tilePath, tilesFor } from '../../../protocol/base/tiles.ts'
+import type { LiveLog } from '../../ledger/live-log.ts'
+import { prunedName, snapshotsName } from '../../store/ledger-export.ts'
+import type { SnapshotFiles } from '../../store/snapshot-files.ts'
+import { clock } from '../../system/clock.ts'
+import { tarEnd, tarHead, tarPadding } from '../../views/jobs/tar.ts'
+import { ownLogFile } from './site-log.ts'
+
+export async function* ledgerTar({ liveLog, snapshots }: {
+  readonly liveLog: Pick<LiveLog, 'self' | 'file'>
+  readonly snapshots: Pick<SnapshotFiles, 'sizes'>
+}): AsyncGenerator<Uint8Array, void, undefined> {
+  const head = await ownLogFile(liveLog, 'checkpoint')
+  const note = head && parseNote(Buffer.from(head.bytes).toString(), headBounds)
+  const checkpoint = note?.ok ? parseCheckpoint(note.value.text) : undefined
+  if (!head || !checkpoint?.ok) throw new Error('this ledger has no signed head yet')
+  const { size } = checkpoint.value
+  const now = clock.now()
+  const paths = [
+    prunedName,
+    ...snapshots.sizes().filter((one) => one <= size).map((one) => `${snapshotsName}/${one}`),
+    ...tilesFor({ from: 0, size }).map(tilePath),
+  ]
+  yield* entry('checkpoint', head.bytes)
+  for (const path of paths) {
+    // Entries that were dropped here are in an older export.
+    const file = await liveLog.file(path)
+    if (file) yield* entry(path, file.bytes)
+  }
+  yield tarEnd
+
+  function* entry(path: string, bytes: Uint8Array): Generator<Uint8Array> {
+    const sizeBytes = bytes.length
+    yield tarHead({ path: `${liveLog.self}/${path}`, sizeBytes, executable: false }, now)
+    yield bytes
+    yield tarPadding(sizeBytes)
+  }
+}

@@ -1,0 +1,126 @@
+// Checks a job against the site's config before it is signed: computes its default budget, and
+// lists what will not work as its owner may expect. Nothing is stored and no other site is asked.
+
+import { nearest } from '../../protocol/base/nearest.ts'
+import { shaped } from '../../protocol/base/shape.ts'
+import { formatCredits } from '../../protocol/base/units.ts'
+import { inherits, isSameOwner } from '../../protocol/machine/home/inherited-inputs.ts'
+import { defaultBudget, fitOffers } from '../../protocol/machine/home/prices/default-budget.ts'
+import { defaultBudgetMin } from '../../protocol/rules/jobs/budget.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { jobDocumentShape } from '../../protocol/rules/jobs/job.ts'
+import { configuredName, projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
+import type { NoticeWishes } from '../../protocol/rules/jobs/constraints.ts'
+import { wishesShape } from '../../protocol/rules/jobs/constraints.ts'
+import { loadedModules, moduleWarning } from '../../protocol/scripts/script-modules.ts'
+import type { DraftAnswer } from '../http/api/drafts.ts'
+import type { PreflightNote, PreflightResponse } from '../http/api/quotes.ts'
+import { viewOf } from '../loop/tables.ts'
+import { clock } from '../system/clock.ts'
+import type { LocalNode } from './services.ts'
+import { mailRuleText, recipientsOf } from '../config/mail-recipients.ts'
+
+type Site = Pick<LocalNode, 'self' | 'tables' | 'mailDomains'>
+
+export interface PreflightRequest {
+  readonly job: JobDocument
+  readonly wishes: NoticeWishes
+  /** Whether an option sets the job's budget. */
+  readonly hasBudget: boolean
+}
+
+export function preflight(site: Site, request: PreflightRequest): PreflightResponse {
+  const { self, tables } = site
+  const { job, hasBudget } = request
+  const { budget, needed } = hasBudget ? { budget: job.budget, needed: job.budget }
+    : defaultBudget({ self, view: viewOf(tables), now: clock.now() }, job)
+  return {
+    budget: String(budget),
+    notes: [
+      ...hasBudget ? [] : budgetNotes({ budget, needed }), ...projectNotes(site, job),
+      ...mailNotes(site, request.wishes), ...moduleNotes(site, job), ...parentNotes(site, job),
+    ],
+  }
+}
+
+/** Adds the default budget and the notes to a draft of the web console. */
+export function withPreflight(site: Site, draft: DraftAnswer): DraftAnswer {
+  const job = shaped(jobDocumentShape, draft.job?.document ?? {})
+  const wishes = shaped(wishesShape, draft.job?.wishes ?? {})
+  if (!draft.job || !job.ok || !wishes.ok) return draft
+  const row = draft.rows.find(({ what }) => what === 'budget')
+  const { budget, notes } = preflight(site, {
+    job: job.value, wishes: wishes.value, hasBudget: row?.from !== 'default',
+  })
+  return {
+    ...draft,
+    rows: draft.rows.map((one) =>
+      one === row ? { ...one, value: formatCredits(BigInt(budget)) } : one),
+    notes: [...draft.notes, ...notes.map(({ text }) => ({ line: 0, words: text }))],
+    job: { ...draft.job, document: { ...draft.job.document, budget } },
+  }
+}
+
+function projectNotes({ self: { people } }: Site, { project }: JobDocument): PreflightNote[] {
+  if (project === undefined || !people || people.projects.size === 0) return []
+  if (configuredName(people, project) !== undefined) return []
+  const near = nearest(projectKey(project), [...people.projects.keys()].map(projectKey))
+  const hint = near === undefined ? "'gridnode account' lists yours"
+    : `did you mean ${configuredName(people, near)}?`
+  const text = `${project} is not a project of this site, so it is only a label and does not ` +
+    `pay for the job; ${hint}`
+  return [{ code: 'unknown_project', text }]
+}
+
+function parentNotes({ tables }: Site, job: JobDocument): PreflightNote[] {
+  const view = viewOf(tables)
+  return (inherits(job) ? job.after ?? [] : []).flatMap(({ job: id }): PreflightNote[] => {
+    const parent = view.get('jobs', id)
+    const text = `job ${id} belongs to another user, so this job waits for it but gets no files`
+    return parent && !isSameOwner(view, parent, job) ? [{ code: 'foreign_parent', text }] : []
+  })
+}
+
+function moduleNotes({ self, tables }: Site, job: JobDocument): PreflightNote[] {
+  if (loadedModules(job.script).length === 0) return []
+  const foreign = fitOffers({ self, view: viewOf(tables), now: clock.now() }, job)
+    .map(({ site, attributes }) => ({ site, attributes: attributes.map(({ name }) => name) }))
+  const text = moduleWarning(job.script, foreign)
+  return text === undefined ? [] : [{ code: 'missing_module', text }]
+}
+
+function mailNotes(site: Site, { notify, notify_to: to = '' }: NoticeWishes): PreflightNote[] {
+  if (notify?.length === 0) return []
+  if (to === '') {
+    const text = 'this site sends no notifications, so no mail is sent about the job'
+    return notify && site.self.tellsOwners !== true ? [{ code: 'no_notifications', text }] : []
+  }
+  const why = 'no event is selected; add --notify, --mail-type, -m or -N'
+  return notify ? addressNotes(site, to) : [noMail(to.split(','), why)]
+}
+
+/** @param to comma-separated addresses */
+export function addressNotes({ self, mailDomains }: Site, to: string): PreflightNote[] {
+  const domains = mailDomains()
+  const { rejected } = recipientsOf({ user: '', to }, domains)
+  // A site with only `notify.run` delivers notifications by its own rules.
+  const isOwnRules = domains.length === 0 && self.tellsOwners === true
+  return rejected.length === 0 || isOwnRules ? [] : [noMail(rejected, mailRuleText(domains))]
+}
+
+function noMail(addresses: readonly string[], why: string): PreflightNote {
+  return { code: 'no_mail', text: `no mail is sent to ${addresses.join(', ')}: ${why}` }
+}
+
+function budgetNotes(
+  { budget, needed }: { readonly budget: bigint; readonly needed: bigint },
+): PreflightNote[] {
+  if (needed > budget) {
+    const text = `the job may cost up to ${formatCredits(needed)}, but without --budget this ` +
+      `site limits it to ${formatCredits(budget)}; tasks that exceed the budget are not placed`
+    return [{ code: 'budget_limited', text }]
+  }
+  if (budget <= defaultBudgetMin) return []
+  const text = `the job may cost up to ${formatCredits(budget)}; --budget sets another limit`
+  return [{ code: 'budget_raised', text }]
+}

@@ -1,0 +1,60 @@
+// What the endpoints of the local API work with.
+
+import type { KeyPair } from '../../protocol/base/crypto.ts'
+import type { Tables } from '../../protocol/base/tables.ts'
+import type { Self } from '../../protocol/machine/model/tables.ts'
+import type { Reload } from '../config/reload.ts'
+import type { TodayAnswer } from '../http/api/console.ts'
+import type { NodeInfo } from '../http/api/jobs.ts'
+import type { Serving } from '../serving.ts'
+import type { LiveLog } from '../ledger/live-log.ts'
+import type { Loop } from '../loop/loop.ts'
+import type { Watchers } from '../loop/watchers.ts'
+import type { Network } from '../net/interface.ts'
+import type { ChunkStore } from '../staging/chunk-store.ts'
+import type { Store } from '../store/level.ts'
+import type { SnapshotFiles } from '../store/snapshot-files.ts'
+import type { History } from '../views/site/history.ts'
+import type { JobRequests } from './job-requests.ts'
+import type { Logins } from '../users/logins.ts'
+import type { Quotes } from './quotes.ts'
+import type { People } from '../users/users.ts'
+import type { SiteHealth } from '../monitoring/site-health.ts'
+import type { SiteMetrics } from '../monitoring/site-metrics.ts'
+import type { Trade } from '../views/site/trade.ts'
+
+export interface LocalNode {
+  /** Of the site's data. */
+  readonly directory: string
+  readonly self: Self
+  readonly loop: Loop
+  /** Of the loop. */
+  readonly tables: Tables
+  readonly store: Store
+  readonly chunks: ChunkStore
+  readonly network: Network
+  readonly serving: Serving
+  readonly watchers: Watchers
+  readonly requests: JobRequests
+  readonly quotes: Quotes
+  readonly people: People
+  readonly logins: Logins
+  readonly logKey: KeyPair
+  readonly networkKey: KeyPair
+  readonly liveLog: LiveLog
+  readonly health: SiteHealth
+  readonly metrics: SiteMetrics
+  readonly history: History
+  readonly trade: Trade
+  /** How the site is, and what there was today. */
+  today(): Promise<TodayAnswer>
+  readonly snapshots: SnapshotFiles
+  /** From the config: younger entries cannot be pruned. */
+  readonly retentionSeconds: number
+  readonly reload: Reload
+  /** To which owners of jobs get mail, as the config is now. */
+  mailDomains(): readonly string[]
+  /** Rejects with the mail program's error. */
+  sendTestMail(to: string): Promise<void>
+  info(): Omit<NodeInfo, 'peersUp' | 'peersKnown' | 'federationName' | 'node'>
+}

@@ -1,0 +1,119 @@
+// Takes in a job that its owner has signed, perhaps with wishes: checks what the core takes for
+// checked, keeps the inputs, and asks the core.
+
+import { parseHash } from '../../protocol/base/ids.ts'
+import type { Outcome } from '../../protocol/base/outcome.ts'
+import { ok } from '../../protocol/base/outcome.ts'
+import { noMemberText } from '../../protocol/machine/links/directory.ts'
+import type { Self } from '../../protocol/machine/model/tables.ts'
+import type { JobDocument, SignedJob } from '../../protocol/rules/jobs/job.ts'
+import { readJob } from '../../protocol/rules/jobs/job.ts'
+import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
+import { readRequest } from '../../protocol/rules/jobs/request.ts'
+import { compileRank, compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
+import type { SubmitAnswer } from '../http/api/jobs.ts'
+import type { ApiRefusal, ApiRefused, Reply } from '../http/refusal.ts'
+import { refused } from '../http/refusal.ts'
+import { inputsOwner, keepInputs } from '../home/home-work.ts'
+import type { Loop } from '../loop/loop.ts'
+import { get, viewOf } from '../loop/tables.ts'
+import type { Watchers } from '../loop/watchers.ts'
+import type { ChunkStore } from '../staging/chunk-store.ts'
+import { clock } from '../system/clock.ts'
+import { usualNotices } from '../users/default-notifications.ts'
+import type { People } from '../users/users.ts'
+import { refusalOf, requestReasons, stagingRefusal } from '../loop/refusals.ts'
+
+export interface SubmissionParts {
+  readonly directory: string
+  readonly self: Self
+  readonly loop: Loop
+  readonly chunks: ChunkStore
+  readonly watchers: Watchers
+  readonly people: Pick<People, 'whyTakenBack' | 'whyUnproven' | 'whyNotInProject' | 'pays'>
+  /** Others than the node's own account may have said this [NAME-1]. */
+  readonly mustProve: boolean
+}
+
+/** `alter`: a signed request with the owner's wishes, which count from the first round [JOB-13]. */
+export async function submit(
+  parts: SubmissionParts, note: string, alter?: string,
+): Reply<SubmitAnswer> {
+  const { loop, chunks, watchers } = parts
+  const job = readJob(note)
+  if (!job.ok) {
+    const { reason, detail } = job.refusal
+    const word = reason === 'bad_signature' ? reason : 'malformed'
+    return refused(word, `${reason}: ${detail}`)
+  }
+  const { document, id } = job.value
+  const unproven = parts.people.whyTakenBack(document.key) ?? (parts.mustProve
+    ? parts.people.whyUnproven(document.key, document.user) : undefined)
+  const { user } = document
+  const wrong = unproven ?? await parts.people.whyNotInProject(document)
+    ?? wrongDocument(parts, document)
+  if (wrong) return wrong
+  const wishes = alter === undefined || get(loop.tables, 'jobs', id) ? ok(undefined)
+    : readWishes(parts, job.value, alter)
+  if (!wishes.ok) return wishes
+  const inputs = parseHash(document.inputs)
+  if (inputs) {
+    try {
+      const missing = await keepInputs(chunks, id, inputs)
+      if (missing > 0) {
+        return refused('conflict', `${missing} chunks of the inputs are not here; send them first`)
+      }
+    } catch (error) {
+      return stagingRefusal(error)
+    }
+  }
+  const answer = await watchers.ask((request) => loop.push({
+    kind: 'jobSubmitted', request, job: job.value,
+    ...(wishes.value && { alter: wishes.value }),
+    ...(parts.self.tellsOwners && { usual: usualNotices(parts.directory, user) }),
+  }))
+  if (answer.kind !== 'submitted') {
+    if (!get(loop.tables, 'jobs', id)) await chunks.release(inputsOwner(id))
+    return refusalOf(answer)
+  }
+  const allowance = parts.people.pays(document)
+  const { already, obstacle } = answer
+  return ok({
+    job: answer.job, already, ...(obstacle && { obstacle }), ...(allowance && { allowance }),
+  })
+}
+
+/** What the core takes for checked, beyond the form of a job; undefined: nothing is wrong. */
+export function wrongDocument(
+  { self, loop }: Pick<SubmissionParts, 'self' | 'loop'>, document: JobDocument,
+): ApiRefused | undefined {
+  if (document.requirements !== '') {
+    const compiled = compileRequirement(document.requirements)
+    if (!compiled.ok) {
+      const { position, detail } = compiled.refusal
+      return refused('bad_expression', `requirements, at character ${position}: ${detail}`)
+    }
+  }
+  const rank = document.rank === undefined ? ok(undefined) : compileRank(document.rank)
+  if (!rank.ok) {
+    const { position, detail } = rank.refusal
+    return refused('bad_expression', `rank, at character ${position}: ${detail}`)
+  }
+  for (const site of document.sites) {
+    if (site !== self.site && !get(loop.tables, 'members', site)) {
+      return refused('malformed', noMemberText(viewOf(loop.tables), site))
+    }
+  }
+  return undefined
+}
+
+/** They are the owner's, for this job. */
+function readWishes(
+  { self: { site } }: SubmissionParts, { id, document }: SignedJob, note: string,
+): Outcome<JobRequest, ApiRefusal> {
+  const read = readRequest(note, { site, from: site, nowMs: clock.now() })
+  if (!read.ok) return refused(requestReasons[read.refusal.reason], `alter: ${read.refusal.detail}`)
+  const { verb, job, key } = read.value
+  if (verb === 'alter' && job === id && key === document.key) return read
+  return refused('malformed', `alter: expected a request to alter job ${id}, signed by its owner`)
+}

@@ -1,0 +1,24 @@
+// The commands that show what the pages about money show.
+
+import { commandWord } from '../shared/shell-quote.ts'
+
+/** @param month undefined: all of the ledger */
+export function invoiceCommand(site: string, month: string | undefined): string {
+  return `gridnode invoice ${commandWord(site)}${month === undefined ? '' : ` --period ${month}`}`
+}
+
+export function reportCommand({ period, by, scope, only }: {
+  /** '' for all months. */
+  readonly period: string
+  readonly by: string
+  readonly scope: string
+  /** Values by column. */
+  readonly only: Readonly<Record<string, string>>
+}): string {
+  return [
+    'gridnode report', ...(period === '' ? [] : [`--period ${commandWord(period)}`]),
+    ...(by === 'month' ? [] : [`--by ${commandWord(by)}`]),
+    ...(scope === 'own' ? [] : [`--for ${commandWord(scope)}`]),
+    ...Object.entries(only).map(([column, value]) => `--${column} ${commandWord(value)}`),
+  ].join(' ')
+}

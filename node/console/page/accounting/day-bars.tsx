@@ -1,0 +1,48 @@
+// Amounts by day as small bars, with the largest in words.
+
+import type { MoneyAnswer } from '../../../http/api/console.ts'
+import type { Shown } from '../shared/html.ts'
+import { credits, hundredths } from '../shared/format.ts'
+
+const [step, width, height] = [10, 8, 60]
+
+export function DayBars({ days }: Pick<MoneyAnswer, 'days'>): Shown {
+  const most = days.reduce((one, other) =>
+    BigInt(other.amount) > BigInt(one.amount) ? other : one,
+  )
+  const heightOf = (amount: string): number =>
+    amount === '0'
+      ? 1
+      : Math.max(2, Number((BigInt(amount) * BigInt(height)) / BigInt(most.amount)))
+  return (
+    <figure class="days">
+      <svg
+        viewBox={`0 0 ${days.length * step} ${height}`}
+        preserveAspectRatio="none"
+        aria-hidden="true"
+      >
+        {days.map(({ day, amount }, at) => {
+          const tall = heightOf(amount)
+          return (
+            <rect
+              key={day}
+              class={amount === '0' ? 'none' : ''}
+              x={at * step}
+              y={height - tall}
+              width={width}
+              height={tall}
+            >
+              <title>
+                {day}: {credits(amount)} cr
+              </title>
+            </rect>
+          )
+        })}
+      </svg>
+      <figcaption>
+        By day, from <span class="whole">{days[0]!.day}</span> until today. The most was{' '}
+        {hundredths(most.amount)} cr on <span class="whole">{most.day}</span>.
+      </figcaption>
+    </figure>
+  )
+}

@@ -1,0 +1,179 @@
+// An entry of the ledger: what it says, the hold that it is about from contract to payment, and the
+// text that was signed.
+
+import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
+import type { Shown } from '../shared/html.ts'
+import { later } from '../shared/lazy-page.tsx'
+import { useAnswer } from '../shared/live.ts'
+import { Command, Refusal, Table } from '../shared/components.tsx'
+import { linkTo, withQuery } from '../shared/route.ts'
+import { grouped, plain } from '../shared/format.ts'
+import { EntryDocuments, hashesIn } from './entry-documents.tsx'
+import { fieldsOf, instant, isHash, valueText } from './entry-fields.ts'
+import { entryColumns, stepWords, toText } from './entry-text.tsx'
+
+const EntryChecks = later('EntryChecks', () => import('./entry-checks.tsx'))
+
+/** So far around an entry without a hold is looked for what refers to it, and the other way. */
+const around = { before: 100, after: 100 }
+/** An entry stays as it is; what follows it comes slowly. */
+const lookEachMs = 60_000
+
+export function Entry({ index }: { index: number }): Shown {
+  const from = Math.max(0, index - around.before)
+  const { value: rows, error } = useAnswer<readonly LedgerEntryRow[]>(
+    withQuery('v1/ledger/entries', { from, limit: index - from + around.after }),
+    lookEachMs,
+  )
+  const { value: notes } = useAnswer<Uint8Array>(
+    withQuery('v1/ledger/notes', { from: index, limit: 1 }),
+    lookEachMs,
+  )
+  const { value: walk } = useAnswer<readonly LedgerEntryRow[]>(
+    withQuery('v1/view/ledger/hold', { entry: index }),
+    lookEachMs,
+  )
+  if (error)
+    return (
+      <>
+        <h1>Entry {index}</h1>
+        <Refusal error={error} />
+      </>
+    )
+  const row = rows?.find((one) => one.index === index)
+  if (!rows || !walk) return <h1>Entry {index}</h1>
+  if (!row)
+    return (
+      <>
+        <h1>Entry {index}</h1>
+        <p class="empty">There is no such entry here.</p>
+      </>
+    )
+  const note = notes && (JSON.parse(new TextDecoder().decode(notes)) as { note: string }).note
+  const hold = walk.find(({ kind }) => kind === 'hold')
+  return (
+    <>
+      <header class="job">
+        <h1>
+          {row.kind} <span class="id">entry {grouped(index)}</span>
+        </h1>
+        <p class="facts">
+          {row.from} to {toText(row)}, {row.number > 0 && `its statement ${grouped(row.number)}, `}
+          <time>{instant(row.body['at'])}</time>
+        </p>
+      </header>
+      {walk.length > 0 && <HoldWalk rows={walk} index={index} />}
+      <dl class="sums">
+        {fieldsOf(row).map(([name, value]) => (
+          <div>
+            <dt>{name}</dt>
+            <dd class={isHash(value) ? 'id' : ''}>{valueText(name, value)}</dd>
+          </div>
+        ))}
+      </dl>
+      {walk.length === 0 && <References row={row} rows={rows} />}
+      {note && (
+        <>
+          <h2>The signed text, letter by letter</h2>
+          <pre class="text" tabIndex={0} aria-label="the signed text">
+            {plain(note)}
+          </pre>
+          <EntryChecks index={index} note={note} />
+          {hashesIn(row) && <EntryDocuments row={row} note={note} walk={walk} />}
+        </>
+      )}
+      <div class="foot">
+        <a href={linkTo('ledger')}>all entries</a>
+        {hold && <a href={linkTo('ledger', { hold: hold.sid.slice(0, 12) })}>those of its hold</a>}
+        {index > 0 && <a href={linkTo(`ledger/${index - 1}`)}>entry before</a>}
+        <a href={linkTo(`ledger/${index + 1}`)}>next entry</a>
+        <Command words={`gridnode ledger entries --from ${index} --limit 1 --full`} />
+      </div>
+    </>
+  )
+}
+
+function HoldWalk({ rows, index }: { rows: readonly LedgerEntryRow[]; index: number }): Shown {
+  return (
+    <ol class="walk" aria-label="the hold, from its contract on">
+      {rows.map((row) => {
+        const { word, money } = stepWords(row)
+        return (
+          <li key={row.index}>
+            <a
+              href={linkTo(`ledger/${row.index}`)}
+              aria-current={row.index === index ? 'step' : undefined}
+            >
+              <b>{word}</b> {grouped(row.index)}
+            </a>
+            <span class="note">
+              {row.from}
+              {money && (
+                <>
+                  <br />
+                  {money}
+                </>
+              )}
+            </span>
+          </li>
+        )
+      })}
+    </ol>
+  )
+}
+
+interface Reference {
+  readonly name: string
+  readonly row: LedgerEntryRow
+}
+
+function References({
+  row,
+  rows,
+}: {
+  row: LedgerEntryRow
+  rows: readonly LedgerEntryRow[]
+}): Shown {
+  const near = new Map(rows.map((one) => [one.sid, one]))
+  const refersTo = fieldsOf(row).flatMap(([name, value]) => {
+    const found = isHash(value) ? near.get(value) : undefined
+    return found ? [{ name, row: found }] : []
+  })
+  const namedBy = rows.filter(
+    ({ index: other, body }) =>
+      other > row.index &&
+      Object.entries(body).some(([name, value]) => name !== 'prev' && value === row.sid),
+  )
+  return (
+    <>
+      {refersTo.length > 0 && (
+        <>
+          <h2>It refers to</h2>
+          <Table
+            label="what it refers to"
+            columns={[
+              { title: 'as', cell: ({ name }: Reference) => name },
+              ...entryColumns.map((column) => ({
+                ...column,
+                cell: (one: Reference) => column.cell(one.row),
+              })),
+            ]}
+            rows={refersTo}
+            keyOf={({ name }: Reference) => name}
+          />
+        </>
+      )}
+      {namedBy.length > 0 && (
+        <>
+          <h2>What refers to it</h2>
+          <Table
+            label="what refers to it"
+            columns={entryColumns}
+            rows={namedBy}
+            keyOf={(one: LedgerEntryRow) => one.index}
+          />
+        </>
+      )}
+    </>
+  )
+}

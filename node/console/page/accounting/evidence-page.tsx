@@ -1,0 +1,161 @@
+// Proofs that a site has lied: who, how, and what was signed twice, side by side.
+
+import type { EvidenceDocument, EvidenceRow } from '../../../http/api/jobs.ts'
+import type { Shown } from '../shared/html.ts'
+import { useAnswer } from '../shared/live.ts'
+import type { Column } from '../shared/components.tsx'
+import { Command, Refusal, Table } from '../shared/components.tsx'
+import { linkTo } from '../shared/route.ts'
+import { saveText } from '../shared/save.ts'
+import { plain, sentence } from '../shared/format.ts'
+import { instant, valueText } from './entry-fields.ts'
+import type { Difference } from './evidence-texts.ts'
+import { differences, signedTexts } from './evidence-texts.ts'
+
+const lookEachMs = 30_000
+
+export function Evidence({ id }: { id: string | undefined }): Shown {
+  const { value: rows, error } = useAnswer<readonly EvidenceRow[]>('v1/evidence', lookEachMs)
+  if (error)
+    return (
+      <>
+        <h1>Evidence</h1>
+        <Refusal error={error} />
+      </>
+    )
+  if (!rows) return <h1>Evidence</h1>
+  const row = id === undefined ? undefined : rows.find((one) => one.id === id)
+  if (row) return <Proof row={row} />
+  return (
+    <>
+      <h1>Evidence</h1>
+      {id !== undefined && (
+        <p class="refusal" role="alert">
+          There is no such proof here.
+        </p>
+      )}
+      {rows.length === 0 ? (
+        <>
+          <p class="answer">There is no evidence against anybody.</p>
+          <p class="empty">
+            A site that signs two texts of which only one can be true would stand here, with both.
+          </p>
+        </>
+      ) : (
+        <>
+          <p class="answer">
+            These sites have signed what cannot be true. Each proof has the texts with their
+            signatures.
+          </p>
+          <Table
+            label="proofs"
+            columns={columns}
+            rows={rows}
+            keyOf={(one: EvidenceRow) => one.id}
+          />
+        </>
+      )}
+      <div class="foot">
+        <a href={linkTo('ledger')}>the ledger</a>
+        <Command words="gridnode evidence" />
+      </div>
+    </>
+  )
+}
+
+const columns: readonly Column<EvidenceRow>[] = [
+  {
+    title: 'site',
+    cell: ({ id, accused }) => (
+      <a class="name" href={linkTo(`ledger/evidence/${id}`)}>
+        {accused}
+      </a>
+    ),
+  },
+  { title: 'what it did', wide: true, cell: ({ what }) => sentence(what) },
+  { title: 'found by', cell: ({ from }) => from || 'this site' },
+  { title: 'since', cell: ({ epochMs }) => instant(epochMs) },
+  { title: 'credit', cell: ({ frozen }) => (frozen ? 'frozen' : 'granted') },
+]
+
+function Proof({ row: { id, accused, what, from, epochMs, frozen } }: { row: EvidenceRow }): Shown {
+  const { value, error } = useAnswer<EvidenceDocument>(`v1/evidence/${id}`)
+  const texts = value ? signedTexts(value.document) : []
+  const [first, second] = texts
+  const differing =
+    first && second && texts.length === 2 ? differences(first.text, second.text) : []
+  return (
+    <>
+      <header class="job">
+        <h1>
+          {accused} {sentence(what)}
+        </h1>
+        <p class="facts">
+          Found by {from || 'this site'}, {instant(epochMs)}, and checked here.{' '}
+          {frozen ? `${accused} gets no new credit; debts stay.` : 'It was given credit again.'}
+        </p>
+      </header>
+      <p>
+        Talk to the administrators of {accused}: a stolen key signs lies, too. Only an administrator
+        here can give it credit again.
+      </p>
+      {error && <Refusal error={error} />}
+      {differing.length > 0 && (
+        <>
+          <h2>Where they differ</h2>
+          <Table
+            label="where they differ"
+            columns={differingColumns}
+            rows={differing}
+            keyOf={({ field }: Difference) => field}
+          />
+        </>
+      )}
+      <div class="halves more">
+        {texts.map(({ name, text }) => (
+          <section>
+            <h2>{name}</h2>
+            <pre class="text" tabIndex={0} aria-label={`the signed text, ${name}`}>
+              {plain(text)}
+            </pre>
+          </section>
+        ))}
+      </div>
+      {value && (
+        <>
+          <p class="more">
+            <button
+              type="button"
+              class="plain"
+              onClick={() =>
+                saveText(value.document, `${accused}-${id.slice(0, 12)}.json`, 'application/json')
+              }
+            >
+              Save the proof
+            </button>
+          </p>
+          <p class="note">Anybody can check it against exported ledgers, without a node:</p>
+          <p>
+            <Command
+              words={`gridnode evidence check ${accused}-${id.slice(0, 12)}.json --ledger DIR`}
+            />
+          </p>
+        </>
+      )}
+      <div class="foot">
+        <a href={linkTo('ledger/evidence')}>all evidence</a>
+        <Command words={`gridnode evidence ${accused}`} />
+      </div>
+    </>
+  )
+}
+
+const differingColumns: readonly Column<Difference>[] = [
+  { title: 'field', cell: ({ field }) => <b>{field}</b> },
+  { title: 'first', cell: ({ field, first }) => <span class="id">{valueText(field, first)}</span> },
+  {
+    title: 'second',
+    wide: true,
+    cell: ({ field, second }) => <span class="id">{valueText(field, second)}</span>,
+  },
+]

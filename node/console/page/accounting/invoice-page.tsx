@@ -1,0 +1,316 @@
+// The account with another site over a month or all of it, worked out in the browser from the
+// ledger: the sums of `gridnode invoice`.
+
+import { useEffect, useState } from 'preact/hooks'
+import type { LedgerNote, LedgerSummary, OpenRow } from '../../../http/api/ledger.ts'
+import type { SiteName } from '../../../../protocol/base/ids.ts'
+import { monthAfter, monthOf, monthStart, parseMonth } from '../../../../protocol/base/months.ts'
+import { openHistory } from '../../../../protocol/accounting/history.ts'
+import type { Invoice, InvoiceLine } from '../../../../protocol/accounting/invoice.ts'
+import { openInvoice } from '../../../../protocol/accounting/invoice.ts'
+import { headFacts, invoiceCsv, invoiceHead } from '../../../../protocol/accounting/invoice-document.ts'
+import type { InvoiceTerms } from '../../../../protocol/rules/jobs/users/billing-rules.ts'
+import { parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
+import { questionText, waitsForUs } from './account-text.ts'
+import { invoiceCommand } from './commands.ts'
+import { accountOrders } from './ledger-actions.ts'
+import { SayButton } from './statement-button.tsx'
+import type { Shown } from '../shared/html.ts'
+import { useAnswer } from '../shared/live.ts'
+import type { Column } from '../shared/components.tsx'
+import { Command, Money, Table } from '../shared/components.tsx'
+import type { PageProps } from '../shared/route.ts'
+import { linkTo } from '../shared/route.ts'
+import { saveCsv } from '../shared/save.ts'
+import { ask } from '../shared/session.ts'
+import { credits, grouped, hundredths, plain, plural, sentence } from '../shared/format.ts'
+
+const notesEach = 1_000
+const monthsShown = 12
+const lookEachMs = 10_000
+
+export function InvoiceOf({ place: { words, query }, who: { isAdmin } }: PageProps): Shown {
+  const them = words[1] ?? ''
+  const month = parseMonth(query.get('period') ?? '')
+  const [found, setFound] = useState<Invoice | string>()
+  useEffect(() => {
+    const stop = new AbortController()
+    const show = (now: Invoice | string): void => {
+      if (!stop.signal.aborted) setFound(now)
+    }
+    invoiceOf(them as SiteName, month, { signal: stop.signal, tell: show }).then(
+      show,
+      (error: unknown) => show(error instanceof Error ? error.message : String(error)),
+    )
+    return () => stop.abort()
+  }, [them, month])
+  const now = monthOf(Date.now())
+  const months = Array.from({ length: monthsShown }, (_, at) => monthAfter(now, -at))
+  const choose = (event: Event): void => {
+    location.hash = linkTo(`accounts/${them}`, {
+      period: (event.target as HTMLSelectElement).value,
+    })
+  }
+  return (
+    <>
+      <h1>Account with {plain(them)}</h1>
+      <div class="bar">
+        <label>
+          when{' '}
+          <select onChange={choose}>
+            <option value="" selected={month === undefined}>
+              all of the ledger
+            </option>
+            {(month === undefined || months.includes(month) ? months : [month, ...months]).map(
+              (one) => (
+                <option value={one} selected={one === month}>
+                  {one}
+                </option>
+              ),
+            )}
+          </select>
+        </label>
+      </div>
+      {typeof found === 'object' ? (
+        <>
+          <Sums invoice={found} />
+          <Head invoice={found} />
+        </>
+      ) : (
+        <p class="note" role="status">
+          {plain(found ?? 'reading the ledger')}
+        </p>
+      )}
+      <Questions them={them} />
+      {isAdmin && <Orders them={them} />}
+      <div class="foot">
+        <a href={linkTo('accounts')}>all accounts</a>
+        <Command words={invoiceCommand(them, month)} />
+      </div>
+    </>
+  )
+}
+
+function Head({ invoice }: { invoice: Invoice }): Shown {
+  const { value: terms } = useAnswer<InvoiceTerms>('v1/billing', lookEachMs)
+  if (!terms) return <></>
+  const head = invoiceHead(invoice, terms, Date.now())
+  const name = `invoice-${head?.number ?? invoice.them}.csv`
+  return (
+    <>
+      {head && (
+        <>
+          <h2>Invoice</h2>
+          <dl class="sums">
+            {headFacts(head).map(([label, text]) => (
+              <div>
+                <dt>{label}</dt>
+                <dd class="lines">{text}</dd>
+              </div>
+            ))}
+          </dl>
+        </>
+      )}
+      <p class="more">
+        <button
+          type="button"
+          class="plain"
+          onClick={() => saveCsv(invoiceCsv(invoice, head), name)}
+        >
+          Save as CSV
+        </button>
+      </p>
+    </>
+  )
+}
+
+/** What the other site asks now, whatever the period. */
+function Questions({ them }: { them: string }): Shown {
+  const { value = [] } = useAnswer<readonly OpenRow[]>('v1/ledger/open', lookEachMs)
+  const rows = value.filter((row) => row.site === them && waitsForUs(row))
+  return (
+    <>
+      {rows.length > 0 && (
+        <>
+          <h2>What waits for an answer</h2>
+          <ul class="checks">
+            {rows.map((row) => (
+              <li key={row.sid}>{sentence(questionText(row))}</li>
+            ))}
+          </ul>
+          <p>
+            <a href={linkTo('accounts')}>See the questions</a>
+          </p>
+        </>
+      )}
+    </>
+  )
+}
+
+function Orders({ them }: { them: string }): Shown {
+  const { value } = useAnswer<LedgerSummary>('v1/ledger', lookEachMs)
+  const [said, setSaid] = useState('')
+  const pair = value?.pairs.find(({ site }) => site === them)
+  return (
+    <>
+      <div class="orders more" role="group" aria-label="orders for this account">
+        {pair &&
+          accountOrders(pair).map((order) => (
+            <SayButton key={order.title} order={order} told={setSaid} />
+          ))}
+      </div>
+      <p class="said" role="status">
+        {said && plain(`Said on the ledger: ${said}.`)}
+      </p>
+    </>
+  )
+}
+
+async function invoiceOf(
+  them: SiteName,
+  month: string | undefined,
+  { signal, tell }: { readonly signal: AbortSignal; readonly tell: (text: string) => void },
+): Promise<Invoice | string> {
+  const { site, entries, pairs } = await ask<LedgerSummary>('v1/ledger', { signal })
+  if (!pairs.some((pair) => pair.site === them)) return `There is no account with ${them}.`
+  const us = site as SiteName
+  const period =
+    month === undefined
+      ? { fromEpochMs: 0, untilEpochMs: Number.MAX_SAFE_INTEGER }
+      : { fromEpochMs: monthStart(month), untilEpochMs: monthStart(monthAfter(month)) }
+  const [history, writer] = [openHistory(us), openInvoice({ us, them, period })]
+  for (let from = 0; from < entries; from += notesEach) {
+    const lines = await ask<Uint8Array>(`v1/ledger/notes?from=${from}&limit=${notesEach}`, {
+      signal,
+    })
+    for (const line of new TextDecoder().decode(lines).split('\n')) {
+      if (line === '') continue
+      const { index, note } = JSON.parse(line) as LedgerNote
+      const parsed = parseStatement(note)
+      if (!parsed.ok) return `Entry ${index} is no statement that this version knows.`
+      const { sid, statement } = parsed.value
+      for (const event of history.take({ index, sid, statement })) writer.take(event)
+    }
+    tell(
+      `reading the ledger: ${grouped(Math.min(entries, from + notesEach))} of ${grouped(
+        entries,
+      )} entries`,
+    )
+  }
+  const written = writer.result(history)
+  return written.ok
+    ? written.value
+    : `There are more than ${grouped(written.refusal.max)} items; choose a month.`
+}
+
+const amountOf = (amount: bigint): Shown => <Money amount={String(amount)} />
+
+/** Who owes it; the sum itself without a sign. */
+function balanceText({ us, them }: Invoice, balance: bigint): string {
+  if (balance === 0n) return 'nothing is owed'
+  const [debtor, creditor] = balance > 0n ? [them, us] : [us, them]
+  const sum = hundredths(String(balance < 0n ? -balance : balance))
+  return `${debtor} owes ${creditor} ${sum}\u00a0cr`
+}
+
+function Sums({ invoice }: { invoice: Invoice }): Shown {
+  const { us, them, lines, settlements, owedToUs, owedByUs, open } = invoice
+  const rows: (readonly [string, string])[] = [
+    ['before', balanceText(invoice, invoice.openingBalance)],
+  ]
+  for (const [host, home, sums] of [
+    [us, them, owedToUs],
+    [them, us, owedByUs],
+  ] as const) {
+    const sum = (amount: bigint): string => `${credits(String(amount))} cr`
+    if (sums.lines > 0) {
+      const granted = sums.granted > 0n ? `, ${sum(sums.granted)} of it paid by allocations` : ''
+      rows.push([
+        `${host} ran for ${home}`,
+        `${sum(sums.amount)}, ${plural(sums.lines, 'item')}${granted}`,
+      ])
+    }
+    if (sums.settled > 0n) rows.push([`${home} settled`, sum(sums.settled)])
+  }
+  for (const { creditor, claimed, disputed } of open) {
+    if (claimed > 0n) rows.push([`${creditor} claims`, `${credits(String(claimed))} cr`])
+    if (disputed > 0n) rows.push(['disputed', `${credits(String(disputed))} cr`])
+  }
+  return (
+    <>
+      <p class="answer">{balanceText(invoice, invoice.closingBalance)}</p>
+      <dl class="sums">
+        {rows.map(([name, text]) => (
+          <div>
+            <dt>{name}</dt>
+            <dd>{text}</dd>
+          </div>
+        ))}
+      </dl>
+      {(
+        [
+          [us, them],
+          [them, us],
+        ] as const
+      ).map(([host, home]) => {
+        const part = lines.filter(({ creditor }) => creditor === host)
+        return (
+          part.length > 0 && (
+            <>
+              <h2>
+                What {host} ran for {home}
+              </h2>
+              <Table
+                label={`what ${host} ran`}
+                columns={lineColumns}
+                rows={part}
+                keyOf={({ accepted }: InvoiceLine) => accepted.index}
+              />
+            </>
+          )
+        )
+      })}
+      {settlements.length > 0 && (
+        <>
+          <h2>Settlements</h2>
+          <Table
+            label="settlements"
+            columns={settledColumns}
+            rows={settlements}
+            keyOf={({ said }: Settled) => said.index}
+          />
+        </>
+      )}
+    </>
+  )
+}
+
+const instant = (epochMs: number): string =>
+  `${new Date(epochMs).toISOString().slice(0, 19).replace('T', ' ')}Z`
+const entryLink = (index: number): Shown => <a href={linkTo(`ledger/${index}`)}>{grouped(index)}</a>
+
+const lineColumns: readonly Column<InvoiceLine>[] = [
+  { title: 'accepted', cell: ({ accepted }) => instant(accepted.at) },
+  { title: 'entry', number: true, cell: ({ accepted }) => entryLink(accepted.index) },
+  { title: 'usage entry', number: true, cell: ({ usage }) => entryLink(usage.index) },
+  {
+    title: 'contract',
+    wide: true,
+    cell: ({ contract }) => <span class="id">{contract.slice(0, 12)}</span>,
+  },
+  { title: 'tasks', number: true, cell: ({ used }) => grouped(used.tasks) },
+  { title: 'core-s', number: true, cell: ({ used }) => grouped(used.core_s) },
+  { title: 'GiB-s', number: true, cell: ({ used }) => grouped(used.gib_s) },
+  { title: 'credits', number: true, cell: ({ amount }) => amountOf(amount) },
+]
+
+type Settled = Invoice['settlements'][number]
+
+const settledColumns: readonly Column<Settled>[] = [
+  { title: 'agreed', cell: ({ said }) => instant(said.at) },
+  { title: 'entry', number: true, cell: ({ said }) => entryLink(said.index) },
+  { title: 'by', cell: ({ debtor }) => debtor },
+  { title: 'how', cell: ({ how }) => how },
+  { title: 'reference', wide: true, cell: ({ reference }) => plain(reference) },
+  { title: 'credits', number: true, cell: ({ amount }) => amountOf(amount) },
+]

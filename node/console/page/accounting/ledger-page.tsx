@@ -1,0 +1,166 @@
+// The ledger of the site: its entries, by kind, site and hold.
+
+import type { FederationAnswer } from '../../../http/api/jobs.ts'
+import type { EntriesPage, LedgerEntryRow, LedgerSummary } from '../../../http/api/ledger.ts'
+import type { StatementKind } from '../../../../protocol/rules/ledger/statement.ts'
+import type { Shown } from '../shared/html.ts'
+import { later } from '../shared/lazy-page.tsx'
+import { useAnswer } from '../shared/live.ts'
+import { Command, Refusal, Table, Typed } from '../shared/components.tsx'
+import type { PageProps } from '../shared/route.ts'
+import { linkTo, withQuery } from '../shared/route.ts'
+import { download } from '../shared/session.ts'
+import { clockText, grouped, plural } from '../shared/format.ts'
+import { Entry } from './entry-page.tsx'
+import { EvidenceWarning } from './evidence-warning.tsx'
+import { entryColumns } from './entry-text.tsx'
+
+const lookEachMs = 10_000
+const Evidence = later('Evidence', () => import('./evidence-page.tsx'))
+
+const kinds: readonly StatementKind[] = [
+  'accept',
+  'contract',
+  'credit',
+  'declined',
+  'digest',
+  'dispute',
+  'evidence',
+  'genesis',
+  'grant',
+  'heads',
+  'held',
+  'hold',
+  'key',
+  'policy',
+  'reconcile',
+  'resolve',
+  'settle',
+  'snapshot',
+  'tariff',
+  'usage',
+  'void',
+]
+
+export function Ledger({ place }: PageProps): Shown {
+  const [, word = '', id] = place.words
+  if (word === 'evidence') return <Evidence id={id} />
+  return /^\d{1,15}$/.test(word) ? (
+    <Entry key={word} index={Number(word)} />
+  ) : (
+    <Entries query={place.query} />
+  )
+}
+
+function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
+  const [kind, site, until] = ['kind', 'site', 'until'].map((name) => query.get(name) ?? '')
+  const hold = query.get('hold') ?? ''
+  const which = { kind, site, hold }
+  const { value: summary, error } = useAnswer<LedgerSummary>('v1/ledger', lookEachMs)
+  const { value: federation } = useAnswer<FederationAnswer>('v1/federation', lookEachMs)
+  const { value: page, error: unread } = useAnswer<EntriesPage>(
+    withQuery('v1/view/ledger', { ...which, until }),
+    lookEachMs,
+  )
+  if (error)
+    return (
+      <>
+        <h1>Ledger</h1>
+        <Refusal error={error} />
+      </>
+    )
+  if (!summary) return <h1>Ledger</h1>
+  const cosigned = federation?.cosigned ?? []
+  const witnesses = cosigned.map(
+    ({ site: witness, size, seconds }) =>
+      `${witness} signed ${grouped(size)} of them at ${clockText(seconds * 1_000)}`,
+  )
+  const choose =
+    (name: keyof typeof which) =>
+    (event: Event): void => {
+      location.hash = linkTo('ledger', {
+        ...which,
+        [name]: (event.target as HTMLSelectElement).value.trim().toLowerCase(),
+      })
+    }
+  const option = (word: string, chosen: string | undefined): Shown => (
+    <option value={word} selected={word === chosen}>
+      {word || 'all'}
+    </option>
+  )
+  return (
+    <>
+      <h1>Ledger</h1>
+      <p class="answer">
+        {plural(summary.entries, 'entry', 'entries')} of {summary.site}.{' '}
+        {witnesses.length === 0
+          ? 'No other site has signed its head yet.'
+          : `${witnesses.join('; ')}.`}{' '}
+        <a href={linkTo('verify')}>Check it</a>
+      </p>
+      <EvidenceWarning />
+      <div class="bar">
+        <label>
+          kind{' '}
+          <select onChange={choose('kind')}>
+            {['', ...kinds].map((word) => option(word, kind))}
+          </select>
+        </label>
+        <label>
+          with{' '}
+          <select onChange={choose('site')}>
+            {['', ...summary.pairs.map((pair) => pair.site).toSorted()].map((word) =>
+              option(word, site),
+            )}
+          </select>
+        </label>
+        <label>
+          hold{' '}
+          <Typed
+            id="search"
+            value={hold}
+            size={18}
+            placeholder="how its id begins"
+            autocapitalize="off"
+            autocomplete="off"
+            spellcheck={false}
+            onChange={choose('hold')}
+          />
+        </label>
+      </div>
+      {unread && <Refusal error={unread} />}
+      {page &&
+        (page.rows.length > 0 ? (
+          <Table
+            label="entries"
+            columns={entryColumns}
+            rows={page.rows}
+            keyOf={(row: LedgerEntryRow) => row.index}
+          />
+        ) : (
+          <p class="empty">
+            {page.next === undefined
+              ? 'There is no such entry.'
+              : `There is no such entry from ${grouped(page.next)} on.`}
+          </p>
+        ))}
+      <div class="foot">
+        {until !== '' && <a href={linkTo('ledger', which)}>newest</a>}
+        {page?.next !== undefined && (
+          <a href={linkTo('ledger', { ...which, until: page.next })}>older</a>
+        )}
+        <button
+          type="button"
+          class="plain"
+          onClick={() =>
+            void download('/v1/view/ledger/export', `${summary.site}.tar`).catch(() => {})
+          }
+        >
+          Save the ledger
+        </button>
+        <a href={linkTo('ledger/evidence')}>evidence</a>
+        <Command words="gridnode ledger entries" />
+      </div>
+    </>
+  )
+}

@@ -1,0 +1,66 @@
+// Checks ledgers on a thread of its own, so that the page stays usable. Files are read by the page,
+// which has the session: this thread asks for them by messages.
+
+import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
+import type { Progress, VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
+import type { Judged } from './ledger-check.ts'
+import { checkLedgers, judgeBrowser } from './ledger-check.ts'
+
+/** `input`: its place in `names`. */
+interface Read {
+  readonly id: number
+  readonly input: number
+  readonly path: string
+  readonly bytesMax: number
+}
+
+export type FromPage =
+  | { readonly kind: 'check'; readonly names: readonly string[] }
+  | { readonly kind: 'read'; readonly id: number; readonly bytes: Uint8Array | undefined }
+  | { readonly kind: 'unread'; readonly id: number; readonly problem: string }
+
+export type FromWorker =
+  | { readonly kind: 'judged'; readonly judged: Judged }
+  | { readonly kind: 'read' } & Read
+  | { readonly kind: 'progress'; readonly at: Progress }
+  | { readonly kind: 'done'; readonly report: VerifyReport }
+  | { readonly kind: 'failed'; readonly problem: string }
+
+const page = self as unknown as {
+  postMessage(message: FromWorker): void
+  onmessage: (event: MessageEvent<FromPage>) => void
+}
+
+const reads = new Map<number, PromiseWithResolvers<Uint8Array | undefined>>()
+let lastRead = 0
+
+function filesOfPage(name: string, input: number): LogFiles {
+  return {
+    name,
+    read(path, bytesMax) {
+      const answer = Promise.withResolvers<Uint8Array | undefined>()
+      const id = ++lastRead
+      reads.set(id, answer)
+      page.postMessage({ kind: 'read', id, input, path, bytesMax })
+      return answer.promise
+    },
+  }
+}
+
+page.onmessage = ({ data }) => {
+  if (data.kind === 'check') {
+    checkLedgers(data.names.map(filesOfPage), {
+      onProgress: (at) => page.postMessage({ kind: 'progress', at }),
+    }).then((report) => page.postMessage({ kind: 'done', report }), (error: unknown) =>
+      page.postMessage({
+        kind: 'failed', problem: error instanceof Error ? error.message : String(error),
+      }))
+    return
+  }
+  const answer = reads.get(data.id)
+  reads.delete(data.id)
+  if (data.kind === 'read') answer?.resolve(data.bytes)
+  else answer?.reject(new Error(data.problem))
+}
+
+void judgeBrowser().then((judged) => page.postMessage({ kind: 'judged', judged }))

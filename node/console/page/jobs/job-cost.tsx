@@ -1,0 +1,68 @@
+// What a job costs, and at which sites: what it has spent, what is held for it, and where.
+
+import type { ContractRow, JobDetail } from '../../../http/api/jobs.ts'
+import type { Shown } from '../shared/html.ts'
+import type { Column } from '../shared/components.tsx'
+import { Money, Table } from '../shared/components.tsx'
+import { grouped, plain, roughly } from '../shared/format.ts'
+
+const columns: readonly Column<ContractRow>[] = [
+  { title: 'site', cell: ({ site }) => <b>{site}</b> },
+  { title: 'slots', number: true, cell: ({ slots }) => grouped(slots) },
+  { title: 'tasks', number: true, cell: ({ tasks }) => grouped(tasks) },
+  { title: 'held', number: true, cell: ({ held }) => <Money amount={held} /> },
+  {
+    // The ledger forgets what was settled: what is paid was claimed before.
+    title: 'claimed',
+    number: true,
+    cell: ({ claimed, accepted }) => (
+      <Money amount={BigInt(claimed) < BigInt(accepted) ? accepted : claimed} />
+    ),
+  },
+  { title: 'paid', number: true, cell: ({ accepted }) => <Money amount={accepted} /> },
+  { title: 'state', wide: true, cell: ({ state }) => plain(state) },
+]
+
+/** `0.83 of at most 100.00 cr spent, 7.76 held, about 3.4 in the end` */
+export function MoneyLine({
+  job: { spent, held, budget, costsAbout, refunded },
+}: {
+  job: JobDetail
+}): Shown {
+  return (
+    <span>
+      <Money amount={spent} /> of at most <Money amount={budget} /> cr spent
+      {held !== '0' && (
+        <>
+          , <Money amount={held} /> held
+        </>
+      )}
+      {refunded && (
+        <>
+          , <Money amount={refunded} /> refunded
+        </>
+      )}
+      {costsAbout !== undefined && `, about ${roughly(costsAbout)} in the end`}
+    </span>
+  )
+}
+
+export function JobMoney({ job }: { job: JobDetail }): Shown {
+  return (
+    <>
+      <p class="answer">
+        <MoneyLine job={job} />
+      </p>
+      {job.contracts.length > 0 ? (
+        <Table
+          label="sites"
+          columns={columns}
+          rows={job.contracts}
+          keyOf={({ contract }: ContractRow) => contract}
+        />
+      ) : (
+        <p class="empty">No site has taken a task yet.</p>
+      )}
+    </>
+  )
+}

@@ -1,0 +1,198 @@
+// Who one is at the site: the browsers and other keys that speak for a person, each of which can be
+// taken back, what they get mail of, and how the page looks.
+
+import { useRef, useState } from 'preact/hooks'
+import type { AccountAnswer, KeyRow } from '../../../http/api/users.ts'
+import { choiceOf, choose, showColours } from '../shared/preferences.ts'
+import type { Shown } from '../shared/html.ts'
+import { hasKeys, turnKeys } from '../shared/keys.tsx'
+import { useAnswer } from '../shared/live.ts'
+import { randomHex, signedNote } from '../shared/notes.ts'
+import type { Column } from '../shared/components.tsx'
+import { Command, Refusal, Table } from '../shared/components.tsx'
+import { ask, Refused, signerNow } from '../shared/session.ts'
+import { clockText, plain } from '../shared/format.ts'
+import { UsualMail } from './mail-defaults.tsx'
+
+const hows: Readonly<Record<KeyRow['how'], string>> = {
+  login: 'login of the machine',
+  ssh: 'by an SSH key',
+  bound: 'bound by the administrator',
+  browser: 'browser',
+}
+
+export function Me(): Shown {
+  const { value, error } = useAnswer<AccountAnswer>('v1/view/account')
+  const [left, setLeft] = useState<AccountAnswer>()
+  const [problem, setProblem] = useState<Refused>()
+  const take = async (...rows: readonly KeyRow[]): Promise<void> => {
+    try {
+      for (const { key } of rows) setLeft(await removeKey(key))
+      setProblem(undefined)
+    } catch (cause) {
+      setProblem(cause instanceof Refused ? cause : new Refused('away', 'the site does not answer'))
+    }
+  }
+  if (error)
+    return (
+      <>
+        <h1>Me</h1>
+        <Refusal error={error} />
+      </>
+    )
+  if (!value) return <h1>Me</h1>
+  const own = signerNow().key.publicKey
+  const isLeft = ({ key }: KeyRow): boolean => !left || left.keys.some((one) => one.key === key)
+  const columns: readonly Column<KeyRow>[] = [
+    { title: 'key', cell: ({ key }) => <code>{key.slice(0, 8)}</code> },
+    { title: 'what', cell: ({ how, isSsh }) => (isSsh ? 'SSH key' : hows[how]) },
+    {
+      title: 'name',
+      wide: true,
+      cell: ({ key, about }) =>
+        `${plain(about)}${key === own ? `${about === '' ? '' : ', '}this one` : ''}`,
+    },
+    { title: 'since', cell: ({ sinceEpochMs }) => clockText(sinceEpochMs) },
+    { title: 'until', cell: ({ untilEpochMs: at }) => (at === undefined ? '' : clockText(at)) },
+    {
+      title: 'take back',
+      plain: true,
+      cell: (row) => row.key !== own && <TakeBack row={row} take={() => void take(row)} />,
+    },
+  ]
+  const rows = value.keys
+    .filter(isLeft)
+    .toSorted(
+      (a, b) => Number(b.key === own) - Number(a.key === own) || b.sinceEpochMs - a.sinceEpochMs,
+    )
+  const others = rows.filter(({ key, how }) => how === 'browser' && key !== own)
+  return (
+    <>
+      <h1>
+        {plain(value.user)} <span class="note">at {value.site}</span>
+      </h1>
+      <p>Each of these keys controls your jobs.</p>
+      <Table label="your keys" columns={columns} rows={rows} keyOf={({ key }: KeyRow) => key} />
+      {others.length > 1 && (
+        <p class="more">
+          <button type="button" class="plain" onClick={() => void take(...others)}>
+            Log out {others.length} other browsers
+          </button>
+        </p>
+      )}
+      {problem && <Refusal error={problem} />}
+      <h2>Mail</h2>
+      <UsualMail user={value.user} />
+      <h2>Colours</h2>
+      <Colours />
+      <h2>Keyboard</h2>
+      <SingleKeys />
+      <div class="foot">
+        <Command words="gridnode account keys" />
+      </div>
+    </>
+  )
+}
+
+/** A key that was revoked is never good again. */
+function TakeBack({ row: { key, how, about }, take }: { row: KeyRow; take: () => void }): Shown {
+  const dialog = useRef<HTMLDialogElement>(null)
+  const verb = how === 'browser' ? 'Log out' : 'Revoke'
+  const what = plain(about) || key.slice(0, 8)
+  return (
+    <>
+      <button
+        type="button"
+        class="link"
+        aria-label={`${verb} ${what}`}
+        onClick={() => dialog.current!.showModal()}
+      >
+        {verb.toLowerCase()}
+      </button>
+      <dialog ref={dialog} aria-label={verb}>
+        <form method="dialog" onSubmit={take}>
+          <h2>
+            {verb} {what}?
+          </h2>
+          <p>
+            {how === 'browser'
+              ? 'gridnode open lets it in again.'
+              : 'The site never takes this key again.'}{' '}
+            Jobs go on.
+          </p>
+          <p class="choices">
+            <button class="plain strong">
+              {verb} {what}
+            </button>{' '}
+            <button type="button" class="plain" onClick={() => dialog.current!.close()}>
+              Leave it
+            </button>
+          </p>
+        </form>
+      </dialog>
+    </>
+  )
+}
+
+function Colours(): Shown {
+  const [now, setNow] = useState(choiceOf('colours'))
+  return (
+    <fieldset>
+      <legend class="unseen">colours</legend>
+      {(
+        [
+          ['', 'as the system'],
+          ['light', 'light'],
+          ['dark', 'dark'],
+        ] as const
+      ).map(([name, label]) => (
+        <label key={name}>
+          <input
+            type="radio"
+            name="colours"
+            checked={now === name}
+            onChange={() => {
+              choose('colours', name)
+              showColours()
+              setNow(name)
+            }}
+          />{' '}
+          {label}
+        </label>
+      ))}
+    </fieldset>
+  )
+}
+
+function SingleKeys(): Shown {
+  return (
+    <label>
+      <input
+        type="checkbox"
+        defaultChecked={hasKeys()}
+        onChange={(event: Event) => turnKeys((event.target as HTMLInputElement).checked)}
+      />{' '}
+      single keys, such as / for the search
+    </label>
+  )
+}
+
+async function removeKey(key: string): Promise<AccountAnswer> {
+  const { site, user, key: own, at } = signerNow()
+  const { note } = await signedNote(
+    'request',
+    {
+      verb: 'account',
+      job: '',
+      user,
+      key: own.publicKey,
+      home: site,
+      via: site,
+      at,
+      nonce: randomHex(16),
+      keys: { remove: key },
+    },
+    { user, key: own },
+  )
+  return ask<AccountAnswer>('v1/view/account', { text: note })
+}

@@ -1,0 +1,104 @@
+// Hands a job in as `gridnode submit` does: its files first, then the job and its wishes, signed by
+// the browser's own key.
+
+import type { DraftJob, TreeAnswer } from '../../../http/api/drafts.ts'
+import type { NodeInfo, SubmitAnswer } from '../../../http/api/jobs.ts'
+import type { PlanRow, QuoteAnswer } from '../../../http/api/quotes.ts'
+import type { Dropped } from './dropped.ts'
+import type { Members } from './timestamps.ts'
+import { timed } from './timestamps.ts'
+import { randomHex, signedNote } from '../shared/notes.ts'
+import { sendOnce } from './send-once.ts'
+import { ask, Refused, signerNow } from '../shared/session.ts'
+import type { Progress } from './upload.ts'
+import { upload } from './upload.ts'
+
+export interface Choice {
+  readonly plan: PlanRow
+  readonly madeEpochMs: number
+}
+
+export async function handIn(
+  draft: DraftJob, { dropped, again, choice, tell, lost }: {
+    readonly dropped: Dropped
+    readonly again: TreeAnswer | undefined
+    readonly choice: Choice | undefined
+    readonly tell: Progress
+    /** The connection is gone while files are sent. */
+    lost(): void
+  },
+): Promise<SubmitAnswer> {
+  const inputs = await upload(dropped, again, tell, lost)
+  return sendSigned(JSON.stringify([draft, inputs, choice]), () => signed(draft, inputs, choice))
+}
+
+interface Signed {
+  readonly id: string
+  readonly note: string
+  /** The wishes for an `alter`, which counts for minutes only and is signed as it is sent. */
+  readonly change: Members
+}
+
+async function signed(
+  draft: DraftJob, { treeHash, sizeBytes }: TreeAnswer, choice: Choice | undefined,
+): Promise<Signed> {
+  const { user, key, at } = signerNow()
+  const { document, wishes } = timed(draft, at)
+  const change = { ...await heeded(wishes), ...(choice && changeOf(choice)) }
+  const { id, note } = await signedNote('job', {
+    ...document, inputs: treeHash, inputs_bytes: sizeBytes, nonce: randomHex(16),
+  }, { user, key })
+  return { id: id.slice(0, 12), note, change }
+}
+
+/** These do not tell what the site has done or would do. */
+const unclear = ['timeout', 'internal', 'stopping', 'proxy']
+
+export function isAnswer(error: unknown): boolean {
+  return error instanceof Refused && !unclear.includes(error.code)
+}
+
+const sendSigned = sendOnce<Signed, SubmitAnswer>({
+  isAnswer,
+  async send({ id, note, change }) {
+    if (Object.keys(change).length === 0) return ask<SubmitAnswer>('v1/jobs', { text: note })
+    const { site, user, key, at } = signerNow()
+    const { note: alter } = await signedNote('request', {
+      verb: 'alter', job: id, user, key: key.publicKey, home: site, via: site, at,
+      nonce: randomHex(16), change,
+    }, { user, key })
+    return ask<SubmitAnswer>('v1/jobs', { body: { job: note, alter } })
+  },
+  async letGo({ id }) {
+    const isThere = await ask(`v1/jobs/${id}`).then(() => true, (error: unknown) => {
+      if (error instanceof Refused && error.code === 'not_found') return false
+      throw error
+    })
+    if (!isThere) return
+    throw new Refused('conflict', `Job ${id}, which you handed in before this change, has arrived. `
+      + 'Submit once more to hand this one in besides.')
+  },
+})
+
+/** Nothing is handed in. */
+export function quote(draft: DraftJob, sizeBytes: number): Promise<QuoteAnswer> {
+  const { document, wishes } = timed(draft, signerNow().at)
+  const { notify: _, notify_to: __, ...rest } = wishes
+  return ask<QuoteAnswer>('v1/quotes', {
+    body: { job: { ...document, inputs_bytes: sizeBytes }, wishes: rest },
+  })
+}
+
+/** A site that sends no messages refuses wishes for them. */
+async function heeded(wishes: Members): Promise<Members> {
+  if (!('notify' in wishes)) return wishes
+  const { notify: _, notify_to: __, ...rest } = wishes
+  return (await ask<NodeInfo>('v1/info')).tellsOwners ? wishes : rest
+}
+
+/** What taking a plan means, as for `gridnode submit --take`. */
+function changeOf({ plan, madeEpochMs }: Choice): Members {
+  // A site may have a slot less for a moment.
+  const whole = Math.ceil((plan.doneEpochMs - madeEpochMs) / 1_000 * 1.05) + 60
+  return { sites: plan.sites.map(({ site }) => site), budget: plan.atMost, whole }
+}

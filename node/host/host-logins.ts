@@ -1,0 +1,41 @@
+// Caches the login environments of a host's accounts, because a login shell may take seconds.
+
+import type { Driver, LocalAccount } from '../scheduler/driver.ts'
+import { ownEnvironment } from '../scheduler/processes/own-environment.ts'
+import { clock } from '../system/clock.ts'
+import { messageOf } from '../system/failure.ts'
+import type { Report } from '../system/logger.ts'
+import { loginEnvironment } from './login-environment.ts'
+import type { TaskHost } from './task-environment.ts'
+
+interface Cached {
+  readonly atMs: number
+  readonly login: Promise<TaskHost['login']>
+}
+
+/** A change of the site's profile takes effect after this time. */
+const keptMs = 5 * 60_000
+const accountsMax = 1_000
+const caches = new WeakMap<Driver, Map<string, Cached>>()
+
+/** If the login shell fails, logs that and uses its last result. */
+export async function hostLogin(
+  { driver, report }: { readonly driver: Driver; readonly report: Report },
+  account: LocalAccount | undefined,
+): Promise<Omit<TaskHost, 'isHome'>> {
+  const isSandboxed = driver.isolation?.sandbox === 'bubblewrap'
+  const cache = caches.get(driver) ?? new Map<string, Cached>()
+  caches.set(driver, cache)
+  const [name, atMs] = [account?.name ?? '', clock.monotonicMs()]
+  const last = cache.get(name)
+  if (last && atMs - last.atMs < keptMs) return { login: await last.login, isSandboxed }
+  const login = loginEnvironment({ account, isSandboxed }).catch((error: unknown) => {
+    report.warn('the login shell failed; tasks may lack modules', {
+      account: name, error: messageOf(error),
+    })
+    return last?.login ?? new Map([['PATH', ownEnvironment()['PATH'] ?? '/usr/bin:/bin']])
+  })
+  if (cache.size >= accountsMax) cache.clear()
+  cache.set(name, { atMs, login })
+  return { login: await login, isSandboxed }
+}

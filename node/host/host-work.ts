@@ -1,0 +1,302 @@
+// Does the work of a host for a tranche: fetches its inputs, makes its directories, submits it to
+// the scheduler and deletes the files. Each piece is named by the tranche, may be repeated after a
+// crash, and reports its result by one event.
+
+import type { Hash, TrancheId } from '../../protocol/base/ids.ts'
+import { parseHash } from '../../protocol/base/ids.ts'
+import { limits } from '../../protocol/base/limits.ts'
+import type { Ranges } from '../../protocol/base/ranges.ts'
+import { parseRanges, rangesValues } from '../../protocol/base/ranges.ts'
+import type { HostContract, HostTranche } from '../../protocol/machine/model/host-records.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
+import { requiredGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
+import { clock } from '../system/clock.ts'
+import { processesOf } from './foreign-scripts/processes.ts'
+import { hasPreface } from './foreign-scripts/variables.ts'
+import { demandAccess } from './account-check.ts'
+import { hostLogin } from './host-logins.ts'
+import { layOut, startName } from './job-directories.ts'
+import { localAccount } from './local-account.ts'
+import { scriptArguments } from './script-setup.ts'
+import type { TaskEnvironment } from './task-environment.ts'
+import { taskEnvironmentOf } from './task-environment.ts'
+import { get } from '../loop/tables.ts'
+import type { Loop } from '../loop/loop.ts'
+import type { Owner } from '../../protocol/rules/jobs/users/account-map.ts'
+import type { Network } from '../net/interface.ts'
+import type { Report } from '../system/logger.ts'
+import { messageOf, Problem } from '../system/failure.ts'
+import type { Driver, LocalAccount, Resources } from '../scheduler/driver.ts'
+import { usesSudo } from '../scheduler/processes/switch-account.ts'
+import type { ChunkStore } from '../staging/chunk-store.ts'
+import { StagingError } from '../staging/staging-error.ts'
+import { loadTree } from '../staging/stored-tree.ts'
+import { fetchTree } from '../staging/transfer.ts'
+import type { Workspace } from '../staging/workspace.ts'
+
+export interface HostParts {
+  readonly site: string
+  readonly loop: Loop
+  readonly driver: Driver
+  readonly network: Network
+  readonly store: ChunkStore
+  readonly workspace: Workspace
+  readonly report: Report
+  /** The most that one task may leave behind. */
+  readonly outputBytesMax: number
+  /** The scheduler's account for a job of this owner, by the current config. */
+  readonly chargeAccount?: (owner: Owner) => string | undefined
+}
+
+const submitTimeoutMs = 120_000
+const cancelTimeoutMs = 60_000
+/** Failures that trying again here cannot mend. */
+const permanent = new Set([
+  'account', 'SPOOL_FULL', 'TREE_REFUSED', 'TREE_TOO_LARGE', 'CHUNK_ABSENT', 'CHUNK_REFUSED',
+  'PATH_REFUSED',
+])
+const noInputs: Manifest = { files: [], directories: [] }
+
+export interface Work {
+  readonly tranche: HostTranche
+  readonly contract: HostContract
+  readonly document: JobDocument
+  readonly job: string
+}
+
+/** The records of a tranche; undefined when it is over already. */
+export function workOf(parts: HostParts, id: TrancheId): Work | undefined {
+  const tranche = get(parts.loop.tables, 'hostTranches', id)
+  const contract = tranche && get(parts.loop.tables, 'hostContracts', tranche.contract)
+  const job = tranche && get(parts.loop.tables, 'hostJobs', tranche.contract)
+  return tranche && contract && job
+    ? { tranche, contract, document: job.document, job: job.job } : undefined
+}
+
+export async function stageTranche(
+  parts: HostParts, id: TrancheId, signal: AbortSignal,
+): Promise<void> {
+  const work = workOf(parts, id)
+  if (!work) return
+  try {
+    const account = await accountOf(work, signal)
+    const manifest = await bringInputs(parts, work, signal)
+    const environment = await environmentFor(parts, work, account)
+    const isBatchHost = parts.driver.kind !== 'embedded'
+    await layOut(parts, {
+      ...work, site: parts.site, manifest, account, environment, isBatchHost,
+    }, signal)
+    if (account && isBatchHost && !usesSudo()) {
+      await demandAccess(account, parts.workspace.directory(id, work.tranche.tasks[0]![0]), signal)
+    }
+    parts.loop.push({ kind: 'trancheStaged', tranche: id })
+  } catch (error) {
+    if (signal.aborted) return
+    const code = error instanceof StagingError || error instanceof Problem ? error.code : ''
+    const detail = messageOf(error)
+    parts.report.warn('staging failed', { tranche: id, code, error: detail })
+    const isPermanent = permanent.has(code)
+    parts.loop.push({ kind: 'trancheStagingFailed', tranche: id, permanent: isPermanent, detail })
+  }
+}
+
+export function inputTreeOf({ tranche, document }: Work): Hash | undefined {
+  return tranche.inputs?.tree ?? parseHash(document.inputs)
+}
+
+async function bringInputs(parts: HostParts, work: Work, signal: AbortSignal): Promise<Manifest> {
+  const { tranche, document } = work
+  const { inputs } = tranche
+  const treeHash = inputTreeOf(work)
+  if (!treeHash) return noInputs
+  // On this site's own jobs the inputs are here since the submission.
+  if (tranche.home === parts.site) return (await loadTree(parts.store, treeHash)).manifest
+  return fetchTree({
+    source: {
+      fetch: (header, stop, bytes) => parts.network.fetch(tranche.home, header, stop, bytes),
+    },
+    scope: inputs ? `in/${tranche.contract}/${tranche.id}` : `in/${tranche.contract}`,
+    treeHash,
+    store: parts.store,
+    owner: `stage-${tranche.id}`,
+    // The bid was made for so many bytes.
+    bytesMax: inputs?.bytes ?? document.inputs_bytes,
+    signal,
+  })
+}
+
+/** Undefined for the node's own. */
+async function accountOf(
+  { contract }: Work, signal: AbortSignal,
+): Promise<LocalAccount | undefined> {
+  const { account } = contract
+  return account && await localAccount(account.name, account.owner.user, signal)
+}
+
+async function environmentFor(
+  parts: HostParts, { tranche, document }: Work, account: LocalAccount | undefined,
+): Promise<TaskEnvironment> {
+  const isHome = tranche.home === parts.site
+  const environment = taskEnvironmentOf(document, { ...await hostLogin(parts, account), isHome })
+  return account ? { ...environment, mayLackHome: true } : environment
+}
+
+export async function submitTranche(
+  parts: HostParts, id: TrancheId, signal: AbortSignal,
+): Promise<void> {
+  const work = workOf(parts, id)
+  if (!work) return
+  const { tranche, contract, document } = work
+  const deadline = AbortSignal.any([signal, clock.deadline(submitTimeoutMs)])
+  try {
+    const account = await accountOf(work, deadline)
+    const environment = await environmentFor(parts, work, account)
+    const chargeAccount = parts.chargeAccount?.(
+      { home: tranche.home, user: document.user, project: document.project ?? '' })
+    const submitted = await parts.driver.submit({
+      tag: id,
+      ...(chargeAccount !== undefined && { chargeAccount }),
+      jobName: document.name,
+      tasks: [...rangesValues(tranche.tasks)].map((taskIndex) => ({
+        taskIndex, directory: parts.workspace.directory(id, taskIndex),
+      })),
+      command: [`./.gridnode/${startName(document)}`, ...scriptArguments(document, environment)],
+      environment: variablesOf(work, environment, parts.site),
+      resources: {
+        coresPerTask: contract.cores,
+        memoryBytesPerTask: contract.memoryMib * 2 ** 20,
+        walltimeSeconds: contract.walltimeSeconds,
+        ...moreResources(document),
+      },
+      ...(contract.queue !== undefined && { queue: contract.queue }),
+      ...(document.seen_at !== undefined && { seenAt: document.seen_at }),
+      owner: { user: document.user, home: tranche.home },
+      ...(tranche.home !== parts.site && { guest: true }),
+      ...(account && { account }),
+    }, deadline)
+    if (submitted.ok) {
+      parts.loop.push({ kind: 'trancheSubmitted', tranche: id, localId: submitted.value.localId })
+    } else {
+      const { reason, words } = submitted.refusal
+      // Released sites match this prefix: see `refusalMeaning`.
+      const detail = `${reason}: ${words}`
+      parts.report.warn('the scheduler refused a submission', { tranche: id, detail })
+      parts.loop.push({ kind: 'trancheSubmitRefused', tranche: id, detail })
+    }
+  } catch (error) {
+    if (signal.aborted) return
+    const detail = messageOf(error)
+    parts.report.warn('submitting failed; will look it up again', { tranche: id, error: detail })
+    parts.loop.push({ kind: 'trancheSubmitFailed', tranche: id, detail })
+  }
+}
+
+export function moreResources(document: JobDocument): Partial<Resources> {
+  const { gpus, chunks, licences, requirements } = document
+  const processes = processesOf(document)
+  const gpuModel = gpus === undefined ? undefined : requiredGpuModel(requirements)
+  return {
+    ...(processes && { processes }),
+    ...(gpuModel !== undefined && { gpuModel }),
+    ...(gpus !== undefined && { gpusPerTask: gpus }),
+    ...(chunks && { chunks: chunks.map((chunk) => ({
+      nodes: chunk.nodes, coresPerNode: chunk.cores,
+      memoryBytesPerNode: chunk.memory_mib * 2 ** 20, gpusPerNode: chunk.gpus,
+    })) }),
+    ...(licences && { licences }),
+  }
+}
+
+/** The job's own variables cannot replace ours, which have a prefix. */
+function variablesOf(
+  { tranche, contract, document, job }: Work, environment: TaskEnvironment, site: string,
+) {
+  return {
+    ...Object.fromEntries(environment.variables),
+    // The task's wrappers find the scheduler's commands and bubblewrap by it.
+    ...(hasPreface(document) && { GRIDNODE_HOST_PATH: environment.hostPath }),
+    GRIDNODE_JOB_ID: job,
+    GRIDNODE_JOB_NAME: document.name,
+    GRIDNODE_USER: document.user,
+    GRIDNODE_HOME: tranche.home,
+    GRIDNODE_SITE: site,
+    GRIDNODE_CONTRACT: contract.id,
+    ...(tranche.restarts && { GRIDNODE_RESTART_COUNT: String(tranche.restarts) }),
+    GRIDNODE_CORES: String(contract.cores),
+    GRIDNODE_MEMORY_MIB: String(contract.memoryMib),
+    GRIDNODE_WALLTIME_SECONDS: String(contract.walltimeSeconds),
+  }
+}
+
+export async function cancelTranche(
+  parts: HostParts,
+  { tranche: id, tasks }: { readonly tranche: TrancheId; readonly tasks: Ranges | undefined },
+  signal: AbortSignal,
+): Promise<void> {
+  const deadline = AbortSignal.any([signal, clock.deadline(cancelTimeoutMs)])
+  try {
+    await parts.driver.cancel(id, tasks ? [...rangesValues(tasks)] : 'all', deadline)
+  } catch (error) {
+    // The core asks again until the ends of the tasks were seen.
+    if (!signal.aborted) {
+      parts.report.warn('cancelling failed', { tranche: id, error: messageOf(error) })
+    }
+  }
+}
+
+/** Does the first open order of a tranche. */
+export async function controlTranche(
+  parts: HostParts, id: TrancheId, n: number, signal: AbortSignal,
+): Promise<void> {
+  const order = get(parts.loop.tables, 'hostOrders', id)?.open[0]
+  if (order?.n !== n) return
+  const deadline = AbortSignal.any([signal, clock.deadline(cancelTimeoutMs)])
+  const tasks = [...rangesValues(parseRanges(order.tasks, { last: limits.taskNumberMax }) ?? [])]
+  const named = { tranche: id, n }
+  try {
+    if (order.verb === 'cancel' || order.verb === 'requeue') {
+      await parts.driver.cancel(id, tasks, deadline)
+      return parts.loop.push({ kind: 'orderDone', ...named, words: '' })
+    }
+    const verb = order.verb === 'signal' ? { kind: order.verb, name: order.signal }
+      : { kind: order.verb }
+    const done = await parts.driver.control(id, tasks, verb, deadline)
+    const words = done.ok ? '' : `${done.refusal.reason}: ${done.refusal.words}`
+    parts.loop.push({ kind: 'orderDone', ...named, words })
+  } catch (error) {
+    if (signal.aborted) return
+    const detail = messageOf(error)
+    parts.report.warn('an order could not be done', { ...named, verb: order.verb, error: detail })
+    parts.loop.push({ kind: 'orderFailed', ...named, detail })
+  }
+}
+
+/** One owner for all tasks, because thousands of them often leave the same files. */
+export function outOwner(tranche: TrancheId): string {
+  return `out-${tranche}`
+}
+
+/** An ending process may still write while its files are removed. */
+const removalTries = 3
+
+export async function removeTranche(parts: HostParts, id: TrancheId): Promise<void> {
+  for (let tries = 1; ; tries++) {
+    const tranche = get(parts.loop.tables, 'hostTranches', id)
+    if (!tranche) return
+    try {
+      await parts.driver.forget(id)
+      await parts.workspace.removeTasks(id, [...rangesValues(tranche.tasks)])
+      await parts.store.release(outOwner(id))
+      await parts.store.release(`stage-${id}`)
+      return parts.loop.push({ kind: 'trancheRemoved', tranche: id })
+    } catch (error) {
+      if (tries < removalTries) await clock.sleep(1_000)
+      else {
+        return parts.report.warn('clearing up failed; it is tried again in five minutes', {
+          tranche: id, error: messageOf(error),
+        })
+      }
+    }
+  }
+}

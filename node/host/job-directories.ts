@@ -1,0 +1,187 @@
+// Makes the directories of a tranche's tasks before they start: the inputs, the job's script, and
+// the variables of its dialect. Trees of a few small files are written for many tasks at a time,
+// others one by one.
+
+import { chmod, mkdir, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { limits } from '../../protocol/base/limits.ts'
+import type { Ranges } from '../../protocol/base/ranges.ts'
+import { parseRanges, rangesValues } from '../../protocol/base/ranges.ts'
+import type { HostTranche } from '../../protocol/machine/model/host-records.ts'
+import { dialectPreface, hasPreface } from './foreign-scripts/variables.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
+import { reservedName, sizeOf } from '../../protocol/rules/jobs/manifest.ts'
+import { realProgramsName } from '../scheduler/batch/view.ts'
+import type { LocalAccount } from '../scheduler/driver.ts'
+import { temporaryName } from '../scheduler/processes/sandbox.ts'
+import { usesSudo } from '../scheduler/processes/switch-account.ts'
+import type { ChunkStore } from '../staging/chunk-store.ts'
+import { inParallel } from '../staging/parallel.ts'
+import type { SmallFile } from '../staging/small-files.ts'
+import { smallBytes, smallEntries } from '../staging/small-files.ts'
+import type { Workspace } from '../staging/workspace.ts'
+import { clock } from '../system/clock.ts'
+import { startingFiles } from './initial-files.ts'
+import { codeOf } from '../system/failure.ts'
+import { scriptFiles } from './script-setup.ts'
+import { copyAsAccount, preparedName } from './sudo-workspace.ts'
+import type { TaskEnvironment } from './task-environment.ts'
+
+export interface LayOut {
+  readonly tranche: HostTranche
+  readonly document: JobDocument
+  readonly job: string
+  /** Where this is. */
+  readonly site: string
+  readonly manifest: Manifest
+  /** Undefined: the node's own. */
+  readonly account: LocalAccount | undefined
+  readonly environment: TaskEnvironment
+  /** Whether the task runs under a batch scheduler, whose commands it could call. */
+  readonly isBatchHost?: boolean
+}
+
+interface Places {
+  readonly workspace: Workspace
+  readonly store: ChunkStore
+}
+
+/** Directories that are laid out side by side, and those of small files at a time. */
+const tasksAtOnce = 4
+const smallAtOnce = 64
+const scriptName = 'script'
+const prefaceName = 'start'
+const programMode = 0o700
+
+/** What a task's command is, in its `.gridnode`. */
+export function startName(document: JobDocument): string {
+  return hasPreface(document) ? prefaceName : scriptName
+}
+
+/** May be repeated after a crash. @throws what `Workspace.place` throws */
+export async function layOut(places: Places, given: LayOut, signal: AbortSignal): Promise<void> {
+  const plan = { ...given, manifest: startingFiles(given, clock.now()) }
+  const { tranche, account } = plan
+  if (!account || !usesSudo()) return layOutAll(places, plan, signal)
+  const all = [...rangesValues(tranche.tasks)]
+  // Both copies exist for a moment, so large trees go one at a time.
+  const atOnce = sizeOf(plan.manifest) > smallBytes ? 1 : smallAtOnce
+  for (let at = 0; at < all.length; at += atOnce) {
+    const tasks = all.slice(at, at + atOnce)
+    const prepared = {
+      ...tranche, id: preparedName(tranche.id), tasks: tasks.map((task) => [task, task] as const),
+    }
+    await copyAsAccount(places.workspace, { tranche: tranche.id, tasks, account, signal }, () =>
+      layOutAll(places, { ...plan, tranche: prepared, account: undefined }, signal))
+  }
+}
+
+async function layOutAll(places: Places, plan: LayOut, signal: AbortSignal): Promise<void> {
+  const left = await layOutSmall(places, plan, signal)
+  await inParallel(left, tasksAtOnce, async (task) => {
+    signal.throwIfAborted()
+    await layOutOne(places, plan, { task, signal })
+  })
+}
+
+/** Returns the tasks that are left. */
+async function layOutSmall(
+  { workspace, store }: Places, plan: LayOut, signal: AbortSignal,
+): Promise<number[]> {
+  const { tranche, document, manifest, account } = plan
+  const tasks = [...rangesValues(tranche.tasks)]
+  const inputs = await smallInputs(store, manifest)
+  if (!inputs) return tasks
+  const own = (name: string, text: string): SmallFile =>
+    ({ path: join(reservedName, name), bytes: Buffer.from(text), mode: programMode })
+  const scripts = [...scriptsOf(plan)]
+  const files = [...inputs, ...scripts.map(([name, text]) => own(name, text))]
+  const directories = [
+    ...manifest.directories, ...(account ? [temporaryName] : []),
+    ...(document.seen_at === undefined ? [] : [realProgramsName]),
+  ]
+  const prefaceOf = prefaces(plan)
+  const left: number[] = []
+  for (let at = 0; at < tasks.length; at += smallAtOnce) {
+    signal.throwIfAborted()
+    const some = tasks.slice(at, at + smallAtOnce).map((task) => {
+      const preface = prefaceOf(task)
+      return { task, files: preface === undefined ? [] : [own(prefaceName, preface)] }
+    })
+    left.push(...await workspace.placeSmall({
+      tranche: tranche.id, tasks: some, files, directories,
+      ...(account && { account: { uid: account.uid, gid: account.gid } }),
+    }))
+  }
+  return left
+}
+
+/** The files of a small tree; undefined when it is not small, or not whole. */
+async function smallInputs(
+  store: ChunkStore, manifest: Manifest,
+): Promise<SmallFile[] | undefined> {
+  const entries = manifest.files.length + manifest.directories.length
+  if (entries > smallEntries || sizeOf(manifest) > smallBytes) return undefined
+  if (manifest.links?.length) return undefined
+  const files: SmallFile[] = []
+  for (const { path, executable, chunks: [hash], modifiedEpochUs } of manifest.files) {
+    const bytes = hash === undefined ? new Uint8Array(0) : await store.read(hash)
+    if (!bytes) return undefined
+    files.push({ path, bytes, mode: executable === 1 ? 0o755 : 0o644, modifiedEpochUs })
+  }
+  return files
+}
+
+async function layOutOne(
+  { workspace }: Places,
+  plan: LayOut,
+  { task, signal }: { readonly task: number; readonly signal: AbortSignal },
+): Promise<void> {
+  const { tranche, document, manifest, account } = plan
+  const directory = workspace.directory(tranche.id, task)
+  // An earlier attempt has given the tree to the account, and root must not walk it again.
+  if (account) await workspace.remove(directory)
+  await workspace.place(manifest, directory, signal)
+  for (const [name, text] of scriptsOf(plan)) {
+    await writeProgram(join(directory, reservedName, name), text)
+  }
+  const preface = prefaces(plan)(task)
+  if (preface !== undefined) {
+    await writeProgram(join(directory, reservedName, prefaceName), preface)
+  }
+  if (document.seen_at !== undefined) {
+    await mkdir(join(directory, realProgramsName), { recursive: true })
+  }
+  if (!account) return
+  await mkdir(join(directory, temporaryName), { recursive: true, mode: 0o700 })
+  await workspace.give(directory, account)
+}
+
+function scriptsOf({ document, environment, isBatchHost = false }: LayOut): Map<string, string> {
+  const refusesSubmissions = isBatchHost && !hasPreface(document)
+  return scriptFiles(document.script, environment, { refusesSubmissions })
+}
+
+/** What sets the variables of the job's dialect in a task, and then runs the script. */
+function prefaces(
+  { document, job, tranche, site }: LayOut,
+): (task: number) => string | undefined {
+  if (!hasPreface(document)) return () => undefined
+  const tasks: Ranges = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
+  const { home, restarts } = tranche
+  return (task) => dialectPreface({ document, job, tasks, task, home, site, restarts })
+}
+
+/** Always a new file, because a task of an earlier attempt may still have the old one open. */
+async function writeProgram(path: string, text: string): Promise<void> {
+  const write = (): Promise<void> =>
+    writeFile(path, text, { flag: 'wx', mode: programMode })
+  await write().catch(async (error: unknown) => {
+    if (codeOf(error) !== 'EEXIST') throw error
+    await rm(path)
+    await write()
+  })
+  // The umask may have removed bits.
+  await chmod(path, programMode)
+}

@@ -1,0 +1,26 @@
+// Checks whether the daemon could start with the config file as it is on disk now.
+
+import type { SiteName } from '../../protocol/base/ids.ts'
+import { clip } from '../../protocol/base/clip.ts'
+import type { Config } from '../config/config.ts'
+import { ConfigProblem, localMachine, parseConfig, readText } from '../config/config.ts'
+import { messageOf } from '../system/failure.ts'
+
+/**
+ * Returns the first fault as one line, or undefined.
+ *
+ * @param refusal why a valid config is unusable at this site
+ */
+export function configFault(
+  path: string, site: SiteName, refusal: (config: Config) => string | undefined,
+): string | undefined {
+  try {
+    const config = parseConfig(readText(path), path, localMachine())
+    return config.site.name === site ? refusal(config) : `site.name must remain ${site}`
+  } catch (error) {
+    if (!(error instanceof ConfigProblem)) return clip(messageOf(error), 400)
+    const { line, key, message } = error.faults[0]!
+    const more = error.faults.length > 1 ? ` (+${error.faults.length - 1})` : ''
+    return clip(`line ${line}: ${key === '' ? '' : `${key}: `}${message}`, 400) + more
+  }
+}

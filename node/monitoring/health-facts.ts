@@ -1,0 +1,47 @@
+// The inputs of the health checks, which site-health.ts collects.
+
+import type { SiteName } from '../../protocol/base/ids.ts'
+import type { Tables } from '../../protocol/base/tables.ts'
+import type { Self } from '../../protocol/machine/model/tables.ts'
+import type { Finding } from '../http/api/health.ts'
+
+type HealthSelf = 'site' | 'linkedToAll' | 'signer' | 'draining' | 'keepResultsSeconds' | 'billing'
+
+export interface HealthFacts {
+  readonly tables: Tables
+  readonly self: Pick<Self, HealthSelf>
+  readonly now: number
+  readonly startedEpochMs: number
+  /** Undefined: it answered when it was last polled. */
+  readonly schedulerSilent: { readonly sinceEpochMs: number; readonly words: string } | undefined
+  /** How tasks can reach the site's keys, unless the config accepts that. */
+  readonly exposure?: Pick<Finding, 'text' | 'todo'> | undefined
+  /** One message for each job account that cannot be used. */
+  readonly accountFaults?: readonly string[]
+  /** Why tasks have no sandbox although bubblewrap is installed. */
+  readonly sandboxFault?: string | undefined
+  /** Of the data directory; undefined: the system does not tell. */
+  readonly diskBytesFree: number | undefined
+  readonly spool: { readonly bytes: number; readonly bytesMax: number }
+  /** The longest commit of the last minutes, even if it has not ended. */
+  readonly commitSeconds: number
+  /** When the root key was put on this machine; undefined: it is not here. */
+  readonly rootKeyEpochMs: number | undefined
+  /** Changed keys of the config that count only after a restart. */
+  readonly restartKeys: readonly string[]
+  /** Why the daemon would not start with the config file as it is on disk. */
+  readonly configFault?: string | undefined
+  /** Commands that would give users the access that they lack. */
+  readonly accessFixes?: readonly string[]
+  /** Absent if the check is off. */
+  readonly backup?: BackupFacts | undefined
+  /** Time without a link to a member. */
+  readonly unlinkedMs?: (site: SiteName) => number
+}
+
+export interface BackupFacts {
+  /** Undefined if no backup is recorded. */
+  readonly lastEpochMs: number | undefined
+  readonly siteCreatedEpochMs: number
+  readonly ageSecondsMax: number
+}

@@ -1,0 +1,132 @@
+// Gathers facts about the machine for the checks of health.ts, and keeps the result for some
+// seconds, however many ask. What an administrator has just mended is gone at once.
+
+import { statSync } from 'node:fs'
+import { stat, statfs } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { Self } from '../../protocol/machine/model/tables.ts'
+import type { Config } from '../config/config.ts'
+import { configFileName } from '../config/config.ts'
+import type { HealthAnswer } from '../http/api/health.ts'
+import type { Loop } from '../loop/loop.ts'
+import type { Network } from '../net/interface.ts'
+import type { MeasuredDriver } from '../scheduler/measured-driver.ts'
+import { accessFixes } from '../site/directory-access.ts'
+import { keyPath } from '../site/identity.ts'
+import { readLastBackup } from '../site/last-backup.ts'
+import type { ChunkStore } from '../staging/chunk-store.ts'
+import { clock } from '../system/clock.ts'
+import type { Measures } from '../system/measurements.ts'
+import { drainedByHand } from '../views/site/admission-status.ts'
+import { openIsolationFacts } from './isolation-facts.ts'
+import { configFault } from './config-check.ts'
+import { healthOf } from './health.ts'
+
+export interface SiteHealthParts {
+  readonly directory: string
+  readonly self: Self
+  readonly loop: Loop
+  readonly chunks: ChunkStore
+  readonly driver: MeasuredDriver
+  readonly measures: Measures
+  readonly network: Pick<Network, 'unlinkedMs'>
+  readonly startedEpochMs: number
+  /** Why a valid config is unusable at this site. */
+  configRefusal(config: Config): string | undefined
+  /** As it counts now. */
+  config(): Config
+  /** Keys that were changed and count after a start. */
+  restartKeys(): readonly string[]
+}
+
+export interface SiteHealth {
+  look(): Promise<HealthAnswer>
+  /** Whether the node still writes: no batch has taken half a minute. */
+  isAlive(): boolean
+  diskBytesFree(): Promise<number | undefined>
+  lastBackupEpochMs(): number | undefined
+}
+
+interface Kept {
+  readonly atMs: number
+  readonly config: Config
+  readonly drainedEpochMs: number | undefined
+  /** Changes with the config file and with each backup. */
+  readonly stamp: string
+  readonly answer: Promise<HealthAnswer>
+}
+
+const keptMs = 5_000
+const commitSecondsMax = 30
+
+export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
+  const { directory, self, loop, measures } = parts
+  const isolationFacts = openIsolationFacts(parts)
+  let kept: Kept | undefined
+  const diskBytesFree = async (): Promise<number | undefined> =>
+    statfs(directory).then(({ bavail, bsize }) => bavail * bsize, () => undefined)
+
+  const configPath = join(directory, configFileName)
+  const lastBackupEpochMs = (): number | undefined => readLastBackup(directory)?.atEpochMs
+
+  const look = async (): Promise<HealthAnswer> => {
+    const [disk, rootKeyEpochMs, siteCreatedEpochMs] = await Promise.all([
+      diskBytesFree(),
+      stat(keyPath(directory, 'root')).then(({ ctimeMs }) => ctimeMs, () => undefined),
+      // The network key is never replaced.
+      stat(keyPath(directory, 'network')).then(({ mtimeMs }) => Math.round(mtimeMs),
+        () => parts.startedEpochMs),
+    ])
+    const { draining, staging: { keepResultsSeconds, spoolBytesMax } } = parts.config()
+    const { api, console: { socketMode }, notify, billing } = parts.config()
+    const ageSecondsMax = notify.backupAgeSecondsMax
+    const { commit } = measures
+    return healthOf({
+      tables: loop.tables,
+      self: { ...self, draining, keepResultsSeconds, billing },
+      now: clock.now(),
+      startedEpochMs: parts.startedEpochMs,
+      schedulerSilent: parts.driver.silence(),
+      ...await isolationFacts(parts.config()),
+      sandboxFault: parts.driver.isolation?.sandboxFault,
+      diskBytesFree: disk,
+      spool: { bytes: parts.chunks.usage().bytes, bytesMax: spoolBytesMax },
+      commitSeconds: Math.max(commit.worst(), commit.pending()),
+      rootKeyEpochMs,
+      restartKeys: parts.restartKeys(),
+      configFault: configFault(configPath, self.site, parts.configRefusal),
+      accessFixes: accessFixes(directory, {
+        mode: api.socketMode | socketMode, gid: process.getegid!(),
+      }),
+      backup: ageSecondsMax === 'off' ? undefined
+        : { lastEpochMs: lastBackupEpochMs(), siteCreatedEpochMs, ageSecondsMax },
+      unlinkedMs: (site) => parts.network.unlinkedMs(site),
+    })
+  }
+
+  return {
+    look() {
+      const [atMs, config] = [clock.monotonicMs(), parts.config()]
+      const drainedEpochMs = drainedByHand(loop.tables)?.sinceEpochMs
+      const stamp = `${fileStamp(configPath)} ${lastBackupEpochMs()}`
+      const isSame = kept?.config === config && kept.drainedEpochMs === drainedEpochMs &&
+        kept.stamp === stamp
+      if (!kept || !isSame || atMs - kept.atMs > keptMs) {
+        kept = { atMs, config, drainedEpochMs, stamp, answer: look() }
+      }
+      return kept.answer
+    },
+    isAlive: () => measures.commit.pending() < commitSecondsMax,
+    diskBytesFree,
+    lastBackupEpochMs,
+  }
+}
+
+function fileStamp(path: string): string {
+  try {
+    const { ctimeMs, size } = statSync(path)
+    return `${ctimeMs} ${size}`
+  } catch {
+    return ''
+  }
+}

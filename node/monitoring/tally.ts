@@ -1,0 +1,119 @@
+// Counts since the node's start what the metrics need and no record has: ended jobs, rounds, waits,
+// core time, credits. The loop passes each write before it is applied.
+
+import type { Tables, Write } from '../../protocol/base/tables.ts'
+import type {
+  Auction, HomeTask, HomeTranche, Job,
+} from '../../protocol/machine/model/home-records.ts'
+import type { AnsweredCall, HostTask } from '../../protocol/machine/model/host-records.ts'
+import type { Account } from '../../protocol/rules/ledger/tables.ts'
+import { rangesSize } from '../../protocol/base/ranges.ts'
+import { get } from '../loop/tables.ts'
+import type { Histogram } from '../system/measurements.ts'
+import { openHistogram } from '../system/measurements.ts'
+
+export interface Tally {
+  writing(writes: readonly Write[]): void
+  readonly ended: Record<'done' | 'failed' | 'cancelled' | 'expired', number>
+  readonly rounds: Record<'placed' | 'part' | 'nothing', number>
+  /** From the submission of a job to the start of its first task. */
+  readonly startWait: Histogram
+  /** For own jobs and for those of other sites. */
+  readonly coreSeconds: Record<'own' | 'other', number>
+  /** Bids for calls of other sites that were decided. */
+  readonly bids: Record<'won' | 'lost', number>
+  /** Tasks that ended: of own users anywhere, of others here, and with a host that went silent. */
+  readonly tasks: Record<'own' | 'others' | 'lost', number>
+  /** Microcredits that others have accepted, and that this site has accepted. */
+  readonly credits: Record<'earned' | 'spent', bigint>
+}
+
+export function openTally(tables: Tables, own: string): Tally {
+  const tally: Tally = {
+    writing(writes) {
+      for (const write of writes) readers[write.table]?.(write, writes)
+    },
+    ended: { done: 0, failed: 0, cancelled: 0, expired: 0 },
+    rounds: { placed: 0, part: 0, nothing: 0 },
+    startWait: openHistogram([10, 60, 600, 3_600, 21_600, 86_400]),
+    coreSeconds: { own: 0, other: 0 },
+    bids: { won: 0, lost: 0 },
+    tasks: { own: 0, others: 0, lost: 0 },
+    credits: { earned: 0n, spent: 0n },
+  }
+  /** Jobs whose first start was counted; they are forgotten with the job. */
+  const begun = new Set<string>()
+  for (const task of (tables.get('homeTasks') ?? new Map()).values()) {
+    if (hasBegun(task as HomeTask)) begun.add((task as HomeTask).job)
+  }
+
+  const readers: Readonly<Record<string, (write: Write, all: readonly Write[]) => void>> = {
+    jobs({ key, value }) {
+      const job = value as Job | undefined
+      if (!job) begun.delete(key)
+      else if (job.state.kind === 'ended' && get(tables, 'jobs', key)?.state.kind !== 'ended') {
+        tally.ended[job.state.how]++
+      }
+    },
+    homeTasks({ key, value }, all) {
+      const task = value as HomeTask | undefined
+      if (task && isOver(task) && !isOver(get(tables, 'homeTasks', key))) tally.tasks.own++
+      if (!task || begun.has(task.job) || !hasBegun(task)) return
+      begun.add(task.job)
+      const job = newest<Job>(all, 'jobs', task.job) ?? get(tables, 'jobs', task.job)
+      const startedMs = task.runsSinceEpochMs ?? task.report?.started_ms ?? 0
+      if (job) tally.startWait.add(Math.max(0, startedMs - job.submittedEpochMs) / 1000)
+    },
+    auctions({ key, value }, all) {
+      const round = value as Auction | undefined
+      const before = get(tables, 'auctions', key)
+      if (!round || round.closedEpochMs === 0 || before?.closedEpochMs !== 0) return
+      const awarded = Object.values(round.entries).some((entry) =>
+        entry.kind === 'bid' && entry.awarded > 0)
+      const job = newest<Job>(all, 'jobs', round.job) ?? get(tables, 'jobs', round.job)
+      const isLeft = job !== undefined && rangesSize(job.waiting) > 0
+      tally.rounds[!awarded ? 'nothing' : isLeft ? 'part' : 'placed']++
+    },
+    homeTranches({ key, value }) {
+      const tranche = value as HomeTranche | undefined
+      const before = get(tables, 'homeTranches', key)
+      if (tranche?.state.kind !== 'lapsed' || before?.state.kind !== 'live') return
+      tally.tasks.lost += rangesSize(before.open)
+    },
+    answeredCalls({ key, value }) {
+      const outcome = (value as AnsweredCall | undefined)?.outcome.kind ?? 'open'
+      if (outcome === 'open' || get(tables, 'answeredCalls', key)?.outcome.kind !== 'open') return
+      tally.bids[outcome === 'won' ? 'won' : 'lost']++
+    },
+    hostTasks({ key, value }) {
+      const task = value as HostTask | undefined
+      const before = get(tables, 'hostTasks', key)
+      if (!task) return
+      const home = get(tables, 'hostTranches', task.tranche)?.home
+      if (home !== own && task.state === 'ended' && before?.state !== 'ended') tally.tasks.others++
+      const more = task.core_s - (before?.core_s ?? 0)
+      if (more > 0) tally.coreSeconds[home === own ? 'own' : 'other'] += more
+    },
+    ledgerAccounts({ key, value }) {
+      const account = value as Account | undefined
+      const more = (account?.posted ?? 0n) - (get(tables, 'ledgerAccounts', key)?.posted ?? 0n)
+      if (!account || more <= 0n) return
+      if (account.creditor === own) tally.credits.earned += more
+      if (account.debtor === own) tally.credits.spent += more
+    },
+  }
+  return tally
+}
+
+function isOver(task: HomeTask | undefined): boolean {
+  return task?.state === 'done' || task?.state === 'failed'
+}
+
+function hasBegun({ runsSinceEpochMs, report }: HomeTask): boolean {
+  return runsSinceEpochMs !== undefined || (report?.started_ms ?? 0) > 0
+}
+
+/** The newest value of a record in this step. */
+function newest<T>(all: readonly Write[], table: string, key: string): T | undefined {
+  return all.find((write) => write.table === table && write.key === key)?.value as T | undefined
+}

@@ -1,0 +1,27 @@
+// Of what a person wants to be told for all jobs, and at which address. A job that says something
+// else has its way.
+
+import type { Outcome } from '../../protocol/base/outcome.ts'
+import { refuse } from '../../protocol/base/outcome.ts'
+import type { NoticeWishes } from '../../protocol/rules/jobs/constraints.ts'
+import { everyNoticeKind, mailAddresses } from '../../protocol/rules/jobs/constraints.ts'
+import { choicesOf, choose } from './preferences.ts'
+import { mailRuleText, recipientsOf } from '../config/mail-recipients.ts'
+
+/** Among a person's choices: the kinds with commas between them, a blank, the address. */
+const name = 'notices'
+
+export function usualNotices(directory: string, user: string): NoticeWishes {
+  const [kinds = '', to = ''] = (choicesOf(directory, user)[name] ?? '').split(' ')
+  const notify = everyNoticeKind.filter((kind) => kinds.split(',').includes(kind))
+  return { ...(notify.length > 0 && { notify }), ...(mailAddresses.test(to) && { notify_to: to }) }
+}
+
+/** @param domains to which the site sends mail */
+export function wishNotices(
+  directory: string, user: string, { notify = [], notify_to: to = '' }: NoticeWishes,
+  domains: readonly string[],
+): Outcome<void, string> {
+  if (recipientsOf({ user, to }, domains).rejected.length > 0) return refuse(mailRuleText(domains))
+  return choose(directory, user, { name, value: `${notify.join(',')} ${to}`.trimEnd() })
+}

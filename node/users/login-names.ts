@@ -1,0 +1,38 @@
+// Checks that a login may use a user name [NAME-2]. A login with a domain gets its short name
+// unless that could be another user's; its long name is the alternative.
+
+import type { Tables } from '../../protocol/base/tables.ts'
+import { domainLogin } from '../../protocol/rules/jobs/users/login-name.ts'
+import type { Person } from '../../protocol/rules/jobs/users/user-note.ts'
+import { viewOf } from '../loop/tables.ts'
+import type { Login } from './login-proof.ts'
+import { accountNamed } from './login-proof.ts'
+
+/** Undefined if the login may use the name that `person` claims. */
+export async function whyNotNamed(
+  tables: Tables, { user: login, account }: Login, { user, key }: Person,
+): Promise<string | undefined> {
+  if (user === login) return undefined
+  const bind = `ask the administrator for gridnode people bind ${user} ${key}`
+  const names = domainLogin(login)
+  if (!names || (user !== names.short && user !== names.long)) {
+    return `you say that you are ${user}, and this account is ${login}: unset GRIDNODE_USER, or `
+      + bind
+  }
+  const fix = user === names.short ? `set GRIDNODE_USER=${names.long}` : bind
+  if ((await accountNamed(user) ?? account) !== account) {
+    return `the name ${user} belongs to another account of this machine; ${fix}`
+  }
+  const domain = user === names.short ? shortNamesDomain(tables) : undefined
+  return (domain ?? names.domain) === names.domain ? undefined
+    : `names without a domain are for logins of ${domain} at this site; ${fix}`
+}
+
+/** The first domain whose login proved a short name. Two domains may both have an `ada`. */
+function shortNamesDomain(tables: Tables): string | undefined {
+  for (const [, { login, user, state }] of viewOf(tables).entries('keys')) {
+    const names = login === undefined || state === 'forgotten' ? undefined : domainLogin(login)
+    if (names?.short === user) return names.domain
+  }
+  return undefined
+}

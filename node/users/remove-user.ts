@@ -1,0 +1,122 @@
+// Removes a user from the site: revokes the keys, and lists or cancels the open jobs. Also holds
+// the jobs of users who have left their project [NAME-8].
+
+import { rmSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { toHex } from '../../protocol/base/crypto.ts'
+import { ok } from '../../protocol/base/outcome.ts'
+import { addRanges, rangesSize, subtractRanges } from '../../protocol/base/ranges.ts'
+import { keysOf } from '../../protocol/machine/home/users/users.ts'
+import { documentNow } from '../../protocol/machine/model/current-job.ts'
+import type { Job } from '../../protocol/machine/model/home-records.ts'
+import type { Self } from '../../protocol/machine/model/tables.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { ownTemplatesDirectory } from '../../protocol/scripts/site-templates.ts'
+import type { ForgetResponse } from '../http/api/users.ts'
+import type { Reply } from '../http/refusal.ts'
+import { chunkGraceMs } from '../host/spool-space.ts'
+import type { Loop } from '../loop/loop.ts'
+import { get, viewOf } from '../loop/tables.ts'
+import type { Watchers } from '../loop/watchers.ts'
+import { choicesDirectory } from '../site/backup.ts'
+import type { ChunkStore } from '../staging/chunk-store.ts'
+import { clock } from '../system/clock.ts'
+import { entropy } from '../system/entropy.ts'
+import { jobsNewestFirst } from '../views/jobs/job-list.ts'
+import { jobSummary } from '../views/jobs/job-view.ts'
+import { refusalOf } from '../loop/refusals.ts'
+
+interface Parts {
+  /** Returns the current settings. */
+  self(): Pick<Self, 'site' | 'people'>
+  readonly loop: Loop
+  readonly watchers: Watchers
+}
+
+const listedMax = 100
+/** Exists while files of an erased user may remain in the spool, also across a restart. */
+const erasureMark = 'erasure-pending'
+
+export async function forgetUser(
+  { loop, watchers }: Parts, user: string, { cancels }: { readonly cancels: boolean },
+): Reply<ForgetResponse> {
+  const { tables } = loop
+  const openJobs = (): Job[] =>
+    [...jobsNewestFirst(tables)].filter((job) => job.user === user && job.state.kind === 'open')
+  const hasKeys = keysOf(viewOf(tables), user).some(([, { state }]) => state !== 'forgotten')
+  let detail = `no key of ${user} is known here`
+  // The command may be repeated with --cancel after the keys are revoked.
+  if (hasKeys || openJobs().length === 0) {
+    const answer = await watchers.ask((request) =>
+      loop.push({ kind: 'personForgotten', request, user }))
+    if (answer.kind !== 'done') return refusalOf(answer)
+    detail = answer.detail
+  }
+  const jobs = openJobs()
+  const openJobsListed = jobs.slice(0, listedMax).map((job) => jobSummary(tables, job))
+  for (const { id } of cancels ? jobs : []) {
+    await watchers.ask((request) => loop.push({ kind: 'cancelRequested', request, job: id }))
+  }
+  return ok({ detail, openJobs: openJobsListed, openJobsTotal: jobs.length, cancelled: cancels })
+}
+
+/** [NAME-9] Also deletes the user's console settings and templates. */
+export async function eraseUser(
+  { loop, watchers, directory }: Omit<Parts, 'self'> & { readonly directory: string },
+  user: string,
+): Reply<{ readonly detail: string }> {
+  const pseudonym = `erased-${toHex(entropy.randomBytes(4))}`
+  const answer = await watchers.ask((request) =>
+    loop.push({ kind: 'userErased', request, user, pseudonym }))
+  if (answer.kind !== 'done') return refusalOf(answer)
+  for (const folder of [choicesDirectory, ownTemplatesDirectory]) {
+    rmSync(join(directory, folder, `${user}.json`), { force: true })
+  }
+  writeFileSync(join(directory, erasureMark), '')
+  return ok({ detail: answer.detail })
+}
+
+/** The spool normally keeps unused files until it needs the space, and spares recent ones. */
+export async function collectErasedFiles(
+  directory: string, chunks: Pick<ChunkStore, 'gc'>,
+): Promise<void> {
+  const path = join(directory, erasureMark)
+  const erasedMs = () => statSync(path, { throwIfNoEntry: false })?.mtimeMs
+  const since = erasedMs()
+  if (since === undefined || clock.now() - since < 1.5 * chunkGraceMs) return
+  await chunks.gc()
+  if (erasedMs() === since) rmSync(path, { force: true })
+}
+
+/**
+ * Holds each job that has unplaced tasks and whose owner may no longer charge its project.
+ *
+ * @param projectLeft returns that project, or undefined
+ * @returns the ids of the jobs that it held
+ */
+export async function holdJobsOfFormerMembers(
+  { self, loop, watchers }: Parts, projectLeft: (job: JobDocument) => Promise<string | undefined>,
+): Promise<string[]> {
+  const { tables } = loop
+  const { site, people } = self()
+  const held: string[] = []
+  if (!people || people.projects.size === 0) return held
+  const placeable = [...viewOf(tables).entries('jobs')].map(([, job]) => job).filter((job) =>
+    job.state.kind === 'open' && rangesSize(subtractRanges(addRanges(job.waiting, job.parked),
+      get(tables, 'jobOrders', job.id)?.held ?? [])) > 0)
+  for (const { id } of placeable) {
+    const document = documentNow(viewOf(tables), id)
+    const project = document && await projectLeft(document)
+    if (!document || project === undefined) continue
+    const { user, key } = document
+    const answer = await watchers.ask((request) => loop.push({
+      kind: 'verbRequested', request, job: id, operator: `gridnode (${user} left ${project})`,
+      asked: {
+        verb: 'hold', job: id, user, key, home: site, via: site, at: clock.now(),
+        nonce: toHex(entropy.randomBytes(16)),
+      },
+    }))
+    if (answer.kind === 'done') held.push(id)
+  }
+  return held
+}

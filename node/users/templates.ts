@@ -1,0 +1,81 @@
+// Templates of jobs for the web console: those that the site offers, and those that a person has
+// saved. They lie at the site, because a browser forgets what it keeps when the console comes to it
+// by another port.
+
+import { existsSync, mkdirSync, readFileSync } from 'node:fs'
+import { readdir, readFile, stat } from 'node:fs/promises'
+import { join } from 'node:path'
+import { limits } from '../../protocol/base/limits.ts'
+import type { Outcome } from '../../protocol/base/outcome.ts'
+import { ok, refuse } from '../../protocol/base/outcome.ts'
+import {
+  ownTemplatesDirectory, templateFile, templateNames, templatesDirectory,
+} from '../../protocol/scripts/site-templates.ts'
+import type { Template, TemplateNames } from '../http/api/drafts.ts'
+import { replaceFile } from '../system/files.ts'
+
+const ownMax = 100
+const ownBytesMax = 2 * 1024 * 1024
+
+export interface NamedTemplate extends Template {
+  readonly name: string
+}
+
+/** What a person wants of the own templates. */
+export interface TemplateChange {
+  /** The name that it has; it goes with the rest when there is no new one. */
+  readonly was?: string | undefined
+  readonly name?: string | undefined
+  readonly template?: Template | undefined
+}
+
+export async function namesOfTemplates(directory: string, user: string): Promise<TemplateNames> {
+  const files = await readdir(join(directory, templatesDirectory)).catch(() => [])
+  const own = ownTemplates(directory, user).map(({ name }) => name)
+  return { own, site: templateNames(files) }
+}
+
+export async function siteTemplate(
+  directory: string, name: string,
+): Promise<Template | undefined> {
+  const fileName = templateFile(name)
+  if (fileName === undefined) return undefined
+  const path = join(directory, templatesDirectory, fileName)
+  const { size } = await stat(path).catch(() => ({ size: Infinity }))
+  if (size > limits.scriptBytes) return undefined
+  return { script: await readFile(path, 'utf8'), fileName, args: '', options: [] }
+}
+
+/** Of a user's name, which is a plain word. */
+const ownPath = (directory: string, user: string): string =>
+  join(directory, ownTemplatesDirectory, `${user}.json`)
+
+export function ownTemplates(directory: string, user: string): readonly NamedTemplate[] {
+  const path = ownPath(directory, user)
+  return existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) as readonly NamedTemplate[] : []
+}
+
+/** Saves, renames or removes one. What has the new name goes. */
+export function changeTemplates(
+  directory: string, user: string, change: TemplateChange,
+): Outcome<void, string> {
+  const left = changed(ownTemplates(directory, user), change)
+  const text = JSON.stringify(left)
+  if (left.length > ownMax || Buffer.byteLength(text) > ownBytesMax) {
+    return refuse('there is no room for more templates; remove some')
+  }
+  mkdirSync(join(directory, ownTemplatesDirectory), { recursive: true, mode: 0o700 })
+  replaceFile(ownPath(directory, user), text, 0o600)
+  return ok(undefined)
+}
+
+export function changed(
+  all: readonly NamedTemplate[], { was, name, template }: TemplateChange,
+): readonly NamedTemplate[] {
+  const content = template ?? all.find((one) => one.name === was)
+  const others = all.filter((one) => one.name !== was && one.name !== name)
+  if (name === undefined) return others
+  // Another page may have removed it since; what has the new name stays then.
+  return !content ? all : [...others, { ...content, name }]
+    .toSorted((a, b) => a.name < b.name ? -1 : 1)
+}

@@ -1,0 +1,284 @@
+// The people of this site at the local API: how a key is proven to be theirs, and what they see and
+// change of their own keys.
+
+import { chmodSync, chownSync, mkdirSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
+import { ok } from '../../protocol/base/outcome.ts'
+import type { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
+import { isKeyOf, keysOf } from '../../protocol/machine/home/users/users.ts'
+import type { Event, EventOf } from '../../protocol/machine/model/events.ts'
+import type { Job } from '../../protocol/machine/model/home-records.ts'
+import type { KnownKey } from '../../protocol/machine/model/user-records.ts'
+import type { Self } from '../../protocol/machine/model/tables.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import type { Person } from '../../protocol/rules/jobs/users/user-note.ts'
+import { readPerson } from '../../protocol/rules/jobs/users/user-note.ts'
+import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
+import { configuredName } from '../../protocol/rules/jobs/users/project-name.ts'
+import { parseSshKey } from '../../protocol/rules/jobs/users/ssh-key.ts'
+import type { JobSummary } from '../http/api/jobs.ts'
+import type {
+  AccountAnswer, AllowanceRow, ForgetResponse, KeyRow, NonceAnswer, PersonRow, ProjectRow,
+} from '../http/api/users.ts'
+import type { ApiRefused, Reply } from '../http/refusal.ts'
+import { refused } from '../http/refusal.ts'
+import type { Loop } from '../loop/loop.ts'
+import { sorted, viewOf } from '../loop/tables.ts'
+import type { Watchers } from '../loop/watchers.ts'
+import { openRate } from '../net/rate.ts'
+import { openGroups } from './groups.ts'
+import { loginBehind, removeStrayFiles } from './login-proof.ts'
+import { isSshSigned } from './ssh-proof.ts'
+import { clock } from '../system/clock.ts'
+import { entropy } from '../system/entropy.ts'
+import { allowanceRow, nearlySpentFor, withNearlySpent } from './allowance-row.ts'
+import { whyNotNamed } from './login-names.ts'
+import { projectRows } from './project-rows.ts'
+import { refusalOf } from '../loop/refusals.ts'
+import { forgetUser, holdJobsOfFormerMembers } from './remove-user.ts'
+
+const nonceMs = 60_000
+const noncesMax = 1_000
+const sshChecksPerMinute = 10
+const noteAgeMsMax = 10 * 60_000
+
+type Asked<Kind extends Event['kind']> = Omit<EventOf<Kind>, 'at' | 'request'>
+
+export interface PeopleParts {
+  /** As the config is now. */
+  self(): Pick<Self, 'site' | 'people'>
+  readonly directory: string
+  readonly loop: Loop
+  readonly watchers: Watchers
+}
+
+export interface People {
+  /** Undefined when the key may speak for that name [NAME-1]. */
+  whyUnproven(key: string, user: string): ApiRefused | undefined
+  /** Undefined when the key was not taken back. Nobody can use one that was. */
+  whyTakenBack(key: string): ApiRefused | undefined
+  /** Undefined when the job names no project, a mere label, or one that its owner belongs to. */
+  whyNotInProject(
+    job: Pick<JobDocument, 'user' | 'project' | 'allocation'>,
+  ): Promise<ApiRefused | undefined>
+  /** The allowance that pays for a job; undefined: there is none. */
+  pays(job: Parameters<typeof allowanceFor>[1]): AllowanceRow | undefined
+  /** [ALLOW-7] The same for an open job, when it is nearly spent. */
+  nearlySpentFor(job: Job): Pick<JobSummary, 'allowance'>
+  /** The same in a list. What pays for several jobs is added up once. */
+  withNearlySpent(jobs: readonly JobSummary[]): readonly JobSummary[]
+  nonce(): Reply<NonceAnswer>
+  /** The user has written the note into the file that is named by the nonce. */
+  proveByLogin(nonce: string): Reply<{ readonly detail: string }>
+  /** The administrator says whose a key is; an SSH key as the line of its file. */
+  bind(user: string, key: string): Reply<{ readonly detail: string }>
+  forget(user: string, options: { readonly cancels: boolean }): Reply<ForgetResponse>
+  /** [NAME-8] Holds the jobs of users who have left their project, and returns their ids. */
+  recheckMembers(): Promise<readonly string[]>
+  /** Empties `people/` except for pending proofs. Returns names that it cannot remove. */
+  removeStrayFiles(): readonly string[]
+  list(user: string | undefined): readonly PersonRow[]
+  projects(name: string | undefined): readonly ProjectRow[]
+  account(user: string): Promise<AccountAnswer>
+  /** A signed request of the verbs `account` and `claim`. */
+  answer(request: JobRequest, isAdmin: boolean): Reply<AccountAnswer>
+}
+
+/** Where users write their proofs: each may make files there, and see none of the others'. */
+export function makePeopleDirectory(directory: string, socketPath: string): void {
+  const path = join(directory, 'people')
+  mkdirSync(path, { recursive: true })
+  chownSync(path, -1, statSync(socketPath).gid)
+  chmodSync(path, 0o1730)
+}
+
+export function openPeople(parts: PeopleParts): People {
+  const { self, directory, loop, watchers } = parts
+  const { site } = self()
+  const groups = openGroups()
+  let configured = self()
+  const nonces = new Map<string, number>()
+  const rate = openRate(sshChecksPerMinute, 1_000)
+  const view = () => viewOf(loop.tables)
+  const books = () => ({ self: self(), view: view(), now: clock.now() })
+
+  const ask = async (
+    event: Asked<'keyProven'> | Asked<'keyRemoved'>,
+  ): Reply<{ readonly detail: string }> => {
+    const answer = await watchers.ask((request) => loop.push({ ...event, request }))
+    return answer.kind === 'done' ? ok({ detail: answer.detail }) : refusalOf(answer)
+  }
+  const prove = (person: Person, proof: Pick<KnownKey, 'how' | 'account' | 'login'>) => ask({
+    kind: 'keyProven', key: person.key,
+    proven: { user: person.user, about: person.about, ...proof },
+  })
+
+  /** Undefined if the directory service or the project's authority has not responded yet. */
+  const isMember = async (user: string, project: string): Promise<boolean | undefined> => {
+    // Each reload creates a new object.
+    if (configured !== self()) groups.expire()
+    configured = self()
+    const rules = configured.people?.projects.get(project)
+    const remote = rules?.of === undefined ? [] : view().get('projects', project)?.people
+    if (!rules || remote?.includes(user) || rules.people.includes(user)) return true
+    const wanted = rules.people.filter((name) => name.startsWith('%'))
+    if (wanted.length === 0) return remote && false
+    const login = keysOf(view(), user)
+      .find(([, key]) => key.state !== 'forgotten' && key.login !== undefined)?.[1].login
+    const own = await groups.of(login ?? user)
+    return own?.some((name) => wanted.includes(`%${name}`)) || (own && remote && false)
+  }
+  /** [SLICE-4] The slices of a project are allocations of its name. */
+  const projectsOf = (job: Pick<JobDocument, 'project' | 'allocation'>): string[] =>
+    [job.project, job.allocation].flatMap((name) => configuredName(self().people, name) ?? [])
+
+  const projectLeft = async (job: JobDocument): Promise<string | undefined> => {
+    const isForgotten = view().get('keys', job.key)?.state === 'forgotten'
+    for (const project of projectsOf(job)) {
+      if (isForgotten || await isMember(job.user, project) === false) return project
+    }
+    return undefined
+  }
+
+  const bind = async (user: string, text: string): Reply<{ readonly detail: string }> => {
+    const proven = { user, how: 'bound' as const, account: -1, about: '' }
+    if (/^[0-9a-f]{64}$/.test(text)) return ask({ kind: 'keyProven', key: text, proven })
+    const ssh = parseSshKey(text)
+    if (!ssh.ok) return refused('malformed', ssh.refusal)
+    const { key, comment } = ssh.value
+    return ask({
+      kind: 'keyProven', key: sha256Hex(`${user} ${key}`),
+      proven: { ...proven, about: comment.slice(0, 100), ssh: key },
+    })
+  }
+
+  const claim = async (request: JobRequest): Reply<{ readonly detail: string }> => {
+    const { person: note, signature } = request.claim ?? { person: '', signature: '' }
+    const person = readPerson(note)
+    if (!person.ok) return refused('malformed', `the claim: ${person.refusal}`)
+    const { user, key, at } = person.value
+    const isFor = person.value.site === site && key === request.key && user === request.user
+    if (!isFor || Math.abs(clock.now() - at) > noteAgeMsMax) {
+      return refused('no_proof', 'the claim is for another site or key, or older than 10 minutes')
+    }
+    if (!rate.allow(user)) return refused('busy', 'too many claims; try again in a minute')
+    const known = keysOf(view(), user).flatMap(([, one]) =>
+      one.state === 'good' && one.ssh !== undefined ? [one.ssh] : [])
+    const signed = known.length === 0 ? { ok: false as const, refusal: `${user} has none here` }
+      : await isSshSigned(note, signature, known)
+    if (!signed.ok) return refused('no_proof', `by SSH key: ${signed.refusal}`)
+    return prove(person.value, { how: 'ssh', account: -1 })
+  }
+
+  const change = async (request: JobRequest): Reply<{ readonly detail: string }> => {
+    const { user, keys = {} } = request
+    if (keys.remove !== undefined) return ask({ kind: 'keyRemoved', user, key: keys.remove })
+    if (keys.add === undefined) return ok({ detail: '' })
+    // A user key has to prove itself: anybody may know its public half.
+    if (/^[0-9a-f]{64}$/.test(keys.add)) {
+      return refused('malformed', 'expected the line of an SSH key (a .pub file); a user key '
+        + 'proves itself by gridnode account')
+    }
+    return bind(user, keys.add)
+  }
+
+  return {
+    whyUnproven(key, user) {
+      if (isKeyOf(view(), key, user)) return undefined
+      return refused('unproven', `the key ${key.slice(0, 8)} is not known as ${user}'s; `
+        + 'gridnode account proves it by your login')
+    },
+    whyTakenBack(key) {
+      const state = view().get('keys', key)?.state ?? 'good'
+      return state === 'good' ? undefined : refused('not_yours', `the key ${key.slice(0, 8)} was `
+        + 'taken back; remove its file, and a new key is made')
+    },
+    async whyNotInProject(job) {
+      for (const project of projectsOf(job)) {
+        if (await isMember(job.user, project)) continue
+        return refused('not_in_project', `${job.user} does not belong to ${project}; ask its `
+          + 'administrator')
+      }
+      return undefined
+    },
+    recheckMembers: () => holdJobsOfFormerMembers(parts, projectLeft),
+    removeStrayFiles: () => removeStrayFiles(join(directory, 'people'),
+      (name) => (nonces.get(name) ?? 0) >= clock.now()),
+    pays: (job) => allowanceRow(books(), job),
+    nearlySpentFor: (job) => nearlySpentFor(books(), job),
+    withNearlySpent: (jobs) => withNearlySpent(books(), jobs),
+    async nonce() {
+      const now = clock.now()
+      for (const [one, until] of nonces) if (until < now) nonces.delete(one)
+      if (nonces.size >= noncesMax) return refused('busy', 'too many at once; try again')
+      const nonce = toHex(entropy.randomBytes(16))
+      nonces.set(nonce, now + nonceMs)
+      return ok({ site, nonce, directory: join(directory, 'people') })
+    },
+    async proveByLogin(nonce) {
+      const until = nonces.get(nonce)
+      nonces.delete(nonce)
+      if (until === undefined || until < clock.now()) {
+        return refused('no_proof', 'expected a nonce of this minute; ask for another')
+      }
+      const login = await loginBehind(join(directory, 'people', nonce))
+      if (!login.ok) return refused('no_proof', login.refusal)
+      const { user, account, text } = login.value
+      const person = readPerson(text)
+      if (!person.ok) return refused('no_proof', `the file: ${person.refusal}`)
+      if (person.value.nonce !== nonce || person.value.site !== site) {
+        return refused('no_proof', 'the file was written for another question')
+      }
+      const wrongName = await whyNotNamed(loop.tables, login.value, person.value)
+      if (wrongName !== undefined) return refused('not_yours', wrongName)
+      return prove(person.value, {
+        how: 'login', account, ...(user !== person.value.user && { login: user }),
+      })
+    },
+    bind,
+    async forget(user, options) {
+      const done = await forgetUser(parts, user, options)
+      if (done.ok) await this.recheckMembers()
+      return done
+    },
+    projects: (name) => projectRows({ self: self(), view: view(), now: clock.now() }, name),
+    list(user) {
+      const people = Map.groupBy(sorted(loop.tables, 'keys')
+        .filter(([, key]) => key.state === 'good' && (user === undefined || key.user === user)),
+      ([, key]) => key.user)
+      return [...people].map(([name, keys]) => {
+        const account = keys.find(([, key]) => key.account >= 0)?.[1].account
+        return { user: name, keys: keys.map(keyRow), ...(account !== undefined && { account }) }
+      })
+    },
+    async answer(request, isAdmin) {
+      const { user, key } = request
+      // [NAME-1] Who may open the administrator's socket is believed.
+      const bound = isAdmin && !isKeyOf(view(), key, user) ? await this.bind(user, key) : undefined
+      if (bound && !bound.ok) return bound
+      const done = request.verb === 'claim' ? await claim(request)
+        : isKeyOf(view(), key, user) ? await change(request) : this.whyUnproven(key, user)
+      return done && !done.ok ? done : ok(await this.account(user))
+    },
+    async account(user) {
+      const keys = keysOf(view(), user).filter(([, one]) => one.state === 'good').map(keyRow)
+      const projects: string[] = []
+      for (const name of self().people?.projects.keys() ?? []) {
+        if (!await this.whyNotInProject({ user, project: name })) projects.push(name)
+      }
+      const allowances = [undefined, ...projects].flatMap((project) =>
+        this.pays({ user, ...(project !== undefined && { project }) }) ?? [])
+      return { user, site, keys, ...(projects.length > 0 && { projects }), allowances }
+    },
+  }
+}
+
+function keyRow(
+  [key, { how, about, sinceEpochMs, untilEpochMs, ssh }]: readonly [string, KnownKey],
+): KeyRow {
+  return {
+    key, how, about, sinceEpochMs, isSsh: ssh !== undefined,
+    ...(untilEpochMs !== undefined && { untilEpochMs }),
+  }
+}

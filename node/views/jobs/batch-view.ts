@@ -1,0 +1,199 @@
+// Answers the batch commands: all jobs with all their tasks in one answer, and the tree that a task
+// left, from which its changes are copied back to the directory of the submission.
+//
+// Invariant: of a host's tree only the promised outputs are shown, as in job-results.ts.
+
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { JobId } from '../../../protocol/base/ids.ts'
+import { parseHash } from '../../../protocol/base/ids.ts'
+import type { Outcome } from '../../../protocol/base/outcome.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import {
+  commonRanges, formatRanges, parseRanges, rangesOf, subtractRanges,
+} from '../../../protocol/base/ranges.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import { firstInputs } from '../../../protocol/machine/home/inherited-inputs.ts'
+import { documentNow } from '../../../protocol/machine/model/current-job.ts'
+import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
+import { taskKey } from '../../../protocol/machine/model/tables.ts'
+import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import { ownersResults } from '../../../protocol/rules/jobs/results.ts'
+import type { BatchRow, ResultTree, TreeListing } from '../../http/api/batch.ts'
+import type { FileStream } from '../../http/endpoint.ts'
+import type { ApiRefusal } from '../../http/refusal.ts'
+import type { ChunkStore } from '../../staging/chunk-store.ts'
+import { loadTree } from '../../staging/stored-tree.ts'
+import type { Reader } from './visibility.ts'
+import { asSeen, maySee, publicTask } from './visibility.ts'
+import { byHomeClock } from './job-results.ts'
+import { fileBytes } from './job-streams.ts'
+import { firstJobs } from './job-list.ts'
+import { jobSummary, parkedWait, taskRow, tasksOf } from './job-view.ts'
+import { get, viewOf } from '../../loop/tables.ts'
+import { clock } from '../../system/clock.ts'
+
+export interface BatchQuery {
+  /** Whole ids; undefined = all. */
+  readonly jobs: readonly string[] | undefined
+  readonly state: 'open' | 'all'
+  readonly user: string | undefined
+  readonly limit: number
+}
+
+/** Jobs and tasks, between which others get their answers. */
+const rowsAtOnce = 200
+
+/** An array of `BatchRow`, as JSON: the jobs that are known, the newest first. */
+export async function* batchText(
+  tables: Tables, query: BatchQuery, reader: Reader,
+): AsyncIterable<Uint8Array> {
+  const wanted = query.jobs && new Set<string>(query.jobs)
+  const jobs = firstJobs(tables, 0, query.limit, (job) => (wanted?.has(job.id) ?? true) &&
+    (query.state === 'all' || job.state.kind !== 'ended') &&
+    (query.user === undefined || job.user === query.user) &&
+    maySee(tables, job.id, reader, 'summary'))
+  let [texts, before, rows]: [string[], string, number] = [[], '[', 0]
+  for (const { id } of jobs) {
+    // It may have been forgotten since.
+    const job = get(tables, 'jobs', id)
+    if (!job) continue
+    const whole = asSeen(tables, reader, batchRow(tables, job, tasksOf(tables, id)))
+    const row = maySee(tables, id, reader, 'contents') ? whole
+      : { ...whole, seenAt: '', taskRows: whole.taskRows.map(publicTask) }
+    texts.push(before, JSON.stringify(row))
+    before = ',\n'
+    rows += 1 + row.taskRows.length
+    if (rows < rowsAtOnce) continue
+    yield Buffer.from(texts.join(''))
+    ;[texts, rows] = [[], 0]
+    await clock.sleep(0)
+  }
+  yield Buffer.from(before === '[' ? '[]\n' : `${texts.join('')}]\n`)
+}
+
+function batchRow(tables: Tables, job: Job, tasks: readonly HomeTask[]): BatchRow {
+  const document = documentNow(viewOf(tables), job.id)!
+  const placed = tasks.filter(({ state }) => state !== 'waiting')
+  const all = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
+  const unplaced = subtractRanges(all, rangesOf(placed.map(({ task }) => task)))
+  const orders = get(tables, 'jobOrders', job.id)
+  const dropped = job.state.kind === 'ended' ? commonRanges(unplaced, orders?.dropped ?? [])
+    : subtractRanges(subtractRanges(unplaced, job.waiting), job.parked)
+  const left = subtractRanges(unplaced, dropped)
+  const onHold = commonRanges(left, orders?.held ?? [])
+  const parked = subtractRanges(commonRanges(left, job.parked), onHold)
+  const released = orders?.heard.findLast(({ verb }) => verb === 'release')?.epochMs ?? 0
+  const eligibleEpochMs = Math.max(job.eligibleEpochMs ?? 0, released)
+  const starts = expectedStarts(tables, placed)
+  return {
+    ...jobSummary(tables, job),
+    ...(parked.length > 0 && orders && { parkedWait: parkedWait(orders) }),
+    ...(eligibleEpochMs > 0 && { eligibleEpochMs }),
+    ...(starts.length > 0 && { expectedStarts: Object.fromEntries(starts) }),
+    ...(document.sites.length > 0 && { allowedSites: document.sites }),
+    array: document.array === 1,
+    waiting: formatRanges(subtractRanges(subtractRanges(left, onHold), parked)),
+    parked: formatRanges(parked),
+    onHold: formatRanges(onHold),
+    ...(dropped.length > 0 && { dropped: formatRanges(dropped) }),
+    cores: document.cores,
+    memoryMib: document.memory_mib,
+    walltimeSeconds: document.walltime_seconds,
+    ...(document.deadline_ms && { deadlineEpochMs: document.deadline_ms }),
+    gpus: document.gpus ?? 0,
+    nodes: document.chunks?.reduce((sum, { nodes }) => sum + nodes, 0) ?? 1,
+    priority: document.priority ?? 1_024,
+    queue: document.queue ?? '',
+    project: document.project ?? '',
+    seenAt: document.seen_at ?? '',
+    taskRows: placed.map(taskRow),
+  }
+}
+
+function expectedStarts(tables: Tables, tasks: readonly HomeTask[]): [string, number][] {
+  const queued = tasks.filter(({ state }) => state === 'queued').map(({ contract }) => contract)
+  return [...new Set(queued)].flatMap((id): [string, number][] => {
+    const { auction = '', queueSeconds = 0 } = get(tables, 'homeContracts', id) ?? {}
+    const round = get(tables, 'auctions', get(tables, 'auctionKeys', auction) ?? '')
+    return round && queueSeconds > 0 ? [[id, round.closedEpochMs + queueSeconds * 1_000]] : []
+  })
+}
+
+/** Names a file's content: hashes of its chunks, hashed together. */
+function digestOf(file: ManifestFile): string {
+  return sha256Hex(file.chunks.join(','))
+}
+
+export interface TreeParts {
+  readonly tables: Tables
+  readonly chunks: ChunkStore
+}
+
+/** @throws CHUNK_MISSING, TREE_REFUSED */
+export async function resultTree(
+  parts: TreeParts, job: JobId, number: number,
+): Promise<Outcome<ResultTree, ApiRefusal>> {
+  const tree = await promisedTree(parts, job, number)
+  if (!tree.ok) return tree
+  const { files, directories, links = [] } = tree.value
+  const task = get(parts.tables, 'homeTasks', taskKey(job, number))!
+  const timed = byHomeClock(files, get(parts.tables, 'jobs', job)!, task)
+  const unreturned = task.report?.unreturned
+  const hasAttributes = links.length > 0 || files.some((file) => file.modifiedEpochUs)
+  const given = await givenTree(parts, task)
+  return ok({
+    ...(given && { given }),
+    ...(hasAttributes && { links }),
+    ...(unreturned && { unreturned }),
+    files: timed.map((file) => ({
+      path: file.path,
+      sizeBytes: file.sizeBytes,
+      executable: file.executable === 1,
+      digest: digestOf(file),
+      ...(file.modifiedEpochUs !== undefined && { modifiedEpochUs: file.modifiedEpochUs }),
+    })),
+    directories,
+  })
+}
+
+async function givenTree(
+  { tables, chunks }: TreeParts, task: HomeTask,
+): Promise<TreeListing | undefined> {
+  const tree = firstInputs(viewOf(tables), task)
+  if (!tree) return undefined
+  const { files, directories, links = [] } = (await loadTree(chunks, tree)).manifest
+  return {
+    files: files.map((file) =>
+      [file.path, digestOf(file), file.executable, file.modifiedEpochUs ?? 0]),
+    directories,
+    links,
+  }
+}
+
+/** @throws CHUNK_MISSING, TREE_REFUSED */
+export async function treeFile(
+  parts: TreeParts, job: JobId, { task, path }: { readonly task: number; readonly path: string },
+): Promise<Outcome<FileStream, ApiRefusal>> {
+  const tree = await promisedTree(parts, job, task)
+  if (!tree.ok) return tree
+  const file = tree.value.files.find((one) => one.path === path)
+  if (!file) return refuse({ reason: 'not_found', detail: `task ${task} left no file ${path}` })
+  return ok({ sizeBytes: file.sizeBytes, bytes: fileBytes(parts.chunks, file) })
+}
+
+async function promisedTree(
+  { tables, chunks }: TreeParts, job: JobId, number: number,
+): Promise<Outcome<Manifest, ApiRefusal>> {
+  const task = get(tables, 'homeTasks', taskKey(job, number))
+  const { document } = get(tables, 'jobNotes', job)!
+  const over = task && ['done', 'failed', 'cancelled'].includes(task.state)
+  if (!over) {
+    return refuse({ reason: 'conflict', detail: `task ${number} of job ${job} has not ended` })
+  }
+  const tree = parseHash(task.report?.tree ?? '')
+  if (!tree) {
+    return refuse({ reason: 'not_found', detail: `task ${number} of job ${job} left no results` })
+  }
+  return ok(ownersResults(document, (await loadTree(chunks, tree)).manifest))
+}

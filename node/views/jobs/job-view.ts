@@ -1,0 +1,403 @@
+// Shows jobs to people: summaries, one job in full, and why its tasks went to which site.
+
+import type { JobId, SiteName } from '../../../protocol/base/ids.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import type { Ranges } from '../../../protocol/base/ranges.ts'
+import {
+  commonRanges, formatRanges, parseRanges, rangesSize, rangesValues, subtractRanges,
+} from '../../../protocol/base/ranges.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import type {
+  Auction, AuctionEntry, HomeContract, HomeTask, Job,
+} from '../../../protocol/machine/model/home-records.ts'
+import type { Heard, JobOrders } from '../../../protocol/machine/model/control-records.ts'
+import { roundsKept } from '../../../protocol/machine/home/auction.ts'
+import type { WishedJob } from '../../../protocol/machine/model/current-job.ts'
+import { documentNow } from '../../../protocol/machine/model/current-job.ts'
+import { auctionKey, taskKey } from '../../../protocol/machine/model/tables.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
+import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
+import { namedRowsMax, taskRowsMax } from '../../http/api/jobs.ts'
+import type {
+  AskedRow, ContractRow, JobDetail, JobStateName, JobSummary, TaskRow, UsedRow, WhyAnswer, WhyRow,
+} from '../../http/api/jobs.ts'
+import { get, viewOf } from '../../loop/tables.ts'
+import { otherPolicies } from './other-policies.ts'
+import type { JobCounts, Used } from './overview.ts'
+import { countTasks, overviewOf, usedBy } from './overview.ts'
+
+/** A job's task records, in order of their numbers; all, or those of `only`. */
+export function tasksOf(tables: Tables, id: JobId, only?: Ranges): HomeTask[] {
+  const all = numbersOf(tables, id)
+  const found: HomeTask[] = []
+  for (const number of rangesValues(only ? commonRanges(all, only) : all)) {
+    const task = get(tables, 'homeTasks', taskKey(id, number))
+    if (task) found.push(task)
+  }
+  return found
+}
+
+export function numbersOf(tables: Tables, id: JobId): Ranges {
+  const said = get(tables, 'jobNotes', id)?.document.tasks ?? ''
+  return parseRanges(said, { last: limits.taskNumberMax }) ?? []
+}
+
+/** Those that somebody has to see, and as many of the others as there is room for. */
+function firstTasks(tables: Tables, id: JobId): HomeTask[] {
+  const index = overviewOf(tables)
+  if (!index) return tasksOf(tables, id)
+  const { done, cancelled, failed } = index.countsOf(id).states
+  const [bad, active]: [HomeTask[], HomeTask[]] = [[], []]
+  for (const number of Uint32Array.from(index.tellingOf(id)).sort()) {
+    const task = get(tables, 'homeTasks', taskKey(id, number))!
+    if (task.state === 'failed') bad.push(task)
+    else if (active.length < taskRowsMax) active.push(task)
+    const isFull = bad.length + active.length >= taskRowsMax
+    // Those that failed may stand anywhere, and are shown before the others.
+    if (isFull && bad.length >= Math.min(failed, taskRowsMax)) break
+  }
+  const found = [...bad, ...active]
+  let left = Math.min(done + cancelled, taskRowsMax - found.length)
+  if (left <= 0) return found
+  for (const number of rangesValues(numbersOf(tables, id))) {
+    const task = get(tables, 'homeTasks', taskKey(id, number))
+    if (task?.state !== 'done' && task?.state !== 'cancelled') continue
+    found.push(task)
+    if (--left === 0) break
+  }
+  return found
+}
+
+/** From the index, where there is one. */
+function countsOf(tables: Tables, id: JobId): JobCounts {
+  return overviewOf(tables)?.countsOf(id) ?? countTasks(tasksOf(tables, id))
+}
+
+export function jobSummary(tables: Tables, job: Job): JobSummary {
+  const { states, failed } = countsOf(tables, job.id)
+  const { queued, running, returning } = states
+  const now = { queued, running, returning }
+  const orders = get(tables, 'jobOrders', job.id)
+  const { queue, project, begin_ms = 0 } = documentNow(viewOf(tables), job.id) ?? {}
+  const ended = job.state.kind === 'ended' ? { endedEpochMs: job.state.epochMs } : {}
+  const words = orders?.words ?? ''
+  const parkedFor = orders && rangesSize(job.parked) > 0
+    && parkedWait(orders).reason === 'begin_time' ? `${words} at ${instantText(begin_ms)}` : words
+  const placing = waitsFor(tables, job)
+  const wait = job.state.kind !== 'open' ? undefined : rangesSize(job.waiting) > 0 ? placing.wait
+    : orders && rangesSize(job.parked) > 0 ? parkedWait(orders)
+    : job.wait?.reason === 'witnesses' && running === 0 ? job.wait : undefined
+  return {
+    job: job.id,
+    name: job.name,
+    user: job.user,
+    state: stateName(tables, job),
+    note: noteOf(job.note === words ? { ...job, note: parkedFor } : job, {
+      ...now, failed, waitsFor: placing.text, parkedFor, missed: orders?.missed,
+    }),
+    ...(noteRepeatsCounts(job, orders) && { noteRepeatsCounts: true }),
+    ...(wait && { wait }),
+    submittedEpochMs: job.submittedEpochMs,
+    ...ended,
+    tasks: {
+      total: job.total,
+      waiting: rangesSize(job.waiting) + rangesSize(job.parked),
+      ...now,
+      done: job.done,
+      failed: job.failed,
+      cancelled: job.cancelled,
+    },
+    spent: String(job.spent),
+    ...(job.refunded !== undefined && { refunded: String(job.refunded) }),
+    held: String(job.reserved),
+    sites: sitesOf(tables, job),
+    ...(job.incomplete && { tasksIncomplete: job.incomplete.tasks }),
+    ...(queue !== undefined && { queue }),
+    ...(project !== undefined && { project }),
+  }
+}
+
+/** Returns whether the job has finished and its note gives no reason beyond the task counts. */
+function noteRepeatsCounts({ state, cancelled }: Job, orders: JobOrders | undefined): boolean {
+  if (state.kind !== 'ended' || state.how === 'failed' || state.how === 'expired') return false
+  return !orders?.missed?.tasks && (cancelled === 0 || !orders?.words)
+}
+
+function instantText(epochMs: number): string {
+  return new Date(epochMs).toISOString().replace('T', ' ').replace(/\.\d+/, '')
+}
+
+/** Sites that have or had tasks of the job. */
+export function sitesOf(tables: Tables, job: Job): SiteName[] {
+  const worked = contractsOf(tables, job).filter((contract) => contract.committed > 0)
+  return [...new Set(worked.map((contract) => contract.host))]
+}
+
+export function stateName(tables: Tables, job: Job): JobStateName {
+  if (job.state.kind === 'ended') return job.state.how
+  if (job.total > rangesSize(job.waiting) + rangesSize(job.parked)) return 'active'
+  if (isAllHeld(tables, job)) return 'held'
+  const auction = get(tables, 'auctions', auctionKey(job.id, job.round))
+  return auction && auction.closedEpochMs === 0 ? 'auctioning' : 'waiting'
+}
+
+/** Whether the owner holds back all waiting tasks. */
+export function isAllHeld(tables: Tables, job: Job): boolean {
+  const held = get(tables, 'jobOrders', job.id)?.held ?? []
+  return rangesSize(job.parked) > 0 && rangesSize(subtractRanges(job.parked, held)) === 0
+    && rangesSize(job.waiting) === 0
+}
+
+export function parkedWait({ wait, words }: JobOrders): Wait {
+  return wait ?? { reason: legacyWaitReason(words) ?? 'dependency' }
+}
+
+/** Why tasks that may be placed are not. `text` completes "waiting for" while other tasks run. */
+function waitsFor(tables: Tables, job: Job): { readonly wait: Wait; readonly text: string } {
+  const document = documentNow(viewOf(tables), job.id)
+  const most = document?.tasks_at_once ?? 0
+  const begun = job.total - job.done - job.failed - job.cancelled - rangesSize(job.waiting)
+    - rangesSize(job.parked)
+  if (most > 0 && begun >= most) {
+    return { wait: { reason: 'task_limit' }, text: `others of the job, at most ${most} at once` }
+  }
+  const budget = document?.budget ?? 0n
+  const left = budget - job.spent - job.reserved
+  const caps = contractsOf(tables, job).filter((contract) => contract.open)
+    .map((contract) => contract.taskCap)
+  const tooDear = caps.length > 0 && caps.every((cap) => cap > left)
+  if (tooDear) return { wait: { reason: 'budget' }, text: 'budget that running tasks hold' }
+  const wait = job.wait ?? { reason: legacyWaitReason(job.note) ?? 'resources' }
+  return { wait, text: 'a slot' }
+}
+
+/** One sentence on what happens now, or why nothing does. */
+function noteOf(
+  job: Job,
+  now: {
+    readonly running: number
+    readonly returning: number
+    readonly queued: number
+    readonly failed: HomeTask | undefined
+    readonly waitsFor: string
+    readonly parkedFor: string
+    readonly missed: JobOrders['missed']
+  },
+): string {
+  if (job.state.kind === 'ended') {
+    const { failed } = now
+    if (!failed || job.state.how !== 'failed') return job.note
+    return job.total === 1 ? failed.detail : `${job.note}: ${failed.detail}`
+  }
+  if (job.state.kind === 'cancelling') return job.note
+  if (now.running + now.returning + now.queued === 0) return job.note
+  const waiting = rangesSize(job.waiting)
+  const parts = [`${now.running} running`]
+  if (now.queued > 0) parts.push(`${now.queued} queued at their hosts`)
+  if (now.returning > 0) parts.push(`${now.returning} returning results`)
+  if (waiting > 0) parts.push(`${waiting} waiting for ${now.waitsFor}`)
+  const parked = rangesSize(job.parked)
+  if (parked > 0) parts.push(`${parked} not yet: ${now.parkedFor}`)
+  if (now.missed && now.missed.tasks > 0) parts.push(`${now.missed.tasks} ${now.missed.words}`)
+  return parts.join(', ')
+}
+
+function contractsOf(tables: Tables, job: Job): HomeContract[] {
+  return job.contracts.flatMap((id) => get(tables, 'homeContracts', id) ?? [])
+}
+
+export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
+  const document = documentNow(viewOf(tables), job.id)!
+  const orders = get(tables, 'jobOrders', job.id)
+  const held = formatRanges(orders?.held ?? [])
+  const asked = orders?.heard.filter(({ withJob }) => !withJob) ?? []
+  // The rows of a large array are read in many parts, but its usage only once.
+  const used = only ? undefined
+    : overviewOf(tables)?.usedOf(job.id) ?? usedBy(tasksOf(tables, job.id))
+  return {
+    ...jobSummary(tables, job),
+    script: only ? '' : document.script,
+    cores: document.cores,
+    memoryMib: document.memory_mib,
+    walltimeSeconds: document.walltime_seconds,
+    policy: document.policy,
+    budget: String(document.budget),
+    inputsBytes: get(tables, 'inherited', job.id)?.inputs?.bytes ?? document.inputs_bytes,
+    outputs: document.outputs,
+    requirements: document.requirements,
+    taskNumbers: document.tasks,
+    ...(document.deadline_ms && { deadlineEpochMs: document.deadline_ms }),
+    ...(document.start_by_ms && { startByEpochMs: document.start_by_ms }),
+    ...(document.sites_max && { sitesMax: document.sites_max }),
+    ...ceilingsOf(document),
+    taskRows: only ? rowsOf(tasksOf(tables, job.id, only), namedRowsMax)
+      : rowsOf(firstTasks(tables, job.id), taskRowsMax),
+    contracts: contractsOf(tables, job).map((contract) => contractRow(tables, contract)),
+    ...(document.dialect !== undefined && { streams: streamsOf(document, document.dialect) }),
+    ...(used && used.tasks > 0 && { used: usedRow(used, document.cores) }),
+    ...(held !== '' && job.state.kind === 'open' && { heldTasks: held }),
+    ...(asked.length > 0 && { asked: asked.map(askedRow) }),
+    ...givenBack(job),
+    ...unreturnedOf(tables, job),
+  }
+}
+
+function unreturnedOf(tables: Tables, { id, incomplete }: Job): Pick<JobDetail, 'unreturned'> {
+  const known = incomplete && get(tables, 'homeTasks', taskKey(id, incomplete.first))
+  const unreturned = known?.report?.unreturned
+  return unreturned ? { unreturned: { ...unreturned, task: known.task } } : {}
+}
+
+function ceilingsOf({ at_most: most = {} }: Pick<WishedJob, 'at_most'>): Pick<JobDetail, 'atMost'> {
+  const rows = Object.entries(most).map(([name, amount]) => [name, String(amount)])
+  return rows.length === 0 ? {} : { atMost: Object.fromEntries(rows) as object }
+}
+
+function givenBack({ refusedBy = [] }: Job): Pick<JobDetail, 'givenBack'> {
+  const rows = refusedBy.map(({ site, epochMs, words = '' }) => ({ site, epochMs, words }))
+  return rows.length > 0 ? { givenBack: rows } : {}
+}
+
+/** If there are too many tasks, those that need attention. */
+function rowsOf(tasks: readonly HomeTask[], max: number): TaskRow[] {
+  const rank = ({ state }: TaskRow): number =>
+    state === 'failed' ? 0 : state === 'done' || state === 'cancelled' ? 2 : 1
+  return tasks.filter(({ state }) => state !== 'waiting').map(taskRow)
+    .toSorted((a, b) => rank(a) - rank(b) || a.task - b.task)
+    .slice(0, max)
+    .toSorted((a, b) => a.task - b.task)
+}
+
+function streamsOf(
+  { streams, array }: JobDocument, dialect: NonNullable<JobDocument['dialect']>,
+): NonNullable<JobDetail['streams']> {
+  const { out = '', error = '', join = 0 } = streams ?? {}
+  return { dialect, array: array === 1, out, error, join: join === 1 }
+}
+
+function askedRow({ told, withJob: _, ...heard }: Heard): AskedRow {
+  const sites = told.map(({ host: site, tasks: of, state, words }) =>
+    ({ site, tasks: of, state, words }))
+  return { ...heard, sites }
+}
+
+export function taskRow(task: HomeTask): TaskRow {
+  const { report } = task
+  const reason = taskReasonOf(task)
+  return {
+    task: task.task,
+    state: shownState(task),
+    site: task.host,
+    contract: task.contract,
+    ...(report?.state === 'ended' && { exitCode: report.exit_code }),
+    ...(reason && { reason }),
+    ...(task.detail !== '' && { detail: task.detail }),
+    ...(report && report.started_ms > 0 && { startedEpochMs: report.started_ms }),
+    ...(report && report.ended_ms > 0 && { endedEpochMs: report.ended_ms }),
+    ...(report?.cpu_ms !== undefined && { cpuMs: report.cpu_ms }),
+    ...(report?.memory_kib !== undefined && { memoryBytesPeak: report.memory_kib * 1_024 }),
+    ...(task.checkpoint && { restarts: task.checkpoint.restarts }),
+  }
+}
+
+function usedRow({ tasks, cpuMs, ranMs, memoryBytesPeak }: Used, cores: number): UsedRow {
+  return { tasks, cpuMs, cpuMsMax: ranMs * cores, memoryBytesPeak }
+}
+
+function shownState({ state, report }: HomeTask): TaskRow['state'] {
+  if (state === 'queued' && report?.halt === 'held') return 'held'
+  if (state === 'running' && report?.halt === 'suspended') return 'suspended'
+  return state
+}
+
+function contractRow(tables: Tables, contract: HomeContract): ContractRow {
+  let [held, claimed] = [0n, 0n]
+  let trouble = false
+  let leaseUntilEpochMs = 0
+  for (const id of contract.tranches) {
+    const tranche = get(tables, 'homeTranches', id)
+    if (!tranche) continue
+    held += tranche.cap
+    trouble ||= tranche.trouble !== ''
+    const hold = tranche.hold === '' ? undefined : get(tables, 'ledgerHolds', tranche.hold)
+    claimed += hold?.claimed ?? 0n
+    if (tranche.state.kind === 'live') {
+      const together = get(tables, 'pulsesHeard', tranche.host) ?? 0
+      leaseUntilEpochMs = Math.max(leaseUntilEpochMs, tranche.state.leaseUntilEpochMs, together)
+    }
+  }
+  return {
+    contract: contract.id,
+    site: contract.host,
+    slots: contract.slots + contract.queueSlots,
+    tasks: contract.committed,
+    held: String(held),
+    claimed: String(claimed),
+    accepted: String(contract.accepted),
+    ...(leaseUntilEpochMs > 0 && { leaseUntilEpochMs }),
+    state: trouble ? 'claim in doubt: gridnode ledger open'
+      : contract.tranches.length > 0 ? 'working' : contract.open ? 'open' : 'settled',
+  }
+}
+
+export function whyAnswer(tables: Tables, job: Job): WhyAnswer {
+  const newest = Array.from({ length: roundsKept }, (_, back) => job.round - back).reverse()
+  const rounds = [...new Set([1, ...newest.filter((round) => round > 0)])].flatMap((round) =>
+    get(tables, 'auctions', auctionKey(job.id, round)) ?? [])
+    .map((auction) => whyRound(tables, job, auction))
+  const { note, wait } = jobSummary(tables, job)
+  return { job: job.id, note, ...(wait && { wait }), ...givenBack(job), rounds }
+}
+
+function whyRound(tables: Tables, job: Job, auction: Auction): WhyAnswer['rounds'][number] {
+  const { policy, rank } = get(tables, 'jobNotes', job.id)!.document
+  // An owner's own ranking counts before every policy.
+  const others = rank === undefined ? otherPolicies(auction, policy) : []
+  const rows = Object.entries(auction.entries).map(([site, entry]) => whyRow(site, entry))
+  const unnamed = Object.entries(auction.unnamed ?? {})
+    .map(([reason, sites]) => ({ reason, sites }))
+  rows.sort((a, b) => (a.rank ?? 1e9) - (b.rank ?? 1e9) || (a.site < b.site ? -1 : 1))
+  return {
+    round: auction.round,
+    openedEpochMs: auction.openedEpochMs,
+    ...(auction.closedEpochMs > 0 && { closedEpochMs: auction.closedEpochMs }),
+    policy,
+    rows,
+    ...(unnamed.length > 0 && { unnamed }),
+    ...(others.length > 0 && { otherPolicies: others }),
+  }
+}
+
+export function whyRow(site: string, entry: AuctionEntry): WhyRow {
+  switch (entry.kind) {
+    case 'asked': return { site, verdict: 'silent', detail: 'asked; has not answered yet' }
+    case 'silent':
+      return { site, verdict: 'silent', detail: 'asked; did not answer within the window' }
+    case 'late': return { site, verdict: 'late', detail: 'answered after the window had closed' }
+    case 'withdrew':
+      return {
+        site, verdict: 'refused', reason: 'withdrew',
+        detail: `won, then ${entry.reason.replaceAll('_', ' ')}`,
+      }
+    case 'unfit': {
+      const verdict = entry.reason === 'not_shortlisted' ? 'not_asked' : 'unfit'
+      return { site, verdict, reason: entry.reason, detail: entry.detail }
+    }
+    case 'refused':
+      return { site, verdict: 'refused', reason: entry.reason, detail: entry.detail }
+    case 'bid':
+      return {
+        site,
+        verdict: 'bid',
+        slots: entry.bid.slots,
+        queueSlots: entry.bid.queue_slots,
+        startInSeconds: entry.bid.slots > 0 ? 0 : entry.bid.queue_seconds,
+        completionInSeconds: entry.completionSeconds,
+        taskPrice: String(entry.taskCap),
+        awardedTasks: entry.awarded,
+        ...(entry.rank > 0 && { rank: entry.rank }),
+        ...entry.leftOut,
+      }
+  }
+}

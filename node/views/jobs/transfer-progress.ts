@@ -1,0 +1,31 @@
+// Shows watchers of a job how far its transfers are, at a readable pace.
+
+import type { HomeParts } from '../../home/home-work.ts'
+import type { Loop } from '../../loop/loop.ts'
+import { get } from '../../loop/tables.ts'
+import type { Watchers } from '../../loop/watchers.ts'
+import { paced } from './job-streams.ts'
+
+export function progressOf(loop: Loop, watchers: Watchers): {
+  onServed(contract: string, bytes: number): void
+  onProgress: HomeParts['onProgress']
+} {
+  const served = new Map<string, number>()
+  const tell = paced((job, event) => watchers.happened(job, event))
+  return {
+    onServed(contract, bytes) {
+      const record = get(loop.tables, 'homeContracts', contract)
+      const bytesTotal = record && (get(loop.tables, 'inherited', record.job)?.inputs?.bytes
+        ?? get(loop.tables, 'jobNotes', record.job)?.document.inputs_bytes)
+      if (!record || !bytesTotal) return
+      const bytesDone = Math.min(bytesTotal, (served.get(contract) ?? 0) + bytes)
+      served.set(contract, bytesDone)
+      const { host: site, job } = record
+      tell(job, { kind: 'transfer', direction: 'in', site, bytesDone, bytesTotal })
+      if (bytesDone >= bytesTotal) served.delete(contract)
+    },
+    onProgress(job, site, { bytesDone, bytesTotal }) {
+      tell(job, { kind: 'transfer', direction: 'out', site, bytesDone, bytesTotal })
+    },
+  }
+}

@@ -1,0 +1,78 @@
+// Decides how much of a job a reader may see [NAME-7]. Browsers and the users of a shared socket
+// follow the same rules, which `console.others` selects.
+//
+// Invariant: a summary has no free text from a job, its host or its owner's requests, because such
+// text can quote file names and arguments. The job's name is the exception.
+
+import type { Tables } from '../../../protocol/base/tables.ts'
+import { speaksFor } from '../../../protocol/machine/home/users/users.ts'
+import type { JobDetail, JobSummary, TaskRow, WhyAnswer } from '../../http/api/jobs.ts'
+import type { Viewer } from '../../http/caller.ts'
+import { get, viewOf } from '../../loop/tables.ts'
+
+/** `user` is only a claim at a socket, so access depends on `key`. Both are '' without a key. */
+export type UserReader = Pick<Viewer, 'user' | 'key' | 'isAdmin' | 'others'>
+
+/** An `unrestricted` reader sees all jobs in full, and owns none. */
+export type Reader = UserReader | 'unrestricted'
+
+/** What a response reveals of a job. Only its owner and operators have `control`. */
+export type JobPart = 'control' | 'contents' | 'summary'
+
+/** [NAME-4] Whether this key, or another key of the same user, signed the job. */
+export function isOwn(tables: Tables, job: string, key: string): boolean {
+  const owner = get(tables, 'jobNotes', job)?.document.key
+  return owner !== undefined && speaksFor(viewOf(tables), key, owner)
+}
+
+/** Whether jobs of other users do not exist for this reader. */
+export function seesOnlyOwn(reader: Reader): reader is UserReader {
+  return reader !== 'unrestricted' && !reader.isAdmin && reader.others === 'none'
+}
+
+/** The reader's name if the site has confirmed it, otherwise ''. */
+export function provenName(tables: Tables, { key }: UserReader): string {
+  const known = get(tables, 'keys', key)
+  return known?.state === 'good' ? known.user : ''
+}
+
+export function maySee(tables: Tables, job: string, reader: Reader, part: JobPart): boolean {
+  if (reader === 'unrestricted' || reader.isAdmin || isOwn(tables, job, reader.key)) return true
+  return part === 'summary' ? reader.others !== 'none'
+    : part === 'contents' && reader.others === 'all'
+}
+
+/** Marks a job that the reader does not control, and removes what is private. */
+export function asSeen<Job extends JobSummary>(tables: Tables, reader: Reader, job: Job): Job {
+  if (maySee(tables, job.job, reader, 'control')) return job
+  const { allowance: _, ...rest } = job
+  const note = maySee(tables, job.job, reader, 'contents') ? job.note : publicNote(job)
+  return { ...rest, note, isOthers: true } as Job
+}
+
+function publicNote({ wait }: Pick<JobSummary, 'wait'>): string {
+  return wait ? `pending: ${wait.reason.replaceAll('_', ' ')}` : ''
+}
+
+/** The reason code and the exit code remain. */
+export function publicTask({ detail: _, ...row }: TaskRow): TaskRow {
+  return row
+}
+
+/** Takes the result of `asSeen`. */
+export function publicDetail(detail: JobDetail): JobDetail {
+  const { streams: _, unreturned: _files, asked: _asked, givenBack: _back, ...rest } = detail
+  return {
+    ...rest, script: '', outputs: [], requirements: '', taskRows: detail.taskRows.map(publicTask),
+    isSummary: true,
+  }
+}
+
+export function publicWhy({ givenBack: _, ...why }: WhyAnswer): WhyAnswer {
+  const rounds = why.rounds.map((round) => ({
+    ...round,
+    rows: round.rows.map(({ detail, ...row }) => detail === undefined ? row
+      : { ...row, detail: (row.reason ?? row.verdict).replaceAll('_', ' ') }),
+  }))
+  return { ...why, note: publicNote(why), rounds }
+}

@@ -1,0 +1,92 @@
+// Jobs of other sites that run here: whose they are, and which of them an id means.
+
+import type { SiteName } from '../../../protocol/base/ids.ts'
+import type { Outcome } from '../../../protocol/base/outcome.ts'
+import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import type { HostPhase, HostTranche } from '../../../protocol/machine/model/host-records.ts'
+import type { GuestRow, GuestsAnswer } from '../../http/api/guests.ts'
+import type { ApiRefusal } from '../../http/refusal.ts'
+import { get, viewOf } from '../../loop/tables.ts'
+
+const localIdsMax = 100
+const overPhases: ReadonlySet<HostPhase> = new Set(['settling', 'claimed', 'settled'])
+
+/** What of a job is here under one contract. */
+export interface Guest {
+  readonly row: GuestRow
+  readonly tranches: readonly HostTranche[]
+}
+
+function guestsHere(tables: Tables, own: SiteName): Guest[] {
+  const open = [...viewOf(tables).entries('hostTranches')].map(([, tranche]) => tranche)
+    .filter(({ home, phase, open }) => home !== own && open > 0 && !overPhases.has(phase))
+  return [...Map.groupBy(open, ({ contract }) => contract)]
+    .flatMap(([, tranches]) => guestOf(tables, tranches) ?? [])
+    .sort((a, b) => a.row.sinceEpochMs - b.row.sinceEpochMs)
+}
+
+/** Undefined until the home has said which job it is. */
+function guestOf(tables: Tables, tranches: readonly HostTranche[]): Guest | undefined {
+  const [first] = tranches
+  const contract = first && get(tables, 'hostContracts', first.contract)
+  const known = first && get(tables, 'hostJobs', first.contract)
+  if (!contract || !known) return undefined
+  const { document, job } = known
+  const { project = '' } = document
+  const held = tranches.reduce((sum, { hold }) => {
+    const record = hold === '' ? undefined : get(tables, 'ledgerHolds', hold)
+    return record ? sum + record.amount - record.accepted : sum
+  }, 0n)
+  const row: GuestRow = {
+    home: contract.home,
+    owner: document.user,
+    ...(project !== '' && { project }),
+    job,
+    name: document.name,
+    running: contract.running,
+    waiting: Math.max(0, contract.outstanding - contract.running),
+    cores: contract.running * contract.cores,
+    sinceEpochMs: Math.min(...tranches.map(({ takenEpochMs }) => takenEpochMs)),
+    localIds: tranches.flatMap(localIdOf).slice(0, localIdsMax),
+    ...(contract.account && { account: contract.account.name }),
+    held: String(held),
+  }
+  return { row, tranches }
+}
+
+/** A tranche that runs keeps the scheduler's id in its detail. */
+function localIdOf({ phase, detail }: HostTranche): string[] {
+  return phase === 'running' && detail !== '' ? [detail] : []
+}
+
+export function guestsAnswer(tables: Tables, own: SiteName, limit: number): GuestsAnswer {
+  const all = guestsHere(tables, own)
+  return { guests: all.slice(0, limit).map(({ row }) => row), total: all.length }
+}
+
+/**
+ * The guest that `id` names: by the scheduler's id, by the name `gn-…` that the scheduler shows, or
+ * by the first digits of the job's id.
+ */
+export function guestNamed(
+  tables: Tables, own: SiteName, id: string,
+): Outcome<Guest, ApiRefusal> {
+  const all = guestsHere(tables, own)
+  const tag = id.replace(/^gn-/, '')
+  const exact = all.filter(({ row, tranches }) =>
+    row.job === id || row.localIds.includes(id) || tranches.some((one) => one.id === tag))
+  const found = exact.length > 0 ? exact
+    : all.filter(({ row }) => id.length >= 4 && row.job.startsWith(id))
+  const jobs = new Set(found.map(({ row }) => `${row.job} of ${row.home}`))
+  if (jobs.size > 1) {
+    const named = [...jobs].slice(0, 5).join(', ')
+    return refuse({ reason: 'ambiguous', detail: `${id} may be ${named}; give the whole id` })
+  }
+  const [first] = found
+  if (!first) {
+    const detail = `no job of another site is called ${id} here; see gridnode guests`
+    return refuse({ reason: 'not_found', detail })
+  }
+  return ok({ ...first, tranches: found.flatMap(({ tranches }) => tranches) })
+}

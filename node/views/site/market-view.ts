@@ -1,0 +1,102 @@
+// Several sites side by side in the last days: what they asked, how busy they were, and when each
+// has said new prices on its ledger.
+
+import type { Tables } from '../../../protocol/base/tables.ts'
+import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
+import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
+import type { HistoryPoint, MarketAnswer, OwnPoint, TariffRow } from '../../http/api/console.ts'
+import { sorted } from '../../loop/tables.ts'
+import type { Store } from '../../store/level.ts'
+import type { History } from './history.ts'
+
+const [minuteMs, dayMs] = [60_000, 86_400_000] as const
+/** Time between two points, by the number of days: no line has more than 360. */
+export const marketStepsMs = { 2: 10 * minuteMs, 14: 60 * minuteMs, 90: 360 * minuteMs } as const
+export const marketDays = ['2', '14', '90'] as const
+/** Lines that can still be told from one another. */
+export const marketSitesMax = 6
+const tariffsMax = 200
+
+interface Log {
+  readonly tables: Tables
+  readonly store: Pick<Store, 'get'>
+}
+
+export async function marketView(
+  { history, ...log }: Log & { readonly history: Pick<History, 'read' | 'readOwn'> },
+  { sites, days }: {
+    readonly sites: readonly string[]; readonly days: keyof typeof marketStepsMs
+  },
+  now: number,
+): Promise<MarketAnswer> {
+  const [stepMs, fromMs] = [marketStepsMs[days], now - days * dayMs]
+  const found = await Promise.all(sites.map(async (site) => ({
+    site, points: thinned((await history.read(site, fromMs, now))?.points ?? [], stepMs),
+  })))
+  return {
+    stepSeconds: stepMs / 1_000,
+    sites: found,
+    tariffs: await tariffsSaid(log, new Set(sites), { fromMs, stepMs }),
+    own: summedUp(await history.readOwn(fromMs), stepMs),
+  }
+}
+
+function thinned(points: readonly HistoryPoint[], stepMs: number): HistoryPoint[] {
+  return inSteps(points, stepMs).map(([epochMs, within]) => {
+    const mean = (value: (point: HistoryPoint) => number): number =>
+      Math.round(within.reduce((sum, point) => sum + value(point), 0) / within.length)
+    return {
+      epochMs,
+      loadPermille: mean(({ loadPermille }) => loadPermille),
+      coresFree: mean(({ coresFree }) => coresFree),
+      coreHour: String(mean(({ coreHour }) => Number(coreHour))),
+    }
+  })
+}
+
+/** The most that waited, and all that was decided or ended. */
+function summedUp(points: readonly OwnPoint[], stepMs: number): OwnPoint[] {
+  return inSteps(points, stepMs).map(([epochMs, within]) => {
+    const sum = (count: Exclude<keyof OwnPoint, 'epochMs' | 'tasksWaiting'>): number =>
+      within.reduce((all, point) => all + point[count], 0)
+    return {
+      epochMs,
+      tasksWaiting: Math.max(...within.map(({ tasksWaiting }) => tasksWaiting)),
+      callsWon: sum('callsWon'),
+      callsLost: sum('callsLost'),
+      tasksOwn: sum('tasksOwn'),
+      tasksOfOthers: sum('tasksOfOthers'),
+      tasksLost: sum('tasksLost'),
+    }
+  })
+}
+
+function inSteps<Point extends { readonly epochMs: number }>(
+  points: readonly Point[], stepMs: number,
+): readonly (readonly [number, readonly Point[]])[] {
+  return [...Map.groupBy(points, ({ epochMs }) => epochMs - epochMs % stepMs)]
+}
+
+/** One of each site and step: the rows of a price list are said together. */
+async function tariffsSaid(
+  { tables, store }: Log, sites: ReadonlySet<string>,
+  { fromMs, stepMs }: { readonly fromMs: number; readonly stepMs: number },
+): Promise<readonly TariffRow[]> {
+  const newest = sorted(tables, 'ledgerTariffs').map(([, tariff]) => tariff)
+    .filter(({ site }) => sites.has(site)).toSorted((a, b) => b.index - a.index)
+    .slice(0, tariffsMax)
+  const found = new Map<string, TariffRow>()
+  for (const { site, index } of newest) {
+    const epochMs = await timeOf(store, index)
+    const key = `${site} ${Math.floor(epochMs / stepMs)}`
+    if (epochMs >= fromMs && !found.has(key)) found.set(key, { site, index, epochMs })
+  }
+  return [...found.values()].toSorted((a, b) => a.epochMs - b.epochMs)
+}
+
+/** 0: the entry is pruned. */
+async function timeOf(store: Log['store'], index: number): Promise<number> {
+  const note = await store.get('ledgerEntries', entryKey(index))
+  const parsed = typeof note === 'string' ? parseStatement(note) : undefined
+  return parsed?.ok ? parsed.value.statement.at : 0
+}

@@ -1,0 +1,107 @@
+// Shows price lists to people: this site's own, and those that others have in their offers.
+
+import type { SiteName } from '../../../protocol/base/ids.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import type { Microcredits } from '../../../protocol/base/units.ts'
+import { mulDivDown } from '../../../protocol/base/units.ts'
+import { offsetAt } from '../../../protocol/rules/jobs/hours.ts'
+import type { ClusterOffer } from '../../../protocol/rules/market/offer.ts'
+import { askedPrice, pricesOf } from '../../../protocol/rules/market/offer.ts'
+import type { PriceList, PriceRow } from '../../../protocol/rules/market/prices.ts'
+import { smallTask, zoneOf } from '../../../protocol/rules/market/prices.ts'
+import type { PriceRowAnswer, PricesAnswer } from '../../http/api/prices.ts'
+import { get } from '../../loop/tables.ts'
+
+/** Undefined while no offer of the site is known. */
+export function pricesAnswer(
+  tables: Tables, own: SiteName, site: string, epochMs: number,
+): PricesAnswer | undefined {
+  const offer = get(tables, 'offers', site)?.offer
+  if (!offer) return undefined
+  const { row, factorPermille } = askedOf(offer, own, epochMs)
+  const { reasons = [] } = (site === own && get(tables, 'capacity', 'own')) || {}
+  return {
+    site,
+    own: site === own,
+    epochMs,
+    ...(offer.prices && zoneAnswer(offer.prices, epochMs)),
+    now: {
+      row: row.name,
+      coreHour: String(row.core_hour),
+      askedCoreHour: askedCoreHour(offer, own, epochMs),
+      factorPermille,
+      ...(isByProgram(offer, factorPermille) && { factorByProgram: true }),
+    },
+    ...(offer.guests && { guests: guestsAnswer(offer.guests) }),
+    ...(reasons.length > 0 && { reasons }),
+    rows: priceRows(offer),
+  }
+}
+
+function zoneAnswer(
+  list: PriceList, epochMs: number,
+): Pick<PricesAnswer, 'offsetMinutes' | 'timeZone' | 'offsetChanges'> {
+  const { time_zone: timeZone, offset_changes: changes } = list
+  return {
+    offsetMinutes: offsetAt(zoneOf(list), epochMs).minutes,
+    ...(timeZone !== undefined && { timeZone }),
+    ...(changes && { offsetChanges: changes.filter(({ at_ms }) => at_ms > epochMs) }),
+  }
+}
+
+/** A released site does not say who set its factor, but the load never lowers a price. */
+function isByProgram(offer: ClusterOffer, factorPermille: number): boolean {
+  return factorPermille < 1_000
+    || (offer.factor_by_program === 1 && factorPermille === offer.factor_permille)
+}
+
+function guestsAnswer(
+  { from_ms, until_ms, cores }: NonNullable<ClusterOffer['guests']>,
+): NonNullable<PricesAnswer['guests']> {
+  return {
+    fromEpochMs: from_ms,
+    ...(until_ms !== undefined && { untilEpochMs: until_ms }),
+    ...(cores !== undefined && { cores }),
+  }
+}
+
+/** What this site would pay there now; of its own offer what others pay. */
+export function askedCoreHour(offer: ClusterOffer, own: SiteName, epochMs: number): string {
+  const { row, factorPermille } = askedOf(offer, own, epochMs)
+  return String(times(row.core_hour, factorPermille))
+}
+
+function askedOf(
+  offer: ClusterOffer, own: SiteName, epochMs: number,
+): ReturnType<typeof askedPrice> {
+  return askedPrice(offer, { ...smallTask, home: offer.site === own ? '' : own }, epochMs)
+}
+
+function times(rate: Microcredits, factorPermille: number): bigint {
+  return mulDivDown(rate, BigInt(factorPermille), 1_000n)
+}
+
+export function priceRows(offer: ClusterOffer): PriceRowAnswer[] {
+  return pricesOf(offer).rows.map(rowAnswer)
+}
+
+function rowAnswer(row: PriceRow): PriceRowAnswer {
+  const sizes = {
+    memoryMibMin: row.memory_mib_min, memoryMibMax: row.memory_mib_max, coresMin: row.cores_min,
+    coresMax: row.cores_max, walltimeSecondsMax: row.walltime_seconds_max,
+  }
+  const told = Object.entries(sizes).filter(([, size]) => size !== undefined)
+  return {
+    name: row.name,
+    hours: row.hours ?? [],
+    homes: row.homes ?? [],
+    ...(row.gpus !== undefined && { gpus: row.gpus === 1 }),
+    ...Object.fromEntries(told),
+    ...(row.whole_walltime && { wholeWalltime: true }),
+    task: String(row.task),
+    coreHour: String(row.core_hour),
+    gibHour: String(row.gib_hour),
+    gpuHour: String(row.gpu_hour),
+    factorPermilleMax: row.factor_permille_max,
+  }
+}

@@ -1,0 +1,33 @@
+// What the jobs of a person hold now, and which were dearest.
+
+import type { Tables } from '../../../protocol/base/tables.ts'
+import { draft } from '../../../protocol/base/tables.ts'
+import { documentNow } from '../../../protocol/machine/model/current-job.ts'
+import type { Job } from '../../../protocol/machine/model/home-records.ts'
+import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import type { MoneyAnswer } from '../../http/api/console.ts'
+import { jobsInOrder } from '../jobs/console-views.ts'
+import { jobSummary } from '../jobs/job-view.ts'
+import { isOwn } from '../jobs/visibility.ts'
+
+const dearestMax = 5
+const holdsMoney = ({ reserved }: Job): boolean => reserved > 0n
+
+/** @param key of the person */
+export function heldAndDearest(
+  tables: Tables, key: string,
+): Pick<MoneyAnswer, 'held' | 'dearest'> {
+  const held = new Map<string, bigint>()
+  const view = draft<CoreTables>(tables)
+  for (const { id, reserved } of view.those('jobs', holdsMoney)) {
+    if (!isOwn(tables, id, key)) continue
+    const project = documentNow(view, id)?.project ?? ''
+    held.set(project, (held.get(project) ?? 0n) + reserved)
+  }
+  const dearest = jobsInOrder(tables, { kind: undefined, key, sort: 'cost' }, dearestMax)
+    .filter(({ spent }) => spent > 0n)
+  return {
+    held: [...held].map(([project, amount]) => ({ project, amount: String(amount) })),
+    dearest: dearest.map((job) => jobSummary(tables, job)),
+  }
+}

@@ -1,0 +1,151 @@
+// Adds to an invoice what a finance office needs: a number, the parties' addresses, a due date and
+// the total in a currency. The total is the net charge of the period, so the totals of all periods,
+// less the settlements, add up to the balance.
+
+import { sha256Hex } from '../base/crypto.ts'
+import { encode } from '../base/encoding.ts'
+import type { SiteName } from '../base/ids.ts'
+import { compareBytes } from '../base/ids.ts'
+import { dateTimeText, monthAfter, monthOf, monthStart } from '../base/months.ts'
+import { decimalCredits } from '../base/units.ts'
+import type { CreditValue, InvoiceTerms } from '../rules/jobs/users/billing-rules.ts'
+import type { Cell, CsvForm } from './csv.ts'
+import { csvText } from './csv.ts'
+import { dueDateOfCharge } from './debt-age.ts'
+import type { Invoice } from './invoice.ts'
+
+export interface Party {
+  readonly site: SiteName
+  readonly address: readonly string[]
+}
+
+export interface InvoiceHead {
+  /** It depends only on the two sites and the period, so both sites compute the same. */
+  readonly number: string
+  /** `2026-03-31`: the last day of the period. */
+  readonly date: string
+  readonly dueDate: string
+  /** The period has not ended, so the total can still change. */
+  readonly isProvisional: boolean
+  readonly payee: Party
+  readonly payer: Party
+  /** Microcredits; never negative. */
+  readonly total: bigint
+  /** Decimal strings. */
+  readonly money?: {
+    readonly currency: string
+    readonly perCredit: string
+    readonly total: string
+  }
+  /** Empty unless this site is the payee. */
+  readonly note: readonly string[]
+}
+
+/** Undefined for the whole ledger, which is a statement of account and not an invoice. */
+export function invoiceHead(
+  invoice: Invoice, terms: InvoiceTerms, nowEpochMs: number,
+): InvoiceHead | undefined {
+  const { us, them, period: { fromEpochMs, untilEpochMs } } = invoice
+  if (untilEpochMs === Number.MAX_SAFE_INTEGER) return undefined
+  const net = invoice.settlements.reduce(
+    (sum, { creditor, amount }) => creditor === us ? sum + amount : sum - amount,
+    invoice.closingBalance - invoice.openingBalance)
+  const [payee, payer, total] = net < 0n ? [them, us, -net] : [us, them, net]
+  const party = (site: SiteName): Party =>
+    ({ site, address: Object.hasOwn(terms.addresses, site) ? terms.addresses[site]! : [] })
+  const month = monthOf(fromEpochMs)
+  const isMonth = fromEpochMs === monthStart(month)
+    && untilEpochMs === monthStart(monthAfter(month))
+  const dates = isMonth ? [month] : [dayText(fromEpochMs), dayText(untilEpochMs - 1)]
+  const pair = sha256Hex(encode([us, them].toSorted(compareBytes))).slice(0, 8).toUpperCase()
+  const { creditValue: value, paymentTermSeconds } = terms
+  return {
+    number: [...dates.map((date) => date.replaceAll('-', '')), pair].join('-')
+      + (invoice.account === 'allocations' ? '-A' : ''),
+    date: dayText(untilEpochMs - 1),
+    dueDate: dayText(dueDateOfCharge(untilEpochMs - 1, paymentTermSeconds)),
+    isProvisional: nowEpochMs < untilEpochMs,
+    payee: party(payee),
+    payer: party(payer),
+    total,
+    ...(value && {
+      money: {
+        currency: value.currency,
+        perCredit: decimalText(BigInt(value.millionths), 6).replace(/\.?0+$/, ''),
+        total: inCurrency(total, value),
+      },
+    }),
+    note: payee === us ? terms.note : [],
+  }
+}
+
+/** The labeled lines of the head, which every format shows. */
+export function headFacts(head: InvoiceHead): (readonly [label: string, text: string])[] {
+  const { money, total } = head
+  const party = ({ site, address }: Party): string => [site, ...address].join('\n')
+  const credits = `${decimalCredits(total)} cr`
+  return [
+    ['Invoice', head.number + (head.isProvisional ? ' (provisional: the period is open)' : '')],
+    ['From', party(head.payee)],
+    ['To', party(head.payer)],
+    ['Date', head.date],
+    ['Due', head.dueDate],
+    ['Total', money
+      ? `${money.total} ${money.currency} (${credits} at ${money.perCredit} ${money.currency})`
+      : credits],
+    ...(head.note.length > 0 ? [['Note', head.note.join('\n')] as const] : []),
+  ]
+}
+
+/** Rounds half away from zero, to the currency's smallest unit. */
+export function inCurrency(microcredits: bigint, { millionths, decimals }: CreditValue): string {
+  const unit = 10n ** BigInt(12 - decimals)
+  const exact = (microcredits < 0n ? -microcredits : microcredits) * BigInt(millionths)
+  const rounded = (exact + unit / 2n) / unit
+  return `${microcredits < 0n && rounded > 0n ? '-' : ''}${decimalText(rounded, decimals)}`
+}
+
+/** `2026-03-31`, in UTC. */
+export function dayText(epochMs: number): string {
+  return dateTimeText(epochMs).slice(0, 10)
+}
+
+/**
+ * One row for each charge and settlement, and one for the total. Only the total is converted to the
+ * currency, because rounded rows would not add up to it.
+ */
+export function invoiceCsv(
+  invoice: Invoice, head: InvoiceHead | undefined, form?: CsvForm,
+): string {
+  const first = [head?.number ?? '', head?.date ?? '', head?.dueDate ?? '']
+  const credits = (amount: bigint): Cell => ({ decimal: decimalCredits(amount) })
+  const rows: Cell[][] = [
+    ...invoice.lines.map(({ creditor, debtor, accepted, used, amount, grant }) => [
+      ...first, grant === '' ? 'charge' : 'allocation', creditor, debtor, accepted.index,
+      dateTimeText(accepted.at), used.tasks, used.core_s, used.gib_s, credits(amount), '', '',
+      grant, '', '',
+    ]),
+    ...invoice.settlements.map(({ creditor, debtor, said, how, amount, reference }) => [
+      ...first, how, creditor, debtor, said.index, dateTimeText(said.at), '', '', '',
+      credits(amount), '', '', reference, '', '',
+    ]),
+  ]
+  if (head) {
+    const { payee, payer, money } = head
+    rows.push([
+      ...first, head.isProvisional ? 'provisional_total' : 'total', payee.site, payer.site, '', '',
+      '', '', '', credits(head.total), money ? { decimal: money.total } : '', money?.currency ?? '',
+      head.note.join(', '), payee.address.join(', '), payer.address.join(', '),
+    ])
+  }
+  return csvText([
+    'invoice', 'date', 'due_date', 'kind', 'creditor', 'debtor', 'entry', 'time_utc', 'tasks',
+    'core_seconds', 'gib_seconds', 'credits', 'amount', 'currency', 'reference',
+    'creditor_address', 'debtor_address',
+  ], rows, form)
+}
+
+function decimalText(units: bigint, decimals: number): string {
+  const digits = String(units).padStart(decimals + 1, '0')
+  return decimals === 0 ? digits : `${digits.slice(0, -decimals)}.${digits.slice(-decimals)}`
+}

@@ -1,0 +1,165 @@
+// Computes a site's reputation for one observer, from signed statements alone and in integers. So
+// everybody with the same logs gets the same result. A counterparty counts for at most the credit
+// that the observer gives it: invented sites have none, and a score that is the same for all could
+// not withstand them (Cheng and Friedman 2005). The score is the expectation of a beta distribution
+// (Jøsang and Ismail 2002) weighted by value: (R + m) / (R + S + 2m). Invariants: without evidence
+// the score is 500. Each counterparty changes R and S by at most the observer's credit to it. With
+// time everything only counts less.
+
+import { compareBytes } from '../base/ids.ts'
+import type { SiteName } from '../base/ids.ts'
+import type { Microcredits } from '../base/units.ts'
+import { microcredits } from '../base/units.ts'
+import type { HoldOutcome } from './hold-outcomes.ts'
+import { countsAs } from './hold-outcomes.ts'
+import type { SaidAt } from './history.ts'
+import type { Weights } from '../rules/market/reputation.ts'
+import { holdWeightMax, scoreOf, weighByAge } from '../rules/market/reputation.ts'
+
+/** The newest entries, which are shown with a score. Further ones are counted. */
+export const entriesToldMax = 1_000
+
+export interface ReputationTerms {
+  readonly observer: SiteName
+  readonly subject: SiteName
+  /** The time up to which ages are counted. Anything later has age 0. */
+  readonly asOfEpochMs: number
+  /** The credit limit that the observer gives a site; 0 for none. */
+  readonly credit: (site: SiteName) => Microcredits
+}
+
+export interface CounterpartyWeights {
+  readonly site: SiteName
+  /** Undefined for the observer itself, whose own experience is bounded only for each hold. */
+  readonly credit: Microcredits | undefined
+  /** Weights by age, before the bound. */
+  readonly weighed: Weights
+  /** The part that counts in R and S. */
+  readonly counted: Weights
+}
+
+/** An outcome, and what it weighs with its age. */
+export interface WeighedOutcome extends HoldOutcome {
+  readonly weight: Microcredits
+}
+
+export interface Reputation {
+  readonly observer: SiteName
+  readonly subject: SiteName
+  readonly asOfEpochMs: number
+  /** 0 to 1,000; 500 for an unknown site. */
+  readonly scorePermille: number
+  /** R and S. */
+  readonly total: Weights
+  /** In order of names. */
+  readonly counterparties: readonly CounterpartyWeights[]
+  /** Newest first. */
+  readonly entries: readonly WeighedOutcome[]
+  readonly entriesMore: number
+  /** The observer's own evidence against the subject; any makes the score 0. */
+  readonly evidence: readonly SaidAt[]
+  /** The site has not answered a question that an honest site answers; this halves the score. */
+  readonly challenged: boolean
+}
+
+export interface Score {
+  /** Ignores outcomes of other sites. Each hold must come from one log only. */
+  add(outcome: HoldOutcome): void
+  /** Adds a proof that the observer has checked and logged. */
+  accuse(said: SaidAt): void
+  result(options?: { readonly challenged?: boolean }): Reputation
+}
+
+/** Collects the outcomes of a site. Memory grows only with its counterparties. */
+export function openScore(terms: ReputationTerms): Score {
+  const sums = new Map<SiteName, { kept: bigint, failed: bigint }>()
+  const holds = openHoldBound()
+  const evidence: SaidAt[] = []
+  let entries: WeighedOutcome[] = []
+  let count = 0
+  return {
+    add(outcome) {
+      if (outcome.site !== terms.subject || outcome.counterparty === terms.subject) return
+      const counts = countsAs(outcome.how)
+      const age = Math.max(0, terms.asOfEpochMs - outcome.endedEpochMs)
+      const value = counts === 'neither' ? 0n : holds.bound(outcome, counts)
+      const weight = weighByAge(value, age)
+      const sum = sums.get(outcome.counterparty) ?? { kept: 0n, failed: 0n }
+      if (counts !== 'neither') sum[counts] += weight
+      sums.set(outcome.counterparty, sum)
+      count += 1
+      entries.push({ ...outcome, weight })
+      if (entries.length >= 2 * entriesToldMax) entries = newest(entries)
+    },
+    accuse: (said) => void evidence.push(said),
+    result({ challenged = false } = {}) {
+      const counterparties = [...sums].toSorted(([a], [b]) => compareBytes(a, b))
+        .map(([site, sum]) => boundByCredit(terms, site, sum))
+      const total = {
+        kept: sumOf(counterparties.map(({ counted }) => counted.kept)),
+        failed: sumOf(counterparties.map(({ counted }) => counted.failed)),
+      }
+      const told = newest(entries)
+      return {
+        observer: terms.observer,
+        subject: terms.subject,
+        asOfEpochMs: terms.asOfEpochMs,
+        scorePermille: evidence.length > 0 ? 0 : scoreOf(total, challenged),
+        total,
+        counterparties,
+        entries: told,
+        entriesMore: count - told.length,
+        evidence,
+        challenged,
+      }
+    },
+  }
+}
+
+/** Bounds what one hold counts, which may have several outcomes. */
+function openHoldBound(): {
+  bound(outcome: HoldOutcome, counts: 'kept' | 'failed'): bigint
+} {
+  // All outcomes of a hold follow one another, at its end.
+  let hold = ''
+  let left = { kept: 0n, failed: 0n }
+  return {
+    bound(outcome, counts) {
+      if (outcome.hold !== hold) {
+        hold = outcome.hold
+        left = { kept: holdWeightMax, failed: holdWeightMax }
+      }
+      const taken = smaller(outcome.value, left[counts])
+      left[counts] -= taken
+      return taken
+    },
+  }
+}
+
+function boundByCredit(
+  { observer, credit }: ReputationTerms,
+  site: SiteName,
+  { kept, failed }: { readonly kept: bigint, readonly failed: bigint },
+): CounterpartyWeights {
+  const weighed = { kept: microcredits(kept), failed: microcredits(failed) }
+  if (site === observer) return { site, credit: undefined, weighed, counted: weighed }
+  const limit = credit(site)
+  const counted = {
+    kept: microcredits(smaller(kept, limit)), failed: microcredits(smaller(failed, limit)),
+  }
+  return { site, credit: limit, weighed, counted }
+}
+
+function newest(entries: readonly WeighedOutcome[]): WeighedOutcome[] {
+  return entries.toSorted((a, b) => b.endedEpochMs - a.endedEpochMs
+    || compareBytes(a.log, b.log) || b.index - a.index || compareBytes(a.how, b.how))
+    .slice(0, entriesToldMax)
+}
+
+function smaller(left: bigint, right: bigint): bigint {
+  return left < right ? left : right
+}
+
+function sumOf(amounts: readonly bigint[]): Microcredits {
+  return microcredits(amounts.reduce((sum, amount) => sum + amount, 0n))
+}

@@ -1,0 +1,51 @@
+// Tells owners once that an allowance which pays for their jobs is nearly spent [ALLOW-7].
+//
+// Invariant: one message for a person, an allowance and a period, however many jobs they have.
+
+import { monthOf } from '../../../base/months.ts'
+import { monthsOfPeriod } from '../../../rules/jobs/users/allowance.ts'
+import { keepNotice } from '../../ledger/notices.ts'
+import { payerAt, spendingKeys } from '../../ledger/spending.ts'
+import { documentNow } from '../../model/current-job.ts'
+import type { Job } from '../../model/home-records.ts'
+import type { Turn } from '../../model/turn.ts'
+import { count } from '../../model/turn.ts'
+import { allowanceFor } from './allowances.ts'
+import { noticeOf } from './owner-notice.ts'
+
+const toldMax = 10_000
+const everyRecord = (): boolean => true
+
+/** At each change of a job. */
+export function noteAllowance(turn: Turn, job: Job): void {
+  const { view, self, now } = turn
+  if (!self.people || !view.get('jobOrders', job.id)?.changed.notify?.includes('budget')) return
+  const document = documentNow(view, job.id)
+  const payer = document && payerAt(turn, document)
+  if (!payer) return
+  const { allowance: { gets, period }, each = '' } = payer
+  const until = monthsOfPeriod(period, now).at(-1)!
+  // Another allowance is told of anew.
+  const which = `${until} ${gets} ${each}`
+  const key = spendingKeys(payer, document.user).at(-1)!
+  if (view.get('allowancesTold', key) === which) return
+  const nearly = allowanceFor(turn, document)?.nearlySpent
+  if (!nearly) return
+  forgetPast(turn)
+  const isFull = view.howMany('allowancesTold', everyRecord) >= toldMax
+  if (isFull && view.get('allowancesTold', key) === undefined) return count(turn, 'notices_dropped')
+  view.put('allowancesTold', key, which)
+  const { budget, notify_to: to = '' } = document
+  keepNotice(turn, `budget/allowance/${key}`, {
+    ...noticeOf(turn, 'budget', job, { budget, to }),
+    allowance: { name: payer.name, ...nearly, until },
+  })
+}
+
+/** Those of periods that are over. */
+function forgetPast({ view, now }: Turn): void {
+  const month = monthOf(now)
+  for (const [key, which] of Array.from(view.entries('allowancesTold'))) {
+    if (which < month) view.remove('allowancesTold', key)
+  }
+}

@@ -1,0 +1,80 @@
+// Erases a user's personal data at the home [NAME-9]: deletes the user's jobs, and replaces the
+// name in usage records and keys by a pseudonym.
+//
+// Invariant: every sum of usage and money stays the same. The ledger names no user.
+
+import { sha256Hex } from '../../../base/crypto.ts'
+import { countSpending } from '../../ledger/spending.ts'
+import type { Job } from '../../model/home-records.ts'
+import type { Turn } from '../../model/turn.ts'
+import { answer, setTimer } from '../../model/turn.ts'
+import { onForget } from '../jobs.ts'
+import { isWaitedFor } from '../waiting.ts'
+
+interface Erasure {
+  readonly request: string
+  readonly user: string
+  readonly pseudonym: string
+}
+
+export function eraseUser(turn: Turn, { request, user, pseudonym }: Erasure): void {
+  const { view } = turn
+  const jobs = [...view.entries('jobs')].map(([, job]) => job).filter((job) => job.user === user)
+  const keys = [...view.entries('keys')].filter(([, key]) => key.user === user)
+  const months = [...view.entries('usageMonths')].filter(([, record]) => record.user === user)
+  const usages = [...view.entries('jobUsage')].filter(([, record]) => record.user === user)
+  if (jobs.length + keys.length + months.length + usages.length === 0) {
+    const detail = `this site has no records of ${user}`
+    return answer(turn, request, { kind: 'refused', code: 'not_found', detail })
+  }
+  for (const job of jobs) {
+    const why = whyKept(turn, job)
+    if (why === undefined) continue
+    return answer(turn, request, { kind: 'refused', code: 'state', detail: `job ${job.id} ${why}` })
+  }
+  // Nothing below can fail.
+  for (const { id } of jobs) {
+    onForget(turn, id)
+    setTimer(turn, `forget/${id}`, undefined)
+  }
+  for (const [id, { ssh, how, sinceEpochMs }] of keys) {
+    // A revoked user key stays on record, so that it never becomes valid again.
+    if (ssh !== undefined) view.remove('keys', id)
+    else {
+      view.put('keys', id, {
+        user: pseudonym, account: -1, about: '', how, sinceEpochMs, state: 'forgotten',
+      })
+    }
+  }
+  for (const [key, record] of months) {
+    view.remove('usageMonths', key)
+    view.put('usageMonths', rekeyed(key, pseudonym), { ...record, user: pseudonym })
+  }
+  for (const [key, record] of usages) {
+    view.remove('jobUsage', key)
+    view.put('jobUsage', rekeyed(key, pseudonym), { ...record, user: pseudonym, name: '-' })
+  }
+  if (view.get('used', user)) view.remove('used', user)
+  for (const [key] of Array.from(view.entries('allowancesTold'))) {
+    if (key.endsWith(`/${user}`)) view.remove('allowancesTold', key)
+  }
+  countSpending(turn)
+  const detail = `erased ${user} and ${jobs.length} jobs; reports show the usage as ${pseudonym}`
+  answer(turn, request, { kind: 'done', detail })
+}
+
+function whyKept(turn: Turn, job: Job): string | undefined {
+  if (job.state.kind !== 'ended') {
+    return `is still open; run gridnode people forget --cancel ${job.user}, and wait for its end`
+  }
+  const isUnsettled = job.contracts.some((contract) =>
+    (turn.view.get('homeContracts', contract)?.tranches.length ?? 0) > 0)
+  if (isUnsettled) return 'is not settled with its host yet; see gridnode status for that job'
+  return isWaitedFor(turn, job.id) ? 'is a dependency of an open job; retry later' : undefined
+}
+
+/** A key is `month/hash of the group[/job]`. A new user of the name must get separate records. */
+function rekeyed(key: string, pseudonym: string): string {
+  const [month, group, ...job] = key.split('/')
+  return [month, sha256Hex(`${pseudonym} ${group}`).slice(0, 32), ...job].join('/')
+}

@@ -1,0 +1,78 @@
+// Notes what a job's owner wants to be told of: the start, the first failed task, the end, a budget
+// that is nearly spent, an hour in which no task found a place. Each stays in its table until the
+// shell has told it, or has given it up.
+//
+// Invariant: one message for a job and a kind, however many tasks it has.
+
+import type { JobId } from '../../../base/ids.ts'
+import { rangesSize } from '../../../base/ranges.ts'
+import { documentNow } from '../../model/current-job.ts'
+import type { Job } from '../../model/home-records.ts'
+import { auctionKey } from '../../model/tables.ts'
+import type { Turn } from '../../model/turn.ts'
+import { setTimer } from '../../model/turn.ts'
+import { isDue, note, noteOnce } from './owner-notice.ts'
+import { checkWalltime } from '../walltime-notices.ts'
+
+const stuckMs = 3_600_000
+const againMs = 10_000
+
+/** [JOB-14] At each change of a job. */
+export function noteJobChange(turn: Turn, before: Job, after: Job): void {
+  if (after.state.kind === 'ended') setTimer(turn, `walltime/${after.id}`, undefined)
+  const wanted = turn.view.get('jobOrders', after.id)?.changed.notify
+  if (!wanted || wanted.length === 0) return
+  const { budget } = documentNow(turn.view, after.id)!
+  const isNearlySpent = ({ spent }: Job): boolean => budget > 0n && spent * 10n >= budget * 9n
+  if (before.failed === 0 && after.failed > 0) note(turn, 'fail', after)
+  if (!isNearlySpent(before) && isNearlySpent(after)) note(turn, 'budget', after)
+  if (before.state.kind !== 'ended' && after.state.kind === 'ended') {
+    if (before.state.kind === 'open' && isAborted(turn, after)) note(turn, 'fail', after)
+    note(turn, 'end', after)
+  }
+  watchPlacing(turn, after)
+}
+
+/**
+ * Whether the job ended without a failed task, but with tasks that its owner did not cancel and
+ * that never finished: they missed a deadline, or their dependency cannot be satisfied.
+ */
+function isAborted({ view }: Turn, { id, failed, cancelled, state }: Job): boolean {
+  if (failed > 0 || state.kind !== 'ended') return false
+  return state.how === 'expired' || cancelled > rangesSize(view.get('jobOrders', id)?.dropped ?? [])
+}
+
+/** A host has killed a task of the job at its walltime. */
+export function noteTimeout(turn: Turn, id: JobId): void {
+  noteOnce(turn, 'walltime-100', id)
+}
+
+/** A task of the job runs, or has run. */
+export function noteJobStart(turn: Turn, id: JobId): void {
+  noteOnce(turn, 'start', id)
+  if (turn.view.get('timers', `walltime/${id}`) === undefined) checkWalltime(turn, id)
+}
+
+/** The hour begins when tasks may be placed and none is at a site. It ends when one is placed. */
+function watchPlacing(turn: Turn, job: Job): void {
+  const name = `stuck/${job.id}` as const
+  if (!isIdle(job)) return setTimer(turn, name, undefined)
+  if (isDue(turn, 'stuck', job.id) && turn.view.get('timers', name) === undefined) {
+    setTimer(turn, name, turn.now + stuckMs)
+  }
+}
+
+function isIdle({ state, total, done, failed, cancelled, waiting, parked }: Job): boolean {
+  const unplaced = rangesSize(waiting) + rangesSize(parked)
+  const atSites = total - done - failed - cancelled - unplaced
+  return state.kind === 'open' && rangesSize(waiting) > 0 && atSites <= 0
+}
+
+export function onStuckDue(turn: Turn, id: JobId): void {
+  const job = turn.view.get('jobs', id)
+  if (!job || !isIdle(job)) return
+  const auction = turn.view.get('auctions', auctionKey(id, job.round))
+  // Its result is the reason that the owner wants to read.
+  if (auction?.closedEpochMs === 0) return setTimer(turn, `stuck/${id}`, turn.now + againMs)
+  noteOnce(turn, 'stuck', id)
+}

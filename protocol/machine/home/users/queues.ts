@@ -1,0 +1,244 @@
+// Applies the home's queues to jobs: whether a queue takes a job, whether the job may be placed
+// now, and which job goes first. Without queues in the config nothing is limited.
+//
+// Invariant: `queueUse` counts open jobs, and their tasks that hosts have, by queue and by user. It
+// changes with every job and is counted again after a start.
+
+import type { JobId } from '../../../base/ids.ts'
+import { compareBytes } from '../../../base/ids.ts'
+import { limits } from '../../../base/limits.ts'
+import { rangesSize } from '../../../base/ranges.ts'
+import type { View } from '../../../base/tables.ts'
+import type { JobDocument } from '../../../rules/jobs/job.ts'
+import type {
+  PointParts, QueueRefusal, QueueRoom, QueueRule, QueueRules, QueueUse,
+} from '../../../rules/jobs/queue.ts'
+import {
+  admitted, basePoints, faded, noUse, pointParts, pointsOf, queueOf, roomIn,
+} from '../../../rules/jobs/queue.ts'
+import { documentNow } from '../../model/current-job.ts'
+import type { Job } from '../../model/home-records.ts'
+import type { CoreTables } from '../../model/tables.ts'
+import { auctionKey } from '../../model/tables.ts'
+import type { Turn } from '../../model/turn.ts'
+
+const everything: QueueRoom = { tasks: limits.tasksPerJob, why: '' }
+
+function allKey(queue: string): string {
+  return `${queue}/`
+}
+
+function userKey(queue: string, user: string): string {
+  return `${queue}/${user}`
+}
+
+/** Why the queue refuses a job; undefined: it takes it. */
+export function queueRefusal(turn: Turn, document: JobDocument, tasks: number):
+QueueRefusal | undefined {
+  const rules = turn.self.queues
+  if (!rules) return undefined
+  const name = document.queue ?? rules.byDefault
+  const taken = admitted(rules, document, {
+    tasks, all: useOf(turn, allKey(name)), user: useOf(turn, userKey(name, document.user)),
+  })
+  return taken.ok ? undefined : taken.refusal
+}
+
+function useOf({ view }: Turn, key: string): QueueUse {
+  return view.get('queueUse', key) ?? noUse
+}
+
+/** Counts a change of a job; `before` is undefined for a new job, `after` for one that is gone. */
+export function countJob(turn: Turn, before: Job | undefined, after: Job | undefined): void {
+  const { view, self } = turn
+  const job = after ?? before
+  if (!self.queues || !job) return
+  const name = documentNow(view, job.id)?.queue ?? self.queues.byDefault
+  const [was, is] = [weightOf(before), weightOf(after)]
+  if (was.jobs === is.jobs && was.tasks === is.tasks) return
+  if (is.tasks < was.tasks) turn.freedQueues.add(name)
+  for (const key of [allKey(name), userKey(name, job.user)]) {
+    const known = useOf(turn, key)
+    const jobs = known.jobs + is.jobs - was.jobs
+    view.put('queueUse', key, { jobs, tasks: known.tasks + is.tasks - was.tasks })
+    if (jobs === 0) view.remove('queueUse', key)
+  }
+}
+
+function weightOf(job: Job | undefined): QueueUse {
+  if (!job || job.state.kind === 'ended') return noUse
+  const idle = rangesSize(job.waiting) + rangesSize(job.parked)
+  return { jobs: 1, tasks: job.total - job.done - job.failed - job.cancelled - idle }
+}
+
+/** After a start, after a change of the queues, and when a job has moved to another queue. */
+export function countQueues(turn: Turn): void {
+  const { view } = turn
+  for (const [key] of Array.from(view.entries('queueUse'))) view.remove('queueUse', key)
+  for (const [, job] of view.entries('jobs')) countJob(turn, undefined, job)
+}
+
+/** [QUEUE-5] [QUEUE-7] How many more tasks of a job may be placed now, and why not. */
+export function queueRoom(
+  turn: Turn, job: Job, urgent: Job | undefined = urgentJob(turn),
+): QueueRoom {
+  const rules = turn.self.queues
+  if (!rules) return everything
+  const document = documentNow(turn.view, job.id)
+  const queue = queueOf(rules, { queue: document?.queue })
+  if (!queue) {
+    const why = `queue ${document?.queue} is not there any more`
+    return { tasks: 0, why, wait: { reason: 'queue_removed' } }
+  }
+  const base = basePoints(rules, queue, job.user)
+  if (urgent && urgent.id !== job.id && base < rules.urgent) {
+    const wait = { reason: 'priority', jobs: [urgent.id] } as const
+    return { tasks: 0, why: `job ${urgent.id} is urgent and goes first`, wait }
+  }
+  return ownRoom(turn, rules, queue, job.user)
+}
+
+function ownRoom(turn: Turn, rules: QueueRules, queue: QueueRule, user: string): QueueRoom {
+  return roomIn(rules, queue, {
+    user,
+    all: useOf(turn, allKey(queue.name)),
+    own: useOf(turn, userKey(queue.name, user)),
+  }, { most: limits.tasksPerJob, nowMs: turn.now })
+}
+
+export function hasWaiting({ state, waiting }: Job): boolean {
+  return state.kind === 'open' && rangesSize(waiting) > 0
+}
+
+/**
+ * An urgent job that waits and has room in its own queue. Not one that has waited for too long: it
+ * would hold all other jobs back until its queue opens.
+ */
+function urgentJob(turn: Turn): Job | undefined {
+  const rules = turn.self.queues
+  if (!rules || rules.urgent === 0) return undefined
+  for (const job of turn.view.those('jobs', hasWaiting)) {
+    if (turn.now - job.lastProgressEpochMs >= rules.urgentSeconds * 1_000) continue
+    const queue = queueOf(rules, { queue: documentNow(turn.view, job.id)?.queue })
+    if (!queue || basePoints(rules, queue, job.user) < rules.urgent) continue
+    if (isTooLarge(turn, job)) continue
+    if (ownRoom(turn, rules, queue, job.user).tasks > 0) return job
+  }
+  return undefined
+}
+
+/** [QUEUE-7] Whether all sites of the last round lack what one task of the job needs. */
+function isTooLarge({ view }: Turn, job: Job): boolean {
+  const round = view.get('auctions', auctionKey(job.id, job.round))
+  if (!round || round.closedEpochMs === 0) return false
+  const reasons = [
+    ...Object.keys(round.unnamed ?? {}),
+    ...Object.values(round.entries).map((entry) =>
+      entry.kind === 'unfit' || entry.kind === 'refused' ? entry.reason : entry.kind),
+  ]
+  return reasons.length > 0 && reasons.every((reason) => lackedForGood.has(reason))
+}
+
+const lackedForGood: ReadonlySet<string> = new Set([
+  'placement', 'cores', 'memory', 'ability', 'nodes', 'gpus', 'licences', 'walltime', 'account',
+])
+
+/** [QUEUE-8] A better job that waits for the same room, and has not failed to be placed. */
+export function goesFirst(turn: Turn, job: Job): Job | undefined {
+  const rules = turn.self.queues
+  const queue = rules && queueOf(rules, { queue: documentNow(turn.view, job.id)?.queue })
+  if (!queue || queue.tasks === 0) return undefined
+  const waiting: Job[] = []
+  const urgent = urgentJob(turn)
+  for (const other of turn.view.those('jobs', hasWaiting)) {
+    if (other.idleRounds > 0 || other.id === job.id) continue
+    const name = documentNow(turn.view, other.id)?.queue ?? rules!.byDefault
+    if (name === queue.name && queueRoom(turn, other, urgent).tasks > 0) waiting.push(other)
+  }
+  const [first] = firstOf(turn, [job, ...waiting], 1)
+  return first && first.id !== job.id ? first : undefined
+}
+
+/** All that the order of jobs depends on. */
+interface Ordering {
+  readonly view: View<CoreTables>
+  readonly self: Pick<Turn['self'], 'queues'>
+  readonly now: number
+}
+
+/** [QUEUE-6] Sorts jobs, the best first; without queues the oldest first. */
+export function inOrder(turn: Ordering, jobs: readonly Job[]): Job[] {
+  return [...jobs].sort(orderOf(turn, jobs))
+}
+
+/** The first `most` of that order. Few of thousands are found without sorting them all. */
+export function firstOf(turn: Ordering, jobs: readonly Job[], most: number): Job[] {
+  const order = orderOf(turn, jobs)
+  const first: Job[] = []
+  for (const job of jobs) {
+    if (first.length === most && order(first.at(-1)!, job) <= 0) continue
+    const after = first.findIndex((known) => order(job, known) < 0)
+    first.splice(after < 0 ? first.length : after, 0, job)
+    if (first.length > most) first.pop()
+  }
+  return first
+}
+
+function orderOf(turn: Ordering, jobs: readonly Job[]): (a: Job, b: Job) => number {
+  const worth = standings(turn, jobs)
+  const worthOf = ({ id }: Job): number => {
+    const parts = worth.get(id)
+    return parts ? pointsOf(parts) : 0
+  }
+  return (a, b) => worthOf(b) - worthOf(a) ||
+    a.submittedEpochMs - b.submittedEpochMs || compareBytes(a.id, b.id)
+}
+
+/** The points of each job; none without queues, and for a job whose queue is gone. */
+export function standings(turn: Ordering, jobs: readonly Job[]): ReadonlyMap<JobId, PointParts> {
+  const rules = turn.self.queues
+  const all = new Map<JobId, PointParts>()
+  if (!rules) return all
+  const used = usedPermilleOf(turn, rules)
+  for (const job of jobs) {
+    const document = documentNow(turn.view, job.id)
+    const queue = queueOf(rules, { queue: document?.queue })
+    const { user, submittedEpochMs } = job
+    const priority = document?.priority ?? 1_024
+    const ranking = { user, submittedEpochMs, priority, usedPermille: used(user) }
+    if (queue) all.set(job.id, pointParts(rules, queue, ranking, turn.now))
+  }
+  return all
+}
+
+function usedPermilleOf({ view, now }: Ordering, rules: QueueRules): (user: string) => number {
+  const shares = new Map<string, number>()
+  let all = 0
+  for (const [user, used] of view.entries('used')) {
+    const share = faded(used, now, rules.fairHalfLifeSeconds)
+    shares.set(user, share)
+    all += share
+  }
+  return (user) => all === 0 ? 0 : Math.floor(((shares.get(user) ?? 0) * 1_000) / all)
+}
+
+const usersRemembered = 10_000
+
+/** Adds the use of a task that has ended, at any host, to its user's recent use. */
+export function noteUsed(turn: Turn, user: string, coreSeconds: number): void {
+  const rules = turn.self.queues
+  if (!rules || coreSeconds <= 0) return
+  const known = turn.view.get('used', user)
+  if (!known && [...turn.view.entries('used')].length >= usersRemembered) forgetFaded(turn, rules)
+  const before = known ? faded(known, turn.now, rules.fairHalfLifeSeconds) : 0
+  turn.view.put('used', user, { coreSeconds: before + coreSeconds, atEpochMs: turn.now })
+}
+
+function forgetFaded({ view, now }: Turn, rules: QueueRules): void {
+  let least: { user: string; left: number } | undefined
+  for (const [user, used] of view.entries('used')) {
+    const left = faded(used, now, rules.fairHalfLifeSeconds)
+    if (!least || left < least.left) least = { user, left }
+  }
+  if (least) view.remove('used', least.user)
+}

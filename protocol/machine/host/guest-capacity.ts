@@ -1,0 +1,154 @@
+// Keeps the tasks of other sites within the hours and the cores that this site gives to guests.
+//
+// [GUEST-1] What cannot end in time is not taken.
+// [GUEST-3] A tranche waits here, staged, until the cores for one of its tasks are free. The daemon
+//   then submits its tasks as far as the cores allow (node/host/guest-cores.ts).
+
+import type { SiteName, TrancheId } from '../../base/ids.ts'
+import { compareBytes } from '../../base/ids.ts'
+import type { View } from '../../base/tables.ts'
+import type { Announcement } from '../../rules/market/announce.ts'
+import type { HostState } from '../../rules/market/bid.ts'
+import { guestStartBy, whyNoGuest } from '../../rules/market/guests.ts'
+import type { HostContract, HostTranche } from '../model/host-records.ts'
+import type { CoreTables } from '../model/tables.ts'
+import type { Turn } from '../model/turn.ts'
+import { change, setTimer } from '../model/turn.ts'
+import { committed } from './capacity.ts'
+import { contractStartBy, priceStartBy } from './prices.ts'
+import { queueSeconds } from './queue.ts'
+import { changeTranche } from './records.ts'
+
+interface Reader {
+  readonly view: Pick<View<CoreTables>, 'get' | 'entries'>
+}
+
+/** What a host considers for a call of another site. */
+export function stateForGuest(turn: Turn, call: Announcement, state: HostState): HostState {
+  const { self, now } = turn
+  const rules = self.guests
+  if (call.home === self.site) return state
+  const walltimeSeconds = call.walltime_seconds
+  const outOfHours = rules && whyNoGuest(rules, walltimeSeconds, now)
+  const startBy = earliest(rules && guestStartBy(rules, walltimeSeconds, now), priceStartBy(turn, {
+    home: call.home, cores: call.cores, memoryMib: call.memory_mib, walltimeSeconds,
+    gpus: call.needs?.gpus ?? 0,
+  }))
+  const timed: HostState = {
+    ...state,
+    ...(outOfHours !== undefined && { outOfHours }),
+    ...(startBy !== undefined && { startWithinSeconds: Math.floor((startBy - now) / 1_000) }),
+  }
+  if (!rules?.cores) return timed
+  const left = rules.cores - committed(turn, ({ home }) => home !== self.site).cores
+  const most = Math.floor(rules.cores / call.cores)
+  return {
+    ...timed,
+    coresTotal: Math.min(state.coresTotal, rules.cores),
+    coresPerTaskMax: Math.min(state.coresPerTaskMax, rules.cores),
+    coresFree: Math.min(state.coresFree, left + state.coresReserved),
+    tasksTaken: Math.min(state.tasksTaken ?? most, most),
+    secondsUntilStart: Math.max(
+      state.secondsUntilStart, queueSeconds(turn, call, { guestCores: rules.cores })),
+  }
+}
+
+/** Why such a hold is declined; undefined: guests may run its tasks now. */
+export function whyNoHold(
+  { self, now }: Turn, { home, cores, walltimeSeconds }: HostContract,
+): string | undefined {
+  const { guests } = self
+  if (!guests || home === self.site) return undefined
+  if (whyNoGuest(guests, walltimeSeconds, now) !== undefined) return 'contract_closed'
+  return guests.cores > 0 && cores > guests.cores ? 'no_room' : undefined
+}
+
+/** Longer than the time from one look at the scheduler to the next. */
+const unseenMs = 10_000
+
+/** [GUEST-2] [PRICE-7] Sets when those of its tasks are given back that have not started. */
+export function watchHours(turn: Turn, tranche: HostTranche): void {
+  const { self, view, now } = turn
+  const contract = view.get('hostContracts', tranche.contract)
+  if (!contract || tranche.home === self.site) return
+  const startBy = earliest(
+    self.guests && guestStartBy(self.guests, contract.walltimeSeconds, now),
+    contractStartBy(turn, contract),
+  )
+  const dueMs = startBy === undefined ? undefined : Math.max(now, startBy) + unseenMs
+  setTimer(turn, `hours/${tranche.id}`, dueMs)
+}
+
+/** Why its tasks may no longer start; undefined: they may. */
+export function whyTooLate(turn: Turn, tranche: HostTranche): string | undefined {
+  const { self, view, now } = turn
+  const contract = view.get('hostContracts', tranche.contract)
+  if (!contract || tranche.home === self.site) return undefined
+  const why = self.guests && whyNoGuest(self.guests, contract.walltimeSeconds, now)
+  if (why !== undefined) return `${self.site} takes ${why}`
+  return contractStartBy(turn, contract) !== 0 ? undefined
+    : `it could no longer end within the hours of its price at ${self.site}`
+}
+
+function earliest(one: number | undefined, other: number | undefined): number | undefined {
+  return one === undefined || other === undefined ? one ?? other : Math.min(one, other)
+}
+
+/** Hands a staged tranche to the scheduler, or has it wait until guests may have more cores. */
+export function submitOrWait(turn: Turn, { id, home }: HostTranche): void {
+  if (!turn.self.guests?.cores || home === turn.self.site) return submit(turn, id)
+  change(turn, 'hostTranches', id, { isStaged: true })
+  submitStaged(turn)
+}
+
+/**
+ * Guests may have more cores than before. A tranche is overtaken only while older ones alone keep
+ * it waiting, so that large tasks neither block free cores for long nor starve.
+ */
+export function submitStaged(turn: Turn): void {
+  const { view, self } = turn
+  const tranches = [...view.entries('hostTranches')].map(([, tranche]) => tranche)
+    .filter((one) => one.home !== self.site
+      && (isAtScheduler(one) || (one.phase === 'staging' && one.isStaged)))
+    .sort((a, b) => a.takenEpochMs - b.takenEpochMs || compareBytes(a.id, b.id))
+  const most = self.guests?.cores || Infinity
+  let used = tranches.filter(isAtScheduler).reduce((sum, one) => sum + coresOf(turn, one), 0)
+  let usedByOlder = 0
+  for (const tranche of tranches) {
+    if (!isAtScheduler(tranche)) {
+      const cores = taskCoresOf(turn, tranche)
+      if (usedByOlder + cores > most) continue
+      if (used + cores > most) return
+      submit(turn, tranche.id)
+      used += coresOf(turn, tranche)
+    }
+    usedByOlder += coresOf(turn, tranche)
+  }
+}
+
+export function isAtScheduler({ phase }: HostTranche): boolean {
+  return phase === 'submitting' || phase === 'running'
+}
+
+/** Of its tasks that have not ended. */
+export function coresOf(turn: Reader, tranche: HostTranche): number {
+  return tranche.open * taskCoresOf(turn, tranche)
+}
+
+export function taskCoresOf({ view }: Reader, { contract }: HostTranche): number {
+  return view.get('hostContracts', contract)?.cores ?? 0
+}
+
+/** The cores of the unfinished tasks of each guest tranche that the scheduler has taken. */
+export function submittedGuestCores(
+  view: Reader['view'], site: SiteName,
+): readonly (readonly [TrancheId, number])[] {
+  return [...view.entries('hostTranches')]
+    .filter(([, { home, phase }]) => home !== site && phase === 'running')
+    .map(([, tranche]) => [tranche.id, coresOf({ view }, tranche)])
+}
+
+function submit(turn: Turn, id: TrancheId): void {
+  changeTranche(turn, id, { phase: 'submitting', tries: 0 })
+  turn.effects.push({ kind: 'submitTranche', tranche: id })
+}

@@ -1,0 +1,62 @@
+// Sends each home one pulse for all of its tranches here, which renews their leases together. Only
+// changes need reports of single tranches.
+
+import type { SiteName } from '../../base/ids.ts'
+import { leasedDigest } from '../../rules/market/heartbeat.ts'
+import { pulseMs, reportMsMax } from './records.ts'
+import type { HostTranche } from '../model/host-records.ts'
+import { proceed } from './tranches.ts'
+import type { MessageOf } from '../model/messages.ts'
+import type { Turn } from '../model/turn.ts'
+import { isUp, send, setTimer } from '../model/turn.ts'
+
+/** [PULSE-1] Every quarter of the lease, and every 15 s until it is answered. */
+export function onPulseDue(turn: Turn, home: SiteName): void {
+  const leased = tranchesOf(turn, home).flatMap(({ id, directive, taken }) =>
+    directive === 'go' || directive === 'stop' ? [{ id, directive, taken }] : [])
+  // When the home is back it is sent everything at once.
+  if (leased.length === 0 || !isUp(turn, home)) return
+  send(turn, home, { kind: 'pulse', at: turn.now, leased: leasedDigest(leased) })
+  setTimer(turn, `pulse/${home}`, turn.now + Math.min(reportMsMax, nextMs(turn, home)))
+}
+
+function nextMs(turn: Turn, home: SiteName): number {
+  return tranchesOf(turn, home).reduce((least, { contract }) =>
+    Math.min(least, pulseMs(turn, contract)), Number.MAX_SAFE_INTEGER)
+}
+
+function tranchesOf(turn: Turn, home: SiteName): HostTranche[] {
+  return turn.view.those('hostTranches', isUnsettled).filter((tranche) => tranche.home === home)
+}
+
+function isUnsettled({ phase }: HostTranche): boolean {
+  return phase !== 'settled'
+}
+
+export function onPulseHeard(
+  turn: Turn, from: SiteName, { at, lease_seconds }: MessageOf<'pulse_heard'>,
+): void {
+  const { view, now } = turn
+  const theirs = tranchesOf(turn, from)
+  if (theirs.length === 0 || at > now) return
+  // [PULSE-2] A message was lost, and the two sites know different things: each tranche is
+  //   reported.
+  if (lease_seconds === 0) return theirs.forEach(({ id }) => turn.toReport.add(id))
+  const leaseUntilEpochMs = at + lease_seconds * 1000
+  const known = view.get('pulsesAnswered', from)
+  if (known && known.leaseUntilEpochMs >= leaseUntilEpochMs) return
+  view.put('pulsesAnswered', from, { sentEpochMs: at, leaseUntilEpochMs })
+  setTimer(turn, `pulse/${from}`, at + nextMs(turn, from))
+  // Tranches that waited for a lease go on.
+  for (const { id, phase } of theirs) {
+    if (phase === 'waiting' || phase === 'settling') proceed(turn, id)
+  }
+}
+
+/** The home is linked again: unanswered reports go out at once, and a pulse for all the rest. */
+export function onHomeUp(turn: Turn, home: SiteName): void {
+  for (const { id } of tranchesOf(turn, home)) {
+    if (turn.view.get('timers', `report/${id}`) !== undefined) turn.toReport.add(id)
+  }
+  onPulseDue(turn, home)
+}

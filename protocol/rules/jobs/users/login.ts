@@ -1,0 +1,48 @@
+// The note by which a user key lets a browser in: whoever has the code whose hash it names may
+// speak for the person, once and within minutes.
+
+import { fromHex } from '../../../base/crypto.ts'
+import { parseSealed, seal, verifySealed } from '../../../base/envelope.ts'
+import { limits } from '../../../base/limits.ts'
+import type { Signer } from '../../../base/note.ts'
+import type { Outcome } from '../../../base/outcome.ts'
+import { ok, refuse } from '../../../base/outcome.ts'
+import type { Shaped } from '../../../base/shape.ts'
+import {
+  hash, hex, integer, optional, record, shaped, siteName, text, unshape,
+} from '../../../base/shape.ts'
+import { userSignerName } from '../job.ts'
+import { userPattern } from './user-note.ts'
+
+export const auditSecondsMax = 90 * 86_400
+
+const loginShape = record({
+  user: text({ bytesMax: 64, pattern: userPattern }),
+  key: hex({ bytes: 32 }),
+  site: siteName(),
+  /** SHA-256 of the code. */
+  code: hash(),
+  /** 1: for the pages of the administrator. */
+  admin: integer({ min: 0, max: 1 }),
+  /** For an auditor, who looks at the books for so long, and is not the person who signs. */
+  audit_s: optional(integer({ min: 60, max: auditSecondsMax })),
+  at: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+})
+export type Login = Shaped<typeof loginShape>
+
+export function signLogin(login: Login, signer: Signer): string {
+  return seal('login', unshape(login), signer).note
+}
+
+/** Checks everything but the site, the time, and whether the key is known as the user's. */
+export function readLogin(note: string): Outcome<Login, string> {
+  const sealed = parseSealed(note, { bytesMax: limits.statementBytes })
+  if (!sealed.ok) return refuse(sealed.refusal.detail)
+  if (sealed.value.kind !== 'login') return refuse(`expected a login, got ${sealed.value.kind}`)
+  const read = shaped(loginShape, sealed.value.body)
+  if (!read.ok) return refuse(read.refusal.detail)
+  const { user, key } = read.value
+  const verifier = { name: userSignerName(user), publicKey: fromHex(key)! }
+  return verifySealed(sealed.value, verifier) ? ok(read.value)
+    : refuse(`it is not signed by the key ${key.slice(0, 8)}`)
+}

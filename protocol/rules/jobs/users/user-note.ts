@@ -1,0 +1,43 @@
+// The note by which a user key says whose it is. The site believes it when the login of its machine
+// or an SSH key that it knows vouches for it [NAME-2, NAME-3].
+
+import { fromHex } from '../../../base/crypto.ts'
+import { parseSealed, seal, verifySealed } from '../../../base/envelope.ts'
+import { limits } from '../../../base/limits.ts'
+import type { Signer } from '../../../base/note.ts'
+import type { Outcome } from '../../../base/outcome.ts'
+import { ok, refuse } from '../../../base/outcome.ts'
+import type { Shaped } from '../../../base/shape.ts'
+import { hex, integer, record, shaped, siteName, text, unshape } from '../../../base/shape.ts'
+import { userSignerName } from '../job.ts'
+
+export const userPattern = /^[A-Za-z0-9._-]{1,64}$/
+
+const personShape = record({
+  user: text({ bytesMax: 64, pattern: userPattern }),
+  key: hex({ bytes: 32 }),
+  site: siteName(),
+  /** From the site, or of the user's own choice where an SSH key vouches. */
+  nonce: hex({ bytes: 16 }),
+  at: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+  /** What the user calls the key, such as the machine that it is on. */
+  about: text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]*$/ }),
+})
+export type Person = Shaped<typeof personShape>
+
+export function signPerson(person: Person, signer: Signer): string {
+  return seal('person', unshape(person), signer).note
+}
+
+/** Checks everything but whether the site and the nonce are the right ones. */
+export function readPerson(note: string): Outcome<Person, string> {
+  const sealed = parseSealed(note, { bytesMax: limits.statementBytes })
+  if (!sealed.ok) return refuse(sealed.refusal.detail)
+  if (sealed.value.kind !== 'person') return refuse(`expected a person, got ${sealed.value.kind}`)
+  const read = shaped(personShape, sealed.value.body)
+  if (!read.ok) return refuse(read.refusal.detail)
+  const { user, key } = read.value
+  const verifier = { name: userSignerName(user), publicKey: fromHex(key)! }
+  return verifySealed(sealed.value, verifier) ? ok(read.value)
+    : refuse(`it is not signed by the key ${key.slice(0, 8)}`)
+}

@@ -1,0 +1,29 @@
+// Tests the archive for machines without npm: unpacked into a folder with a blank in its name, it
+// runs the demo with only the system's own programs in the PATH.
+// takes 60 s
+// whole check only
+
+import { spawnSync } from 'node:child_process'
+import { mkdirSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { writeArchive } from '../../../cli/build/archive.ts'
+import { assert, suite } from '../../harness.ts'
+
+const t = suite('archive')
+const root = join(import.meta.dirname, '../../..')
+
+t('has all that the program needs, Node too', async (ctx) => {
+  const archive = await writeArchive(root, ctx.tmp())
+  const folder = join(ctx.tmp(), 'a folder')
+  const temporary = join(ctx.tmp(), 'tmp')
+  for (const path of [folder, temporary]) mkdirSync(path)
+  const unpacked = spawnSync('tar', ['-xzf', archive, '-C', folder], { encoding: 'utf8' })
+  assert.equal([unpacked.status, unpacked.stderr], [0, ''])
+  const [name = ''] = readdirSync(folder)
+  const demo = spawnSync(join(folder, name, 'cli/gridnode'), ['demo'], {
+    cwd: '/', encoding: 'utf8', env: { PATH: '/usr/bin:/bin', HOME: temporary, TMPDIR: temporary },
+  })
+  assert.equal(demo.status, 0, demo.stdout + demo.stderr)
+  assert.match(demo.stdout, /all holds: 3 ledgers/)
+  assert.match(demo.stdout, /^ {2}gridnode demo --keep$/m)
+})

@@ -1,0 +1,249 @@
+// What an owner asks of a job after it was handed in, among real processes and by the command line:
+// from the home and from a third node, two at once, and with the host killed in between.
+// takes 40 s
+
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { JobDetail, TaskRow } from '../../node/http/api/jobs.ts'
+import { reserveMs } from '../../protocol/rules/market/deadlines.ts'
+import { assert, eventually, suite } from '../harness.ts'
+import type { Ran } from './command.ts'
+import { gridnodeAs } from './command.ts'
+import type { Federation } from './federation.ts'
+import { booksHold, ended, everybodyMeets, jobOf, openFederation, untilJob } from './federation.ts'
+import type { Site } from './site.ts'
+
+const t = suite('verbs')
+let federation: Federation
+let folder = ''
+let scripts = 0
+
+t.before(async (ctx) => {
+  folder = ctx.tmp()
+  federation = await openFederation(ctx, {
+    sites: [
+      { name: 'a.example', cores: 1 },
+      { name: 'b.example', cores: 2, set: { 'market.queue_ahead': '2.0' } },
+      { name: 'c.example', cores: 1 },
+    ],
+  })
+})
+
+const site = (letter: string): Site => federation.site(`${letter}.example`)
+const home = (): Site => site('a')
+
+const gridnode = (at: Site, words: readonly string[], user = 'ada'): Promise<Ran> =>
+  gridnodeAs(at, words, { user, folder })
+
+async function done(at: Site, ...words: string[]): Promise<string> {
+  const { code, out, err } = await gridnode(at, words)
+  assert.equal([words[0], code, err], [words[0], 0, ''])
+  return out
+}
+
+async function submit(script: string, ...options: string[]): Promise<string> {
+  const path = join(folder, `job-${++scripts}.sh`)
+  writeFileSync(path, `#!/bin/sh\n${script}\n`)
+  const money = ['--budget', '9000', '--walltime', '15m']
+  const ran = await done(home(), 'submit', '--json', ...money, ...options, path)
+  return (JSON.parse(ran) as { job: string }).job
+}
+
+const states = ({ taskRows }: JobDetail): TaskRow['state'][] => taskRows.map(({ state }) => state)
+
+t('a job is held, seen, altered and released from a third node', async () => {
+  const script = 'echo "$GRIDNODE_SITE"; mkdir -p made/empty'
+  const job = await submit(script, '--out', 'made', '--hold', '--sites', 'b.example')
+  assert.match(await done(site('c'), 'status', job.slice(0, 6)), 'held: its owner may release it')
+  assert.match(await done(site('c'), 'why', `${job}@a.example`), 'there was no auction')
+  await done(site('c'), 'alter', '--rename', 'other', '--walltime', '10m', job)
+  assert.match(await done(site('c'), 'status', '--home', 'a.example'), 'other')
+  await done(site('c'), 'release', job)
+  assert.equal((await ended(home(), job)).state, 'done')
+  assert.equal(await done(site('c'), 'logs', '--follow', job), 'b.example\n')
+  await done(site('c'), 'fetch', job, 'fetched')
+  assert.equal(readFileSync(join(folder, 'fetched', 'stdout'), 'utf8'), 'b.example\n')
+  assert.ok(existsSync(join(folder, 'fetched', 'made', 'empty')))
+})
+
+t('others are not told whether there is such a job; an operator of the home is', async () => {
+  const job = await submit('sleep 800', '--sites', 'b.example')
+  for (const at of [site('c'), site('b')]) {
+    const other = await gridnode(at, ['status', job], 'eve')
+    const unknown = await gridnode(at, ['status', 'ffffffffffff'], 'eve')
+    assert.equal([other.code, other.out, unknown.code], [1, '', 1])
+    assert.equal(other.err.replaceAll(job, 'ID'), unknown.err.replaceAll('ffffffffffff', 'ID'))
+    assert.equal((await gridnode(at, ['cancel', `${job}@a.example`], 'eve')).code, 1)
+  }
+  assert.equal((await gridnode(home(), ['hold', job], 'eve')).code, 1)
+  assert.equal((await gridnode(home(), ['cancel', '--operator', job], 'eve')).code, 0)
+  assert.equal((await ended(home(), job)).state, 'cancelled')
+})
+
+t('a host sees whose jobs run there, and ends one with a reason that its owner reads', async () => {
+  const job = await submit('sleep 800', '--sites', 'b.example', '--name', 'long')
+  await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
+  const listed = await done(site('b'), 'guests')
+  assert.match(listed, new RegExp(`^a\\.example +ada +${job} +long +1 +0 +1 `, 'm'))
+  assert.match(await done(site('b'), 'guests', 'end', job.slice(0, 6), '--reason', 'new disks'),
+    `1 task of job ${job} of ada at a.example is being ended`)
+  const words = 'ended by the administrator of b.example: new disks'
+  await untilJob(home(), job, ({ givenBack }) => givenBack?.[0]?.words === words)
+  for (const command of ['status', 'why']) {
+    const text = (await done(home(), command, job)).replaceAll(/\s+/g, ' ')
+    assert.match(text, words)
+  }
+  // The home may offer it once more, and is refused.
+  await eventually(async () =>
+    await done(site('b'), 'guests') === 'no jobs of other sites are here\n')
+  assert.equal((await gridnode(home(), ['cancel', job])).code, 0)
+  assert.equal((await ended(home(), job)).state, 'cancelled')
+})
+
+/** A job for b that is in time if it starts within `seconds`; undefined if it was refused. */
+async function endedWithSpare(seconds: number): Promise<JobDetail | undefined> {
+  const deadline = `now+${600 + reserveMs / 1_000 + seconds}`
+  const { code, out } = await gridnode(home(), ['submit', '--quiet', '--budget', '9000',
+    '--walltime', '10m', '--deadline', deadline, '--sites', 'b.example', '--', 'true'])
+  return code === 0 ? await ended(home(), out.trim()) : undefined
+}
+
+t('[LATE-2] what no site can do in time is refused, or ends as soon as that is clear', async () => {
+  const others = await submit('sleep 800', '--array', '1-2', '--sites', 'b.example')
+  await untilJob(home(), others, ({ tasks }) => tasks.running === 2)
+  const long = ['submit', '--walltime', '1h', '--deadline', 'now+30minutes', '--', 'true']
+  const refused = await gridnode(home(), long)
+  assert.equal(refused.code, 1)
+  assert.match(refused.err.replaceAll(/\s+/g, ' '), /the fastest site needs 1h for that, and .* in/)
+  // A slow machine needs more time to spare, to hand the job in and to hear the bid.
+  let last = await endedWithSpare(6)
+  for (const seconds of [24, 96]) {
+    if (!last?.note.includes('which bid')) last = await endedWithSpare(seconds)
+  }
+  assert.ok(last)
+  const { state, note, deadlineEpochMs = 0, endedEpochMs = 0 } = last
+  assert.equal(state, 'expired')
+  assert.match(note, /^cannot be done by .*: b\.example, which bid the soonest, needs /)
+  assert.ok(endedEpochMs < deadlineEpochMs, 'before its deadline')
+  assert.equal((await gridnode(home(), ['cancel', others])).code, 0)
+  await ended(home(), others)
+})
+
+t.slow('an operator whom the home names acts from another site, and is recorded', async () => {
+  const job = await submit('sleep 800', '--hold', '--sites', 'b.example')
+  const asked = ['release', '--operator', `${job}@a.example`]
+  const stranger = await gridnode(site('c'), asked, 'eve')
+  assert.equal(stranger.code, 1)
+  const line = /eve = "[0-9a-f]{64}"/.exec(stranger.err.replaceAll(/\s+/g, ' '))?.[0]
+  assert.ok(line, stranger.err)
+  const none = ['release', '--operator', 'ffffffffffff@a.example']
+  const unknown = await gridnode(site('c'), none, 'eve')
+  assert.equal(unknown.err, stranger.err, 'whatever jobs there are')
+
+  const config = join(home().directory, 'gridnode.toml')
+  const before = readFileSync(config, 'utf8')
+  writeFileSync(config, before.replace(/^\[operators\]$/m, `[operators]\n${line}`))
+  assert.match(await done(home(), 'reload'), 'operators.eve')
+  const owner = await gridnode(site('c'), ['release', job], 'eve')
+  assert.equal(owner.code, 1, 'not without saying so')
+  const released = await gridnode(site('c'), ['release', '--operator', job], 'eve')
+  assert.equal([released.code, released.err], [0, ''])
+  assert.match(await done(site('b'), 'status', job), /release by the operator eve/)
+  assert.equal((await gridnode(site('b'), ['cancel', '--operator', job], 'eve')).code, 0)
+  assert.equal((await ended(home(), job)).state, 'cancelled')
+
+  writeFileSync(config, before)
+  await done(home(), 'reload')
+  assert.equal((await gridnode(site('c'), ['status', job], 'eve')).code, 1)
+})
+
+t('a script traps a signal; it is suspended and resumed; two verbs at once', async () => {
+  const mark = join(folder, 'trapped')
+  const script = `trap 'echo trapped >>${mark}' USR1
+    echo up >>${mark}
+    while [ ! -e ${mark}.go ]; do sleep 0.25; done; exit 3`
+  const job = await submit(script, '--sites', 'b.example')
+  await untilJob(home(), job, (detail) => states(detail).includes('running'))
+  await eventually(() => existsSync(mark))
+  await Promise.all([
+    done(site('c'), 'signal', 'SIGUSR1', job), done(home(), 'suspend', job),
+  ])
+  await untilJob(home(), job, (detail) => states(detail).includes('suspended'))
+  await done(site('c'), 'resume', job)
+  writeFileSync(`${mark}.go`, '')
+  const last = await ended(home(), job)
+  assert.equal([last.state, last.taskRows[0]?.exitCode], ['failed', 3])
+  assert.equal(readFileSync(mark, 'utf8'), 'up\ntrapped\n')
+  const asked = last.asked?.map(({ verb, sites }) => [verb, sites.map(({ state }) => state)]) ?? []
+  assert.equal(new Set(asked.map(([verb]) => verb)), new Set(['resume', 'signal', 'suspend']))
+  assert.ok(asked.every(([, sites]) => sites?.[0] === 'done'), JSON.stringify(asked))
+})
+
+t('tasks in the queue of a host are held there, others of the array cancelled', async () => {
+  const gate = join(folder, 'gate')
+  const script = `until [ -e ${gate} ]; do sleep 0.1; done`
+  const job = await submit(script, '--array', '0-5', '--sites', 'b.example')
+  await untilJob(home(), job, (detail) =>
+    states(detail).filter((state) => state === 'running').length === 2
+    && states(detail).length > 3)
+  await done(site('c'), 'hold', job)
+  const held = await untilJob(home(), job, (detail) => states(detail).includes('held'))
+  const [first] = held.taskRows.filter(({ state }) => state === 'held')
+  await done(site('c'), 'cancel', `${job}[${first!.task}]`)
+  writeFileSync(gate, '')
+  await untilJob(home(), job, ({ tasks }) => tasks.running === 0 && tasks.done === 2)
+  await done(home(), 'release', job)
+  const last = await ended(home(), job)
+  assert.equal([last.tasks.done, last.tasks.cancelled], [5, 1])
+})
+
+t('requeued, a task begins anew; moved, it begins elsewhere; what ran is paid', async () => {
+  const mark = join(folder, 'begun')
+  const job = await submit(`echo "$GRIDNODE_SITE" >>${mark}; sleep 800`, '--place', 'remote')
+  const begun = (): string[] =>
+    existsSync(mark) ? readFileSync(mark, 'utf8').trim().split('\n') : []
+  await eventually(() => begun().length === 1)
+  await untilJob(home(), job, (detail) => states(detail).includes('running'))
+  await done(site('c'), 'requeue', job)
+  await eventually(() => begun().length === 2)
+  await untilJob(home(), job, (detail) => states(detail).includes('running'))
+  await done(site('c'), 'move', job)
+  await eventually(() => begun().length === 3)
+  assert.ok(begun()[2] !== begun()[1], begun().join())
+  await done(site('c'), 'cancel', job)
+  const last = await ended(home(), job)
+  assert.equal(last.state, 'cancelled')
+  await booksHold(federation)
+})
+
+t.slow('a host killed while it is asked does it once it is back', async () => {
+  const go = join(folder, 'go')
+  const script = `while [ ! -e ${go} ]; do sleep 0.25; done; exit 4`
+  const job = await submit(script, '--sites', 'b.example')
+  await untilJob(home(), job, (detail) => states(detail).includes('running'))
+  const asked = gridnode(site('c'), ['suspend', '--wait', '300', job])
+  await site('b').kill()
+  await site('b').start()
+  await everybodyMeets(federation)
+  const { out } = await asked
+  const { asked: orders } = await jobOf(home(), job)
+  const state = orders?.find(({ verb }) => verb === 'suspend')?.sites[0]?.state
+  if (state === 'done') await done(site('c'), 'resume', job)
+  else assert.equal(state, 'void', out)
+  writeFileSync(go, '')
+  const last = await ended(home(), job)
+  assert.equal([last.state, last.taskRows[0]?.exitCode], ['failed', 4])
+})
+
+t('a job waits for one that ran elsewhere, and ends when that can never be', async () => {
+  const parent = await submit('exit 0', '--sites', 'b.example', '--hold')
+  const bad = await submit('exit 9', '--sites', 'c.example', '--hold')
+  const child = await submit('echo child', '--after', `afterok:${parent}`)
+  const orphan = await submit('echo orphan', '--after', `afterok:${bad}`)
+  assert.match((await jobOf(home(), child)).note, `waits for job ${parent} to be done`)
+  await done(home(), 'release', parent, bad)
+  assert.equal((await ended(home(), child)).state, 'done')
+  const last = await ended(home(), orphan)
+  assert.equal(last.state, 'cancelled')
+  assert.match(last.note, `afterok job ${bad} can never be: it ended failed`)
+})

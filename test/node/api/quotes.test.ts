@@ -1,0 +1,76 @@
+// How many quotes a user gets, and how long one is remembered.
+
+import type { Happening, Loop } from '../../../node/loop/loop.ts'
+import { openWatchers } from '../../../node/loop/watchers.ts'
+import { openQuotes } from '../../../node/api/quotes.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { microcredits } from '../../../protocol/base/units.ts'
+import { quoteKey } from '../../../protocol/rules/market/quote-key.ts'
+import { identityOf } from '../../sim/site/identity.ts'
+import { jobWith } from '../../sim/actors/users.ts'
+import { assert, suite } from '../../harness.ts'
+import { selfOf } from '../../protocol/machine/pair.ts'
+
+const t = suite('quotes of a node')
+
+const plan = {
+  shares: [], startSeconds: 0, doneSeconds: 0, cost: microcredits(0n), rank: 0n,
+}
+
+/** A core that has the same plan for everybody. */
+function quotes(): { readonly asked: Happening[] } & ReturnType<typeof openQuotes> {
+  const asked: Happening[] = []
+  const watchers = openWatchers()
+  const loop: Loop = {
+    push(happening) {
+      asked.push(happening)
+      if (happening.kind !== 'quoteRequested') return
+      watchers.answered(happening.request, {
+        kind: 'quoted', tasks: 1, budget: microcredits(0n), plans: [plan], shown: 1, all: 1,
+        best: 0, takes: {}, entries: {},
+      })
+    },
+    configure: () => undefined, tables: new Map(), idle: () => true, stop: () => undefined,
+  }
+  const self = selfOf(identityOf(0), 'ab'.repeat(32) as never)
+  return { asked, ...openQuotes({ self, loop, watchers }) }
+}
+
+const { document } = jobWith({})
+
+t('a quote is found again by what was asked for, whatever its moment and data', async () => {
+  const node = quotes()
+  const other: JobDocument = {
+    ...document, nonce: 'ff'.repeat(16), begin_ms: 7, inputs_bytes: 1, environment: [],
+  }
+  assert.refused(await node.kept(quoteKey(other, {})), 'not_found')
+  const answer = await node.ask(document, {})
+  assert.equal(await node.kept(quoteKey(other, {})), answer)
+  assert.refused(await node.kept(quoteKey({ ...document, cores: 2 }, {})), 'not_found')
+  assert.refused(await node.kept(quoteKey(document, { sites_max: 1 })), 'not_found')
+})
+
+t('plans that keep other times are another quote', async () => {
+  const node = quotes()
+  const [until6, until7] = [{ deadline_ms: 6 }, { deadline_ms: 7 }]
+  const answer = await node.ask(document, until6, 'in 2h')
+  assert.equal(await node.kept(quoteKey(document, until7, 'in 2h')), answer)
+  assert.refused(await node.kept(quoteKey(document, until6, 'the next 18:00:00')), 'not_found')
+  assert.refused(await node.kept(quoteKey(document, {})), 'not_found')
+})
+
+t('[QUOTE-4] a user has 60 a minute, whatever others ask', async () => {
+  const node = quotes()
+  for (let count = 0; count < 60; count++) assert.ok((await node.ask(document, {})).ok)
+  assert.refused(await node.ask(document, {}), 'busy')
+  assert.ok((await node.ask({ ...document, key: '00'.repeat(32) }, {})).ok)
+  assert.equal(node.asked.length, 61)
+})
+
+t('what cannot be a job is refused without asking anybody', async () => {
+  const node = quotes()
+  assert.refused(await node.ask({ ...document, tasks: '3-1' }, {}), 'malformed')
+  assert.refused(await node.ask({ ...document, requirements: '1 +' }, {}), 'bad_expression')
+  assert.refused(await node.ask({ ...document, sites: ['z.example' as never] }, {}), 'malformed')
+  assert.equal(node.asked, [])
+})

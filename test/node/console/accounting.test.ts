@@ -1,0 +1,161 @@
+// The books in the web console, after a job that another site has run: what the administrator and
+// an auditor see is what the commands say.
+// whole check only
+// takes 60 s
+
+import { spawnSync } from 'node:child_process'
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import type { JobSummary } from '../../../node/http/api/jobs.ts'
+import type { LedgerSummary } from '../../../node/http/api/ledger.ts'
+import { hundredths, millionths } from '../../../node/console/page/shared/format.ts'
+import { assert, eventually, suite } from '../../harness.ts'
+import { gridnode, gridnodeAs } from '../../e2e/command.ts'
+import { openFederation } from '../../e2e/federation.ts'
+import { keepsFocusSeen, openChromium } from './rig/browser.ts'
+import { showsManyMembers } from './rig/many-members.ts'
+import { hasNoFaults, openConsole } from './rig/open-console.ts'
+import { opensHashes } from './rig/opened-entries.ts'
+import { giveTrouble } from './rig/troubled-site.ts'
+import { mailsOfAllJobs } from './rig/mail-defaults.ts'
+import { saysWhatTheCommandSays } from './rig/verify-in-browser.ts'
+
+const t = suite('the books in a browser')
+
+t('what a job has cost at another site, for the administrator and for an auditor', async (ctx) => {
+  const browser = await openChromium(ctx)
+  const { sites: [site, other] } = await openFederation(ctx, {
+    sites: [{ name: 'a.example', cores: 1 }, { name: 'b.example', cores: 1 }],
+  })
+  const folder = ctx.tmp()
+  const as = { user: 'ada', folder }
+  const wishes = ['--place', 'remote', '--project', 'physics', '--walltime=5m', '--budget=900']
+  const ran = await gridnodeAs(site!, ['submit', '--wait', ...wishes, '--', 'sleep', '1'], as)
+  assert.equal(ran.code, 0, ran.err)
+  const [{ job }] = await site!.client.get<[JobSummary]>('/v1/jobs', { state: 'all' })
+  const balance = async () =>
+    (await site!.client.get<LedgerSummary>('/v1/ledger')).pairs[0]!.balance
+  await eventually(async () => BigInt(await balance()) < 0n, { what: 'the bill is accepted' })
+  const owedNow = async () => `${hundredths((await balance()).slice(1))} cr`
+  const spent = await owedNow()
+  const { sid } = await giveTrouble(ctx, site!, other!)
+
+  const page = await browser.newPage()
+  const wrong: string[] = []
+  page.on('pageerror', (error) => wrong.push(error.message))
+  const link = await openConsole(ctx, site!, folder, ['--admin', 'accounts'])
+  await page.goto(link)
+  await page.waitForSelector('text=b.example claims')
+  await page.click('text=/^Accept/')
+  await page.waitForSelector('text=This will stand in both ledgers for ever')
+  assert.match(await page.innerText('.statement'),
+    new RegExp(`^accept\\s+a.example to b.example\\s+hold\\s+${sid}`))
+  await hasNoFaults(page)
+  const before = await balance()
+  await page.click('dialog >> text=/^Accept/')
+  await page.waitForSelector('text=Said on the ledger: accepted')
+  await eventually(async () => BigInt(await balance()) < BigInt(before), { what: 'it is owed' })
+  const owed = await owedNow()
+  await page.waitForSelector(`text=a.example owes ${owed}`)
+  await hasNoFaults(page)
+  const exact = `td >> text="${millionths((await balance()).slice(1))}"`
+  await page.keyboard.press('x')
+  await page.waitForSelector(exact)
+  await page.uncheck('text=whole dates and exact sums')
+  await page.waitForSelector(exact, { state: 'detached' })
+  await page.click('text=b.example')
+  await page.waitForSelector(`text=a.example owes b.example ${owed}`)
+  await page.waitForSelector('text=What b.example ran for a.example')
+  await hasNoFaults(page)
+  await page.click('text=Money')
+  await page.waitForSelector(`text=${spent} spent this month`)
+  assert.match(await page.innerText('main'), /physics\s+0\.00\s+[1-9]/)
+  await hasNoFaults(page)
+  await page.click('a[href="#/federation"]')
+  await page.waitForSelector(`.federation a:has-text("we owe ${owed.slice(0, -3)}")`)
+  await hasNoFaults(page)
+  await page.setViewportSize({ width: 360, height: 740 })
+  await hasNoFaults(page)
+  await keepsFocusSeen(page)
+  await page.setViewportSize({ width: 1280, height: 720 })
+  await page.click('text=members and invitations')
+  await page.click('text=Invite a site')
+  await page.waitForSelector('text=gridnode join gridnode-join-v1.')
+  await hasNoFaults(page)
+  await page.click('a[href="#/site"]')
+  await page.click('text=Drain\u2026')
+  await page.waitForSelector('text=No task runs here')
+  await hasNoFaults(page)
+  await page.fill('[name=reason]', 'new disks')
+  await page.click('text=Drain a.example')
+  await page.waitForSelector('text=takes no new work: new disks')
+  await page.click('text=Take it back')
+  await page.click('text=the queue')
+  await page.waitForSelector('text=No job waits for a place')
+  await page.click('text=the site')
+  await page.click('text=prices and load')
+  await page.waitForSelector('text=90 days')
+  await hasNoFaults(page)
+  await page.click('text=the site')
+  await page.click('text=who has changed something')
+  await page.waitForSelector("text=gridnode drain --reason 'new disks'")
+  await page.waitForSelector(`text=gridnode ledger accept ${sid.slice(0, 12)}`)
+  await page.waitForSelector('text=ada, Chrome on Linux')
+  await page.waitForSelector('td a[href^="#/ledger/"]')
+  await page.waitForSelector('text=gridnode open --admin')
+  await hasNoFaults(page)
+  await page.click('th >> text=what')
+  await page.waitForSelector('tbody tr:first-child :text("gridnode drain")')
+  await mailsOfAllJobs(ctx, page, site!, as)
+
+  // By another port the browser is another one.
+  await page.goto(await openConsole(ctx, site!, folder, ['--as', 'auditor', '--for', '30d']))
+  await page.waitForSelector(`text=a.example owes ${owed}`)
+  assert.match(await page.innerText('.top'),
+    /^a\.example testers\s+Sites\s+Federation\s+Accounts\s+Ledger\s+search\s+auditor$/)
+  await page.click('text=Ledger')
+  const saving = page.waitForEvent('download')
+  await page.click('text=Save the ledger')
+  const saved = join(folder, 'saved')
+  mkdirSync(saved)
+  assert.equal(spawnSync('tar', ['-xf', await (await saving).path(), '-C', saved]).status, 0)
+  const checked = await gridnode('verify', join(saved, 'a.example'))
+  assert.match(checked.out, /holds/)
+  assert.equal(checked.code, 0, checked.err)
+  await page.selectOption('select', 'accept')
+  await page.waitForSelector('td >> text="usage"', { state: 'detached' })
+  await page.click('tbody tr:last-child >> text="accept"')
+  await page.waitForSelector('text=The signed text')
+  await page.waitForSelector('text=The signature of a.example/gridnode/s1 holds')
+  await page.waitForSelector('text=It is in the tree under the signed head')
+  assert.match(await page.innerText('.walk'),
+    /contract \d+[^]*agreed \d+[^]*held \d+[^]*usage \d+[^]*accept \d+/)
+  await hasNoFaults(page)
+  await opensHashes(page, { job, sites: [site!, other!], folder })
+  await page.click('text=all entries')
+  await page.click('.foot >> text=evidence')
+  await page.waitForSelector('text=no evidence against anybody')
+  await page.click('.foot >> text=the ledger')
+  await page.click('text=check it')
+  await page.waitForSelector('text=18 of 18 known signatures')
+  const ledgers = '**/v1/sites/**'
+  await page.route(ledgers, () => {})
+  await page.click('text=Check the ledgers')
+  await page.click('text="Stop"')
+  await page.waitForSelector('text=Every signature')
+  await page.unroute(ledgers)
+  await page.click('text=Check the ledgers')
+  await page.waitForSelector('text=/Verified 2 ledgers/')
+  await page.waitForSelector('text=Who owes whom')
+  await hasNoFaults(page)
+
+  // A page that no node has sent.
+  await page.goto(await openConsole(ctx, site!, folder, ['--offline']))
+  await page.waitForSelector('text=your own copy of the program')
+  await hasNoFaults(page)
+  await saysWhatTheCommandSays(page, folder)
+
+  await page.goto(link.replace(/#.*/, ''))
+  await showsManyMembers(page, site!, other!)
+  assert.equal(wrong, [], 'no error')
+})

@@ -1,0 +1,113 @@
+// A real Chromium for the tests of the web console: found on the PATH, with a profile of its own
+// that goes with the test, and without the questions that it asks its maker on its own.
+
+import { spawnSync } from 'node:child_process'
+import type { BrowserContext, Page } from 'playwright-core'
+import { chromium } from 'playwright-core'
+import type { Context } from '../../../harness.ts'
+import { assert } from '../../../harness.ts'
+
+export type { Page }
+
+const quiet = [
+  '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking',
+  '--disable-component-update', '--disable-sync',
+]
+
+/** Only ends what hangs. Whoever writes a test sets less, and sees sooner what never comes. */
+const patienceMs = 1_000 * Number(process.env['GRIDNODE_TEST_BROWSER_SECONDS'] ?? 600)
+
+/** Skips the test where there is no browser; in CI that is a failure. */
+export async function openChromium(ctx: Context): Promise<BrowserContext> {
+  const found = spawnSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).stdout.trim()
+  if (found === '') ctx.skip('needs the program chromium')
+  const browser = await chromium.launchPersistentContext(ctx.tmp(), {
+    executablePath: found, headless: true, args: quiet, timeout: patienceMs,
+  })
+  browser.setDefaultTimeout(patienceMs)
+  ctx.after(() => browser.close())
+  return browser
+}
+
+/**
+ * Name and outline of what has the focus, and what of the page covers its middle, as a person
+ * without a mouse has it before them.
+ */
+const focused = `(() => {
+  const element = document.activeElement
+  if (element === document.body) return null
+  const within = (least, most, size) => Math.min(size - 1, Math.max(0, (least + most) / 2))
+  const { left, right, top, bottom } = element.getBoundingClientRect()
+  const above = document.elementFromPoint(
+    within(left, right, innerWidth), within(top, bottom, innerHeight))
+  const isFree = element.contains(above) || above?.contains(element)
+  const label = element.getAttribute('aria-label') ?? element.labels?.[0]?.textContent
+    ?? element.innerText
+  const { outlineStyle, outlineWidth } = getComputedStyle(element)
+  const outline = outlineStyle === 'none' ? 0 : Number.parseFloat(outlineWidth)
+  return {
+    name: label.trim().replaceAll(/\\s+/g, ' '), outline,
+    coveredBy: isFree ? '' : above?.outerHTML.slice(0, 200) ?? 'the edge of the window',
+  }
+})()`
+
+interface Focused {
+  readonly name: string
+  readonly outline: number
+  readonly coveredBy: string
+}
+
+/** The newest ResizeObserver runs last in a frame, so it sees what will be painted. */
+const focusedInFrame = `new Promise((resolve) => {
+  const last = new ResizeObserver(() => {
+    last.disconnect()
+    resolve(${focused})
+  })
+  last.observe(document.body)
+})`
+
+/** Between two frames a page that has just grown may cover the focus, which nobody sees. */
+async function focusedAsPainted(page: Page): Promise<Focused | null> {
+  const now = await page.evaluate<Focused | null>(focused)
+  return now?.coveredBy ? await page.evaluate<Focused | null>(focusedInFrame) : now
+}
+
+/** The last box gets the focus while the page is short, and the page grows before it is painted. */
+export async function keepsFocusSeen(page: Page): Promise<void> {
+  const setHeight = (css: string): string => `document.getElementById('main').style.cssText =
+    '${css && `overflow: hidden; height: ${css}`}'`
+  await page.evaluate(setHeight('300vh'))
+  await page.evaluate(focusedInFrame)
+  await page.evaluate(`${setHeight('0')}; document.querySelector('footer input').focus()
+    ${setHeight('200vh')}`)
+  assert.equal((await focusedAsPainted(page))?.coveredBy, '', 'the focus is seen')
+  await page.evaluate(`${setHeight('')}; document.getElementById('main').focus()`)
+}
+
+const stepsMax = 60
+
+/** Goes by Tab to the thing of that name; all that it comes by has a name and shows its focus. */
+export async function tabTo(
+  page: Page, name: string, key: 'Tab' | 'Shift+Tab' = 'Tab',
+): Promise<void> {
+  for (let step = 0; step < stepsMax; step++) {
+    await page.keyboard.press(key)
+    const now = await focusedAsPainted(page)
+    // After the last thing the browser begins again.
+    if (!now) continue
+    assert.ok(now.name !== '' && now.outline >= 2, `'${now.name}' has a name and shows its focus`)
+    assert.equal(now.coveredBy, '', `'${now.name}' is seen`)
+    if (now.name === name) return
+  }
+  assert.ok(false, `Tab comes to ${name}`)
+}
+
+/** Drops a file or folder of this machine into the middle of the page. */
+export async function drop(page: Page, path: string): Promise<void> {
+  const { width, height } = page.viewportSize()!
+  const devtools = await page.context().newCDPSession(page)
+  const data = { items: [], files: [path], dragOperationsMask: 1 }
+  for (const type of ['dragEnter', 'dragOver', 'drop'] as const) {
+    await devtools.send('Input.dispatchDragEvent', { type, x: width / 2, y: height / 2, data })
+  }
+}

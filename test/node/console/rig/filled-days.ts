@@ -1,0 +1,73 @@
+// What an administrator finds at a site that has been at work for two weeks: prices and load of
+// that time, queues, and jobs of several people that wait in them.
+
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { historyName, openHistory } from '../../../../node/views/site/history.ts'
+import { newUser, submit } from '../../../e2e/jobs.ts'
+import type { Site } from '../../../e2e/site.ts'
+
+const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000] as const
+const weekdays = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'] as const
+
+/** Counts when the site is started again: its node has read the history's names and the config. */
+export async function fillDays(site: Site, names: readonly string[]): Promise<void> {
+  const until = Date.now()
+  let at = until - 14 * dayMs
+  const wave = (days: number, shift: number): number =>
+    Math.max(0, Math.sin((at / dayMs / days + shift) * 2 * Math.PI))
+  const history = openHistory({
+    path: join(site.directory, historyName), report: { warn: () => undefined }, now: () => at,
+    sample: () => names.map((name, number) => {
+      const busy = Math.min(1, 0.2 + 0.8 * wave(1 + number / 3, number / 5))
+      return {
+        site: name, loadPermille: Math.round(busy * 1_000), coresFree: Math.round(4 - 4 * busy),
+        coreHour: BigInt(Math.round((1 + number / 2) * (1 + busy / 2) * 24e6)),
+      }
+    }),
+    own: () => ({
+      tasksWaiting: Math.round(40 * wave(1, 0.2)), callsWon: Math.round(3 * wave(2, 0)),
+      callsLost: 2, tasksOwn: 9, tasksOfOthers: 4, tasksLost: 0,
+    }),
+  })
+  while (at < until) {
+    await history.take()
+    at += at < until - 2 * dayMs ? 2 * hourMs : 10 * minuteMs
+  }
+  await history.stop()
+  setQueues(site)
+}
+
+/** `night` opens tomorrow, whenever that is. */
+function setQueues({ directory }: Site): void {
+  const path = join(directory, 'gridnode.toml')
+  const before = readFileSync(path, 'utf8')
+  writeFileSync(path, before.replace('\n[queues]\n', '\n').replace('\n[queues.owners]\n', '\n'))
+  const tomorrow = weekdays[(new Date().getUTCDay() + 1) % 7]!
+  appendFileSync(path, `
+[queues]
+default = "normal"
+[queues.owners]
+bob = 200
+[queue.normal]
+[queue.night]
+priority = 100
+hours = ["${tomorrow}"]
+`)
+}
+
+/** 20 jobs that find no place: for the night, or larger than any site. */
+export async function fillQueue(site: Site): Promise<void> {
+  const users = ['bob', 'carol', 'dan'].map((name) => newUser(name))
+  for (let at = 0; at < 20; at++) {
+    const isForNight = at % 3 === 0
+    await submit(site, {
+      script: '#!/bin/sh\ntrue\n', user: users[at % users.length]!, budgetCredits: 5,
+      tasks: `1-${1 + at * 7}`, cores: isForNight ? 1 : 16,
+      options: {
+        name: `${isForNight ? 'render' : 'assemble'}-${at}`,
+        queue: isForNight ? 'night' : 'normal', ...at % 4 === 1 && { priority: 1_074 },
+      },
+    })
+  }
+}

@@ -1,0 +1,57 @@
+// What other browsers and other pages come to, while somebody's browser is logged in.
+
+import { once } from 'node:events'
+import type { AddressInfo } from 'node:net'
+import { createServer } from 'node:http'
+import type { AccountAnswer } from '../../../../node/http/api/users.ts'
+import type { Context } from '../../../harness.ts'
+import { assert } from '../../../harness.ts'
+import { gridnodeAs } from '../../../e2e/command.ts'
+import type { Site } from '../../../e2e/site.ts'
+import type { Page } from './browser.ts'
+
+/** A page of another port of this machine can neither read from the console nor show it. */
+export async function isClosedToOthers(ctx: Context, page: Page, link: string): Promise<void> {
+  const server = createServer((_, response) => {
+    response.setHeader('content-type', 'text/html').end('<!doctype html><iframe></iframe>')
+  }).listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  ctx.after(() => server.close())
+  await page.goto(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  const { origin } = new URL(link)
+  const session = '0'.repeat(64)
+  const answers = await page.evaluate<readonly string[]>(`Promise.all([
+    ['/v1/view/door', {}], ['/v1/jobs', { headers: { 'x-gridnode-session': '${session}' } }],
+    ['/v1/jobs', { method: 'POST', body: '{}' }],
+  ].map(([path, options]) => fetch('${origin}' + path, options)
+    .then(() => 'read', () => 'closed')))`)
+  assert.equal(answers, ['closed', 'closed', 'closed'])
+  const framed = page.waitForEvent('console', (said) => said.text().includes('frame-ancestors'))
+  await page.evaluate(`document.querySelector('iframe').src = '${origin}'`)
+  await framed
+}
+
+/**
+ * Ends the browser that was logged in last. A start of the node later it is still ended, and the
+ * other one goes on.
+ */
+export async function staysEnded(
+  { ended, other, site, as }: {
+    readonly ended: Page; readonly other: Page; readonly site: Site
+    readonly as: { readonly user: string; readonly folder: string }
+  },
+): Promise<void> {
+  const listed = await gridnodeAs(site, ['account', 'keys', '--json'], as)
+  const { keys } = JSON.parse(listed.out) as AccountAnswer
+  const [last] = keys.toSorted((a, b) => b.sinceEpochMs - a.sinceEpochMs)
+  const removed = await gridnodeAs(site, ['account', 'keys', 'remove', last!.key], as)
+  assert.equal(removed.code, 0, removed.err)
+  await ended.reload()
+  await ended.waitForSelector('text=no longer logged in')
+  await site.stop()
+  await other.waitForSelector('text=Not connected since')
+  await site.start()
+  await other.waitForSelector('text=Not connected since', { state: 'detached' })
+  await ended.reload()
+  await ended.waitForSelector('text=no longer logged in')
+}

@@ -1,0 +1,82 @@
+// A site with trouble for its operator, made of real records while its node is down: a claim of a
+// host that is more than its reports bear out, and a proof that a member has signed two statements
+// with one number.
+
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { SiteName } from '../../../../protocol/base/ids.ts'
+import type { HomeTranche } from '../../../../protocol/machine/model/home-records.ts'
+import { evidenceKey } from '../../../../protocol/machine/ledger/evidence.ts'
+import {
+  checkEvidence, encodeEvidence, evidenceContext,
+} from '../../../../protocol/rules/ledger/evidence.ts'
+import {
+  parseStatement, sealStatement, statementSigner,
+} from '../../../../protocol/rules/ledger/statement.ts'
+import { microcredits } from '../../../../protocol/base/units.ts'
+import type { OpenRow } from '../../../../node/http/api/ledger.ts'
+import { viewOf } from '../../../../node/loop/tables.ts'
+import { readKeys } from '../../../../node/site/identity.ts'
+import type { Store } from '../../../../node/store/level.ts'
+import { openStore } from '../../../../node/store/level.ts'
+import type { Context } from '../../../harness.ts'
+import { assert, eventually } from '../../../harness.ts'
+import { untilJob } from '../../../e2e/federation.ts'
+import type { Site } from '../../../e2e/site.ts'
+import { submit } from '../../../e2e/jobs.ts'
+
+/** @param liar a member whose keys are at hand; absent: nobody has lied */
+export async function giveTrouble(
+  ctx: Context, site: Site, host: Site, liar?: Site,
+): Promise<OpenRow> {
+  const gate = join(ctx.tmp(), 'gate')
+  const job = await submit(site, {
+    script: `#!/bin/sh\nuntil [ -e ${gate} ]; do sleep 0.1; done\nsleep 2\n`,
+    options: { sites: [host.name as SiteName] },
+  })
+  await untilJob(site, job, ({ tasks }) => tasks.running === 1)
+  await site.stop()
+  const store = await openStore(join(site.directory, 'db'))
+  for await (const [key, value] of store.range('homeTranches', '', '~')) {
+    const tranche = value as HomeTranche
+    if (tranche.job !== job) continue
+    // The first report of an end counts: this one has told of a second.
+    const reported = { tasks: 1, core_s: 1, gib_s: 0, ended: tranche.tasks }
+    await store.commit([{ table: 'homeTranches', key, value: { ...tranche, reported } }])
+  }
+  if (liar) await keepProof(store, liar)
+  await store.close()
+  await site.start()
+  writeFileSync(gate, '')
+  return eventually(async () => {
+    const open = await site.client.get<readonly OpenRow[]>('/v1/ledger/open')
+    return open.find(({ kind, todo }) => kind === 'claim' && todo.length > 0)
+  }, { what: 'the host claims more than it has reported' })
+}
+
+/** The liar has given this site another credit by the same number. */
+async function keepProof(store: Store, liar: Site): Promise<void> {
+  const tables = await store.loadAll()
+  const name = liar.name as SiteName
+  for await (const [, note] of store.range('ledgerEntries', '', '~')) {
+    const parsed = parseStatement(note as string)
+    if (!parsed.ok || parsed.value.statement.kind !== 'credit') continue
+    const { statement } = parsed.value
+    if (statement.from !== name) continue
+    const keys = readKeys(liar.directory, ['statement'])
+    const signer = statementSigner(name, statement.e, keys.statement)
+    const other = sealStatement({ ...statement, limit: microcredits(7_000_000n) }, signer)
+    assert.ok(other.ok)
+    const document = encodeEvidence({
+      kind: 'double_number', first: note as string, second: other.value.note,
+    })
+    const checked = checkEvidence(document, evidenceContext(viewOf(tables)))
+    assert.ok(checked.ok, 'it proves a lie')
+    const { accused, epoch, kind: proof, doc, what } = checked.value
+    await store.commit([{ table: 'evidence', key: evidenceKey(accused, epoch), value: {
+      accused, epoch, proof, doc, what, document, from: '', sid: '', epochMs: statement.at,
+    } }])
+    return
+  }
+  assert.fail(`${name} has given no credit`)
+}

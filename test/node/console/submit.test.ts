@@ -1,0 +1,68 @@
+// What the page hands in: what is written now, and once.
+
+import { sendOnce } from '../../../node/console/page/submit/send-once.ts'
+import type { DraftText } from '../../../node/console/page/submit/parsed-draft.ts'
+import { isOf, understood } from '../../../node/console/page/submit/parsed-draft.ts'
+import type { DraftAnswer } from '../../../node/http/api/drafts.ts'
+import { assert, suite } from '../../harness.ts'
+
+const t = suite('handing in')
+const isAnswer = (error: unknown): boolean => (error as Error).message.startsWith('site:')
+
+t('a job whose answer was lost is sent again as it was signed', async () => {
+  const sent: string[] = []
+  const there = new Set<string>()
+  let next = async (): Promise<string> => 'ok'
+  let signatures = 0
+  const submit = sendOnce<string, string>({
+    isAnswer,
+    send(signed) {
+      sent.push(signed)
+      return next()
+    },
+    async letGo(signed) {
+      if (there.has(signed)) throw new Error(`site: ${signed} is there`)
+    },
+  })
+  const press = (content: string): Promise<unknown> =>
+    submit(content, async () => `${content}${++signatures}`).catch((error: Error) => error.message)
+  const fails = (words: string) => async (): Promise<string> => { throw new Error(words) }
+
+  next = fails('connection lost')
+  assert.equal([await press('a'), await press('a')], ['connection lost', 'connection lost'])
+  there.add('a1')
+  assert.equal(await press('b'), 'site: a1 is there', 'whoever changes it is told of the first')
+  next = fails('site: no')
+  assert.equal(await press('b'), 'site: no')
+  next = async () => 'ok'
+  assert.equal([await press('b'), await press('b')], ['ok', 'ok'])
+  assert.equal(sent, ['a1', 'a1', 'b2', 'b3', 'b4'])
+
+  next = fails('connection lost')
+  await press('c')
+  next = async () => 'ok'
+  assert.equal([await press('d'), sent.at(-1)], ['ok', 'd6'], 'the first has not arrived')
+})
+
+t('an answer is for the text that was asked about, and a site away is asked again', async () => {
+  const of: DraftText = { script: '#!/bin/sh\n', fileName: 'a', args: '', options: {} }
+  const answer: DraftAnswer = { rows: [], faults: [], wrong: {}, notes: [], inputs: [] }
+  const stop = new AbortController()
+  const way = { signal: stop.signal, isAnswer, pauseMs: 1 }
+  let asked = 0
+  const read = await understood(of, {
+    ...way, ask: async () => {
+      if (++asked < 3) throw new Error('connection lost')
+      return answer
+    },
+  })
+  assert.equal([asked, read?.draft], [3, answer])
+  assert.ok(isOf(read, of) && !isOf(undefined, of))
+  for (const part of [{ script: '#!/bin/bash\n' }, { args: 'x' }, { options: { cores: '2' } }]) {
+    assert.ok(!isOf(read, { ...of, ...part }), JSON.stringify(part))
+  }
+  const refused = await understood(of, { ...way, ask: () => Promise.reject(new Error('site: no')) })
+  assert.equal(refused?.draft.faults, [{ line: 0, words: 'site: no' }])
+  stop.abort()
+  assert.equal(await understood(of, { ...way, ask: async () => answer }), undefined)
+})

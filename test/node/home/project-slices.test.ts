@@ -1,0 +1,115 @@
+// A home and the authority of a project: both speak with sites that know only the first question.
+
+import { decode, encode } from '../../../protocol/base/encoding.ts'
+import type { SiteName } from '../../../protocol/base/ids.ts'
+import { microcredits } from '../../../protocol/base/units.ts'
+import type { Event } from '../../../protocol/machine/model/events.ts'
+import type { PeopleRules, Project } from '../../../protocol/rules/jobs/users/allowance.ts'
+import type { ProjectSlices, ProjectSlicesParts } from '../../../node/home/project-slices.ts'
+import { openProjectSlices } from '../../../node/home/project-slices.ts'
+import { clock } from '../../../node/system/clock.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import { assert, suite } from '../../harness.ts'
+import { federation, submitJob } from '../../protocol/machine/pair.ts'
+import { jobWith } from '../../sim/actors/users.ts'
+
+const t = suite('questions about projects')
+const [authority, home] = ['a.example', 'b.example'] as SiteName[]
+
+type Request = (question: string) => Promise<string>
+
+/** With a clock that the test moves on. */
+function opened(
+  site: SiteName, climate: Project, request: Request = async () => '', tables: Tables = new Map(),
+): {
+  readonly slices: ProjectSlices, readonly heard: unknown[], pass(ms: number): Promise<void>
+} {
+  const people: PeopleRules = { people: new Map(), projects: new Map([['climate', climate]]) }
+  const heard: unknown[] = []
+  const { every, monotonicMs } = clock
+  let [now, look] = [0, (): void => undefined]
+  clock.every = (_, fn) => {
+    look = fn
+    return { stop: () => undefined }
+  }
+  const slices = openProjectSlices({
+    self: () => ({ site, people }),
+    loop: {
+      tables,
+      push: (event: Event) => heard.push(event.kind === 'projectHeard' ? event.heard : event),
+    },
+    network: { request: (_: SiteName, question: string) => request(question) },
+    report: { warn: () => undefined },
+  } as unknown as ProjectSlicesParts)
+  clock.every = every
+  return {
+    slices, heard,
+    async pass(ms) {
+      now += ms
+      clock.monotonicMs = () => now
+      look()
+      await clock.sleep(0)
+      clock.monotonicMs = monotonicMs
+    },
+  }
+}
+
+const limited: Project = {
+  people: ['ada', `bob@${home}`], each: microcredits(7n),
+  allowance: {
+    gets: microcredits(100n), period: 'month', beyond: 'stop', over: microcredits(0n),
+  },
+}
+
+t('[SLICE-1] a home is told all, and one with the first question who the people are', async () => {
+  const { slices } = opened(authority!, limited)
+  const asked = `gridnode/project\n${encode({ project: 'climate', wanted: '0' })}`
+  const read = decode(await slices.answer(home!, asked), { bytesMax: 1_024 })
+  assert.equal(read, { ok: true, value: { known: 1, people: ['bob'] } })
+
+  const { heard, pass } = opened(home!, { people: [], of: authority! }, (question) =>
+    slices.answer(home!, question))
+  await pass(0)
+  assert.equal(heard, [{ people: ['bob'], each: { amount: 7n, period: 'month' }, most: 100n }])
+})
+
+t('[SLICE-1] a home asks the first question where the other is not known', async () => {
+  const { heard, pass } = opened(home!, { people: [], of: authority! }, async (question) =>
+    question.startsWith('gridnode/project\n') ? encode({ known: 1, people: ['bob'] })
+      : encode({ kind: 'refused', detail: 'not canonical' }))
+  await pass(0)
+  assert.equal(heard, [{ people: ['bob'] }])
+})
+
+t('a question that failed is asked again in a minute, others in ten', async () => {
+  let questions = 0
+  const { heard, pass } = opened(home!, { people: [], of: authority! }, async () => {
+    if (++questions === 1) throw new Error('no connection')
+    return encode({ known: 1, people: ['bob'] })
+  })
+  const after: number[] = []
+  for (const ms of [0, 59_000, 1_000, 599_000, 1_000]) {
+    await pass(ms)
+    after.push(questions)
+  }
+  assert.equal([after, heard.length], [[1, 1, 2, 2, 3], 2])
+})
+
+t('[SLICE-2] a home asks for less when it was not given what its dearest task needs', async () => {
+  const climate = { people: [], of: 'site-b.example' as SiteName }
+  const people = { people: new Map(), projects: new Map([['climate', climate]]) }
+  const [world, here] = federation(2, [{ people }])
+  for (const walltime_seconds of [60, 120]) {
+    submitJob(world, here!, jobWith({
+      project: 'climate', place: 'remote', inputs: '', inputs_bytes: 0, walltime_seconds,
+    }))
+  }
+  const asked: string[] = []
+  const { pass } = opened(here!.name, climate, async (question) => {
+    asked.push(/"wanted":"(\d+)"/.exec(question)![1]!)
+    if (asked.length === 1) throw new Error('no connection, which is no answer')
+    return encode({ known: 1, people: [] })
+  }, here!.tables)
+  for (let minute = 0; minute < 6; minute++) await pass(60_000)
+  assert.equal(asked, ['121000', '121000', '61000', '0', '121000', '61000'])
+})

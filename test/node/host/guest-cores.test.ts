@@ -1,0 +1,148 @@
+// The limit on the cores of guests, on the fake scheduler: it passes the suite of all drivers, and
+// holds across restarts, lost answers and changes of the limit.
+
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { withGuestCores } from '../../../node/host/guest-cores.ts'
+import type { Driver, Submission } from '../../../node/scheduler/driver.ts'
+import { measuredDriver } from '../../../node/scheduler/measured-driver.ts'
+import { FakeCluster, FakeDriver } from '../../fakes/fake-driver.ts'
+import type { Context } from '../../harness.ts'
+import { assert, suite } from '../../harness.ts'
+import { seed } from '../../seed.ts'
+import { random } from '../../sim/random.ts'
+import { makeTag, never, statuses } from '../../suites/driver-rig.ts'
+import { driverSuite } from '../../suites/driver.ts'
+
+const unmeasured = new Proxy({}, { get: () => ({ begin: () => () => {} }) }) as never
+
+function site(ctx: Context, cores = 16) {
+  const state = { now: 1_700_000_000_000, limit: 4, others: [] as [string, number][] }
+  const cluster = new FakeCluster({
+    clock: { now: () => state.now }, cores, memoryBytes: 2 ** 30, walltimeSecondsMax: 86_400,
+  })
+  const stateDirectory = ctx.tmp()
+  const open = async (): Promise<Driver> => {
+    const measured = measuredDriver(new FakeDriver(cluster), unmeasured)
+    const driver = withGuestCores(measured, {
+      stateDirectory, report: { warn() {} }, coresMax: () => state.limit,
+      submittedCores: () => state.others,
+    })
+    await driver.start()
+    return driver
+  }
+  const pass = async (driver: Driver, seconds: number): Promise<void> => {
+    for (let second = 0; second < seconds; second++) {
+      state.now += 1_000
+      await driver.query(never)
+      await nextTurn()
+    }
+  }
+  return { state, cluster, open, pass }
+}
+
+function guest(tasks: number, seconds: number, coresPerTask = 1): Submission {
+  return {
+    tag: makeTag(), jobName: 'guest', guest: true, command: ['sleep', String(seconds)],
+    environment: {}, resources: { coresPerTask, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+    tasks: Array.from({ length: tasks }, (_, taskIndex) => ({ taskIndex, directory: '/nowhere' })),
+  }
+}
+
+async function shown(driver: Driver, submission: Submission): Promise<string> {
+  return (await statuses(driver, submission)).map((status) => status?.kind === 'ended' ? status.how
+    : status?.kind === 'queued' && status.held ? 'held' : status?.kind).join(' ')
+}
+
+driverSuite('driver: guests with a limit', async (ctx) => {
+  const { state, cluster, open } = site(ctx, 4)
+  // Beyond the cluster, so that tasks which are too large are still refused by it.
+  state.limit = 5
+  return {
+    coresTotal: 4, coresTooMany: 5,
+    advance: (ms) => { state.now += ms },
+    async open() {
+      const driver = await open()
+      const { submit } = driver
+      driver.submit = (submission, signal) => submit({ ...submission, guest: true }, signal)
+      return driver
+    },
+    taskDirectory: () => '/nowhere',
+    output: ({ tag }, taskIndex) => cluster.output(tag, taskIndex),
+    queriesAsked: () => cluster.asked.query,
+  }
+}, { outages: false })
+
+const t = suite('cores of guests')
+
+t('[GUEST-3] an array runs beside a long task, and own jobs do not count', async (ctx) => {
+  const { open, pass } = site(ctx)
+  const driver = await open()
+  const [long, array, { guest: _, ...own }] = [guest(1, 600), guest(5, 2), guest(2, 600, 4)]
+  for (const one of [own, long, array]) assert.accepted(await driver.submit(one, never))
+  assert.equal(await shown(driver, array), 'running running running queued queued')
+  await pass(driver, 2)
+  assert.equal(await shown(driver, array), 'exited exited exited running running')
+  assert.equal(await shown(driver, long), 'running')
+})
+
+t('tasks that wait can be held, released and cancelled', async (ctx) => {
+  const { state, open, pass } = site(ctx)
+  state.limit = 1
+  const driver = await open()
+  const array = guest(4, 2)
+  const { tag } = array
+  assert.accepted(await driver.submit(array, never))
+  assert.accepted(await driver.control(tag, [1], { kind: 'hold' }, never))
+  assert.ok(!(await driver.control(tag, [3], { kind: 'suspend' }, never)).ok)
+  await driver.cancel(tag, [2], never)
+  await pass(driver, 2)
+  assert.equal(await shown(driver, array), 'exited held cancelled running')
+  assert.accepted(await driver.control(tag, 'all', { kind: 'release' }, never))
+  await driver.cancel(tag, [3], never)
+  await pass(driver, 1)
+  assert.equal(await shown(driver, array), 'exited running cancelled cancelled')
+  await pass(driver, 2)
+  await driver.forget(tag)
+  assert.equal(await (await open()).query(never), [])
+})
+
+t('a lower limit and a refusal return the tasks that wait', async (ctx) => {
+  const { state, cluster, open, pass } = site(ctx)
+  state.others = [['submitted before the limit', 1]]
+  const driver = await open()
+  const [wide, narrow] = [guest(2, 2, 2), guest(3, 2)]
+  for (const one of [wide, narrow]) assert.accepted(await driver.submit(one, never))
+  assert.equal(await shown(driver, narrow), 'running queued queued')
+  Object.assign(state, { limit: 1, others: [] })
+  cluster.faults.refuse = () => ({ reason: 'full', words: 'queue full' })
+  await pass(driver, 3)
+  assert.equal([await shown(driver, wide), await shown(driver, narrow)],
+    ['exited stopped', 'exited stopped stopped'])
+  assert.equal(await driver.submit(guest(2, 2), never),
+    { ok: false, refusal: { reason: 'full', words: 'queue full' } })
+})
+
+t('[GUEST-3] the limit holds, and each task runs once, whatever is lost', async (ctx) => {
+  const { state, cluster, open } = site(ctx)
+  const chance = random(seed, 'guest cores')
+  const all = Array.from({ length: 8 }, () =>
+    guest(chance.between(1, 6), chance.between(1, 5), chance.between(1, 3)))
+  const total = all.reduce((sum, { tasks }) => sum + tasks.length, 0)
+  const unanswered = [...all]
+  let driver = await open()
+  for (let ended = 0, second = 0; ended < total; second++) {
+    assert.ok(second < 2_000, `${ended} of ${total} tasks have ended`)
+    state.now += 1_000
+    if (chance.chance(100)) driver = await open()
+    cluster.faults.answersLost = chance.chance(300)
+    const [next] = unanswered
+    if (next) await driver.submit(next, never).then(() => unanswered.shift(), String)
+    cluster.faults.answersLost = false
+    ended = (await driver.query(never).finally(() => {
+      cluster.faults.answersLost = chance.chance(300)
+    })).filter(({ status }) => status.kind === 'ended' && status.how === 'exited').length
+    await nextTurn()
+    assert.ok(cluster.capacity().coresFree >= 12)
+  }
+  assert.equal(cluster.starts.length, total)
+})

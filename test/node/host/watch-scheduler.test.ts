@@ -1,0 +1,91 @@
+// How often the scheduler is queried, counted on virtual time.
+
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { parseConfig } from '../../../node/config/config.ts'
+import { watchScheduler } from '../../../node/host/watch-scheduler.ts'
+import type { Loop } from '../../../node/loop/loop.ts'
+import { clock } from '../../../node/system/clock.ts'
+import type { Report } from '../../../node/system/logger.ts'
+import { FakeCluster, FakeDriver } from '../../fakes/fake-driver.ts'
+import type { Context } from '../../harness.ts'
+import { assert, suite } from '../../harness.ts'
+
+const t = suite('polling the scheduler')
+const never = new AbortController().signal
+
+/** A Slurm site with these keys in [scheduler], and one task that sleeps for two hours. */
+async function watching(ctx: Context, keys: string) {
+  const { polling } = parseConfig('[site]\nname = "b.example"\n[network]\n' +
+    `listen = ["/ip4/127.0.0.1/tcp/7700"]\n[scheduler]\nkind = "slurm"\n${keys}`,
+  'gridnode.toml', { cores: 4, memoryBytes: 2 ** 32 })
+  const real = { ...clock }
+  let now = 1_750_000_000_000
+  let timer: { readonly atMs: number; readonly fn: () => void } | undefined
+  Object.assign(clock, {
+    now: () => now,
+    after(milliseconds: number, fn: () => void) {
+      timer = { atMs: now + milliseconds, fn }
+      return { stop: () => { timer = undefined } }
+    },
+  })
+  ctx.after(() => void Object.assign(clock, real))
+  const cluster =
+    new FakeCluster({ clock, cores: 4, memoryBytes: 2 ** 30, walltimeSecondsMax: 1e5 })
+  const driver = new FakeDriver(cluster)
+  await driver.start()
+  assert.accepted(await driver.submit({
+    tag: '00000000000000aa', jobName: 'long', command: ['sleep', '7200'], environment: {},
+    tasks: [{ taskIndex: 0, directory: '/nowhere' }],
+    resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+  }, never))
+  let hint = (): void => {}
+  driver.onHint = (listener) => { hint = listener }
+  const watch = watchScheduler({
+    ...polling, driver, loop: { push() {} } as unknown as Loop, walltimeSecondsMax: 1e5,
+    report: { info() {}, warn() {} } as unknown as Report, spoolBytesFree: async () => 0,
+  })
+  ctx.after(() => watch.stop())
+  /** The numbers of queries for tasks and for the capacity in the next seconds. */
+  const callsIn = async (seconds: number): Promise<[number, number]> => {
+    await nextTurn()
+    const [before, untilMs] = [{ ...cluster.asked }, now + seconds * 1_000]
+    for (let due = timer; due && due.atMs <= untilMs; due = timer) {
+      [now, timer] = [due.atMs, undefined]
+      due.fn()
+      await nextTurn()
+    }
+    now = untilMs
+    return [cluster.asked.query - before.query, cluster.asked.capacity - before.capacity]
+  }
+  return { callsIn, cluster, hint: () => hint() }
+}
+
+t('one long task costs two queries of each kind a minute', async (ctx) => {
+  const { callsIn } = await watching(ctx, '')
+  assert.equal(await callsIn(30), [3, 1])
+  assert.equal(await callsIn(3_600), [120, 120])
+})
+
+t('both intervals can be set', async (ctx) => {
+  const { callsIn } = await watching(ctx, 'poll_interval = "5s"\ncapacity_interval = "5m"\n')
+  await callsIn(300)
+  assert.equal(await callsIn(3_000), [600, 10])
+})
+
+t('a hint is followed at once, and the capacity is read twice after an end', async (ctx) => {
+  const site = await watching(ctx, 'poll_interval = "10m"\ncapacity_interval = "10m"\n')
+  await site.callsIn(7_000)
+  site.cluster.loseTask('00000000000000aa', 0)
+  site.hint()
+  assert.equal(await site.callsIn(1), [1, 1])
+  assert.equal(await site.callsIn(300), [1, 1])
+})
+
+t('a scheduler that does not answer is tried every ten seconds', async (ctx) => {
+  const { callsIn, cluster } = await watching(ctx, '')
+  await callsIn(60)
+  cluster.faults.unreachable = true
+  await callsIn(61)
+  cluster.faults.unreachable = false
+  assert.equal(await callsIn(10), [1, 1])
+})

@@ -1,0 +1,216 @@
+// Every check of a site's health finds what it is for, and nothing at a site that is well.
+
+import type { HealthCheck } from '../../../node/http/api/health.ts'
+import { healthChecks } from '../../../node/http/api/health.ts'
+import type { HealthFacts } from '../../../node/monitoring/health-facts.ts'
+import { healthOf } from '../../../node/monitoring/health.ts'
+import { microcredits } from '../../../protocol/base/units.ts'
+import { assert, suite } from '../../harness.ts'
+import type { Site, World } from '../../protocol/machine/pair.ts'
+import { federation, happen, pass, submitJob, view } from '../../protocol/machine/pair.ts'
+import { jobWith } from '../../sim/actors/users.ts'
+
+const t = suite('health')
+
+const hourMs = 3_600_000
+const gibibyte = 2 ** 30
+
+interface Scene {
+  readonly world: World
+  readonly home: Site
+  readonly host: Site
+}
+
+function scene(): Scene {
+  const [world, home, host] = federation(3)
+  pass(world, 30_000)
+  return { world, home: home!, host: host! }
+}
+
+function factsOf({ world, home }: Scene, change: Partial<HealthFacts> = {}): HealthFacts {
+  return {
+    tables: home.tables, self: home.self, now: world.nowMs,
+    startedEpochMs: world.nowMs - hourMs, schedulerSilent: undefined, diskBytesFree: 9 * gibibyte,
+    spool: { bytes: 0, bytesMax: gibibyte }, commitSeconds: 0.01, rootKeyEpochMs: undefined,
+    restartKeys: [], ...change,
+  }
+}
+
+/** The newest offer of each other site, as if it had come so much after it was made. */
+function lateOffers({ home }: Scene, byMs: number, sites = 2): void {
+  const others = [...view(home).entries('offers')].filter(([site]) => site !== home.name)
+  for (const [site, kept] of others.slice(0, sites)) {
+    home.tables.get('offers')!.set(site, { ...kept, receivedEpochMs: kept.offer.at + byMs })
+  }
+}
+
+const proof = {
+  epoch: 1, proof: 'fork', doc: 'ab', document: '', what: 'it lied', from: '', sid: '',
+}
+
+/** Makes each thing go wrong at the home; what it gives back is what the machine says of itself. */
+const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts> | void>> = {
+  quarantine({ home, host, world }) {
+    const record = { peer: host.name, detail: 'number 9', epochMs: world.nowMs }
+    home.tables.set('quarantine', new Map([['own', record]]))
+  },
+  evidence_own({ home, world }) {
+    const kept = { ...proof, accused: home.name, epochMs: world.nowMs }
+    home.tables.set('evidence', new Map([[`${home.name}/1`, kept]]))
+  },
+  scheduler: ({ world }) =>
+    ({ schedulerSilent: { sinceEpochMs: world.nowMs - 11 * 60_000, words: 'no answer' } }),
+  disk: () => ({ diskBytesFree: gibibyte - 1 }),
+  database: () => ({ commitSeconds: 11 }),
+  submissions({ home, world }) {
+    const record = {
+      times: 3, sinceEpochMs: world.nowMs, words: 'refused: no such account', tasksMax: 1,
+      restUntilEpochMs: world.nowMs + hourMs, fewUntilEpochMs: 0,
+    }
+    home.tables.set('submitRefusals', new Map([['own', record]]))
+  },
+  job_accounts: () => ({ accountFaults: ['there is no account grid1 here'] }),
+  isolation: () => ({ exposure: { text: 'tasks can read the keys', todo: 'set accounts.map' } }),
+  sandbox: () => ({ sandboxFault: 'bwrap ended with 1: bwrap: No permissions' }),
+  bidder({ home, host, world }) {
+    const call = {
+      epochMs: world.nowMs, times: 1, home: host.name, tasks: 1, cores: 1, memoryMib: 1, gpus: 0,
+      walltimeSeconds: 60, by: 'nobody', trouble: 'it ended with 3', outcome: { kind: 'lost' },
+    }
+    const before = { ...call, epochMs: world.nowMs - 1, by: 'program' }
+    home.tables.set('answeredCalls', new Map([['1', call], ['2', before]]))
+  },
+  config_file: () => ({ configFault: 'line 3: colour: unknown key' }),
+  permissions: () => ({ accessFixes: ['chmod g+x /srv'] }),
+  peer_down({ home, host }) {
+    home.tables.get('links')!.delete(host.name)
+    return { unlinkedMs: () => 5 * 60_000 }
+  },
+  overdue({ home, host }) {
+    const [creditor, debtor] = [home.name, host.name]
+    const account = { creditor, debtor, held: 0n, asked: 0n, claimed: 0n, posted: 5n, settled: 0n }
+    home.tables.set('ledgerAccounts', new Map([[`${creditor}>${debtor}`, account]]))
+    const month = { month: '1971-01', home: debtor, site: creditor, amount: 5n }
+    home.tables.set('usageMonths', new Map([['1', month]]))
+  },
+  backup: ({ world }) => ({
+    backup: { lastEpochMs: world.nowMs - 2 * hourMs, siteCreatedEpochMs: 0, ageSecondsMax: 3_600 },
+  }),
+  alone: ({ home }) => void home.tables.delete('links'),
+  clock: (at) => lateOffers(at, -90_000),
+  spool: () => ({ spool: { bytes: 0.95 * gibibyte, bytesMax: gibibyte } }),
+  credit_received: ({ home, host }) => owe(home, host.name, home.name),
+  credit_given: ({ home, host }) => owe(home, home.name, host.name),
+  claims({ home, host, world }) {
+    const record = {
+      kind: 'settle', from: host.name, to: home.name, amount: 5n, debtor: host.name,
+      reference: 'transfer 7', atEpochMs: world.nowMs - 8 * 24 * hourMs,
+    }
+    home.tables.set('ledgerProposals', new Map([['ab'.repeat(32), record]]))
+  },
+  peer({ home, host, world }) {
+    const record = { detail: 'its statement was refused: gap', epochMs: world.nowMs }
+    home.tables.set('troubles', new Map([[host.name, record]]))
+  },
+  address({ home, host }) {
+    home.tables.set('addresses', new Map([['own', ['/ip4/127.0.0.1/tcp/7700']]]))
+    const member = view(home).get('members', host.name)!
+    home.tables.get('members')!.set(host.name, { ...member, addresses: ['/dns/b.example/tcp/1'] })
+  },
+  witnesses({ home }) {
+    const record = { witnesses: ['gone.example'], quorum: 1 }
+    home.tables.set('ledgerPolicy', new Map([['federation', record]]))
+  },
+  evidence({ home, host, world }) {
+    const kept = { ...proof, accused: host.name, epochMs: world.nowMs }
+    home.tables.set('evidence', new Map([[`${host.name}/1`, kept]]))
+    home.tables.set('ledgerFrozen', new Map([[host.name, { epochMs: world.nowMs }]]))
+  },
+  results({ home, host, world }) {
+    const endedEpochMs = world.nowMs - home.self.keepResultsSeconds * 600
+    const record = { home: host.name, phase: 'settling', endedEpochMs }
+    home.tables.set('hostTranches', new Map([['ab', record]]))
+  },
+  root_key: ({ world }) => ({ rootKeyEpochMs: world.nowMs - 25 * hourMs }),
+  drained({ home }) {
+    happen({ nowMs: 1, sites: new Map() }, home, {
+      kind: 'drainRequested', request: 'r', drain: true, reason: 'new disks',
+    })
+  },
+  config: () => ({ restartKeys: ['network.listen'] }),
+}
+
+/** Nine tenths of its credit. */
+function owe(site: Site, creditor: string, debtor: string): void {
+  const limit = view(site).get('ledgerCredits', `${creditor}>${debtor}`)!.limit
+  const account = {
+    creditor, debtor, held: microcredits((limit * 9n) / 10n), asked: 0n, claimed: 0n, posted: 0n,
+    settled: 0n,
+  }
+  const accounts = site.tables.get('ledgerAccounts') ?? new Map<string, unknown>()
+  site.tables.set('ledgerAccounts', accounts.set(`${creditor}>${debtor}`, account))
+}
+
+t('a site that is well has no findings', () => {
+  const { state, findings, peersUp, peersKnown, holding } = healthOf(factsOf(scene()))
+  assert.equal(holding, Object.keys(healthChecks))
+  assert.equal([state, findings, peersUp, peersKnown], ['ok', [], 2, 2])
+})
+
+for (const [check, severity] of Object.entries(healthChecks)) {
+  t(`${check} is found, with what mends it`, () => {
+    const at = scene()
+    const change = wrongs[check as HealthCheck](at) ?? {}
+    const { state, findings } = healthOf(factsOf(at, change))
+    const [found, ...more] = findings
+    assert.equal([found?.check, found?.severity, more], [check, severity, []])
+    assert.ok(found!.todo.length > 5 && found!.count > 0 && found!.text.length > 20, found!.text)
+    assert.equal(state, severity === 'info' ? 'ok' : severity)
+  })
+}
+
+t('one other clock that is off is the fault of that site, most of them are ours', () => {
+  const [one, most] = [scene(), scene()]
+  lateOffers(one, -90_000, 1)
+  lateOffers(most, -90_000)
+  assert.match(healthOf(factsOf(one)).findings[0]!.text, /^this clock is 1m30s behind that of s/)
+  assert.match(healthOf(factsOf(most)).findings[0]!.text, 'of this machine is 1m30s behind most')
+})
+
+t('a job that waits for its host is no finding', () => {
+  const at = scene()
+  submitJob(at.world, at.home, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
+  pass(at.world, 60_000)
+  assert.equal(healthOf(factsOf(at)).findings, [])
+})
+
+t('a claim beyond the reports leads to the claims, not to the links', () => {
+  const at = scene()
+  const trouble = 'it claims 2 tasks, but has reported 1 task'
+  const tranche = { host: at.host.name, hold: '', trouble, state: { kind: 'live' } }
+  at.home.tables.set('homeTranches', new Map([['ab', tranche]]))
+  const [found] = healthOf(factsOf(at)).findings
+  assert.equal([found?.check, found?.text, found?.todo], ['peer',
+    `${at.host.name}: it claims 2 tasks, but has reported 1 task`, 'gridnode ledger open'])
+})
+
+t('a member that is down for a moment, or closed, is no finding', () => {
+  const at = scene()
+  at.home.tables.get('links')!.delete(at.host.name)
+  assert.equal(healthOf(factsOf(at, { unlinkedMs: () => 299_000 })).findings, [])
+  const key = `${at.home.name}>${at.host.name}`
+  const credit = view(at.home).get('ledgerCredits', key)!
+  at.home.tables.get('ledgerCredits')!.set(key, { ...credit, limit: 0n })
+  assert.equal(healthOf(factsOf(at, { unlinkedMs: () => hourMs })).findings, [])
+})
+
+t('a missing backup is a finding only at a site that has peers and is not new', () => {
+  const checksOf = (at: Scene, ageMs: number): string[] => healthOf(factsOf(at, {
+    backup: {
+      lastEpochMs: undefined, siteCreatedEpochMs: at.world.nowMs - ageMs, ageSecondsMax: 3_600,
+    },
+  })).findings.map(({ check }) => check)
+  assert.equal([checksOf(scene(), hourMs), checksOf(scene(), 2 * hourMs)], [[], ['backup']])
+  const [world, home] = federation(1)
+  assert.equal(checksOf({ world, home: home!, host: home! }, 2 * hourMs), [])
+})

@@ -1,0 +1,251 @@
+// Messages to people and programs, given to programs of the test that write files: nothing is lost,
+// what was taken does not come again, and an owner of many jobs gets few messages.
+
+import {
+  chmodSync, existsSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync,
+} from 'node:fs'
+import { join } from 'node:path'
+import type { JobId, Sid, SiteName } from '../../../protocol/base/ids.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import { microcredits } from '../../../protocol/base/units.ts'
+import type { JobNotice, Notice } from '../../../protocol/machine/model/notice-records.ts'
+import type { Event } from '../../../protocol/machine/model/events.ts'
+import { openUsageFiles } from '../../../node/ledger/usage-files.ts'
+import type { Finding, HealthAnswer } from '../../../node/http/api/health.ts'
+import type { Notices, NoticesParts } from '../../../node/notify/notifier.ts'
+import { endOf, withLines } from '../../../node/notify/last-lines.ts'
+import { jsonLine, mailText, noticeId } from '../../../node/notify/notification-text.ts'
+import { openNotices } from '../../../node/notify/notifier.ts'
+import { createReport } from '../../../node/system/logger.ts'
+import type { Context } from '../../harness.ts'
+import { assert, eventually, suite } from '../../harness.ts'
+
+const t = suite('messages to people')
+const site = 'a.example' as SiteName
+
+interface Told {
+  readonly notices: Notices
+  readonly kept: Map<string, Notice>
+  /** Whole inputs of a program, in the order in which it got them. */
+  got(program: 'run' | 'mail'): string[]
+  /** While it is down, a program refuses what it gets. */
+  setDown(program: 'run' | 'mail', isDown: boolean): void
+}
+
+/** The programs keep what they take, a file each. */
+function telling(
+  ctx: Context, notices: readonly Notice[],
+  { people = [], ...more }: Partial<NoticesParts> & { readonly people?: string[] } = {},
+): Told {
+  const directory = ctx.tmp()
+  const program = (name: string): string => {
+    const path = join(directory, name)
+    writeFileSync(path, `#!/bin/sh
+cd ${directory} && [ ! -e ${name}.down ] || exit 75
+{ echo "$@"; cat; } >part.$$ && mv part.$$ ${name}.$$
+`)
+    chmodSync(path, 0o755)
+    return path
+  }
+  const [run, mail] = [program('run'), program('mail')]
+  const kept = new Map(notices.map((notice) => [keyOf(notice), notice]))
+  const push = (event: Event | Omit<Event, 'at'>): void => {
+    if (event.kind !== 'noticeGiven') throw new Error(`${event.kind} was not expected`)
+    const { key } = event as Extract<Event, { kind: 'noticeGiven' }>
+    // As the loop does: later, and then it says that something has changed.
+    queueMicrotask(() => {
+      kept.delete(key)
+      told.look()
+    })
+  }
+  const told = openNotices({
+    site, files: openUsageFiles(directory),
+    loop: { tables: new Map([['notices', kept]]) as Tables, push: push as never },
+    report: createReport({
+      sink: { write: () => undefined }, level: 'error', readable: true, linesPerSecondMax: 1,
+    }),
+    config: () => ({
+      run, mail, mailDomains: ['uni.example'], site: people, from: '', backupAgeSecondsMax: 'off',
+    }),
+    health: () => Promise.reject(new Error('nobody has asked')),
+    lastLines: async () => 'no space left\non the device',
+    ...more,
+    bounds: { pausesMs: [10], ...more.bounds },
+  })
+  ctx.after(() => told.stop())
+  return {
+    notices: told, kept,
+    got: (name) => readdirSync(directory).filter((one) => one.match(`^${name}\\.[0-9]+$`))
+      .toSorted((a, b) => writtenMs(join(directory, a)) - writtenMs(join(directory, b)))
+      .map((one) => readFileSync(join(directory, one), 'utf8')),
+    setDown(name, isDown) {
+      if (isDown) writeFileSync(join(directory, `${name}.down`), '')
+      else rmSync(join(directory, `${name}.down`))
+    },
+  }
+}
+
+function writtenMs(path: string): number {
+  return statSync(path).mtimeMs
+}
+
+function keyOf(notice: Notice): string {
+  return notice.kind === 'usage' ? `usage/${notice.usage}` : `${notice.kind}/${notice.job}`
+}
+
+function ended(job: string, change: object = {}): Notice {
+  return {
+    kind: 'end', epochMs: Date.now(), job: job as JobId, name: 'sweep', user: 'ada', to: '',
+    state: 'done', total: 3, done: 3, failed: 0, cancelled: 0, spent: microcredits(5n),
+    budget: microcredits(10n), detail: 'all 3 tasks are done', ...change,
+  } as Notice
+}
+
+t('a failure is told with the last lines of its task', async (ctx) => {
+  const { got, notices } = telling(ctx, [ended('3f2a', { kind: 'fail', to: 'ada@uni.example' })])
+  notices.look()
+  await eventually(() => got('mail').length === 1 && got('run').length === 1)
+  const { lines } = JSON.parse(got('run')[0]!) as { lines: string }
+  assert.equal(lines, 'no space left\non the device')
+  assert.match(got('mail')[0]!, 'Its last lines:\n  no space left\n  on the device\n')
+  assert.match(got('mail')[0]!, '\nSubmitted by ada.\n')
+  const many = Array.from({ length: 30 }, (_, at) => `line ${at}`).join('\n')
+  assert.equal(endOf(`${many}\n\n`).split('\n').length, 20)
+})
+
+t('of many failures in one message the first have lines, and are read one by one', async () => {
+  let [reading, most] = [0, 0]
+  const all = Array.from({ length: 30 }, (_, at) => ended(`${at}`, { kind: 'fail' }) as JobNotice)
+  const told = await withLines(all, async (job) => {
+    most = Math.max(most, ++reading)
+    await Promise.resolve()
+    reading--
+    if (job === '1') throw new Error('its output is gone')
+    return 'no space left'
+  })
+  assert.equal([told.length, most], [30, 1])
+  assert.equal(told.filter(({ lines = '' }) => lines !== '').length, 19)
+})
+
+t('a message is tried until both programs have taken it, and each gets it once', async (ctx) => {
+  const name = 'Größe\nBcc: eve@evil.example'
+  const { kept, got, setDown, notices } = telling(ctx, [])
+  setDown('mail', true)
+  kept.set('end/3f2a', ended('3f2a', { name, to: 'Ada.L@uni.example' }))
+  notices.look()
+  await eventually(() => got('run').length === 1, { what: 'the one program has it' })
+  assert.equal(kept.size, 1)
+  setDown('mail', false)
+  await eventually(() => kept.size === 0, { what: 'the other has it, too' })
+  assert.equal([got('run').length, got('mail').length], [1, 1])
+  const line = JSON.parse(got('run')[0]!) as Record<string, unknown>
+  assert.equal([line['kind'], line['site'], line['name'], line['tasks']],
+    ['end', site, name, { total: 3, done: 3, failed: 0, cancelled: 0 }])
+  const [mail = ''] = got('mail')
+  const [head = '', ...body] = mail.split('\n\n')
+  assert.match(head, /^-i Ada\.L@uni\.example\nFrom: gridnode@uni\.example\n/)
+  assert.match(head, /\nTo: Ada\.L@uni\.example\nSubject: =\?UTF-8\?B\?/)
+  assert.ok(!/^Bcc/m.test(head), 'no line of a name is in the header')
+  assert.match(body.join('\n\n'), /It has ended: done\. 3 of 3 tasks are done/)
+})
+
+t('of an allowance people read what is spent of it, and the job keeps its own numbers', () => {
+  const told = ended('3f2a', {
+    kind: 'budget', allowance: {
+      name: 'physics', spent: microcredits(90_000_000n), gets: microcredits(100_000_000n),
+      until: '2026-12',
+    },
+  }) as JobNotice
+  const line = JSON.parse(jsonLine(site, told)) as Record<string, unknown>
+  assert.equal([line['kind'], line['budget'], line['allowance']], ['budget', '10', {
+    name: 'physics', spent: '90000000', gets: '100000000', until: '2026-12',
+  }])
+  assert.ok(noticeId(told) !== noticeId({ ...told, allowance: undefined } as never))
+  const mail = mailText(site, { from: 'grid@uni.example', to: ['ada@uni.example'] }, [told])
+  assert.match(mail, 'Subject: [a.example] the allowance of physics is nearly spent\n')
+  assert.match(mail, '\n90.00 cr of the 100.00 cr that physics pays with until the end of 2026-12')
+})
+
+t('no line of a mail exceeds 998 bytes, and no character is lost', () => {
+  const to = Array.from({ length: 100 }, (_, at) => `user${at}@uni.example`)
+  const told = { ...ended('3f2a') as JobNotice, lines: '€'.repeat(1_001) }
+  const mail = mailText(site, { from: 'grid@uni.example', to }, [told])
+  assert.equal(mail.split('\n').filter((line) => Buffer.byteLength(line) > 998), [])
+  assert.equal([mail.match(/€/g)?.length, mail.match(/user\d+@/g)?.length], [1_001, 100])
+})
+
+t('an owner of many jobs gets one message with the rest', async (ctx) => {
+  const many = Array.from({ length: 12 }, (_, at) => ended(`000${at.toString(16)}`))
+  const sent = async (hourMs: number): Promise<string[]> => {
+    const { got, kept } = telling(ctx, many, { bounds: { anHour: 2, hourMs } })
+    await eventually(() => kept.size === 0)
+    return got('mail')
+  }
+  let hourMs = 1_000
+  let mails = await sent(hourMs)
+  // On a busy machine no more than two may be sent in so short an hour.
+  while (mails.length === many.length && hourMs < 200_000) mails = await sent(hourMs *= 5)
+  assert.ok(mails.length < many.length, 'fewer messages than jobs')
+  assert.match(mails.join(''), /^Subject: \[a\.example\] [0-9]+ messages about jobs$/m)
+  const jobs = mails.join('').match(/^Job \w+/gm) ?? []
+  assert.equal(jobs.toSorted(), many.map((one) => `Job ${'job' in one && one.job}`).toSorted())
+})
+
+t('mail goes only to the domains of the site', async (ctx) => {
+  const { got, kept } = telling(ctx, [ended('0001', { to: 'x@elsewhere.example' }), ended('0002')])
+  await eventually(() => kept.size === 0)
+  assert.equal(got('mail').map((mail) => mail.split('\n')[0]), ['-i ada@uni.example'])
+  assert.equal(got('run').length, 2)
+})
+
+t('what nobody takes for a day is given up', async (ctx) => {
+  const { kept, setDown, notices } = telling(ctx, [])
+  setDown('run', true)
+  kept.set('end/0001', ended('0001', { epochMs: Date.now() - 86_400_000 }))
+  notices.look()
+  await eventually(() => kept.size === 0)
+})
+
+t('health is told when it has lasted, and when it is over', async (ctx) => {
+  const finding: Finding = {
+    check: 'spool', severity: 'warning', count: 1, text: 'it is full', todo: 'make room',
+  }
+  const answer: HealthAnswer = {
+    site, state: 'warning', peersUp: 0, peersKnown: 0, findings: [finding],
+  }
+  let findings = [finding]
+  const { got } = telling(ctx, [], {
+    people: ['ops@uni.example', 'boss@uni.example'],
+    health: () => Promise.resolve({ ...answer, findings }),
+    bounds: { healthEveryMs: 5, healthAfterMs: 20 },
+  })
+  await eventually(() => got('mail').length === 1)
+  assert.match(got('mail')[0]!, /^-i ops@uni\.example boss@uni\.example\n/)
+  findings = []
+  await eventually(() => got('run').length === 2)
+  const states = got('run').map((text) => (JSON.parse(text) as { state: string }).state)
+  assert.equal(states, ['begun', 'over'])
+})
+
+const usage: Notice = {
+  kind: 'usage', epochMs: 1_000, usage: 'ab'.repeat(32) as Sid, hold: 'cd'.repeat(32) as Sid,
+  home: 'b.example' as SiteName, job: 'ef', cores: 2, heldEpochMs: 0,
+  used: { tasks: 1, core_s: 4, gib_s: 1 }, amount: microcredits(7n),
+}
+
+t('a usage record appears once, wherever the node is ended', async (ctx) => {
+  const directory = ctx.tmp()
+  const file = join(directory, 'usage', `${usage.usage}.xml`)
+  const files = openUsageFiles(directory)
+  assert.equal(await files.write(site, [usage]), [usage])
+  await files.publish(() => true)
+  assert.ok(!existsSync(file), 'not while the database may have it written again')
+  // The node was ended here, and writes it again.
+  const next = openUsageFiles(directory)
+  await next.write(site, [usage])
+  await next.publish(() => false)
+  assert.match(readFileSync(file, 'utf8'), `a.example/usage/${usage.usage}`)
+  rmSync(file)
+  await openUsageFiles(directory).publish(() => false)
+  assert.equal(readdirSync(join(directory, 'usage')), [])
+})

@@ -1,0 +1,29 @@
+// The routing of requests from other sites to the handlers that services have registered.
+
+import type { SiteName } from '../../protocol/base/ids.ts'
+import type { ServingParts } from '../../node/serving.ts'
+import { askMark, isJobRequest, openServing } from '../../node/serving.ts'
+import { assert, suite } from '../harness.ts'
+
+const t = suite('serving')
+const peer = 'bonn' as SiteName
+const parts = { loop: { tables: new Map() } } as ServingParts
+
+t('a request goes to the newest handler that matches it', async () => {
+  const serving = openServing(parts)
+  serving.register({ matches: isJobRequest, handle: async () => '' })
+  assert.equal(await serving.request(peer, `${askMark}{}`), '')
+  serving.register({ matches: isJobRequest, handle: async (from, text) => `${from} ${text}` })
+  serving.register({ matches: () => false, handle: async () => 'wrong handler' })
+  assert.equal(await serving.request(peer, `${askMark}{}`), `bonn ${askMark}{}`)
+})
+
+t('a request that matches no handler is parsed as a peek', async () => {
+  const serving = openServing(parts)
+  serving.register({ matches: isJobRequest, handle: async () => '' })
+  const kindOf = async (text: string): Promise<string> =>
+    JSON.parse(await serving.request(peer, text)).kind
+  assert.equal(await kindOf('gridnode/future\n{}'), 'refused')
+  const peek = `{"offset":0,"stream":"stdout","task":0,"tranche":"${'a'.repeat(16)}"}`
+  assert.equal(await kindOf(peek), 'over')
+})

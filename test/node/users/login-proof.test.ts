@@ -1,0 +1,69 @@
+// Files that prove a login: only what nobody but its owner could have written counts, and nothing
+// is followed or waited for.
+
+import { spawnSync } from 'node:child_process'
+import {
+  chmodSync, chownSync, existsSync, linkSync, mkdirSync, symlinkSync, writeFileSync,
+} from 'node:fs'
+import { userInfo } from 'node:os'
+import { join } from 'node:path'
+import { loginBehind } from '../../../node/users/login-proof.ts'
+import { isSshSigned } from '../../../node/users/ssh-proof.ts'
+import { assert, suite } from '../../harness.ts'
+
+const t = suite('a login')
+
+t('[NAME-2] is proven by a plain file that only its owner can write to, once', async (ctx) => {
+  const folder = ctx.tmp()
+  const path = join(folder, 'nonce')
+  const plain = join(folder, 'plain')
+  writeFileSync(plain, 'mine', { mode: 0o644 })
+  writeFileSync(path, 'mine', { mode: 0o644 })
+  const { username: user, uid: account } = userInfo()
+  const found = await loginBehind(path)
+  assert.equal(found, { ok: true, value: { user, account, text: 'mine' } })
+  assert.ok(!existsSync(path), 'it is gone, and proves nothing again')
+  const tries: readonly (readonly [string, () => void])[] = [
+    ['no such file', () => undefined],
+    ['got a link', () => symlinkSync(plain, path)],
+    ['another name beside this', () => linkSync(plain, path)],
+    ['mode 664', () => { writeFileSync(path, 'x'); chmodSync(path, 0o664) }],
+    ['4097 bytes', () => writeFileSync(path, 'x'.repeat(4_097), { mode: 0o644 })],
+    ['something else', () => assert.equal(spawnSync('mkfifo', [path]).status, 0)],
+    ['something else', () => mkdirSync(path)],
+  ]
+  for (const [why, make] of tries) {
+    make()
+    const refused = await loginBehind(path)
+    assert.ok(!refused.ok, why)
+    assert.match(refused.refusal, why)
+  }
+  if (account !== 0) return
+  const other = join(folder, 'other')
+  writeFileSync(other, 'mine', { mode: 0o644 })
+  chownSync(other, 65_534, 65_534)
+  const hidden = await loginBehind(other)
+  assert.ok(!hidden.ok)
+  assert.match(hidden.refusal, 'this disk hides owners. Use an SSH key')
+})
+
+t('[NAME-3] whoever has no ssh-keygen reads so', async (ctx) => {
+  const path = process.env['PATH']
+  ctx.after(() => { process.env['PATH'] = path })
+  process.env['PATH'] = ctx.tmp()
+  const checked = await isSshSigned('text', 'signature', ['ssh-ed25519 AAAA'])
+  assert.ok(!checked.ok)
+  assert.match(checked.refusal, 'ssh-keygen cannot be run by the node')
+})
+
+t('[NAME-3] an ssh-keygen without -Y is reported as too old', async (ctx) => {
+  const path = process.env['PATH']
+  ctx.after(() => { process.env['PATH'] = path })
+  const bin = ctx.tmp()
+  writeFileSync(join(bin, 'ssh-keygen'), '#!/bin/sh\necho "unknown option -- Y" >&2; exit 1\n',
+    { mode: 0o755 })
+  process.env['PATH'] = bin
+  const checked = await isSshSigned('text', 'signature', ['ssh-ed25519 AAAA'])
+  assert.ok(!checked.ok)
+  assert.match(checked.refusal, 'too old: it needs OpenSSH 8.1')
+})

@@ -1,0 +1,22 @@
+// What a home has to show of a job: only what some ledger commits to.
+
+import { assert, suite } from '../../../harness.ts'
+import { jobDocuments } from '../../../../node/views/jobs/job-documents.ts'
+import { federation, pass, submitJob, view } from '../../../protocol/machine/pair.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
+
+const t = suite('job documents')
+
+t('a job that only its home runs has none, and a job elsewhere has', async () => {
+  for (const place of ['home', 'remote'] as const) {
+    const [world, home] = federation(2)
+    submitJob(world, home!, jobWith({ place }))
+    pass(world, 5_000)
+    const [id] = [...view(home!).entries('jobs')][0]!
+    const found = await jobDocuments(home!.tables, { get: () => Promise.resolve(undefined) }, id)
+    assert.ok(found.ok)
+    const { lines, missing } = found.value
+    assert.equal(lines.length > 0, place === 'remote')
+    assert.match(missing.join(), place === 'home' ? /^no other site ran any of job/ : /metered/)
+  }
+})

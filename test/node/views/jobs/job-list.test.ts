@@ -1,0 +1,113 @@
+// Which jobs the node lists where they are chosen by what they are called, whose they are and where
+// they run.
+
+import type { JobId } from '../../../../protocol/base/ids.ts'
+import { likeSite } from '../../../../protocol/base/name-pattern.ts'
+import type { Job } from '../../../../protocol/machine/model/home-records.ts'
+import type { BatchRow } from '../../../../node/http/api/batch.ts'
+import { batchText } from '../../../../node/views/jobs/batch-view.ts'
+import { jobValues, jobsPage } from '../../../../node/views/jobs/console-views.ts'
+import type { JobFilter } from '../../../../node/views/jobs/job-filter.ts'
+import { listJobs } from '../../../../node/views/jobs/job-list.ts'
+import type { JobsQuery } from '../../../../node/views/jobs/job-list.ts'
+import { assert, suite } from '../../../harness.ts'
+import type { Site } from '../../../protocol/machine/pair.ts'
+import { federation, submitJob, view } from '../../../protocol/machine/pair.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
+
+const t = suite('job list')
+
+/** One that was submitted, and 1,500 newer ones. */
+function crowded(): Site {
+  const [world, home] = federation(1)
+  submitJob(world, home!, jobWith({ name: 'align-1', queue: 'main' }))
+  const [[, first] = []] = [...view(home!).entries('jobs')] as [string, Job][]
+  const notes = home!.tables.get('jobNotes')!
+  const note = notes.get(first!.id)
+  for (let at = 0; at < 1_500; at++) {
+    const id = at.toString(16).padStart(12, '0') as string as JobId
+    const name = at % 100 === 0 ? 'align-2' : 'other'
+    home!.tables.get('jobs')!.set(id, {
+      ...first!, id, name, submittedEpochMs: first!.submittedEpochMs + 1 + at,
+    })
+    notes.set(id, note)
+  }
+  return home!
+}
+
+t('the batch commands get all jobs, and others their answers meanwhile', async () => {
+  const { tables } = crowded()
+  const asked = { jobs: undefined, state: 'open', user: undefined } as const
+  const parts: Uint8Array[] = []
+  let turns = 0
+  for await (const part of batchText(tables, { ...asked, limit: 10_000 }, 'unrestricted')) {
+    parts.push(part)
+    setImmediate(() => turns++)
+  }
+  const rows = JSON.parse(Buffer.concat(parts).toString()) as BatchRow[]
+  assert.equal([rows.length, rows[0]?.name, rows.at(-1)?.name], [1_501, 'other', 'align-1'])
+  assert.equal([parts.length, turns], [8, 7])
+  const noJobs = { ...asked, limit: 9, user: 'nobody' }
+  for await (const none of batchText(tables, noJobs, 'unrestricted')) {
+    assert.equal(JSON.parse(String(none)), [])
+  }
+})
+
+t('all jobs that match are found, however many others are newer', () => {
+  const home = crowded()
+  const names = (query: Partial<JobsQuery>): readonly string[] =>
+    listJobs(home.tables, { state: 'open', user: undefined, limit: 1_000, ...query })
+      .map(({ name }) => name)
+  assert.equal(names({ name: 'align-1' }), ['align-1'])
+  assert.equal(names({ like: 'al*-?' }).length, 16)
+  assert.equal(names({ like: 'al*-?', skip: 14 }), ['align-2', 'align-1'])
+  assert.equal([names({}).length, names({ skip: 1_000 }).length], [1_000, 501])
+  assert.equal(names({ site: 'nowhere.example' }), [])
+  assert.equal([names({ is: 'done' }), names({ state: 'ended' })], [[], []])
+  assert.equal([names({ owner: '00'.repeat(32) }), names({ queue: '' })], [[], []])
+  assert.equal(names({ queue: 'main', skip: 1_000 }).length, 501)
+})
+
+t('a page of jobs stays what it is while 1,500 newer ones come', () => {
+  const { tables } = crowded()
+  const jobs = [...tables.get('jobs')!.values()] as readonly Job[]
+  const first = jobs.find(({ name }) => name === 'align-1')!
+  const asked = { kind: undefined, like: undefined, key: undefined, skip: 0, limit: 50 }
+  const page = jobsPage(tables, { ...asked, until: first.submittedEpochMs })
+  const names = page.rows.map(({ name }) => name)
+  assert.equal([names, page.newer, page.more], [['align-1'], 1_500, false])
+  const later = jobsPage(tables, { ...asked, until: first.submittedEpochMs + 60, skip: 50 })
+  assert.equal([later.rows.length, later.newer, later.counts.open], [11, 1_440, 1_501])
+  assert.equal(jobsPage(tables, asked).newer, 0)
+})
+
+t('jobs that one looks at stay in their places while they change', () => {
+  const { tables } = crowded()
+  const asked = { kind: undefined, key: undefined, like: 'align', skip: 0, limit: 3 }
+  const rows = jobsPage(tables, asked).rows.map(({ job }) => job)
+  const again = jobsPage(tables, { ...asked, shown: rows })
+  assert.equal([again.rows.map(({ job }) => job), again.isOld], [rows, undefined])
+  const turned = jobsPage(tables, { ...asked, shown: rows.toReversed() })
+  assert.equal([turned.rows.map(({ job }) => job), turned.isOld], [rows.toReversed(), true])
+  const gone = jobsPage(tables, { ...asked, kind: 'done', shown: rows })
+  assert.equal([gone.rows.length, gone.counts.done, gone.isOld], [3, 0, true])
+  const forgotten = jobsPage(tables, { ...asked, shown: ['f'.repeat(12), ...rows.slice(1)] })
+  assert.equal([forgotten.rows.length, forgotten.isOld], [2, true])
+})
+
+t('jobs are chosen by site, queue, project and user, and left out by the same', () => {
+  const home = crowded()
+  const { tables } = home
+  const counts = (filter: JobFilter): number =>
+    jobsPage(tables, { kind: undefined, key: undefined, skip: 0, limit: 1, filter }).counts.open
+  assert.equal([counts({ queue: 'main' }), counts({ queue: 'm?', project: 'x' })], [1_501, 0])
+  assert.equal([counts({ name: 'align-?' }), counts({ '-name': 'align-2,other' })], [16, 1])
+  const { user } = jobsPage(tables, {
+    kind: undefined, key: undefined, skip: 0, limit: 1,
+  }).rows[0]!
+  assert.equal([counts({ user }), counts({ '-user': user })], [1_501, 0])
+  assert.equal([counts({ '-project': '?*' }), counts({ project: '?*' })], [1_501, 0])
+  assert.equal(jobValues(tables, undefined).queue, [{ value: 'main', jobs: 1_501 }])
+  assert.equal([likeSite('birch', 'birch.example'), likeSite('bir', 'birch.example')],
+    [true, false])
+})

@@ -1,0 +1,44 @@
+// Tasks page by page: each once and in order, whatever is asked for.
+
+import type { Tables } from '../../../../protocol/base/tables.ts'
+import type { Job } from '../../../../protocol/machine/model/home-records.ts'
+import { taskKey } from '../../../../protocol/machine/model/tables.ts'
+import { openOverview } from '../../../../node/views/jobs/overview.ts'
+import { taskPage } from '../../../../node/views/jobs/task-page.ts'
+import { assert, suite } from '../../../harness.ts'
+
+const t = suite('task pages')
+const job = { id: '3f2a91c0b7d4' } as Job
+
+/** Of 50,000 tasks each 1,000th has failed. */
+function tables(): Tables {
+  const tasks = new Map<string, unknown>()
+  for (let task = 1; task <= 50_000; task++) {
+    const state = task % 1_000 === 0 ? 'failed' : 'done'
+    tasks.set(taskKey(job.id, task), { job: job.id, task, state, host: 'b', detail: '' })
+  }
+  return new Map([
+    ['homeTasks', tasks], ['jobNotes', new Map([[job.id, { document: { tasks: '1-50000' } }]])],
+  ])
+}
+
+t('every task that is meant comes once, in pages that end soon', () => {
+  const all = tables()
+  // The index knows those that have failed, and without it others are looked at on the way.
+  for (const pagesMeant of [3, 2]) {
+    const found: number[] = []
+    let [next, pages]: [number | undefined, number] = [0, 0]
+    while (next !== undefined) {
+      const page = taskPage(all, job, { state: 'failed', site: undefined, from: next, limit: 30 })
+      found.push(...page.rows.map(({ task }) => task))
+      next = page.next
+      pages++
+    }
+    assert.equal(found, Array.from({ length: 50 }, (_, at) => (at + 1) * 1_000))
+    assert.equal(pages, pagesMeant)
+    openOverview(all, 'a')
+  }
+  const last = taskPage(all, job, { state: undefined, site: 'b', from: 49_999, limit: 9 })
+  assert.equal([last.rows.map(({ task }) => task), last.next], [[49_999, 50_000], undefined])
+  assert.equal(taskPage(all, job, { state: 'done', site: 'c', from: 49_999, limit: 9 }).rows, [])
+})

@@ -1,0 +1,54 @@
+// The graph of standing links: whole, even, short, and such that a site's neighbours know one
+// another.
+
+import { areNeighbours } from '../../../../protocol/machine/links/neighbors.ts'
+import { assert, suite } from '../../../harness.ts'
+
+const t = suite('neighbours')
+
+function neighboursOf(site: number, members: number): number[] {
+  return Array.from({ length: members }, (_, other) => other)
+    .filter((other) => areNeighbours(site, other, members))
+}
+
+/** Steps from the first to the last that is reached, and how many are. */
+function walk(members: number, among: readonly number[]): { steps: number; reached: number } {
+  const seen = new Set([among[0]!])
+  let [edge, steps] = [[among[0]!], 0]
+  for (; edge.length > 0; steps++) {
+    edge = edge.flatMap((site) => among.filter((other) =>
+      !seen.has(other) && areNeighbours(site, other, members) && seen.add(other)))
+  }
+  return { steps: steps - 1, reached: seen.size }
+}
+
+t('[LINK-1] both ends agree, and nobody is its own neighbour', () => {
+  for (let members = 2; members <= 40; members++) {
+    for (let one = 0; one < members; one++) {
+      assert.ok(!areNeighbours(one, one, members))
+      for (let other = 0; other < one; other++) {
+        assert.equal(areNeighbours(one, other, members), areNeighbours(other, one, members))
+      }
+    }
+  }
+})
+
+t('[LINK-1] all hang together, everybody with as many neighbours, few steps apart', () => {
+  for (const members of [2, 3, 4, 5, 7, 8, 9, 31, 64, 100, 257]) {
+    const all = Array.from({ length: members }, (_, at) => at)
+    const { steps, reached } = walk(members, all)
+    assert.equal(reached, members)
+    assert.ok(steps <= 1 + Math.log2(members), `${steps} steps among ${members}`)
+    const counts = new Set(all.map((site) => neighboursOf(site, members).length))
+    assert.equal(counts.size, 1)
+  }
+  assert.equal(neighboursOf(0, 8), [1, 2, 6, 7])
+  assert.equal([257, 3_000, 10_000].map((members) => neighboursOf(5, members).length), [14, 20, 24])
+})
+
+t('[LINK-1] the neighbours of a site hang together without it', () => {
+  for (const members of [8, 9, 31, 64, 257, 10_000]) {
+    const near = neighboursOf(0, members)
+    assert.equal(walk(members, near).reached, near.length)
+  }
+})

@@ -1,0 +1,29 @@
+// What was done for the whole site is kept, but not for ever.
+
+import { actsMax } from '../../../../protocol/machine/operator/admin-log.ts'
+import { assert, suite } from '../../../harness.ts'
+import { federation, happen, view } from '../pair.ts'
+
+const t = suite('acts')
+const dayMs = 86_400_000
+
+t('the oldest go when they are too old, or too many', () => {
+  const [world, site] = federation(1)
+  const act = (what: string) => happen(world, site!, { kind: 'acted', who: 'root', what })
+  const kept = (): readonly string[] => [...view(site!).entries('acts')].map(([, { what }]) => what)
+  act('reload')
+  act('drain')
+  assert.equal(kept(), ['reload', 'drain'], 'two of one moment')
+  world.nowMs += 401 * dayMs
+  act('undrain')
+  assert.equal(kept(), ['undrain'])
+  const acts = site!.tables.get('acts')!
+  for (let at = 1; at < actsMax; at++) {
+    acts.set(`${String(world.nowMs).padStart(15, '0')}/x${at}`, {
+      epochMs: world.nowMs, who: 'root', what: String(at),
+    })
+  }
+  world.nowMs += 1
+  act('last')
+  assert.equal([acts.size, kept().includes('undrain'), kept().at(-1)], [actsMax, false, 'last'])
+})

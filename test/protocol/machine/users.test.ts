@@ -1,0 +1,65 @@
+// The key of a browser is its person's for a time, and then forgotten [NAME-6].
+
+import { isKeyOf, speaksFor } from '../../../protocol/machine/home/users/users.ts'
+import { assert, suite } from '../../harness.ts'
+import { federation, happen, view } from './pair.ts'
+
+const t = suite('keys of people')
+const [own, browser] = ['a'.repeat(64), 'b'.repeat(64)]
+const hourMs = 3_600_000
+
+t('a browser speaks for its person until its time is over', () => {
+  const [world, site] = federation(1)
+  const person = { user: 'ada', account: -1, about: '' }
+  const prove = (key: string, hours: number): void => {
+    const untilEpochMs = world.nowMs + hours * hourMs
+    happen(world, site!, {
+      kind: 'keyProven', request: 'r', key, proven: hours === 0 ? { ...person, how: 'bound' }
+        : { ...person, how: 'browser', untilEpochMs },
+    })
+  }
+  const wait = (hours: number): void => {
+    world.nowMs += hours * hourMs
+    happen(world, site!, { kind: 'woken' })
+  }
+  prove(own, 0)
+  prove(browser, 12)
+  assert.ok(speaksFor(view(site!), browser, own))
+  wait(11)
+  // It is let in again by another link.
+  prove(browser, 12)
+  wait(11)
+  assert.ok(speaksFor(view(site!), browser, own))
+  wait(2)
+  assert.equal(site!.tables.get('keys')?.has(browser), false, 'it takes no room')
+  assert.ok(site!.tables.get('keys')?.has(own))
+})
+
+t('[NAME-5] an account with another number is somebody else until the name is forgotten', () => {
+  const [world, site] = federation(1)
+  const prove = (key: string, account: number): string => JSON.stringify(happen(world, site!, {
+    kind: 'keyProven', request: 'r', key, proven: { user: 'ada', account, about: '', how: 'login' },
+  }))
+  assert.match(prove(own, 1_004), 'done')
+  assert.match(prove(browser, 2_311),
+    'ada was account 1004 and is now 2311; the administrator can say gridnode people forget ada')
+  happen(world, site!, { kind: 'personForgotten', request: 'f', user: 'ada' })
+  assert.match(prove(browser, 2_311), 'done')
+  assert.match(prove(own, 2_311), 'was taken back')
+  assert.equal(speaksFor(view(site!), browser, own), false, 'jobs of the old ada stay theirs')
+})
+
+t('a browser that another person used keeps its jobs with that person [NAME-4]', () => {
+  const [world, site] = federation(1)
+  const prove = (user: string): string => {
+    const untilEpochMs = world.nowMs + hourMs
+    const answers = happen(world, site!, {
+      kind: 'keyProven', request: 'r', key: browser,
+      proven: { user, account: -1, about: '', how: 'browser', untilEpochMs },
+    })
+    return JSON.stringify(answers)
+  }
+  assert.match(prove('ada'), 'done')
+  assert.match(prove('bob'), 'other_person')
+  assert.ok(isKeyOf(view(site!), browser, 'ada'))
+})

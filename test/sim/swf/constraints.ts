@@ -1,0 +1,35 @@
+// What users of a workload want beside their results: some pay any price, some only a low one, some
+// have time. The logs do not tell, so every fourth job stands for a kind of user.
+
+import type { Microcredits } from '../../../protocol/base/units.ts'
+import { microcredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
+import { capFor } from '../../../protocol/rules/ledger/tariff.ts'
+import { flatCoreHour } from '../actors/strategies.ts'
+import type { TraceJob } from './workload.ts'
+
+export const anyPrice = microcredits(1_000_000_000_000_000n)
+const flatRates = { task: zeroMicrocredits, core_hour: flatCoreHour, gib_hour: zeroMicrocredits }
+const noHurryMs = 12 * 3_600_000
+
+/**
+ * Of four users two pay any price, one pays no more than the flat price, one three quarters of it.
+ * At home nobody pays.
+ */
+export function thrifty(job: TraceJob, at: number): TraceJob {
+  const payPermille = [undefined, undefined, 1_000, 750][at % 4]
+  return payPermille === undefined ? job : { ...job, payPermille }
+}
+
+/** Every second user has twelve hours more than the job takes, and wants it as cheap as can be. */
+export function withDeadline(job: TraceJob, at: number): TraceJob {
+  const { submitMs, walltimeSeconds } = job
+  return at % 2 === 0 ? job
+    : { ...job, deadlineMs: submitMs + walltimeSeconds * 1_000 + noHurryMs }
+}
+
+export function budgetOf(job: TraceJob): Microcredits {
+  const { payPermille, cores, walltimeSeconds, tasks = 1 } = job
+  if (payPermille === undefined) return anyPrice
+  const flat = capFor(flatRates, 1_000, { tasks, cores, walltimeSeconds, memoryMib: 0 })
+  return microcredits((flat * BigInt(payPermille)) / 1_000n)
+}
