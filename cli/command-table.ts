@@ -241,7 +241,7 @@ export const commandTable: CommandTable = {
     role: 'administrator',
     summary: 'list users and manage their keys',
     formerName: 'people',
-    load: async () => (await import('./commands/users.ts')).people,
+    load: async () => (await import('./commands/users.ts')).users,
   },
   guests: {
     role: 'administrator',

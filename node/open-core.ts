@@ -29,8 +29,8 @@ import type { Network } from './net/interface.ts'
 import type { PerformParts } from './perform.ts'
 import { perform } from './perform.ts'
 import type { Opened } from './system/opened.ts'
-import type { Measures } from './system/measurements.ts'
-import { openMeasures } from './system/measurements.ts'
+import type { Measurements } from './system/measurements.ts'
+import { openMeasurements } from './system/measurements.ts'
 import { messageOf, Problem } from './system/failure.ts'
 import { openBidder } from './host/bidder.ts'
 import { withJobAccounts } from './host/sudo-workspace.ts'
@@ -87,7 +87,7 @@ export interface Core extends Phase {
   readonly serving: Serving
   readonly watchers: Watchers
   readonly liveLog: LiveLog
-  readonly measures: Measures
+  readonly measures: Measurements
   readonly overview: Overview
   readonly tally: Tally
   /** Notified when the state machine has queued notifications for users. */
@@ -95,18 +95,18 @@ export interface Core extends Phase {
 }
 
 export function openCore(parts: CoreParts): Promise<Core> {
-  return openPhase(parts.report, (opened) => openServices(parts, opened))
+  return openPhase(parts.logger, (opened) => openServices(parts, opened))
 }
 
 async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core, 'close'>> {
-  const { directory, config, current, report, tables, chunks } = parts
+  const { directory, config, current, logger, tables, chunks } = parts
   const { site } = parts.self
   const watchers = openWatchers()
   const workspace = opened.add(
     withJobAccounts(await openWorkspace({
-      spool: resolve(directory, config.staging.jobsDirectory), store: chunks, report,
+      spool: resolve(directory, config.staging.jobsDirectory), store: chunks, logger,
     })), (one) => one.close())
-  const measures = opened.add(openMeasures(), (one) => one.stop())
+  const measures = opened.add(openMeasurements(), (one) => one.stop())
   const driver = await startDriver(parts, opened, measures)
   const overview = openOverview(tables, site)
   const tally = openTally(tables, site)
@@ -132,13 +132,13 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const network = await openNetwork(parts, { loop, serving, watchers })
   opened.add(network, (one) => one.stop())
   const slices = opened.add(
-    openProjectSlices({ self: () => current.self, loop, watchers, network, report }),
+    openProjectSlices({ self: () => current.self, loop, watchers, network, logger }),
     (one) => one.stop())
   serving.register({ matches: isProjectQuestion, handle: slices.answer })
-  const shared = { site, loop, network, store: chunks, report }
+  const shared = { site, loop, network, store: chunks, logger }
   const lanes = (width: number): Lanes =>
-    opened.add(openLanes(width, report), (one) => one.stop())
-  const bidder = opened.add(openBidder({ loop, report }, config.market.bidder), (one) => one.stop())
+    opened.add(openLanes(width, logger), (one) => one.stop())
+  const bidder = opened.add(openBidder({ loop, logger }, config.market.bidder), (one) => one.stop())
   const noticesQueued = new Listeners()
   const pollRequested = new Listeners()
   const performers: PerformParts = {
@@ -178,13 +178,13 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
 }
 
 async function startDriver(
-  { directory, config, current, report, tables, self }: CoreParts,
+  { directory, config, current, logger, tables, self }: CoreParts,
   opened: Opened,
-  measures: Measures,
+  measures: Measurements,
 ): Promise<MeasuredDriver> {
   const measured = measuredDriver(driverFor(config, directory), measures.scheduler)
   const driver = opened.add(withGuestCores(measured, {
-    stateDirectory: join(directory, config.scheduler.kind, 'guests'), report,
+    stateDirectory: join(directory, config.scheduler.kind, 'guests'), logger,
     coresMax: () => current.config.guests?.cores ?? 0,
     submittedCores: () => submittedGuestCores(viewOf(tables), self.site),
   }), (one) => one.stop())
@@ -193,7 +193,7 @@ async function startDriver(
     throw new Problem('scheduler', `the ${driver.kind} scheduler cannot be used: ${why}`)
   })
   const error = driver.isolation?.sandboxFault
-  if (error !== undefined) report.warn('tasks run without a sandbox', { error })
+  if (error !== undefined) logger.warn('tasks run without a sandbox', { error })
   driver.lookAt?.(queuesIn(config.prices))
   const why = unusable(config, driver)
   if (why !== undefined) throw new Problem('config', why)
@@ -201,13 +201,13 @@ async function startDriver(
 }
 
 /** Raises the high-water mark, so that an older copy of the database is rejected. */
-function keepMark({ directory, tables, report, options }: CoreParts, loop: Loop): void {
+function keepMark({ directory, tables, logger, options }: CoreParts, loop: Loop): void {
   try {
     const head = get(tables, 'ledgerHead', 'head')
     if (head) raiseMarkTo(join(directory, markName), markOf(head))
   } catch (error) {
     loop.stop()
-    report.error('the node cannot go on; start it again when this is mended', {
+    logger.error('the node cannot go on; start it again when this is mended', {
       error: messageOf(error),
     })
     options.onFatal?.(asError(error))
@@ -215,8 +215,8 @@ function keepMark({ directory, tables, report, options }: CoreParts, loop: Loop)
 }
 
 function openLoop(
-  { report, store, tables, self, options }: CoreParts,
-  { commit, writing }: Pick<Measures, 'commit'> & Pick<LoopPorts, 'writing'>,
+  { logger, store, tables, self, options }: CoreParts,
+  { commit, writing }: Pick<Measurements, 'commit'> & Pick<LoopPorts, 'writing'>,
   act: (effect: Effect) => void,
 ): Loop {
   return createLoop(self, tables, {
@@ -235,12 +235,12 @@ function openLoop(
     ...(writing && { writing }),
     perform: act,
     broken: (kind, error) => {
-      report.error('a step broke and was left out; this is a bug of gridnode', {
+      logger.error('a step broke and was left out; this is a bug of gridnode', {
         kind, error: error.stack ?? error.message,
       })
     },
     failed: (error) => {
-      report.error('the node cannot go on; start it again when this is mended', {
+      logger.error('the node cannot go on; start it again when this is mended', {
         error: error.message,
       })
       options.onFatal?.(error)
@@ -266,14 +266,14 @@ function openLog({ directory, keys, store, tables, snapshots }: CoreParts): Prom
 }
 
 function openWatch(
-  { directory, config, report, chunks }: CoreParts, driver: Driver, loop: Loop,
+  { directory, config, logger, chunks }: CoreParts, driver: Driver, loop: Loop,
 ): Watch {
   const { scheduler } = config
   const room = spoolRoom({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
   return watchScheduler({
     driver,
     loop,
-    report,
+    logger,
     walltimeSecondsMax: scheduler.kind === 'embedded'
       ? scheduler.walltimeSecondsMax : Number.MAX_SAFE_INTEGER,
     spoolBytesFree: () => room.bytesFree(),

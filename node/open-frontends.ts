@@ -19,12 +19,12 @@ import { sendTestMail } from './notify/deliver.ts'
 import { openTrade } from './views/site/trade.ts'
 import { ownSamples, todayView } from './monitoring/today.ts'
 import { historyName, historySamples, openHistory } from './views/site/history.ts'
-import type { LocalNode } from './api/services.ts'
+import type { Services } from './api/services.ts'
 import { openLogins } from './users/logins.ts'
-import { openPeople } from './users/users.ts'
-import { openPeopleUpkeep } from './users/maintenance.ts'
+import { openUsers } from './users/users.ts'
+import { openUsersUpkeep } from './users/maintenance.ts'
 import type { Opened } from './system/opened.ts'
-import type { Report } from './system/logger.ts'
+import type { Logger } from './system/logger.ts'
 import { version } from './system/version.ts'
 import { openReload } from './config/reload.ts'
 import { unusable } from './open-driver.ts'
@@ -48,10 +48,10 @@ export interface Frontends extends Phase {
 }
 
 export function openFrontends(parts: FrontendParts, core: Core): Promise<Frontends> {
-  const { directory, config, report } = parts
-  return openPhase(report, async (opened) => {
+  const { directory, config, logger } = parts
+  return openPhase(logger, async (opened) => {
     const node = openLocalNode(parts, core, opened)
-    const listening = { directory, config, opened, report }
+    const listening = { directory, config, opened, logger }
     const socketPath = await openSockets(listening, node)
     await openConsole(listening, node)
     await serveLog(listening, core.liveLog)
@@ -61,13 +61,13 @@ export function openFrontends(parts: FrontendParts, core: Core): Promise<Fronten
 }
 
 /** Opens the services behind the endpoints of the local API. */
-function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): LocalNode {
-  const { directory, config, current, report, keys, store, chunks, self } = parts
+function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Services {
+  const { directory, config, current, logger, keys, store, chunks, self } = parts
   const { loop, driver, network, serving, watchers, measures, overview, tally } = core
   const startedEpochMs = clock.now()
-  const people = openPeople({ self: () => current.self, directory, loop, watchers })
+  const users = openUsers({ self: () => current.self, directory, loop, watchers })
   const requests = jobRequests({
-    self, loop, chunks, network, serving, watchers, people,
+    self, loop, chunks, network, serving, watchers, people: users,
     operators: () => current.config.operators,
   })
   serving.register({ matches: isJobRequest, handle: requests.answer })
@@ -77,9 +77,9 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): LocalN
     configRefusal: (next) => unusable(next, driver),
   })
   const upkeep = opened.add(
-    openPeopleUpkeep({ people, chunks, directory, report }), (one) => one.stop())
+    openUsersUpkeep({ people: users, chunks, directory, logger }), (one) => one.stop())
   const notices = opened.add(openNotices({
-    site: self.site, loop, files: openUsageFiles(directory), report,
+    site: self.site, loop, files: openUsageFiles(directory), logger,
     config: () => current.config.notify, health: () => health.look(),
     lastLines: (job) => lastLines(loop.tables, chunks, job),
   }), (one) => one.stop())
@@ -97,12 +97,12 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): LocalN
     counters, startedEpochMs, config: () => current.config,
   })
   const reload = openReload({
-    path: join(directory, configFileName), self, loop, report,
+    path: join(directory, configFileName), self, loop, logger,
     refusal: (next) => unusable(next, driver),
     taken: (...reloaded) => current.update(...reloaded),
   }, parts.configText)
   const history = opened.add(openHistory({
-    path: join(directory, historyName), report,
+    path: join(directory, historyName), logger,
     sample: () => historySamples(loop.tables, self.site, clock.now()),
     own: ownSamples(loop.tables, tally),
   }), (one) => one.stop())
@@ -121,8 +121,8 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): LocalN
     serving,
     requests,
     quotes: openQuotes({ self, loop, watchers }),
-    people,
-    logins: openLogins({ ...config.console, loop, watchers, people, site: self.site }),
+    people: users,
+    logins: openLogins({ ...config.console, loop, watchers, people: users, site: self.site }),
     logKey: keys.log,
     networkKey: keys.network,
     liveLog: core.liveLog,
@@ -153,11 +153,11 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): LocalN
 
 /** Serves the ledger over HTTP without authentication, if `ledger.listen` is set. */
 async function serveLog(
-  { config, opened, report }: { config: Config; opened: Opened; report: Report }, log: LiveLog,
+  { config, opened, logger }: { config: Config; opened: Opened; logger: Logger }, log: LiveLog,
 ): Promise<void> {
   const { listen } = config.ledger
   if (listen === 'off') return
-  const server = await startLogServer({ listen, log, report: report.with({ part: 'log' }) })
+  const server = await startLogServer({ listen, log, logger: logger.with({ part: 'log' }) })
   opened.add(server, (one) => one.stop())
-  report.info('the ledger is served', { host: listen.host, port: server.port })
+  logger.info('the ledger is served', { host: listen.host, port: server.port })
 }

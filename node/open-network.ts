@@ -13,14 +13,14 @@ import type { GossipTopic, GossipVerdict, Network } from './net/interface.ts'
 import { startNetwork } from './net/network.ts'
 import { membersOf } from './self.ts'
 import { clock } from './system/clock.ts'
-import type { Report } from './system/logger.ts'
+import type { Logger } from './system/logger.ts'
 
 interface NetworkParts {
   readonly config: Config
   readonly keys: { readonly network: { readonly secretKey: Uint8Array } }
   readonly self: Self
   readonly tables: Tables
-  readonly report: Report
+  readonly logger: Logger
   readonly options: { readonly links?: { readonly idleMs: number } }
 }
 
@@ -30,7 +30,7 @@ export function openNetwork(
   parts: NetworkParts,
   { loop, serving, watchers }: { loop: Loop; serving: Serving; watchers: Watchers },
 ): Promise<Network> {
-  const { config, keys, self, report, options } = parts
+  const { config, keys, self, logger, options } = parts
   return startNetwork({
     site: self.site,
     networkSecret: keys.network.secretKey,
@@ -44,7 +44,7 @@ export function openNetwork(
     onJoin: (encoded) => admit(watchers, loop, encoded),
     onRequest: (from, request) => serving.request(from, request),
     onFetch: (from, header, signal) => serving.fetch(from, header, signal),
-    log: (level, text, fields) => report.with({ part: 'net' }).log(level, text, fields),
+    log: (level, text, fields) => logger.with({ part: 'net' }).log(level, text, fields),
     ...(options.links && { bounds: { linkIdleMs: options.links.idleMs } }),
   })
 }

@@ -10,11 +10,11 @@ import type { Keys } from './site/identity.ts'
 import { readKeys, runningKeyUses } from './site/identity.ts'
 import type { SnapshotFiles } from './store/snapshot-files.ts'
 import { openSnapshotFiles, snapshotsDirectory } from './store/snapshot-files.ts'
-import { demandNewestKeys, readNamedKeys } from './site/key-rings.ts'
+import { requireNewestKeys, readNamedKeys } from './site/key-rings.ts'
 import { get } from './loop/tables.ts'
 import { acquireLock } from './site/lock.ts'
-import { demandFreePorts } from './net/free-ports.ts'
-import type { Report } from './system/logger.ts'
+import { requireFreePorts } from './net/free-ports.ts'
+import type { Logger } from './system/logger.ts'
 import { selfOf } from './self.ts'
 import { chunkGraceMs, releaseOrphans } from './host/spool-space.ts'
 import { openChunkStore } from './staging/chunk-store.ts'
@@ -29,7 +29,7 @@ export interface StorageParts {
   readonly directory: string
   /** The configuration at startup. */
   readonly config: Config
-  readonly report: Report
+  readonly logger: Logger
 }
 
 export interface Storage extends Phase {
@@ -42,15 +42,15 @@ export interface Storage extends Phase {
   readonly chunks: ChunkStore
 }
 
-export function openStorage({ directory, config, report }: StorageParts): Promise<Storage> {
-  return openPhase(report, async (opened) => {
+export function openStorage({ directory, config, logger }: StorageParts): Promise<Storage> {
+  return openPhase(logger, async (opened) => {
     opened.add(acquireLock(directory), (lock) => lock.release())
     // Reports a port conflict before the database is loaded, which can take long.
-    await demandFreePorts(config.network.listen)
+    await requireFreePorts(config.network.listen)
     const store = opened.add(await openStore(join(directory, databaseName)), (db) => db.close())
     const tables = await store.loadAll()
     await checkMark(join(directory, markName), store, get(tables, 'ledgerHead', 'head'))
-    demandNewestKeys(directory, get(tables, 'ledgerMembers', config.site.name))
+    requireNewestKeys(directory, get(tables, 'ledgerMembers', config.site.name))
     const named = get(tables, 'ledgerMembers', config.site.name)?.keys
     const keys = named ? readNamedKeys(directory, named) : readKeys(directory, runningKeyUses)
     const self = selfOf(config, keys, tables)

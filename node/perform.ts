@@ -112,7 +112,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
       return staging.run(`replay ${hold}`, async (signal) => {
         const head = { size, root, epoch, closedBy }
         const { holds, detail } = await parts.payers.upTo(payer, head, signal)
-        if (!holds) host.report.warn('a hold on an allocation is refused', { hold, detail })
+        if (!holds) host.logger.warn('a hold on an allocation is refused', { hold, detail })
         host.loop.push({ kind: 'payerReplayed', hold, holds, detail })
       }, payer)
     }
@@ -129,7 +129,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
       })
     }
     case 'raiseMark': return parts.raiseMark()
-    case 'alarm': return host.report.error(effect.detail)
+    case 'alarm': return host.logger.error(effect.detail)
     case 'readPlaces': {
       const { site, places } = effect
       return clearing.run(`places ${places.join()}`, async () => {

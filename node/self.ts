@@ -22,7 +22,7 @@ export function selfOf(config: Config, keys: Keys<'statement' | 'witness'>, tabl
       "token (gridnode invite) and use it here: 'gridnode join TOKEN'. To found one instead: " +
       "'gridnode init --found NAME SITE' in another directory")
   }
-  demandSameSite(config, head)
+  requireSameSite(config, head)
   const { site, epoch, federation } = head
   return {
     site,
@@ -34,7 +34,7 @@ export function selfOf(config: Config, keys: Keys<'statement' | 'witness'>, tabl
   }
 }
 
-function demandSameSite(config: Config, head: LedgerHead): void {
+function requireSameSite(config: Config, head: LedgerHead): void {
   const { name } = config.site
   if (head.site === name) return
   throw new Problem('config', `the config says site.name = "${name}", but this directory is ` +

@@ -2,7 +2,7 @@
 // Node has no unix datagram sockets, so the program `systemd-notify` sends the messages.
 
 import { printable } from '../protocol/base/printable.ts'
-import type { HealthAnswer } from './http/api/health.ts'
+import type { HealthResponse } from './http/api/health.ts'
 import type { SiteHealth } from './monitoring/site-health.ts'
 import { run } from './scheduler/processes/exec.ts'
 import type { Timer } from './system/clock.ts'
@@ -67,7 +67,7 @@ export function openServiceManager(env: NodeJS.ProcessEnv): ServiceManager {
 }
 
 /** One line, as `systemctl status` shows it. */
-function statusOf({ peersUp, peersKnown, findings }: HealthAnswer): string {
+function statusOf({ peersUp, peersKnown, findings }: HealthResponse): string {
   const [worst, ...more] = findings.filter(({ severity }) => severity !== 'info')
   const sites = `${peersUp} of ${peersKnown} other sites can be reached`
   const isDrained = findings.some(({ check }) => check === 'drained')

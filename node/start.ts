@@ -9,8 +9,8 @@ import { limits } from '../protocol/base/limits.ts'
 import { configFileName, localMachine, parseConfig, readText } from './config/config.ts'
 import type { SiteHealth } from './monitoring/site-health.ts'
 import { sitesToAsk } from './views/site/site-view.ts'
-import type { Report } from './system/logger.ts'
-import { stderrReport } from './system/logger.ts'
+import type { Logger } from './system/logger.ts'
+import { stderrLogger } from './system/logger.ts'
 import { CurrentConfig } from './config/current-config.ts'
 import type { Phase } from './system/opened.ts'
 import { openPhase } from './system/opened.ts'
@@ -22,7 +22,7 @@ import { openStorage } from './open-storage.ts'
 export interface StartOptions extends CoreOptions {
   readonly directory: string
   /** Receives the log. The default is stderr. */
-  readonly report?: Report
+  readonly logger?: Logger
 }
 
 export interface RunningNode {
@@ -41,23 +41,23 @@ export async function start(options: StartOptions): Promise<RunningNode> {
   const directory = resolve(options.directory)
   const configText = readText(join(directory, configFileName))
   const config = parseConfig(configText, join(directory, configFileName), localMachine())
-  const report = options.report ?? stderrReport(config.log)
-  const { close, ...running } = await openPhase(report, async (opened) => {
+  const logger = options.logger ?? stderrLogger(config.log)
+  const { close, ...running } = await openPhase(logger, async (opened) => {
     const closePhase = (phase: Phase): Promise<void> => phase.close()
-    const storage = opened.add(await openStorage({ directory, config, report }), closePhase)
+    const storage = opened.add(await openStorage({ directory, config, logger }), closePhase)
     const self = { ...storage.self, linkedToAll: options.links?.toAll ?? limits.linkedToAll }
     const current = new CurrentConfig(config, self)
-    const parts = { ...storage, directory, config, configText, current, report, self, options }
+    const parts = { ...storage, directory, config, configText, current, logger, self, options }
     const core = opened.add(await openCore(parts), closePhase)
     const { socketPath, health, reload } = opened.add(await openFrontends(parts, core), closePhase)
     const addresses = core.network.addresses()
-    report.info('the site is up', {
+    logger.info('the site is up', {
       site: self.site, federation: self.federation.slice(0, 16), addresses,
       scheduler: config.scheduler.kind, socket: socketPath,
     })
     const lacking = sitesToAsk(storage.tables, self.site)
     if (lacking.length > 0) {
-      report.warn('this site asks other sites for what its ledger lacks; nothing new is begun with '
+      logger.warn('this site asks other sites for what its ledger lacks; nothing new is begun with '
         + 'one before it has answered', { sites: lacking.slice(0, 20), all: lacking.length })
     }
     return { site: self.site, socketPath, addresses, health, reload: () => void reload() }
@@ -65,6 +65,6 @@ export async function start(options: StartOptions): Promise<RunningNode> {
   let stopping: Promise<void> | undefined
   return {
     ...running,
-    stop: () => stopping ??= close().then(() => report.info('the site has stopped')),
+    stop: () => stopping ??= close().then(() => logger.info('the site has stopped')),
   }
 }

@@ -1,6 +1,6 @@
 // A report as an HTML page to print.
 
-import type { ReportAnswer } from '../../node/http/api/report.ts'
+import type { ReportResponse } from '../../node/http/api/report.ts'
 import { element } from '../../protocol/accounting/markup.ts'
 import { instant } from '../base/output.ts'
 import { numberCell, printedPage, tableHead } from './printed-page.ts'
@@ -12,7 +12,7 @@ const headings: Readonly<Record<string, (site: string) => string>> = {
   here: (site) => `What has run at ${site}`,
 }
 
-export function reportHtml(answer: ReportAnswer, { period, only, older, nowEpochMs }: {
+export function reportHtml(answer: ReportResponse, { period, only, older, nowEpochMs }: {
   /** In words. */
   readonly period: string
   /** Which part of it was asked for, by column. */

@@ -1,11 +1,11 @@
 // The table of `gridnode report`, for the terminal and for a page to print.
 
-import type { ReportAnswer, ReportSumsAnswer } from '../../node/http/api/report.ts'
+import type { ReportResponse, ReportSumsResponse } from '../../node/http/api/report.ts'
 import { hoursText } from '../../protocol/accounting/report-csv.ts'
 import { usedText, waitText } from '../../protocol/accounting/report-values.ts'
 import { credits } from '../base/output.ts'
 
-type Cell = readonly [title: string, cell: (sums: ReportSumsAnswer) => string]
+type Cell = readonly [title: string, cell: (sums: ReportSumsResponse) => string]
 
 export interface ReportTable {
   readonly titles: readonly string[]
@@ -15,7 +15,7 @@ export interface ReportTable {
   readonly rows: readonly (readonly string[])[]
 }
 
-export function reportTable({ by, rows, total, scope }: ReportAnswer): ReportTable {
+export function reportTable({ by, rows, total, scope }: ReportResponse): ReportTable {
   const refunds: readonly Cell[] = total.refunded === undefined ? []
     : [['refunded', ({ refunded = '0' }) => credits(refunded)]]
   const columns: readonly Cell[] = by.includes('job')
@@ -38,7 +38,7 @@ export function reportTable({ by, rows, total, scope }: ReportAnswer): ReportTab
         ...refunds,
         ['jobs', ({ jobs }) => String(jobs)],
       ]
-  const cellsOf = (of: readonly string[], sums: ReportSumsAnswer): string[] => [
+  const cellsOf = (of: readonly string[], sums: ReportSumsResponse): string[] => [
     ...of.map((value) => value === '' ? '(none)' : value), ...columns.map(([, cell]) => cell(sums)),
   ]
   return {

@@ -6,17 +6,17 @@ import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import { signPerson } from '../../protocol/rules/jobs/users/user-note.ts'
-import type { NonceAnswer } from '../../node/http/api/users.ts'
+import { signUser } from '../../protocol/rules/jobs/users/user-note.ts'
+import type { NonceResponse } from '../../node/http/api/users.ts'
 import type { Client } from './client.ts'
 import type { Terminal } from './terminal.ts'
 import { openUser } from './user-key.ts'
 
 export async function proveLogin(client: Client, terminal: Terminal): Promise<void> {
   const { name: user, signer } = openUser(terminal)
-  const { site, nonce, directory } = await client.post<NonceAnswer>('/v1/people/nonce', {})
+  const { site, nonce, directory } = await client.post<NonceResponse>('/v1/people/nonce', {})
   const path = join(directory, nonce)
-  const note = signPerson({
+  const note = signUser({
     user, key: toHex(signer.key.publicKey), site: site as SiteName, nonce,
     at: terminal.nowEpochMs(), about: hostname().slice(0, 100),
   }, signer)

@@ -16,9 +16,9 @@ export interface Style {
   cyan(text: string): string
 }
 
-export function styleFor(colours: boolean): Style {
+export function styleFor(colors: boolean): Style {
   const paint = (open: number, close: number) => (text: string) =>
-    colours ? `\u001b[${open}m${text}\u001b[${close}m` : text
+    colors ? `\u001b[${open}m${text}\u001b[${close}m` : text
   return {
     bold: paint(1, 22),
     dim: paint(2, 22),
@@ -117,8 +117,8 @@ const weekdays = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat']
 
 /** A sentence of the node names moments in UTC; people read them by their own clock. */
 export function inLocalTime(text: string, nowEpochMs: number): string {
-  return text.replace(/\b\d{4}-\d{2}-\d{2} \d{2}:\d{2}:\d{2}Z/g, (moment) =>
-    clockText(Date.parse(moment.replace(' ', 'T')), nowEpochMs))
+  return text.replace(/\b\d{4}-\d{2}-\d{2} \d{2}:\d{2}:\d{2}Z/g, (time) =>
+    clockText(Date.parse(time.replace(' ', 'T')), nowEpochMs))
 }
 
 /** `2026-11-20` */

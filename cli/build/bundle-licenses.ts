@@ -5,14 +5,14 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 /** @param inputs the paths of all compiled files, relative to `root` */
-export function licencesOf(root: string, inputs: readonly string[]): string {
+export function licensesOf(root: string, inputs: readonly string[]): string {
   const folders = inputs.flatMap((path) =>
     /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? [])
-  const texts = [...new Set(folders)].toSorted().map((folder) => licenceOf(join(root, folder)))
+  const texts = [...new Set(folders)].toSorted().map((folder) => licenseOf(join(root, folder)))
   return texts.join(`\n${'-'.repeat(80)}\n\n`)
 }
 
-function licenceOf(folder: string): string {
+function licenseOf(folder: string): string {
   const { name, version, license } = JSON.parse(
     readFileSync(join(folder, 'package.json'), 'utf8'),
   ) as { name: string, version: string, license?: string }

@@ -14,7 +14,7 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join, relative } from 'node:path'
 import type { Plugin } from 'esbuild'
 import { build } from 'esbuild'
-import { licencesOf } from './bundle-licenses.ts'
+import { licensesOf } from './bundle-licenses.ts'
 
 const native = ['classic-level', 'sodium-native']
 const pageFiles = ['html', 'css'].map((kind) => `node/console/page/console-page.${kind}`)
@@ -64,7 +64,7 @@ export async function bundleProgram(
   const page = buildPage(root)
   writeFileSync(join(folder, 'lib/console-page.json'), JSON.stringify(page.scripts))
   const inputs = [...Object.keys(metafile.inputs), ...page.inputs]
-  writeFileSync(join(folder, 'lib/LICENCES.txt'), licencesOf(root, inputs))
+  writeFileSync(join(folder, 'lib/LICENCES.txt'), licensesOf(root, inputs))
   if (folder === root) return
   for (const path of copied) cpSync(join(root, path), join(folder, path), { recursive: true })
 }

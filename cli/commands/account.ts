@@ -2,10 +2,10 @@
 
 import { hostname } from 'node:os'
 import { resolve } from 'node:path'
-import type { AccountAnswer, KeyRow } from '../../node/http/api/users.ts'
+import type { AccountResponse, KeyRow } from '../../node/http/api/users.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import { signPerson } from '../../protocol/rules/jobs/users/user-note.ts'
+import { signUser } from '../../protocol/rules/jobs/users/user-note.ts'
 import type { CommandFailure } from '../base/failure.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import type { Command, Context } from '../base/command.ts'
@@ -77,18 +77,18 @@ async function claim(context: Context, site: string, ssh: string | undefined): P
   if (site === '' || ssh === undefined) throw wrongUsage()
   const { terminal } = context
   const { name: user, signer } = openUser(terminal)
-  const person = signPerson({
+  const person = signUser({
     user, key: toHex(signer.key.publicKey), site: site as SiteName, nonce: freshNonce(),
     at: terminal.nowEpochMs(), about: hostname().slice(0, 100),
   }, signer)
   const signature = signWithSsh(person, resolve(terminal.cwd, ssh))
-  const wish = { claim: { person, signature } }
-  const answer = await valueOf<AccountAnswer>(context, { site, verb: 'claim', job: '', wish })
+  const constraint = { claim: { person, signature } }
+  const answer = await valueOf<AccountResponse>(context, { site, verb: 'claim', job: '', wish: constraint })
   return show(context, answer, true)
 }
 
 async function show(
-  context: Context, answer: AccountAnswer, isAboutKeys: boolean,
+  context: Context, answer: AccountResponse, isAboutKeys: boolean,
 ): Promise<number> {
   const { terminal, json } = context
   if (json) {

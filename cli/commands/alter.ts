@@ -104,7 +104,7 @@ async function changeOf(context: Context): Promise<JobChange> {
     tasks_at_once: one('at-once', count(limits.tasksPerJob), 'a number, or 0 for no limit'),
     begin_ms: one('begin', (text) => beginMs(text, terminal.nowEpochMs()),
       'a time such as now+2h or 2030-01-20T12:00:00'),
-    ...wishesIn(context),
+    ...constraintsIn(context),
     ...after,
     requirements: args.value('require'),
     sites: one('sites', sitesIn, 'names of sites with commas between them'),
@@ -121,7 +121,7 @@ function walltimeSeconds(text: string): number | undefined {
 }
 
 /** Reads the changes from options with the names of those of `submit`. `none` removes a time. */
-function wishesIn({ args, terminal }: Context): JobChange {
+function constraintsIn({ args, terminal }: Context): JobChange {
   const timed = (option: 'deadline' | 'start-by'): number | undefined => {
     const text = args.value(option)
     if (text === undefined || text === 'none') return text === undefined ? undefined : 0

@@ -1,6 +1,6 @@
 // `gridnode bids`: what other sites asked for lately, at which price, and what came of it.
 
-import type { BidsAnswer, CallRow } from '../../node/http/api/bids.ts'
+import type { BidsResponse, CallRow } from '../../node/http/api/bids.ts'
 import { formatDuration, formatPermille } from '../../protocol/base/units.ts'
 import { numberOption } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
@@ -31,12 +31,12 @@ async function runBids(context: Context): Promise<number> {
   if (args.words.length > 0) throw usageFailure('expected options only; a site is --home SITE')
   const limit = numberOption(args, 'limit', { max: 1_000 }) ?? 20
   const asked = { limit, home: args.value('home') }
-  const answer = await context.client().get<BidsAnswer>('/v1/bids', asked)
+  const answer = await context.client().get<BidsResponse>('/v1/bids', asked)
   await terminal.out.write(json ? jsonText(answer) : listText(context, answer))
   return exitCodes.done
 }
 
-function listText({ terminal, style }: Context, answer: BidsAnswer): string {
+function listText({ terminal, style }: Context, answer: BidsResponse): string {
   const { calls, total, won, lost, refused, sinceEpochMs = 0 } = answer
   if (total === 0) return 'no other site has called for bids since the node was started\n'
   const now = terminal.nowEpochMs()

@@ -72,8 +72,8 @@ async function cancelOne(
   const home = await homeOf(context, word, isOperator)
   const { job, name: { tasks } } = home
   if (home.site !== '' || tasks !== undefined || isOperator) {
-    const wish = { nonce: freshNonce(), isOperator, ...(tasks !== undefined && { tasks }) }
-    return (await askVerb(context, home, { verb: 'cancel', ...wish })).job
+    const constraint = { nonce: freshNonce(), isOperator, ...(tasks !== undefined && { tasks }) }
+    return (await askVerb(context, home, { verb: 'cancel', ...constraint })).job
   }
   const request: SignedRequest = { verb: 'cancel', job, at: context.terminal.nowEpochMs() }
   const { note } = seal('request', unshape(request), signer)

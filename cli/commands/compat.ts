@@ -5,7 +5,7 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSy
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { aboutText } from '../compat/batch/about.ts'
-import type { Flavour } from '../compat/batch/about.ts'
+import type { Flavor } from '../compat/batch/about.ts'
 import { helperName, libraryName, makeLibrary } from '../compat/drmaa/library.ts'
 import { commandSets, ownSet } from '../compat/command-set.ts'
 import { compatNotes } from '../compat/notes.ts'
@@ -14,9 +14,9 @@ import type { Command, Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { inLocalTime, jsonText } from '../base/output.ts'
 
-const flavourNames = Object.keys(commandSets) as readonly Flavour[]
+const flavorNames = Object.keys(commandSets) as readonly Flavor[]
 /** Schedulers whose commands have different names, so that they fit into one folder. */
-const all: readonly Flavour[] = ['slurm', 'posix', 'lsf']
+const all: readonly Flavor[] = ['slurm', 'posix', 'lsf']
 // Files that released versions created are recognized by this exact line.
 const mark = '# Made by gridnode compat.'
 
@@ -58,22 +58,22 @@ async function runCompat(context: Context): Promise<number> {
     throw usageFailure("expected one directory, such as 'gridnode compat ~/grid-bin'")
   }
   const word = args.value('flavour') ?? 'slurm'
-  const flavours = word === 'all' ? all : flavourNames.filter((one) => one === word)
-  if (flavours.length === 0) {
-    throw usageFailure(`--flavour: expected ${flavourNames.join(', ')} or all, got '${word}'`)
+  const flavors = word === 'all' ? all : flavorNames.filter((one) => one === word)
+  if (flavors.length === 0) {
+    throw usageFailure(`--flavour: expected ${flavorNames.join(', ')} or all, got '${word}'`)
   }
   const directory = resolve(context.terminal.cwd, named)
   mkdirSync(directory, { recursive: true })
-  const made = flavours.flatMap((flavour) =>
-    Object.keys(commandSets[flavour]).map((name) => ({ flavour, name })))
-  for (const { name } of made) demandOurs(join(directory, name))
+  const made = flavors.flatMap((flavor) =>
+    Object.keys(commandSets[flavor]).map((name) => ({ flavour: flavor, name })))
+  for (const { name } of made) requireOurs(join(directory, name))
   for (const { flavour, name } of made) {
     write(join(directory, name), launcherText(context.directory, `${flavour}/${name}`))
   }
   const names = made.map(({ name }) => name)
   if (args.flag('drmaa')) {
     makeLibrary(directory)
-    write(join(directory, helperName), launcherText(context.directory, `own/drmaa-${flavours[0]}`))
+    write(join(directory, helperName), launcherText(context.directory, `own/drmaa-${flavors[0]}`))
     names.push(libraryName, helperName)
   }
   await context.terminal.out.write(context.json ? jsonText({ directory, commands: names })
@@ -82,7 +82,7 @@ async function runCompat(context: Context): Promise<number> {
 }
 
 /** Throws if the file is not ours: a real scheduler's command is never replaced. */
-function demandOurs(path: string): void {
+function requireOurs(path: string): void {
   if (!existsSync(path) || readFileSync(path, 'utf8').includes(mark)) return
   throw failure('exists', `${path} is there and was not made by gridnode; choose another directory`)
 }
@@ -104,12 +104,12 @@ function write(path: string, text: string): void {
 }
 
 async function runAs(context: Context, as: string, args: readonly string[]): Promise<number> {
-  const [flavour = '', name = ''] = as.split('/')
-  const set = flavour === 'own' ? ownSet
-    : Object.hasOwn(commandSets, flavour) ? commandSets[flavour as Flavour] : {}
+  const [flavor = '', name = ''] = as.split('/')
+  const set = flavor === 'own' ? ownSet
+    : Object.hasOwn(commandSets, flavor) ? commandSets[flavor as Flavor] : {}
   const load = Object.hasOwn(set, name) ? set[name] : undefined
   if (!load) throw usageFailure(`--as: there is no command '${as}'; make the folder anew`)
-  const about = flavour === 'own' ? undefined : aboutText(flavour as Flavour, name, args)
+  const about = flavor === 'own' ? undefined : aboutText(flavor as Flavor, name, args)
   if (about !== undefined) {
     await context.terminal.out.write(about)
     return exitCodes.done

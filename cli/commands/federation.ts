@@ -2,7 +2,7 @@
 // site's ledger. The founder can set the policy, and an authority of the policy can grant
 // allocations.
 
-import type { FederationAnswer } from '../../node/http/api/jobs.ts'
+import type { FederationResponse } from '../../node/http/api/jobs.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { formatCredits, parseCredits, parseDurationSeconds } from '../../protocol/base/units.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
@@ -68,14 +68,14 @@ function retire(context: Context, words: readonly string[]): Promise<number> {
 
 async function show(context: Context): Promise<number> {
   const { terminal, json } = context
-  const answer = await context.client().get<FederationAnswer>('/v1/federation')
+  const answer = await context.client().get<FederationResponse>('/v1/federation')
   await terminal.out.write(json ? jsonText(answer) : federationText(context, answer))
   return exitCodes.done
 }
 
 /** How many witnesses may be away. A payer that is a witness itself needs one signature less. */
 function awayText(
-  { witnesses, quorum }: Pick<NonNullable<FederationAnswer['policy']>, 'witnesses' | 'quorum'>,
+  { witnesses, quorum }: Pick<NonNullable<FederationResponse['policy']>, 'witnesses' | 'quorum'>,
 ): string {
   if (quorum === 0) return ''
   if (witnesses.length === 1) return `: ${witnesses[0]} itself can spend no allocation`
@@ -84,7 +84,7 @@ function awayText(
   return witnesses.length === 3 ? ': none may be away; with a fourth, 1 may' : ': none may be away'
 }
 
-function federationText(context: Context, answer: FederationAnswer): string {
+function federationText(context: Context, answer: FederationResponse): string {
   const { style, terminal } = context
   const layout = { width: terminal.out.columns(), style }
   const { policy } = answer

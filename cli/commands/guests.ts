@@ -1,6 +1,6 @@
 // `gridnode guests`: lists jobs of other sites that run here, and lets the administrator end them.
 
-import type { GuestRow, GuestsAnswer, GuestsEnded } from '../../node/http/api/guests.ts'
+import type { GuestRow, GuestsResponse, GuestsEnded } from '../../node/http/api/guests.ts'
 import type { BlockRow } from '../../node/http/api/relations.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { numberOption } from '../base/arguments.ts'
@@ -52,7 +52,7 @@ async function runGuests(context: Context): Promise<number> {
   }
   if (reason !== undefined) throw usageFailure('--reason belongs to: gridnode guests cancel ID')
   const limit = numberOption(args, 'limit', { max: 10_000 }) ?? 1_000
-  const answer = await context.client().get<GuestsAnswer>('/v1/guests', { limit })
+  const answer = await context.client().get<GuestsResponse>('/v1/guests', { limit })
   await terminal.out.write(json ? jsonText(answer) : listText(context, answer))
   return exitCodes.done
 }
@@ -96,7 +96,7 @@ async function end(context: Context, id: string, reason: string): Promise<number
   return exitCodes.done
 }
 
-function listText(context: Context, { guests: rows, total }: GuestsAnswer): string {
+function listText(context: Context, { guests: rows, total }: GuestsResponse): string {
   const { terminal, style } = context
   if (rows.length === 0) return 'no jobs of other sites are here\n'
   const now = terminal.nowEpochMs()

@@ -3,7 +3,7 @@
 
 import { accessSync, constants, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Finding, HealthAnswer } from '../../node/http/api/health.ts'
+import type { Finding, HealthResponse } from '../../node/http/api/health.ts'
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import { parseDurationSeconds } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../base/command.ts'
@@ -63,12 +63,12 @@ function timeoutSeconds(text: string): number {
 
 async function requestHealth(
   { client, directory }: Context, seconds: number,
-): Promise<HealthAnswer> {
+): Promise<HealthResponse> {
   const signal = AbortSignal.timeout(seconds * 1000)
   try {
     const parts: Uint8Array[] = []
     for await (const part of client().bytes('/v1/health', {}, signal)) parts.push(part)
-    return JSON.parse(Buffer.concat(parts).toString()) as HealthAnswer
+    return JSON.parse(Buffer.concat(parts).toString()) as HealthResponse
   } catch (error) {
     // EAGAIN: the socket's backlog is full, because the daemon accepts no connections.
     if (signal.aborted || (error as NodeJS.ErrnoException).code === 'EAGAIN') {
@@ -111,7 +111,7 @@ async function sendTestMail({ client, terminal, json }: Context, to: string): Pr
   return codes.ok
 }
 
-function healthText(context: Context, answer: HealthAnswer): string {
+function healthText(context: Context, answer: HealthResponse): string {
   const { site, state, findings, peersUp, peersKnown } = answer
   const [worst] = findings
   const told = findings.filter(({ severity }) => severity !== 'info').length

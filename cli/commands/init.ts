@@ -58,8 +58,8 @@ async function runInit(context: Context): Promise<number> {
         "federation: 'gridnode init --found NAME SITE'; those that join it: 'gridnode init SITE'",
     )
   }
-  const enrol = await import('../../node/site/enroll.ts')
-  const made = await enrol.init({ directory, site, ...choices(args) })
+  const enroll = await import('../../node/site/enroll.ts')
+  const made = await enroll.init({ directory, site, ...choices(args) })
   if (json) {
     await terminal.out.write(jsonText(made))
     return exitCodes.done

@@ -1,7 +1,7 @@
 // `gridnode invite` and `gridnode join`: how a further site becomes a member of the federation. A
 // member makes a token, and the new site uses it.
 
-import type { InviteAnswer } from '../../node/http/api/site.ts'
+import type { InviteResponse } from '../../node/http/api/site.ts'
 import { formatDuration, parseDurationSeconds } from '../../protocol/base/units.ts'
 import { readAtMost } from '../base/bounded-read.ts'
 import type { Command, Context } from '../base/command.ts'
@@ -35,7 +35,7 @@ async function runInvite(context: Context): Promise<number> {
     throw usageFailure(`--valid: expected a time from 1m to 90d such as 2d, got '${text}'`)
   }
   const body = { valid_seconds: validSeconds }
-  const answer = await context.client().post<InviteAnswer>('/v1/invites', body)
+  const answer = await context.client().post<InviteResponse>('/v1/invites', body)
   if (json) {
     await terminal.out.write(jsonText(answer))
     return exitCodes.done
@@ -70,9 +70,9 @@ async function runJoin(context: Context): Promise<number> {
     throw usageFailure("expected one token; a member makes it with 'gridnode invite'")
   }
   const token = word === '-' ? readToken() : word
-  const enrol = await import('../../node/site/enroll.ts')
+  const enroll = await import('../../node/site/enroll.ts')
   let told = false
-  const joined = await enrol.join({
+  const joined = await enroll.join({
     directory,
     token,
     onBusy(why) {

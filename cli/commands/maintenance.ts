@@ -1,7 +1,7 @@
 // `gridnode reload`, `backup`, `drain` and `undrain`: maintenance of a site while it runs.
 
 import { resolve } from 'node:path'
-import type { BackupAnswer, ReloadAnswer } from '../../node/http/api/site.ts'
+import type { BackupResponse, ReloadResponse } from '../../node/http/api/site.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { jsonText, plural } from '../base/output.ts'
@@ -21,7 +21,7 @@ export const reload: Command = {
 async function runReload(context: Context): Promise<number> {
   const { args, terminal, json } = context
   if (args.words.length > 0) throw usageFailure(`expected no words, got ${args.words.join(' ')}`)
-  const answer = await context.client().post<ReloadAnswer>('/v1/reload', {})
+  const answer = await context.client().post<ReloadResponse>('/v1/reload', {})
   const { live, restart, programs = [] } = answer
   if (json) {
     await terminal.out.write(jsonText({ live, restart, programs }))
@@ -57,7 +57,7 @@ async function runBackup(context: Context): Promise<number> {
   const [named, ...more] = args.words
   if (named === undefined || more.length > 0) throw usageFailure('expected one new directory')
   const answer = await context.client()
-    .post<BackupAnswer>('/v1/backup', { directory: resolve(terminal.cwd, named) })
+    .post<BackupResponse>('/v1/backup', { directory: resolve(terminal.cwd, named) })
   await terminal.out.write(json ? jsonText(answer)
     : `${plural(answer.records, 'record')} copied to ${answer.directory}\n` +
       'not in it: keys/root.key, inputs and results of jobs\n')

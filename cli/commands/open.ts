@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { LoginAnswer } from '../../node/http/api/console.ts'
+import type { LoginResponse } from '../../node/http/api/console.ts'
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -145,11 +145,11 @@ function auditFor({ args }: Context): number | undefined {
 
 async function logIn(
   context: Context, code: string, audit: number | undefined,
-): Promise<LoginAnswer> {
+): Promise<LoginResponse> {
   const { terminal, args } = context
   const { name: user, signer } = openUser(terminal)
   const { site } = await context.client().get<NodeInfo>('/v1/info')
-  return context.client().post<LoginAnswer>('/v1/logins', signLogin({
+  return context.client().post<LoginResponse>('/v1/logins', signLogin({
     user,
     key: toHex(signer.key.publicKey),
     site: site as SiteName,

@@ -1,7 +1,7 @@
 // `gridnode prices`: the price list of this site, or of another one.
 
-import type { PricesAnswer } from '../../node/http/api/prices.ts'
-import { guestsText, momentText, timesText, whoseText } from '../../protocol/accounting/price-list.ts'
+import type { PricesResponse } from '../../node/http/api/prices.ts'
+import { guestsText, timeText, timesText, whoseText } from '../../protocol/accounting/price-list.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { credits, jsonText, printable, table } from '../base/output.ts'
@@ -25,12 +25,12 @@ async function runPrices(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const [site, ...more] = args.words
   if (more.length > 0) throw usageFailure('expected: gridnode prices, or gridnode prices SITE')
-  const answer = await context.client().get<PricesAnswer>('/v1/prices', { site })
+  const answer = await context.client().get<PricesResponse>('/v1/prices', { site })
   await terminal.out.write(json ? jsonText(answer) : pricesText(context, answer))
   return exitCodes.done
 }
 
-function pricesText({ terminal, style }: Context, answer: PricesAnswer): string {
+function pricesText({ terminal, style }: Context, answer: PricesResponse): string {
   const { rows, offsetMinutes } = answer
   const isOlder = offsetMinutes === undefined
   const list = table(
@@ -58,11 +58,11 @@ function pricesText({ terminal, style }: Context, answer: PricesAnswer): string 
 }
 
 /** `b.example, sat 14:05 there (+01:00): 6.00 cr a core-hour for this site now (…)` */
-function headText({ site, own, epochMs, offsetMinutes, timeZone, now }: PricesAnswer): string {
+function headText({ site, own, epochMs, offsetMinutes, timeZone, now }: PricesResponse): string {
   const there = own ? '' : ' there'
   const zone = timeZone === undefined ? '' : `${printable(timeZone)}, `
   const when = offsetMinutes === undefined ? ''
-    : `, ${momentText(epochMs, { offsetMinutes })}${there} (${zone}${offsetText(offsetMinutes)})`
+    : `, ${timeText(epochMs, { offsetMinutes })}${there} (${zone}${offsetText(offsetMinutes)})`
   const cause = now.factorByProgram ? 'set by its bidding program' : 'for its load'
   const load = now.factorPermille === 1_000 ? ''
     : ` ${credits(now.coreHour)}, ${timesText(now.factorPermille)} ${cause}`

@@ -53,7 +53,7 @@ function textOf(
   return (limited.length > 0 ? allowanceTable(context, limited) : '') + free.join('')
     + (!spending ? '' : spending.homes.length > 1 ? `\n${homesText(context, spending)}`
       : people.length === 0 ? 'nobody has spent anything\n'
-      : `\n${peopleTable(context, people)}`)
+      : `\n${usersTable(context, people)}`)
 }
 
 function homesText(context: Context, { months, homes, spent }: ProjectHomesResponse): string {
@@ -76,13 +76,13 @@ function homesText(context: Context, { months, homes, spent }: ProjectHomesRespo
   )
   const users = homes.flatMap(({ home, users: rows, granted: given }) =>
     rows.map((row) => given === undefined ? row : { ...row, user: `${row.user}@${home}` }))
-  return users.length === 0 ? sums : `${sums}\n${peopleTable(context, users)}`
+  return users.length === 0 ? sums : `${sums}\n${usersTable(context, users)}`
 }
 
-function peopleTable({ terminal, style }: Context, people: ProjectRow['people']): string {
+function usersTable({ terminal, style }: Context, users: ProjectRow['people']): string {
   return table(
     [{ title: 'PERSON', shrinkTo: 8 }, { title: 'SPENT', align: 'right' }],
-    people.map(({ user, spent }) => [printable(user) || '(none)', credits(spent)]),
+    users.map(({ user, spent }) => [printable(user) || '(none)', credits(spent)]),
     { width: terminal.out.columns(), style },
   )
 }

@@ -1,6 +1,6 @@
 // `gridnode quote`: what a job would cost and when it would be done, before it is submitted.
 
-import type { QuoteAnswer } from '../../node/http/api/quotes.ts'
+import type { QuoteResponse } from '../../node/http/api/quotes.ts'
 import type { OptionTable } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
@@ -51,7 +51,7 @@ async function runQuote(context: Context): Promise<number> {
   return exitCodes.done
 }
 
-function laterText(context: Context, { later, madeEpochMs }: QuoteAnswer): string {
+function laterText(context: Context, { later, madeEpochMs }: QuoteResponse): string {
   if (!later) return ''
   const clock = clockText(later.epochMs, madeEpochMs)
   // The time alone is the next one of that name.

@@ -1,7 +1,7 @@
 // `gridnode report`: what jobs have used and cost, by month, site, home, user, project, queue or
 // job.
 
-import type { ReportAnswer } from '../../node/http/api/report.ts'
+import type { ReportResponse } from '../../node/http/api/report.ts'
 import { monthOf, parseMonths } from '../../protocol/base/months.ts'
 import { reportCsv } from '../../protocol/accounting/report-csv.ts'
 import { reportGroups, reportScopes } from '../../protocol/accounting/report.ts'
@@ -107,7 +107,7 @@ async function runReport(context: Context): Promise<number> {
   }
   const months = monthsOf(args.value('period'), monthOf(terminal.nowEpochMs()))
   const answer = await context.client()
-    .get<ReportAnswer>('/v1/report', {
+    .get<ReportResponse>('/v1/report', {
       ...months, scope, ...only, by: [...new Set(by)].join(),
     })
   await terminal.out.write(format === 'json' ? jsonText(answer)
@@ -127,7 +127,7 @@ async function runReport(context: Context): Promise<number> {
 const recordColumns = 'month,user,queue,job'
 
 function recordsText(
-  { site: home, by, rows }: ReportAnswer, nowEpochMs: number, format: RecordFormat,
+  { site: home, by, rows }: ReportResponse, nowEpochMs: number, format: RecordFormat,
 ): string {
   return jobRecords(rows.map(({ of, ran, amount, ...sums }) => {
     const at = (column: string): string => of[by.indexOf(column)] ?? ''
@@ -139,7 +139,7 @@ function recordsText(
   }), nowEpochMs, format)
 }
 
-function unlistedText({ unlisted }: ReportAnswer): string {
+function unlistedText({ unlisted }: ReportResponse): string {
   return unlisted ? `${plural(unlisted.tasks, 'task')} for ${credits(unlisted.amount)} ` +
     'more, of jobs that are not kept one by one\n' : ''
 }
@@ -154,7 +154,7 @@ export function monthsOf(
     `2026-01..2026-03, a year, or last-month, got '${text}'`)
 }
 
-function reportText({ terminal, style }: Context, answer: ReportAnswer): string {
+function reportText({ terminal, style }: Context, answer: ReportResponse): string {
   const older = unlistedText(answer)
   if (answer.since === undefined) return older || 'nothing has run yet that is counted\n'
   const { titles, splits, rows } = reportTable(answer)

@@ -9,7 +9,7 @@ import type { Directives } from '../../protocol/scripts/directives.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { signJob } from '../../protocol/rules/jobs/job.ts'
 import { sizeOf } from '../../protocol/rules/jobs/manifest.ts'
-import type { Wishes } from '../../protocol/rules/jobs/constraints.ts'
+import type { Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
@@ -23,7 +23,7 @@ import type { Choice } from '../submit/plan-selection.ts'
 import { choiceOf, choiceOptions, quotedTimes, settleChoice } from '../submit/plan-selection.ts'
 import type { PlacedInput, Snapshot } from '../submit/inputs.ts'
 import { checkSpoolLimit } from '../submit/spool-limit.ts'
-import { demandProgram, sentPaths, takeSnapshot } from '../submit/inputs.ts'
+import { requireProgram, sentPaths, takeSnapshot } from '../submit/inputs.ts'
 import { pathWarnings } from '../submit/path-warnings.ts'
 import { jobDocument } from '../submit/job-request.ts'
 import type { Work } from '../submit/job-script.ts'
@@ -35,11 +35,11 @@ import {
   checkExpressions, directorySeen, readWork, refusedText, ScriptRefused, wholeOptions,
 } from '../submit/job-script.ts'
 import { beginEpochMs, resolveDependencies } from '../submit/start-conditions.ts'
-import { postJob, wishesOf } from '../submit/constraints.ts'
+import { postJob, constraintsOf } from '../submit/constraints.ts'
 import { clockText, jsonText, plural, printable } from '../base/output.ts'
 import { liveLine } from '../base/progress.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
-import type { SubmitAnswer } from '../../node/http/api/jobs.ts'
+import type { SubmitResponse } from '../../node/http/api/jobs.ts'
 import { freshNonce, openUser, userName } from '../base/user-key.ts'
 import { watchJob } from '../jobs/watch.ts'
 
@@ -214,12 +214,12 @@ async function runSubmit(context: Context): Promise<number> {
   const inputs = (merged.inputs ?? []).map((input): PlacedInput => ({ ...input, from }))
   // The program may come from the jobs before this one.
   const [program] = merged.dependencies || seenAt !== undefined ? [] : args.rest ?? []
-  if (program !== undefined) await demandProgram(program, terminal.cwd, inputs)
+  if (program !== undefined) await requireProgram(program, terminal.cwd, inputs)
   const snapshot = await takeSnapshot(inputs, line, (size) => checkSpoolLimit(context, size))
   if (!json && !args.flag('quiet')) await warnOfPaths(context, { work, merged, snapshot, from })
   const dry = args.flag('dry-run')
   const after = dry ? [] : await resolveDependencies(context, merged.dependencies)
-  const wishes = wishesOf(merged, terminal.nowEpochMs())
+  const constraints = constraintsOf(merged, terminal.nowEpochMs())
   const beginsEpochMs = beginEpochMs(merged.begin, terminal.nowEpochMs())
   const describe = (user: JobRequest['user'], nonce: string): JobDocument => jobDocument({
     options: merged,
@@ -243,17 +243,17 @@ async function runSubmit(context: Context): Promise<number> {
     const draft = describe(nobody, '00'.repeat(16))
     const checked = await preflightIfRunning(context, draft, merged)
     await printNotes(context, checked?.notes ?? [])
-    return dryRun(context, { ...checked?.document ?? draft, ...wishes })
+    return dryRun(context, { ...checked?.document ?? draft, ...constraints })
   }
   const user = openUser(terminal)
   const publicKeyHex = toHex(user.signer.key.publicKey)
   const draft = describe({ name: user.name, publicKeyHex }, freshNonce())
   const { document, notes } = await preflight(context, draft, merged)
-  const asked = { document, wishes: wishes ?? {}, times: quotedTimes(merged) }
+  const asked = { document, wishes: constraints ?? {}, times: quotedTimes(merged) }
   const choice = await choiceOf(context, asked)
   const sentBytes = await uploadSnapshot(snapshot, context.client(), line)
   const { note, sid } = signJob(document, user.signer)
-  const signed = choice ? { ...wishes, ...choice.change } : wishes
+  const signed = choice ? { ...constraints, ...choice.change } : constraints
   const isSilent = json || args.flag('quiet')
   const answer = await postJob(context, { note, sid, user, wishes: signed, isSilent })
   // The summary shows the budget, a chosen plan replaces it, and postJob has its own note.
@@ -338,8 +338,8 @@ async function warnOfPaths(
 
 function submittedText(
   context: Context,
-  { job, allowance }: SubmitAnswer,
-  document: JobDocument & Wishes,
+  { job, allowance }: SubmitResponse,
+  document: JobDocument & Constraints,
   { choice, ...sent }: {
     readonly files: number; readonly sizeBytes: number; readonly bytes: number
     readonly choice: Choice | undefined

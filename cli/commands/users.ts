@@ -1,12 +1,12 @@
 // `gridnode users`: lists the users whose keys the site knows, for its administrator.
 
-import type { ForgetResponse, PersonRow } from '../../node/http/api/users.ts'
+import type { ForgetResponse, UserRow } from '../../node/http/api/users.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { readKeyFile } from '../base/key-file.ts'
 import { day, jsonText, plural, printable, table } from '../base/output.ts'
 
-export const people: Command = {
+export const users: Command = {
   usage: ['[options] [NAME]', 'bind NAME KEY', 'remove [--cancel] NAME', 'erase NAME'],
   about:
     'Lists the people whose keys this site knows. People prove their keys by the login of the '
@@ -25,10 +25,10 @@ export const people: Command = {
     ['gridnode users bind bob bob.pub', 'let this SSH key vouch for bob'],
     ['gridnode users remove --cancel eve', 'eve has left: revoke her keys and cancel her jobs'],
   ],
-  run: runPeople,
+  run: runUsers,
 }
 
-async function runPeople(context: Context): Promise<number> {
+async function runUsers(context: Context): Promise<number> {
   const [verb, name, key, ...more] = context.args.words
   if (more.length > 0 || (context.args.flag('cancel') && verb !== 'forget')) throw wrongUsage()
   if (verb === 'bind') {
@@ -77,7 +77,7 @@ async function forget(context: Context, user: string): Promise<number> {
 
 async function list(context: Context, user: string | undefined): Promise<number> {
   const { terminal, style, json } = context
-  const found = await context.client().get<readonly PersonRow[]>('/v1/people', { user })
+  const found = await context.client().get<readonly UserRow[]>('/v1/people', { user })
   if (json) await terminal.out.write(jsonText(found))
   else if (found.length === 0) {
     await terminal.out.write(`no keys of ${user === undefined ? 'anybody' : user} are known yet\n`)
@@ -87,8 +87,8 @@ async function list(context: Context, user: string | undefined): Promise<number>
         { title: 'NAME', shrinkTo: 8 }, { title: 'ACCOUNT', align: 'right' }, { title: 'KEY' },
         { title: 'HOW' }, { title: 'SINCE' }, { title: 'NOTE', shrinkTo: 10 },
       ],
-      found.flatMap((person) => person.keys.map((one, at) => [
-        at === 0 ? person.user : '', at === 0 ? String(person.account ?? '-') : '',
+      found.flatMap((user) => user.keys.map((one, at) => [
+        at === 0 ? user.user : '', at === 0 ? String(user.account ?? '-') : '',
         one.key.slice(0, 8), one.isSsh ? 'SSH key' : one.how, day(one.sinceEpochMs),
         printable(one.about) || '-',
       ])),

@@ -1,7 +1,7 @@
 // `gridnode why`: shows each auction of a job, site by site: the bids, and the reasons of sites
 // that did not bid.
 
-import type { WhyAnswer, WhyRow } from '../../node/http/api/jobs.ts'
+import type { WhyResponse, WhyRow } from '../../node/http/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import { numberOption } from '../base/arguments.ts'
@@ -52,7 +52,7 @@ async function runWhy(context: Context): Promise<number> {
   return exitCodes.done
 }
 
-function whyText(context: Context, answer: WhyAnswer): string {
+function whyText(context: Context, answer: WhyResponse): string {
   const { style } = context
   const width = Math.min(context.terminal.out.columns(), 100)
   const note = printable(inLocalTime(answer.note, context.terminal.nowEpochMs()))
@@ -112,7 +112,7 @@ function rowsText(context: Context, rows: readonly WhyRow[]): string {
 }
 
 /** [ANNOUNCE-15] */
-function unnamedText(context: Context, { unnamed = [] }: WhyAnswer['rounds'][number]): string {
+function unnamedText(context: Context, { unnamed = [] }: WhyResponse['rounds'][number]): string {
   if (unnamed.length === 0) return ''
   const width = Math.min(context.terminal.out.columns(), 100)
   const sites = unnamed.reduce((sum, row) => sum + row.sites, 0)

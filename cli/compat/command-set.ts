@@ -2,9 +2,9 @@
 // folders from this table.
 
 import type { Context } from '../base/command.ts'
-import type { Flavour } from './batch/about.ts'
+import type { Flavor } from './batch/about.ts'
 import type { Dialect } from './batch/records.ts'
-import type { PbsFlavour } from './pbs/fields.ts'
+import type { PbsFlavor } from './pbs/fields.ts'
 
 export type Run = (context: Context, args: readonly string[]) => Promise<number>
 
@@ -33,25 +33,25 @@ const gridEngine = () => import('./grid-engine/commands.ts')
 const lsf = () => import('./lsf/commands.ts')
 const lsfJobs = () => import('./lsf/jobs.ts')
 
-function pbsSet(flavour: PbsFlavour): CommandSet {
+function pbsSet(flavor: PbsFlavor): CommandSet {
   return {
-    qsub: async () => (await pbs()).qsubOf(flavour),
-    qstat: async () => (await pbs()).qstatOf(flavour),
-    qselect: async () => (await pbs()).qselectOf(flavour),
+    qsub: async () => (await pbs()).qsubOf(flavor),
+    qstat: async () => (await pbs()).qstatOf(flavor),
+    qselect: async () => (await pbs()).qselectOf(flavor),
     pbsnodes: async () => (await pbsPlaces()).pbsnodes,
     tracejob: async () => (await pbsPlaces()).tracejob,
-    qdel: async () => (await pbsControl()).qdelOf(flavour),
-    qalter: async () => (await pbsControl()).qalterOf(flavour),
-    qsig: async () => (await pbsControl()).qsigOf(flavour),
-    qhold: async () => (await pbsControl()).qholdOf(flavour, 'hold'),
-    qrls: async () => (await pbsControl()).qholdOf(flavour, 'release'),
-    qmove: async () => (await pbsControl()).qmoveOf(flavour),
+    qdel: async () => (await pbsControl()).qdelOf(flavor),
+    qalter: async () => (await pbsControl()).qalterOf(flavor),
+    qsig: async () => (await pbsControl()).qsigOf(flavor),
+    qhold: async () => (await pbsControl()).qholdOf(flavor, 'hold'),
+    qrls: async () => (await pbsControl()).qholdOf(flavor, 'release'),
+    qmove: async () => (await pbsControl()).qmoveOf(flavor),
     qmsg: async () => (await pbsControl()).qmsg,
-    qrerun: async () => (await pbsControl()).qrerunOf(flavour),
+    qrerun: async () => (await pbsControl()).qrerunOf(flavor),
   }
 }
 
-export const commandSets: Readonly<Record<Flavour, CommandSet>> = {
+export const commandSets: Readonly<Record<Flavor, CommandSet>> = {
   slurm: {
     sbatch: async () => (await import('./slurm/submit.ts')).sbatch,
     squeue: async () => (await slurmQueries()).squeue,

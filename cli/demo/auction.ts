@@ -1,6 +1,6 @@
 // Waits for a job's first auction to close and shows the bids.
 
-import type { WhyAnswer } from '../../node/http/api/jobs.ts'
+import type { WhyResponse } from '../../node/http/api/jobs.ts'
 import { credits, plural } from '../base/output.ts'
 import type { Demo } from './federation.ts'
 import { home } from './federation.ts'
@@ -18,7 +18,7 @@ export async function showAuction(demo: Demo, job: string): Promise<void> {
   await screen.detail.line()
   const what = `the auction for job ${job} to close`
   const round = await pollUntil({ what, seconds: auctionSeconds, signal }, async () => {
-    const { rounds } = await user.client(home).get<WhyAnswer>(`/v1/jobs/${job}/why`)
+    const { rounds } = await user.client(home).get<WhyResponse>(`/v1/jobs/${job}/why`)
     return rounds.find(({ closedEpochMs }) => closedEpochMs !== undefined)
   })
   await user.run(home, ['why', job])

@@ -3,7 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import type { NodeInfo, OfferRow, PeerRow } from '../../node/http/api/jobs.ts'
-import type { InviteAnswer } from '../../node/http/api/site.ts'
+import type { InviteResponse } from '../../node/http/api/site.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import { cut, printable } from '../base/output.ts'
 import type { DemoUser } from './demo-user.ts'
@@ -93,7 +93,7 @@ async function joinSite(demo: Demo, site: string): Promise<void> {
   const { screen, user } = demo
   await screen.detail.line(
     screen.style.cyan(`$ gridnode invite --dir ${home} | gridnode join --dir ${site} -`))
-  const { token } = await user.json<InviteAnswer>(home, ['invite'])
+  const { token } = await user.json<InviteResponse>(home, ['invite'])
   const output = await runInSubprocess(demo, ['join', '--dir', site, '-'], token)
   await screen.detail.line(output.split('\n')[0])
 }

@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
-import type { WhyAnswer } from '../../node/http/api/jobs.ts'
+import type { WhyResponse } from '../../node/http/api/jobs.ts'
 import { exitCodes } from '../base/failure.ts'
 import type { Demo } from './federation.ts'
 import { home } from './federation.ts'
@@ -30,7 +30,7 @@ async function showLargeJob(demo: Demo): Promise<string> {
   ])
   await screen.detail.line()
   const job = await user.latestJob(home)
-  const { rounds } = await user.json<WhyAnswer>(home, ['why', job])
+  const { rounds } = await user.json<WhyResponse>(home, ['why', job])
   const outcomes = (rounds[0]?.rows ?? []).map(({ site, verdict, reason }) =>
     `${site} ${verdict === 'bid' ? verdict : reason}`).toSorted().join(', ')
   if (outcomes !== 'alder memory, birch bid, cedar spool') {

@@ -5,7 +5,7 @@ import { cpSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { JobDetail, OfferRow } from '../../node/http/api/jobs.ts'
-import type { QuoteAnswer } from '../../node/http/api/quotes.ts'
+import type { QuoteResponse } from '../../node/http/api/quotes.ts'
 import { credits } from '../base/output.ts'
 import { bar } from '../base/progress.ts'
 import { showAccounting } from './accounting.ts'
@@ -69,7 +69,7 @@ async function submitWordCount(demo: Demo): Promise<string> {
   }
   await screen.detail.line()
   await user.run(home, ['quote', 'job/wordcount.sh'])
-  const { plans } = await user.json<QuoteAnswer>(home, ['quote', 'job/wordcount.sh'])
+  const { plans } = await user.json<QuoteResponse>(home, ['quote', 'job/wordcount.sh'])
   const plan = plans.find(({ sites }) => sites.length === siteNames.length)
   if (!plan) throw new Error('the quote has no plan that uses all three sites')
   await screen.detail.line()

@@ -10,7 +10,7 @@ import { wrap } from '../base/command.ts'
 import { CommandFailure, exitCodes, usageFailure } from '../base/failure.ts'
 import type { Filter } from './job-filter.ts'
 import { allJobs, stateAsked } from './job-filter.ts'
-import type { JobHome, Wish } from './job-home.ts'
+import type { JobHome, Constraint } from './job-home.ts'
 import { askVerb, homeOf } from './job-home.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { freshNonce, userName } from '../base/user-key.ts'
@@ -67,7 +67,7 @@ interface Said {
 
 /** Sends a request for each job. If one is refused, the others are still sent. */
 export async function runVerb(
-  context: Context, verb: JobRequest['verb'], words: readonly string[], wish: Wish = {},
+  context: Context, verb: JobRequest['verb'], words: readonly string[], constraint: Constraint = {},
 ): Promise<number> {
   const { terminal, json } = context
   const seconds = numberOption(context.args, 'wait', { min: 0, max: 99_999 }) ?? 10
@@ -81,7 +81,7 @@ export async function runVerb(
   }
   for (const word of meant) {
     try {
-      said.push(await askOne(context, { verb, word, wish, untilMs }))
+      said.push(await askOne(context, { verb, word, wish: constraint, untilMs }))
       if (!json) await terminal.out.write(saidText(context, said.at(-1)!))
     } catch (error) {
       if (!(error instanceof CommandFailure) || error.exitCode !== exitCodes.failed) throw error
@@ -99,7 +99,7 @@ export async function runVerb(
 interface One {
   readonly verb: JobRequest['verb']
   readonly word: string
-  readonly wish: Wish
+  readonly wish: Constraint
   readonly untilMs: number
 }
 

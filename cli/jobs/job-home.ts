@@ -2,9 +2,9 @@
 // read with plain questions. Elsewhere each question is a request that its owner signs, for one
 // home and for the way through this node alone.
 
-import type { JobDetail, NodeInfo, ResultFile, WhyAnswer } from '../../node/http/api/jobs.ts'
+import type { JobDetail, NodeInfo, ResultFile, WhyResponse } from '../../node/http/api/jobs.ts'
 import type {
-  AskAnswer, AskArgs, AskBody, Located, VerbAnswer,
+  AskResponse, AskArgs, AskBody, Located, VerbResponse,
 } from '../../node/http/api/requests.ts'
 import { fromBase64, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -21,7 +21,7 @@ import { freshNonce, openUser } from '../base/user-key.ts'
 export interface JobReader {
   /** `tasks`: whose rows are wanted, as ranges. */
   status(tasks?: string): Promise<JobDetail>
-  why(): Promise<WhyAnswer>
+  why(): Promise<WhyResponse>
   /** `directories`: with the empty ones. A node that does not know them answers `malformed`. */
   results(directories: boolean): Promise<readonly ResultFile[]>
   /** `path` as `results` gave it. */
@@ -48,7 +48,7 @@ export interface JobHome extends JobReader {
 }
 
 /** What a request asks for, beside its verb and its job. */
-export type Wish = Partial<Pick<
+export type Constraint = Partial<Pick<
   JobRequest, 'tasks' | 'signal' | 'sites' | 'change' | 'exec' | 'keys' | 'claim'
 >>
 
@@ -102,14 +102,14 @@ interface Question {
   readonly site: string
   readonly verb: JobRequest['verb']
   readonly job: string
-  readonly wish?: Wish
+  readonly wish?: Constraint
   readonly args?: AskArgs
   readonly nonce?: string
   readonly isOperator?: boolean
 }
 
 /** Signs and asks; throws the refusal. */
-async function ask(context: Context, question: Question): Promise<AskAnswer> {
+async function ask(context: Context, question: Question): Promise<AskResponse> {
   const client = context.client()
   const { name: user, signer } = openUser(context.terminal)
   const { site: via } = await client.get<NodeInfo>('/v1/info')
@@ -127,7 +127,7 @@ async function ask(context: Context, question: Question): Promise<AskAnswer> {
     ...(question.isOperator && { operator: 1 }),
   }, signer)
   const body: AskBody = { site: home, note, args: question.args ?? {} }
-  return client.post<AskAnswer>('/v1/ask', body)
+  return client.post<AskResponse>('/v1/ask', body)
 }
 
 export async function valueOf<T>(context: Context, question: Question): Promise<T> {
@@ -143,19 +143,19 @@ function malformed(site: string): CommandFailure {
 /** Asks the home of a job to change it. A repeated request with the same nonce does nothing. */
 export async function askVerb(
   context: Context, home: Pick<JobHome, 'job' | 'site'>,
-  wish: Wish & {
+  constraint: Constraint & {
     readonly verb: JobRequest['verb']; readonly nonce: string; readonly isOperator: boolean
   },
-): Promise<VerbAnswer> {
-  const { verb, nonce, isOperator, ...rest } = wish
+): Promise<VerbResponse> {
+  const { verb, nonce, isOperator, ...rest } = constraint
   const { job, site } = home
-  return valueOf<VerbAnswer>(context, { site, verb, job, nonce, isOperator, wish: rest })
+  return valueOf<VerbResponse>(context, { site, verb, job, nonce, isOperator, wish: rest })
 }
 
 /** Of a task that runs: its files, or a process beside it. */
 export async function askTask<T>(
   context: Context, home: Pick<JobHome, 'job' | 'site'>,
-  question: { readonly verb: 'peek' | 'exec'; readonly wish?: Wish; readonly args: AskArgs },
+  question: { readonly verb: 'peek' | 'exec'; readonly wish?: Constraint; readonly args: AskArgs },
 ): Promise<T> {
   return valueOf<T>(context, { site: home.site, job: home.job, ...question })
 }

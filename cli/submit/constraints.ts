@@ -1,13 +1,13 @@
 // Wishes beside a job: until when and where it may run. They are signed as a request that goes to
 // the home together with the job, and to nobody else.
 
-import type { NodeInfo, SubmitAnswer } from '../../node/http/api/jobs.ts'
+import type { NodeInfo, SubmitResponse } from '../../node/http/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { Sid, SiteName } from '../../protocol/base/ids.ts'
 import { jobIdOf } from '../../protocol/rules/jobs/job.ts'
 import type { JobChange } from '../../protocol/rules/jobs/request.ts'
 import { signRequest } from '../../protocol/rules/jobs/request.ts'
-import { timelessWishes } from '../../protocol/scripts/job-document.ts'
+import { timelessConstraints } from '../../protocol/scripts/job-document.ts'
 import { beginText } from '../../protocol/scripts/explain-rows.ts'
 import type { BeginOption, JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
@@ -18,9 +18,9 @@ import { freshNonce } from '../base/user-key.ts'
 import { beginEpochMs } from './start-conditions.ts'
 
 /** Undefined when nothing is wished. Throws a usage failure for a time that is over. */
-export function wishesOf(options: JobOptions, nowEpochMs: number): JobChange | undefined {
+export function constraintsOf(options: JobOptions, nowEpochMs: number): JobChange | undefined {
   const { deadline, startBy } = options
-  const timeless = timelessWishes(options)
+  const timeless = timelessConstraints(options)
   if (!timeless.ok) throw usageFailure(timeless.refusal.detail)
   const change: JobChange = {
     ...(deadline && { deadline_ms: timeToCome('deadline', deadline, nowEpochMs) }),
@@ -52,7 +52,7 @@ interface Posted {
 }
 
 /** Submits a signed job with its wishes, and warns if no known site can run it. */
-export async function postJob(context: Context, posted: Posted): Promise<SubmitAnswer> {
+export async function postJob(context: Context, posted: Posted): Promise<SubmitResponse> {
   const answer = await post(context, posted)
   if (answer.obstacle) {
     const { detail, advice } = answer.obstacle
@@ -65,9 +65,9 @@ export async function postJob(context: Context, posted: Posted): Promise<SubmitA
 
 async function post(
   context: Context, { note, sid, user, wishes, isSilent = false }: Posted,
-): Promise<SubmitAnswer> {
+): Promise<SubmitResponse> {
   const client = context.client()
-  if (!wishes) return client.post<SubmitAnswer>('/v1/jobs', note)
+  if (!wishes) return client.post<SubmitResponse>('/v1/jobs', note)
   const info = await client.get<NodeInfo>('/v1/info')
   const site = info.site as SiteName
   const heeded = info.tellsOwners === true || !wishes.notify ? wishes : withoutMessages(wishes)
@@ -75,12 +75,12 @@ async function post(
     await context.terminal.err.write('note: this site sends no messages; gridnode status tells ' +
       'the state\n')
   }
-  if (Object.keys(heeded).length === 0) return client.post<SubmitAnswer>('/v1/jobs', note)
+  if (Object.keys(heeded).length === 0) return client.post<SubmitResponse>('/v1/jobs', note)
   const alter = signRequest({
     verb: 'alter', job: jobIdOf(sid), user: user.name, key: toHex(user.signer.key.publicKey),
     home: site, via: site, at: context.terminal.nowEpochMs(), nonce: freshNonce(), change: heeded,
   }, user.signer)
-  return client.post<SubmitAnswer>('/v1/jobs', { job: note, alter })
+  return client.post<SubmitResponse>('/v1/jobs', { job: note, alter })
 }
 
 function withoutMessages({ notify: _, notify_to: __, ...others }: JobChange): JobChange {

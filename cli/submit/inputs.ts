@@ -146,7 +146,7 @@ function nameOf(input: PlacedInput): string {
 }
 
 /** @throws when the command is a program of this directory that is not among the inputs */
-export async function demandProgram(
+export async function requireProgram(
   program: string, cwd: string, inputs: readonly PlacedInput[],
 ): Promise<void> {
   const path = normalize(program)

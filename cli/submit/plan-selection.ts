@@ -2,7 +2,7 @@
 // says beside the job [QUOTE-5], and tells what has changed when it cannot be had any more.
 
 import type { JobDetail } from '../../node/http/api/jobs.ts'
-import type { PlanRow, QuoteAnswer } from '../../node/http/api/quotes.ts'
+import type { PlanRow, QuoteResponse } from '../../node/http/api/quotes.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
@@ -44,8 +44,8 @@ export function quotedTimes(options: JobOptions): string {
 
 export function askQuote(
   context: Context, { document, wishes, times }: QuotedJob,
-): Promise<QuoteAnswer> {
-  return context.client().post<QuoteAnswer>('/v1/quotes', {
+): Promise<QuoteResponse> {
+  return context.client().post<QuoteResponse>('/v1/quotes', {
     job: unshape(document), wishes: unshape(wishes), ...(times !== '' && { times }),
   })
 }
@@ -68,13 +68,13 @@ export async function choiceOf(context: Context, job: QuotedJob): Promise<Choice
   return { plan, doneInMs, change: { sites, budget, whole } }
 }
 
-interface Meant extends Pick<QuoteAnswer, 'madeEpochMs' | 'beginsEpochMs'> {
+interface Meant extends Pick<QuoteResponse, 'madeEpochMs' | 'beginsEpochMs'> {
   readonly plan: PlanRow
 }
 
 async function planNamed(context: Context, job: QuotedJob, number: string): Promise<Meant> {
   const path = `/v1/quotes/${quoteKey(job.document, job.wishes, job.times)}` as const
-  const kept = context.client().get<QuoteAnswer>(path)
+  const kept = context.client().get<QuoteResponse>(path)
   const answer = await kept.catch((error: unknown) => {
     if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error
     throw failure('no_quote', `${error.message}: ${sameCommand(context, 'quote')}`)
@@ -145,14 +145,14 @@ export async function settleChoice(
 ): Promise<void> {
   for (let tries = 0; tries < settleTries; tries++) {
     const { state, note } = await context.client().get<JobDetail>(`/v1/jobs/${job}`)
-    if (state === 'expired') throw await dearer(context, asked, note)
+    if (state === 'expired') throw await costlier(context, asked, note)
     if (state !== 'auctioning') return
     await context.terminal.sleep(settleMs)
   }
 }
 
 /** The failure that tells what has changed since the quote, and the command for the new plan. */
-async function dearer(
+async function costlier(
   context: Context, { choice: { plan }, ...job }: QuotedJob & { readonly choice: Choice },
   note: string,
 ): Promise<Error> {
@@ -161,8 +161,8 @@ async function dearer(
   const same = answer.plans.find(({ sites }) =>
     sites.map(({ site }) => site).join(' ') === names.join(' '))
   const gone = answer.sites.find(({ site, verdict }) => verdict !== 'bid' && names.includes(site))
-  const isDearer = same && BigInt(same.atMost) > BigInt(plan.atMost)
-  const why = isDearer
+  const isCostlier = same && BigInt(same.atMost) > BigInt(plan.atMost)
+  const why = isCostlier
     ? `${names.join(' and ')} now ask${names.length === 1 ? 's' : ''} ` +
       `${formatCredits(BigInt(same.atMost))}, you chose ${formatCredits(BigInt(plan.atMost))}`
     : gone ? `${gone.site} does not bid now: ${gone.detail ?? gone.reason ?? gone.verdict}`

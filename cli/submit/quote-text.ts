@@ -1,10 +1,10 @@
 // Shows what a job would cost, as a table to choose from. Text only.
 
-import type { PlanRow, QuoteAnswer, QuotedSite } from '../../node/http/api/quotes.ts'
+import type { PlanRow, QuoteResponse, QuotedSite } from '../../node/http/api/quotes.ts'
 import { formatBytes, formatCredits, formatDuration } from '../../protocol/base/units.ts'
 import { siteCountsText } from '../../protocol/rules/market/site-counts.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import type { Wishes } from '../../protocol/rules/jobs/constraints.ts'
+import type { Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import type { Context } from '../base/command.ts'
 import { wrap } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
@@ -16,7 +16,7 @@ const together: Readonly<Record<number, string>> = { 1: 'no site alone', 2: 'no 
 
 export interface QuotedJob {
   readonly document: JobDocument
-  readonly wishes: Wishes
+  readonly wishes: Constraints
   /** Of the wishes, as they were typed. */
   readonly times: string
 }
@@ -32,7 +32,7 @@ export function sizeText(document: JobDocument, tasks: number): string {
 }
 
 /** The table and what is to be known beside it; with `all` every plan and every site. */
-export function plansText(context: Context, answer: QuoteAnswer, all: boolean): string {
+export function plansText(context: Context, answer: QuoteResponse, all: boolean): string {
   const { terminal: { out }, style } = context
   const rows = all ? answer.plans : answer.plans.slice(0, answer.shown)
   const now = answer.madeEpochMs
@@ -63,7 +63,7 @@ function startText({ startsEpochMs }: PlanRow, now: number): string {
 }
 
 function notesText(
-  answer: QuoteAnswer, { all, width }: { readonly all: boolean; readonly width: number },
+  answer: QuoteResponse, { all, width }: { readonly all: boolean; readonly width: number },
 ): string {
   const lines: string[] = []
   const more = answer.all - answer.shown
@@ -95,7 +95,7 @@ function isBidder({ verdict, reason }: QuotedSite): boolean {
 
 /** The sites that cannot take the job, each with its reason; of many sites only the reasons. */
 export function leftOutLines(
-  { sites, unnamed = [], madeEpochMs }: QuoteAnswer, all: boolean,
+  { sites, unnamed = [], madeEpochMs }: QuoteResponse, all: boolean,
 ): string[] {
   // Sites that the user's own options exclude are no news.
   const others = sites.filter((row) => !isBidder(row) && (all || row.reason !== 'placement'))
@@ -118,7 +118,7 @@ function siteText(row: QuotedSite): string {
 
 /** `2 sites have too few GPUs, 1 site gives too little credit` */
 export function reasonsText(
-  { sites, unnamed = [] }: Pick<QuoteAnswer, 'sites' | 'unnamed'>,
+  { sites, unnamed = [] }: Pick<QuoteResponse, 'sites' | 'unnamed'>,
 ): string {
   const counts = new Map(unnamed.map(({ reason, sites: count }) => [reason, count]))
   const word = ({ reason, verdict }: QuotedSite): string => reason ?? verdict
@@ -129,7 +129,7 @@ export function reasonsText(
 }
 
 /** What to do when there is nothing to choose from. */
-export function noPlan({ document, wishes }: QuotedJob, answer: QuoteAnswer): Error {
+export function noPlan({ document, wishes }: QuotedJob, answer: QuoteResponse): Error {
   const { sites, tasks, madeEpochMs } = answer
   const bids = sites.filter(isBidder)
   if (bids.length === 0) {

@@ -15,7 +15,7 @@ import { beginEpochMs } from './start-conditions.ts'
 import { preflight, printNotes } from './preflight.ts'
 import type { QuotedJob } from './quote-text.ts'
 import { carriedScript } from './script-text.ts'
-import { wishesOf } from './constraints.ts'
+import { constraintsOf } from './constraints.ts'
 
 /** @throws what `submit` would refuse, too */
 export async function quotedJob(context: Context): Promise<QuotedJob> {
@@ -43,7 +43,7 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
     beginEpochMs: beginEpochMs(merged.begin, terminal.nowEpochMs()),
     seenAt: directorySeen(merged.workDirectory, terminal.cwd),
   })
-  const wishes = wishesOf(merged, terminal.nowEpochMs()) ?? {}
+  const constraints = constraintsOf(merged, terminal.nowEpochMs()) ?? {}
   const { document, notes } = await preflight(context, draft, merged)
   if (merged.dependencies || merged.hold === true) {
     await terminal.err.write('note: the job waits for other jobs or a release, so its start is ' +
@@ -51,5 +51,5 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
   }
   // The plans show the cost.
   await printNotes(context, notes.filter(({ code }) => code !== 'budget_raised'))
-  return { document, wishes, times: quotedTimes(merged) }
+  return { document, wishes: constraints, times: quotedTimes(merged) }
 }

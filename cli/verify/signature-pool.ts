@@ -8,7 +8,7 @@ import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
 import type { SignatureBatch, SignaturePool } from '../../protocol/accounting/verify/signature-batch.ts'
 import { openPlainPool } from '../../protocol/accounting/verify/signature-batch.ts'
-import type { BatchAnswer, BatchRequest } from './signature-worker.ts'
+import type { BatchResponse, BatchRequest } from './signature-worker.ts'
 
 /** Starting a thread takes as long as a few hundred signatures. */
 const signaturesWorthThreads = 2_048
@@ -53,7 +53,7 @@ function openThread(): Thread {
     for (const { reject } of waiting.values()) reject(ended)
     waiting.clear()
   }
-  worker.on('message', ({ id, verdicts }: BatchAnswer) => {
+  worker.on('message', ({ id, verdicts }: BatchResponse) => {
     waiting.get(id)?.resolve(verdicts)
     waiting.delete(id)
   })

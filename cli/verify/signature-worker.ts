@@ -11,13 +11,13 @@ export interface BatchRequest {
   readonly batch: SignatureBatch
 }
 
-export interface BatchAnswer {
+export interface BatchResponse {
   readonly id: number
   readonly verdicts: Uint8Array
 }
 
 parentPort?.on('message', ({ id, batch }: BatchRequest) => {
   const verdicts = Uint8Array.from(signedIn(batch), (one) => (isSigned(one) ? 1 : 0))
-  const answer: BatchAnswer = { id, verdicts }
+  const answer: BatchResponse = { id, verdicts }
   parentPort?.postMessage(answer)
 })

@@ -14,7 +14,7 @@ import { refused } from '../http/refusal.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import { clock } from '../system/clock.ts'
 import { jobDetail } from '../views/jobs/job-view.ts'
-import type { LocalNode } from './services.ts'
+import type { Services } from './services.ts'
 import { refusalOf } from '../loop/refusals.ts'
 
 const requestShape = record({
@@ -22,7 +22,7 @@ const requestShape = record({
 })
 const requestAgeMsMax = 10 * 60_000
 
-export async function cancelJob(node: LocalNode, job: Job, note: string): Reply<JobDetail> {
+export async function cancelJob(node: Services, job: Job, note: string): Reply<JobDetail> {
   const refusal = ownerAsked(node, job, note)
   if (refusal) return refusal
   const answer = await node.watchers.ask((request) =>
@@ -32,7 +32,7 @@ export async function cancelJob(node: LocalNode, job: Job, note: string): Reply<
 }
 
 /** Undefined when the job's owner signed this request just now. */
-function ownerAsked(node: LocalNode, job: Job, note: string): ApiRefused | undefined {
+function ownerAsked(node: Services, job: Job, note: string): ApiRefused | undefined {
   const sealed = parseSealed(note, { bytesMax: limits.statementBytes })
   if (!sealed.ok) return refused('malformed', `not a signed request: ${sealed.refusal.detail}`)
   const asked = shaped(requestShape, sealed.value.body)
@@ -48,8 +48,8 @@ function ownerAsked(node: LocalNode, job: Job, note: string): ApiRefused | undef
   }
   // [NAME-4] All good keys of the person who owns it.
   const view = viewOf(node.tables)
-  const person = view.get('keys', document.key)?.user ?? document.user
-  const isOwners = [document.key, ...keysOf(view, person).map(([key]) => key)].some((key) =>
+  const user = view.get('keys', document.key)?.user ?? document.user
+  const isOwners = [document.key, ...keysOf(view, user).map(([key]) => key)].some((key) =>
     speaksFor(view, key, document.key) && fromHex(key)?.length === 32
     && verifySealed(sealed.value, { ...verifier, publicKey: fromHex(key)! }))
   if (asked.value.job !== job.id || !isOwners) {

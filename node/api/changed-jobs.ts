@@ -1,13 +1,13 @@
 // Which jobs have changed since an open page of the console last asked. A page then asks again only
 // for what it shows of them.
 
-import type { ChangedJobs, ChangesAnswer } from '../http/api/console.ts'
+import type { ChangedJobs, ChangesResponse } from '../http/api/console.ts'
 import type { Viewer } from '../http/caller.ts'
 import { clock as systemClock } from '../system/clock.ts'
-import type { LocalNode } from './services.ts'
+import type { Services } from './services.ts'
 import { isOwn, maySee } from '../views/jobs/visibility.ts'
 
-type Parts = Pick<LocalNode, 'tables' | 'watchers' | 'info'>
+type Parts = Pick<Services, 'tables' | 'watchers' | 'info'>
 
 const lookMs = 1_000
 /** Jobs of others are told of after so many looks, so that open pages cost a busy site little. */
@@ -29,7 +29,7 @@ export async function nextChanges(
     readonly waitSeconds: number
   },
   signal: AbortSignal, clock: Clock = systemClock,
-): Promise<ChangesAnswer> {
+): Promise<ChangesResponse> {
   const soon = AbortSignal.any([signal, clock.deadline(waitSeconds * 1_000)])
   const endMs = clock.monotonicMs() + waitSeconds * 1_000
   if (waitSeconds > 0 && since === placeNow(parts)) await parts.watchers.nextChange(soon)

@@ -3,20 +3,20 @@
 
 import { shaped } from '../../protocol/base/shape.ts'
 import { jobDocumentShape } from '../../protocol/rules/jobs/job.ts'
-import { wishesShape } from '../../protocol/rules/jobs/constraints.ts'
+import { constraintsShape } from '../../protocol/rules/jobs/constraints.ts'
 import type { DraftJob, DraftPrices } from '../http/api/drafts.ts'
-import type { LocalNode } from './services.ts'
+import type { Services } from './services.ts'
 
 /** Undefined for a job that would be refused. */
 export async function draftPrices(
-  { loop, watchers }: Pick<LocalNode, 'loop' | 'watchers'>, draft: DraftJob,
+  { loop, watchers }: Pick<Services, 'loop' | 'watchers'>, draft: DraftJob,
 ): Promise<DraftPrices | undefined> {
   const document = shaped(jobDocumentShape, draft.document)
   const { notify: _, notify_to: __, ...rest } = draft.wishes
-  const wishes = shaped(wishesShape, rest)
-  if (!document.ok || !wishes.ok) return undefined
+  const constraints = shaped(constraintsShape, rest)
+  if (!document.ok || !constraints.ok) return undefined
   const answer = await watchers.ask((request) => loop.push({
-    kind: 'estimateRequested', request, document: { ...document.value, ...wishes.value },
+    kind: 'estimateRequested', request, document: { ...document.value, ...constraints.value },
   }))
   if (answer.kind !== 'estimated') return undefined
   const { tasks, budget, sites, more, highest, unfit, moreUnfit } = answer

@@ -26,7 +26,7 @@ import { clock } from '../system/clock.ts'
 import type { ApiReason, ApiRefusal, Reply } from '../http/refusal.ts'
 import { apiStatus, refused } from '../http/refusal.ts'
 import { argsShape, listMax } from '../http/job-request-schema.ts'
-import type { AskAnswer, AskArgs, AskBody } from '../http/api/requests.ts'
+import type { AskResponse, AskArgs, AskBody } from '../http/api/requests.ts'
 import type { Loop } from '../loop/loop.ts'
 import type { Network } from '../net/interface.ts'
 import { openRate } from '../net/rate.ts'
@@ -40,7 +40,7 @@ import { fileBytes, taskLog } from '../views/jobs/job-streams.ts'
 import type { LogParts } from '../views/jobs/job-streams.ts'
 import { noteAct } from './admin-log.ts'
 import { resultList, resultNamed } from '../views/jobs/job-results.ts'
-import type { People } from '../users/users.ts'
+import type { Users } from '../users/users.ts'
 import { isOwn } from '../views/jobs/visibility.ts'
 import { requestReasons } from '../loop/refusals.ts'
 import { withFailures } from '../views/jobs/failures.ts'
@@ -55,12 +55,12 @@ export interface RequestParts {
   readonly network: Pick<Network, 'request' | 'peersUp'>
   readonly serving: Pick<Serving, 'request'>
   readonly watchers: Watchers
-  readonly people: Pick<People, 'answer' | 'nearlySpentFor' | 'whyNotInProject'>
+  readonly people: Pick<Users, 'answer' | 'nearlySpentFor' | 'whyNotInProject'>
   /** Names by public keys in hexadecimal: theirs is every job of this site. */
   operators(): ReadonlyMap<string, string>
 }
 
-type Asked = Reply<AskAnswer>
+type Asked = Reply<AskResponse>
 
 export interface JobRequests {
   /** From the local API. `isAdmin`: the user may open the administrator's socket. */
@@ -154,9 +154,9 @@ async function passOn(
 }
 
 /** Checks the answer of another site like any input. */
-function readAnswer(from: SiteName, answer: unknown): Outcome<AskAnswer, ApiRefusal> {
+function readAnswer(from: SiteName, answer: unknown): Outcome<AskResponse, ApiRefusal> {
   const said = (answer ?? {}) as {
-    ok?: unknown; value?: AskAnswer; refusal?: { reason?: unknown; detail?: unknown }
+    ok?: unknown; value?: AskResponse; refusal?: { reason?: unknown; detail?: unknown }
   }
   if (said.ok === true && said.value?.kind === 'value') return ok(said.value)
   if (said.ok === true && said.value?.kind === 'bytes') return ok(said.value)
@@ -185,7 +185,7 @@ async function locate(parts: RequestParts, note: string): Asked {
     if (!up.includes(site) && isThereNow(parts, site)) far.push(site)
   }
   const sites = [...up.slice(0, locateMax), ...far]
-  let found: AskAnswer | undefined
+  let found: AskResponse | undefined
   const next = async (): Promise<void> => {
     for (let site = sites.shift(); site && !found; site = sites.shift()) {
       const answer = await passOn(parts, site, { note, args: {} }, locateTimeoutMs)
@@ -252,7 +252,7 @@ function operatorOf(
     `name the user key there, under [operators] of the config: ${user} = "${key}"`)
 }
 
-function value(of: unknown): AskAnswer {
+function value(of: unknown): AskResponse {
   return { kind: 'value', value: of }
 }
 
@@ -353,7 +353,7 @@ async function taskPiece(
   }
 }
 
-function readTaskAnswer(answer: string): Outcome<AskAnswer, ApiRefusal> {
+function readTaskAnswer(answer: string): Outcome<AskResponse, ApiRefusal> {
   const read = decode(answer, { bytesMax: 1024 * 1024 })
   const said = (read.ok ? read.value : {}) as Readonly<Record<string, unknown>>
   if (said['kind'] === 'refused') return refused('conflict', String(said['detail']).slice(0, 500))

@@ -10,21 +10,21 @@ import { defaultBudgetMin } from '../../protocol/rules/jobs/budget.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { jobDocumentShape } from '../../protocol/rules/jobs/job.ts'
 import { configuredName, projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
-import type { NoticeWishes } from '../../protocol/rules/jobs/constraints.ts'
-import { wishesShape } from '../../protocol/rules/jobs/constraints.ts'
+import type { NoticeConstraints } from '../../protocol/rules/jobs/constraints.ts'
+import { constraintsShape } from '../../protocol/rules/jobs/constraints.ts'
 import { loadedModules, moduleWarning } from '../../protocol/scripts/script-modules.ts'
-import type { DraftAnswer } from '../http/api/drafts.ts'
+import type { DraftResponse } from '../http/api/drafts.ts'
 import type { PreflightNote, PreflightResponse } from '../http/api/quotes.ts'
 import { viewOf } from '../loop/tables.ts'
 import { clock } from '../system/clock.ts'
-import type { LocalNode } from './services.ts'
+import type { Services } from './services.ts'
 import { mailRuleText, recipientsOf } from '../config/mail-recipients.ts'
 
-type Site = Pick<LocalNode, 'self' | 'tables' | 'mailDomains'>
+type Site = Pick<Services, 'self' | 'tables' | 'mailDomains'>
 
 export interface PreflightRequest {
   readonly job: JobDocument
-  readonly wishes: NoticeWishes
+  readonly wishes: NoticeConstraints
   /** Whether an option sets the job's budget. */
   readonly hasBudget: boolean
 }
@@ -44,13 +44,13 @@ export function preflight(site: Site, request: PreflightRequest): PreflightRespo
 }
 
 /** Adds the default budget and the notes to a draft of the web console. */
-export function withPreflight(site: Site, draft: DraftAnswer): DraftAnswer {
+export function withPreflight(site: Site, draft: DraftResponse): DraftResponse {
   const job = shaped(jobDocumentShape, draft.job?.document ?? {})
-  const wishes = shaped(wishesShape, draft.job?.wishes ?? {})
-  if (!draft.job || !job.ok || !wishes.ok) return draft
+  const constraints = shaped(constraintsShape, draft.job?.wishes ?? {})
+  if (!draft.job || !job.ok || !constraints.ok) return draft
   const row = draft.rows.find(({ what }) => what === 'budget')
   const { budget, notes } = preflight(site, {
-    job: job.value, wishes: wishes.value, hasBudget: row?.from !== 'default',
+    job: job.value, wishes: constraints.value, hasBudget: row?.from !== 'default',
   })
   return {
     ...draft,
@@ -89,7 +89,7 @@ function moduleNotes({ self, tables }: Site, job: JobDocument): PreflightNote[] 
   return text === undefined ? [] : [{ code: 'missing_module', text }]
 }
 
-function mailNotes(site: Site, { notify, notify_to: to = '' }: NoticeWishes): PreflightNote[] {
+function mailNotes(site: Site, { notify, notify_to: to = '' }: NoticeConstraints): PreflightNote[] {
   if (notify?.length === 0) return []
   if (to === '') {
     const text = 'this site sends no notifications, so no mail is sent about the job'

@@ -7,9 +7,9 @@ import type { QuotedPlan, Quoted } from '../../protocol/machine/model/quote-reco
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { tasksOf } from '../../protocol/rules/jobs/job.ts'
-import type { Wishes } from '../../protocol/rules/jobs/constraints.ts'
+import type { Constraints } from '../../protocol/rules/jobs/constraints.ts'
 import { quoteKey } from '../../protocol/rules/market/quote-key.ts'
-import type { PlanRow, QuoteAnswer } from '../http/api/quotes.ts'
+import type { PlanRow, QuoteResponse } from '../http/api/quotes.ts'
 import type { Reply } from '../http/refusal.ts'
 import { refused } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
@@ -22,9 +22,9 @@ import { wrongDocument } from './submission.ts'
 
 export interface Quotes {
   /** [QUOTE-4] */
-  ask(document: JobDocument, wishes: Wishes, times?: string): Reply<QuoteAnswer>
+  ask(document: JobDocument, constraints: Constraints, times?: string): Reply<QuoteResponse>
   /** The newest one of that name. */
-  kept(key: Hash): Reply<QuoteAnswer>
+  kept(key: Hash): Reply<QuoteResponse>
 }
 
 const perMinute = 60
@@ -38,8 +38,8 @@ export function openQuotes(
   },
 ): Quotes {
   const rate = openRate(perMinute, usersMax)
-  const answers = new Map<Hash, QuoteAnswer>()
-  const keep = (key: Hash, answer: QuoteAnswer): void => {
+  const answers = new Map<Hash, QuoteResponse>()
+  const keep = (key: Hash, answer: QuoteResponse): void => {
     answers.delete(key)
     answers.set(key, answer)
     for (const [old, { madeEpochMs }] of answers) {
@@ -49,7 +49,7 @@ export function openQuotes(
     }
   }
   return {
-    async ask(document, wishes, times) {
+    async ask(document, constraints, times) {
       const tasks = tasksOf(document)
       if (!tasks.ok) return refused('malformed', `${tasks.refusal.reason}: ${tasks.refusal.detail}`)
       const wrong = wrongDocument({ self, loop }, document)
@@ -58,9 +58,9 @@ export function openQuotes(
         return refused('busy', `${perMinute} quotes a minute for one user; try again in a moment`)
       }
       const answer = await watchers.ask((request) =>
-        loop.push({ kind: 'quoteRequested', request, document: { ...document, ...wishes } }))
+        loop.push({ kind: 'quoteRequested', request, document: { ...document, ...constraints } }))
       if (answer.kind !== 'quoted') return refusalOf(answer)
-      const key = quoteKey(document, wishes, times)
+      const key = quoteKey(document, constraints, times)
       const told = answerOf(answer, key)
       if (told.plans.length > 0) keep(key, told)
       return { ok: true, value: told }
@@ -75,7 +75,7 @@ export function openQuotes(
   }
 }
 
-function answerOf(quoted: Quoted, key: Hash): QuoteAnswer {
+function answerOf(quoted: Quoted, key: Hash): QuoteResponse {
   const now = clock.now()
   const { later, beginsEpochMs } = quoted
   const sites = Object.entries(quoted.entries).map(([site, entry]) => {

@@ -4,7 +4,7 @@ import type { KeyPair } from '../../protocol/base/crypto.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Reload } from '../config/reload.ts'
-import type { TodayAnswer } from '../http/api/console.ts'
+import type { TodayResponse } from '../http/api/console.ts'
 import type { NodeInfo } from '../http/api/jobs.ts'
 import type { Serving } from '../serving.ts'
 import type { LiveLog } from '../ledger/live-log.ts'
@@ -18,12 +18,12 @@ import type { History } from '../views/site/history.ts'
 import type { JobRequests } from './job-requests.ts'
 import type { Logins } from '../users/logins.ts'
 import type { Quotes } from './quotes.ts'
-import type { People } from '../users/users.ts'
+import type { Users } from '../users/users.ts'
 import type { SiteHealth } from '../monitoring/site-health.ts'
 import type { SiteMetrics } from '../monitoring/site-metrics.ts'
 import type { Trade } from '../views/site/trade.ts'
 
-export interface LocalNode {
+export interface Services {
   /** Of the site's data. */
   readonly directory: string
   readonly self: Self
@@ -37,7 +37,7 @@ export interface LocalNode {
   readonly watchers: Watchers
   readonly requests: JobRequests
   readonly quotes: Quotes
-  readonly people: People
+  readonly people: Users
   readonly logins: Logins
   readonly logKey: KeyPair
   readonly networkKey: KeyPair
@@ -47,7 +47,7 @@ export interface LocalNode {
   readonly history: History
   readonly trade: Trade
   /** How the site is, and what there was today. */
-  today(): Promise<TodayAnswer>
+  today(): Promise<TodayResponse>
   readonly snapshots: SnapshotFiles
   /** From the config: younger entries cannot be pruned. */
   readonly retentionSeconds: number

@@ -8,25 +8,25 @@ import { socketGate } from '../http/browser-gateway.ts'
 import { adminSocketName, socketName, startServer } from '../http/server.ts'
 import { grantAccess } from '../site/directory-access.ts'
 import type { Opened } from '../system/opened.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import { actNoter } from './admin-log.ts'
 import { endpoints } from './endpoints/table.ts'
-import type { LocalNode } from './services.ts'
-import { makePeopleDirectory } from '../users/users.ts'
+import type { Services } from './services.ts'
+import { makeUsersDirectory } from '../users/users.ts'
 
 /** Gives the path of the first. */
 export async function openSockets(
-  { directory, config, opened, report }: {
+  { directory, config, opened, logger }: {
     readonly directory: string; readonly config: Config; readonly opened: Opened
-    readonly report: Report
+    readonly logger: Logger
   },
-  node: LocalNode,
+  node: Services,
 ): Promise<string> {
   const socketPath = join(directory, socketName)
   const { socketMode } = config.api
   const listen = async (path: string, mode: number, isAdmin: boolean): Promise<void> => {
     const server = opened.add(await startServer({
-      socketPath: path, socketMode: mode, gate: socketGate({ isAdmin }), endpoints, node, report,
+      socketPath: path, socketMode: mode, gate: socketGate({ isAdmin }), endpoints, node, logger,
       bounds: { connectionsMax: config.limits.apiConnectionsMax },
       logAction: actNoter(node),
     }), (one) => one.stop())
@@ -35,10 +35,10 @@ export async function openSockets(
   const isShared = (socketMode & 0o077) !== 0
   if (isShared) await listen(join(directory, adminSocketName), 0o600, true)
   await listen(socketPath, socketMode, !isShared)
-  if (isShared) makePeopleDirectory(directory, socketPath)
+  if (isShared) makeUsersDirectory(directory, socketPath)
   const access = { mode: socketMode | config.console.socketMode, gid: statSync(socketPath).gid }
   for (const fix of grantAccess(directory, access)) {
-    report.warn('users lack a permission that they need to use the site', { fix })
+    logger.warn('users lack a permission that they need to use the site', { fix })
   }
   return socketPath
 }

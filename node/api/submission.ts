@@ -11,7 +11,7 @@ import { readJob } from '../../protocol/rules/jobs/job.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { readRequest } from '../../protocol/rules/jobs/request.ts'
 import { compileRank, compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
-import type { SubmitAnswer } from '../http/api/jobs.ts'
+import type { SubmitResponse } from '../http/api/jobs.ts'
 import type { ApiRefusal, ApiRefused, Reply } from '../http/refusal.ts'
 import { refused } from '../http/refusal.ts'
 import { inputsOwner, keepInputs } from '../home/home-work.ts'
@@ -21,7 +21,7 @@ import type { Watchers } from '../loop/watchers.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
 import { usualNotices } from '../users/default-notifications.ts'
-import type { People } from '../users/users.ts'
+import type { Users } from '../users/users.ts'
 import { refusalOf, requestReasons, stagingRefusal } from '../loop/refusals.ts'
 
 export interface SubmissionParts {
@@ -30,7 +30,7 @@ export interface SubmissionParts {
   readonly loop: Loop
   readonly chunks: ChunkStore
   readonly watchers: Watchers
-  readonly people: Pick<People, 'whyTakenBack' | 'whyUnproven' | 'whyNotInProject' | 'pays'>
+  readonly people: Pick<Users, 'whyTakenBack' | 'whyUnproven' | 'whyNotInProject' | 'pays'>
   /** Others than the node's own account may have said this [NAME-1]. */
   readonly mustProve: boolean
 }
@@ -38,7 +38,7 @@ export interface SubmissionParts {
 /** `alter`: a signed request with the owner's wishes, which count from the first round [JOB-13]. */
 export async function submit(
   parts: SubmissionParts, note: string, alter?: string,
-): Reply<SubmitAnswer> {
+): Reply<SubmitResponse> {
   const { loop, chunks, watchers } = parts
   const job = readJob(note)
   if (!job.ok) {
@@ -53,9 +53,9 @@ export async function submit(
   const wrong = unproven ?? await parts.people.whyNotInProject(document)
     ?? wrongDocument(parts, document)
   if (wrong) return wrong
-  const wishes = alter === undefined || get(loop.tables, 'jobs', id) ? ok(undefined)
-    : readWishes(parts, job.value, alter)
-  if (!wishes.ok) return wishes
+  const constraints = alter === undefined || get(loop.tables, 'jobs', id) ? ok(undefined)
+    : readConstraints(parts, job.value, alter)
+  if (!constraints.ok) return constraints
   const inputs = parseHash(document.inputs)
   if (inputs) {
     try {
@@ -69,7 +69,7 @@ export async function submit(
   }
   const answer = await watchers.ask((request) => loop.push({
     kind: 'jobSubmitted', request, job: job.value,
-    ...(wishes.value && { alter: wishes.value }),
+    ...(constraints.value && { alter: constraints.value }),
     ...(parts.self.tellsOwners && { usual: usualNotices(parts.directory, user) }),
   }))
   if (answer.kind !== 'submitted') {
@@ -108,7 +108,7 @@ export function wrongDocument(
 }
 
 /** They are the owner's, for this job. */
-function readWishes(
+function readConstraints(
   { self: { site } }: SubmissionParts, { id, document }: SignedJob, note: string,
 ): Outcome<JobRequest, ApiRefusal> {
   const read = readRequest(note, { site, from: site, nowMs: clock.now() })

@@ -14,7 +14,7 @@ import { clip } from '../../protocol/base/clip.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
 import type { AccountRules } from '../../protocol/rules/jobs/users/account-map.ts'
-import type { PeopleRules } from '../../protocol/rules/jobs/users/allowance.ts'
+import type { UsersRules } from '../../protocol/rules/jobs/users/allowance.ts'
 import type { BillingRules } from '../../protocol/rules/jobs/users/billing-rules.ts'
 import type { QueueRules } from '../../protocol/rules/jobs/queue.ts'
 import type { GuestRules } from '../../protocol/rules/market/guests.ts'
@@ -23,7 +23,7 @@ import { buildBilling } from './billing.ts'
 import type { ConsoleConfig } from './console.ts'
 import { buildConsole, consoleFaults } from './console.ts'
 import { describe, isTable } from './fields.ts'
-import { buildPeople, projectFaults } from './users.ts'
+import { buildUsers, projectFaults } from './users.ts'
 import type { Polling } from './polling.ts'
 import { buildPolling } from './polling.ts'
 import { buildGuests, buildPrices, priceFaults } from './prices.ts'
@@ -120,7 +120,7 @@ export interface Config {
   }
   readonly attributes: ReadonlyMap<string, string | number>
   readonly queues: QueueRules | undefined
-  readonly people: PeopleRules | undefined
+  readonly people: UsersRules | undefined
   readonly staging: {
     readonly spoolBytesMax: number
     readonly keepResultsSeconds: number
@@ -387,7 +387,7 @@ function build(read: ConfigRead): Config {
     accounts: read.accounts,
     operators: new Map(read.operators.map(([name, key]) => [key, name])),
     queues: buildQueues(read),
-    people: buildPeople(read),
+    people: buildUsers(read),
     staging: {
       spoolBytesMax: staging.spool_max, keepResultsSeconds: staging.keep_results,
       jobsDirectory: staging.jobs,

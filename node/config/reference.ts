@@ -4,7 +4,7 @@
 import * as v from 'valibot'
 import { countsAtOnce } from './changes.ts'
 import type { KeyNotes, Machine } from './fields.ts'
-import { personSchema, projectSchema } from './users.ts'
+import { userSchema, projectSchema } from './users.ts'
 import { priceSchema } from './prices.ts'
 import { queueSchema } from './queues.ts'
 import { schedulerKinds } from './scheduler.ts'
@@ -28,7 +28,7 @@ const anyMachine: Machine = { cores: 1, memoryBytes: 2 ** 30 }
 
 /** Sections whose tables the administrator names, such as `[queue.NAME]`. */
 const named: Readonly<Record<string, v.GenericSchema>> = {
-  price: priceSchema, queue: queueSchema, person: personSchema, project: projectSchema,
+  price: priceSchema, queue: queueSchema, person: userSchema, project: projectSchema,
 }
 
 /** In the order of the file that init writes; those of a queue in the section `queue.NAME`. */

@@ -10,14 +10,14 @@ import type { ConfigChanges } from './changes.ts'
 import { configChanges } from './changes.ts'
 import type { Loop } from '../loop/loop.ts'
 import { messageOf } from '../system/failure.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import { settingsOf } from './settings.ts'
 
 export interface Reloading {
   readonly path: string
   readonly self: Self
   readonly loop: Loop
-  readonly report: Report
+  readonly logger: Logger
   /** Why a config that is right by itself does not do here; undefined when it does. */
   refusal(config: Config): string | undefined
   /** It counts now, also for what is no part of the loop; but for these keys. */
@@ -33,7 +33,7 @@ export type Reload = () => Outcome<Reloaded, { readonly detail: string }>
 
 /** `text` is what the node was started with. */
 export function openReload(parts: Reloading, text: string): Reload {
-  const { path, self, loop, report, refusal, taken } = parts
+  const { path, self, loop, logger, refusal, taken } = parts
   let last = text
   const reload: Reload = () => {
     try {
@@ -59,8 +59,8 @@ export function openReload(parts: Reloading, text: string): Reload {
   }
   return () => {
     const done = reload()
-    if (done.ok) report.info('the config was read again', { ...done.value })
-    else report.error('the config has a fault; the old one goes on', { ...done.refusal })
+    if (done.ok) logger.info('the config was read again', { ...done.value })
+    else logger.error('the config has a fault; the old one goes on', { ...done.refusal })
     return done
   }
 }

@@ -153,7 +153,7 @@ const severalQueues = openKey(
   { otherwise: "the scheduler's default", example: '"all.q"' },
 )
 const gpus = key('Whether there are graphics processors.', fields.flag(), false)
-const licences = key(
+const licenses = key(
   'Licences that the scheduler counts. Torque has none.',
   fields.words('names of licences such as ["solver"]'), [],
 )
@@ -239,7 +239,7 @@ const gridEngineSchema = v.object({
 })
 
 const pbsSchema = v.object({
-  ...batch, queue, gpus, licences,
+  ...batch, queue, gpus, licences: licenses,
   server: openKey(
     'The server.', name('the name of a server'),
     { otherwise: 'the default server', example: '"pbs.example"' },
@@ -251,13 +251,13 @@ const pbsSchema = v.object({
 })
 
 const lsfSchema = v.object({
-  ...batch, conf, queue: severalQueues, gpus, licences,
+  ...batch, conf, queue: severalQueues, gpus, licences: licenses,
   memory_per_slot: key(
     'Whether memory is reserved for each slot instead of each host.', fields.flag(), false,
   ),
 })
 
-const htcondorSchema = v.object({ ...batch, conf, queue, gpus, licences })
+const htcondorSchema = v.object({ ...batch, conf, queue, gpus, licences: licenses })
 
 /** An unknown kind is read as the embedded one, and complained of. */
 export function schedulerSchema(kind: unknown, machine: Machine) {

@@ -19,7 +19,7 @@ import { consoleSchema } from './console.ts'
 import * as fields from './fields.ts'
 import { key, openKey, wanted } from './fields.ts'
 import { notifySchema } from './notify.ts'
-import { peopleSections } from './users.ts'
+import { usersSections } from './users.ts'
 import { guestsSection, priceSections } from './prices.ts'
 import { queuesSections, timeZoneKey } from './queues.ts'
 import { schedulerSchema } from './scheduler.ts'
@@ -303,7 +303,7 @@ export const sections = {
   }),
   ...queuesSections,
   notify: notifySchema,
-  ...peopleSections,
+  ...usersSections,
   limits: v.object({
     jobs_open: key(
       "How many jobs of this site's users may be open at once.",

@@ -5,7 +5,7 @@ import { ok, refuse } from '../../protocol/base/outcome.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
 import { microcredits, microcreditsMax } from '../../protocol/base/units.ts'
 import { projectPattern } from '../../protocol/rules/jobs/users/account-map.ts'
-import type { Allowance, PeopleRules, Project } from '../../protocol/rules/jobs/users/allowance.ts'
+import type { Allowance, UsersRules, Project } from '../../protocol/rules/jobs/users/allowance.ts'
 import { parseGets } from '../../protocol/rules/jobs/users/allowance.ts'
 import { userPattern } from '../../protocol/rules/jobs/users/user-note.ts'
 import * as fields from './fields.ts'
@@ -39,7 +39,7 @@ const ownWork = key(
   fields.permille({ min: 0, max: 1_000 }), 0,
 )
 
-export const personSchema = v.strictObject(allowance)
+export const userSchema = v.strictObject(allowance)
 export const projectSchema = v.strictObject({
   of: openKey(
     'The authority that has the project: it says who belongs to it, and gives this site slices of '
@@ -59,13 +59,13 @@ export const projectSchema = v.strictObject({
   ),
 })
 
-export const peopleSections = {
+export const usersSections = {
   people: v.object({ ...allowance, own_work: ownWork }),
   person: wanted(
     'Other values for single people, each with a section [person.NAME].',
     fields.tableOf('people', {
       expected: 'the name of a user', ok: (one) => userPattern.test(one), max: 10_000,
-    }, fields.section('person.NAME', personSchema)),
+    }, fields.section('person.NAME', userSchema)),
   ),
   project: wanted(
     'Projects that pay for the jobs that name them, each with a section [project.NAME]. Other '
@@ -76,15 +76,15 @@ export const peopleSections = {
   ),
 }
 
-type AllowanceRead = v.InferOutput<typeof personSchema>
-interface PeopleRead {
+type AllowanceRead = v.InferOutput<typeof userSchema>
+interface UsersRead {
   readonly people: AllowanceRead & { readonly own_work: number }
   readonly person: readonly (readonly [string, AllowanceRead])[]
   readonly project: readonly (readonly [string, v.InferOutput<typeof projectSchema>])[]
 }
 
 /** Undefined where nobody has an allowance and no project has people of its own. */
-export function buildPeople({ people, person, project }: PeopleRead): PeopleRules | undefined {
+export function buildUsers({ people, person, project }: UsersRead): UsersRules | undefined {
   const everybody = allowanceOf(people)
   const { own_work: ownWorkPermille } = people
   const isFree = ownWorkPermille === 0
@@ -109,7 +109,7 @@ export function buildPeople({ people, person, project }: PeopleRead): PeopleRule
 
 /** A slice is a sum that the authority has given away, so there is always an end of it. */
 export function* projectFaults(
-  { project }: PeopleRead,
+  { project }: UsersRead,
 ): Iterable<readonly [readonly string[], string]> {
   for (const [name, read] of project) {
     const { people, beyond, of } = read

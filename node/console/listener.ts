@@ -14,11 +14,11 @@ import type { Gate } from '../http/browser-gateway.ts'
 import type { ApiServer } from '../http/server.ts'
 import { startServer } from '../http/server.ts'
 import { actNoter } from '../api/admin-log.ts'
-import type { LocalNode } from '../api/services.ts'
+import type { Services } from '../api/services.ts'
 import { endpoints } from '../api/endpoints/table.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Opened } from '../system/opened.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import type { Pages } from './pages.ts'
 import { openPages } from './pages.ts'
 
@@ -34,26 +34,26 @@ const headers = {
 
 /** A site works without it, such as where the path of its directory leaves no room for the name. */
 export async function openConsole(
-  { directory, config, opened, report }: {
+  { directory, config, opened, logger }: {
     readonly directory: string; readonly config: Config; readonly opened: Opened
-    readonly report: Report
+    readonly logger: Logger
   },
-  node: LocalNode,
+  node: Services,
 ): Promise<void> {
   const { url, frames, listen, socketMode } = config.console
   const shared = {
-    endpoints, node, report, gate: gateOf(node.logins, openPages(frames), url),
+    endpoints, node, logger, gate: gateOf(node.logins, openPages(frames), url),
     bounds: { connectionsMax: config.limits.consoleConnectionsMax, requestMs: uploadMs },
     logAction: actNoter(node),
   }
   const open = async (name: string, starting: Promise<ApiServer>): Promise<void> => {
     const server = await starting.catch((error: unknown) => {
-      report.warn('there is no web console', { error: messageOf(error) })
+      logger.warn('there is no web console', { error: messageOf(error) })
     })
     if (!server) return
     opened.add(server, (one) => one.stop())
     node.metrics.addDoor(name, () => server.counters())
-    if (server.port > 0) report.info('the web console is served', { port: server.port })
+    if (server.port > 0) logger.info('the web console is served', { port: server.port })
   }
   const socketPath = join(directory, consoleSocketName)
   await open('console', startServer({ ...shared, socketPath, socketMode }))
@@ -61,7 +61,7 @@ export async function openConsole(
 }
 
 export function gateOf(
-  logins: Pick<LocalNode['logins'], 'viewerOf' | 'useTicket'>, pages: Pages, url: string,
+  logins: Pick<Services['logins'], 'viewerOf' | 'useTicket'>, pages: Pages, url: string,
 ): Gate {
   return {
     headers,

@@ -3,18 +3,18 @@
 
 import { join } from 'node:path'
 import { ok } from '../../protocol/base/outcome.ts'
-import type { DoorAnswer } from '../http/api/console.ts'
+import type { DoorResponse } from '../http/api/console.ts'
 import { endpointsFor } from '../http/endpoint.ts'
-import { nothing } from '../http/params.ts'
+import { noParams } from '../http/params.ts'
 import type { Reply } from '../http/refusal.ts'
 import { startServer } from '../http/server.ts'
 import { clock } from '../system/clock.ts'
-import { createReport } from '../system/logger.ts'
+import { createLogger } from '../system/logger.ts'
 import { consoleSocketName, gateOf } from './listener.ts'
 import { openPages } from './pages.ts'
 
 const door = endpointsFor<object>()('GET /v1/view/door', { socket: 'none', browser: 'public' },
-  nothing, async (): Reply<DoorAnswer> => ok({
+  noParams, async (): Reply<DoorResponse> => ok({
     site: '', federationName: '', nowEpochMs: clock.now(), isOffline: true,
   }))
 
@@ -29,7 +29,7 @@ export async function openOffline(directory: string): Promise<OfflinePage> {
   const nobody = { viewerOf: () => undefined, useTicket: () => undefined }
   const server = await startServer({
     socketPath, socketMode: 0o600, endpoints: [door], node: {},
-    report: createReport({
+    logger: createLogger({
       sink: process.stderr, level: 'error', readable: true, linesPerSecondMax: 10,
     }),
     gate: gateOf(nobody, openPages([]), ''),

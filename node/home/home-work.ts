@@ -13,7 +13,7 @@ import { get, viewOf } from '../loop/tables.ts'
 import type { Loop } from '../loop/loop.ts'
 import type { Network } from '../net/interface.ts'
 import { messageOf } from '../system/failure.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { StagingError } from '../staging/staging-error.ts'
 import { loadPackedTree, packingOf, retainTree } from '../staging/stored-tree.ts'
@@ -25,7 +25,7 @@ export interface HomeParts {
   readonly loop: Loop
   readonly network: Network
   readonly store: ChunkStore
-  readonly report: Report
+  readonly logger: Logger
   onProgress(job: JobId, site: string, progress: TransferProgress): void
 }
 
@@ -85,7 +85,7 @@ export async function takeResult(
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)
-    parts.report.warn('fetching results failed', { ...named, host, error: detail })
+    parts.logger.warn('fetching results failed', { ...named, host, error: detail })
     const here = error instanceof StagingError && error.code === 'SPOOL_FULL'
     parts.loop.push({ kind: 'resultFailed', ...named, here, detail })
   }

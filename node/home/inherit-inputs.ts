@@ -37,7 +37,7 @@ const everything = parseOutputPatterns(['**'])
 const treesKept = 8
 
 export async function layInputs(
-  { loop, store, report }: HomeParts, { job, wish, tasks }: LayInputs, signal: AbortSignal,
+  { loop, store, logger }: HomeParts, { job, wish, tasks }: LayInputs, signal: AbortSignal,
 ): Promise<void> {
   const view = viewOf(loop.tables)
   const document = documentNow(view, job)
@@ -79,7 +79,7 @@ export async function layInputs(
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)
-    report.warn('putting inputs together failed', { job, error: detail })
+    logger.warn('putting inputs together failed', { job, error: detail })
     const permanent = error instanceof StagingError && error.code === 'TREE_TOO_LARGE'
     loop.push({ kind: 'inputsNotLaid', ...named, permanent, detail })
   }

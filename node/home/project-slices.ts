@@ -6,7 +6,7 @@ import type { SiteName } from '../../protocol/base/ids.ts'
 import { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Period } from '../../protocol/rules/jobs/users/allowance.ts'
-import { mostOf, peopleAt } from '../../protocol/rules/jobs/users/slices.ts'
+import { mostOf, usersAt } from '../../protocol/rules/jobs/users/slices.ts'
 import { configuredName } from '../../protocol/rules/jobs/users/project-name.ts'
 import type { Loop } from '../loop/loop.ts'
 import { viewOf } from '../loop/tables.ts'
@@ -14,8 +14,8 @@ import type { Watchers } from '../loop/watchers.ts'
 import type { Network } from '../net/interface.ts'
 import { openRate } from '../net/rate.ts'
 import { clock } from '../system/clock.ts'
-import type { Report } from '../system/logger.ts'
-import type { ProjectAnswer, ProjectQuestion } from './slice-request.ts'
+import type { Logger } from '../system/logger.ts'
+import type { ProjectResponse, ProjectQuestion } from './slice-request.ts'
 import { answerTo, askAboutProject, readProjectQuestion } from './slice-request.ts'
 import { readUsageReport, usageMark, usageReporter, usageTaken } from './usage-reports.ts'
 import { wantedFor } from './slice-demand.ts'
@@ -32,7 +32,7 @@ export interface ProjectSlicesParts {
   readonly loop: Loop
   readonly watchers: Watchers
   readonly network: Pick<Network, 'request'>
-  readonly report: Report
+  readonly logger: Logger
 }
 
 export interface ProjectSlices {
@@ -42,20 +42,20 @@ export interface ProjectSlices {
 }
 
 export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
-  const { self, loop, watchers, network, report } = parts
+  const { self, loop, watchers, network, logger } = parts
   const asked = new Map<string, number>()
   const looked = new Map<string, number>()
-  const wishes = new Map<string, bigint>()
+  const constraints = new Map<string, bigint>()
   const rate = openRate(60, 10_000)
 
   const askFor = async (project: string, of: SiteName): Promise<void> => {
     if (clock.monotonicMs() - (looked.get(project) ?? -Infinity) < askMs.slice) return
     // Until it is known: the next look must not begin another one.
     looked.set(project, clock.monotonicMs())
-    const wanted = await wantedFor(self().site, loop.tables, project, wishes.get(project))
+    const wanted = await wantedFor(self().site, loop.tables, project, constraints.get(project))
     if (wanted === 0n) {
       looked.delete(project)
-      wishes.delete(project)
+      constraints.delete(project)
     }
     const about = wanted > 0n ? 'slice' : 'people'
     const key = `${about} ${project}`
@@ -64,7 +64,7 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
     try {
       await hearFrom(of, { project, wanted })
       // Who was not reached has refused nothing.
-      if (wanted > 0n) wishes.set(project, wanted)
+      if (wanted > 0n) constraints.set(project, wanted)
     } catch (error) {
       // Once more in a minute, whatever it was about.
       asked.set(key, clock.monotonicMs() - askMs[about] + askMs.slice)
@@ -96,34 +96,34 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
 
   const look = (): void => {
     reportUsage(viewOf(loop.tables), self().site, clock.monotonicMs()).catch((error: unknown) =>
-      report.warn('cannot report the use of allocations to their authority', { error }))
+      logger.warn('cannot report the use of allocations to their authority', { error }))
     for (const [project, { of }] of self().people?.projects ?? []) {
       if (of === undefined) continue
       askFor(project, of).catch((error: unknown) =>
-        report.warn('the authority of a project cannot be asked', { project, of, error }))
+        logger.warn('the authority of a project cannot be asked', { project, of, error }))
     }
   }
   const timer = clock.every(lookMs, look)
 
   const give = async (from: SiteName, { project: named, wanted }: ProjectQuestion):
-  Promise<ProjectAnswer> => {
+  Promise<ProjectResponse> => {
     const project = configuredName(self().people, named) ?? named
     const rules = self().people?.projects.get(project)
-    const people = rules ? peopleAt(rules, from) : []
-    if (!rules || people.length === 0) return { known: rules ? 1 : 0, people: [] }
+    const users = rules ? usersAt(rules, from) : []
+    if (!rules || users.length === 0) return { known: rules ? 1 : 0, people: [] }
     if (wanted > 0n) {
       const done = await watchers.ask((request) =>
         loop.push({ kind: 'sliceRequested', request, project, grantee: from, wanted }))
       if (done.kind === 'refused') {
         const what = 'a project gives other sites no money; is this one an authority of the policy?'
-        report.warn(what, { project, why: done.detail })
+        logger.warn(what, { project, why: done.detail })
       }
     }
     const { each, allowance } = rules
     const books = { self: self(), view: viewOf(loop.tables), now: clock.now() }
     const isSlow = allowanceFor(books, { user: '', project })?.standing.isSlow
     return {
-      known: 1, people,
+      known: 1, people: users,
       ...(each !== undefined && allowance && { each: { amount: each, period: allowance.period } }),
       ...(allowance && { most: mostOf(allowance) }),
       ...(isSlow && { slow: 1 }),

@@ -34,19 +34,19 @@ export async function wantedFor(
   const all = own.reduce((sum, { amount }) => sum + amount, 0n)
   const isServed = own.some(({ startsEpochMs }) => startsEpochMs > now - sliceEveryMs)
   const below = isServed ? undefined : asked
-  const dearest = await dearestTask(here, tables, project, below)
-  return left * 4n < all || free < dearest ? dearest : 0n
+  const costliest = await costliestTask(here, tables, project, below)
+  return left * 4n < all || free < costliest ? costliest : 0n
 }
 
 /** Jobs of one form are priced once. No slice pays for a task that costs more than `most`. */
-async function dearestTask(
+async function costliestTask(
   here: SiteName, tables: Tables, project: string, below: bigint | undefined,
 ): Promise<bigint> {
   const view = viewOf(tables)
   const books = { view, self: { site: here }, now: clock.now() }
   const most = view.get('projects', project)?.most
   const priced = new Set<string>()
-  let dearest = 0n
+  let costliest = 0n
   const jobs = [...view.entries('jobs')].filter(([, { state, waiting }]) =>
     state.kind !== 'ended' && rangesSize(waiting) > 0)
   for (const [at, [, job]] of jobs.entries()) {
@@ -64,7 +64,7 @@ async function dearestTask(
     const cheapest = cheapestTask(books, job.id, offers)
     const isPayable = (most === undefined || cheapest <= most)
       && (below === undefined || cheapest < below)
-    if (cheapest > dearest && isPayable) dearest = cheapest
+    if (cheapest > costliest && isPayable) costliest = cheapest
   }
-  return dearest
+  return costliest
 }

@@ -11,7 +11,7 @@ import { usageMark } from './usage-reports.ts'
 
 /** Some homes refuse an answer that says more than who the people are. They ask for `people`. */
 const marks = { people: 'gridnode/project\n', all: 'gridnode/project2\n' } as const
-const peopleMax = 10_000
+const usersMax = 10_000
 const answerBytesMax = 1024 * 1024
 
 const questionShape = openRecord({
@@ -21,7 +21,7 @@ const questionShape = openRecord({
 })
 const answerShape = openRecord({
   known: integer({ min: 0, max: 1 }),
-  people: list(text({ bytesMax: 64, pattern: userPattern }), { max: peopleMax }),
+  people: list(text({ bytesMax: 64, pattern: userPattern }), { max: usersMax }),
   /** The most for one person in a period; absent: no limit. */
   each: optional(openRecord({
     amount: amount(), period: text({ bytesMax: 8, pattern: /^(month|quarter|year)$/ }),
@@ -31,7 +31,7 @@ const answerShape = openRecord({
   slow: optional(integer({ min: 1, max: 1 })),
 })
 export type ProjectQuestion = Shaped<typeof questionShape>
-export type ProjectAnswer = Shaped<typeof answerShape>
+export type ProjectResponse = Shaped<typeof answerShape>
 
 export function isProjectQuestion(said: string): boolean {
   return [marks.people, marks.all, usageMark].some((mark) => said.startsWith(mark))
@@ -41,7 +41,7 @@ export function isProjectQuestion(said: string): boolean {
 export async function askAboutProject(
   request: (question: string) => Promise<string>,
   { project, wanted }: { readonly project: string, readonly wanted: bigint },
-): Promise<ProjectAnswer> {
+): Promise<ProjectResponse> {
   const question = encode({ project, wanted: String(wanted) })
   const said = await request(marks.all + question)
   // An authority that does not know this question knows the other one. Silence is another matter.
@@ -51,7 +51,7 @@ export async function askAboutProject(
   return answer
 }
 
-function readAnswer(said: string): ProjectAnswer | undefined {
+function readAnswer(said: string): ProjectResponse | undefined {
   const decoded = decode(said, { bytesMax: answerBytesMax })
   const answer = decoded.ok ? shaped(answerShape, decoded.value) : decoded
   return answer.ok ? answer.value : undefined
@@ -64,7 +64,7 @@ export function readProjectQuestion(said: string): ProjectQuestion | undefined {
 }
 
 /** In the words that the asking home can read. */
-export function answerTo(question: string, answer: ProjectAnswer): string {
+export function answerTo(question: string, answer: ProjectResponse): string {
   const { known, people } = answer
   return encode(unshape(question.startsWith(marks.all) ? answer : { known, people }))
 }

@@ -21,7 +21,7 @@ const keptMs = { usable: 3_600_000, faulty: 10_000 }
 const waitMs = 4_000
 
 /** @throws Problem `account` */
-export async function demandAccess(
+export async function requireAccess(
   account: LocalAccount, directory: string, signal: AbortSignal,
 ): Promise<void> {
   const { code, stderr } = await run([
@@ -71,7 +71,7 @@ async function faultsOf(names: readonly string[], directory?: string): Promise<s
       const account = await localAccount(name, '', signal)
       if (directory === undefined) continue
       await chmod(directory, 0o711)
-      await demandAccess(account, directory, signal)
+      await requireAccess(account, directory, signal)
       const other = groups.get(account.gid)
       groups.set(account.gid, name)
       if (other === undefined || !usesSudo()) continue

@@ -4,7 +4,7 @@
 
 import { clip } from '../../protocol/base/clip.ts'
 import type { BidderQuestion } from '../../protocol/machine/model/effects.ts'
-import type { BidderAnswer } from '../../protocol/machine/model/events.ts'
+import type { BidderResponse } from '../../protocol/machine/model/events.ts'
 
 const wordsBytesMax = 200
 const factorPermilleMax = 1_000_000
@@ -38,7 +38,7 @@ export function questionLine(id: number, about: BidderQuestion): string {
 /** Without `id` nobody knows which question it answers. */
 export interface AnswerRead {
   readonly id?: number
-  readonly answer: BidderAnswer
+  readonly answer: BidderResponse
 }
 
 export function readAnswer(line: string): AnswerRead {
@@ -53,7 +53,7 @@ export function readAnswer(line: string): AnswerRead {
   return { id: id as number, answer: answerOf(said as Readonly<Record<string, unknown>>) }
 }
 
-function answerOf(said: Readonly<Record<string, unknown>>): BidderAnswer {
+function answerOf(said: Readonly<Record<string, unknown>>): BidderResponse {
   const unknown = Object.keys(said).find((key) => !answerKeys.has(key))
   if (unknown !== undefined) {
     return nothing(`expected "factor", "row" or "refuse", got ${shown(JSON.stringify(unknown))}`)
@@ -86,7 +86,7 @@ function parsed(line: string): unknown {
   }
 }
 
-function nothing(why: string): BidderAnswer {
+function nothing(why: string): BidderResponse {
   return { kind: 'nothing', why }
 }
 

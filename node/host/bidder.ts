@@ -8,13 +8,13 @@
 import { accessSync, constants, statSync } from 'node:fs'
 import { clip } from '../../protocol/base/clip.ts'
 import type { BidderQuestion } from '../../protocol/machine/model/effects.ts'
-import type { BidderAnswer } from '../../protocol/machine/model/events.ts'
+import type { BidderResponse } from '../../protocol/machine/model/events.ts'
 import type { Loop } from '../loop/loop.ts'
 import type { Piped } from '../scheduler/processes/exec.ts'
 import { spawnPiped } from '../scheduler/processes/exec.ts'
 import type { Timer } from '../system/clock.ts'
 import { clock } from '../system/clock.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import { questionLine, readAnswer } from './bidder-protocol.ts'
 
 export interface Bidder {
@@ -44,12 +44,12 @@ interface Running {
 export function openBidder(
   parts: {
     readonly loop: Pick<Loop, 'push'>
-    readonly report: Report
+    readonly logger: Logger
     readonly bounds?: typeof boundsDefault
   },
   first: string,
 ): Bidder {
-  const { loop, report, bounds: { pausesMs, hangsMs } = boundsDefault } = parts
+  const { loop, logger, bounds: { pausesMs, hangsMs } = boundsDefault } = parts
   let program = ''
   let running: Running | undefined
   let again: Timer | undefined
@@ -57,7 +57,7 @@ export function openBidder(
   let whyAway = ''
   let last = 0
 
-  const tell = (question: string, answer: BidderAnswer): void =>
+  const tell = (question: string, answer: BidderResponse): void =>
     loop.push({ kind: 'bidderAnswered', question, answer })
 
   const fail = (question: string, why: string): void => tell(question, { kind: 'nothing', why })
@@ -82,7 +82,7 @@ export function openBidder(
         onOutput: (bytes) => heard(one, decoder.decode(bytes, { stream: true })),
         onError: (bytes) => {
           for (const line of words.decode(bytes, { stream: true }).split('\n')) {
-            if (line.trim() !== '') report.warn('the program for prices says', { line })
+            if (line.trim() !== '') logger.warn('the program for prices says', { line })
           }
         },
         onExit: (code) => {
@@ -99,7 +99,7 @@ export function openBidder(
     whyAway = why
     const pauseMs = pausesMs[Math.min(ends, pausesMs.length - 1)]!
     ends += 1
-    report.warn('the program for prices is started again', { program, why, pauseMs })
+    logger.warn('the program for prices is started again', { program, why, pauseMs })
     again = clock.after(pauseMs, start)
   }
 
@@ -123,7 +123,7 @@ export function openBidder(
     // Programs answer in turn: what has no id is about the oldest question.
     const about = id ?? one.open.keys().next().value
     const question = about === undefined ? undefined : one.open.get(about)
-    if (answer.kind === 'nothing') report.warn('the program for prices is not understood', { line })
+    if (answer.kind === 'nothing') logger.warn('the program for prices is not understood', { line })
     if (about === undefined || question === undefined) return
     one.open.delete(about)
     if (answer.kind !== 'nothing') ends = 0

@@ -49,7 +49,7 @@ export async function collectTask(
       })
     const { problems, problemCount: count, overflow } = collected
     for (const { path, problem } of problems.slice(0, problemsLoggedMax)) {
-      parts.report.warn('an output cannot be taken', { ...named, path, problem })
+      parts.logger.warn('an output cannot be taken', { ...named, path, problem })
     }
     // The owner may have forgotten or misspelled a pattern. One task of a tranche shows that.
     const isInDoubt = !isRequeued && (collected.missing.length > 0 ||
@@ -66,7 +66,7 @@ export async function collectTask(
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)
-    parts.report.warn('collecting results failed', { ...named, error: detail })
+    parts.logger.warn('collecting results failed', { ...named, error: detail })
     parts.loop.push({ kind: 'taskCollectFailed', ...named, detail })
   }
 }

@@ -14,11 +14,11 @@ import type { TrancheStore } from '../scheduler/tranche-store.ts'
 import { trancheStore } from '../scheduler/tranche-store.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 
 export interface GuestCoresOptions {
   readonly stateDirectory: string
-  readonly report: Pick<Report, 'warn'>
+  readonly logger: Pick<Logger, 'warn'>
   /** The present limit; 0: none. */
   coresMax(): number
   /** The cores of the unfinished tasks of each guest tranche that the scheduler has. */
@@ -238,7 +238,7 @@ class GuestCores {
       await this.#feed(AbortSignal.any([stopped, clock.deadline(feedTimeoutMs)]))
     }).catch((error: unknown) => {
       if (stopped.aborted) return
-      this.#options.report.warn('submitting guest tasks failed; retrying after the next query', {
+      this.#options.logger.warn('submitting guest tasks failed; retrying after the next query', {
         error: messageOf(error),
       })
     })

@@ -4,7 +4,7 @@ import type { Driver, LocalAccount } from '../scheduler/driver.ts'
 import { ownEnvironment } from '../scheduler/processes/own-environment.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import { loginEnvironment } from './login-environment.ts'
 import type { TaskHost } from './task-environment.ts'
 
@@ -20,7 +20,7 @@ const caches = new WeakMap<Driver, Map<string, Cached>>()
 
 /** If the login shell fails, logs that and uses its last result. */
 export async function hostLogin(
-  { driver, report }: { readonly driver: Driver; readonly report: Report },
+  { driver, logger }: { readonly driver: Driver; readonly logger: Logger },
   account: LocalAccount | undefined,
 ): Promise<Omit<TaskHost, 'isHome'>> {
   const isSandboxed = driver.isolation?.sandbox === 'bubblewrap'
@@ -30,7 +30,7 @@ export async function hostLogin(
   const last = cache.get(name)
   if (last && atMs - last.atMs < keptMs) return { login: await last.login, isSandboxed }
   const login = loginEnvironment({ account, isSandboxed }).catch((error: unknown) => {
-    report.warn('the login shell failed; tasks may lack modules', {
+    logger.warn('the login shell failed; tasks may lack modules', {
       account: name, error: messageOf(error),
     })
     return last?.login ?? new Map([['PATH', ownEnvironment()['PATH'] ?? '/usr/bin:/bin']])

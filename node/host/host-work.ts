@@ -14,7 +14,7 @@ import { requiredGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
 import { clock } from '../system/clock.ts'
 import { processesOf } from './foreign-scripts/processes.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
-import { demandAccess } from './account-check.ts'
+import { requireAccess } from './account-check.ts'
 import { hostLogin } from './host-logins.ts'
 import { layOut, startName } from './job-directories.ts'
 import { localAccount } from './local-account.ts'
@@ -25,7 +25,7 @@ import { get } from '../loop/tables.ts'
 import type { Loop } from '../loop/loop.ts'
 import type { Owner } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { Network } from '../net/interface.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import { messageOf, Problem } from '../system/failure.ts'
 import type { Driver, LocalAccount, Resources } from '../scheduler/driver.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
@@ -42,7 +42,7 @@ export interface HostParts {
   readonly network: Network
   readonly store: ChunkStore
   readonly workspace: Workspace
-  readonly report: Report
+  readonly logger: Logger
   /** The most that one task may leave behind. */
   readonly outputBytesMax: number
   /** The scheduler's account for a job of this owner, by the current config. */
@@ -88,14 +88,14 @@ export async function stageTranche(
       ...work, site: parts.site, manifest, account, environment, isBatchHost,
     }, signal)
     if (account && isBatchHost && !usesSudo()) {
-      await demandAccess(account, parts.workspace.directory(id, work.tranche.tasks[0]![0]), signal)
+      await requireAccess(account, parts.workspace.directory(id, work.tranche.tasks[0]![0]), signal)
     }
     parts.loop.push({ kind: 'trancheStaged', tranche: id })
   } catch (error) {
     if (signal.aborted) return
     const code = error instanceof StagingError || error instanceof Problem ? error.code : ''
     const detail = messageOf(error)
-    parts.report.warn('staging failed', { tranche: id, code, error: detail })
+    parts.logger.warn('staging failed', { tranche: id, code, error: detail })
     const isPermanent = permanent.has(code)
     parts.loop.push({ kind: 'trancheStagingFailed', tranche: id, permanent: isPermanent, detail })
   }
@@ -181,13 +181,13 @@ export async function submitTranche(
       const { reason, words } = submitted.refusal
       // Released sites match this prefix: see `refusalMeaning`.
       const detail = `${reason}: ${words}`
-      parts.report.warn('the scheduler refused a submission', { tranche: id, detail })
+      parts.logger.warn('the scheduler refused a submission', { tranche: id, detail })
       parts.loop.push({ kind: 'trancheSubmitRefused', tranche: id, detail })
     }
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)
-    parts.report.warn('submitting failed; will look it up again', { tranche: id, error: detail })
+    parts.logger.warn('submitting failed; will look it up again', { tranche: id, error: detail })
     parts.loop.push({ kind: 'trancheSubmitFailed', tranche: id, detail })
   }
 }
@@ -240,7 +240,7 @@ export async function cancelTranche(
   } catch (error) {
     // The core asks again until the ends of the tasks were seen.
     if (!signal.aborted) {
-      parts.report.warn('cancelling failed', { tranche: id, error: messageOf(error) })
+      parts.logger.warn('cancelling failed', { tranche: id, error: messageOf(error) })
     }
   }
 }
@@ -267,7 +267,7 @@ export async function controlTranche(
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)
-    parts.report.warn('an order could not be done', { ...named, verb: order.verb, error: detail })
+    parts.logger.warn('an order could not be done', { ...named, verb: order.verb, error: detail })
     parts.loop.push({ kind: 'orderFailed', ...named, detail })
   }
 }
@@ -293,7 +293,7 @@ export async function removeTranche(parts: HostParts, id: TrancheId): Promise<vo
     } catch (error) {
       if (tries < removalTries) await clock.sleep(1_000)
       else {
-        return parts.report.warn('clearing up failed; it is tried again in five minutes', {
+        return parts.logger.warn('clearing up failed; it is tried again in five minutes', {
           tranche: id, error: messageOf(error),
         })
       }

@@ -42,12 +42,12 @@ export async function localAccount(
     throw new Problem('account', `${name} is an account of the system (its number is below ` +
       `${ownUidMin}); who is called so at another site does not get it`)
   }
-  if (usesSudo()) demandSeparate(account, isUsersOwn)
+  if (usesSudo()) requireSeparate(account, isUsersOwn)
   return account
 }
 
 /** For a daemon that is not root. A user's own account may be in the group of the sockets. */
-function demandSeparate({ name, uid, gid, groups }: LocalAccount, isUsersOwn: boolean): void {
+function requireSeparate({ name, uid, gid, groups }: LocalAccount, isUsersOwn: boolean): void {
   const own = userInfo()
   if (uid === own.uid) {
     throw new Problem('account', `${name} is the daemon's account; a job account must be another`)

@@ -110,7 +110,7 @@ export async function copyAsAccount(
       'bash', '-o', 'pipefail', '-c', script, from,
       ...sudoArguments(account.uid), 'tar', '-C', to, '-xf', '-',
     ], { timeoutMs, signal, env: ownEnvironment(), cwd: '/' })
-    demandDone(copied, `${account.name} cannot create its task directories in ${to}`)
+    requireDone(copied, `${account.name} cannot create its task directories in ${to}`)
   } finally {
     await chmod(to, 0o750)
   }
@@ -128,9 +128,9 @@ async function asOwner(directory: string, script: string, paths: readonly string
   if (uid === undefined) return
   const result = await run([...sudoArguments(uid), 'sh', '-c', script, 'sh', ...paths],
     { timeoutMs, env: ownEnvironment(), cwd: '/' })
-  demandDone(result, `cannot access ${directory} as its owner`)
+  requireDone(result, `cannot access ${directory} as its owner`)
 }
 
-function demandDone({ code, stderr }: RunResult, what: string): void {
+function requireDone({ code, stderr }: RunResult, what: string): void {
   if (code !== 0) throw new Problem('account', `${what}: ${stderr.trim().slice(0, 300)}`)
 }

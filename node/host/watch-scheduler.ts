@@ -17,7 +17,7 @@ import type { Polling } from '../config/polling.ts'
 import { clock } from '../system/clock.ts'
 import type { Loop } from '../loop/loop.ts'
 import { messageOf } from '../system/failure.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import { largestTasks } from '../scheduler/largest.ts'
 import type {
   Capacity, Driver, Isolation, NamedQueue, Observation, TaskStatus,
@@ -26,7 +26,7 @@ import type {
 export interface WatchOptions extends Polling {
   readonly driver: Driver
   readonly loop: Loop
-  readonly report: Report
+  readonly logger: Logger
   /** The largest walltime, where the scheduler sets none itself. */
   readonly walltimeSecondsMax: number
   spoolBytesFree(): Promise<number>
@@ -110,7 +110,7 @@ function shownOf(status: TaskStatus): string {
 }
 
 export function watchScheduler(options: WatchOptions): Watch {
-  const { driver, loop, report } = options
+  const { driver, loop, logger } = options
   const stopping = new AbortController()
   const seen = new Map<string, string>()
   let looking: Promise<void> | undefined
@@ -164,11 +164,11 @@ export function watchScheduler(options: WatchOptions): Watch {
         pushCapacity(capacityRecord(capacity, await options.spoolBytesFree()))
         capacityReadMs = askedMs
       }
-      if (failing) report.info('the scheduler answers again')
+      if (failing) logger.info('the scheduler answers again')
       failing = false
     } catch (error) {
       if (stopping.signal.aborted) return
-      if (!failing) report.warn('the scheduler does not answer', { error: messageOf(error) })
+      if (!failing) logger.warn('the scheduler does not answer', { error: messageOf(error) })
       failing = true
       if (last?.reachable) pushCapacity({ ...last, reachable: false })
     }
@@ -247,9 +247,9 @@ export function watchScheduler(options: WatchOptions): Watch {
   const pushCapacity = (capacity: CapacityRecord): void => {
     const told = last?.reasons ?? []
     const { reasons = [] } = capacity
-    for (const reason of reasons.filter((one) => !told.includes(one))) report.warn(reason)
+    for (const reason of reasons.filter((one) => !told.includes(one))) logger.warn(reason)
     if (told.length > 0 && reasons.length === 0) {
-      report.info('the scheduler offers again what was set up')
+      logger.info('the scheduler offers again what was set up')
     }
     const same = last && JSON.stringify({ ...last, observedEpochMs: 0 }) ===
       JSON.stringify({ ...capacity, observedEpochMs: 0 })

@@ -9,7 +9,7 @@ import { parseHash, parseSiteName } from '../../protocol/base/ids.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import type { Access, AllowedCaller, BrowserAccess, Caller, SocketAccess } from './caller.ts'
-import type { Question } from './params.ts'
+import type { ParamsParser } from './params.ts'
 import type { ApiRefusal, Reply } from './refusal.ts'
 import { refused } from './refusal.ts'
 
@@ -106,7 +106,7 @@ export function endpointsFor<Node>() {
     route: Route,
     { socket, browser, log }:
       Access<Socket, Browser> & { readonly log?: AdminLogArgs<Asked> } & LogRequired<Route, Socket>,
-    question: Question<Asked>,
+    question: ParamsParser<Asked>,
     answer: (
       node: Node, asked: Asked & PlaceOf<Route>, caller: Call<AllowedCaller<Socket, Browser>>,
     ) => Reply<unknown>,

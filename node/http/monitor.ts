@@ -11,7 +11,7 @@ import { clock } from '../system/clock.ts'
 import { openCounters } from '../system/counters.ts'
 import { messageOf, Problem } from '../system/failure.ts'
 import { http } from '../system/http.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 
 export interface MonitorOptions {
   /** Port 0 takes a free one. */
@@ -21,7 +21,7 @@ export interface MonitorOptions {
   metrics(accept: string): Promise<{ readonly type: string; readonly text: string }>
   isAlive(): boolean
   isReady(): boolean
-  readonly report: Report
+  readonly logger: Logger
 }
 
 export interface Monitor {
@@ -44,7 +44,7 @@ const stopMs = 2_000
 
 /** @throws Problem `system` */
 export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
-  const { listen, report } = options
+  const { listen, logger } = options
   const counters = openCounters()
   const server = http.createServer({
     requestTimeout: requestMs, headersTimeout: requestMs, keepAliveTimeout: 60_000,
@@ -54,7 +54,7 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
   server.on('request', (request, response) => {
     counters.add('api_requests')
     void answerTo(options, request).catch((error: unknown): Answer => {
-      report.error('the metrics cannot be made', { error })
+      logger.error('the metrics cannot be made', { error })
       counters.add('api_refused_internal')
       return { status: 500, text: 'failed' }
     }).then((answer) => {
@@ -71,7 +71,7 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
     throw new Problem('system', `cannot serve metrics on ${listen.host} port ${listen.port}: ` +
       `${messageOf(cause)}; choose another address for metrics.listen, or leave it out`, cause)
   }
-  server.on('error', (error) => report.error('the metrics cannot be served', { error }))
+  server.on('error', (error) => logger.error('the metrics cannot be served', { error }))
   let stopped: Promise<void> | undefined
   return {
     port: (server.address() as AddressInfo).port,

@@ -9,7 +9,7 @@ import { shaped } from '../../protocol/base/shape.ts'
 import type { ApiRefusal } from './refusal.ts'
 import { refused } from './refusal.ts'
 
-export interface Question<Asked extends object> {
+export interface ParamsParser<Asked extends object> {
   readonly parameters: readonly string[]
   /** Keys of a JSON body, for the reference. */
   readonly bodyKeys?: readonly string[]
@@ -26,7 +26,7 @@ type Asked<Parameters> = {
 
 export function query<const Parameters extends Readonly<Record<string, Parameter<unknown>>>>(
   parameters: Parameters,
-): Question<Asked<Parameters>> {
+): ParamsParser<Asked<Parameters>> {
   return {
     parameters: Object.keys(parameters),
     bodyBytesMax: 0,
@@ -42,11 +42,11 @@ export function query<const Parameters extends Readonly<Record<string, Parameter
   }
 }
 
-export const nothing = query({})
+export const noParams = query({})
 
 export function json<T extends object>(
   shape: Shape<T>, bodyBytesMax: number = limits.statementBytes,
-): Question<T> {
+): ParamsParser<T> {
   return {
     parameters: [],
     bodyKeys: 'fields' in shape ? Object.keys(shape.fields as object) : [],
@@ -68,7 +68,7 @@ export function json<T extends object>(
 }
 
 /** A signed text. */
-export function note(bodyBytesMax: number): Question<{ readonly note: string }> {
+export function note(bodyBytesMax: number): ParamsParser<{ readonly note: string }> {
   return {
     parameters: [],
     bodyBytesMax,
@@ -79,7 +79,7 @@ export function note(bodyBytesMax: number): Question<{ readonly note: string }> 
   }
 }
 
-export function bytes(bodyBytesMax: number): Question<{ readonly bytes: Uint8Array }> {
+export function bytes(bodyBytesMax: number): ParamsParser<{ readonly bytes: Uint8Array }> {
   return { parameters: [], bodyBytesMax, read: (_, body) => ok({ bytes: body }) }
 }
 
@@ -92,10 +92,10 @@ function readText(body: Uint8Array): Outcome<string, ApiRefusal> {
 }
 
 /** Any text; undefined when it is absent. */
-export const words: Parameter<string | undefined> = ok
+export const stringParam: Parameter<string | undefined> = ok
 
 /** A required parameter. `expected` follows its name in the refusal. */
-export function needed<T>(
+export function required<T>(
   expected: string, parse: (came: string) => T | undefined,
 ): Parameter<T> {
   return (came, name) => {
@@ -107,7 +107,7 @@ export function needed<T>(
 export function optional<T>(
   expected: string, parse: (came: string) => T | undefined,
 ): Parameter<T | undefined> {
-  const read = needed(expected, parse)
+  const read = required(expected, parse)
   return (came, name) => came === undefined ? ok(came) : read(came, name)
 }
 
@@ -128,7 +128,7 @@ export function oneOf<const Word extends string, Otherwise extends Word | undefi
   }
 }
 
-export const yesOrNo: Parameter<boolean> = (came, name) => {
+export const booleanParam: Parameter<boolean> = (came, name) => {
   const read = oneOf(['0', '1'], '0')(came, name)
   return read.ok ? ok(read.value === '1') : read
 }

@@ -17,7 +17,7 @@ import { openCounters } from '../system/counters.ts'
 import { nearestFew } from '../../protocol/base/nearest.ts'
 import { messageOf, Problem, codeOf } from '../system/failure.ts'
 import { http } from '../system/http.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import { authorize, callerName } from './caller.ts'
 import type { BodyBudget } from './exchange.ts'
 import {
@@ -26,8 +26,8 @@ import {
 import type { Endpoint } from './endpoint.ts'
 import type { Gate } from './browser-gateway.ts'
 import type { ApiReason, ApiRefusal, Reply } from './refusal.ts'
-import type { Strangers } from './unauthenticated.ts'
-import { boundStrangers } from './unauthenticated.ts'
+import type { Unauthenticated } from './unauthenticated.ts'
+import { boundUnauthenticated } from './unauthenticated.ts'
 
 export const socketName = 'node.sock'
 /** For the administrator alone, if the other socket is open to a group. */
@@ -73,7 +73,7 @@ export type ApiServerOptions<Node> = Place & {
   readonly endpoints: readonly Endpoint<Node>[]
   /** What the endpoints work with. */
   readonly node: Node
-  readonly report: Report
+  readonly logger: Logger
   readonly bounds?: Partial<ApiBounds>
   /** Authenticates each request. */
   readonly gate: Gate
@@ -94,13 +94,13 @@ export interface ApiServer {
 interface Shared<Node = unknown> {
   readonly endpoints: readonly Endpoint<Node>[]
   readonly node: Node
-  readonly report: Report
+  readonly logger: Logger
   readonly bounds: ApiBounds
   readonly budget: BodyBudget
   readonly counters: Counters
   readonly stopping: AbortController
   readonly gate: Gate
-  readonly strangers: Strangers | undefined
+  readonly strangers: Unauthenticated | undefined
   readonly logAction: ApiServerOptions<Node>['logAction']
 }
 
@@ -118,14 +118,14 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
   const shared: Shared<Node> = {
     endpoints: options.endpoints,
     node: options.node,
-    report: options.report,
+    logger: options.logger,
     bounds,
     budget: { bytesLeft: bounds.bodyBytesInAll },
     counters: openCounters(),
     stopping: new AbortController(),
     gate: options.gate,
     strangers: options.gate.isPublic
-      ? boundStrangers(server, Math.ceil(bounds.connectionsMax / 2)) : undefined,
+      ? boundUnauthenticated(server, Math.ceil(bounds.connectionsMax / 2)) : undefined,
     logAction: options.logAction,
   }
   const serve = (request: IncomingMessage, response: ServerResponse): void => {
@@ -140,7 +140,7 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
   const socketPath = 'socketPath' in options ? options.socketPath : ''
   if ('socketPath' in options) await listen(server, socketPath, options.socketMode)
   else await listenAt(server, options.listen)
-  server.on('error', (error) => shared.report.error('the API cannot take connections', { error }))
+  server.on('error', (error) => shared.logger.error('the API cannot take connections', { error }))
   let stopped: Promise<void> | undefined
   const address = server.address()
   return {
@@ -384,7 +384,7 @@ async function onFailure(shared: Shared, failed: Failed): Promise<void> {
   const path = shorten(split(request.url ?? '', '?')[0])
   if (error instanceof StalledReader) {
     refused(shared, 'too_slow')
-    shared.report.warn('a client of the API reads nothing and was cut off', { path })
+    shared.logger.warn('a client of the API reads nothing and was cut off', { path })
     return
   }
   if (failed.gone) {
@@ -393,7 +393,7 @@ async function onFailure(shared: Shared, failed: Failed): Promise<void> {
     return
   }
   refused(shared, 'internal')
-  shared.report.error('a request to the API failed', { path, error })
+  shared.logger.error('a request to the API failed', { path, error })
   if (response.headersSent) {
     response.destroy()
     return

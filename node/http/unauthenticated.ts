@@ -4,12 +4,12 @@
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 
-export interface Strangers {
+export interface Unauthenticated {
   /** Somebody who is logged in has asked on this connection. */
   know(socket: Socket): void
 }
 
-export function boundStrangers(server: Server, max: number): Strangers {
+export function boundUnauthenticated(server: Server, max: number): Unauthenticated {
   // In the order in which they came.
   const open = new Set<Socket>()
   server.on('connection', (socket) => {

@@ -23,7 +23,7 @@ import type { Store } from '../store/level.ts'
 import { readTile } from '../store/log-tiles.ts'
 import type { SnapshotFiles } from '../store/snapshot-files.ts'
 
-export interface PruneWish {
+export interface PruneConstraint {
   /** Rounded down to whole bundles. */
   readonly below: number
   /** Directories with exports of this log. */
@@ -47,17 +47,17 @@ type Reading = Pick<Store, 'get' | 'range'>
 
 /** @throws Problem `prune`: why these entries must stay, and what to do about it */
 export async function examinePrune(
-  store: Reading, snapshots: SnapshotFiles, wish: PruneWish,
+  store: Reading, snapshots: SnapshotFiles, constraint: PruneConstraint,
 ): Promise<Prunable> {
-  const below = wish.below - (wish.below % tileWidth)
+  const below = constraint.below - (constraint.below % tileWidth)
   const head = await store.get('ledgerHead', 'head') as LedgerHead | undefined
   if (!head || below === 0 || below > head.frontier.size) {
     throw problem(`expected an index from ${tileWidth} on, as whole bundles of ${tileWidth} `
       + `entries are dropped, and at most ${head?.frontier.size ?? 0}, which are here; got `
-      + String(wish.below))
+      + String(constraint.below))
   }
   const snapshot = await snapshotAbove(store, snapshots, below)
-  const mirrors = mirrorPaths(wish.mirrors)
+  const mirrors = mirrorPaths(constraint.mirrors)
   const pruned = await store.get('pruned', 'own') as PrunedRecord | undefined
   const sites = new Set<SiteName>()
   let newestEpochMs = 0
@@ -72,10 +72,10 @@ export async function examinePrune(
       sites.add(statement.from === head.site ? statement.to : statement.from)
     }
   }
-  const ageMs = wish.nowEpochMs - newestEpochMs
-  if (ageMs < wish.retentionMs) {
+  const ageMs = constraint.nowEpochMs - newestEpochMs
+  if (ageMs < constraint.retentionMs) {
     throw problem(`the youngest entry below ${below} is ${days(ageMs)} days old, and entries are `
-      + `kept for ${days(wish.retentionMs)} days (ledger.retention)`)
+      + `kept for ${days(constraint.retentionMs)} days (ledger.retention)`)
   }
   sites.delete(head.site)
   return { below, snapshot, sites: [...sites].sort(compareBytes) }

@@ -15,7 +15,7 @@ import type { Counters } from '../system/counters.ts'
 import { openCounters } from '../system/counters.ts'
 import { messageOf, Problem } from '../system/failure.ts'
 import { http } from '../system/http.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import { StoreError } from '../store/store-error.ts'
 import type { LiveLog, LogFile } from './live-log.ts'
 
@@ -47,7 +47,7 @@ export interface LogServerOptions {
   /** Port 0 takes a free one. */
   readonly listen: { readonly host: string, readonly port: number }
   readonly log: Pick<LiveLog, 'file'>
-  readonly report: Report
+  readonly logger: Logger
   readonly bounds?: Partial<LogServerBounds>
 }
 
@@ -61,7 +61,7 @@ export interface LogServer {
 
 interface Shared {
   readonly log: Pick<LiveLog, 'file'>
-  readonly report: Report
+  readonly logger: Logger
   readonly bounds: LogServerBounds
   readonly counters: Counters
   inWork: number
@@ -81,9 +81,9 @@ const textType = 'text/plain; charset=utf-8'
 
 /** @throws Problem `system` */
 export async function startLogServer(options: LogServerOptions): Promise<LogServer> {
-  const { report, listen } = options
+  const { logger, listen } = options
   const bounds = { ...logServerBounds, ...options.bounds }
-  const shared: Shared = { log: options.log, report, bounds, counters: openCounters(), inWork: 0 }
+  const shared: Shared = { log: options.log, logger, bounds, counters: openCounters(), inWork: 0 }
   const server = http.createServer({
     requestTimeout: bounds.answerMs,
     headersTimeout: bounds.headersMs,
@@ -104,7 +104,7 @@ export async function startLogServer(options: LogServerOptions): Promise<LogServ
     throw new Problem('system', `cannot serve the ledger on ${listen.host} port ${listen.port}: `
       + `${messageOf(cause)}; choose another address for ledger.listen, or leave it out`, cause)
   }
-  server.on('error', (error) => report.error('the ledger cannot be served', { error }))
+  server.on('error', (error) => logger.error('the ledger cannot be served', { error }))
   let stopped: Promise<void> | undefined
   return {
     port: (server.address() as AddressInfo).port,
@@ -162,7 +162,7 @@ async function answerTo(shared: Shared, request: IncomingMessage): Promise<Answe
     if (error instanceof StoreError && error.code === 'EARLY') {
       return plain(503, error.message, { 'retry-after': '10' })
     }
-    shared.report.error('a file of the ledger could not be served', { path: url, error })
+    shared.logger.error('a file of the ledger could not be served', { path: url, error })
     return plain(500, 'something failed inside the node; its log says what')
   }
 }

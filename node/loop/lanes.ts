@@ -2,7 +2,7 @@
 // name that is asked for again while it waits or runs is the same piece. Work that waits for a peer
 // names that peer, and even a slow one leaves half of the lanes to others.
 
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import { messageOf } from '../system/failure.ts'
 
 export interface Lanes {
@@ -23,7 +23,7 @@ interface Piece {
   done: Promise<void> | undefined
 }
 
-export function openLanes(width: number, report: Report): Lanes {
+export function openLanes(width: number, logger: Logger): Lanes {
   let stopping = false
   const known = new Map<string, Piece>()
   const waiting: Piece[] = []
@@ -50,7 +50,7 @@ export function openLanes(width: number, report: Report): Lanes {
       const done = piece.work(signal)
         .catch((error: unknown) => {
           if (signal.aborted) return
-          report.error(`${piece.name} failed unexpectedly`, { error: messageOf(error) })
+          logger.error(`${piece.name} failed unexpectedly`, { error: messageOf(error) })
         })
         .finally(() => {
           known.delete(piece.name)

@@ -38,10 +38,10 @@ export interface LoopPorts {
 }
 
 /** An event from outside. The loop adds the time. */
-export type Happening = Event extends infer E ? (E extends Event ? Omit<E, 'at'> : never) : never
+export type LoopEvent = Event extends infer E ? (E extends Event ? Omit<E, 'at'> : never) : never
 
 export interface Loop {
-  push(happening: Happening): void
+  push(loopEvent: LoopEvent): void
   /** Sets a changed config, which counts from the next step on. */
   configure(next: Self): void
   /** For readers; never written from outside. */
@@ -52,7 +52,7 @@ export interface Loop {
 }
 
 /** Events with content of other sites. */
-const fromPeers: ReadonlySet<Happening['kind']> = new Set([
+const fromPeers: ReadonlySet<LoopEvent['kind']> = new Set([
   'messageReceived', 'offerHeard', 'callHeard', 'joinRequested',
 ])
 
@@ -60,7 +60,7 @@ const fromPeers: ReadonlySet<Happening['kind']> = new Set([
  * Events that hundreds of tasks cause at the same time. Those in a row are one step, so that one
  * report or answer covers them.
  */
-const inSwarms: ReadonlySet<Happening['kind']> = new Set([
+const inSwarms: ReadonlySet<LoopEvent['kind']> = new Set([
   'tasksObserved', 'taskCollected', 'taskCollectFailed', 'resultTaken', 'resultFailed',
   'messageDelivered',
 ])
@@ -68,21 +68,21 @@ const inSwarms: ReadonlySet<Happening['kind']> = new Set([
 const batchEventsMax = 1_000
 const wakeMsMax = 60_000
 
-type Together = [Happening, ...Happening[]]
+type Together = [LoopEvent, ...LoopEvent[]]
 
-function togetherIn(events: readonly Happening[]): Together[] {
+function togetherIn(events: readonly LoopEvent[]): Together[] {
   const all: Together[] = []
-  for (const happening of events) {
+  for (const loopEvent of events) {
     const last = all.at(-1)
-    if (last && inSwarms.has(last[0].kind) && inSwarms.has(happening.kind)) last.push(happening)
-    else all.push([happening])
+    if (last && inSwarms.has(last[0].kind) && inSwarms.has(loopEvent.kind)) last.push(loopEvent)
+    else all.push([loopEvent])
   }
   return all
 }
 
 export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop {
   let self = first
-  let queue: Happening[] = []
+  let queue: LoopEvent[] = []
   let writing = false
   let performing = false
   let stopped = false
@@ -100,7 +100,7 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
   /** Runs a step. One that breaks because of a peer's message returns undefined. */
   const stepped = ([first, ...more]: Together): Stepped | undefined => {
     const now = at()
-    const event = (happening: Happening): Event => ({ ...happening, at: now }) as Event
+    const event = (loopEvent: LoopEvent): Event => ({ ...loopEvent, at: now }) as Event
     try {
       return step(self, tables, event(first), ...more.map(event))
     } catch (error) {
@@ -170,9 +170,9 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
     })
   }
 
-  const push = (happening: Happening): void => {
+  const push = (loopEvent: LoopEvent): void => {
     if (stopped) return
-    queue.push(happening)
+    queue.push(loopEvent)
     pump()
   }
 

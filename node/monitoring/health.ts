@@ -9,7 +9,7 @@ import { alarmText } from '../../protocol/machine/links/quarantine.ts'
 import { isNear } from '../../protocol/machine/links/reach.ts'
 import { creditLimit, exposure } from '../../protocol/rules/ledger/ledger.ts'
 import { policyOf } from '../../protocol/rules/ledger/tables.ts'
-import type { Finding, HealthAnswer, HealthCheck, Severity } from '../http/api/health.ts'
+import type { Finding, HealthResponse, HealthCheck, Severity } from '../http/api/health.ts'
 import { healthChecks } from '../http/api/health.ts'
 import type { PeerRow } from '../http/api/jobs.ts'
 import { get, sorted, viewOf } from '../loop/tables.ts'
@@ -36,7 +36,7 @@ const downMsMax = 5 * minuteMs
 /** Failed attempts of a link on demand, which take about `downMsMax` together. */
 const downTriesMax = 5
 
-export function healthOf(facts: HealthFacts): HealthAnswer {
+export function healthOf(facts: HealthFacts): HealthResponse {
   const { tables, self, now } = facts
   const peers = peerRows(tables, self, now)
   const seen: Seen = { ...facts, peers }

@@ -10,11 +10,11 @@ import { askedFor, loadFactor, postedPrices } from '../../protocol/machine/host/
 import type { Turn } from '../../protocol/machine/model/turn.ts'
 import { smallTask } from '../../protocol/rules/market/prices.ts'
 import { counterGroups } from '../http/api/counter-table.ts'
-import type { HealthAnswer } from '../http/api/health.ts'
+import type { HealthResponse } from '../http/api/health.ts'
 import { healthChecks } from '../http/api/health.ts'
 import type { JobStateName } from '../http/api/jobs.ts'
 import { get, viewOf } from '../loop/tables.ts'
-import type { Histogram, Measures } from '../system/measurements.ts'
+import type { Histogram, Measurements } from '../system/measurements.ts'
 import type { Family, HistogramFamily } from './exposition.ts'
 import { by, counter, gauge } from './exposition.ts'
 import { isAllHeld, stateName } from '../views/jobs/job-view.ts'
@@ -29,8 +29,8 @@ export interface MetricsFacts extends MoneyFacts {
   readonly startedEpochMs: number
   readonly isReady: boolean
   readonly overview: Overview
-  readonly measures: Measures
-  readonly health: HealthAnswer
+  readonly measures: Measurements
+  readonly health: HealthResponse
   readonly schedulerAnswers: boolean
   readonly counters: Readonly<Record<string, number>>
   /** Counters of the servers, by door. */

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Config } from '../config/config.ts'
 import { configFileName } from '../config/config.ts'
-import type { HealthAnswer } from '../http/api/health.ts'
+import type { HealthResponse } from '../http/api/health.ts'
 import type { Loop } from '../loop/loop.ts'
 import type { Network } from '../net/interface.ts'
 import type { MeasuredDriver } from '../scheduler/measured-driver.ts'
@@ -16,7 +16,7 @@ import { keyPath } from '../site/identity.ts'
 import { readLastBackup } from '../site/last-backup.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
-import type { Measures } from '../system/measurements.ts'
+import type { Measurements } from '../system/measurements.ts'
 import { drainedByHand } from '../views/site/admission-status.ts'
 import { openIsolationFacts } from './isolation-facts.ts'
 import { configFault } from './config-check.ts'
@@ -28,7 +28,7 @@ export interface SiteHealthParts {
   readonly loop: Loop
   readonly chunks: ChunkStore
   readonly driver: MeasuredDriver
-  readonly measures: Measures
+  readonly measures: Measurements
   readonly network: Pick<Network, 'unlinkedMs'>
   readonly startedEpochMs: number
   /** Why a valid config is unusable at this site. */
@@ -40,7 +40,7 @@ export interface SiteHealthParts {
 }
 
 export interface SiteHealth {
-  look(): Promise<HealthAnswer>
+  look(): Promise<HealthResponse>
   /** Whether the node still writes: no batch has taken half a minute. */
   isAlive(): boolean
   diskBytesFree(): Promise<number | undefined>
@@ -53,7 +53,7 @@ interface Kept {
   readonly drainedEpochMs: number | undefined
   /** Changes with the config file and with each backup. */
   readonly stamp: string
-  readonly answer: Promise<HealthAnswer>
+  readonly answer: Promise<HealthResponse>
 }
 
 const keptMs = 5_000
@@ -69,7 +69,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
   const configPath = join(directory, configFileName)
   const lastBackupEpochMs = (): number | undefined => readLastBackup(directory)?.atEpochMs
 
-  const look = async (): Promise<HealthAnswer> => {
+  const look = async (): Promise<HealthResponse> => {
     const [disk, rootKeyEpochMs, siteCreatedEpochMs] = await Promise.all([
       diskBytesFree(),
       stat(keyPath(directory, 'root')).then(({ ctimeMs }) => ctimeMs, () => undefined),

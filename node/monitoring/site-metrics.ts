@@ -8,9 +8,9 @@ import type { Loop } from '../loop/loop.ts'
 import type { MeasuredDriver } from '../scheduler/measured-driver.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
-import type { Measures } from '../system/measurements.ts'
+import type { Measurements } from '../system/measurements.ts'
 import type { Opened } from '../system/opened.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import type { Format } from './exposition.ts'
 import { contentTypes, exposition } from './exposition.ts'
 import { metricsOf } from './metrics.ts'
@@ -26,7 +26,7 @@ export interface SiteMetricsParts {
   readonly loop: Loop
   readonly overview: Overview
   readonly tally: Tally
-  readonly measures: Measures
+  readonly measures: Measurements
   readonly health: SiteHealth
   readonly chunks: ChunkStore
   readonly driver: MeasuredDriver
@@ -95,10 +95,10 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
 }
 
 /** For monitoring programs, if the config says so. */
-export async function serveMetrics({ config, opened, report, health, metrics }: {
+export async function serveMetrics({ config, opened, logger, health, metrics }: {
   readonly config: Config
   readonly opened: Opened
-  readonly report: Report
+  readonly logger: Logger
   readonly health: SiteHealth
   readonly metrics: SiteMetrics
 }): Promise<void> {
@@ -108,13 +108,13 @@ export async function serveMetrics({ config, opened, report, health, metrics }: 
   const server = opened.add(await startMonitor({
     listen, token: tokenIn(tokenFile), metrics: (accept) => metrics.text(accept),
     isAlive: () => health.isAlive(), isReady: () => isReady,
-    report: report.with({ part: 'metrics' }),
+    logger: logger.with({ part: 'metrics' }),
   }), (one) => {
     isReady = false
     return one.stop()
   })
   metrics.addDoor('metrics', () => server.counters())
-  report.info('metrics are served', { host: listen.host, port: server.port })
+  logger.info('metrics are served', { host: listen.host, port: server.port })
 }
 
 /** The first line of a file, which may be changed at any time; '' while it cannot be read. */

@@ -2,10 +2,10 @@
 // of that.
 
 import type { Tables } from '../../protocol/base/tables.ts'
-import type { TodayAnswer } from '../http/api/console.ts'
+import type { TodayResponse } from '../http/api/console.ts'
 import type { MeasuredDriver } from '../scheduler/measured-driver.ts'
 import { clock } from '../system/clock.ts'
-import type { Measures } from '../system/measurements.ts'
+import type { Measurements } from '../system/measurements.ts'
 import type { History, OwnSample } from '../views/site/history.ts'
 import type { Tally } from './tally.ts'
 import { waitingNow } from '../views/site/queue-view.ts'
@@ -42,8 +42,8 @@ export async function todayView({ tables, history, trade, driver, measures }: {
   readonly history: Pick<History, 'readOwn'>
   readonly trade: Pick<Trade, 'today'>
   readonly driver: Pick<MeasuredDriver, 'silence'>
-  readonly measures: Pick<Measures, 'scheduler'>
-}, now = clock.now()): Promise<TodayAnswer> {
+  readonly measures: Pick<Measurements, 'scheduler'>
+}, now = clock.now()): Promise<TodayResponse> {
   const fromEpochMs = now - now % dayMs
   const shownFromMs = now - hoursShownMs
   const points = await history.readOwn(Math.min(fromEpochMs, shownFromMs))

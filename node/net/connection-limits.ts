@@ -26,12 +26,12 @@ export function openConnectionLimits(options: {
   const { bounds, counters, members } = options
   let node: Node | undefined
 
-  const isStranger = (connection: Connection): boolean =>
+  const isUnauthenticated = (connection: Connection): boolean =>
     members.byId(connection.remotePeer.toString()) === undefined
 
   function onOpen(event: CustomEvent<Connection>): void {
     const connection = event.detail
-    if (connection.direction !== 'inbound' || !isStranger(connection)) return
+    if (connection.direction !== 'inbound' || !isUnauthenticated(connection)) return
     const timer = clock.after(bounds.strangerMs, () =>
       connection.abort(failure('timeout', 'the time for a peer that is no member is over')),
     )
@@ -52,13 +52,13 @@ export function openConnectionLimits(options: {
     gater: {
       denyInboundEncryptedConnection(peerId) {
         if (!node) return true
-        const stranger = members.byId(peerId.toString()) === undefined
-        const open = stranger
-          ? node.getConnections().filter(isStranger).length
+        const unauthenticated = members.byId(peerId.toString()) === undefined
+        const open = unauthenticated
+          ? node.getConnections().filter(isUnauthenticated).length
           : node.getConnections(peerId).length
-        const most = stranger ? bounds.strangersMax : bounds.connectionsPerMember
-        const deny = open >= most || (stranger && !options.strangersAllowed)
-        if (deny) counters.add(stranger ? 'strangersRefused' : 'connectionsRefused')
+        const most = unauthenticated ? bounds.strangersMax : bounds.connectionsPerMember
+        const deny = open >= most || (unauthenticated && !options.strangersAllowed)
+        if (deny) counters.add(unauthenticated ? 'strangersRefused' : 'connectionsRefused')
         return deny
       },
     },

@@ -4,7 +4,7 @@
 import { createServer } from 'node:net'
 
 /** @throws an Error `listen` that says what to do */
-export async function demandFreePorts(listen: readonly string[]): Promise<void> {
+export async function requireFreePorts(listen: readonly string[]): Promise<void> {
   for (const address of listen) {
     const [, host, port] = /^\/ip[46]\/([^/]+)\/tcp\/([0-9]+)$/.exec(address) ?? []
     if (host === undefined || Number(port) === 0) continue

@@ -388,9 +388,9 @@ export function openLinks(options: LinksOptions): Links {
         const peer = known.onDemand ? peers.get(known.id) : peerOf(known)
         if (!peer) continue
         const moved = peer.known.addresses.join() !== known.addresses.join()
-        const isNeighbourNow = peer.known.onDemand && !known.onDemand
+        const isNeighborNow = peer.known.onDemand && !known.onDemand
         peer.known = known
-        if (isNeighbourNow && peer.link) options.onNeighbour(known, peer.link.connection)
+        if (isNeighborNow && peer.link) options.onNeighbour(known, peer.link.connection)
         if (moved) peer.failures = 0
         if (moved || known.onDemand || !peer.redial) schedule(peer)
       }

@@ -53,8 +53,8 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
   const { announce = [], federation } = options
   const onGossip = options.onGossip.bind(options)
   const gossipOptions = { federation, selfId, members, bounds, counters, onGossip, log }
-  const strangersAllowed = options.onJoin !== undefined
-  const connectionLimits = openConnectionLimits({ members, bounds, counters, strangersAllowed })
+  const unauthenticatedAllowed = options.onJoin !== undefined
+  const connectionLimits = openConnectionLimits({ members, bounds, counters, strangersAllowed: unauthenticatedAllowed })
   const libp2p = await assemble({
     privateKey,
     listen: options.listen,

@@ -1,7 +1,7 @@
 // Tells administrators what health finds: once when it has lasted for some minutes, and once when
 // it is over. After a restart of the node what is still wrong is told again.
 
-import type { Finding, HealthAnswer } from '../http/api/health.ts'
+import type { Finding, HealthResponse } from '../http/api/health.ts'
 import type { Timer } from '../system/clock.ts'
 import { clock } from '../system/clock.ts'
 import type { HealthNotice } from './notification-text.ts'
@@ -22,7 +22,7 @@ export function openHealthWatch(parts: {
   readonly everyMs: number
   readonly afterMs: number
   isWanted(): boolean
-  health(): Promise<HealthAnswer>
+  health(): Promise<HealthResponse>
   /** Throws when it was not taken: then it is tried at the next look. */
   tell(notice: HealthNotice): Promise<void>
 }): HealthWatch {

@@ -7,14 +7,14 @@
 import type { JobId, SiteName } from '../../protocol/base/ids.ts'
 import type { JobNotice, Notice } from '../../protocol/machine/model/notice-records.ts'
 import type { Config } from '../config/config.ts'
-import type { HealthAnswer } from '../http/api/health.ts'
+import type { HealthResponse } from '../http/api/health.ts'
 import type { UsageFiles } from '../ledger/usage-files.ts'
 import type { Loop } from '../loop/loop.ts'
 import { get, sorted } from '../loop/tables.ts'
 import type { Timer } from '../system/clock.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import { openHealthWatch } from './health-watch.ts'
 import type { Messages } from './deliver.ts'
 import { withLines } from './last-lines.ts'
@@ -25,11 +25,11 @@ export interface NoticesParts {
   readonly site: SiteName
   readonly loop: Pick<Loop, 'tables' | 'push'>
   readonly files: UsageFiles
-  readonly report: Report
+  readonly logger: Logger
   readonly bounds?: Partial<typeof boundsDefault>
   /** As it counts now. */
   config(): Config['notify']
-  health(): Promise<HealthAnswer>
+  health(): Promise<HealthResponse>
   /** The last ones that the first failed task has written. */
   lastLines(job: JobId): Promise<string>
 }
@@ -67,7 +67,7 @@ function nameOf({ key, notice }: { readonly key: string; readonly notice: Notice
 }
 
 export function openNotices(parts: NoticesParts): Notices {
-  const { site, loop, files, report } = parts
+  const { site, loop, files, logger } = parts
   const bounds = { ...boundsDefault, ...parts.bounds }
   const stopping = new AbortController()
   const teller = openTeller({
@@ -90,7 +90,7 @@ export function openNotices(parts: NoticesParts): Notices {
     const { epochMs } = notice
     const { rejected } = recipients(notice)
     if (rejected.length > 0 && parts.config().mail !== '') {
-      report.warn('no mail is sent to addresses outside notify.mail_domains', {
+      logger.warn('no mail is sent to addresses outside notify.mail_domains', {
         about: key, to: rejected.join(', '),
       })
     }
@@ -103,7 +103,7 @@ export function openNotices(parts: NoticesParts): Notices {
     const count = tries.get(key)?.count ?? 0
     const pauseMs = bounds.pausesMs[Math.min(count, bounds.pausesMs.length - 1)]!
     const isLast = clock.now() + pauseMs > notice.epochMs + bounds.givenUpMs
-    report.warn(isLast ? 'a message is given up' : 'a message is tried again', { about: key, why })
+    logger.warn(isLast ? 'a message is given up' : 'a message is tried again', { about: key, why })
     if (isLast) return over(one, false)
     tries.set(key, { count: count + 1, againMs: clock.monotonicMs() + pauseMs })
   }
@@ -200,7 +200,7 @@ export function openNotices(parts: NoticesParts): Notices {
     if (isKeeping) return
     isKeeping = true
     void keepAccounts().catch((error: unknown) => {
-      report.warn('usage records cannot be written; they are tried again', {
+      logger.warn('usage records cannot be written; they are tried again', {
         error: messageOf(error),
       })
       retry ??= clock.after(minuteMs, () => {

@@ -16,7 +16,7 @@ import { draft } from '../../protocol/base/tables.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import { ledgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { openLedger, sealFederation, sealGenesis } from '../../protocol/rules/ledger/ledger.ts'
-import type { JoinAnswer, JoinToken } from '../../protocol/rules/ledger/membership.ts'
+import type { JoinResponse, JoinToken } from '../../protocol/rules/ledger/membership.ts'
 import {
   encodeJoinRequest, parseJoinToken, readJoinAnswer,
 } from '../../protocol/rules/ledger/membership.ts'
@@ -92,7 +92,7 @@ export async function init(given: InitOptions): Promise<Initialized> {
   const machine = localMachine()
   const { config, text } = plannedConfig(options, machine)
   const federationName = options.found
-  if (federationName !== undefined) demandFederationName(federationName)
+  if (federationName !== undefined) requireFederationName(federationName)
   try {
     const occupied = (names: readonly string[]): Problem => notEmpty(directory, names)
     const federation = await fillDirectory(directory, occupied, async (building) => {
@@ -136,7 +136,7 @@ function plannedConfig(
   return { config: parseConfig(text, configFileName, machine), text }
 }
 
-function demandFederationName(name: string): void {
+function requireFederationName(name: string): void {
   if (/^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$/.test(name)) return
   throw new Problem('config', 'expected a federation\'s name of at most 63 lower-case letters, ' +
     `digits, - and ., got ${JSON.stringify(name)}`)
@@ -240,7 +240,7 @@ async function joinLocked(options: JoinOptions, joining: Joining): Promise<Joine
   const { directory } = options
   const store = await openDatabase(directory)
   try {
-    await demandNoMember(store, directory)
+    await requireNoMember(store, directory)
     const genesis = genesisOf(directory, joining)
     const answer = await askSponsor(options, joining, genesis)
     const self = joining.config.site.name
@@ -262,7 +262,7 @@ async function openDatabase(directory: string): Promise<Store> {
   }
 }
 
-async function demandNoMember(store: Store, directory: string): Promise<void> {
+async function requireNoMember(store: Store, directory: string): Promise<void> {
   const tables = await store.loadAll()
   const head = ledgerHead(draft<CoreTables>(tables))
   if (!head) return
@@ -294,7 +294,7 @@ function genesisOf(directory: string, { token, config, keys }: Joining): string 
 
 async function askSponsor(
   options: JoinOptions, { token, config, keys }: Joining, genesis: string,
-): Promise<JoinAnswer> {
+): Promise<JoinResponse> {
   const { joinVia } = await import('../net/network.ts')
   const { sponsor, addresses, secret } = token
   const timeoutMs = options.timeoutMs ?? joinTimeoutMs

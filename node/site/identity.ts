@@ -98,7 +98,7 @@ function readKeyText(path: string): string {
   }
   try {
     // Checked on the open file, so that nobody can exchange it in between.
-    demandPrivate(path, fstatSync(handle))
+    requirePrivate(path, fstatSync(handle))
     const bytes = Buffer.alloc(keyFileBytes + 1)
     const count = readSync(handle, bytes, 0, bytes.length, 0)
     const text = bytes.toString('latin1', 0, count)
@@ -109,7 +109,7 @@ function readKeyText(path: string): string {
   }
 }
 
-function demandPrivate(path: string, stats: Stats): void {
+function requirePrivate(path: string, stats: Stats): void {
   if (!stats.isFile()) throw bad(path, 'expected a file, got something else', 'put the key there')
   const uid = process.getuid?.()
   if (uid !== undefined && stats.uid !== uid) {

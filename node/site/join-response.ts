@@ -7,7 +7,7 @@ import type { Draft } from '../../protocol/base/tables.ts'
 import { draft } from '../../protocol/base/tables.ts'
 import type { CoreTables, MemberRecord } from '../../protocol/machine/model/tables.ts'
 import { admitMember, isMember, logPublic, openLedger } from '../../protocol/rules/ledger/ledger.ts'
-import type { JoinAnswer, JoinToken } from '../../protocol/rules/ledger/membership.ts'
+import type { JoinResponse, JoinToken } from '../../protocol/rules/ledger/membership.ts'
 import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
 import { Problem } from '../system/failure.ts'
 
@@ -24,7 +24,7 @@ export interface Joined {
  * one that was sent. @throws Problem `untrue`
  */
 export function verifiedAnswer(
-  answer: JoinAnswer,
+  answer: JoinResponse,
   asked: { readonly token: JoinToken; readonly self: SiteName; readonly genesis: string },
 ): { readonly view: Draft<CoreTables>; readonly joined: Joined } {
   const { token, self, genesis } = asked
@@ -67,7 +67,7 @@ export function verifiedAnswer(
 function admitAll(
   view: Draft<CoreTables>,
   self: SiteName,
-  answer: JoinAnswer,
+  answer: JoinResponse,
   untrue: (what: string) => Problem,
 ): Map<SiteName, MemberRecord> {
   const members = new Map<SiteName, MemberRecord>()

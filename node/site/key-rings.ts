@@ -77,7 +77,7 @@ export function keepNote(ring: string, note: string): void {
 /**
  * A ledger that does not know the newest keys is older than they are. @throws StoreError QUARANTINE
  */
-export function demandNewestKeys(directory: string, member: MemberKeys | undefined): void {
+export function requireNewestKeys(directory: string, member: MemberKeys | undefined): void {
   const ring = readRings(directory).findLast(({ note }) => note !== undefined)
   const parsed = ring?.note === undefined ? undefined : parseStatement(ring.note)
   const statement = parsed?.ok ? parsed.value.statement : undefined

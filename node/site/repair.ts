@@ -138,7 +138,7 @@ function exported(
 
 async function beginEpoch(opened: Opened, from: ReadExport | undefined): Promise<Recovered> {
   const { directory, config, root, store, view } = opened
-  demandMember(opened)
+  requireMember(opened)
   const before = openHead(view)
   const now = clock.now()
   const late = takeRings(opened)
@@ -172,7 +172,7 @@ async function beginEpoch(opened: Opened, from: ReadExport | undefined): Promise
   }
 }
 
-function demandMember({ directory, config, view, root }: Opened): void {
+function requireMember({ directory, config, view, root }: Opened): void {
   const head = ledgerHead(view)
   if (!head) {
     throw new Problem('config', `the database of ${directory} has no ledger; this site belongs to `
@@ -230,7 +230,7 @@ export async function rotate(options: RepairOptions): Promise<Rotated> {
 
 async function changeKeys(opened: Opened): Promise<Rotated> {
   const { directory, root, store, view } = opened
-  demandMember(opened)
+  requireMember(opened)
   const markPath = join(directory, markName)
   await checkMark(markPath, store, ledgerHead(view))
   const held = view.get('quarantine', 'own')

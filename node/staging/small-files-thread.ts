@@ -11,7 +11,7 @@ import type { SmallKeeper } from './chunk-store.ts'
 import type { PlaceChunks } from './place-chunks.ts'
 import type { CollectPart, ResultPart } from './result-parts.ts'
 import type { CollectSmall, PlaceSmall, SmallTree } from './small-files.ts'
-import type { SmallAnswer, SmallRequest } from './small-files-worker.ts'
+import type { SmallResponse, SmallRequest } from './small-files-worker.ts'
 
 export interface SmallFiles extends SmallKeeper {
   /** Gives the tasks that are left to the thorough way. */
@@ -39,9 +39,9 @@ function filesOf(request: SmallRequest): number {
   }
 }
 
-type Resolve = (answer: SmallAnswer) => void
+type Resolve = (answer: SmallResponse) => void
 
-function isList(answer: SmallAnswer): answer is readonly number[] {
+function isList(answer: SmallResponse): answer is readonly number[] {
   return Array.isArray(answer)
 }
 
@@ -68,7 +68,7 @@ export function openSmallFiles(root: Opened, onLost: (cause: unknown) => void): 
     const thread = new Worker(new URL('./small-files-worker.ts', import.meta.url), {
       workerData: root.fd,
     })
-    thread.on('message', (answers: readonly SmallAnswer[]) => {
+    thread.on('message', (answers: readonly SmallResponse[]) => {
       underWay.shift()?.forEach((resolve, index) => resolve(answers[index]))
       if (underWay.length === 0) thread.unref()
     })
@@ -90,7 +90,7 @@ export function openSmallFiles(root: Opened, onLost: (cause: unknown) => void): 
     worker.postMessage(requests)
     ;[requests, asking] = [[], []]
   }
-  const ask = (request: SmallRequest): Promise<SmallAnswer> => new Promise((resolve) => {
+  const ask = (request: SmallRequest): Promise<SmallResponse> => new Promise((resolve) => {
     if (isOver) return resolve(undefined)
     if (asking.length === 0) queueMicrotask(flush)
     requests.push(request)

@@ -22,14 +22,14 @@ export type SmallRequest =
   | { readonly kind: 'touch' } & TouchChunk
   | { readonly kind: 'read' } & ReadChunk
 
-export type SmallAnswer =
+export type SmallResponse =
   | readonly number[] | SmallTree | ResultPart | KeptChunk | TouchedChunk | Uint8Array | undefined
 
 /** A descriptor of the whole process. */
 const root = { fd: Number(workerData) }
 const parts = openResultParts(root)
 
-function answer(request: SmallRequest): SmallAnswer {
+function answer(request: SmallRequest): SmallResponse {
   switch (request.kind) {
     case 'place': return placeSmall(root, request)
     case 'collect': return collectSmall(root, request)

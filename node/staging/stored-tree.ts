@@ -86,7 +86,7 @@ export async function loadTree(store: ChunkStore, treeHash: Hash): Promise<Loade
  * @throws CHUNK_MISSING, TREE_REFUSED
  */
 export async function loadPackedTree(store: ChunkStore, treeHash: Hash): Promise<LoadedTree> {
-  const root = unpackRoot(await demandChunk(store, treeHash, treeHash))
+  const root = unpackRoot(await requireChunk(store, treeHash, treeHash))
   if (!root.ok) throw treeRefused(treeHash, describeStageRefusal(root.refusal))
   const manifest = unpackManifest(root.value, await joinChunks(store, root.value.chunks, treeHash))
   if (!manifest.ok) throw treeRefused(treeHash, describeStageRefusal(manifest.refusal))
@@ -117,7 +117,7 @@ async function joinChunks(
   store: ChunkStore, hashes: readonly Hash[], treeHash: Hash,
 ): Promise<Buffer> {
   const pieces: Buffer[] = []
-  for (const hash of hashes) pieces.push(await demandChunk(store, hash, treeHash))
+  for (const hash of hashes) pieces.push(await requireChunk(store, hash, treeHash))
   return pieces.length === 1 ? pieces[0]! : Buffer.concat(pieces)
 }
 
@@ -125,7 +125,7 @@ export function treeRefused(treeHash: Hash, why: string): StagingError {
   return new StagingError('TREE_REFUSED', `tree ${treeHash} is refused: ${why}`)
 }
 
-async function demandChunk(store: ChunkStore, hash: Hash, treeHash: Hash): Promise<Buffer> {
+async function requireChunk(store: ChunkStore, hash: Hash, treeHash: Hash): Promise<Buffer> {
   const bytes = await store.read(hash)
   if (bytes) return bytes
   const what = `chunk ${hash} of tree ${treeHash} is not here`

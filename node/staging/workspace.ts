@@ -12,7 +12,7 @@ import type { Manifest, ManifestFile } from '../../protocol/rules/jobs/manifest.
 import { reservedName, sizeOf } from '../../protocol/rules/jobs/manifest.ts'
 import type { OutputPattern } from '../../protocol/rules/jobs/output-patterns.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
-import type { Report } from '../system/logger.ts'
+import type { Logger } from '../system/logger.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import type { Collected, CollectOptions } from './collect.ts'
 import { collectTree } from './collect.ts'
@@ -80,7 +80,7 @@ export interface WorkspaceOptions {
   /** Placing leaves at least this much of the disk free. Default 64 MiB. */
   readonly freeBytesMin?: number
   /** Told when the fast way for small files is lost. */
-  readonly report?: Pick<Report, 'warn'>
+  readonly logger?: Pick<Logger, 'warn'>
 }
 
 /** What placing files leaves of the disk, for the database and for others. */
@@ -92,7 +92,7 @@ const placedBytesMax = 64 * 1024
 const peekBytesMax = 4 * 1024 * 1024
 
 export async function openWorkspace(options: WorkspaceOptions): Promise<Workspace> {
-  const { store, report } = options
+  const { store, logger } = options
   const spool = resolve(options.spool)
   const first = await mkdir(spool, { recursive: true, mode: 0o700 })
   // Job accounts must be able to traverse the parents that were created.
@@ -135,7 +135,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     return join(spool, trancheId, String(taskIndex))
   }
   const small = openSmallFiles(root, (cause) => {
-    report?.warn('small files are staged the slow way until the next start: their thread is gone', {
+    logger?.warn('small files are staged the slow way until the next start: their thread is gone', {
       why: messageOf(cause),
     })
   })
@@ -164,7 +164,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
   return {
     directory: directoryOf,
     async place(manifest, directory, signal) {
-      await demandRoom(root, { spool, sizeBytes: sizeOf(manifest), freeBytesMin })
+      await requireRoom(root, { spool, sizeBytes: sizeOf(manifest), freeBytesMin })
       const made: string[] = []
       try {
         await using handle = await makeDirectories(root, namesOf(directory), directory, made)
@@ -280,7 +280,7 @@ async function makeDirectories(
   }
 }
 
-async function demandRoom(
+async function requireRoom(
   root: FileHandle, need: { spool: string; sizeBytes: number; freeBytesMin: number },
 ): Promise<void> {
   const { bavail, bsize } = await statfs(pathOf(root))

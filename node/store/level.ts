@@ -70,7 +70,7 @@ export async function openStore(directory: string, options: OpenOptions = {}): P
     await checkVersion(database)
     const found = await survey(database, directory)
     commits = openCommitCount(directory)
-    if (!options.acceptLostCommits) demandCommits(directory, found.mark.sequence, commits.last)
+    if (!options.acceptLostCommits) requireCommits(directory, found.mark.sequence, commits.last)
     syncDirectory(directory)
     kept?.drop()
     return storeOn(database, directory, { found, commits })
@@ -84,7 +84,7 @@ export async function openStore(directory: string, options: OpenOptions = {}): P
   }
 }
 
-function demandCommits(directory: string, found: number, counted: number): void {
+function requireCommits(directory: string, found: number, counted: number): void {
   if (found >= counted) return
   throw new StoreError('QUARANTINE', `${commitCountPath(directory)} says that ${counted} commits `
     + `were made, but the database has only ${found}. It was restored from a backup or has lost `

@@ -11,14 +11,14 @@ import { clock } from './clock.ts'
 export type Level = 'debug' | 'info' | 'warn' | 'error'
 export type Fields = Readonly<Record<string, unknown>>
 
-export interface Report {
+export interface Logger {
   log(level: Level, text: string, fields?: Fields): void
   debug(text: string, fields?: Fields): void
   info(text: string, fields?: Fields): void
   warn(text: string, fields?: Fields): void
   error(text: string, fields?: Fields): void
   /** The same log with these fields on every line, such as `{ part: 'net' }`. */
-  with(fields: Fields): Report
+  with(fields: Fields): Logger
   /** From now on `secret` is shown as `[secret]` wherever it occurs. */
   conceal(secret: string): void
   /** Lines by level, and `left_out`. */
@@ -32,7 +32,7 @@ export interface Sink {
   readonly writableLength?: number
 }
 
-export interface ReportOptions {
+export interface LoggerOptions {
   readonly sink: Sink
   readonly level: Level
   /** Lines for people instead of JSON. */
@@ -53,7 +53,7 @@ const concealedMax = 64
 const secretName = /secret|seed|private|password|passphrase|token|credential|authorization/i
 const joinToken = /gridnode-join-v1\.[A-Za-z0-9_-]+/g
 
-export function createReport(options: ReportOptions): Report {
+export function createLogger(options: LoggerOptions): Logger {
   const now = options.now ?? (() => clock.now())
   const concealed: string[] = []
   const counts = { debug: 0, info: 0, warn: 0, error: 0, left_out: 0 }
@@ -92,7 +92,7 @@ export function createReport(options: ReportOptions): Report {
     bucket.tokens -= 1
     write(epochMs, level, text, fields)
   }
-  const wrap = (own: Fields): Report => ({
+  const wrap = (own: Fields): Logger => ({
     log: (level, text, fields = {}) => log(level, text, { ...own, ...fields }),
     debug: (text, fields = {}) => log('debug', text, { ...own, ...fields }),
     info: (text, fields = {}) => log('info', text, { ...own, ...fields }),
@@ -108,13 +108,13 @@ export function createReport(options: ReportOptions): Report {
 }
 
 /** The log of a running node. */
-export function stderrReport(options: {
+export function stderrLogger(options: {
   readonly level: Level
   readonly linesPerSecondMax: number
-}): Report {
+}): Logger {
   // A reader that has gone must not end the node.
   process.stderr.on('error', () => {})
-  return createReport({
+  return createLogger({
     ...options,
     sink: process.stderr,
     readable: process.stderr.isTTY,

@@ -68,7 +68,7 @@ export function openHistogram(bounds: readonly number[], worstMs = 600_000): His
 }
 
 /** What a node measures while it runs. */
-export interface Measures {
+export interface Measurements {
   /** One synced batch of the database. */
   readonly commit: Histogram
   /** Commands of the local scheduler. */
@@ -78,7 +78,7 @@ export interface Measures {
   stop(): void
 }
 
-export function openMeasures(): Measures {
+export function openMeasurements(): Measurements {
   const commands = (): Histogram => openHistogram([0.1, 1, 10, 60])
   const delay = openHistogram([0.01, 0.1, 1, 10], 60_000)
   let dueMs = clock.monotonicMs() + delayEveryMs

@@ -1,7 +1,7 @@
 // What a start has opened, so that a stop, or a start that fails, closes all of it.
 
 import { messageOf } from './failure.ts'
-import type { Report } from './logger.ts'
+import type { Logger } from './logger.ts'
 
 /** Things to close, the last opened first. */
 export class Opened {
@@ -12,12 +12,12 @@ export class Opened {
     return thing
   }
 
-  async close(report?: Report): Promise<void> {
+  async close(logger?: Logger): Promise<void> {
     for (const close of this.#closers.splice(0).reverse()) {
       try {
         await close()
       } catch (error) {
-        report?.error('closing failed', { error: messageOf(error) })
+        logger?.error('closing failed', { error: messageOf(error) })
       }
     }
   }
@@ -30,13 +30,13 @@ export interface Phase {
 
 /** Runs `open`. If it throws, closes everything that it has added to `opened` and rethrows. */
 export async function openPhase<T extends object>(
-  report: Report, open: (opened: Opened) => Promise<T>,
+  logger: Logger, open: (opened: Opened) => Promise<T>,
 ): Promise<T & Phase> {
   const opened = new Opened()
   try {
-    return { ...await open(opened), close: () => opened.close(report) }
+    return { ...await open(opened), close: () => opened.close(logger) }
   } catch (error) {
-    await opened.close(report)
+    await opened.close(logger)
     throw error
   }
 }

@@ -70,7 +70,7 @@ export function withNearlySpent(
  * than months, so `spent` comes from the sums that `gridnode report` shows.
  */
 function slicesRow(
-  { self, view, now }: Books, project: string, leftOfPerson: bigint | undefined,
+  { self, view, now }: Books, project: string, leftOfUser: bigint | undefined,
 ): AllowanceRow {
   const month = monthOf(now)
   const all = [...view.entries('ledgerGrants')].map(([, grant]) => grant).filter((grant) =>
@@ -85,7 +85,7 @@ function slicesRow(
     const isOurs = used.slice && used.month === month && used.home === self.site
     if (isOurs && isSameProject(used.project, project)) spent += used.amount
   }
-  const left = leftOfPerson !== undefined && leftOfPerson < free ? leftOfPerson : free
+  const left = leftOfUser !== undefined && leftOfUser < free ? leftOfUser : free
   return {
     project, of: self.people!.projects.get(project)!.of!, period: 'month', beyond: 'stop',
     gets: String(spent + held + free), spent: String(spent), held: String(held), left: String(left),

@@ -3,7 +3,7 @@
 
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import { refuse } from '../../protocol/base/outcome.ts'
-import type { NoticeWishes } from '../../protocol/rules/jobs/constraints.ts'
+import type { NoticeConstraints } from '../../protocol/rules/jobs/constraints.ts'
 import { everyNoticeKind, mailAddresses } from '../../protocol/rules/jobs/constraints.ts'
 import { choicesOf, choose } from './preferences.ts'
 import { mailRuleText, recipientsOf } from '../config/mail-recipients.ts'
@@ -11,15 +11,15 @@ import { mailRuleText, recipientsOf } from '../config/mail-recipients.ts'
 /** Among a person's choices: the kinds with commas between them, a blank, the address. */
 const name = 'notices'
 
-export function usualNotices(directory: string, user: string): NoticeWishes {
+export function usualNotices(directory: string, user: string): NoticeConstraints {
   const [kinds = '', to = ''] = (choicesOf(directory, user)[name] ?? '').split(' ')
   const notify = everyNoticeKind.filter((kind) => kinds.split(',').includes(kind))
   return { ...(notify.length > 0 && { notify }), ...(mailAddresses.test(to) && { notify_to: to }) }
 }
 
 /** @param domains to which the site sends mail */
-export function wishNotices(
-  directory: string, user: string, { notify = [], notify_to: to = '' }: NoticeWishes,
+export function constraintNotices(
+  directory: string, user: string, { notify = [], notify_to: to = '' }: NoticeConstraints,
   domains: readonly string[],
 ): Outcome<void, string> {
   if (recipientsOf({ user, to }, domains).rejected.length > 0) return refuse(mailRuleText(domains))

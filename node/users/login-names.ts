@@ -3,14 +3,14 @@
 
 import type { Tables } from '../../protocol/base/tables.ts'
 import { domainLogin } from '../../protocol/rules/jobs/users/login-name.ts'
-import type { Person } from '../../protocol/rules/jobs/users/user-note.ts'
+import type { User } from '../../protocol/rules/jobs/users/user-note.ts'
 import { viewOf } from '../loop/tables.ts'
 import type { Login } from './login-proof.ts'
 import { accountNamed } from './login-proof.ts'
 
 /** Undefined if the login may use the name that `person` claims. */
 export async function whyNotNamed(
-  tables: Tables, { user: login, account }: Login, { user, key }: Person,
+  tables: Tables, { user: login, account }: Login, { user, key }: User,
 ): Promise<string | undefined> {
   if (user === login) return undefined
   const bind = `ask the administrator for gridnode people bind ${user} ${key}`

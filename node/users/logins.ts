@@ -13,7 +13,7 @@ import { readLogin } from '../../protocol/rules/jobs/users/login.ts'
 import type { Session } from '../../protocol/rules/jobs/users/session-text.ts'
 import { sessionText } from '../../protocol/rules/jobs/users/session-text.ts'
 import type { ConsoleConfig } from '../config/console.ts'
-import type { LoginAnswer, SessionAnswer, TicketAnswer } from '../http/api/console.ts'
+import type { LoginResponse, SessionResponse, TicketResponse } from '../http/api/console.ts'
 import type { Viewer } from '../http/caller.ts'
 import type { ApiRefusal, Reply } from '../http/refusal.ts'
 import { refused } from '../http/refusal.ts'
@@ -22,7 +22,7 @@ import { get } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import { clock as systemClock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
-import type { People } from './users.ts'
+import type { Users } from './users.ts'
 import { refusalOf } from '../loop/refusals.ts'
 
 const minuteMs = 60_000
@@ -46,23 +46,23 @@ export interface LoginParts extends Pick<ConsoleConfig, 'url' | 'staySeconds' | 
   readonly site: SiteName
   readonly loop: Loop
   readonly watchers: Watchers
-  readonly people: People
+  readonly people: Users
   /** For tests. */
   readonly clock?: Pick<typeof systemClock, 'now'>
 }
 
 export interface Logins extends Pick<ConsoleConfig, 'others'> {
   /** Takes the signed note of a user who wants to let a browser in. */
-  begin(note: string, isAdmin: boolean): Reply<LoginAnswer>
+  begin(note: string, isAdmin: boolean): Reply<LoginResponse>
   /** A browser shows the code of its link, or a key that is known. */
-  open(asked: Omit<Session, 'site'> & { readonly signature: string }): Reply<SessionAnswer>
+  open(asked: Omit<Session, 'site'> & { readonly signature: string }): Reply<SessionResponse>
   /**
    * Who has that session now. `idleSeconds`: how long ago a person last did something in the page,
    * which asks for news by itself; a request that does not say it is no use.
    */
   viewerOf(session: string, idleSeconds?: number): Viewer | undefined
   /** An address for one download, good once. */
-  ticket(path: string, viewer: Viewer): Reply<TicketAnswer>
+  ticket(path: string, viewer: Viewer): Reply<TicketResponse>
   /** `isResumed`: continues a download of results that this ticket began within a day. */
   useTicket(
     ticket: string, isResumed?: boolean,

@@ -3,32 +3,32 @@
 
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
-import type { Report } from '../system/logger.ts'
-import type { People } from './users.ts'
+import type { Logger } from '../system/logger.ts'
+import type { Users } from './users.ts'
 import { collectErasedFiles } from './remove-user.ts'
 
 const intervalMs = 60_000
 
-export interface PeopleUpkeep {
+export interface UsersUpkeep {
   /** Starts a round now, such as after a reload. */
   look(): void
   stop(): void
 }
 
-export function openPeopleUpkeep(
-  { people, chunks, directory, report }: {
-    readonly people: People; readonly chunks: ChunkStore; readonly directory: string
-    readonly report: Report
+export function openUsersUpkeep(
+  { people, chunks, directory, logger }: {
+    readonly people: Users; readonly chunks: ChunkStore; readonly directory: string
+    readonly logger: Logger
   },
-): PeopleUpkeep {
+): UsersUpkeep {
   let isStopped = false
   let reported = ''
   const round = async (): Promise<void> => {
     const jobs = await people.recheckMembers()
-    if (jobs.length > 0) report.info('jobs were held because their owners left a project', { jobs })
+    if (jobs.length > 0) logger.info('jobs were held because their owners left a project', { jobs })
     const left = people.removeStrayFiles()
     if (left.length > 0 && left.join() !== reported) {
-      report.warn('people/ has directories that are not empty; remove them as root', { left })
+      logger.warn('people/ has directories that are not empty; remove them as root', { left })
     }
     reported = left.join()
     await collectErasedFiles(directory, chunks)
@@ -36,7 +36,7 @@ export function openPeopleUpkeep(
   const look = (): void => {
     timer.stop()
     if (isStopped) return
-    void round().catch((error: unknown) => report.warn('cannot recheck the users', { error }))
+    void round().catch((error: unknown) => logger.warn('cannot recheck the users', { error }))
       .finally(() => {
         timer.stop()
         if (!isStopped) timer = clock.after(intervalMs, look)

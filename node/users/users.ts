@@ -12,14 +12,14 @@ import type { Job } from '../../protocol/machine/model/home-records.ts'
 import type { KnownKey } from '../../protocol/machine/model/user-records.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import type { Person } from '../../protocol/rules/jobs/users/user-note.ts'
-import { readPerson } from '../../protocol/rules/jobs/users/user-note.ts'
+import type { User } from '../../protocol/rules/jobs/users/user-note.ts'
+import { readUser } from '../../protocol/rules/jobs/users/user-note.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { configuredName } from '../../protocol/rules/jobs/users/project-name.ts'
 import { parseSshKey } from '../../protocol/rules/jobs/users/ssh-key.ts'
 import type { JobSummary } from '../http/api/jobs.ts'
 import type {
-  AccountAnswer, AllowanceRow, ForgetResponse, KeyRow, NonceAnswer, PersonRow, ProjectRow,
+  AccountResponse, AllowanceRow, ForgetResponse, KeyRow, NonceResponse, UserRow, ProjectRow,
 } from '../http/api/users.ts'
 import type { ApiRefused, Reply } from '../http/refusal.ts'
 import { refused } from '../http/refusal.ts'
@@ -45,7 +45,7 @@ const noteAgeMsMax = 10 * 60_000
 
 type Asked<Kind extends Event['kind']> = Omit<EventOf<Kind>, 'at' | 'request'>
 
-export interface PeopleParts {
+export interface UsersParts {
   /** As the config is now. */
   self(): Pick<Self, 'site' | 'people'>
   readonly directory: string
@@ -53,7 +53,7 @@ export interface PeopleParts {
   readonly watchers: Watchers
 }
 
-export interface People {
+export interface Users {
   /** Undefined when the key may speak for that name [NAME-1]. */
   whyUnproven(key: string, user: string): ApiRefused | undefined
   /** Undefined when the key was not taken back. Nobody can use one that was. */
@@ -68,7 +68,7 @@ export interface People {
   nearlySpentFor(job: Job): Pick<JobSummary, 'allowance'>
   /** The same in a list. What pays for several jobs is added up once. */
   withNearlySpent(jobs: readonly JobSummary[]): readonly JobSummary[]
-  nonce(): Reply<NonceAnswer>
+  nonce(): Reply<NonceResponse>
   /** The user has written the note into the file that is named by the nonce. */
   proveByLogin(nonce: string): Reply<{ readonly detail: string }>
   /** The administrator says whose a key is; an SSH key as the line of its file. */
@@ -78,22 +78,22 @@ export interface People {
   recheckMembers(): Promise<readonly string[]>
   /** Empties `people/` except for pending proofs. Returns names that it cannot remove. */
   removeStrayFiles(): readonly string[]
-  list(user: string | undefined): readonly PersonRow[]
+  list(user: string | undefined): readonly UserRow[]
   projects(name: string | undefined): readonly ProjectRow[]
-  account(user: string): Promise<AccountAnswer>
+  account(user: string): Promise<AccountResponse>
   /** A signed request of the verbs `account` and `claim`. */
-  answer(request: JobRequest, isAdmin: boolean): Reply<AccountAnswer>
+  answer(request: JobRequest, isAdmin: boolean): Reply<AccountResponse>
 }
 
 /** Where users write their proofs: each may make files there, and see none of the others'. */
-export function makePeopleDirectory(directory: string, socketPath: string): void {
+export function makeUsersDirectory(directory: string, socketPath: string): void {
   const path = join(directory, 'people')
   mkdirSync(path, { recursive: true })
   chownSync(path, -1, statSync(socketPath).gid)
   chmodSync(path, 0o1730)
 }
 
-export function openPeople(parts: PeopleParts): People {
+export function openUsers(parts: UsersParts): Users {
   const { self, directory, loop, watchers } = parts
   const { site } = self()
   const groups = openGroups()
@@ -109,7 +109,7 @@ export function openPeople(parts: PeopleParts): People {
     const answer = await watchers.ask((request) => loop.push({ ...event, request }))
     return answer.kind === 'done' ? ok({ detail: answer.detail }) : refusalOf(answer)
   }
-  const prove = (person: Person, proof: Pick<KnownKey, 'how' | 'account' | 'login'>) => ask({
+  const prove = (person: User, proof: Pick<KnownKey, 'how' | 'account' | 'login'>) => ask({
     kind: 'keyProven', key: person.key,
     proven: { user: person.user, about: person.about, ...proof },
   })
@@ -155,7 +155,7 @@ export function openPeople(parts: PeopleParts): People {
 
   const claim = async (request: JobRequest): Reply<{ readonly detail: string }> => {
     const { person: note, signature } = request.claim ?? { person: '', signature: '' }
-    const person = readPerson(note)
+    const person = readUser(note)
     if (!person.ok) return refused('malformed', `the claim: ${person.refusal}`)
     const { user, key, at } = person.value
     const isFor = person.value.site === site && key === request.key && user === request.user
@@ -225,7 +225,7 @@ export function openPeople(parts: PeopleParts): People {
       const login = await loginBehind(join(directory, 'people', nonce))
       if (!login.ok) return refused('no_proof', login.refusal)
       const { user, account, text } = login.value
-      const person = readPerson(text)
+      const person = readUser(text)
       if (!person.ok) return refused('no_proof', `the file: ${person.refusal}`)
       if (person.value.nonce !== nonce || person.value.site !== site) {
         return refused('no_proof', 'the file was written for another question')
@@ -244,10 +244,10 @@ export function openPeople(parts: PeopleParts): People {
     },
     projects: (name) => projectRows({ self: self(), view: view(), now: clock.now() }, name),
     list(user) {
-      const people = Map.groupBy(sorted(loop.tables, 'keys')
+      const users = Map.groupBy(sorted(loop.tables, 'keys')
         .filter(([, key]) => key.state === 'good' && (user === undefined || key.user === user)),
       ([, key]) => key.user)
-      return [...people].map(([name, keys]) => {
+      return [...users].map(([name, keys]) => {
         const account = keys.find(([, key]) => key.account >= 0)?.[1].account
         return { user: name, keys: keys.map(keyRow), ...(account !== undefined && { account }) }
       })

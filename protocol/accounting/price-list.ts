@@ -45,15 +45,15 @@ export function guestsText({ guests, epochMs, offsetMinutes = 0, offsetChanges }
   if (!guests) return ''
   const zone = { offsetMinutes, offsetChanges }
   const { fromEpochMs, untilEpochMs, cores } = guests
-  const from = fromEpochMs > epochMs ? ` from ${momentText(fromEpochMs, zone)}` : ''
+  const from = fromEpochMs > epochMs ? ` from ${timeText(fromEpochMs, zone)}` : ''
   const until = untilEpochMs === undefined ? ''
-    : ` until ${momentText(untilEpochMs, zone)}`
+    : ` until ${timeText(untilEpochMs, zone)}`
   const most = cores === undefined ? '' : ` on at most ${coresText(cores)}`
   return `guests${from}${until}${most}`
 }
 
 /** `sat 14:05`, by the clock of the site */
-export function momentText(epochMs: number, zone: Zone): string {
+export function timeText(epochMs: number, zone: Zone): string {
   const { day, time } = weekTime(epochMs, zone)
   return `${day} ${time}`
 }

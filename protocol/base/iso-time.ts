@@ -23,6 +23,6 @@ export function isoTime(epochMs: number): string {
 }
 
 /** `2026-11-20 12:04:31Z`, in sentences for people; the command line shows it in their own zone. */
-export function momentText(epochMs: number): string {
+export function timeText(epochMs: number): string {
   return `${isoTime(epochMs).slice(0, 19).replace('T', ' ')}Z`
 }

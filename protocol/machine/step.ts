@@ -39,8 +39,8 @@ import { onHeadShown, proveMarked } from './home/proofs.ts'
 import { onClause } from './home/clause.ts'
 import { onCancelRequested, onJobSubmitted } from './home/jobs.ts'
 import { onControlled } from './home/task-control.ts'
-import { onPulse } from './home/leases.ts'
-import { onKeyProven, onKeyRemoved, onPersonForgotten, onProjectHeard } from './home/users/users.ts'
+import { onHeartbeat } from './home/leases.ts'
+import { onKeyProven, onKeyRemoved, onUserForgotten, onProjectHeard } from './home/users/users.ts'
 import { onEstimateRequested } from './home/estimate.ts'
 import { onQuoteRequested } from './home/quotes.ts'
 import { onHostUp, placeMarked, roundsSoon } from './home/placing.ts'
@@ -60,7 +60,7 @@ import { onGuestsEndRequested } from './host/guests.ts'
 import { onHold, onHoldProof, onPayerReplayed } from './host/allocations.ts'
 import { onOperatorRequest } from './operator/operator.ts'
 import { onPeerUp as quietOnUp, onReconciled } from './federation/reconcile.ts'
-import { onHomeUp, onPulseHeard } from './host/heartbeat.ts'
+import { onHomeUp, onHeartbeatHeard } from './host/heartbeat.ts'
 import { reportMarked } from './host/reports.ts'
 import { onTaskCollectFailed, onTaskCollected, onTasksObserved } from './host/tasks.ts'
 import {
@@ -142,7 +142,7 @@ function route(turn: Turn, event: Event): void {
     case 'keyRemoved': return onKeyRemoved(turn, event)
     case 'projectHeard': return onProjectHeard(turn, event)
     case 'userErased': return eraseUser(turn, event)
-    case 'personForgotten': return onPersonForgotten(turn, event)
+    case 'personForgotten': return onUserForgotten(turn, event)
     case 'acted': return onActed(turn, event)
     case 'quoteRequested': return onQuoteRequested(turn, event)
     case 'estimateRequested': return onEstimateRequested(turn, event)
@@ -236,8 +236,8 @@ function dispatch(turn: Turn, from: SiteName, message: Message): void {
       for (const ack of message.acks) onAck(turn, from, ack)
       return undefined
     }
-    case 'pulse': return onPulse(turn, from, message)
-    case 'pulse_heard': return onPulseHeard(turn, from, message)
+    case 'pulse': return onHeartbeat(turn, from, message)
+    case 'pulse_heard': return onHeartbeatHeard(turn, from, message)
     case 'charter': return onCharter(turn, from, message)
     case 'head_wanted': return onHeadWanted(turn, from, message)
     case 'head': return onHead(turn, from, message)

@@ -34,7 +34,7 @@ import { onKeptOutEnded } from './host/excluded-jobs.ts'
 import { onCheckDue } from './host/allocations.ts'
 import { onMeter } from './host/meter.ts'
 import { onReconcileDue } from './federation/reconcile.ts'
-import { onPulseDue } from './host/heartbeat.ts'
+import { onHeartbeatDue } from './host/heartbeat.ts'
 import { onRetry, onStopRetry } from './host/tranches.ts'
 import type { TimerKind } from './model/timer-names.ts'
 import { isTimerKind } from './model/timer-names.ts'
@@ -84,7 +84,7 @@ function onTimer(turn: Turn, kind: TimerKind, name: string): void {
     case 'bidder': return onBidderLate(turn, name)
     case 'idle': return onIdle(turn, name as ContractId)
     case 'report': return void turn.toReport.add(name as TrancheId)
-    case 'pulse': return onPulseDue(turn, name as SiteName)
+    case 'pulse': return onHeartbeatDue(turn, name as SiteName)
     case 'guest': return onKeptOutEnded(turn, name)
     case 'hours': return onHoursOver(turn, name as TrancheId)
     case 'keep': return onKeepEnded(turn, name as TrancheId)

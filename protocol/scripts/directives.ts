@@ -16,7 +16,7 @@ import { readGridEngine } from './grid-engine/script.ts'
 import type { JobOptions } from './options/job-options.ts'
 import { joinJobOptions, overrideJobOptions } from './options/job-options.ts'
 import { ownOptionAliases, ownOptionNames, readOwnOption } from './options/native-options.ts'
-import { pbsFlavour, readPbs } from './pbs/script.ts'
+import { pbsFlavor, readPbs } from './pbs/script.ts'
 import { firstCommandLine, otherDashes, splitWords } from './options/script-lines.ts'
 import { readSlurm } from './slurm/script.ts'
 
@@ -196,7 +196,7 @@ export function dialectOf(script: string, asked: Dialect | undefined): Dialect |
   if (asked !== undefined) return asked
   switch (directiveLines(script)[0]?.family) {
     case 'SBATCH': return 'slurm'
-    case 'PBS': return pbsFlavour(script)
+    case 'PBS': return pbsFlavor(script)
     case 'BSUB': return 'lsf'
     case '$': return 'grid_engine'
     default: return undefined

@@ -103,7 +103,7 @@ export function jobDocument(request: JobRequest): Outcome<JobDocument, BadJob> {
 }
 
 /** What is wished beside the job, but for times, which are the submitter's local ones. */
-export function timelessWishes(options: JobOptions): Outcome<JobChange, BadJob> {
+export function timelessConstraints(options: JobOptions): Outcome<JobChange, BadJob> {
   const { deadline, startBy, late, atMost, sitesMax, notify, notifyTo } = options
   if (late !== undefined && !deadline && !startBy) {
     return bad('--late says what becomes of tasks that miss --deadline or --start-by: give one ' +

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ChangesAnswer } from '../../node/http/api/console.ts'
+import type { ChangesResponse } from '../../node/http/api/console.ts'
 import { ageMaxMs, restMs } from '../../node/console/page/shared/while-visible.ts'
 import type { Site } from '../e2e/site.ts'
 import type { Page } from '../node/console/rig/browser.ts'
@@ -88,7 +88,7 @@ export function openPages(site: Site, pages: readonly Questions[]): OpenPages {
       const askedMs = performance.now()
       asked += 1
       const changes = `/v1/view/changes${since === '' ? '' : `?wait=12&since=${since}`}`
-      const news = JSON.parse(String(await ask(site, changes, headers, agent))) as ChangesAnswer
+      const news = JSON.parse(String(await ask(site, changes, headers, agent))) as ChangesResponse
       const tookMs = performance.now() - askedMs
       const isDue = (path: string): boolean => news.at !== since && performance.now() -
         (answeredMs.get(path) ?? -Infinity) >= ageMaxMs(path.slice(1), news.jobs)

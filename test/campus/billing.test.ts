@@ -3,7 +3,7 @@
 // takes 25 s
 
 import type { JobSummary } from '../../node/http/api/jobs.ts'
-import type { ReportAnswer } from '../../node/http/api/report.ts'
+import type { ReportResponse } from '../../node/http/api/report.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus } from './campus.ts'
 
@@ -34,7 +34,7 @@ t('a job is charged to the account of its home, invoiced, recorded and refunded'
   assert.match(await host.user('root').run('squeue -h -t all -o %a'), 'grid_embedded.example')
 
   const report = async () =>
-    JSON.parse(await admin.run('gridnode report --by month --json')) as ReportAnswer
+    JSON.parse(await admin.run('gridnode report --by month --json')) as ReportResponse
   await eventually(async () => (await report()).total.amount === '2000000')
   const month = (await report()).rows.find(({ amount }) => amount !== '0')!.of[0]!
   const invoice = () => hostAdmin.run(`gridnode invoice ${home.name} -p ${month}`)

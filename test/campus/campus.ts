@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { bundleProgram } from '../../cli/build/bundle.ts'
 import type { OfferRow } from '../../node/http/api/jobs.ts'
-import type { InviteAnswer } from '../../node/http/api/site.ts'
+import type { InviteResponse } from '../../node/http/api/site.ts'
 import { demandNamespaces, openStar } from '../e2e/namespaces.ts'
 import type { Star } from '../e2e/namespaces.ts'
 import type { Context } from '../harness.ts'
@@ -98,7 +98,7 @@ async function federate(sites: readonly CampusSite[]): Promise<void> {
   const [founder, ...others] = sites
   await founder!.start()
   await allOf(others.map(async (site) => {
-    const { token } = await founder!.client.post<InviteAnswer>(
+    const { token } = await founder!.client.post<InviteResponse>(
       '/v1/invites', { valid_seconds: 600 })
     await site.user('gridnode').run('gridnode join -', { input: token })
     await site.start()

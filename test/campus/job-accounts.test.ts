@@ -3,7 +3,7 @@
 // whole check only
 // takes 40 s
 
-import type { HealthAnswer } from '../../node/http/api/health.ts'
+import type { HealthResponse } from '../../node/http/api/health.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus } from './campus.ts'
 import type { Campus, SiteId, User } from './campus.ts'
@@ -64,7 +64,7 @@ for (const [host, home] of [['slurm', 'sge'], ['sge', 'slurm'], ['embedded', 'sl
     await eventually(async () => !await sleeps(), { what: 'the process ends with its client' })
     await bob.run(`gridnode cancel ${other.job}`)
     await eventually(() => !site.user('root').exists(other.path), { what: 'the cleanup' })
-    const { findings } = await site.client.get<HealthAnswer>('/v1/health')
+    const { findings } = await site.client.get<HealthResponse>('/v1/health')
     assert.equal(findings.filter(({ check }) => /isolation|job_accounts/.test(check)), [])
   })
 }

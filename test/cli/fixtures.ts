@@ -1,7 +1,7 @@
 // Answers of a node, typed by its API: a federation of three sites, and jobs in several states.
 
 import type {
-  JobDetail, JobSummary, OfferRow, PeerRow, TaskCounts, WhyAnswer,
+  JobDetail, JobSummary, OfferRow, PeerRow, TaskCounts, WhyResponse,
 } from '../../node/http/api/jobs.ts'
 import { fixtureEpochMs } from './fixture-node.ts'
 
@@ -146,7 +146,7 @@ export const offerRows: readonly OfferRow[] = [
   },
 ]
 
-export const whyAnswer: WhyAnswer = {
+export const whyAnswer: WhyResponse = {
   job: '3f2a91c0b7d4',
   note: '5 tasks run at b.example and c.example, 8 wait for a slot',
   rounds: [

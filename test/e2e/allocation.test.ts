@@ -5,7 +5,7 @@
 
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { FederationAnswer } from '../../node/http/api/jobs.ts'
+import type { FederationResponse } from '../../node/http/api/jobs.ts'
 import { suite, assert, eventually } from '../harness.ts'
 import { blocksOf, read, section } from '../docs/pages.ts'
 import type { Federation } from './federation.ts'
@@ -19,8 +19,8 @@ let federation: Federation
 const names = ['a.example', 'b.example', 'c.example', 'd.example'] as const
 const founder = (): Site => federation.site('a.example')
 const home = (): Site => federation.site('b.example')
-const view = (site: Site): Promise<FederationAnswer> =>
-  site.client.get<FederationAnswer>('/v1/federation')
+const view = (site: Site): Promise<FederationResponse> =>
+  site.client.get<FederationResponse>('/v1/federation')
 
 t.before(async (ctx) => {
   federation = await openFederation(ctx, {

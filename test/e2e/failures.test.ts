@@ -5,7 +5,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type {
-  JobSummary, NodeInfo, OfferRow, SubmitAnswer, WhyRow,
+  JobSummary, NodeInfo, OfferRow, SubmitResponse, WhyRow,
 } from '../../node/http/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { suite, assert, eventually } from '../harness.ts'
@@ -73,7 +73,7 @@ async function rowsOf(job: string, round = 1): Promise<Map<string, WhyRow>> {
 t('two submits at once: the same note is one job, two notes are two', async () => {
   const same = await prepare({ script: trivial })
   const other = await prepare({ script: trivial })
-  const post = (note: string) => home().client.post<SubmitAnswer>('/v1/jobs', note)
+  const post = (note: string) => home().client.post<SubmitResponse>('/v1/jobs', note)
   const [one, two, three] =
     await Promise.all([post(same.note), post(same.note), post(other.note)])
   assert.equal(one!.job, two!.job)

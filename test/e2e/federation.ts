@@ -4,9 +4,9 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join as joinPath } from 'node:path'
-import type { JobDetail, OfferRow, PeerRow, WhyAnswer } from '../../node/http/api/jobs.ts'
-import type { ExportAnswer, LedgerEntryRow, LedgerSummary } from '../../node/http/api/ledger.ts'
-import type { InviteAnswer } from '../../node/http/api/site.ts'
+import type { JobDetail, OfferRow, PeerRow, WhyResponse } from '../../node/http/api/jobs.ts'
+import type { ExportResponse, LedgerEntryRow, LedgerSummary } from '../../node/http/api/ledger.ts'
+import type { InviteResponse } from '../../node/http/api/site.ts'
 import { init, join } from '../../node/site/enroll.ts'
 import { directoryFiles } from '../../cli/verify/log-files.ts'
 import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
@@ -98,7 +98,7 @@ export async function openFederation(ctx: Context, plan: FederationPlan): Promis
   const [founder, ...others] = sites
   await founder!.start()
   for (const site of others) {
-    const { token } = await founder!.client.post<InviteAnswer>(
+    const { token } = await founder!.client.post<InviteResponse>(
       '/v1/invites', { valid_seconds: 600 })
     if (network) runThere(network.within(site.name), ['join', '--dir', site.directory, token])
     else await join({ directory: site.directory, token })
@@ -141,8 +141,8 @@ export function jobOf(site: Site, job: string): Promise<JobDetail> {
   return site.client.get<JobDetail>(`/v1/jobs/${job}`)
 }
 
-export function whyOf(site: Site, job: string): Promise<WhyAnswer> {
-  return site.client.get<WhyAnswer>(`/v1/jobs/${job}/why`)
+export function whyOf(site: Site, job: string): Promise<WhyResponse> {
+  return site.client.get<WhyResponse>(`/v1/jobs/${job}/why`)
 }
 
 export function ledgerOf(site: Site): Promise<LedgerSummary> {
@@ -228,7 +228,7 @@ export async function untilExportsHold(
     const directory = joinPath(federation.directory, `exports-${exports++}`)
     mkdirSync(directory)
     for (const { name, client } of federation.sites.filter((one) => one.running())) {
-      await client.post<ExportAnswer>('/v1/ledger/export', {
+      await client.post<ExportResponse>('/v1/ledger/export', {
         directory: joinPath(directory, name),
       })
     }

@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { readKeys } from '../../node/site/identity.ts'
 import type { NodeInfo, PeerRow } from '../../node/http/api/jobs.ts'
-import type { ExportAnswer } from '../../node/http/api/ledger.ts'
+import type { ExportResponse } from '../../node/http/api/ledger.ts'
 import { encodeRequest } from '../../node/staging/frames.ts'
 import type { Network } from '../../node/net/interface.ts'
 import { startNetwork } from '../../node/net/network.ts'
@@ -166,7 +166,7 @@ async function refusedToAsk(
 async function noteOf(site: Site, index: number): Promise<string> {
   const directory = join(federation.directory, `notes-${hex(4)}`)
   const { entries: width } =
-    await site.client.post<ExportAnswer>('/v1/ledger/export', { directory })
+    await site.client.post<ExportResponse>('/v1/ledger/export', { directory })
   const path = tilePath({ level: 'entries', index: 0, width })
   const bundle = decodeBundle(readFileSync(join(directory, path)), width)
   return Buffer.from((bundle.ok ? bundle.value : [])[index]!).toString()

@@ -6,7 +6,7 @@ import { takeSnapshot } from '../../cli/submit/inputs.ts'
 import { uploadSnapshot } from '../../cli/submit/upload.ts'
 import { jobDocument } from '../../cli/submit/job-request.ts'
 import type { LiveLine } from '../../cli/base/progress.ts'
-import type { JobDetail, ResultFile, SubmitAnswer } from '../../node/http/api/jobs.ts'
+import type { JobDetail, ResultFile, SubmitResponse } from '../../node/http/api/jobs.ts'
 import type { KeyPair } from '../../protocol/base/crypto.ts'
 import { keyPairFromSeed, toHex } from '../../protocol/base/crypto.ts'
 import { seal } from '../../protocol/base/envelope.ts'
@@ -84,7 +84,7 @@ export async function prepare(work: Work): Promise<Prepared> {
 export async function submit(site: Site, work: Work): Promise<string> {
   const { note, upload } = await prepare(work)
   await upload(site)
-  return (await site.client.post<SubmitAnswer>('/v1/jobs', note)).job
+  return (await site.client.post<SubmitResponse>('/v1/jobs', note)).job
 }
 
 export function cancel(site: Site, job: string, user: User = tester): Promise<JobDetail> {

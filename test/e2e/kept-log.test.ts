@@ -6,7 +6,7 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { LightReport } from '../../cli/verify/light-audit.ts'
-import type { DocumentsAnswer, ReceiptAnswer, SnapshotAnswer } from '../../node/http/api/ledger.ts'
+import type { DocumentsResponse, ReceiptResponse, SnapshotResponse } from '../../node/http/api/ledger.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import type { Ran } from './command.ts'
 import { gridnode } from './command.ts'
@@ -17,12 +17,12 @@ import type { Site } from './site.ts'
 const t = suite('what running sites keep')
 
 /** The receipt of this site's newest statement of a kind, once it has come. */
-async function receiptFor(site: Site, kind: string): Promise<ReceiptAnswer> {
-  let found: ReceiptAnswer | undefined
+async function receiptFor(site: Site, kind: string): Promise<ReceiptResponse> {
+  let found: ReceiptResponse | undefined
   await eventually(async () => {
     const entry = (await entriesOf(site)).findLast((one) =>
       one.kind === kind && one.from === site.name)
-    found = entry && await site.client.get<ReceiptAnswer>(
+    found = entry && await site.client.get<ReceiptResponse>(
       '/v1/ledger/receipt', { entry: entry.index }).catch(() => undefined)
     return found !== undefined
   })
@@ -68,12 +68,12 @@ t('receipts, documents, a light audit and a snapshot of a job that was paid', as
   assert.equal(changed.code, 1)
   assert.match(changed.out, /no receipt/)
 
-  const answers: DocumentsAnswer[] = []
+  const answers: DocumentsResponse[] = []
   for (const site of [a, b]) {
     const target = file(`documents-${site.name}`)
     const ran = await gridnode('ledger', '--dir', site.directory, 'documents', job, '--out', target)
     assert.equal(ran.code, 0, ran.err)
-    answers.push(await site.client.get<DocumentsAnswer>('/v1/ledger/documents', { job }))
+    answers.push(await site.client.get<DocumentsResponse>('/v1/ledger/documents', { job }))
   }
   assert.ok(answers.every(({ lines }) => lines.length > 0))
   const verified = await gridnode('verify', '--documents', file('documents-a.example'),
@@ -88,7 +88,7 @@ t('receipts, documents, a light audit and a snapshot of a job that was paid', as
   await gridnode('audit', '--light', '--dir', a.directory, b.name)
 
   const snapshot = await gridnode('ledger', '--dir', a.directory, 'snapshot', '--json')
-  const { size } = JSON.parse(snapshot.out) as SnapshotAnswer
+  const { size } = JSON.parse(snapshot.out) as SnapshotResponse
   await eventually(() => existsSync(join(a.directory, 'snapshots', String(size))))
   const again = await gridnode('ledger', '--dir', a.directory, 'export', file('log-a.example'))
   assert.equal(again.code, 0)

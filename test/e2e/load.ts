@@ -5,7 +5,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { JobSummary, SubmitAnswer } from '../../node/http/api/jobs.ts'
+import type { JobSummary, SubmitResponse } from '../../node/http/api/jobs.ts'
 import { assert } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
 import { random } from '../sim/random.ts'
@@ -139,7 +139,7 @@ cp input result
   while (!person.signal.aborted) {
     try {
       await upload(home)
-      const { job } = await home.client.post<SubmitAnswer>('/v1/jobs', note)
+      const { job } = await home.client.post<SubmitResponse>('/v1/jobs', note)
       answered.push({ home, job, tasks, input })
       if (cancelAfterMs < 0) return
       // A try: the home may be down.

@@ -6,8 +6,8 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join as joinPath } from 'node:path'
 import type { JobDetail } from '../../node/http/api/jobs.ts'
-import type { QuoteAnswer } from '../../node/http/api/quotes.ts'
-import type { InviteAnswer } from '../../node/http/api/site.ts'
+import type { QuoteResponse } from '../../node/http/api/quotes.ts'
+import type { InviteResponse } from '../../node/http/api/site.ts'
 import { init, join } from '../../node/site/enroll.ts'
 import { assert, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
@@ -36,7 +36,7 @@ t.before(async (ctx) => {
   }
   home = sites[0]!
   await home.start()
-  const { token } = await home.client.post<InviteAnswer>('/v1/invites', { valid_seconds: 600 })
+  const { token } = await home.client.post<InviteResponse>('/v1/invites', { valid_seconds: 600 })
   await join({ directory: sites[1]!.directory, token })
   await sites[1]!.start()
   await everybodyMeets({ sites })
@@ -51,7 +51,7 @@ t('24 cores for 15 hours are explained, quoted and run with one budget', async (
   writeFileSync(joinPath(user.directory, 'job.sh'), '#!/bin/sh\ntrue\n')
   assert.match((await gridnode('explain', ...usual, 'job.sh')).out, /budget +720\.00 cr +default/)
   const quoted = JSON.parse((await gridnode('quote', '--json', ...usual, 'job.sh')).out) as
-    QuoteAnswer
+    QuoteResponse
   assert.equal([quoted.budget, quoted.plans[0]?.atMost], ['720000000', '360000000'])
   const ran = await gridnode('submit', '--wait', ...usual, 'job.sh')
   assert.equal(ran.code, 0)

@@ -7,7 +7,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { join } from 'node:path'
-import type { JobDetail, SubmitAnswer } from '../../node/http/api/jobs.ts'
+import type { JobDetail, SubmitResponse } from '../../node/http/api/jobs.ts'
 import { endpoints } from '../../node/api/endpoints/table.ts'
 import { keyPairFromSeed, sha256Hex, sign, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -56,7 +56,7 @@ t.before(async (ctx) => {
   ], { cwd, encoding: 'utf8', env: {
     ...process.env, GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(cwd, 'key'),
   } })
-  job = (JSON.parse(out) as SubmitAnswer).job
+  job = (JSON.parse(out) as SubmitResponse).job
   await eventually(async () =>
     (await site.client.get<JobDetail>(`/v1/jobs/${job}`)).state === 'failed')
 })

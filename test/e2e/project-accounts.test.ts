@@ -7,7 +7,7 @@ import { execFile } from 'node:child_process'
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import type { FederationAnswer } from '../../node/http/api/jobs.ts'
+import type { FederationResponse } from '../../node/http/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { monthOf } from '../../protocol/base/months.ts'
 import { decimalCredits } from '../../protocol/base/units.ts'
@@ -55,7 +55,7 @@ t('a host refuses a project until it gives the authority credit, then invoices i
   await run('c', 'ledger credit a.example 5000')
   assert.equal((await ended(site('b'), id)).state, 'done')
   await eventually(async () => {
-    const [grant] = (await site('a').client.get<FederationAnswer>('/v1/federation')).grants
+    const [grant] = (await site('a').client.get<FederationResponse>('/v1/federation')).grants
     return grant?.held === '0' && grant.spent !== '0'
   }, { what: 'the authority knows what was spent' })
   const { spent } = await jobOf(site('b'), id)

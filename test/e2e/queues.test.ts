@@ -3,10 +3,10 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { BidsAnswer } from '../../node/http/api/bids.ts'
-import type { HealthAnswer } from '../../node/http/api/health.ts'
+import type { BidsResponse } from '../../node/http/api/bids.ts'
+import type { HealthResponse } from '../../node/http/api/health.ts'
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
-import type { ReloadAnswer } from '../../node/http/api/site.ts'
+import type { ReloadResponse } from '../../node/http/api/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import type { Federation } from './federation.ts'
 import { ended, jobOf, openFederation, untilJob, whyOf } from './federation.ts'
@@ -29,8 +29,8 @@ function configPath(site: Site): string {
   return join(site.directory, 'gridnode.toml')
 }
 
-function reload(site: Site): Promise<ReloadAnswer> {
-  return site.client.post<ReloadAnswer>('/v1/reload', {})
+function reload(site: Site): Promise<ReloadResponse> {
+  return site.client.post<ReloadResponse>('/v1/reload', {})
 }
 
 const queues = `
@@ -140,7 +140,7 @@ t('[BIDDER-2] a program of its own prices the bids of a site, and may fail', asy
   assert.equal((await ended(home(), first)).state, 'done')
   const second = await submit(home(), { script: nap, tasks: '1-2', options: there })
   await eventually(async () => {
-    const { calls } = await site.client.get<BidsAnswer>('/v1/bids', { home: 'a.example' })
+    const { calls } = await site.client.get<BidsResponse>('/v1/bids', { home: 'a.example' })
     const refused = calls.some(({ by, outcome }) => by === 'nobody' && outcome === 'refused')
     return refused && calls.some(({ by, factorPermille, outcome }) =>
       by === 'program' && factorPermille === 500 && outcome === 'won')
@@ -154,7 +154,7 @@ t('[BIDDER-2] a program of its own prices the bids of a site, and may fail', asy
 t('a site that is drained takes nothing, over a restart, until it is taken back', async () => {
   const site = federation.site('b.example')
   const isTold = async (): Promise<boolean> =>
-    (await site.client.get<HealthAnswer>('/v1/health')).findings.some((one) =>
+    (await site.client.get<HealthResponse>('/v1/health')).findings.some((one) =>
       one.check === 'drained')
   assert.equal(await isTold(), false)
   await site.client.post('/v1/drain', { drain: 1, reason: 'new disks' })

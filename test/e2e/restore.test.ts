@@ -9,8 +9,8 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import type { PeerRow } from '../../node/http/api/jobs.ts'
-import type { ExportAnswer, LedgerEntryRow } from '../../node/http/api/ledger.ts'
-import type { ReportAnswer } from '../../node/http/api/report.ts'
+import type { ExportResponse, LedgerEntryRow } from '../../node/http/api/ledger.ts'
+import type { ReportResponse } from '../../node/http/api/report.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { gridnode } from './command.ts'
 import type { Federation } from './federation.ts'
@@ -128,7 +128,7 @@ t('an older database is refused, recovered, and its site is paid again', async (
 t('a lost database is built again from the export of the peer', async () => {
   const owed = await balance(host())
   const directory = join(folder, 'export-of-a')
-  await home().client.post<ExportAnswer>('/v1/ledger/export', { directory })
+  await home().client.post<ExportResponse>('/v1/ledger/export', { directory })
   await host().kill()
   for (const name of ['db', 'db.commits', 'ledger.mark']) {
     rmSync(join(host().directory, name), { recursive: true, force: true })
@@ -154,7 +154,7 @@ t.slow('new keys after a theft: what was said stays true, new work is paid', asy
   await paidWork()
   await booksHold(federation)
   // Counted anew from the ledger, after all that was lost and brought back.
-  const { total } = await host().client.get<ReportAnswer>('/v1/report', {
+  const { total } = await host().client.get<ReportResponse>('/v1/report', {
     from: '1970-01', until: '9999-12', by: 'month', scope: 'others',
   })
   assert.equal(BigInt(total.amount), await balance(host()))

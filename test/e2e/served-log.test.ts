@@ -9,7 +9,7 @@ import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
 import { directoryFiles } from '../../cli/verify/log-files.ts'
 import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { verifyLogs } from '../../cli/verify/verify.ts'
-import type { ExportAnswer, LedgerSummary } from '../../node/http/api/ledger.ts'
+import type { ExportResponse, LedgerSummary } from '../../node/http/api/ledger.ts'
 import { markName } from '../../node/store/high-water-mark.ts'
 import { assert, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
@@ -75,7 +75,7 @@ t('HTTP, audit and export all show the log that the mark stands for', async (ctx
 
   const target = join(directory, 'mirror')
   const mirror = async (): Promise<number> => {
-    const answer = await a.client.post<ExportAnswer>('/v1/ledger/export', { directory: target })
+    const answer = await a.client.post<ExportResponse>('/v1/ledger/export', { directory: target })
     const report = await verifyLogs([directoryFiles(target)])
     assert.equal([report.verdict, report.logs[0]?.entries], ['holds', answer.entries])
     return answer.entries

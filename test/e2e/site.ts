@@ -12,7 +12,7 @@ import type { Client } from '../../cli/base/client.ts'
 import { openClient } from '../../cli/base/client.ts'
 import { configFileName } from '../../node/config/config.ts'
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
-import type { ReloadAnswer } from '../../node/http/api/site.ts'
+import type { ReloadResponse } from '../../node/http/api/site.ts'
 import type { Context } from '../harness.ts'
 import { eventually, exitOf } from '../harness.ts'
 
@@ -119,7 +119,7 @@ export function siteAt(
     },
     async bringUp() {
       if (running()) {
-        const { restart } = await client.post<ReloadAnswer>('/v1/reload', {})
+        const { restart } = await client.post<ReloadResponse>('/v1/reload', {})
         if (restart.length === 0) return
         await end('SIGKILL')
       }

@@ -9,7 +9,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import type { AccountAnswer } from '../../node/http/api/users.ts'
+import type { AccountResponse } from '../../node/http/api/users.ts'
 import type { Context } from '../harness.ts'
 import { assert, suite } from '../harness.ts'
 import { withReadableCheckout } from '../readable-tree.ts'
@@ -108,10 +108,10 @@ t('all keys of a person control the same jobs; one that was taken back controls 
   assert.equal(job.code, 0, job.err)
   const id = /[0-9a-f]{12}/.exec(job.out)![0]
   const second = { GRIDNODE_USER_KEY: join(own.home, 'second.key') }
-  const account = (env = {}): AccountAnswer => {
+  const account = (env = {}): AccountResponse => {
     const ran = as(own, ['account', '--json'], env)
     assert.equal(ran.code, 0, ran.err)
-    return JSON.parse(ran.out) as AccountAnswer
+    return JSON.parse(ran.out) as AccountResponse
   }
   assert.equal(account(second).keys.length, 2)
   const stranger = as(other, ['release', id])

@@ -5,7 +5,7 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { socketGate } from '../../node/http/browser-gateway.ts'
 import { startServer } from '../../node/http/server.ts'
-import type { Report } from '../../node/system/logger.ts'
+import type { Logger } from '../../node/system/logger.ts'
 import { assert, suite } from '../harness.ts'
 import { endpoints, fakeNode } from '../node/http/fake-endpoints.ts'
 import { random } from '../sim/random.ts'
@@ -42,15 +42,15 @@ async function say(path: string, text: string): Promise<string> {
 t(`takes ${requests} changed requests and goes on`, async (ctx) => {
   const failures: string[] = []
   const ignore = (): undefined => undefined
-  const report = {
+  const logger = {
     debug: ignore, info: ignore, warn: ignore,
     error: (what: string, fields: unknown) => {
       failures.push(`${what} ${JSON.stringify(fields)}`)
     },
-  } as unknown as Report
+  } as unknown as Logger
   const socketPath = join(ctx.tmp(), 'api.sock')
   const server = await startServer({
-    socketPath, socketMode: 0o600, endpoints, node: fakeNode(), report,
+    socketPath, socketMode: 0o600, endpoints, node: fakeNode(), logger,
     gate: socketGate({ isAdmin: true }),
   })
   ctx.after(() => server.stop())

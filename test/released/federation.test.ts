@@ -9,8 +9,8 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { configFileName } from '../../node/config/config.ts'
-import type { FederationAnswer, JobSummary } from '../../node/http/api/jobs.ts'
-import type { QuoteAnswer } from '../../node/http/api/quotes.ts'
+import type { FederationResponse, JobSummary } from '../../node/http/api/jobs.ts'
+import type { QuoteResponse } from '../../node/http/api/quotes.ts'
 import type { LedgerSummary } from '../../node/http/api/ledger.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
@@ -127,10 +127,10 @@ mkdir out; sleep 1
     const wish = ['--array', '1-4', '--sites', names.join(',')]
     const path = join(folder, 'job.sh')
     writeFileSync(path, '#!/bin/sh\nsleep 1\n')
-    const quote = async (): Promise<QuoteAnswer> => JSON.parse(await as(today(), 'quote', '--json',
-      '--walltime', '2m', '--budget', '5000', ...wish, path)) as QuoteAnswer
+    const quote = async (): Promise<QuoteResponse> => JSON.parse(await as(today(), 'quote', '--json',
+      '--walltime', '2m', '--budget', '5000', ...wish, path)) as QuoteResponse
     // A busy machine may keep a bid from coming within the window.
-    const answered = (): Promise<QuoteAnswer> => eventually(async () => {
+    const answered = (): Promise<QuoteResponse> => eventually(async () => {
       const answer = await quote()
       return answer.sites.some(({ verdict }) => verdict === 'silent' || verdict === 'late')
         ? undefined : answer
@@ -188,7 +188,7 @@ load_factor_max = 1
     await as(founder(), 'federation', 'grant', 'late.example', 'biology', '1000')
     for (const site of sites) {
       await eventually(async () => {
-        const { policy, grants } = await site.client.get<FederationAnswer>('/v1/federation')
+        const { policy, grants } = await site.client.get<FederationResponse>('/v1/federation')
         return policy && grants.length === 2
       }, { what: `${site.name} has the policy and the allocations` })
     }
@@ -207,7 +207,7 @@ load_factor_max = 1
       JSON.parse(await as(site, ...words, '--json')) as T
     const jobs = await asked<JobSummary[]>('status', '--all')
     const { pairs } = await asked<LedgerSummary>('ledger')
-    const { policy, grants } = await asked<FederationAnswer>('federation')
+    const { policy, grants } = await asked<FederationResponse>('federation')
     return {
       // Rounds of a job that nobody can run begin and end by themselves.
       jobs: jobs.map(({ job, name, state, tasks }) =>

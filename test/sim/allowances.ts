@@ -7,7 +7,7 @@ import { draft } from '../../protocol/base/tables.ts'
 import type { View } from '../../protocol/base/tables.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import type { PeopleRules } from '../../protocol/rules/jobs/users/allowance.ts'
+import type { UsersRules } from '../../protocol/rules/jobs/users/allowance.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { leavesOf } from './checks/accounting.ts'
 import type { Machine } from './site/machine.ts'
@@ -64,7 +64,7 @@ export function checkAllowances({ identity: { site }, people, process }: Machine
   }
 }
 
-function mostOf({ everybody, people, projects }: PeopleRules, name: string): bigint | undefined {
+function mostOf({ everybody, people, projects }: UsersRules, name: string): bigint | undefined {
   const [of = '', user = ''] = name.split('/')
   const physics = projects.get(of)
   if (user !== '' && physics) return physics.each

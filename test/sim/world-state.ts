@@ -8,7 +8,7 @@ import type { Machine } from './site/machine.ts'
 import type { Network } from './network.ts'
 import type { Profile } from './profile.ts'
 import type { VirtualTime } from './virtual-time.ts'
-import type { Happening } from '../../node/loop/loop.ts'
+import type { LoopEvent } from '../../node/loop/loop.ts'
 
 export interface SubmittedJob {
   readonly site: SiteName
@@ -21,7 +21,7 @@ export interface SubmittedJob {
 /** Puts a question to a site again and again until it is answered, or hope is lost. */
 export interface Asking {
   readonly times: number
-  readonly ask: (request: string) => Happening
+  readonly ask: (request: string) => LoopEvent
   readonly answered: (answer: Answer) => void
   /** Before each try, such as putting the inputs there again. */
   readonly before?: () => void

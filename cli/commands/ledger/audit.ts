@@ -6,7 +6,7 @@
 // received from this site may be newer than our head, and proves nothing.
 
 import type { NodeInfo, PeerRow } from '../../../node/http/api/jobs.ts'
-import type { LedgerNote, PairAnswer, ReceiptAnswer } from '../../../node/http/api/ledger.ts'
+import type { LedgerNote, PairResponse, ReceiptResponse } from '../../../node/http/api/ledger.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Client } from '../../base/client.ts'
 import type { Command, Context } from '../../base/command.ts'
@@ -71,12 +71,12 @@ async function auditLightly(
   { own, site }: { readonly own: SiteName, readonly site: SiteName },
 ): Promise<number> {
   const api = client()
-  const pair = await api.get<PairAnswer>(`/v1/sites/${site}/pair`)
+  const pair = await api.get<PairResponse>(`/v1/sites/${site}/pair`)
   const report = await lightAudit({
     pair: { ...pair, own, site },
     own: (from) => api.lines<LedgerNote>('/v1/ledger/notes', { from }),
     files: siteFiles(api, site, AbortSignal.timeout(lightMsMax)),
-    receipt: (sid) => api.get<ReceiptAnswer>('/v1/ledger/receipt', { entry: sid })
+    receipt: (sid) => api.get<ReceiptResponse>('/v1/ledger/receipt', { entry: sid })
       .then(({ proof }) => proof, (error: unknown) => {
         if (error instanceof CommandFailure && error.code === 'not_found') return undefined
         throw error

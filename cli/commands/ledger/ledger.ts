@@ -2,7 +2,7 @@
 // to other sites.
 
 import { resolve } from 'node:path'
-import type { ExportAnswer, LedgerEntryRow, LedgerSummary } from '../../../node/http/api/ledger.ts'
+import type { ExportResponse, LedgerEntryRow, LedgerSummary } from '../../../node/http/api/ledger.ts'
 import { compareBytes, parseSiteName } from '../../../protocol/base/ids.ts'
 import { parseCredits } from '../../../protocol/base/units.ts'
 import { numberOption } from '../../base/arguments.ts'
@@ -207,7 +207,7 @@ function fullEntryText(context: Context, row: LedgerEntryRow): string {
 async function exportLedger(context: Context, [named]: readonly string[]): Promise<number> {
   const { terminal, json } = context
   const directory = resolve(terminal.cwd, named!)
-  const answer = await context.client().post<ExportAnswer>('/v1/ledger/export', { directory })
+  const answer = await context.client().post<ExportResponse>('/v1/ledger/export', { directory })
   await terminal.out.write(json
     ? jsonText(answer)
     : `${plural(answer.entries, 'entry', 'entries')} written to ${answer.directory}, ` +

@@ -3,7 +3,7 @@
 
 import { open, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import type { ReceiptAnswer } from '../../../node/http/api/ledger.ts'
+import type { ReceiptResponse } from '../../../node/http/api/ledger.ts'
 import { sameBytes } from '../../../protocol/base/crypto.ts'
 import type { Checkpoint } from '../../../protocol/base/checkpoint.ts'
 import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
@@ -43,7 +43,7 @@ async function show(context: Context, entry: string): Promise<number> {
   if (!/^([0-9a-f]{64}|[0-9]{1,15})$/.test(entry)) {
     throw usageFailure(`expected a statement's sid or the index of its entry, got '${entry}'`)
   }
-  const answer = await context.client().get<ReceiptAnswer>('/v1/ledger/receipt', { entry })
+  const answer = await context.client().get<ReceiptResponse>('/v1/ledger/receipt', { entry })
   const out = args.value('out')
   if (out !== undefined) {
     const path = resolve(terminal.cwd, out)

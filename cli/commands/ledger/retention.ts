@@ -4,7 +4,7 @@
 import { writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import type {
-  DigestAnswer, DocumentsAnswer, PruneAnswer, SnapshotAnswer,
+  DigestResponse, DocumentsResponse, PruneResponse, SnapshotResponse,
 } from '../../../node/http/api/ledger.ts'
 import { parseDurationSeconds } from '../../../protocol/base/units.ts'
 import { readDigestRecord } from '../../../protocol/rules/ledger/digest.ts'
@@ -16,7 +16,7 @@ import { jobArgument } from '../../jobs/job-name.ts'
 import { jsonText, plural, table } from '../../base/output.ts'
 
 export async function snapshot({ client, terminal, json }: Context): Promise<number> {
-  const answer = await client().post<SnapshotAnswer>('/v1/ledger/snapshot', {})
+  const answer = await client().post<SnapshotResponse>('/v1/ledger/snapshot', {})
   await terminal.out.write(json ? jsonText(answer)
     : `the state after ${plural(answer.size, 'entry', 'entries')} is\n  ${answer.state}\n`
       + `  statement ${answer.sid}\n`)
@@ -36,7 +36,7 @@ export async function prune(context: Context): Promise<number> {
   if (retention !== undefined && seconds === undefined) {
     throw usageFailure(`--retention: expected a duration such as 3650d, got '${retention}'`)
   }
-  const answer = await context.client().post<PruneAnswer>('/v1/ledger/prune', {
+  const answer = await context.client().post<PruneResponse>('/v1/ledger/prune', {
     below: Number(below), mirrors, ...(seconds !== undefined && { retention_seconds: seconds }),
   })
   await terminal.out.write(json ? jsonText(answer)
@@ -47,7 +47,7 @@ export async function prune(context: Context): Promise<number> {
 export async function digest(context: Context, word: string): Promise<number> {
   const { terminal, json, style } = context
   const day = dayNumber(word)
-  const answer = await context.client().get<DigestAnswer>('/v1/ledger/digest', { day })
+  const answer = await context.client().get<DigestResponse>('/v1/ledger/digest', { day })
   if (json) {
     // The lines of a file for `gridnode verify --documents`.
     for (const line of digestLines(answer)) await terminal.out.write(`${line}\n`)
@@ -71,7 +71,7 @@ export async function digest(context: Context, word: string): Promise<number> {
   return exitCodes.done
 }
 
-function digestLines({ day, count, root, records }: DigestAnswer): string[] {
+function digestLines({ day, count, root, records }: DigestResponse): string[] {
   return records.flatMap(({ record, proof }, index) => {
     const read = readDigestRecord(record)
     return read.ok ? [formatDocument({
@@ -95,7 +95,7 @@ function dayText(day: number): string {
 export async function documents(context: Context, word: string): Promise<number> {
   const { args, terminal, json } = context
   const job = jobArgument(word)
-  const answer = await context.client().get<DocumentsAnswer>('/v1/ledger/documents', { job })
+  const answer = await context.client().get<DocumentsResponse>('/v1/ledger/documents', { job })
   if (answer.lines.length === 0) throw failure('no_documents', answer.missing.join('\n'))
   const out = args.value('out')
   const text = answer.lines.map((line) => `${line}\n`).join('')

@@ -4,7 +4,7 @@
 
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { OpenRow, SpokenAnswer } from '../../../node/http/api/ledger.ts'
+import type { OpenRow, SpokenResponse } from '../../../node/http/api/ledger.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
 import { parseCredits } from '../../../protocol/base/units.ts'
@@ -190,7 +190,7 @@ export async function requestStatement(
   context: Context, body: object, route = '/v1/ledger/word',
 ): Promise<number> {
   const { terminal, json } = context
-  const answer = await context.client().post<SpokenAnswer>(route, body)
+  const answer = await context.client().post<SpokenResponse>(route, body)
   if (json) {
     await terminal.out.write(jsonText(answer))
     return exitCodes.done

@@ -1,7 +1,7 @@
 // Prints the version or the help of a batch command. Workflow managers ask for these to find out
 // which scheduler is there.
 
-export type Flavour = 'slurm' | 'posix' | 'torque' | 'grid_engine' | 'lsf'
+export type Flavor = 'slurm' | 'posix' | 'torque' | 'grid_engine' | 'lsf'
 
 interface About {
   readonly version: string
@@ -15,7 +15,7 @@ interface About {
  * Each version ends with `gridnode`, so that `gridnode init` does not take these commands for a
  * real scheduler.
  */
-const abouts: Readonly<Record<Flavour, About>> = {
+const abouts: Readonly<Record<Flavor, About>> = {
   slurm: {
     version: 'slurm 22.05.0-gridnode', versionWords: ['--version', '-V'],
     helpWords: ['--help', '--usage'], title: 'Slurm 22.05',
@@ -40,10 +40,10 @@ const abouts: Readonly<Record<Flavour, About>> = {
 
 /** Undefined when the command has something else to do. */
 export function aboutText(
-  flavour: Flavour, name: string, args: readonly string[],
+  flavor: Flavor, name: string, args: readonly string[],
 ): string | undefined {
   const [word = '', ...more] = args
-  const { version, versionWords, helpWords, title } = abouts[flavour]
+  const { version, versionWords, helpWords, title } = abouts[flavor]
   if (more.length > 0) return undefined
   if (versionWords.includes(word)) return `${version}\n`
   if (!helpWords.includes(word)) return undefined

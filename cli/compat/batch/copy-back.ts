@@ -113,8 +113,8 @@ async function bringTask(context: Context, one: Task): Promise<Messages> {
     if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error
     return { notes: [], conflicts: [] }
   }
-  for (const { path } of [...tree.files, ...tree.links ?? []]) demandPath(path)
-  for (const path of tree.directories) demandPath(path)
+  for (const { path } of [...tree.files, ...tree.links ?? []]) requirePath(path)
+  for (const path of tree.directories) requirePath(path)
   await writeStreams(context, one, tree)
   const sent = tree.given ?? one.sent
   const { unreturned } = tree
@@ -133,7 +133,7 @@ async function bringTask(context: Context, one: Task): Promise<Messages> {
   return merge
 }
 
-function demandPath(path: string): void {
+function requirePath(path: string): void {
   const fault = pathFault(path)
   if (fault) throw failure('bad_path', `the node names a result '${path}' (${fault})`)
 }

@@ -7,28 +7,28 @@ import type { JobChange, JobRequest } from '../../../protocol/rules/jobs/request
 import { signalNames } from '../../../protocol/rules/jobs/request.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
-import type { Wish } from '../../jobs/job-home.ts'
+import type { Constraint } from '../../jobs/job-home.ts'
 import { askVerb } from '../../jobs/job-home.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
-import { wishesOf } from '../../submit/constraints.ts'
+import { constraintsOf } from '../../submit/constraints.ts'
 import { freshNonce } from '../../base/user-key.ts'
 import { badUsage } from './getopt.ts'
 import type { NamedJob } from './job-ids.ts'
 import { readId } from './job-ids.ts'
 
 export async function askJob(
-  context: Context, named: NamedJob, verb: JobRequest['verb'], wish: Wish = {},
+  context: Context, named: NamedJob, verb: JobRequest['verb'], constraint: Constraint = {},
 ): Promise<void> {
   const { job, tasks } = named
   await askVerb(context, { job, site: '' }, {
-    verb, nonce: freshNonce(), isOperator: false, ...wish,
+    verb, nonce: freshNonce(), isOperator: false, ...constraint,
     ...(tasks && { tasks: formatRanges(tasks) }),
   })
 }
 
 export interface Asks {
   readonly verb: JobRequest['verb']
-  readonly wish?: Wish
+  readonly wish?: Constraint
   /** The message for an id that no job has, and the exit code for it. */
   unknown(text: string): string
   readonly unknownCode: number
@@ -62,7 +62,7 @@ export async function askEach(
   return worst
 }
 
-export function signalOf(command: string, name: string): NonNullable<Wish['signal']> {
+export function signalOf(command: string, name: string): NonNullable<Constraint['signal']> {
   const found = signalNames.find((one) => one === name || String(signalNumber(one)) === name)
   if (found) return found
   throw badUsage(command, `signal ${name} cannot be sent; ${signalNames.join(', ')} can`)
@@ -89,7 +89,7 @@ export function changeOf(command: string, options: JobOptions, nowEpochMs: numbe
     ...(walltimeSeconds !== undefined && { walltime_seconds: walltimeSeconds }),
     ...(beginMs !== undefined && { begin_ms: beginMs }),
     ...(queue !== undefined && { queue }),
-    ...wishesOf({
+    ...constraintsOf({
       ...(deadline && { deadline }), ...(startBy && { startBy }), ...(late && { late }),
     }, nowEpochMs),
   }

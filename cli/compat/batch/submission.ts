@@ -25,7 +25,7 @@ import { preflight, printNotes } from '../../submit/preflight.ts'
 import { carriedScript, inBytes } from '../../submit/script-text.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
 import { reportVariables } from '../../submit/variables.ts'
-import { postJob, wishesOf } from '../../submit/constraints.ts'
+import { postJob, constraintsOf } from '../../submit/constraints.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { helperMayRun, startHelper } from './copy-back-helper.ts'
 import { defaultOptions } from './defaults.ts'
@@ -107,7 +107,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
     counts: (job) => records.get(job)?.whole === false,
   })
   const now = terminal.nowEpochMs()
-  const wishes = wishesOf(options, now)
+  const constraints = constraintsOf(options, now)
   const begins = beginEpochMs(options.begin, now) ?? 0
   // A command that waits for the job writes no further files.
   const isLate = !batch.waits && helperMayRun(terminal)
@@ -152,7 +152,7 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
     })
   }
   try {
-    const { job } = await postJob(context, { note, sid, user, wishes, isSilent: true })
+    const { job } = await postJob(context, { note, sid, user, wishes: constraints, isSilent: true })
     await reportLeftBehind(context, left)
     await warnOfPaths(context, { batch, options, root: share.root, directory, manifest })
     await reportVariables(terminal, options, { root: share.root })

@@ -5,7 +5,7 @@ import type { Context } from '../../base/command.ts'
 import { exitCodes } from '../../base/failure.ts'
 import { readBatchScript } from '../batch/script.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
-import type { PbsFlavour, PbsJob, PbsView } from './fields.ts'
+import type { PbsFlavor, PbsJob, PbsView } from './fields.ts'
 import { isOver, pbsAttributes, pbsId, pbsJobs, pbsQueue, pbsState, pbsTime } from './fields.ts'
 import { readId } from '../batch/job-ids.ts'
 import { eachTask, elapsedSeconds, findLines } from '../batch/rows.ts'
@@ -19,9 +19,9 @@ import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.t
 export const unknownJobCode = 153
 const finishedJobCode = 35
 
-export function qsubOf(flavour: PbsFlavour) {
+export function qsubOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
-    const { job, directives } = await readBatchScript(context, flavour, args)
+    const { job, directives } = await readBatchScript(context, flavor, args)
     const { site } = await context.client().get<NodeInfo>('/v1/info')
     const { id } = await submitBatch(context, job)
     const array = directives.options.array === undefined ? '' : '[]'
@@ -30,7 +30,7 @@ export function qsubOf(flavour: PbsFlavour) {
   }
 }
 
-const qstatOptions: Readonly<Record<PbsFlavour, readonly string[]>> = {
+const qstatOptions: Readonly<Record<PbsFlavor, readonly string[]>> = {
   pbs: [
     'full f', 'history x', 'finished H', 'json F =', 'delimiter D =', 'subjobs t', 'parallel J',
     'all a', 'running r', 'waiting i', 'nodes n', 'comment s', 'one 1', 'user u =', 'queues Q',
@@ -42,12 +42,12 @@ const qstatOptions: Readonly<Record<PbsFlavour, readonly string[]>> = {
   ],
 }
 
-export function qstatOf(flavour: PbsFlavour) {
+export function qstatOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
-    const asked = getopt(args, { command: 'qstat', options: qstatOptions[flavour] })
+    const asked = getopt(args, { command: 'qstat', options: qstatOptions[flavor] })
     const { out, err } = context.terminal
     const { site: server } = await context.client().get<NodeInfo>('/v1/info')
-    const view: PbsView = { flavour, server, nowEpochMs: context.terminal.nowEpochMs() }
+    const view: PbsView = { flavour: flavor, server, nowEpochMs: context.terminal.nowEpochMs() }
     if (asked.has('server')) return showServer(context, server, asked.has('full'))
     if (asked.has('limits')) return showLimits(context, server)
     const ids = asked.operands.filter((word) => readId(word) !== undefined)
@@ -58,7 +58,7 @@ export function qstatOf(flavour: PbsFlavour) {
     const malformed = others.filter((word) => !isPlace(word))
     const whole = asked.operands.length === 0 || others.some(isPlace)
     if (asked.has('queues')) return showQueues(context, asked.has('full'))
-    const finished = asked.has('history') || asked.has('finished') || flavour === 'torque'
+    const finished = asked.has('history') || asked.has('finished') || flavor === 'torque'
     const { lines: together, unknown } = await findLines(context, {
       ...(!whole && { ids }), state: finished ? 'all' : 'open', user: asked.value('user'),
     })
@@ -75,18 +75,18 @@ export function qstatOf(flavour: PbsFlavour) {
       await out.write(alternative(shown, view, asked))
     } else await out.write(table(shown, view))
     for (const id of [...unknown, ...malformed]) {
-      const torque = flavour === 'torque'
+      const torque = flavor === 'torque'
       const name = id.includes('.') ? id : `${id}.${server}`
       await err.write(`qstat: Unknown Job Id ${torque ? 'Error ' : ''}${name}\n`)
     }
     for (const job of over) {
-      await err.write(flavour === 'torque' ? `qstat: Unknown Job Id Error ${pbsId(job, view)}\n`
+      await err.write(flavor === 'torque' ? `qstat: Unknown Job Id Error ${pbsId(job, view)}\n`
         : `qstat: ${pbsId(job, view)} Job has finished, use -x or -H to obtain historical job ` +
           'information\n')
     }
     if (unknown.length + malformed.length > 0) return unknownJobCode
     if (over.length === 0) return exitCodes.done
-    return flavour === 'torque' ? unknownJobCode : finishedJobCode
+    return flavor === 'torque' ? unknownJobCode : finishedJobCode
   }
 }
 
@@ -244,13 +244,13 @@ const qselectOptions = [
 ]
 const qselectRefused = ['priority', 'rerun', 'account', 'time', 'resources', 'checkpoint']
 
-export function qselectOf(flavour: PbsFlavour) {
+export function qselectOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const asked = getopt(args, { command: 'qselect', options: qselectOptions })
     const refused = qselectRefused.find((name) => asked.has(name))
     if (refused) throw badUsage('qselect', `jobs cannot be chosen by ${refused} here`)
     const { site: server } = await context.client().get<NodeInfo>('/v1/info')
-    const view: PbsView = { flavour, server, nowEpochMs: context.terminal.nowEpochMs() }
+    const view: PbsView = { flavour: flavor, server, nowEpochMs: context.terminal.nowEpochMs() }
     const states = asked.value('states')
     const over = asked.has('history') || /[CF]/.test(states ?? '')
     const { lines } = await findLines(context, { state: over ? 'all' : 'open' })

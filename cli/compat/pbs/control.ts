@@ -5,20 +5,20 @@ import { parseSiteName } from '../../../protocol/base/ids.ts'
 import { describeFault, readArguments } from '../../../protocol/scripts/directives.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
-import type { Wish } from '../../jobs/job-home.ts'
+import type { Constraint } from '../../jobs/job-home.ts'
 import type { Asks } from '../batch/job-requests.ts'
 import { askEach, changeOf, signalOf } from '../batch/job-requests.ts'
 import { refused } from '../batch/script.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
 import { withTasks } from '../batch/job-ids.ts'
-import type { PbsFlavour } from './fields.ts'
+import type { PbsFlavor } from './fields.ts'
 import { pbsQueue } from './fields.ts'
 import { unknownJobCode } from './commands.ts'
 
-function asksOf(command: string, flavour: PbsFlavour, verb: Asks['verb'], wish?: Wish): Asks {
-  const error = flavour === 'torque' ? 'Error ' : ''
+function asksOf(command: string, flavor: PbsFlavor, verb: Asks['verb'], constraint?: Constraint): Asks {
+  const error = flavor === 'torque' ? 'Error ' : ''
   return {
-    command, verb, ...(wish && { wish }), unknownCode: unknownJobCode,
+    command, verb, ...(constraint && { wish: constraint }), unknownCode: unknownJobCode,
     unknown: (text) => `${command}: Unknown Job Id ${error}${text}`,
   }
 }
@@ -28,13 +28,13 @@ function idsOf(command: string, operands: readonly string[]): readonly string[] 
   return operands
 }
 
-export function qdelOf(flavour: PbsFlavour) {
+export function qdelOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const asked = getopt(args, {
       command: 'qdel', options: ['wait W =', 'message m =', 'purge p', 'history x', 'array t ='],
     })
     const ids = idsOf('qdel', asked.operands).map((id) => withTasks(id, asked.value('array')))
-    return askEach(context, ids, asksOf('qdel', flavour, 'cancel'))
+    return askEach(context, ids, asksOf('qdel', flavor, 'cancel'))
   }
 }
 
@@ -47,31 +47,31 @@ function holds(command: string, text: string | undefined): boolean {
   throw badUsage(command, `-h ${text}: a job has the hold of its user (u) only`)
 }
 
-export function qholdOf(flavour: PbsFlavour, verb: 'hold' | 'release') {
+export function qholdOf(flavor: PbsFlavor, verb: 'hold' | 'release') {
   const command = verb === 'hold' ? 'qhold' : 'qrls'
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const asked = getopt(args, { command, options: ['holds h =', 'array t ='] })
     const ids = idsOf(command, asked.operands).map((id) => withTasks(id, asked.value('array')))
     if (!holds(command, asked.value('holds'))) return 0
-    return askEach(context, ids, asksOf(command, flavour, verb))
+    return askEach(context, ids, asksOf(command, flavor, verb))
   }
 }
 
-export function qsigOf(flavour: PbsFlavour) {
+export function qsigOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const asked = getopt(args, { command: 'qsig', options: ['signal s =', 'async a'] })
     const ids = idsOf('qsig', asked.operands)
     const name = (asked.value('signal') ?? 'TERM').replace(/^SIG/, '')
     if (name === 'suspend' || name === 'resume') {
-      return askEach(context, ids, asksOf('qsig', flavour, name))
+      return askEach(context, ids, asksOf('qsig', flavor, name))
     }
-    return askEach(context, ids, asksOf('qsig', flavour, 'signal',
+    return askEach(context, ids, asksOf('qsig', flavor, 'signal',
       { signal: signalOf('qsig', name) }))
   }
 }
 
 /** Moves jobs to a queue or to a site: `queue`, `@site`, `queue@site`. */
-export function qmoveOf(flavour: PbsFlavour) {
+export function qmoveOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const [to, ...ids] = getopt(args, { command: 'qmove', options: [] }).operands
     if (to === undefined) throw badUsage('qmove', 'expected a destination and the ids of jobs')
@@ -80,20 +80,20 @@ export function qmoveOf(flavour: PbsFlavour) {
     if (server !== undefined) {
       const site = parseSiteName(server)
       if (!site) throw badUsage('qmove', `${server} is not the name of a site`)
-      const moved = await askEach(context, ids, asksOf('qmove', flavour, 'move',
+      const moved = await askEach(context, ids, asksOf('qmove', flavor, 'move',
         { sites: [site] as SiteName[] }))
       if (moved !== 0 || queue === '') return moved
     }
     if (queue === pbsQueue) return 0
-    return askEach(context, ids, asksOf('qmove', flavour, 'alter', { change: { queue } }))
+    return askEach(context, ids, asksOf('qmove', flavor, 'alter', { change: { queue } }))
   }
 }
 
-export function qrerunOf(flavour: PbsFlavour) {
+export function qrerunOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const asked = getopt(args, { command: 'qrerun', options: ['force f', 'wait W ='] })
     return askEach(context, idsOf('qrerun', asked.operands),
-      asksOf('qrerun', flavour, 'requeue'))
+      asksOf('qrerun', flavor, 'requeue'))
   }
 }
 
@@ -102,20 +102,20 @@ export async function qmsg(): Promise<number> {
     'of a job that runs elsewhere; nothing was done')
 }
 
-export function qalterOf(flavour: PbsFlavour) {
+export function qalterOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
-    const read = readArguments(flavour, args)
+    const read = readArguments(flavor, args)
     if (!read.ok) throw refused('qalter', read.refusal.faults.map(describeFault))
     const { options, operands } = read.value
     const ids = idsOf('qalter', operands)
     const change = changeOf('qalter', options, context.terminal.nowEpochMs())
     let worst = 0
     if (Object.keys(change).length > 0) {
-      worst = await askEach(context, ids, asksOf('qalter', flavour, 'alter', { change }))
+      worst = await askEach(context, ids, asksOf('qalter', flavor, 'alter', { change }))
     }
     if (options.hold !== undefined) {
       const verb = options.hold ? 'hold' : 'release'
-      worst = Math.max(worst, await askEach(context, ids, asksOf('qalter', flavour, verb)))
+      worst = Math.max(worst, await askEach(context, ids, asksOf('qalter', flavor, verb)))
     }
     return worst
   }

@@ -6,7 +6,7 @@ import { elapsedSeconds } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'
 import { ctime } from '../batch/value-text.ts'
 
-export type PbsFlavour = 'pbs' | 'torque'
+export type PbsFlavor = 'pbs' | 'torque'
 
 /** A job or a subjob, or an array with all its subjobs. */
 export interface PbsJob {
@@ -18,7 +18,7 @@ export interface PbsJob {
 }
 
 export interface PbsView {
-  readonly flavour: PbsFlavour
+  readonly flavour: PbsFlavor
   readonly server: string
   readonly nowEpochMs: number
 }

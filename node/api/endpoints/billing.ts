@@ -6,17 +6,17 @@ import type { OperatorRequest } from '../../../protocol/machine/model/operator-r
 import type { InvoiceTerms } from '../../../protocol/rules/jobs/users/billing-rules.ts'
 import { defaultTerms } from '../../../protocol/rules/jobs/users/billing-rules.ts'
 import type { AdjustmentResponse } from '../../http/api/report.ts'
-import { json, nothing } from '../../http/params.ts'
+import { json, noParams } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { creditsArg } from '../admin-log.ts'
-import type { LocalNode } from '../services.ts'
+import type { Services } from '../services.ts'
 import { refusalOf } from '../../loop/refusals.ts'
 import { endpoint } from './endpoint.ts'
 
 const reason = text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]+$/ })
 
 export const billingEndpoints = [
-  endpoint('GET /v1/billing', { socket: 'user', browser: 'login' }, nothing,
+  endpoint('GET /v1/billing', { socket: 'user', browser: 'login' }, noParams,
     async ({ self }): Reply<InvoiceTerms> => {
       const { creditValue, paymentTermSeconds, addresses, note } = self.billing ?? defaultTerms
       return ok({ creditValue, paymentTermSeconds, addresses, note })
@@ -49,7 +49,7 @@ export const billingEndpoints = [
 ]
 
 async function adjust(
-  { loop, watchers }: LocalNode, asked: OperatorRequest,
+  { loop, watchers }: Services, asked: OperatorRequest,
 ): Reply<AdjustmentResponse> {
   const response = await watchers.ask((request) =>
     loop.push({ kind: 'operatorRequested', request, asked }))

@@ -14,10 +14,10 @@ import {
 import { isVerb, readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { readSiteDefaults, siteDefaultsFile } from '../../../protocol/scripts/site-defaults.ts'
-import type { AgainAnswer, DraftAnswer, TreeAnswer } from '../../http/api/drafts.ts'
-import type { VerbAnswer } from '../../http/api/requests.ts'
+import type { AgainResponse, DraftResponse, TreeResponse } from '../../http/api/drafts.ts'
+import type { VerbResponse } from '../../http/api/requests.ts'
 import type { Viewer } from '../../http/caller.ts'
-import { json, note, nothing } from '../../http/params.ts'
+import { json, note, noParams } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
 import { get } from '../../loop/tables.ts'
@@ -28,7 +28,7 @@ import type { Draft } from '../../views/jobs/job-draft.ts'
 import { readDraft } from '../../views/jobs/job-draft.ts'
 import { jobsNewestFirst } from '../../views/jobs/job-list.ts'
 import { draftPrices } from '../draft-prices.ts'
-import type { LocalNode } from '../services.ts'
+import type { Services } from '../services.ts'
 import { isOwn } from '../../views/jobs/visibility.ts'
 import { requestReasons, stagingRefusal } from '../../loop/refusals.ts'
 import { withPreflight } from '../preflight.ts'
@@ -66,7 +66,7 @@ export const consoleJobEndpoints = [
   /** Understood as `gridnode submit` would; nothing is handed in. */
   endpoint('POST /v1/view/draft', { socket: 'none', browser: 'user' },
     json(draftShape, 2 * limits.scriptBytes + 1_048_576),
-    async (node, draft, { viewer }): Reply<DraftAnswer> => {
+    async (node, draft, { viewer }): Reply<DraftResponse> => {
       const answer = await drafted(node, draft, viewer)
       const prices = answer.job && await draftPrices(node, answer.job)
       return ok({ ...answer, ...(prices && { prices }) })
@@ -75,7 +75,7 @@ export const consoleJobEndpoints = [
   /** Makes one tree of files whose chunks are here or come later. */
   endpoint('POST /v1/view/tree', { socket: 'user', browser: 'user' },
     json(treeShape, manifestBytesMax),
-    async ({ chunks }, { files, directories, again }): Reply<TreeAnswer> => {
+    async ({ chunks }, { files, directories, again }): Reply<TreeResponse> => {
       const before = again === undefined ? undefined
         : await loadTree(chunks, again).catch(() => undefined)
       if (again !== undefined && !before) {
@@ -96,8 +96,8 @@ export const consoleJobEndpoints = [
     }),
 
   /** To hand a job in once more, with changes. */
-  endpoint('GET /v1/view/jobs/:id/again', { socket: 'none', browser: 'user' }, nothing,
-    ofJob(async (node, job, _, { viewer }): Reply<AgainAnswer> => {
+  endpoint('GET /v1/view/jobs/:id/again', { socket: 'none', browser: 'user' }, noParams,
+    ofJob(async (node, job, _, { viewer }): Reply<AgainResponse> => {
       const { document } = get(node.tables, 'jobNotes', job.id)!
       const now = { year: 2000, month: 1, day: 1, hour: 0, minute: 0, second: 0 }
       const alone = { script: document.script, fileName: 'script', args: '', options: [], now }
@@ -116,7 +116,7 @@ export const consoleJobEndpoints = [
   /** What changes a job, signed by the browser's own key. */
   endpoint('POST /v1/view/jobs/:id/order', { socket: 'none', browser: 'user' },
     note(requestBytesMax),
-    ofJob(async ({ self: { site }, requests }, job, asked, { viewer }): Reply<VerbAnswer> => {
+    ofJob(async ({ self: { site }, requests }, job, asked, { viewer }): Reply<VerbResponse> => {
       const read = readRequest(asked.note, { site, from: site, nowMs: clock.now() })
       if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
       const request = read.value
@@ -125,12 +125,12 @@ export const consoleJobEndpoints = [
       }
       const answer = await requests.ask({ site, note: asked.note, args: {} }, viewer.isAdmin)
       if (!answer.ok) return answer
-      return answer.value.kind === 'value' ? ok(answer.value.value as VerbAnswer)
+      return answer.value.kind === 'value' ? ok(answer.value.value as VerbResponse)
         : refused('internal', 'the node gave an answer that does not fit')
     })),
 ]
 
-async function drafted(node: LocalNode, draft: Draft, viewer: Viewer): Promise<DraftAnswer> {
+async function drafted(node: Services, draft: Draft, viewer: Viewer): Promise<DraftResponse> {
   const { tables, directory } = node
   const { user, key } = viewer
   const answer = readDraft(draft, {
@@ -154,8 +154,8 @@ async function siteOptions(directory: string): Promise<JobOptions> {
 
 /** Undefined when some of the files are gone. */
 async function keptInputs(
-  { chunks }: LocalNode, inputs: Hash,
-): Promise<AgainAnswer['inputs'] | undefined> {
+  { chunks }: Services, inputs: Hash,
+): Promise<AgainResponse['inputs'] | undefined> {
   const tree = await loadTree(chunks, inputs).catch(() => undefined)
   if (!tree || (await chunks.missing(chunksOf(tree.manifest))).size > 0) return undefined
   const { manifest } = tree

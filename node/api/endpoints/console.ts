@@ -6,15 +6,15 @@ import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import type {
-  ChangesAnswer, DoorAnswer, DrainPreview, HistoryAnswer, JobValues, JobsPage, LogPart,
-  LoginAnswer, MarketAnswer, QueuePage, ResultsPage, SessionAnswer, TaskMap, TicketAnswer,
-  TodayAnswer, TradeAnswer,
+  ChangesResponse, DoorResponse, DrainPreview, HistoryResponse, JobValues, JobsPage, LogPart,
+  LoginResponse, MarketResponse, QueuePage, ResultsPage, SessionResponse, TaskMap, TicketResponse,
+  TodayResponse, TradeResponse,
 } from '../../http/api/console.ts'
 import { jobStates } from '../../http/api/jobs.ts'
 import { sessionOf } from '../../http/caller.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import {
-  atMost, count, json, note, nothing, oneOf, optional, query, words,
+  atMost, count, json, note, noParams, oneOf, optional, query, stringParam,
 } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
@@ -62,7 +62,7 @@ const whose = oneOf(['own', 'all'], 'own')
 const whichJobs = {
   ...jobFilter,
   kind: oneOf(jobKinds, undefined),
-  like: words,
+  like: stringParam,
   whose,
   sort: oneOf(jobSorts, undefined),
 }
@@ -85,11 +85,11 @@ function fromEither(came: string | undefined, name: string): ReturnType<typeof o
 export const consoleEndpoints = [
   /** A user lets a browser in, by a signed note (protocol/rules/jobs/users/login.ts). */
   endpoint('POST /v1/logins', { socket: 'user', browser: 'none' }, note(limits.statementBytes),
-    async ({ logins }, asked, { isAdmin }): Reply<LoginAnswer> =>
+    async ({ logins }, asked, { isAdmin }): Reply<LoginResponse> =>
       logins.begin(asked.note, isAdmin)),
 
-  endpoint('GET /v1/view/door', { socket: 'user', browser: 'public' }, nothing,
-    async ({ tables, self }): Reply<DoorAnswer> => ok({
+  endpoint('GET /v1/view/door', { socket: 'user', browser: 'public' }, noParams,
+    async ({ tables, self }): Reply<DoorResponse> => ok({
       site: self.site,
       federationName: ledgerHead(viewOf(tables))?.federationName ?? '',
       nowEpochMs: clock.now(),
@@ -102,7 +102,7 @@ export const consoleEndpoints = [
     code: text({ bytesMax: 64, pattern: printable }),
     about: text({ bytesMax: 100, pattern: printable }),
     signature: hex({ bytes: 64 }),
-  })), async (node, asked): Reply<SessionAnswer> => {
+  })), async (node, asked): Reply<SessionResponse> => {
     const opened = await node.logins.open(asked)
     if (!opened.ok) return opened
     const session = { ...opened.value, at: placeNow(node) }
@@ -122,15 +122,15 @@ export const consoleEndpoints = [
   /** An address for one download of a result or a log, which a browser saves as it comes. */
   endpoint('POST /v1/ticket', { socket: 'none', browser: 'login' }, json(record({
     path: text({ bytesMax: limits.pathBytes * 3 + 100, pattern: forDownload }),
-  })), async ({ logins }, { path }, { viewer }): Reply<TicketAnswer> =>
+  })), async ({ logins }, { path }, { viewer }): Reply<TicketResponse> =>
     logins.ticket(path, viewer)),
 
   /** Waits for changes of jobs after `since`. `pages`: how many this browser shows. */
   endpoint('GET /v1/view/changes', { socket: 'user', browser: 'login' }, query({
-    since: words,
+    since: stringParam,
     wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
     pages: count({ min: 1, max: 1_000, otherwise: 1 }),
-  }), async (node, { since, wait, pages }, caller): Reply<ChangesAnswer> => {
+  }), async (node, { since, wait, pages }, caller): Reply<ChangesResponse> => {
     const viewer = sessionOf(caller)
     if (viewer) node.metrics.pages.seen(viewer.key, pages)
     return ok(await nextChanges(node, { since, viewer, waitSeconds: wait }, caller.signal))
@@ -138,37 +138,37 @@ export const consoleEndpoints = [
 
   /** Of this site when none is named; of the last two days when no time is. */
   endpoint('GET /v1/view/history', { socket: 'user', browser: 'login' }, query({
-    site: words,
+    site: stringParam,
     from: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: undefined }),
     until: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: Number.MAX_SAFE_INTEGER }),
-  }), async ({ self, history }, { site = self.site, from, until }): Reply<HistoryAnswer> => {
+  }), async ({ self, history }, { site = self.site, from, until }): Reply<HistoryResponse> => {
     const found = await history.read(site, from ?? clock.now() - twoDaysMs, until)
     return found ? ok(found) : refused('not_found', `nothing is kept of '${clip(site, 64)}' yet`)
   }),
 
   /** `sites`: names with commas between them, at most six; this one when none is named. */
   endpoint('GET /v1/view/market', { socket: 'user', browser: 'admin' },
-    query({ sites: words, days: oneOf(marketDays, '2') }),
-    async (node, { sites = node.self.site, days }): Reply<MarketAnswer> => ok(await marketView(
+    query({ sites: stringParam, days: oneOf(marketDays, '2') }),
+    async (node, { sites = node.self.site, days }): Reply<MarketResponse> => ok(await marketView(
       node, { sites: sites.split(',').slice(0, marketSitesMax), days: Number(days) as 2 | 14 | 90 },
       clock.now()))),
 
-  endpoint('GET /v1/view/today', { socket: 'user', browser: 'admin' }, nothing,
-    async ({ today }): Reply<TodayAnswer> =>
+  endpoint('GET /v1/view/today', { socket: 'user', browser: 'admin' }, noParams,
+    async ({ today }): Reply<TodayResponse> =>
       ok(await today())),
 
   /** Jobs that wait for a place, the next one first. */
-  endpoint('GET /v1/view/queue', { socket: 'user', browser: 'admin' }, nothing,
+  endpoint('GET /v1/view/queue', { socket: 'user', browser: 'admin' }, noParams,
     ofAllJobs(async ({ tables, self }): Reply<QueuePage> =>
       ok(queuePage(tables, self, clock.now())), 'control')),
 
-  endpoint('GET /v1/view/drain', { socket: 'user', browser: 'admin' }, nothing,
+  endpoint('GET /v1/view/drain', { socket: 'user', browser: 'admin' }, noParams,
     ofAllJobs(async ({ tables, self }): Reply<DrainPreview> =>
       ok(drainPreview(tables, self.site)), 'summary')),
 
   /** What each member and this site have paid one another in the last 30 days. */
-  endpoint('GET /v1/view/trade', { socket: 'user', browser: 'auditor' }, nothing,
-    async ({ trade }): Reply<TradeAnswer> =>
+  endpoint('GET /v1/view/trade', { socket: 'user', browser: 'auditor' }, noParams,
+    async ({ trade }): Reply<TradeResponse> =>
       ok(await trade.look(clock.now()))),
 
   endpoint('GET /v1/view/jobs', { socket: 'user', browser: 'user' }, query({

@@ -12,14 +12,14 @@ import type { ApiRefusal, ApiRefused, Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
 import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
-import type { LocalNode } from '../services.ts'
+import type { Services } from '../services.ts'
 import type { JobPart, Reader } from '../../views/jobs/visibility.ts'
 import { maySee, seesOnlyOwn } from '../../views/jobs/visibility.ts'
 
-export const endpoint = endpointsFor<LocalNode>()
+export const endpoint = endpointsFor<Services>()
 
 /** Returns the identity that determines which jobs the caller may see [NAME-7]. */
-export function readerOf(node: LocalNode, caller: Caller): Reader {
+export function readerOf(node: Services, caller: Caller): Reader {
   switch (caller.via) {
     case 'socket': return socketReader(node, caller)
     case 'browser': return caller.viewer
@@ -27,7 +27,7 @@ export function readerOf(node: LocalNode, caller: Caller): Reader {
   }
 }
 
-function socketReader({ logins, requests }: LocalNode, { isAdmin, signed }: SocketCaller): Reader {
+function socketReader({ logins, requests }: Services, { isAdmin, signed }: SocketCaller): Reader {
   const { others } = logins
   if (isAdmin || others === 'all') return 'unrestricted'
   const { user = '', key = '' } =
@@ -46,10 +46,10 @@ export function isTrusted(caller: Caller): boolean {
 /** Finds the job that `:id` in the path means, and checks that the caller may see `part` of it. */
 export function ofJob<Asked extends { readonly id: string }, Allowed extends Call, T>(
   answer: (
-    node: LocalNode, job: Job, asked: Asked, caller: Allowed & { readonly reader: Reader },
+    node: Services, job: Job, asked: Asked, caller: Allowed & { readonly reader: Reader },
   ) => Reply<T>,
   part: JobPart = 'control',
-): (node: LocalNode, asked: Asked, caller: Allowed) => Reply<T> {
+): (node: Services, asked: Asked, caller: Allowed) => Reply<T> {
   return async (node, asked, caller) => {
     const reader = readerOf(node, caller)
     const job = jobNamed(node.tables, asked.id, reader, partToFind(caller, part))
@@ -69,8 +69,8 @@ function partToFind(caller: Caller, part: JobPart): JobPart {
 
 /** Checks that the caller may see `part` of all users' jobs. */
 export function ofAllJobs<Params, T>(
-  handler: (node: LocalNode, params: Params) => Reply<T>, part: 'summary' | 'control',
-): (node: LocalNode, params: Params, caller: Caller) => Reply<T> {
+  handler: (node: Services, params: Params) => Reply<T>, part: 'summary' | 'control',
+): (node: Services, params: Params, caller: Caller) => Reply<T> {
   return async (node, params, caller) => {
     const reader = readerOf(node, caller)
     if (part === 'control' && reader !== 'unrestricted' && !reader.isAdmin) {
@@ -83,7 +83,7 @@ export function ofAllJobs<Params, T>(
 }
 
 function whyPrivate(
-  { tables, people }: LocalNode, job: Job, reader: Reader, part: JobPart,
+  { tables, people }: Services, job: Job, reader: Reader, part: JobPart,
 ): ApiRefused | undefined {
   if (reader === 'unrestricted' || maySee(tables, job.id, reader, 'control')) return undefined
   // The command proves a new key of the owner, and repeats the request.

@@ -11,16 +11,16 @@ import { requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import type { ResultTree } from '../../http/api/batch.ts'
 import { bundleChunksMax, bundledBytesMax, encodeBundle } from '../../http/api/chunk-bundle.ts'
 import type {
-  JobDetail, JobEvent, JobSummary, ResultFile, SubmitAnswer, TasksPage, WhyAnswer,
+  JobDetail, JobEvent, JobSummary, ResultFile, SubmitResponse, TasksPage, WhyResponse,
 } from '../../http/api/jobs.ts'
 import { jobStates, taskStates } from '../../http/api/jobs.ts'
-import type { AskAnswer } from '../../http/api/requests.ts'
+import type { AskResponse } from '../../http/api/requests.ts'
 import { askShape } from '../../http/job-request-schema.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import { wholeFile } from '../../http/endpoint.ts'
-import type { Question } from '../../http/params.ts'
+import type { ParamsParser } from '../../http/params.ts'
 import {
-  atMost, count, json, needed, note, nothing, oneOf, optional, query, words, yesOrNo,
+  atMost, count, json, required, note, noParams, oneOf, optional, query, stringParam, booleanParam,
 } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
@@ -45,17 +45,17 @@ import { endpoint, isTrusted, ofJob, readerOf } from './endpoint.ts'
 const jobsMax = 1_000
 const task = { min: 0, max: limits.taskNumberMax }
 
-const withWishes = json(
+const withConstraints = json(
   record({ job: text(), alter: text({ bytesMax: requestBytesMax }) }),
   // JSON within JSON: its quotes and line ends are escaped.
   2 * (jobNoteBytesMax + requestBytesMax),
 )
 /** The signed job alone, or JSON with it and a signed request that has its owner's wishes. */
-const submission: Question<{ readonly job: string; readonly alter?: string }> = {
-  ...withWishes,
+const submission: ParamsParser<{ readonly job: string; readonly alter?: string }> = {
+  ...withConstraints,
   read(parameters, body) {
     // A note begins with its kind.
-    if (body[0] === '{'.charCodeAt(0)) return withWishes.read(parameters, body)
+    if (body[0] === '{'.charCodeAt(0)) return withConstraints.read(parameters, body)
     const job = note(jobNoteBytesMax).read(parameters, body)
     return job.ok ? ok({ job: job.value.note }) : job
   },
@@ -72,18 +72,18 @@ async function* eventsAsSeen(
 export const jobEndpoints = [
   /** The same job again gives the same answer. */
   endpoint('POST /v1/jobs', { socket: 'user', browser: 'user' }, submission,
-    async (node, { job, alter }, caller): Reply<SubmitAnswer> =>
+    async (node, { job, alter }, caller): Reply<SubmitResponse> =>
       submit({ ...node, mustProve: !isTrusted(caller) }, job, alter)),
 
   /** Newest first. `like`: a name with * and ?; `owner`: a public key; `site`: with tasks there. */
   endpoint('GET /v1/jobs', { socket: 'user', browser: 'none' }, query({
     state: oneOf(['open', 'ended', 'all'], 'open'),
-    user: words,
+    user: stringParam,
     limit: count({ min: 1, max: jobsMax, otherwise: 100 }),
     skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
     is: oneOf(jobStates, undefined),
-    name: words, like: words, owner: words, site: words, queue: words,
-    project: words,
+    name: stringParam, like: stringParam, owner: stringParam, site: stringParam, queue: stringParam,
+    project: stringParam,
   }), async (node, asked, caller): Reply<readonly JobSummary[]> => {
     const { tables, people } = node
     const reader = readerOf(node, caller)
@@ -106,7 +106,7 @@ export const jobEndpoints = [
   /** In order of their numbers, from `from` on. A page may have fewer rows, and yet a next one. */
   endpoint('GET /v1/view/jobs/:id/tasks', { socket: 'user', browser: 'user' }, query({
     state: oneOf(taskStates, undefined),
-    site: words,
+    site: stringParam,
     from: count({ ...task, otherwise: 0 }),
     limit: count({ min: 1, max: taskPageMax, otherwise: 50 }),
   }), ofJob(async ({ tables }, job, asked, { reader }): Reply<TasksPage> => {
@@ -115,8 +115,8 @@ export const jobEndpoints = [
       : { ...page, rows: page.rows.map(publicTask) })
   }, 'summary')),
 
-  endpoint('GET /v1/jobs/:id/why', { socket: 'user', browser: 'user' }, nothing,
-    ofJob(async ({ tables }, job, _, { reader }): Reply<WhyAnswer> => {
+  endpoint('GET /v1/jobs/:id/why', { socket: 'user', browser: 'user' }, noParams,
+    ofJob(async ({ tables }, job, _, { reader }): Reply<WhyResponse> => {
       const why = whyAnswer(tables, job)
       return ok(maySee(tables, job.id, reader, 'contents') ? why : publicWhy(why))
     }, 'summary')),
@@ -129,10 +129,10 @@ export const jobEndpoints = [
 
   /** What is asked of a job here or at another site. */
   endpoint('POST /v1/ask', { socket: 'user', browser: 'none' }, json(askShape, 2 * requestBytesMax),
-    async (node, asked, { isAdmin }): Reply<AskAnswer> => node.requests.ask(asked, isAdmin)),
+    async (node, asked, { isAdmin }): Reply<AskResponse> => node.requests.ask(asked, isAdmin)),
 
   /** Until the job has ended and its results are here. */
-  endpoint('GET /v1/jobs/:id/events', { socket: 'user', browser: 'none' }, nothing,
+  endpoint('GET /v1/jobs/:id/events', { socket: 'user', browser: 'none' }, noParams,
     ofJob(async ({ tables, watchers }, job, _, caller): Reply<AsyncIterable<JobEvent>> =>
       ok(eventsAsSeen(tables, caller.reader, jobEvents(tables, watchers, job.id, caller.signal))),
     'summary')),
@@ -141,7 +141,7 @@ export const jobEndpoints = [
   endpoint('GET /v1/jobs/:id/log', { socket: 'user', browser: 'user' }, query({
     task: count({ ...task, otherwise: undefined }),
     stream: oneOf(['stdout', 'stderr'], 'stdout'),
-    follow: yesOrNo,
+    follow: booleanParam,
   }), ofJob(async (node, job, { stream, follow, ...asked }, { signal }): Reply<FileStream> => {
     const only = taskMeant(node.tables, job, asked.task)
     if (!only.ok) return only
@@ -151,12 +151,12 @@ export const jobEndpoints = [
 
   /** `directories`: with promised folders that are empty. */
   endpoint('GET /v1/jobs/:id/results', { socket: 'user', browser: 'none' },
-    query({ directories: yesOrNo }),
+    query({ directories: booleanParam }),
     ofJob(async ({ tables, chunks }, job, asked): Reply<readonly ResultFile[]> =>
       resultList(tables, chunks, job, asked).then(ok, stagingRefusal))),
 
   endpoint('GET /v1/jobs/:id/results/file', { socket: 'user', browser: 'user' }, query({
-    path: needed('with the path of a result as the list of results has it',
+    path: required('with the path of a result as the list of results has it',
       atMost(limits.pathBytes + 16)),
   }), ofJob(async ({ tables, chunks }, job, { path }): Reply<FileStream> => {
     const found = await resultNamed(tables, chunks, job, path)
@@ -165,7 +165,7 @@ export const jobEndpoints = [
   }, 'contents')),
 
   /** All of them as one tar. */
-  endpoint('GET /v1/jobs/:id/results/all', { socket: 'user', browser: 'user' }, nothing,
+  endpoint('GET /v1/jobs/:id/results/all', { socket: 'user', browser: 'user' }, noParams,
     ofJob(async ({ tables, chunks }, job): Reply<FileStream> =>
       resultsTar(tables, chunks, job).then(ok, stagingRefusal), 'contents')),
 
@@ -202,7 +202,7 @@ export const jobEndpoints = [
       return fits ? named : undefined
     }),
     state: oneOf(['open', 'all'], 'open'),
-    user: words,
+    user: stringParam,
     limit: count({ min: 1, max: 10_000, otherwise: jobsMax }),
   }), async (node, asked, caller): Reply<FileStream> => ok({
     sizeBytes: undefined, type: 'application/json',
@@ -217,7 +217,7 @@ export const jobEndpoints = [
 
   endpoint('GET /v1/jobs/:id/tree/file', { socket: 'user', browser: 'none' }, query({
     task: count({ ...task, otherwise: 0 }),
-    path: needed('with the path of a file as the tree has it', atMost(limits.pathBytes)),
+    path: required('with the path of a file as the tree has it', atMost(limits.pathBytes)),
   }), ofJob(async (node, job, asked): Reply<FileStream> =>
     treeFile(node, job.id, asked).catch(stagingRefusal))),
 ]

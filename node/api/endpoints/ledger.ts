@@ -16,15 +16,15 @@ import {
   grantNamePattern, isStatementKind, witnessesMax,
 } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
-import type { EvidenceDocument, EvidenceRow, FederationAnswer } from '../../http/api/jobs.ts'
+import type { EvidenceDocument, EvidenceRow, FederationResponse } from '../../http/api/jobs.ts'
 import type {
-  DigestAnswer, DocumentsAnswer, DraftedAnswer, EntriesPage, EntryProof, ExportAnswer,
-  LedgerEntryRow, LedgerNote, LedgerSummary, OpenRow, PairAnswer, PruneAnswer, ReceiptAnswer,
-  SnapshotAnswer, SpokenAnswer,
+  DigestResponse, DocumentsResponse, DraftedResponse, EntriesPage, EntryProof, ExportResponse,
+  LedgerEntryRow, LedgerNote, LedgerSummary, OpenRow, PairResponse, PruneResponse, ReceiptResponse,
+  SnapshotResponse, SpokenResponse,
 } from '../../http/api/ledger.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import {
-  atMost, count, json, needed, nothing, optional as orNone, query,
+  atMost, count, json, required, noParams, optional as orNone, query,
 } from '../../http/params.ts'
 import type { ApiRefusal, Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
@@ -54,7 +54,7 @@ const epochMs = integer({ min: 0, max: 8_640_000_000_000_000 })
 const matching = (pattern: RegExp) => (came: string) => pattern.test(came) ? came : undefined
 
 export const ledgerEndpoints = [
-  endpoint('GET /v1/ledger', { socket: 'user', browser: 'login' }, nothing,
+  endpoint('GET /v1/ledger', { socket: 'user', browser: 'login' }, noParams,
     async ({ tables, self }): Reply<LedgerSummary> =>
       ok(ledgerSummary(tables, self.site))),
 
@@ -90,7 +90,7 @@ export const ledgerEndpoints = [
   }), async (node, { entry }): Reply<EntryProof> => entryProof(node, entry)),
 
   /** A tar archive with the files of an export. */
-  endpoint('GET /v1/view/ledger/export', { socket: 'user', browser: 'login' }, nothing,
+  endpoint('GET /v1/view/ledger/export', { socket: 'user', browser: 'login' }, noParams,
     async (node): Reply<FileStream> =>
       ok({ sizeBytes: undefined, bytes: ledgerTar(node) })),
 
@@ -112,27 +112,27 @@ export const ledgerEndpoints = [
 
   /** That a statement of ours stands in its addressee's log. */
   endpoint('GET /v1/ledger/receipt', { socket: 'user', browser: 'login' }, query({
-    entry: needed('with a statement\'s sid or the index of its entry',
+    entry: required('with a statement\'s sid or the index of its entry',
       matching(/^([0-9a-f]{64}|0|[1-9][0-9]{0,15})$/)),
-  }), async (node, { entry }): Reply<ReceiptAnswer> => receiptOf(node, entry)),
+  }), async (node, { entry }): Reply<ReceiptResponse> => receiptOf(node, entry)),
 
   /** Our local work of a day, as it was said on the ledger. */
   endpoint('GET /v1/ledger/digest', { socket: 'admin', browser: 'none' }, query({
-    day: needed('with days since 1970', (day) =>
+    day: required('with days since 1970', (day) =>
       /^(0|[1-9][0-9]{0,7})$/.test(day) ? Number(day) : undefined),
-  }), async (node, { day }): Reply<DigestAnswer> => digestOf(node, day)),
+  }), async (node, { day }): Reply<DigestResponse> => digestOf(node, day)),
 
   /** Private documents of a job, as far as they are here. */
   endpoint('GET /v1/ledger/documents', { socket: 'admin', browser: 'none' }, query({
-    job: needed('with 4 to 12 of 0-9 and a-f', matching(/^[0-9a-f]{4,12}$/)),
-  }), async ({ tables, store }, { job }): Reply<DocumentsAnswer> =>
+    job: required('with 4 to 12 of 0-9 and a-f', matching(/^[0-9a-f]{4,12}$/)),
+  }), async ({ tables, store }, { job }): Reply<DocumentsResponse> =>
     jobDocuments(tables, store, job)),
 
   endpoint('POST /v1/ledger/snapshot', {
     socket: 'admin', browser: 'none',
     log: () => ['ledger', 'snapshot'],
   }, json(record({})),
-    async (node): Reply<SnapshotAnswer> => snapshot(node)),
+    async (node): Reply<SnapshotResponse> => snapshot(node)),
 
   /** `retention_seconds`: no less than the config's. */
   endpoint('POST /v1/ledger/prune', {
@@ -142,14 +142,14 @@ export const ledgerEndpoints = [
     below: integer(anyIndex),
     mirrors: list(directory, { max: 16 }),
     retention_seconds: optional(integer(anyIndex)),
-  }), 16 * limits.statementBytes), async (node, asked): Reply<PruneAnswer> => prune(node, asked)),
+  }), 16 * limits.statementBytes), async (node, asked): Reply<PruneResponse> => prune(node, asked)),
 
   /** `directory`: new, or an older export of this ledger. */
   endpoint('POST /v1/ledger/export', {
     socket: 'admin', browser: 'none',
     log: ({ directory }) => ['ledger', 'export', directory],
   }, json(record({ directory })),
-    async ({ liveLog, store, logKey, snapshots }, asked): Reply<ExportAnswer> => {
+    async ({ liveLog, store, logKey, snapshots }, asked): Reply<ExportResponse> => {
       try {
         const signed = await liveLog.checkpoint()
         const exported =
@@ -162,18 +162,18 @@ export const ledgerEndpoints = [
     }),
 
   /** What a light audit of that site begins with. */
-  endpoint('GET /v1/sites/:site/pair', { socket: 'user', browser: 'login' }, nothing,
-    async ({ tables, self }, { site }): Reply<PairAnswer> => pairOf(tables, self.site, site)),
+  endpoint('GET /v1/sites/:site/pair', { socket: 'user', browser: 'login' }, noParams,
+    async ({ tables, self }, { site }): Reply<PairResponse> => pairOf(tables, self.site, site)),
 
   /** A file of that site's log, read live from its node. */
   endpoint('GET /v1/sites/:site/log', { socket: 'user', browser: 'login' }, query({
     // More than the longest name of a tile.
-    path: needed('with checkpoint, or a tile as tlog-tiles names it', atMost(128)),
+    path: required('with checkpoint, or a tile as tlog-tiles names it', atMost(128)),
   }), async (node, asked, { signal }): Reply<FileStream> =>
     siteLogFile(node, { ...asked, signal })),
 
-  endpoint('GET /v1/federation', { socket: 'user', browser: 'login' }, nothing,
-    async ({ tables, self }): Reply<FederationAnswer> => ok(federationView(tables, self.site))),
+  endpoint('GET /v1/federation', { socket: 'user', browser: 'login' }, noParams,
+    async ({ tables, self }): Reply<FederationResponse> => ok(federationView(tables, self.site))),
 
   /** At the founder only. */
   endpoint('POST /v1/federation/policy', {
@@ -202,11 +202,11 @@ export const ledgerEndpoints = [
       loop.push({ kind: 'grantRequested', request, grant })))),
 
   /** Proofs of lies, oldest first. */
-  endpoint('GET /v1/evidence', { socket: 'user', browser: 'login' }, nothing,
+  endpoint('GET /v1/evidence', { socket: 'user', browser: 'login' }, noParams,
     async ({ tables }): Reply<readonly EvidenceRow[]> =>
       ok(evidenceRows(tables))),
 
-  endpoint('GET /v1/evidence/:hash', { socket: 'user', browser: 'login' }, nothing,
+  endpoint('GET /v1/evidence/:hash', { socket: 'user', browser: 'login' }, noParams,
     async ({ tables }, { hash: id }): Reply<EvidenceDocument> => {
       const kept = sorted(tables, 'evidence').find(([, { doc }]) => doc === id)?.[1]
       return kept ? ok({ id, document: kept.document })
@@ -214,7 +214,7 @@ export const ledgerEndpoints = [
     }),
 
   /** What waits for the operator, past due first. */
-  endpoint('GET /v1/ledger/open', { socket: 'user', browser: 'auditor' }, nothing,
+  endpoint('GET /v1/ledger/open', { socket: 'user', browser: 'auditor' }, noParams,
     async ({ tables, self }): Reply<readonly OpenRow[]> =>
       ok(openRows(tables, self.site, clock.now()))),
 
@@ -223,7 +223,7 @@ export const ledgerEndpoints = [
     socket: 'admin', browser: 'admin',
     log: (params) => statementArgs(params),
   }, json(operatorShape),
-    async ({ loop, watchers }, asked): Reply<SpokenAnswer> => {
+    async ({ loop, watchers }, asked): Reply<SpokenResponse> => {
       const answer = await watchers.ask((request) =>
         loop.push({ kind: 'operatorRequested', request, asked: operatorRequest(asked) }))
       if (answer.kind !== 'spoken') return refusalOf(answer)
@@ -233,7 +233,7 @@ export const ledgerEndpoints = [
 
   /** What `POST /v1/ledger/word`, or a credit, would say now. Nothing is said or signed. */
   endpoint('POST /v1/view/ledger/draft', { socket: 'user', browser: 'admin' }, json(draftShape),
-    async ({ tables, self }, asked): Reply<DraftedAnswer> => draftedWord({ tables, self },
+    async ({ tables, self }, asked): Reply<DraftedResponse> => draftedWord({ tables, self },
       asked.verb === 'credit' ? { kind: 'creditRequested', ...asked }
         : { kind: 'operatorRequested', asked: operatorRequest(asked) }, clock.now())),
 

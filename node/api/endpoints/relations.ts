@@ -4,14 +4,14 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { integer, optional, record, siteName, text } from '../../../protocol/base/shape.ts'
 import type { RelationRequest } from '../../../protocol/machine/model/relation-records.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
-import type { SpokenAnswer } from '../../http/api/ledger.ts'
+import type { SpokenResponse } from '../../http/api/ledger.ts'
 import type { BlockRow, ProjectHomesResponse } from '../../http/api/relations.ts'
-import { json, nothing, query, words } from '../../http/params.ts'
+import { json, noParams, query, stringParam } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
 import { sorted, viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
-import type { LocalNode } from '../services.ts'
+import type { Services } from '../services.ts'
 import { projectHomes } from '../../users/project-rows.ts'
 import { refusalOf } from '../../loop/refusals.ts'
 import { endpoint } from './endpoint.ts'
@@ -20,7 +20,7 @@ const guest = { site: siteName(), user: optional(text({ bytesMax: 64, pattern: u
 const reason = text({ bytesMax: 200, pattern: /^[^\u0000-\u001f\u007f]+$/ })
 
 export const relationEndpoints = [
-  endpoint('GET /v1/guests/blocked', { socket: 'admin', browser: 'none' }, nothing,
+  endpoint('GET /v1/guests/blocked', { socket: 'admin', browser: 'none' }, noParams,
     async ({ tables }): Reply<readonly BlockRow[]> =>
       ok(sorted(tables, 'blocked').map(([, block]) => block))),
 
@@ -29,13 +29,13 @@ export const relationEndpoints = [
     socket: 'admin', browser: 'none',
     log: (params) => ['guests', 'block', guestArg(params), '--reason', params.reason],
   }, json(record({ ...guest, reason })),
-    async (node, asked): Reply<SpokenAnswer> => carryOut(node, { verb: 'block', ...asked })),
+    async (node, asked): Reply<SpokenResponse> => carryOut(node, { verb: 'block', ...asked })),
 
   endpoint('POST /v1/guests/unblock', {
     socket: 'admin', browser: 'none',
     log: (params) => ['guests', 'unblock', guestArg(params)],
   }, json(record(guest)),
-    async (node, asked): Reply<SpokenAnswer> => carryOut(node, { verb: 'unblock', ...asked })),
+    async (node, asked): Reply<SpokenResponse> => carryOut(node, { verb: 'unblock', ...asked })),
 
   endpoint('POST /v1/federation/retire', {
     socket: 'admin', browser: 'none',
@@ -43,18 +43,18 @@ export const relationEndpoints = [
       ['federation', 'retire', site, ...(forgive === 1 ? ['--forgive'] : [])],
   },
     json(record({ site: siteName(), forgive: integer({ min: 0, max: 1 }) })),
-    async (node, { site, forgive }): Reply<SpokenAnswer> =>
+    async (node, { site, forgive }): Reply<SpokenResponse> =>
       carryOut(node, { verb: 'retire', site, forgive: forgive === 1 })),
 
   endpoint('POST /v1/federation/reinstate', {
     socket: 'admin', browser: 'none',
     log: ({ site }) => ['federation', 'retire', site, '--undo'],
   }, json(record({ site: siteName() })),
-    async (node, { site }): Reply<SpokenAnswer> => carryOut(node, { verb: 'reinstate', site })),
+    async (node, { site }): Reply<SpokenResponse> => carryOut(node, { verb: 'reinstate', site })),
 
   /** Without `month`: the present period of the project's allowance. */
   endpoint('GET /v1/projects/homes', { socket: 'admin', browser: 'none' },
-    query({ name: words, month: words }),
+    query({ name: stringParam, month: stringParam }),
     async ({ tables, self }, { name = '', month }): Reply<ProjectHomesResponse> => {
       if (month !== undefined && !/^\d{4}-(0[1-9]|1[0-2])$/.test(month)) {
         return refused('malformed', 'expected a month such as 2026-03')
@@ -69,8 +69,8 @@ function guestArg({ site, user }: { readonly site: string; readonly user?: strin
 }
 
 async function carryOut(
-  { loop, watchers }: Pick<LocalNode, 'loop' | 'watchers'>, asked: RelationRequest,
-): Reply<SpokenAnswer> {
+  { loop, watchers }: Pick<Services, 'loop' | 'watchers'>, asked: RelationRequest,
+): Reply<SpokenResponse> {
   const answer = await watchers.ask((request) =>
     loop.push({ kind: 'operatorRequested', request, asked }))
   if (answer.kind !== 'spoken') return refusalOf(answer)

@@ -8,22 +8,22 @@ import type { ReportSums } from '../../../protocol/accounting/report.ts'
 import {
   parseSplit, reportGroups, reportOf, reportScopes, restOf,
 } from '../../../protocol/accounting/report.ts'
-import type { MoneyAnswer } from '../../http/api/console.ts'
-import type { ReportAnswer, ReportSumsAnswer } from '../../http/api/report.ts'
+import type { MoneyResponse } from '../../http/api/console.ts'
+import type { ReportResponse, ReportSumsResponse } from '../../http/api/report.ts'
 import type { Caller } from '../../http/caller.ts'
-import { needed, nothing, oneOf, query, words } from '../../http/params.ts'
+import { required, noParams, oneOf, query, stringParam } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
 import { sorted } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { uncountedCharges } from '../ledger/uncounted-charges.ts'
-import type { LocalNode } from '../services.ts'
-import { heldAndDearest } from '../../views/site/spending-view.ts'
+import type { Services } from '../services.ts'
+import { heldAndCostliest } from '../../views/site/spending-view.ts'
 import { provenName, seesOnlyOwn } from '../../views/jobs/visibility.ts'
 import { spentDays } from '../../views/site/daily-spending.ts'
 import { endpoint, readerOf } from './endpoint.ts'
 
-const month = needed('as a month such as 2026-03', parseMonth)
+const month = required('as a month such as 2026-03', parseMonth)
 
 export const reportEndpoints = [
   /** Both months are included. `by` is a list of columns; home to queue choose exact values. */
@@ -31,9 +31,9 @@ export const reportEndpoints = [
     from: month,
     until: month,
     scope: oneOf(reportScopes, 'own'),
-    by: needed(`as some of ${reportGroups.join()}`, parseSplit),
-    home: words, site: words, user: words, project: words, queue: words,
-  }), async (node, { from, until, scope, by, ...asked }, caller): Reply<ReportAnswer> => {
+    by: required(`as some of ${reportGroups.join()}`, parseSplit),
+    home: stringParam, site: stringParam, user: stringParam, project: stringParam, queue: stringParam,
+  }), async (node, { from, until, scope, by, ...asked }, caller): Reply<ReportResponse> => {
     const { tables, self } = node
     const usage = visibleUsage(node, caller)
     const isAll = usage === 'all'
@@ -79,19 +79,19 @@ export const reportEndpoints = [
   }),
 
   /** Of who has logged the browser in. */
-  endpoint('GET /v1/view/money', { socket: 'none', browser: 'user' }, nothing,
-    async ({ tables, people }, _, { viewer }): Reply<MoneyAnswer> => {
+  endpoint('GET /v1/view/money', { socket: 'none', browser: 'user' }, noParams,
+    async ({ tables, people }, _, { viewer }): Reply<MoneyResponse> => {
       const { allowances } = await people.account(viewer.user)
       const { user, key } = viewer
       return ok({
-        user, allowances, ...heldAndDearest(tables, key),
+        user, allowances, ...heldAndCostliest(tables, key),
         ...spentDays(tables, { user, now: clock.now() }),
       })
     }),
 ]
 
 /** Returns whose usage the caller may see. `user` is '' if the caller's name is not verified. */
-function visibleUsage(node: LocalNode, caller: Caller): 'all' | { readonly user: string } {
+function visibleUsage(node: Services, caller: Caller): 'all' | { readonly user: string } {
   switch (caller.via) {
     case 'socket': {
       // At a socket, usage is as public as the list of jobs.
@@ -103,7 +103,7 @@ function visibleUsage(node: LocalNode, caller: Caller): 'all' | { readonly user:
   }
 }
 
-function sumsAnswer(sums: ReportSums): ReportSumsAnswer {
+function sumsAnswer(sums: ReportSums): ReportSumsResponse {
   const { tasks, failed, core_s, gib_s, amount, jobs } = sums
   const { cpu_ms, measured_s, gpu_s, waited_s, failed_s } = sums
   return {

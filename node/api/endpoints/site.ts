@@ -16,17 +16,17 @@ import { formatJoinToken, secretBytes } from '../../../protocol/rules/ledger/mem
 import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import { askedAttributes, offerAttributes } from '../../../protocol/rules/market/offer.ts'
 import { smallTask } from '../../../protocol/rules/market/prices.ts'
-import type { BidsAnswer } from '../../http/api/bids.ts'
+import type { BidsResponse } from '../../http/api/bids.ts'
 import { bundleBytesMax, decodeBundle } from '../../http/api/chunk-bundle.ts'
-import type { GuestsAnswer, GuestsEnded } from '../../http/api/guests.ts'
+import type { GuestsResponse, GuestsEnded } from '../../http/api/guests.ts'
 import type { ActsPage, PromisesRow } from '../../http/api/console.ts'
-import type { HealthAnswer } from '../../http/api/health.ts'
+import type { HealthResponse } from '../../http/api/health.ts'
 import type { NodeInfo, OfferRow, PeerRow } from '../../http/api/jobs.ts'
-import type { PricesAnswer } from '../../http/api/prices.ts'
-import type { BackupAnswer, InviteAnswer, ReloadAnswer } from '../../http/api/site.ts'
+import type { PricesResponse } from '../../http/api/prices.ts'
+import type { BackupResponse, InviteResponse, ReloadResponse } from '../../http/api/site.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import { wholeFile } from '../../http/endpoint.ts'
-import { bytes, count, json, nothing, oneOf, optional, query, words } from '../../http/params.ts'
+import { bytes, count, json, noParams, oneOf, optional, query, stringParam } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
@@ -48,7 +48,7 @@ import { endpoint, ofAllJobs } from './endpoint.ts'
 const namesTold = 20
 
 export const siteEndpoints = [
-  endpoint('GET /v1/info', { socket: 'user', browser: 'login' }, nothing,
+  endpoint('GET /v1/info', { socket: 'user', browser: 'login' }, noParams,
     async (node): Reply<NodeInfo> => {
       const { tables, self, info, logins } = node
       const held = get(tables, 'quarantine', 'own')
@@ -69,12 +69,12 @@ export const siteEndpoints = [
     }),
 
   /** What is wrong here, and what mends it. */
-  endpoint('GET /v1/health', { socket: 'user', browser: 'admin' }, nothing,
-    async ({ health }): Reply<HealthAnswer> =>
+  endpoint('GET /v1/health', { socket: 'user', browser: 'admin' }, noParams,
+    async ({ health }): Reply<HealthResponse> =>
       ok(await health.look())),
 
   /** In the text format of Prometheus. */
-  endpoint('GET /v1/metrics', { socket: 'user', browser: 'none' }, nothing,
+  endpoint('GET /v1/metrics', { socket: 'user', browser: 'none' }, noParams,
     async ({ metrics }): Reply<FileStream> =>
       ok(wholeFile(Buffer.from((await metrics.text('')).text)))),
 
@@ -101,7 +101,7 @@ export const siteEndpoints = [
       chunks.put(asked.hash, asked.bytes).then(() => ok(undefined), stagingRefusal)),
 
   /** Of all sites, or of those that `where` is true for. */
-  endpoint('GET /v1/offers', { socket: 'user', browser: 'login' }, query({ where: words }),
+  endpoint('GET /v1/offers', { socket: 'user', browser: 'login' }, query({ where: stringParam }),
     async ({ tables, self }, { where }): Reply<readonly OfferRow[]> => {
       const compiled = where === undefined ? undefined : compileRequirement(where)
       if (compiled && !compiled.ok) {
@@ -119,8 +119,8 @@ export const siteEndpoints = [
     }),
 
   /** Of this site, unless another one is named. */
-  endpoint('GET /v1/prices', { socket: 'user', browser: 'login' }, query({ site: words }),
-    async ({ tables, self }, { site = self.site }): Reply<PricesAnswer> => {
+  endpoint('GET /v1/prices', { socket: 'user', browser: 'login' }, query({ site: stringParam }),
+    async ({ tables, self }, { site = self.site }): Reply<PricesResponse> => {
       const answer = pricesAnswer(tables, self.site, site, clock.now())
       if (answer) return ok(answer)
       if (site === self.site) {
@@ -132,11 +132,11 @@ export const siteEndpoints = [
     }),
 
   /** Of all other sites with an offer, by this site's own ledger. */
-  endpoint('GET /v1/view/promises', { socket: 'user', browser: 'login' }, nothing,
+  endpoint('GET /v1/view/promises', { socket: 'user', browser: 'login' }, noParams,
     async ({ tables, self }): Reply<readonly PromisesRow[]> =>
       ok(promisesRows({ view: viewOf(tables), self, now: clock.now() }))),
 
-  endpoint('GET /v1/peers', { socket: 'user', browser: 'auditor' }, nothing,
+  endpoint('GET /v1/peers', { socket: 'user', browser: 'auditor' }, noParams,
     async ({ tables, self, network }): Reply<readonly PeerRow[]> =>
       ok(peerRows(tables, self, clock.now(), (site) => network.clockAheadMs(site)).map((row) => {
         const version = network.versionOf(row.site as SiteName)
@@ -163,7 +163,7 @@ export const siteEndpoints = [
     socket: 'admin', browser: 'admin',
     log: () => ['reload'],
   }, json(record({})),
-    async ({ reload, people }): Reply<ReloadAnswer> => {
+    async ({ reload, people }): Reply<ReloadResponse> => {
       const done = reload()
       if (done.ok) await people.recheckMembers()
       return done.ok ? done : refused('malformed', done.refusal.detail)
@@ -175,7 +175,7 @@ export const siteEndpoints = [
     log: ({ directory }) => ['backup', directory],
   },
     json(record({ directory: text({ bytesMax: 4_096, pattern: /^\// }) })),
-    async ({ directory, store }, asked): Reply<BackupAnswer> => {
+    async ({ directory, store }, asked): Reply<BackupResponse> => {
       try {
         const records = await backUp({ directory, store, target: asked.directory })
         return ok({ ...asked, records })
@@ -201,12 +201,12 @@ export const siteEndpoints = [
   endpoint('GET /v1/bids', { socket: 'admin', browser: 'none' }, query({
     limit: count({ min: 1, max: 1_000, otherwise: 20 }),
     home: optional('with the name of a site', parseSiteName),
-  }), async ({ tables }, asked): Reply<BidsAnswer> => ok(bidsAnswer(tables, asked))),
+  }), async ({ tables }, asked): Reply<BidsResponse> => ok(bidsAnswer(tables, asked))),
 
   /** Jobs of other sites that are here, the oldest first. */
   endpoint('GET /v1/guests', { socket: 'user', browser: 'none' },
     query({ limit: count({ min: 1, max: 10_000, otherwise: 1_000 }) }),
-    ofAllJobs(async ({ tables, self }, { limit }): Reply<GuestsAnswer> =>
+    ofAllJobs(async ({ tables, self }, { limit }): Reply<GuestsResponse> =>
       ok(guestsAnswer(tables, self.site, limit)), 'summary')),
 
   /** `id`: of the job, or what the scheduler calls it. */
@@ -233,7 +233,7 @@ export const siteEndpoints = [
     log: ({ valid_seconds: seconds }) => ['invite', '--valid', formatDuration(seconds)],
   },
     json(record({ valid_seconds: integer({ min: 60, max: 90 * 86_400 }) })),
-    async (node, { valid_seconds: validSeconds }): Reply<InviteAnswer> => {
+    async (node, { valid_seconds: validSeconds }): Reply<InviteResponse> => {
       const { self, loop, tables, watchers, network, networkKey } = node
       const secret = toHex(entropy.randomBytes(secretBytes))
       const expiresEpochMs = clock.now() + validSeconds * 1000

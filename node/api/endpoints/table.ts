@@ -6,7 +6,7 @@ import { consoleEndpoints } from './console.ts'
 import { consoleJobEndpoints } from './console-jobs.ts'
 import { jobEndpoints } from './jobs.ts'
 import { ledgerEndpoints } from './ledger.ts'
-import { peopleEndpoints } from './users.ts'
+import { usersEndpoints } from './users.ts'
 import { quoteEndpoints } from './quotes.ts'
 import { relationEndpoints } from './relations.ts'
 import { reportEndpoints } from './reports.ts'
@@ -14,7 +14,7 @@ import { siteEndpoints } from './site.ts'
 import { templateEndpoints } from './templates.ts'
 
 export const endpoints = [
-  ...siteEndpoints, ...jobEndpoints, ...quoteEndpoints, ...peopleEndpoints, ...ledgerEndpoints,
+  ...siteEndpoints, ...jobEndpoints, ...quoteEndpoints, ...usersEndpoints, ...ledgerEndpoints,
   ...reportEndpoints, ...consoleEndpoints, ...consoleJobEndpoints, ...templateEndpoints,
   ...billingEndpoints,
   ...relationEndpoints,

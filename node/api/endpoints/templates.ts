@@ -6,7 +6,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { list, optional, record, text } from '../../../protocol/base/shape.ts'
 import type { Template, TemplateNames } from '../../http/api/drafts.ts'
 import { sessionOf } from '../../http/caller.ts'
-import { atMost, json, needed, nothing, oneOf, query } from '../../http/params.ts'
+import { atMost, json, required, noParams, oneOf, query } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
 import {
@@ -25,12 +25,12 @@ const templateShape = record({
 const nameShape = optional(text({ bytesMax: 100, pattern: /^[^\u0000-\u001f\u007f]+$/ }))
 
 export const templateEndpoints = [
-  endpoint('GET /v1/view/templates', { socket: 'user', browser: 'user' }, nothing,
+  endpoint('GET /v1/view/templates', { socket: 'user', browser: 'user' }, noParams,
     async ({ directory }, _, caller): Reply<TemplateNames> =>
       ok(await namesOfTemplates(directory, sessionOf(caller)?.user ?? ''))),
 
   endpoint('GET /v1/view/template', { socket: 'user', browser: 'user' }, query({
-    name: needed('with the name of a template', atMost(100)), whose: oneOf(['own', 'site'], 'site'),
+    name: required('with the name of a template', atMost(100)), whose: oneOf(['own', 'site'], 'site'),
   }), async ({ directory }, { name, whose }, caller): Reply<Template> => {
     const found = whose === 'site' ? await siteTemplate(directory, name)
       : ownTemplates(directory, sessionOf(caller)?.user ?? '').find((one) => one.name === name)

@@ -4,15 +4,15 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { hex, integer, optional, record, text } from '../../../protocol/base/shape.ts'
 import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import { readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
-import { wishFields } from '../../../protocol/rules/jobs/constraints.ts'
+import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
 import type {
-  AccountAnswer, ForgetResponse, NonceAnswer, NoticesAnswer, PersonRow, ProjectRow,
+  AccountResponse, ForgetResponse, NonceResponse, NoticesResponse, UserRow, ProjectRow,
 } from '../../http/api/users.ts'
-import { json, note, nothing, query, words } from '../../http/params.ts'
+import { json, note, noParams, query, stringParam } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
 import { clock } from '../../system/clock.ts'
-import { usualNotices, wishNotices } from '../../users/default-notifications.ts'
+import { usualNotices, constraintNotices } from '../../users/default-notifications.ts'
 import { requestReasons } from '../../loop/refusals.ts'
 import { eraseUser } from '../../users/remove-user.ts'
 import { endpoint } from './endpoint.ts'
@@ -21,10 +21,10 @@ type Done = { readonly detail: string }
 
 const user = text({ bytesMax: 64, pattern: userPattern })
 
-export const peopleEndpoints = [
+export const usersEndpoints = [
   /** The name of a file by which the login of this machine proves a key [NAME-2]. */
   endpoint('POST /v1/people/nonce', { socket: 'user', browser: 'none' }, json(record({})),
-    async ({ people }): Reply<NonceAnswer> => people.nonce()),
+    async ({ people }): Reply<NonceResponse> => people.nonce()),
 
   /** The file is written. */
   endpoint('POST /v1/people', { socket: 'user', browser: 'none' },
@@ -32,13 +32,13 @@ export const peopleEndpoints = [
     async ({ people }, { nonce }): Reply<Done> => people.proveByLogin(nonce)),
 
   /** Who the browser speaks for, and by which other keys. */
-  endpoint('GET /v1/view/account', { socket: 'none', browser: 'user' }, nothing,
-    async ({ people }, _, { viewer }): Reply<AccountAnswer> =>
+  endpoint('GET /v1/view/account', { socket: 'none', browser: 'user' }, noParams,
+    async ({ people }, _, { viewer }): Reply<AccountResponse> =>
       ok(await people.account(viewer.user))),
 
   /** Takes a key back, signed by the browser's own. A browser lets no further keys in. */
   endpoint('POST /v1/view/account', { socket: 'none', browser: 'user' }, note(requestBytesMax),
-    async ({ self: { site }, requests }, asked, { viewer }): Reply<AccountAnswer> => {
+    async ({ self: { site }, requests }, asked, { viewer }): Reply<AccountResponse> => {
       const read = readRequest(asked.note, { site, from: site, nowMs: clock.now() })
       if (!read.ok) return refused(requestReasons[read.refusal.reason], read.refusal.detail)
       const { verb, key, user: name, keys } = read.value
@@ -48,29 +48,29 @@ export const peopleEndpoints = [
       }
       const answer = await requests.ask({ site, note: asked.note, args: {} }, false)
       if (!answer.ok) return answer
-      return answer.value.kind === 'value' ? ok(answer.value.value as AccountAnswer)
+      return answer.value.kind === 'value' ? ok(answer.value.value as AccountResponse)
         : refused('internal', 'the node gave an answer that does not fit')
     }),
 
   /** Of what the person is told for all jobs. */
-  endpoint('GET /v1/view/notices', { socket: 'none', browser: 'user' }, nothing,
-    async ({ directory, self, mailDomains }, _, { viewer }): Reply<NoticesAnswer> => ok({
+  endpoint('GET /v1/view/notices', { socket: 'none', browser: 'user' }, noParams,
+    async ({ directory, self, mailDomains }, _, { viewer }): Reply<NoticesResponse> => ok({
       ...usualNotices(directory, viewer.user), isSent: self.tellsOwners === true,
       domains: mailDomains(),
     })),
 
   /** Counts for the jobs that are handed in from now on. */
   endpoint('POST /v1/view/notices', { socket: 'none', browser: 'user' },
-    json(record({ notify: wishFields.notify, notify_to: wishFields.notify_to })),
+    json(record({ notify: constraintFields.notify, notify_to: constraintFields.notify_to })),
     async ({ directory, mailDomains }, asked, { viewer }): Reply<undefined> => {
-      const done = wishNotices(directory, viewer.user, asked, mailDomains())
+      const done = constraintNotices(directory, viewer.user, asked, mailDomains())
       return done.ok ? ok(undefined) : refused('malformed', done.refusal)
     }),
 
-  endpoint('GET /v1/people', { socket: 'admin', browser: 'none' }, query({ user: words }),
-    async ({ people }, asked): Reply<readonly PersonRow[]> => ok(people.list(asked.user))),
+  endpoint('GET /v1/people', { socket: 'admin', browser: 'none' }, query({ user: stringParam }),
+    async ({ people }, asked): Reply<readonly UserRow[]> => ok(people.list(asked.user))),
 
-  endpoint('GET /v1/projects', { socket: 'admin', browser: 'none' }, query({ name: words }),
+  endpoint('GET /v1/projects', { socket: 'admin', browser: 'none' }, query({ name: stringParam }),
     async ({ people }, { name }): Reply<readonly ProjectRow[]> => ok(people.projects(name))),
 
   /** `key`: a user's in hexadecimal, or the line of an SSH key. */

@@ -16,10 +16,10 @@ import { get, viewOf } from '../../loop/tables.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
 import { receiptOf } from './ledger-maintenance.ts'
 import { ownLogFile } from './site-log.ts'
-import type { LocalNode } from '../services.ts'
+import type { Services } from '../services.ts'
 
 export async function entryProof(
-  node: Pick<LocalNode, 'tables' | 'store' | 'self' | 'liveLog'>, index: number,
+  node: Pick<Services, 'tables' | 'store' | 'self' | 'liveLog'>, index: number,
 ): Reply<EntryProof> {
   const { tables, store, liveLog } = node
   const note = await store.get('ledgerEntries', entryKey(index))

@@ -10,7 +10,7 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import type { EventOf } from '../../../protocol/machine/model/events.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import { step } from '../../../protocol/machine/step.ts'
-import type { DraftedAnswer } from '../../http/api/ledger.ts'
+import type { DraftedResponse } from '../../http/api/ledger.ts'
 import type { ApiRefusal } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
 import { entryRow } from '../../views/site/site-view.ts'
@@ -23,7 +23,7 @@ type Asked =
 
 export function draftedWord(
   { tables, self }: { readonly tables: Tables; readonly self: Self }, asked: Asked, at: number,
-): Outcome<DraftedAnswer, ApiRefusal> {
+): Outcome<DraftedResponse, ApiRefusal> {
   const { statement } = self.signer
   const unsigned = {
     ...self.signer,

@@ -15,7 +15,7 @@ import { entryKey, numberKey, openHead, pairKey } from '../../../protocol/rules/
 import { logOrigin, parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { clock } from '../../system/clock.ts'
 import type {
-  DigestAnswer, PairAnswer, PruneAnswer, ReceiptAnswer, SnapshotAnswer,
+  DigestResponse, PairResponse, PruneResponse, ReceiptResponse, SnapshotResponse,
 } from '../../http/api/ledger.ts'
 import type { ApiRefusal, ApiRefused, Reply } from '../../http/refusal.ts'
 import { refused } from '../../http/refusal.ts'
@@ -23,11 +23,11 @@ import { examinePrune } from '../../ledger/prune.ts'
 import { messageOf, Problem } from '../../system/failure.ts'
 import type { Store } from '../../store/level.ts'
 import { get, viewOf } from '../../loop/tables.ts'
-import type { LocalNode } from '../services.ts'
+import type { Services } from '../services.ts'
 
 export async function receiptOf(
-  { store, tables, self }: Pick<LocalNode, 'store' | 'tables' | 'self'>, entry: string,
-): Reply<ReceiptAnswer> {
+  { store, tables, self }: Pick<Services, 'store' | 'tables' | 'self'>, entry: string,
+): Reply<ReceiptResponse> {
   const named = await entryNamed(store, entry)
   if (!named) {
     return refused('not_found', parseHash(entry)
@@ -81,8 +81,8 @@ async function ownSite(store: Pick<Store, 'get'>): Promise<SiteName | undefined>
 }
 
 export async function digestOf(
-  { store, tables }: LocalNode, day: number,
-): Reply<DigestAnswer> {
+  { store, tables }: Services, day: number,
+): Reply<DigestResponse> {
   const said = get(tables, 'digests', dayKey(day))
   if (!said) {
     const open = get(tables, 'digestDay', dayKey(day))
@@ -120,7 +120,7 @@ function noAnswer(answer: Answer): ApiRefused {
   return refused('conflict', answer.kind === 'refused' ? answer.detail : 'the node gave no answer')
 }
 
-export async function snapshot({ watchers, loop }: LocalNode): Reply<SnapshotAnswer> {
+export async function snapshot({ watchers, loop }: Services): Reply<SnapshotResponse> {
   const answer = await watchers.askToIssue((request) =>
     loop.push({ kind: 'snapshotRequested', request }))
   if (answer.kind !== 'snapshot') return noAnswer(answer)
@@ -129,13 +129,13 @@ export async function snapshot({ watchers, loop }: LocalNode): Reply<SnapshotAns
 }
 
 export async function prune(
-  parts: LocalNode,
-  wish: {
+  parts: Services,
+  constraint: {
     readonly below: number; readonly mirrors: readonly string[]; readonly retention_seconds?: number
   },
-): Reply<PruneAnswer> {
+): Reply<PruneResponse> {
   const { store, snapshots, loop, watchers, retentionSeconds: least } = parts
-  const { below, mirrors, retention_seconds: retentionSeconds = least } = wish
+  const { below, mirrors, retention_seconds: retentionSeconds = least } = constraint
   if (retentionSeconds < least) {
     return refused('conflict', `the config keeps entries for ${least} s (ledger.retention); ask `
       + 'for no less, or change the config and start the node again')
@@ -156,7 +156,7 @@ export async function prune(
 
 export function pairOf(
   tables: Tables, own: SiteName, site: SiteName,
-): Outcome<PairAnswer, ApiRefusal> {
+): Outcome<PairResponse, ApiRefusal> {
   const view = viewOf(tables)
   const member = view.get('ledgerMembers', site)
   if (!member || site === own) {

@@ -10,10 +10,10 @@ import { openHistory } from '../../../protocol/accounting/history.ts'
 import type { MonthOfUsage } from '../../../protocol/accounting/report.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { get, sorted } from '../../loop/tables.ts'
-import type { LocalNode } from '../services.ts'
+import type { Services } from '../services.ts'
 import { ledgerNotes } from './ledger-notes.ts'
 
-type Parts = Pick<LocalNode, 'tables' | 'store'> & { readonly self: { readonly site: SiteName } }
+type Parts = Pick<Services, 'tables' | 'store'> & { readonly self: { readonly site: SiteName } }
 
 const computed = new WeakMap<object, Promise<readonly MonthOfUsage[]>>()
 

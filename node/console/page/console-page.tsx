@@ -2,10 +2,10 @@
 
 import { render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { SessionAnswer } from '../../http/api/console.ts'
+import type { SessionResponse } from '../../http/api/console.ts'
 import type { Shown } from './shared/html.ts'
 import { Jobs } from './jobs/jobs-page.tsx'
-import { isExact, showColours } from './shared/preferences.ts'
+import { isExact, showColors } from './shared/preferences.ts'
 import { Keys } from './shared/keys.tsx'
 import { later } from './shared/lazy-page.tsx'
 import { useLoss, watchChanges } from './shared/live.ts'
@@ -23,18 +23,18 @@ const Site = later('Site', () => import('./sites/site-page.tsx'))
 const OneSite = later('OneSite', () => import('./sites/one-site-page.tsx'))
 const Sites = later('Sites', () => import('./sites/sites-page.tsx'))
 
-type Who = SessionAnswer | Refused | undefined
+type Who = SessionResponse | Refused | undefined
 
-function Console({ opening }: { opening: Promise<SessionAnswer> }): Shown {
+function Console({ opening }: { opening: Promise<SessionResponse> }): Shown {
   const [who, setWho] = useState<Who>()
   const place = usePlace()
   useEffect(() => {
     opening
       .then((session) => {
         setWho(session)
-        showColours()
-        addEventListener('storage', heedWishes)
-        heedWishes()
+        showColors()
+        addEventListener('storage', heedConstraints)
+        heedConstraints()
         return watchChanges(session)
       })
       .catch((cause: unknown) =>
@@ -64,7 +64,7 @@ function Console({ opening }: { opening: Promise<SessionAnswer> }): Shown {
 }
 
 /** Whichever page is open tells of a job that ends, if somebody wished it in one of them. */
-function heedWishes(): void {
+function heedConstraints(): void {
   if (!Object.keys(localStorage).some((name) => name.startsWith('gridnode tell '))) return
   import('./jobs/ended-jobs.ts').then(
     ({ tellEnds }) => tellEnds(),
@@ -197,11 +197,11 @@ const pages: Readonly<Record<string, PageEntry>> = {
   },
 }
 
-function isFor({ for: whom }: PageEntry, { isAdmin, isAuditor }: SessionAnswer): boolean {
+function isFor({ for: whom }: PageEntry, { isAdmin, isAuditor }: SessionResponse): boolean {
   return whom === 'all' || isAdmin || whom === (isAuditor ? 'auditor' : 'user')
 }
 
-function Frame({ place, who }: { place: Place; who: SessionAnswer }): Shown {
+function Frame({ place, who }: { place: Place; who: SessionResponse }): Shown {
   const [name = who.isAdmin ? 'site' : who.isAuditor ? 'accounts' : 'jobs', job] = place.words
   const door = doorNow()
   const lostSince = useLoss()
@@ -266,7 +266,7 @@ function Frame({ place, who }: { place: Place; who: SessionAnswer }): Shown {
   )
 }
 
-function pageOf(name: string, place: Place, who: SessionAnswer): Shown {
+function pageOf(name: string, place: Place, who: SessionResponse): Shown {
   const page = Object.hasOwn(pages, name) ? pages[name] : undefined
   if (page && isFor(page, who)) return <page.show place={place} who={who} />
   return (
@@ -290,7 +290,7 @@ addEventListener('hashchange', () => {
   if (location.hash.startsWith('#in=')) location.reload()
 })
 document.querySelector('noscript')?.remove()
-showColours()
+showColors()
 // The site answers while the first picture is drawn; what it refuses is told then.
 const opening = logIn(takeCode())
 opening.catch(() => {})

@@ -281,14 +281,14 @@ function slurm({ document, job, tasks, task, home, site, restarts }: TaskFacts):
 }
 
 function pbs(
-  { document, job, task, home }: TaskFacts, flavour: 'pbs' | 'torque',
+  { document, job, task, home }: TaskFacts, flavor: 'pbs' | 'torque',
 ): Assigned[] {
   const id = decimalOf(job)
   const isArray = document.array === 1
   const [chunk] = document.chunks ?? []
   const cores = String(chunk?.cores ?? document.cores)
   const queue = quoted(document.queue ?? 'gridnode')
-  const own: Assigned[] = flavour === 'torque' ? [
+  const own: Assigned[] = flavor === 'torque' ? [
     ...(isArray ? [['PBS_ARRAYID', String(task)] as const] : []),
     ['PBS_NUM_NODES', '$gn_count'], ['PBS_NUM_PPN', cores], ['PBS_NP', '$gn_all'],
     ['PBS_VNODENUM', '0'], ['PBS_WALLTIME', String(document.walltime_seconds)],

@@ -1,7 +1,7 @@
 // Types of the answers of the local API about calls for bids: what other sites asked for, at which
 // price this one would have taken it, and what came of it.
 
-export interface BidsAnswer {
+export interface BidsResponse {
   /** Newest first. */
   readonly calls: readonly CallRow[]
   /** Of all that are remembered, also those beyond the limit. */

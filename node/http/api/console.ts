@@ -3,7 +3,7 @@
 import type { JobSummary, ResultFile, TaskRow } from './jobs.ts'
 import type { AllowanceRow } from './users.ts'
 
-export interface LoginAnswer {
+export interface LoginResponse {
   readonly site: string
   /** Of the web server before the console; '' without one. */
   readonly url: string
@@ -12,7 +12,7 @@ export interface LoginAnswer {
 }
 
 /** What everybody is told who can reach the console. */
-export interface DoorAnswer {
+export interface DoorResponse {
   readonly site: string
   readonly federationName: string
   readonly nowEpochMs: number
@@ -20,7 +20,7 @@ export interface DoorAnswer {
   readonly isOffline?: true
 }
 
-export interface SessionAnswer {
+export interface SessionResponse {
   /** For the header `x-gridnode-session` of each request. */
   readonly session: string
   readonly user: string
@@ -35,7 +35,7 @@ export interface SessionAnswer {
   readonly choices?: Readonly<Record<string, string>>
 }
 
-export interface TicketAnswer {
+export interface TicketResponse {
   /** `d/TICKET/NAME` is the file, once and for a minute. */
   readonly ticket: string
 }
@@ -90,7 +90,7 @@ export interface LogPart {
   readonly end: boolean
 }
 
-export interface ChangesAnswer {
+export interface ChangesResponse {
   /** For the next question. */
   readonly at: string
   /** Absent: more than can be named, or all of them for somebody who asks for the first time. */
@@ -104,7 +104,7 @@ export interface ChangedJobs {
 }
 
 /** How a site was, oldest first. Moments of which nothing is known are left out. */
-export interface HistoryAnswer {
+export interface HistoryResponse {
   readonly site: string
   /** 300, or 3600 for what is older than two days: each point is then the mean of its hour. */
   readonly stepSeconds: number
@@ -121,7 +121,7 @@ export interface HistoryPoint {
 }
 
 /** Several sites side by side, at the same moments. */
-export interface MarketAnswer {
+export interface MarketResponse {
   readonly stepSeconds: number
   readonly sites: readonly { readonly site: string; readonly points: readonly HistoryPoint[] }[]
   /** Prices that these sites have said on the ledger, the oldest first. */
@@ -152,7 +152,7 @@ export interface OwnPoint {
 }
 
 /** How the site is now, and what there was since midnight. */
-export interface TodayAnswer {
+export interface TodayResponse {
   /** Midnight, UTC. */
   readonly fromEpochMs: number
   /** Microcredits, between this site and others. */
@@ -244,14 +244,14 @@ export interface TradeRow {
   readonly sinceEpochMs?: number
 }
 
-export interface TradeAnswer {
+export interface TradeResponse {
   /** 30 days, today included. */
   readonly fromEpochMs: number
   readonly rows: readonly TradeRow[]
 }
 
 /** What a person may still spend, and what of it jobs hold. Amounts are microcredits. */
-export interface MoneyAnswer {
+export interface MoneyResponse {
   readonly user: string
   /** As `gridnode account` has them; empty where nobody's spending is limited. */
   readonly allowances: readonly AllowanceRow[]

@@ -22,11 +22,11 @@ export interface DraftFault {
 }
 
 /** By the clock of who hands the job in: year, month from 1 on, day, hour, minute, second. */
-export type LocalMoment =
+export type LocalTime =
   | { readonly inSeconds: number }
   | { readonly at: readonly [number, number, number, number, number, number] }
 
-export interface DraftAnswer {
+export interface DraftResponse {
   /** Of what could be read. */
   readonly rows: readonly DraftRow[]
   /** Whose script it is; absent without directives of a scheduler. */
@@ -95,18 +95,18 @@ export interface DraftJob {
   readonly wishes: { readonly [key: string]: Value }
   /** Of the document `begin_ms`, of the wishes the others. */
   readonly moments: {
-    readonly [name in 'begin_ms' | 'deadline_ms' | 'start_by_ms']?: LocalMoment
+    readonly [name in 'begin_ms' | 'deadline_ms' | 'start_by_ms']?: LocalTime
   }
 }
 
 /** A tree of inputs that the site has now. */
-export interface TreeAnswer {
+export interface TreeResponse {
   readonly treeHash: string
   readonly sizeBytes: number
 }
 
 /** What an earlier job was, to hand it in again. */
-export interface AgainAnswer {
+export interface AgainResponse {
   readonly script: string
   /** Of the script, as one would type them. */
   readonly args: string
@@ -114,7 +114,7 @@ export interface AgainAnswer {
   /** What was asked for and is neither in the script nor an option here, in words. */
   readonly leftOut?: readonly string[]
   /** Its inputs, while the site has all of them. */
-  readonly inputs?: TreeAnswer & { readonly files: number }
+  readonly inputs?: TreeResponse & { readonly files: number }
   /** Of inputs that the site has no longer. */
   readonly inputsGone?: { readonly sizeBytes: number }
 }

@@ -24,7 +24,7 @@ export interface GuestRow {
   readonly held: string
 }
 
-export interface GuestsAnswer {
+export interface GuestsResponse {
   readonly guests: readonly GuestRow[]
   /** Of all guests, also those beyond the limit. */
   readonly total: number

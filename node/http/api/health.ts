@@ -50,7 +50,7 @@ export interface Finding {
   readonly sinceEpochMs?: number
 }
 
-export interface HealthAnswer {
+export interface HealthResponse {
   readonly site: string
   readonly state: 'ok' | 'warning' | 'critical'
   readonly peersUp: number

@@ -7,7 +7,7 @@ import type { TaskReason } from '../../../protocol/rules/jobs/task-reason.ts'
 import type { Obstacle, Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
 import type { AllowanceRow } from './users.ts'
-import type { PriceRowAnswer } from './prices.ts'
+import type { PriceRowResponse } from './prices.ts'
 
 /** The most rows of tasks in an answer about a job. */
 export const taskRowsMax = 200
@@ -48,7 +48,7 @@ export interface NodeInfo {
   readonly counters: Readonly<Record<string, number>>
 }
 
-export interface SubmitAnswer {
+export interface SubmitResponse {
   readonly job: string
   readonly already: boolean
   /** The job is accepted, but no known site can run it. */
@@ -266,7 +266,7 @@ export interface WhyRow {
   readonly rank?: number
 }
 
-export interface WhyAnswer {
+export interface WhyResponse {
   readonly job: string
   readonly note: string
   readonly wait?: Wait
@@ -357,7 +357,7 @@ export interface OfferRow {
   readonly askedCoreHour: string
   /** Of the last row of its price list; left out at older sites, as is the list. */
   readonly rateGpuHour?: string
-  readonly prices?: readonly PriceRowAnswer[]
+  readonly prices?: readonly PriceRowResponse[]
   readonly scheduler: string
   readonly attributes: Readonly<Record<string, string | number>>
   readonly sequence: number
@@ -420,7 +420,7 @@ export interface PeerRow {
   }
 }
 
-export interface FederationAnswer {
+export interface FederationResponse {
   readonly federation: string
   readonly name: string
   readonly founder: string

@@ -66,7 +66,7 @@ export interface OpenRow {
   readonly todo: readonly string[]
 }
 
-export interface SpokenAnswer {
+export interface SpokenResponse {
   /** The new statements; empty if they had been issued before. */
   readonly sids: readonly string[]
   readonly detail: string
@@ -77,7 +77,7 @@ export interface SpokenAnswer {
 }
 
 /** What a site would say if it were asked to now. */
-export interface DraftedAnswer {
+export interface DraftedResponse {
   /** In one sentence what comes of it. */
   readonly detail: string
   /** Without the signature; empty if they had been issued before. */
@@ -85,7 +85,7 @@ export interface DraftedAnswer {
   readonly left: readonly string[]
 }
 
-export interface ReceiptAnswer {
+export interface ReceiptResponse {
   readonly sid: string
   /** In our own log. */
   readonly index: number
@@ -122,7 +122,7 @@ export interface EntryProof {
   readonly there?: ProvenPlace
 }
 
-export interface DigestAnswer {
+export interface DigestResponse {
   readonly day: number
   readonly sid: string
   readonly count: number
@@ -131,25 +131,25 @@ export interface DigestAnswer {
   readonly records: readonly { readonly record: string; readonly proof: readonly string[] }[]
 }
 
-export interface DocumentsAnswer {
+export interface DocumentsResponse {
   /** Lines of a file of documents. */
   readonly lines: readonly string[]
   /** One sentence for each document that is gone. */
   readonly missing: readonly string[]
 }
 
-export interface SnapshotAnswer {
+export interface SnapshotResponse {
   readonly sid: string
   readonly size: number
   readonly state: string
 }
 
-export interface PruneAnswer {
+export interface PruneResponse {
   /** The first entry that stays. */
   readonly below: number
 }
 
-export interface PairAnswer {
+export interface PairResponse {
   readonly site: string
   /** The log that it writes now, and the key of its heads, hexadecimal. */
   readonly origin: string
@@ -162,7 +162,7 @@ export interface PairAnswer {
   readonly entries: number
 }
 
-export interface ExportAnswer {
+export interface ExportResponse {
   readonly directory: string
   readonly entries: number
   readonly rootHash: string

@@ -3,7 +3,7 @@
 import type { PriceTerms } from '../../../protocol/accounting/price-list.ts'
 import type { OffsetChange } from '../../../protocol/rules/jobs/hours.ts'
 
-export interface PriceRowAnswer extends PriceTerms {
+export interface PriceRowResponse extends PriceTerms {
   readonly name: string
   /** Such as `mon-fri 18:00-08:00`; empty: always. */
   readonly hours: readonly string[]
@@ -15,7 +15,7 @@ export interface PriceRowAnswer extends PriceTerms {
   readonly factorPermilleMax: number
 }
 
-export interface PricesAnswer {
+export interface PricesResponse {
   readonly site: string
   readonly own: boolean
   readonly epochMs: number
@@ -44,5 +44,5 @@ export interface PricesAnswer {
   /** Of this site only: why its scheduler gives less than was set up, such as a queue of a row. */
   readonly reasons?: readonly string[]
   /** The first that matches counts; the last one is for all else. */
-  readonly rows: readonly PriceRowAnswer[]
+  readonly rows: readonly PriceRowResponse[]
 }

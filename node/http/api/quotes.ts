@@ -1,6 +1,6 @@
 // Types of the answers of the local API about what a job would cost.
 
-import type { WhyAnswer, WhyRow } from './jobs.ts'
+import type { WhyResponse, WhyRow } from './jobs.ts'
 
 export interface PlanRow {
   /** From 1 on: how it is taken. */
@@ -23,7 +23,7 @@ export interface QuotedSite extends WhyRow {
   readonly tasksMax?: number
 }
 
-export interface QuoteAnswer {
+export interface QuoteResponse {
   /** Under which it is kept for ten minutes. */
   readonly key: string
   readonly madeEpochMs: number
@@ -36,7 +36,7 @@ export interface QuoteAnswer {
   /** How many there are in all. */
   readonly all: number
   readonly sites: readonly QuotedSite[]
-  readonly unnamed?: WhyAnswer['rounds'][number]['unnamed']
+  readonly unnamed?: WhyResponse['rounds'][number]['unnamed']
   /**
    * When all of it would cost at least a quarter less than the cheapest plan, by the price list of
    * that site: about so many microcredits.

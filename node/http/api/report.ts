@@ -1,6 +1,6 @@
 // The part of the local API about what jobs have used and cost: types, no behaviour.
 
-export interface ReportSumsAnswer {
+export interface ReportSumsResponse {
   /** That have ended and had run. */
   readonly tasks: number
   readonly failed: number
@@ -22,7 +22,7 @@ export interface ReportSumsAnswer {
   readonly jobs: number
 }
 
-export interface ReportRowAnswer extends ReportSumsAnswer {
+export interface ReportRowResponse extends ReportSumsResponse {
   /** The values of the columns. */
   readonly of: readonly string[]
   /** By job: from the start of its first task to the end of its last; absent: not known. */
@@ -34,15 +34,15 @@ export interface ReportRowAnswer extends ReportSumsAnswer {
   }
 }
 
-export interface ReportAnswer {
+export interface ReportResponse {
   readonly site: string
   readonly scope: string
   /** The columns of `of`. */
   readonly by: readonly string[]
-  readonly rows: readonly ReportRowAnswer[]
-  readonly total: ReportSumsAnswer
+  readonly rows: readonly ReportRowResponse[]
+  readonly total: ReportSumsResponse
   /** By job: what other jobs have used, which are too old to have rows; absent: nothing. */
-  readonly unlisted?: ReportSumsAnswer
+  readonly unlisted?: ReportSumsResponse
   /** The first month that is kept; absent before anything has run. */
   readonly since?: string
 }

@@ -27,8 +27,8 @@ export interface AskArgs {
   readonly limit?: number
 }
 
-export type AskAnswer =
-  /** JobDetail, WhyAnswer, ResultFile[], JobSummary[], Located or VerbAnswer, by the verb. */
+export type AskResponse =
+  /** JobDetail, WhyResponse, ResultFile[], JobSummary[], Located or VerbResponse, by the verb. */
   | { readonly kind: 'value'; readonly value: unknown }
   /** At most 256 KiB from the offset on, base64; `end`: nothing more will come. */
   | { readonly kind: 'bytes'; readonly bytes: string; readonly end: boolean }
@@ -38,7 +38,7 @@ export interface Located {
   readonly job: string
 }
 
-export interface VerbAnswer {
+export interface VerbResponse {
   /** One sentence: what was done, and which sites were told. */
   readonly detail: string
   readonly job: JobDetail

@@ -1,7 +1,7 @@
 // Types of the answers of the local API for the site's administrator.
 
 /** Keys of the config that were changed. */
-export interface ReloadAnswer {
+export interface ReloadResponse {
   /** They count now. */
   readonly live: readonly string[]
   /** They count when the node is started again. */
@@ -10,12 +10,12 @@ export interface ReloadAnswer {
   readonly programs?: readonly string[]
 }
 
-export interface InviteAnswer {
+export interface InviteResponse {
   readonly token: string
   readonly expiresEpochMs: number
 }
 
-export interface BackupAnswer {
+export interface BackupResponse {
   readonly directory: string
   readonly records: number
 }

@@ -1,6 +1,6 @@
 // Types of the answers of the local API about the people of a site and their keys.
 
-import type { NoticeWishes } from '../../../protocol/rules/jobs/constraints.ts'
+import type { NoticeConstraints } from '../../../protocol/rules/jobs/constraints.ts'
 
 /** Of what a person is told for all jobs. */
 export interface ForgetResponse {
@@ -13,7 +13,7 @@ export interface ForgetResponse {
   readonly cancelled: boolean
 }
 
-export interface NoticesAnswer extends NoticeWishes {
+export interface NoticesResponse extends NoticeConstraints {
   /** Whether the site tells owners of their jobs at all. */
   readonly isSent: boolean
   /** To which it sends mail; who names no address has their name in the first. */
@@ -36,14 +36,14 @@ export interface KeyRow {
   readonly isSsh: boolean
 }
 
-export interface PersonRow {
+export interface UserRow {
   readonly user: string
   /** The number of the account of the site's machine; absent when nobody logged in there. */
   readonly account?: number
   readonly keys: readonly KeyRow[]
 }
 
-export interface NonceAnswer {
+export interface NonceResponse {
   readonly site: string
   readonly nonce: string
   /** Where the user writes a file with this name. */
@@ -78,7 +78,7 @@ export interface ProjectRow {
   readonly people: readonly { readonly user: string, readonly spent: string }[]
 }
 
-export interface AccountAnswer {
+export interface AccountResponse {
   readonly user: string
   readonly site: string
   readonly keys: readonly KeyRow[]

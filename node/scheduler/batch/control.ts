@@ -7,7 +7,7 @@ import {
 import { dirname } from 'node:path'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { demandSuccess } from './shell.ts'
+import { requireSuccess } from './shell.ts'
 import type { BatchPhase, BatchRow, BatchShell, SchedulerDialect } from './dialect.ts'
 import type { ControlRefusal, ControlVerb, LocalAccount } from '../driver.ts'
 import { codeOf } from '../../system/failure.ts'
@@ -106,7 +106,7 @@ export async function leaveNote(
     if (account) {
       const act = ending === 'signal' ? 'cat >>"$1"' : 'cat >"$1" && chmod 755 "$1"'
       const argv = ['/bin/sh', '-c', `mkdir -p "\${1%/*}" && ${act}`, 'sh', path]
-      demandSuccess('sh', await shell.run({ argv, input: text, account }, signal))
+      requireSuccess('sh', await shell.run({ argv, input: text, account }, signal))
       continue
     }
     try {

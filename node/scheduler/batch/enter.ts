@@ -5,7 +5,7 @@ import type { Outcome } from '../../../protocol/base/outcome.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import type { BatchTask } from './task-state.ts'
 import type { BatchShell, SchedulerDialect } from './dialect.ts'
-import { demandSuccess } from './shell.ts'
+import { requireSuccess } from './shell.ts'
 import { viewArguments } from './view.ts'
 import { visitArguments } from './visit.ts'
 import type { ControlRefusal, Entered, Submission } from '../driver.ts'
@@ -34,7 +34,7 @@ export async function enterBatchTask(
   const { account } = submission
   // The scheduler may show a job to its owner alone.
   const ask: BatchShell['ask'] = async (argv, stop) =>
-    demandSuccess(argv[0] ?? '', await shell.run({ argv, account }, stop))
+    requireSuccess(argv[0] ?? '', await shell.run({ argv, account }, stop))
   const [program = '', ...args] = await dialect.enter({ ...shell, ask }, at, signal)
   const own = renamedVariables(taskEnvironment(submission, task.taskIndex))
   return ok({

@@ -11,7 +11,7 @@ import { dirname } from 'node:path'
 import { leaveNote } from './control.ts'
 import { endByRecord, isAlive } from './task-state.ts'
 import type { BatchTask } from './task-state.ts'
-import { demandSuccess } from './shell.ts'
+import { requireSuccess } from './shell.ts'
 import type { BatchRow, BatchShell } from './dialect.ts'
 import type { LocalAccount } from '../driver.ts'
 import { readEnd, readRecord, readStart } from '../processes/task-records.ts'
@@ -122,7 +122,7 @@ export async function lockTasks(
     const lines = `set -C; state=$1; shift
 for base; do mkdir -p "\${base%/*}"; { echo "$state" >"$base.start"; } 2>/dev/null; done; :`
     const argv = ['/bin/sh', '-c', lines, 'sh', state, ...tasks.map(({ base }) => base)]
-    demandSuccess('sh', await shell.run({ argv, account }, signal))
+    requireSuccess('sh', await shell.run({ argv, account }, signal))
   } else {
     for (const { base } of tasks) writeOnce(`${base}.start`, `${state}\n`)
   }

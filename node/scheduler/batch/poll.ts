@@ -10,7 +10,7 @@ import type { BatchRow } from './dialect.ts'
 import { SchedulerFailure } from '../driver.ts'
 import type { Observation } from '../driver.ts'
 import { askRows, endJobs, isUnfinished, remember } from './tranches.ts'
-import type { AccountingAnswer, Scheduler, Session, Tranche } from './tranches.ts'
+import type { AccountingResponse, Scheduler, Session, Tranche } from './tranches.ts'
 
 export const accountingPauseMsMin = 2_000
 const accountingPauseMsMax = 60_000
@@ -166,7 +166,7 @@ async function updateMissing(
 
 async function askAccounting(
   { dialect, shell, user }: Scheduler, { stopping }: Session, missing: readonly Tranche[],
-): Promise<AccountingAnswer> {
+): Promise<AccountingResponse> {
   const asked = missing.map(({ submission: { tag, account }, tasks, jobId = '' }) => ({
     tag, jobId, tasks: tasks.length, user: account?.name ?? user,
     positions: tasks.filter(isMissing).map((task) => task.jobPosition),
@@ -184,8 +184,8 @@ async function askAccounting(
 
 /** Undefined when there is no answer within that time. */
 async function within(
-  waitMs: number, accounting: Promise<AccountingAnswer>,
-): Promise<AccountingAnswer | undefined> {
+  waitMs: number, accounting: Promise<AccountingResponse>,
+): Promise<AccountingResponse | undefined> {
   const late = Promise.withResolvers<undefined>()
   const timer = clock.after(waitMs, () => late.resolve(undefined))
   try {

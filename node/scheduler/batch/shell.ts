@@ -55,7 +55,7 @@ export function batchShell(
       })
     },
     async ask(argv, signal) {
-      return demandSuccess(argv[0] ?? '', await shell.run({ argv }, signal))
+      return requireSuccess(argv[0] ?? '', await shell.run({ argv }, signal))
     },
   }
   return shell
@@ -75,7 +75,7 @@ export function failureOf(words: string): SchedulerFailureCode {
 }
 
 /** The output of a command; throws a SchedulerFailure with the command's text if it failed. */
-export function demandSuccess(program: string, result: RunResult): string {
+export function requireSuccess(program: string, result: RunResult): string {
   if (result.code === 0) return result.stdout
   throw failed(program, result)
 }

@@ -48,14 +48,14 @@ export interface Session {
   /** Aborted when the driver stops. */
   readonly stopping: AbortController
   /** The answer of the accounting, while it is awaited; it never rejects. */
-  accounting: Promise<AccountingAnswer> | undefined
+  accounting: Promise<AccountingResponse> | undefined
   /** The accounting is not asked before this time. The pauses grow while it has nothing new. */
   accountingNotBeforeEpochMs: number
   accountingPauseMs: number
 }
 
 /** The answer of the accounting, or why there is none. */
-export type AccountingAnswer =
+export type AccountingResponse =
   | { readonly askedEpochMs: number; readonly rows: readonly BatchRow[] }
   | { readonly rows: undefined; readonly cause: unknown }
 

@@ -11,7 +11,7 @@ import { BatchDriver } from '../batch/driver.ts'
 import type { BatchConfig } from '../batch/driver.ts'
 import { beyondNodes } from '../batch/limits.ts'
 import { commentOf, jobNameOf } from '../batch/job-script.ts'
-import { demandSuccess, failed, unreadable } from '../batch/shell.ts'
+import { requireSuccess, failed, unreadable } from '../batch/shell.ts'
 import type { BatchCommand, JobScript, Target, SchedulerDialect } from '../batch/dialect.ts'
 import { SchedulerFailure } from '../driver.ts'
 import type { Abilities, ControlVerb, Submission } from '../driver.ts'
@@ -81,7 +81,7 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
       ],
     }),
     readRows(result) {
-      const text = demandSuccess('condor_q', result)
+      const text = requireSuccess('condor_q', result)
       const rows = parseJobs(text)
       if (!rows) throw unreadable('condor_q', text)
       return rows
@@ -157,7 +157,7 @@ export function submitFile(
   const { tag, tasks, resources } = submission
   const limit = resources.walltimeSeconds + slackSeconds
   const memoryMebibytes = Math.ceil(resources.memoryBytesPerTask / mebibyte)
-  const licences = (resources.licences ?? []).map(({ name, count }) => `${name}:${count}`)
+  const licenses = (resources.licences ?? []).map(({ name, count }) => `${name}:${count}`)
   const gpus = resources.gpusPerTask ?? 0
   return [
     'universe = vanilla', 'executable = /bin/sh', 'transfer_executable = false',
@@ -174,7 +174,7 @@ export function submitFile(
     `request_cpus = ${resources.coresPerTask}`,
     ...(memoryMebibytes > 0 ? [`request_memory = ${memoryMebibytes}`] : []),
     ...(gpus > 0 ? [`request_gpus = ${gpus}`] : []),
-    ...(licences.length > 0 ? [`concurrency_limits = ${licences.join(',')}`] : []),
+    ...(licenses.length > 0 ? [`concurrency_limits = ${licenses.join(',')}`] : []),
     // After a task has started, no other machine is searched for. A task that waits again is lost.
     `requirements = NumJobStarts =?= undefined || NumJobStarts < ${startsAttribute}`,
     'periodic_remove = '

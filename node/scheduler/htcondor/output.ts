@@ -5,7 +5,7 @@ import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import type { Capacity, QueueCapacity, SubmitRefusal } from '../driver.ts'
 import { commonNode } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
-import { demandSuccess, unreadable } from '../batch/shell.ts'
+import { requireSuccess, unreadable } from '../batch/shell.ts'
 import type { RunResult } from '../processes/exec.ts'
 
 export type Ad = Readonly<Record<string, unknown>>
@@ -229,7 +229,7 @@ export function parseCapacity(
 export function parseSettings(
   names: readonly string[], result: RunResult,
 ): ReadonlyMap<string, number> {
-  const lines = demandSuccess('condor_config_val', result).trim().split('\n')
+  const lines = requireSuccess('condor_config_val', result).trim().split('\n')
   if (lines.length !== names.length) throw unreadable('condor_config_val', result.stdout)
   const values = names.flatMap((name, at) => {
     const line = lines[at] ?? ''

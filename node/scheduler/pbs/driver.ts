@@ -161,7 +161,7 @@ export function pbsAbilities(config: PbsConfig): Abilities {
 export function submitArguments(submission: Submission, config: PbsConfig): string[] {
   const { tag, tasks, resources, environment } = submission
   const queue = submission.queue ?? config.queue
-  const licences = (resources.licences ?? [])
+  const licenses = (resources.licences ?? [])
     .flatMap(({ name, count }) => ['-l', `${name}=${count}`])
   const select = selectOf(resources, environment['GRIDNODE_SLOTS'])
   return [
@@ -175,7 +175,7 @@ export function submitArguments(submission: Submission, config: PbsConfig): stri
     '-l', `select=${select}`,
     ...(select.includes('+') || !select.startsWith('1:') ? ['-l', 'place=scatter'] : []),
     '-l', `walltime=${resources.walltimeSeconds}`,
-    ...licences,
+    ...licenses,
     ...(queue === undefined ? [] : ['-q', queue]),
     ...(submission.guest ? ['-p', '-100'] : []),
     ...(tasks.length > 1 ? ['-J', `0-${tasks.length - 1}`] : []),

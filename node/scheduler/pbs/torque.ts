@@ -9,7 +9,7 @@ import { BatchDriver } from '../batch/driver.ts'
 import { jobNameOf } from '../batch/job-script.ts'
 import { formatIndexes } from '../batch/indexes.ts'
 import { defaultQueue } from '../batch/limits.ts'
-import { demandSuccess, unreadable } from '../batch/shell.ts'
+import { requireSuccess, unreadable } from '../batch/shell.ts'
 import type { BatchCommand, JobScript, Target, SchedulerDialect } from '../batch/dialect.ts'
 import type { Chunk, ControlVerb, Submission } from '../driver.ts'
 import { pbsQueues } from './output.ts'
@@ -68,7 +68,7 @@ export function torqueDialect(config: PbsConfig): SchedulerDialect {
       argv: ['qstat', '-f', '-x', '-t', ...(users.length === 1 ? ['-u', users[0]!] : [])],
     }),
     readRows(result) {
-      const text = demandSuccess('qstat', result)
+      const text = requireSuccess('qstat', result)
       const rows = torqueRows(text)
       if (!rows) throw unreadable('qstat', text)
       return rows

@@ -201,7 +201,7 @@ function gpuEntries(gres: string): { readonly model?: string; readonly count: nu
 }
 
 /** Reads `scontrol -o show licenses`. Licences that other clusters use are included there. */
-export function parseLicences(text: string): { readonly name: string; readonly count: number }[] {
+export function parseLicenses(text: string): { readonly name: string; readonly count: number }[] {
   return text.split('\n').flatMap((line) => {
     const match = /^LicenseName=(\S+) .*?\bTotal=(\d{1,9})\b/.exec(line)
     return match ? [{ name: match[1] ?? '', count: Number(match[2]) }] : []

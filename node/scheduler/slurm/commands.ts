@@ -30,7 +30,7 @@ export function submitArguments(submission: Submission, options: SubmitOptions):
     // With a list of names, Slurm would load the user's login environment, which takes a second.
     '--export=ALL',
     ...(tasks.length > 1 ? [`--array=0-${tasks.length - 1}`] : []),
-    ...licenceArguments(resources),
+    ...licenseArguments(resources),
     // Each kind of node is a component of a heterogeneous job, with its own resources.
     ...componentsOf(resources).flatMap((words, at) => [
       ...(at > 0 ? [':'] : []),
@@ -106,7 +106,7 @@ function sizeArguments({ memoryBytesPerNode, gpusPerNode }: Chunk, gpuModel?: st
   ]
 }
 
-function licenceArguments({ licences = [] }: Resources): string[] {
+function licenseArguments({ licences = [] }: Resources): string[] {
   if (licences.length === 0) return []
   return [`--licenses=${licences.map(({ name, count }) => `${name}:${count}`).join(',')}`]
 }

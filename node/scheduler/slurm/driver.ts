@@ -5,7 +5,7 @@ import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { clock } from '../../system/clock.ts'
 import { BatchDriver } from '../batch/driver.ts'
 import type { BatchConfig } from '../batch/driver.ts'
-import { demandSuccess, failed, unreadable } from '../batch/shell.ts'
+import { requireSuccess, failed, unreadable } from '../batch/shell.ts'
 import type { BatchRow, SchedulerDialect } from '../batch/dialect.ts'
 import { SchedulerFailure } from '../driver.ts'
 import type { Abilities } from '../driver.ts'
@@ -14,7 +14,7 @@ import {
   cancelArguments, controlCommands, countsArguments, nodesArguments, queryArguments, slurmScript,
   startAgainArguments, submitArguments,
 } from './commands.ts'
-import { parseCounts, parseLicences, parseNodes } from './capacity.ts'
+import { parseCounts, parseLicenses, parseNodes } from './capacity.ts'
 import { parseJobs, parseSubmitted, refusalOf } from './output.ts'
 
 export interface SlurmConfig extends BatchConfig {
@@ -74,7 +74,7 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
       /sleeping and retrying/.test(words) ? { reason: 'full', words } : undefined,
     query: (ask) => ({ argv: ['squeue', ...queryArguments(ask)] }),
     readRows(result) {
-      const text = demandSuccess('squeue', result)
+      const text = requireSuccess('squeue', result)
       const rows = parseJobs(text)
       if (!rows) throw unreadable('squeue', text)
       return config.memoryEnforced ? rows.map(overMemory) : rows
@@ -118,7 +118,7 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
     mend: (rows) => startAgainArguments(rows, clock.now())
       .map((words) => ({ argv: ['scontrol', ...words] })),
     async capacity(shell, signal) {
-      const [text, counts, licences] = await Promise.all([
+      const [text, counts, licenses] = await Promise.all([
         shell.ask(['sinfo', ...nodesArguments()], signal),
         shell.ask(['squeue', ...countsArguments(partition)], signal),
         shell.ask(['scontrol', '-o', 'show', 'licenses'], signal),
@@ -127,7 +127,7 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
       if (!nodes) throw unreadable('sinfo', text)
       const { queued, running } = parseCounts(counts)
       return {
-        ...nodes, tasksQueued: queued, tasksRunning: running, licences: parseLicences(licences),
+        ...nodes, tasksQueued: queued, tasksRunning: running, licences: parseLicenses(licenses),
       }
     },
   }

@@ -56,7 +56,7 @@ function endOf(
   const known = lately.get(id)
   if (known && Math.abs(nowMs - known.atMs) < goodMs) return known.end
   const leftMs = timeLeft(runsOf(tables, id), { left, nowMs })
-  const end = leftMs === undefined ? {} : { endsAboutEpochMs: aboutMoment(nowMs, leftMs) }
+  const end = leftMs === undefined ? {} : { endsAboutEpochMs: aboutTime(nowMs, leftMs) }
   lately.delete(id)
   lately.set(id, { atMs: nowMs, end })
   if (lately.size > toldMax) lately.delete(lately.keys().next().value!)
@@ -64,7 +64,7 @@ function endOf(
 }
 
 /** Rounded up, so that it does not flicker. */
-function aboutMoment(nowEpochMs: number, leftMs: number): number {
+function aboutTime(nowEpochMs: number, leftMs: number): number {
   const stepMs = leftMs > 3_600_000 ? 600_000 : 60_000
   return Math.ceil((nowEpochMs + leftMs) / stepMs) * stepMs
 }

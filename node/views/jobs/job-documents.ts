@@ -7,7 +7,7 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import { formatDocument } from '../../../protocol/rules/audit/documents.ts'
 import type { PrivateDocument } from '../../../protocol/rules/audit/documents.ts'
 import { trancheDocument } from '../../../protocol/rules/market/contract.ts'
-import type { DocumentsAnswer } from '../../http/api/ledger.ts'
+import type { DocumentsResponse } from '../../http/api/ledger.ts'
 import type { ApiRefusal } from '../../http/refusal.ts'
 import type { Store } from '../../store/level.ts'
 import { get, sorted } from '../../loop/tables.ts'
@@ -20,7 +20,7 @@ interface Found {
 /** `name` is a job's id or the beginning of one. */
 export async function jobDocuments(
   tables: Tables, store: Pick<Store, 'get'>, name: string,
-): Promise<Outcome<DocumentsAnswer, ApiRefusal>> {
+): Promise<Outcome<DocumentsResponse, ApiRefusal>> {
   const kept = sorted(tables, 'documentsKept').map(([key]) => key)
   const ids = new Set<string>([
     ...tables.get('jobs')?.keys() ?? [],

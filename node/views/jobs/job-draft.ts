@@ -15,7 +15,7 @@ import { describeFault, readDirectives } from '../../../protocol/scripts/directi
 import { explainRows } from '../../../protocol/scripts/explain-rows.ts'
 import { interpreterOf, withInterpreter } from '../../../protocol/scripts/interpreter.ts'
 import type { ResolvedDependencies } from '../../../protocol/scripts/job-document.ts'
-import { jobDocument, timelessWishes } from '../../../protocol/scripts/job-document.ts'
+import { jobDocument, timelessConstraints } from '../../../protocol/scripts/job-document.ts'
 import type { LocalTime } from '../../../protocol/scripts/options/begin-time.ts'
 import { nextTime } from '../../../protocol/scripts/options/begin-time.ts'
 import type { BeginOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
@@ -29,7 +29,7 @@ import {
   commandLines, namedEnvironmentWarnings, siteDirectoryWarnings, submissionWarnings,
 } from '../../../protocol/scripts/script-warnings.ts'
 import { asksOf, wrongAnswers } from '../../../protocol/scripts/site-templates.ts'
-import type { DraftAnswer, DraftFault, DraftJob, LocalMoment } from '../../http/api/drafts.ts'
+import type { DraftResponse, DraftFault, DraftJob, LocalTime as LocalMoment } from '../../http/api/drafts.ts'
 
 export interface Draft {
   readonly script: string
@@ -53,7 +53,7 @@ interface Around {
   ownJobs(): Iterable<Job>
 }
 
-export function readDraft(draft: Draft, around: Around): DraftAnswer {
+export function readDraft(draft: Draft, around: Around): DraftResponse {
   const { said, wrong: unread } = readOptions(draft)
   const asks = asksOf(draft.script)
   const wrong = { ...wrongAnswers(asks, draft.options), ...unread }
@@ -121,8 +121,8 @@ function jobOf(
   if (!seenAt.ok) return seenAt
   const after = parentsOf(merged, around)
   if (!after.ok) return after
-  const wishes = timelessWishes(merged)
-  if (!wishes.ok) return refuse(wishes.refusal.detail)
+  const constraints = timelessConstraints(merged)
+  if (!constraints.ok) return refuse(constraints.refusal.detail)
   const document = jobDocument({
     options: merged, fallbackName: draft.fileName, args: [...own, ...typed], after: after.value,
     script: withInterpreter(draft.script, directives), inputs: { treeHash: '', sizeBytes: 0 },
@@ -130,12 +130,12 @@ function jobOf(
     dialect: directives.dialect, seenAt: seenAt.value, returnsChanges: true,
   })
   if (!document.ok) return refuse(document.refusal.detail)
-  const moment = (time: BeginOption | undefined): LocalMoment | undefined =>
-    time && momentOf(time, draft.now)
-  const [begin, deadline, startBy] = [merged.begin, merged.deadline, merged.startBy].map(moment)
+  const time = (time: BeginOption | undefined): LocalMoment | undefined =>
+    time && timeOf(time, draft.now)
+  const [begin, deadline, startBy] = [merged.begin, merged.deadline, merged.startBy].map(time)
   return ok({
     document: unshape(document.value) as DraftJob['document'],
-    wishes: unshape(wishes.value) as DraftJob['wishes'],
+    wishes: unshape(constraints.value) as DraftJob['wishes'],
     moments: {
       ...(begin && { begin_ms: begin }), ...(deadline && { deadline_ms: deadline }),
       ...(startBy && { start_by_ms: startBy }),
@@ -143,7 +143,7 @@ function jobOf(
   })
 }
 
-function momentOf(time: BeginOption, now: LocalTime): LocalMoment {
+function timeOf(time: BeginOption, now: LocalTime): LocalMoment {
   if (time.kind === 'in') return { inSeconds: time.seconds }
   const { year, month, day, hour, minute, second } = nextTime(time, now)
   return { at: [year, month, day, hour, minute, second] }

@@ -20,7 +20,7 @@ import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/leg
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import { namedRowsMax, taskRowsMax } from '../../http/api/jobs.ts'
 import type {
-  AskedRow, ContractRow, JobDetail, JobStateName, JobSummary, TaskRow, UsedRow, WhyAnswer, WhyRow,
+  AskedRow, ContractRow, JobDetail, JobStateName, JobSummary, TaskRow, UsedRow, WhyResponse, WhyRow,
 } from '../../http/api/jobs.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { otherPolicies } from './other-policies.ts'
@@ -166,8 +166,8 @@ function waitsFor(tables: Tables, job: Job): { readonly wait: Wait; readonly tex
   const left = budget - job.spent - job.reserved
   const caps = contractsOf(tables, job).filter((contract) => contract.open)
     .map((contract) => contract.taskCap)
-  const tooDear = caps.length > 0 && caps.every((cap) => cap > left)
-  if (tooDear) return { wait: { reason: 'budget' }, text: 'budget that running tasks hold' }
+  const tooExpensive = caps.length > 0 && caps.every((cap) => cap > left)
+  if (tooExpensive) return { wait: { reason: 'budget' }, text: 'budget that running tasks hold' }
   const wait = job.wait ?? { reason: legacyWaitReason(job.note) ?? 'resources' }
   return { wait, text: 'a slot' }
 }
@@ -341,7 +341,7 @@ function contractRow(tables: Tables, contract: HomeContract): ContractRow {
   }
 }
 
-export function whyAnswer(tables: Tables, job: Job): WhyAnswer {
+export function whyAnswer(tables: Tables, job: Job): WhyResponse {
   const newest = Array.from({ length: roundsKept }, (_, back) => job.round - back).reverse()
   const rounds = [...new Set([1, ...newest.filter((round) => round > 0)])].flatMap((round) =>
     get(tables, 'auctions', auctionKey(job.id, round)) ?? [])
@@ -350,7 +350,7 @@ export function whyAnswer(tables: Tables, job: Job): WhyAnswer {
   return { job: job.id, note, ...(wait && { wait }), ...givenBack(job), rounds }
 }
 
-function whyRound(tables: Tables, job: Job, auction: Auction): WhyAnswer['rounds'][number] {
+function whyRound(tables: Tables, job: Job, auction: Auction): WhyResponse['rounds'][number] {
   const { policy, rank } = get(tables, 'jobNotes', job.id)!.document
   // An owner's own ranking counts before every policy.
   const others = rank === undefined ? otherPolicies(auction, policy) : []

@@ -7,8 +7,8 @@ import {
 } from '../../../protocol/base/units.ts'
 import type { WishedJob } from '../../../protocol/machine/model/current-job.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
-import { wishFields } from '../../../protocol/rules/jobs/constraints.ts'
-import type { AgainAnswer, DraftJob } from '../../http/api/drafts.ts'
+import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
+import type { AgainResponse, DraftJob } from '../../http/api/drafts.ts'
 
 /** What `gridnode submit -- COMMAND` hands in. */
 const ofCommand = '#!/bin/sh\nexec "$@"\n'
@@ -58,13 +58,13 @@ const sizes: readonly Field[] = ['cores', 'memory_mib', 'gpus']
 /** What an owner has altered; 0 takes a wish back. */
 export function alteredIn(changed: JobChange): Partial<WishedJob> {
   return Object.fromEntries(Object.entries(changed).filter(([name, value]) =>
-    !(name in wishFields) || value !== 0))
+    !(name in constraintFields) || value !== 0))
 }
 
 /** @param scripted what the script alone would be; undefined when it cannot be read */
 export function jobAgain(
   job: WishedJob, scripted: DraftJob | undefined,
-): Omit<AgainAnswer, 'inputs' | 'inputsGone'> {
+): Omit<AgainResponse, 'inputs' | 'inputsGone'> {
   const said = { ...scripted?.document, ...scripted?.wishes }
   const isSaid = (field: Field): boolean =>
     !(job.chunks && sizes.includes(field)) && !isSame(job[field], said[field])

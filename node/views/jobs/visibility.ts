@@ -6,7 +6,7 @@
 
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { speaksFor } from '../../../protocol/machine/home/users/users.ts'
-import type { JobDetail, JobSummary, TaskRow, WhyAnswer } from '../../http/api/jobs.ts'
+import type { JobDetail, JobSummary, TaskRow, WhyResponse } from '../../http/api/jobs.ts'
 import type { Viewer } from '../../http/caller.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
@@ -68,7 +68,7 @@ export function publicDetail(detail: JobDetail): JobDetail {
   }
 }
 
-export function publicWhy({ givenBack: _, ...why }: WhyAnswer): WhyAnswer {
+export function publicWhy({ givenBack: _, ...why }: WhyResponse): WhyResponse {
   const rounds = why.rounds.map((round) => ({
     ...round,
     rows: round.rows.map(({ detail, ...row }) => detail === undefined ? row

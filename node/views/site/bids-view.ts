@@ -2,12 +2,12 @@
 
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { AnsweredCall, CallOutcome } from '../../../protocol/machine/model/host-records.ts'
-import type { BidsAnswer, CallRow } from '../../http/api/bids.ts'
+import type { BidsResponse, CallRow } from '../../http/api/bids.ts'
 import { viewOf } from '../../loop/tables.ts'
 
 export function bidsAnswer(
   tables: Tables, { limit, home }: { readonly limit: number; readonly home: string | undefined },
-): BidsAnswer {
+): BidsResponse {
   const calls = [...viewOf(tables).entries('answeredCalls')].map(([, call]) => call)
     .filter((call) => home === undefined || call.home === home)
     .toSorted((a, b) => b.epochMs - a.epochMs)

@@ -4,7 +4,7 @@ import { monthStart } from '../../../protocol/base/months.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { lostOf } from '../../../protocol/accounting/failed-task-cost.ts'
 import type { JobUsage } from '../../../protocol/machine/model/log-records.ts'
-import type { LostRow, MoneyAnswer } from '../../http/api/console.ts'
+import type { LostRow, MoneyResponse } from '../../http/api/console.ts'
 import { get } from '../../loop/tables.ts'
 import { jobSummary } from '../jobs/job-view.ts'
 import { overviewOf } from '../jobs/overview.ts'
@@ -17,7 +17,7 @@ type Row = { -readonly [name in keyof LostRow]: LostRow[name] } & { money: bigin
 
 export function spentDays(
   tables: Tables, { user, now }: { readonly user: string; readonly now: number },
-): Pick<MoneyAnswer, 'days' | 'lost' | 'lostBy'> {
+): Pick<MoneyResponse, 'days' | 'lost' | 'lostBy'> {
   const today = Math.floor(now / dayMs)
   const days = Array.from({ length: daysShown }, () => 0n)
   const jobs = new Map<string, Row>()

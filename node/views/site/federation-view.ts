@@ -6,10 +6,10 @@ import { compareBytes } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { GrantRecord } from '../../../protocol/rules/ledger/tables.ts'
 import { freeOf, openHead } from '../../../protocol/rules/ledger/tables.ts'
-import type { FederationAnswer } from '../../http/api/jobs.ts'
+import type { FederationResponse } from '../../http/api/jobs.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
-export function federationView(tables: Tables, self: SiteName): FederationAnswer {
+export function federationView(tables: Tables, self: SiteName): FederationResponse {
   const view = viewOf(tables)
   const { federation, federationName, founder, frontier } = openHead(view)
   const policy = get(tables, 'ledgerPolicy', 'federation')
@@ -49,7 +49,7 @@ export function federationView(tables: Tables, self: SiteName): FederationAnswer
 
 function sumsOf(
   grant: GrantRecord, used: Pick<GrantRecord, 'held' | 'spent'> | undefined,
-): Pick<FederationAnswer['grants'][number], 'held' | 'spent' | 'free'> {
+): Pick<FederationResponse['grants'][number], 'held' | 'spent' | 'free'> {
   if (!used) return {}
   const { held, spent } = used
   const free = freeOf({ ...grant, held, spent })

@@ -5,7 +5,7 @@ import type { Outcome } from '../../../protocol/base/outcome.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { HostPhase, HostTranche } from '../../../protocol/machine/model/host-records.ts'
-import type { GuestRow, GuestsAnswer } from '../../http/api/guests.ts'
+import type { GuestRow, GuestsResponse } from '../../http/api/guests.ts'
 import type { ApiRefusal } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
@@ -60,7 +60,7 @@ function localIdOf({ phase, detail }: HostTranche): string[] {
   return phase === 'running' && detail !== '' ? [detail] : []
 }
 
-export function guestsAnswer(tables: Tables, own: SiteName, limit: number): GuestsAnswer {
+export function guestsAnswer(tables: Tables, own: SiteName, limit: number): GuestsResponse {
   const all = guestsHere(tables, own)
   return { guests: all.slice(0, limit).map(({ row }) => row), total: all.length }
 }

@@ -10,11 +10,11 @@ import type { FileHandle } from 'node:fs/promises'
 import { open } from 'node:fs/promises'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
-import type { HistoryAnswer, HistoryPoint, OwnPoint } from '../../http/api/console.ts'
+import type { HistoryResponse, HistoryPoint, OwnPoint } from '../../http/api/console.ts'
 import { sorted } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
-import type { Report } from '../../system/logger.ts'
+import type { Logger } from '../../system/logger.ts'
 import type { Numbers, RingPoint } from './history-rings.ts'
 import {
   nameBytes, readPoint, readRing, rings, ringSince, rowBytes, slotOf, writePoint,
@@ -40,7 +40,7 @@ export interface History {
   /** Of this site, up to now. */
   readOwn(fromEpochMs: number): Promise<readonly OwnPoint[]>
   /** Undefined: nothing is known of this site. */
-  read(site: string, fromEpochMs: number, untilEpochMs: number): Promise<HistoryAnswer | undefined>
+  read(site: string, fromEpochMs: number, untilEpochMs: number): Promise<HistoryResponse | undefined>
   stop(): Promise<void>
 }
 
@@ -64,13 +64,13 @@ export function historySamples(tables: Tables, own: SiteName, epochMs: number): 
 
 export function openHistory(parts: {
   readonly path: string
-  readonly report: Pick<Report, 'warn'>
+  readonly logger: Pick<Logger, 'warn'>
   readonly now?: () => number
   /** Beyond 64 sites the last ones are left out, until one has been away for 90 days. */
   sample(): readonly HistorySample[]
   own?(): OwnSample
 }): History {
-  const { path, report, now = () => clock.now() } = parts
+  const { path, logger, now = () => clock.now() } = parts
   let opening: Promise<{ file: FileHandle; rows: Map<string, number> }> | undefined
   let isTold = false
   /** One thing after the other. */
@@ -109,7 +109,7 @@ export function openHistory(parts: {
     }
     isTold = false
   }).catch((error: unknown) => {
-    if (!isTold) report.warn('the history of loads and prices is not kept', {
+    if (!isTold) logger.warn('the history of loads and prices is not kept', {
       error: messageOf(error),
     })
     isTold = true

@@ -4,7 +4,7 @@
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
-import type { HistoryPoint, MarketAnswer, OwnPoint, TariffRow } from '../../http/api/console.ts'
+import type { HistoryPoint, MarketResponse, OwnPoint, TariffRow } from '../../http/api/console.ts'
 import { sorted } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'
 import type { History } from './history.ts'
@@ -28,7 +28,7 @@ export async function marketView(
     readonly sites: readonly string[]; readonly days: keyof typeof marketStepsMs
   },
   now: number,
-): Promise<MarketAnswer> {
+): Promise<MarketResponse> {
   const [stepMs, fromMs] = [marketStepsMs[days], now - days * dayMs]
   const found = await Promise.all(sites.map(async (site) => ({
     site, points: thinned((await history.read(site, fromMs, now))?.points ?? [], stepMs),

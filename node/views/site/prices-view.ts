@@ -9,13 +9,13 @@ import type { ClusterOffer } from '../../../protocol/rules/market/offer.ts'
 import { askedPrice, pricesOf } from '../../../protocol/rules/market/offer.ts'
 import type { PriceList, PriceRow } from '../../../protocol/rules/market/prices.ts'
 import { smallTask, zoneOf } from '../../../protocol/rules/market/prices.ts'
-import type { PriceRowAnswer, PricesAnswer } from '../../http/api/prices.ts'
+import type { PriceRowResponse, PricesResponse } from '../../http/api/prices.ts'
 import { get } from '../../loop/tables.ts'
 
 /** Undefined while no offer of the site is known. */
 export function pricesAnswer(
   tables: Tables, own: SiteName, site: string, epochMs: number,
-): PricesAnswer | undefined {
+): PricesResponse | undefined {
   const offer = get(tables, 'offers', site)?.offer
   if (!offer) return undefined
   const { row, factorPermille } = askedOf(offer, own, epochMs)
@@ -40,7 +40,7 @@ export function pricesAnswer(
 
 function zoneAnswer(
   list: PriceList, epochMs: number,
-): Pick<PricesAnswer, 'offsetMinutes' | 'timeZone' | 'offsetChanges'> {
+): Pick<PricesResponse, 'offsetMinutes' | 'timeZone' | 'offsetChanges'> {
   const { time_zone: timeZone, offset_changes: changes } = list
   return {
     offsetMinutes: offsetAt(zoneOf(list), epochMs).minutes,
@@ -57,7 +57,7 @@ function isByProgram(offer: ClusterOffer, factorPermille: number): boolean {
 
 function guestsAnswer(
   { from_ms, until_ms, cores }: NonNullable<ClusterOffer['guests']>,
-): NonNullable<PricesAnswer['guests']> {
+): NonNullable<PricesResponse['guests']> {
   return {
     fromEpochMs: from_ms,
     ...(until_ms !== undefined && { untilEpochMs: until_ms }),
@@ -81,11 +81,11 @@ function times(rate: Microcredits, factorPermille: number): bigint {
   return mulDivDown(rate, BigInt(factorPermille), 1_000n)
 }
 
-export function priceRows(offer: ClusterOffer): PriceRowAnswer[] {
+export function priceRows(offer: ClusterOffer): PriceRowResponse[] {
   return pricesOf(offer).rows.map(rowAnswer)
 }
 
-function rowAnswer(row: PriceRow): PriceRowAnswer {
+function rowAnswer(row: PriceRow): PriceRowResponse {
   const sizes = {
     memoryMibMin: row.memory_mib_min, memoryMibMax: row.memory_mib_max, coresMin: row.cores_min,
     coresMax: row.cores_max, walltimeSecondsMax: row.walltime_seconds_max,

@@ -5,18 +5,18 @@ import { draft } from '../../../protocol/base/tables.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import type { MoneyAnswer } from '../../http/api/console.ts'
+import type { MoneyResponse } from '../../http/api/console.ts'
 import { jobsInOrder } from '../jobs/console-views.ts'
 import { jobSummary } from '../jobs/job-view.ts'
 import { isOwn } from '../jobs/visibility.ts'
 
-const dearestMax = 5
+const costliestMax = 5
 const holdsMoney = ({ reserved }: Job): boolean => reserved > 0n
 
 /** @param key of the person */
-export function heldAndDearest(
+export function heldAndCostliest(
   tables: Tables, key: string,
-): Pick<MoneyAnswer, 'held' | 'dearest'> {
+): Pick<MoneyResponse, 'held' | 'dearest'> {
   const held = new Map<string, bigint>()
   const view = draft<CoreTables>(tables)
   for (const { id, reserved } of view.those('jobs', holdsMoney)) {
@@ -24,10 +24,10 @@ export function heldAndDearest(
     const project = documentNow(view, id)?.project ?? ''
     held.set(project, (held.get(project) ?? 0n) + reserved)
   }
-  const dearest = jobsInOrder(tables, { kind: undefined, key, sort: 'cost' }, dearestMax)
+  const costliest = jobsInOrder(tables, { kind: undefined, key, sort: 'cost' }, costliestMax)
     .filter(({ spent }) => spent > 0n)
   return {
     held: [...held].map(([project, amount]) => ({ project, amount: String(amount) })),
-    dearest: dearest.map((job) => jobSummary(tables, job)),
+    dearest: costliest.map((job) => jobSummary(tables, job)),
   }
 }

@@ -8,7 +8,7 @@ import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
-import type { TradeAnswer, TradeRow } from '../../http/api/console.ts'
+import type { TradeResponse, TradeRow } from '../../http/api/console.ts'
 import { get, sorted } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'
 
@@ -22,7 +22,7 @@ const pageEntries = 256
 const acceptStart = 'gridnode/v1/accept\n'
 
 export interface Trade {
-  look(nowEpochMs: number): Promise<TradeAnswer>
+  look(nowEpochMs: number): Promise<TradeResponse>
   /** With all sites since midnight, UTC. */
   today(nowEpochMs: number): Promise<{ readonly earned: bigint; readonly spent: bigint }>
 }
@@ -105,7 +105,7 @@ export function openTrade({ tables, store, own }: {
     }
   }
 
-  const look = async (now: number): Promise<TradeAnswer> => {
+  const look = async (now: number): Promise<TradeResponse> => {
     await readOn(now)
     await learnSince()
     const first = Math.floor(now / dayMs) - daysShown + 1

@@ -73,10 +73,10 @@ function keep({ view }: Turn, sid: string, note: string): void {
 /** The founder's operator sets the terms of the federation. */
 export function onPolicyRequested(turn: Turn, event: EventOf<'policyRequested'>): void {
   const { view } = turn
-  const stranger = [...event.policy.witnesses, ...event.policy.authorities]
+  const unauthenticated = [...event.policy.witnesses, ...event.policy.authorities]
     .find((site) => !isMember(view, site))
-  if (stranger !== undefined) {
-    return refused(turn, event.request, 'not_member', `${stranger} is not a member`)
+  if (unauthenticated !== undefined) {
+    return refused(turn, event.request, 'not_member', `${unauthenticated} is not a member`)
   }
   const retired = [...event.policy.witnesses, ...event.policy.authorities]
     .find((site) => isRetired(view, site))

@@ -10,11 +10,11 @@ import type { JobChange } from '../../rules/jobs/request.ts'
 import { compileRequirement } from '../../rules/jobs/requirements.ts'
 import { changeJob, closeContract, documentOf, openContracts, unplaced } from './records.ts'
 import { countQueues, queueRefusal } from './users/queues.ts'
-import { inheritAnew } from './inherited-inputs.ts'
+import { inheritAgain } from './inherited-inputs.ts'
 import { tooLate } from './deadlines.ts'
 import type { Job } from '../model/home-records.ts'
 import { registerWithParents, wakeLine, wrongWait } from './waiting.ts'
-import { wrongWishes } from './constraints.ts'
+import { wrongConstraints } from './constraints.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { Turn } from '../model/turn.ts'
 import { setTimer } from '../model/turn.ts'
@@ -26,33 +26,33 @@ interface Refused {
 
 /** [VERB-3] [VERB-4] Contracts that were made for the old terms get no more tasks. */
 export function alter(
-  turn: Turn, job: Job, wish: JobChange,
+  turn: Turn, job: Job, constraint: JobChange,
 ): Outcome<{ readonly detail: string; readonly told: [] }, Refused> {
-  const names = [...new Set(Object.keys(wish).map(wordOf))]
-  const wrong = wrongWish(turn, job, wish)
+  const names = [...new Set(Object.keys(constraint).map(wordOf))]
+  const wrong = wrongConstraint(turn, job, constraint)
   if (names.length === 0) return refuse({ reason: 'malformed', detail: 'alter: nothing to alter' })
   if (wrong) return refuse(wrong)
   // Nothing below can fail.
   const { view } = turn
   const before = documentOf(turn, job.id)
   const orders = view.get('jobOrders', job.id)!
-  const changed = { ...orders.changed, ...wish }
-  const waitsAnew = wish.after !== undefined || wish.begin_ms !== undefined
-    || wish.after_any !== undefined || wish.inputs !== undefined
-  const ready = waitsAnew ? subtractRanges(orders.ready, unplaced(job)) : orders.ready
-  const avoid = wish.sites === undefined ? orders.avoid : []
+  const changed = { ...orders.changed, ...constraint }
+  const waitsAgain = constraint.after !== undefined || constraint.begin_ms !== undefined
+    || constraint.after_any !== undefined || constraint.inputs !== undefined
+  const ready = waitsAgain ? subtractRanges(orders.ready, unplaced(job)) : orders.ready
+  const avoid = constraint.sites === undefined ? orders.avoid : []
   // Under other terms a site may do in time what none could do before.
   const { missed: _, ...kept } = orders
   view.put('jobOrders', job.id, { ...kept, changed, ready, avoid })
   setTimer(turn, `late/${job.id}`, undefined)
-  if (wish.name !== undefined) changeJob(turn, job.id, { name: wish.name })
-  if (waitsAnew) inheritAnew(turn, job.id)
+  if (constraint.name !== undefined) changeJob(turn, job.id, { name: constraint.name })
+  if (waitsAgain) inheritAgain(turn, job.id)
   registerWithParents(turn, job.id, documentOf(turn, job.id))
-  if (wish.name !== undefined) wakeLine(turn, before)
-  if (wish.queue !== undefined) countQueues(turn)
-  const isOther = wish.walltime_seconds !== undefined || wish.requirements !== undefined
-    || wish.sites !== undefined || wish.inputs !== undefined || wish.at_most !== undefined
-    || wish.sites_max !== undefined
+  if (constraint.name !== undefined) wakeLine(turn, before)
+  if (constraint.queue !== undefined) countQueues(turn)
+  const isOther = constraint.walltime_seconds !== undefined || constraint.requirements !== undefined
+    || constraint.sites !== undefined || constraint.inputs !== undefined || constraint.at_most !== undefined
+    || constraint.sites_max !== undefined
   if (isOther) for (const contract of openContracts(turn, job)) closeContract(turn, contract)
   const waits = rangesSize(unplaced(job)) > 0
   if (waits) setTimer(turn, `round/${job.id}`, turn.now)
@@ -67,44 +67,44 @@ function wordOf(key: string): string {
 }
 
 /** Why the change is refused; undefined: it is not. */
-function wrongWish(turn: Turn, job: Job, wish: JobChange): Refused | undefined {
+function wrongConstraint(turn: Turn, job: Job, constraint: JobChange): Refused | undefined {
   const committed = job.spent + job.reserved
-  if (wish.budget !== undefined && wish.budget < committed) {
-    return { reason: 'state', detail: `the budget cannot be ${formatCredits(wish.budget)}: ` +
+  if (constraint.budget !== undefined && constraint.budget < committed) {
+    return { reason: 'state', detail: `the budget cannot be ${formatCredits(constraint.budget)}: ` +
       `${formatCredits(committed)} are spent or held already` }
   }
-  if ((wish.inputs === undefined) !== (wish.inputs_bytes === undefined)) {
+  if ((constraint.inputs === undefined) !== (constraint.inputs_bytes === undefined)) {
     return { reason: 'malformed', detail: 'inputs and inputs_bytes are altered together' }
   }
   const forWaiting = (
     ['walltime_seconds', 'requirements', 'sites', 'after', 'begin_ms', 'inputs'] as const
-  ).some((name) => wish[name] !== undefined)
+  ).some((name) => constraint[name] !== undefined)
   if (forWaiting && rangesSize(unplaced(job)) === 0) {
     return { reason: 'state', detail: `every task of job ${job.id} is placed already, and keeps ` +
       'what its host was awarded it for; gridnode requeue places it again' }
   }
-  if (wish.requirements !== undefined && wish.requirements !== '') {
-    const compiled = compileRequirement(wish.requirements)
+  if (constraint.requirements !== undefined && constraint.requirements !== '') {
+    const compiled = compileRequirement(constraint.requirements)
     if (!compiled.ok) {
       const { position, detail } = compiled.refusal
       return { reason: 'malformed', detail: `requirements, at character ${position}: ${detail}` }
     }
   }
-  const { queue } = wish
+  const { queue } = constraint
   const unfit = queue === undefined ? undefined
-    : queueRefusal(turn, { ...documentOf(turn, job.id), ...wish, queue }, job.total)
+    : queueRefusal(turn, { ...documentOf(turn, job.id), ...constraint, queue }, job.total)
   if (unfit) return { reason: 'state', detail: unfit.detail }
-  const isTimed = wish.deadline_ms !== undefined || wish.start_by_ms !== undefined
-    || wish.walltime_seconds !== undefined
+  const isTimed = constraint.deadline_ms !== undefined || constraint.start_by_ms !== undefined
+    || constraint.walltime_seconds !== undefined
   const late = isTimed && rangesSize(unplaced(job)) > 0
-    ? tooLate(turn, { ...documentOf(turn, job.id), ...wish }) : undefined
+    ? tooLate(turn, { ...documentOf(turn, job.id), ...constraint }) : undefined
   if (late !== undefined) return { reason: 'state', detail: late }
-  const unfitWish = wrongWishes(turn, wish)
-  if (unfitWish !== undefined) return { reason: 'malformed', detail: unfitWish }
+  const unfitConstraint = wrongConstraints(turn, constraint)
+  if (unfitConstraint !== undefined) return { reason: 'malformed', detail: unfitConstraint }
   const { tasks } = documentOf(turn, job.id)
-  const after = wish.after ?? []
+  const after = constraint.after ?? []
   const wait = wrongWait(turn, {
-    tasks, after, ...(wish.begin_ms !== undefined && { begin_ms: wish.begin_ms }),
+    tasks, after, ...(constraint.begin_ms !== undefined && { begin_ms: constraint.begin_ms }),
   })
   if (wait !== undefined) return { reason: 'malformed', detail: wait }
   const circle = after.find((one) => one.job !== '' && waitsFor(turn, one.job as JobId, job.id))

@@ -10,7 +10,7 @@ import { budgetLeft, documentOf, openContracts } from './records.ts'
 import type { Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
 
-export interface Sought {
+export interface AuctionRequest {
   readonly document: WishedJob
   readonly tasks: number
   readonly inputsBytes: number
@@ -25,7 +25,7 @@ export interface Sought {
   readonly job?: Job
 }
 
-export function soughtFor(turn: Turn, job: Job): Sought {
+export function auctionRequestFor(turn: Turn, job: Job): AuctionRequest {
   return {
     document: documentOf(turn, job.id),
     tasks: rangesSize(job.waiting),

@@ -28,11 +28,11 @@ import { giveUpQuotes, onQuoteAnswer, sendWaitingQuotes } from './quotes.ts'
 import type { Entries } from './shortlist.ts'
 import { withoutRefusers } from './refusals.ts'
 import { callFor, isRuledOut, rankOf, shortlist } from './shortlist.ts'
-import { soughtFor } from './auction-request.ts'
+import { auctionRequestFor } from './auction-request.ts'
 import { hasAllSites, ofFewSites } from './site-limit.ts'
 import type { Auction, AuctionEntry, HomeContract, Job } from '../model/home-records.ts'
 import { commitTasks } from './tranches.ts'
-import { inTimeFirst, withinWishes } from './constraints.ts'
+import { inTimeFirst, withinConstraints } from './constraints.ts'
 import { followsPlan, wantsPlan, wholePlan } from './job-plan.ts'
 import type { MessageOf } from '../model/messages.ts'
 import { verifierOf } from '../links/directory.ts'
@@ -48,8 +48,8 @@ export function openAuction(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
   if (!job) return
   const round = job.round + 1
-  const sought = soughtFor(turn, job)
-  const { asked, entries, unnamed } = shortlist(turn, sought)
+  const auctionRequest = auctionRequestFor(turn, job)
+  const { asked, entries, unnamed } = shortlist(turn, auctionRequest)
   if ((asked.length === 0 && openContracts(turn, job).length > 0) || followsPlan(turn, job)
     || hasAllSites(turn, job)) {
     // Nobody new can be asked, and open contracts take the work as fast as they can.
@@ -77,7 +77,7 @@ export function openAuction(turn: Turn, id: JobId): void {
   changeJob(turn, id, { round, note: `auction ${round}: ${sites} asked`, wait })
   if (asked.length === 0) return closeAuction(turn, auction.id)
   setTimer(turn, `window/${auction.id}`, auction.closesEpochMs)
-  const note = callFor(turn, sought, auction)
+  const note = callFor(turn, auctionRequest, auction)
   for (const site of asked) {
     if (reach(turn, site)) send(turn, site, { kind: 'announce', note })
     else {
@@ -92,7 +92,7 @@ export function sendWaitingCalls(turn: Turn, site: SiteName): void {
   sendWaitingQuotes(turn, site)
   for (const { key, auction } of takeWaiting(turn, site)) {
     const job = turn.view.get('jobs', auction.job)
-    const note = job && callFor(turn, soughtFor(turn, job), auction)
+    const note = job && callFor(turn, auctionRequestFor(turn, job), auction)
     // After our counter: a site that has not received it gives us no credit yet.
     if (note === undefined) continue
     sendBehind(turn, site, { kind: 'announce', note })
@@ -198,7 +198,7 @@ function wasAsked(turn: Turn, auction: Auction, site: SiteName): boolean {
   if (!auction.gossiped) return auction.entries[site] !== undefined
   const { place, sites } = documentOf(turn, auction.job)
   const job = turn.view.get('jobs', auction.job)
-  const ruledOut = !job || isRuledOut(turn, soughtFor(turn, job), site)
+  const ruledOut = !job || isRuledOut(turn, auctionRequestFor(turn, job), site)
   const listed = sites.length === 0 || sites.includes(site)
   return !ruledOut && listed && place !== 'home' && site !== turn.self.site
 }
@@ -261,7 +261,7 @@ function callByGossip(turn: Turn, key: string, auction: Auction): boolean {
   const closesEpochMs = now + self.market.windowMs
   change(turn, 'auctions', key, { gossiped: true, closesEpochMs })
   setTimer(turn, `window/${auction.id}`, closesEpochMs)
-  turn.effects.push({ kind: 'publishCall', note: callFor(turn, soughtFor(turn, job), auction) })
+  turn.effects.push({ kind: 'publishCall', note: callFor(turn, auctionRequestFor(turn, job), auction) })
   return true
 }
 
@@ -305,9 +305,9 @@ export function whyUnpaid(turn: Turn, job: Job): string | undefined {
   }
   const caps = Object.values(entries).flatMap((entry) =>
     entry.kind === 'bid' && entry.taskCap > 0n ? [entry.taskCap] : [])
-  const isTooDear = 'budget' in unnamed || Object.values(entries).some((entry) =>
+  const isTooExpensive = 'budget' in unnamed || Object.values(entries).some((entry) =>
     entry.kind === 'unfit' && entry.reason === 'budget')
-  if (caps.length === 0 && !isTooDear) return undefined
+  if (caps.length === 0 && !isTooExpensive) return undefined
   const [first, ...others] = caps
   const least = others.reduce((one, other) => other < one! ? other : one, first)
   return whyNoAllowance(turn, job, least)
@@ -319,7 +319,7 @@ function award(turn: Turn, key: string, job: Job): number {
   for (const [site, entry] of Object.entries(auction.entries)) {
     if (entry.kind !== 'bid' || entry.awarded > 0 || entry.expiresEpochMs <= turn.now) continue
     const { note, taskCap, completionSeconds: seconds } = entry
-    const { bid, leftOut } = withinWishes(turn, job.id, entry)
+    const { bid, leftOut } = withinConstraints(turn, job.id, entry)
     if (leftOut) setEntry(turn, key, site as SiteName, { ...entry, leftOut })
     if (leftOut || isFrozen(turn.view, bid.host)) continue
     const affordable = affordableTasks(turn, job.id, { host: bid.host, taskCap })

@@ -2,12 +2,12 @@
 // that they do not allow. Later wishes are in alter.ts, the times of a job in deadlines.ts.
 
 import type { JobId } from '../../base/ids.ts'
-import { momentText } from '../../base/iso-time.ts'
+import { timeText } from '../../base/iso-time.ts'
 import type { JobChange } from '../../rules/jobs/request.ts'
-import { wishFields } from '../../rules/jobs/constraints.ts'
+import { constraintFields } from '../../rules/jobs/constraints.ts'
 import type { RankedBid } from '../../rules/market/award.ts'
 import type { Bid } from '../../rules/market/bid.ts'
-import { askedBy, tooDear } from '../../rules/market/price-limits.ts'
+import { askedBy, tooExpensive } from '../../rules/market/price-limits.ts'
 import type { TimedRoom, Times } from '../../rules/market/deadlines.ts'
 import { roomInTime, runMs, timesOf } from '../../rules/market/deadlines.ts'
 import { pricesOf } from '../../rules/market/offer.ts'
@@ -23,17 +23,17 @@ import { documentOf } from './records.ts'
 import type { Entries } from './shortlist.ts'
 
 /** Whatever else a job asks for its owner has signed in the job itself. */
-const withJob: ReadonlySet<string> = new Set([...Object.keys(wishFields), 'sites', 'budget'])
+const withJob: ReadonlySet<string> = new Set([...Object.keys(constraintFields), 'sites', 'budget'])
 
 /** [JOB-13] Why a job cannot be taken with these wishes; undefined: it can. */
 export function wrongWithJob(turn: Turn, change: JobChange): string | undefined {
   const other = Object.keys(change).find((name) => !withJob.has(name))
-  if (other === undefined) return wrongWishes(turn, change)
+  if (other === undefined) return wrongConstraints(turn, change)
   return `${other} is signed in the job itself; with it come only ${[...withJob].join(', ')}`
 }
 
 /** Why these wishes cannot be heeded; undefined: they can. */
-export function wrongWishes({ view, self, now }: Turn, change: JobChange): string | undefined {
+export function wrongConstraints({ view, self, now }: Turn, change: JobChange): string | undefined {
   for (const site of change.sites ?? []) {
     if (site !== self.site && !view.get('members', site)) return noMemberText(view, site)
   }
@@ -48,7 +48,7 @@ export function wrongWishes({ view, self, now }: Turn, change: JobChange): strin
 }
 
 /** They count from the first round. An `alter` is remembered as a request that was done. */
-export function takeWishes(turn: Turn, { job, alter, usual }: EventOf<'jobSubmitted'>): void {
+export function takeConstraints(turn: Turn, { job, alter, usual }: EventOf<'jobSubmitted'>): void {
   const changed = { ...usual, ...alter?.change }
   if (!alter && Object.keys(changed).length === 0) return
   turn.view.put('jobOrders', job.id, {
@@ -61,7 +61,7 @@ export function takeWishes(turn: Turn, { job, alter, usual }: EventOf<'jobSubmit
 }
 
 /** The bid with the slots that the wishes of the job allow now, or why it gets no task. */
-export function withinWishes(
+export function withinConstraints(
   turn: Turn, id: JobId, entry: BidEntry,
 ): Pick<BidEntry, 'bid' | 'leftOut'> {
   return withinTerms(turn, { document: documentOf(turn, id), times: strictTimes(turn, id) }, entry)
@@ -72,15 +72,15 @@ export function withinTerms(
     readonly document: WishedJob; readonly times: Times | undefined
   }, { bid }: BidEntry,
 ): Pick<BidEntry, 'bid' | 'leftOut'> {
-  const dear = whyTooDear(turn, document, bid)
-  if (dear !== undefined) return { bid, leftOut: { reason: 'too_dear', detail: dear } }
+  const expensive = whyTooExpensive(turn, document, bid)
+  if (expensive !== undefined) return { bid, leftOut: { reason: 'too_dear', detail: expensive } }
   if (!times) return { bid }
   const { slots, queueSlots } = roomInTime(times, roomOf(bid), turn.now)
   if (slots + queueSlots > 0) return { bid: { ...bid, slots, queue_slots: queueSlots } }
   const startMs = turn.now + (bid.slots > 0 ? 0 : bid.queue_seconds * 1_000)
   const doneMs = startMs + runMs(times.walltimeSeconds, bid.speed_permille)
-  const detail = startMs > times.startMs ? `starts by ${momentText(startMs)}`
-    : `done by ${momentText(doneMs)}`
+  const detail = startMs > times.startMs ? `starts by ${timeText(startMs)}`
+    : `done by ${timeText(doneMs)}`
   return { bid, leftOut: { reason: 'too_late', detail } }
 }
 
@@ -105,7 +105,7 @@ export function inTimeFirst(
 }
 
 /** [AWARD-7] `asks 2.40 a core-hour`; undefined: no ceiling of the job is below that. */
-export function whyTooDear(turn: Turn, document: WishedJob, bid: Bid): string | undefined {
+export function whyTooExpensive(turn: Turn, document: WishedJob, bid: Bid): string | undefined {
   const { view, self, now } = turn
   const tariff = view.get('ledgerTariffs', bid.tariff)
   // A site asks nothing of its own jobs.
@@ -114,7 +114,7 @@ export function whyTooDear(turn: Turn, document: WishedJob, bid: Bid): string | 
   const offer = view.get('offers', bid.host)?.offer
   // Without its list all of the price counts for the cores.
   const row = offer && rowFor(pricesOf(offer), task, now)
-  return tooDear(document.at_most, askedBy(tariff, bid.factor_permille, row, task))
+  return tooExpensive(document.at_most, askedBy(tariff, bid.factor_permille, row, task))
 }
 
 /** Of the bids that wishes rule out: what the cheapest one asks, or when the soonest is done. */

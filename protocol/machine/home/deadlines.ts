@@ -7,7 +7,7 @@
 import { clip } from '../../base/clip.ts'
 import type { JobId, SiteName } from '../../base/ids.ts'
 import { compareBytes } from '../../base/ids.ts'
-import { momentText } from '../../base/iso-time.ts'
+import { timeText } from '../../base/iso-time.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import {
   addRanges, emptyRanges, rangesOf, rangesSize, rangesValues, subtractRanges,
@@ -101,7 +101,7 @@ export function tooLate(turn: Turn, document: WishedJob): string | undefined {
   if (!times || document.late === 'finish') return undefined
   const from = Math.max(turn.now, document.begin_ms ?? 0)
   if (from > times.startMs) {
-    return `it may begin at ${momentText(from)}, and is to start by ${momentText(times.startMs)}`
+    return `it may begin at ${timeText(from)}, and is to start by ${timeText(times.startMs)}`
   }
   const speed = fastestFor(turn, document)?.speedPermille
   const isSure = speed !== undefined && !mayBeFaster(turn)
@@ -109,7 +109,7 @@ export function tooLate(turn: Turn, document: WishedJob): string | undefined {
   const left = Math.max(0, Math.floor((times.endMs - from) / 1_000))
   const minutes = left > 600 ? left - left % 60 : left
   return `a task may take ${formatDuration(times.walltimeSeconds)}, the fastest site needs ` +
-    `${runText(times, speed)} for that, and ${momentText(times.endMs)} is in ` +
+    `${runText(times, speed)} for that, and ${timeText(times.endMs)} is in ` +
     `${formatDuration(minutes)}: ask for less --walltime, or --late finish`
 }
 
@@ -156,8 +156,8 @@ function missedText(
   },
 ): string {
   const isStart = turn.now > times.startMs
-  const what = isStart ? `cannot start by ${momentText(times.startMs)}`
-    : `cannot be done by ${momentText(times.endMs)}`
+  const what = isStart ? `cannot start by ${timeText(times.startMs)}`
+    : `cannot be done by ${timeText(times.endMs)}`
   const latestMs = isStart ? times.startMs : times.endMs - reserveMs
   let soonest: { readonly site: string; readonly lateMs: number } | undefined
   const auction = turn.view.get('auctions', auctionKey(id, round))

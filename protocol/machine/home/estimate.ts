@@ -22,20 +22,20 @@ export function onEstimateRequested(
   const budget = withinAllowance(turn, document, document.budget)
   const sites: EstimatedSite[] = []
   const unfit: Estimated['unfit'][number][] = []
-  const sought = {
+  const auctionRequest = {
     document, tasks, inputsBytes: 0, lot: '', budgetLeft: budget, taken: [], avoid: [],
   }
-  for (const { site, why, candidate } of judged(turn, sought)) {
+  for (const { site, why, candidate } of judged(turn, auctionRequest)) {
     if (why) unfit.push({ site, ...why })
     else sites.push(estimatedSite(document, tasks, candidate))
   }
   sites.sort((a, b) => a.cost === b.cost ? Number(b.slots > 0) - Number(a.slots > 0)
     : a.cost < b.cost ? -1 : 1)
-  const dearest = sites.at(-1)?.cost ?? budget
+  const costliest = sites.at(-1)?.cost ?? budget
   answer(turn, request, {
     kind: 'estimated', tasks, budget,
     sites: sites.slice(0, sitesMax), more: Math.max(0, sites.length - sitesMax),
-    highest: dearest < budget ? dearest : budget,
+    highest: costliest < budget ? costliest : budget,
     unfit: unfit.slice(0, sitesMax), moreUnfit: Math.max(0, unfit.length - sitesMax),
   })
 }

@@ -31,8 +31,8 @@ type Reads = Pick<View<CoreTables>, 'get' | 'entries'>
 
 const nothingYet: InheritedInputs = { wish: 0, past: [], from: [], bytesCalled: 0, tries: 0 }
 
-export function inherits({ inherits: wish, after = [] }: JobDocument): boolean {
-  return wish === 1 && after.length > 0
+export function inherits({ inherits: constraint, after = [] }: JobDocument): boolean {
+  return constraint === 1 && after.length > 0
 }
 
 /** The inputs for the next tasks; undefined: those that the signed job names. */
@@ -54,12 +54,12 @@ export function inputBytes(turn: Turn, id: JobId): number {
 /** Asks for the inputs of tasks that wait for nothing else. */
 export function askInputs(turn: Turn, job: JobId, tasks: Ranges): void {
   if (turn.effects.some((effect) => effect.kind === 'layInputs' && effect.job === job)) return
-  const wish = turn.view.get('inherited', job)?.wish ?? 0
-  turn.effects.push({ kind: 'layInputs', job, wish, tasks })
+  const constraint = turn.view.get('inherited', job)?.wish ?? 0
+  turn.effects.push({ kind: 'layInputs', job, wish: constraint, tasks })
 }
 
 /** The job's dependencies have changed, so inputs that were requested before are void. */
-export function inheritAnew(turn: Turn, id: JobId): void {
+export function inheritAgain(turn: Turn, id: JobId): void {
   if (documentOf(turn, id).inherits !== 1) return
   const known = turn.view.get('inherited', id) ?? nothingYet
   turn.view.put('inherited', id, { ...known, wish: known.wish + 1, from: [], tries: 0 })

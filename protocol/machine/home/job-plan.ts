@@ -8,7 +8,7 @@ import type { Plan, PlannedSite, Share } from '../../rules/market/plans.ts'
 import { bestPlan, plansFor, roomInPlan } from '../../rules/market/plans.ts'
 import type { HomeContract, Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
-import { planBids, planWish } from './planning.ts'
+import { planBids, planConstraint } from './planning.ts'
 import { budgetLeft, closeContract, documentOf, openContracts, runningAuction } from './records.ts'
 import type { Entries } from './shortlist.ts'
 
@@ -29,9 +29,9 @@ function plansOf(
   // The owner has chosen already: no rank counts.
   const bids = planBids(turn, document, entries).map((bid) => ({ ...bid, rank: 0n }))
   const budget = isBound ? budgetLeft(turn, job) : microcredits(microcreditsMax)
-  const wish = planWish(turn, document, { tasks: rangesSize(job.waiting), budget })
-  const { deadlineSeconds: _, ...unbound } = wish
-  return plansFor(bids, isBound ? wish : unbound)
+  const constraint = planConstraint(turn, document, { tasks: rangesSize(job.waiting), budget })
+  const { deadlineSeconds: _, ...unbound } = constraint
+  return plansFor(bids, isBound ? constraint : unbound)
 }
 
 /** Why the job ends without having run; undefined: it goes on. */

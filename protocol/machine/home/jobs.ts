@@ -15,7 +15,7 @@ import type { Job } from '../model/home-records.ts'
 import { auctionKey, taskKey } from '../model/tables.ts'
 import { stopTranches } from './tranches.ts'
 import { beginWaiting, isWaitedFor, submittedAt, wrongWait } from './waiting.ts'
-import { takeWishes, wrongWithJob } from './constraints.ts'
+import { takeConstraints, wrongWithJob } from './constraints.ts'
 import type { Turn } from '../model/turn.ts'
 import { answer, setTimer } from '../model/turn.ts'
 
@@ -47,9 +47,9 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   if (wait !== undefined) {
     return answer(turn, request, { kind: 'refused', code: 'bad_dependency', detail: wait })
   }
-  const wish = event.alter?.change && wrongWithJob(turn, event.alter.change)
-  if (wish !== undefined) {
-    return answer(turn, request, { kind: 'refused', code: 'bad_wish', detail: wish })
+  const constraint = event.alter?.change && wrongWithJob(turn, event.alter.change)
+  if (constraint !== undefined) {
+    return answer(turn, request, { kind: 'refused', code: 'bad_wish', detail: constraint })
   }
   const late = event.alter && tooLate(turn, { ...document, ...event.alter.change })
   if (late !== undefined) {
@@ -66,7 +66,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   // Nothing below can fail.
   const submittedEpochMs = submittedAt(turn, document)
   view.put('jobNotes', signed.id, { note, document })
-  takeWishes(turn, event)
+  takeConstraints(turn, event)
   view.put('jobs', signed.id, {
     id: signed.id,
     sid: signed.sid,

@@ -20,7 +20,7 @@ export function leaseUntil(view: View<CoreTables>, { id, host, state }: HomeTran
 }
 
 /** [PULSE-1] [PULSE-2] The leases count from now. If the two sites differ, none is renewed. */
-export function onPulse(turn: Turn, from: SiteName, { at, leased }: MessageOf<'pulse'>): void {
+export function onHeartbeat(turn: Turn, from: SiteName, { at, leased }: MessageOf<'pulse'>): void {
   const { leaseSeconds } = turn.self.market
   const ours = leasedAt(turn, from)
   const agreed = ours.length > 0 && leasedDigest(ours) === leased
@@ -34,7 +34,7 @@ function leasedAt(turn: Turn, host: SiteName): Leased[] {
   for (const [id, at] of Array.from(view.entries('liveTranches'))) {
     const tranche = at === host ? view.get('homeTranches', id) : undefined
     if (tranche?.state.kind !== 'live') continue
-    if (standsStill(turn, tranche)) excludeFromPulses(turn, tranche)
+    if (standsStill(turn, tranche)) excludeFromHeartbeats(turn, tranche)
     else all.push({
       id: tranche.id, directive: tranche.stop ? 'stop' : 'go', taken: tranche.taken,
     })
@@ -43,7 +43,7 @@ function leasedAt(turn: Turn, host: SiteName): Leased[] {
 }
 
 /** [PULSE-3] The lease stands as it was promised. From now on only reports renew it. */
-function excludeFromPulses(turn: Turn, tranche: HomeTranche): void {
+function excludeFromHeartbeats(turn: Turn, tranche: HomeTranche): void {
   const leaseUntilEpochMs = leaseUntil(turn.view, tranche)
   change(turn, 'homeTranches', tranche.id, { state: { kind: 'live', leaseUntilEpochMs } })
   turn.view.remove('liveTranches', tranche.id)
@@ -51,6 +51,6 @@ function excludeFromPulses(turn: Turn, tranche: HomeTranche): void {
 }
 
 /** From now on the host's pulses renew the lease of this tranche. */
-export function renewWithPulses(turn: Turn, id: TrancheId, host: SiteName): void {
+export function renewWithHeartbeats(turn: Turn, id: TrancheId, host: SiteName): void {
   if (turn.view.get('liveTranches', id) === undefined) turn.view.put('liveTranches', id, host)
 }

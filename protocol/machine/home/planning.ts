@@ -5,7 +5,7 @@ import type { Microcredits } from '../../base/units.ts'
 import { freeOf } from '../../rules/ledger/tables.ts'
 import { guestMarginMs } from '../../rules/market/guests.ts'
 import { reserveMs } from '../../rules/market/deadlines.ts'
-import type { PlanBid, PlanWish } from '../../rules/market/plans.ts'
+import type { PlanBid, PlanConstraint } from '../../rules/market/plans.ts'
 import { planSitesMax } from '../../rules/market/plans.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import type { WishedJob } from '../model/current-job.ts'
@@ -15,10 +15,10 @@ import { grantFor, payableFor } from './records.ts'
 import type { Entries } from './shortlist.ts'
 import { rankOf } from './shortlist.ts'
 
-export function planWish(
+export function planConstraint(
   turn: Turn, document: WishedJob,
   { tasks, budget }: { readonly tasks: number; readonly budget: Microcredits },
-): PlanWish {
+): PlanConstraint {
   const deadlineMs = document.late === 'finish' ? 0 : document.deadline_ms ?? 0
   const leftMs = deadlineMs - turn.now - reserveMs
   const seconds = Math.min(document.whole || Infinity,

@@ -14,7 +14,7 @@ import { opensAt } from '../../rules/jobs/hours.ts'
 import { queueOf } from '../../rules/jobs/queue.ts'
 import { allot, rankBids } from '../../rules/market/award.ts'
 import { timesOf } from '../../rules/market/deadlines.ts'
-import type { BidAnswer } from '../../rules/market/bid.ts'
+import type { BidResponse } from '../../rules/market/bid.ts'
 import type { Plan, PlanBid } from '../../rules/market/plans.ts'
 import { planOfAward, plansFor, plansToShow, tasksAtMost } from '../../rules/market/plans.ts'
 import { reach } from '../links/reach.ts'
@@ -26,7 +26,7 @@ import type { Quote, Quoted } from '../model/quote-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { answer, count, send, sendBehind, setTimer } from '../model/turn.ts'
 import { bidEntry } from './prices/bid-entry.ts'
-import { planBids, planWish } from './planning.ts'
+import { planBids, planConstraint } from './planning.ts'
 import { queueRefusal } from './users/queues.ts'
 import { grantFor } from './records.ts'
 import { withinAllowance } from './users/allowances.ts'
@@ -35,7 +35,7 @@ import { capAtBegin, entryAtBegin } from './prices/price-at-start.ts'
 import type { BidEntry } from './prices/bid-entry.ts'
 import { ownTaskCap } from './prices/local-price.ts'
 import { callFor, shortlist } from './shortlist.ts'
-import type { Sought } from './auction-request.ts'
+import type { AuctionRequest } from './auction-request.ts'
 import { taskCapOf } from './prices/task-cap.ts'
 import { usualSeconds } from './prices/typical-runtime.ts'
 import { withinTerms } from './constraints.ts'
@@ -52,15 +52,15 @@ export function onQuoteRequested(turn: Turn, event: EventOf<'quoteRequested'>): 
   const wrong = whyNoQuote(turn, document, tasks)
   if (wrong) return answer(turn, request, { kind: 'refused', ...wrong })
   const id = sha256Hex('gridnode/v1/quote\n', `${now} ${request}`).slice(0, 16)
-  const sought: Sought = {
+  const auctionRequest: AuctionRequest = {
     document, tasks, inputsBytes: document.inputs_bytes, lot: id,
     // The present price says nothing about a later begin. The plans apply the budget.
     budgetLeft: (document.begin_ms ?? 0) > now ? microcredits(microcreditsMax)
       : withinAllowance(turn, document, document.budget),
     taken: [], avoid: [],
   }
-  const { asked, entries, unnamed } = shortlist(turn, sought)
-  const call = asked.length === 0 ? '' : callFor(turn, sought, { id, entries })
+  const { asked, entries, unnamed } = shortlist(turn, auctionRequest)
+  const call = asked.length === 0 ? '' : callFor(turn, auctionRequest, { id, entries })
   const quote = { id, request, document, tasks, openedEpochMs: now, entries, unnamed, call }
   view.put('quotes', id, quote)
   count(turn, 'quotes_asked')
@@ -111,7 +111,7 @@ function waitingFor({ view }: Turn, site: SiteName): Quote[] {
 }
 
 export function onQuoteAnswer(
-  turn: Turn, quote: Quote, said: BidAnswer, message: MessageOf<'answer'>,
+  turn: Turn, quote: Quote, said: BidResponse, message: MessageOf<'answer'>,
 ): void {
   const { host } = said
   if (quote.entries[host]?.kind !== 'asked') return count(turn, 'answer_unasked')
@@ -176,11 +176,11 @@ function quotedOf(present: Turn, { document, tasks, entries, unnamed }: Quote): 
   const turn = atBegin ?? present
   const able = planBids(turn, document, entries)
   const budget = withinAllowance(turn, document, document.budget)
-  const wish = planWish(turn, document, { tasks, budget })
-  const all = plansFor(able, wish)
+  const constraint = planConstraint(turn, document, { tasks, budget })
+  const all = plansFor(able, constraint)
   const { policy, tasks_at_once: atOnce } = document
   const ranked = rankBids(policy, able.map((bid) => ({ ...bid, note: '' })))
-  const awarded = allot(ranked, Math.min(tasks, atOnce || tasks), wish.budget)
+  const awarded = allot(ranked, Math.min(tasks, atOnce || tasks), constraint.budget)
   const { plans, shown, best } = plansToShow(all, planOfAward(policy, all, awarded))
   const usual = usualCaps(present, document, able)
   const kept = plans.slice(0, plansMax).map((plan) => {
@@ -194,7 +194,7 @@ function quotedOf(present: Turn, { document, tasks, entries, unnamed }: Quote): 
   const later = !atBegin && all[0]
     && cheaperLater(turn, document, { tasks, cost: all[0].cost, sites })
   return {
-    tasks, budget: wish.budget, plans: kept, shown, all: all.length, best, takes, entries,
+    tasks, budget: constraint.budget, plans: kept, shown, all: all.length, best, takes, entries,
     ...(unnamed && { unnamed }), ...(queue && { queue }), ...(later && { later }),
     ...(atBegin && { beginsEpochMs: atBegin.now }),
   }

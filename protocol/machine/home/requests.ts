@@ -116,14 +116,14 @@ function no(reason: VerbRefusal['reason'], detail: string): Answered {
   return refuse({ reason, detail })
 }
 
-interface Wish {
+interface Constraint {
   readonly verb: HostVerb
   readonly signal?: Order['signal']
 }
 
 /** Orders all hosts that have these tasks in one of these states. */
 function tell(
-  turn: Turn, { job, tasks }: Pick<Asked, 'job' | 'tasks'>, states: readonly string[], wish: Wish,
+  turn: Turn, { job, tasks }: Pick<Asked, 'job' | 'tasks'>, states: readonly string[], constraint: Constraint,
 ): Outcome<readonly Told[], VerbRefusal> {
   const at = tranchesWith(turn, job, tasks, states)
   const full = roomFor(turn, at)
@@ -131,7 +131,7 @@ function tell(
     const detail = `${full} has not answered what it was asked before; try again later`
     return refuse({ reason: 'busy', detail })
   }
-  return ok(at.map((one) => order(turn, one.tranche, { ...wish, tasks: one.tasks })))
+  return ok(at.map((one) => order(turn, one.tranche, { ...constraint, tasks: one.tasks })))
 }
 
 function toldText(told: readonly Told[]): string {
@@ -172,16 +172,16 @@ function release(turn: Turn, { job, tasks }: Asked): Answered {
   return ok({ detail: `released: ${size}${toldText(told.value)}`, told: told.value })
 }
 
-function running(turn: Turn, { job, tasks }: Asked, wish: Wish): Answered {
-  const told = tell(turn, { job, tasks }, ['running'], wish)
+function running(turn: Turn, { job, tasks }: Asked, constraint: Constraint): Answered {
+  const told = tell(turn, { job, tasks }, ['running'], constraint)
   if (!told.ok) return told
   if (told.value.length === 0) {
-    return no('state', `${wish.verb}: none of these tasks of job ${job.id} runs now; ` +
+    return no('state', `${constraint.verb}: none of these tasks of job ${job.id} runs now; ` +
       `see gridnode status ${job.id}`)
   }
   const size = toldSize(told.value)
-  const done = wish.verb === 'signal' ? `sent ${wish.signal}`
-    : wish.verb === 'suspend' ? 'suspended' : 'resumed'
+  const done = constraint.verb === 'signal' ? `sent ${constraint.signal}`
+    : constraint.verb === 'suspend' ? 'suspended' : 'resumed'
   const detail = `${done}: ${size === 1 ? '1 task' : `${size} tasks`}${toldText(told.value)}`
   return ok({ detail, told: told.value })
 }

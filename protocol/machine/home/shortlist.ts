@@ -28,14 +28,14 @@ import type { Turn } from '../model/turn.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
 import { restOfAllocations } from './users/allocations.ts'
 import { ownTaskCap } from './prices/local-price.ts'
-import type { Sought } from './auction-request.ts'
+import type { AuctionRequest } from './auction-request.ts'
 import { standingOf } from './reputation.ts'
 import { taskCapOf } from './prices/task-cap.ts'
 
 export type Entries = Record<string, AuctionEntry>
 
 export function callFor(
-  turn: Turn, { document, tasks, inputsBytes }: Sought, auction: Pick<Auction, 'id' | 'entries'>,
+  turn: Turn, { document, tasks, inputsBytes }: AuctionRequest, auction: Pick<Auction, 'id' | 'entries'>,
 ): string {
   const grant = grantFor(turn, document)?.sid
   const needs = needsOf(document)
@@ -65,7 +65,7 @@ export interface Shortlist {
 }
 
 /** [ANNOUNCE-14] The sites to ask, and a reason for every other site. */
-export function shortlist(turn: Turn, sought: Sought): Shortlist {
+export function shortlist(turn: Turn, auctionRequest: AuctionRequest): Shortlist {
   const entries: Entries = {}
   const unnamed: { [reason in UnfitReason]?: number } = {}
   let named = 0
@@ -73,9 +73,9 @@ export function shortlist(turn: Turn, sought: Sought): Shortlist {
     if (named++ < limits.unfitSitesNamed) entries[site] = { kind: 'unfit', ...why }
     else unnamed[why.reason] = (unnamed[why.reason] ?? 0) + 1
   }
-  const { job } = sought
+  const { job } = auctionRequest
   const fit: Candidate[] = []
-  for (const { site, why, candidate } of judged(turn, sought)) {
+  for (const { site, why, candidate } of judged(turn, auctionRequest)) {
     if (why) leaveOut(site, why)
     else fit.push(candidate)
   }
@@ -88,7 +88,7 @@ export function shortlist(turn: Turn, sought: Sought): Shortlist {
     leaveOut(offer.site, { reason: 'gave_back', detail })
   }
   const ranked = able.length <= most ? able.toSorted(compareCandidates)
-    : able.map((one) => ({ ...one, lot: lotOf(sought, one.offer.site) })).sort(compareCandidates)
+    : able.map((one) => ({ ...one, lot: lotOf(auctionRequest, one.offer.site) })).sort(compareCandidates)
   for (const { offer } of ranked.slice(most)) {
     const detail = `the ${most} most promising sites were asked`
     leaveOut(offer.site, { reason: 'not_shortlisted', detail })
@@ -104,12 +104,12 @@ type Judged = { readonly site: SiteName } & (
 )
 
 /** Every site whose offer counts now: what is known of it, or why it cannot win the job. */
-export function* judged(turn: Turn, sought: Sought): Iterable<Judged> {
-  const { document, budgetLeft, avoid } = sought
+export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Judged> {
+  const { document, budgetLeft, avoid } = auctionRequest
   const compiled = document.requirements === '' ? undefined
     : compileRequirement(document.requirements)
   const requirement = compiled?.ok ? compiled.value : undefined
-  const taken = new Set(sought.taken)
+  const taken = new Set(auctionRequest.taken)
   for (const [, kept] of turn.view.entries('offers')) {
     const { site } = kept.offer
     if (taken.has(site) || kept.expiresEpochMs <= turn.now) continue
@@ -126,12 +126,12 @@ export function* judged(turn: Turn, sought: Sought): Iterable<Judged> {
     const why = compiled && !compiled.ok
       ? { reason: 'requirements' as const, detail: compiled.refusal.detail }
       : unfit(document, requirement, budgetLeft, candidate)
-    yield why ? { site, why: namingAllowance(turn, sought, why) } : { site, candidate }
+    yield why ? { site, why: namingAllowance(turn, auctionRequest, why) } : { site, candidate }
   }
 }
 
 /** `budgetLeft` is the smaller of the job's budget and what is left of its allowance. */
-function namingAllowance(turn: Turn, { document, budgetLeft }: Sought, why: Unfit): Unfit {
+function namingAllowance(turn: Turn, { document, budgetLeft }: AuctionRequest, why: Unfit): Unfit {
   const found = why.reason === 'budget' ? allowanceFor(turn, document) : undefined
   if (found?.standing.left !== budgetLeft) return why
   const detail = `one task may cost more than the ${formatCredits(budgetLeft)} left of the ` +
@@ -140,13 +140,13 @@ function namingAllowance(turn: Turn, { document, budgetLeft }: Sought, why: Unfi
 }
 
 /** [ANNOUNCE-11] Decides among equal sites, so that each is asked equally often. */
-function lotOf({ lot }: Sought, site: SiteName): string {
+function lotOf({ lot }: AuctionRequest, site: SiteName): string {
   return sha256Hex(`gridnode/v1/lot\n${lot} ${site}`)
 }
 
 /** Whether the job itself rules a site out, as far as its offer is known here. */
 export function isRuledOut(
-  turn: Turn, { document, budgetLeft }: Sought, site: SiteName,
+  turn: Turn, { document, budgetLeft }: AuctionRequest, site: SiteName,
 ): boolean {
   const kept = turn.view.get('offers', site)
   if (!kept) return false
@@ -221,8 +221,8 @@ function creditAt(
   turn: Turn, document: JobDocument, { site, credit = zeroMicrocredits }: ClusterOffer,
 ): Microcredits {
   const { view, self } = turn
-  const isStranger = !view.get('heardPeers', site)
+  const isUnauthenticated = !view.get('heardPeers', site)
     && view.get('ledgerCredits', `${site}>${self.site}`) === undefined
     && allocationNamed(self.people, document) === undefined
-  return isStranger ? credit : payableFor(turn, document, site)
+  return isUnauthenticated ? credit : payableFor(turn, document, site)
 }

@@ -7,7 +7,7 @@ import type { RankedBid } from '../../rules/market/award.ts'
 import { bestPlan, plansFor } from '../../rules/market/plans.ts'
 import type { Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
-import { planWish } from './planning.ts'
+import { planConstraint } from './planning.ts'
 import { budgetLeft, documentOf, openContracts } from './records.ts'
 
 /** Sites that take its tasks, or have some that have not ended. */
@@ -35,18 +35,18 @@ export function ofFewSites(
   const { sites_max: most = 0, policy } = document
   if (most === 0) return ranked
   const here = sitesOf(turn, job)
-  const strangers = ranked.filter(({ bid }) => !here.has(bid.host))
+  const unauthenticated = ranked.filter(({ bid }) => !here.has(bid.host))
   // As ever, a free slot anywhere comes before a place in a queue [AWARD-3].
-  const free = strangers.filter(({ bid }) => bid.slots > 0)
-  const others = free.length > 0 ? free : strangers
+  const free = unauthenticated.filter(({ bid }) => bid.slots > 0)
+  const others = free.length > 0 ? free : unauthenticated
   const left = Math.max(0, most - here.size)
-  if (strangers.length <= left) return ranked
-  const wish = planWish(turn, document, {
+  if (unauthenticated.length <= left) return ranked
+  const constraint = planConstraint(turn, document, {
     tasks: rangesSize(job.waiting), budget: budgetLeft(turn, job),
   })
   // A call by gossip may bring hundreds of bids.
   const best = others.slice(0, limits.shortlistSites)
-  const plans = left === 0 ? [] : plansFor(best, { ...wish, sitesMax: left })
+  const plans = left === 0 ? [] : plansFor(best, { ...constraint, sitesMax: left })
   // No plan for all tasks: the best sites do what they can.
   const joining = bestPlan(policy, plans)?.shares.map(({ host }) => host)
     ?? others.slice(0, left).map(({ bid }) => bid.host)

@@ -103,7 +103,7 @@ export function onControlled(
   const tranche = turn.view.get('homeTranches', id)
   const orders = turn.view.get('trancheOrders', id)
   if (tranche?.host !== from || !orders) return
-  if (through > orders.last) return startAnew(turn, tranche, through)
+  if (through > orders.last) return startAgain(turn, tranche, through)
   const words = new Map(refused.map((one) => [one.n, one.words]))
   const open = orders.open.filter(({ n }) => n > through)
   if (open.length === orders.open.length) return
@@ -120,7 +120,7 @@ export function onControlled(
 }
 
 /** The host has done more than we know to have asked: our database is an older copy. */
-function startAnew(turn: Turn, { id, job }: HomeTranche, through: number): void {
+function startAgain(turn: Turn, { id, job }: HomeTranche, through: number): void {
   const { open = [] } = turn.view.get('trancheOrders', id) ?? {}
   turn.view.put('trancheOrders', id, { last: through, open: [] })
   setTimer(turn, `control/${id}`, undefined)

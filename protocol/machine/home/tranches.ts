@@ -20,7 +20,7 @@ import {
 import { oweProof } from './proofs.ts'
 import { leftInTime, lookInTime } from './deadlines.ts'
 import { inheritedInputs } from './inherited-inputs.ts'
-import { leaseUntil, renewWithPulses } from './leases.ts'
+import { leaseUntil, renewWithHeartbeats } from './leases.ts'
 import type {
   Checkpoint, HomeContract, HomeTask, HomeTranche, Job, SettledHow,
 } from '../model/home-records.ts'
@@ -187,7 +187,7 @@ export function resumeAward(turn: Turn, found: HomeTranche): void {
   }
   if (state.kind !== 'live') return
   const grace = turn.now + (own ? leaseSeconds : Math.min(leaseSeconds, startGraceSeconds)) * 1000
-  renewWithPulses(turn, id, host)
+  renewWithHeartbeats(turn, id, host)
   if (leaseUntil(turn.view, found) >= grace) return
   change(turn, 'homeTranches', id, { state: { kind: 'live', leaseUntilEpochMs: grace } })
   setTimer(turn, `lease/${id}`, grace)
@@ -201,7 +201,7 @@ export function renew(turn: Turn, tranche: HomeTranche): void {
   const leaseUntilEpochMs = turn.now + turn.self.market.leaseSeconds * 1000
   change(turn, 'homeTranches', tranche.id, { state: { kind: 'live', leaseUntilEpochMs } })
   setTimer(turn, `lease/${tranche.id}`, leaseUntilEpochMs)
-  renewWithPulses(turn, tranche.id, tranche.host)
+  renewWithHeartbeats(turn, tranche.id, tranche.host)
   turn.toAck.add(tranche.id)
 }
 

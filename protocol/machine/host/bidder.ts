@@ -7,7 +7,7 @@ import type { BidRoom } from '../../rules/market/bid.ts'
 import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
 import { smallTask } from '../../rules/market/prices.ts'
-import type { BidderAnswer } from '../model/events.ts'
+import type { BidderResponse } from '../model/events.ts'
 import type { OpenQuestion } from '../model/host-records.ts'
 import { openBidKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
@@ -93,7 +93,7 @@ export function askForOffer(turn: Turn): void {
 }
 
 /** Anything but a factor leaves it to the load. */
-export function onOfferPriced({ view }: Turn, answer: BidderAnswer): void {
+export function onOfferPriced({ view }: Turn, answer: BidderResponse): void {
   const known = view.get('offerFactor', 'own')
   const factorPermille = answer.kind === 'price' ? answer.factorPermille : undefined
   if (!known) return

@@ -9,7 +9,7 @@ import { ok, refuse } from '../../base/outcome.ts'
 import { formatCredits, formatPermille } from '../../base/units.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
 import { readAnnouncement } from '../../rules/market/announce.ts'
-import type { BidAnswer, BidRefusalReason, BidRoom, HostState } from '../../rules/market/bid.ts'
+import type { BidResponse, BidRefusalReason, BidRoom, HostState } from '../../rules/market/bid.ts'
 import { considerAnnouncement, sealBidAnswer } from '../../rules/market/bid.ts'
 import type { ChosenAccount } from '../../rules/market/contract.ts'
 import type { PricedTask } from '../../rules/market/prices.ts'
@@ -30,7 +30,7 @@ import type { AskedPrice } from './prices.ts'
 import { askedFor, loadFactor, noPrices, postAsked } from './prices.ts'
 import { queueSeconds } from './queue.ts'
 import { tasksLeft } from './refusals.ts'
-import type { BidderAnswer, EventOf } from '../model/events.ts'
+import type { BidderResponse, EventOf } from '../model/events.ts'
 import type { AnsweredCall } from '../model/host-records.ts'
 import type { MessageOf } from '../model/messages.ts'
 import { verifierOf } from '../links/directory.ts'
@@ -122,7 +122,7 @@ export function onBidderAnswered(
 }
 
 /** What the site's own program has said of a price. */
-type SaidPrice = Pick<Extract<BidderAnswer, { kind: 'price' }>, 'factorPermille' | 'row'>
+type SaidPrice = Pick<Extract<BidderResponse, { kind: 'price' }>, 'factorPermille' | 'row'>
 
 /** [BIDDER-1] Why the price does not count. */
 function unfitPrice(
@@ -161,7 +161,7 @@ function bid(
   const { rates } = price
   const tariff = price.sid === undefined ? postAsked(turn, taskOf(call), rates) : ok(price.sid)
   if (!tariff.ok) return refuseCall(turn, call, tariff.refusal, { by: 'rules' })
-  const answer: BidAnswer = {
+  const answer: BidResponse = {
     kind: 'bid',
     fed: self.federation,
     auction: call.auction,

@@ -3,7 +3,7 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import { leasedDigest } from '../../rules/market/heartbeat.ts'
-import { pulseMs, reportMsMax } from './records.ts'
+import { heartbeatMs, reportMsMax } from './records.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { proceed } from './tranches.ts'
 import type { MessageOf } from '../model/messages.ts'
@@ -11,7 +11,7 @@ import type { Turn } from '../model/turn.ts'
 import { isUp, send, setTimer } from '../model/turn.ts'
 
 /** [PULSE-1] Every quarter of the lease, and every 15 s until it is answered. */
-export function onPulseDue(turn: Turn, home: SiteName): void {
+export function onHeartbeatDue(turn: Turn, home: SiteName): void {
   const leased = tranchesOf(turn, home).flatMap(({ id, directive, taken }) =>
     directive === 'go' || directive === 'stop' ? [{ id, directive, taken }] : [])
   // When the home is back it is sent everything at once.
@@ -22,7 +22,7 @@ export function onPulseDue(turn: Turn, home: SiteName): void {
 
 function nextMs(turn: Turn, home: SiteName): number {
   return tranchesOf(turn, home).reduce((least, { contract }) =>
-    Math.min(least, pulseMs(turn, contract)), Number.MAX_SAFE_INTEGER)
+    Math.min(least, heartbeatMs(turn, contract)), Number.MAX_SAFE_INTEGER)
 }
 
 function tranchesOf(turn: Turn, home: SiteName): HostTranche[] {
@@ -33,7 +33,7 @@ function isUnsettled({ phase }: HostTranche): boolean {
   return phase !== 'settled'
 }
 
-export function onPulseHeard(
+export function onHeartbeatHeard(
   turn: Turn, from: SiteName, { at, lease_seconds }: MessageOf<'pulse_heard'>,
 ): void {
   const { view, now } = turn
@@ -58,5 +58,5 @@ export function onHomeUp(turn: Turn, home: SiteName): void {
   for (const { id } of tranchesOf(turn, home)) {
     if (turn.view.get('timers', `report/${id}`) !== undefined) turn.toReport.add(id)
   }
-  onPulseDue(turn, home)
+  onHeartbeatDue(turn, home)
 }

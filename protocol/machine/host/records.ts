@@ -17,7 +17,7 @@ export const retryMsMin = 2_000
 export const reportMsMax = 15_000
 
 /** The time between pulses to a home: a quarter of its lease. */
-export function pulseMs(turn: Turn, contract: ContractId): number {
+export function heartbeatMs(turn: Turn, contract: ContractId): number {
   const lease = turn.view.get('hostContracts', contract)?.leaseSeconds
   return Math.max(1_000, Math.floor(((lease ?? turn.self.market.leaseSeconds) * 1000) / 4))
 }

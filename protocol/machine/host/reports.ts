@@ -5,7 +5,7 @@ import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { rangesValues } from '../../base/ranges.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
-import { pulseMs, reportMsMax, reportOfTask, retryMsMin } from './records.ts'
+import { heartbeatMs, reportMsMax, reportOfTask, retryMsMin } from './records.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import type { Report } from '../model/messages.ts'
 import { taskKey } from '../model/tables.ts'
@@ -38,7 +38,7 @@ export function reportMarked(turn: Turn): void {
     const tranche = turn.view.get('hostTranches', id)
     if (!tranche || tranche.phase === 'settled') continue
     const againMs = tranche.directive === 'none' ? retryMsMin
-      : Math.min(reportMsMax, pulseMs(turn, tranche.contract))
+      : Math.min(reportMsMax, heartbeatMs(turn, tranche.contract))
     setTimer(turn, `report/${id}`, turn.now + againMs)
     if (!isUp(turn, tranche.home)) continue
     const sent = stampReport(turn, tranche)

@@ -19,7 +19,7 @@ import type { EventOf } from '../model/events.ts'
 import { onAuctionClosed } from './bids.ts'
 import { accountOf, isOwners } from './accounts.ts'
 import {
-  changeTranche, endTask, leaseLives, pulseMs, releaseSlots, retryMsMin,
+  changeTranche, endTask, leaseLives, heartbeatMs, releaseSlots, retryMsMin,
 } from './records.ts'
 import { jobFits } from './capacity.ts'
 import { askRemoval, claimIfDue, finishIfAccepted } from './claims.ts'
@@ -157,11 +157,11 @@ export function onAck(turn: Turn, from: SiteName, ack: Ack): void {
 function stopReporting(turn: Turn, id: TrancheId): void {
   const tranche = turn.view.get('hostTranches', id)
   if (!tranche || tranche.phase === 'settled' || tranche.revision > tranche.ackedRevision) return
-  const next = turn.now + pulseMs(turn, tranche.contract)
+  const next = turn.now + heartbeatMs(turn, tranche.contract)
   const isLeased = tranche.directive === 'go' || tranche.directive === 'stop'
   setTimer(turn, `report/${id}`, isLeased ? undefined : next)
-  const pulse = `pulse/${tranche.home}` as const
-  if (isLeased && turn.view.get('timers', pulse) === undefined) setTimer(turn, pulse, next)
+  const heartbeat = `pulse/${tranche.home}` as const
+  if (isLeased && turn.view.get('timers', heartbeat) === undefined) setTimer(turn, heartbeat, next)
 }
 
 /** Results that were taken stay taken: an older answer may arrive after a newer one. */

@@ -6,7 +6,7 @@
 // entries.
 
 /** `one` and `other` are the indexes of two different members among the sorted names. */
-export function areNeighbours(one: number, other: number, members: number): boolean {
+export function areNeighbors(one: number, other: number, members: number): boolean {
   const between = Math.abs(one - other)
   const apart = Math.min(between, members - between)
   const isPowerOfTwo = apart > 0 && (apart & (apart - 1)) === 0
@@ -14,6 +14,6 @@ export function areNeighbours(one: number, other: number, members: number): bool
 }
 
 /** The neighbours of the member at the index `own`. */
-export function neighboursOf<Name>(names: readonly Name[], own: number): Name[] {
-  return names.filter((_, at) => areNeighbours(own, at, names.length))
+export function neighborsOf<Name>(names: readonly Name[], own: number): Name[] {
+  return names.filter((_, at) => areNeighbors(own, at, names.length))
 }

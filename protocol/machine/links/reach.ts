@@ -5,7 +5,7 @@ import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { View } from '../../base/tables.ts'
 import { lastIssued } from '../../rules/ledger/ledger.ts'
-import { areNeighbours, neighboursOf } from './neighbors.ts'
+import { areNeighbors, neighborsOf } from './neighbors.ts'
 import type { Page } from './directory.ts'
 import { namesOn, placeOf, rosterOf } from './directory.ts'
 import { isRecovering } from './readiness.ts'
@@ -19,7 +19,7 @@ const awayMsMax = 600_000
 const awayMsMaxWorking = 30_000
 /** After a failed link a site counts as possibly gone for so long. */
 const missedMs = 300_000
-const soughtAtOnce = 16
+const auctionRequestAtOnce = 16
 
 export interface Knowing {
   readonly view: View<CoreTables>
@@ -35,13 +35,13 @@ export function isMesh({ view, self: { linkedToAll = limits.linkedToAll } }: Kno
 export function isNear(knowing: Knowing, site: SiteName, other = knowing.self.site): boolean {
   const { view } = knowing
   return isMesh(knowing)
-    || areNeighbours(placeOf(view, site), placeOf(view, other), rosterOf(view).length)
+    || areNeighbors(placeOf(view, site), placeOf(view, other), rosterOf(view).length)
 }
 
 /** All sites that this one stays linked to, sorted by name. */
 export function nearSites(knowing: Knowing): readonly SiteName[] {
   const names = rosterOf(knowing.view)
-  return isMesh(knowing) ? names : neighboursOf(names, names.indexOf(knowing.self.site))
+  return isMesh(knowing) ? names : neighborsOf(names, names.indexOf(knowing.self.site))
 }
 
 /** Whether a site is linked, or can be linked as far as we know. */
@@ -102,7 +102,7 @@ export function seekClosers(turn: Turn, page: Page): void {
   if (isMesh(turn)) return
   const left = namesOn(turn.view, page).filter((site) =>
     isRecovering(turn.view, site) && !isUp(turn, site) && isThere(turn, site))
-  for (const site of left.slice(0, soughtAtOnce)) reach(turn, site)
+  for (const site of left.slice(0, auctionRequestAtOnce)) reach(turn, site)
 }
 
 /** Sites with open statements or tranches, or with credit that the config names. */

@@ -28,7 +28,7 @@ const sureMs = 20_000
 const aloneMs = 60_000
 
 /** The part of a step that the reasons depend on. */
-export type Moment = Pick<Turn, 'now'> & { readonly view: View<CoreTables> }
+export type Time = Pick<Turn, 'now'> & { readonly view: View<CoreTables> }
 
 /**
  * [DELIVER-8] A site that has never spoken with another one need not wait: nobody holds its log.
@@ -58,13 +58,13 @@ export function noteHeard(turn: Turn, peer: SiteName): void {
 }
 
 /** When public statements may be issued; undefined while no peer was heard. */
-export function publicFrom({ view }: Moment): number | undefined {
+export function publicFrom({ view }: Time): number | undefined {
   const { heardEpochMs = 0 } = view.get('begun', 'own') ?? {}
   return heardEpochMs > 0 ? heardEpochMs + sureMs : undefined
 }
 
 /** [DELIVER-8] Why nothing can be issued to everybody now. */
-export function whyNoPublicStatements(turn: Moment): NotReady | undefined {
+export function whyNoPublicStatements(turn: Time): NotReady | undefined {
   const { view, now } = turn
   if (isQuarantined(turn)) return { reason: 'quarantine' }
   const { isNew = false, heardEpochMs = 0 } = view.get('begun', 'own') ?? {}
@@ -75,7 +75,7 @@ export function whyNoPublicStatements(turn: Moment): NotReady | undefined {
 /**
  * The same for prices and admissions. A site whose peers are all away issues those after a minute.
  */
-export function whyNoUrgentStatements(turn: Moment): NotReady | undefined {
+export function whyNoUrgentStatements(turn: Time): NotReady | undefined {
   const silent = whyNoPublicStatements(turn)
   const startedEpochMs = turn.view.get('begun', 'own')?.epochMs ?? turn.now
   return silent?.reason === 'not_heard' && turn.now >= startedEpochMs + aloneMs ? undefined : silent

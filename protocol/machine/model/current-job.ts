@@ -4,12 +4,12 @@ import type { Ranges } from '../../base/ranges.ts'
 import { commonRanges, emptyRanges, subtractRanges } from '../../base/ranges.ts'
 import type { View } from '../../base/tables.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
-import type { Wishes } from '../../rules/jobs/constraints.ts'
+import type { Constraints } from '../../rules/jobs/constraints.ts'
 import type { JobOrders } from './control-records.ts'
 import type { CoreTables } from './tables.ts'
 
 /** A job with the wishes of its owner, which only the home heeds. */
-export type WishedJob = JobDocument & Wishes
+export type WishedJob = JobDocument & Constraints
 
 /** The job's document, changed as its owner has asked since. */
 export function documentNow(

@@ -7,7 +7,7 @@ import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { ReceiptNumber } from './log-records.ts'
 import type { Message } from './messages.ts'
-import type { OperatorAnswer } from './operator-requests.ts'
+import type { OperatorResponse } from './operator-requests.ts'
 import type { Estimated, Quoted } from './quote-records.ts'
 import type { Obstacle } from '../../rules/jobs/wait-reason.ts'
 
@@ -190,7 +190,7 @@ export type Answer =
       readonly state: string
     }
   | { readonly kind: 'done'; readonly detail: string }
-  | ({ readonly kind: 'spoken' } & OperatorAnswer)
+  | ({ readonly kind: 'spoken' } & OperatorResponse)
   | ({ readonly kind: 'quoted' } & Quoted)
   | ({ readonly kind: 'estimated' } & Estimated)
   | { readonly kind: 'joined'; readonly encoded: string }

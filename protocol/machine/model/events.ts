@@ -9,7 +9,7 @@ import type { InputTree } from '../../rules/market/contract.ts'
 import type { Past } from '../../rules/jobs/inherit.ts'
 import type { SignedJob } from '../../rules/jobs/job.ts'
 import type { Unreturned } from '../../rules/jobs/unreturned.ts'
-import type { NoticeWishes } from '../../rules/jobs/constraints.ts'
+import type { NoticeConstraints } from '../../rules/jobs/constraints.ts'
 import type { JobRequest } from '../../rules/jobs/request.ts'
 import type { KeptOffer } from '../../rules/market/offer.ts'
 import type { FederationPolicy, GrantFields } from '../../rules/ledger/statement.ts'
@@ -22,7 +22,7 @@ import type { UsageReport } from './relation-records.ts'
 import type { CapacityRecord, InheritedInputs } from './tables.ts'
 
 /** The terms of the federation that the founder's operator sets. */
-export type PolicyWish = Omit<FederationPolicy, 'about' | 'version'>
+export type PolicyConstraint = Omit<FederationPolicy, 'about' | 'version'>
 
 /** The state of one task as the scheduler reports it. */
 export interface ObservedTask {
@@ -51,7 +51,7 @@ export interface ObservedTask {
 }
 
 /** What the site's own program for prices has said about a call. */
-export type BidderAnswer =
+export type BidderResponse =
   /** Of the price list and of the load what it does not say. */
   | { readonly kind: 'price'; readonly factorPermille?: number; readonly row?: string }
   | { readonly kind: 'refuse'; readonly words: string }
@@ -101,7 +101,7 @@ export type Event = { readonly at: number } & (
   | {
       readonly kind: 'bidderAnswered'
       readonly question: string
-      readonly answer: BidderAnswer
+      readonly answer: BidderResponse
     }
   | {
       readonly kind: 'jobSubmitted'
@@ -110,7 +110,7 @@ export type Event = { readonly at: number } & (
       /** The owner's wishes that came with it. Their signature was checked, too. */
       readonly alter?: JobRequest
       /** What the owner wishes for all jobs; `alter` counts over it. */
-      readonly usual?: NoticeWishes
+      readonly usual?: NoticeConstraints
     }
   /** What would this job cost? Its document was checked; nobody has signed it. */
   | { readonly kind: 'quoteRequested'; readonly request: string; readonly document: WishedJob }
@@ -157,7 +157,7 @@ export type Event = { readonly at: number } & (
       readonly secretHash: Hash
       readonly expiresEpochMs: number
     }
-  | { readonly kind: 'policyRequested'; readonly request: string; readonly policy: PolicyWish }
+  | { readonly kind: 'policyRequested'; readonly request: string; readonly policy: PolicyConstraint }
   | { readonly kind: 'grantRequested'; readonly request: string; readonly grant: GrantFields }
   /** A home asks for more of a project's allowance. */
   | {

@@ -50,7 +50,7 @@ export type OperatorRequest =
     }
 
 /** The result of a request, for people. */
-export interface OperatorAnswer {
+export interface OperatorResponse {
   readonly sids: readonly Sid[]
   readonly detail: string
   /** A signed text that the operator has to pass on; '' when there is none. */

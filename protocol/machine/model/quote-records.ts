@@ -4,7 +4,7 @@
 import type { SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
-import type { Wishes } from '../../rules/jobs/constraints.ts'
+import type { Constraints } from '../../rules/jobs/constraints.ts'
 import type { Unfit } from '../../rules/market/announce.ts'
 import type { Plan } from '../../rules/market/plans.ts'
 import type { Auction } from './home-records.ts'
@@ -12,7 +12,7 @@ import type { Auction } from './home-records.ts'
 export interface Quote extends Pick<Auction, 'id' | 'openedEpochMs' | 'entries' | 'unnamed'> {
   /** The caller that waits for the answer. */
   readonly request: string
-  readonly document: JobDocument & Wishes
+  readonly document: JobDocument & Constraints
   readonly tasks: number
   /** The signed call, for sites that a link is still made to. */
   readonly call: string

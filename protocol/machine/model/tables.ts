@@ -13,10 +13,10 @@ import type { LedgerSigner, LedgerTables } from '../../rules/ledger/ledger.ts'
 import { coldLedgerTables } from '../../rules/ledger/ledger.ts'
 import type { AccountRules } from '../../rules/jobs/users/account-map.ts'
 import type { QueueRules, QueueUse, Used } from '../../rules/jobs/queue.ts'
-import type { PeopleRules } from '../../rules/jobs/users/allowance.ts'
+import type { UsersRules } from '../../rules/jobs/users/allowance.ts'
 import type { BillingRules } from '../../rules/jobs/users/billing-rules.ts'
 import type { InputTree, OpenBid } from '../../rules/market/contract.ts'
-import type { Ability, LargestTask, Licence } from '../../rules/jobs/needs.ts'
+import type { Ability, LargestTask, License } from '../../rules/jobs/needs.ts'
 import type { GuestRules } from '../../rules/market/guests.ts'
 import type { ClusterOffer, KeptOffer } from '../../rules/market/offer.ts'
 import type { HostPrices } from '../../rules/market/prices.ts'
@@ -24,7 +24,7 @@ import type { Auction, HomeContract, HomeTask, HomeTranche, Job } from './home-r
 import type {
   AnsweredCall, HostContract, HostTask, HostTranche, OpenQuestion, SubmitRefusals,
 } from './host-records.ts'
-import type { PeopleTables } from './user-records.ts'
+import type { UsersTables } from './user-records.ts'
 import type { Quote } from './quote-records.ts'
 import type { TrustTables } from './trust-records.ts'
 import { volatileTrustTables } from './trust-records.ts'
@@ -94,7 +94,7 @@ export interface Self {
   /** Undefined: all jobs are equal, and the oldest goes first. */
   readonly queues?: QueueRules | undefined
   /** Undefined: nobody's spending is limited. */
-  readonly people?: PeopleRules | undefined
+  readonly people?: UsersRules | undefined
   readonly jobsOpenMax: number
   /** The largest budget of a job that sets none; absent: `defaultBudgetMin`. */
   readonly defaultBudgetMax?: Microcredits
@@ -124,7 +124,7 @@ export interface CapacityMore {
   readonly nodesTotal: number
   readonly gpusTotal: number
   readonly gpusFree: number
-  readonly licences: readonly Licence[]
+  readonly licences: readonly License[]
   /** Names of the scheduler's queues. */
   readonly queues: readonly string[]
   /** Attributes that the scheduler reports; those in the config override them. */
@@ -166,7 +166,7 @@ export interface CapacityRecord {
 }
 
 export interface CoreTables
-  extends LedgerTables, LogTables, NoticeTables, OrderTables, PeopleTables, TrustTables {
+  extends LedgerTables, LogTables, NoticeTables, OrderTables, UsersTables, TrustTables {
   federationNote: string
   members: MemberRecord
   invites: { readonly expiresEpochMs: number; readonly usedBy: string }

@@ -50,7 +50,7 @@ export interface HeardProject {
   readonly isSlow?: true
 }
 
-export interface PeopleTables {
+export interface UsersTables {
   /** key: of a user in hexadecimal, or the hash of an SSH key's line */
   keys: KnownKey
   /** key: the time in 15 digits, and a number */

@@ -5,10 +5,10 @@ import type { Outcome } from '../../base/outcome.ts'
 import { ok, refuse } from '../../base/outcome.ts'
 import type { LedgerRefusal } from '../../rules/ledger/refusal.ts'
 import { describeLedgerRefusal } from '../../rules/ledger/refusal.ts'
-import type { OperatorAnswer } from '../model/operator-requests.ts'
+import type { OperatorResponse } from '../model/operator-requests.ts'
 import type { NotReady } from '../links/readiness.ts'
 
-export type Answered = Outcome<OperatorAnswer, { readonly code: string; readonly detail: string }>
+export type Answered = Outcome<OperatorResponse, { readonly code: string; readonly detail: string }>
 
 export function answered(detail: string, ...sids: readonly Sid[]): Answered {
   return ok({ sids, detail, note: '', left: [] })

@@ -31,7 +31,7 @@ export function ceilingsText(
 /** Beyond that the sites of a job are not counted. */
 export const sitesAtOnceMax = 3
 
-const moment = () => integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
+const time = () => integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
 /**
  * Of what an owner can be told: the end, the first failed task, 90 % of the budget spent, the first
@@ -55,11 +55,11 @@ export const mailAddress = new RegExp(`^${address}$`)
 /** One to ten addresses, separated by commas. */
 export const mailAddresses = new RegExp(`^${address}(?:,${address}){0,9}$`)
 
-export const wishFields = {
+export const constraintFields = {
   /** Every task has ended by then, milliseconds since 1970; 0: there is no deadline any more. */
-  deadline_ms: optional(moment()),
+  deadline_ms: optional(time()),
   /** Every task has started by then; 0: whenever. */
-  start_by_ms: optional(moment()),
+  start_by_ms: optional(time()),
   /** What becomes of tasks that cannot make it: they end, or run all the same. */
   late: optional(oneOf('end', 'finish')),
   /** Without any: no ceilings any more. */
@@ -77,6 +77,6 @@ export const wishFields = {
   notify_to: optional(text({ bytesMax: 2_550, pattern: mailAddresses })),
 }
 
-export const wishesShape = record(wishFields)
-export type Wishes = Shaped<typeof wishesShape>
-export type NoticeWishes = Pick<Wishes, 'notify' | 'notify_to'>
+export const constraintsShape = record(constraintFields)
+export type Constraints = Shaped<typeof constraintsShape>
+export type NoticeConstraints = Pick<Constraints, 'notify' | 'notify_to'>

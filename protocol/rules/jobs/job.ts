@@ -21,7 +21,7 @@ import {
 } from '../../base/shape.ts'
 import { formatBytes } from '../../base/units.ts'
 import { projectPattern } from './users/account-map.ts'
-import { chunkFault, chunkShape, licenceShape } from './needs.ts'
+import { chunkFault, chunkShape, licenseShape } from './needs.ts'
 import { grantNamePattern } from '../ledger/statement.ts'
 
 const name = text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]{1,128}$/ })
@@ -87,7 +87,7 @@ export const jobDocumentShape = record({
    * the sums. Absent: a task needs one node.
    */
   chunks: optional(list(chunkShape, { min: 1, max: 16 })),
-  licences: optional(list(licenceShape, { min: 1, max: 16 })),
+  licences: optional(list(licenseShape, { min: 1, max: 16 })),
   /** An expression over a site's offer; the larger, the better. Absent: `policy` ranks. */
   rank: optional(text({ bytesMax: 4_096 })),
   /** The jobs that it waits for. */

@@ -32,11 +32,11 @@ export const chunkShape = record({
 })
 export type JobChunk = Shaped<typeof chunkShape>
 
-export const licenceShape = record({
+export const licenseShape = record({
   name: text({ bytesMax: 64, pattern: /^[A-Za-z0-9._@:-]{1,64}$/ }),
   count: integer({ min: 1, max: 65_536 }),
 })
-export type Licence = Shaped<typeof licenceShape>
+export type License = Shaped<typeof licenseShape>
 
 /** The needs as a call has them. */
 export const needsShape = record({
@@ -47,7 +47,7 @@ export const needsShape = record({
   abilities: list(oneOf(...abilityNames), { max: abilityNames.length }),
   chunks: optional(list(chunkShape, { min: 1, max: 16 })),
   gpus: integer({ min: 0, max: 65_536 }),
-  licences: list(licenceShape, { max: 16 }),
+  licences: list(licenseShape, { max: 16 }),
 })
 export type Needs = Shaped<typeof needsShape>
 
@@ -57,7 +57,7 @@ export interface Asking {
   readonly memory_mib: number
   readonly gpus?: number
   readonly chunks?: readonly JobChunk[]
-  readonly licences?: readonly Licence[]
+  readonly licences?: readonly License[]
   readonly seen_at?: string
 }
 
@@ -106,7 +106,7 @@ export interface Holdings {
   readonly nodesTotal: number
   readonly gpusTotal: number
   readonly abilities: readonly string[]
-  readonly licences: readonly Licence[]
+  readonly licences: readonly License[]
   /** Where one queue has the largest nodes, another the longest walltime; absent: one has all. */
   readonly largest?: readonly LargestTask[]
 }
@@ -161,7 +161,7 @@ export function lackOf(
     return no('gpus', detail)
   }
   for (const { name, count } of needs.licences) {
-    const has = site.licences.find((licence) => licence.name === name)?.count ?? 0
+    const has = site.licences.find((license) => license.name === name)?.count ?? 0
     if (count > has) return no('licences', `a task wants ${count} of ${name}, the site has ${has}`)
   }
   return ok(undefined)

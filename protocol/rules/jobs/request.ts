@@ -14,7 +14,7 @@ import {
   amount, hex, integer, list, oneOf, optional, record, shaped, siteName, text, unshape,
 } from '../../base/shape.ts'
 import { afterShape, userSignerName } from './job.ts'
-import { wishFields } from './constraints.ts'
+import { constraintFields } from './constraints.ts'
 
 /** Verbs that change a job, and then those that only read. */
 export const verbs = [
@@ -22,7 +22,7 @@ export const verbs = [
 ] as const
 export const looks = ['locate', 'list', 'status', 'why', 'logs', 'fetch', 'peek', 'exec'] as const
 /** Of the user's own keys at the home [NAME-3], not of a job. */
-export const personVerbs = ['account', 'claim'] as const
+export const userVerbs = ['account', 'claim'] as const
 
 /** Signals, without SIG. */
 export const signalNames = [
@@ -46,7 +46,7 @@ export const changeShape = record({
   /** The tree of the inputs, and its size. */
   inputs: optional(hex({ bytes: 32 })),
   inputs_bytes: optional(integer({ min: 0, max: Number.MAX_SAFE_INTEGER })),
-  ...wishFields,
+  ...constraintFields,
 })
 export type JobChange = Shaped<typeof changeShape>
 
@@ -73,7 +73,7 @@ export const execShape = record({
 export type Exec = Shaped<typeof execShape>
 
 export const requestShape = record({
-  verb: oneOf(...verbs, ...looks, ...personVerbs),
+  verb: oneOf(...verbs, ...looks, ...userVerbs),
   /** An id or its beginning; '' to list. */
   job: text({ bytesMax: 12, pattern: /^([0-9a-f]{4,12})?$/ }),
   user: text({ bytesMax: 64, pattern: /^[A-Za-z0-9._-]{1,64}$/ }),

@@ -94,7 +94,7 @@ export function logPlaced(
     if (!carried.ok) return carried
   }
   // Nothing below can fail.
-  if (statement.kind === 'genesis') enrol(view, statement, sid)
+  if (statement.kind === 'genesis') enroll(view, statement, sid)
   if (statement.kind === 'key') replaceKeys(view, statement)
   if (to === everybody) {
     view.put('ledgerPublics', publicKey(from, e, n), { sid, prev: statement.prev })
@@ -253,7 +253,7 @@ function signed(
   return sealed.signerName === name && check(sealed, { name, publicKey })
 }
 
-function enrol(view: View<LedgerTables>, statement: StatementOf<'genesis'>, sid: Sid): void {
+function enroll(view: View<LedgerTables>, statement: StatementOf<'genesis'>, sid: Sid): void {
   const { from: site, e: epoch, root, keys } = statement
   const before = view.get('ledgerMembers', site)
   const retired: readonly RetiredKeys[] = before

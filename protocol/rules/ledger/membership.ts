@@ -66,7 +66,7 @@ export const joinAnswerShape = record({
   ),
 })
 /** All members, the newcomer among them, in any order. */
-export type JoinAnswer = Shaped<typeof joinAnswerShape>
+export type JoinResponse = Shaped<typeof joinAnswerShape>
 
 export function formatJoinToken(token: JoinToken): string {
   const base64 = toBase64(new TextEncoder().encode(encode(unshape(token))))
@@ -113,11 +113,11 @@ export function readJoinRequest(encoded: string): Outcome<JoinRequest, Malformed
   return read(joinRequestShape, encoded, 2 * limits.statementBytes)
 }
 
-export function encodeJoinAnswer(answer: JoinAnswer): string {
+export function encodeJoinAnswer(answer: JoinResponse): string {
   return encode(unshape(answer))
 }
 
-export function readJoinAnswer(encoded: string): Outcome<JoinAnswer, Malformed> {
+export function readJoinAnswer(encoded: string): Outcome<JoinResponse, Malformed> {
   return read(joinAnswerShape, encoded, limits.messageBytes)
 }
 

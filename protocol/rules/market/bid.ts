@@ -57,10 +57,10 @@ export const answerShape = union('kind', {
 /** Waiting tasks may need so many times the host's cores. */
 const machinesWaitingMax = 16
 
-export type BidAnswer = Shaped<typeof answerShape>
-export type Bid = Extract<BidAnswer, { kind: 'bid' }>
+export type BidResponse = Shaped<typeof answerShape>
+export type Bid = Extract<BidResponse, { kind: 'bid' }>
 
-export function sealBidAnswer(answer: BidAnswer, signer: Signer): string {
+export function sealBidAnswer(answer: BidResponse, signer: Signer): string {
   return seal(answer.kind, unshape(answer), signer).note
 }
 
@@ -68,7 +68,7 @@ export function sealBidAnswer(answer: BidAnswer, signer: Signer): string {
 export function readBidAnswer(
   note: string,
   expected: { federation: FederationId; from: SiteName; verifier: Verifier },
-): Outcome<BidAnswer, { reason: 'malformed'; detail: string }> {
+): Outcome<BidResponse, { reason: 'malformed'; detail: string }> {
   const sealed = parseSealed(note, { bytesMax: limits.statementBytes })
   if (!sealed.ok) return sealed
   const decoded = shaped(answerShape, sealed.value.body)

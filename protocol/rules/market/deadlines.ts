@@ -1,7 +1,7 @@
 // Decides which sites can still run a task by the times that its owner has set. A task counts with
 // its whole walltime at the speed of the site, as in AWARD-1.
 
-import type { Wishes } from '../jobs/constraints.ts'
+import type { Constraints } from '../jobs/constraints.ts'
 
 export interface Times {
   /** Every task has ended by then; Infinity: whenever. */
@@ -16,7 +16,7 @@ export const reserveMs = 15_000
 
 /** Undefined: the job may start and end whenever. */
 export function timesOf(
-  job: Pick<Wishes, 'deadline_ms' | 'start_by_ms'> & { readonly walltime_seconds: number },
+  job: Pick<Constraints, 'deadline_ms' | 'start_by_ms'> & { readonly walltime_seconds: number },
 ): Times | undefined {
   const { deadline_ms: end = 0, start_by_ms: start = 0, walltime_seconds: walltimeSeconds } = job
   if (end === 0 && start === 0) return undefined

@@ -14,7 +14,7 @@ import type { Outcome } from '../../base/outcome.ts'
 import { ok, refuse } from '../../base/outcome.ts'
 import type { Shaped } from '../../base/shape.ts'
 import type { Holdings } from '../jobs/needs.ts'
-import { abilityNames, largestMax, largestShape, licenceShape } from '../jobs/needs.ts'
+import { abilityNames, largestMax, largestShape, licenseShape } from '../jobs/needs.ts'
 import type { PricedTask, PriceList, PriceRow } from './prices.ts'
 import {
   listOfOffer, loadFactorOf, otherwiseName, priceListShape, ratesFor, rowFor, smallTask,
@@ -88,7 +88,7 @@ export const offerShape = openRecord({
   nodes_total: optional(count()),
   gpus_total: optional(count()),
   gpus_free: optional(count()),
-  licences: optional(list(opened(licenceShape), { max: 64 })),
+  licences: optional(list(opened(licenseShape), { max: 64 })),
   queues: optional(list(text({ bytesMax: 64 }), { max: 64 })),
   /** Where no task can have the largest of each: what one can have together. */
   largest: optional(list(opened(largestShape), { max: largestMax })),

@@ -17,7 +17,7 @@ export interface PlanBid extends Omit<RankedBid, 'note'> {
   readonly untilSeconds?: number | undefined
 }
 
-export interface PlanWish {
+export interface PlanConstraint {
   readonly tasks: number
   readonly budget: Microcredits
   /** 1 to 3. */
@@ -64,19 +64,19 @@ interface Worker {
  * [QUOTE-2] The soonest plan of each set of bidders, and with a deadline the cheapest one that is
  * in time; the cheapest first. Plans that others beat are among them.
  */
-export function plansFor(bids: readonly PlanBid[], wish: PlanWish): Plan[] {
+export function plansFor(bids: readonly PlanBid[], constraint: PlanConstraint): Plan[] {
   // The cheapest first: so every set of them is in that order, too.
   const workers = bids.map(workerOf).filter(({ lanes, tasksMax }) => lanes > 0 && tasksMax > 0)
     .sort((a, b) => sign(a.taskCap - b.taskCap) || a.taskSeconds - b.taskSeconds
       || compareBytes(a.host, b.host))
   const plans: Plan[] = []
-  for (const chosen of setsOf(workers, Math.min(planSitesMax, wish.sitesMax))) {
-    const set = withinLimit(chosen, wish.tasksAtOnce ?? 0)
-    const soonest = soonestPlan(set, wish)
+  for (const chosen of setsOf(workers, Math.min(planSitesMax, constraint.sitesMax))) {
+    const set = withinLimit(chosen, constraint.tasksAtOnce ?? 0)
+    const soonest = soonestPlan(set, constraint)
     if (!soonest) continue
-    const { cost: budget } = wish.deadlineSeconds === undefined ? soonest
-      : planBy(set, wish, wish.deadlineSeconds)!
-    const cheapest = budget < soonest.cost ? soonestPlan(set, { ...wish, budget })! : soonest
+    const { cost: budget } = constraint.deadlineSeconds === undefined ? soonest
+      : planBy(set, constraint, constraint.deadlineSeconds)!
+    const cheapest = budget < soonest.cost ? soonestPlan(set, { ...constraint, budget })! : soonest
     // Where a site of the set gets nothing, the smaller set has the same plan.
     plans.push(...new Set([soonest, cheapest].filter(({ shares }) => shares.length === set.length)))
   }
@@ -211,18 +211,18 @@ function withinLimit(set: readonly Worker[], tasksAtOnce: number): Worker[] {
 }
 
 /** The soonest plan of the set within the budget and the deadline, if there is any. */
-function soonestPlan(set: readonly Worker[], wish: PlanWish): Plan | undefined {
+function soonestPlan(set: readonly Worker[], constraint: PlanConstraint): Plan | undefined {
   const alone = set.map((one) => one.lanes === 0 ? 0
-    : one.waitSeconds + Math.ceil(wish.tasks / one.lanes) * one.taskSeconds)
-  let [tooEarly, inTime] = [0, wish.deadlineSeconds ?? Math.max(...alone)]
-  if (!canEndBy(set, wish, inTime)) return undefined
+    : one.waitSeconds + Math.ceil(constraint.tasks / one.lanes) * one.taskSeconds)
+  let [tooEarly, inTime] = [0, constraint.deadlineSeconds ?? Math.max(...alone)]
+  if (!canEndBy(set, constraint, inTime)) return undefined
   // More time never makes a set dearer: its cheapest sites can take more of the tasks.
   while (inTime - tooEarly > 1) {
     const middle = tooEarly + Math.floor((inTime - tooEarly) / 2)
-    if (canEndBy(set, wish, middle)) inTime = middle
+    if (canEndBy(set, constraint, middle)) inTime = middle
     else tooEarly = middle
   }
-  return planBy(set, wish, inTime)
+  return planBy(set, constraint, inTime)
 }
 
 /** How many tasks a site can end by then. */
@@ -238,7 +238,7 @@ export function tasksAtMost(bid: PlanBid): number {
 }
 
 /** Whether `planBy` has a plan. */
-function canEndBy(set: readonly Worker[], { tasks, budget }: PlanWish, seconds: number): boolean {
+function canEndBy(set: readonly Worker[], { tasks, budget }: PlanConstraint, seconds: number): boolean {
   let [left, cost] = [tasks, 0n]
   for (const one of set) {
     const taken = Math.min(left, tasksBy(one, seconds))
@@ -254,7 +254,7 @@ function canEndBy(set: readonly Worker[], { tasks, budget }: PlanWish, seconds: 
  * @param set the cheapest first
  */
 function planBy(
-  set: readonly Worker[], { tasks, budget }: PlanWish, seconds: number,
+  set: readonly Worker[], { tasks, budget }: PlanConstraint, seconds: number,
 ): Plan | undefined {
   const shares: Share[] = []
   let [left, cost, doneSeconds, startSeconds] = [tasks, 0n, 0, Infinity]

@@ -33,7 +33,7 @@ export function askedBy(
 }
 
 /** [AWARD-7] `asks 2.40 a core-hour`, of the first that is above its ceiling. */
-export function tooDear(atMost: Ceilings, asked: Asked): string | undefined {
+export function tooExpensive(atMost: Ceilings, asked: Asked): string | undefined {
   const above = (Object.keys(words) as Category[]).find((category) =>
     asked[category] > (atMost[category] ?? asked[category]))
   if (above === undefined) return undefined

@@ -49,20 +49,20 @@ export function resolveGridEngine(reading: Reading, asks: readonly Ask[]): void 
     }
   }
   const resources = asks.filter(({ name }) => name === 'l').flatMap((ask) => splitOne(reading, ask))
-  const licences: { name: string; count: number }[] = []
+  const licenses: { name: string; count: number }[] = []
   const memory: { ask: Ask; mib: number }[] = []
   const counting = lastWins(reading, resources)
   takeTimes(reading, counting)
   for (const ask of counting) {
     if (/^[hs]_rt$/.test(ask.name)) continue
-    const licence = takeResource(reading, ask, { slots, memory })
-    if (licence) licences.push(licence)
+    const license = takeResource(reading, ask, { slots, memory })
+    if (license) licenses.push(license)
   }
   takeMemory(reading, memory, slots)
-  if (licences.length > 16) {
+  if (licenses.length > 16) {
     const about = resources.at(-1)!
     faultOf(reading, about, 'bad_value', 'at most 16 kinds of licences are taken')
-  } else if (licences.length > 0) reading.options.push({ licences })
+  } else if (licenses.length > 0) reading.options.push({ licences: licenses })
 }
 
 /** At the soft limit the script gets SIGUSR1, which ends it unless it says otherwise. */

@@ -32,10 +32,10 @@ interface Demands {
   readonly freeMib: number
   readonly coresPerSlot: number
   readonly gpus: Amount
-  readonly licences: readonly Licence[]
+  readonly licences: readonly License[]
 }
 
-interface Licence {
+interface License {
   readonly name: string
   readonly count: number
   readonly of: Method
@@ -87,9 +87,9 @@ export function resolveLsf(reading: Reading, asks: readonly Ask[]): void {
   if (reading.faults.length > before) return
   const hostsOf = chunks.reduce((sum, { nodes: many }) => sum + many, 0)
   const times = { host: hostsOf, task: slots ?? 1, job: 1 }
-  const licences = plain.licences.map(({ name, count, of }) =>
+  const licenses = plain.licences.map(({ name, count, of }) =>
     ({ name, count: Math.min(coresMax, count * times[of]) }))
-  conclude(reading, asks, { chunks, slots, licences })
+  conclude(reading, asks, { chunks, slots, licences: licenses })
 }
 
 interface Concluded {
@@ -321,8 +321,8 @@ function readUsage(reading: Reading, ask: Ask, text: string, so: Demands): Deman
       } else if (/^ngpus_(shared|prohibited)$/.test(name)) {
         if (count > 0) sharedGpus(reading, ask, name)
       } else if (count > 0) {
-        const licence = { name, count, of: of ?? 'job' }
-        demands = { ...demands, licences: [...demands.licences, licence] }
+        const license = { name, count, of: of ?? 'job' }
+        demands = { ...demands, licences: [...demands.licences, license] }
       }
     }
   }

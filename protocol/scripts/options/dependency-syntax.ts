@@ -138,7 +138,7 @@ function withoutParentheses(text: string): string {
 }
 
 /** Licences `name` or `name:count` (Slurm, `@server` is part of a name), all of them. */
-export function readLicences(text: string): Read {
+export function readLicenses(text: string): Read {
   const counts = new Map<string, number>()
   for (const part of text.split(/[,;]/)) {
     const match = /^([A-Za-z0-9._@-]{1,64})(?:[:=]([0-9]{1,5}))?$/.exec(part.trim())

@@ -4,7 +4,7 @@
 import type { Outcome } from '../../base/outcome.ts'
 import { ok } from '../../base/outcome.ts'
 import { readAs, readSlurmBegin } from './begin-time.ts'
-import { readLicences, readSlurmDependency } from './dependency-syntax.ts'
+import { readLicenses, readSlurmDependency } from './dependency-syntax.ts'
 import type { BadValue, JobOptions } from './job-options.ts'
 import { badValue, isJobOptionName, jobOptionNames, readJobOption } from './job-options.ts'
 import { readSlurmTime } from './quantities.ts'
@@ -14,7 +14,7 @@ const others: Readonly<Record<string, (text: string) => Outcome<JobOptions, BadV
   begin: readSlurmBegin,
   deadline: (text) => readAs('deadline', readSlurmBegin(text)),
   'start-by': (text) => readAs('startBy', readSlurmBegin(text)),
-  licences: readLicences,
+  licences: readLicenses,
 }
 
 export const ownOptionNames: readonly string[] = [...jobOptionNames, ...Object.keys(others)]

@@ -7,7 +7,7 @@ import type { BadValue, ChunkOption, JobOptions } from './job-options.ts'
 import { wholeNodeUnknown } from './job-options.ts'
 
 /** The two kinds of PBS: PBS Pro with OpenPBS, and Torque. */
-export type PbsFlavour = 'pbs' | 'torque'
+export type PbsFlavor = 'pbs' | 'torque'
 
 /** A word of an argument list; line 0 = the command line. */
 export interface OptionWord {

@@ -3,7 +3,7 @@
 import { readPosixBegin } from '../options/begin-time.ts'
 import { readPbsDependency } from '../options/dependency-syntax.ts'
 import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
-import type { Ask, PbsFlavour, Reading } from '../options/reading.ts'
+import type { Ask, PbsFlavor, Reading } from '../options/reading.ts'
 import { entry, faultOf, honour, ignore, local, take, unsupported } from '../options/reading.ts'
 import {
   badValue, integerIn, readArray, readJobOption, readProject, readQueue,
@@ -35,7 +35,7 @@ const refusedLetters: Readonly<Record<string, string>> = {
   x: 'a job of a script is not interactive',
 }
 
-export function treatPbsOption(reading: Reading, ask: Ask, flavour: PbsFlavour): void {
+export function treatPbsOption(reading: Reading, ask: Ask, flavor: PbsFlavor): void {
   const { name, value } = ask
   switch (name) {
     case 'a': return take(reading, ask, readPosixBegin(value))
@@ -50,7 +50,7 @@ export function treatPbsOption(reading: Reading, ask: Ask, flavour: PbsFlavour):
     case 'h': return honour(reading, ask, { hold: true })
     case 'j': return takeJoin(reading, ask)
     case 'J':
-      return flavour === 'pbs' ? takeRun(reading, ask)
+      return flavor === 'pbs' ? takeRun(reading, ask)
         : unsupported(reading, ask, 'Torque knows no arrays of this form; use -t')
     case 'm': return takeMail(reading, ask, mailOptions({
       start: value.includes('b'), end: value.includes('e'), fail: /[af]/.test(value),
@@ -61,7 +61,7 @@ export function treatPbsOption(reading: Reading, ask: Ask, flavour: PbsFlavour):
     case 'o': return take(reading, ask, readPath(pathOf(value), (stdoutPath) => ({ stdoutPath })))
     case 'p': return take(reading, ask, readPriority(value.trim()))
     case 'P':
-      return flavour === 'pbs' ? take(reading, ask, readProject(value))
+      return flavor === 'pbs' ? take(reading, ask, readProject(value))
         : ignore(reading, ask, 'the account is for the host to choose')
     case 'q': return takeQueue(reading, ask)
     case 'r': return takeRerun(reading, ask)

@@ -3,7 +3,7 @@
 // whole job and `pmem` of a process. Beside select only resources of the whole job are allowed.
 
 import { divUp } from '../../base/units.ts'
-import type { Ask, NodeSize, PbsFlavour, Reading } from '../options/reading.ts'
+import type { Ask, NodeSize, PbsFlavor, Reading } from '../options/reading.ts'
 import {
   alone, cameFrom, entry, faultOf, firstWins, honour, ignore, lastWins, local, note, take,
   unsupported, wholeChunk,
@@ -17,12 +17,12 @@ import { countIn, pbsMib, readPbsTime } from '../options/quantities.ts'
  * in the script, in Torque the last. The command line overrides the script.
  */
 export function splitPbsResources(
-  reading: Reading, asks: readonly Ask[], flavour: PbsFlavour,
+  reading: Reading, asks: readonly Ask[], flavor: PbsFlavor,
 ): Ask[] {
   const split = asks.flatMap((ask) => splitOne(reading, ask))
   const command = lastWins(reading, split.filter(({ line }) => line === 0))
   const script = split.filter(({ line }) => line > 0)
-  if (flavour === 'torque') return lastWins(reading, [...script, ...command])
+  if (flavor === 'torque') return lastWins(reading, [...script, ...command])
   return firstWins(reading, [...command, ...script])
 }
 
@@ -99,13 +99,13 @@ const ofNodes = new Set([
 const saysCores = /(^|[:+])(ncpus|ppn|cpp|procs)=/i
 
 export function resolvePbsResources(
-  reading: Reading, asks: readonly Ask[], flavour: PbsFlavour,
+  reading: Reading, asks: readonly Ask[], flavor: PbsFlavor,
 ): void {
   const nodes = new Map<string, Ask>()
   let whole: NodeSize | undefined
   for (const ask of asks) {
     if (ask.name === 'walltime') {
-      take(reading, ask, readPbsTime(ask.value, flavour === 'torque'))
+      take(reading, ask, readPbsTime(ask.value, flavor === 'torque'))
     } else if (ask.name === 'wd') {
       honour(reading, ask, { workDirectory: '.' })
     } else if (ask.name === 'naccesspolicy') {

@@ -6,7 +6,7 @@
 // in which of two equal resources counts: the first in PBS Pro, the last in Torque. Of other equal
 // options the last counts.
 
-import type { Ask, DialectInput, PbsFlavour, Reading } from '../options/reading.ts'
+import type { Ask, DialectInput, PbsFlavor, Reading } from '../options/reading.ts'
 import {
   faultOf, ignore, lastWins, newReading, otherDash, unknownOption, writtenAs,
 } from '../options/reading.ts'
@@ -17,7 +17,7 @@ import {
 } from '../options/script-lines.ts'
 
 /** Options that take a value have a colon after them, as for getopt. */
-export const pbsLetters: Readonly<Record<PbsFlavour, string>> = {
+export const pbsLetters: Readonly<Record<PbsFlavor, string>> = {
   pbs: 'a:A:c:C:e:fhIj:J:k:l:m:M:N:o:p:q:r:R:S:u:v:VW:XzP:G',
   torque: 'a:A:b:c:C:d:D:e:EfF:hi:Ij:J:k:K:l:L:m:M:nN:o:p:P:q:r:S:t:T:u:v:Vw:W:Xxz',
 }
@@ -36,7 +36,7 @@ const onlyTorque: readonly RegExp[] = [
  * Torque accepts. Otherwise both read it alike, except for repeated resources, where PBS Pro is
  * assumed.
  */
-export function pbsFlavour(script: string): PbsFlavour {
+export function pbsFlavor(script: string): PbsFlavor {
   const stop = firstPbsCommandLine(script)
   const lines = script.split('\n').slice(0, stop === 0 ? undefined : stop - 1)
     .flatMap((text) => /^\s*#PBS\s*(.*)$/.exec(text)?.[1] ?? [])
@@ -44,17 +44,17 @@ export function pbsFlavour(script: string): PbsFlavour {
   return lines.some((words) => onlyTorque.some((one) => one.test(words))) ? 'torque' : 'pbs'
 }
 
-export function readPbs(input: DialectInput, flavour: PbsFlavour): Reading {
+export function readPbs(input: DialectInput, flavor: PbsFlavor): Reading {
   const reading = newReading(input)
-  const command = commandAsks(reading, [...input.variables ?? [], ...input.args ?? []], flavour)
-  const script = scriptAsks(reading, input.script ?? '', { flavour, prefix: prefixOf(command) })
+  const command = commandAsks(reading, [...input.variables ?? [], ...input.args ?? []], flavor)
+  const script = scriptAsks(reading, input.script ?? '', { flavour: flavor, prefix: prefixOf(command) })
   const all = [...script, ...command]
   const isList = (name: string): boolean => name === 'l' || name === 'W'
-  const resources = splitPbsResources(reading, all.filter(({ name }) => name === 'l'), flavour)
+  const resources = splitPbsResources(reading, all.filter(({ name }) => name === 'l'), flavor)
   for (const ask of lastWins(reading, all.filter(({ name }) => name !== 'l'), isList)) {
-    treatPbsOption(reading, ask, flavour)
+    treatPbsOption(reading, ask, flavor)
   }
-  resolvePbsResources(reading, resources, flavour)
+  resolvePbsResources(reading, resources, flavor)
   return reading
 }
 
@@ -64,7 +64,7 @@ function prefixOf(command: readonly Ask[]): string {
 }
 
 function scriptAsks(
-  reading: Reading, script: string, { flavour, prefix }: { flavour: PbsFlavour; prefix: string },
+  reading: Reading, script: string, { flavour, prefix }: { flavour: PbsFlavor; prefix: string },
 ): Ask[] {
   const asks: Ask[] = []
   let stop = 0
@@ -100,7 +100,7 @@ function scriptAsks(
 /** PBS Pro refuses a line with words that belong to no option. Torque passes over them. */
 function strayWords(
   reading: Reading, rest: readonly string[],
-  { line, flavour, prefix }: { line: number; flavour: PbsFlavour; prefix: string },
+  { line, flavour, prefix }: { line: number; flavour: PbsFlavor; prefix: string },
 ): void {
   const [first] = rest
   if (first === undefined) return
@@ -117,9 +117,9 @@ function strayWords(
   }
 }
 
-function commandAsks(reading: Reading, args: readonly string[], flavour: PbsFlavour): Ask[] {
+function commandAsks(reading: Reading, args: readonly string[], flavor: PbsFlavor): Ask[] {
   const asks: Ask[] = []
-  const { rest, command } = readOptions(reading, args, { line: 0, flavour, prefix: '', asks })
+  const { rest, command } = readOptions(reading, args, { line: 0, flavour: flavor, prefix: '', asks })
   reading.operands = rest
   if (command) reading.switches = { ...reading.switches, command: true }
   return asks
@@ -127,7 +127,7 @@ function commandAsks(reading: Reading, args: readonly string[], flavour: PbsFlav
 
 interface Into {
   readonly line: number
-  readonly flavour: PbsFlavour
+  readonly flavour: PbsFlavor
   readonly prefix: string
   readonly asks: Ask[]
 }

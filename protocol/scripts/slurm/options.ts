@@ -5,7 +5,7 @@ import { mailUser, noAddress, notTold, slurmMailOptions } from '../options/mail-
 import type { Outcome } from '../../base/outcome.ts'
 import { ok } from '../../base/outcome.ts'
 import { readAs, readSlurmBegin } from '../options/begin-time.ts'
-import { readLicences, readSlurmDependency } from '../options/dependency-syntax.ts'
+import { readLicenses, readSlurmDependency } from '../options/dependency-syntax.ts'
 import { entry } from '../options/reading.ts'
 import type { BadValue, JobOptions } from '../options/job-options.ts'
 import { badValue, readArray, readJobOption, readProject } from '../options/job-options.ts'
@@ -174,7 +174,7 @@ const readers: Readonly<Record<string, (text: string) => Outcome<JobOptions, Bad
     : badValue('/dev/null: standard input is empty; bring the file with #GRID --in and redirect ' +
       'it in the script', text),
   'job-name': (text) => readJobOption('name', text),
-  licenses: readLicences,
+  licenses: readLicenses,
   'no-requeue': () => ok({ rerun: false }),
   'open-mode': readOpenMode,
   output: (text) => readPath(noneIsNull(text), (stdoutPath) => ({ stdoutPath })),

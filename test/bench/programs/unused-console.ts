@@ -8,17 +8,17 @@ import type { Config } from '../../../node/config/config.ts'
 import { socketGate } from '../../../node/http/browser-gateway.ts'
 import { startServer } from '../../../node/http/server.ts'
 import { endpoints } from '../../../node/api/endpoints/table.ts'
-import type { LocalNode } from '../../../node/api/services.ts'
+import type { Services } from '../../../node/api/services.ts'
 import type { Opened } from '../../../node/system/opened.ts'
-import { createReport } from '../../../node/system/logger.ts'
+import { createLogger } from '../../../node/system/logger.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'gridnode-bench-'))
-const report = createReport({
+const logger = createLogger({
   sink: process.stderr, level: 'error', readable: true, linesPerSecondMax: 10,
 })
-const node = { logins: {}, metrics: { addDoor: () => undefined } } as unknown as LocalNode
+const node = { logins: {}, metrics: { addDoor: () => undefined } } as unknown as Services
 const other = await startServer({
-  socketPath: join(directory, 'node.sock'), socketMode: 0o600, endpoints, node, report,
+  socketPath: join(directory, 'node.sock'), socketMode: 0o600, endpoints, node, logger,
   gate: socketGate({ isAdmin: true }),
 })
 
@@ -37,7 +37,7 @@ const config = {
   limits: { consoleConnectionsMax: 64 },
 } as unknown as Config
 const opened = { add: (one: { stop(): unknown }) => servers.push(one) } as unknown as Opened
-await openConsole({ directory, config, opened, report }, node)
+await openConsole({ directory, config, opened, logger }, node)
 const [bytesNow, timersNow] = look()
 console.log(JSON.stringify({ bytes: bytesNow - bytes, timers: timersNow - timers }))
 for (const one of [...servers, other]) await one.stop()

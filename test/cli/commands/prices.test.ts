@@ -1,6 +1,6 @@
 // Tests `gridnode prices`: the list of this site, that of another one, and a site without a list.
 
-import type { PricesAnswer } from '../../../node/http/api/prices.ts'
+import type { PricesResponse } from '../../../node/http/api/prices.ts'
 import { assert, suite } from '../../harness.ts'
 import { fixtureNode, run } from '../fixture-node.ts'
 
@@ -10,7 +10,7 @@ const row = {
   name: 'default', hours: [], homes: [], task: '0', coreHour: '3000000', gibHour: '0',
   gpuHour: '20000000', factorPermilleMax: 2_000,
 }
-const answer: PricesAnswer = {
+const answer: PricesResponse = {
   site: 'b.example', own: false, epochMs: Date.UTC(2026, 0, 3, 13, 5), offsetMinutes: 60,
   now: { row: 'default', coreHour: '3000000', askedCoreHour: '6000000', factorPermille: 2_000 },
   guests: {

@@ -3,7 +3,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { PlanRow, QuoteAnswer, QuotedSite } from '../../../node/http/api/quotes.ts'
+import type { PlanRow, QuoteResponse, QuotedSite } from '../../../node/http/api/quotes.ts'
 import type { Context } from '../../harness.ts'
 import { assert, suite } from '../../harness.ts'
 import type { Answer, FixtureNode, Ran, RunOptions } from '../fixture-node.ts'
@@ -26,7 +26,7 @@ const unfit: QuotedSite = {
   site: 'a.example', verdict: 'unfit', reason: 'gpus', detail: 'a task wants 1 GPU, there are 0',
 }
 
-const answer: QuoteAnswer = {
+const answer: QuoteResponse = {
   key: 'ab'.repeat(32), madeEpochMs: fixtureEpochMs, tasks: 8, budget: '200000000',
   shown: 2, all: 6,
   plans: [
@@ -49,7 +49,7 @@ async function siteWith(ctx: Context, routes: Record<string, Answer>): Promise<F
 }
 
 async function quote(
-  ctx: Context, told: QuoteAnswer, ...args: string[]
+  ctx: Context, told: QuoteResponse, ...args: string[]
 ): Promise<Ran & FixtureNode> {
   const node = await siteWith(ctx, { 'POST /v1/quotes': { json: told } })
   const said = ['quote', '--dir', node.directory, ...args, 'train.sh']
@@ -120,7 +120,7 @@ interface Submitter extends FixtureNode {
 
 /** Plan 2 is there to be taken; afterwards the job is in this state. */
 async function submitter(
-  ctx: Context, state: string, now: QuoteAnswer = answer,
+  ctx: Context, state: string, now: QuoteResponse = answer,
 ): Promise<Submitter> {
   const job = 'abcdef012345'
   const routes: Record<string, Answer> = {

@@ -5,24 +5,24 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
-import type { BidsAnswer, CallRow } from '../../../node/http/api/bids.ts'
-import type { GuestsAnswer } from '../../../node/http/api/guests.ts'
-import type { HealthAnswer } from '../../../node/http/api/health.ts'
-import type { ReportAnswer } from '../../../node/http/api/report.ts'
+import type { BidsResponse, CallRow } from '../../../node/http/api/bids.ts'
+import type { GuestsResponse } from '../../../node/http/api/guests.ts'
+import type { HealthResponse } from '../../../node/http/api/health.ts'
+import type { ReportResponse } from '../../../node/http/api/report.ts'
 import { monthsOf } from '../../../cli/commands/report.ts'
 import { assert, suite } from '../../harness.ts'
 import { fixtureEpochMs, fixtureNode, run } from '../fixture-node.ts'
 
 const t = suite('site commands')
 
-const well: HealthAnswer = {
+const well: HealthResponse = {
   site: 'a.example', state: 'ok', peersUp: 2, peersKnown: 3,
   findings: [{
     check: 'drained', severity: 'info', count: 1, text: 'the site takes no new work: new | disks',
     todo: 'gridnode undrain', sinceEpochMs: fixtureEpochMs - 7_200_000,
   }],
 }
-const ill: HealthAnswer = {
+const ill: HealthResponse = {
   ...well, state: 'warning',
   findings: [
     {
@@ -87,7 +87,7 @@ const call: CallRow = {
 const { factorPermille: _, taskPrice: _price, ...unpriced } = call
 
 t('bids: who decided, at which price, and what came of it', async (ctx) => {
-  const answer: BidsAnswer = {
+  const answer: BidsResponse = {
     calls: [
       call,
       { ...call, by: 'load', factorPermille: 1_255, gpus: 1, cores: 4, outcome: 'lost' },
@@ -130,7 +130,7 @@ t('start: says which directory counts when two are given', async (ctx) => {
   assert.ok(!(await run(ctx, ['start', '--dir', other], { env })).err.includes('note:'))
 })
 
-const guests: GuestsAnswer = {
+const guests: GuestsResponse = {
   guests: [{
     home: 'b.example', owner: 'ada', job: '3f2a91c0b7d4', name: 'long', running: 3, waiting: 2,
     cores: 6, sinceEpochMs: fixtureEpochMs - 60_000, localIds: ['4711', '4712'], held: '2500000',
@@ -160,7 +160,7 @@ t('guests end: wants a reason', async (ctx) => {
 })
 
 const sums = { tasks: 3, failed: 1, coreSeconds: 5_400, gibSeconds: 0, amount: '0', jobs: 2 }
-const used: ReportAnswer = {
+const used: ReportResponse = {
   site: 'a.example', scope: 'own', by: ['month', 'project'], since: '2025-11',
   rows: [
     { of: ['2026-02', ''], ...sums, amount: '0' },
@@ -214,7 +214,7 @@ t('report: a page to print without scripts, in which a user\'s text stays text',
 })
 
 t('report: by job, with what older jobs have used', async (ctx) => {
-  const json: ReportAnswer = {
+  const json: ReportResponse = {
     site: 'a.example', scope: 'own', by: ['job', 'name', 'project', 'site'], since: '2026-01',
     rows: [{
       of: ['3db7c01a22e94f10', 'fit', 'physics', 'b.example'], ...sums, amount: '36300000',
@@ -234,7 +234,7 @@ t('report: by job, with what older jobs have used', async (ctx) => {
 })
 
 t('report: a usage record for each job, and a word of those that have none', async (ctx) => {
-  const json: ReportAnswer = {
+  const json: ReportResponse = {
     site: 'a.example', scope: 'own', since: '2026-01',
     by: ['month', 'user', 'queue', 'job', 'name', 'project', 'site'],
     rows: [{

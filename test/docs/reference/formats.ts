@@ -67,7 +67,7 @@ for (const [path, exported] of Object.entries(modules)) {
 }
 const changes = request.changeShape.fields
 commentsOf.set(changes, new Map([
-  ...commentsOf.get(changes)!, ...commentsOf.get(wishes.wishFields)!,
+  ...commentsOf.get(changes)!, ...commentsOf.get(wishes.constraintFields)!,
 ]))
 
 interface Place {

@@ -1,7 +1,7 @@
 // What docs/reference/scripts.md says of each scheduler beside what the readers of scripts tell,
 // and directives as people write them: an example of every option that counts for its value.
 
-import type { Flavour } from '../../../cli/compat/batch/about.ts'
+import type { Flavor } from '../../../cli/compat/batch/about.ts'
 import { lsfOptions } from '../../../protocol/scripts/lsf/script.ts'
 import { gridEngineWords } from '../../../protocol/scripts/grid-engine/script.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
@@ -11,7 +11,7 @@ import { sbatchOptionNames } from '../../../protocol/scripts/slurm/options.ts'
 export interface Scheduler {
   readonly title: string
   readonly prefix: string
-  readonly flavour: Flavour
+  readonly flavour: Flavor
   /** All that the scheduler knows. */
   readonly options: readonly string[]
   /** How its directives are found and counted. */

@@ -11,11 +11,11 @@ import { startMonitor } from '../../../node/http/monitor.ts'
 import type { ApiReason } from '../../../node/http/refusal.ts'
 import { refused } from '../../../node/http/refusal.ts'
 import { endpoints } from '../../../node/api/endpoints/table.ts'
-import type { LocalNode } from '../../../node/api/services.ts'
+import type { Services } from '../../../node/api/services.ts'
 import { openSockets } from '../../../node/api/sockets.ts'
 import { clock } from '../../../node/system/clock.ts'
 import type { Opened } from '../../../node/system/opened.ts'
-import { createReport } from '../../../node/system/logger.ts'
+import { createLogger } from '../../../node/system/logger.ts'
 import { keyPairFromSeed, toHex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
@@ -157,7 +157,7 @@ const denials: readonly ApiReason[] = ['no_login', 'not_admin', 'not_owner', 'un
 type Others = 'all' | 'summary' | 'none'
 
 /** Has only what access decisions read. A handler that needs more throws, after it was allowed. */
-function daemonWith(others: Others): LocalNode {
+function daemonWith(others: Others): Services {
   const tables = new Map<string, unknown>([
     ['jobs', new Map([[job, { id: job, user: 'ada' }]])],
     ['jobNotes', new Map([[job, { document: { key: keyOf('ada') } }]])],
@@ -170,7 +170,7 @@ function daemonWith(others: Others): LocalNode {
   return {
     self: { site }, tables, logins: { others, viewerOf }, metrics: { addDoor: () => {} },
     requests: { isOperator: (key: string) => key === keyOf('olga') },
-  } as unknown as LocalNode
+  } as unknown as Services
 }
 
 /** The routes that require a request signed by the browser's key, and the verb of that request. */
@@ -191,7 +191,7 @@ function instrument(ctx: Context): void {
     }, { name: userSignerName('ada'), key: pairOf('ada') })
     endpoint.read = () => ok({ id: job, scope: 'own', note })
     endpoint.answer = async (daemon, params, caller) => {
-      const call = (on: LocalNode) => original.answer(on, params, caller).catch(() => ok(undefined))
+      const call = (on: Services) => original.answer(on, params, caller).catch(() => ok(undefined))
       const result = await call(daemon)
       if (result.ok) return refused('conflict', 'allowed')
       const { reason } = result.refusal
@@ -213,7 +213,7 @@ function statusOf(options: RequestOptions): Promise<number | undefined> {
 
 async function measure(ctx: Context, others: Others): Promise<string[]> {
   const directory = ctx.tmp()
-  const report = createReport({
+  const logger = createLogger({
     sink: { write: () => {} }, level: 'error', readable: false, linesPerSecondMax: 1,
   })
   const add = (server: { stop(): Promise<void> }): unknown => {
@@ -224,11 +224,11 @@ async function measure(ctx: Context, others: Others): Promise<string[]> {
     api: { socketMode: 0o660 }, console: { socketMode: 0o600, url: '', frames: [], listen: 'off' },
     limits: { apiConnectionsMax: 64, consoleConnectionsMax: 64 },
   } as unknown as Config
-  const parts = { directory, config, opened: { add } as unknown as Opened, report }
+  const parts = { directory, config, opened: { add } as unknown as Opened, logger }
   await openSockets(parts, daemonWith(others))
   await openConsole(parts, daemonWith(others))
   const monitor = await startMonitor({
-    listen: { host: '127.0.0.1', port: 0 }, token: () => undefined, report,
+    listen: { host: '127.0.0.1', port: 0 }, token: () => undefined, logger,
     metrics: async () => ({ type: '', text: '' }), isAlive: () => true, isReady: () => true,
   })
   add(monitor)

@@ -3,7 +3,7 @@
 import { readDraft } from '../../../node/views/jobs/job-draft.ts'
 import { preflight, withPreflight } from '../../../node/api/preflight.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { NoticeWishes } from '../../../protocol/rules/jobs/constraints.ts'
+import type { NoticeConstraints } from '../../../protocol/rules/jobs/constraints.ts'
 import { assert, suite } from '../../harness.ts'
 import { federation } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
@@ -36,7 +36,7 @@ t('a draft of the web form gets the default budget, unless it sets one', () => {
 
 t('every address that will get no mail is named', () => {
   const { document: job } = jobWith({})
-  const notesOf = (site: ReturnType<typeof siteWith>, wishes: NoticeWishes): string =>
+  const notesOf = (site: ReturnType<typeof siteWith>, wishes: NoticeConstraints): string =>
     preflight(site, { job, wishes, hasBudget: true }).notes.map(({ text }) => text).join('\n')
   const [mailing, silent] = [siteWith(['uni.example']), siteWith([])]
   const notify = ['end'] as const

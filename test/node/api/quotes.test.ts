@@ -1,6 +1,6 @@
 // How many quotes a user gets, and how long one is remembered.
 
-import type { Happening, Loop } from '../../../node/loop/loop.ts'
+import type { LoopEvent, Loop } from '../../../node/loop/loop.ts'
 import { openWatchers } from '../../../node/loop/watchers.ts'
 import { openQuotes } from '../../../node/api/quotes.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
@@ -18,8 +18,8 @@ const plan = {
 }
 
 /** A core that has the same plan for everybody. */
-function quotes(): { readonly asked: Happening[] } & ReturnType<typeof openQuotes> {
-  const asked: Happening[] = []
+function quotes(): { readonly asked: LoopEvent[] } & ReturnType<typeof openQuotes> {
+  const asked: LoopEvent[] = []
   const watchers = openWatchers()
   const loop: Loop = {
     push(happening) {

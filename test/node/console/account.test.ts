@@ -1,7 +1,7 @@
 // What a browser may do with the keys of its person.
 
 import { endpoints } from '../../../node/api/endpoints/table.ts'
-import type { LocalNode } from '../../../node/api/services.ts'
+import type { Services } from '../../../node/api/services.ts'
 import { clock } from '../../../node/system/clock.ts'
 import { keyPairFromSeed, toHex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
@@ -26,7 +26,7 @@ t('a browser takes keys back, and lets none in', async () => {
         return ok({ kind: 'value', value: 'the keys left' })
       },
     },
-  } as unknown as LocalNode
+  } as unknown as Services
   const endpoint = endpoints.find(({ method, path }) =>
     method === 'POST' && path === '/v1/view/account')!
   const send = async (part: Partial<JobRequest>, viewerKey = key): Promise<unknown> => {

@@ -4,7 +4,7 @@ import type { JobDetail } from '../../../node/http/api/jobs.ts'
 import type { JobsPage } from '../../../node/http/api/console.ts'
 import type { Viewer } from '../../../node/http/caller.ts'
 import { endpoints } from '../../../node/api/endpoints/table.ts'
-import type { LocalNode } from '../../../node/api/services.ts'
+import type { Services } from '../../../node/api/services.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../harness.ts'
@@ -23,7 +23,7 @@ t('all but script, output and results, unless the site says otherwise', async ()
   submitJob(world, home!, jobWith({ name: 'align' }))
   const [[id]] = [...view(home!).entries('jobs')] as [[string, unknown]]
   const people = { nearlySpentFor: () => ({ allowance: 'of the owner' }) }
-  const node = { tables: home!.tables, people } as unknown as LocalNode
+  const node = { tables: home!.tables, people } as unknown as Services
   const ask = async (route: string, viewer: Viewer, query = ''): Promise<unknown> => {
     const endpoint = endpoints.find((one) => `${one.method} ${one.path}` === route)!
     const asked = endpoint.read({

@@ -3,7 +3,7 @@
 import { sendOnce } from '../../../node/console/page/submit/send-once.ts'
 import type { DraftText } from '../../../node/console/page/submit/parsed-draft.ts'
 import { isOf, understood } from '../../../node/console/page/submit/parsed-draft.ts'
-import type { DraftAnswer } from '../../../node/http/api/drafts.ts'
+import type { DraftResponse } from '../../../node/http/api/drafts.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('handing in')
@@ -46,7 +46,7 @@ t('a job whose answer was lost is sent again as it was signed', async () => {
 
 t('an answer is for the text that was asked about, and a site away is asked again', async () => {
   const of: DraftText = { script: '#!/bin/sh\n', fileName: 'a', args: '', options: {} }
-  const answer: DraftAnswer = { rows: [], faults: [], wrong: {}, notes: [], inputs: [] }
+  const answer: DraftResponse = { rows: [], faults: [], wrong: {}, notes: [], inputs: [] }
   const stop = new AbortController()
   const way = { signal: stop.signal, isAnswer, pauseMs: 1 }
   let asked = 0

@@ -4,7 +4,7 @@ import { decode, encode } from '../../../protocol/base/encoding.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { Event } from '../../../protocol/machine/model/events.ts'
-import type { PeopleRules, Project } from '../../../protocol/rules/jobs/users/allowance.ts'
+import type { UsersRules, Project } from '../../../protocol/rules/jobs/users/allowance.ts'
 import type { ProjectSlices, ProjectSlicesParts } from '../../../node/home/project-slices.ts'
 import { openProjectSlices } from '../../../node/home/project-slices.ts'
 import { clock } from '../../../node/system/clock.ts'
@@ -24,7 +24,7 @@ function opened(
 ): {
   readonly slices: ProjectSlices, readonly heard: unknown[], pass(ms: number): Promise<void>
 } {
-  const people: PeopleRules = { people: new Map(), projects: new Map([['climate', climate]]) }
+  const people: UsersRules = { people: new Map(), projects: new Map([['climate', climate]]) }
   const heard: unknown[] = []
   const { every, monotonicMs } = clock
   let [now, look] = [0, (): void => undefined]

@@ -9,8 +9,8 @@ import { openBidder, whyNotRun } from '../../../node/host/bidder.ts'
 import { questionLine, readAnswer } from '../../../node/host/bidder-protocol.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { Happening } from '../../../node/loop/loop.ts'
-import { createReport } from '../../../node/system/logger.ts'
+import type { LoopEvent } from '../../../node/loop/loop.ts'
+import { createLogger } from '../../../node/system/logger.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Context } from '../../harness.ts'
 
@@ -36,14 +36,14 @@ function open(ctx: Context, path: string, hangsMs = 600_000) {
   const [heard, log]: [string[], string[]] = [[], []]
   const bidder = openBidder({
     loop: {
-      push(one: Happening) {
+      push(one: LoopEvent) {
         if (one.kind !== 'bidderAnswered') return
         const { question, answer } = one
         const { kind, ...rest } = answer
         heard.push([question, kind, ...Object.values(rest)].join(' '))
       },
     },
-    report: createReport({
+    logger: createLogger({
       sink: { write: (line) => log.push(line) }, level: 'info', readable: true,
       linesPerSecondMax: 100,
     }),

@@ -24,7 +24,7 @@ function site(ctx: Context, cores = 16) {
   const open = async (): Promise<Driver> => {
     const measured = measuredDriver(new FakeDriver(cluster), unmeasured)
     const driver = withGuestCores(measured, {
-      stateDirectory, report: { warn() {} }, coresMax: () => state.limit,
+      stateDirectory, logger: { warn() {} }, coresMax: () => state.limit,
       submittedCores: () => state.others,
     })
     await driver.start()

@@ -9,7 +9,7 @@ import { removeTranche, stageTranche } from '../../../node/host/host-work.ts'
 import { openLanes } from '../../../node/loop/lanes.ts'
 import type { PerformParts } from '../../../node/perform.ts'
 import { perform } from '../../../node/perform.ts'
-import type { Report } from '../../../node/system/logger.ts'
+import type { Logger } from '../../../node/system/logger.ts'
 import { snapshot } from '../staging/snapshot.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { MiB, openSite, plant, wireTo } from '../staging/sites.ts'
@@ -35,7 +35,7 @@ t('a task placed again outlives what is cleared up of its first try', async (ctx
     driver: { forget: () => Promise.resolve() },
     store,
     workspace,
-    report: { warn: (text: string) => happened.push(text) } as unknown as Report,
+    logger: { warn: (text: string) => happened.push(text) } as unknown as Logger,
   } as unknown as HostParts
   const signal = new AbortController().signal
   await stageTranche(parts, first, signal)
@@ -66,16 +66,16 @@ t('a tranche that is over while its inputs are on their way leaves nothing behin
   let answer = (): void => undefined
   const answered = new Promise<void>((resolve) => (answer = resolve))
   const wire = wireTo(from.store, { before: () => (isAsked = true, answered) })
-  const report = { warn: (text: string) => happened.push(text) } as unknown as Report
+  const logger = { warn: (text: string) => happened.push(text) } as unknown as Logger
   const host = {
     site: 'host.example',
     loop: { tables, push: ({ kind }: { kind: string }) => happened.push(kind) },
     driver: { forget: () => Promise.resolve() },
     network: { fetch: (_from: string, header: string, signal: AbortSignal, bytes: number) =>
       wire.fetch(header, signal, bytes) },
-    store: here.store, workspace: here.workspace, report,
+    store: here.store, workspace: here.workspace, logger,
   } as unknown as HostParts
-  const [lanes, clearing] = [openLanes(2, report), openLanes(2, report)]
+  const [lanes, clearing] = [openLanes(2, logger), openLanes(2, logger)]
   const pieces: Promise<void>[] = []
   const staging: typeof lanes = {
     ...lanes,

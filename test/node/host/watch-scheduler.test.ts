@@ -5,7 +5,7 @@ import { parseConfig } from '../../../node/config/config.ts'
 import { watchScheduler } from '../../../node/host/watch-scheduler.ts'
 import type { Loop } from '../../../node/loop/loop.ts'
 import { clock } from '../../../node/system/clock.ts'
-import type { Report } from '../../../node/system/logger.ts'
+import type { Logger } from '../../../node/system/logger.ts'
 import { FakeCluster, FakeDriver } from '../../fakes/fake-driver.ts'
 import type { Context } from '../../harness.ts'
 import { assert, suite } from '../../harness.ts'
@@ -42,7 +42,7 @@ async function watching(ctx: Context, keys: string) {
   driver.onHint = (listener) => { hint = listener }
   const watch = watchScheduler({
     ...polling, driver, loop: { push() {} } as unknown as Loop, walltimeSecondsMax: 1e5,
-    report: { info() {}, warn() {} } as unknown as Report, spoolBytesFree: async () => 0,
+    logger: { info() {}, warn() {} } as unknown as Logger, spoolBytesFree: async () => 0,
   })
   ctx.after(() => watch.stop())
   /** The numbers of queries for tasks and for the capacity in the next seconds. */

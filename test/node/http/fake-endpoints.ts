@@ -7,7 +7,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { amount, hash, list, record, siteName } from '../../../protocol/base/shape.ts'
 import { endpointsFor } from '../../../node/http/endpoint.ts'
 import {
-  bytes, count, json, note, nothing, oneOf, query, words, yesOrNo,
+  bytes, count, json, note, noParams, oneOf, query, stringParam, booleanParam,
 } from '../../../node/http/params.ts'
 import { refused } from '../../../node/http/refusal.ts'
 
@@ -26,7 +26,7 @@ const endpoint = endpointsFor<FakeNode>()
 const piece = Buffer.from('12345')
 
 export const endpoints = [
-  endpoint('GET /v1/info', { socket: 'user', browser: 'public' }, nothing,
+  endpoint('GET /v1/info', { socket: 'user', browser: 'public' }, noParams,
     async () => ok({ site: 'site-a' })),
   endpoint('POST /v1/chunks/missing', { socket: 'user', browser: 'none' },
     json(record({ hashes: list(hash(), { max: 9 }) })),
@@ -44,15 +44,15 @@ export const endpoints = [
       return ok({ job: 'abcdef012345' })
     }),
   endpoint('GET /v1/jobs', { socket: 'user', browser: 'none' }, query({
-    state: oneOf(['open', 'all'], 'open'), user: words,
+    state: oneOf(['open', 'all'], 'open'), user: stringParam,
     limit: count({ min: 1, max: 1_000, otherwise: 100 }),
   }), async (_, asked) => ok(asked)),
-  endpoint('GET /v1/jobs/:id', { socket: 'user', browser: 'none' }, nothing, async (_, { id }) =>
+  endpoint('GET /v1/jobs/:id', { socket: 'user', browser: 'none' }, noParams, async (_, { id }) =>
     id === '0000' ? refused('ambiguous', '0000 begins 2 jobs') : ok({ job: id })),
-  endpoint('GET /v1/jobs/:id/events', { socket: 'user', browser: 'none' }, nothing,
+  endpoint('GET /v1/jobs/:id/events', { socket: 'user', browser: 'none' }, noParams,
     async ({ streams }, { id }, { signal }) =>
       ok(stream({ streams, signal, follow: id === 'ffff' }, (at) => ({ at }), 2))),
-  endpoint('GET /v1/jobs/:id/log', { socket: 'user', browser: 'none' }, query({ follow: yesOrNo }),
+  endpoint('GET /v1/jobs/:id/log', { socket: 'user', browser: 'none' }, query({ follow: booleanParam }),
     async ({ streams }, { id, follow }, { signal }) => {
       const endless = id === 'beef'
       const part = endless ? new Uint8Array(64 * 1024).fill(0x61) : Buffer.from('line\n')
@@ -60,7 +60,7 @@ export const endpoints = [
         : stream({ streams, signal, follow }, () => part, endless ? 1_000_000 : 2) })
     }),
   endpoint('GET /v1/jobs/:id/results/file', { socket: 'user', browser: 'none' },
-    query({ path: words }),
+    query({ path: stringParam }),
     async ({ streams }, { path }, { signal }) => {
       const sizeBytes = path === 'short' ? 11 : path === 'long' ? 9 : 10
       return ok({ sizeBytes, bytes: stream({ streams, signal, follow: false }, () => piece, 2) })

@@ -2,7 +2,7 @@
 
 import { startMonitor } from '../../../node/http/monitor.ts'
 import type { MonitorOptions } from '../../../node/http/monitor.ts'
-import { createReport } from '../../../node/system/logger.ts'
+import { createLogger } from '../../../node/system/logger.ts'
 import type { Context } from '../../harness.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -13,7 +13,7 @@ async function monitor(ctx: Context, change: Partial<MonitorOptions> = {}) {
     listen: { host: '127.0.0.1', port: 0 }, token: () => undefined,
     metrics: async (accept) => ({ type: 'text/plain; version=0.0.4', text: `# ${accept}\n` }),
     isAlive: () => true, isReady: () => true,
-    report: createReport({
+    logger: createLogger({
       sink: { write: () => true }, level: 'error', readable: true, linesPerSecondMax: 10,
     }),
     ...change,

@@ -12,7 +12,7 @@ import { limits } from '../../../protocol/base/limits.ts'
 import { socketGate } from '../../../node/http/browser-gateway.ts'
 import type { ApiBounds, ApiServer } from '../../../node/http/server.ts'
 import { startServer } from '../../../node/http/server.ts'
-import { createReport } from '../../../node/system/logger.ts'
+import { createLogger } from '../../../node/system/logger.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Context } from '../../harness.ts'
 import type { FakeNode } from './fake-endpoints.ts'
@@ -43,14 +43,14 @@ async function run(
   const path = join(ctx.tmp(), 'node.sock')
   const node = fakeNode()
   const log: string[] = []
-  const report = createReport({
+  const logger = createLogger({
     sink: { write: (line) => log.push(line) },
     level: 'debug',
     readable: false,
     linesPerSecondMax: 1_000,
   })
   const server = await startServer({
-    socketPath: path, socketMode: 0o600, endpoints, node, report,
+    socketPath: path, socketMode: 0o600, endpoints, node, logger,
     gate: socketGate({ isAdmin: admin }),
     bounds: { checkMs: 50, ...bounds },
   })
@@ -122,11 +122,11 @@ t('takes what speaks for the site at the administrator\'s socket only', async (c
   const client = openClient(dirname(path))
   await assert.rejects(client.post('/v1/credit', limit), /administrator/)
   assert.equal(node.asked, [])
-  const report = createReport({
+  const logger = createLogger({
     sink: { write: () => undefined }, level: 'error', readable: false, linesPerSecondMax: 1,
   })
   const admin = await startServer({
-    socketPath: join(dirname(path), 'admin.sock'), socketMode: 0o600, endpoints, node, report,
+    socketPath: join(dirname(path), 'admin.sock'), socketMode: 0o600, endpoints, node, logger,
     gate: socketGate({ isAdmin: true }),
   })
   ctx.after(() => admin.stop())
@@ -318,9 +318,9 @@ t('makes the socket over what a crash left, and not over a live one', async (ctx
   const { path, server, node } = await run(ctx)
   assert.equal(statSync(path).mode & 0o777, 0o600)
   const sink = { write: () => {} }
-  const report = createReport({ sink, level: 'error', readable: true, linesPerSecondMax: 1 })
+  const logger = createLogger({ sink, level: 'error', readable: true, linesPerSecondMax: 1 })
   const gate = socketGate({ isAdmin: true })
-  const again = { socketPath: path, socketMode: 0o660, gate, endpoints, node, report }
+  const again = { socketPath: path, socketMode: 0o660, gate, endpoints, node, logger }
   await assert.rejects(startServer(again), /another process serves .*node.sock; stop it/)
   assert.ok(existsSync(path))
   await server.stop()

@@ -7,7 +7,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import type { Viewer } from '../../../node/http/caller.ts'
 import type { Gate } from '../../../node/http/browser-gateway.ts'
 import { startServer } from '../../../node/http/server.ts'
-import { createReport } from '../../../node/system/logger.ts'
+import { createLogger } from '../../../node/system/logger.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { endpoints, fakeNode } from './fake-endpoints.ts'
 
@@ -23,11 +23,11 @@ const gate: Gate = {
 }
 
 t('the oldest makes room for a new one, and nobody who is logged in', async (ctx) => {
-  const report = createReport({
+  const logger = createLogger({
     sink: { write: () => {} }, level: 'error', readable: false, linesPerSecondMax: 1,
   })
   const server = await startServer({
-    listen: { host: '127.0.0.1', port: 0 }, endpoints, node: fakeNode(), report, gate,
+    listen: { host: '127.0.0.1', port: 0 }, endpoints, node: fakeNode(), logger, gate,
     bounds: { connectionsMax: 8 },
   })
   ctx.after(() => server.stop())
@@ -47,7 +47,7 @@ t('the oldest makes room for a new one, and nobody who is logged in', async (ctx
   assert.equal([known, ...strangers].map(({ closed }) => closed),
     [false, true, true, false, false, false, false])
   const taken = startServer({
-    listen: { host: '127.0.0.1', port: server.port }, endpoints, node: fakeNode(), report, gate,
+    listen: { host: '127.0.0.1', port: server.port }, endpoints, node: fakeNode(), logger, gate,
   })
   await assert.rejects(taken, /cannot serve on 127.0.0.1 port \d+: .*in use/)
 })

@@ -7,7 +7,7 @@ import { directoryFiles } from '../../../cli/verify/log-files.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
 import { openLiveLog } from '../../../node/ledger/live-log.ts'
 import { dropEntries, examinePrune } from '../../../node/ledger/prune.ts'
-import type { PruneWish } from '../../../node/ledger/prune.ts'
+import type { PruneConstraint } from '../../../node/ledger/prune.ts'
 import { openSnapshotFiles } from '../../../node/store/snapshot-files.ts'
 import type { SnapshotFiles } from '../../../node/store/snapshot-files.ts'
 import { exportLedger } from '../../../node/store/ledger-export.ts'
@@ -32,7 +32,7 @@ interface World {
   readonly snapshots: SnapshotFiles
   readonly folder: string
   readonly mirrors: readonly string[]
-  readonly wish: PruneWish
+  readonly wish: PruneConstraint
   exported(name: string): Promise<string>
 }
 
@@ -90,7 +90,7 @@ t('what may go is told with the sites that it concerns, in whole bundles', async
 t('each thing that is missing keeps the entries', async (ctx) => {
   const { own, snapshots, folder, mirrors, wish } = await world(ctx)
   const store = readingStore(own)
-  const refused = (change: Partial<PruneWish>, why: RegExp): Promise<unknown> =>
+  const refused = (change: Partial<PruneConstraint>, why: RegExp): Promise<unknown> =>
     assert.rejects(examinePrune(store, snapshots, { ...wish, ...change }), why)
   await refused({ below: 255 }, /bundles of 256/)
   await refused({ below: 1_000_000 }, /expected an index/)

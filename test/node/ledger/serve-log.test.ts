@@ -11,7 +11,7 @@ import type { LiveLog } from '../../../node/ledger/live-log.ts'
 import { openLiveLog } from '../../../node/ledger/live-log.ts'
 import type { LogServer, LogServerBounds } from '../../../node/ledger/serve-log.ts'
 import { startLogServer } from '../../../node/ledger/serve-log.ts'
-import { createReport } from '../../../node/system/logger.ts'
+import { createLogger } from '../../../node/system/logger.ts'
 import { tilePath, tilesFor } from '../../../protocol/base/tiles.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Context } from '../../harness.ts'
@@ -53,13 +53,13 @@ async function run(
   } = {},
 ): Promise<Running> {
   const log: string[] = []
-  const report = createReport({
+  const logger = createLogger({
     sink: { write: (line) => log.push(line) }, level: 'debug', readable: false,
     linesPerSecondMax: 1_000,
   })
   const served = live ?? await liveLog(ctx)
   const server = await startLogServer({
-    listen: { host: '127.0.0.1', port: 0 }, log: file ? { file } : served, report,
+    listen: { host: '127.0.0.1', port: 0 }, log: file ? { file } : served, logger,
     bounds: { checkMs: 50, ...bounds },
   })
   ctx.after(() => server.stop())
@@ -254,10 +254,10 @@ t('stopping closes everything, also what is kept open', async (ctx) => {
 t('an address that cannot be had is said so', async (ctx) => {
   const { server } = await run(ctx)
   const log = await liveLog(ctx)
-  const report = createReport({
+  const logger = createLogger({
     sink: { write: () => true }, level: 'error', readable: false, linesPerSecondMax: 10,
   })
   const listen = { host: '127.0.0.1', port: server.port }
-  await assert.rejects(startLogServer({ listen, log, report }),
+  await assert.rejects(startLogServer({ listen, log, logger }),
     /cannot serve the ledger on 127\.0\.0\.1 port .* choose another address for ledger\.listen/)
 })

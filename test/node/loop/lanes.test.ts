@@ -1,15 +1,15 @@
 // Pieces of work in lanes: one piece a name, so many at once, and no peer takes them all.
 
-import type { Report } from '../../../node/system/logger.ts'
+import type { Logger } from '../../../node/system/logger.ts'
 import { openLanes } from '../../../node/loop/lanes.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 
 const t = suite('lanes')
 
-const report = { error: () => undefined } as unknown as Report
+const logger = { error: () => undefined } as unknown as Logger
 
 t('runs each name once, and no more than there are lanes', async () => {
-  const lanes = openLanes(2, report)
+  const lanes = openLanes(2, logger)
   const ended: (() => void)[] = []
   const begun: string[] = []
   const work = (name: string) => (): Promise<void> => {
@@ -26,7 +26,7 @@ t('runs each name once, and no more than there are lanes', async () => {
 })
 
 t('leaves room for others when one peer keeps all of its pieces waiting', async () => {
-  const lanes = openLanes(4, report)
+  const lanes = openLanes(4, logger)
   const begun: string[] = []
   const work = (name: string) => (signal: AbortSignal): Promise<void> => {
     begun.push(name)
@@ -40,7 +40,7 @@ t('leaves room for others when one peer keeps all of its pieces waiting', async 
 })
 
 t('a piece that is not wanted any more is told so, and its lane is free', async () => {
-  const lanes = openLanes(1, report)
+  const lanes = openLanes(1, logger)
   const happened: string[] = []
   let over = (): void => undefined
   const work = (name: string) => (signal: AbortSignal): Promise<void> => {

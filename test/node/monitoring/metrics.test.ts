@@ -17,7 +17,7 @@ import type { Overview } from '../../../node/views/jobs/overview.ts'
 import { openOverview } from '../../../node/views/jobs/overview.ts'
 import type { Tally } from '../../../node/monitoring/tally.ts'
 import { openTally } from '../../../node/monitoring/tally.ts'
-import { openMeasures } from '../../../node/system/measurements.ts'
+import { openMeasurements } from '../../../node/system/measurements.ts'
 import type { Context } from '../../harness.ts'
 import { assert, suite } from '../../harness.ts'
 import type { Site } from '../../protocol/machine/pair.ts'
@@ -37,7 +37,7 @@ function scene(ctx: Context, sites = 2): Scene {
   const [, site] = federation(sites)
   const { tables, self, name } = site!
   const [overview, tally] = [openOverview(tables, name), openTally(tables, name)]
-  const measures = openMeasures()
+  const measures = openMeasurements()
   ctx.after(() => measures.stop())
   const now = startMs + 100_000
   const health = healthOf({

@@ -11,12 +11,12 @@ import { microcredits } from '../../../protocol/base/units.ts'
 import type { JobNotice, Notice } from '../../../protocol/machine/model/notice-records.ts'
 import type { Event } from '../../../protocol/machine/model/events.ts'
 import { openUsageFiles } from '../../../node/ledger/usage-files.ts'
-import type { Finding, HealthAnswer } from '../../../node/http/api/health.ts'
+import type { Finding, HealthResponse } from '../../../node/http/api/health.ts'
 import type { Notices, NoticesParts } from '../../../node/notify/notifier.ts'
 import { endOf, withLines } from '../../../node/notify/last-lines.ts'
 import { jsonLine, mailText, noticeId } from '../../../node/notify/notification-text.ts'
 import { openNotices } from '../../../node/notify/notifier.ts'
-import { createReport } from '../../../node/system/logger.ts'
+import { createLogger } from '../../../node/system/logger.ts'
 import type { Context } from '../../harness.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 
@@ -61,7 +61,7 @@ cd ${directory} && [ ! -e ${name}.down ] || exit 75
   const told = openNotices({
     site, files: openUsageFiles(directory),
     loop: { tables: new Map([['notices', kept]]) as Tables, push: push as never },
-    report: createReport({
+    logger: createLogger({
       sink: { write: () => undefined }, level: 'error', readable: true, linesPerSecondMax: 1,
     }),
     config: () => ({
@@ -210,7 +210,7 @@ t('health is told when it has lasted, and when it is over', async (ctx) => {
   const finding: Finding = {
     check: 'spool', severity: 'warning', count: 1, text: 'it is full', todo: 'make room',
   }
-  const answer: HealthAnswer = {
+  const answer: HealthResponse = {
     site, state: 'warning', peersUp: 0, peersKnown: 0, findings: [finding],
   }
   let findings = [finding]

@@ -12,7 +12,7 @@ import { draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import { isMember } from '../../../protocol/rules/ledger/ledger.ts'
-import type { JoinAnswer } from '../../../protocol/rules/ledger/membership.ts'
+import type { JoinResponse } from '../../../protocol/rules/ledger/membership.ts'
 import { encodeJoinAnswer, readJoinAnswer } from '../../../protocol/rules/ledger/membership.ts'
 import { readConfig } from '../../../node/config/config.ts'
 import { init, join as joinFederation } from '../../../node/site/enroll.ts'
@@ -203,20 +203,20 @@ t('join believes nothing that does not verify', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const other = await startSponsor(ctx, 'site-x.example')
   const foreign = await newSite(ctx, 'site-y.example')
-  let foreignAnswer: JoinAnswer | undefined
+  let foreignAnswer: JoinResponse | undefined
   other.meddle = (answer) => {
     foreignAnswer = assert.accepted(readJoinAnswer(answer))
     return answer
   }
   await join_(foreign, other.invite())
   const directory = await newSite(ctx, 'site-b.example')
-  const lie = (change: (answer: JoinAnswer) => Partial<JoinAnswer>): void => {
+  const lie = (change: (answer: JoinResponse) => Partial<JoinResponse>): void => {
     sponsor.meddle = (answer) => {
       const told = assert.accepted(readJoinAnswer(answer))
       return encodeJoinAnswer({ ...told, ...change(told) })
     }
   }
-  const lies: readonly (readonly [(answer: JoinAnswer) => Partial<JoinAnswer>, RegExp])[] = [
+  const lies: readonly (readonly [(answer: JoinResponse) => Partial<JoinResponse>, RegExp])[] = [
     [() => ({ federation: foreignAnswer?.federation ?? '' }), /about another federation/],
     [() => ({ federation: 'nothing' }), /no statement of the federation/],
     [({ members }) => ({ members: members.slice(0, 1) }), /does not admit this site/],

@@ -12,7 +12,7 @@ import { openHead } from '../../../protocol/rules/ledger/tables.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { init } from '../../../node/site/enroll.ts'
 import { keyPath, readKey } from '../../../node/site/identity.ts'
-import { demandNewestKeys, readNamedKeys, readRings } from '../../../node/site/key-rings.ts'
+import { requireNewestKeys, readNamedKeys, readRings } from '../../../node/site/key-rings.ts'
 import { recover, rotate } from '../../../node/site/repair.ts'
 import { acquireLock } from '../../../node/site/lock.ts'
 import { exportLedger } from '../../../node/store/ledger-export.ts'
@@ -117,13 +117,13 @@ t('interrupted behind the note, the next run goes on behind it', async (ctx) => 
 t('a ledger that does not know the newest keys is older than they are', async (ctx) => {
   const directory = await founded(ctx)
   const first = await read(directory, (view) => view.get('ledgerMembers', site)!)
-  demandNewestKeys(directory, first)
+  requireNewestKeys(directory, first)
   await rotate({ directory })
   const second = await read(directory, (view) => view.get('ledgerMembers', site)!)
-  demandNewestKeys(directory, second)
-  assert.throws(() => demandNewestKeys(directory, first), /gridnode ledger recover/)
+  requireNewestKeys(directory, second)
+  assert.throws(() => requireNewestKeys(directory, first), /gridnode ledger recover/)
   await recover({ directory })
-  assert.throws(() => demandNewestKeys(directory, second), /the database does not know it/)
+  assert.throws(() => requireNewestKeys(directory, second), /the database does not know it/)
 })
 
 t('needs the root key, a stopped node and a database', async (ctx) => {

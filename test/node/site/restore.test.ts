@@ -11,7 +11,7 @@ import { openHead } from '../../../protocol/rules/ledger/tables.ts'
 import { backUp } from '../../../node/site/backup.ts'
 import { init } from '../../../node/site/enroll.ts'
 import { keyPath } from '../../../node/site/identity.ts'
-import { demandNewestKeys, readNamedKeys } from '../../../node/site/key-rings.ts'
+import { requireNewestKeys, readNamedKeys } from '../../../node/site/key-rings.ts'
 import { readLastBackup } from '../../../node/site/last-backup.ts'
 import { acquireLock } from '../../../node/site/lock.ts'
 import { recover } from '../../../node/site/repair.ts'
@@ -43,7 +43,7 @@ async function epochAtStart(directory: string): Promise<number> {
     const view = draft<CoreTables>(await store.loadAll())
     await checkMark(join(directory, markName), store, view.get('ledgerHead', 'head'))
     const member = view.get('ledgerMembers', site)!
-    demandNewestKeys(directory, member)
+    requireNewestKeys(directory, member)
     readNamedKeys(directory, member.keys)
     return openHead(view).epoch
   } finally {

@@ -1,14 +1,14 @@
 // The structured log: shape of its lines, secrets, bounds and rate.
 
 import { assert, suite } from '../../harness.ts'
-import type { ReportOptions } from '../../../node/system/logger.ts'
+import type { LoggerOptions } from '../../../node/system/logger.ts'
 import { isoTime } from '../../../protocol/base/iso-time.ts'
-import { createReport } from '../../../node/system/logger.ts'
+import { createLogger } from '../../../node/system/logger.ts'
 
-function open(options: Partial<ReportOptions> = {}) {
+function open(options: Partial<LoggerOptions> = {}) {
   const lines: string[] = []
   const time = { epochMs: Date.UTC(2026, 10, 20, 12, 4, 31, 123) }
-  const report = createReport({
+  const logger = createLogger({
     sink: { write: (line) => lines.push(line) },
     level: 'info',
     readable: false,
@@ -16,17 +16,17 @@ function open(options: Partial<ReportOptions> = {}) {
     now: () => time.epochMs,
     ...options,
   })
-  return { lines, time, report }
+  return { lines, time, logger }
 }
 
 const t = suite('report')
 
 t('writes one JSON line an event', () => {
-  const { lines, report } = open()
-  report.with({ part: 'net' }).info('a peer\nis up', {
+  const { lines, logger } = open()
+  logger.with({ part: 'net' }).info('a peer\nis up', {
     site: 'site-b', level: 'mine', amount: 12n, bytes: new Uint8Array(3), of: new Map([['a', 1]]),
   })
-  report.debug('not shown')
+  logger.debug('not shown')
   assert.equal(lines.length, 1)
   assert.ok(lines[0]?.endsWith('\n'))
   assert.equal(JSON.parse(lines[0] ?? ''), {
@@ -36,17 +36,17 @@ t('writes one JSON line an event', () => {
 })
 
 t('writes readable lines without control characters', () => {
-  const { lines, report } = open({ readable: true })
-  report.warn('hello\u001b[31m\nthere', { site: 'site-b', note: 'two words\r\n', count: 3 })
+  const { lines, logger } = open({ readable: true })
+  logger.warn('hello\u001b[31m\nthere', { site: 'site-b', note: 'two words\r\n', count: 3 })
   assert.equal(lines, ['12:04:31.123 warn: hello [31m there site=site-b ' +
     'note="two words\\r\\n" count=3\n'])
 })
 
 t('keeps secrets', () => {
-  const { lines, report } = open()
+  const { lines, logger } = open()
   const seed = 'ab'.repeat(32)
-  report.conceal(seed)
-  report.info(`the seed ${seed}`, {
+  logger.conceal(seed)
+  logger.info(`the seed ${seed}`, {
     networkSecret: 'x', token: 'y', nested: { password: 'z', text: `in ${seed}` },
     line: 'use gridnode-join-v1.eyJhIjoxfQ now', error: new Error(`bad ${seed}`),
   })
@@ -56,36 +56,36 @@ t('keeps secrets', () => {
 })
 
 t('bounds lines, fields and depth', () => {
-  const { lines, report } = open()
+  const { lines, logger } = open()
   const loop: Record<string, unknown> = {}
   loop['loop'] = loop
   const many = Array.from({ length: 1_000 }, () => 'y'.repeat(5_000))
-  report.info('x'.repeat(100_000), { loop, many })
-  report.info('fine', { fn: () => 1, not: Number.NaN })
+  logger.info('x'.repeat(100_000), { loop, many })
+  logger.info('fine', { fn: () => 1, not: Number.NaN })
   assert.ok((lines[0]?.length ?? 0) < 20_000)
   assert.equal(JSON.parse(lines[0] ?? '').fields, 'too long')
   assert.equal(JSON.parse(lines[1] ?? '').not, 'NaN')
 })
 
 t('leaves out what is too much, and says how much that was', () => {
-  const { lines, time, report } = open({ linesPerSecondMax: 10 })
-  for (let i = 0; i < 50; i++) report.info(`line ${i}`)
+  const { lines, time, logger } = open({ linesPerSecondMax: 10 })
+  for (let i = 0; i < 50; i++) logger.info(`line ${i}`)
   assert.equal(lines.length, 10)
   time.epochMs += 1_000
-  report.info('again')
+  logger.info('again')
   assert.equal(lines.slice(10).map((line) => JSON.parse(line).text),
     ['log lines were left out', 'again'])
   assert.equal(JSON.parse(lines[10] ?? '').lines, 40)
-  assert.equal(report.counters(), { debug: 0, info: 51, warn: 0, error: 0, left_out: 40 })
+  assert.equal(logger.counters(), { debug: 0, info: 51, warn: 0, error: 0, left_out: 40 })
 })
 
 t('never waits for the reader and never throws', () => {
   const stuck = open({ sink: { write: () => true, writableLength: 2 ** 30 } })
-  stuck.report.error('x')
-  assert.equal(stuck.report.counters()['left_out'], 1)
+  stuck.logger.error('x')
+  assert.equal(stuck.logger.counters()['left_out'], 1)
   const broken = open({ sink: { write: () => { throw new Error('EPIPE') } } })
-  broken.report.error('x')
-  assert.equal(broken.report.counters()['left_out'], 1)
+  broken.logger.error('x')
+  assert.equal(broken.logger.counters()['left_out'], 1)
 })
 
 t('tells the time as the platform does', () => {

@@ -2,11 +2,11 @@
 
 import type { Opened } from '../../../node/system/opened.ts'
 import { openPhase } from '../../../node/system/opened.ts'
-import type { Report } from '../../../node/system/logger.ts'
+import type { Logger } from '../../../node/system/logger.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('opened')
-const report = {} as Report
+const logger = {} as Logger
 
 t('a failed phase closes its own services, and then the earlier phases', async () => {
   const closed: string[] = []
@@ -14,14 +14,14 @@ t('a failed phase closes its own services, and then the earlier phases', async (
     for (const name of names) opened.add(name, () => void closed.push(name))
   }
   const failure = new Error('the port is in use')
-  const outcome = await openPhase(report, async (phases) => {
-    const storage = await openPhase(report, async (opened) => {
+  const outcome = await openPhase(logger, async (phases) => {
+    const storage = await openPhase(logger, async (opened) => {
       add(opened, 'lock', 'database')
       return {}
     })
     phases.add(storage, (phase) => phase.close())
     assert.equal(closed, [])
-    return openPhase(report, async (opened) => {
+    return openPhase(logger, async (opened) => {
       add(opened, 'driver', 'loop')
       throw failure
     })

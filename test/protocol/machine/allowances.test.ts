@@ -12,7 +12,7 @@ import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { UsageMonth } from '../../../protocol/machine/model/log-records.ts'
 import type { HeardProject } from '../../../protocol/machine/model/user-records.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
-import type { Allowance, Beyond, PeopleRules } from '../../../protocol/rules/jobs/users/allowance.ts'
+import type { Allowance, Beyond, UsersRules } from '../../../protocol/rules/jobs/users/allowance.ts'
 import {
   monthsOfPeriod, nearlySpentOf, parseGets, standingOf,
 } from '../../../protocol/rules/jobs/users/allowance.ts'
@@ -33,7 +33,7 @@ function allowance(gets: bigint, beyond: Beyond = 'stop', over = 0n): Allowance 
   return { gets: microcredits(gets), period: 'month', beyond, over: microcredits(over) }
 }
 
-function withPeople(everybody: Allowance, more: Partial<PeopleRules> = {}): Partial<Self>[] {
+function withPeople(everybody: Allowance, more: Partial<UsersRules> = {}): Partial<Self>[] {
   return [{ people: { everybody, people: new Map(), projects: new Map(), ...more } }]
 }
 

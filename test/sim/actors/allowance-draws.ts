@@ -1,7 +1,7 @@
 // Draws the users, projects and allowances of a simulation from its seed.
 
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { Allowance, PeopleRules } from '../../../protocol/rules/jobs/users/allowance.ts'
+import type { Allowance, UsersRules } from '../../../protocol/rules/jobs/users/allowance.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { Profile } from '../profile.ts'
 import { random } from '../random.ts'
@@ -19,7 +19,7 @@ export function drawnOwner(profile: Profile, index: number): Partial<JobDocument
 /** The config of a site; `isOpen`: everybody gets plenty, so that every job can end. */
 export function peopleOf(
   profile: Profile, at: number, { isOpen }: { readonly isOpen: boolean },
-): PeopleRules | undefined {
+): UsersRules | undefined {
   if (!profile.allowances) return undefined
   const chance = random(profile.seed, `people ${at}`)
   const drawn = (): Allowance => {

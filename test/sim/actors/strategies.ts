@@ -4,7 +4,7 @@
 import type { Microcredits } from '../../../protocol/base/units.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { BidderQuestion } from '../../../protocol/machine/model/effects.ts'
-import type { BidderAnswer } from '../../../protocol/machine/model/events.ts'
+import type { BidderResponse } from '../../../protocol/machine/model/events.ts'
 import type { PriceList, PriceRow } from '../../../protocol/rules/market/prices.ts'
 
 export interface Strategy {
@@ -14,7 +14,7 @@ export interface Strategy {
   /** With load it rises to so many times that, in thousandths. */
   readonly factorPermilleMax: number
   readonly prices?: PriceList
-  readonly bid?: (about: BidderQuestion) => BidderAnswer
+  readonly bid?: (about: BidderQuestion) => BidderResponse
 }
 
 /** What a core-hour costs where the price is always the same. */
@@ -46,7 +46,7 @@ const night: PriceRow = {
 }
 
 /** Fills a site that is idle, and keeps long jobs of others from one that is busy. */
-function bidByUse({ coresFree, coresTotal, walltimeSeconds }: BidderQuestion): BidderAnswer {
+function bidByUse({ coresFree, coresTotal, walltimeSeconds }: BidderQuestion): BidderResponse {
   const usedPermille = 1_000 - Math.floor((1_000 * coresFree) / Math.max(1, coresTotal))
   if (usedPermille > 900 && walltimeSeconds > 12 * 3_600) {
     return { kind: 'refuse', words: 'no long jobs while we are busy' }

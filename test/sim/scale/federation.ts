@@ -14,7 +14,7 @@ import { microcredits } from '../../../protocol/base/units.ts'
 import type { GossipTopic } from '../../../protocol/machine/federation/gossip.ts'
 import { judgeGossip } from '../../../protocol/machine/federation/gossip.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { neighboursOf } from '../../../protocol/machine/links/neighbors.ts'
+import { neighborsOf } from '../../../protocol/machine/links/neighbors.ts'
 import type { KeptOffer } from '../../../protocol/rules/market/offer.ts'
 import type { BatchScheduler } from '../site/batch-scheduler.ts'
 import { identityOf } from '../site/identity.ts'
@@ -93,7 +93,7 @@ export function openFederation(
   const toAll = names.length <= limits.linkedToAll ? linksOf(names) : undefined
   for (const [at, { site }] of identities.entries()) {
     const stored = recordsOf(members, site, startEpochMs)
-    const told = toAll ?? linksOf(neighboursOf(sorted, sorted.indexOf(site)))
+    const told = toAll ?? linksOf(neighborsOf(sorted, sorted.indexOf(site)))
     for (const [table, records] of told) stored.set(table, new Layered(records, [site]))
     const disk = thinDisk(time, stored)
     disks.push(disk)

@@ -11,7 +11,7 @@ import { draft } from '../../../protocol/base/tables.ts'
 import { newlyLeft, withLeft } from '../../../protocol/machine/home/inherited-inputs.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import { keepsCheckpoints } from '../../../protocol/machine/host/records.ts'
-import type { BidderAnswer, EventOf } from '../../../protocol/machine/model/events.ts'
+import type { BidderResponse, EventOf } from '../../../protocol/machine/model/events.ts'
 import type { HostOrders } from '../../../protocol/machine/model/control-records.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
@@ -59,7 +59,7 @@ export function askBidder(
     return void world.time.after(5, () => result(machine, process, answered))
   }
   if (chance.chance(100)) return
-  const answer = chance.pick<BidderAnswer>([
+  const answer = chance.pick<BidderResponse>([
     { kind: 'price', factorPermille: chance.between(1, 2_200) }, { kind: 'price' },
     { kind: 'refuse', words: 'not this week' }, { kind: 'nothing', why: 'it ended with 1' },
   ])

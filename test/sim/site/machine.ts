@@ -9,8 +9,8 @@ import { microcredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
-import type { PeopleRules } from '../../../protocol/rules/jobs/users/allowance.ts'
-import type { Happening, Loop } from '../../../node/loop/loop.ts'
+import type { UsersRules } from '../../../protocol/rules/jobs/users/allowance.ts'
+import type { LoopEvent, Loop } from '../../../node/loop/loop.ts'
 import { peopleOf } from '../actors/allowance-draws.ts'
 import type { BatchScheduler } from './batch-scheduler.ts'
 import { batchScheduler } from './batch-scheduler.ts'
@@ -67,7 +67,7 @@ export interface Machine {
   coreHour: Microcredits
   creditLimit: Microcredits
   /** What its people may spend, by its config. */
-  people: PeopleRules | undefined
+  people: UsersRules | undefined
   /** Beside the database: the high-water mark, and what the root key has signed of later epochs. */
   mark: Mark | undefined
   /**
@@ -199,7 +199,7 @@ export function pass(machine: Machine, process: Process, what: string): boolean 
 }
 
 /** Something that was under way is over: its result, unless the process is gone. */
-export function result(machine: Machine, process: Process, happening: Happening): void {
+export function result(machine: Machine, process: Process, happening: LoopEvent): void {
   if (!process.alive || pass(machine, process, `result ${happening.kind}`)) return
   machine.world.log(machine, `${happening.kind} ${idsOf(happening)}`)
   process.loop.push(happening)

@@ -12,7 +12,7 @@ import { judgeGossip } from '../../../protocol/machine/federation/gossip.ts'
 import { isNear } from '../../../protocol/machine/links/reach.ts'
 import type { CoreTables, Self } from '../../../protocol/machine/model/tables.ts'
 import { createLoop } from '../../../node/loop/loop.ts'
-import type { Happening } from '../../../node/loop/loop.ts'
+import type { LoopEvent } from '../../../node/loop/loop.ts'
 import { openOverview } from '../../../node/views/jobs/overview.ts'
 import { performKept } from './archive.ts'
 import { askBidder, performWork } from './effects.ts'
@@ -98,7 +98,7 @@ function nameOf(effect: Effect): string {
 }
 
 function endpointOf(machine: Machine, self: Self, process: () => Process): Endpoint {
-  const push = (happening: Happening): void => {
+  const push = (happening: LoopEvent): void => {
     if (process().alive) process().loop.push(happening)
   }
   return {

@@ -10,7 +10,7 @@ import type { Message } from '../../../protocol/machine/model/messages.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { encodeJoinRequest } from '../../../protocol/rules/ledger/membership.ts'
 import type { Account } from '../../../protocol/rules/ledger/tables.ts'
-import type { Happening } from '../../../node/loop/loop.ts'
+import type { LoopEvent } from '../../../node/loop/loop.ts'
 import type { Submission } from '../site/batch-scheduler.ts'
 import { found, genesisOf, join } from '../site/identity.ts'
 import type { Machine, Surroundings } from '../site/machine.ts'
@@ -113,7 +113,7 @@ export function runFederation(
     const { speedPermille = 1_000 } = workloads[at]!
     machines.push(machineWith(surroundings, at, { jobs, ran, speedPermille }))
   }
-  const ask = (machine: Machine, happening: (request: string) => Happening): Promised => {
+  const ask = (machine: Machine, happening: (request: string) => LoopEvent): Promised => {
     const request = `r${asked.size} ${time.now()} ${machine.identity.site}`
     return (then) => {
       asked.set(request, then)
@@ -134,7 +134,7 @@ export function runFederation(
 }
 
 type Promised = (then: (answer: Answer) => void) => void
-type Ask = (machine: Machine, happening: (request: string) => Happening) => Promised
+type Ask = (machine: Machine, happening: (request: string) => LoopEvent) => Promised
 
 function profileFor(workloads: readonly Workload[], options: FederationOptions): Profile {
   const sites = workloads.map(({ processors, speedPermille = 1_000 }, at): SiteProfile => ({

@@ -1,12 +1,12 @@
 // Amounts by day as small bars, with the largest in words.
 
-import type { MoneyAnswer } from '../../../http/api/console.ts'
+import type { MoneyResponse } from '../../../http/api/console.ts'
 import type { Shown } from '../shared/html.ts'
 import { credits, hundredths } from '../shared/format.ts'
 
 const [step, width, height] = [10, 8, 60]
 
-export function DayBars({ days }: Pick<MoneyAnswer, 'days'>): Shown {
+export function DayBars({ days }: Pick<MoneyResponse, 'days'>): Shown {
   const most = days.reduce((one, other) =>
     BigInt(other.amount) > BigInt(one.amount) ? other : one,
   )

@@ -1,6 +1,6 @@
 // The ledger of the site: its entries, by kind, site and hold.
 
-import type { FederationAnswer } from '../../../http/api/jobs.ts'
+import type { FederationResponse } from '../../../http/api/jobs.ts'
 import type { EntriesPage, LedgerEntryRow, LedgerSummary } from '../../../http/api/ledger.ts'
 import type { StatementKind } from '../../../../protocol/rules/ledger/statement.ts'
 import type { Shown } from '../shared/html.ts'
@@ -57,7 +57,7 @@ function Entries({ query }: Pick<PageProps['place'], 'query'>): Shown {
   const hold = query.get('hold') ?? ''
   const which = { kind, site, hold }
   const { value: summary, error } = useAnswer<LedgerSummary>('v1/ledger', lookEachMs)
-  const { value: federation } = useAnswer<FederationAnswer>('v1/federation', lookEachMs)
+  const { value: federation } = useAnswer<FederationResponse>('v1/federation', lookEachMs)
   const { value: page, error: unread } = useAnswer<EntriesPage>(
     withQuery('v1/view/ledger', { ...which, until }),
     lookEachMs,

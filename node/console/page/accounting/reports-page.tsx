@@ -1,7 +1,7 @@
 // What jobs have used and cost, as a table and as a file: the question is in the address.
 
 import { useMemo } from 'preact/hooks'
-import type { ReportAnswer } from '../../../http/api/report.ts'
+import type { ReportResponse } from '../../../http/api/report.ts'
 import { monthOf, parseMonths } from '../../../../protocol/base/months.ts'
 import { hoursText, reportCsv } from '../../../../protocol/accounting/report-csv.ts'
 import { usedText, waitText } from '../../../../protocol/accounting/report-values.ts'
@@ -35,7 +35,7 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
   const only = Object.fromEntries(
     filters.flatMap((name) => (query.has(name) ? [[name, query.get(name)!]] : [])),
   )
-  const { value, error } = useAnswer<ReportAnswer>(
+  const { value, error } = useAnswer<ReportResponse>(
     withQuery('v1/report', {
       ...months,
       by: by.join(),
@@ -147,11 +147,11 @@ export function Reports({ place: { query }, who: { isAdmin, user } }: PageProps)
   )
 }
 
-type Row = ReportAnswer['rows'][number]
+type Row = ReportResponse['rows'][number]
 /** To the same report of that value alone. */
 type LinkFor = (column: string, value: string) => string
 
-function Sums({ report, linkFor }: { report: ReportAnswer; linkFor: LinkFor }): Shown {
+function Sums({ report, linkFor }: { report: ReportResponse; linkFor: LinkFor }): Shown {
   const { by, rows, total, unlisted, since, scope } = report
   const columns = useMemo(() => columnsOf(report, linkFor), [report])
   if (rows.length === 0 && !unlisted) {
@@ -206,7 +206,7 @@ const monthNames = [
 ] as const
 
 function columnsOf(
-  { by, rows, scope, total }: ReportAnswer,
+  { by, rows, scope, total }: ReportResponse,
   linkFor: LinkFor,
 ): readonly Column<Row>[] {
   const amounts = rows.map(({ amount }) => amount)

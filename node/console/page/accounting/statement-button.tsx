@@ -2,7 +2,7 @@
 // because what was said cannot be taken back.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { DraftedAnswer, LedgerEntryRow, SpokenAnswer } from '../../../http/api/ledger.ts'
+import type { DraftedResponse, LedgerEntryRow, SpokenResponse } from '../../../http/api/ledger.ts'
 import type { Shown } from '../shared/html.ts'
 import { lookAgain } from '../shared/live.ts'
 import { Refusal } from '../shared/components.tsx'
@@ -15,7 +15,7 @@ import { readFields } from './ledger-actions.ts'
 
 interface Sure {
   readonly body: ReturnType<LedgerOrder['body']>
-  readonly drafted: DraftedAnswer
+  readonly drafted: DraftedResponse
 }
 
 /** `told` gets the sentence that says what has come of it. */
@@ -49,7 +49,7 @@ export function SayButton({
   }
   const draft = async (given: Readonly<Record<string, string>>): Promise<void> => {
     const body = order.body(given)
-    setSure({ body, drafted: await ask<DraftedAnswer>('v1/view/ledger/draft', { body }) })
+    setSure({ body, drafted: await ask<DraftedResponse>('v1/view/ledger/draft', { body }) })
   }
   const open = (): void => {
     setSure(undefined)
@@ -71,7 +71,7 @@ export function SayButton({
     const detail =
       verb === 'credit'
         ? (await ask('v1/credit', { body: rest }), `${rest['site']} has another limit now`)
-        : (await ask<SpokenAnswer>('v1/ledger/word', { body })).detail
+        : (await ask<SpokenResponse>('v1/ledger/word', { body })).detail
     dialog.current?.close()
     told(detail)
     lookAgain()

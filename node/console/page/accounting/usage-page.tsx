@@ -1,9 +1,9 @@
 // A person's money: what they may still spend, what their jobs hold, what they have spent.
 
-import type { LostRow, MoneyAnswer } from '../../../http/api/console.ts'
+import type { LostRow, MoneyResponse } from '../../../http/api/console.ts'
 import type { JobSummary } from '../../../http/api/jobs.ts'
 import type { AllowanceRow } from '../../../http/api/users.ts'
-import type { ReportAnswer } from '../../../http/api/report.ts'
+import type { ReportResponse } from '../../../http/api/report.ts'
 import { monthAfter, monthOf } from '../../../../protocol/base/months.ts'
 import { lostOf } from '../../../../protocol/accounting/failed-task-cost.ts'
 import { reportCsv } from '../../../../protocol/accounting/report-csv.ts'
@@ -23,8 +23,8 @@ const monthsShown = 12
 
 export function Money({ who }: PageProps): Shown {
   const month = monthOf(Date.now())
-  const { value, error } = useAnswer<MoneyAnswer>('v1/view/money')
-  const { value: spent } = useAnswer<ReportAnswer>(
+  const { value, error } = useAnswer<MoneyResponse>('v1/view/money')
+  const { value: spent } = useAnswer<ReportResponse>(
     withQuery('v1/report', {
       from: monthAfter(month, 1 - monthsShown),
       until: month,
@@ -174,8 +174,8 @@ interface ProjectRow {
 }
 
 function projectsOf(
-  { rows }: ReportAnswer,
-  held: MoneyAnswer['held'],
+  { rows }: ReportResponse,
+  held: MoneyResponse['held'],
   month: string,
 ): readonly ProjectRow[] {
   // The report's spelling of a project overrides that of a job.
@@ -215,10 +215,10 @@ interface MonthRow {
   readonly lost: string
 }
 
-const lostIn = (rows: ReportAnswer['rows']): string =>
+const lostIn = (rows: ReportResponse['rows']): string =>
   String(rows.reduce((sum, row) => sum + lostOf({ ...row, amount: BigInt(row.amount) }), 0n))
 
-function monthsOf({ rows }: ReportAnswer): readonly MonthRow[] {
+function monthsOf({ rows }: ReportResponse): readonly MonthRow[] {
   const months = Map.groupBy(rows, ({ of }) => of[0]!)
   return [...months]
     .map(([month, own]) => ({
@@ -230,7 +230,7 @@ function monthsOf({ rows }: ReportAnswer): readonly MonthRow[] {
     .toReversed()
 }
 
-function monthColumns(spent: ReportAnswer): readonly Column<MonthRow>[] {
+function monthColumns(spent: ReportResponse): readonly Column<MonthRow>[] {
   const most = monthsOf(spent).map(({ amount }) => amount)
   return [
     { title: 'month', cell: ({ month }) => month },

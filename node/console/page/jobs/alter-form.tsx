@@ -1,7 +1,7 @@
 // The form of `gridnode alter`: what is left empty stays as it is.
 
 import { useState } from 'preact/hooks'
-import type { DraftAnswer, Value } from '../../../http/api/drafts.ts'
+import type { DraftResponse, Value } from '../../../http/api/drafts.ts'
 import type { JobDetail } from '../../../http/api/jobs.ts'
 import type { Change } from './changes.ts'
 import { changes, readChange } from './changes.ts'
@@ -98,7 +98,7 @@ function Input({
 
 /** The site reads them as of a job that is submitted. */
 async function understood(options: Readonly<Record<string, string>>) {
-  const draft = await ask<DraftAnswer>('v1/view/draft', {
+  const draft = await ask<DraftResponse>('v1/view/draft', {
     body: draftBody({ script: '#!/bin/sh\n', fileName: 'job', args: '', options }),
   })
   if (!draft.job) return draft

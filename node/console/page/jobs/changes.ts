@@ -1,7 +1,7 @@
 // What `gridnode alter` can change, and how a person's words become the signed change. The site
 // reads what it also reads for `gridnode submit`, so that one form of words counts everywhere.
 
-import type { DraftAnswer, Value } from '../../../http/api/drafts.ts'
+import type { DraftResponse, Value } from '../../../http/api/drafts.ts'
 import type { JobDetail } from '../../../http/api/jobs.ts'
 import {
   formatDuration, parseCredits, parseDurationSeconds,
@@ -113,7 +113,7 @@ interface Read {
 export async function readChange(
   typed: Readonly<Record<string, string>>,
   understood: (options: Readonly<Record<string, string>>) => Promise<
-    Pick<DraftAnswer, 'wrong' | 'faults'> & { readonly fields?: Members }>,
+    Pick<DraftResponse, 'wrong' | 'faults'> & { readonly fields?: Members }>,
 ): Promise<Read> {
   const change: Record<string, Value> = {}
   const wrong: Record<string, string> = {}

@@ -6,7 +6,7 @@
 
 import type { ChangedJobs } from '../../../http/api/console.ts'
 import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
-import { wishedEnds, wishEnd } from './watched-jobs.ts'
+import { wishedEnds, constraintEnd } from './watched-jobs.ts'
 import { endWords } from './task-text.ts'
 import { onNews } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
@@ -40,11 +40,11 @@ async function look(id: string): Promise<void> {
   try {
     const job = await ask<JobDetail>(`v1/jobs/${id}?tasks=0`)
     if (job.endedEpochMs === undefined) return
-    wishEnd(id, false)
+    constraintEnd(id, false)
     show(job)
   } catch (error) {
     // The site has forgotten the job, or it is somebody else's now.
-    if (error instanceof Refused && error.code === 'not_found') wishEnd(id, false)
+    if (error instanceof Refused && error.code === 'not_found') constraintEnd(id, false)
   }
 }
 

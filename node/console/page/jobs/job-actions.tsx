@@ -8,7 +8,7 @@ import { AskForm, namesOf } from './request-form.tsx'
 import type { Verb } from './available-actions.ts'
 import { ordersFor } from './available-actions.ts'
 import type { Shown } from '../shared/html.ts'
-import type { Wish } from './job-requests.ts'
+import type { Constraint } from './job-requests.ts'
 import { order } from './job-requests.ts'
 import { Refusal } from '../shared/components.tsx'
 import { Refused } from '../shared/session.ts'
@@ -35,10 +35,10 @@ interface Said {
 /** @param tasks ranges; '' is the whole job */
 export function JobOrders({ job, tasks = '' }: { job: JobDetail; tasks?: string }): Shown {
   const fitting = ordersFor(job, job)
-  const wish = tasks === '' ? {} : { tasks }
+  const constraint = tasks === '' ? {} : { tasks }
   if (fitting.length === 0) return <span />
   return (
-    <Orders jobs={[job]} wish={wish} verbs={fitting} alterable={tasks === '' ? job : undefined} />
+    <Orders jobs={[job]} wish={constraint} verbs={fitting} alterable={tasks === '' ? job : undefined} />
   )
 }
 
@@ -58,7 +58,7 @@ function Orders({
   alterable,
 }: {
   jobs: readonly JobSummary[]
-  wish: Wish
+  wish: Constraint
   verbs: readonly Verb[]
   /** The job that the Alter button edits. Without it there is no such button. */
   alterable?: JobDetail | undefined
@@ -67,7 +67,7 @@ function Orders({
   const [asked, setAsked] = useState<Verb>()
   const [isBusy, setBusy] = useState(false)
   const dialog = useRef<HTMLDialogElement>(null)
-  const give = async (verb: Verb, more: Wish = {}): Promise<void> => {
+  const give = async (verb: Verb, more: Constraint = {}): Promise<void> => {
     setBusy(true)
     setSaid(await giveAll(jobs, verb, { ...wish, ...more }))
     setBusy(false)
@@ -77,7 +77,7 @@ function Orders({
     setAsked(verb)
     dialog.current?.showModal()
   }
-  const answer = (verb: Verb, more?: Wish): void => {
+  const answer = (verb: Verb, more?: Constraint): void => {
     dialog.current?.close()
     void give(verb, more)
   }
@@ -114,14 +114,14 @@ function Orders({
         {asked === 'alter' && alterable ? (
           <AlterForm
             job={alterable}
-            give={(change: Wish['change']) => answer('alter', { change: change! })}
+            give={(change: Constraint['change']) => answer('alter', { change: change! })}
           />
         ) : asked === 'move' || asked === 'signal' ? (
           <AskForm
             verb={asked}
             jobs={jobs}
             tasks={wish.tasks}
-            give={(more: Wish) => answer(asked, more)}
+            give={(more: Constraint) => answer(asked, more)}
           />
         ) : (
           asked && <Sure verb={asked} jobs={jobs} tasks={wish.tasks} give={() => answer(asked)} />
@@ -132,13 +132,13 @@ function Orders({
 }
 
 /** One after another; those that refuse are named. */
-async function giveAll(jobs: readonly JobSummary[], verb: Verb, wish: Wish): Promise<Said> {
+async function giveAll(jobs: readonly JobSummary[], verb: Verb, constraint: Constraint): Promise<Said> {
   const refused: string[] = []
   let [done, detail, code] = [0, '', '']
   for (const job of jobs) {
     if (jobs.length > 1 && !ordersFor(job).includes(verb)) continue
     try {
-      ;({ detail } = await order(job, verb, wish))
+      ;({ detail } = await order(job, verb, constraint))
       done++
     } catch (cause) {
       code = cause instanceof Refused ? cause.code : 'away'

@@ -3,7 +3,7 @@
 
 import { useState } from 'preact/hooks'
 import type { JobSummary } from '../../../http/api/jobs.ts'
-import { wishedEnds, wishEnd } from './watched-jobs.ts'
+import { wishedEnds, constraintEnd } from './watched-jobs.ts'
 import { tellEnds } from './ended-jobs.ts'
 import type { Shown } from '../shared/html.ts'
 
@@ -17,7 +17,7 @@ export function TellEnd({ job: { job } }: { job: JobSummary }): Shown {
     setWished(checked && why === '')
     // A box that stays as it was is not drawn again.
     if (why !== '') (event.target as HTMLInputElement).checked = false
-    wishEnd(job, checked && why === '')
+    constraintEnd(job, checked && why === '')
     void tellEnds()
   }
   return (

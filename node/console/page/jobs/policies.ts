@@ -1,9 +1,9 @@
 // What other policies would have made of the bids of a round: who would have got the tasks, for how
 // much, and when all would have been done.
 
-import type { WhyAnswer } from '../../../http/api/jobs.ts'
+import type { WhyResponse } from '../../../http/api/jobs.ts'
 
-type Round = WhyAnswer['rounds'][number]
+type Round = WhyResponse['rounds'][number]
 
 export interface PolicyRow {
   readonly policy: string

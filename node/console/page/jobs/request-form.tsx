@@ -4,7 +4,7 @@ import type { JobSummary } from '../../../http/api/jobs.ts'
 import type { Shown } from '../shared/html.ts'
 import { ordersFor, signals } from './available-actions.ts'
 import { movedText } from './moved-text.ts'
-import type { Wish } from './job-requests.ts'
+import type { Constraint } from './job-requests.ts'
 import { plain, plural } from '../shared/format.ts'
 
 const namesMax = 10
@@ -23,7 +23,7 @@ export function AskForm({
   verb: 'move' | 'signal'
   jobs: readonly JobSummary[]
   tasks: string | undefined
-  give: (wish: Wish) => void
+  give: (constraint: Constraint) => void
 }): Shown {
   const isMove = verb === 'move'
   const word = isMove ? 'Move' : 'Signal'

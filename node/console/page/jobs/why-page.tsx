@@ -2,7 +2,7 @@
 // site said in each round.
 
 import { useState } from 'preact/hooks'
-import type { JobDetail, WhyAnswer, WhyRow } from '../../../http/api/jobs.ts'
+import type { JobDetail, WhyResponse, WhyRow } from '../../../http/api/jobs.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import type { PolicyRow } from './policies.ts'
 import { policyRows } from './policies.ts'
@@ -13,10 +13,10 @@ import { Money, Refusal, Table } from '../shared/components.tsx'
 import { clockText, credits, plain, plural, sentence } from '../shared/format.ts'
 import { answerOf } from './why-text.ts'
 
-type Round = WhyAnswer['rounds'][number]
+type Round = WhyResponse['rounds'][number]
 
 export function Why({ job }: { job: JobDetail }): Shown {
-  const { value, error } = useAnswer<WhyAnswer>(`v1/jobs/${job.job}/why`)
+  const { value, error } = useAnswer<WhyResponse>(`v1/jobs/${job.job}/why`)
   if (error) return <Refusal error={error} />
   if (!value) return <span />
   const [last, ...earlier] = value.rounds.toReversed()
@@ -42,7 +42,7 @@ export function Why({ job }: { job: JobDetail }): Shown {
 }
 
 /** Tasks beyond the slots of the first round: they followed where others had ended. */
-function laterOf({ tasks: { total, waiting } }: JobDetail, { rounds }: WhyAnswer): number {
+function laterOf({ tasks: { total, waiting } }: JobDetail, { rounds }: WhyResponse): number {
   const [first, ...more] = rounds
   if (!first || more.length > 0) return 0
   const got = first.rows.reduce((sum, { awardedTasks = 0 }) => sum + awardedTasks, 0)

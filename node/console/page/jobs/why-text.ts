@@ -1,12 +1,12 @@
 // What decided a round, in words: who is best and by what, who else got tasks, or what kept
 // everybody away.
 
-import type { WhyAnswer, WhyRow } from '../../../http/api/jobs.ts'
+import type { WhyResponse, WhyRow } from '../../../http/api/jobs.ts'
 import { credits, grouped, plural } from '../shared/format.ts'
 
 /** @param later so many tasks followed the first ones when slots were free */
 export function answerOf(
-  { rows, policy, closedEpochMs }: WhyAnswer['rounds'][number], later = 0,
+  { rows, policy, closedEpochMs }: WhyResponse['rounds'][number], later = 0,
 ): string {
   const bids = rows.filter(({ verdict }) => verdict === 'bid')
   if (closedEpochMs === undefined) {

@@ -1,7 +1,7 @@
 // Of what a person gets mail for all jobs, and at which address.
 
 import { useState } from 'preact/hooks'
-import type { NoticesAnswer } from '../../../http/api/users.ts'
+import type { NoticesResponse } from '../../../http/api/users.ts'
 import type { NoticeKind } from '../../../../protocol/rules/jobs/constraints.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
@@ -9,7 +9,7 @@ import { Refusal, Typed } from '../shared/components.tsx'
 import { ask, Refused } from '../shared/session.ts'
 import { plain } from '../shared/format.ts'
 
-const moments: Readonly<Record<NoticeKind, string>> = {
+const times: Readonly<Record<NoticeKind, string>> = {
   start: 'starts',
   end: 'ends',
   fail: 'has a task that fails',
@@ -18,7 +18,7 @@ const moments: Readonly<Record<NoticeKind, string>> = {
 }
 
 export function UsualMail({ user }: { user: string }): Shown {
-  const { value, error } = useAnswer<NoticesAnswer>('v1/view/notices')
+  const { value, error } = useAnswer<NoticesResponse>('v1/view/notices')
   const [said, say] = useState<string | Refused>('')
   if (error) return <Refusal error={error} />
   if (!value) return <p />
@@ -44,7 +44,7 @@ export function UsualMail({ user }: { user: string }): Shown {
     <form onSubmit={save} onInput={() => say('')}>
       <fieldset>
         <legend>Tell me when a job of mine</legend>
-        {Object.entries(moments).map(([kind, words]) => (
+        {Object.entries(times).map(([kind, words]) => (
           <label key={kind}>
             <input
               type="checkbox"

@@ -2,8 +2,8 @@
 // taken back, what they get mail of, and how the page looks.
 
 import { useRef, useState } from 'preact/hooks'
-import type { AccountAnswer, KeyRow } from '../../../http/api/users.ts'
-import { choiceOf, choose, showColours } from '../shared/preferences.ts'
+import type { AccountResponse, KeyRow } from '../../../http/api/users.ts'
+import { choiceOf, choose, showColors } from '../shared/preferences.ts'
 import type { Shown } from '../shared/html.ts'
 import { hasKeys, turnKeys } from '../shared/keys.tsx'
 import { useAnswer } from '../shared/live.ts'
@@ -22,8 +22,8 @@ const hows: Readonly<Record<KeyRow['how'], string>> = {
 }
 
 export function Me(): Shown {
-  const { value, error } = useAnswer<AccountAnswer>('v1/view/account')
-  const [left, setLeft] = useState<AccountAnswer>()
+  const { value, error } = useAnswer<AccountResponse>('v1/view/account')
+  const [left, setLeft] = useState<AccountResponse>()
   const [problem, setProblem] = useState<Refused>()
   const take = async (...rows: readonly KeyRow[]): Promise<void> => {
     try {
@@ -84,7 +84,7 @@ export function Me(): Shown {
       <h2>Mail</h2>
       <UsualMail user={value.user} />
       <h2>Colours</h2>
-      <Colours />
+      <Colors />
       <h2>Keyboard</h2>
       <SingleKeys />
       <div class="foot">
@@ -134,7 +134,7 @@ function TakeBack({ row: { key, how, about }, take }: { row: KeyRow; take: () =>
   )
 }
 
-function Colours(): Shown {
+function Colors(): Shown {
   const [now, setNow] = useState(choiceOf('colours'))
   return (
     <fieldset>
@@ -153,7 +153,7 @@ function Colours(): Shown {
             checked={now === name}
             onChange={() => {
               choose('colours', name)
-              showColours()
+              showColors()
               setNow(name)
             }}
           />{' '}
@@ -177,7 +177,7 @@ function SingleKeys(): Shown {
   )
 }
 
-async function removeKey(key: string): Promise<AccountAnswer> {
+async function removeKey(key: string): Promise<AccountResponse> {
   const { site, user, key: own, at } = signerNow()
   const { note } = await signedNote(
     'request',
@@ -194,5 +194,5 @@ async function removeKey(key: string): Promise<AccountAnswer> {
     },
     { user, key: own },
   )
-  return ask<AccountAnswer>('v1/view/account', { text: note })
+  return ask<AccountResponse>('v1/view/account', { text: note })
 }

@@ -75,8 +75,8 @@ export function clockText(epochMs: number): string {
 
 /** A sentence of the node names moments in UTC; people read them by their own clock. */
 export function sentence(text: string): string {
-  return plain(text).replace(/\b\d{4}-\d{2}-\d{2} \d{2}:\d{2}:\d{2}Z/g, (moment) =>
-    clockText(Date.parse(moment.replace(' ', 'T'))))
+  return plain(text).replace(/\b\d{4}-\d{2}-\d{2} \d{2}:\d{2}:\d{2}Z/g, (time) =>
+    clockText(Date.parse(time.replace(' ', 'T'))))
 }
 
 /** A job's note, in which the job's counts of tasks have their digits grouped. */

@@ -6,7 +6,7 @@
 // come, so nothing jumps or blinks. After an error the waits grow up to half a minute.
 
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
-import type { ChangedJobs, ChangesAnswer, SessionAnswer } from '../../../http/api/console.ts'
+import type { ChangedJobs, ChangesResponse, SessionResponse } from '../../../http/api/console.ts'
 import { withQuery } from './route.ts'
 import { ask, Refused } from './session.ts'
 import { ageMaxMs, restMs, whileSeen } from './while-visible.ts'
@@ -42,7 +42,7 @@ let latest: News = { at: '', since: '', lostSinceEpochMs: 0 }
 let shownAt = ''
 
 /** @throws Refused when this browser is logged out */
-export async function watchChanges({ at = '' }: SessionAnswer): Promise<never> {
+export async function watchChanges({ at = '' }: SessionResponse): Promise<never> {
   // Another page may have told more by now.
   if (latest.at === '') [latest, shownAt] = [{ ...latest, at }, at]
   others.addEventListener('message', ({ data }) => hear(data as News))
@@ -62,7 +62,7 @@ async function askForChanges(signal: AbortSignal): Promise<never> {
       const wait = latest.at === '' ? '' : waitSeconds
       const question = { wait, since: latest.at, pages: await pagesSeen() }
       const askedMs = performance.now()
-      const { at, jobs } = await ask<ChangesAnswer>(
+      const { at, jobs } = await ask<ChangesResponse>(
         withQuery('v1/view/changes', question), { signal })
       tell({ at, since: latest.at, jobs, lostSinceEpochMs: 0 })
       failures = 0

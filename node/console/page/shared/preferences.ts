@@ -25,6 +25,6 @@ export function choose(name: string, value: string): void {
 export const isExact = (): boolean => choiceOf('exact') === 'on'
 
 /** Light or dark, else as the system is. */
-export function showColours(): void {
+export function showColors(): void {
   document.documentElement.dataset['colours'] = choiceOf('colours')
 }

@@ -1,7 +1,7 @@
 // The place in the page is behind the `#` of the address: links lead there, and back works.
 
 import { useEffect, useState } from 'preact/hooks'
-import type { SessionAnswer } from '../../../http/api/console.ts'
+import type { SessionResponse } from '../../../http/api/console.ts'
 
 export interface Place {
   /** `#/jobs/3db7/log` is jobs, 3db7, log. */
@@ -12,7 +12,7 @@ export interface Place {
 /** What each page is given. */
 export interface PageProps {
   readonly place: Place
-  readonly who: SessionAnswer
+  readonly who: SessionResponse
 }
 
 function placeNow(): Place {

@@ -3,7 +3,7 @@
 // Invariants: the private key cannot be taken out of the browser. The session is in this page's
 // memory alone. The code of a link leaves the address bar before anything else happens.
 
-import type { DoorAnswer, SessionAnswer, TicketAnswer } from '../../../http/api/console.ts'
+import type { DoorResponse, SessionResponse, TicketResponse } from '../../../http/api/console.ts'
 import type { ApiError } from '../../../http/api/jobs.ts'
 import { sessionText } from '../../../../protocol/rules/jobs/users/session-text.ts'
 import type { BrowserKey } from './notes.ts'
@@ -19,17 +19,17 @@ export class Refused extends Error {
   }
 }
 
-let door: DoorAnswer | undefined
-let session: SessionAnswer | undefined
-let opening: Promise<SessionAnswer> | undefined
+let door: DoorResponse | undefined
+let session: SessionResponse | undefined
+let opening: Promise<SessionResponse> | undefined
 let ownKeyNow: BrowserKey | undefined
 /** Of the site's clock before that of this machine. */
 let aheadMs = 0
 
-export const doorNow = (): DoorAnswer | undefined => door
+export const doorNow = (): DoorResponse | undefined => door
 
 /** Who is logged in. */
-export const whoNow = (): SessionAnswer | undefined => session
+export const whoNow = (): SessionResponse | undefined => session
 
 /** What signs in this page: jobs, and requests about them. */
 export function signerNow(): {
@@ -49,13 +49,13 @@ export function takeCode(): string {
 }
 
 /** @throws Refused when the site does not know this browser */
-export async function logIn(code = ''): Promise<SessionAnswer> {
+export async function logIn(code = ''): Promise<SessionResponse> {
   opening ??= openAsAnyone(code).finally(() => (opening = undefined))
   return opening
 }
 
 /** A browser that another person used here gets a key for the one who brings a link. */
-async function openAsAnyone(code: string): Promise<SessionAnswer> {
+async function openAsAnyone(code: string): Promise<SessionResponse> {
   try {
     return await open(code)
   } catch (error) {
@@ -65,11 +65,11 @@ async function openAsAnyone(code: string): Promise<SessionAnswer> {
   }
 }
 
-async function open(code: string): Promise<SessionAnswer> {
+async function open(code: string): Promise<SessionResponse> {
   // Its key is looked for while the site answers.
   const finding = isSecureContext ? ownKey(code !== '') : undefined
   finding?.catch(() => {})
-  door = await send<DoorAnswer>('v1/view/door')
+  door = await send<DoorResponse>('v1/view/door')
   if (door.isOffline) throw new Refused('offline', '')
   if (!isSecureContext) {
     throw new Refused('no_https', 'Browsers keep keys only for pages that come over https, or '
@@ -89,7 +89,7 @@ async function open(code: string): Promise<SessionAnswer> {
   const text = new TextEncoder().encode(sessionText(asked))
   const signature = hex(new Uint8Array(await sign(text)))
   const { site: _, ...body } = asked
-  session = await send<SessionAnswer>('v1/session', { body: { ...body, signature } })
+  session = await send<SessionResponse>('v1/session', { body: { ...body, signature } })
   return session
 }
 
@@ -111,7 +111,7 @@ export async function ask<Answer>(
 export async function askBytes(
   path: string, bytesMax: number, signal: AbortSignal,
 ): Promise<Uint8Array<ArrayBuffer>> {
-  const { ticket } = await ask<TicketAnswer>('v1/ticket', { body: { path }, signal })
+  const { ticket } = await ask<TicketResponse>('v1/ticket', { body: { path }, signal })
   const answer = await fetch(`d/${ticket}/part`, { signal })
   if (!answer.ok || !answer.body) {
     const { code, message } = (await answer.json() as ApiError).error
@@ -141,7 +141,7 @@ interface Sent {
 
 /** Saves an answer of the node as a file, as it comes. */
 export async function download(path: string, name: string): Promise<void> {
-  const { ticket } = await ask<TicketAnswer>('v1/ticket', { body: { path } })
+  const { ticket } = await ask<TicketResponse>('v1/ticket', { body: { path } })
   const link = document.createElement('a')
   link.href = `d/${ticket}/${encodeURIComponent(name)}`
   link.download = name

@@ -35,7 +35,7 @@ const [wide, narrow] = [
 ] as const
 const [top, foot, nameHeight] = [12, 24, 17] as const
 const dayMs = 86_400_000
-const momentsMax = { wide: 8, narrow: 3 } as const
+const timesMax = { wide: 8, narrow: 3 } as const
 
 export function chartShape({ lines, most, fromMs, untilMs, stepMs, isNarrow, offsetMs, letters }: {
   readonly lines: readonly ChartLine[]
@@ -65,7 +65,7 @@ export function chartShape({ lines, most, fromMs, untilMs, stepMs, isNarrow, off
     lines: lines.map(({ name, points }, at) =>
       ({ name, y: ends[at]!, path: linePath(points, { stepMs, xOf, yOf }) })),
     values: [0, largest / 2, largest].map((value) => ({ value, y: yOf(value) })),
-    moments: timesOf(fromMs, untilMs, { offsetMs, most: momentsMax[isNarrow ? 'narrow' : 'wide'] })
+    moments: timesOf(fromMs, untilMs, { offsetMs, most: timesMax[isNarrow ? 'narrow' : 'wide'] })
       .map((epochMs) => ({ epochMs, x: xOf(epochMs) })),
   }
 }

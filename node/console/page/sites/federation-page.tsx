@@ -1,6 +1,6 @@
 // The federation as this site sees it: as a picture and as a table.
 
-import type { TradeAnswer } from '../../../http/api/console.ts'
+import type { TradeResponse } from '../../../http/api/console.ts'
 import type { OfferRow, PeerRow } from '../../../http/api/jobs.ts'
 import type { LedgerSummary } from '../../../http/api/ledger.ts'
 import type { Shown } from '../shared/html.ts'
@@ -30,7 +30,7 @@ function Overview(): Shown {
   const { value: peers, error } = useAnswer<readonly PeerRow[]>('v1/peers', lookEachMs)
   const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', lookEachMs)
   const { value: ledger } = useAnswer<LedgerSummary>('v1/ledger', lookEachMs)
-  const { value: trade } = useAnswer<TradeAnswer>('v1/view/trade', tradeEachMs)
+  const { value: trade } = useAnswer<TradeResponse>('v1/view/trade', tradeEachMs)
   if (error)
     return (
       <>

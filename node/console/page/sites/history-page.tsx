@@ -3,9 +3,9 @@
 
 import { useState } from 'preact/hooks'
 import type {
-  HistoryAnswer,
+  HistoryResponse,
   HistoryPoint,
-  MarketAnswer,
+  MarketResponse,
   TariffRow,
 } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
@@ -57,7 +57,7 @@ export function LastDays({ site = '' }: { site?: string }): Shown {
   const [nowMs] = useState(Date.now())
   const [days, setDays] = useState<number>(spans[0])
   const fromMs = nowMs - days * dayMs
-  const { value } = useAnswer<HistoryAnswer>(
+  const { value } = useAnswer<HistoryResponse>(
     withQuery('v1/view/history', { site, from: fromMs }),
     lookEachMs,
   )
@@ -102,7 +102,7 @@ function FigureOf({
   fromMs,
 }: {
   figure: Figure
-  answer: HistoryAnswer
+  answer: HistoryResponse
   fromMs: number
 }): Shown {
   const { title, value, text } = figure
@@ -200,7 +200,7 @@ function Market({
   days: (typeof spans)[number]
   us: string
 }): Shown {
-  const { value, error } = useAnswer<MarketAnswer>(
+  const { value, error } = useAnswer<MarketResponse>(
     withQuery('v1/view/market', { sites: sites.join(','), days }),
     lookEachMs,
   )
@@ -324,7 +324,7 @@ function AsTable({
   value,
   cell,
 }: {
-  sites: MarketAnswer['sites']
+  sites: MarketResponse['sites']
   days: number
   label: string
   value: (point: HistoryPoint) => number

@@ -1,7 +1,7 @@
 // What the page about prices and load makes of its answer: which sites it shows, the lines, the
 // tables, and a file for a spreadsheet.
 
-import type { HistoryPoint, MarketAnswer, OwnPoint } from '../../../http/api/console.ts'
+import type { HistoryPoint, MarketResponse, OwnPoint } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
 import type { Cell } from '../../../../protocol/accounting/csv.ts'
 import { csvText } from '../../../../protocol/accounting/csv.ts'
@@ -48,7 +48,7 @@ export interface MarketRow {
 
 /** The newest first: means of hours in two days, else of days, by the reader's clock. */
 export function marketRows(
-  sites: MarketAnswer['sites'], days: number, offsetMs: number,
+  sites: MarketResponse['sites'], days: number, offsetMs: number,
   value: (point: HistoryPoint) => number,
 ): readonly MarketRow[] {
   const stepMs = days <= 2 ? hourMs : dayMs
@@ -66,7 +66,7 @@ export function marketRows(
 }
 
 /** Every point that is shown. Calls are those that this site has bid for. */
-export function marketCsv({ sites, own }: Pick<MarketAnswer, 'sites' | 'own'>, us: string): string {
+export function marketCsv({ sites, own }: Pick<MarketResponse, 'sites' | 'own'>, us: string): string {
   const calls = new Map(own.map((point) => [point.epochMs, point]))
   const rows = sites.flatMap(({ site, points }) => points.map((point): readonly Cell[] => {
     const known = site === us ? calls.get(point.epochMs) : undefined

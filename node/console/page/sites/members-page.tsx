@@ -2,9 +2,9 @@
 // invite another one.
 
 import { useState } from 'preact/hooks'
-import type { SessionAnswer, TradeAnswer } from '../../../http/api/console.ts'
+import type { SessionResponse, TradeResponse } from '../../../http/api/console.ts'
 import type { OfferRow, PeerRow } from '../../../http/api/jobs.ts'
-import type { InviteAnswer } from '../../../http/api/site.ts'
+import type { InviteResponse } from '../../../http/api/site.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
 import { Command, Refusal } from '../shared/components.tsx'
@@ -25,10 +25,10 @@ interface MemberRow extends PeerRow {
   readonly version: string
 }
 
-export function Members({ who }: { who: SessionAnswer }): Shown {
+export function Members({ who }: { who: SessionResponse }): Shown {
   const { value: peers, error } = useAnswer<readonly PeerRow[]>('v1/peers', lookEachMs)
   const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', lookEachMs)
-  const { value: trade } = useAnswer<TradeAnswer>('v1/view/trade', tradeEachMs)
+  const { value: trade } = useAnswer<TradeResponse>('v1/view/trade', tradeEachMs)
   if (error)
     return (
       <>
@@ -100,11 +100,11 @@ const columns: readonly SortedColumn<MemberRow>[] = [
 
 /** The node keeps a hash of the token alone, so it is never shown again. */
 function Invite(): Shown {
-  const [made, setMade] = useState<InviteAnswer | Refused>()
+  const [made, setMade] = useState<InviteResponse | Refused>()
   const invite = (event: SubmitEvent): void => {
     event.preventDefault()
     const seconds = Number(new FormData(event.target as HTMLFormElement).get('valid'))
-    ask<InviteAnswer>('v1/invites', { body: { valid_seconds: seconds } }).then(
+    ask<InviteResponse>('v1/invites', { body: { valid_seconds: seconds } }).then(
       setMade,
       (error: unknown) =>
         setMade(

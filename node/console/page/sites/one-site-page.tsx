@@ -3,7 +3,7 @@
 
 import type { PromisesRow } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
-import type { PriceRowAnswer, PricesAnswer } from '../../../http/api/prices.ts'
+import type { PriceRowResponse, PricesResponse } from '../../../http/api/prices.ts'
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
 import { guestsText, timesText, whoseText } from '../../../../protocol/accounting/price-list.ts'
 import { commandWord } from '../shared/shell-quote.ts'
@@ -23,7 +23,7 @@ const pricesEachMs = 60_000
 
 export function OneSite({ name }: { name: string }): Shown {
   const { value: offers, error } = useAnswer<readonly OfferRow[]>('v1/offers', lookEachMs)
-  const { value: prices } = useAnswer<PricesAnswer>(
+  const { value: prices } = useAnswer<PricesResponse>(
     withQuery('v1/prices', { site: name }),
     pricesEachMs,
   )
@@ -65,7 +65,7 @@ export function OneSite({ name }: { name: string }): Shown {
             label="prices"
             columns={columns}
             rows={prices.rows}
-            keyOf={(row: PriceRowAnswer) => row.name}
+            keyOf={(row: PriceRowResponse) => row.name}
           />
           <p class="note">{notesOf(prices)}</p>
         </>
@@ -140,12 +140,12 @@ function attributeText(name: string, value: string): readonly [string, string] {
 }
 
 /** As `gridnode prices` says it below its table. */
-function notesOf(prices: PricesAnswer): string {
+function notesOf(prices: PricesResponse): string {
   const first = prices.rows.length > 1 ? 'the first row that matches counts' : ''
   return [first, guestsText(prices)].filter((note) => note !== '').join('; ')
 }
 
-const columns: readonly Column<PriceRowAnswer>[] = [
+const columns: readonly Column<PriceRowResponse>[] = [
   { title: 'row', cell: ({ name }) => <b>{plain(name)}</b> },
   { title: 'when', cell: ({ hours }) => plain(hours.join(', ')) || 'always' },
   { title: 'for', cell: (row) => plain(whoseText(row)) },

@@ -3,7 +3,7 @@
 
 import { useRef, useState } from 'preact/hooks'
 import type { DrainPreview } from '../../../http/api/console.ts'
-import type { ReloadAnswer } from '../../../http/api/site.ts'
+import type { ReloadResponse } from '../../../http/api/site.ts'
 import type { Shown } from '../shared/html.ts'
 import { Command, Refusal } from '../shared/components.tsx'
 import { ask, Refused } from '../shared/session.ts'
@@ -52,7 +52,7 @@ export function SiteOrders({ isDrained }: { isDrained: boolean }): Shown {
         <button
           type="button"
           class="plain"
-          onClick={() => give(ask<ReloadAnswer>('v1/reload', { body: {} }).then(reloadWords))}
+          onClick={() => give(ask<ReloadResponse>('v1/reload', { body: {} }).then(reloadWords))}
         >
           Reload config
         </button>

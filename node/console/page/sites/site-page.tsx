@@ -1,6 +1,6 @@
 // The site, for its administrator: is anything wrong, and what is to be done.
 
-import type { Finding, HealthAnswer, HealthCheck } from '../../../http/api/health.ts'
+import type { Finding, HealthResponse, HealthCheck } from '../../../http/api/health.ts'
 import type { NodeInfo, OfferRow, PeerRow } from '../../../http/api/jobs.ts'
 import type { Inside, Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
@@ -27,7 +27,7 @@ export function Site({ place: { words, query } }: Pick<PageProps, 'place'>): Sho
 }
 
 function Overview(): Shown {
-  const { value: health, error } = useAnswer<HealthAnswer>('v1/health', lookEachMs)
+  const { value: health, error } = useAnswer<HealthResponse>('v1/health', lookEachMs)
   const { value: info } = useAnswer<NodeInfo>('v1/info', lookEachMs)
   const { value: offers } = useAnswer<readonly OfferRow[]>('v1/offers', lookEachMs)
   const { value: peers } = useAnswer<readonly PeerRow[]>('v1/peers', lookEachMs)
@@ -95,7 +95,7 @@ function Overview(): Shown {
 
 const signs = { ok: '✓', drained: '‖', warning: '▲', critical: '✕' } as const
 
-function Headline({ health: { state, findings } }: { health: HealthAnswer }): Shown {
+function Headline({ health: { state, findings } }: { health: HealthResponse }): Shown {
   const problems = findings.filter(({ severity }) => severity !== 'info').length
   const isDrained = findings.some(({ check }) => check === 'drained')
   const shown = state === 'ok' && isDrained ? 'drained' : state

@@ -2,10 +2,10 @@
 // administrator does for the whole site.
 
 import type {
-  DrainPreview, PromisesRow, QueuePage, QueueRow, TodayAnswer,
+  DrainPreview, PromisesRow, QueuePage, QueueRow, TodayResponse,
 } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
-import type { ReloadAnswer } from '../../../http/api/site.ts'
+import type { ReloadResponse } from '../../../http/api/site.ts'
 import { commandWord } from '../shared/shell-quote.ts'
 import {
   clockText, credits, grouped, hundredths, plain, plural, sentence,
@@ -27,7 +27,7 @@ export function drainWords(
   ]
 }
 
-export function reloadWords({ live, restart }: ReloadAnswer): string {
+export function reloadWords({ live, restart }: ReloadResponse): string {
   const parts = [
     ...(live.length > 0 ? [`Counts now: ${live.join(', ')}.`] : []),
     ...(restart.length > 0
@@ -82,7 +82,7 @@ export function secondsText(seconds: number): string {
 }
 
 /** What there was since midnight, UTC, as the ledger counts its days. */
-export function todayWords(today: Omit<TodayAnswer, 'points'>): string {
+export function todayWords(today: Omit<TodayResponse, 'points'>): string {
   const { fromEpochMs, earned, spent, tasksOwn, tasksOfOthers, tasksLost } = today
   const midnight = clockText(fromEpochMs)
   const here = midnight.endsWith('00:00') ? '' : `, ${midnight} here`

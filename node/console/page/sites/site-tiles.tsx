@@ -2,7 +2,7 @@
 // today.
 
 import { useState } from 'preact/hooks'
-import type { HistoryAnswer, TodayAnswer } from '../../../http/api/console.ts'
+import type { HistoryResponse, TodayResponse } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
 import { formatPermille } from '../../../../protocol/base/units.ts'
 import type { Inside, Shown } from '../shared/html.ts'
@@ -19,11 +19,11 @@ const stepMs = 300_000
 
 export function Tiles({ offer }: { offer: OfferRow | undefined }): Shown {
   const [fromMs] = useState(Date.now() - shownMs)
-  const { value: history } = useAnswer<HistoryAnswer>(
+  const { value: history } = useAnswer<HistoryResponse>(
     withQuery('v1/view/history', { from: fromMs }),
     lookEachMs,
   )
-  const { value: today } = useAnswer<TodayAnswer>('v1/view/today', lookEachMs)
+  const { value: today } = useAnswer<TodayResponse>('v1/view/today', lookEachMs)
   const points = history?.points ?? []
   const span = { fromMs, stepMs }
   const newest = points.at(-1)

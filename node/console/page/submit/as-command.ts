@@ -1,7 +1,7 @@
 // Writes a job that is being handed in as the command that does the same, to be pasted into a
 // shell: the script comes behind it, so that no file is needed.
 
-import type { DraftAnswer } from '../../../http/api/drafts.ts'
+import type { DraftResponse } from '../../../http/api/drafts.ts'
 import type { PlanRow } from '../../../http/api/quotes.ts'
 import { quotedWord } from '../../../../protocol/base/shell-word.ts'
 import { splitWords } from '../../../../protocol/scripts/options/script-lines.ts'
@@ -14,7 +14,7 @@ import { saidOf } from './parsed-draft.ts'
 export function submitCommand({ written, dropped, draft, plan }: {
   readonly written: DraftText
   readonly dropped: Dropped
-  readonly draft: DraftAnswer | undefined
+  readonly draft: DraftResponse | undefined
   readonly plan: PlanRow | undefined
 }): string {
   const { script, fileName, args, options } = written
@@ -40,7 +40,7 @@ export function submitCommand({ written, dropped, draft, plan }: {
 }
 
 /** Options replace what the script brings along, so they name all of it or nothing. */
-function inputsOf(dropped: Dropped, wanted: DraftAnswer['inputs']): readonly string[] {
+function inputsOf(dropped: Dropped, wanted: DraftResponse['inputs']): readonly string[] {
   const names = wanted.map(({ path }) => droppedAs(path))
   const more = names.includes('') ? []
     : itemsOf(dropped).filter(({ name }) => !names.includes(name)).map(({ name }) => name)

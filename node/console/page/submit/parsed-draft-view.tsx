@@ -1,7 +1,7 @@
 // What the site understands of a script: whose it is and what it asks for, and each line that has
 // to be said otherwise, with the option that does.
 
-import type { DraftAnswer, DraftFault } from '../../../http/api/drafts.ts'
+import type { DraftResponse, DraftFault } from '../../../http/api/drafts.ts'
 import type { Shown } from '../shared/html.ts'
 import { plain } from '../shared/format.ts'
 import { ownFields, wayTo } from './submit-options.tsx'
@@ -13,7 +13,7 @@ export function Understood({
   toLine,
   answer,
 }: {
-  draft: DraftAnswer | undefined
+  draft: DraftResponse | undefined
   toLine: (line: number) => void
   answer: (option: string, value?: string) => void
 }): Shown {

@@ -1,7 +1,7 @@
 // Asks the site what it understands of a job that is being written. An answer is for the very text
 // that was asked about: a job is never handed in as it was before the last change.
 
-import type { DraftAnswer } from '../../../http/api/drafts.ts'
+import type { DraftResponse } from '../../../http/api/drafts.ts'
 import { plain } from '../shared/format.ts'
 
 export interface DraftText {
@@ -14,12 +14,12 @@ export interface DraftText {
 
 export interface Understanding {
   readonly of: DraftText
-  readonly draft: DraftAnswer
+  readonly draft: DraftResponse
 }
 
 interface Way {
   readonly signal: AbortSignal
-  ask(body: object): Promise<DraftAnswer>
+  ask(body: object): Promise<DraftResponse>
   /** Whether the error is what the site says. */
   isAnswer(error: unknown): boolean
   /** Between keystrokes, and before the site is asked again that did not answer. */

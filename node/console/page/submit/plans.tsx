@@ -1,6 +1,6 @@
 // What a job would cost and when it would be done, to choose from, as `gridnode quote` tells.
 
-import type { PlanRow, QuoteAnswer } from '../../../http/api/quotes.ts'
+import type { PlanRow, QuoteResponse } from '../../../http/api/quotes.ts'
 import type { Shown } from '../shared/html.ts'
 import type { Column } from '../shared/components.tsx'
 import { Table } from '../shared/components.tsx'
@@ -11,7 +11,7 @@ export function Plans({
   taken,
   take,
 }: {
-  answer: QuoteAnswer
+  answer: QuoteResponse
   taken: number | undefined
   take: (plan: PlanRow | undefined) => void
 }): Shown {

@@ -1,9 +1,9 @@
 // Hands a job in as `gridnode submit` does: its files first, then the job and its wishes, signed by
 // the browser's own key.
 
-import type { DraftJob, TreeAnswer } from '../../../http/api/drafts.ts'
-import type { NodeInfo, SubmitAnswer } from '../../../http/api/jobs.ts'
-import type { PlanRow, QuoteAnswer } from '../../../http/api/quotes.ts'
+import type { DraftJob, TreeResponse } from '../../../http/api/drafts.ts'
+import type { NodeInfo, SubmitResponse } from '../../../http/api/jobs.ts'
+import type { PlanRow, QuoteResponse } from '../../../http/api/quotes.ts'
 import type { Dropped } from './dropped.ts'
 import type { Members } from './timestamps.ts'
 import { timed } from './timestamps.ts'
@@ -21,13 +21,13 @@ export interface Choice {
 export async function handIn(
   draft: DraftJob, { dropped, again, choice, tell, lost }: {
     readonly dropped: Dropped
-    readonly again: TreeAnswer | undefined
+    readonly again: TreeResponse | undefined
     readonly choice: Choice | undefined
     readonly tell: Progress
     /** The connection is gone while files are sent. */
     lost(): void
   },
-): Promise<SubmitAnswer> {
+): Promise<SubmitResponse> {
   const inputs = await upload(dropped, again, tell, lost)
   return sendSigned(JSON.stringify([draft, inputs, choice]), () => signed(draft, inputs, choice))
 }
@@ -40,7 +40,7 @@ interface Signed {
 }
 
 async function signed(
-  draft: DraftJob, { treeHash, sizeBytes }: TreeAnswer, choice: Choice | undefined,
+  draft: DraftJob, { treeHash, sizeBytes }: TreeResponse, choice: Choice | undefined,
 ): Promise<Signed> {
   const { user, key, at } = signerNow()
   const { document, wishes } = timed(draft, at)
@@ -58,16 +58,16 @@ export function isAnswer(error: unknown): boolean {
   return error instanceof Refused && !unclear.includes(error.code)
 }
 
-const sendSigned = sendOnce<Signed, SubmitAnswer>({
+const sendSigned = sendOnce<Signed, SubmitResponse>({
   isAnswer,
   async send({ id, note, change }) {
-    if (Object.keys(change).length === 0) return ask<SubmitAnswer>('v1/jobs', { text: note })
+    if (Object.keys(change).length === 0) return ask<SubmitResponse>('v1/jobs', { text: note })
     const { site, user, key, at } = signerNow()
     const { note: alter } = await signedNote('request', {
       verb: 'alter', job: id, user, key: key.publicKey, home: site, via: site, at,
       nonce: randomHex(16), change,
     }, { user, key })
-    return ask<SubmitAnswer>('v1/jobs', { body: { job: note, alter } })
+    return ask<SubmitResponse>('v1/jobs', { body: { job: note, alter } })
   },
   async letGo({ id }) {
     const isThere = await ask(`v1/jobs/${id}`).then(() => true, (error: unknown) => {
@@ -81,19 +81,19 @@ const sendSigned = sendOnce<Signed, SubmitAnswer>({
 })
 
 /** Nothing is handed in. */
-export function quote(draft: DraftJob, sizeBytes: number): Promise<QuoteAnswer> {
+export function quote(draft: DraftJob, sizeBytes: number): Promise<QuoteResponse> {
   const { document, wishes } = timed(draft, signerNow().at)
   const { notify: _, notify_to: __, ...rest } = wishes
-  return ask<QuoteAnswer>('v1/quotes', {
+  return ask<QuoteResponse>('v1/quotes', {
     body: { job: { ...document, inputs_bytes: sizeBytes }, wishes: rest },
   })
 }
 
 /** A site that sends no messages refuses wishes for them. */
-async function heeded(wishes: Members): Promise<Members> {
-  if (!('notify' in wishes)) return wishes
-  const { notify: _, notify_to: __, ...rest } = wishes
-  return (await ask<NodeInfo>('v1/info')).tellsOwners ? wishes : rest
+async function heeded(constraints: Members): Promise<Members> {
+  if (!('notify' in constraints)) return constraints
+  const { notify: _, notify_to: __, ...rest } = constraints
+  return (await ask<NodeInfo>('v1/info')).tellsOwners ? constraints : rest
 }
 
 /** What taking a plan means, as for `gridnode submit --take`. */

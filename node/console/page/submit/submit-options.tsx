@@ -1,6 +1,6 @@
 // The options of a job outside its script, each with what counts now and from which line.
 
-import type { DraftAnswer, DraftRow } from '../../../http/api/drafts.ts'
+import type { DraftResponse, DraftRow } from '../../../http/api/drafts.ts'
 import type { AskLine } from '../../../../protocol/scripts/options/prompts.ts'
 import { answerIn, withAnswer, withoutAnswers } from './prompt-values.ts'
 import type { Shown } from '../shared/html.ts'
@@ -81,7 +81,7 @@ function Questions({
 }: {
   asks: readonly AskLine[]
   options: Readonly<Record<string, string>>
-  draft: DraftAnswer | undefined
+  draft: DraftResponse | undefined
   change: (part: Change) => void
 }): Shown {
   return (
@@ -135,7 +135,7 @@ function Questions({
 
 interface Given {
   readonly options: Readonly<Record<string, string>>
-  readonly draft: DraftAnswer | undefined
+  readonly draft: DraftResponse | undefined
   readonly change: (part: Change) => void
 }
 

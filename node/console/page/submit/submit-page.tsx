@@ -2,8 +2,8 @@
 // site understands is shown while one writes, and nothing is sent before one says so.
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
-import type { AgainAnswer, DraftAnswer, Template } from '../../../http/api/drafts.ts'
-import type { QuoteAnswer } from '../../../http/api/quotes.ts'
+import type { AgainResponse, DraftResponse, Template } from '../../../http/api/drafts.ts'
+import type { QuoteResponse } from '../../../http/api/quotes.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
 import { submitCommand } from './as-command.ts'
 import { CopyCommand } from './copy-command.tsx'
@@ -33,7 +33,7 @@ import { plural } from '../shared/format.ts'
 
 interface Written extends DraftText {
   readonly dropped: Dropped
-  readonly again?: (AgainAnswer['inputs'] & { readonly job: string }) | undefined
+  readonly again?: (AgainResponse['inputs'] & { readonly job: string }) | undefined
   /** Inputs of an earlier job that the site has no longer. */
   readonly gone?: Gone | undefined
   /** What is not taken over from it. */
@@ -59,7 +59,7 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
   const [written, setWritten] = useState(kept)
   const [problem, setProblem] = useState<Refused>()
   const [progress, setProgress] = useState('')
-  const [prices, setPrices] = useState<QuoteAnswer>()
+  const [prices, setPrices] = useState<QuoteResponse>()
   const [choice, setChoice] = useState<Choice>()
   const area = useRef<HTMLTextAreaElement>(null)
   const change = (part: Partial<Written>): void => {
@@ -268,7 +268,7 @@ export function Submit({ place: { query } }: { place: Place }): Shown {
 const priceEachMs = 30_000
 
 /** What the site understands of it. The last answer stays in sight until the next one is there. */
-function useDraft(written: Written): { draft?: DraftAnswer; isPresent: boolean } {
+function useDraft(written: Written): { draft?: DraftResponse; isPresent: boolean } {
   const [last, setLast] = useState<Understanding>()
   const { script, fileName, args, options } = written
   const [asked, setAsked] = useState(0)
@@ -284,7 +284,7 @@ function useDraft(written: Written): { draft?: DraftAnswer; isPresent: boolean }
     const stop = new AbortController()
     void understood(written, {
       signal: stop.signal,
-      ask: (body) => ask<DraftAnswer>('v1/view/draft', { signal: stop.signal, body }),
+      ask: (body) => ask<DraftResponse>('v1/view/draft', { signal: stop.signal, body }),
       isAnswer,
     }).then((answer) => {
       if (answer) setLast(answer)
@@ -319,7 +319,7 @@ function useAgain(
   )
   useEffect(() => {
     if (job === '') return
-    ask<AgainAnswer>(`v1/view/jobs/${job}/again`).then(
+    ask<AgainResponse>(`v1/view/jobs/${job}/again`).then(
       (answer) => {
         const { script, args, options, inputs, inputsGone, leftOut } = answer
         kept = empty

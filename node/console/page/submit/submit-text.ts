@@ -1,7 +1,7 @@
 // The words of the page that hands jobs in: what a script asks for, when it would start, what it
 // may cost.
 
-import type { DraftAnswer, DraftPrice, DraftPrices } from '../../../http/api/drafts.ts'
+import type { DraftResponse, DraftPrice, DraftPrices } from '../../../http/api/drafts.ts'
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
 import type { Dialect } from '../../../../protocol/rules/jobs/job.ts'
 import type { Ahead } from './upload-check.ts'
@@ -13,7 +13,7 @@ const dialects: Readonly<Record<Dialect, string>> = {
 }
 
 /** `Understood as a Slurm script: 8 tasks, each 4 cores, 16 GiB and at most 2h.` */
-export function understoodText({ dialect, job, prices }: DraftAnswer): string {
+export function understoodText({ dialect, job, prices }: DraftResponse): string {
   if (!job) return ''
   const { cores, memory_mib: memory, gpus = 0, walltime_seconds: walltime } = job.document as {
     readonly [name: string]: number | undefined

@@ -1,7 +1,7 @@
 // Brings the files of a job to the site: sends what the site lacks of them. An upload that broke
 // off goes on where it was.
 
-import type { TreeAnswer } from '../../../http/api/drafts.ts'
+import type { TreeResponse } from '../../../http/api/drafts.ts'
 import type { Dropped } from './dropped.ts'
 import { keepTrying } from './retry.ts'
 import type { Part, ReadFile } from './read-files.ts'
@@ -21,9 +21,9 @@ export interface Progress {
 
 /** @param again the inputs of an earlier job, which come along */
 export async function upload(
-  { files, directories }: Dropped, again: TreeAnswer | undefined, tell: Progress,
+  { files, directories }: Dropped, again: TreeResponse | undefined, tell: Progress,
   lost: () => void,
-): Promise<TreeAnswer> {
+): Promise<TreeResponse> {
   if (files.length + directories.length === 0) return again ?? { treeHash: '', sizeBytes: 0 }
   const total = files.reduce((sum, { bytes }) => sum + bytes, 0)
   const parts = new Map<string, Part>()
@@ -35,7 +35,7 @@ export async function upload(
     listed.push(listing(path, read))
     tell('reading', done += bytes, total)
   })
-  const tree = await persist(() => ask<TreeAnswer>('v1/view/tree', {
+  const tree = await persist(() => ask<TreeResponse>('v1/view/tree', {
     body: { files: listed, directories, ...(again && { again: again.treeHash }) },
   }), lost)
   await send(parts, tell, lost)

@@ -4,7 +4,7 @@
 import type { SiteName } from '../../../base/ids.ts'
 import type { Microcredits } from '../../../base/units.ts'
 import { completionSeconds } from '../../../rules/market/award.ts'
-import { askedBy, tooDear } from '../../../rules/market/price-limits.ts'
+import { askedBy, tooExpensive } from '../../../rules/market/price-limits.ts'
 import { pricesOf } from '../../../rules/market/offer.ts'
 import type { PriceRow } from '../../../rules/market/prices.ts'
 import { pricedTask, ratesFor, rowFor } from '../../../rules/market/prices.ts'
@@ -28,7 +28,7 @@ export function entryAtBegin(
   const row = bid.host === self.site ? undefined : rowAt(atBegin, document, bid.host)
   // The load at that time is unknown, so only the idle price rules a site out.
   const detail = row && document.at_most
-    && tooDear(document.at_most, askedBy(ratesFor(row, task), 1_000, row, task))
+    && tooExpensive(document.at_most, askedBy(ratesFor(row, task), 1_000, row, task))
   return {
     ...entry, bid,
     taskCap: capAtBegin(atBegin, document, bid.host) ?? entry.taskCap,

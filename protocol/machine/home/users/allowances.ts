@@ -31,10 +31,10 @@ export function allowanceFor(
   const payer = who.user === '' || each === undefined ? whole : { ...whole, each }
   const [all, own] = spendingKeys(payer, who.user).map((key) => spendingAt(turn, payer, key))
   const spent = clampMicrocredits(all!.spent + givenAway(turn, payer))
-  const person = payer.isProject ? own : undefined
+  const user = payer.isProject ? own : undefined
   const sums = { ...all!, spent }
-  const nearlySpent = nearlySpentOf(payer, sums, person)
-  return { payer, standing: standingOf(payer, sums, person), nearlySpent }
+  const nearlySpent = nearlySpentOf(payer, sums, user)
+  return { payer, standing: standingOf(payer, sums, user), nearlySpent }
 }
 
 /** Sorts by month. */

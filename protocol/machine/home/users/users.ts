@@ -124,7 +124,7 @@ export function onKeyEnded({ view }: Turn, key: string): void {
 }
 
 /** The person has left, or the name has a new owner. */
-export function onPersonForgotten(
+export function onUserForgotten(
   turn: Turn, { request, user }: EventOf<'personForgotten'>,
 ): void {
   const found = keysOf(turn.view, user).filter(([, one]) => one.state !== 'forgotten')

@@ -37,7 +37,7 @@ export interface Project {
   readonly of?: SiteName
 }
 
-export interface PeopleRules {
+export interface UsersRules {
   /** The part of this site's prices that its own people pay at home; absent: nothing. */
   readonly ownWorkPermille?: number
   /** For everybody without an entry; absent: no limit. */
@@ -60,7 +60,7 @@ export interface Payer {
  * allocation pays touches none. Undefined: there is no limit.
  */
 export function payerOf(
-  rules: PeopleRules | undefined,
+  rules: UsersRules | undefined,
   { user, project, allocation }: {
     readonly user: string; readonly project?: string; readonly allocation?: string
   },
@@ -77,7 +77,7 @@ export function payerOf(
 
 /** [SLICE-4] A project of another authority is paid from the allocations of that name. */
 export function allocationNamed(
-  rules: PeopleRules | undefined,
+  rules: UsersRules | undefined,
   { project, allocation }: { readonly project?: string; readonly allocation?: string },
 ): string | undefined {
   if (allocation !== undefined) return allocation
@@ -88,7 +88,7 @@ export function allocationNamed(
 
 /** The configured name of the project whose slices pay for the job, if any. */
 export function slicedProject(
-  rules: PeopleRules | undefined,
+  rules: UsersRules | undefined,
   job: { readonly project?: string, readonly allocation?: string },
 ): string | undefined {
   const named = configuredName(rules, allocationNamed(rules, job))

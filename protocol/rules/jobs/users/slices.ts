@@ -36,7 +36,7 @@ export function mostOf({ gets, beyond, over }: Allowance): Microcredits {
 }
 
 /** Users of other sites are named `user@site`; gives those of one site, without it. */
-export function peopleAt({ people }: Project, site: SiteName): readonly string[] {
+export function usersAt({ people }: Project, site: SiteName): readonly string[] {
   return people.filter((one) => homeOf(one) === site).map((one) => one.split('@')[0]!)
 }
 

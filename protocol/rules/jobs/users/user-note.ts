@@ -13,7 +13,7 @@ import { userSignerName } from '../job.ts'
 
 export const userPattern = /^[A-Za-z0-9._-]{1,64}$/
 
-const personShape = record({
+const userShape = record({
   user: text({ bytesMax: 64, pattern: userPattern }),
   key: hex({ bytes: 32 }),
   site: siteName(),
@@ -23,18 +23,18 @@ const personShape = record({
   /** What the user calls the key, such as the machine that it is on. */
   about: text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]*$/ }),
 })
-export type Person = Shaped<typeof personShape>
+export type User = Shaped<typeof userShape>
 
-export function signPerson(person: Person, signer: Signer): string {
-  return seal('person', unshape(person), signer).note
+export function signUser(user: User, signer: Signer): string {
+  return seal('person', unshape(user), signer).note
 }
 
 /** Checks everything but whether the site and the nonce are the right ones. */
-export function readPerson(note: string): Outcome<Person, string> {
+export function readUser(note: string): Outcome<User, string> {
   const sealed = parseSealed(note, { bytesMax: limits.statementBytes })
   if (!sealed.ok) return refuse(sealed.refusal.detail)
   if (sealed.value.kind !== 'person') return refuse(`expected a person, got ${sealed.value.kind}`)
-  const read = shaped(personShape, sealed.value.body)
+  const read = shaped(userShape, sealed.value.body)
   if (!read.ok) return refuse(read.refusal.detail)
   const { user, key } = read.value
   const verifier = { name: userSignerName(user), publicKey: fromHex(key)! }

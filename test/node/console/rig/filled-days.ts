@@ -17,7 +17,7 @@ export async function fillDays(site: Site, names: readonly string[]): Promise<vo
   const wave = (days: number, shift: number): number =>
     Math.max(0, Math.sin((at / dayMs / days + shift) * 2 * Math.PI))
   const history = openHistory({
-    path: join(site.directory, historyName), report: { warn: () => undefined }, now: () => at,
+    path: join(site.directory, historyName), logger: { warn: () => undefined }, now: () => at,
     sample: () => names.map((name, number) => {
       const busy = Math.min(1, 0.2 + 0.8 * wave(1 + number / 3, number / 5))
       return {

@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { createServer } from 'node:http'
-import type { AccountAnswer } from '../../../../node/http/api/users.ts'
+import type { AccountResponse } from '../../../../node/http/api/users.ts'
 import type { Context } from '../../../harness.ts'
 import { assert } from '../../../harness.ts'
 import { gridnodeAs } from '../../../e2e/command.ts'
@@ -42,7 +42,7 @@ export async function staysEnded(
   },
 ): Promise<void> {
   const listed = await gridnodeAs(site, ['account', 'keys', '--json'], as)
-  const { keys } = JSON.parse(listed.out) as AccountAnswer
+  const { keys } = JSON.parse(listed.out) as AccountResponse
   const [last] = keys.toSorted((a, b) => b.sinceEpochMs - a.sinceEpochMs)
   const removed = await gridnodeAs(site, ['account', 'keys', 'remove', last!.key], as)
   assert.equal(removed.code, 0, removed.err)

@@ -11,7 +11,7 @@ import type { JobFilter } from '../../../../node/views/jobs/job-filter.ts'
 import { jobSummary } from '../../../../node/views/jobs/job-view.ts'
 import { jobSorts } from '../../../../node/views/jobs/cached-lists.ts'
 import { openOverview } from '../../../../node/views/jobs/overview.ts'
-import { heldAndDearest } from '../../../../node/views/site/spending-view.ts'
+import { heldAndCostliest } from '../../../../node/views/site/spending-view.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
@@ -135,7 +135,7 @@ t('say what a look at all jobs says', () => {
       assert.equal(jobsInOrder(tables, { kind, like, sort, key, filter }).map(({ id }) => id),
         sorted.map(({ id }) => id))
       if (key === undefined) return
-      const { held, dearest } = heldAndDearest(tables, key)
+      const { held, dearest } = heldAndCostliest(tables, key)
       assert.equal(dearest.map(({ job }) => job), own.filter(({ spent }) => spent > 0n)
         .sort((a, b) => by['cost']!(a, b) || age(a, b)).slice(0, 5).map(({ id }) => id))
       assert.equal(Number(held[0]?.amount ?? 0),

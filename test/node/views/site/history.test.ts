@@ -23,7 +23,7 @@ function opened(ctx: Context, path = join(ctx.tmp(), 'history'), own?: () => Own
   const state = { nowMs: startMs, samples: [sampleOf('a.example')], warned: 0 }
   const history = openHistory({
     path, now: () => state.nowMs, sample: () => state.samples,
-    report: { warn: () => void state.warned++ }, ...(own && { own }),
+    logger: { warn: () => void state.warned++ }, ...(own && { own }),
   })
   ctx.after(() => history.stop())
   return { state, history, path }

@@ -3,7 +3,7 @@
 
 import { assert, suite } from '../../../harness.ts'
 import { pricesAnswer } from '../../../../node/views/site/prices-view.ts'
-import type { BidderAnswer } from '../../../../protocol/machine/model/events.ts'
+import type { BidderResponse } from '../../../../protocol/machine/model/events.ts'
 import type { AnsweredCall, HostContract } from '../../../../protocol/machine/model/host-records.ts'
 import type { Self } from '../../../../protocol/machine/model/tables.ts'
 import { callsKept, noteCall } from '../../../../protocol/machine/host/recent-calls.ts'
@@ -46,7 +46,7 @@ function askedOfCalls(host: Site) {
   return asked(host).filter(({ question }) => question !== 'offer')
 }
 
-function answer(made: World, host: Site, said: BidderAnswer): void {
+function answer(made: World, host: Site, said: BidderResponse): void {
   const { question } = askedOfCalls(host).at(-1)!
   happen(made, host, { kind: 'bidderAnswered', question, answer: said })
   carry(made)
@@ -214,7 +214,7 @@ t('[BIDDER-5] its factor for a stranger goes into the offer, and is asked for ag
   const offered = () => view(host!).get('offers', host!.name)?.offer.factor_permille
   const [first] = asked(host!)
   assert.equal([first?.question, first?.about.home, first?.about.slots], ['offer', '', 1])
-  const say = (said: BidderAnswer): void => {
+  const say = (said: BidderResponse): void => {
     happen(made, host!, { kind: 'bidderAnswered', question: 'offer', answer: said })
     pass(made, 1_000)
   }

@@ -3,7 +3,7 @@
 import { assert } from '../../../harness.ts'
 import type { Announcement } from '../../../../protocol/rules/market/announce.ts'
 import { sealAnnouncement } from '../../../../protocol/rules/market/announce.ts'
-import type { BidAnswer } from '../../../../protocol/rules/market/bid.ts'
+import type { BidResponse } from '../../../../protocol/rules/market/bid.ts'
 import { readBidAnswer } from '../../../../protocol/rules/market/bid.ts'
 import { verifierFor } from '../../rules/market/notes.ts'
 import type { Site, World } from '../pair.ts'
@@ -22,7 +22,7 @@ export function ask(
 
 export function bidFor(
   world: World, [home, host]: readonly [Site, Site], change: Partial<Announcement>, gpus = 0,
-): BidAnswer {
+): BidResponse {
   const auction = String(++auctions).padStart(16, '0')
   const note = sealAnnouncement({
     fed: home.self.federation, auction, home: home.name, tasks: 1, cores: 1, memory_mib: 1,

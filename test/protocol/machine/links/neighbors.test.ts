@@ -1,14 +1,14 @@
 // The graph of standing links: whole, even, short, and such that a site's neighbours know one
 // another.
 
-import { areNeighbours } from '../../../../protocol/machine/links/neighbors.ts'
+import { areNeighbors } from '../../../../protocol/machine/links/neighbors.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('neighbours')
 
 function neighboursOf(site: number, members: number): number[] {
   return Array.from({ length: members }, (_, other) => other)
-    .filter((other) => areNeighbours(site, other, members))
+    .filter((other) => areNeighbors(site, other, members))
 }
 
 /** Steps from the first to the last that is reached, and how many are. */
@@ -17,7 +17,7 @@ function walk(members: number, among: readonly number[]): { steps: number; reach
   let [edge, steps] = [[among[0]!], 0]
   for (; edge.length > 0; steps++) {
     edge = edge.flatMap((site) => among.filter((other) =>
-      !seen.has(other) && areNeighbours(site, other, members) && seen.add(other)))
+      !seen.has(other) && areNeighbors(site, other, members) && seen.add(other)))
   }
   return { steps: steps - 1, reached: seen.size }
 }
@@ -25,9 +25,9 @@ function walk(members: number, among: readonly number[]): { steps: number; reach
 t('[LINK-1] both ends agree, and nobody is its own neighbour', () => {
   for (let members = 2; members <= 40; members++) {
     for (let one = 0; one < members; one++) {
-      assert.ok(!areNeighbours(one, one, members))
+      assert.ok(!areNeighbors(one, one, members))
       for (let other = 0; other < one; other++) {
-        assert.equal(areNeighbours(one, other, members), areNeighbours(other, one, members))
+        assert.equal(areNeighbors(one, other, members), areNeighbors(other, one, members))
       }
     }
   }

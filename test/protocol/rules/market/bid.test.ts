@@ -7,7 +7,7 @@ import { limits } from '../../../../protocol/base/limits.ts'
 import { signNote } from '../../../../protocol/base/note.ts'
 import type { Announcement } from '../../../../protocol/rules/market/announce.ts'
 import { sealAnnouncement } from '../../../../protocol/rules/market/announce.ts'
-import type { Bid, BidAnswer, HostState } from '../../../../protocol/rules/market/bid.ts'
+import type { Bid, BidResponse, HostState } from '../../../../protocol/rules/market/bid.ts'
 import {
   considerAnnouncement, readBidAnswer, sealBidAnswer,
 } from '../../../../protocol/rules/market/bid.ts'
@@ -217,7 +217,7 @@ t('the room is what a slow count finds, over every small standing', () => {
   assert.equal(walk(0, goodCall(), standing()), 5 * 4 * 4 * 2 * 4 * 3 * 2 * 2 * 3)
 })
 
-const refusal: BidAnswer = {
+const refusal: BidResponse = {
   kind: 'refusal', fed, auction: goodCall().auction, host: host.site, reason: 'busy', detail: 'no',
 }
 
@@ -267,7 +267,7 @@ function announce(world: World, from: Site, to: Site, change: Partial<Announceme
 
 t('[BID-1] a scheduler that does not answer is the first reason, and nothing is reserved', () => {
   const [world, asker, asked] = federation(2, [{}, { draining: true }])
-  const answer = (): BidAnswer => {
+  const answer = (): BidResponse => {
     const said = asked!.out.pop()?.message
     if (said?.kind !== 'answer') return assert.fail('expected an answer')
     return must(readBidAnswer(said.note, {

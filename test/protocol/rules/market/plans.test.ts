@@ -3,7 +3,7 @@
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
-import type { Plan, PlanBid, PlanWish } from '../../../../protocol/rules/market/plans.ts'
+import type { Plan, PlanBid, PlanConstraint } from '../../../../protocol/rules/market/plans.ts'
 import {
   bestPlan, isBeaten, plansFor, roomInPlan, tasksAtMost, unbeaten,
 } from '../../../../protocol/rules/market/plans.ts'
@@ -29,7 +29,7 @@ function bidOf(name: string, terms: Partial<Terms>): PlanBid {
   return { bid, rank: 0n, taskCap: microcredits(BigInt(cap)), completionSeconds, affordable }
 }
 
-function wishOf(wish: Partial<Omit<PlanWish, 'budget'>> & { readonly budget?: number }): PlanWish {
+function wishOf(wish: Partial<Omit<PlanConstraint, 'budget'>> & { readonly budget?: number }): PlanConstraint {
   const { tasks = 1, budget = 1_000, sitesMax = 3, ...rest } = wish
   return { tasks, budget: microcredits(BigInt(budget)), sitesMax, ...rest }
 }
@@ -160,7 +160,7 @@ function limitsOf(sites: readonly Terms[], isIn: readonly boolean[], atOnce = 0)
 }
 
 /** For each set of sites the soonest split, and the cheapest one in time; then the best of all. */
-function slowSearch(sites: readonly Terms[], wish: PlanWish): Found[] {
+function slowSearch(sites: readonly Terms[], wish: PlanConstraint): Found[] {
   const found: Found[] = []
   for (let set = 1; set < 2 ** sites.length; set++) {
     const isIn = sites.map((_, at) => (set >> at) % 2 === 1)

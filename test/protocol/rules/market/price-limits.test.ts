@@ -1,7 +1,7 @@
 // What a bid asks, against the most that its owner lets it ask.
 
 import { microcredits } from '../../../../protocol/base/units.ts'
-import { askedBy, tooDear } from '../../../../protocol/rules/market/price-limits.ts'
+import { askedBy, tooExpensive } from '../../../../protocol/rules/market/price-limits.ts'
 import type { PriceRow } from '../../../../protocol/rules/market/prices.ts'
 import { ratesFor } from '../../../../protocol/rules/market/prices.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -29,8 +29,8 @@ t('[AWARD-7] rate times factor counts, and the graphics processors apart from th
 
 t('[AWARD-7] the first price above its ceiling is named; one at it is not above', () => {
   const asked = askedBy(ratesFor(row, withGpu), 1_000, row, withGpu)
-  assert.equal(tooDear({}, asked), undefined)
-  assert.equal(tooDear({ core_hour: cr(3), gpu_hour: cr(20), task: cr(1) }, asked), undefined)
-  assert.equal(tooDear({ core_hour: cr(2.4), gpu_hour: cr(1) }, asked), 'asks 3.00 a core-hour')
-  assert.equal(tooDear({ gpu_hour: cr(15) }, asked), 'asks 20.00 a GPU-hour')
+  assert.equal(tooExpensive({}, asked), undefined)
+  assert.equal(tooExpensive({ core_hour: cr(3), gpu_hour: cr(20), task: cr(1) }, asked), undefined)
+  assert.equal(tooExpensive({ core_hour: cr(2.4), gpu_hour: cr(1) }, asked), 'asks 3.00 a core-hour')
+  assert.equal(tooExpensive({ gpu_hour: cr(15) }, asked), 'asks 20.00 a GPU-hour')
 })
