@@ -1,12 +1,13 @@
-// The house rules that a machine can keep, as one pure function: path and source in, sentences out.
-// tidy.test.ts runs it over the tree and shows each rule to fail on a planted snippet.
+// The project's static rules, as one pure function from a file to its violations. tidy.test.ts runs
+// it on the tree and shows that each rule rejects a sample. The formatter owns the layout.
 
 import { posix } from 'node:path'
 import { importViolations } from './import-rules.ts'
 import { codeOf, lineAt, masked, pieces } from './source-text.ts'
+import { termViolations } from './terms.ts'
 
-const linesMax = 500
-const columnsMax = 100
+const linesMax = { source: 500, test: 700 }
+const filesPerDirectoryMax = 35
 const headLinesMax = 12
 
 interface Pattern {
@@ -93,7 +94,6 @@ const codePatterns: readonly Pattern[] = [
     pattern, message: 'branch on a reason code, not on the text of a message',
     not: ['protocol/rules/jobs/legacy-reasons.ts', 'test/'],
   })),
-  { pattern: /;[ \t]*$/gm, message: 'no semicolons at the end of a line' },
 ]
 
 function pure(pattern: RegExp, message: string, not: readonly string[] = []): Pattern[] {
@@ -147,6 +147,7 @@ const kebab = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|d))?(\.[a-z0-9]+)?$/
 /** What breaks a house rule in one tracked file; one sentence each, led by path and line. */
 export function violations(path: string, source: string): string[] {
   const found = [...nameViolations(path), ...against(textPatterns, path, source, source)]
+  found.push(...termViolations(path, source))
   if (posix.basename(path) === 'package-lock.json') found.push(...lockViolations(path, source))
   if (!/\.tsx?$/.test(path)) return found
   const comments = masked(source, ['string', 'template', 'regex', 'jsx'], path)
@@ -156,8 +157,15 @@ export function violations(path: string, source: string): string[] {
     ...importViolations(path, source),
     ...against(codePatterns, path, codeOf(source, path), source),
     ...against(commentPatterns, path, commentsOf(source, path), comments),
-    ...quoteViolations(path, source),
   ]
+}
+
+/** Returns one line for each directory that has too many files. */
+export function directoryViolations(paths: readonly string[]): string[] {
+  return [...Map.groupBy(paths, (path) => posix.dirname(path))]
+    .filter(([, files]) => files.length > filesPerDirectoryMax)
+    .map(([directory, files]) =>
+      `${directory}: ${files.length} files, ${filesPerDirectoryMax} are allowed`)
 }
 
 function against(
@@ -188,20 +196,13 @@ function nameViolations(path: string): string[] {
 function shapeViolations(path: string, source: string): string[] {
   const found: string[] = []
   const lines = source.replace(/\n$/, '').split('\n')
-  if (lines.length > linesMax) found.push(`${path}: ${lines.length} lines, ${linesMax} are allowed`)
-  lines.forEach((line, index) => {
-    const where = `${path}:${index + 1}`
-    const columns = [...line].length
-    if (columns > columnsMax) found.push(`${where}: ${columns} columns, ${columnsMax} are allowed`)
-    if (/[ \t]$/.test(line)) found.push(`${where}: blanks at the end of the line`)
-    if (line.includes('\t')) found.push(`${where}: indent with two spaces, not tabs`)
-  })
+  const limit = path.startsWith('test/') ? linesMax.test : linesMax.source
+  if (lines.length > limit) found.push(`${path}: ${lines.length} lines, ${limit} are allowed`)
   const head = /^(#!.*\n)?((\/\/.*\n)+|\/\*[^]*?\*\/)/.exec(source)?.[0]
   if (head === undefined) found.push(`${path}:1: a file opens by saying what it is`)
   else if (headLines(head) > headLinesMax) {
     found.push(`${path}:1: the opening comment has at most ${headLinesMax} lines`)
   }
-  if (!source.endsWith('\n')) found.push(`${path}: the last line has no end`)
   return found
 }
 
@@ -213,13 +214,6 @@ function commentsOf(source: string, path: string): string {
     result += source.slice(result.length, start).replace(/[^\n]/g, ' ') + source.slice(start, end)
   }
   return result
-}
-
-function quoteViolations(path: string, source: string): string[] {
-  return pieces(source, path)
-    .filter(({ kind, start }) => kind === 'string' && source[start] === '"')
-    .filter(({ start, end }) => !source.slice(start, end).includes("'"))
-    .map(({ start }) => `${path}:${lineAt(source, start)}: single quotes`)
 }
 
 function lockViolations(path: string, source: string): string[] {

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { assert, suite } from './harness.ts'
 import { orders } from './import-rules.ts'
 import { codeOf, importsOf } from './source-text.ts'
-import { violations } from './tidy-rules.ts'
+import { directoryViolations, violations } from './tidy-rules.ts'
 
 const root = join(import.meta.dirname, '..')
 
@@ -21,7 +21,12 @@ tree('keeps the house rules', () => {
     const bytes = readFileSync(join(root, path))
     return bytes.includes(0) ? [] : violations(path, bytes.toString('utf8'))
   })
+  found.push(...directoryViolations(paths))
   assert.ok(found.length === 0, `${found.length} places break a rule:\n${found.join('\n')}`)
+})
+
+tree('is formatted (npm run format)', () => {
+  program('oxfmt', ['--check'])
 })
 
 // The linter needs all types anyway, and has the compiler in it.
@@ -234,13 +239,8 @@ plant('only legacy-reasons.ts matches the text of a message', [
 
 plant('files have their shape and their names', [
   [loop, 'const a = 1\n'.repeat(500), /501 lines|502 lines/],
-  [loop, `// ${'x'.repeat(98)}`, /101 columns/],
-  [loop, `// ${'é'.repeat(97)}`, undefined],
-  [loop, 'const a = 1 ', /blanks at the end/],
-  [loop, '\tconst a = 1', /not tabs/],
-  [loop, 'const a = 1;', /no semicolons/],
-  [loop, 'const a = "x"', /single quotes/],
-  [loop, 'const a = "it\'s"\nfor (let i = 0; i < 3; i += 1) f(i)', undefined],
+  [tests, 'const a = 1\n'.repeat(600), undefined],
+  [tests, 'const a = 1\n'.repeat(700), /700 are allowed/],
   [loop, '// line\n'.repeat(12), /at most 12 lines/],
   [loop, `${'// line\n'.repeat(11)}// [AWARD-1] first\n// [AWARD-2] second`, undefined],
   ['node/net/Peer.ts', 'const a = 1', /kebab-case/],
@@ -250,9 +250,24 @@ plant('files have their shape and their names', [
   ['cli/index.ts', 'const a = 1', /name the file for the thing/],
 ])
 
+plant('docs, comments and messages use standard terms', [
+  [loop, '// The user hands\n// in a job.', /:2: write submit \(hands in\)/],
+  [command, "fail('no graphics processors')", /write GPU/],
+  [command, 'fail(`${site} is away`)', /write is down/],
+  ['node/console/page/jobs/a.tsx', 'const a = <p>Start it anew</p>', /write again/],
+  ['docs/USING.md', 'A change counts from the next start.', /takes effect/],
+  ['docs/USING.md', 'The section `[people]`, people/ and --people keep their names.', undefined],
+  [loop, "const heard = message['heard'] // The released field `heard`.", undefined],
+])
+
+rules('a directory has at most 35 files', () => {
+  const files = (count: number) => Array.from({ length: count }, (_, at) => `node/api/${at}.ts`)
+  assert.equal(directoryViolations([...files(35), 'node/api/ledger/a.ts']), [])
+  assert.equal(directoryViolations(files(36)), ['node/api: 36 files, 35 are allowed'])
+})
+
 rules('a file says what it is', () => {
   assert.match(violations(loop, 'const a = 1\n').join('\n'), /opens by saying what it is/)
-  assert.match(violations(loop, '// A.\nconst a = 1').join('\n'), /last line has no end/)
 })
 
 plant('nothing tracked names a machine or a registry', [
