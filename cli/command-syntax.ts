@@ -2,8 +2,7 @@
 // also parse them.
 
 import type { OptionTable } from './base/arguments.ts'
-import type { Command, CommandTable } from './base/command.ts'
-import { commandAliases, sharedOptions } from './base/command.ts'
+import { commandAliases, sharedOptions, type Command, type CommandTable } from './base/command.ts'
 import { helpPages, tablePages } from './help-pages.ts'
 
 export interface CommandWords {
@@ -22,28 +21,43 @@ export interface CommandWords {
   readonly command?: Command
 }
 
-export async function commandSyntax(
-  commands: CommandTable,
-): Promise<readonly CommandWords[]> {
+export async function commandSyntax(commands: CommandTable): Promise<readonly CommandWords[]> {
   const { demoOptions } = await import('./demo.ts')
-  const rows = await Promise.all(Object.entries(commands).map(async ([name, entry]) => {
-    const command = await entry.load()
-    const { summary } = entry
-    const subcommands = Object.entries(entry.subcommands ?? {})
-      .map(([word, target]) => [word, target.command] as const)
-    return {
-      name, summary, command, options: { ...command.options, ...sharedOptions },
-      takesJobs: command.usage.some((line) => /(^|\] )JOB\b/.test(line)),
-      aliases: commandAliases(entry), subcommands,
-      words: name === 'help' ? subjects(commands)
-        : [...subcommands.map(([word]) => word), ...verbsOf(command)],
-    }
-  }))
+  const rows = await Promise.all(
+    Object.entries(commands).map(async ([name, entry]) => {
+      const command = await entry.load()
+      const { summary } = entry
+      const subcommands = Object.entries(entry.subcommands ?? {}).map(
+        ([word, target]) => [word, target.command] as const,
+      )
+      return {
+        name,
+        summary,
+        command,
+        options: { ...command.options, ...sharedOptions },
+        takesJobs: command.usage.some((line) => /(^|\] )JOB\b/.test(line)),
+        aliases: commandAliases(entry),
+        subcommands,
+        words:
+          name === 'help'
+            ? subjects(commands)
+            : [...subcommands.map(([word]) => word), ...verbsOf(command)],
+      }
+    }),
+  )
   const summary = 'run a federation of three sites on this machine'
-  return [...rows, {
-    name: 'demo', summary, options: demoOptions, words: [], aliases: [], subcommands: [],
-    takesJobs: false,
-  }]
+  return [
+    ...rows,
+    {
+      name: 'demo',
+      summary,
+      options: demoOptions,
+      words: [],
+      aliases: [],
+      subcommands: [],
+      takesJobs: false,
+    },
+  ]
 }
 
 function subjects(commands: CommandTable): readonly string[] {

@@ -306,7 +306,8 @@ export const commandTable: CommandTable = {
       site: { command: 'audit', summary: "verify another site's ledger; the default" },
       ...members('verify', 'evidence', 'admin-log'),
       receipt: {
-        command: 'ledger', args: ['receipt'],
+        command: 'ledger',
+        args: ['receipt'],
         summary: 'create or check a receipt for a ledger entry',
       },
     },

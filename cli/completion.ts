@@ -4,8 +4,7 @@
 import type { OptionSpec } from './base/arguments.ts'
 import type { Command, Context } from './base/command.ts'
 import { exitCodes, usageFailure } from './base/failure.ts'
-import type { CommandWords } from './command-syntax.ts'
-import { commandSyntax } from './command-syntax.ts'
+import { commandSyntax, type CommandWords } from './command-syntax.ts'
 
 export const completion: Command = {
   usage: ['bash | zsh | fish'],
@@ -22,7 +21,9 @@ export const completion: Command = {
 const askIds = 'timeout 1 gridnode complete 2>/dev/null'
 
 const shells: Readonly<Record<string, (rows: readonly CommandWords[]) => string>> = {
-  bash, zsh, fish,
+  bash,
+  zsh,
+  fish,
 }
 
 async function runCompletion({ args, terminal, commands }: Context): Promise<number> {
@@ -41,7 +42,8 @@ function forms([name, { short, shownAs }]: readonly [string, OptionSpec]): reado
 /** Returns each `GROUP SUBCOMMAND` pair with the command that it runs. */
 function groupedNames(rows: readonly CommandWords[]): readonly (readonly [string, string])[] {
   return rows.flatMap(({ name, subcommands }) =>
-    subcommands.map(([word, command]) => [`${name} ${word}`, command] as const))
+    subcommands.map(([word, command]) => [`${name} ${word}`, command] as const),
+  )
 }
 
 function quoted(text: string): string {
@@ -54,12 +56,16 @@ function bash(rows: readonly CommandWords[]): string {
     const all = Object.entries(options)
     const valued = all.filter(([, { kind }]) => kind !== 'flag').flatMap(forms)
     const pattern = [name, ...aliases].join('|')
-    return `    ${pattern}) options=${quoted(all.flatMap(forms).join(' '))}\n` +
+    return (
+      `    ${pattern}) options=${quoted(all.flatMap(forms).join(' '))}\n` +
       `      valued=${quoted(` ${valued.join(' ')} `)} words=${quoted(words.join(' '))}${
-      takesJobs ? ' jobs=1' : ''} ;;`
+        takesJobs ? ' jobs=1' : ''
+      } ;;`
+    )
   })
-  const groups = groupedNames(rows)
-    .map(([pair, command]) => `    ${quoted(pair)}) command=${command} first=3 ;;`)
+  const groups = groupedNames(rows).map(
+    ([pair, command]) => `    ${quoted(pair)}) command=${command} first=3 ;;`,
+  )
   return `# Completes gridnode in bash. Where it has no word of its own, bash completes files.
 _gridnode() {
   local word=\${COMP_WORDS[COMP_CWORD]} before=\${COMP_WORDS[COMP_CWORD - 1]}
@@ -89,22 +95,28 @@ complete -o default -F _gridnode gridnode
 
 function zsh(rows: readonly CommandWords[]): string {
   const cases = rows.map(({ name, aliases, options, words, takesJobs }) => {
-    const specs = Object.entries(options).flatMap((one) => forms(one).map((form) => {
-      const [, { kind, value = 'VALUE', help }] = one
-      const joint = kind === 'flag' ? '' : form.startsWith('--') ? '=' : '+'
-      const text = help.replaceAll(/[\\[\]:]/g, '\\$&')
-      return `${kind === 'list' ? '*' : ''}${form}${joint}[${text}]` +
-        `${kind === 'flag' ? '' : `:${value.replaceAll(':', '\\:')}:_files`}`
-    }))
+    const specs = Object.entries(options).flatMap((one) =>
+      forms(one).map((form) => {
+        const [, { kind, value = 'VALUE', help }] = one
+        const joint = kind === 'flag' ? '' : form.startsWith('--') ? '=' : '+'
+        const text = help.replaceAll(/[\\[\]:]/g, '\\$&')
+        return (
+          `${kind === 'list' ? '*' : ''}${form}${joint}[${text}]` +
+          `${kind === 'flag' ? '' : `:${value.replaceAll(':', '\\:')}:_files`}`
+        )
+      }),
+    )
     if (words.length > 0) specs.push(`1:word:(${words.join(' ')})`)
     specs.push(takesJobs ? '*:job:_gridnode_jobs' : '*:file:_files')
     const pattern = [name, ...aliases].join('|')
     return `    ${pattern}) _arguments ${specs.map(quoted).join(' \\\n      ')} ;;`
   })
-  const names = rows.map(({ name, summary }) =>
-    `    ${quoted(`${name}:${summary.replaceAll(':', '\\:')}`)}`)
-  const groups = groupedNames(rows).map(([pair, command]) =>
-    `    ${quoted(pair)}) shift words; ((CURRENT--)); words[1]=${command} ;;`)
+  const names = rows.map(
+    ({ name, summary }) => `    ${quoted(`${name}:${summary.replaceAll(':', '\\:')}`)}`,
+  )
+  const groups = groupedNames(rows).map(
+    ([pair, command]) => `    ${quoted(pair)}) shift words; ((CURRENT--)); words[1]=${command} ;;`,
+  )
   return `#compdef gridnode
 # Completes gridnode in zsh.
 _gridnode_jobs() {
@@ -139,10 +151,10 @@ function fish(rows: readonly CommandWords[]): string {
     `'${value.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`
   const lines = rows.flatMap(({ name, summary, options, words, takesJobs }) => [
     `complete -c gridnode -n __gridnode_first -f -a ${name} -d ${text(summary)}`,
-    ...(words.length === 0 ? []
+    ...(words.length === 0
+      ? []
       : [`complete -c gridnode -n '__gridnode_in ${name}' -f -a ${text(words.join(' '))}`]),
-    ...(takesJobs
-      ? [`complete -c gridnode -n '__gridnode_in ${name}' -f -a '(${askIds})'`] : []),
+    ...(takesJobs ? [`complete -c gridnode -n '__gridnode_in ${name}' -f -a '(${askIds})'`] : []),
     ...Object.entries(options).map(([option, { kind, short, shownAs, help }]) => {
       const form = `-l ${shownAs ?? option}${short === undefined ? '' : ` -s ${short}`}`
       const takes = kind === 'flag' ? '' : ' -r'

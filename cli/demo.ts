@@ -4,21 +4,16 @@
 import { mkdtempSync, realpathSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import type { OptionTable } from './base/arguments.ts'
-import { parseArguments } from './base/arguments.ts'
+import { parseArguments, type OptionTable } from './base/arguments.ts'
 import { exitCodes, failure, messageOf, usageFailure } from './base/failure.ts'
 import type { Terminal } from './base/terminal.ts'
-import type { CommandLine } from './demo/demo-user.ts'
-import { createDemoUser } from './demo/demo-user.ts'
+import { createDemoUser, type CommandLine } from './demo/demo-user.ts'
 import { home, lastLogLines } from './demo/federation.ts'
-import type { Invocation } from './demo/invocation.ts'
-import { detectInvocation } from './demo/invocation.ts'
+import { detectInvocation, type Invocation } from './demo/invocation.ts'
 import { showKeptSites, showNextSteps } from './demo/next-steps.ts'
 import { isAlive } from './demo/process-identity.ts'
-import type { Processes } from './demo/processes.ts'
-import { killAndRemove, openProcesses, stopAndRemove } from './demo/processes.ts'
-import type { Screen } from './demo/screen.ts'
-import { openScreen, shellQuote } from './demo/screen.ts'
+import { killAndRemove, openProcesses, stopAndRemove, type Processes } from './demo/processes.ts'
+import { openScreen, shellQuote, type Screen } from './demo/screen.ts'
 import { abandonedDemos, directoryPrefix, readState } from './demo/state-file.ts'
 import { runTour } from './demo/tour.ts'
 import { offerBrowser } from './demo/web-console.ts'
@@ -50,7 +45,9 @@ const socketPathBytesMax = 100
 const stopSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 export async function runDemo(
-  args: readonly string[], terminal: Terminal, commandLine: CommandLine,
+  args: readonly string[],
+  terminal: Terminal,
+  commandLine: CommandLine,
 ): Promise<number> {
   const parsed = parseArguments(args, { options: demoOptions, stopAtWord: false, command: 'demo' })
   if (parsed.flag('help')) {
@@ -70,7 +67,10 @@ export async function runDemo(
 }
 
 async function startDemo(
-  terminal: Terminal, screen: Screen, commandLine: CommandLine, keep: boolean,
+  terminal: Terminal,
+  screen: Screen,
+  commandLine: CommandLine,
+  keep: boolean,
 ): Promise<number> {
   const controller = new AbortController()
   const { signal } = controller
@@ -90,7 +90,9 @@ async function startDemo(
   try {
     const user = createDemoUser({ commandLine, terminal, screen, directory, signal })
     processes = openProcesses({
-      directory, env: user.env, onUnexpectedExit: (error) => controller.abort(error),
+      directory,
+      env: user.env,
+      onUnexpectedExit: (error) => controller.abort(error),
     })
     const demo = { screen, processes, user, directory, signal }
     await runTour(demo, keep)
@@ -125,7 +127,9 @@ function temporaryDirectory(): string {
 }
 
 async function reportAbandoned(
-  screen: Screen, parent: string, { demo }: Invocation,
+  screen: Screen,
+  parent: string,
+  { demo }: Invocation,
 ): Promise<void> {
   for (const directory of abandonedDemos(parent)) {
     await screen.line('note: an earlier demo was killed before it could clean up. To remove it:')
@@ -134,14 +138,21 @@ async function reportAbandoned(
 }
 
 async function reportFailure(
-  { err }: Terminal, screen: Screen, processes: Processes | undefined, error: unknown,
+  { err }: Terminal,
+  screen: Screen,
+  processes: Processes | undefined,
+  error: unknown,
 ): Promise<void> {
-  await err.write(`\n${screen.style.red('the demo failed')} in '${screen.currentSection()}':\n  ` +
-    `${messageOf(error)}\n`)
+  await err.write(
+    `\n${screen.style.red('the demo failed')} in '${screen.currentSection()}':\n  ` +
+      `${messageOf(error)}\n`,
+  )
   for (const daemon of processes?.daemons ?? []) {
     const exit = daemon.exitStatus()
-    await err.write(`\nlast log lines of ${daemon.site}` +
-      `${exit === undefined ? '' : `, which has exited (${exit})`}:\n`)
+    await err.write(
+      `\nlast log lines of ${daemon.site}` +
+        `${exit === undefined ? '' : `, which has exited (${exit})`}:\n`,
+    )
     for (const line of lastLogLines(daemon)) {
       await err.write(`  ${line}\n`)
     }

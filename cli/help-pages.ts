@@ -229,10 +229,15 @@ and an empty 'home' determines the price for an arbitrary site, which other site
 `
 
 /** Topics generated from tables, which are loaded on demand. */
-export const tablePages: Readonly<Record<string, {
-  readonly summary: string
-  readonly load: () => Promise<string>
-}>> = {
+export const tablePages: Readonly<
+  Record<
+    string,
+    {
+      readonly summary: string
+      readonly load: () => Promise<string>
+    }
+  >
+> = {
   config: {
     summary: 'configuration keys in gridnode.toml',
     load: async () => (await import('../node/config/reference.ts')).configHelp(),

@@ -1,11 +1,19 @@
 // Implements `gridnode help`: the command lists, the help of one command, and the help topics.
 
-import type { Command, CommandTable, Context, HelpRow } from './base/command.ts'
-import { helpText, resolveCommand, roles, rowLines } from './base/command.ts'
-import { exitCodes, usageFailure } from './base/failure.ts'
-import { helpPages, tablePages } from './help-pages.ts'
 import { nearest } from '../protocol/base/nearest.ts'
+import {
+  helpText,
+  resolveCommand,
+  roles,
+  rowLines,
+  type Command,
+  type CommandTable,
+  type Context,
+  type HelpRow,
+} from './base/command.ts'
+import { exitCodes, usageFailure } from './base/failure.ts'
 import { jsonText } from './base/output.ts'
+import { helpPages, tablePages } from './help-pages.ts'
 
 export const help: Command = {
   usage: ['[--all]', 'COMMAND [SUBCOMMAND]', 'TOPIC'],
@@ -24,7 +32,8 @@ export const help: Command = {
 
 const topics = { ...helpPages, ...tablePages }
 
-const header = 'gridnode: run batch jobs across many clusters, without a central server.\n\n' +
+const header =
+  'gridnode: run batch jobs across many clusters, without a central server.\n\n' +
   'Usage: gridnode COMMAND [options]'
 
 async function runHelp(context: Context): Promise<number> {
@@ -53,7 +62,8 @@ async function pageText(commands: CommandTable, words: readonly string[]): Promi
   const near = nearest(word, [...Object.keys(commands), ...Object.keys(topics)])
   const hint = near === undefined ? '' : ` Did you mean '${near}'?`
   throw usageFailure(
-    `no help for '${word}'.${hint} 'gridnode help --all' lists the commands and topics.`)
+    `no help for '${word}'.${hint} 'gridnode help --all' lists the commands and topics.`,
+  )
 }
 
 function summaryRows(commands: CommandTable, names: readonly string[]): readonly HelpRow[] {
@@ -62,14 +72,16 @@ function summaryRows(commands: CommandTable, names: readonly string[]): readonly
 
 function formerNameRows(commands: CommandTable): readonly HelpRow[] {
   return Object.entries(commands).flatMap(([name, { formerName }]): HelpRow[] =>
-    formerName === undefined ? [] : [[formerName, `same as '${name}'`]])
+    formerName === undefined ? [] : [[formerName, `same as '${name}'`]],
+  )
 }
 
 /** Returns the paragraphs of the short list, which must fit on a screen of 24 lines. */
 function shortList({ style, commands }: Context): readonly string[] {
   const section = (heading: string, role: string): string => {
-    const names = Object.keys(commands)
-      .filter((name) => commands[name]!.isCommon && commands[name]!.role === role)
+    const names = Object.keys(commands).filter(
+      (name) => commands[name]!.isCommon && commands[name]!.role === role,
+    )
     return `${style.bold(heading)}\n${rowLines(summaryRows(commands, names), 7)}`
   }
   return [
@@ -89,22 +101,28 @@ function fullList({ style, commands }: Context): readonly string[] {
     rows.length === 0 ? [] : [`${style.bold(heading)}\n${rowLines(rows, width)}`]
   const membersOf = (group: string): readonly string[] =>
     Object.entries(commands[group]!.subcommands ?? {})
-      .filter(([word, { command }]) => word === command).map(([word]) => word)
+      .filter(([word, { command }]) => word === command)
+      .map(([word]) => word)
   const grouped = new Set(Object.keys(commands).flatMap(membersOf))
   const byRole = roles.flatMap((role) => {
-    const names = Object.keys(commands)
-      .filter((name) => commands[name]!.role === role && !grouped.has(name))
+    const names = Object.keys(commands).filter(
+      (name) => commands[name]!.role === role && !grouped.has(name),
+    )
     return [
       ...section(`Commands for ${role}s`, summaryRows(commands, names)),
       ...names.flatMap((name) =>
-        section(`Subcommands of 'gridnode ${name}'`, summaryRows(commands, membersOf(name)))),
+        section(`Subcommands of 'gridnode ${name}'`, summaryRows(commands, membersOf(name))),
+      ),
     ]
   })
   return [
     header,
     ...byRole,
     ...section('Former names', formerNameRows(commands)),
-    ...section('Help topics', Object.entries(topics).map(([name, { summary }]) => [name, summary])),
+    ...section(
+      'Help topics',
+      Object.entries(topics).map(([name, { summary }]) => [name, summary]),
+    ),
     "The subcommands above also work on their own, as in 'gridnode balance'.\n" +
       "'gridnode help NAME' shows the help for a command or a topic.\n" +
       "'gridnode demo' runs a federation of three sites on this machine.",

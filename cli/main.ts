@@ -6,18 +6,22 @@ import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { nearest } from '../protocol/base/nearest.ts'
 import { shellWord } from '../protocol/base/shell-word.ts'
-import type { Arguments, OptionTable } from './base/arguments.ts'
-import { parseArguments } from './base/arguments.ts'
-import { openClient } from './base/client.ts'
-import type { Client } from './base/client.ts'
-import type { Command, ResolvedCommand } from './base/command.ts'
-import { commandAliases, helpText, resolveCommand, sharedOptions, wrap } from './base/command.ts'
-import { commandTable } from './command-table.ts'
+import { parseArguments, type Arguments, type OptionTable } from './base/arguments.ts'
+import { openClient, type Client } from './base/client.ts'
+import {
+  commandAliases,
+  helpText,
+  resolveCommand,
+  sharedOptions,
+  wrap,
+  type Command,
+  type ResolvedCommand,
+} from './base/command.ts'
 import { CommandFailure, exitCodes, messageOf, usageFailure } from './base/failure.ts'
 import { requestSigner } from './base/identify.ts'
 import { inLocalTime, printable, styleFor } from './base/output.ts'
-import { processTerminal } from './base/terminal.ts'
-import type { Terminal } from './base/terminal.ts'
+import { processTerminal, type Terminal } from './base/terminal.ts'
+import { commandTable } from './command-table.ts'
 
 /** Runs one command line (without `gridnode` itself). Returns the exit code. */
 export async function runGridnode(args: readonly string[], terminal: Terminal): Promise<number> {
@@ -56,7 +60,9 @@ async function runCommand(
 }
 
 async function runLoaded(
-  resolved: ResolvedCommand, command: Command, terminal: Terminal,
+  resolved: ResolvedCommand,
+  command: Command,
+  terminal: Terminal,
 ): Promise<number> {
   const parsed = parseArguments(resolved.args, {
     options: { ...command.options, ...sharedOptions },
@@ -78,10 +84,16 @@ async function runLoaded(
       directory,
       style: styleFor(terminal.out.colours),
       suggest: (verb, ...words) => suggestion(verb, words, chosen),
-      client: () => (opened ??= openClient(directory, async (client) => {
-        const { proveLogin } = await import('./base/login-proof.ts')
-        await proveLogin(client, terminal)
-      }, nameOf(terminal), requestSigner(terminal))),
+      client: () =>
+        (opened ??= openClient(
+          directory,
+          async (client) => {
+            const { proveLogin } = await import('./base/login-proof.ts')
+            await proveLogin(client, terminal)
+          },
+          nameOf(terminal),
+          requestSigner(terminal),
+        )),
       commands: commandTable,
     })
   } catch (error) {
@@ -107,8 +119,11 @@ function withTypedNames(message: string, options: OptionTable, args: readonly st
   const typed = new Set(args.map((arg) => arg.split('=')[0]))
   return message.replaceAll(/(?<=^| )--([a-z-]+)/g, (whole, key: string) => {
     const { shownAs = key, aliases = [] } = Object.hasOwn(options, key) ? options[key]! : {}
-    return [key, shownAs, ...aliases.map(({ name }) => name)]
-      .map((name) => `--${name}`).find((spelling) => typed.has(spelling)) ?? whole
+    return (
+      [key, shownAs, ...aliases.map(({ name }) => name)]
+        .map((name) => `--${name}`)
+        .find((spelling) => typed.has(spelling)) ?? whole
+    )
   })
 }
 
@@ -137,42 +152,47 @@ function suggestion(verb: string, words: readonly string[], chosen: string | und
 }
 
 /** Maps command names known from other tools to the equivalent gridnode command. */
-const equivalents = new Map(Object.entries({
-  'submit': ['sbatch', 'qsub', 'bsub', 'condor_submit', 'batch'],
-  'submit --wait': ['run', 'srun', 'wait'],
-  'status': ['squeue', 'qstat', 'bjobs', 'condor_q', 'job', 'describe', 'inspect'],
-  'status --all': ['sacct', 'qacct', 'bhist', 'history'],
-  'cancel': ['scancel', 'qdel', 'bkill', 'condor_rm', 'rm', 'del', 'delete', 'remove', 'abort'],
-  'sites': ['sinfo', 'qhost', 'pbsnodes', 'bhosts', 'condor_status', 'nodes', 'hosts', 'clusters'],
-  'alter': ['scontrol', 'qalter', 'bmod', 'update', 'modify', 'edit'],
-  'hold': ['qhold'],
-  'release': ['qrls', 'unhold'],
-  'suspend': ['pause', 'bstop'],
-  'requeue': ['retry', 'rerun'],
-  'logs': ['tail', 'cat', 'output', 'bpeek'],
-  'fetch': ['get', 'pull', 'results'],
-  'shell': ['ssh', 'attach'],
-  'open': ['console', 'ui', 'web', 'login'],
-  'account': ['whoami', 'keys'],
-  'billing report': ['sreport', 'usage', 'cost'],
-  'help config': ['config'],
-}).flatMap(([command, words]) => words.map((word) => [word, command] as const)))
+const equivalents = new Map(
+  Object.entries({
+    submit: ['sbatch', 'qsub', 'bsub', 'condor_submit', 'batch'],
+    'submit --wait': ['run', 'srun', 'wait'],
+    status: ['squeue', 'qstat', 'bjobs', 'condor_q', 'job', 'describe', 'inspect'],
+    'status --all': ['sacct', 'qacct', 'bhist', 'history'],
+    cancel: ['scancel', 'qdel', 'bkill', 'condor_rm', 'rm', 'del', 'delete', 'remove', 'abort'],
+    sites: ['sinfo', 'qhost', 'pbsnodes', 'bhosts', 'condor_status', 'nodes', 'hosts', 'clusters'],
+    alter: ['scontrol', 'qalter', 'bmod', 'update', 'modify', 'edit'],
+    hold: ['qhold'],
+    release: ['qrls', 'unhold'],
+    suspend: ['pause', 'bstop'],
+    requeue: ['retry', 'rerun'],
+    logs: ['tail', 'cat', 'output', 'bpeek'],
+    fetch: ['get', 'pull', 'results'],
+    shell: ['ssh', 'attach'],
+    open: ['console', 'ui', 'web', 'login'],
+    account: ['whoami', 'keys'],
+    'billing report': ['sreport', 'usage', 'cost'],
+    'help config': ['config'],
+  }).flatMap(([command, words]) => words.map((word) => [word, command] as const)),
+)
 
 function unknownCommand(name: string): CommandFailure {
   const list = "'gridnode help --all' lists the commands."
   if (name.startsWith('-')) {
     return usageFailure(
-      `expected a command before ${name}, as in 'gridnode status ${name}'. ${list}`)
+      `expected a command before ${name}, as in 'gridnode status ${name}'. ${list}`,
+    )
   }
   if (name === 'stop' || name === 'restart') {
     const forJobs = name === 'stop' ? 'cancel' : 'requeue'
-    return usageFailure(`unknown command '${name}'. To ${name} a job, use ` +
-      `'gridnode ${forJobs} JOB'. To ${name} the daemon, use Ctrl-C or your service manager, ` +
-      `such as 'systemctl ${name} gridnode'; running jobs are not affected.`)
+    return usageFailure(
+      `unknown command '${name}'. To ${name} a job, use ` +
+        `'gridnode ${forJobs} JOB'. To ${name} the daemon, use Ctrl-C or your service manager, ` +
+        `such as 'systemctl ${name} gridnode'; running jobs are not affected.`,
+    )
   }
   const aliases = Object.values(commandTable).flatMap(commandAliases)
-  const near = equivalents.get(name)
-    ?? nearest(name, [...Object.keys(commandTable), 'demo', ...aliases])
+  const near =
+    equivalents.get(name) ?? nearest(name, [...Object.keys(commandTable), 'demo', ...aliases])
   const hint = near === undefined ? '' : ` Did you mean '${near}'?`
   return usageFailure(`unknown command '${name}'.${hint} ${list}`)
 }
@@ -205,13 +225,17 @@ async function report(
 
 /** Wraps a message at word boundaries. Quoted commands are not split, so they can be copied. */
 function fitted(message: string, width: number): string {
-  return message.split('\n').map((line) => {
-    if (line.length <= width) return line
-    const indent = /^ */.exec(line)?.[0] ?? ''
-    const joined = line.replace(/(['`])gridnode [^'`]*\1/g, (one) => one.replaceAll(' ', '\0'))
-    return wrap(joined, width - indent.length)
-      .map((one) => indent + one.replaceAll('\0', ' ')).join('\n')
-  }).join('\n')
+  return message
+    .split('\n')
+    .map((line) => {
+      if (line.length <= width) return line
+      const indent = /^ */.exec(line)?.[0] ?? ''
+      const joined = line.replace(/(['`])gridnode [^'`]*\1/g, (one) => one.replaceAll(' ', '\0'))
+      return wrap(joined, width - indent.length)
+        .map((one) => indent + one.replaceAll('\0', ' '))
+        .join('\n')
+    })
+    .join('\n')
 }
 
 function inspectError(error: unknown): string {

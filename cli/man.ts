@@ -2,14 +2,22 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import type { Command, CommandTable, Context, HelpRow } from './base/command.ts'
 import {
-  aliasRows, longForm, optionSections, otherNames, roles, subcommandRows, usageLines,
+  aliasRows,
+  longForm,
+  optionSections,
+  otherNames,
+  roles,
+  subcommandRows,
+  usageLines,
+  type Command,
+  type CommandTable,
+  type Context,
+  type HelpRow,
 } from './base/command.ts'
 import { exitCodes, usageFailure } from './base/failure.ts'
+import { commandSyntax, type CommandWords } from './command-syntax.ts'
 import { helpPages, tablePages } from './help-pages.ts'
-import type { CommandWords } from './command-syntax.ts'
-import { commandSyntax } from './command-syntax.ts'
 
 export const man: Command = {
   usage: ['DIR'],
@@ -39,8 +47,11 @@ async function runMan({ args, terminal, commands }: Context): Promise<number> {
     write(`gridnode-${row.name}`, 1, page)
     if (formerName !== undefined) write(`gridnode-${formerName}`, 1, page)
   }
-  write('gridnode.toml', 5, textPage(
-    'gridnode.toml', tablePages['config']!.summary, await tablePages['config']!.load()))
+  write(
+    'gridnode.toml',
+    5,
+    textPage('gridnode.toml', tablePages['config']!.summary, await tablePages['config']!.load()),
+  )
   const { summary, text } = helpPages['expressions']!
   write('gridnode-expressions', 7, textPage('gridnode-expressions', summary, text))
   return exitCodes.done
@@ -48,7 +59,10 @@ async function runMan({ args, terminal, commands }: Context): Promise<number> {
 
 /** Escapes text for roff, so that nothing in it is a roff command. */
 function roff(text: string): string {
-  return text.replaceAll('\\', '\\e').replaceAll('-', '\\-').replaceAll(/^(?=[.'])/gm, '\\&')
+  return text
+    .replaceAll('\\', '\\e')
+    .replaceAll('-', '\\-')
+    .replaceAll(/^(?=[.'])/gm, '\\&')
 }
 
 function nameSection(name: string, summary: string): string {
@@ -69,39 +83,66 @@ function section(heading: string, rows: readonly HelpRow[]): string {
 }
 
 function mainPage(commands: CommandTable, rows: readonly CommandWords[]): string {
-  const lists = roles.map((role) => section(`commands for ${role}s`, rows
-    .filter(({ name }) => (commands[name]?.role ?? 'user') === role)
-    .map(({ name, summary }) => {
-      const grouped = rows.find(({ subcommands }) => subcommands.some(([word]) => word === name))
-      return [grouped ? `[${grouped.name}] ${name}` : name, summary]
-    })))
-  return nameSection('gridnode', 'run batch jobs across many clusters, without a central server') +
+  const lists = roles.map((role) =>
+    section(
+      `commands for ${role}s`,
+      rows
+        .filter(({ name }) => (commands[name]?.role ?? 'user') === role)
+        .map(({ name, summary }) => {
+          const grouped = rows.find(({ subcommands }) =>
+            subcommands.some(([word]) => word === name),
+          )
+          return [grouped ? `[${grouped.name}] ${name}` : name, summary]
+        }),
+    ),
+  )
+  return (
+    nameSection('gridnode', 'run batch jobs across many clusters, without a central server') +
     `.SH SYNOPSIS\n.B gridnode\nCOMMAND [options]\n${lists.join('')}` +
     `.SH FILES AND VARIABLES\n${verbatim(helpPages['files']!.text)}` +
     `.SH EXIT STATUS\n${verbatim(helpPages['exit-codes']!.text)}` +
     '.SH SEE ALSO\n.BR gridnode.toml (5),\n.BR gridnode\\-expressions (7),\n' +
     'and for each command its own page, such as\n.BR gridnode\\-submit (1)\n'
+  )
 }
 
 function commandPage(
-  commands: CommandTable, { name, summary, options }: CommandWords, command: Command,
+  commands: CommandTable,
+  { name, summary, options }: CommandWords,
+  command: Command,
 ): string {
   const optionLists = optionSections(options).map(([heading, table]) =>
-    section(heading, Object.entries(table).map(([key, spec]) =>
-      [`${spec.short === undefined ? '' : `-${spec.short}, `}${longForm(key, spec)}`, spec.help])))
-  const others = otherNames(commands, name)
-    .map((other): HelpRow => [`gridnode ${other}`, `same as gridnode ${name}`])
-  const notes = command.notes === undefined ? ''
-    : `.SH NOTES\n${roff(command.notes).replaceAll('\n\n', '\n.PP\n')}\n`
-  return `${nameSection(`gridnode-${name}`, summary)}.SH SYNOPSIS\n` +
+    section(
+      heading,
+      Object.entries(table).map(([key, spec]) => [
+        `${spec.short === undefined ? '' : `-${spec.short}, `}${longForm(key, spec)}`,
+        spec.help,
+      ]),
+    ),
+  )
+  const others = otherNames(commands, name).map((other): HelpRow => [
+    `gridnode ${other}`,
+    `same as gridnode ${name}`,
+  ])
+  const notes =
+    command.notes === undefined
+      ? ''
+      : `.SH NOTES\n${roff(command.notes).replaceAll('\n\n', '\n.PP\n')}\n`
+  return (
+    `${nameSection(`gridnode-${name}`, summary)}.SH SYNOPSIS\n` +
     verbatim(usageLines(name, commands[name]!, command).join('\n')) +
     `.SH DESCRIPTION\n${roff(command.about)}\n` +
-    section('subcommands', subcommandRows(commands, name)) + optionLists.join('') +
-    section('aliases', [...others, ...aliasRows(command)]) + section('examples', command.examples) +
+    section('subcommands', subcommandRows(commands, name)) +
+    optionLists.join('') +
+    section('aliases', [...others, ...aliasRows(command)]) +
+    section('examples', command.examples) +
     `${notes}.SH SEE ALSO\n.BR gridnode (1)\n`
+  )
 }
 
 function textPage(name: string, summary: string, text: string): string {
-  return `${nameSection(name, summary)}.SH DESCRIPTION\n${verbatim(text)}` +
+  return (
+    `${nameSection(name, summary)}.SH DESCRIPTION\n${verbatim(text)}` +
     '.SH SEE ALSO\n.BR gridnode (1)\n'
+  )
 }

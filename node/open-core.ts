@@ -3,63 +3,49 @@
 
 import { join, resolve } from 'node:path'
 import type { Write } from '../protocol/base/tables.ts'
-import type { Effect } from '../protocol/machine/model/effects.ts'
+import { submittedGuestCores } from '../protocol/machine/host/guest-capacity.ts'
 import { whyNoUrgentStatements } from '../protocol/machine/links/readiness.ts'
+import type { Effect } from '../protocol/machine/model/effects.ts'
 import { schedulerAccountFor } from '../protocol/rules/jobs/users/billing-rules.ts'
 import { addressesMax } from '../protocol/rules/ledger/membership.ts'
-import { clock } from './system/clock.ts'
+import type { CurrentConfig } from './config/current-config.ts'
 import { queuesIn } from './config/prices.ts'
-import { cosignaturesOf } from './ledger/cosignatures.ts'
-import type { LiveLog } from './ledger/live-log.ts'
-import { openLiveLog } from './ledger/live-log.ts'
-import { openPeerLog } from './ledger/peer-log.ts'
-import { openPayerReplays } from './ledger/replay-payer.ts'
-import type { Lanes } from './loop/lanes.ts'
-import { openLanes } from './loop/lanes.ts'
-import { progressOf } from './views/jobs/transfer-progress.ts'
-import { openOverview } from './views/jobs/overview.ts'
-import type { Tally } from './monitoring/tally.ts'
-import { openTally } from './monitoring/tally.ts'
-import { get, viewOf } from './loop/tables.ts'
-import type { Watchers } from './loop/watchers.ts'
-import { openWatchers } from './loop/watchers.ts'
-import type { Loop, LoopPorts } from './loop/loop.ts'
-import { createLoop } from './loop/loop.ts'
-import type { Network } from './net/interface.ts'
-import type { PerformParts } from './perform.ts'
-import { perform } from './perform.ts'
-import type { Opened } from './system/opened.ts'
-import type { Measurements } from './system/measurements.ts'
-import { openMeasurements } from './system/measurements.ts'
-import { messageOf, Problem } from './system/failure.ts'
+import { resultBytesMax } from './config/settings.ts'
+import { openProjectSlices } from './home/project-slices.ts'
+import { isProjectQuestion } from './home/slice-request.ts'
 import { openBidder } from './host/bidder.ts'
+import { withGuestCores } from './host/guest-cores.ts'
+import { spoolRoom } from './host/spool-space.ts'
 import { withJobAccounts } from './host/sudo-workspace.ts'
 import { openTaskDoor } from './host/task-access.ts'
-import { membersOf } from './self.ts'
+import { watchScheduler, type Watch } from './host/watch-scheduler.ts'
+import { cosignaturesOf } from './ledger/cosignatures.ts'
+import { openLiveLog, type LiveLog } from './ledger/live-log.ts'
+import { openPeerLog } from './ledger/peer-log.ts'
+import { openPayerReplays } from './ledger/replay-payer.ts'
+import { openLanes, type Lanes } from './loop/lanes.ts'
+import { createLoop, type Loop, type LoopPorts } from './loop/loop.ts'
+import { get, viewOf } from './loop/tables.ts'
+import { openWatchers, type Watchers } from './loop/watchers.ts'
+import { openTally, type Tally } from './monitoring/tally.ts'
+import type { Network } from './net/interface.ts'
 import { driverFor, unusable } from './open-driver.ts'
 import { openNetwork } from './open-network.ts'
-import { openProjectSlices } from './home/project-slices.ts'
-import type { Serving } from './serving.ts'
-import { openServing } from './serving.ts'
-import { spoolRoom } from './host/spool-space.ts'
+import type { Storage, StorageParts } from './open-storage.ts'
+import { perform, type PerformParts } from './perform.ts'
 import type { Driver } from './scheduler/driver.ts'
-import type { MeasuredDriver } from './scheduler/measured-driver.ts'
-import { measuredDriver } from './scheduler/measured-driver.ts'
-import { resultBytesMax } from './config/settings.ts'
+import { measuredDriver, type MeasuredDriver } from './scheduler/measured-driver.ts'
+import { membersOf } from './self.ts'
+import { isJobRequest, openServing, type Serving } from './serving.ts'
 import { openWorkspace } from './staging/workspace.ts'
 import { markName, markOf, raiseMarkTo } from './store/high-water-mark.ts'
-import { submittedGuestCores } from '../protocol/machine/host/guest-capacity.ts'
-import { withGuestCores } from './host/guest-cores.ts'
-import type { Watch } from './host/watch-scheduler.ts'
-import { watchScheduler } from './host/watch-scheduler.ts'
-import type { CurrentConfig } from './config/current-config.ts'
+import { clock } from './system/clock.ts'
+import { messageOf, Problem } from './system/failure.ts'
 import { Listeners } from './system/listeners.ts'
-import type { Phase } from './system/opened.ts'
-import { openPhase } from './system/opened.ts'
-import { isProjectQuestion } from './home/slice-request.ts'
-import { isJobRequest } from './serving.ts'
-import type { Storage, StorageParts } from './open-storage.ts'
-import type { Overview } from './views/jobs/overview.ts'
+import { openMeasurements, type Measurements } from './system/measurements.ts'
+import { openPhase, type Opened, type Phase } from './system/opened.ts'
+import { openOverview, type Overview } from './views/jobs/overview.ts'
+import { progressOf } from './views/jobs/transfer-progress.ts'
 
 const stagingLanes = 8
 const schedulingLanes = 4
@@ -103,9 +89,15 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const { site } = parts.self
   const watchers = openWatchers()
   const workspace = opened.add(
-    withJobAccounts(await openWorkspace({
-      spool: resolve(directory, config.staging.jobsDirectory), store: chunks, logger,
-    })), (one) => one.close())
+    withJobAccounts(
+      await openWorkspace({
+        spool: resolve(directory, config.staging.jobsDirectory),
+        store: chunks,
+        logger,
+      }),
+    ),
+    (one) => one.close(),
+  )
   const measures = opened.add(openMeasurements(), (one) => one.stop())
   const driver = await startDriver(parts, opened, measures)
   const overview = openOverview(tables, site)
@@ -118,7 +110,8 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const effects = new Listeners<[Effect]>()
   const loop = opened.add(
     openLoop(parts, { commit: measures.commit, writing }, (effect) => effects.notify(effect)),
-    (one) => one.stop())
+    (one) => one.stop(),
+  )
   const { onServed, onProgress } = progressOf(loop, watchers)
   const liveLog = await openLog(parts)
   const log = openPeerLog(liveLog)
@@ -133,17 +126,20 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   opened.add(network, (one) => one.stop())
   const slices = opened.add(
     openProjectSlices({ self: () => current.self, loop, watchers, network, logger }),
-    (one) => one.stop())
+    (one) => one.stop(),
+  )
   serving.register({ matches: isProjectQuestion, handle: slices.answer })
   const shared = { site, loop, network, store: chunks, logger }
-  const lanes = (width: number): Lanes =>
-    opened.add(openLanes(width, logger), (one) => one.stop())
+  const lanes = (width: number): Lanes => opened.add(openLanes(width, logger), (one) => one.stop())
   const bidder = opened.add(openBidder({ loop, logger }, config.market.bidder), (one) => one.stop())
   const noticesQueued = new Listeners()
   const pollRequested = new Listeners()
   const performers: PerformParts = {
     host: {
-      ...shared, driver, workspace, outputBytesMax: resultBytesMax(config),
+      ...shared,
+      driver,
+      workspace,
+      outputBytesMax: resultBytesMax(config),
       chargeAccount: (owner) =>
         schedulerAccountFor(current.self.billing?.schedulerAccounts ?? [], owner),
     },
@@ -173,7 +169,16 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     watch.look()
   })
   return {
-    loop, driver, network, serving, watchers, liveLog, measures, overview, tally, noticesQueued,
+    loop,
+    driver,
+    network,
+    serving,
+    watchers,
+    liveLog,
+    measures,
+    overview,
+    tally,
+    noticesQueued,
   }
 }
 
@@ -183,11 +188,15 @@ async function startDriver(
   measures: Measurements,
 ): Promise<MeasuredDriver> {
   const measured = measuredDriver(driverFor(config, directory), measures.scheduler)
-  const driver = opened.add(withGuestCores(measured, {
-    stateDirectory: join(directory, config.scheduler.kind, 'guests'), logger,
-    coresMax: () => current.config.guests?.cores ?? 0,
-    submittedCores: () => submittedGuestCores(viewOf(tables), self.site),
-  }), (one) => one.stop())
+  const driver = opened.add(
+    withGuestCores(measured, {
+      stateDirectory: join(directory, config.scheduler.kind, 'guests'),
+      logger,
+      coresMax: () => current.config.guests?.cores ?? 0,
+      submittedCores: () => submittedGuestCores(viewOf(tables), self.site),
+    }),
+    (one) => one.stop(),
+  )
   await driver.start().catch((cause: unknown) => {
     const why = messageOf(cause)
     throw new Problem('scheduler', `the ${driver.kind} scheduler cannot be used: ${why}`)
@@ -227,16 +236,20 @@ function openLoop(
     },
     commit: (writes, written) => {
       const end = commit.begin()
-      void store.commit(writes).then(() => undefined, asError).then((failure) => {
-        end()
-        written(failure)
-      })
+      void store
+        .commit(writes)
+        .then(() => undefined, asError)
+        .then((failure) => {
+          end()
+          written(failure)
+        })
     },
     ...(writing && { writing }),
     perform: act,
     broken: (kind, error) => {
       logger.error('a step broke and was left out; this is a bug of gridnode', {
-        kind, error: error.stack ?? error.message,
+        kind,
+        error: error.stack ?? error.message,
       })
     },
     failed: (error) => {
@@ -266,7 +279,9 @@ function openLog({ directory, keys, store, tables, snapshots }: CoreParts): Prom
 }
 
 function openWatch(
-  { directory, config, logger, chunks }: CoreParts, driver: Driver, loop: Loop,
+  { directory, config, logger, chunks }: CoreParts,
+  driver: Driver,
+  loop: Loop,
 ): Watch {
   const { scheduler } = config
   const room = spoolRoom({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
@@ -274,8 +289,8 @@ function openWatch(
     driver,
     loop,
     logger,
-    walltimeSecondsMax: scheduler.kind === 'embedded'
-      ? scheduler.walltimeSecondsMax : Number.MAX_SAFE_INTEGER,
+    walltimeSecondsMax:
+      scheduler.kind === 'embedded' ? scheduler.walltimeSecondsMax : Number.MAX_SAFE_INTEGER,
     spoolBytesFree: () => room.bytesFree(),
     ...config.polling,
   })

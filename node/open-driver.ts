@@ -3,8 +3,8 @@
 import { existsSync, readdirSync, realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { unreachable } from '../protocol/base/assert.ts'
-import type { SlurmConfig } from './config/scheduler.ts'
 import type { Config } from './config/config.ts'
+import type { SlurmConfig } from './config/scheduler.ts'
 import { whyNotRun } from './host/bidder.ts'
 import type { Driver } from './scheduler/driver.ts'
 import { EmbeddedDriver } from './scheduler/embedded/driver.ts'
@@ -12,8 +12,8 @@ import { gridEngineDriver } from './scheduler/grid-engine/driver.ts'
 import { htcondorDriver } from './scheduler/htcondor/driver.ts'
 import { lsfDriver } from './scheduler/lsf/driver.ts'
 import { pbsDriver } from './scheduler/pbs/driver.ts'
-import { slurmDriver } from './scheduler/slurm/driver.ts'
 import { torqueDriver } from './scheduler/pbs/torque.ts'
+import { slurmDriver } from './scheduler/slurm/driver.ts'
 import { keyPath } from './site/identity.ts'
 import { readLastBackup } from './site/last-backup.ts'
 
@@ -32,8 +32,11 @@ export function driverFor(config: Config, directory: string): Driver {
       limits: scheduler.limits,
       ...(scheduler.sandbox !== 'none' && {
         sandbox: {
-          kind: scheduler.sandbox, hide: [directory], show: scheduler.sandboxShow,
-          network: scheduler.sandboxNetwork, view: scheduler.sandboxView,
+          kind: scheduler.sandbox,
+          hide: [directory],
+          show: scheduler.sandboxShow,
+          network: scheduler.sandboxNetwork,
+          view: scheduler.sandboxView,
           hideNow: () => knownBackups(directory),
         },
       }),
@@ -41,13 +44,20 @@ export function driverFor(config: Config, directory: string): Driver {
   }
   const stateDirectory = join(directory, scheduler.kind)
   switch (scheduler.kind) {
-    case 'grid-engine': return gridEngineDriver({ ...scheduler.driver, stateDirectory })
-    case 'pbs': return pbsDriver({ ...scheduler.driver, stateDirectory })
-    case 'torque': return torqueDriver({ ...scheduler.driver, stateDirectory })
-    case 'lsf': return lsfDriver({ ...scheduler.driver, stateDirectory })
-    case 'htcondor': return htcondorDriver({ ...scheduler.driver, stateDirectory })
-    case 'slurm': return slurmFor(scheduler, stateDirectory)
-    default: return unreachable(scheduler)
+    case 'grid-engine':
+      return gridEngineDriver({ ...scheduler.driver, stateDirectory })
+    case 'pbs':
+      return pbsDriver({ ...scheduler.driver, stateDirectory })
+    case 'torque':
+      return torqueDriver({ ...scheduler.driver, stateDirectory })
+    case 'lsf':
+      return lsfDriver({ ...scheduler.driver, stateDirectory })
+    case 'htcondor':
+      return htcondorDriver({ ...scheduler.driver, stateDirectory })
+    case 'slurm':
+      return slurmFor(scheduler, stateDirectory)
+    default:
+      return unreachable(scheduler)
   }
 }
 
@@ -68,15 +78,20 @@ function slurmFor(scheduler: SlurmConfig, stateDirectory: string): Driver {
 
 /** Why a config that is right by itself does not do with this scheduler. */
 export function unusable(config: Config, driver: Driver): string | undefined {
-  const { market: { bidder }, notify: { run, mail } } = config
+  const {
+    market: { bidder },
+    notify: { run, mail },
+  } = config
   const programs = { 'market.bidder': bidder, 'notify.run': run, 'notify.mail': mail }
   for (const [key, program] of Object.entries(programs)) {
     const why = whyNotRun(program, key)
     if (why !== undefined) return why
   }
   if (config.accounts.map.length === 0 || driver.abilities.accounts) return undefined
-  return 'with the embedded executor, accounts.map needs a node that runs as root, and the ' +
+  return (
+    'with the embedded executor, accounts.map needs a node that runs as root, and the ' +
     'sandbox (bubblewrap): fix that, or remove accounts.map'
+  )
 }
 
 /** The last backup, and the copies of a data directory beside it. */
@@ -85,9 +100,11 @@ function knownBackups(directory: string): string[] {
   if (target === undefined) return []
   try {
     const parent = realpathSync(dirname(target))
-    return readdirSync(parent, { withFileTypes: true }).filter((entry) => entry.isDirectory())
+    return readdirSync(parent, { withFileTypes: true })
+      .filter((entry) => entry.isDirectory())
       .map(({ name }) => join(parent, name))
-      .filter((path) => existsSync(keyPath(path, 'network'))).slice(-backupsMax)
+      .filter((path) => existsSync(keyPath(path, 'network')))
+      .slice(-backupsMax)
   } catch {
     // What the daemon cannot list may still be open under its name.
     return [target]

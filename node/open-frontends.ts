@@ -2,39 +2,34 @@
 // API, the web console, the ledger server, metrics and notifications.
 
 import { join } from 'node:path'
-import { openConsole } from './console/listener.ts'
-import { clock } from './system/clock.ts'
-import type { Config } from './config/config.ts'
-import { configFileName } from './config/config.ts'
-import type { LiveLog } from './ledger/live-log.ts'
-import { openUsageFiles } from './ledger/usage-files.ts'
-import { startLogServer } from './ledger/serve-log.ts'
-import type { SiteHealth } from './monitoring/site-health.ts'
-import { openSiteHealth } from './monitoring/site-health.ts'
-import { lastLines } from './notify/last-lines.ts'
-import { openNotices } from './notify/notifier.ts'
-import { openSiteMetrics, serveMetrics } from './monitoring/site-metrics.ts'
-import { openSockets } from './api/sockets.ts'
-import { sendTestMail } from './notify/deliver.ts'
-import { openTrade } from './views/site/trade.ts'
-import { ownSamples, todayView } from './monitoring/today.ts'
-import { historyName, historySamples, openHistory } from './views/site/history.ts'
-import type { Services } from './api/services.ts'
-import { openLogins } from './users/logins.ts'
-import { openUsers } from './users/users.ts'
-import { openUsersUpkeep } from './users/maintenance.ts'
-import type { Opened } from './system/opened.ts'
-import type { Logger } from './system/logger.ts'
-import { version } from './system/version.ts'
-import { openReload } from './config/reload.ts'
-import { unusable } from './open-driver.ts'
 import { jobRequests } from './api/job-requests.ts'
 import { openQuotes } from './api/quotes.ts'
-import type { Phase } from './system/opened.ts'
-import { openPhase } from './system/opened.ts'
-import { isJobRequest } from './serving.ts'
+import type { Services } from './api/services.ts'
+import { openSockets } from './api/sockets.ts'
+import { configFileName, type Config } from './config/config.ts'
+import { openReload, type Reload } from './config/reload.ts'
+import { openConsole } from './console/listener.ts'
+import type { LiveLog } from './ledger/live-log.ts'
+import { startLogServer } from './ledger/serve-log.ts'
+import { openUsageFiles } from './ledger/usage-files.ts'
+import { openSiteHealth, type SiteHealth } from './monitoring/site-health.ts'
+import { openSiteMetrics, serveMetrics } from './monitoring/site-metrics.ts'
+import { ownSamples, todayView } from './monitoring/today.ts'
+import { sendTestMail } from './notify/deliver.ts'
+import { lastLines } from './notify/last-lines.ts'
+import { openNotices } from './notify/notifier.ts'
 import type { Core, CoreParts } from './open-core.ts'
-import type { Reload } from './config/reload.ts'
+import { unusable } from './open-driver.ts'
+import { isJobRequest } from './serving.ts'
+import { clock } from './system/clock.ts'
+import type { Logger } from './system/logger.ts'
+import { openPhase, type Opened, type Phase } from './system/opened.ts'
+import { version } from './system/version.ts'
+import { openLogins } from './users/logins.ts'
+import { openUsersUpkeep } from './users/maintenance.ts'
+import { openUsers } from './users/users.ts'
+import { historyName, historySamples, openHistory } from './views/site/history.ts'
+import { openTrade } from './views/site/trade.ts'
 
 export interface FrontendParts extends CoreParts {
   /** The text of the configuration file at startup. */
@@ -67,22 +62,44 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
   const startedEpochMs = clock.now()
   const users = openUsers({ self: () => current.self, directory, loop, watchers })
   const requests = jobRequests({
-    self, loop, chunks, network, serving, watchers, people: users,
+    self,
+    loop,
+    chunks,
+    network,
+    serving,
+    watchers,
+    people: users,
     operators: () => current.config.operators,
   })
   serving.register({ matches: isJobRequest, handle: requests.answer })
   const health = openSiteHealth({
-    directory, self, loop, chunks, driver, measures, startedEpochMs, network,
-    config: () => current.config, restartKeys: () => current.restartKeys,
+    directory,
+    self,
+    loop,
+    chunks,
+    driver,
+    measures,
+    startedEpochMs,
+    network,
+    config: () => current.config,
+    restartKeys: () => current.restartKeys,
     configRefusal: (next) => unusable(next, driver),
   })
-  const upkeep = opened.add(
-    openUsersUpkeep({ people: users, chunks, directory, logger }), (one) => one.stop())
-  const notices = opened.add(openNotices({
-    site: self.site, loop, files: openUsageFiles(directory), logger,
-    config: () => current.config.notify, health: () => health.look(),
-    lastLines: (job) => lastLines(loop.tables, chunks, job),
-  }), (one) => one.stop())
+  const upkeep = opened.add(openUsersUpkeep({ people: users, chunks, directory, logger }), (one) =>
+    one.stop(),
+  )
+  const notices = opened.add(
+    openNotices({
+      site: self.site,
+      loop,
+      files: openUsageFiles(directory),
+      logger,
+      config: () => current.config.notify,
+      health: () => health.look(),
+      lastLines: (job) => lastLines(loop.tables, chunks, job),
+    }),
+    (one) => one.stop(),
+  )
   core.noticesQueued.add(() => notices.look())
   current.reloaded.add(() => {
     notices.look()
@@ -93,19 +110,39 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     ...network.counters(),
   })
   const metrics = openSiteMetrics({
-    self: () => current.self, loop, overview, tally, measures, health, chunks, driver, version,
-    counters, startedEpochMs, config: () => current.config,
+    self: () => current.self,
+    loop,
+    overview,
+    tally,
+    measures,
+    health,
+    chunks,
+    driver,
+    version,
+    counters,
+    startedEpochMs,
+    config: () => current.config,
   })
-  const reload = openReload({
-    path: join(directory, configFileName), self, loop, logger,
-    refusal: (next) => unusable(next, driver),
-    taken: (...reloaded) => current.update(...reloaded),
-  }, parts.configText)
-  const history = opened.add(openHistory({
-    path: join(directory, historyName), logger,
-    sample: () => historySamples(loop.tables, self.site, clock.now()),
-    own: ownSamples(loop.tables, tally),
-  }), (one) => one.stop())
+  const reload = openReload(
+    {
+      path: join(directory, configFileName),
+      self,
+      loop,
+      logger,
+      refusal: (next) => unusable(next, driver),
+      taken: (...reloaded) => current.update(...reloaded),
+    },
+    parts.configText,
+  )
+  const history = opened.add(
+    openHistory({
+      path: join(directory, historyName),
+      logger,
+      sample: () => historySamples(loop.tables, self.site, clock.now()),
+      own: ownSamples(loop.tables, tally),
+    }),
+    (one) => one.stop(),
+  )
   const trade = openTrade({ tables: loop.tables, store, own: self.site })
   return {
     directory,
@@ -153,7 +190,8 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
 
 /** Serves the ledger over HTTP without authentication, if `ledger.listen` is set. */
 async function serveLog(
-  { config, opened, logger }: { config: Config; opened: Opened; logger: Logger }, log: LiveLog,
+  { config, opened, logger }: { config: Config; opened: Opened; logger: Logger },
+  log: LiveLog,
 ): Promise<void> {
   const { listen } = config.ledger
   if (listen === 'off') return

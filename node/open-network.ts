@@ -5,13 +5,13 @@ import type { Tables } from '../protocol/base/tables.ts'
 import { judgeGossip } from '../protocol/machine/federation/gossip.ts'
 import type { Self } from '../protocol/machine/model/tables.ts'
 import type { Config } from './config/config.ts'
-import type { Serving } from './serving.ts'
 import type { Loop } from './loop/loop.ts'
 import { viewOf } from './loop/tables.ts'
 import type { Watchers } from './loop/watchers.ts'
 import type { GossipTopic, GossipVerdict, Network } from './net/interface.ts'
 import { startNetwork } from './net/network.ts'
 import { membersOf } from './self.ts'
+import type { Serving } from './serving.ts'
 import { clock } from './system/clock.ts'
 import type { Logger } from './system/logger.ts'
 
@@ -51,7 +51,9 @@ export function openNetwork(
 
 /** The topics' validator. */
 function judge(
-  self: Self, loop: Loop, heard: { topic: GossipTopic; from: SiteName; note: string },
+  self: Self,
+  loop: Loop,
+  heard: { topic: GossipTopic; from: SiteName; note: string },
 ): GossipVerdict {
   const now = { nowEpochMs: clock.now() }
   const judged = judgeGossip(viewOf(loop.tables), self, { ...heard, ...now })
@@ -61,7 +63,8 @@ function judge(
 
 async function admit(watchers: Watchers, loop: Loop, encoded: string): Promise<string> {
   const answer = await watchers.ask((request) =>
-    loop.push({ kind: 'joinRequested', request, encoded }))
+    loop.push({ kind: 'joinRequested', request, encoded }),
+  )
   if (answer.kind === 'joined') return answer.encoded
   const refused = answer.kind === 'refused' ? answer : { code: 'internal', detail: 'no answer' }
   throw Object.assign(new Error(refused.detail), { code: refused.code.replaceAll('_', '-') })

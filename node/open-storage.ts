@@ -5,25 +5,24 @@ import { join } from 'node:path'
 import type { Tables } from '../protocol/base/tables.ts'
 import type { Self } from '../protocol/machine/model/tables.ts'
 import type { Config } from './config/config.ts'
-import { databaseName } from './site/enroll.ts'
-import type { Keys } from './site/identity.ts'
-import { readKeys, runningKeyUses } from './site/identity.ts'
-import type { SnapshotFiles } from './store/snapshot-files.ts'
-import { openSnapshotFiles, snapshotsDirectory } from './store/snapshot-files.ts'
-import { requireNewestKeys, readNamedKeys } from './site/key-rings.ts'
-import { get } from './loop/tables.ts'
-import { acquireLock } from './site/lock.ts'
-import { requireFreePorts } from './net/free-ports.ts'
-import type { Logger } from './system/logger.ts'
-import { selfOf } from './self.ts'
 import { chunkGraceMs, releaseOrphans } from './host/spool-space.ts'
-import { openChunkStore } from './staging/chunk-store.ts'
-import type { ChunkStore } from './staging/chunk-store.ts'
-import type { Store } from './store/level.ts'
-import { openStore } from './store/level.ts'
+import { get } from './loop/tables.ts'
+import { requireFreePorts } from './net/free-ports.ts'
+import { selfOf } from './self.ts'
+import { databaseName } from './site/enroll.ts'
+import { readKeys, runningKeyUses, type Keys } from './site/identity.ts'
+import { readNamedKeys, requireNewestKeys } from './site/key-rings.ts'
+import { acquireLock } from './site/lock.ts'
+import { openChunkStore, type ChunkStore } from './staging/chunk-store.ts'
 import { checkMark, markName } from './store/high-water-mark.ts'
-import type { Phase } from './system/opened.ts'
-import { openPhase } from './system/opened.ts'
+import { openStore, type Store } from './store/level.ts'
+import {
+  openSnapshotFiles,
+  snapshotsDirectory,
+  type SnapshotFiles,
+} from './store/snapshot-files.ts'
+import type { Logger } from './system/logger.ts'
+import { openPhase, type Phase } from './system/opened.ts'
 
 export interface StorageParts {
   readonly directory: string
@@ -56,7 +55,8 @@ export function openStorage({ directory, config, logger }: StorageParts): Promis
     const self = selfOf(config, keys, tables)
     const snapshots = openSnapshotFiles(join(directory, snapshotsDirectory))
     const chunks = await openChunkStore({
-      directory: join(directory, 'chunks'), bytesMax: config.staging.spoolBytesMax,
+      directory: join(directory, 'chunks'),
+      bytesMax: config.staging.spoolBytesMax,
       graceMs: chunkGraceMs,
     })
     await releaseOrphans(tables, chunks)

@@ -5,28 +5,31 @@ import { unreachable } from '../protocol/base/assert.ts'
 import { rangesValues } from '../protocol/base/ranges.ts'
 import type { Effect } from '../protocol/machine/model/effects.ts'
 import { encodeMessage } from '../protocol/machine/model/messages.ts'
+import { releaseInputs, takeResult, type HomeParts } from './home/home-work.ts'
+import { layInputs } from './home/inherit-inputs.ts'
 import type { Bidder } from './host/bidder.ts'
-import type { HomeParts } from './home/home-work.ts'
-import { releaseInputs, takeResult } from './home/home-work.ts'
-import type { HostParts } from './host/host-work.ts'
 import { collectTask } from './host/collect-task.ts'
 import {
-  cancelTranche, controlTranche, removeTranche, stageTranche, submitTranche,
+  cancelTranche,
+  controlTranche,
+  removeTranche,
+  stageTranche,
+  submitTranche,
+  type HostParts,
 } from './host/host-work.ts'
-import { layInputs } from './home/inherit-inputs.ts'
-import type { Lanes } from './loop/lanes.ts'
 import { receiptMessages } from './ledger/create-receipts.ts'
 import type { LiveLog } from './ledger/live-log.ts'
-import type { PayerReplays } from './ledger/replay-payer.ts'
-import { readEntries, readPlaces, searchName } from './ledger/read-entries.ts'
 import { dropEntries } from './ledger/prune.ts'
-import type { SnapshotFiles } from './store/snapshot-files.ts'
-import { deniedHead, headMessage } from './ledger/show-head.ts'
+import { readEntries, readPlaces, searchName } from './ledger/read-entries.ts'
+import type { PayerReplays } from './ledger/replay-payer.ts'
 import { historyMessage } from './ledger/send-history.ts'
+import { deniedHead, headMessage } from './ledger/show-head.ts'
+import type { Lanes } from './loop/lanes.ts'
 import { get } from './loop/tables.ts'
 import type { Watchers } from './loop/watchers.ts'
 import type { Network } from './net/interface.ts'
 import type { Store } from './store/level.ts'
+import type { SnapshotFiles } from './store/snapshot-files.ts'
 
 export interface PerformParts {
   readonly host: HostParts
@@ -72,7 +75,9 @@ export function perform(parts: PerformParts, effect: Effect): void {
       return clearing.run('heads', async () => {
         const signed = await parts.log.checkpoint()
         host.loop.push({
-          kind: 'headShown', size: signed.head.frontier.size, note: signed.note,
+          kind: 'headShown',
+          size: signed.head.frontier.size,
+          note: signed.note,
         })
         for (const { site, known } of to) {
           const message = await headMessage(parts.log, { known, also: 0 }, signed)
@@ -109,12 +114,16 @@ export function perform(parts: PerformParts, effect: Effect): void {
     }
     case 'replayPayer': {
       const { home: payer, hold, size, root, epoch, closedBy } = effect
-      return staging.run(`replay ${hold}`, async (signal) => {
-        const head = { size, root, epoch, closedBy }
-        const { holds, detail } = await parts.payers.upTo(payer, head, signal)
-        if (!holds) host.logger.warn('a hold on an allocation is refused', { hold, detail })
-        host.loop.push({ kind: 'payerReplayed', hold, holds, detail })
-      }, payer)
+      return staging.run(
+        `replay ${hold}`,
+        async (signal) => {
+          const head = { size, root, epoch, closedBy }
+          const { holds, detail } = await parts.payers.upTo(payer, head, signal)
+          if (!holds) host.logger.warn('a hold on an allocation is refused', { hold, detail })
+          host.loop.push({ kind: 'payerReplayed', hold, holds, detail })
+        },
+        payer,
+      )
     }
     case 'readEntries':
       return clearing.run(searchName(effect), async () => {
@@ -128,8 +137,10 @@ export function perform(parts: PerformParts, effect: Effect): void {
         parts.network.send(to, encodeMessage(message))
       })
     }
-    case 'raiseMark': return parts.raiseMark()
-    case 'alarm': return host.logger.error(effect.detail)
+    case 'raiseMark':
+      return parts.raiseMark()
+    case 'alarm':
+      return host.logger.error(effect.detail)
     case 'readPlaces': {
       const { site, places } = effect
       return clearing.run(`places ${places.join()}`, async () => {
@@ -137,11 +148,16 @@ export function perform(parts: PerformParts, effect: Effect): void {
         for (const one of taken) host.loop.push(one)
       })
     }
-    case 'publishOffer': return parts.network.publish('offers', effect.note)
-    case 'publishCall': return parts.network.publish('announcements', effect.note)
-    case 'connectMembers': return parts.connectMembers()
-    case 'reach': return parts.network.reach(effect.site)
-    case 'askBidder': return parts.bidder.ask(effect.question, effect.about)
+    case 'publishOffer':
+      return parts.network.publish('offers', effect.note)
+    case 'publishCall':
+      return parts.network.publish('announcements', effect.note)
+    case 'connectMembers':
+      return parts.connectMembers()
+    case 'reach':
+      return parts.network.reach(effect.site)
+    case 'askBidder':
+      return parts.bidder.ask(effect.question, effect.about)
     case 'stageTranche': {
       const { tranche } = effect
       const home = get(host.loop.tables, 'hostTranches', tranche)?.home
@@ -172,7 +188,8 @@ export function perform(parts: PerformParts, effect: Effect): void {
     case 'collectTask': {
       const { tranche, task } = effect
       return staging.run(`collect ${tranche}/${task}`, (signal) =>
-        collectTask(host, tranche, task, signal))
+        collectTask(host, tranche, task, signal),
+      )
     }
     case 'removeTranche': {
       const { tranche } = effect
@@ -187,17 +204,24 @@ export function perform(parts: PerformParts, effect: Effect): void {
     case 'takeResult':
       // The tranche is in the name: after a lapse another host's result may be due while the first
       // host's transfer still hangs.
-      return staging.run(`take ${effect.job}/${effect.task} ${effect.tranche}`, (signal) =>
-        takeResult(home, effect, signal), effect.host)
+      return staging.run(
+        `take ${effect.job}/${effect.task} ${effect.tranche}`,
+        (signal) => takeResult(home, effect, signal),
+        effect.host,
+      )
     case 'layInputs':
       return staging.run(`inputs ${effect.job}`, (signal) => layInputs(home, effect, signal))
     case 'releaseInputs': {
       const { job } = effect
       return clearing.run(`inputs ${job}`, () => releaseInputs(home, job))
     }
-    case 'giveNotices': return parts.giveNotices()
-    case 'answer': return parts.watchers.answered(effect.request, effect.answer)
-    case 'jobChanged': return parts.watchers.changed(effect.job)
-    default: return unreachable(effect)
+    case 'giveNotices':
+      return parts.giveNotices()
+    case 'answer':
+      return parts.watchers.answered(effect.request, effect.answer)
+    case 'jobChanged':
+      return parts.watchers.changed(effect.job)
+    default:
+      return unreachable(effect)
   }
 }

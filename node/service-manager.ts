@@ -5,8 +5,7 @@ import { printable } from '../protocol/base/printable.ts'
 import type { HealthResponse } from './http/api/health.ts'
 import type { SiteHealth } from './monitoring/site-health.ts'
 import { run } from './scheduler/processes/exec.ts'
-import type { Timer } from './system/clock.ts'
-import { clock } from './system/clock.ts'
+import { clock, type Timer } from './system/clock.ts'
 import { messageOf } from './system/failure.ts'
 
 export interface ServiceManager {
@@ -33,9 +32,13 @@ export function openServiceManager(env: NodeJS.ProcessEnv): ServiceManager {
   const manager: ServiceManager = {
     watch(health) {
       if (!socket) return
-      timer = clock.after(watchMs, () => void look(health).finally(() => {
-        if (timer) manager.watch(health)
-      }))
+      timer = clock.after(
+        watchMs,
+        () =>
+          void look(health).finally(() => {
+            if (timer) manager.watch(health)
+          }),
+      )
     },
     stop() {
       timer?.stop()
@@ -45,7 +48,8 @@ export function openServiceManager(env: NodeJS.ProcessEnv): ServiceManager {
       if (!socket) return undefined
       try {
         const { code, stderr } = await run(['systemd-notify', ...lines], {
-          timeoutMs, env: { NOTIFY_SOCKET: socket, PATH: path },
+          timeoutMs,
+          env: { NOTIFY_SOCKET: socket, PATH: path },
         })
         return code === 0 ? undefined : `systemd-notify failed (${code}): ${stderr.trim()}`
       } catch (error) {
@@ -61,7 +65,7 @@ export function openServiceManager(env: NodeJS.ProcessEnv): ServiceManager {
       ...(watchdog !== undefined && health.isAlive() ? ['WATCHDOG=1'] : []),
       ...(status === told ? [] : [`STATUS=${status}`]),
     ]
-    if (lines.length > 0 && await manager.tell(...lines) === undefined) told = status
+    if (lines.length > 0 && (await manager.tell(...lines)) === undefined) told = status
   }
   return manager
 }
@@ -72,6 +76,7 @@ function statusOf({ peersUp, peersKnown, findings }: HealthResponse): string {
   const sites = `${peersUp} of ${peersKnown} other sites can be reached`
   const isDrained = findings.some(({ check }) => check === 'drained')
   if (!worst) return `${sites}, ${isDrained ? 'drained' : 'all is well'}`
-  return printable(`${sites}; ${worst.severity}: ${worst.text}${
-    more.length > 0 ? ` (+${more.length})` : ''}`)
+  return printable(
+    `${sites}; ${worst.severity}: ${worst.text}${more.length > 0 ? ` (+${more.length})` : ''}`,
+  )
 }

@@ -2,22 +2,27 @@
 // the output of running tasks, and the log to every member. The records decide who may have a
 // chunk.
 
-import type { Hash, SiteName } from '../protocol/base/ids.ts'
+import { toBase64 } from '../protocol/base/crypto.ts'
+import { decode, encode } from '../protocol/base/encoding.ts'
+import {
+  parseContractId,
+  parseHash,
+  parseTrancheId,
+  type Hash,
+  type SiteName,
+} from '../protocol/base/ids.ts'
 import { limits } from '../protocol/base/limits.ts'
-import { parseContractId, parseHash, parseTrancheId } from '../protocol/base/ids.ts'
+import { integer, oneOf, record, shaped, trancheId } from '../protocol/base/shape.ts'
 import { taskKey } from '../protocol/machine/model/tables.ts'
 import { chunksOf } from '../protocol/rules/jobs/manifest.ts'
-import { decode, encode } from '../protocol/base/encoding.ts'
-import { integer, oneOf, record, shaped, trancheId } from '../protocol/base/shape.ts'
 import type { PeerLog } from './ledger/peer-log.ts'
-import { get } from './loop/tables.ts'
 import type { Loop } from './loop/loop.ts'
+import { get } from './loop/tables.ts'
 import type { ChunkStore } from './staging/chunk-store.ts'
 import { decodeRequest } from './staging/frames.ts'
 import { serve } from './staging/serve.ts'
 import { loadTree } from './staging/stored-tree.ts'
 import type { Workspace } from './staging/workspace.ts'
-import { toBase64 } from '../protocol/base/crypto.ts'
 
 export interface ServingParts {
   readonly loop: Loop

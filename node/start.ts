@@ -7,17 +7,14 @@ import { join, resolve } from 'node:path'
 import type { SiteName } from '../protocol/base/ids.ts'
 import { limits } from '../protocol/base/limits.ts'
 import { configFileName, localMachine, parseConfig, readText } from './config/config.ts'
-import type { SiteHealth } from './monitoring/site-health.ts'
-import { sitesToAsk } from './views/site/site-view.ts'
-import type { Logger } from './system/logger.ts'
-import { stderrLogger } from './system/logger.ts'
 import { CurrentConfig } from './config/current-config.ts'
-import type { Phase } from './system/opened.ts'
-import { openPhase } from './system/opened.ts'
-import type { CoreOptions } from './open-core.ts'
-import { openCore } from './open-core.ts'
+import type { SiteHealth } from './monitoring/site-health.ts'
+import { openCore, type CoreOptions } from './open-core.ts'
 import { openFrontends } from './open-frontends.ts'
 import { openStorage } from './open-storage.ts'
+import { stderrLogger, type Logger } from './system/logger.ts'
+import { openPhase, type Phase } from './system/opened.ts'
+import { sitesToAsk } from './views/site/site-view.ts'
 
 export interface StartOptions extends CoreOptions {
   readonly directory: string
@@ -52,19 +49,25 @@ export async function start(options: StartOptions): Promise<RunningNode> {
     const { socketPath, health, reload } = opened.add(await openFrontends(parts, core), closePhase)
     const addresses = core.network.addresses()
     logger.info('the site is up', {
-      site: self.site, federation: self.federation.slice(0, 16), addresses,
-      scheduler: config.scheduler.kind, socket: socketPath,
+      site: self.site,
+      federation: self.federation.slice(0, 16),
+      addresses,
+      scheduler: config.scheduler.kind,
+      socket: socketPath,
     })
     const lacking = sitesToAsk(storage.tables, self.site)
     if (lacking.length > 0) {
-      logger.warn('this site asks other sites for what its ledger lacks; nothing new is begun with '
-        + 'one before it has answered', { sites: lacking.slice(0, 20), all: lacking.length })
+      logger.warn(
+        'this site asks other sites for what its ledger lacks; nothing new is begun with ' +
+          'one before it has answered',
+        { sites: lacking.slice(0, 20), all: lacking.length },
+      )
     }
     return { site: self.site, socketPath, addresses, health, reload: () => void reload() }
   })
   let stopping: Promise<void> | undefined
   return {
     ...running,
-    stop: () => stopping ??= close().then(() => logger.info('the site has stopped')),
+    stop: () => (stopping ??= close().then(() => logger.info('the site has stopped'))),
   }
 }

@@ -152,7 +152,8 @@ export function difference(actual: unknown, expected: unknown): string {
   const changed = rows.map((row) => !row.startsWith(' '))
   if (!changed.includes(true)) return `both read the same, yet differ within:\n${left.join('\n')}`
   const near = rows.map((_, index) =>
-    changed.slice(Math.max(0, index - contextLines), index + contextLines + 1).includes(true))
+    changed.slice(Math.max(0, index - contextLines), index + contextLines + 1).includes(true),
+  )
   const kept: string[] = ['- actual', '+ expected', '']
   rows.forEach((row, index) => {
     if (near[index]) kept.push(row)
@@ -166,8 +167,12 @@ function lineDiff(left: readonly string[], right: readonly string[]): string[] {
   let head = 0
   while (head < left.length && head < right.length && left[head] === right[head]) head += 1
   let tail = 0
-  while (tail < left.length - head && tail < right.length - head &&
-    left[left.length - 1 - tail] === right[right.length - 1 - tail]) tail += 1
+  while (
+    tail < left.length - head &&
+    tail < right.length - head &&
+    left[left.length - 1 - tail] === right[right.length - 1 - tail]
+  )
+    tail += 1
   const middle = middleDiff(
     left.slice(head, left.length - tail),
     right.slice(head, right.length - tail),
@@ -188,9 +193,10 @@ function middleDiff(left: readonly string[], right: readonly string[]): string[]
   const at = (row: number, column: number): number => best[row * width + column] ?? 0
   for (let row = left.length - 1; row >= 0; row -= 1) {
     for (let column = right.length - 1; column >= 0; column -= 1) {
-      best[row * width + column] = left[row] === right[column]
-        ? at(row + 1, column + 1) + 1
-        : Math.max(at(row + 1, column), at(row, column + 1))
+      best[row * width + column] =
+        left[row] === right[column]
+          ? at(row + 1, column + 1) + 1
+          : Math.max(at(row + 1, column), at(row, column + 1))
     }
   }
   const rows: string[] = []

@@ -3,7 +3,7 @@
 // takes 20 s
 
 import { spawn, spawnSync } from 'node:child_process'
-import { mkdirSync, readFileSync, writeFileSync, existsSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { readProcess } from '../node/scheduler/processes/process-table.ts'
 import { ok, refuse, type Outcome } from '../protocol/base/outcome.ts'
@@ -76,8 +76,20 @@ claims('equal looks into maps, sets, bigints, bytes and undefined properties', (
 })
 
 claims('a difference is shown line by line', () => {
-  const left = { name: 'x', held: new Map([['site-a', 5n], ['site-b', 7n]]) }
-  const right = { name: 'x', held: new Map([['site-a', 5n], ['site-b', 8n]]) }
+  const left = {
+    name: 'x',
+    held: new Map([
+      ['site-a', 5n],
+      ['site-b', 7n],
+    ]),
+  }
+  const right = {
+    name: 'x',
+    held: new Map([
+      ['site-a', 5n],
+      ['site-b', 8n],
+    ]),
+  }
   const error = assert.throws(() => claimIn(() => assert.equal(left, right)), /values differ/)
   const details = String((error.cause as { details?: string }).details)
   assert.match(details, /^- +'site-b' => 7n$/m)
@@ -101,12 +113,14 @@ claims('throws and rejects demand the pattern and hold it against the message', 
 })
 
 claims('refused and accepted open an outcome', () => {
-  type Refusal = { reason: 'full', room: number } | { reason: 'stale' }
+  type Refusal = { reason: 'full'; room: number } | { reason: 'stale' }
   const full = refuse({ reason: 'full', room: 3 }) as Outcome<number, Refusal>
   assert.equal(assert.refused(full, 'full').room, 3)
   assert.throws(() => claimIn(() => assert.refused(full, 'stale')), /'stale', got 'full'/)
-  assert.throws(() => claimIn(() => assert.refused(ok(1) as Outcome<number, Refusal>, 'full')),
-    /it was accepted/)
+  assert.throws(
+    () => claimIn(() => assert.refused(ok(1) as Outcome<number, Refusal>, 'full')),
+    /it was accepted/,
+  )
   assert.equal(assert.accepted(ok(4)), 4)
   assert.throws(() => claimIn(() => assert.accepted(full)), /it was refused/)
 })
@@ -126,11 +140,16 @@ patience('ends when its process has exited, and accepts what that did last', asy
   const file = join(ctx.tmp(), 'made')
   const child = spawn('sh', ['-c', ': >"$0"; exit 3', file])
   const unless = exitOf(child)
-  await assert.rejects(eventually(() => false, { what: 'a reply', unless }),
-    /stopped waiting for a reply: sh -c .* exited with 3/)
+  await assert.rejects(
+    eventually(() => false, { what: 'a reply', unless }),
+    /stopped waiting for a reply: sh -c .* exited with 3/,
+  )
   assert.equal(await eventually(() => existsSync(file), { unless }), true)
   const missing = spawn(join(ctx.tmp(), 'missing')).on('error', () => undefined)
-  await assert.rejects(eventually(() => false, { unless: exitOf(missing) }), /missing exited/)
+  await assert.rejects(
+    eventually(() => false, { unless: exitOf(missing) }),
+    /missing exited/,
+  )
 })
 
 patience('gives the first truthy answer, and forgives errors until then', async () => {
@@ -145,15 +164,23 @@ patience('gives the first truthy answer, and forgives errors until then', async 
 
 patience('shows the last answer when time is up, also after a hanging question', async () => {
   const brief = { timeoutSeconds: 0.05, what: 'the pot boils' }
-  const error = await assert.rejects(eventually(() => null, brief), /not so within.*the pot boils/)
+  const error = await assert.rejects(
+    eventually(() => null, brief),
+    /not so within.*the pot boils/,
+  )
   assert.match((error as Error & { details: string }).details, /last answer: null/)
-  await assert.rejects(eventually(() => new Promise(() => undefined), brief), /not so within/)
+  await assert.rejects(
+    eventually(() => new Promise(() => undefined), brief),
+    /not so within/,
+  )
 })
 
 const files = suite('a test file')
 
 files('runs its suites without being told, with hooks in order', (ctx) => {
-  const { code, result, text } = runFile(ctx, `HARNESS
+  const { code, result, text } = runFile(
+    ctx,
+    `HARNESS
     const log: string[] = []
     const t = suite('s')
     t.before(() => log.push('before'))
@@ -162,10 +189,16 @@ files('runs its suites without being told, with hooks in order', (ctx) => {
     t.after(() => console.log('LOG ' + log.join(' ')))
     await new Promise((resolve) => setTimeout(resolve, 20))
     t('one', (ctx) => { ctx.after(() => log.push('2nd')); ctx.after(() => log.push('1st')) })
-    t('two', async () => { assert.equal(1, 1) })`)
+    t('two', async () => { assert.equal(1, 1) })`,
+  )
   assert.equal(code, 0)
   assert.equal(result, {
-    passed: 2, failures: [], causes: {}, skipped: [], leftOut: 0, complete: true,
+    passed: 2,
+    failures: [],
+    causes: {},
+    skipped: [],
+    leftOut: 0,
+    complete: true,
   })
   assert.match(text, 'LOG before each each after 1st 2nd each each after')
 })
@@ -182,14 +215,19 @@ files('fails when it cannot be loaded, in either half of its evaluation', (ctx) 
   const half = runFile(ctx, 'HARNESS\nsuite("s")("a", () => undefined)\nthrow new Error("halfway")')
   assert.equal(half.code, 1)
   assert.match(half.text, 'halfway')
-  const late = runFile(ctx, `HARNESS
+  const late = runFile(
+    ctx,
+    `HARNESS
     suite("s")("a", () => undefined)
-    await Promise.reject(new Error("later"))`)
+    await Promise.reject(new Error("later"))`,
+  )
   assert.equal([late.code, late.result.passed], [1, 0])
 })
 
 files('fails on a broken claim, a time limit, a stray error, an early exit', (ctx) => {
-  const { code, result, text } = runFile(ctx, `HARNESS
+  const { code, result, text } = runFile(
+    ctx,
+    `HARNESS
     const t = suite('s')
     t('claim', () => assert.equal(new Map([[1, 2n]]), new Map([[1, 3n]])))
     t('slow', () => new Promise(() => undefined), { timeoutSeconds: 0.05 })
@@ -202,7 +240,8 @@ files('fails on a broken claim, a time limit, a stray error, an early exit', (ct
       await new Promise(() => undefined)
     })
     t('fine', () => undefined)
-    t('leaves', () => process.exit(0))`)
+    t('leaves', () => process.exit(0))`,
+  )
   assert.equal(code, 1)
   assert.equal(result.passed, 1)
   assert.equal(result.failures, [
@@ -219,7 +258,9 @@ files('fails on a broken claim, a time limit, a stray error, an early exit', (ct
 })
 
 files('fails on hooks and cleanups that fail, and still runs the other cleanups', (ctx) => {
-  const { result, text } = runFile(ctx, `HARNESS
+  const { result, text } = runFile(
+    ctx,
+    `HARNESS
     const a = suite('a')
     a.before(() => { throw new Error('no daemon') })
     a('one', () => console.log('MUST NOT RUN'))
@@ -230,7 +271,8 @@ files('fails on hooks and cleanups that fail, and still runs the other cleanups'
     })
     const c = suite('c')
     c.after(() => { throw new Error('cannot end') })
-    c('three', () => undefined)`)
+    c('three', () => undefined)`,
+  )
   assert.equal(result.failures, ['a › one', 'b › two', 'c › after'])
   assert.notMatch(text, 'MUST NOT RUN')
   for (const words of ['no daemon', 'CLEANED', 'cannot clean', 'cannot end']) {
@@ -239,13 +281,16 @@ files('fails on hooks and cleanups that fail, and still runs the other cleanups'
 })
 
 files('skips one test, or in before the whole suite, with the reason', (ctx) => {
-  const { code, result } = runFile(ctx, `HARNESS
+  const { code, result } = runFile(
+    ctx,
+    `HARNESS
     const a = suite('a')
     a('one', (ctx) => ctx.skip('no slurm here'))
     const b = suite('b')
     b.before((ctx) => ctx.skip('no chromium'))
     b('two', () => undefined)
-    b('three', () => undefined)`)
+    b('three', () => undefined)`,
+  )
   assert.equal(code, 0)
   assert.equal(result.skipped, [
     { name: 'a › one', reason: 'no slurm here' },
@@ -255,32 +300,44 @@ files('skips one test, or in before the whole suite, with the reason', (ctx) => 
 })
 
 files('fails instead of hanging on what it left open', (ctx) => {
-  const { code, result, text } = runFile(ctx, `HARNESS
+  const { code, result, text } = runFile(
+    ctx,
+    `HARNESS
     import { createServer } from 'node:net'
-    suite('s')('opens', () => { createServer().listen(0, '127.0.0.1') })`)
+    suite('s')('opens', () => { createServer().listen(0, '127.0.0.1') })`,
+  )
   assert.equal([code, result.passed], [1, 1])
   assert.equal(result.failures, ['something was left open after the last test'])
   assert.match(text, 'TCPServerWrap')
 })
 
 files('removes the temporary folders of its tests', (ctx) => {
-  const { text } = runFile(ctx, `HARNESS
+  const { text } = runFile(
+    ctx,
+    `HARNESS
     const t = suite('s')
-    t('makes one', (ctx) => { console.log('FOLDER ' + ctx.tmp()); assert.fail('anyway') })`)
+    t('makes one', (ctx) => { console.log('FOLDER ' + ctx.tmp()); assert.fail('anyway') })`,
+  )
   const folder = /FOLDER (.*)/.exec(text)?.[1]
   assert.ok(folder)
   assert.ok(!existsSync(folder))
 })
 
 files('refuses two tests of one name, and tests that come too late', (ctx) => {
-  const twice = runFile(ctx, `HARNESS
+  const twice = runFile(
+    ctx,
+    `HARNESS
     const t = suite('s')
     t('a', () => undefined)
-    t('a', () => undefined)`)
+    t('a', () => undefined)`,
+  )
   assert.match(twice.text, "two tests of suite 's' are called 'a'")
-  const late = runFile(ctx, `HARNESS
+  const late = runFile(
+    ctx,
+    `HARNESS
     const t = suite('s')
-    t('a', () => { t('b', () => undefined) })`)
+    t('a', () => { t('b', () => undefined) })`,
+  )
   assert.match(late.text, "'b' came after the tests had started")
 })
 
@@ -324,8 +381,9 @@ runs('counts skipped tests apart, and as failures with CI=true', (ctx) => {
 
 runs('ends a file at its time limit, after its cleanups, and says where it was', (ctx) => {
   const begun = join(ctx.tmp(), 'begun')
-  const ranFor = (seconds: number): Ran => run(ctx, {
-    'a.test.ts': `// time limit: ${seconds} s
+  const ranFor = (seconds: number): Ran =>
+    run(ctx, {
+      'a.test.ts': `// time limit: ${seconds} s
       HARNESS
       import { writeFileSync } from 'node:fs'
       const t = suite('s')
@@ -336,11 +394,11 @@ runs('ends a file at its time limit, after its cleanups, and says where it was',
         await new Promise(() => undefined)
       })
       t('never comes', () => console.log('MUST NOT RUN'))`,
-  })
+    })
   // Nobody knows how long the file takes to load.
   let seconds = 2
   let ran = ranFor(seconds)
-  while (!existsSync(begun) && seconds < 200) ran = ranFor(seconds *= 4)
+  while (!existsSync(begun) && seconds < 200) ran = ranFor((seconds *= 4))
   const { code, text } = ran
   assert.equal(code, 1)
   assert.match(text, /1 passed, 3 failed$/m)

@@ -29,7 +29,9 @@ export interface Context {
 }
 
 export type Body = (ctx: Context) => unknown
-export interface Limits { readonly timeoutSeconds?: number }
+export interface Limits {
+  readonly timeoutSeconds?: number
+}
 export interface Hook {
   (body: Body, limits?: Limits): void
   each(body: Body, limits?: Limits): void
@@ -48,7 +50,7 @@ export interface FileResult {
   failures: string[]
   /** For failures by name: the error, its details and where it was thrown, in a few lines. */
   causes: Record<string, string>
-  skipped: { name: string, reason: string }[]
+  skipped: { name: string; reason: string }[]
   /** Tests that only the whole check runs. */
   leftOut: number
   complete: boolean
@@ -71,8 +73,13 @@ const timeoutSecondsDefault = 1_200
 const cleanupTimeoutSeconds = 300
 const leftOpenSeconds = Number(process.env['GRIDNODE_TEST_OPEN_SECONDS'] ?? 60)
 
-interface Timed { readonly body: Body, readonly timeoutSeconds: number }
-interface Case extends Timed { readonly name: string }
+interface Timed {
+  readonly body: Body
+  readonly timeoutSeconds: number
+}
+interface Case extends Timed {
+  readonly name: string
+}
 interface SuiteState {
   readonly name: string
   readonly cases: Case[]
@@ -85,7 +92,12 @@ interface SuiteState {
 class Skipped extends Error {}
 
 const result: FileResult = {
-  passed: 0, failures: [], causes: {}, skipped: [], leftOut: 0, complete: false,
+  passed: 0,
+  failures: [],
+  causes: {},
+  skipped: [],
+  leftOut: 0,
+  complete: false,
 }
 const causeLinesMax = 20
 const causeColumnsMax = 300
@@ -105,7 +117,11 @@ export function suite(name: string): Suite {
   demandCollecting(name)
   const state: SuiteState = {
     name: loading === '' ? name : `${loading}: ${name}`,
-    cases: [], before: [], after: [], beforeEach: [], afterEach: [],
+    cases: [],
+    before: [],
+    after: [],
+    beforeEach: [],
+    afterEach: [],
   }
   suites.push(state)
   const add = (caseName: string, body: Body, limits?: Limits): void => {
@@ -127,10 +143,9 @@ export function suite(name: string): Suite {
 }
 
 function hook(once: Timed[], each: Timed[]): Hook {
-  return Object.assign(
-    (body: Body, limits?: Limits) => void once.push(timed(body, limits)),
-    { each: (body: Body, limits?: Limits) => void each.push(timed(body, limits)) },
-  )
+  return Object.assign((body: Body, limits?: Limits) => void once.push(timed(body, limits)), {
+    each: (body: Body, limits?: Limits) => void each.push(timed(body, limits)),
+  })
 }
 
 function timed(body: Body, limits: Limits | undefined): Timed {
@@ -186,7 +201,9 @@ function openScope(): Scope {
 
 /** Runs one body to its end, its time limit, or the first stray error in the process. */
 async function attempt(
-  what: string, timeoutSeconds: number, body: () => unknown,
+  what: string,
+  timeoutSeconds: number,
+  body: () => unknown,
 ): Promise<{ readonly cause: unknown } | undefined> {
   const stray = Promise.withResolvers<never>()
   interrupt = stray.reject
@@ -213,7 +230,7 @@ async function runCase(owner: SuiteState, one: Case, broken: unknown): Promise<v
   const errors: unknown[] = []
   if (stopped) errors.push(new Error('not started: the time limit of the file was reached before'))
   else if (broken) errors.push(broken)
-  else errors.push(...await runSteps(owner, one, scope))
+  else errors.push(...(await runSteps(owner, one, scope)))
   if (errors.length > 0) {
     fail(name, ...errors)
     throw toldAbove
@@ -234,7 +251,7 @@ async function runSteps(owner: SuiteState, one: Case, scope: Scope): Promise<unk
   if (errors.length === 0 && scope.skipReason() === undefined) await take('the test', one)
   scope.expire()
   for (const step of owner.afterEach) await take('after.each', step)
-  return [...errors, ...await scope.close()]
+  return [...errors, ...(await scope.close())]
 }
 
 /** What uvu is given for a failed test; uvu would show its text only when the suite has ended. */
@@ -254,8 +271,10 @@ function fail(name: string, ...errors: readonly unknown[]): void {
   const stack = (error.stack ?? String(first)).split('\n').filter((line) => !ownFrame.test(line))
   const lines = [...stack.slice(0, 1), ...notes, ...stack.slice(1)].filter((note) => note !== '')
   const text = lines.join('\n')
-  result.causes[name] ??= text.split('\n', causeLinesMax)
-    .map((line) => line.slice(0, causeColumnsMax)).join('\n')
+  result.causes[name] ??= text
+    .split('\n', causeLinesMax)
+    .map((line) => line.slice(0, causeColumnsMax))
+    .join('\n')
   process.stdout.write(`\n  FAIL ${name}\n${text.replaceAll(/^/gm, '    ')}\n`)
 }
 
@@ -266,9 +285,7 @@ function announce(name: string): void {
   if (file) writeFileSync(file, [name, ...waits.map((what) => `waiting for ${what}`)].join('; '))
 }
 
-async function runAll(
-  exec: () => Promise<void>, open: typeof Open, words: string,
-): Promise<void> {
+async function runAll(exec: () => Promise<void>, open: typeof Open, words: string): Promise<void> {
   phase = 'running'
   for (const state of suites) {
     const chosen = state.cases.filter((one) => `${state.name} › ${one.name}`.includes(words))
@@ -318,7 +335,7 @@ async function main(files: readonly string[], words: string): Promise<void> {
     announce(current)
   })
   // With this flag, which its own command line sets too, uvu starts nothing before it is told to.
-  const shared = globalThis as { UVU_DEFER?: number, UVU_QUEUE?: unknown[][] }
+  const shared = globalThis as { UVU_DEFER?: number; UVU_QUEUE?: unknown[][] }
   shared.UVU_DEFER = 1
   const uvu = await import('uvu')
   shared.UVU_QUEUE = [[null]]
@@ -352,12 +369,18 @@ const openLooks = 10
 
 /** Looks several times: a process that was paused has had no chance to end before the first. */
 function endUnlessOver(looks: number): void {
-  setTimeout(() => {
-    if (looks > 1) return endUnlessOver(looks - 1)
-    const open = process.getActiveResourcesInfo().filter((name) => name !== 'Timeout').join(', ')
-    fail('something was left open after the last test', `still open: ${open || 'a timer'}`)
-    process.exit(1)
-  }, leftOpenSeconds * 1_000 / openLooks).unref()
+  setTimeout(
+    () => {
+      if (looks > 1) return endUnlessOver(looks - 1)
+      const open = process
+        .getActiveResourcesInfo()
+        .filter((name) => name !== 'Timeout')
+        .join(', ')
+      fail('something was left open after the last test', `still open: ${open || 'a timer'}`)
+      process.exit(1)
+    },
+    (leftOpenSeconds * 1_000) / openLooks,
+  ).unref()
 }
 
 /** The file's time limit: what runs fails, its cleanups get their chance, nothing else starts. */
@@ -390,4 +413,8 @@ function report(code: number): void {
 
 const [, entry = '', ...others] = process.argv
 if (entry.endsWith('.test.ts')) void main([realpathSync(entry)], others[0] ?? '')
-else if (import.meta.main) void main(others.map((file) => realpathSync(file)), '')
+else if (import.meta.main)
+  void main(
+    others.map((file) => realpathSync(file)),
+    '',
+  )

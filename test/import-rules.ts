@@ -10,22 +10,23 @@ import { importsOf, type Import } from './source-text.ts'
  * are joined by `|` do not import each other. Folders that are not here need no order.
  */
 export const orders: Readonly<Record<string, string>> = {
-  'protocol': 'machine | scripts | accounting → rules → base',
+  protocol: 'machine | scripts | accounting → rules → base',
   'protocol/rules': 'audit → market → jobs → ledger',
   'protocol/machine':
     'step → timers → restart | refresh → operator | federation → home | host → ledger → links → ' +
     'model',
-  'protocol/scripts': 'explain-rows | interpreter | site-defaults | site-templates | ' +
+  'protocol/scripts':
+    'explain-rows | interpreter | site-defaults | site-templates | ' +
     'script-modules → script-warnings | job-document | directives → ' +
     'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → options',
-  'node':
+  node:
     'start | service-manager → open-frontends → open-core → open-storage | open-network → ' +
     'self | open-driver | perform → console → api → notify | monitoring | users → ' +
     'views | serving → home | host | site → config | ledger → loop → http | net | scheduler | staging | store → system',
   'node/scheduler':
     'measured-driver → slurm | grid-engine | pbs | lsf | htcondor → batch | embedded → ' +
     'processes → tranche-store | largest → driver',
-  'cli':
+  cli:
     'build | main → command-table → help | completion | man → ' +
     'command-syntax → demo.ts | help-pages → commands → compat | demo → accounting | ' +
     'submit → jobs | verify → base',
@@ -37,16 +38,32 @@ const doors: readonly (readonly [module: string, mayImport: readonly string[]])[
   ['@noble/', ['protocol/base/crypto.ts', 'node/console/page/shared/node-crypto.ts', 'test/']],
   ['sodium-native', ['cli/verify/signature-check.ts', 'test/']],
   ['@marcbachmann/cel-js', ['protocol/rules/jobs/requirements.ts']],
-  ['node:crypto', [
-    'protocol/base/crypto.ts', 'node/system/entropy.ts', 'node/site/identity.ts',
-    'cli/base/user-key.ts', 'test/',
-  ]],
-  ['node:child_process', [
-    'node/scheduler/processes/exec.ts', 'node/scheduler/processes/starter.ts',
-    'node/scheduler/processes/starter-process.ts', 'cli/demo/',
-    'cli/compat/batch/copy-back-helper.ts', 'cli/compat/drmaa/library.ts', 'cli/build/archive.ts',
-    'cli/commands/start.ts', 'cli/base/sign-ssh.ts', 'cli/base/open-browser.ts', 'test/',
-  ]],
+  [
+    'node:crypto',
+    [
+      'protocol/base/crypto.ts',
+      'node/system/entropy.ts',
+      'node/site/identity.ts',
+      'cli/base/user-key.ts',
+      'test/',
+    ],
+  ],
+  [
+    'node:child_process',
+    [
+      'node/scheduler/processes/exec.ts',
+      'node/scheduler/processes/starter.ts',
+      'node/scheduler/processes/starter-process.ts',
+      'cli/demo/',
+      'cli/compat/batch/copy-back-helper.ts',
+      'cli/compat/drmaa/library.ts',
+      'cli/build/archive.ts',
+      'cli/commands/start.ts',
+      'cli/base/sign-ssh.ts',
+      'cli/base/open-browser.ts',
+      'test/',
+    ],
+  ],
   ['node:timers', ['node/system/clock.ts', 'cli/', 'test/']],
   ['node:perf_hooks', ['node/system/clock.ts', 'test/']],
   ['node:worker_threads', ['node/', 'cli/verify/', 'test/']],
@@ -70,9 +87,15 @@ const doors: readonly (readonly [module: string, mayImport: readonly string[]])[
 
 /** What the command line may load, but only when the command that needs it runs. */
 const lazyForCli = [
-  'node/start.ts', 'node/service-manager.ts', 'node/site/enroll.ts', 'node/site/repair.ts',
-  'node/site/lock.ts', 'node/config/reference.ts', 'node/console/offline.ts',
-  'node/site/restore.ts', 'node/console/page-build.ts',
+  'node/start.ts',
+  'node/service-manager.ts',
+  'node/site/enroll.ts',
+  'node/site/repair.ts',
+  'node/site/lock.ts',
+  'node/config/reference.ts',
+  'node/console/offline.ts',
+  'node/site/restore.ts',
+  'node/console/page-build.ts',
 ]
 
 /** What is wrong with the imports of one file, a sentence each, with the line. */
@@ -131,12 +154,15 @@ function orderProblem(path: string, target: string): string | undefined {
 function placeIn(order: string, name: string): number {
   const steps = order.split(' → ').map((step) => step.split(' | '))
   const exact = steps.findIndex((names) => names.includes(name))
-  return exact >= 0 ? exact : steps.findIndex((names) => names.includes(name.replace(/\.tsx?$/, '')))
+  return exact >= 0
+    ? exact
+    : steps.findIndex((names) => names.includes(name.replace(/\.tsx?$/, '')))
 }
 
 function doorProblem(path: string, specifier: string): string | undefined {
-  const door = doors.find(([name]) =>
-    specifier === name || specifier.startsWith(name.endsWith('/') ? name : `${name}/`))
+  const door = doors.find(
+    ([name]) => specifier === name || specifier.startsWith(name.endsWith('/') ? name : `${name}/`),
+  )
   if (door) {
     const allowed = door[1]
     if (allowed.some((prefix) => path.startsWith(prefix))) return undefined

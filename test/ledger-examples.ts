@@ -2,28 +2,48 @@
 // fixed keys, holds and how they end. Run by itself it prints the blocks of that page, for whoever
 // changes the format on purpose. test/vectors/ledger/generate.ts makes its cases of them.
 
-import type { KeyPair } from '../protocol/base/crypto.ts'
-import { toHex } from '../protocol/base/crypto.ts'
+import { toHex, type KeyPair } from '../protocol/base/crypto.ts'
+import { encode } from '../protocol/base/encoding.ts'
 import type { Sid, SiteName } from '../protocol/base/ids.ts'
 import { root } from '../protocol/base/merkle.ts'
-import type { Signer } from '../protocol/base/note.ts'
-import { signNote } from '../protocol/base/note.ts'
-import { encode } from '../protocol/base/encoding.ts'
+import { signNote, type Signer } from '../protocol/base/note.ts'
+import {
+  changeKeys,
+  checkpointText,
+  directionOf,
+  lastIssued,
+  logPublic,
+  openEpoch,
+  sealGenesis,
+  sealKeys,
+} from '../protocol/rules/ledger/ledger.ts'
+import { pairState } from '../protocol/rules/ledger/pairs.ts'
+import { sealRuling } from '../protocol/rules/ledger/ruling.ts'
+import { ledgerState } from '../protocol/rules/ledger/snapshot.ts'
+import {
+  logOrigin,
+  rootSigner,
+  statementSigner,
+  type StatementInput,
+} from '../protocol/rules/ledger/statement.ts'
+import { directionKey, entryKey, openHead } from '../protocol/rules/ledger/tables.ts'
+import { capFor, price } from '../protocol/rules/ledger/tariff.ts'
 import { trancheCommitment } from '../protocol/rules/market/contract.ts'
 import {
-  changeKeys, checkpointText, directionOf, lastIssued, logPublic, openEpoch, sealGenesis, sealKeys,
-} from '../protocol/rules/ledger/ledger.ts'
-import { directionKey, entryKey, openHead } from '../protocol/rules/ledger/tables.ts'
-import { pairState } from '../protocol/rules/ledger/pairs.ts'
-import { ledgerState } from '../protocol/rules/ledger/snapshot.ts'
-import { sealRuling } from '../protocol/rules/ledger/ruling.ts'
-import { logOrigin, rootSigner, statementSigner } from '../protocol/rules/ledger/statement.ts'
-import type { StatementInput } from '../protocol/rules/ledger/statement.ts'
-import { capFor, price } from '../protocol/rules/ledger/tariff.ts'
-import type { TestSite } from './protocol/rules/ledger/sites.ts'
-import {
-  credits, federation, hashOf, hear, keyFor, must, offerInput, say, sidOf, start, step, tariffInput,
+  credits,
+  federation,
+  hashOf,
+  hear,
+  keyFor,
+  must,
+  offerInput,
+  say,
+  sidOf,
+  start,
+  step,
+  tariffInput,
   view,
+  type TestSite,
 } from './protocol/rules/ledger/sites.ts'
 
 export interface Example {
@@ -61,8 +81,11 @@ export function ledgerExamples(): readonly Example[] {
 }
 
 export function ledgerStory(): Story {
-  const [home, host, third] =
-    federation('home.example', 'host.example', 'third.example') as [TestSite, TestSite, TestSite]
+  const [home, host, third] = federation('home.example', 'host.example', 'third.example') as [
+    TestSite,
+    TestSite,
+    TestSite,
+  ]
   const cast: Cast = { home, host, third, examples: [] }
   show(cast, 'federation', entryOf(home, 0), rootSigner(home.name, home.root))
   show(cast, 'genesis', entryOf(home, 1), rootSigner(home.name, home.root))
@@ -75,7 +98,8 @@ export function ledgerStory(): Story {
   newKeys(cast)
   const { head, size } = checkpointOf(cast.home)
   show(cast, 'checkpoint', head, {
-    name: head.slice(0, head.indexOf('\n')), key: keyFor(home.name, 'log'),
+    name: head.slice(0, head.indexOf('\n')),
+    key: keyFor(home.name, 'log'),
   })
   return { examples: cast.examples, sites: [cast.home, cast.host, third], homeSize: size }
 }
@@ -105,10 +129,21 @@ function agree(cast: Cast): Sid {
   const { home, host } = cast
   const posted = tell(cast, [host], { ...tariffInput(rates), to: '*' } as Input, 'tariff')
   tell(cast, [host, home], { kind: 'credit', limit: credits(100_000_000) }, 'credit')
-  const contract = tell(cast, [home, host], offerInput(host, posted, {
-    auction: '7b81f5607a7a3446', walltime_s: 600, lease_s: 600, tasks_max: 100_000, interim_s: 900,
-    exposure_permille: 500, auto_permille: 800, arbiter: cast.third.name,
-  }) as unknown as Input, 'contract, the offer')
+  const contract = tell(
+    cast,
+    [home, host],
+    offerInput(host, posted, {
+      auction: '7b81f5607a7a3446',
+      walltime_s: 600,
+      lease_s: 600,
+      tasks_max: 100_000,
+      interim_s: 900,
+      exposure_permille: 500,
+      auto_permille: 800,
+      arbiter: cast.third.name,
+    }) as unknown as Input,
+    'contract, the offer',
+  )
   tell(cast, [host, home], { kind: 'contract', side: 'agree', contract }, 'contract, the agreement')
   return contract
 }
@@ -126,8 +161,14 @@ function holdInput(contract: Sid, tasks: number, grant: Sid | '' = ''): Input {
   }
 }
 
-const usageInput = (hold: Sid): Input =>
-  ({ kind: 'usage', hold, amount: charge, final: 1, ...used, meter })
+const usageInput = (hold: Sid): Input => ({
+  kind: 'usage',
+  hold,
+  amount: charge,
+  final: 1,
+  ...used,
+  meter,
+})
 
 /** A hold that is paid, one that is declined, one that is given up. */
 function holdsThatEnd(cast: Cast, contract: Sid): void {
@@ -147,30 +188,55 @@ function holdsThatEnd(cast: Cast, contract: Sid): void {
 /** What concerns everybody. */
 function publicWords(cast: Cast): void {
   const { home, host, third } = cast
-  tell(cast, [home], {
-    kind: 'policy',
-    about: 'federation',
-    version: 1,
-    witnesses: [home.name, host.name, third.name],
-    quorum: 3,
-    authorities: [third.name],
-  }, 'policy, of the federation')
-  tell(cast, [third], {
-    kind: 'grant', grantee: home.name, name: 'climate-2025', amount: credits(5_000_000),
-    starts: start, until: start + 31_536_000_000,
-  }, 'grant')
+  tell(
+    cast,
+    [home],
+    {
+      kind: 'policy',
+      about: 'federation',
+      version: 1,
+      witnesses: [home.name, host.name, third.name],
+      quorum: 3,
+      authorities: [third.name],
+    },
+    'policy, of the federation',
+  )
+  tell(
+    cast,
+    [third],
+    {
+      kind: 'grant',
+      grantee: home.name,
+      name: 'climate-2025',
+      amount: credits(5_000_000),
+      starts: start,
+      until: start + 31_536_000_000,
+    },
+    'grant',
+  )
   const { site, epoch, federation: fed, frontier } = openHead(view(home))
   const seen = {
-    origin: logOrigin(site, fed, epoch), size: frontier.size, root: toHex(root(frontier)),
+    origin: logOrigin(site, fed, epoch),
+    size: frontier.size,
+    root: toHex(root(frontier)),
   }
   tell(cast, [host], { kind: 'heads', heads: [seen] }, 'heads')
   const day = Math.floor(start / 86_400_000)
   tell(cast, [host], { kind: 'digest', day, count: 2, root: hashOf('digest') }, 'digest')
   const { size } = openHead(view(host)).frontier
   tell(cast, [host], { kind: 'snapshot', size, state: ledgerState(view(host)) }, 'snapshot')
-  tell(cast, [third], {
-    kind: 'evidence', accused: host.name, epoch: 1, proof: 'double_number', doc: hashOf('evidence'),
-  }, 'evidence')
+  tell(
+    cast,
+    [third],
+    {
+      kind: 'evidence',
+      accused: host.name,
+      epoch: 1,
+      proof: 'double_number',
+      doc: hashOf('evidence'),
+    },
+    'evidence',
+  )
 }
 
 /** Two final usages that the home contests: one ends by agreement, one by the arbiter. */
@@ -178,7 +244,7 @@ function disputes(cast: Cast): void {
   const { home, host, third, examples } = cast
   const contract = sidOf(examples.find(({ kind }) => kind === 'contract, the offer')?.note ?? '')
   const grant = sidOf(examples.find(({ kind }) => kind === 'grant')?.note ?? '')
-  const claimed = (paid: Sid | ''): { readonly hold: Sid, readonly usage: Sid } => {
+  const claimed = (paid: Sid | ''): { readonly hold: Sid; readonly usage: Sid } => {
     const hold = tell(cast, [home, host], holdInput(contract, 2, paid))
     tell(cast, [host, home], { kind: 'held', hold })
     return { hold, usage: tell(cast, [host, home], usageInput(hold)) }
@@ -187,13 +253,27 @@ function disputes(cast: Cast): void {
   const one = claimed('')
   tell(cast, [home, host], { ...contest, ...one, doc: hashOf('dispute') }, 'dispute')
   const resolve = (side: string, more: object): Input => ({ kind: 'resolve', side, ...more })
-  tell(cast, [host, home], resolve('clause', { ...one, amount: credits(20_000), proof: '' }),
-    'resolve, the clause')
-  const offer = tell(cast, [home, host], resolve('offer', {
-    hold: one.hold, amount: credits(20_000),
-  }), 'resolve, the offer')
-  tell(cast, [host, home], resolve('forgive', { hold: one.hold, amount: credits(23_000) }),
-    'resolve, forgiving')
+  tell(
+    cast,
+    [host, home],
+    resolve('clause', { ...one, amount: credits(20_000), proof: '' }),
+    'resolve, the clause',
+  )
+  const offer = tell(
+    cast,
+    [home, host],
+    resolve('offer', {
+      hold: one.hold,
+      amount: credits(20_000),
+    }),
+    'resolve, the offer',
+  )
+  tell(
+    cast,
+    [host, home],
+    resolve('forgive', { hold: one.hold, amount: credits(23_000) }),
+    'resolve, forgiving',
+  )
   tell(cast, [host, home], resolve('agree', { resolve: offer }), 'resolve, the agreement')
   const two = claimed(grant)
   tell(cast, [home, host], { ...contest, ...two, doc: '' })
@@ -208,30 +288,53 @@ function disputes(cast: Cast): void {
 /** What was owed is paid outside, or given up; then both say that their books agree. */
 function settlements(cast: Cast): void {
   const { home, host } = cast
-  const settle = tell(cast, [home, host], {
-    kind: 'settle',
-    side: 'offer',
-    amount: credits(40_000),
-    payer: 'author',
-    reference: 'INV-2025-7',
-  }, 'settle, the offer')
+  const settle = tell(
+    cast,
+    [home, host],
+    {
+      kind: 'settle',
+      side: 'offer',
+      amount: credits(40_000),
+      payer: 'author',
+      reference: 'INV-2025-7',
+    },
+    'settle, the offer',
+  )
   tell(cast, [host, home], { kind: 'settle', side: 'agree', settle }, 'settle, the agreement')
-  tell(cast, [host, home], {
-    kind: 'settle', side: 'forgive', amount: credits(5_000), reference: 'goodwill',
-  }, 'settle, forgiving')
+  tell(
+    cast,
+    [host, home],
+    {
+      kind: 'settle',
+      side: 'forgive',
+      amount: credits(5_000),
+      reference: 'goodwill',
+    },
+    'settle, forgiving',
+  )
   const book = view(home)
   const last = directionOf(book, home.name, host.name)
-  const reconcile = tell(cast, [home, host], {
-    kind: 'reconcile',
-    side: 'offer',
-    issued: last.n,
-    received: directionOf(book, host.name, home.name).n,
-    state: pairState(book, home.name, host.name, {
-      direction: directionKey(home.name, host.name), counted: last,
-    }),
-  }, 'reconcile, the offer')
-  tell(cast, [host, home], { kind: 'reconcile', side: 'agree', reconcile },
-    'reconcile, the agreement')
+  const reconcile = tell(
+    cast,
+    [home, host],
+    {
+      kind: 'reconcile',
+      side: 'offer',
+      issued: last.n,
+      received: directionOf(book, host.name, home.name).n,
+      state: pairState(book, home.name, host.name, {
+        direction: directionKey(home.name, host.name),
+        counted: last,
+      }),
+    },
+    'reconcile, the offer',
+  )
+  tell(
+    cast,
+    [host, home],
+    { kind: 'reconcile', side: 'agree', reconcile },
+    'reconcile, the agreement',
+  )
 }
 
 /** The home changes keys; the host begins a new epoch, and the home closes the old one. */
@@ -244,37 +347,50 @@ function newKeys(cast: Cast): void {
   }
   const before = cast.home
   const [statement, witness] = ['statement 2', 'witness 2'].map((use) =>
-    keyFor(before.name, use)) as [KeyPair, KeyPair]
+    keyFor(before.name, use),
+  ) as [KeyPair, KeyPair]
   const homeRoot = rootSigner(before.name, before.root)
-  const { note: keys } = must(sealKeys(view(before), homeRoot, {
-    statement: toHex(statement.publicKey),
-    witness: toHex(witness.publicKey),
-    last: [{ site: host.name, n: lastIssued(view(before), before.name, host.name) }],
-    at: start,
-  }))
+  const { note: keys } = must(
+    sealKeys(view(before), homeRoot, {
+      statement: toHex(statement.publicKey),
+      witness: toHex(witness.publicKey),
+      last: [{ site: host.name, n: lastIssued(view(before), before.name, host.name) }],
+      at: start,
+    }),
+  )
   must(step(before, (v) => changeKeys(v, before.name, keys)))
   everyone(keys, before.name)
   show(cast, 'key', keys, homeRoot)
-  const home: TestSite = { ...before, signer: {
-    ...before.signer, statement: statementSigner(before.name, 1, statement),
-  } }
+  const home: TestSite = {
+    ...before,
+    signer: {
+      ...before.signer,
+      statement: statementSigner(before.name, 1, statement),
+    },
+  }
   cast.home = home
   const hostRoot = rootSigner(host.name, host.root)
   const fresh = (use: string): string => toHex(keyFor(host.name, `${use} of epoch 2`).publicKey)
   const ends = directionOf(view(home), host.name, home.name)
-  const { note: genesis } = must(sealGenesis(hostRoot, {
-    fed: openHead(view(host)).federation,
-    site: host.name,
-    keys: { ...host.keys, log: fresh('log'), statement: fresh('statement') },
-    at: start,
-    after: {
-      epoch: 1,
-      genesis: sidOf(host.genesis),
-      closes: [{
-        site: home.name, issued: ends.n, received: lastIssued(view(home), home.name, host.name),
-      }],
-    },
-  }))
+  const { note: genesis } = must(
+    sealGenesis(hostRoot, {
+      fed: openHead(view(host)).federation,
+      site: host.name,
+      keys: { ...host.keys, log: fresh('log'), statement: fresh('statement') },
+      at: start,
+      after: {
+        epoch: 1,
+        genesis: sidOf(host.genesis),
+        closes: [
+          {
+            site: home.name,
+            issued: ends.n,
+            received: lastIssued(view(home), home.name, host.name),
+          },
+        ],
+      },
+    }),
+  )
   must(step(host, (v) => openEpoch(v, host.name, genesis)))
   everyone(genesis, host.name)
   show(cast, 'genesis, of a later epoch', genesis, hostRoot)
@@ -288,10 +404,21 @@ function newKeys(cast: Cast): void {
     },
   }
   const own = directionOf(view(home), home.name, host.name)
-  tell(cast, [home, cast.host], {
-    kind: 'reconcile', side: 'close', epoch: 2, ends: 1, received: ends.n, last: ends.sid,
-    issued: own.n, own: own.sid,
-  }, 'reconcile, the close')
+  tell(
+    cast,
+    [home, cast.host],
+    {
+      kind: 'reconcile',
+      side: 'close',
+      epoch: 2,
+      ends: 1,
+      received: ends.n,
+      last: ends.sid,
+      issued: own.n,
+      own: own.sid,
+    },
+    'reconcile, the close',
+  )
   tell(cast, [cast.host, home], { kind: 'credit', limit: credits(100_000_000) })
 }
 
@@ -300,11 +427,12 @@ function entryOf({ tables }: TestSite, index: number): string {
   return typeof note === 'string' ? note : ''
 }
 
-function checkpointOf(at: TestSite): { readonly head: string, readonly size: number } {
+function checkpointOf(at: TestSite): { readonly head: string; readonly size: number } {
   const text = checkpointText(view(at))
   const name = text.slice(0, text.indexOf('\n'))
   return {
-    head: signNote(text, { name, key: at.log }), size: openHead(view(at)).frontier.size,
+    head: signNote(text, { name, key: at.log }),
+    size: openHead(view(at)).frontier.size,
   }
 }
 

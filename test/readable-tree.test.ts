@@ -19,11 +19,14 @@ for (const mode of [0o755, 0o700]) {
     copyFileSync(join(import.meta.dirname, 'readable-tree.ts'), module)
     chmodSync(module, 0o644)
     writeFileSync(tool, '#!/bin/sh\nid -u\n', { mode })
-    const { withReadableCheckout } = await import(module) as typeof readable
+    const { withReadableCheckout } = (await import(module)) as typeof readable
     const [command = '', ...args] = withReadableCheckout(ctx)
     const nobody = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups']
     const out = execFileSync(command, [...args, ...nobody, tool], { encoding: 'utf8' })
     assert.equal(out, '65534\n')
-    assert.equal([closed, tool].map((path) => statSync(path).mode & 0o777), [0o700, mode])
+    assert.equal(
+      [closed, tool].map((path) => statSync(path).mode & 0o777),
+      [0o700, mode],
+    )
   })
 }

@@ -36,10 +36,17 @@ exec "$@"`
 export function withReadableCheckout(ctx: Context): string[] {
   const built = process.env['GRIDNODE_TEST_PROGRAM']
   const trees = [
-    join(import.meta.dirname, '..'), ...(built === undefined ? [] : [dirname(dirname(built))]),
+    join(import.meta.dirname, '..'),
+    ...(built === undefined ? [] : [dirname(dirname(built))]),
   ]
   return [
-    'unshare', '--mount', 'bash', '-c', mountScript, 'readable-checkout', String(trees.length),
+    'unshare',
+    '--mount',
+    'bash',
+    '-c',
+    mountScript,
+    'readable-checkout',
+    String(trees.length),
     ...trees.flatMap((tree) => [readableTree(ctx, tree), realpathSync(tree)]),
   ]
 }
@@ -50,14 +57,34 @@ export function withReadableCheckout(ctx: Context): string[] {
  */
 export function readableTree(ctx: Context, directory: string): string {
   const source = realpathSync(directory)
-  const restricted = execFileSync('find', [
-    source, ...skipped.flatMap((name) => ['-name', name, '-prune', '-o']),
-    '!', '-type', 'l', '(', '!', '-perm', '-o=r', '-o', '-perm', '-u=x', '!', '-perm', '-o=x', ')',
-    '-print', '-quit',
-  ], { encoding: 'utf8', timeout })
+  const restricted = execFileSync(
+    'find',
+    [
+      source,
+      ...skipped.flatMap((name) => ['-name', name, '-prune', '-o']),
+      '!',
+      '-type',
+      'l',
+      '(',
+      '!',
+      '-perm',
+      '-o=r',
+      '-o',
+      '-perm',
+      '-u=x',
+      '!',
+      '-perm',
+      '-o=x',
+      ')',
+      '-print',
+      '-quit',
+    ],
+    { encoding: 'utf8', timeout },
+  )
   if (restricted === '') return source
   const copy = join(ctx.tmp(), 'tree')
-  const script = 'set -eo pipefail; mkdir "$2"; tar -C "$1" -c "${@:3}" . | tar -C "$2" -x; ' +
+  const script =
+    'set -eo pipefail; mkdir "$2"; tar -C "$1" -c "${@:3}" . | tar -C "$2" -x; ' +
     'chmod -R a+rX "$2"'
   const excluded = skipped.map((name) => `--exclude=${name}`)
   execFileSync('bash', ['-c', script, 'bash', source, copy, ...excluded], { timeout })

@@ -12,11 +12,9 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import type { FileResult } from './harness.ts'
 import { buildProgram } from './runner/build-program.ts'
-import { planOf } from './runner/plan.ts'
-import type { Batch } from './runner/plan.ts'
 import { watchIdleCores } from './runner/idle-cores.ts'
-import type { Report } from './runner/process.ts'
-import { describeRunning, endAll, runBatch } from './runner/process.ts'
+import { planOf, type Batch } from './runner/plan.ts'
+import { describeRunning, endAll, runBatch, type Report } from './runner/process.ts'
 import { summaryOf } from './runner/summary.ts'
 
 /**
@@ -70,11 +68,12 @@ const queue = [...plan.batches]
 const showAll = queue.length === 1
 const shared: Readonly<Record<string, string>> = {
   // Saves a quarter of a second of processor time for each process.
-  NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ??
+  NODE_COMPILE_CACHE:
+    process.env['NODE_COMPILE_CACHE'] ??
     join(import.meta.dirname, '../node_modules/.cache/gridnode'),
   ...(process.stdout.isTTY ? { FORCE_COLOR: '1' } : {}),
   ...(isQuick ? { GRIDNODE_TEST_QUICK: '1' } : {}),
-  ...await buildProgram(root, join(root, '.cache', `program-${process.pid}`)),
+  ...(await buildProgram(root, join(root, '.cache', `program-${process.pid}`))),
 }
 const lanes = Math.min(lanesMax, availableParallelism() * lanesEachCore)
 const idleLanes = Math.min(lanesMax, availableParallelism() * idleLanesEachCore)
@@ -85,18 +84,21 @@ const silence = setInterval(() => {
 await Promise.all(Array.from({ length: lanes + idleLanes }, (_, lane) => drain(lane)))
 idleCores.stop()
 clearInterval(silence)
-finish(plan.batches.length + plan.leftOut.length === 0
-  ? [`no test file matches ${words.join(' ') || 'test/**/*.test.ts'}`] : [])
+finish(
+  plan.batches.length + plan.leftOut.length === 0
+    ? [`no test file matches ${words.join(' ') || 'test/**/*.test.ts'}`]
+    : [],
+)
 
 async function drain(lane: number): Promise<void> {
   // Two runs on one machine begin at different blocks.
-  const port = firstPort + (process.pid * 7 + lane) % blocks * portsEachLane
+  const port = firstPort + ((process.pid * 7 + lane) % blocks) * portsEachLane
   const env = { ...shared, GRIDNODE_TEST_PORTS: `${port}-${port + portsEachLane - 1}` }
   for (;;) {
     if (lane >= lanes) await untilCoresAreIdle()
     const batch = queue.shift()
     if (!batch) break
-    const folder = join(scratch, String(started += 1))
+    const folder = join(scratch, String((started += 1)))
     const report = await runBatch(batch, { root, folder, env })
     if (inCi) refuseSkipped(report.result)
     reports.push(report)
@@ -148,15 +150,19 @@ function finish(broken: readonly string[]): void {
     reports.reduce((total, report) => total + count(report.result), 0)
   process.stdout.write('\n')
   const skipped = Map.groupBy(
-    reports.flatMap((report) => report.result.skipped), ({ reason }) => reason)
+    reports.flatMap((report) => report.result.skipped),
+    ({ reason }) => reason,
+  )
   for (const [reason, tests] of skipped) {
     const which = tests.length === 1 ? tests[0]!.name : `${tests.length} tests`
     process.stdout.write(`skipped: ${which}: ${reason}\n`)
   }
   const leftOut = sum((result) => result.leftOut)
   if (leftOut + plan.leftOut.length > 0) {
-    process.stdout.write(`left out: ${plan.leftOut.length} files and ${leftOut} tests (real ` +
-      'schedulers, long walks, every crash point). All of them: npm run test:all\n')
+    process.stdout.write(
+      `left out: ${plan.leftOut.length} files and ${leftOut} tests (real ` +
+        'schedulers, long walks, every crash point). All of them: npm run test:all\n',
+    )
   }
   const summary = summaryOf(reports, broken)
   if (summary.length > 0) process.stdout.write(`\n${summary.join('\n')}\n`)

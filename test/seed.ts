@@ -28,7 +28,8 @@ export function seedFrom(text: string): number {
 export function commandWith(other: number): string {
   const said = words.map((word) => (/^[\w./-]+$/.test(word) ? word : `'${word}'`))
   const program = relative(process.cwd(), entry)
-  const sizes = Object.entries(process.env).filter(([name]) => name.startsWith('GRIDNODE_E2E_'))
+  const sizes = Object.entries(process.env)
+    .filter(([name]) => name.startsWith('GRIDNODE_E2E_'))
     .map(([name, value]) => `${name}=${value}`)
   return [`GRIDNODE_SEED=${other}`, ...sizes, 'node_modules/.bin/node', program, ...said].join(' ')
 }

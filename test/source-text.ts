@@ -42,7 +42,9 @@ export function pieces(source: string, path = ''): Piece[] {
       at = orEnd(source, source.indexOf('>', at)) + 1
       last = ')'
     } else if (
-      hasJsx && char === '<' && (context === 'children' || opensElement(source, at, last))
+      hasJsx &&
+      char === '<' &&
+      (context === 'children' || opensElement(source, at, last))
     ) {
       braces.push('tag')
       at += 1
@@ -53,7 +55,8 @@ export function pieces(source: string, path = ''): Piece[] {
       last = ')'
     } else if (context === 'tag' && (char === '"' || char === "'")) {
       take('jsx', orEnd(source, source.indexOf(char, at + 1)) + 1)
-    } else if (char === '/' && next === '/') take('comment', orEnd(source, source.indexOf('\n', at)))
+    } else if (char === '/' && next === '/')
+      take('comment', orEnd(source, source.indexOf('\n', at)))
     else if (at === 0 && char === '#' && next === '!') take('comment', source.indexOf('\n'))
     else if (char === '/' && next === '*') take('comment', blockEnd(source, at))
     else if (char === "'" || char === '"') take('string', stringEnd(source, at))
@@ -105,15 +108,19 @@ const importForms = [
 /** Every module that the source names: imports, re-exports, `import()`. */
 export function importsOf(source: string, path = ''): Import[] {
   const code = codeOf(source, path)
-  return importForms.flatMap((form, index) => [...code.matchAll(form)].map((match) => {
-    const start = match.index + match[0].length
-    const end = code.indexOf(match[1] ?? "'", start)
-    return {
-      specifier: source.slice(start, end),
-      line: lineAt(source, match.index),
-      dynamic: index === 2,
-    }
-  })).toSorted((left, right) => left.line - right.line)
+  return importForms
+    .flatMap((form, index) =>
+      [...code.matchAll(form)].map((match) => {
+        const start = match.index + match[0].length
+        const end = code.indexOf(match[1] ?? "'", start)
+        return {
+          specifier: source.slice(start, end),
+          line: lineAt(source, match.index),
+          dynamic: index === 2,
+        }
+      }),
+    )
+    .toSorted((left, right) => left.line - right.line)
 }
 
 export function lineAt(source: string, position: number): number {
@@ -173,8 +180,23 @@ function opensElement(source: string, at: number, last: string): boolean {
   return regexMayFollow(last) && source[at - 1] !== '<' && start.test(source)
 }
 
-const beforeRegex = new Set(['return', 'typeof', 'case', 'in', 'of', 'delete', 'void', 'throw',
-  'new', 'else', 'do', 'yield', 'await', 'default', ''])
+const beforeRegex = new Set([
+  'return',
+  'typeof',
+  'case',
+  'in',
+  'of',
+  'delete',
+  'void',
+  'throw',
+  'new',
+  'else',
+  'do',
+  'yield',
+  'await',
+  'default',
+  '',
+])
 
 /** After a value a slash divides; after anything else it opens a regular expression. */
 function regexMayFollow(last: string): boolean {

@@ -11,7 +11,7 @@ const phrases: readonly (readonly [pattern: string, standard: string])[] = [
   ['(?<!gridnode |\\[|alias: )(people|persons?)', 'user'],
   ['whoever|somebody|everybody|anybody', 'the name of the actor'],
   ['questions?', 'request, query or parameters'],
-  ["(an|the|its|their|no) answers?", 'response'],
+  ['(an|the|its|their|no) answers?', 'response'],
   ['(is|are|was|were|be|been) told|tells? of', 'notified, reported or sent'],
   ['(is|are|was|were|be|been) said', 'issued or reported'],
   ['heard', 'received or last seen'],
@@ -85,7 +85,8 @@ function proseOf(path: string, source: string): string {
     // A string without a space is a name or a code.
     if (kind === 'regex' || !piece.includes(' ')) continue
     prose += blank(source.slice(prose.length, start))
-    prose += kind === 'comment' ? withoutCodeSpans(piece).replaceAll(/^ *(\/\/|\*)/gm, blank) : piece
+    prose +=
+      kind === 'comment' ? withoutCodeSpans(piece).replaceAll(/^ *(\/\/|\*)/gm, blank) : piece
   }
   return prose
 }

@@ -31,19 +31,28 @@ const codePatterns: readonly Pattern[] = [
   },
   ...pure(/(?<![.\w$])this\b/g, 'no this in protocol/'),
   // An audit reads files that its caller has anywhere.
-  ...pure(/(?<![.\w$])(async|await|Promise)\b/g, 'protocol/ is synchronous',
-    ['protocol/accounting/verify/']),
-  ...pure(/(?<![.\w$])(setTimeout|setInterval|setImmediate|queueMicrotask)\b/g,
-    'protocol/ is synchronous'),
+  ...pure(/(?<![.\w$])(async|await|Promise)\b/g, 'protocol/ is synchronous', [
+    'protocol/accounting/verify/',
+  ]),
+  ...pure(
+    /(?<![.\w$])(setTimeout|setInterval|setImmediate|queueMicrotask)\b/g,
+    'protocol/ is synchronous',
+  ),
   ...pure(/(?<![.\w$])(Date|performance|Temporal)\b/g, 'time comes into protocol/ with the event'),
-  ...pure(/(?<![.\w$])(process|globalThis|console|fetch|crypto)\b(?!\s*[:?])/g,
-    'protocol/ knows nothing of the world'),
+  ...pure(
+    /(?<![.\w$])(process|globalThis|console|fetch|crypto)\b(?!\s*[:?])/g,
+    'protocol/ knows nothing of the world',
+  ),
   ...pure(/\.(sort|toSorted)\(\s*\)/g, 'sort with a comparator: order reaches the wire'),
-  ...pure(/(?<![\w$.])(\d[\d_]*\.\d[\d_]*|\d[\d_]*\.(?![\w.])|\.\d+|\d[\d_]*[eE]-\d+)/g,
-    'no floats in what is signed or decided'),
+  ...pure(
+    /(?<![\w$.])(\d[\d_]*\.\d[\d_]*|\d[\d_]*\.(?![\w.])|\.\d+|\d[\d_]*[eE]-\d+)/g,
+    'no floats in what is signed or decided',
+  ),
   ...pure(/\b(parseFloat|Float(16|32|64)Array)\b/g, 'no floats in what is signed or decided'),
-  ...pure(/\bMath\.(?!(floor|ceil|trunc|round|min|max|abs|sign)\b)\w+/g,
-    'no floats in what is signed or decided'),
+  ...pure(
+    /\bMath\.(?!(floor|ceil|trunc|round|min|max|abs|sign)\b)\w+/g,
+    'no floats in what is signed or decided',
+  ),
   {
     pattern: /\.localeCompare\b|\.toLocale\w+\(|(?<![.\w$])Intl\b/g,
     message: 'order and text must not depend on the locale',
@@ -63,14 +72,19 @@ const codePatterns: readonly Pattern[] = [
     not: [...chanceDoors, 'node/console/page/'],
   },
   {
-    pattern: new RegExp([
-      /(?<![.\w$])(setTimeout|setInterval|setImmediate)\(/,
-      /\bDate\.now\b/,
-      /\bnew Date\(\s*\)/,
-      /(?<![.\w$])performance\.\w/,
-      /\bprocess\.(hrtime|uptime)\b/,
-      /\bAbortSignal\.timeout\b/,
-    ].map((part) => part.source).join('|'), 'g'),
+    pattern: new RegExp(
+      [
+        /(?<![.\w$])(setTimeout|setInterval|setImmediate)\(/,
+        /\bDate\.now\b/,
+        /\bnew Date\(\s*\)/,
+        /(?<![.\w$])performance\.\w/,
+        /\bprocess\.(hrtime|uptime)\b/,
+        /\bAbortSignal\.timeout\b/,
+      ]
+        .map((part) => part.source)
+        .join('|'),
+      'g',
+    ),
     message: 'time comes from node/system/clock.ts',
     only: ['node/'],
     not: ['node/system/clock.ts', 'node/console/page/'],
@@ -91,7 +105,8 @@ const codePatterns: readonly Pattern[] = [
     /\.(test|exec)\(([\w?.]+\.(note|detail|words)|note|detail)\b/g,
     /(?<!typeof [\w?.]*)(\.note|\bdetail|\.words) [!=]== ['`] /g,
   ].map((pattern) => ({
-    pattern, message: 'branch on a reason code, not on the text of a message',
+    pattern,
+    message: 'branch on a reason code, not on the text of a message',
     not: ['protocol/rules/jobs/legacy-reasons.ts', 'test/'],
   })),
 ]
@@ -140,7 +155,14 @@ const textPatterns: readonly Pattern[] = [
 ]
 
 const bannedNames = new Set([
-  'util', 'utils', 'helper', 'helpers', 'common', 'types', 'index', 'misc',
+  'util',
+  'utils',
+  'helper',
+  'helpers',
+  'common',
+  'types',
+  'index',
+  'misc',
 ])
 const kebab = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|d))?(\.[a-z0-9]+)?$/
 
@@ -164,19 +186,27 @@ export function violations(path: string, source: string): string[] {
 export function directoryViolations(paths: readonly string[]): string[] {
   return [...Map.groupBy(paths, (path) => posix.dirname(path))]
     .filter(([, files]) => files.length > filesPerDirectoryMax)
-    .map(([directory, files]) =>
-      `${directory}: ${files.length} files, ${filesPerDirectoryMax} are allowed`)
+    .map(
+      ([directory, files]) =>
+        `${directory}: ${files.length} files, ${filesPerDirectoryMax} are allowed`,
+    )
 }
 
 function against(
-  patterns: readonly Pattern[], path: string, text: string, source: string,
+  patterns: readonly Pattern[],
+  path: string,
+  text: string,
+  source: string,
 ): string[] {
   const starts = (prefixes: readonly string[]): boolean =>
     prefixes.some((prefix) => path.startsWith(prefix))
   return patterns
     .filter(({ only, not }) => (only === undefined || starts(only)) && !starts(not ?? []))
-    .flatMap(({ pattern, message }) => [...text.matchAll(pattern)].map((match) =>
-      `${path}:${lineAt(source, match.index)}: ${message} (${match[0].trim()})`))
+    .flatMap(({ pattern, message }) =>
+      [...text.matchAll(pattern)].map(
+        (match) => `${path}:${lineAt(source, match.index)}: ${message} (${match[0].trim()})`,
+      ),
+    )
 }
 
 function nameViolations(path: string): string[] {

@@ -46,22 +46,31 @@ tree('has one lock file that fits package.json', () => {
 })
 
 function sorted(group: unknown): [string, unknown][] {
-  return Object.entries(group ?? {}).toSorted(([left], [right]) => left < right ? -1 : 1)
+  return Object.entries(group ?? {}).toSorted(([left], [right]) => (left < right ? -1 : 1))
 }
 
 /** Committed and new files, without what .gitignore leaves out. */
 function trackedFiles(): string[] {
   const ran = spawnSync('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
-    cwd: root, encoding: 'utf8', maxBuffer: 1 << 24,
+    cwd: root,
+    encoding: 'utf8',
+    maxBuffer: 1 << 24,
   })
   assert.equal(ran.status, 0, `git lists the files: ${ran.error?.message ?? ran.stderr}`)
-  return ran.stdout.split('\0').filter((path) =>
-    path !== '' && statSync(join(root, path), { throwIfNoEntry: false })?.isFile() === true)
+  return ran.stdout
+    .split('\0')
+    .filter(
+      (path) =>
+        path !== '' && statSync(join(root, path), { throwIfNoEntry: false })?.isFile() === true,
+    )
 }
 
 function program(name: string, args: readonly string[]): void {
   const ran = spawnSync(join(root, 'node_modules/.bin', name), args, {
-    cwd: root, encoding: 'utf8', timeout: 1_200_000, maxBuffer: 1 << 24,
+    cwd: root,
+    encoding: 'utf8',
+    timeout: 1_200_000,
+    maxBuffer: 1 << 24,
   })
   const text = `${ran.error?.message ?? ''}${ran.stdout}${ran.stderr}`
   assert.ok(ran.status === 0, `${name} found faults:\n${text.slice(0, 20_000)}`)
@@ -88,7 +97,6 @@ const loop = 'node/loop/loop.ts'
 const page = 'node/console/page/jobs/job-page.tsx'
 const command = 'cli/commands/submit.ts'
 const tests = 'test/protocol/base/units.test.ts'
-
 
 plant('folders import in their order', [
   [base, "import { a } from './ids.ts'", undefined],
@@ -157,7 +165,11 @@ plant('imports end in .ts', [
 ])
 
 plant('the rules apply to .tsx files', [
-  [page, "import { A } from './a.tsx'\nconst a = <A b=\"c\">it's, any; export default</A>", undefined],
+  [
+    page,
+    "import { A } from './a.tsx'\nconst a = <A b=\"c\">it's, any; export default</A>",
+    undefined,
+  ],
   [page, "const a = <p>it's {b as any}</p>", /no any/],
   [page, "const a = <p>it's</p>\nimport('chalk')", /'chalk'/],
 ])
@@ -274,8 +286,11 @@ plant('nothing tracked names a machine or a registry', [
   ['docs/USING.md', `see https://${'regi' + 'stry'}.example.org/x`, /host of a package registry/],
   ['docs/USING.md', `cd /${'wo' + 'rk'}/main`, /path of one machine/],
   ['docs/USING.md', 'protocol/work/x, https://example.org/work/x and ~/work', undefined],
-  ['package-lock.json', JSON.stringify({ resolved: `${'https:'}//example.org/a.tgz` }),
-    /1 'resolved' addresses/],
+  [
+    'package-lock.json',
+    JSON.stringify({ resolved: `${'https:'}//example.org/a.tgz` }),
+    /1 'resolved' addresses/,
+  ],
   ['package-lock.json', '{"name": "gridnode"}', undefined],
 ])
 
@@ -297,7 +312,7 @@ text('tells code from comments, strings, templates and regular expressions', () 
     ['a / b / c', 'a / b / c'],
     ['(a) / b / c', '(a) / b / c'],
     ["f(/'/, a)", 'f(/ /, a)'],
-    ["return /[/'\"]/g", 'return /      g'],
+    ['return /[/\'"]/g', 'return /      g'],
     ["'it\\'s' + a", "'     ' + a"],
     ["const x = { a: `${{ b: '}' }.b}` } // z", "const x = { a: ` {{ b: ' ' }.b}` }     "],
   ]
@@ -315,19 +330,24 @@ text('tells code from JSX text and attribute values in a .tsx file', () => {
 })
 
 text('finds every way to import', () => {
-  const found = importsOf([
-    "import a from 'one'",
-    "import type { b } from 'two'",
-    "import {\n  c,\n} from 'three'",
-    "import 'four'",
-    "export { d } from 'five'",
-    "export type * from 'six'",
-    "const e = await import('seven')",
-    "const f = \"import g from 'eight'\" // import h from 'nine'",
-    "export const from = 'ten'",
-    'console.log(import.meta.url)',
-  ].join('\n'))
+  const found = importsOf(
+    [
+      "import a from 'one'",
+      "import type { b } from 'two'",
+      "import {\n  c,\n} from 'three'",
+      "import 'four'",
+      "export { d } from 'five'",
+      "export type * from 'six'",
+      "const e = await import('seven')",
+      "const f = \"import g from 'eight'\" // import h from 'nine'",
+      "export const from = 'ten'",
+      'console.log(import.meta.url)',
+    ].join('\n'),
+  )
   const names = found.map((one) => one.specifier)
   assert.equal(names, ['one', 'two', 'three', 'four', 'five', 'six', 'seven'])
-  assert.equal(found.filter((one) => one.dynamic).map((one) => one.line), [9])
+  assert.equal(
+    found.filter((one) => one.dynamic).map((one) => one.line),
+    [9],
+  )
 })

@@ -72,8 +72,10 @@ async function poll<Answer>(
       last = error
     }
     if (pointless !== undefined || performance.now() >= end) {
-      const message = pointless === undefined ? `not so within ${timeoutSeconds} s: ${what}`
-        : `stopped waiting for ${what}: ${pointless}`
+      const message =
+        pointless === undefined
+          ? `not so within ${timeoutSeconds} s: ${what}`
+          : `stopped waiting for ${what}: ${pointless}`
       throw Object.assign(new Error(message), { details: `last answer: ${show(last)}` })
     }
     // A question that starts a program must not keep a core busy that the answer waits for.
@@ -85,7 +87,9 @@ async function poll<Answer>(
 }
 
 export async function within<T>(
-  promise: PromiseLike<T>, limitMs: number, what: string,
+  promise: PromiseLike<T>,
+  limitMs: number,
+  what: string,
 ): Promise<T> {
   let timer: NodeJS.Timeout | undefined
   const late = new Promise<never>((_, reject) => {

@@ -2,10 +2,9 @@
 // without root, and for programs that refuse root.
 
 import { spawn } from 'node:child_process'
-import { text } from 'node:stream/consumers'
 import { join, relative } from 'node:path'
-import { assert } from './harness.ts'
-import type { Context, FileResult } from './harness.ts'
+import { text } from 'node:stream/consumers'
+import { assert, type Context, type FileResult } from './harness.ts'
 import { readableTree } from './readable-tree.ts'
 
 const nobody = 65_534
@@ -20,16 +19,30 @@ export async function passesWithoutRoot(ctx: Context, path: string): Promise<num
   // The tree and the temporary directory may lie where only root may go, and so may the file in
   // which this test's own progress is noted.
   const { GRIDNODE_TEST_PROGRESS: _, ...rest } = process.env
-  const script = 'mount --bind "$1" /mnt && mount -t tmpfs -o mode=1777 none /tmp && cd /mnt ' +
+  const script =
+    'mount --bind "$1" /mnt && mount -t tmpfs -o mode=1777 none /tmp && cd /mnt ' +
     '&& shift && exec "$@"'
-  const child = spawn('unshare', [
-    '--mount', 'sh', '-c', script, 'sh', readableTree(ctx, root),
-    'setpriv', `--reuid=${nobody}`, `--regid=${nobody}`, '--clear-groups',
-    '/mnt/node_modules/.bin/node', relative(root, path),
-  ], {
-    env: { ...rest, HOME: '/tmp', TMPDIR: '/tmp', USER: 'nobody', LOGNAME: 'nobody' },
-    stdio: ['ignore', 'pipe', 'pipe'],
-  })
+  const child = spawn(
+    'unshare',
+    [
+      '--mount',
+      'sh',
+      '-c',
+      script,
+      'sh',
+      readableTree(ctx, root),
+      'setpriv',
+      `--reuid=${nobody}`,
+      `--regid=${nobody}`,
+      '--clear-groups',
+      '/mnt/node_modules/.bin/node',
+      relative(root, path),
+    ],
+    {
+      env: { ...rest, HOME: '/tmp', TMPDIR: '/tmp', USER: 'nobody', LOGNAME: 'nobody' },
+      stdio: ['ignore', 'pipe', 'pipe'],
+    },
+  )
   ctx.signal.addEventListener('abort', () => child.kill())
   const over = new Promise((resolve) => {
     child.once('close', resolve).once('error', resolve)

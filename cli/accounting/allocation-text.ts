@@ -6,15 +6,20 @@ import { table } from '../base/output.ts'
 import { amountText } from './invoice-text.ts'
 
 export function allocationText(
-  { terminal, style }: Context, rows: readonly AllocationBalance[],
+  { terminal, style }: Context,
+  rows: readonly AllocationBalance[],
 ): string {
   if (rows.length === 0) return ''
-  return table(
-    [
-      { title: 'ALLOCATIONS OF', shrinkTo: 14 }, { title: 'WORK', align: 'right' },
-      { title: 'PAID', align: 'right' }, { title: 'OWED TO US', align: 'right' },
-    ],
-    rows.map(({ site, accepted, paid, net }) => [site, ...[accepted, paid, net].map(amountText)]),
-    { width: terminal.out.columns(), style },
-  ) + "\n'gridnode invoice' and 'gridnode ledger settle' take --allocations for this work\n"
+  return (
+    table(
+      [
+        { title: 'ALLOCATIONS OF', shrinkTo: 14 },
+        { title: 'WORK', align: 'right' },
+        { title: 'PAID', align: 'right' },
+        { title: 'OWED TO US', align: 'right' },
+      ],
+      rows.map(({ site, accepted, paid, net }) => [site, ...[accepted, paid, net].map(amountText)]),
+      { width: terminal.out.columns(), style },
+    ) + "\n'gridnode invoice' and 'gridnode ledger settle' take --allocations for this work\n"
+  )
 }

@@ -1,10 +1,9 @@
 // The age, due date and value of the debts that `gridnode balance` lists.
 
-import type { SiteName } from '../../protocol/base/ids.ts'
-import type { DebtAge } from '../../protocol/accounting/debt-age.ts'
-import { ageOfDebt } from '../../protocol/accounting/debt-age.ts'
+import { ageOfDebt, type DebtAge } from '../../protocol/accounting/debt-age.ts'
 import type { HistoryEvent } from '../../protocol/accounting/history.ts'
 import { dayText, inCurrency } from '../../protocol/accounting/invoice-document.ts'
+import type { SiteName } from '../../protocol/base/ids.ts'
 import type { InvoiceTerms } from '../../protocol/rules/jobs/users/billing-rules.ts'
 import type { Context } from '../base/command.ts'
 import { plural, table } from '../base/output.ts'
@@ -15,14 +14,15 @@ export interface AgedDebt extends DebtAge {
   readonly creditor: SiteName
   readonly ageDays: number
   /** The whole debt, as a decimal string. */
-  readonly money?: { readonly currency: string, readonly amount: string }
+  readonly money?: { readonly currency: string; readonly amount: string }
 }
 
 export interface DebtAges {
   take(event: HistoryEvent): void
   /** `net` is positive if `site` owes us. Undefined: nothing is owed. */
   of(
-    balance: { readonly site: SiteName, readonly net: bigint }, terms: InvoiceTerms,
+    balance: { readonly site: SiteName; readonly net: bigint },
+    terms: InvoiceTerms,
     nowEpochMs: number,
   ): AgedDebt | undefined
 }
@@ -42,17 +42,22 @@ export function openDebtAges(us: SiteName): DebtAges {
       if (event.kind !== 'accepted' || event.hold.grant !== '') return
       const pair = `${event.hold.host}>${event.hold.home}`
       const days = charges.get(pair) ?? new Map<number, bigint>()
-      const day = event.said.at - event.said.at % dayMs
+      const day = event.said.at - (event.said.at % dayMs)
       charges.set(pair, days.set(day, (days.get(day) ?? 0n) + event.moved))
     },
     of({ site, net }, { paymentTermSeconds: termSeconds, creditValue: value }, nowEpochMs) {
       if (net === 0n) return undefined
       const [creditor, debtor, debt] = net > 0n ? [us, site, net] : [site, us, -net]
-      const days = [...charges.get(`${creditor}>${debtor}`) ?? []]
-      const age = ageOfDebt(debt, days.map(([epochMs, amount]) => ({ epochMs, amount })),
-        { termSeconds, nowEpochMs, otherwiseEpochMs: settledEpochMs.get(site) ?? nowEpochMs })
+      const days = [...(charges.get(`${creditor}>${debtor}`) ?? [])]
+      const age = ageOfDebt(
+        debt,
+        days.map(([epochMs, amount]) => ({ epochMs, amount })),
+        { termSeconds, nowEpochMs, otherwiseEpochMs: settledEpochMs.get(site) ?? nowEpochMs },
+      )
       return {
-        debtor, creditor, ...age,
+        debtor,
+        creditor,
+        ...age,
         ageDays: Math.max(0, Math.floor((nowEpochMs - age.sinceEpochMs) / dayMs)),
         ...(value && { money: { currency: value.currency, amount: inCurrency(debt, value) } }),
       }
@@ -61,20 +66,29 @@ export function openDebtAges(us: SiteName): DebtAges {
 }
 
 export function debtAgeText(
-  { terminal, style }: Context, rows: readonly { readonly debt: AgedDebt | undefined }[],
+  { terminal, style }: Context,
+  rows: readonly { readonly debt: AgedDebt | undefined }[],
 ): string {
   const debts = rows.flatMap(({ debt }) => debt ?? [])
   if (debts.length === 0) return ''
   const currency = debts[0]?.money?.currency
   return `\n${table(
     [
-      { title: 'DEBTOR', shrinkTo: 8 }, { title: 'CREDITOR', shrinkTo: 8 },
-      { title: 'AGE', align: 'right' }, { title: 'DUE' }, { title: 'OVERDUE', align: 'right' },
-      ...(currency === undefined ? []
+      { title: 'DEBTOR', shrinkTo: 8 },
+      { title: 'CREDITOR', shrinkTo: 8 },
+      { title: 'AGE', align: 'right' },
+      { title: 'DUE' },
+      { title: 'OVERDUE', align: 'right' },
+      ...(currency === undefined
+        ? []
         : [{ title: `DEBT IN ${currency}`, align: 'right' } as const]),
     ],
     debts.map(({ debtor, creditor, ageDays, dueEpochMs, overdue, money }) => [
-      debtor, creditor, plural(ageDays, 'day'), dayText(dueEpochMs), amountText(overdue),
+      debtor,
+      creditor,
+      plural(ageDays, 'day'),
+      dayText(dueEpochMs),
+      amountText(overdue),
       ...(money ? [money.amount] : []),
     ]),
     { width: terminal.out.columns(), style },

@@ -1,14 +1,11 @@
 // An invoice as an HTML page to print.
 
+import { headFacts, type InvoiceHead } from '../../protocol/accounting/invoice-document.ts'
 import type { Invoice, InvoiceLine } from '../../protocol/accounting/invoice.ts'
-import type { InvoiceHead } from '../../protocol/accounting/invoice-document.ts'
-import { headFacts } from '../../protocol/accounting/invoice-document.ts'
-import type { MarkupElement } from '../../protocol/accounting/markup.ts'
-import { element } from '../../protocol/accounting/markup.ts'
+import { element, type MarkupElement } from '../../protocol/accounting/markup.ts'
 import { instant, plural } from '../base/output.ts'
 import { amountText, customer } from './invoice-text.ts'
-import type { NamedPeriod } from './period.ts'
-import { periodText } from './period.ts'
+import { periodText, type NamedPeriod } from './period.ts'
 import { numberCell, printedPage, tableHead } from './printed-page.ts'
 
 /** Where the amounts come from: the end of the log that was read. */
@@ -19,18 +16,25 @@ export interface Provenance {
 }
 
 export function invoiceHtml(
-  invoice: Invoice, period: NamedPeriod, provenance: Provenance, head?: InvoiceHead,
+  invoice: Invoice,
+  period: NamedPeriod,
+  provenance: Provenance,
+  head?: InvoiceHead,
 ): string {
   const { us, them, lines, settlements } = invoice
   const title = `Account of ${us} with ${them}, ${periodText(period)}`
   const sections: MarkupElement[] = []
-  for (const [host, home] of [[us, them], [them, us]] as const) {
+  for (const [host, home] of [
+    [us, them],
+    [them, us],
+  ] as const) {
     const part = lines.filter(({ creditor }) => creditor === host)
     const heading = `What ${host} ran for ${customer(invoice, home)}`
     if (part.length > 0) sections.push(...linesHtml(heading, part))
   }
   if (settlements.length > 0) sections.push(...settlementsHtml(invoice))
-  return printedPage(title,
+  return printedPage(
+    title,
     element('h1', {}, head ? 'Invoice' : 'Statement of account'),
     element('p', {}, `${us} with ${them}, ${periodText(period)} (UTC)`),
     ...(head ? [headHtml(head)] : []),
@@ -38,19 +42,35 @@ export function invoiceHtml(
     summaryHtml(invoice),
     ...sections,
     element('h2', {}, 'Where this comes from'),
-    element('p', { class: 'small' },
+    element(
+      'p',
+      { class: 'small' },
       `Computed ${instant(provenance.madeEpochMs)} from the first ` +
         `${plural(provenance.entries, 'entry', 'entries')} of the ledger of ${us} ` +
         `(${provenance.book}). Each amount was accepted by a signed statement at the entry ` +
         'that its line names, for the usage whose hash stands below it. Whoever has an export ' +
-        'of either ledger finds both with gridnode verify and gridnode invoice.'))
+        'of either ledger finds both with gridnode verify and gridnode invoice.',
+    ),
+  )
 }
 
 function headHtml(head: InvoiceHead): MarkupElement {
-  return element('table', { class: 'summary' }, element('tbody', {},
-    ...headFacts(head).map(([label, text]) => element('tr', {},
-      element('td', {}, label),
-      element('td', {}, ...text.split('\n').map((line) => element('div', {}, line)))))))
+  return element(
+    'table',
+    { class: 'summary' },
+    element(
+      'tbody',
+      {},
+      ...headFacts(head).map(([label, text]) =>
+        element(
+          'tr',
+          {},
+          element('td', {}, label),
+          element('td', {}, ...text.split('\n').map((line) => element('div', {}, line))),
+        ),
+      ),
+    ),
+  )
 }
 
 function summaryHtml(invoice: Invoice): MarkupElement {
@@ -63,7 +83,10 @@ function summaryHtml(invoice: Invoice): MarkupElement {
     return row(`${when}: ${owed}`, amount < 0n ? -amount : amount, kind)
   }
   const rows = [balance('Before', openingBalance)]
-  for (const [host, home, sums] of [[us, them, owedToUs], [them, us, owedByUs]] as const) {
+  for (const [host, home, sums] of [
+    [us, them, owedToUs],
+    [them, us, owedByUs],
+  ] as const) {
     if (sums.lines > 0) {
       rows.push(row(`${host} ran for ${home}: ${plural(sums.lines, 'item')}`, sums.amount))
     }
@@ -75,45 +98,76 @@ function summaryHtml(invoice: Invoice): MarkupElement {
     if (claimed > 0n) rows.push(row(`Claimed by ${creditor}, not accepted yet`, claimed))
     if (disputed > 0n) rows.push(row(`Claimed by ${creditor}, disputed`, disputed))
   }
-  return element('table', { class: 'summary' },
-    tableHead([['', false], ['Credits', true]]), element('tbody', {}, ...rows))
+  return element(
+    'table',
+    { class: 'summary' },
+    tableHead([
+      ['', false],
+      ['Credits', true],
+    ]),
+    element('tbody', {}, ...rows),
+  )
 }
 
 function linesHtml(title: string, lines: readonly InvoiceLine[]): MarkupElement[] {
-  const rows = lines.map((line) => element('tr', {},
-    numberCell(String(line.accepted.index)),
-    element('td', {},
-      element('span', {}, instant(line.accepted.at)),
-      element('br', {}),
-      element('span', { class: 'sid' },
-        `usage ${line.usage.index}: ${line.usage.sid} hold ${line.hold}` +
-          (line.grant === '' ? '' : ` paid by the allocation ${line.grant}`))),
-    numberCell(String(line.used.tasks)),
-    numberCell(String(line.used.core_s)),
-    numberCell(String(line.used.gib_s)),
-    numberCell(amountText(line.amount))))
+  const rows = lines.map((line) =>
+    element(
+      'tr',
+      {},
+      numberCell(String(line.accepted.index)),
+      element(
+        'td',
+        {},
+        element('span', {}, instant(line.accepted.at)),
+        element('br', {}),
+        element(
+          'span',
+          { class: 'sid' },
+          `usage ${line.usage.index}: ${line.usage.sid} hold ${line.hold}` +
+            (line.grant === '' ? '' : ` paid by the allocation ${line.grant}`),
+        ),
+      ),
+      numberCell(String(line.used.tasks)),
+      numberCell(String(line.used.core_s)),
+      numberCell(String(line.used.gib_s)),
+      numberCell(amountText(line.amount)),
+    ),
+  )
   const head = tableHead([
-    ['Entry', true], ['Accepted, and for what', false], ['Tasks', true], ['Core s', true],
-    ['GiB s', true], ['Credits', true],
+    ['Entry', true],
+    ['Accepted, and for what', false],
+    ['Tasks', true],
+    ['Core s', true],
+    ['GiB s', true],
+    ['Credits', true],
   ])
-  return [
-    element('h2', {}, title),
-    element('table', {}, head, element('tbody', {}, ...rows)),
-  ]
+  return [element('h2', {}, title), element('table', {}, head, element('tbody', {}, ...rows))]
 }
 
 function settlementsHtml({ settlements }: Invoice): MarkupElement[] {
-  const rows = settlements.map(({ said, debtor, how, amount, reference }) => element('tr', {},
-    numberCell(String(said.index)),
-    element('td', {},
-      element('span', {}, instant(said.at)),
-      element('br', {}),
-      element('span', { class: 'sid' }, said.sid)),
-    element('td', {}, how === 'paid' ? `paid by ${debtor}` : `forgiven to ${debtor}`),
-    element('td', {}, reference),
-    numberCell(amountText(amount))))
+  const rows = settlements.map(({ said, debtor, how, amount, reference }) =>
+    element(
+      'tr',
+      {},
+      numberCell(String(said.index)),
+      element(
+        'td',
+        {},
+        element('span', {}, instant(said.at)),
+        element('br', {}),
+        element('span', { class: 'sid' }, said.sid),
+      ),
+      element('td', {}, how === 'paid' ? `paid by ${debtor}` : `forgiven to ${debtor}`),
+      element('td', {}, reference),
+      numberCell(amountText(amount)),
+    ),
+  )
   const head = tableHead([
-    ['Entry', true], ['Agreed', false], ['How', false], ['Reference', false], ['Credits', true],
+    ['Entry', true],
+    ['Agreed', false],
+    ['How', false],
+    ['Reference', false],
+    ['Credits', true],
   ])
   return [
     element('h2', {}, 'Settlements'),

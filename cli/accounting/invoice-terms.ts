@@ -1,16 +1,17 @@
 // Gets the billing settings for `invoice` and `balance` from the daemon.
 
-import type { InvoiceTerms } from '../../protocol/rules/jobs/users/billing-rules.ts'
-import { defaultTerms } from '../../protocol/rules/jobs/users/billing-rules.ts'
+import { defaultTerms, type InvoiceTerms } from '../../protocol/rules/jobs/users/billing-rules.ts'
 import type { Context } from '../base/command.ts'
 import type { Books } from './open-ledgers.ts'
 
 export const billingOption = {
-  kind: 'flag', help: "with --from: use the local daemon's [billing] settings",
+  kind: 'flag',
+  help: "with --from: use the local daemon's [billing] settings",
 } as const
 
 /** Exports are read without a daemon, unless the user requests its settings. */
 export async function invoiceTerms(context: Context, { origin }: Books): Promise<InvoiceTerms> {
   return origin === 'node' || context.args.flag('billing')
-    ? context.client().get<InvoiceTerms>('/v1/billing') : defaultTerms
+    ? context.client().get<InvoiceTerms>('/v1/billing')
+    : defaultTerms
 }

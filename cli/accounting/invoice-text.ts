@@ -1,12 +1,9 @@
 // Writes an invoice as text and as JSON.
 
+import { headFacts, type InvoiceHead } from '../../protocol/accounting/invoice-document.ts'
 import type { Invoice, InvoiceLine, InvoiceSums } from '../../protocol/accounting/invoice.ts'
-import type { InvoiceHead } from '../../protocol/accounting/invoice-document.ts'
-import { headFacts } from '../../protocol/accounting/invoice-document.ts'
-import type { Style } from '../base/output.ts'
-import { credits, instant, plural, table } from '../base/output.ts'
-import type { NamedPeriod } from './period.ts'
-import { periodText } from './period.ts'
+import { credits, instant, plural, table, type Style } from '../base/output.ts'
+import { periodText, type NamedPeriod } from './period.ts'
 
 /** One document; amounts are decimal strings of microcredits, times epoch ms. */
 export function invoiceJson(invoice: Invoice, period: NamedPeriod, head?: InvoiceHead): string {
@@ -22,7 +19,10 @@ export interface TextLayout {
 }
 
 export function invoiceText(
-  invoice: Invoice, period: NamedPeriod, layout: TextLayout, head?: InvoiceHead,
+  invoice: Invoice,
+  period: NamedPeriod,
+  layout: TextLayout,
+  head?: InvoiceHead,
 ): string {
   const { us, them, lines, settlements } = invoice
   const parts = [
@@ -30,7 +30,10 @@ export function invoiceText(
       `${periodText(period)} (UTC)\n`,
   ]
   if (head) parts.push(headText(head))
-  for (const [host, home] of [[us, them], [them, us]] as const) {
+  for (const [host, home] of [
+    [us, them],
+    [them, us],
+  ] as const) {
     const part = lines.filter(({ creditor }) => creditor === host)
     if (part.length === 0) continue
     parts.push(`what ${host} ran for ${customer(invoice, home)}\n${linesText(part, layout)}`)
@@ -51,39 +54,46 @@ export function amountText(amount: bigint): string {
 
 function headText(head: InvoiceHead): string {
   const indent = ' '.repeat(9)
-  return headFacts(head).map(([label, text]) =>
-    `${label.padEnd(indent.length)}${text.replaceAll('\n', `\n${indent}`)}\n`).join('')
+  return headFacts(head)
+    .map(
+      ([label, text]) => `${label.padEnd(indent.length)}${text.replaceAll('\n', `\n${indent}`)}\n`,
+    )
+    .join('')
 }
 
 function linesText(lines: readonly InvoiceLine[], layout: TextLayout): string {
-  return table(
-    [
-      { title: 'ENTRY', align: 'right' },
-      { title: 'ACCEPTED', shrinkTo: 11 },
-      { title: 'CONTRACT', shrinkTo: 6 },
-      { title: 'HOLD', shrinkTo: 6 },
-      { title: 'TASKS', align: 'right' },
-      { title: 'CORE-S', align: 'right' },
-      { title: 'GIB-S', align: 'right' },
-      { title: 'CREDITS', align: 'right' },
-      { title: 'USAGE', align: 'right' },
-      { title: 'STATEMENT', shrinkTo: 6 },
-    ],
-    lines.map((line) => [
-      String(line.accepted.index),
-      instant(line.accepted.at),
-      line.contract.slice(0, 12),
-      line.hold.slice(0, 12),
-      String(line.used.tasks),
-      String(line.used.core_s),
-      String(line.used.gib_s),
-      amountText(line.amount) + (line.grant === '' ? '' : '*'),
-      String(line.usage.index),
-      line.usage.sid.slice(0, 12),
-    ]),
-    layout,
-  ) + (lines.some(({ grant }) => grant !== '')
-    ? '* paid by an allocation, owed by its authority\n' : '')
+  return (
+    table(
+      [
+        { title: 'ENTRY', align: 'right' },
+        { title: 'ACCEPTED', shrinkTo: 11 },
+        { title: 'CONTRACT', shrinkTo: 6 },
+        { title: 'HOLD', shrinkTo: 6 },
+        { title: 'TASKS', align: 'right' },
+        { title: 'CORE-S', align: 'right' },
+        { title: 'GIB-S', align: 'right' },
+        { title: 'CREDITS', align: 'right' },
+        { title: 'USAGE', align: 'right' },
+        { title: 'STATEMENT', shrinkTo: 6 },
+      ],
+      lines.map((line) => [
+        String(line.accepted.index),
+        instant(line.accepted.at),
+        line.contract.slice(0, 12),
+        line.hold.slice(0, 12),
+        String(line.used.tasks),
+        String(line.used.core_s),
+        String(line.used.gib_s),
+        amountText(line.amount) + (line.grant === '' ? '' : '*'),
+        String(line.usage.index),
+        line.usage.sid.slice(0, 12),
+      ]),
+      layout,
+    ) +
+    (lines.some(({ grant }) => grant !== '')
+      ? '* paid by an allocation, owed by its authority\n'
+      : '')
+  )
 }
 
 function settlementsText({ settlements }: Invoice, layout: TextLayout): string {
@@ -97,7 +107,12 @@ function settlementsText({ settlements }: Invoice, layout: TextLayout): string {
       { title: 'REFERENCE', shrinkTo: 8 },
     ],
     settlements.map(({ said, debtor, how, amount, reference }) => [
-      String(said.index), instant(said.at), debtor, how, amountText(amount), reference,
+      String(said.index),
+      instant(said.at),
+      debtor,
+      how,
+      amountText(amount),
+      reference,
     ]),
     layout,
   )
@@ -117,13 +132,14 @@ function summaryText(invoice: Invoice): string {
   }
   const label = Math.max(...rows.map(([left]) => left.length))
   const value = Math.max(...rows.map(([, right]) => right.length))
-  const lines = rows.map(([left, right]) =>
-    `${left.padEnd(label)}  ${right.padStart(value)} cr\n`)
+  const lines = rows.map(([left, right]) => `${left.padEnd(label)}  ${right.padStart(value)} cr\n`)
   return `${lines.join('')}a positive balance is owed to ${us}\n`
 }
 
 function sumRows(
-  ran: string, { lines, amount, granted, settled }: InvoiceSums, settledBy: string,
+  ran: string,
+  { lines, amount, granted, settled }: InvoiceSums,
+  settledBy: string,
 ): (readonly [string, string])[] {
   const rows: (readonly [string, string])[] = []
   if (lines > 0) rows.push([`${ran}, ${plural(lines, 'item')}`, amountText(amount)])

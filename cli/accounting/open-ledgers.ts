@@ -6,22 +6,24 @@
 
 import { resolve } from 'node:path'
 import type { LedgerNote, LedgerSummary } from '../../node/http/api/ledger.ts'
-import { shellWord } from '../../protocol/base/shell-word.ts'
+import {
+  openHistory,
+  type History,
+  type HistoryEvent,
+  type LoggedStatement,
+} from '../../protocol/accounting/history.ts'
+import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
+import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
+import type { LogReport, VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { fromHex, sameBytes } from '../../protocol/base/crypto.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
-import { parseSiteName } from '../../protocol/base/ids.ts'
+import { parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
 import { append, emptyFrontier, root } from '../../protocol/base/merkle.ts'
-import type { History, HistoryEvent, LoggedStatement } from '../../protocol/accounting/history.ts'
-import { openHistory } from '../../protocol/accounting/history.ts'
-import type { ParsedStatement } from '../../protocol/rules/ledger/statement.ts'
-import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
+import { shellWord } from '../../protocol/base/shell-word.ts'
+import { parseStatement, type ParsedStatement } from '../../protocol/rules/ledger/statement.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { bar, liveLine } from '../base/progress.ts'
-import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
-import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
 import { findLogs } from '../verify/log-files.ts'
-import type { LogReport, VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { verifyLogs } from '../verify/verify.ts'
 
 export interface Book {
@@ -48,7 +50,8 @@ export async function openBooks(context: Context, directories: readonly string[]
 
 /** Stops the work on Ctrl-C, and throws a failure with exit code 130. */
 export async function interruptible<T>(
-  context: Context, work: (signal: AbortSignal) => Promise<T>,
+  context: Context,
+  work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const stop = new AbortController()
   const undo = context.terminal.onInterrupt(() => stop.abort(new Error('interrupted')))
@@ -66,8 +69,10 @@ export async function interruptible<T>(
 
 /** Reads a whole log, and returns its history at the end. */
 export async function walkBook(
-  context: Context, book: Book, onEvent: (event: HistoryEvent, history: History) => void,
-): Promise<{ readonly history: History, readonly members: ReadonlySet<SiteName> }> {
+  context: Context,
+  book: Book,
+  onEvent: (event: HistoryEvent, history: History) => void,
+): Promise<{ readonly history: History; readonly members: ReadonlySet<SiteName> }> {
   const { terminal } = context
   const history = openHistory(book.site)
   const members = new Set<SiteName>()
@@ -79,8 +84,9 @@ export async function walkBook(
         if (statement.kind === 'genesis') members.add(statement.from)
         for (const event of history.take(logged)) onEvent(event, history)
         if (index % 256 === 0) {
-          line.show(`${bar(index, book.entries, 26)} ${index} of ${book.entries} entries  ` +
-            book.name)
+          line.show(
+            `${bar(index, book.entries, 26)} ${index} of ${book.entries} entries  ` + book.name,
+          )
         }
       }
       return { history, members }
@@ -95,18 +101,21 @@ async function exportedBooks(context: Context, directories: readonly string[]): 
   const inputs = await findLogs(directories.map((word) => resolve(terminal.cwd, word)))
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
   try {
-    const report = await interruptible(context, (signal) => verifyLogs(inputs, {
-      signal,
-      onProgress: ({ path, entries, of }) =>
-        line.show(`${bar(entries, of, 26)} ${entries} of ${of} entries verified  ${path}`),
-    }))
+    const report = await interruptible(context, (signal) =>
+      verifyLogs(inputs, {
+        signal,
+        onProgress: ({ path, entries, of }) =>
+          line.show(`${bar(entries, of, 26)} ${entries} of ${of} entries verified  ${path}`),
+      }),
+    )
     if (report.verdict !== 'holds') throw unverified(report, directories)
     const longest = new Map<SiteName, LogReport>()
     for (const log of report.logs) {
       if (log.entries > (longest.get(log.site)?.entries ?? 0)) longest.set(log.site, log)
     }
-    return [...longest.values()].toSorted((a, b) => (a.site < b.site ? -1 : 1)).map((log) =>
-      exportedBook(log, inputs.find(({ name }) => name === log.path) as LogFiles))
+    return [...longest.values()]
+      .toSorted((a, b) => (a.site < b.site ? -1 : 1))
+      .map((log) => exportedBook(log, inputs.find(({ name }) => name === log.path) as LogFiles))
   } finally {
     line.clear()
   }
@@ -118,9 +127,14 @@ function unverified(report: VerifyReport, directories: readonly string[]): Comma
   const where = finding?.index === undefined ? '' : ` entry ${finding.index}`
   const what = finding
     ? `${finding.site}${where} [${finding.rule}] ${finding.detail} (${finding.path})`
-    : unusable ? `${unusable.path} is no ledger: ${unusable.detail}` : 'there is no ledger'
-  return failure('unverified', 'nothing is computed from ledgers that do not verify: ' +
-    `${what}. 'gridnode verify ${directories.map(shellWord).join(' ')}' tells all of it.`)
+    : unusable
+      ? `${unusable.path} is no ledger: ${unusable.detail}`
+      : 'there is no ledger'
+  return failure(
+    'unverified',
+    'nothing is computed from ledgers that do not verify: ' +
+      `${what}. 'gridnode verify ${directories.map(shellWord).join(' ')}' tells all of it.`,
+  )
 }
 
 function exportedBook(log: LogReport, files: LogFiles): Book {
@@ -128,13 +142,16 @@ function exportedBook(log: LogReport, files: LogFiles): Book {
     site: log.site,
     name: log.path,
     entries: log.entries,
-    async* statements(signal) {
+    async *statements(signal) {
       let frontier = emptyFrontier
       for await (const bundle of bundlesOf(files, log.entries)) {
         signal.throwIfAborted()
         if (bundle.kind === 'unreadable') {
-          throw failure('incomplete', `${log.path}: ${bundle.detail}; accounts need every entry ` +
-            'from the first on, so give an export that was not pruned')
+          throw failure(
+            'incomplete',
+            `${log.path}: ${bundle.detail}; accounts need every entry ` +
+              'from the first on, so give an export that was not pruned',
+          )
         }
         for (const entry of bundle.entries) {
           const index = frontier.size
@@ -158,7 +175,7 @@ async function liveBook(context: Context): Promise<Book> {
     site,
     name: `the node of ${site}`,
     entries,
-    async* statements(signal) {
+    async *statements(signal) {
       const notes = client.lines<LedgerNote>('/v1/ledger/notes', { from: 0 }, signal)
       for await (const { index, note } of notes) yield logged(index, note)
     },
@@ -175,7 +192,7 @@ function logged(index: number, note: string): LoggedStatement {
 /** The log of the observer: the site that --as names, or the only one there is. */
 export function chooseBook(
   { books, origin }: Books,
-  { as, other }: { readonly as: string | undefined, readonly other: SiteName | undefined },
+  { as, other }: { readonly as: string | undefined; readonly other: SiteName | undefined },
 ): Book {
   const names = books.map(({ site }) => site).join(', ')
   if (as !== undefined) {
@@ -188,9 +205,11 @@ export function chooseBook(
   const [first, second] = books.filter(({ site }) => site !== other)
   if (first && !second) return first
   if (!first) {
-    throw usageFailure(origin === 'node'
-      ? `${other} is this site itself; expected another one`
-      : `only the ledger of ${other} itself was given; expected that of another site, too`)
+    throw usageFailure(
+      origin === 'node'
+        ? `${other} is this site itself; expected another one`
+        : `only the ledger of ${other} itself was given; expected that of another site, too`,
+    )
   }
   throw usageFailure(`ledgers of ${names} were given: say with --as SITE whose account it is`)
 }
@@ -199,13 +218,17 @@ export function chooseBook(
 export function siteArgument(word: string | undefined): SiteName {
   const site = parseSiteName(word ?? '')
   if (site) return site
-  throw usageFailure(`expected a site's name such as b.example, got ${
-    word === undefined ? 'nothing' : `'${word}'`}`)
+  throw usageFailure(
+    `expected a site's name such as b.example, got ${word === undefined ? 'nothing' : `'${word}'`}`,
+  )
 }
 
 /** Throws a failure unless the log has the site as a member of the federation. */
 export function expectMember(site: SiteName, members: ReadonlySet<SiteName>, book: Book): void {
   if (members.has(site)) return
-  throw failure('not_found', `the ledger of ${book.site} knows no site ${site}; known are ` +
-    [...members].toSorted((a, b) => (a < b ? -1 : 1)).join(', '))
+  throw failure(
+    'not_found',
+    `the ledger of ${book.site} knows no site ${site}; known are ` +
+      [...members].toSorted((a, b) => (a < b ? -1 : 1)).join(', '),
+  )
 }

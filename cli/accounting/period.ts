@@ -12,7 +12,9 @@ const dayMs = 86_400_000
 
 /** All that a log can have. */
 export const allTime: NamedPeriod = {
-  name: 'all', fromEpochMs: 0, untilEpochMs: Number.MAX_SAFE_INTEGER,
+  name: 'all',
+  fromEpochMs: 0,
+  untilEpochMs: Number.MAX_SAFE_INTEGER,
 }
 
 /** Throws a usage failure that says what was expected. */
@@ -22,9 +24,7 @@ export function parsePeriod(text: string | undefined): NamedPeriod {
   if (month) {
     const [year, number] = [Number(month[1]), Number(month[2])]
     if (year >= 1970 && number >= 1 && number <= 12) {
-      const [fromEpochMs, untilEpochMs] = [
-        Date.UTC(year, number - 1, 1), Date.UTC(year, number, 1),
-      ]
+      const [fromEpochMs, untilEpochMs] = [Date.UTC(year, number - 1, 1), Date.UTC(year, number, 1)]
       return { name: text, fromEpochMs, untilEpochMs }
     }
   }
@@ -36,8 +36,10 @@ export function parsePeriod(text: string | undefined): NamedPeriod {
     }
     return { name: text, fromEpochMs, untilEpochMs: lastEpochMs + dayMs }
   }
-  throw usageFailure('--period: expected a month such as 2026-03 or days such as ' +
-    `2026-03-01..2026-03-14, got '${text}'`)
+  throw usageFailure(
+    '--period: expected a month such as 2026-03 or days such as ' +
+      `2026-03-01..2026-03-14, got '${text}'`,
+  )
 }
 
 /** The first millisecond of a day that exists. */
@@ -47,7 +49,8 @@ export function parseDay(text: string | undefined): number | undefined {
   const [year = 0, month = 0, day = 0] = parts.slice(1).map(Number)
   const epochMs = Date.UTC(year, month - 1, day)
   return year >= 1970 && new Date(epochMs).toISOString().startsWith(text ?? '')
-    ? epochMs : undefined
+    ? epochMs
+    : undefined
 }
 
 /** `2026-03-01 to 2026-03-31`, the last day included. */

@@ -1,8 +1,12 @@
 // What the HTML pages that the command line writes have in common: each is one file that prints
 // well on A4, without scripts, and loads nothing from anywhere. It is well-formed XML, too.
 
-import type { Markup, MarkupElement } from '../../protocol/accounting/markup.ts'
-import { element, render } from '../../protocol/accounting/markup.ts'
+import {
+  element,
+  render,
+  type Markup,
+  type MarkupElement,
+} from '../../protocol/accounting/markup.ts'
 
 // A style element is not unescaped by browsers, so nothing here may need escaping: no quotes, no <.
 const style = [
@@ -30,19 +34,34 @@ const style = [
 ].join(' ')
 
 export function printedPage(title: string, ...content: readonly MarkupElement[]): string {
-  const page = element('html', { lang: 'en' },
-    element('head', {},
+  const page = element(
+    'html',
+    { lang: 'en' },
+    element(
+      'head',
+      {},
       element('meta', { charset: 'utf-8' }),
       element('meta', { name: 'viewport', content: 'width=device-width' }),
       element('title', {}, title),
-      element('style', {}, style)),
-    element('body', {}, ...content))
+      element('style', {}, style),
+    ),
+    element('body', {}, ...content),
+  )
   return `<!DOCTYPE html>\n${render(page)}`
 }
 
 export function tableHead(columns: readonly (readonly [string, boolean])[]): MarkupElement {
-  return element('thead', {}, element('tr', {}, ...columns.map(([title, isNumber]) =>
-    element('th', { class: isNumber ? 'number' : undefined }, title))))
+  return element(
+    'thead',
+    {},
+    element(
+      'tr',
+      {},
+      ...columns.map(([title, isNumber]) =>
+        element('th', { class: isNumber ? 'number' : undefined }, title),
+      ),
+    ),
+  )
 }
 
 export function numberCell(text: Markup): MarkupElement {

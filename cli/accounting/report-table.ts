@@ -16,8 +16,8 @@ export interface ReportTable {
 }
 
 export function reportTable({ by, rows, total, scope }: ReportResponse): ReportTable {
-  const refunds: readonly Cell[] = total.refunded === undefined ? []
-    : [['refunded', ({ refunded = '0' }) => credits(refunded)]]
+  const refunds: readonly Cell[] =
+    total.refunded === undefined ? [] : [['refunded', ({ refunded = '0' }) => credits(refunded)]]
   const columns: readonly Cell[] = by.includes('job')
     ? [
         ['tasks', ({ tasks }) => String(tasks)],
@@ -26,12 +26,13 @@ export function reportTable({ by, rows, total, scope }: ReportResponse): ReportT
         ...refunds,
       ]
     : [
-        ['tasks', ({ tasks }) => String(tasks)], ['failed', ({ failed }) => String(failed)],
+        ['tasks', ({ tasks }) => String(tasks)],
+        ['failed', ({ failed }) => String(failed)],
         ['core-hours', ({ coreSeconds }) => hoursText(coreSeconds, 1)],
         ['used', usedText],
-        ...(total.gpuSeconds === undefined ? [] : [
-          ['gpu-hours', ({ gpuSeconds = 0 }) => hoursText(gpuSeconds, 1)] as const,
-        ]),
+        ...(total.gpuSeconds === undefined
+          ? []
+          : [['gpu-hours', ({ gpuSeconds = 0 }) => hoursText(gpuSeconds, 1)] as const]),
         ['gib-hours', ({ gibSeconds }) => hoursText(gibSeconds, 1)],
         ...(scope === 'own' ? [['wait', waitText] as const] : []),
         [scope === 'own' ? 'cost' : 'earned', ({ amount }) => credits(amount)],
@@ -39,14 +40,18 @@ export function reportTable({ by, rows, total, scope }: ReportResponse): ReportT
         ['jobs', ({ jobs }) => String(jobs)],
       ]
   const cellsOf = (of: readonly string[], sums: ReportSumsResponse): string[] => [
-    ...of.map((value) => value === '' ? '(none)' : value), ...columns.map(([, cell]) => cell(sums)),
+    ...of.map((value) => (value === '' ? '(none)' : value)),
+    ...columns.map(([, cell]) => cell(sums)),
   ]
   return {
     titles: [...by, ...columns.map(([title]) => title)],
     splits: by.length,
     rows: [
       ...rows.map((row) => cellsOf(row.of, row)),
-      cellsOf(by.map((_, at) => at === 0 ? 'in all' : ' '), total),
+      cellsOf(
+        by.map((_, at) => (at === 0 ? 'in all' : ' ')),
+        total,
+      ),
     ],
   }
 }

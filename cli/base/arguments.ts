@@ -54,7 +54,7 @@ export interface ParseRules {
 
 /** Returns the spellings of an option other than its standard name. */
 export function aliasesOf(key: string, spec: OptionSpec): readonly OptionAlias[] {
-  return [...spec.shownAs === undefined ? [] : [{ name: key }], ...spec.aliases ?? []]
+  return [...(spec.shownAs === undefined ? [] : [{ name: key }]), ...(spec.aliases ?? [])]
 }
 
 interface Spelling extends OptionAlias {
@@ -65,14 +65,20 @@ interface Spelling extends OptionAlias {
 
 /** Returns every long name that the parser accepts. */
 export function spellingsOf(options: OptionTable): ReadonlyMap<string, Spelling> {
-  return new Map(Object.entries(options).flatMap(([key, spec]) =>
-    [{ name: spec.shownAs ?? key }, ...aliasesOf(key, spec)]
-      .map((alias) => [alias.name, { ...alias, key, spec }] as const)))
+  return new Map(
+    Object.entries(options).flatMap(([key, spec]) =>
+      [{ name: spec.shownAs ?? key }, ...aliasesOf(key, spec)].map(
+        (alias) => [alias.name, { ...alias, key, spec }] as const,
+      ),
+    ),
+  )
 }
 
 /** The value of an option that takes a whole number. Throws a usage failure for any other value. */
 export function numberOption(
-  args: Arguments, name: string, { min = 1, max }: { readonly min?: number; readonly max?: number },
+  args: Arguments,
+  name: string,
+  { min = 1, max }: { readonly min?: number; readonly max?: number },
 ): number | undefined {
   const text = args.value(name)
   if (text === undefined) return undefined
@@ -148,7 +154,11 @@ function tokensOf(args: readonly string[], spellings: ReadonlyMap<string, Spelli
     }
   }
   return parseArgs({
-    args: [...args], options, strict: false, allowPositionals: true, tokens: true,
+    args: [...args],
+    options,
+    strict: false,
+    allowPositionals: true,
+    tokens: true,
   }).tokens
 }
 
@@ -166,9 +176,18 @@ function checkValue(token: OptionToken, spec: OptionSpec): void {
 
 /** Maps options of other schedulers to the option that is suggested instead. */
 const namesHere = new Map([
-  ['job-name', 'name'], ['cpus-per-task', 'cores'], ['ntasks', 'cores'], ['ncpus', 'cores'],
-  ['cpu', 'cores'], ['mail-type', 'notify'], ['mail-user', 'notify-to'], ['gres', 'gpus'],
-  ['export', 'env'], ['partition', 'queue'], ['account', 'project'], ['dependency', 'after'],
+  ['job-name', 'name'],
+  ['cpus-per-task', 'cores'],
+  ['ntasks', 'cores'],
+  ['ncpus', 'cores'],
+  ['cpu', 'cores'],
+  ['mail-type', 'notify'],
+  ['mail-user', 'notify-to'],
+  ['gres', 'gpus'],
+  ['export', 'env'],
+  ['partition', 'queue'],
+  ['account', 'project'],
+  ['dependency', 'after'],
 ])
 
 function unknownOption(rawName: string, rules: ParseRules): Error {

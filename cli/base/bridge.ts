@@ -2,8 +2,7 @@
 // account: others who reach the port get nothing.
 
 import { readFileSync } from 'node:fs'
-import type { AddressInfo, Socket } from 'node:net'
-import { connect, createServer } from 'node:net'
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 
 export interface Bridge {
   readonly port: number
@@ -16,7 +15,8 @@ const looksMax = 5
 
 /** @param isOwn whether the other end of a connection is the user's; by /proc when left out */
 export async function openBridge(
-  socketPath: string, isOwn: (port: number, ours: number) => boolean = isOwnAccount,
+  socketPath: string,
+  isOwn: (port: number, ours: number) => boolean = isOwnAccount,
 ): Promise<Bridge> {
   const open = new Set<Socket>()
   const server = createServer((from) => {
@@ -40,10 +40,11 @@ export async function openBridge(
   })
   return {
     port: (server.address() as AddressInfo).port,
-    close: () => new Promise((resolve) => {
-      server.close(() => resolve())
-      for (const one of open) one.destroy()
-    }),
+    close: () =>
+      new Promise((resolve) => {
+        server.close(() => resolve())
+        for (const one of open) one.destroy()
+      }),
   }
 }
 

@@ -8,12 +8,11 @@
 import { existsSync } from 'node:fs'
 import type { Agent, IncomingMessage } from 'node:http'
 import { join } from 'node:path'
-import { shellWord } from '../../protocol/base/shell-word.ts'
 import type { ApiError } from '../../node/http/api/jobs.ts'
+import { shellWord } from '../../protocol/base/shell-word.ts'
 import { whyNoSocket } from './denied.ts'
 import { CommandFailure, exitCodes, failure } from './failure.ts'
-import type { SignRequest } from './identify.ts'
-import { identification } from './identify.ts'
+import { identification, type SignRequest } from './identify.ts'
 
 export type Query = Readonly<Record<string, string | number | undefined>>
 
@@ -46,7 +45,10 @@ const loadHttp = () => process.getBuiltinModule('node:http')
  * @param sign identifies the user at a shared socket
  */
 export function openClient(
-  directory: string, prove?: (client: Client) => Promise<void>, user?: string, sign?: SignRequest,
+  directory: string,
+  prove?: (client: Client) => Promise<void>,
+  user?: string,
+  sign?: SignRequest,
 ): Client {
   let kept: Agent | undefined
   let proven: Promise<void> | undefined
@@ -93,18 +95,26 @@ export function openClient(
     },
     async post(path, body) {
       const plain = typeof body === 'string'
-      return answerOf(await send({
-        method: 'POST',
-        path,
-        body: Buffer.from(plain ? body : JSON.stringify(body)),
-        type: plain ? 'text/plain; charset=utf-8' : 'application/json',
-      }))
+      return answerOf(
+        await send({
+          method: 'POST',
+          path,
+          body: Buffer.from(plain ? body : JSON.stringify(body)),
+          type: plain ? 'text/plain; charset=utf-8' : 'application/json',
+        }),
+      )
     },
     async postForBytes(path, body, signal) {
       const type = 'application/json'
-      return bodyOf(await again({
-        method: 'POST', path, body: Buffer.from(JSON.stringify(body)), type, signal,
-      }))
+      return bodyOf(
+        await again({
+          method: 'POST',
+          path,
+          body: Buffer.from(JSON.stringify(body)),
+          type,
+          signal,
+        }),
+      )
     },
     async put(path, bytes) {
       const type = 'application/octet-stream'
@@ -141,13 +151,16 @@ function streamCall(path: string, query: Query | undefined, signal: AbortSignal 
 
 function withQuery(path: string, query: Query = {}): string {
   const pairs = Object.entries(query).flatMap(([name, value]) =>
-    value === undefined ? [] : [`${name}=${encodeURIComponent(String(value))}`])
+    value === undefined ? [] : [`${name}=${encodeURIComponent(String(value))}`],
+  )
   return pairs.length === 0 ? path : `${path}?${pairs.join('&')}`
 }
 
 /** Resolves with a 2xx answer whose body has not been read. Throws for any other. */
 async function sendRequest(
-  directory: string, socket: string, call: Call,
+  directory: string,
+  socket: string,
+  call: Call,
 ): Promise<IncomingMessage> {
   const silenceMs = silenceMsMax[call.method]
   const { request } = loadHttp()
@@ -169,12 +182,14 @@ async function sendRequest(
       })
       outgoing.on('error', reject)
       outgoing.setTimeout(silenceMs, () => {
-        outgoing.destroy(failure(
-          'timeout',
-          `the node of ${directory} did not answer ${call.method} ${call.path} within ` +
-            `${silenceMs / 1000} s. Is the machine overloaded? Try again; 'gridnode version' ` +
-            'shows whether it answers at all.',
-        ))
+        outgoing.destroy(
+          failure(
+            'timeout',
+            `the node of ${directory} did not answer ${call.method} ${call.path} within ` +
+              `${silenceMs / 1000} s. Is the machine overloaded? Try again; 'gridnode version' ` +
+              'shows whether it answers at all.',
+          ),
+        )
       })
       outgoing.on('response', (incoming) => {
         if (call.quiet) outgoing.setTimeout(0)
@@ -203,8 +218,11 @@ async function refusalOf(answer: IncomingMessage): Promise<CommandFailure> {
     if (error.code === 'stopping') return unreachable(error.message)
     return failure(String(error.code), String(error.message))
   } catch {
-    return failure('malformed', `the node answered ${status} with what is no error of its API: ` +
-      `${text.slice(0, 200)}. Is it another version of gridnode? 'gridnode version' compares.`)
+    return failure(
+      'malformed',
+      `the node answered ${status} with what is no error of its API: ` +
+        `${text.slice(0, 200)}. Is it another version of gridnode? 'gridnode version' compares.`,
+    )
   }
 }
 

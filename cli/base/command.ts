@@ -1,8 +1,7 @@
 // Defines commands, resolves their names and formats their help. Each option is declared once, in
 // the command's option table, which both the parser and the help use.
 
-import type { Arguments, OptionSpec, OptionTable } from './arguments.ts'
-import { aliasesOf } from './arguments.ts'
+import { aliasesOf, type Arguments, type OptionSpec, type OptionTable } from './arguments.ts'
 import type { Client } from './client.ts'
 import type { Style } from './output.ts'
 import type { Terminal } from './terminal.ts'
@@ -88,10 +87,12 @@ export function commandAliases({ formerName, aliases = [] }: CommandEntry): read
 
 /** Resolves aliases and groups in a command line. Returns undefined for an unknown command. */
 export function resolveCommand(
-  commands: CommandTable, [word = '', ...args]: readonly string[],
+  commands: CommandTable,
+  [word = '', ...args]: readonly string[],
 ): ResolvedCommand | undefined {
-  const found = Object.entries(commands)
-    .find(([name, entry]) => name === word || commandAliases(entry).includes(word))
+  const found = Object.entries(commands).find(
+    ([name, entry]) => name === word || commandAliases(entry).includes(word),
+  )
   if (!found) return undefined
   const [name, { subcommands = {} }] = found
   // Shared options may precede the subcommand: `gridnode billing --dir DIR balance`.
@@ -110,32 +111,42 @@ export type HelpRow = readonly [term: string, text: string]
 
 /** Returns the usage lines of a command, each starting with `gridnode`. */
 export function usageLines(title: string, entry: CommandEntry, command: Command): string[] {
-  return [...command.usage, ...entry.subcommands ? ['SUBCOMMAND [options]'] : []]
-    .map((line) => `gridnode ${title} ${line}`.trimEnd())
+  return [...command.usage, ...(entry.subcommands ? ['SUBCOMMAND [options]'] : [])].map((line) =>
+    `gridnode ${title} ${line}`.trimEnd(),
+  )
 }
 
 /** Returns the name and summary of each subcommand of a group. */
 export function subcommandRows(commands: CommandTable, name: string): readonly HelpRow[] {
-  return Object.entries(commands[name]!.subcommands ?? {})
-    .map(([word, { command, summary }]) => [word, summary ?? commands[command]!.summary])
+  return Object.entries(commands[name]!.subcommands ?? {}).map(([word, { command, summary }]) => [
+    word,
+    summary ?? commands[command]!.summary,
+  ])
 }
 
 /** Returns the other ways to invoke a command: its aliases and its names in groups. */
 export function otherNames(commands: CommandTable, name: string): readonly string[] {
   const grouped = Object.entries(commands).flatMap(([group, { subcommands = {} }]) =>
-    Object.entries(subcommands).filter(([, { command, args }]) => command === name && !args)
-      .map(([word]) => `${group} ${word}`))
+    Object.entries(subcommands)
+      .filter(([, { command, args }]) => command === name && !args)
+      .map(([word]) => `${group} ${word}`),
+  )
   return [...grouped, ...commandAliases(commands[name]!)]
 }
 
 /** Returns the alternative spellings of a command's subcommands and options. */
 export function aliasRows({ options, renamedSubcommands = {} }: Command): readonly HelpRow[] {
   return [
-    ...Object.entries(renamedSubcommands)
-      .map(([name, former]): HelpRow => [former, `same as '${name}'`]),
-    ...Object.entries(options).flatMap(([key, spec]) => aliasesOf(key, spec)
-      .map(({ name, note }): HelpRow =>
-        [`--${name}`, `same as --${spec.shownAs ?? key}${note === undefined ? '' : `; ${note}`}`])),
+    ...Object.entries(renamedSubcommands).map(([name, former]): HelpRow => [
+      former,
+      `same as '${name}'`,
+    ]),
+    ...Object.entries(options).flatMap(([key, spec]) =>
+      aliasesOf(key, spec).map(({ name, note }): HelpRow => [
+        `--${name}`,
+        `same as --${spec.shownAs ?? key}${note === undefined ? '' : `; ${note}`}`,
+      ]),
+    ),
   ]
 }
 
@@ -151,7 +162,8 @@ export function optionSections(options: OptionTable): (readonly [string, OptionT
 /** Returns the options with the heading under which the help lists them. */
 export function underHeading(heading: string, options: OptionTable): OptionTable {
   return Object.fromEntries(
-    Object.entries(options).map(([key, spec]) => [key, { ...spec, heading }]))
+    Object.entries(options).map(([key, spec]) => [key, { ...spec, heading }]),
+  )
 }
 
 /** Returns the long form of an option, such as `--cores N`. */
@@ -160,10 +172,13 @@ export function longForm(key: string, { shownAs = key, kind, value }: OptionSpec
 }
 
 export function helpText(
-  commands: CommandTable, { name, title }: Omit<ResolvedCommand, 'args'>, command: Command,
+  commands: CommandTable,
+  { name, title }: Omit<ResolvedCommand, 'args'>,
+  command: Command,
 ): string {
   const usage = usageLines(title, commands[name]!, command)
-    .map((line, i) => `${i === 0 ? 'Usage:' : '      '} ${line}`).join('\n')
+    .map((line, i) => `${i === 0 ? 'Usage:' : '      '} ${line}`)
+    .join('\n')
   const parts = [usage, wrap(command.about, 80).join('\n')]
   const subcommands = subcommandRows(commands, name)
   if (subcommands.length > 0) parts.push(`Subcommands:\n${rowLines(subcommands)}`)
@@ -183,8 +198,10 @@ export function helpText(
 }
 
 function optionRows(options: OptionTable): readonly HelpRow[] {
-  return Object.entries(options).map(([key, spec]) =>
-    [`${spec.short === undefined ? '    ' : `-${spec.short}, `}${longForm(key, spec)}`, spec.help])
+  return Object.entries(options).map(([key, spec]) => [
+    `${spec.short === undefined ? '    ' : `-${spec.short}, `}${longForm(key, spec)}`,
+    spec.help,
+  ])
 }
 
 function termWidth(rows: readonly HelpRow[]): number {
@@ -193,7 +210,8 @@ function termWidth(rows: readonly HelpRow[]): number {
 
 /** Formats rows as two indented columns, wrapped at 80 characters. */
 export function rowLines(rows: readonly HelpRow[], width = termWidth(rows)): string {
-  return rows.map(([term, text]) => `  ${term.padEnd(width)}  ${wrapAt(text, width + 4)}`)
+  return rows
+    .map(([term, text]) => `  ${term.padEnd(width)}  ${wrapAt(text, width + 4)}`)
     .join('\n')
 }
 

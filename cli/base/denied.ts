@@ -11,9 +11,10 @@ export function whyNoSocket(socket: string): string {
     const { mode, gid } = statSync(blocked)
     if ((mode & 0o010) !== 0 && !isMember(gid)) return notInGroup(blocked, gid)
     const change = isMember(gid) ? 'g+x' : 'o+x'
-    const fix = blocked === dirname(resolve(socket))
-      ? 'Its administrator lets users in with api.socket_mode = "0660" and a restart'
-      : `Its owner fixes that with: chmod ${change} ${shellWord(blocked)}`
+    const fix =
+      blocked === dirname(resolve(socket))
+        ? 'Its administrator lets users in with api.socket_mode = "0660" and a restart'
+        : `Its owner fixes that with: chmod ${change} ${shellWord(blocked)}`
     return `you may not enter ${blocked} (mode ${octal(mode)}). ${fix}.`
   }
   const stats = statSync(socket, { throwIfNoEntry: false })
@@ -21,18 +22,23 @@ export function whyNoSocket(socket: string): string {
     return notInGroup(socket, stats.gid)
   }
   if (stats && (stats.mode & 0o022) === 0) {
-    return `only the daemon's account may open ${socket}. Its administrator lets users in with `
-      + 'api.socket_mode = "0660" and a restart.'
+    return (
+      `only the daemon's account may open ${socket}. Its administrator lets users in with ` +
+      'api.socket_mode = "0660" and a restart.'
+    )
   }
-  return `the system denies access to ${socket}, although its mode allows it. Check ACLs and `
-    + 'SELinux.'
+  return (
+    `the system denies access to ${socket}, although its mode allows it. Check ACLs and ` +
+    'SELinux.'
+  )
 }
 
 /** For a file or directory that all users need to read. */
 export function whyUnreadable(path: string): string {
   const blocked = blockedDirectory(path) ?? path
-  return `you may not read ${path}. The site's administrator fixes that with: chmod go+rX ${
-    shellWord(blocked)}`
+  return `you may not read ${path}. The site's administrator fixes that with: chmod go+rX ${shellWord(
+    blocked,
+  )}`
 }
 
 /** The outermost directory above `path` that the user cannot traverse. */
@@ -50,8 +56,10 @@ export function blockedDirectory(path: string): string | undefined {
 }
 
 function notInGroup(path: string, gid: number): string {
-  return `${path} is open to the group ${groupName(gid)}, and you are not in it. Ask the `
-    + 'administrator to add you, then log in again.'
+  return (
+    `${path} is open to the group ${groupName(gid)}, and you are not in it. Ask the ` +
+    'administrator to add you, then log in again.'
+  )
 }
 
 function isMember(gid: number): boolean {
@@ -61,7 +69,9 @@ function isMember(gid: number): boolean {
 /** The number, for a group that is not in /etc/group. */
 function groupName(gid: number): string {
   try {
-    const rows = readFileSync('/etc/group', 'utf8').split('\n').map((line) => line.split(':'))
+    const rows = readFileSync('/etc/group', 'utf8')
+      .split('\n')
+      .map((line) => line.split(':'))
     return rows.find((row) => row[2] === String(gid))?.[0] ?? String(gid)
   } catch {
     return String(gid)

@@ -17,7 +17,8 @@ export function isSharedSite(directory: string): boolean {
 }
 
 export function identification(
-  directory: string, { method, path }: { readonly method: string; readonly path: string },
+  directory: string,
+  { method, path }: { readonly method: string; readonly path: string },
 ): 'none' | 'admin' | 'signature' {
   // A submitted job carries its own signature.
   if (!personalRoutes.test(path) || `${method} ${path}` === 'POST /v1/jobs') return 'none'

@@ -20,9 +20,11 @@ export function readKeyFile({ cwd }: Terminal, name: string): string {
       closeSync(file)
     }
   } catch (error) {
-    throw usageFailure((error as NodeJS.ErrnoException).code === 'ENOENT'
-      ? `there is no file ${name}; expected the .pub file of an SSH key`
-      : `cannot read ${name}: ${messageOf(error)}`)
+    throw usageFailure(
+      (error as NodeJS.ErrnoException).code === 'ENOENT'
+        ? `there is no file ${name}; expected the .pub file of an SSH key`
+        : `cannot read ${name}: ${messageOf(error)}`,
+    )
   }
   if (size > sshKeyBytesMax) {
     throw usageFailure(`${name} is not a key: it has more than ${sshKeyBytesMax} bytes`)

@@ -2,8 +2,7 @@
 // that all commands share (credits, ages, durations). Returns text and writes nothing.
 
 import { printable } from '../../protocol/base/printable.ts'
-import { formatCredits } from '../../protocol/base/units.ts'
-import { formatDuration } from '../../protocol/base/units.ts'
+import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
 
 export { printable } from '../../protocol/base/printable.ts'
 
@@ -49,7 +48,8 @@ export function table(
   const clean = rows.map((row) => row.map(printable))
   const indent = ' '.repeat(layout.indent ?? 0)
   const widths = columns.map((column, i) =>
-    Math.max(displayWidth(column.title), ...clean.map((row) => displayWidth(row[i] ?? ''))))
+    Math.max(displayWidth(column.title), ...clean.map((row) => displayWidth(row[i] ?? ''))),
+  )
   shrink(columns, widths, layout.width - indent.length)
   const line = (cells: readonly string[], paint?: number): string => {
     const parts = columns.map((column, i) => {
@@ -118,7 +118,8 @@ const weekdays = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat']
 /** A sentence of the node names moments in UTC; people read them by their own clock. */
 export function inLocalTime(text: string, nowEpochMs: number): string {
   return text.replace(/\b\d{4}-\d{2}-\d{2} \d{2}:\d{2}:\d{2}Z/g, (time) =>
-    clockText(Date.parse(time.replace(' ', 'T')), nowEpochMs))
+    clockText(Date.parse(time.replace(' ', 'T')), nowEpochMs),
+  )
 }
 
 /** `2026-11-20` */

@@ -62,7 +62,9 @@ function sinkOf(stream: NodeJS.WriteStream): Sink {
 // fail while no data has come (`gridnode invite | gridnode join -`).
 function keyboardOf(standardInput: () => NodeJS.ReadStream): Keyboard {
   return {
-    get tty() { return standardInput().isTTY === true },
+    get tty() {
+      return standardInput().isTTY === true
+    },
     rows: () => process.stdout.rows ?? 0,
     columns: () => process.stdout.columns ?? 0,
     raw(on) {

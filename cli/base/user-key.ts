@@ -4,14 +4,20 @@
 
 import { randomBytes } from 'node:crypto'
 import {
-  chmodSync, linkSync, mkdirSync, readFileSync, rmSync, statSync, writeFileSync,
+  chmodSync,
+  linkSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
 } from 'node:fs'
 import { homedir, userInfo } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { fromHex, keyPairFromSeed, toHex } from '../../protocol/base/crypto.ts'
 import type { Signer } from '../../protocol/base/note.ts'
-import { signCaller } from '../../protocol/rules/jobs/users/caller.ts'
 import { userSignerName } from '../../protocol/rules/jobs/job.ts'
+import { signCaller } from '../../protocol/rules/jobs/users/caller.ts'
 import { domainLogin } from '../../protocol/rules/jobs/users/login-name.ts'
 import { CommandFailure, failure, usageFailure } from './failure.ts'
 import type { Terminal } from './terminal.ts'
@@ -32,7 +38,10 @@ export function openUser(terminal: Terminal): User {
 /** Signs requests. An account that cannot create a key, such as a monitor's, stays anonymous. */
 export function callerSigner(terminal: Terminal): (target: string) => string | undefined {
   try {
-    const { name, signer: { key } } = openUser(terminal)
+    const {
+      name,
+      signer: { key },
+    } = openUser(terminal)
     return (target) => signCaller(name, key, { target, nowMs: terminal.nowEpochMs() })
   } catch (error) {
     if (error instanceof CommandFailure) throw error

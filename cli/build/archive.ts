@@ -5,7 +5,14 @@
 
 import { spawnSync } from 'node:child_process'
 import {
-  cpSync, existsSync, globSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync,
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
 } from 'node:fs'
 import { join, relative } from 'node:path'
 import { bundleProgram } from './bundle.ts'
@@ -33,10 +40,24 @@ export async function writeArchive(root: string, folder: string): Promise<string
     }
     for (const one of packagesFor(root)) copyPackage(root, top, one)
     const archive = join(folder, `${name}.tar.gz`)
-    const ran = spawnSync('tar', [
-      '--create', '--gzip', '--file', archive, '--directory', scratch, '--sort=name',
-      '--owner=0', '--group=0', '--numeric-owner', '--mode=u+rw,go+r,go-w,a+X', name,
-    ], { encoding: 'utf8' })
+    const ran = spawnSync(
+      'tar',
+      [
+        '--create',
+        '--gzip',
+        '--file',
+        archive,
+        '--directory',
+        scratch,
+        '--sort=name',
+        '--owner=0',
+        '--group=0',
+        '--numeric-owner',
+        '--mode=u+rw,go+r,go-w,a+X',
+        name,
+      ],
+      { encoding: 'utf8' },
+    )
     if (ran.status !== 0) throw new Error(`tar failed: ${ran.error?.message ?? ran.stderr}`)
     return archive
   } finally {
@@ -70,8 +91,11 @@ function copyPackage(root: string, top: string, name: string): void {
   const left = isNode ? ['include', 'share'] : ['deps', 'src']
   const others = join(source, 'prebuilds')
   if (existsSync(others)) {
-    left.push(...readdirSync(others).filter((one) => one !== platform)
-      .map((one) => join('prebuilds', one)))
+    left.push(
+      ...readdirSync(others)
+        .filter((one) => one !== platform)
+        .map((one) => join('prebuilds', one)),
+    )
   }
   cpSync(source, join(top, 'node_modules', name), {
     recursive: true,

@@ -12,15 +12,19 @@
 
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join, relative } from 'node:path'
-import type { Plugin } from 'esbuild'
-import { build } from 'esbuild'
+import { build, type Plugin } from 'esbuild'
 import { licensesOf } from './bundle-licenses.ts'
 
 const native = ['classic-level', 'sodium-native']
 const pageFiles = ['html', 'css'].map((kind) => `node/console/page/console-page.${kind}`)
 const copied = [
-  'cli/gridnode', 'cli/demo/job', 'package.json', ...pageFiles, 'node/console/page/icon.svg',
-  'cli/compat/drmaa/libdrmaa.c', 'cli/compat/drmaa/session.h',
+  'cli/gridnode',
+  'cli/demo/job',
+  'package.json',
+  ...pageFiles,
+  'node/console/page/icon.svg',
+  'cli/compat/drmaa/libdrmaa.c',
+  'cli/compat/drmaa/session.h',
 ]
 
 /** Processes and threads that the program starts by their file. */
@@ -39,7 +43,9 @@ const banner = [
 
 /** @param entry what `lib/` has beside the companions; tests have programs of their own */
 export async function bundleProgram(
-  root: string, folder: string, entry = 'cli/main.ts',
+  root: string,
+  folder: string,
+  entry = 'cli/main.ts',
 ): Promise<void> {
   rmSync(join(folder, 'lib'), { recursive: true, force: true })
   const { metafile } = await build({
@@ -79,10 +85,15 @@ function filesBesideTheSource(root: string): Plugin {
       bundle.onLoad({ filter: /\/(cli|node)\/.*\.ts$/ }, ({ path }) => {
         if (path.includes('/node_modules/')) return undefined
         const contents = readFileSync(path, 'utf8')
-          .replaceAll(/new URL\('([^']+)\.ts', import\.meta\.url\)/g, (_, name: string) =>
-            `new URL('lib/${basename(name)}.js', programRoot)`)
-          .replaceAll(/new URL\('([^']+)', import\.meta\.url\)/g, (_, name: string) =>
-            `new URL('${relative(root, join(path, '..'))}/${name}', programRoot)`)
+          .replaceAll(
+            /new URL\('([^']+)\.ts', import\.meta\.url\)/g,
+            (_, name: string) => `new URL('lib/${basename(name)}.js', programRoot)`,
+          )
+          .replaceAll(
+            /new URL\('([^']+)', import\.meta\.url\)/g,
+            (_, name: string) =>
+              `new URL('${relative(root, join(path, '..'))}/${name}', programRoot)`,
+          )
         return { contents, loader: 'ts' }
       })
     },

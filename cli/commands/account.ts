@@ -6,31 +6,34 @@ import type { AccountResponse, KeyRow } from '../../node/http/api/users.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { signUser } from '../../protocol/rules/jobs/users/user-note.ts'
-import type { CommandFailure } from '../base/failure.ts'
-import { exitCodes, usageFailure } from '../base/failure.ts'
 import type { Command, Context } from '../base/command.ts'
+import { exitCodes, usageFailure, type CommandFailure } from '../base/failure.ts'
 import { readKeyFile } from '../base/key-file.ts'
 import { day, jsonText, plural, printable, table } from '../base/output.ts'
-import { allowanceTable } from '../jobs/allowance-table.ts'
-import { allowanceText } from '../jobs/allowance-text.ts'
-import { askAccount } from '../jobs/account-query.ts'
 import { signWithSsh } from '../base/sign-ssh.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
+import { askAccount } from '../jobs/account-query.ts'
+import { allowanceTable } from '../jobs/allowance-table.ts'
+import { allowanceText } from '../jobs/allowance-text.ts'
 import { valueOf } from '../jobs/job-home.ts'
 
 export const account: Command = {
   usage: [
-    '[options] [@SITE]', 'keys [@SITE]', 'keys add FILE.pub', 'keys remove KEY',
+    '[options] [@SITE]',
+    'keys [@SITE]',
+    'keys add FILE.pub',
+    'keys remove KEY',
     'claim @SITE --ssh FILE',
   ],
   about:
-    'Shows who you are at a site, what you may still spend, and the keys by which it knows you. '
-    + 'Nobody signs up: the first command makes a key, and the login of the machine proves that it '
-    + 'is yours. All keys of one person control the same jobs. An SSH key that you add can vouch '
-    + 'for you from other machines and at other sites.',
+    'Shows who you are at a site, what you may still spend, and the keys by which it knows you. ' +
+    'Nobody signs up: the first command makes a key, and the login of the machine proves that it ' +
+    'is yours. All keys of one person control the same jobs. An SSH key that you add can vouch ' +
+    'for you from other machines and at other sites.',
   options: {
     ssh: {
-      kind: 'value', value: 'FILE',
+      kind: 'value',
+      value: 'FILE',
       help: 'with claim: the SSH key that vouches (its .pub file will do with an agent)',
     },
   },
@@ -58,12 +61,16 @@ async function runAccount(context: Context): Promise<number> {
 }
 
 function wrongUsage(): CommandFailure {
-  return usageFailure('expected: gridnode account, account keys, account keys add FILE.pub, '
-    + 'account keys remove KEY, or account claim @SITE --ssh FILE')
+  return usageFailure(
+    'expected: gridnode account, account keys, account keys add FILE.pub, ' +
+      'account keys remove KEY, or account claim @SITE --ssh FILE',
+  )
 }
 
 function changeOf(
-  { terminal }: Context, what: string, value: string | undefined,
+  { terminal }: Context,
+  what: string,
+  value: string | undefined,
 ): { readonly add: string } | { readonly remove: string } {
   if (value === undefined || (what !== 'add' && what !== 'remove')) throw wrongUsage()
   if (what === 'remove') {
@@ -77,18 +84,32 @@ async function claim(context: Context, site: string, ssh: string | undefined): P
   if (site === '' || ssh === undefined) throw wrongUsage()
   const { terminal } = context
   const { name: user, signer } = openUser(terminal)
-  const person = signUser({
-    user, key: toHex(signer.key.publicKey), site: site as SiteName, nonce: freshNonce(),
-    at: terminal.nowEpochMs(), about: hostname().slice(0, 100),
-  }, signer)
+  const person = signUser(
+    {
+      user,
+      key: toHex(signer.key.publicKey),
+      site: site as SiteName,
+      nonce: freshNonce(),
+      at: terminal.nowEpochMs(),
+      about: hostname().slice(0, 100),
+    },
+    signer,
+  )
   const signature = signWithSsh(person, resolve(terminal.cwd, ssh))
   const constraint = { claim: { person, signature } }
-  const answer = await valueOf<AccountResponse>(context, { site, verb: 'claim', job: '', wish: constraint })
+  const answer = await valueOf<AccountResponse>(context, {
+    site,
+    verb: 'claim',
+    job: '',
+    wish: constraint,
+  })
   return show(context, answer, true)
 }
 
 async function show(
-  context: Context, answer: AccountResponse, isAboutKeys: boolean,
+  context: Context,
+  answer: AccountResponse,
+  isAboutKeys: boolean,
 ): Promise<number> {
   const { terminal, json } = context
   if (json) {
@@ -98,7 +119,8 @@ async function show(
   const { user, site, keys, allowances } = answer
   await terminal.out.write(`${user} at ${site}, ${plural(keys.length, 'key')}\n`)
   if (!isAboutKeys && allowances.length > 0) {
-    const nearly = allowances.filter((row) => row.nearlySpent)
+    const nearly = allowances
+      .filter((row) => row.nearlySpent)
       .map((row) => `nearly spent: ${printable(allowanceText(row, user))}\n`)
     await terminal.out.write(allowanceTable(context, allowances) + nearly.join(''))
   } else if (keys.length > 0) await terminal.out.write(keyTable(context, keys))
@@ -110,7 +132,10 @@ function keyTable({ terminal, style }: Context, keys: readonly KeyRow[]): string
   return table(
     [{ title: 'KEY' }, { title: 'HOW' }, { title: 'SINCE' }, { title: 'NOTE', shrinkTo: 10 }],
     keys.map((row) => [
-      row.key.slice(0, 8), row.isSsh ? 'SSH key' : row.how, day(row.sinceEpochMs), noteOf(row, own),
+      row.key.slice(0, 8),
+      row.isSsh ? 'SSH key' : row.how,
+      day(row.sinceEpochMs),
+      noteOf(row, own),
     ]),
     { width: terminal.out.columns(), style },
   )

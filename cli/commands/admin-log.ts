@@ -8,10 +8,10 @@ import { instant, jsonText, printable, table } from '../base/output.ts'
 export const acts: Command = {
   usage: ['[options]'],
   about:
-    'Lists what was done for the whole site, newest first: statements on its ledger, drains, '
-    + 'reloads, invitations, orders of operators, and who was let in to its pages. The name is the '
-    + 'one that the command line gave: whoever may open admin.sock can give any. It is kept for '
-    + '400 days, 10,000 acts at the most.',
+    'Lists what was done for the whole site, newest first: statements on its ledger, drains, ' +
+    'reloads, invitations, orders of operators, and who was let in to its pages. The name is the ' +
+    'one that the command line gave: whoever may open admin.sock can give any. It is kept for ' +
+    '400 days, 10,000 acts at the most.',
   options: {
     limit: { kind: 'value', short: 'n', value: 'N', help: 'at most so many (default: 20)' },
   },
@@ -30,12 +30,17 @@ async function runActs(context: Context): Promise<number> {
   if (json) await terminal.out.write(jsonText({ rows, more }))
   else if (rows.length === 0) await terminal.out.write('nothing was done yet that is kept\n')
   else {
-    await terminal.out.write(table(
-      [{ title: 'WHEN' }, { title: 'WHO' }, { title: 'WHAT', shrinkTo: 20 }],
-      rows.map(({ epochMs, who, what }) =>
-        [instant(epochMs), who, `gridnode ${printable(what)}`]),
-      { width: terminal.out.columns(), style },
-    ))
+    await terminal.out.write(
+      table(
+        [{ title: 'WHEN' }, { title: 'WHO' }, { title: 'WHAT', shrinkTo: 20 }],
+        rows.map(({ epochMs, who, what }) => [
+          instant(epochMs),
+          who,
+          `gridnode ${printable(what)}`,
+        ]),
+        { width: terminal.out.columns(), style },
+      ),
+    )
   }
   return exitCodes.done
 }

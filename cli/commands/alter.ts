@@ -1,65 +1,82 @@
 // `gridnode alter`: changes the options of a submitted job.
 
-import type { SiteName } from '../../protocol/base/ids.ts'
-import { parseSiteName } from '../../protocol/base/ids.ts'
+import { parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { parseCredits, parseDurationSeconds } from '../../protocol/base/units.ts'
-import { readSlurmDependency } from '../../protocol/scripts/options/dependency-syntax.ts'
-import { readSlurmBegin } from '../../protocol/scripts/options/begin-time.ts'
-import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
-import { readJobOption } from '../../protocol/scripts/options/job-options.ts'
-import { slurmAliases } from '../../protocol/scripts/options/native-options.ts'
 import type { JobChange } from '../../protocol/rules/jobs/request.ts'
+import { readSlurmBegin } from '../../protocol/scripts/options/begin-time.ts'
+import { readSlurmDependency } from '../../protocol/scripts/options/dependency-syntax.ts'
+import { readJobOption, type JobOptions } from '../../protocol/scripts/options/job-options.ts'
+import { slurmAliases } from '../../protocol/scripts/options/native-options.ts'
 import type { Command, Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
-import { homeOf } from '../jobs/job-home.ts'
-import { mailNotes, printNotes } from '../submit/preflight.ts'
-import { timeToCome } from '../submit/constraints.ts'
 import { filterOptions, runVerb, verbOptions } from '../jobs/control-command.ts'
+import { homeOf } from '../jobs/job-home.ts'
+import { timeToCome } from '../submit/constraints.ts'
+import { mailNotes, printNotes } from '../submit/preflight.ts'
 
 export const alter: Command = {
   usage: ['[options] JOB...'],
   about:
     'Changes what a job asks for. What a site was awarded does not change: walltime, ' +
-      'requirements, sites, dependencies and begin are those of tasks that wait; gridnode ' +
-      'requeue gives the others new terms. If one of the changes cannot be, none is made.',
+    'requirements, sites, dependencies and begin are those of tasks that wait; gridnode ' +
+    'requeue gives the others new terms. If one of the changes cannot be, none is made.',
   options: {
     rename: { kind: 'value', value: 'NAME', help: 'another name' },
     priority: { kind: 'value', short: 'p', value: 'N', help: '0 to 2047 among your own jobs' },
     walltime: {
-      kind: 'value', short: 't', value: 'TIME', aliases: [slurmAliases.time],
+      kind: 'value',
+      short: 't',
+      value: 'TIME',
+      aliases: [slurmAliases.time],
       help: 'time limit per task, such as 2h30m',
     },
     budget: {
-      kind: 'value', short: 'b', value: 'CREDITS',
+      kind: 'value',
+      short: 'b',
+      value: 'CREDITS',
       help: 'for the whole job, no less than is spent or held',
     },
     'at-once': {
-      kind: 'value', value: 'N', shownAs: 'max-running',
+      kind: 'value',
+      value: 'N',
+      shownAs: 'max-running',
       help: 'maximum number of concurrent tasks across all sites; 0: no limit',
     },
     begin: { kind: 'value', value: 'WHEN', help: 'not before now+2h, or 2030-01-20T12:00:00' },
     deadline: {
-      kind: 'value', value: 'WHEN', help: "every task has ended by then; 'none': whenever",
+      kind: 'value',
+      value: 'WHEN',
+      help: "every task has ended by then; 'none': whenever",
     },
     'start-by': {
-      kind: 'value', value: 'WHEN', help: "every task has started by then; 'none': whenever",
+      kind: 'value',
+      value: 'WHEN',
+      help: "every task has started by then; 'none': whenever",
     },
     'at-most': {
-      kind: 'value', value: 'LIST', shownAs: 'max-price',
+      kind: 'value',
+      value: 'LIST',
+      shownAs: 'max-price',
       help: "highest acceptable price: core-hour=2; 'none': no limit",
     },
     'sites-max': {
-      kind: 'value', value: 'N', shownAs: 'max-sites',
+      kind: 'value',
+      value: 'N',
+      shownAs: 'max-sites',
       help: "maximum number of sites used concurrently: 1 to 3; 'none': no limit",
     },
     late: { kind: 'value', value: 'HOW', help: 'tasks that cannot make it: end or finish' },
     notify: {
-      kind: 'value', value: 'LIST', help: 'tell me of: start, end, fail, stuck, budget, all, none',
+      kind: 'value',
+      value: 'LIST',
+      help: 'tell me of: start, end, fail, stuck, budget, all, none',
     },
     'notify-to': { kind: 'value', value: 'ADDRESS', help: 'by mail to these addresses: A,B' },
     after: {
-      kind: 'value', value: 'LIST', help: "such as afterok:3f2a91c0b7d4; 'none' waits for no job",
+      kind: 'value',
+      value: 'LIST',
+      help: "such as afterok:3f2a91c0b7d4; 'none' waits for no job",
     },
     require: { kind: 'value', short: 'r', value: 'EXPR', help: 'of the sites; empty: any' },
     sites: { kind: 'value', value: 'SITE,...', help: 'only these; empty: any' },
@@ -85,7 +102,9 @@ export const alter: Command = {
 async function changeOf(context: Context): Promise<JobChange> {
   const { args, terminal } = context
   const one = <T>(
-    option: string, read: (text: string) => T | undefined, form: string,
+    option: string,
+    read: (text: string) => T | undefined,
+    form: string,
   ): T | undefined => {
     const text = args.value(option)
     if (text === undefined) return undefined
@@ -93,8 +112,10 @@ async function changeOf(context: Context): Promise<JobChange> {
     if (value !== undefined) return value
     throw usageFailure(`--${option}: expected ${form}, got '${text}'`)
   }
-  const count = (most: number) => (text: string): number | undefined =>
-    /^[0-9]{1,6}$/.test(text) && Number(text) <= most ? Number(text) : undefined
+  const count =
+    (most: number) =>
+    (text: string): number | undefined =>
+      /^[0-9]{1,6}$/.test(text) && Number(text) <= most ? Number(text) : undefined
   const after = await afterOf(context, args.value('after'))
   const change: { -readonly [K in keyof JobChange]: JobChange[K] | undefined } = {
     name: args.value('rename'),
@@ -102,8 +123,11 @@ async function changeOf(context: Context): Promise<JobChange> {
     walltime_seconds: one('walltime', walltimeSeconds, 'a time such as 90m or 1:30:00'),
     budget: one('budget', parseCredits, 'credits such as 12.50'),
     tasks_at_once: one('at-once', count(limits.tasksPerJob), 'a number, or 0 for no limit'),
-    begin_ms: one('begin', (text) => beginMs(text, terminal.nowEpochMs()),
-      'a time such as now+2h or 2030-01-20T12:00:00'),
+    begin_ms: one(
+      'begin',
+      (text) => beginMs(text, terminal.nowEpochMs()),
+      'a time such as now+2h or 2030-01-20T12:00:00',
+    ),
     ...constraintsIn(context),
     ...after,
     requirements: args.value('require'),
@@ -130,9 +154,7 @@ function constraintsIn({ args, terminal }: Context): JobChange {
     return timeToCome(option, read.value.begin!, terminal.nowEpochMs())
   }
   const [deadline, startBy] = [timed('deadline'), timed('start-by')]
-  const read = (
-    name: 'late' | 'at-most' | 'sites-max' | 'notify' | 'notify-to',
-  ): JobOptions => {
+  const read = (name: 'late' | 'at-most' | 'sites-max' | 'notify' | 'notify-to'): JobOptions => {
     const text = args.value(name)
     const found = text === undefined ? undefined : readJobOption(name, text)
     if (found && !found.ok) throw usageFailure(`--${name}: ${found.refusal.detail}`)
@@ -171,7 +193,8 @@ function beginMs(text: string, nowMs: number): number | undefined {
 
 /** Jobs are named as everywhere: whole, or by their first digits. */
 async function afterOf(
-  context: Context, text: string | undefined,
+  context: Context,
+  text: string | undefined,
 ): Promise<Pick<JobChange, 'after' | 'after_any'>> {
   if (text === undefined) return {}
   if (text === 'none' || text === '') return { after: [], after_any: 0 }

@@ -52,7 +52,10 @@ function listText({ terminal, style }: Context, answer: BidsResponse): string {
       { title: 'CAME OF IT' },
     ],
     calls.map((call) => [
-      when(call.epochMs, now), call.home, askedText(call), call.row ?? '-',
+      when(call.epochMs, now),
+      call.home,
+      askedText(call),
+      call.row ?? '-',
       call.factorPermille === undefined ? '-' : formatPermille(call.factorPermille),
       call.by === 'nobody' ? 'no answer' : call.by,
       call.taskPrice === undefined ? '-' : credits(call.taskPrice),
@@ -60,15 +63,18 @@ function listText({ terminal, style }: Context, answer: BidsResponse): string {
     ]),
     { width: terminal.out.columns(), style },
   )
-  return `${text}${plural(total, 'call')} since ${when(sinceEpochMs, now)}: ` +
+  return (
+    `${text}${plural(total, 'call')} since ${when(sinceEpochMs, now)}: ` +
     `${won} won, ${lost} lost, ${refused} refused\n`
+  )
 }
 
 /** By the clock on the wall here; with the day if it is not today's. */
 function when(epochMs: number, nowEpochMs: number): string {
   const [at, now] = [new Date(epochMs), new Date(nowEpochMs)]
   const time = `${two(at.getHours())}:${two(at.getMinutes())}`
-  return at.toDateString() === now.toDateString() ? time
+  return at.toDateString() === now.toDateString()
+    ? time
     : `${two(at.getMonth() + 1)}-${two(at.getDate())} ${time}`
 }
 
@@ -85,11 +91,17 @@ function outcomeText({ outcome, times, wonTasks = 0, refusal, trouble }: CallRow
   const because = trouble === undefined ? '' : ` (the program: ${trouble})`
   const often = times === 1 ? '' : ` ${times} times`
   switch (outcome) {
-    case 'refused': return `refused${often}: ${trouble ?? refusal?.detail ?? ''}`
-    case 'open': return `undecided${because}`
-    case 'won': return `won, ${plural(wonTasks, 'task')}${because}`
-    case 'lost': return `lost${because}`
-    case 'expired': return `lost: no word from its home${because}`
-    default: return outcome
+    case 'refused':
+      return `refused${often}: ${trouble ?? refusal?.detail ?? ''}`
+    case 'open':
+      return `undecided${because}`
+    case 'won':
+      return `won, ${plural(wonTasks, 'task')}${because}`
+    case 'lost':
+      return `lost${because}`
+    case 'expired':
+      return `lost: no word from its home${because}`
+    default:
+      return outcome
   }
 }

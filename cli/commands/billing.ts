@@ -1,8 +1,7 @@
 // `gridnode billing` without a valid subcommand. The subcommands are listed in command-table.ts.
 
 import { nearest } from '../../protocol/base/nearest.ts'
-import type { Command, Context } from '../base/command.ts'
-import { helpText } from '../base/command.ts'
+import { helpText, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 
 export const billing: Command = {
@@ -26,7 +25,7 @@ async function runBilling({ args, terminal, json, commands }: Context): Promise<
   const names = Object.keys(commands['billing']?.subcommands ?? {})
   if (word === undefined) throw usageFailure(`expected a subcommand: ${names.join(', ')}`)
   const near = nearest(word, names)
-  const hint = near === undefined ? `Expected one of ${names.join(', ')}.`
-    : `Did you mean '${near}'?`
+  const hint =
+    near === undefined ? `Expected one of ${names.join(', ')}.` : `Did you mean '${near}'?`
   throw usageFailure(`unknown subcommand 'billing ${word}'. ${hint}`)
 }

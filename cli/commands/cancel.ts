@@ -1,16 +1,16 @@
 // `gridnode cancel`: ends jobs, by a request that their owner signs.
 
 import type { JobDetail, SignedRequest } from '../../node/http/api/jobs.ts'
-import { unshape } from '../../protocol/base/shape.ts'
 import { seal } from '../../protocol/base/envelope.ts'
+import { unshape } from '../../protocol/base/shape.ts'
 import type { Command, Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
-import { askVerb, homeOf } from '../jobs/job-home.ts'
-import { jobName } from '../jobs/job-name.ts'
-import { paintState, tasksText } from '../jobs/job-text.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
 import { filterOptions, jobsMeant, verbOptions } from '../jobs/control-command.ts'
+import { askVerb, homeOf } from '../jobs/job-home.ts'
+import { jobName } from '../jobs/job-name.ts'
+import { paintState, tasksText } from '../jobs/job-text.ts'
 
 export const cancel: Command = {
   usage: ['[options] JOB...', '[options] --name NAME'],
@@ -53,9 +53,12 @@ async function runCancel(context: Context): Promise<number> {
   }
   if (!json) {
     for (const { job, state, tasks } of details) {
-      const shown = state === 'cancelled' ? paintState(state, style)
-        : endedStates.includes(state) ? `has ended (${paintState(state, style)})`
-          : 'is being cancelled'
+      const shown =
+        state === 'cancelled'
+          ? paintState(state, style)
+          : endedStates.includes(state)
+            ? `has ended (${paintState(state, style)})`
+            : 'is being cancelled'
       await terminal.out.write(`job ${job} ${shown}: ${tasksText(tasks)}\n`)
     }
   }
@@ -64,13 +67,14 @@ async function runCancel(context: Context): Promise<number> {
   return exitCodes.failed
 }
 
-async function cancelOne(
-  context: Context, word: string,
-): Promise<JobDetail> {
+async function cancelOne(context: Context, word: string): Promise<JobDetail> {
   const { signer } = openUser(context.terminal)
   const isOperator = context.args.flag('operator')
   const home = await homeOf(context, word, isOperator)
-  const { job, name: { tasks } } = home
+  const {
+    job,
+    name: { tasks },
+  } = home
   if (home.site !== '' || tasks !== undefined || isOperator) {
     const constraint = { nonce: freshNonce(), isOperator, ...(tasks !== undefined && { tasks }) }
     return (await askVerb(context, home, { verb: 'cancel', ...constraint })).job

@@ -4,15 +4,14 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { aboutText } from '../compat/batch/about.ts'
-import type { Flavor } from '../compat/batch/about.ts'
-import { helperName, libraryName, makeLibrary } from '../compat/drmaa/library.ts'
-import { commandSets, ownSet } from '../compat/command-set.ts'
-import { compatNotes } from '../compat/notes.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import type { Command, Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { inLocalTime, jsonText } from '../base/output.ts'
+import { aboutText, type Flavor } from '../compat/batch/about.ts'
+import { commandSets, ownSet } from '../compat/command-set.ts'
+import { helperName, libraryName, makeLibrary } from '../compat/drmaa/library.ts'
+import { compatNotes } from '../compat/notes.ts'
 
 const flavorNames = Object.keys(commandSets) as readonly Flavor[]
 /** Schedulers whose commands have different names, so that they fit into one folder. */
@@ -24,12 +23,15 @@ export const compat: Command = {
   usage: ['[--flavor NAME] DIR'],
   about:
     'Makes DIR with the batch commands of another scheduler (sbatch, qsub, bsub and what belongs ' +
-      'to them). Put it first in PATH, and scripts and workflow managers that call them run on ' +
-      'the federation. The directory in which a job is handed in travels with it, and what the ' +
-      'job changes there comes back when it has ended.',
+    'to them). Put it first in PATH, and scripts and workflow managers that call them run on ' +
+    'the federation. The directory in which a job is handed in travels with it, and what the ' +
+    'job changes there comes back when it has ended.',
   options: {
     flavour: {
-      kind: 'value', short: 'f', value: 'NAME', shownAs: 'flavor',
+      kind: 'value',
+      short: 'f',
+      value: 'NAME',
+      shownAs: 'flavor',
       help: 'slurm, posix, torque, grid_engine, lsf, or all: slurm, posix, lsf (default slurm)',
     },
     drmaa: {
@@ -41,8 +43,10 @@ export const compat: Command = {
   examples: [
     ['gridnode compat ~/grid-bin && export PATH=~/grid-bin:$PATH', 'Slurm commands first in PATH'],
     ['gridnode compat --flavor grid_engine ~/ge-bin', 'qsub, qstat, qdel, qacct as Grid Engine'],
-    ['gridnode compat --drmaa ~/grid-bin && export DRMAA_LIBRARY_PATH=~/grid-bin/libdrmaa.so',
-      'jobs by DRMAA; their native specifications are options of sbatch'],
+    [
+      'gridnode compat --drmaa ~/grid-bin && export DRMAA_LIBRARY_PATH=~/grid-bin/libdrmaa.so',
+      'jobs by DRMAA; their native specifications are options of sbatch',
+    ],
     ['snakemake --cluster "sbatch --parsable" --jobs 50', 'a workflow over the federation'],
   ],
   notes: compatNotes,
@@ -65,7 +69,8 @@ async function runCompat(context: Context): Promise<number> {
   const directory = resolve(context.terminal.cwd, named)
   mkdirSync(directory, { recursive: true })
   const made = flavors.flatMap((flavor) =>
-    Object.keys(commandSets[flavor]).map((name) => ({ flavour: flavor, name })))
+    Object.keys(commandSets[flavor]).map((name) => ({ flavour: flavor, name })),
+  )
   for (const { name } of made) requireOurs(join(directory, name))
   for (const { flavour, name } of made) {
     write(join(directory, name), launcherText(context.directory, `${flavour}/${name}`))
@@ -76,8 +81,11 @@ async function runCompat(context: Context): Promise<number> {
     write(join(directory, helperName), launcherText(context.directory, `own/drmaa-${flavors[0]}`))
     names.push(libraryName, helperName)
   }
-  await context.terminal.out.write(context.json ? jsonText({ directory, commands: names })
-    : `${names.join(' ')}\nPut them first: export PATH=${shellWord(directory)}:$PATH\n`)
+  await context.terminal.out.write(
+    context.json
+      ? jsonText({ directory, commands: names })
+      : `${names.join(' ')}\nPut them first: export PATH=${shellWord(directory)}:$PATH\n`,
+  )
   return exitCodes.done
 }
 
@@ -92,8 +100,10 @@ function launcherText(site: string, as: string): string {
   const quote = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`
   // dash would remove exported functions from the environment. With -p, bash reads no BASH_ENV.
   const shell = existsSync('/bin/bash') ? '/bin/bash -p' : '/bin/sh'
-  return `#!${shell}\n${mark}\ngn_site=${quote(site)}\n` +
+  return (
+    `#!${shell}\n${mark}\ngn_site=${quote(site)}\n` +
     `exec ${quote(program)} compat --dir "\${GRIDNODE_DIR:-$gn_site}" --as ${as} -- "$@"\n`
+  )
 }
 
 function write(path: string, text: string): void {
@@ -105,8 +115,12 @@ function write(path: string, text: string): void {
 
 async function runAs(context: Context, as: string, args: readonly string[]): Promise<number> {
   const [flavor = '', name = ''] = as.split('/')
-  const set = flavor === 'own' ? ownSet
-    : Object.hasOwn(commandSets, flavor) ? commandSets[flavor as Flavor] : {}
+  const set =
+    flavor === 'own'
+      ? ownSet
+      : Object.hasOwn(commandSets, flavor)
+        ? commandSets[flavor as Flavor]
+        : {}
   const load = Object.hasOwn(set, name) ? set[name] : undefined
   if (!load) throw usageFailure(`--as: there is no command '${as}'; make the folder anew`)
   const about = flavor === 'own' ? undefined : aboutText(flavor as Flavor, name, args)
@@ -115,7 +129,9 @@ async function runAs(context: Context, as: string, args: readonly string[]): Pro
     return exitCodes.done
   }
   try {
-    return await (await load())(context, args)
+    return await (
+      await load()
+    )(context, args)
   } catch (error) {
     if (!(error instanceof CommandFailure)) throw error
     // Callers expect messages that begin with the name of the command.

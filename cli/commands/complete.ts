@@ -12,8 +12,9 @@ const jobsShown = 100
 /** Prints a line for each job: its id, a tab, its name and state. */
 export async function printJobIds(directory: string, terminal: Terminal): Promise<void> {
   try {
-    const jobs = await openClient(directory, undefined, undefined, requestSigner(terminal))
-      .get<readonly JobSummary[]>('/v1/jobs', { state: 'all', limit: String(jobsShown) })
+    const jobs = await openClient(directory, undefined, undefined, requestSigner(terminal)).get<
+      readonly JobSummary[]
+    >('/v1/jobs', { state: 'all', limit: String(jobsShown) })
     const lines = jobs.map(({ job, name, state }) => `${job}\t${printable(name)}, ${state}\n`)
     await terminal.out.write(lines.join(''))
   } catch {

@@ -5,10 +5,9 @@ import type { Exec } from '../../protocol/rules/jobs/request.ts'
 import type { OptionTable } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
-import type { JobHome } from '../jobs/job-home.ts'
-import { askTask, homeOf } from '../jobs/job-home.ts'
-import { taskMeant } from '../jobs/select-task.ts'
 import { freshNonce } from '../base/user-key.ts'
+import { askTask, homeOf, type JobHome } from '../jobs/job-home.ts'
+import { taskMeant } from '../jobs/select-task.ts'
 
 const task: OptionTable = {
   task: { kind: 'value', short: 't', value: 'N', help: 'this task of an array' },
@@ -29,8 +28,8 @@ export const exec: Command = {
   ],
   notes:
     'It ends with the task, with this command (Ctrl-C), or when nobody has asked for its output ' +
-      'for a minute. Only the owner of the job is let in. On some schedulers it takes a second ' +
-      'to begin.',
+    'for a minute. Only the owner of the job is let in. On some schedulers it takes a second ' +
+    'to begin.',
   run: runExec,
 }
 
@@ -38,7 +37,7 @@ export const shell: Command = {
   usage: ['[options] JOB'],
   about:
     'Opens a shell on a terminal where a task runs, until it is left (exit, Ctrl-D) or the task ' +
-      'ends. Keys go there, Ctrl-C too.',
+    'ends. Keys go there, Ctrl-C too.',
   options: task,
   examples: [['gridnode shell 3f2a', 'look around']],
   run: runShell,
@@ -66,7 +65,10 @@ async function runShell(context: Context): Promise<number> {
   terminal.keyboard?.raw(isTyped)
   try {
     return await exchangeStreams(context, home, {
-      task: number, command: ['/bin/sh', '-i'], terminal: 1, isFed: true,
+      task: number,
+      command: ['/bin/sh', '-i'],
+      terminal: 1,
+      isFed: true,
     })
   } finally {
     terminal.keyboard?.raw(false)
@@ -102,19 +104,27 @@ async function exchangeStreams(context: Context, home: JobHome, wanted: Wanted):
   const keyboard = wanted.isFed ? terminal.keyboard : undefined
   let typed = Buffer.alloc(0)
   let isEnd = keyboard === undefined
-  const undo = keyboard?.onBytes((bytes) => {
-    typed = Buffer.concat([typed, bytes])
-  }, () => {
-    // On a terminal, a key ends the input: a shell reads what was typed before it.
-    if (wanted.terminal === 1) typed = Buffer.concat([typed, endOfInput])
-    else isEnd = true
-  })
+  const undo = keyboard?.onBytes(
+    (bytes) => {
+      typed = Buffer.concat([typed, bytes])
+    },
+    () => {
+      // On a terminal, a key ends the input: a shell reads what was typed before it.
+      if (wanted.terminal === 1) typed = Buffer.concat([typed, endOfInput])
+      else isEnd = true
+    },
+  )
   let [offset, before, isFirst] = [0, 0, true]
   const ask = (input: Uint8Array, at: number, leave?: 1): Promise<Said> => {
     const asked: Exec = {
-      session, task: wanted.task, command: isFirst ? [...wanted.command] : [],
-      terminal: wanted.terminal, rows: keyboard?.rows() ?? 0, columns: keyboard?.columns() ?? 0,
-      input: toBase64(input), before,
+      session,
+      task: wanted.task,
+      command: isFirst ? [...wanted.command] : [],
+      terminal: wanted.terminal,
+      rows: keyboard?.rows() ?? 0,
+      columns: keyboard?.columns() ?? 0,
+      input: toBase64(input),
+      before,
       end: isEnd && input.length === typed.length ? 1 : 0,
       ...(leave && { leave }),
     }

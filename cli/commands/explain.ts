@@ -1,27 +1,34 @@
 // `gridnode explain`: shows what a script asks for, as it would be submitted, and from which line.
 // Changes nothing. Needs a node only for the size of a whole one and for the default budget.
 
-import type { DirectiveFault, IgnoredDirective } from '../../protocol/scripts/options/reading.ts'
-import type { Dialect } from '../../protocol/rules/jobs/job.ts'
-import { describeFault } from '../../protocol/scripts/options/reading.ts'
-import type { Directives } from '../../protocol/scripts/directives.ts'
-import type { Command, Context } from '../base/command.ts'
-import { wrap } from '../base/command.ts'
-import type { Explained, ExplainRow } from '../../protocol/scripts/explain-rows.ts'
-import { explainRows } from '../../protocol/scripts/explain-rows.ts'
-import { interpreterOf } from '../../protocol/scripts/interpreter.ts'
 import { formatCredits } from '../../protocol/base/units.ts'
-import { jobDocument, sizeOf } from '../../protocol/scripts/job-document.ts'
-import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
-import { exitCodes } from '../base/failure.ts'
-import type { Work } from '../submit/job-script.ts'
+import type { Dialect } from '../../protocol/rules/jobs/job.ts'
+import type { Directives } from '../../protocol/scripts/directives.ts'
 import {
-  checkExpressions, readWork, ScriptRefused, wholeOptions,
-} from '../submit/job-script.ts'
+  explainRows,
+  type Explained,
+  type ExplainRow,
+} from '../../protocol/scripts/explain-rows.ts'
+import { interpreterOf } from '../../protocol/scripts/interpreter.ts'
+import { jobDocument, sizeOf } from '../../protocol/scripts/job-document.ts'
+import {
+  describeFault,
+  type DirectiveFault,
+  type IgnoredDirective,
+} from '../../protocol/scripts/options/reading.ts'
+import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
+import { wrap, type Command, type Context } from '../base/command.ts'
+import { exitCodes } from '../base/failure.ts'
 import { jsonText, table } from '../base/output.ts'
 import { userName } from '../base/user-key.ts'
-import type { Preflight } from '../submit/preflight.ts'
-import { preflightIfRunning, printNotes } from '../submit/preflight.ts'
+import {
+  checkExpressions,
+  readWork,
+  ScriptRefused,
+  wholeOptions,
+  type Work,
+} from '../submit/job-script.ts'
+import { preflightIfRunning, printNotes, type Preflight } from '../submit/preflight.ts'
 import { jobOptionTable } from './submit.ts'
 
 export const explain: Command = {
@@ -43,8 +50,11 @@ export const explain: Command = {
 }
 
 const dialectWords: Readonly<Record<Dialect, string>> = {
-  slurm: 'Slurm (#SBATCH)', pbs: 'PBS Pro or OpenPBS (#PBS)', torque: 'Torque (#PBS)',
-  lsf: 'LSF (#BSUB)', grid_engine: 'Grid Engine (#$)',
+  slurm: 'Slurm (#SBATCH)',
+  pbs: 'PBS Pro or OpenPBS (#PBS)',
+  torque: 'Torque (#PBS)',
+  lsf: 'LSF (#BSUB)',
+  grid_engine: 'Grid Engine (#$)',
 }
 
 async function runExplain(context: Context): Promise<number> {
@@ -64,20 +74,30 @@ async function runExplain(context: Context): Promise<number> {
   await checkExpressions(explained.options.merged)
   const { rows, notes } = await withSiteRules(context, explained)
   await printNotes(context, notes)
-  await terminal.out.write(json ? jsonText(jsonOf(file, explained, rows))
-    : understoodText(context, file, explained, rows))
+  await terminal.out.write(
+    json ? jsonText(jsonOf(file, explained, rows)) : understoodText(context, file, explained, rows),
+  )
   return exitCodes.done
 }
 
 /** The default budget depends on the prices that the daemon knows. */
 async function withSiteRules(
-  context: Context, explained: Explained,
+  context: Context,
+  explained: Explained,
 ): Promise<{ readonly rows: readonly ExplainRow[]; readonly notes: Preflight['notes'] }> {
-  const { options: { merged }, fallbackName } = explained
+  const {
+    options: { merged },
+    fallbackName,
+  } = explained
   const draft = jobDocument({
     // Variables do not affect the price, and may be unset here.
-    options: { ...merged, environment: [] }, fallbackName, script: '', args: [], env: {},
-    inputs: { treeHash: '', sizeBytes: 0 }, nonce: '00'.repeat(16),
+    options: { ...merged, environment: [] },
+    fallbackName,
+    script: '',
+    args: [],
+    env: {},
+    inputs: { treeHash: '', sizeBytes: 0 },
+    nonce: '00'.repeat(16),
     user: { name: userName(context.terminal), publicKeyHex: '00'.repeat(32) },
   })
   const checked = draft.ok ? await preflightIfRunning(context, draft.value, merged) : undefined
@@ -98,12 +118,18 @@ function explainedOf(
 }
 
 function jsonOf(
-  file: string, { directives, options }: Explained, rows: readonly ExplainRow[],
+  file: string,
+  { directives, options }: Explained,
+  rows: readonly ExplainRow[],
   refused: readonly DirectiveFault[] = [],
 ) {
   const { merged } = options
-  const plain = Object.fromEntries(Object.entries(merged).map(([key, value]) =>
-    [key, typeof value === 'bigint' ? String(value) : value]))
+  const plain = Object.fromEntries(
+    Object.entries(merged).map(([key, value]) => [
+      key,
+      typeof value === 'bigint' ? String(value) : value,
+    ]),
+  )
   return {
     script: file,
     dialect: directives.dialect ?? 'none',
@@ -121,15 +147,22 @@ function shownFault({ reason, line, option, detail }: DirectiveFault) {
 }
 
 function understoodText(
-  context: Context, file: string, { directives }: Explained, rows: readonly ExplainRow[],
+  context: Context,
+  file: string,
+  { directives }: Explained,
+  rows: readonly ExplainRow[],
 ): string {
-  const read = directives.dialect === undefined ? 'no directives of a scheduler'
-    : `read as a script of ${dialectWords[directives.dialect]}`
+  const read =
+    directives.dialect === undefined
+      ? 'no directives of a scheduler'
+      : `read as a script of ${dialectWords[directives.dialect]}`
   return `${context.style.bold(file)}: ${read}\n\n${rowsText(context, directives, rows)}`
 }
 
 function rowsText(
-  { terminal, style }: Context, { ignored }: Directives, rows: readonly ExplainRow[],
+  { terminal, style }: Context,
+  { ignored }: Directives,
+  rows: readonly ExplainRow[],
 ): string {
   const width = terminal.out.columns()
   const shown = table(
@@ -142,9 +175,12 @@ function rowsText(
 
 function fromText(row: ExplainRow): string {
   switch (row.from) {
-    case 'line': return `line ${row.line}: ${row.option}`
-    case 'site': return `the site's ${siteDefaultsFile}`
-    default: return row.from
+    case 'line':
+      return `line ${row.line}: ${row.option}`
+    case 'site':
+      return `the site's ${siteDefaultsFile}`
+    default:
+      return row.from
   }
 }
 
@@ -159,18 +195,24 @@ function ignoredText(ignored: readonly IgnoredDirective[], width: number): strin
 
 /** What could be read of a faulty script, without defaults, because nothing is submitted. */
 function refusedText(
-  context: Context, file: string, { faults, understood: directives, script }: ScriptRefused,
+  context: Context,
+  file: string,
+  { faults, understood: directives, script }: ScriptRefused,
 ): string {
   const { terminal, style, json } = context
   const explained = directives && explainedOf(context, { directives, script, fallbackName: file })
   const rows = explained ? explainRows(explained).filter(({ from }) => from === 'line') : []
   if (json) {
-    return jsonText(explained ? jsonOf(file, explained, rows, faults)
-      : { script: file, refused: faults.map(shownFault) })
+    return jsonText(
+      explained
+        ? jsonOf(file, explained, rows, faults)
+        : { script: file, refused: faults.map(shownFault) },
+    )
   }
   const width = terminal.out.columns()
-  const lines = faults.slice(0, 100).map((fault) =>
-    wrap(describeFault(fault), width - 4).join('\n    '))
+  const lines = faults
+    .slice(0, 100)
+    .map((fault) => wrap(describeFault(fault), width - 4).join('\n    '))
   if (faults.length > lines.length) lines.push(`and ${faults.length - lines.length} more`)
   const refused = `${style.bold(file)} cannot be submitted as it is\n  ${lines.join('\n  ')}\n`
   if (!directives || rows.length === 0) return refused

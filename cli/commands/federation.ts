@@ -4,8 +4,12 @@
 
 import type { FederationResponse } from '../../node/http/api/jobs.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
-import { formatCredits, parseCredits, parseDurationSeconds } from '../../protocol/base/units.ts'
-import type { Microcredits } from '../../protocol/base/units.ts'
+import {
+  formatCredits,
+  parseCredits,
+  parseDurationSeconds,
+  type Microcredits,
+} from '../../protocol/base/units.ts'
 import { numberOption } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
@@ -49,11 +53,16 @@ export const federation: Command = {
 async function runFederation(context: Context): Promise<number> {
   const [verb, ...words] = context.args.words
   switch (verb) {
-    case undefined: return show(context)
-    case 'policy': return setPolicy(context, words)
-    case 'grant': return grant(context, words)
-    case 'retire': return retire(context, words)
-    default: throw usageFailure(`expected 'policy', 'grant' or 'retire', got '${verb}'`)
+    case undefined:
+      return show(context)
+    case 'policy':
+      return setPolicy(context, words)
+    case 'grant':
+      return grant(context, words)
+    case 'retire':
+      return retire(context, words)
+    default:
+      throw usageFailure(`expected 'policy', 'grant' or 'retire', got '${verb}'`)
   }
 }
 
@@ -62,7 +71,8 @@ function retire(context: Context, words: readonly string[]): Promise<number> {
   const site = siteOf(words[0]!, 'SITE')
   const [undo, forgive] = [context.args.flag('undo'), context.args.flag('forgive')]
   if (undo && forgive) throw usageFailure('--undo and --forgive exclude each other')
-  return undo ? requestStatement(context, { site }, '/v1/federation/reinstate')
+  return undo
+    ? requestStatement(context, { site }, '/v1/federation/reinstate')
     : requestStatement(context, { site, forgive: forgive ? 1 : 0 }, '/v1/federation/retire')
 }
 
@@ -74,9 +84,10 @@ async function show(context: Context): Promise<number> {
 }
 
 /** How many witnesses may be away. A payer that is a witness itself needs one signature less. */
-function awayText(
-  { witnesses, quorum }: Pick<NonNullable<FederationResponse['policy']>, 'witnesses' | 'quorum'>,
-): string {
+function awayText({
+  witnesses,
+  quorum,
+}: Pick<NonNullable<FederationResponse['policy']>, 'witnesses' | 'quorum'>): string {
   if (quorum === 0) return ''
   if (witnesses.length === 1) return `: ${witnesses[0]} itself can spend no allocation`
   const away = witnesses.length - quorum
@@ -90,40 +101,62 @@ function federationText(context: Context, answer: FederationResponse): string {
   const { policy } = answer
   const title = `${style.bold(answer.name)}, founded by ${answer.founder}`
   const parts = [`${title}\n  ${answer.federation}\n`]
-  parts.push(policy
-    ? `policy ${policy.version}\n  witnesses    ${policy.witnesses.join(', ') || 'none'}\n` +
-      `  quorum       ${policy.quorum} of ${policy.witnesses.length}${awayText(policy)}\n` +
-      `  authorities  ${policy.authorities.join(', ') || 'none'}\n`
-    : `no policy yet: ${answer.founder} sets one by 'gridnode federation policy --witness SITE'\n`)
+  parts.push(
+    policy
+      ? `policy ${policy.version}\n  witnesses    ${policy.witnesses.join(', ') || 'none'}\n` +
+          `  quorum       ${policy.quorum} of ${policy.witnesses.length}${awayText(policy)}\n` +
+          `  authorities  ${policy.authorities.join(', ') || 'none'}\n`
+      : `no policy yet: ${answer.founder} sets one by 'gridnode federation policy --witness SITE'\n`,
+  )
   if (answer.grants.length > 0) {
-    const amount = (value: string | undefined): string => value === undefined ? '' : credits(value)
-    parts.push(table(
-      [
-        { title: 'ALLOCATION' }, { title: 'OF' }, { title: 'BY' },
-        { title: 'AMOUNT', align: 'right' }, { title: 'HELD', align: 'right' },
-        { title: 'SPENT', align: 'right' }, { title: 'FREE', align: 'right' }, { title: 'UNTIL' },
-      ],
-      answer.grants.map((one) => [
-        one.name, one.grantee, one.authority, credits(one.amount), amount(one.held),
-        amount(one.spent), amount(one.free), instant(one.untilEpochMs),
-      ]),
-      layout,
-    ))
+    const amount = (value: string | undefined): string =>
+      value === undefined ? '' : credits(value)
+    parts.push(
+      table(
+        [
+          { title: 'ALLOCATION' },
+          { title: 'OF' },
+          { title: 'BY' },
+          { title: 'AMOUNT', align: 'right' },
+          { title: 'HELD', align: 'right' },
+          { title: 'SPENT', align: 'right' },
+          { title: 'FREE', align: 'right' },
+          { title: 'UNTIL' },
+        ],
+        answer.grants.map((one) => [
+          one.name,
+          one.grantee,
+          one.authority,
+          credits(one.amount),
+          amount(one.held),
+          amount(one.spent),
+          amount(one.free),
+          instant(one.untilEpochMs),
+        ]),
+        layout,
+      ),
+    )
   }
-  parts.push(answer.cosigned.length === 0
-    ? 'no witness has signed a head of this ledger yet: ' +
-      `${plural(answer.entries, 'entry', 'entries')}\n`
-    : table(
-      [
-        { title: 'WITNESS' }, { title: 'SIGNED OUR FIRST', align: 'right' }, { title: 'AT' },
-        { title: 'ITS LEDGER HERE', align: 'right' },
-      ],
-      answer.cosigned.map(({ site, size, seconds }) => [
-        site, `${size} entries`, instant(seconds * 1_000),
-        String(answer.held.find((one) => one.site === site)?.size ?? ''),
-      ]),
-      layout,
-    ))
+  parts.push(
+    answer.cosigned.length === 0
+      ? 'no witness has signed a head of this ledger yet: ' +
+          `${plural(answer.entries, 'entry', 'entries')}\n`
+      : table(
+          [
+            { title: 'WITNESS' },
+            { title: 'SIGNED OUR FIRST', align: 'right' },
+            { title: 'AT' },
+            { title: 'ITS LEDGER HERE', align: 'right' },
+          ],
+          answer.cosigned.map(({ site, size, seconds }) => [
+            site,
+            `${size} entries`,
+            instant(seconds * 1_000),
+            String(answer.held.find((one) => one.site === site)?.size ?? ''),
+          ]),
+          layout,
+        ),
+  )
   return parts.join('\n')
 }
 
@@ -133,23 +166,30 @@ async function setPolicy(context: Context, words: readonly string[]): Promise<nu
   const witnesses = args.list('witness').map((name) => siteOf(name, '--witness'))
   const authorities = args.list('authority').map((name) => siteOf(name, '--authority'))
   if (witnesses.length === 0 && args.value('quorum') !== '0') {
-    throw usageFailure("expected --witness SITE, best of four sites; 'gridnode federation' shows " +
-      'the policy that is in force, and --quorum 0 sets one without witnesses')
+    throw usageFailure(
+      "expected --witness SITE, best of four sites; 'gridnode federation' shows " +
+        'the policy that is in force, and --quorum 0 sets one without witnesses',
+    )
   }
   const least = witnesses.length === 0 ? 0 : Math.floor((2 * witnesses.length) / 3) + 1
   const quorum = numberOption(args, 'quorum', { min: 0 }) ?? least
   const isQuorum = quorum >= least && quorum <= witnesses.length
   if (!isQuorum) {
-    throw usageFailure(`--quorum: expected more than two thirds of the ${witnesses.length} ` +
-      `witnesses, from ${least} to ${witnesses.length}, got ${quorum}`)
+    throw usageFailure(
+      `--quorum: expected more than two thirds of the ${witnesses.length} ` +
+        `witnesses, from ${least} to ${witnesses.length}, got ${quorum}`,
+    )
   }
   const body = { witnesses, quorum, authorities }
   const client = context.client()
   const answer = await client.post<{ readonly sid: string }>('/v1/federation/policy', body)
-  await terminal.out.write(json ? jsonText(answer)
-    : `the policy is set: ${quorum} of ${plural(witnesses.length, 'witness', 'witnesses')}` +
-      `${awayText(body)}\n` +
-      `  statement ${answer.sid}\n`)
+  await terminal.out.write(
+    json
+      ? jsonText(answer)
+      : `the policy is set: ${quorum} of ${plural(witnesses.length, 'witness', 'witnesses')}` +
+          `${awayText(body)}\n` +
+          `  statement ${answer.sid}\n`,
+  )
   return exitCodes.done
 }
 
@@ -170,7 +210,11 @@ async function grant(context: Context, words: readonly string[]): Promise<number
   }
   const starts = terminal.nowEpochMs()
   const body = {
-    grantee, name: allocation, amount: String(amount), starts, until: starts + seconds * 1_000,
+    grantee,
+    name: allocation,
+    amount: String(amount),
+    starts,
+    until: starts + seconds * 1_000,
   }
   const client = context.client()
   const answer = await client.post<{ readonly sid: string }>('/v1/federation/grants', body)
@@ -179,12 +223,14 @@ async function grant(context: Context, words: readonly string[]): Promise<number
 }
 
 function grantText(
-  body: { readonly grantee: string, readonly name: string, readonly until: number },
+  body: { readonly grantee: string; readonly name: string; readonly until: number },
   amount: Microcredits,
   sid: string,
 ): string {
-  return `${body.grantee} may spend ${formatCredits(amount)} as ${body.name} until ` +
+  return (
+    `${body.grantee} may spend ${formatCredits(amount)} as ${body.name} until ` +
     `${instant(body.until)}\n  statement ${sid}\n`
+  )
 }
 
 function siteOf(name: string, what: string): string {

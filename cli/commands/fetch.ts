@@ -4,10 +4,10 @@ import type { ResultFile } from '../../node/http/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
+import { jsonText, plural, table } from '../base/output.ts'
 import { fetchResults } from '../jobs/fetch-results.ts'
 import { homeOf } from '../jobs/job-home.ts'
 import { unreturnedText } from '../jobs/unreturned-text.ts'
-import { jsonText, plural, table } from '../base/output.ts'
 
 export const fetch: Command = {
   usage: ['[options] JOB [DIR]'],
@@ -36,28 +36,35 @@ async function runFetch(context: Context): Promise<number> {
   if (args.flag('list')) return listResults(context, await home.results(false))
   const target = into ?? job
   const fetched = await fetchResults(context, home, {
-    detail: home.detail, into: target, force: args.flag('force'),
+    detail: home.detail,
+    into: target,
+    force: args.flag('force'),
   })
-  const text = fetched.files === 0
-    ? `job ${job} has no results here yet; '${context.suggest('status', job)}' says why\n`
-    : `${plural(fetched.files, 'file')}, ${formatBytes(fetched.sizeBytes)}, in ${target}\n`
+  const text =
+    fetched.files === 0
+      ? `job ${job} has no results here yet; '${context.suggest('status', job)}' says why\n`
+      : `${plural(fetched.files, 'file')}, ${formatBytes(fetched.sizeBytes)}, in ${target}\n`
   await terminal.out.write(json ? jsonText({ job, ...fetched }) : text)
   if (!json) await terminal.err.write(unreturnedText(context, home.detail))
   return exitCodes.done
 }
 
-async function listResults(
-  context: Context, files: readonly ResultFile[],
-): Promise<number> {
+async function listResults(context: Context, files: readonly ResultFile[]): Promise<number> {
   const { terminal, json, style } = context
-  const text = files.length === 0
-    ? 'no results are here yet\n'
-    : table(
-      [{ title: 'SIZE', align: 'right' }, { title: 'FILE', shrinkTo: 30 }],
-      files.map(({ path, sizeBytes, executable }) =>
-        [formatBytes(sizeBytes), `${path}${executable ? '*' : ''}`]),
-      { width: terminal.out.columns(), style },
-    )
+  const text =
+    files.length === 0
+      ? 'no results are here yet\n'
+      : table(
+          [
+            { title: 'SIZE', align: 'right' },
+            { title: 'FILE', shrinkTo: 30 },
+          ],
+          files.map(({ path, sizeBytes, executable }) => [
+            formatBytes(sizeBytes),
+            `${path}${executable ? '*' : ''}`,
+          ]),
+          { width: terminal.out.columns(), style },
+        )
   await terminal.out.write(json ? jsonText(files) : text)
   return exitCodes.done
 }

@@ -1,6 +1,6 @@
 // `gridnode guests`: lists jobs of other sites that run here, and lets the administrator end them.
 
-import type { GuestRow, GuestsResponse, GuestsEnded } from '../../node/http/api/guests.ts'
+import type { GuestRow, GuestsEnded, GuestsResponse } from '../../node/http/api/guests.ts'
 import type { BlockRow } from '../../node/http/api/relations.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { numberOption } from '../base/arguments.ts'
@@ -11,8 +11,11 @@ import { requestStatement } from './ledger/statements.ts'
 
 export const guests: Command = {
   usage: [
-    '[options]', 'cancel ID --reason TEXT',
-    'block [USER@]SITE --reason TEXT', 'unblock [USER@]SITE', 'blocked',
+    '[options]',
+    'cancel ID --reason TEXT',
+    'block [USER@]SITE --reason TEXT',
+    'unblock [USER@]SITE',
+    'blocked',
   ],
   about:
     'Lists the jobs of other sites that are here: home, owner, cores in use, since when, the id ' +
@@ -77,22 +80,33 @@ function changeBlock(context: Context, verb: 'block' | 'unblock'): Promise<numbe
 async function listBlocks(context: Context): Promise<number> {
   const { terminal, json, style } = context
   const rows = await context.client().get<readonly BlockRow[]>('/v1/guests/blocked')
-  await terminal.out.write(json ? jsonText(rows) : rows.length === 0 ? 'nobody is blocked\n'
-    : table(
-      [{ title: 'BLOCKED' }, { title: 'SINCE' }, { title: 'REASON', shrinkTo: 10 }],
-      rows.map(({ site, user, reason, sinceEpochMs }) =>
-        [user === undefined ? site : `${user}@${site}`, day(sinceEpochMs), printable(reason)]),
-      { width: terminal.out.columns(), style },
-    ))
+  await terminal.out.write(
+    json
+      ? jsonText(rows)
+      : rows.length === 0
+        ? 'nobody is blocked\n'
+        : table(
+            [{ title: 'BLOCKED' }, { title: 'SINCE' }, { title: 'REASON', shrinkTo: 10 }],
+            rows.map(({ site, user, reason, sinceEpochMs }) => [
+              user === undefined ? site : `${user}@${site}`,
+              day(sinceEpochMs),
+              printable(reason),
+            ]),
+            { width: terminal.out.columns(), style },
+          ),
+  )
   return exitCodes.done
 }
 
 async function end(context: Context, id: string, reason: string): Promise<number> {
   const ended = await context.client().post<GuestsEnded>('/v1/guests/end', { id, reason })
   const { job, owner, home, tasks } = ended
-  await context.terminal.out.write(context.json ? jsonText(ended)
-    : `${plural(tasks, 'task')} of job ${job} of ${printable(owner)} at ${home} ` +
-      `${tasks === 1 ? 'is' : 'are'} being ended\n`)
+  await context.terminal.out.write(
+    context.json
+      ? jsonText(ended)
+      : `${plural(tasks, 'task')} of job ${job} of ${printable(owner)} at ${home} ` +
+          `${tasks === 1 ? 'is' : 'are'} being ended\n`,
+  )
   return exitCodes.done
 }
 
@@ -114,8 +128,16 @@ function listText(context: Context, { guests: rows, total }: GuestsResponse): st
       { title: 'HELD', align: 'right' },
     ],
     rows.map((row) => [
-      row.home, row.owner, row.job, row.name, String(row.running), String(row.waiting),
-      String(row.cores), age(row.sinceEpochMs, now), localText(row), credits(row.held),
+      row.home,
+      row.owner,
+      row.job,
+      row.name,
+      String(row.running),
+      String(row.waiting),
+      String(row.cores),
+      age(row.sinceEpochMs, now),
+      localText(row),
+      credits(row.held),
     ]),
     { width: terminal.out.columns(), style },
   )

@@ -6,8 +6,7 @@ import { join } from 'node:path'
 import type { Finding, HealthResponse } from '../../node/http/api/health.ts'
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import { parseDurationSeconds } from '../../protocol/base/units.ts'
-import type { Command, Context } from '../base/command.ts'
-import { wrap } from '../base/command.ts'
+import { wrap, type Command, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, messageOf, usageFailure } from '../base/failure.ts'
 import { age, jsonText, plural, printable } from '../base/output.ts'
 import type { Terminal } from '../base/terminal.ts'
@@ -22,10 +21,15 @@ export const health: Command = {
   options: {
     quiet: { kind: 'flag', short: 'q', help: 'print nothing if all is well, for cron' },
     timeout: {
-      kind: 'value', short: 't', value: 'TIME', help: 'wait this long for the daemon (default 10s)',
+      kind: 'value',
+      short: 't',
+      value: 'TIME',
+      help: 'wait this long for the daemon (default 10s)',
     },
     'test-mail': {
-      kind: 'value', value: 'ADDRESS', help: 'have the running daemon send a test mail instead',
+      kind: 'value',
+      value: 'ADDRESS',
+      help: 'have the running daemon send a test mail instead',
     },
   },
   examples: [
@@ -62,7 +66,8 @@ function timeoutSeconds(text: string): number {
 }
 
 async function requestHealth(
-  { client, directory }: Context, seconds: number,
+  { client, directory }: Context,
+  seconds: number,
 ): Promise<HealthResponse> {
   const signal = AbortSignal.timeout(seconds * 1000)
   try {
@@ -72,8 +77,11 @@ async function requestHealth(
   } catch (error) {
     // EAGAIN: the socket's backlog is full, because the daemon accepts no connections.
     if (signal.aborted || (error as NodeJS.ErrnoException).code === 'EAGAIN') {
-      throw new DaemonDown(codes.critical, 'timeout',
-        `the daemon of ${directory} did not respond within ${seconds} s`)
+      throw new DaemonDown(
+        codes.critical,
+        'timeout',
+        `the daemon of ${directory} did not respond within ${seconds} s`,
+      )
     }
     const isAway = error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
     if (!isAway || !isAccessibleSite(directory)) throw error
@@ -106,8 +114,9 @@ async function reportFailure(error: unknown, terminal: Terminal, json: boolean):
 
 async function sendTestMail({ client, terminal, json }: Context, to: string): Promise<number> {
   const answer = await client().post<{ readonly to: string }>('/v1/mail/test', { to })
-  await terminal.out.write(json ? jsonText(answer)
-    : `OK: the mail program accepted a test mail to ${printable(to)}\n`)
+  await terminal.out.write(
+    json ? jsonText(answer) : `OK: the mail program accepted a test mail to ${printable(to)}\n`,
+  )
   return codes.ok
 }
 
@@ -116,9 +125,10 @@ function healthText(context: Context, answer: HealthResponse): string {
   const [worst] = findings
   const told = findings.filter(({ severity }) => severity !== 'info').length
   const condition = findings.some(({ check }) => check === 'drained') ? 'drained' : 'well'
-  const summary = worst === undefined || state === 'ok'
-    ? `${site} is ${condition}, ${peersUp} of ${plural(peersKnown, 'other site')} can be reached`
-    : `${worst.text}${told > 1 ? `; and ${told - 1} more` : ''}`
+  const summary =
+    worst === undefined || state === 'ok'
+      ? `${site} is ${condition}, ${peersUp} of ${plural(peersKnown, 'other site')} can be reached`
+      : `${worst.text}${told > 1 ? `; and ${told - 1} more` : ''}`
   const lines = findings.map((finding) => findingText(context, finding))
   return `${state.toUpperCase()}: ${firstLine(summary)}\n${lines.join('')}`
 }
@@ -129,12 +139,12 @@ function firstLine(text: string): string {
 }
 
 function findingText(
-  { terminal, style }: Context, { check, severity, text, todo, sinceEpochMs }: Finding,
+  { terminal, style }: Context,
+  { check, severity, text, todo, sinceEpochMs }: Finding,
 ): string {
   const width = Math.min(terminal.out.columns(), 100) - 4
   const paint = severity === 'critical' ? style.red : severity === 'warning' ? style.yellow : plain
-  const since = sinceEpochMs === undefined ? ''
-    : ` for ${age(sinceEpochMs, terminal.nowEpochMs())}`
+  const since = sinceEpochMs === undefined ? '' : ` for ${age(sinceEpochMs, terminal.nowEpochMs())}`
   const words = [...wrap(printable(text), width), ...wrap(`→ ${printable(todo)}`, width)]
   return `\n${paint(severity)} ${check}${since}\n${words.map((line) => `  ${line}\n`).join('')}`
 }
@@ -163,8 +173,10 @@ export const metrics: Command = {
 
 async function runMetrics({ args, client, terminal, json }: Context): Promise<number> {
   if (json) {
-    throw usageFailure("metrics does not support --json; use 'gridnode health --json' for the " +
-      "site's state or 'gridnode version --json' for its counters")
+    throw usageFailure(
+      "metrics does not support --json; use 'gridnode health --json' for the " +
+        "site's state or 'gridnode version --json' for its counters",
+    )
   }
   if (args.words.length > 0) throw usageFailure(`expected no words, got ${args.words.join(' ')}`)
   const parts: Uint8Array[] = []
@@ -178,7 +190,7 @@ export const version: Command = {
   usage: ['[options]'],
   about:
     'Prints the version of this program and, if it runs, of the node; with --json also what the ' +
-      'node has counted.',
+    'node has counted.',
   options: {},
   examples: [['gridnode version', 'for a report']],
   run: runVersion,

@@ -2,8 +2,8 @@
 
 import { parseBytes } from '../../protocol/base/units.ts'
 import { accountPattern } from '../../protocol/rules/jobs/users/account-map.ts'
-import type { Arguments } from '../base/arguments.ts'
 import { slurmAliases } from '../../protocol/scripts/options/native-options.ts'
+import type { Arguments } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { jsonText } from '../base/output.ts'
@@ -19,31 +19,40 @@ export const init: Command = {
   options: {
     found: { kind: 'value', value: 'NAME', help: 'found a new federation of this name' },
     scheduler: {
-      kind: 'value', value: 'KIND',
+      kind: 'value',
+      value: 'KIND',
       help: 'slurm, grid-engine, pbs, torque, lsf, htcondor or embedded (default: what answers)',
     },
     listen: {
-      kind: 'list', value: 'ADDRESS',
+      kind: 'list',
+      value: 'ADDRESS',
       help: 'where to take connections (default: all addresses, port 7700; repeat)',
     },
     cores: {
-      kind: 'value', value: 'N', aliases: [slurmAliases.cpus],
+      kind: 'value',
+      value: 'N',
+      aliases: [slurmAliases.cpus],
       help: 'embedded: cores to offer (default: all)',
     },
     memory: {
-      kind: 'value', value: 'SIZE', aliases: [slurmAliases.mem],
+      kind: 'value',
+      value: 'SIZE',
+      aliases: [slurmAliases.mem],
       help: 'embedded: memory to offer (default: 3/4)',
     },
     'job-accounts': {
-      kind: 'value', value: 'NAMES',
+      kind: 'value',
+      value: 'NAMES',
       help: 'run tasks under these accounts (with commas): each user gets one of several',
     },
     set: { kind: 'list', value: 'KEY=VALUE', help: 'any other key of the config (repeat)' },
   },
   examples: [
     ['gridnode init --found physics a.physics.example', 'the first site of a federation'],
-    ['gridnode init --job-accounts grid1,grid2 --set staging.jobs=/shared/grid b.physics.example',
-      'a cluster'],
+    [
+      'gridnode init --job-accounts grid1,grid2 --set staging.jobs=/shared/grid b.physics.example',
+      'a cluster',
+    ],
     ['gridnode init --set market.window=200ms c.example', 'with one more key'],
   ],
   run: runInit,
@@ -64,9 +73,10 @@ async function runInit(context: Context): Promise<number> {
     await terminal.out.write(jsonText(made))
     return exitCodes.done
   }
-  const next = made.federation === undefined
-    ? [`${context.suggest('join', 'TOKEN')}   with a token from a member (gridnode invite)`]
-    : []
+  const next =
+    made.federation === undefined
+      ? [`${context.suggest('join', 'TOKEN')}   with a token from a member (gridnode invite)`]
+      : []
   next.push(context.suggest('start'))
   if (made.federation !== undefined) {
     next.push(`${context.suggest('invite')}   for a token by which another site joins`)
@@ -94,8 +104,12 @@ function accountKeys(list: string | undefined): (readonly [string, string])[] {
   if (names.some((name) => !accountPattern.test(name) || /^(root|pool|none)$/.test(name))) {
     throw usageFailure(`--job-accounts: expected account names such as grid1,grid2, got '${list}'`)
   }
-  return names.length === 1 ? [['accounts.map', `["* * * = ${names[0]}"]`]]
-    : [['accounts.map', '["* * * = pool"]'], ['accounts.pool', JSON.stringify(names)]]
+  return names.length === 1
+    ? [['accounts.map', `["* * * = ${names[0]}"]`]]
+    : [
+        ['accounts.map', '["* * * = pool"]'],
+        ['accounts.pool', JSON.stringify(names)],
+      ]
 }
 
 const kinds = ['embedded', 'slurm', 'grid-engine', 'pbs', 'torque', 'lsf', 'htcondor'] as const

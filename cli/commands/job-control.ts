@@ -1,22 +1,20 @@
 // `gridnode hold`, `release`, `suspend`, `resume`, `requeue`, `signal` and `move`: change a job by
 // requests that its owner signs. They work at any node of the federation.
 
-import { signalNames } from '../../protocol/rules/jobs/request.ts'
-import type { JobRequest, Verb } from '../../protocol/rules/jobs/request.ts'
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { nearest } from '../../protocol/base/nearest.ts'
+import { signalNames, type JobRequest, type Verb } from '../../protocol/rules/jobs/request.ts'
 import type { Command } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
 import { filterOptions, runVerb, verbOptions } from '../jobs/control-command.ts'
 
 const jobsUsage = ['[options] JOB...', '[options] --name NAME']
-const jobNotes = 'JOB is an id or the first 4 or more digits of one, with tasks behind it as in ' +
+const jobNotes =
+  'JOB is an id or the first 4 or more digits of one, with tasks behind it as in ' +
   '3f2a[3-5] and, where its home is another site, that as in 3f2a@b.example. Options choose many ' +
   'jobs instead: your own, unless they name a user. Exit code 1 when something was refused.'
 
-function plain(
-  verb: Verb, about: string, examples: Command['examples'],
-): Command {
+function plain(verb: Verb, about: string, examples: Command['examples']): Command {
   return {
     usage: jobsUsage,
     about,
@@ -37,10 +35,9 @@ export const hold = plain(
   ],
 )
 
-export const release = plain(
-  'release', 'Takes a hold back, or that of gridnode submit --hold.',
-  [['gridnode release 3f2a', 'all that is held of it']],
-)
+export const release = plain('release', 'Takes a hold back, or that of gridnode submit --hold.', [
+  ['gridnode release 3f2a', 'all that is held of it'],
+])
 
 export const suspend = plain(
   'suspend',
@@ -50,9 +47,9 @@ export const suspend = plain(
   [['gridnode suspend 3f2a[7]', 'one task']],
 )
 
-export const resume = plain(
-  'resume', 'Lets suspended tasks go on.', [['gridnode resume 3f2a[7]', 'one task']],
-)
+export const resume = plain('resume', 'Lets suspended tasks go on.', [
+  ['gridnode resume 3f2a[7]', 'one task'],
+])
 
 export const requeue = plain(
   'requeue',
@@ -65,8 +62,8 @@ export const signal: Command = {
   usage: ['[options] NAME JOB...'],
   about:
     'Sends a signal to every process of the running tasks, each process once at most; the name ' +
-      'is with or without SIG. If a site fails just then, you are told that nobody knows whether ' +
-      'the signal arrived.',
+    'is with or without SIG. If a site fails just then, you are told that nobody knows whether ' +
+    'the signal arrived.',
   options: { ...filterOptions, ...verbOptions },
   examples: [
     ['gridnode signal USR1 3f2a', 'to every running task'],
@@ -92,7 +89,7 @@ export const move: Command = {
   usage: ['[options] JOB...'],
   about:
     'Takes tasks away from where they are and places them at other sites: at those of --to, or ' +
-      'anywhere else. What ran is charged. The rest of the job goes there, too, from then on.',
+    'anywhere else. What ran is charged. The rest of the job goes there, too, from then on.',
   options: {
     to: { kind: 'list', value: 'SITE', help: 'only these sites from now on (more than once)' },
     ...filterOptions,
@@ -104,11 +101,14 @@ export const move: Command = {
   ],
   notes: jobNotes,
   run(context) {
-    const sites = context.args.list('to').flatMap((word) => word.split(',')).map((word) => {
-      const site = parseSiteName(word)
-      if (site) return site
-      throw usageFailure(`--to: expected the name of a site, got '${word}'`)
-    })
+    const sites = context.args
+      .list('to')
+      .flatMap((word) => word.split(','))
+      .map((word) => {
+        const site = parseSiteName(word)
+        if (site) return site
+        throw usageFailure(`--to: expected the name of a site, got '${word}'`)
+      })
     return runVerb(context, 'move', context.args.words, { sites })
   },
 }

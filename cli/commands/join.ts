@@ -15,7 +15,9 @@ export const invite: Command = {
     "site uses it with 'gridnode join'. The token is printed alone on stdout.",
   options: {
     valid: {
-      kind: 'value', value: 'TIME', shownAs: 'expires-in',
+      kind: 'value',
+      value: 'TIME',
+      shownAs: 'expires-in',
       help: 'lifetime of the token: 1m to 90d (default 1d)',
     },
   },
@@ -80,11 +82,13 @@ async function runJoin(context: Context): Promise<number> {
       told = true
     },
   })
-  await terminal.out.write(json
-    ? jsonText(joined)
-    : `${joined.site} is a member of ${joined.federationName}, admitted by ${joined.sponsor}: ` +
-      `${plural(joined.members.length, 'site')}\n  ${joined.members.join(', ')}\n` +
-      `next: ${context.suggest('start')}\n`)
+  await terminal.out.write(
+    json
+      ? jsonText(joined)
+      : `${joined.site} is a member of ${joined.federationName}, admitted by ${joined.sponsor}: ` +
+          `${plural(joined.members.length, 'site')}\n  ${joined.members.join(', ')}\n` +
+          `next: ${context.suggest('start')}\n`,
+  )
   return exitCodes.done
 }
 
@@ -93,6 +97,8 @@ const tokenBytesMax = 64 * 1024
 function readToken(): string {
   const read = readAtMost(0, tokenBytesMax)
   if ('bytes' in read) return read.bytes.toString()
-  throw usageFailure(`the standard input has ${read.tooLarge} and is not a token; ` +
-    "a member creates one with 'gridnode invite'")
+  throw usageFailure(
+    `the standard input has ${read.tooLarge} and is not a token; ` +
+      "a member creates one with 'gridnode invite'",
+  )
 }

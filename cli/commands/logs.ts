@@ -6,8 +6,7 @@ import { formatBytes } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { age, jsonText, plural, printable, table } from '../base/output.ts'
-import type { JobHome, JobReader, LogWanted } from '../jobs/job-home.ts'
-import { askTask, homeOf } from '../jobs/job-home.ts'
+import { askTask, homeOf, type JobHome, type JobReader, type LogWanted } from '../jobs/job-home.ts'
 import { jobName } from '../jobs/job-name.ts'
 import { taskMeant } from '../jobs/select-task.ts'
 import { printBoth } from '../jobs/task-output.ts'
@@ -77,7 +76,8 @@ function notStarted(detail: JobDetail): Error {
 }
 
 async function oneTask(
-  context: Context, job: JobReader,
+  context: Context,
+  job: JobReader,
   { stream, ...wanted }: Omit<LogWanted, 'stream'> & { readonly stream: Stream | 'both' },
 ): Promise<number> {
   const stop = new AbortController()
@@ -102,7 +102,8 @@ async function oneTask(
 }
 
 async function printStream(
-  { terminal, json }: Context, pieces: AsyncIterable<Uint8Array>,
+  { terminal, json }: Context,
+  pieces: AsyncIterable<Uint8Array>,
   { task, stream }: Pick<LogWanted, 'task' | 'stream'>,
 ): Promise<void> {
   // Text may be cut within a character. The decoder keeps the first part until the rest comes.
@@ -166,14 +167,16 @@ async function runPeek(context: Context): Promise<number> {
 }
 
 function look(
-  context: Context, home: JobHome,
+  context: Context,
+  home: JobHome,
   args: { readonly task: number; readonly path: string; readonly offset: number },
 ): Promise<Seen> {
   return askTask<Seen>(context, home, { verb: 'peek', args })
 }
 
 async function printFile(
-  context: Context, home: JobHome,
+  context: Context,
+  home: JobHome,
   { task, path, first }: { task: number; path: string; first: Extract<Seen, { kind: 'file' }> },
 ): Promise<number> {
   const { args, terminal } = context
@@ -197,10 +200,13 @@ async function printFile(
 function listText({ terminal, style }: Context, entries: readonly Entry[]): string {
   if (entries.length === 0) return 'nothing is there yet\n'
   const now = terminal.nowEpochMs()
-  return table([{ title: 'SIZE', align: 'right' }, { title: 'CHANGED' }, { title: 'NAME' }],
+  return table(
+    [{ title: 'SIZE', align: 'right' }, { title: 'CHANGED' }, { title: 'NAME' }],
     entries.map((entry) => [
       entry.kind === 'file' ? formatBytes(entry.sizeBytes) : '',
       `${age(entry.modifiedEpochMs, now)} ago`,
       entry.name + (entry.kind === 'directory' ? '/' : ''),
-    ]), { width: terminal.out.columns(), style })
+    ]),
+    { width: terminal.out.columns(), style },
+  )
 }

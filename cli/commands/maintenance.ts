@@ -56,11 +56,15 @@ async function runBackup(context: Context): Promise<number> {
   const { args, terminal, json } = context
   const [named, ...more] = args.words
   if (named === undefined || more.length > 0) throw usageFailure('expected one new directory')
-  const answer = await context.client()
+  const answer = await context
+    .client()
     .post<BackupResponse>('/v1/backup', { directory: resolve(terminal.cwd, named) })
-  await terminal.out.write(json ? jsonText(answer)
-    : `${plural(answer.records, 'record')} copied to ${answer.directory}\n` +
-      'not in it: keys/root.key, inputs and results of jobs\n')
+  await terminal.out.write(
+    json
+      ? jsonText(answer)
+      : `${plural(answer.records, 'record')} copied to ${answer.directory}\n` +
+          'not in it: keys/root.key, inputs and results of jobs\n',
+  )
   return exitCodes.done
 }
 
@@ -88,7 +92,7 @@ export const undrain: Command = {
 async function setDrained(context: Context, wanted: 0 | 1): Promise<number> {
   const { args, terminal, json } = context
   if (args.words.length > 0) throw usageFailure(`expected no words, got ${args.words.join(' ')}`)
-  const reason = wanted === 1 ? args.value('reason') ?? '' : ''
+  const reason = wanted === 1 ? (args.value('reason') ?? '') : ''
   const body = { drain: wanted, reason }
   const answer = await context.client().post<{ readonly detail: string }>('/v1/drain', body)
   await terminal.out.write(json ? jsonText(answer) : `${answer.detail}\n`)

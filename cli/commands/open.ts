@@ -8,8 +8,8 @@ import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
-import { auditSecondsMax, signLogin } from '../../protocol/rules/jobs/users/login.ts'
 import { formatDuration, parseDurationSeconds } from '../../protocol/base/units.ts'
+import { auditSecondsMax, signLogin } from '../../protocol/rules/jobs/users/login.ts'
 import { openBridge } from '../base/bridge.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
@@ -20,21 +20,24 @@ import { freshNonce, openUser } from '../base/user-key.ts'
 export const open: Command = {
   usage: ['[options] [PAGE]'],
   about:
-    'Opens the web console of the site: your jobs, why they wait, what they write, their results, '
-    + 'and what the sites have. It prints a link that logs one browser in, once and within 5 '
-    + 'minutes. On this machine the console can be reached until Ctrl-C, by your own account '
-    + 'alone. In a session of ssh it prints what to type at home instead.',
+    'Opens the web console of the site: your jobs, why they wait, what they write, their results, ' +
+    'and what the sites have. It prints a link that logs one browser in, once and within 5 ' +
+    'minutes. On this machine the console can be reached until Ctrl-C, by your own account ' +
+    'alone. In a session of ssh it prints what to type at home instead.',
   options: {
     admin: {
-      kind: 'flag', help: 'show the whole site: its health, and the jobs of all (needs admin.sock)',
+      kind: 'flag',
+      help: 'show the whole site: its health, and the jobs of all (needs admin.sock)',
     },
     as: {
-      kind: 'value', value: 'auditor',
+      kind: 'value',
+      value: 'auditor',
       help: 'let somebody else look at the books of the site, and at no jobs (needs admin.sock)',
     },
     for: { kind: 'value', value: 'TIME', help: 'with --as: how long, such as 30d; default: 12h' },
     offline: {
-      kind: 'flag', help: 'only the page that checks exported ledgers, without a node',
+      kind: 'flag',
+      help: 'only the page that checks exported ledgers, without a node',
     },
   },
   examples: [
@@ -43,9 +46,10 @@ export const open: Command = {
     ['gridnode open --admin', 'is anything wrong here?'],
     ['gridnode open --as auditor --for 30d', 'a link for an auditor'],
   ],
-  notes: 'A browser stays logged in for 12 hours, or over https as long as console.stay of the '
-    + "site says; an administrator for an hour without use. 'gridnode account' lists your "
-    + "browsers among your keys, and 'gridnode account keys remove' ends one.",
+  notes:
+    'A browser stays logged in for 12 hours, or over https as long as console.stay of the ' +
+    "site says; an administrator for an hour without use. 'gridnode account' lists your " +
+    "browsers among your keys, and 'gridnode account keys remove' ends one.",
   run: runOpen,
 }
 
@@ -63,29 +67,39 @@ async function runOpen(context: Context): Promise<number> {
   const { url, auditSeconds } = await logIn(context, code, auditFor(context))
   const hash = `#in=${code}${page === '' ? '' : `&to=${page}`}`
   const say = (text: string): Promise<void> => terminal.out.write(text)
-  const whose = auditSeconds === undefined ? 'The link logs'
-    : `For an auditor, who may look for ${formatDuration(auditSeconds)}: the link logs`
-  const reach = auditSeconds === undefined || url !== '' ? ''
-    : 'Your own account alone reaches this address. For an auditor elsewhere a web server brings '
-      + 'the console\nto an address of its own, which the key url of [console] names: '
-      + 'docs/deploy/README.md.\n'
+  const whose =
+    auditSeconds === undefined
+      ? 'The link logs'
+      : `For an auditor, who may look for ${formatDuration(auditSeconds)}: the link logs`
+  const reach =
+    auditSeconds === undefined || url !== ''
+      ? ''
+      : 'Your own account alone reaches this address. For an auditor elsewhere a web server brings ' +
+        'the console\nto an address of its own, which the key url of [console] names: ' +
+        'docs/deploy/README.md.\n'
   if (url !== '') {
-    await say(json ? jsonText({ link: url + hash })
-      : `${url}${hash}\n${whose} one browser in, once and within 5 minutes.\n`)
+    await say(
+      json
+        ? jsonText({ link: url + hash })
+        : `${url}${hash}\n${whose} one browser in, once and within 5 minutes.\n`,
+    )
     return exitCodes.done
   }
   const socket = join(directory, 'console.sock')
   if (terminal.env['SSH_CONNECTION']) {
-    const port = portMin + Number.parseInt(chance.slice(-6), 16) % (portMax - portMin)
+    const port = portMin + (Number.parseInt(chance.slice(-6), 16) % (portMax - portMin))
     const forward = `ssh -N -L ${port}:${shellWord(socket)} ${userAtHost(terminal.env)}`
     const link = `http://127.0.0.1:${port}/${hash}`
-    await say(json ? jsonText({ forward, link })
-      : `on your own machine:  ${forward}\nthen open:            ${link}\n`
-        + `${whose} one browser in, once and within 5 minutes.\n${reach}`)
+    await say(
+      json
+        ? jsonText({ forward, link })
+        : `on your own machine:  ${forward}\nthen open:            ${link}\n` +
+            `${whose} one browser in, once and within 5 minutes.\n${reach}`,
+    )
     return exitCodes.done
   }
-  const about = `${whose} one browser in, once and within 5 minutes. Ctrl-C ends the console.\n`
-    + reach
+  const about =
+    `${whose} one browser in, once and within 5 minutes. Ctrl-C ends the console.\n` + reach
   // An auditor has a browser of their own.
   await serveHere(context, socket, { hash, about, opens: auditSeconds === undefined })
   return exitCodes.done
@@ -93,9 +107,16 @@ async function runOpen(context: Context): Promise<number> {
 
 /** Brings the socket to a port of this machine until Ctrl-C. */
 async function serveHere(
-  { terminal, json }: Context, socket: string,
-  { hash, about, opens }: {
-    readonly hash: string; readonly about: string; readonly opens: boolean
+  { terminal, json }: Context,
+  socket: string,
+  {
+    hash,
+    about,
+    opens,
+  }: {
+    readonly hash: string
+    readonly about: string
+    readonly opens: boolean
   },
 ): Promise<void> {
   const stopped = Promise.withResolvers<void>()
@@ -144,20 +165,28 @@ function auditFor({ args }: Context): number | undefined {
 }
 
 async function logIn(
-  context: Context, code: string, audit: number | undefined,
+  context: Context,
+  code: string,
+  audit: number | undefined,
 ): Promise<LoginResponse> {
   const { terminal, args } = context
   const { name: user, signer } = openUser(terminal)
   const { site } = await context.client().get<NodeInfo>('/v1/info')
-  return context.client().post<LoginResponse>('/v1/logins', signLogin({
-    user,
-    key: toHex(signer.key.publicKey),
-    site: site as SiteName,
-    code: sha256Hex(code),
-    admin: args.flag('admin') ? 1 : 0,
-    at: terminal.nowEpochMs(),
-    ...(audit !== undefined && { audit_s: audit }),
-  }, signer))
+  return context.client().post<LoginResponse>(
+    '/v1/logins',
+    signLogin(
+      {
+        user,
+        key: toHex(signer.key.publicKey),
+        site: site as SiteName,
+        code: sha256Hex(code),
+        admin: args.flag('admin') ? 1 : 0,
+        at: terminal.nowEpochMs(),
+        ...(audit !== undefined && { audit_s: audit }),
+      },
+      signer,
+    ),
+  )
 }
 
 /** 80 bits in 16 letters and digits that nobody mixes up. */

@@ -5,9 +5,9 @@ import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
-import { paintState } from '../jobs/job-text.ts'
 import { credits, jsonText, plural, printable, table } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
+import { paintState } from '../jobs/job-text.ts'
 
 export const peers: Command = {
   usage: ['[options]'],
@@ -19,7 +19,10 @@ export const peers: Command = {
     all: { kind: 'flag', help: 'also retired sites, and closed ones: away, without credit here' },
     addresses: { kind: 'flag', short: 'a', help: 'their addresses and who admitted them, too' },
   },
-  examples: [['gridnode peers', 'who is there'], ['gridnode peers --addresses', 'and where']],
+  examples: [
+    ['gridnode peers', 'who is there'],
+    ['gridnode peers --addresses', 'and where'],
+  ],
   run: runPeers,
 }
 

@@ -1,7 +1,7 @@
 // `gridnode prices`: the price list of this site, or of another one.
 
 import type { PricesResponse } from '../../node/http/api/prices.ts'
-import { guestsText, timeText, timesText, whoseText } from '../../protocol/accounting/price-list.ts'
+import { guestsText, timesText, timeText, whoseText } from '../../protocol/accounting/price-list.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { credits, jsonText, printable, table } from '../base/output.ts'
@@ -45,15 +45,21 @@ function pricesText({ terminal, style }: Context, answer: PricesResponse): strin
       { title: 'UP TO', align: 'right' },
     ],
     rows.map((row) => [
-      row.name, row.hours.join(', ') || 'always', whoseText(row), credits(row.task),
-      credits(row.coreHour), credits(row.gibHour), isOlder ? '-' : credits(row.gpuHour),
+      row.name,
+      row.hours.join(', ') || 'always',
+      whoseText(row),
+      credits(row.task),
+      credits(row.coreHour),
+      credits(row.gibHour),
+      isOlder ? '-' : credits(row.gpuHour),
       isOlder ? '-' : timesText(row.factorPermilleMax),
     ]),
     { width: terminal.out.columns(), style },
   )
   const last = [rows.length > 1 ? 'the first row that matches counts' : '', guestsText(answer)]
-    .filter((part) => part !== '').join('; ')
-  const lines = [...last === '' ? [] : [last], ...(answer.reasons ?? []).map(printable)]
+    .filter((part) => part !== '')
+    .join('; ')
+  const lines = [...(last === '' ? [] : [last]), ...(answer.reasons ?? []).map(printable)]
   return `${headText(answer)}\n${list}${lines.map((line) => `${line}\n`).join('')}`
 }
 
@@ -61,11 +67,15 @@ function pricesText({ terminal, style }: Context, answer: PricesResponse): strin
 function headText({ site, own, epochMs, offsetMinutes, timeZone, now }: PricesResponse): string {
   const there = own ? '' : ' there'
   const zone = timeZone === undefined ? '' : `${printable(timeZone)}, `
-  const when = offsetMinutes === undefined ? ''
-    : `, ${timeText(epochMs, { offsetMinutes })}${there} (${zone}${offsetText(offsetMinutes)})`
+  const when =
+    offsetMinutes === undefined
+      ? ''
+      : `, ${timeText(epochMs, { offsetMinutes })}${there} (${zone}${offsetText(offsetMinutes)})`
   const cause = now.factorByProgram ? 'set by its bidding program' : 'for its load'
-  const load = now.factorPermille === 1_000 ? ''
-    : ` ${credits(now.coreHour)}, ${timesText(now.factorPermille)} ${cause}`
+  const load =
+    now.factorPermille === 1_000
+      ? ''
+      : ` ${credits(now.coreHour)}, ${timesText(now.factorPermille)} ${cause}`
   const price = `${credits(now.askedCoreHour)} cr a core-hour`
   const whose = own ? 'other sites' : 'this site'
   return `${printable(site)}${when}: ${price} for ${whose} now (${printable(now.row)}${load})`

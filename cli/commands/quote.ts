@@ -29,9 +29,9 @@ export const quote: Command = {
   ],
   notes:
     'AT MOST is what would be set aside: no more is charged. USUALLY is the cost if tasks run as ' +
-      'long as your earlier ones of this name did. DONE BY counts the whole walltime. * marks ' +
-      'where the job would go without a choice. For ten minutes a plan can be taken.\n\n' +
-      'Exit codes: 0 there are plans, 1 there are none, 2 wrong usage, 3 the node is not running.',
+    'long as your earlier ones of this name did. DONE BY counts the whole walltime. * marks ' +
+    'where the job would go without a choice. For ten minutes a plan can be taken.\n\n' +
+    'Exit codes: 0 there are plans, 1 there are none, 2 wrong usage, 3 the node is not running.',
   run: runQuote,
 }
 
@@ -45,9 +45,12 @@ async function runQuote(context: Context): Promise<number> {
   }
   const best = answer.plans.find((plan) => plan.best) ?? answer.plans[0]
   if (!best) throw noPlan(job, answer)
-  await terminal.out.write(`${sizeText(job.document, answer.tasks)}\n` +
-    plansText(context, answer, args.flag('all')) + laterText(context, answer) +
-    `take one: ${sameCommand(context, 'submit', ['--take', String(best.number)])}\n`)
+  await terminal.out.write(
+    `${sizeText(job.document, answer.tasks)}\n` +
+      plansText(context, answer, args.flag('all')) +
+      laterText(context, answer) +
+      `take one: ${sameCommand(context, 'submit', ['--take', String(best.number)])}\n`,
+  )
   return exitCodes.done
 }
 
@@ -56,6 +59,8 @@ function laterText(context: Context, { later, madeEpochMs }: QuoteResponse): str
   const clock = clockText(later.epochMs, madeEpochMs)
   // The time alone is the next one of that name.
   const begin = ['--begin', clock.slice(-5)]
-  return `from ${clock} on about ${credits(later.about)} at ${printable(later.site)} by its ` +
+  return (
+    `from ${clock} on about ${credits(later.about)} at ${printable(later.site)} by its ` +
     `price list:\n  ${sameCommand(context, 'submit', begin)}\n`
+  )
 }

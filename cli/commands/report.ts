@@ -2,11 +2,10 @@
 // job.
 
 import type { ReportResponse } from '../../node/http/api/report.ts'
-import { monthOf, parseMonths } from '../../protocol/base/months.ts'
 import { reportCsv } from '../../protocol/accounting/report-csv.ts'
 import { reportGroups, reportScopes } from '../../protocol/accounting/report.ts'
-import type { RecordFormat } from '../../protocol/accounting/usage-records.ts'
-import { jobRecords } from '../../protocol/accounting/usage-records.ts'
+import { jobRecords, type RecordFormat } from '../../protocol/accounting/usage-records.ts'
+import { monthOf, parseMonths } from '../../protocol/base/months.ts'
 import { reportHtml } from '../accounting/report-html.ts'
 import { reportTable } from '../accounting/report-table.ts'
 import type { Command, Context } from '../base/command.ts'
@@ -22,17 +21,23 @@ export const report: Command = {
     'With people.own_work they are also what people have paid for jobs at home.',
   options: {
     period: {
-      kind: 'value', short: 'p', value: 'PERIOD',
-      help: 'a month (2026-03), months (2026-01..2026-03), a year (2026), last-month; ' +
+      kind: 'value',
+      short: 'p',
+      value: 'PERIOD',
+      help:
+        'a month (2026-03), months (2026-01..2026-03), a year (2026), last-month; ' +
         'default: everything',
     },
     by: {
-      kind: 'value', value: 'COLUMNS',
+      kind: 'value',
+      value: 'COLUMNS',
       help: `some of ${reportGroups.join()}; default: month`,
     },
     for: {
-      kind: 'value', value: 'WHOM',
-      help: "own (this site's users, wherever their jobs ran), others (other sites' jobs that " +
+      kind: 'value',
+      value: 'WHOM',
+      help:
+        "own (this site's users, wherever their jobs ran), others (other sites' jobs that " +
         'ran here) or here (all that ran here); default: own',
     },
     home: { kind: 'value', value: 'SITE', help: 'only jobs of this home' },
@@ -41,13 +46,17 @@ export const report: Command = {
     project: { kind: 'value', value: 'PROJECT', help: 'only jobs of this project' },
     queue: { kind: 'value', value: 'QUEUE', help: 'only jobs of this queue' },
     format: {
-      kind: 'value', short: 'f', value: 'FORMAT',
-      help: 'text, csv, json, html (a page to print), or for own jobs ur (OGF Usage Records 2.0) ' +
+      kind: 'value',
+      short: 'f',
+      value: 'FORMAT',
+      help:
+        'text, csv, json, html (a page to print), or for own jobs ur (OGF Usage Records 2.0) ' +
         'or apel (EMI CAR, for APEL); default text',
     },
     spreadsheet: { kind: 'flag', help: 'csv that spreadsheets open with the right letters' },
     comma: {
-      kind: 'flag', shownAs: 'decimal-comma',
+      kind: 'flag',
+      shownAs: 'decimal-comma',
       help: 'csv with ; between columns, and decimals such as 1,5',
     },
   },
@@ -87,7 +96,7 @@ async function runReport(context: Context): Promise<number> {
   if (isRecords && args.value('by') !== undefined) {
     throw usageFailure(`--by and --format ${format} exclude each other: each job has a record`)
   }
-  const by = (isRecords ? recordColumns : args.value('by') ?? 'month').split(',')
+  const by = (isRecords ? recordColumns : (args.value('by') ?? 'month')).split(',')
   const unknown = by.find((one) => !reportGroups.some((group) => group === one))
   if (unknown !== undefined) {
     throw usageFailure(`--by: expected some of ${reportGroups.join()}, got '${unknown}'`)
@@ -96,29 +105,45 @@ async function runReport(context: Context): Promise<number> {
   if (!reportScopes.some((one) => one === scope)) {
     throw usageFailure(`--for: expected ${reportScopes.join(', ')}, got '${scope}'`)
   }
-  const only = Object.fromEntries((['home', 'site', 'user', 'project', 'queue'] as const)
-    .flatMap((name) => args.value(name) === undefined ? [] : [[name, args.value(name)!]]))
+  const only = Object.fromEntries(
+    (['home', 'site', 'user', 'project', 'queue'] as const).flatMap((name) =>
+      args.value(name) === undefined ? [] : [[name, args.value(name)!]],
+    ),
+  )
   if (isRecords && scope !== 'own') {
     throw usageFailure(
-      `--format ${format} is for own jobs; gridnode invoice SITE --format ${format} has others`)
+      `--format ${format} is for own jobs; gridnode invoice SITE --format ${format} has others`,
+    )
   }
   if (by.includes('job') && scope !== 'own') {
     throw usageFailure(`--by job is for own jobs, got --for ${scope}`)
   }
   const months = monthsOf(args.value('period'), monthOf(terminal.nowEpochMs()))
-  const answer = await context.client()
-    .get<ReportResponse>('/v1/report', {
-      ...months, scope, ...only, by: [...new Set(by)].join(),
-    })
-  await terminal.out.write(format === 'json' ? jsonText(answer)
-    : format === 'csv' ? reportCsv(answer, form)
-      : format === 'html' ? reportHtml(answer, {
-        only, older: unlistedText(answer), period: args.value('period') === undefined ? 'all months'
-          : [...new Set([months.from, months.until])].join(' to '),
-        nowEpochMs: terminal.nowEpochMs(),
-      })
-        : isRecords ? recordsText(answer, terminal.nowEpochMs(), format)
-          : reportText(context, answer))
+  const answer = await context.client().get<ReportResponse>('/v1/report', {
+    ...months,
+    scope,
+    ...only,
+    by: [...new Set(by)].join(),
+  })
+  await terminal.out.write(
+    format === 'json'
+      ? jsonText(answer)
+      : format === 'csv'
+        ? reportCsv(answer, form)
+        : format === 'html'
+          ? reportHtml(answer, {
+              only,
+              older: unlistedText(answer),
+              period:
+                args.value('period') === undefined
+                  ? 'all months'
+                  : [...new Set([months.from, months.until])].join(' to '),
+              nowEpochMs: terminal.nowEpochMs(),
+            })
+          : isRecords
+            ? recordsText(answer, terminal.nowEpochMs(), format)
+            : reportText(context, answer),
+  )
   if (isRecords && answer.unlisted) await terminal.err.write(`no record: ${unlistedText(answer)}`)
   return exitCodes.done
 }
@@ -127,31 +152,50 @@ async function runReport(context: Context): Promise<number> {
 const recordColumns = 'month,user,queue,job'
 
 function recordsText(
-  { site: home, by, rows }: ReportResponse, nowEpochMs: number, format: RecordFormat,
+  { site: home, by, rows }: ReportResponse,
+  nowEpochMs: number,
+  format: RecordFormat,
 ): string {
-  return jobRecords(rows.map(({ of, ran, amount, ...sums }) => {
-    const at = (column: string): string => of[by.indexOf(column)] ?? ''
-    return {
-      ...sums, home, ran, amount: BigInt(amount), month: at('month'), site: at('site'),
-      user: at('user'), project: at('project'), queue: at('queue'), job: at('job'),
-      name: at('name'),
-    }
-  }), nowEpochMs, format)
+  return jobRecords(
+    rows.map(({ of, ran, amount, ...sums }) => {
+      const at = (column: string): string => of[by.indexOf(column)] ?? ''
+      return {
+        ...sums,
+        home,
+        ran,
+        amount: BigInt(amount),
+        month: at('month'),
+        site: at('site'),
+        user: at('user'),
+        project: at('project'),
+        queue: at('queue'),
+        job: at('job'),
+        name: at('name'),
+      }
+    }),
+    nowEpochMs,
+    format,
+  )
 }
 
 function unlistedText({ unlisted }: ReportResponse): string {
-  return unlisted ? `${plural(unlisted.tasks, 'task')} for ${credits(unlisted.amount)} ` +
-    'more, of jobs that are not kept one by one\n' : ''
+  return unlisted
+    ? `${plural(unlisted.tasks, 'task')} for ${credits(unlisted.amount)} ` +
+        'more, of jobs that are not kept one by one\n'
+    : ''
 }
 
 /** The first and the last month of a period. Throws a usage failure. */
 export function monthsOf(
-  text: string | undefined, now: string,
-): { readonly from: string, readonly until: string } {
+  text: string | undefined,
+  now: string,
+): { readonly from: string; readonly until: string } {
   const months = parseMonths(text ?? '', now)
   if (months) return months
-  throw usageFailure('--period: expected a month such as 2026-03, months such as ' +
-    `2026-01..2026-03, a year, or last-month, got '${text}'`)
+  throw usageFailure(
+    '--period: expected a month such as 2026-03, months such as ' +
+      `2026-01..2026-03, a year, or last-month, got '${text}'`,
+  )
 }
 
 function reportText({ terminal, style }: Context, answer: ReportResponse): string {
@@ -161,7 +205,7 @@ function reportText({ terminal, style }: Context, answer: ReportResponse): strin
   const text = table(
     titles.map((name, at) => ({
       title: name.toUpperCase(),
-      ...(at >= splits ? { align: 'right' } as const : name !== 'job' && { shrinkTo: 7 }),
+      ...(at >= splits ? ({ align: 'right' } as const) : name !== 'job' && { shrinkTo: 7 }),
     })),
     rows.map((cells) => [...cells]),
     { width: terminal.out.columns(), style },

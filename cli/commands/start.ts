@@ -1,8 +1,7 @@
 // `gridnode start`: runs the site in the foreground, or with --wait in the background. Only this
 // command loads the node itself.
 
-import type { ChildProcess } from 'node:child_process'
-import { spawn } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
@@ -27,7 +26,8 @@ export const start: Command = {
     ['gridnode start --dir /srv/grid 2>> /var/log/gridnode.log', 'with its log in a file'],
     ['gridnode start --wait 2>> node.log && gridnode invite > token', 'in a script'],
   ],
-  notes: 'Exit codes: 0 stopped when asked to (with --wait: the site is up), 1 could not start ' +
+  notes:
+    'Exit codes: 0 stopped when asked to (with --wait: the site is up), 1 could not start ' +
     'or could not go on.',
   run: runStart,
 }
@@ -75,9 +75,11 @@ async function runSite({ directory, json, terminal }: Context): Promise<number> 
     if (reload.early) node.reload()
     const { site, socketPath, addresses } = node
     const text = `site ${site} is up at ${addresses.join(', ')}`
-    await terminal.out.write(json
-      ? `${JSON.stringify({ site, pid: process.pid, socket: socketPath, addresses })}\n`
-      : `${text}\n`)
+    await terminal.out.write(
+      json
+        ? `${JSON.stringify({ site, pid: process.pid, socket: socketPath, addresses })}\n`
+        : `${text}\n`,
+    )
     await tell('READY=1', `STATUS=${text}`)
     manager.watch(node.health)
     const code = await ended.promise
@@ -106,22 +108,29 @@ async function startAndWait(context: Context): Promise<number> {
       child ??= inBackground(context)
     }
     if (terminal.nowEpochMs() > lastEpochMs) {
-      throw failure('timeout', `the site is not up after ${waitMsMax / 60_000} minutes; it ` +
-        'goes on with its start, see its log')
+      throw failure(
+        'timeout',
+        `the site is not up after ${waitMsMax / 60_000} minutes; it ` +
+          'goes on with its start, see its log',
+      )
     }
     await terminal.sleep(askEachMs)
     info = await answering(context)
   }
   const { site, pid } = info
-  await terminal.out.write(json
-    ? `${JSON.stringify({ site, pid })}\n` : `site ${site} is up, process ${pid}\n`)
+  await terminal.out.write(
+    json ? `${JSON.stringify({ site, pid })}\n` : `site ${site} is up, process ${pid}\n`,
+  )
   return exitCodes.done
 }
 
 function inBackground({ directory, terminal }: Context): ChildProcess {
   const words = ['--disable-warning=ExperimentalWarning', program, 'start', '--dir', directory]
   const child = spawn(process.execPath, words, {
-    detached: true, stdio: ['ignore', 'ignore', 'inherit'], cwd: '/', env: { ...terminal.env },
+    detached: true,
+    stdio: ['ignore', 'ignore', 'inherit'],
+    cwd: '/',
+    env: { ...terminal.env },
   })
   child.unref()
   return child

@@ -1,29 +1,29 @@
 // `gridnode status`: lists jobs, or shows one in full.
 
-import { isPattern, likeName } from '../../protocol/base/name-pattern.ts'
 import type { JobSummary, NodeInfo } from '../../node/http/api/jobs.ts'
+import { isPattern, likeName } from '../../protocol/base/name-pattern.ts'
 import { numberOption } from '../base/arguments.ts'
 import type { Query } from '../base/client.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import { isSharedSite } from '../base/identify.ts'
+import { age, credits, jsonText, printable, table } from '../base/output.ts'
+import { warnOfQuarantine } from '../base/quarantine.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
 import { passes, stateAsked } from '../jobs/job-filter.ts'
 import { paintState } from '../jobs/job-text.ts'
-import { age, credits, jsonText, printable, table } from '../base/output.ts'
-import { warnOfQuarantine } from '../base/quarantine.ts'
 
 export const status: Command = {
   usage: ['[options]', 'JOB...'],
   about:
     'Without JOB: the jobs that have not ended and those that ended lately, newest first. With ' +
-      'JOB (an id, its first 4 or more digits, or a job name): everything about it; with tasks ' +
-      'as in 3f2a[3-5] those alone; with a site as in 3f2a@b.example the job of that home. A ' +
-      'name selects your newest job of that name; --name lists all of them. Processor ' +
-      'time and memory are shown as far as the sites have measured them; brief tasks end before ' +
-      'anybody has looked at their memory. Failed tasks are grouped by the last line of their ' +
-      'standard error, and the end of that log is shown. At a shared site the list has only ' +
-      'your own jobs, and the script and logs of other users\' jobs are private.',
+    'JOB (an id, its first 4 or more digits, or a job name): everything about it; with tasks ' +
+    'as in 3f2a[3-5] those alone; with a site as in 3f2a@b.example the job of that home. A ' +
+    'name selects your newest job of that name; --name lists all of them. Processor ' +
+    'time and memory are shown as far as the sites have measured them; brief tasks end before ' +
+    'anybody has looked at their memory. Failed tasks are grouped by the last line of their ' +
+    'standard error, and the end of that log is shown. At a shared site the list has only ' +
+    "your own jobs, and the script and logs of other users' jobs are private.",
   options: {
     all: { kind: 'flag', short: 'a', help: 'all jobs the node remembers: 30 days after their end' },
     open: { kind: 'flag', shownAs: 'unfinished', help: 'only pending and running jobs' },
@@ -55,21 +55,28 @@ async function runStatus(context: Context): Promise<number> {
   // Loaded only here: the list needs neither its packages for signatures nor its texts.
   if (args.words.length > 0) {
     const { showJobs } = await import('../jobs/show-jobs.ts')
-    return showJobs(context, async () => args.value('user') ?? await defaultUser(context))
+    return showJobs(context, async () => args.value('user') ?? (await defaultUser(context)))
   }
   const chosen = (['all', 'open', 'ended'] as const).filter((name) => args.flag(name))
   if (chosen.length > 1) throw usageFailure(`choose one of --${chosen.join(' and --')}`)
-  const limit = numberOption(args, 'limit', { max: jobsHereMax })
-    ?? (chosen[0] === 'all' ? jobsHereMax : 20)
+  const limit =
+    numberOption(args, 'limit', { max: jobsHereMax }) ?? (chosen[0] === 'all' ? jobsHereMax : 20)
   const filter = {
-    name: args.value('name'), state: stateAsked(args), site: args.value('site'),
-    queue: args.value('queue'), project: args.value('project'),
+    name: args.value('name'),
+    state: stateAsked(args),
+    site: args.value('site'),
+    queue: args.value('queue'),
+    project: args.value('project'),
   }
   const { name } = filter
   const named = name !== undefined && isPattern(name) ? { name: undefined, like: name } : {}
   const isFiltered = Object.values(filter).some((value) => value !== undefined)
-  const isPart = isFiltered || args.flag('open') || args.flag('ended')
-    || args.value('user') !== undefined || args.value('home') !== undefined
+  const isPart =
+    isFiltered ||
+    args.flag('open') ||
+    args.flag('ended') ||
+    args.value('user') !== undefined ||
+    args.value('home') !== undefined
   const state = chosen[0] ?? 'all'
   const { state: is, ...facts } = filter
   const home = args.value('home')
@@ -79,28 +86,45 @@ async function runStatus(context: Context): Promise<number> {
   const own = home === undefined ? await defaultUser(context) : undefined
   const here = { state, is, ...facts, ...named, user: args.value('user') ?? own }
   const looked = isFiltered ? jobsThereMax : Math.min(jobsThereMax, limit)
-  const there = home === undefined ? undefined
-    : await (await import('../jobs/job-home.ts')).jobsAt<readonly JobSummary[]>(context, home, {
-        state, limit: looked,
-      })
+  const there =
+    home === undefined
+      ? undefined
+      : await (
+          await import('../jobs/job-home.ts')
+        ).jobsAt<readonly JobSummary[]>(context, home, {
+          state,
+          limit: looked,
+        })
   const jobs = there
-    ? there.filter((job) => passes(job, { ...filter, name: undefined })
-        && (name === undefined || likeName(name, job.name))).slice(0, limit)
+    ? there
+        .filter(
+          (job) =>
+            passes(job, { ...filter, name: undefined }) &&
+            (name === undefined || likeName(name, job.name)),
+        )
+        .slice(0, limit)
     : await context.client().get<readonly JobSummary[]>('/v1/jobs', { ...here, limit })
-  const isCut = there ? there.length === looked
-    : !json && jobs.length === limit && await hasOlder(context, { ...here, skip: limit })
-  const older = !isCut ? '' : there ? `only the newest ${looked} jobs there were looked at\n`
-    : `only the newest ${limit} are shown${limit < jobsHereMax ? '; --limit N shows more' : ''}\n`
+  const isCut = there
+    ? there.length === looked
+    : !json && jobs.length === limit && (await hasOlder(context, { ...here, skip: limit }))
+  const older = !isCut
+    ? ''
+    : there
+      ? `only the newest ${looked} jobs there were looked at\n`
+      : `only the newest ${limit} are shown${limit < jobsHereMax ? '; --limit N shows more' : ''}\n`
   await warnOfQuarantine(context)
   if (json) await terminal.out.write(jsonText(jobs))
   else if (jobs.length > 0) {
-    await terminal.out.write(listText(context, jobs) + older + await nearlyText(context, jobs))
-  }
-  else {
-    await terminal.out.write(older + (isPart
-      ? "no job is like that; 'gridnode status' lists all\n"
-      : own !== undefined ? `${own} has no jobs; 'gridnode status --all-users' lists all users'\n`
-      : "no jobs. Hand one in with 'gridnode submit SCRIPT'.\n"))
+    await terminal.out.write(listText(context, jobs) + older + (await nearlyText(context, jobs)))
+  } else {
+    await terminal.out.write(
+      older +
+        (isPart
+          ? "no job is like that; 'gridnode status' lists all\n"
+          : own !== undefined
+            ? `${own} has no jobs; 'gridnode status --all-users' lists all users'\n`
+            : "no jobs. Hand one in with 'gridnode submit SCRIPT'.\n"),
+    )
   }
   return exitCodes.done
 }
@@ -116,20 +140,23 @@ async function defaultUser(context: Context): Promise<string | undefined> {
 
 /** Whether there are jobs behind those that were skipped. A node of version 1 cannot skip any. */
 async function hasOlder(context: Context, query: Query): Promise<boolean> {
-  const [next] = await context.client()
-    .get<readonly JobSummary[]>('/v1/jobs', { ...query, limit: 1 }).catch(() => [])
+  const [next] = await context
+    .client()
+    .get<readonly JobSummary[]>('/v1/jobs', { ...query, limit: 1 })
+    .catch(() => [])
   return next !== undefined
 }
 
 /** What pays for the user's own jobs in the list, where it is nearly spent: a line for each. */
-async function nearlyText(
-  { terminal }: Context, jobs: readonly JobSummary[],
-): Promise<string> {
+async function nearlyText({ terminal }: Context, jobs: readonly JobSummary[]): Promise<string> {
   if (!jobs.some(({ allowance }) => allowance)) return ''
   const { userName } = await import('../base/user-key.ts')
   const own = userName(terminal)
-  const lines = jobs.flatMap(({ allowance, user }) => allowance && user === own
-    ? [`nearly spent: ${printable(allowanceText(allowance, user))}\n`] : [])
+  const lines = jobs.flatMap(({ allowance, user }) =>
+    allowance && user === own
+      ? [`nearly spent: ${printable(allowanceText(allowance, user))}\n`]
+      : [],
+  )
   return [...new Set(lines)].join('')
 }
 
@@ -140,7 +167,7 @@ function listText(context: Context, jobs: readonly JobSummary[]): string {
   return table(
     [
       { title: 'JOB' },
-      ...hasUser ? [{ title: 'USER', shrinkTo: 8 }] : [],
+      ...(hasUser ? [{ title: 'USER', shrinkTo: 8 }] : []),
       { title: 'NAME', shrinkTo: 8 },
       { title: 'STATE', paint: (text) => paintState(text, style) },
       { title: 'DONE', align: 'right' },
@@ -151,7 +178,7 @@ function listText(context: Context, jobs: readonly JobSummary[]): string {
     ],
     jobs.map((job) => [
       job.job,
-      ...hasUser ? [job.user] : [],
+      ...(hasUser ? [job.user] : []),
       job.name,
       job.state,
       `${job.tasks.done}/${job.tasks.total}`,

@@ -2,159 +2,217 @@
 // the job.
 
 import { relative } from 'node:path'
+import type { SubmitResponse } from '../../node/http/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { formatBytes, formatCredits } from '../../protocol/base/units.ts'
-import type { Directives } from '../../protocol/scripts/directives.ts'
-import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import { signJob } from '../../protocol/rules/jobs/job.ts'
+import { ceilingsText, type Constraints } from '../../protocol/rules/jobs/constraints.ts'
+import { signJob, type JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { sizeOf } from '../../protocol/rules/jobs/manifest.ts'
-import type { Constraints } from '../../protocol/rules/jobs/constraints.ts'
-import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'
+import type { Directives } from '../../protocol/scripts/directives.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import { slurmAliases } from '../../protocol/scripts/options/native-options.ts'
-import type { OptionTable } from '../base/arguments.ts'
-import { spellingsOf } from '../base/arguments.ts'
-import type { Command, Context } from '../base/command.ts'
-import { underHeading, wrap } from '../base/command.ts'
+import { spellingsOf, type OptionTable } from '../base/arguments.ts'
+import { underHeading, wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
-import type { Choice } from '../submit/plan-selection.ts'
-import { choiceOf, choiceOptions, quotedTimes, settleChoice } from '../submit/plan-selection.ts'
-import type { PlacedInput, Snapshot } from '../submit/inputs.ts'
-import { checkSpoolLimit } from '../submit/spool-limit.ts'
-import { requireProgram, sentPaths, takeSnapshot } from '../submit/inputs.ts'
-import { pathWarnings } from '../submit/path-warnings.ts'
-import { jobDocument } from '../submit/job-request.ts'
-import type { Work } from '../submit/job-script.ts'
-import { preflight, preflightIfRunning, printNotes } from '../submit/preflight.ts'
-import { carriedScript } from '../submit/script-text.ts'
-import { uploadSnapshot } from '../submit/upload.ts'
-import { reportVariables } from '../submit/variables.ts'
-import {
-  checkExpressions, directorySeen, readWork, refusedText, ScriptRefused, wholeOptions,
-} from '../submit/job-script.ts'
-import { beginEpochMs, resolveDependencies } from '../submit/start-conditions.ts'
-import { postJob, constraintsOf } from '../submit/constraints.ts'
 import { clockText, jsonText, plural, printable } from '../base/output.ts'
 import { liveLine } from '../base/progress.ts'
-import { allowanceText } from '../jobs/allowance-text.ts'
-import type { SubmitResponse } from '../../node/http/api/jobs.ts'
 import { freshNonce, openUser, userName } from '../base/user-key.ts'
+import { allowanceText } from '../jobs/allowance-text.ts'
 import { watchJob } from '../jobs/watch.ts'
+import { constraintsOf, postJob } from '../submit/constraints.ts'
+import {
+  requireProgram,
+  sentPaths,
+  takeSnapshot,
+  type PlacedInput,
+  type Snapshot,
+} from '../submit/inputs.ts'
+import { jobDocument } from '../submit/job-request.ts'
+import {
+  checkExpressions,
+  directorySeen,
+  readWork,
+  refusedText,
+  ScriptRefused,
+  wholeOptions,
+  type Work,
+} from '../submit/job-script.ts'
+import { pathWarnings } from '../submit/path-warnings.ts'
+import {
+  choiceOf,
+  choiceOptions,
+  quotedTimes,
+  settleChoice,
+  type Choice,
+} from '../submit/plan-selection.ts'
+import { preflight, preflightIfRunning, printNotes } from '../submit/preflight.ts'
+import { carriedScript } from '../submit/script-text.ts'
+import { checkSpoolLimit } from '../submit/spool-limit.ts'
+import { beginEpochMs, resolveDependencies } from '../submit/start-conditions.ts'
+import { uploadSnapshot } from '../submit/upload.ts'
+import { reportVariables } from '../submit/variables.ts'
 
 /** The options that describe a job, shared by `submit`, `quote` and `explain`. */
 export const jobOptionTable: OptionTable = {
   ...underHeading('Job', {
     name: {
-      kind: 'value', short: 'J', value: 'NAME', help: "at most 128 bytes (default: the script's)",
+      kind: 'value',
+      short: 'J',
+      value: 'NAME',
+      help: "at most 128 bytes (default: the script's)",
     },
     array: {
-      kind: 'value', short: 'a', value: 'TASKS',
+      kind: 'value',
+      short: 'a',
+      value: 'TASKS',
       help: 'many tasks: 0-15, 1-9:2, 1,5,7-9; %4 = at most 4 at once',
     },
     template: {
-      kind: 'value', value: 'NAME', help: 'the SCRIPT is one that the site offers to everybody',
+      kind: 'value',
+      value: 'NAME',
+      help: 'the SCRIPT is one that the site offers to everybody',
     },
     dialect: {
-      kind: 'value', value: 'NAME',
+      kind: 'value',
+      value: 'NAME',
       help: 'read the script as slurm, pbs, torque, lsf or grid_engine does',
     },
   }),
   ...underHeading('Resources', {
     cores: {
-      kind: 'value', short: 'c', value: 'N', aliases: [slurmAliases.cpus],
+      kind: 'value',
+      short: 'c',
+      value: 'N',
+      aliases: [slurmAliases.cpus],
       help: 'cores per task (default 1)',
     },
     memory: {
-      kind: 'value', short: 'm', value: 'SIZE', aliases: [slurmAliases.mem],
+      kind: 'value',
+      short: 'm',
+      value: 'SIZE',
+      aliases: [slurmAliases.mem],
       help: 'memory per task (default 1GiB)',
     },
     walltime: {
-      kind: 'value', short: 't', value: 'TIME', aliases: [slurmAliases.time],
+      kind: 'value',
+      short: 't',
+      value: 'TIME',
+      aliases: [slurmAliases.time],
       help: 'time limit per task: 90s, 2h (default 1h)',
     },
     gpus: {
-      kind: 'value', value: 'N',
+      kind: 'value',
+      value: 'N',
       help: 'GPUs per task',
     },
     licences: {
-      kind: 'value', value: 'LIST', shownAs: 'licenses',
+      kind: 'value',
+      value: 'LIST',
+      shownAs: 'licenses',
       help: 'licenses per task: matlab:2,ansys',
     },
   }),
   ...underHeading('Files and environment', {
     in: {
-      kind: 'list', short: 'i', value: 'PATH[=NAME]',
+      kind: 'list',
+      short: 'i',
+      value: 'PATH[=NAME]',
       help: "bring a file or directory into the job's directory (repeat)",
     },
     out: {
-      kind: 'list', short: 'o', value: 'PATTERN',
-      help: 'return what matches, such as results/*.csv (repeat); default for a script with ' +
+      kind: 'list',
+      short: 'o',
+      value: 'PATTERN',
+      help:
+        'return what matches, such as results/*.csv (repeat); default for a script with ' +
         'scheduler directives: all new and changed files',
     },
     env: {
-      kind: 'list', short: 'e', value: 'NAME[=VALUE]',
+      kind: 'list',
+      short: 'e',
+      value: 'NAME[=VALUE]',
       help: 'set a variable; without =VALUE as it is here (repeat)',
     },
   }),
   ...underHeading('Scheduling', {
     queue: { kind: 'value', value: 'NAME', help: 'a queue of this site' },
     priority: {
-      kind: 'value', value: 'N',
+      kind: 'value',
+      value: 'N',
       help: 'among your own jobs: 1 to 2047, the larger, the sooner (default 1024)',
     },
     hold: { kind: 'flag', help: "wait for 'gridnode release'" },
     after: {
-      kind: 'value', value: 'LIST',
+      kind: 'value',
+      value: 'LIST',
       help: 'wait for jobs: afterok:3f2a:41bb,afterany:77c0 (? for any of them)',
     },
     begin: { kind: 'value', value: 'WHEN', help: 'not before now+2hours, 16:00, 2030-01-20T12:00' },
     'start-by': { kind: 'value', value: 'WHEN', help: 'every task has started by then' },
     'start-within': {
-      kind: 'value', value: 'TIME',
+      kind: 'value',
+      value: 'TIME',
       help: 'give up if no task can be placed for so long (default 7d)',
     },
     deadline: {
-      kind: 'value', value: 'WHEN', help: 'every task has ended by then; a time as for --begin',
+      kind: 'value',
+      value: 'WHEN',
+      help: 'every task has ended by then; a time as for --begin',
     },
     late: {
-      kind: 'value', value: 'HOW', help: 'tasks that cannot make it: end (default) or finish',
+      kind: 'value',
+      value: 'HOW',
+      help: 'tasks that cannot make it: end (default) or finish',
     },
   }),
   ...underHeading('Placement', {
     place: { kind: 'value', value: 'PLACE', help: 'anywhere (default), home or remote' },
     sites: { kind: 'value', value: 'A,B', help: 'only these sites' },
     'sites-max': {
-      kind: 'value', value: 'N', shownAs: 'max-sites',
+      kind: 'value',
+      value: 'N',
+      shownAs: 'max-sites',
       help: 'maximum number of sites used concurrently: 1, 2 or 3',
     },
     policy: { kind: 'value', value: 'POLICY', help: 'cheapest, soonest or balanced (default)' },
     require: {
-      kind: 'value', value: 'EXPR', help: "what a site must have: 'speed_permille >= 1500'",
+      kind: 'value',
+      value: 'EXPR',
+      help: "what a site must have: 'speed_permille >= 1500'",
     },
     rank: {
-      kind: 'value', value: 'EXPR', help: "which site is best, the larger the better: 'cores_free'",
+      kind: 'value',
+      value: 'EXPR',
+      help: "which site is best, the larger the better: 'cores_free'",
     },
   }),
   ...underHeading('Cost', {
     budget: {
-      kind: 'value', value: 'CREDITS',
+      kind: 'value',
+      value: 'CREDITS',
       help: "the most the job may cost (default: by its size, from 100 up to the site's limit)",
     },
     'at-most': {
-      kind: 'value', value: 'LIST', shownAs: 'max-price',
+      kind: 'value',
+      value: 'LIST',
+      shownAs: 'max-price',
       help: 'highest acceptable price: core-hour=2,gpu-hour=15',
     },
     project: { kind: 'value', value: 'NAME', help: 'the project it is for' },
     allocation: {
-      kind: 'value', value: 'NAME', help: "pay at other sites from this allocation of the home's",
+      kind: 'value',
+      value: 'NAME',
+      help: "pay at other sites from this allocation of the home's",
     },
   }),
   ...underHeading('Notifications', {
     notify: {
-      kind: 'value', value: 'LIST',
-      help: 'notify on: start, end, fail (the first failed task), stuck, budget (90 % spent), ' +
+      kind: 'value',
+      value: 'LIST',
+      help:
+        'notify on: start, end, fail (the first failed task), stuck, budget (90 % spent), ' +
         'all; also walltime-50, -80, -90 and -100 (percent used)',
     },
     'notify-to': { kind: 'value', value: 'ADDRESS', help: 'by mail to these addresses: A,B' },
@@ -164,8 +222,10 @@ export const jobOptionTable: OptionTable = {
 const options: OptionTable = {
   ...jobOptionTable,
   wait: {
-    kind: 'flag', short: 'w',
-    help: "show progress and exit with the job's exit code; on a terminal, also print the " +
+    kind: 'flag',
+    short: 'w',
+    help:
+      "show progress and exit with the job's exit code; on a terminal, also print the " +
       'output of a single-task job',
   },
   fetch: { kind: 'value', value: 'DIR', help: 'wait, then bring the results into DIR' },
@@ -191,9 +251,9 @@ export const submit: Command = {
   ],
   notes:
     'Exit codes: 0 submitted, or with --wait: the job is done. With --wait a failed job gives ' +
-      'the exit code of its first failed task, or 1. 2 wrong usage, 3 the node is not running, ' +
-      '130 Ctrl-C during --wait (the job goes on). A node that is restarted during --wait is ' +
-      'waited for, up to five minutes.',
+    'the exit code of its first failed task, or 1. 2 wrong usage, 3 the node is not running, ' +
+    '130 Ctrl-C during --wait (the job goes on). A node that is restarted during --wait is ' +
+    'waited for, up to five minutes.',
   run: runSubmit,
 }
 
@@ -213,7 +273,7 @@ async function runSubmit(context: Context): Promise<number> {
   const from = commandLine.inputs ? terminal.cwd : work.scriptDirectory
   const inputs = (merged.inputs ?? []).map((input): PlacedInput => ({ ...input, from }))
   // The program may come from the jobs before this one.
-  const [program] = merged.dependencies || seenAt !== undefined ? [] : args.rest ?? []
+  const [program] = merged.dependencies || seenAt !== undefined ? [] : (args.rest ?? [])
   if (program !== undefined) await requireProgram(program, terminal.cwd, inputs)
   const snapshot = await takeSnapshot(inputs, line, (size) => checkSpoolLimit(context, size))
   if (!json && !args.flag('quiet')) await warnOfPaths(context, { work, merged, snapshot, from })
@@ -221,20 +281,21 @@ async function runSubmit(context: Context): Promise<number> {
   const after = dry ? [] : await resolveDependencies(context, merged.dependencies)
   const constraints = constraintsOf(merged, terminal.nowEpochMs())
   const beginsEpochMs = beginEpochMs(merged.begin, terminal.nowEpochMs())
-  const describe = (user: JobRequest['user'], nonce: string): JobDocument => jobDocument({
-    options: merged,
-    fallbackName: work.fallbackName,
-    script: carriedScript({ text: work.script, isUtf8: work.isUtf8 }),
-    args: work.args,
-    inputs: snapshot,
-    user,
-    nonce,
-    env: terminal.env,
-    dialect: directives.dialect,
-    after,
-    beginEpochMs: beginsEpochMs,
-    seenAt,
-  })
+  const describe = (user: JobRequest['user'], nonce: string): JobDocument =>
+    jobDocument({
+      options: merged,
+      fallbackName: work.fallbackName,
+      script: carriedScript({ text: work.script, isUtf8: work.isUtf8 }),
+      args: work.args,
+      inputs: snapshot,
+      user,
+      nonce,
+      env: terminal.env,
+      dialect: directives.dialect,
+      after,
+      beginEpochMs: beginsEpochMs,
+      seenAt,
+    })
   if (dry) {
     if (args.flag('choose') || args.value('take') !== undefined) {
       throw usageFailure('--dry-run asks no site; gridnode quote shows what a job would cost')
@@ -243,7 +304,7 @@ async function runSubmit(context: Context): Promise<number> {
     const draft = describe(nobody, '00'.repeat(16))
     const checked = await preflightIfRunning(context, draft, merged)
     await printNotes(context, checked?.notes ?? [])
-    return dryRun(context, { ...checked?.document ?? draft, ...constraints })
+    return dryRun(context, { ...(checked?.document ?? draft), ...constraints })
   }
   const user = openUser(terminal)
   const publicKeyHex = toHex(user.signer.key.publicKey)
@@ -258,10 +319,13 @@ async function runSubmit(context: Context): Promise<number> {
   const answer = await postJob(context, { note, sid, user, wishes: signed, isSilent })
   // The summary shows the budget, a chosen plan replaces it, and postJob has its own note.
   const redundant = [
-    ...isSilent ? [] : ['budget_raised', 'no_notifications'],
-    ...choice ? ['budget_raised', 'budget_limited'] : [],
+    ...(isSilent ? [] : ['budget_raised', 'no_notifications']),
+    ...(choice ? ['budget_raised', 'budget_limited'] : []),
   ]
-  await printNotes(context, notes.filter(({ code }) => !redundant.includes(code)))
+  await printNotes(
+    context,
+    notes.filter(({ code }) => !redundant.includes(code)),
+  )
   if (choice) await settleChoice(context, answer.job, { ...asked, choice })
   const waits = args.flag('wait') || args.value('fetch') !== undefined
   if (json) await terminal.out.write(waits ? '' : jsonText(answer))
@@ -291,8 +355,10 @@ async function readWorkOrSay(context: Context): Promise<Work> {
 
 async function warnOfIgnored({ terminal }: Context, directives: Directives): Promise<void> {
   for (const { line, option, why } of directives.ignored) {
-    const text = option === 'note' ? `note: line ${line}: ${why}`
-      : `note: line ${line}: ${option} is ignored: ${why}`
+    const text =
+      option === 'note'
+        ? `note: line ${line}: ${why}`
+        : `note: line ${line}: ${option} is ignored: ${why}`
     await terminal.err.write(`${wrap(text, terminal.err.columns()).join('\n  ')}\n`)
   }
 }
@@ -304,8 +370,9 @@ async function warnOfIgnored({ terminal }: Context, directives: Directives): Pro
 async function warnOfScriptOptions({ args, terminal }: Context): Promise<void> {
   const [script, ...scriptArgs] = args.words
   const names = spellingsOf(options)
-  const own = scriptArgs.find((word) =>
-    /^--./.test(word) && names.has(word.slice(2).split('=')[0]!))
+  const own = scriptArgs.find(
+    (word) => /^--./.test(word) && names.has(word.slice(2).split('=')[0]!),
+  )
   if (own === undefined) return
   await terminal.err.write(`note: ${own} goes to ${script}; options of submit stand before it\n`)
 }
@@ -313,15 +380,24 @@ async function warnOfScriptOptions({ args, terminal }: Context): Promise<void> {
 /** Warns about files that the script names and that will be missing at the host, or stay there. */
 async function warnOfPaths(
   { terminal, args }: Context,
-  { work, merged, snapshot, from }: {
-    readonly work: Work; readonly merged: JobOptions; readonly snapshot: Snapshot
+  {
+    work,
+    merged,
+    snapshot,
+    from,
+  }: {
+    readonly work: Work
+    readonly merged: JobOptions
+    readonly snapshot: Snapshot
     readonly from: string
   },
 ): Promise<void> {
   const sent = sentPaths(snapshot.manifest)
   const directory = merged.inputs ? from : terminal.cwd
   const warnings = pathWarnings({
-    script: args.rest?.join(' ') ?? work.script, directory, env: terminal.env,
+    script: args.rest?.join(' ') ?? work.script,
+    directory,
+    env: terminal.env,
     staysHome: merged.place === 'home',
     // The files may come from the jobs before this one.
     isSent: (path) => merged.dependencies !== undefined || sent(relative(directory, path)),
@@ -340,15 +416,21 @@ function submittedText(
   context: Context,
   { job, allowance }: SubmitResponse,
   document: JobDocument & Constraints,
-  { choice, ...sent }: {
-    readonly files: number; readonly sizeBytes: number; readonly bytes: number
+  {
+    choice,
+    ...sent
+  }: {
+    readonly files: number
+    readonly sizeBytes: number
+    readonly bytes: number
     readonly choice: Choice | undefined
   },
 ): string {
-  const inputs = sent.files === 0
-    ? ''
-    : `  ${plural(sent.files, 'input file')}, ${formatBytes(sent.sizeBytes)}, ` +
-      `${formatBytes(sent.bytes)} sent\n`
+  const inputs =
+    sent.files === 0
+      ? ''
+      : `  ${plural(sent.files, 'input file')}, ${formatBytes(sent.sizeBytes)}, ` +
+        `${formatBytes(sent.bytes)} sent\n`
   const now = context.terminal.nowEpochMs()
   const { deadline_ms: deadline, start_by_ms: startBy, at_most: atMost } = document
   const parts = [`at most ${formatCredits(document.budget)}`]
@@ -357,10 +439,13 @@ function submittedText(
   if (deadline !== undefined) parts.push(`done by ${clockText(deadline, now)}`)
   if (document.late === 'finish') parts.push('or later')
   const words = [document.name, ...parts].join(', ')
-  const plan = choice ? `  ${document.sites.join(' + ')}, done by ` +
-    `${clockText(now + choice.doneInMs, now)}\n` : ''
-  return `job ${context.style.bold(job)} submitted: ${words}\n${plan}${inputs}` +
+  const plan = choice
+    ? `  ${document.sites.join(' + ')}, done by ` + `${clockText(now + choice.doneInMs, now)}\n`
+    : ''
+  return (
+    `job ${context.style.bold(job)} submitted: ${words}\n${plan}${inputs}` +
     (allowance ? `  ${allowanceText(allowance, document.user)}\n` : '')
+  )
 }
 
 /**
@@ -369,8 +454,7 @@ function submittedText(
  */
 async function dryRun(context: Context, document: JobDocument): Promise<number> {
   const { script, key: _key, nonce: _nonce, ...rest } = document
-  const shown = { ...unshape(rest) as object, script }
+  const shown = { ...(unshape(rest) as object), script }
   await context.terminal.out.write(jsonText(shown))
   return exitCodes.done
 }
-

@@ -5,14 +5,11 @@ import type { WhyResponse, WhyRow } from '../../node/http/api/jobs.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import { numberOption } from '../base/arguments.ts'
-import type { Command, Context } from '../base/command.ts'
-import { wrap } from '../base/command.ts'
+import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
-import { adviceLines, givenBackText } from '../jobs/job-text.ts'
+import { age, credits, inLocalTime, jsonText, plural, printable, table } from '../base/output.ts'
 import { homeOf } from '../jobs/job-home.ts'
-import {
-  age, credits, inLocalTime, jsonText, plural, printable, table,
-} from '../base/output.ts'
+import { adviceLines, givenBackText } from '../jobs/job-text.ts'
 import { reasonText, verdictText } from '../jobs/why-text.ts'
 
 export const why: Command = {
@@ -39,13 +36,14 @@ async function runWhy(context: Context): Promise<number> {
   if (more.length > 0) throw usageFailure(`expected one job, got ${args.words.length}`)
   const chosen = numberOption(args, 'round', {})
   const answer = await (await homeOf(context, word)).why()
-  const rounds = chosen === undefined
-    ? answer.rounds
-    : answer.rounds.filter(({ round }) => round === chosen)
+  const rounds =
+    chosen === undefined ? answer.rounds : answer.rounds.filter(({ round }) => round === chosen)
   if (chosen !== undefined && rounds.length === 0 && answer.rounds.length > 0) {
     const kept = answer.rounds.map(({ round }) => round).join(', ')
-    throw failure('not_found', `nothing is kept of a round ${chosen} of job ${answer.job}, only ` +
-      `of ${kept}`)
+    throw failure(
+      'not_found',
+      `nothing is kept of a round ${chosen} of job ${answer.job}, only ` + `of ${kept}`,
+    )
   }
   const shown = { ...answer, rounds }
   await terminal.out.write(json ? jsonText(shown) : whyText(context, shown))
@@ -62,12 +60,15 @@ function whyText(context: Context, answer: WhyResponse): string {
   if (hidden > 0) parts.push(`${plural(hidden, 'earlier round')} not shown (--round N)\n`)
   if (answer.rounds.length === 0) parts.push('there was no auction\n')
   for (const round of answer.rounds.slice(-roundsShown)) {
-    const length = round.closedEpochMs === undefined
-      ? 'still open'
-      : `open for ${age(round.openedEpochMs, round.closedEpochMs)}`
+    const length =
+      round.closedEpochMs === undefined
+        ? 'still open'
+        : `open for ${age(round.openedEpochMs, round.closedEpochMs)}`
     const title = style.bold(`round ${round.round}`)
-    parts.push(`${title}, ${round.policy}, ${length}\n${rowsText(context, round.rows)}` +
-      unnamedText(context, round))
+    parts.push(
+      `${title}, ${round.policy}, ${length}\n${rowsText(context, round.rows)}` +
+        unnamedText(context, round),
+    )
   }
   return parts.join('\n')
 }

@@ -3,10 +3,8 @@
 
 import type { JobDetail, PeerRow } from '../../node/http/api/jobs.ts'
 import type { LedgerSummary } from '../../node/http/api/ledger.ts'
-import type { Column, Style } from '../base/output.ts'
-import { credits, table } from '../base/output.ts'
-import type { Demo } from './federation.ts'
-import { home, siteNames } from './federation.ts'
+import { credits, table, type Column, type Style } from '../base/output.ts'
+import { home, siteNames, type Demo } from './federation.ts'
 import { pollUntil } from './waiting.ts'
 
 const settleSeconds = 600
@@ -16,8 +14,9 @@ export async function showAccounting(demo: Demo, jobs: readonly string[]): Promi
   const { detail } = screen
   await screen.section('The sites settle the charges')
   await screen.line('Each site bills alder with a signed claim. Both ledgers record it.')
-  const ledgers = await pollUntil({ what: 'settlement', seconds: settleSeconds, signal },
-    () => settledLedgers(demo))
+  const ledgers = await pollUntil({ what: 'settlement', seconds: settleSeconds, signal }, () =>
+    settledLedgers(demo),
+  )
   await detail.line()
   await user.run(home, ['ledger', '--dir', home])
   await detail.line()

@@ -2,8 +2,7 @@
 
 import type { WhyResponse } from '../../node/http/api/jobs.ts'
 import { credits, plural } from '../base/output.ts'
-import type { Demo } from './federation.ts'
-import { home } from './federation.ts'
+import { home, type Demo } from './federation.ts'
 import { pollUntil } from './waiting.ts'
 
 const auctionSeconds = 600
@@ -24,8 +23,8 @@ export async function showAuction(demo: Demo, job: string): Promise<void> {
   await user.run(home, ['why', job])
   for (const { site, verdict, slots = 0, taskPrice = '0' } of round.rows) {
     if (verdict !== 'bid') continue
-    const price = site === home ? 'free for its own users'
-      : `at most ${credits(taskPrice)} credits per task`
+    const price =
+      site === home ? 'free for its own users' : `at most ${credits(taskPrice)} credits per task`
     await screen.brief.line(`  ${site} bids ${plural(slots, 'slot')}, ${price}`)
   }
 }

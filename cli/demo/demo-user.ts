@@ -3,8 +3,7 @@
 
 import { join } from 'node:path'
 import type { JobSummary } from '../../node/http/api/jobs.ts'
-import type { Client } from '../base/client.ts'
-import { openClient } from '../base/client.ts'
+import { openClient, type Client } from '../base/client.ts'
 import { exitCodes } from '../base/failure.ts'
 import type { Terminal } from '../base/terminal.ts'
 import type { Screen } from './screen.ts'
@@ -37,7 +36,10 @@ export function createDemoUser(options: {
   const { commandLine, terminal, screen, directory, signal } = options
   const env = { ...terminal.env, ...userVariables(directory) }
   const execute = async (
-    site: string, args: readonly string[], expectedCode: number, echo: boolean,
+    site: string,
+    args: readonly string[],
+    expectedCode: number,
+    echo: boolean,
   ): Promise<string> => {
     signal.throwIfAborted()
     const stdout: string[] = []
@@ -69,10 +71,13 @@ export function createDemoUser(options: {
     if (code === expectedCode) return stdout.join('')
     const output = echo ? '' : `:\n${[...stdout, ...stderr].join('').trim()}`
     throw new Error(
-      `gridnode ${args.join(' ')} exited with code ${code}, expected ${expectedCode}${output}`)
+      `gridnode ${args.join(' ')} exited with code ${code}, expected ${expectedCode}${output}`,
+    )
   }
   const json = async <Result>(
-    site: string, args: readonly string[], expectedCode: number = exitCodes.done,
+    site: string,
+    args: readonly string[],
+    expectedCode: number = exitCodes.done,
   ): Promise<Result> => {
     const [command = '', ...rest] = args
     const output = await execute(site, [command, '--json', ...rest], expectedCode, false)

@@ -21,22 +21,32 @@ interface SiteSpec {
 /** The first site founds the federation and is the home of all jobs. */
 const specs: readonly [SiteSpec, ...SiteSpec[]] = [
   {
-    site: 'alder', cores: 2, memory: '1GiB',
+    site: 'alder',
+    cores: 2,
+    memory: '1GiB',
     // The bidding window is longer than the default, for busy machines. It closes early once
     // every site has responded.
     set: {
-      'tariff.task': '"0.01 cr"', 'tariff.core_hour': '"1 cr"', 'scheduler.speed': '1.0',
+      'tariff.task': '"0.01 cr"',
+      'tariff.core_hour': '"1 cr"',
+      'scheduler.speed': '1.0',
       'market.window': '"5s"',
     },
   },
   {
-    site: 'birch', cores: 4, memory: '4GiB',
+    site: 'birch',
+    cores: 4,
+    memory: '4GiB',
     set: { 'tariff.task': '"0.02 cr"', 'tariff.core_hour': '"1.6 cr"', 'scheduler.speed': '1.5' },
   },
   {
-    site: 'cedar', cores: 3, memory: '2GiB',
+    site: 'cedar',
+    cores: 3,
+    memory: '2GiB',
     set: {
-      'tariff.task': '"0.005 cr"', 'tariff.core_hour': '"0.6 cr"', 'scheduler.speed': '0.8',
+      'tariff.task': '"0.005 cr"',
+      'tariff.core_hour': '"0.6 cr"',
+      'scheduler.speed': '0.8',
       'staging.spool_max': '"8MiB"',
     },
   },
@@ -81,18 +91,29 @@ export async function createFederation(demo: Demo): Promise<void> {
 
 function initArguments({ site, cores, memory, set }: SiteSpec): string[] {
   return [
-    'init', '--dir', site, ...(site === home ? ['--found', federationName] : []),
-    '--listen', '/ip4/127.0.0.1/tcp/0', '--cores', String(cores), '--memory', memory,
+    'init',
+    '--dir',
+    site,
+    ...(site === home ? ['--found', federationName] : []),
+    '--listen',
+    '/ip4/127.0.0.1/tcp/0',
+    '--cores',
+    String(cores),
+    '--memory',
+    memory,
     // All sites run as the same user, and the demo must work without bubblewrap.
-    '--set', 'accounts.shared=true',
-    ...Object.entries(set).flatMap(([key, value]) => ['--set', `${key}=${value}`]), site,
+    '--set',
+    'accounts.shared=true',
+    ...Object.entries(set).flatMap(([key, value]) => ['--set', `${key}=${value}`]),
+    site,
   ]
 }
 
 async function joinSite(demo: Demo, site: string): Promise<void> {
   const { screen, user } = demo
   await screen.detail.line(
-    screen.style.cyan(`$ gridnode invite --dir ${home} | gridnode join --dir ${site} -`))
+    screen.style.cyan(`$ gridnode invite --dir ${home} | gridnode join --dir ${site} -`),
+  )
   const { token } = await user.json<InviteResponse>(home, ['invite'])
   const output = await runInSubprocess(demo, ['join', '--dir', site, '-'], token)
   await screen.detail.line(output.split('\n')[0])
@@ -129,9 +150,16 @@ async function allConnected(demo: Demo): Promise<true | undefined> {
     const others = siteNames.filter((name) => name !== site)
     const connected =
       siteNames.every((name) => offers.some((row) => row.site === name && row.up)) &&
-      others.every((name) => peers.some((row) =>
-        row.site === name && row.state === 'up' && row.undelivered === 0 &&
-        row.creditGiven !== '0' && row.creditReceived !== '0'))
+      others.every((name) =>
+        peers.some(
+          (row) =>
+            row.site === name &&
+            row.state === 'up' &&
+            row.undelivered === 0 &&
+            row.creditGiven !== '0' &&
+            row.creditReceived !== '0',
+        ),
+      )
     if (!connected) return undefined
   }
   return true
@@ -148,7 +176,10 @@ export function lastLogLines({ logPath }: Daemon): string[] {
   } catch {
     return []
   }
-  const lines = text.split('\n').filter((line) => line !== '').slice(-logLinesShown)
+  const lines = text
+    .split('\n')
+    .filter((line) => line !== '')
+    .slice(-logLinesShown)
   return lines.map((line) => cut(printable(formatLogLine(line)), logColumns))
 }
 

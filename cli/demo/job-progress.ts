@@ -4,8 +4,7 @@
 import type { JobEvent, JobSummary } from '../../node/http/api/jobs.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Client } from '../base/client.ts'
-import type { Style } from '../base/output.ts'
-import { plural, printable } from '../base/output.ts'
+import { plural, printable, type Style } from '../base/output.ts'
 import { siteNames } from './federation.ts'
 import type { Screen } from './screen.ts'
 import { withTimeout } from './waiting.ts'
@@ -31,8 +30,11 @@ export async function followJob(options: {
       await showEvent(options.screen, event, printed)
       if (event.kind !== 'award') continue
       for (const task of expandTasks(event.tasks)) {
-        const label = colorBySite(options.screen.style, event.site,
-          `${`task ${task}`.padEnd(8)}${event.site.padEnd(6)} |`)
+        const label = colorBySite(
+          options.screen.style,
+          event.site,
+          `${`task ${task}`.padEnd(8)}${event.site.padEnd(6)} |`,
+        )
         outputs.push(showOutput({ ...options, signal: combined }, task, label))
       }
     }
@@ -40,9 +42,13 @@ export async function followJob(options: {
   }
   try {
     const summary = await withTimeout(
-      { what: `job ${job} to finish`, seconds: jobSeconds, signal }, follow())
+      { what: `job ${job} to finish`, seconds: jobSeconds, signal },
+      follow(),
+    )
     await withTimeout(
-      { what: 'the task output', seconds: lastOutputSeconds, signal }, Promise.all(outputs))
+      { what: 'the task output', seconds: lastOutputSeconds, signal },
+      Promise.all(outputs),
+    )
     return summary
   } finally {
     stop.abort(new Error('stopped following the job'))
@@ -59,8 +65,9 @@ async function showEvent(screen: Screen, event: JobEvent, printed: Set<string>):
   switch (event.kind) {
     case 'award': {
       const tasks = expandTasks(event.tasks)
-      return printOnce(`award   ${event.site.padEnd(6)} gets ${plural(tasks.length, 'task')}: ` +
-        event.tasks)
+      return printOnce(
+        `award   ${event.site.padEnd(6)} gets ${plural(tasks.length, 'task')}: ` + event.tasks,
+      )
     }
     case 'transfer': {
       const { direction, site, bytesDone, bytesTotal } = event
@@ -88,13 +95,14 @@ function expandTasks(ranges: string): number[] {
 }
 
 async function showOutput(
-  options: Parameters<typeof followJob>[0], task: number, label: string,
+  options: Parameters<typeof followJob>[0],
+  task: number,
+  label: string,
 ): Promise<void> {
   const { client, job, screen, signal } = options
   const decoder = new TextDecoder()
   let rest = ''
-  const show = (line: string): Promise<void> =>
-    screen.detail.line(`${label} ${printable(line)}`)
+  const show = (line: string): Promise<void> => screen.detail.line(`${label} ${printable(line)}`)
   const query = { task, stream: 'stdout', follow: 1 }
   try {
     for await (const chunk of client.bytes(`/v1/jobs/${job}/log`, query, signal)) {

@@ -3,12 +3,10 @@
 import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { userVariables } from './demo-user.ts'
-import type { Demo } from './federation.ts'
-import { home } from './federation.ts'
+import { home, type Demo } from './federation.ts'
 import type { Invocation } from './invocation.ts'
 import { program } from './processes.ts'
-import type { Screen } from './screen.ts'
-import { shellQuote } from './screen.ts'
+import { shellQuote, type Screen } from './screen.ts'
 import { serveConsole } from './web-console.ts'
 
 type Suggestion = readonly [command: string, description: string]
@@ -61,15 +59,17 @@ export async function showKeptSites(demo: Demo, invocation: Invocation): Promise
 function writeEnvironment(directory: string): string {
   const path = join(directory, 'env')
   const variables = { GRIDNODE_DIR: join(directory, home), ...userVariables(directory) }
-  const lines = Object.entries(variables).map(([name, value]) =>
-    `export ${name}=${shellQuote(value)}`)
+  const lines = Object.entries(variables).map(
+    ([name, value]) => `export ${name}=${shellQuote(value)}`,
+  )
   lines.push(`export PATH=${shellQuote(dirname(program))}:"$PATH"`)
   writeFileSync(path, `${lines.join('\n')}\n`, { mode: 0o600 })
   return path
 }
 
 async function showSuggestions(
-  { detail, style }: Screen, suggestions: readonly Suggestion[],
+  { detail, style }: Screen,
+  suggestions: readonly Suggestion[],
 ): Promise<void> {
   for (const [command, description] of suggestions) {
     await detail.line(`  ${style.cyan(command)}`)

@@ -1,14 +1,18 @@
 // Starts and stops the demo's child processes. The identity of each is recorded when it starts, so
 // that cleanup stops all of them and their descendants, and never signals an unrelated process.
 
-import type { ChildProcess } from 'node:child_process'
-import { spawn } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { closeSync, openSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
-import type { ProcessIdentity } from './process-identity.ts'
-import { identify, isAlive, signalProcess, taskProcesses } from './process-identity.ts'
+import {
+  identify,
+  isAlive,
+  signalProcess,
+  taskProcesses,
+  type ProcessIdentity,
+} from './process-identity.ts'
 import { writeState } from './state-file.ts'
 import { pollUntil, withTimeout } from './waiting.ts'
 
@@ -42,9 +46,13 @@ export interface Processes {
   /** Starts a command that may outlive the demo. Its output goes to `NAME.log`. */
   startBackground(name: string, args: readonly string[], extraEnv: Environment): BackgroundProcess
   /** Runs a command to completion with `stdin` as its input. */
-  run(args: readonly string[], options: {
-    readonly stdin: string; readonly signal: AbortSignal
-  }): Promise<CommandResult>
+  run(
+    args: readonly string[],
+    options: {
+      readonly stdin: string
+      readonly signal: AbortSignal
+    },
+  ): Promise<CommandResult>
   /** Sends SIGTERM to the daemons and waits for them to exit. */
   stopDaemons(): Promise<void>
   /** Lets the daemons keep running after the demo exits. */
@@ -79,12 +87,17 @@ export function openProcesses({ directory, env, onUnexpectedExit }: ProcessOptio
     writeState(directory, { demo: 'gridnode', owner, kept, processes: started })
   saveState()
   const launch = (
-    args: readonly string[], stdio: ('pipe' | 'ignore' | number)[], extraEnv: Environment = {},
+    args: readonly string[],
+    stdio: ('pipe' | 'ignore' | number)[],
+    extraEnv: Environment = {},
   ): Spawned => {
     // Each child gets its own session, so that Ctrl-C reaches only the demo, which then stops the
     // children in order.
     const child = spawn(program, args, {
-      cwd: directory, env: { ...env, ...extraEnv }, stdio, detached: true,
+      cwd: directory,
+      env: { ...env, ...extraEnv },
+      stdio,
+      detached: true,
     })
     let status: string | undefined
     const closed = new Promise<void>((resolve, reject) => {
@@ -105,8 +118,11 @@ export function openProcesses({ directory, env, onUnexpectedExit }: ProcessOptio
     }
     return { child, identity, closed, exitStatus: () => status }
   }
-  const launchWithLog = (name: string, args: readonly string[], extraEnv: Environment = {}):
-    Spawned & BackgroundProcess => {
+  const launchWithLog = (
+    name: string,
+    args: readonly string[],
+    extraEnv: Environment = {},
+  ): Spawned & BackgroundProcess => {
     const logPath = join(directory, `${name}.log`)
     const log = openSync(logPath, 'a', 0o600)
     try {
@@ -144,7 +160,10 @@ export function openProcesses({ directory, env, onUnexpectedExit }: ProcessOptio
     async stopDaemons() {
       exitExpected = true
       for (const { identity } of daemons) signalProcess(identity, 'SIGTERM')
-      await waitForExit(daemons.map(({ identity }) => identity), graceSeconds)
+      await waitForExit(
+        daemons.map(({ identity }) => identity),
+        graceSeconds,
+      )
     },
     leaveRunning() {
       exitExpected = true
@@ -160,7 +179,8 @@ export function openProcesses({ directory, env, onUnexpectedExit }: ProcessOptio
  * Processes that ignore SIGTERM are killed after a grace period.
  */
 export async function stopAndRemove(
-  directory: string, processes: readonly ProcessIdentity[],
+  directory: string,
+  processes: readonly ProcessIdentity[],
 ): Promise<void> {
   signalAll(processes, 'SIGTERM')
   await waitOrKill(() => processes)

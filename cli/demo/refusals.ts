@@ -2,11 +2,10 @@
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { WhyResponse } from '../../node/http/api/jobs.ts'
+import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { exitCodes } from '../base/failure.ts'
-import type { Demo } from './federation.ts'
-import { home } from './federation.ts'
+import { home, type Demo } from './federation.ts'
 
 const sampleBytes = 16 * 2 ** 20
 
@@ -25,14 +24,26 @@ async function showLargeJob(demo: Demo): Promise<string> {
   await screen.detail.line('With --fetch, the command waits for the job and reports its progress:')
   await screen.detail.line()
   await user.run(home, [
-    'submit', '--memory', '1536MiB', '--walltime', '2m', '--in', 'sample.txt', '--fetch', 'digest',
-    '--', 'sha256sum', 'sample.txt',
+    'submit',
+    '--memory',
+    '1536MiB',
+    '--walltime',
+    '2m',
+    '--in',
+    'sample.txt',
+    '--fetch',
+    'digest',
+    '--',
+    'sha256sum',
+    'sample.txt',
   ])
   await screen.detail.line()
   const job = await user.latestJob(home)
   const { rounds } = await user.json<WhyResponse>(home, ['why', job])
-  const outcomes = (rounds[0]?.rows ?? []).map(({ site, verdict, reason }) =>
-    `${site} ${verdict === 'bid' ? verdict : reason}`).toSorted().join(', ')
+  const outcomes = (rounds[0]?.rows ?? [])
+    .map(({ site, verdict, reason }) => `${site} ${verdict === 'bid' ? verdict : reason}`)
+    .toSorted()
+    .join(', ')
   if (outcomes !== 'alder memory, birch bid, cedar spool') {
     throw new Error(`unexpected auction result for job ${job}: ${outcomes}`)
   }
@@ -46,7 +57,8 @@ async function showLargeJob(demo: Demo): Promise<string> {
 /** Writes the sample texts repeatedly, with numbered lines so that no two chunks are equal. */
 function writeSample(path: string): void {
   const texts = join(path, '..', 'job', 'texts')
-  const lines = readdirSync(texts).toSorted((a, b) => (a < b ? -1 : 1))
+  const lines = readdirSync(texts)
+    .toSorted((a, b) => (a < b ? -1 : 1))
     .flatMap((name) => readFileSync(join(texts, name), 'utf8').split('\n'))
   const numbered: string[] = []
   let size = 0

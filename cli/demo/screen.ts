@@ -2,8 +2,7 @@
 // user would type them. The default output is a summary; `--verbose` adds the details.
 
 import { wrap } from '../base/command.ts'
-import type { Style } from '../base/output.ts'
-import { styleFor } from '../base/output.ts'
+import { styleFor, type Style } from '../base/output.ts'
 import type { Sink, Terminal } from '../base/terminal.ts'
 
 export interface Printer {

@@ -4,8 +4,7 @@
 import { readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { usageFailure } from '../base/failure.ts'
-import type { ProcessIdentity } from './process-identity.ts'
-import { isAlive } from './process-identity.ts'
+import { isAlive, type ProcessIdentity } from './process-identity.ts'
 
 export const directoryPrefix = 'gridnode-demo-'
 const stateFileName = 'demo.json'
@@ -49,25 +48,37 @@ export function readState(directory: string): DemoState {
 /** Returns the directories under `parent` left by this user's demos that were killed. */
 export function abandonedDemos(parent: string): string[] {
   const names = readdirSync(parent).filter((name) => name.startsWith(directoryPrefix))
-  return names.map((name) => join(parent, name)).filter((directory) => {
-    try {
-      const { kept, owner } = readState(directory)
-      return !kept && !isAlive(owner)
-    } catch {
-      return false
-    }
-  })
+  return names
+    .map((name) => join(parent, name))
+    .filter((directory) => {
+      try {
+        const { kept, owner } = readState(directory)
+        return !kept && !isAlive(owner)
+      } catch {
+        return false
+      }
+    })
 }
 
 function isState(value: unknown): value is DemoState {
   const state = value as Partial<DemoState> | null
-  return state?.demo === 'gridnode' && typeof state.kept === 'boolean' &&
-    isIdentity(state.owner) && Array.isArray(state.processes) &&
-    state.processes.length <= processesMax && state.processes.every(isIdentity)
+  return (
+    state?.demo === 'gridnode' &&
+    typeof state.kept === 'boolean' &&
+    isIdentity(state.owner) &&
+    Array.isArray(state.processes) &&
+    state.processes.length <= processesMax &&
+    state.processes.every(isIdentity)
+  )
 }
 
 function isIdentity(value: unknown): value is ProcessIdentity {
   const { pid, born, boot } = (value ?? {}) as Partial<ProcessIdentity>
-  return Number.isSafeInteger(pid) && (pid ?? 0) > 1 && Number.isSafeInteger(born) &&
-    typeof boot === 'string' && boot !== ''
+  return (
+    Number.isSafeInteger(pid) &&
+    (pid ?? 0) > 1 &&
+    Number.isSafeInteger(born) &&
+    typeof boot === 'string' &&
+    boot !== ''
+  )
 }

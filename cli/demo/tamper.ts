@@ -37,10 +37,15 @@ export function forge(directory: string, kind: string): Forgery {
   throw new Error(`the ledger in ${directory} has no ${kind} entry with an amount`)
 }
 
-function latestAmount(entries: readonly Uint8Array[], kind: string): {
-  readonly position: number
-  readonly amount: { readonly index: number; readonly text: string }
-} | undefined {
+function latestAmount(
+  entries: readonly Uint8Array[],
+  kind: string,
+):
+  | {
+      readonly position: number
+      readonly amount: { readonly index: number; readonly text: string }
+    }
+  | undefined {
   for (const [position, entry] of [...entries.entries()].reverse()) {
     const text = Buffer.from(entry).toString('latin1')
     if (!text.startsWith(`gridnode/v1/${kind}\n`)) continue

@@ -10,8 +10,7 @@ import { credits } from '../base/output.ts'
 import { bar } from '../base/progress.ts'
 import { showAccounting } from './accounting.ts'
 import { showAuction } from './auction.ts'
-import type { Demo } from './federation.ts'
-import { createFederation, home, siteNames } from './federation.ts'
+import { createFederation, home, siteNames, type Demo } from './federation.ts'
 import { followJob } from './job-progress.ts'
 import { showRefusals } from './refusals.ts'
 import { showVerification } from './verification.ts'
@@ -61,7 +60,8 @@ async function submitWordCount(demo: Demo): Promise<string> {
   await screen.section('The sites bid for a job')
   await screen.line(`A user at ${home} submits 10 tasks, each of which counts the words in a file.`)
   await screen.detail.paragraph(
-    'The script specifies the resources. A quote lists the cost and completion time of each plan.')
+    'The script specifies the resources. A quote lists the cost and completion time of each plan.',
+  )
   await screen.detail.line()
   const script = readFileSync(join(directory, 'job', 'wordcount.sh'), 'utf8')
   for (const directive of script.split('\n').filter((line) => line.startsWith('#GRID'))) {
@@ -93,8 +93,9 @@ async function showRun(demo: Demo, job: string): Promise<JobDetail> {
   const status = await user.json<JobDetail>(home, ['status', job])
   const tasks = status.taskRows
   const done = tasks.filter(({ state }) => state === 'done')
-  const perSite = siteNames.map((name) =>
-    `${done.filter(({ site }) => site === name).length} at ${name}`)
+  const perSite = siteNames.map(
+    (name) => `${done.filter(({ site }) => site === name).length} at ${name}`,
+  )
   await screen.detail.line()
   await screen.check(`${done.length} of ${tasks.length} tasks done: ${perSite.join(', ')}.`)
   return status
@@ -109,9 +110,14 @@ async function showResults(demo: Demo, status: JobDetail): Promise<void> {
   const results = checkResults(join(directory, 'job', 'texts'), join(directory, 'results'))
   for (const [task, { name, counts }] of results.entries()) {
     const site = status.taskRows.find((row) => row.task === task)?.site ?? ''
-    const top = ranked(counts).slice(0, 3).map(([word, count]) => `${word} ${count}`).join(', ')
-    await detail.line(`results/${task}/counts.txt  ${name.padEnd(16)}  ` +
-      `${site.padEnd(6)} ${String(total(counts)).padStart(4)} words: ${top}`)
+    const top = ranked(counts)
+      .slice(0, 3)
+      .map(([word, count]) => `${word} ${count}`)
+      .join(', ')
+    await detail.line(
+      `results/${task}/counts.txt  ${name.padEnd(16)}  ` +
+        `${site.padEnd(6)} ${String(total(counts)).padStart(4)} words: ${top}`,
+    )
   }
   const all = merge(results.map(({ counts }) => counts))
   await detail.line()
@@ -121,10 +127,12 @@ async function showResults(demo: Demo, status: JobDetail): Promise<void> {
   const highest = rows[0]?.[1] ?? 0
   for (const [word, count] of rows) {
     const graph = bar(count, highest, 44).replace(/[[\]-]/g, '')
-    await detail.line(`  ${word.padEnd(8)} ${String(count).padStart(4)}  ` +
-      screen.style.cyan(graph))
+    await detail.line(
+      `  ${word.padEnd(8)} ${String(count).padStart(4)}  ` + screen.style.cyan(graph),
+    )
   }
   await detail.line()
   await screen.check(
-    `The results are back at ${home} and match a local count: ${total(all)} words.`)
+    `The results are back at ${home} and match a local count: ${total(all)} words.`,
+  )
 }

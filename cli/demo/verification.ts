@@ -2,10 +2,9 @@
 
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
-import { credits } from '../base/output.ts'
 import { exitCodes } from '../base/failure.ts'
-import type { Demo } from './federation.ts'
-import { home, siteNames } from './federation.ts'
+import { credits } from '../base/output.ts'
+import { home, siteNames, type Demo } from './federation.ts'
 import { forge } from './tamper.ts'
 
 /** The fields of `gridnode verify --json` that the demo reads. */
@@ -43,7 +42,8 @@ export async function showVerification(demo: Demo, keep: boolean): Promise<void>
   const { entry, before, after } = forge(join(directory, 'forged', home), 'accept')
   await screen.paragraph(
     `Now one byte is forged in a copy: a charge of ${credits(before)} credits becomes ` +
-      `${credits(after)}.`)
+      `${credits(after)}.`,
+  )
   await screen.detail.line()
   const verifyForged = ['verify', 'forged']
   await user.run(home, verifyForged, exitCodes.failed)

@@ -3,8 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import type { Terminal } from '../base/terminal.ts'
-import type { Demo } from './federation.ts'
-import { home } from './federation.ts'
+import { home, type Demo } from './federation.ts'
 import { pollUntil } from './waiting.ts'
 
 /** The output of `gridnode open --json`. */
@@ -43,7 +42,9 @@ export async function offerBrowser(demo: Demo, { keyboard, out, env }: Terminal)
   const reply = Promise.withResolvers<string | undefined>()
   const decline = (): void => reply.resolve(undefined)
   const stopReading = keyboard.onBytes(
-    (bytes) => reply.resolve(Buffer.from(bytes).toString().trim()), decline)
+    (bytes) => reply.resolve(Buffer.from(bytes).toString().trim()),
+    decline,
+  )
   demo.signal.addEventListener('abort', decline)
   if (demo.signal.aborted) decline()
   const text = await reply.promise

@@ -60,7 +60,8 @@ export function checkResults(textsDirectory: string, resultsDirectory: string): 
       const [expected, actual] = [local.get(word) ?? 0, counts.get(word) ?? 0]
       if (expected === actual) continue
       throw new Error(
-        `task ${task} counted '${word}' ${actual} times in ${name}, expected ${expected}`)
+        `task ${task} counted '${word}' ${actual} times in ${name}, expected ${expected}`,
+      )
     }
     return { name, counts }
   })

@@ -6,22 +6,31 @@ import { credits, table } from '../base/output.ts'
 import { lastDay, thenText } from './allowance-text.ts'
 
 export function allowanceTable(
-  { terminal, style }: Context, allowances: readonly AllowanceRow[],
+  { terminal, style }: Context,
+  allowances: readonly AllowanceRow[],
 ): string {
   const right = { align: 'right' } as const
   const isShared = allowances.some(({ granted }) => granted !== undefined)
   return table(
     [
-      { title: 'PAYS FROM', shrinkTo: 9 }, { title: 'GETS', ...right },
-      { title: isShared ? 'SPENT HERE' : 'SPENT', ...right }, { title: 'HELD', ...right },
-      ...(isShared ? [{ title: 'GRANTED', ...right }] : []), { title: 'LEFT', ...right },
-      { title: 'UNTIL' }, { title: 'THEN' },
+      { title: 'PAYS FROM', shrinkTo: 9 },
+      { title: 'GETS', ...right },
+      { title: isShared ? 'SPENT HERE' : 'SPENT', ...right },
+      { title: 'HELD', ...right },
+      ...(isShared ? [{ title: 'GRANTED', ...right }] : []),
+      { title: 'LEFT', ...right },
+      { title: 'UNTIL' },
+      { title: 'THEN' },
     ],
     allowances.map((one) => [
-      one.project ?? 'own', getsText(one), credits(one.spent),
-      credits(one.held), ...(isShared ? [credits(one.granted ?? '0')] : []),
+      one.project ?? 'own',
+      getsText(one),
+      credits(one.spent),
+      credits(one.held),
+      ...(isShared ? [credits(one.granted ?? '0')] : []),
       one.left === undefined ? '-' : credits(one.left),
-      lastDay(one), one.of === undefined ? thenText[one.beyond] : 'asks for more',
+      lastDay(one),
+      one.of === undefined ? thenText[one.beyond] : 'asks for more',
     ]),
     { width: terminal.out.columns(), style },
   )

@@ -3,23 +3,21 @@
 
 import type { AskedRow, JobDetail } from '../../node/http/api/jobs.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
-import type { OptionTable } from '../base/arguments.ts'
-import { numberOption } from '../base/arguments.ts'
-import type { Context } from '../base/command.ts'
-import { wrap } from '../base/command.ts'
+import { numberOption, type OptionTable } from '../base/arguments.ts'
+import { wrap, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, usageFailure } from '../base/failure.ts'
-import type { Filter } from './job-filter.ts'
-import { allJobs, stateAsked } from './job-filter.ts'
-import type { JobHome, Constraint } from './job-home.ts'
-import { askVerb, homeOf } from './job-home.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { freshNonce, userName } from '../base/user-key.ts'
+import { allJobs, stateAsked, type Filter } from './job-filter.ts'
+import { askVerb, homeOf, type Constraint, type JobHome } from './job-home.ts'
 
 export const filterOptions: OptionTable = {
   name: { kind: 'value', value: 'NAME', help: 'every open job of this name' },
   user: { kind: 'value', short: 'u', value: 'NAME', help: 'every open job of this user' },
   state: {
-    kind: 'value', value: 'STATE', help: 'every job in this state: waiting, held, active, ...',
+    kind: 'value',
+    value: 'STATE',
+    help: 'every job in this state: waiting, held, active, ...',
   },
   site: { kind: 'value', value: 'SITE', help: 'every open job with tasks at this site' },
   queue: { kind: 'value', short: 'q', value: 'NAME', help: 'every open job of this queue' },
@@ -28,15 +26,20 @@ export const filterOptions: OptionTable = {
 export const verbOptions: OptionTable = {
   operator: { kind: 'flag', help: "as an operator of the job's home: jobs of all its users" },
   wait: {
-    kind: 'value', value: 'SECONDS', help: 'how long to wait for the sites (default 10)',
+    kind: 'value',
+    value: 'SECONDS',
+    help: 'how long to wait for the sites (default 10)',
   },
 }
 
 function filterOf(context: Context): Filter {
   const { args } = context
   return {
-    name: args.value('name'), user: args.value('user'), state: stateAsked(args),
-    site: args.value('site'), queue: args.value('queue'),
+    name: args.value('name'),
+    user: args.value('user'),
+    state: stateAsked(args),
+    site: args.value('site'),
+    queue: args.value('queue'),
   }
 }
 
@@ -67,7 +70,10 @@ interface Said {
 
 /** Sends a request for each job. If one is refused, the others are still sent. */
 export async function runVerb(
-  context: Context, verb: JobRequest['verb'], words: readonly string[], constraint: Constraint = {},
+  context: Context,
+  verb: JobRequest['verb'],
+  words: readonly string[],
+  constraint: Constraint = {},
 ): Promise<number> {
   const { terminal, json } = context
   const seconds = numberOption(context.args, 'wait', { min: 0, max: 99_999 }) ?? 10
@@ -109,7 +115,11 @@ async function askOne(context: Context, { verb, word, wish, untilMs }: One): Pro
   const nonce = freshNonce()
   const { tasks } = home.name
   const answer = await askVerb(context, home, {
-    verb, nonce, isOperator, ...wish, ...(tasks !== undefined && { tasks }),
+    verb,
+    nonce,
+    isOperator,
+    ...wish,
+    ...(tasks !== undefined && { tasks }),
   })
   const now = await settled(context, home, { now: answer.job, nonce, untilMs })
   return { job: home.job, detail: answer.detail, sites: sitesOf(now, nonce), now }
@@ -121,7 +131,8 @@ function sitesOf(job: JobDetail, nonce: string): AskedRow['sites'] {
 
 /** Until every site has answered, or a time limit. */
 async function settled(
-  context: Context, home: JobHome,
+  context: Context,
+  home: JobHome,
   { now, nonce, untilMs }: { now: JobDetail; nonce: string; untilMs: number },
 ): Promise<JobDetail> {
   const { terminal } = context
@@ -140,9 +151,14 @@ function saidText(context: Context, { job, detail, sites }: Said): string {
   const lines = wrap(`job ${job} ${printable(detail)}`, width)
   for (const { site, tasks, state, words } of sites) {
     const which = `tasks ${tasks} at ${site}`
-    const text = state === 'refused' ? `${which}: refused: ${words}`
-      : state === 'sent' ? `${which}: no answer yet; it is told again until there is one`
-      : state === 'void' ? `${which}: ${words}` : undefined
+    const text =
+      state === 'refused'
+        ? `${which}: refused: ${words}`
+        : state === 'sent'
+          ? `${which}: no answer yet; it is told again until there is one`
+          : state === 'void'
+            ? `${which}: ${words}`
+            : undefined
     if (text === undefined) continue
     lines.push(...wrap(printable(text), width - 2).map((line) => `  ${line}`))
   }

@@ -3,20 +3,21 @@
 import type { FailureGroup, JobDetail, TaskRow } from '../../node/http/api/jobs.ts'
 import { taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { exitCodeAdvice, exitCodeText } from '../../protocol/rules/jobs/task-reason.ts'
-import type { Context } from '../base/command.ts'
-import { wrap } from '../base/command.ts'
+import { wrap, type Context } from '../base/command.ts'
 import { cut, plural, printable } from '../base/output.ts'
 
 const groupsShown = 10
 
 /** Ends with a newline, or is empty if no row has failed. */
 export function failuresText(context: Context, detail: JobDetail, columns: number): string {
-  const failed = detail.taskRows.filter(({ state }) => state === 'failed')
+  const failed = detail.taskRows
+    .filter(({ state }) => state === 'failed')
     .toSorted((a, b) => a.task - b.task)
   // A home of an older version sends no groups.
-  const groups = (detail.failures
-    ?? failed.map((first): FailureGroup => ({ tasks: String(first.task), count: 1, first })))
-    .slice(0, groupsShown)
+  const groups = (
+    detail.failures ??
+    failed.map((first): FailureGroup => ({ tasks: String(first.task), count: 1, first }))
+  ).slice(0, groupsShown)
   if (groups.length === 0) return ''
   const width = Math.min(columns, 100) - 4
   const lines = groups.flatMap((group) => groupLines(group, width))
@@ -29,8 +30,10 @@ export function failuresText(context: Context, detail: JobDetail, columns: numbe
 }
 
 function groupLines({ tasks, count, first, tail }: FailureGroup, width: number): string[] {
-  const who = count === 1 ? `task ${first.task} failed at ${first.site}`
-    : `${plural(count, 'task')} (${cut(tasks, 40)}) failed`
+  const who =
+    count === 1
+      ? `task ${first.task} failed at ${first.site}`
+      : `${plural(count, 'task')} (${cut(tasks, 40)}) failed`
   const cause = causeText(first)
   const advice = taskReasonOf(first) === 'exit_code' ? exitCodeAdvice(first.exitCode) : undefined
   const [head = '', ...rest] = wrap(printable(cause === '' ? who : `${who}, ${cause}`), width)
@@ -46,6 +49,7 @@ function groupLines({ tasks, count, first, tail }: FailureGroup, width: number):
 function causeText(row: TaskRow): string {
   const { exitCode = -1, detail = '' } = row
   if (taskReasonOf(row) === 'exit_code') return exitCodeText(exitCode)
-  return [exitCode < 0 ? '' : `exit code ${exitCode}`, detail].filter((part) => part !== '')
+  return [exitCode < 0 ? '' : `exit code ${exitCode}`, detail]
+    .filter((part) => part !== '')
     .join(': ')
 }

@@ -6,15 +6,14 @@ import { createReadStream, existsSync, statSync } from 'node:fs'
 import { mkdir, open, rename, rm, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import type { JobDetail, ResultFile } from '../../node/http/api/jobs.ts'
-import type { StreamPaths } from '../../protocol/rules/jobs/output-paths.ts'
-import { namesSite, streamPaths } from '../../protocol/rules/jobs/output-paths.ts'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { pathFault } from '../../protocol/rules/jobs/manifest.ts'
+import { namesSite, streamPaths, type StreamPaths } from '../../protocol/rules/jobs/output-paths.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure } from '../base/failure.ts'
 import { liveLine, transferText } from '../base/progress.ts'
-import type { JobReader } from './job-home.ts'
 import { cutShort, fetchSmall, inBundles, isSmall } from './fetch-small.ts'
+import type { JobReader } from './job-home.ts'
 import { taskRowsOf } from './task-rows.ts'
 
 /** More would be no faster, because the node reads from one disk. */
@@ -33,14 +32,18 @@ export interface Fetched {
 }
 
 export async function fetchResults(
-  { terminal }: Context, job: JobReader, fetch: Fetch,
+  { terminal }: Context,
+  job: JobReader,
+  fetch: Fetch,
 ): Promise<Fetched> {
   const directory = resolve(terminal.cwd, fetch.into)
   const listed = await listOf(job)
   const found = listed.filter((file) => !file.directory)
   const { detail } = fetch
-  const rows = detail.streams && namesSite({ ...detail.streams, ...detail })
-    ? await taskRowsOf(job, detail) : []
+  const rows =
+    detail.streams && namesSite({ ...detail.streams, ...detail })
+      ? await taskRowsOf(job, detail)
+      : []
   const sites = new Map(rows.map(({ task, site }) => [task, site]))
   const files = placed(found, { detail, sites, directory })
   for (const file of files) checkTarget(file, directory, fetch)
@@ -70,14 +73,17 @@ export async function fetchResults(
     const workers = Array.from({ length: fetchedAtOnce }, async () => {
       for (let next = queue.shift(); next; next = queue.shift()) {
         const place = { directory, signal: stop.signal }
-        if (bundles.includes(next) && await fetchSmall(job, next, place)) {
+        if (bundles.includes(next) && (await fetchSmall(job, next, place))) {
           onBytes(next.reduce((sum, file) => sum + file.sizeBytes, 0))
           continue
         }
         for (const file of next) {
           const target = join(directory, file.target)
           await fetchFile(job, file, {
-            directory, target, signal: stop.signal, onBytes,
+            directory,
+            target,
+            signal: stop.signal,
+            onBytes,
           })
         }
       }
@@ -125,9 +131,7 @@ interface Placing {
 }
 
 /** The target of each file: for streams the names in the script, for all others their own names. */
-function placed(
-  files: readonly ResultFile[], { detail, sites, directory }: Placing,
-): PlacedFile[] {
+function placed(files: readonly ResultFile[], { detail, sites, directory }: Placing): PlacedFile[] {
   const taken = new Map<string, string>()
   const streams = new Map<string, StreamPaths>()
   const isDirectory = (path: string): boolean =>
@@ -139,8 +143,8 @@ function placed(
     const key = match[1] ?? ''
     const task = Number(match[1] ?? '0')
     const place = { task, site: sites.get(task) ?? '' }
-    const paths = streams.get(key) ??
-      streamPaths({ ...detail.streams, ...detail }, place, isDirectory)
+    const paths =
+      streams.get(key) ?? streamPaths({ ...detail.streams, ...detail }, place, isDirectory)
     streams.set(key, paths)
     const target = match[2] === 'out' ? paths.out : paths.error
     if (target === undefined) return []
@@ -153,7 +157,7 @@ function placed(
 
 /** If both streams go to one file, the errors come second. */
 function outFirst(a: ResultFile, b: ResultFile): number {
-  const rank = ({ path }: ResultFile): number => /(^|\/)stderr$/.test(path) ? 1 : 0
+  const rank = ({ path }: ResultFile): number => (/(^|\/)stderr$/.test(path) ? 1 : 0)
   return rank(a) - rank(b)
 }
 
@@ -188,7 +192,7 @@ async function fetchFile(
   { directory, target, signal, onBytes }: OneFile,
 ): Promise<void> {
   // Beside the folders, so that none is made for a file that does not come.
-  const part = join(directory, `.part-${process.pid}-${partNumber += 1}`)
+  const part = join(directory, `.part-${process.pid}-${(partNumber += 1)}`)
   try {
     const handle = await open(part, 'wx', file.executable ? 0o777 : 0o666)
     let size = 0

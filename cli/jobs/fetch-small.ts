@@ -3,10 +3,13 @@
 
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import type { ResultFile } from '../../node/http/api/jobs.ts'
 import {
-  bundleBytesMax, bundleChunksMax, bundledBytesMax, decodeBundle,
+  bundleBytesMax,
+  bundleChunksMax,
+  bundledBytesMax,
+  decodeBundle,
 } from '../../node/http/api/chunk-bundle.ts'
+import type { ResultFile } from '../../node/http/api/jobs.ts'
 import { CommandFailure, failure } from '../base/failure.ts'
 import type { JobReader } from './job-home.ts'
 
@@ -39,7 +42,8 @@ export function inBundles<File extends ResultFile>(files: readonly File[]): File
  * False when nothing was done: the job has another home, or the node still runs an older version.
  */
 export async function fetchSmall(
-  job: JobReader, files: readonly SmallResult[],
+  job: JobReader,
+  files: readonly SmallResult[],
   { directory, signal }: { readonly directory: string; readonly signal: AbortSignal },
 ): Promise<boolean> {
   const asked = files.filter(({ sizeBytes }) => sizeBytes > 0)
@@ -52,7 +56,7 @@ export async function fetchSmall(
     if (error instanceof CommandFailure && error.code === 'not_found') return false
     throw error
   }
-  const contents = paths.length === 0 ? [] : decodeBundle(body) ?? []
+  const contents = paths.length === 0 ? [] : (decodeBundle(body) ?? [])
   const found = new Map(asked.map(({ path }, place) => [path, contents[place]]))
   const made = new Set<string>()
   for (const file of files) {

@@ -4,18 +4,20 @@
 
 import type { JobDetail, NodeInfo, ResultFile, WhyResponse } from '../../node/http/api/jobs.ts'
 import type {
-  AskResponse, AskArgs, AskBody, Located, VerbResponse,
+  AskArgs,
+  AskBody,
+  AskResponse,
+  Located,
+  VerbResponse,
 } from '../../node/http/api/requests.ts'
 import { fromBase64, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
-import { signRequest } from '../../protocol/rules/jobs/request.ts'
+import { signRequest, type JobRequest } from '../../protocol/rules/jobs/request.ts'
 import type { Client } from '../base/client.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure } from '../base/failure.ts'
-import type { JobName } from './job-name.ts'
-import { jobName } from './job-name.ts'
 import { freshNonce, openUser } from '../base/user-key.ts'
+import { jobName, type JobName } from './job-name.ts'
 
 /** What can be read of a job, wherever its home is. */
 export interface JobReader {
@@ -48,9 +50,9 @@ export interface JobHome extends JobReader {
 }
 
 /** What a request asks for, beside its verb and its job. */
-export type Constraint = Partial<Pick<
-  JobRequest, 'tasks' | 'signal' | 'sites' | 'change' | 'exec' | 'keys' | 'claim'
->>
+export type Constraint = Partial<
+  Pick<JobRequest, 'tasks' | 'signal' | 'sites' | 'change' | 'exec' | 'keys' | 'claim'>
+>
 
 const followMs = 1_000
 
@@ -61,17 +63,20 @@ const followMs = 1_000
  * @throws the node's refusal for a job that is unknown or belongs to somebody else
  */
 export async function homeOf(
-  context: Context, word: string | undefined, isOperator = false,
+  context: Context,
+  word: string | undefined,
+  isOperator = false,
 ): Promise<JobHome> {
   const name = jobName(word)
   const client = context.client()
-  const isHere = name.site === undefined
-    || name.site === (await client.get<NodeInfo>('/v1/info')).site
+  const isHere =
+    name.site === undefined || name.site === (await client.get<NodeInfo>('/v1/info')).site
   const here = isHere ? await unlessUnknown(jobHere(client, name.id).status()) : undefined
   if (here && !(here instanceof CommandFailure)) {
     return { ...jobHere(client, here.job), name, job: here.job, site: '', detail: here }
   }
-  const { site, job: id } = here ? await located(context, name.id, here)
+  const { site, job: id } = here
+    ? await located(context, name.id, here)
     : { site: name.site!, job: name.id }
   const detail = await jobAt(context, { site, job: id, isOperator }).status()
   const { job } = detail
@@ -114,18 +119,21 @@ async function ask(context: Context, question: Question): Promise<AskResponse> {
   const { name: user, signer } = openUser(context.terminal)
   const { site: via } = await client.get<NodeInfo>('/v1/info')
   const home = question.site === '' && question.verb !== 'locate' ? via : question.site
-  const note = signRequest({
-    verb: question.verb,
-    job: question.job,
-    user,
-    key: toHex(signer.key.publicKey),
-    home,
-    via: via as SiteName,
-    at: context.terminal.nowEpochMs(),
-    nonce: question.nonce ?? freshNonce(),
-    ...question.wish,
-    ...(question.isOperator && { operator: 1 }),
-  }, signer)
+  const note = signRequest(
+    {
+      verb: question.verb,
+      job: question.job,
+      user,
+      key: toHex(signer.key.publicKey),
+      home,
+      via: via as SiteName,
+      at: context.terminal.nowEpochMs(),
+      nonce: question.nonce ?? freshNonce(),
+      ...question.wish,
+      ...(question.isOperator && { operator: 1 }),
+    },
+    signer,
+  )
   const body: AskBody = { site: home, note, args: question.args ?? {} }
   return client.post<AskResponse>('/v1/ask', body)
 }
@@ -142,9 +150,12 @@ function malformed(site: string): CommandFailure {
 
 /** Asks the home of a job to change it. A repeated request with the same nonce does nothing. */
 export async function askVerb(
-  context: Context, home: Pick<JobHome, 'job' | 'site'>,
+  context: Context,
+  home: Pick<JobHome, 'job' | 'site'>,
   constraint: Constraint & {
-    readonly verb: JobRequest['verb']; readonly nonce: string; readonly isOperator: boolean
+    readonly verb: JobRequest['verb']
+    readonly nonce: string
+    readonly isOperator: boolean
   },
 ): Promise<VerbResponse> {
   const { verb, nonce, isOperator, ...rest } = constraint
@@ -154,7 +165,8 @@ export async function askVerb(
 
 /** Of a task that runs: its files, or a process beside it. */
 export async function askTask<T>(
-  context: Context, home: Pick<JobHome, 'job' | 'site'>,
+  context: Context,
+  home: Pick<JobHome, 'job' | 'site'>,
   question: { readonly verb: 'peek' | 'exec'; readonly wish?: Constraint; readonly args: AskArgs },
 ): Promise<T> {
   return valueOf<T>(context, { site: home.site, job: home.job, ...question })
@@ -199,7 +211,8 @@ function jobAt(
 
 /** `follow`: goes on after an answer without bytes, until the home says that it was the last. */
 async function* piecesOf(
-  context: Context, question: Question,
+  context: Context,
+  question: Question,
   { follow, signal }: { readonly follow: boolean; readonly signal: AbortSignal | undefined },
 ): AsyncIterable<Uint8Array> {
   let offset = 0

@@ -3,8 +3,7 @@
 
 import { jobOfDecimal } from '../../protocol/base/decimal-id.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import type { Ranges } from '../../protocol/base/ranges.ts'
-import { addRanges, formatRanges } from '../../protocol/base/ranges.ts'
+import { addRanges, formatRanges, type Ranges } from '../../protocol/base/ranges.ts'
 import { usageFailure } from '../base/failure.ts'
 
 export interface JobName {

@@ -2,10 +2,8 @@
 
 import type { GivenBackRow, JobDetail, JobSummary, TaskCounts } from '../../node/http/api/jobs.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
-import type { Context } from '../base/command.ts'
-import { wrap } from '../base/command.ts'
-import type { Style } from '../base/output.ts'
-import { age, credits, inLocalTime, plural, printable } from '../base/output.ts'
+import { wrap, type Context } from '../base/command.ts'
+import { age, credits, inLocalTime, plural, printable, type Style } from '../base/output.ts'
 import { failuresText } from './failure-text.ts'
 
 /** `3 of 16 done, 5 running, 8 queued`. States without tasks are left out. */
@@ -40,8 +38,10 @@ export function paintState(state: string, style: Style): string {
 
 export function endedText(summary: JobSummary, style: Style): string {
   const sites = summary.sites.length === 0 ? '' : ` at ${summary.sites.join(', ')}`
-  return `job ${summary.job} ${paintState(summary.state, style)}: ${tasksText(summary.tasks)}` +
+  return (
+    `job ${summary.job} ${paintState(summary.state, style)}: ${tasksText(summary.tasks)}` +
     `${sites}, ${credits(summary.spent)} cr`
+  )
 }
 
 const givenBackShown = 5
@@ -50,12 +50,15 @@ const givenBackShown = 5
 export function givenBackText(context: Context, rows: readonly GivenBackRow[] = []): string {
   const width = Math.min(context.terminal.out.columns(), 100)
   const now = context.terminal.nowEpochMs()
-  return rows.filter(({ words }) => words !== '').slice(-givenBackShown)
+  return rows
+    .filter(({ words }) => words !== '')
+    .slice(-givenBackShown)
     .flatMap(({ site, epochMs, words }) => {
       const text = printable(`given back by ${site}, ${age(epochMs, now)} ago: ${words}`)
       const [first = '', ...more] = wrap(text, width - 4)
       return [`  ${first}\n`, ...more.map((line) => `    ${line}\n`)]
-    }).join('')
+    })
+    .join('')
 }
 
 /** Why a job did not end well. Ends with a newline, or is empty. */
@@ -64,12 +67,15 @@ export function failedTasksText(context: Context, detail: JobDetail): string {
   const failures = failuresText(context, detail, columns)
   if (failures !== '' || isCountsNote(detail)) return failures
   const note = inLocalTime(detail.note, context.terminal.nowEpochMs())
-  return wrap(printable(note), Math.min(columns, 100) - 2).map((line) => `  ${line}\n`).join('')
+  return wrap(printable(note), Math.min(columns, 100) - 2)
+    .map((line) => `  ${line}\n`)
+    .join('')
 }
 
 /** What to change if no known site can run the job, as indented lines. */
 export function adviceLines(wait: JobSummary['wait'], width: number): string[] {
   const advice = wait?.obstacle?.advice
-  return advice === undefined ? []
+  return advice === undefined
+    ? []
     : wrap(printable(`to run it now, ${advice}`), width - 2).map((line) => `  ${line}`)
 }

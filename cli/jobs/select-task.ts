@@ -11,7 +11,12 @@ export function taskMeant({ name, detail }: JobHome, option: string | undefined)
   }
   const running = detail.taskRows.filter(({ state }) => state === 'running')
   if (detail.tasks.total === 1 || running.length === 1) return running[0]?.task ?? 0
-  const some = running.slice(0, 5).map(({ task }) => task).join(', ')
-  throw usageFailure(`job ${detail.job} has ${detail.tasks.total} tasks; say which with --task N` +
-    (running.length > 0 ? `; ${some} run now` : '; none runs now'))
+  const some = running
+    .slice(0, 5)
+    .map(({ task }) => task)
+    .join(', ')
+  throw usageFailure(
+    `job ${detail.job} has ${detail.tasks.total} tasks; say which with --task N` +
+      (running.length > 0 ? `; ${some} run now` : '; none runs now'),
+  )
 }

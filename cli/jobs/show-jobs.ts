@@ -1,19 +1,31 @@
 // `gridnode status JOB...`: shows jobs in full.
 
+import {
+  taskRowsMax,
+  type AskedRow,
+  type ContractRow,
+  type JobDetail,
+  type TaskRow,
+  type UsedRow,
+} from '../../node/http/api/jobs.ts'
 import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
+import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'
 import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { outputsText } from '../../protocol/rules/jobs/output-names.ts'
-import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'
-import type {
-  AskedRow, ContractRow, JobDetail, TaskRow, UsedRow,
-} from '../../node/http/api/jobs.ts'
-import { taskRowsMax } from '../../node/http/api/jobs.ts'
-import type { Context } from '../base/command.ts'
-import { wrap } from '../base/command.ts'
+import { wrap, type Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
 import {
-  age, clockText, credits, cut, inLocalTime, instant, jsonText, plural, printable, table,
+  age,
+  clockText,
+  credits,
+  cut,
+  inLocalTime,
+  instant,
+  jsonText,
+  plural,
+  printable,
+  table,
 } from '../base/output.ts'
 import { allowanceText } from './allowance-text.ts'
 import { failuresText } from './failure-text.ts'
@@ -25,7 +37,8 @@ import { unreturnedText } from './unreturned-text.ts'
 
 /** @param userOf returns the user whose jobs are searched by name; undefined: all users */
 export async function showJobs(
-  context: Context, userOf: () => Promise<string | undefined>,
+  context: Context,
+  userOf: () => Promise<string | undefined>,
 ): Promise<number> {
   const { args, terminal, json } = context
   const details: JobDetail[] = []
@@ -57,7 +70,8 @@ function timesOf({ deadlineEpochMs, startByEpochMs, endedEpochMs }: JobDetail, n
   const shown = (epochMs: number): string => {
     const clock = clockText(epochMs, now)
     if (endedEpochMs !== undefined) return clock
-    return epochMs > now ? `${clock}, ${age(now, epochMs)} left`
+    return epochMs > now
+      ? `${clock}, ${age(now, epochMs)} left`
       : `${clock}, over for ${age(epochMs, now)}`
   }
   return [
@@ -85,11 +99,15 @@ function detailText(context: Context, detail: JobDetail): string {
     lines.push(...more.map((line) => `${' '.repeat(13)}${line}`))
   }
   fact('tasks', tasksText(detail.tasks))
-  fact('each', `${plural(detail.cores, 'core')}, ${formatBytes(detail.memoryMib * 2 ** 20)}, ` +
-    `at most ${formatDuration(detail.walltimeSeconds)}`)
-  const ended = detail.endedEpochMs === undefined
-    ? `, ${age(detail.submittedEpochMs, now)} ago`
-    : `, ended after ${age(detail.submittedEpochMs, detail.endedEpochMs)}`
+  fact(
+    'each',
+    `${plural(detail.cores, 'core')}, ${formatBytes(detail.memoryMib * 2 ** 20)}, ` +
+      `at most ${formatDuration(detail.walltimeSeconds)}`,
+  )
+  const ended =
+    detail.endedEpochMs === undefined
+      ? `, ${age(detail.submittedEpochMs, now)} ago`
+      : `, ended after ${age(detail.submittedEpochMs, detail.endedEpochMs)}`
   fact('submitted', `${instant(detail.submittedEpochMs)}${ended}`)
   if (detail.endsAboutEpochMs !== undefined) {
     fact('done', `at this pace at about ${clockText(detail.endsAboutEpochMs, now)}`)
@@ -98,8 +116,11 @@ function detailText(context: Context, detail: JobDetail): string {
   if (detail.sitesMax) fact('sites', `no more than ${detail.sitesMax} at a time`)
   if (detail.atMost) fact('at most', `${ceilingsText(detail.atMost)}, of each bid`)
   if (detail.refunded !== undefined) fact('refund', `${credits(detail.refunded)} cr`)
-  fact('money', `${credits(detail.spent)} cr spent, ${credits(detail.held)} cr held, ` +
-    `budget ${credits(detail.budget)} cr; ${detail.policy}`)
+  fact(
+    'money',
+    `${credits(detail.spent)} cr spent, ${credits(detail.held)} cr held, ` +
+      `budget ${credits(detail.budget)} cr; ${detail.policy}`,
+  )
   if (detail.allowance) fact('allowance', allowanceText(detail.allowance, detail.user))
   if (detail.used !== undefined) fact('used', usedText(detail.used, detail.cores))
   if (detail.heldTasks !== undefined) fact('held', `tasks ${detail.heldTasks}`)
@@ -119,8 +140,11 @@ function detailText(context: Context, detail: JobDetail): string {
 }
 
 function usedText({ cpuMs, cpuMsMax, memoryBytesPeak }: UsedRow, cores: number): string {
-  const part = cpuMsMax === 0 ? '' : ` (${Math.round((100 * cpuMs) / cpuMsMax)} % of ` +
-    `${cores === 1 ? 'its core' : `its ${cores} cores`})`
+  const part =
+    cpuMsMax === 0
+      ? ''
+      : ` (${Math.round((100 * cpuMs) / cpuMsMax)} % of ` +
+        `${cores === 1 ? 'its core' : `its ${cores} cores`})`
   const memory = memoryBytesPeak === 0 ? '' : `; ${formatBytes(memoryBytesPeak)} of memory at most`
   return `${formatDuration(Math.round(cpuMs / 1_000))} of processor time${part}${memory}`
 }
@@ -136,7 +160,8 @@ function askedText(context: Context, asked: readonly AskedRow[]): string {
     const by = operator === undefined ? '' : ` by the operator ${operator}`
     const which = `${tasks === '' ? '' : ` [${tasks}]`}${by}`
     const [first = '', ...more] = wrap(
-      printable(`${verb}${which}, ${age(epochMs, now)} ago: ${detail}`), width - 2,
+      printable(`${verb}${which}, ${age(epochMs, now)} ago: ${detail}`),
+      width - 2,
     )
     lines.push(`  ${first}`, ...more.map((line) => `    ${line}`))
     for (const site of sites) {
@@ -163,8 +188,14 @@ function contractsText(context: Context, contracts: readonly ContractRow[]): str
       { title: 'PAID', align: 'right' },
     ],
     contracts.map((row) => [
-      row.contract, row.site, row.state, String(row.slots), String(row.tasks),
-      credits(row.held), credits(row.claimed), credits(row.accepted),
+      row.contract,
+      row.site,
+      row.state,
+      String(row.slots),
+      String(row.tasks),
+      credits(row.held),
+      credits(row.claimed),
+      credits(row.accepted),
     ]),
     { width: terminal.out.columns(), style },
   )
@@ -182,9 +213,8 @@ function taskRowsText(context: Context, detail: JobDetail): string {
   const now = terminal.nowEpochMs()
   const groups = new Map<string, TaskGroup>()
   for (const row of detail.taskRows.toSorted((a, b) => a.task - b.task)) {
-    const ran = row.startedEpochMs === undefined
-      ? ''
-      : age(row.startedEpochMs, row.endedEpochMs ?? now)
+    const ran =
+      row.startedEpochMs === undefined ? '' : age(row.startedEpochMs, row.endedEpochMs ?? now)
     const key = JSON.stringify([row.state, row.site, row.exitCode, row.detail, ran])
     const group = groups.get(key)
     if (group) group.tasks.push(row.task)
@@ -200,8 +230,12 @@ function taskRowsText(context: Context, detail: JobDetail): string {
       { title: 'DETAIL', shrinkTo: 10 },
     ],
     [...groups.values()].map(({ tasks, row, ran }) => [
-      tasksCell(tasks), row.state, row.site, row.exitCode === undefined ? '' : String(row.exitCode),
-      ran, inLocalTime(row.detail ?? '', now),
+      tasksCell(tasks),
+      row.state,
+      row.site,
+      row.exitCode === undefined ? '' : String(row.exitCode),
+      ran,
+      inLocalTime(row.detail ?? '', now),
     ]),
     { width: terminal.out.columns(), style },
   )

@@ -10,7 +10,8 @@ type Stream = LogWanted['stream']
  * files. Returns whether the output ends in the middle of a line.
  */
 export async function printBoth(
-  { terminal, style }: Context, read: (stream: Stream) => AsyncIterable<Uint8Array>,
+  { terminal, style }: Context,
+  read: (stream: Stream) => AsyncIterable<Uint8Array>,
   follow: boolean,
 ): Promise<boolean> {
   let current: Stream = 'stdout'
@@ -18,8 +19,8 @@ export async function printBoth(
   const print = async (stream: Stream): Promise<void> => {
     for await (const piece of read(stream)) {
       if (piece.length === 0) continue
-      const heading = stream === current ? ''
-        : `${isLineOpen ? '\n' : ''}${style.dim(`--- ${stream} ---`)}\n`
+      const heading =
+        stream === current ? '' : `${isLineOpen ? '\n' : ''}${style.dim(`--- ${stream} ---`)}\n`
       current = stream
       isLineOpen = piece.at(-1) !== 0x0a
       await terminal.out.write(Buffer.concat([Buffer.from(heading), piece]))

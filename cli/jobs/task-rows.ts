@@ -1,17 +1,28 @@
 // Reads the tasks of a job that no longer wait. An answer of the node has a limited number of
 // tasks, so several may be needed.
 
-import type { JobDetail, TaskRow } from '../../node/http/api/jobs.ts'
-import { namedRowsMax, taskRowsMax } from '../../node/http/api/jobs.ts'
+import {
+  namedRowsMax,
+  taskRowsMax,
+  type JobDetail,
+  type TaskRow,
+} from '../../node/http/api/jobs.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import type { Ranges } from '../../protocol/base/ranges.ts'
-import { commonRanges, formatRanges, parseRanges, takeRanges } from '../../protocol/base/ranges.ts'
+import {
+  commonRanges,
+  formatRanges,
+  parseRanges,
+  takeRanges,
+  type Ranges,
+} from '../../protocol/base/ranges.ts'
 import { failure } from '../base/failure.ts'
 import type { JobReader } from './job-home.ts'
 
 /** In order of their numbers. Throws if the job has none of `tasks`; undefined: all tasks. */
 export async function taskRowsOf(
-  job: JobReader, detail: JobDetail, tasks?: string,
+  job: JobReader,
+  detail: JobDetail,
+  tasks?: string,
 ): Promise<readonly TaskRow[]> {
   const all = rangesIn(detail.taskNumbers)
   let left: Ranges = tasks === undefined ? all : commonRanges(all, rangesIn(tasks))

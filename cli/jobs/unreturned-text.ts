@@ -2,13 +2,13 @@
 
 import type { JobDetail } from '../../node/http/api/jobs.ts'
 import { unreturnedWarnings } from '../../protocol/rules/jobs/unreturned-text.ts'
-import type { Context } from '../base/command.ts'
-import { wrap } from '../base/command.ts'
+import { wrap, type Context } from '../base/command.ts'
 import { printable } from '../base/output.ts'
 
 /** Ends with a newline, or is empty. */
 export function unreturnedText({ terminal }: Context, detail: JobDetail): string {
   const width = Math.min(terminal.err.columns(), 100) - 4
   return unreturnedWarnings(detail)
-    .map((line) => `  ${wrap(`warning: ${printable(line)}`, width).join('\n    ')}\n`).join('')
+    .map((line) => `  ${wrap(`warning: ${printable(line)}`, width).join('\n    ')}\n`)
+    .join('')
 }

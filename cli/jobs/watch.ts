@@ -3,16 +3,14 @@
 
 import type { JobDetail, JobEvent, JobSummary } from '../../node/http/api/jobs.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
-import type { Context } from '../base/command.ts'
-import { wrap } from '../base/command.ts'
+import { wrap, type Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, messageOf } from '../base/failure.ts'
+import { credits, inLocalTime, plural, printable } from '../base/output.ts'
+import { bar, liveLine, transferText, type LiveLine } from '../base/progress.ts'
+import type { Terminal } from '../base/terminal.ts'
 import { fetchResults } from './fetch-results.ts'
 import { jobHere } from './job-home.ts'
 import { endedText, failedTasksText } from './job-text.ts'
-import { credits, inLocalTime, plural, printable } from '../base/output.ts'
-import type { LiveLine } from '../base/progress.ts'
-import { bar, liveLine, transferText } from '../base/progress.ts'
-import type { Terminal } from '../base/terminal.ts'
 import { printBoth } from './task-output.ts'
 import { unreturnedText } from './unreturned-text.ts'
 import { bidText } from './why-text.ts'
@@ -37,8 +35,13 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
   const undo = terminal.onInterrupt(() => interrupted.abort(new Error('interrupted')))
   const line = liveLine(terminal.err, () => terminal.nowEpochMs())
   const showing: Showing = {
-    watch, line, said: new Map(), startedEpochMs: terminal.nowEpochMs(), status: undefined,
-    saidState: '', saidStateEpochMs: 0,
+    watch,
+    line,
+    said: new Map(),
+    startedEpochMs: terminal.nowEpochMs(),
+    status: undefined,
+    saidState: '',
+    saidStateEpochMs: 0,
   }
   const stopped = new AbortController()
   if (json && watch.announce) {
@@ -154,20 +157,25 @@ async function showEvent(context: Context, event: JobEvent, showing: Showing): P
       const { state, tasks, spent } = event.summary
       printState(terminal, showing, event.summary)
       const running = tasks.running > 0 ? `, ${tasks.running} running` : ''
-      showing.status = `${bar(tasks.done, tasks.total, 22)} ${state}, ` +
+      showing.status =
+        `${bar(tasks.done, tasks.total, 22)} ${state}, ` +
         `${tasks.done}/${tasks.total} done${running}, ${credits(spent)} cr`
       return showStatus(context, showing)
     }
     case 'award':
       await printBids(context, watch.job, say)
-      return sayFirst(`award ${event.site}`,
-        `awarded: ${taskNumbersText(event.tasks)} to ${event.site}`)
+      return sayFirst(
+        `award ${event.site}`,
+        `awarded: ${taskNumbersText(event.tasks)} to ${event.site}`,
+      )
     case 'transfer': {
       const whole = event.bytesDone >= event.bytesTotal
       const what = event.direction === 'in' ? `inputs to ${event.site}` : `results of ${event.site}`
       if (!whole) return line.show(transferText(what, event.bytesDone, event.bytesTotal))
-      return sayFirst(`${event.direction} ${event.site}`,
-        `${what}: ${formatBytes(event.bytesTotal)}`)
+      return sayFirst(
+        `${event.direction} ${event.site}`,
+        `${what}: ${formatBytes(event.bytesTotal)}`,
+      )
     }
     case 'end':
       return
@@ -224,7 +232,7 @@ async function printBids(
 async function finish(context: Context, watch: Watch, summary: JobSummary): Promise<number> {
   const { terminal, json, style } = context
   const showsOutput = terminal.out.tty && !json && !watch.quiet && summary.tasks.total === 1
-  const isOutputShown = showsOutput && await printOutput(context, watch.job)
+  const isOutputShown = showsOutput && (await printOutput(context, watch.job))
   if (!json && !watch.quiet) await terminal.out.write(`${endedText(summary, style)}\n`)
   const job = jobHere(context.client(), watch.job)
   let detail: JobDetail | undefined
@@ -234,11 +242,13 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
     if (!json) await terminal.err.write(failedTasksText(context, shown))
   }
   if (summary.tasksIncomplete && !json) {
-    await terminal.err.write(unreturnedText(context, detail ?? await job.status()))
+    await terminal.err.write(unreturnedText(context, detail ?? (await job.status())))
   }
   if (watch.fetchInto !== undefined) {
     const fetched = await fetchResults(context, job, {
-      detail: detail ?? await job.status(), into: watch.fetchInto, force: false,
+      detail: detail ?? (await job.status()),
+      into: watch.fetchInto,
+      force: false,
     })
     const text = json
       ? `${JSON.stringify({ kind: 'fetched', ...fetched })}\n`
@@ -261,7 +271,10 @@ async function printOutput(context: Context, id: string): Promise<boolean> {
     const [row] = (await job.status()).taskRows
     if (row?.state !== 'done' && row?.state !== 'failed') return false
     const isLineOpen = await printBoth(
-      context, (stream) => job.log({ task: row.task, stream, follow: false }), false)
+      context,
+      (stream) => job.log({ task: row.task, stream, follow: false }),
+      false,
+    )
     if (isLineOpen) await terminal.out.write('\n')
     return true
   } catch (error) {

@@ -5,16 +5,14 @@ import type { NodeInfo, SubmitResponse } from '../../node/http/api/jobs.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { Sid, SiteName } from '../../protocol/base/ids.ts'
 import { jobIdOf } from '../../protocol/rules/jobs/job.ts'
-import type { JobChange } from '../../protocol/rules/jobs/request.ts'
-import { signRequest } from '../../protocol/rules/jobs/request.ts'
-import { timelessConstraints } from '../../protocol/scripts/job-document.ts'
+import { signRequest, type JobChange } from '../../protocol/rules/jobs/request.ts'
 import { beginText } from '../../protocol/scripts/explain-rows.ts'
+import { timelessConstraints } from '../../protocol/scripts/job-document.ts'
 import type { BeginOption, JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
 import { clockText, printable } from '../base/output.ts'
-import type { User } from '../base/user-key.ts'
-import { freshNonce } from '../base/user-key.ts'
+import { freshNonce, type User } from '../base/user-key.ts'
 import { beginEpochMs } from './start-conditions.ts'
 
 /** Undefined when nothing is wished. Throws a usage failure for a time that is over. */
@@ -33,7 +31,7 @@ export function constraintsOf(options: JobOptions, nowEpochMs: number): JobChang
 /** The times of the wishes in words that are the same in each run of one command; '': none. */
 export function typedTimes({ deadline, startBy }: JobOptions): string {
   if (!deadline && !startBy) return ''
-  return [deadline, startBy].map((time) => time ? beginText(time) : 'any time').join(', ')
+  return [deadline, startBy].map((time) => (time ? beginText(time) : 'any time')).join(', ')
 }
 
 export function timeToCome(option: string, time: BeginOption, nowEpochMs: number): number {
@@ -58,13 +56,15 @@ export async function postJob(context: Context, posted: Posted): Promise<SubmitR
     const { detail, advice } = answer.obstacle
     await context.terminal.err.write(
       `gridnode: warning: no known site can run this job: it ${printable(detail)}\n` +
-        `gridnode: it stays queued until one can; to run it now, ${printable(advice)}\n`)
+        `gridnode: it stays queued until one can; to run it now, ${printable(advice)}\n`,
+    )
   }
   return answer
 }
 
 async function post(
-  context: Context, { note, sid, user, wishes, isSilent = false }: Posted,
+  context: Context,
+  { note, sid, user, wishes, isSilent = false }: Posted,
 ): Promise<SubmitResponse> {
   const client = context.client()
   if (!wishes) return client.post<SubmitResponse>('/v1/jobs', note)
@@ -72,14 +72,25 @@ async function post(
   const site = info.site as SiteName
   const heeded = info.tellsOwners === true || !wishes.notify ? wishes : withoutMessages(wishes)
   if (heeded !== wishes && !isSilent && (wishes.notify ?? []).length > 0) {
-    await context.terminal.err.write('note: this site sends no messages; gridnode status tells ' +
-      'the state\n')
+    await context.terminal.err.write(
+      'note: this site sends no messages; gridnode status tells ' + 'the state\n',
+    )
   }
   if (Object.keys(heeded).length === 0) return client.post<SubmitResponse>('/v1/jobs', note)
-  const alter = signRequest({
-    verb: 'alter', job: jobIdOf(sid), user: user.name, key: toHex(user.signer.key.publicKey),
-    home: site, via: site, at: context.terminal.nowEpochMs(), nonce: freshNonce(), change: heeded,
-  }, user.signer)
+  const alter = signRequest(
+    {
+      verb: 'alter',
+      job: jobIdOf(sid),
+      user: user.name,
+      key: toHex(user.signer.key.publicKey),
+      home: site,
+      via: site,
+      at: context.terminal.nowEpochMs(),
+      nonce: freshNonce(),
+      change: heeded,
+    },
+    user.signer,
+  )
   return client.post<SubmitResponse>('/v1/jobs', { job: note, alter })
 }
 

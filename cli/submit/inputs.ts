@@ -4,26 +4,40 @@
 // Symbolic links on the command line are followed. Inside a directory, links to its own content
 // and to files of the system stay links. Others are refused, so that no file is sent by mistake.
 
-import type { Stats } from 'node:fs'
-import { closeSync, lstatSync, openSync, readdirSync, readlinkSync, readSync } from 'node:fs'
-import { statSync } from 'node:fs'
-import type { FileHandle } from 'node:fs/promises'
-import { open, realpath, stat } from 'node:fs/promises'
+import {
+  closeSync,
+  lstatSync,
+  openSync,
+  readdirSync,
+  readlinkSync,
+  readSync,
+  statSync,
+  type Stats,
+} from 'node:fs'
+import { open, realpath, stat, type FileHandle } from 'node:fs/promises'
 import { basename, isAbsolute, join, normalize, resolve } from 'node:path'
+import { bundledBytesMax } from '../../node/http/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import type { InputOption } from '../../protocol/scripts/options/job-options.ts'
-import type { ManifestLink } from '../../protocol/rules/jobs/file-attributes.ts'
-import { epochUsOf, isBelowLink } from '../../protocol/rules/jobs/file-attributes.ts'
-import type { Manifest, ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import {
-  describeStageRefusal, faultTexts, manifestOf, packedSizeOf, packTree, pathFault,
+  epochUsOf,
+  isBelowLink,
+  type ManifestLink,
+} from '../../protocol/rules/jobs/file-attributes.ts'
+import {
+  describeStageRefusal,
+  faultTexts,
+  manifestOf,
+  packedSizeOf,
+  packTree,
+  pathFault,
+  type Manifest,
+  type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
-import { bundledBytesMax } from '../../node/http/api/chunk-bundle.ts'
+import type { InputOption } from '../../protocol/scripts/options/job-options.ts'
 import { failure, usageFailure } from '../base/failure.ts'
-import type { LiveLine } from '../base/progress.ts'
-import { transferText } from '../base/progress.ts'
+import { transferText, type LiveLine } from '../base/progress.ts'
 import { readLink } from './links.ts'
 import { withDirectoriesAbove } from './path-warnings.ts'
 
@@ -147,7 +161,9 @@ function nameOf(input: PlacedInput): string {
 
 /** @throws when the command is a program of this directory that is not among the inputs */
 export async function requireProgram(
-  program: string, cwd: string, inputs: readonly PlacedInput[],
+  program: string,
+  cwd: string,
+  inputs: readonly PlacedInput[],
 ): Promise<void> {
   const path = normalize(program)
   if (!program.includes('/') || isAbsolute(path) || path.startsWith('..')) return
@@ -191,9 +207,12 @@ function statusOf(source: string, shown: string): Stats {
         const what = `input ${source} has a name that is not in UTF-8, perhaps in Latin-1`
         throw failure('bad_inputs', `${what}; rename it ('convmv' renames many)`)
       }
-      throw failure('no_input', isLink
-        ? `${source} is a symbolic link to what is not there: ${target}`
-        : `there is no input ${shown}${shown === source ? '' : ` (${source})`}`)
+      throw failure(
+        'no_input',
+        isLink
+          ? `${source} is a symbolic link to what is not there: ${target}`
+          : `there is no input ${shown}${shown === source ? '' : ` (${source})`}`,
+      )
     }
     if (code === 'ELOOP') throw failure('no_input', `input ${source} is a loop of symbolic links`)
     throw failure('no_input', `input ${shown} cannot be read: ${(cause as Error).message}`)
@@ -281,8 +300,12 @@ function hashSmall(
   if (sizeBytes === 0) return { ...file, chunks: [] }
   const hash = sha256Hex(content)
   if (!places.has(hash)) {
-    places.set(hash, isKept ? { kind: 'memory', content }
-      : { kind: 'file', path: source, start: 0, bytes: sizeBytes })
+    places.set(
+      hash,
+      isKept
+        ? { kind: 'memory', content }
+        : { kind: 'file', path: source, start: 0, bytes: sizeBytes },
+    )
   }
   return { ...file, chunks: [hash] }
 }

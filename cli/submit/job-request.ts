@@ -1,8 +1,7 @@
 // Describes the job of a command, or says what is wrong with it.
 
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import type { JobRequest } from '../../protocol/scripts/job-document.ts'
-import { jobDocument as described } from '../../protocol/scripts/job-document.ts'
+import { jobDocument as described, type JobRequest } from '../../protocol/scripts/job-document.ts'
 import { usageFailure } from '../base/failure.ts'
 
 /** Throws a usage failure that names what is not possible. */

@@ -4,26 +4,31 @@
 import { basename, dirname, isAbsolute, resolve } from 'node:path'
 import { limits } from '../../protocol/base/limits.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
-import type { DirectiveFault } from '../../protocol/scripts/options/reading.ts'
-import type { Dialect } from '../../protocol/rules/jobs/job.ts'
-import { dialects } from '../../protocol/rules/jobs/job.ts'
-import type { Directives, DirectivesRefusal } from '../../protocol/scripts/directives.ts'
-import { describeFault, noDirectives, readDirectives } from '../../protocol/scripts/directives.ts'
+import { dialects, type Dialect } from '../../protocol/rules/jobs/job.ts'
+import {
+  describeFault,
+  noDirectives,
+  readDirectives,
+  type Directives,
+  type DirectivesRefusal,
+} from '../../protocol/scripts/directives.ts'
 import type { WholeOptions } from '../../protocol/scripts/explain-rows.ts'
 import { withInterpreter } from '../../protocol/scripts/interpreter.ts'
-import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
-import { joinJobOptions, overrideJobOptions } from '../../protocol/scripts/options/job-options.ts'
+import {
+  joinJobOptions,
+  overrideJobOptions,
+  type JobOptions,
+} from '../../protocol/scripts/options/job-options.ts'
 import { ownOptionNames, readOwnOption } from '../../protocol/scripts/options/native-options.ts'
+import type { DirectiveFault } from '../../protocol/scripts/options/reading.ts'
+import { splitWords } from '../../protocol/scripts/options/script-lines.ts'
 import { asksOf, wrongAnswers } from '../../protocol/scripts/site-templates.ts'
 import type { Arguments } from '../base/arguments.ts'
-import type { BoundedRead } from '../base/bounded-read.ts'
-import { readAtMost } from '../base/bounded-read.ts'
+import { readAtMost, type BoundedRead } from '../base/bounded-read.ts'
 import type { Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'
-import { splitWords } from '../../protocol/scripts/options/script-lines.ts'
 import { withNodeSize } from './node-size.ts'
-import type { ScriptText } from './script-text.ts'
-import { scriptText } from './script-text.ts'
+import { scriptText, type ScriptText } from './script-text.ts'
 import { siteDefaults } from './site-defaults.ts'
 import { siteTemplate } from './site-template.ts'
 
@@ -59,8 +64,8 @@ export class ScriptRefused extends Error {
 export async function readWork(context: Context): Promise<Work> {
   const { args, terminal } = context
   const template = args.value('template')
-  const [file, ...scriptArgs] = template === undefined ? args.words
-    : [siteTemplate(context.directory, template), ...args.words]
+  const [file, ...scriptArgs] =
+    template === undefined ? args.words : [siteTemplate(context.directory, template), ...args.words]
   if (args.rest !== undefined) {
     const [command] = args.rest
     if (command === undefined) throw usageFailure('expected a command after --')
@@ -83,9 +88,13 @@ export async function readWork(context: Context): Promise<Work> {
   }
   const fromStdin = file === '-'
   const { text: script, isUtf8 } = readScript(file, fromStdin ? 0 : resolve(terminal.cwd, file))
-  const directives = await withNodeSize(context, (node) => readDirectives(script, {
-    dialect: dialectNamed(args.value('dialect')), said: commandLineOptions(args), node,
-  }))
+  const directives = await withNodeSize(context, (node) =>
+    readDirectives(script, {
+      dialect: dialectNamed(args.value('dialect')),
+      said: commandLineOptions(args),
+      node,
+    }),
+  )
   for (const [name, fault] of Object.entries(wrongAnswers(asksOf(script), args.given))) {
     throw usageFailure(`${name}: ${fault}`)
   }
@@ -97,8 +106,8 @@ export async function readWork(context: Context): Promise<Work> {
     isUtf8,
     args: [...own, ...scriptArgs],
     fallbackName: fromStdin ? 'stdin' : basename(file),
-    scriptDirectory: fromStdin || template !== undefined ? terminal.cwd
-      : dirname(resolve(terminal.cwd, file)),
+    scriptDirectory:
+      fromStdin || template !== undefined ? terminal.cwd : dirname(resolve(terminal.cwd, file)),
     directives: directives.value,
   }
 }
@@ -153,8 +162,10 @@ export function directorySeen(asked: string | undefined, cwd: string): string | 
   const named = asked.replace(/^\$\{?PWD\}?/, cwd)
   if (resolve(cwd, named) === resolve(cwd)) return undefined
   if (isAbsolute(named)) return resolve(named)
-  throw usageFailure(`the working directory ${asked} is not honoured: a task starts in a ` +
-    'directory of its own; bring files with --in, and change the directory in the script')
+  throw usageFailure(
+    `the working directory ${asked} is not honoured: a task starts in a ` +
+      'directory of its own; bring files with --in, and change the directory in the script',
+  )
 }
 
 export function wholeOptions(context: Context, directives: Directives): WholeOptions {
@@ -184,16 +195,19 @@ const excerptCharacters = 60
 export async function checkExpressions({ requirements, rank }: JobOptions): Promise<void> {
   if (requirements === undefined && rank === undefined) return
   const language = await import('../../protocol/rules/jobs/requirements.ts')
-  const check = (option: string, text: string, compile: typeof language.compileRank |
-    typeof language.compileRequirement): void => {
+  const check = (
+    option: string,
+    text: string,
+    compile: typeof language.compileRank | typeof language.compileRequirement,
+  ): void => {
     const compiled = compile(text)
     if (compiled.ok) return
     const { position, detail } = compiled.refusal
     const from = Math.max(0, position - excerptCharacters)
     const to = position + excerptCharacters
     const before = from > 0 ? '...' : ''
-    const excerpt = before + text.slice(from, to).replaceAll('\n', ' ') +
-      (to < text.length ? '...' : '')
+    const excerpt =
+      before + text.slice(from, to).replaceAll('\n', ' ') + (to < text.length ? '...' : '')
     const mark = `${' '.repeat(before.length + position - from)}^`
     throw usageFailure(`--${option}: ${detail}\n  ${excerpt}\n  ${mark}`)
   }

@@ -26,8 +26,8 @@ export function readLink(link: string, root: string): FoundLink {
   const next = linkDestination({ path, target: content })
   const status = statusOf(link)
   if (!status) {
-    const place = next !== undefined ? 'inside'
-      : systemSoftware.test(content) ? 'system' : 'outside'
+    const place =
+      next !== undefined ? 'inside' : systemSoftware.test(content) ? 'system' : 'outside'
     return { place, kind: 'missing', target: content, real: content }
   }
   const real = realpathSync(link)

@@ -21,7 +21,8 @@ async function nodeSizeHere(context: Context): Promise<NodeSize | undefined> {
  * nodes.
  */
 export async function withNodeSize<T>(
-  context: Context, read: (node?: NodeSize) => Outcome<T, DirectivesRefusal>,
+  context: Context,
+  read: (node?: NodeSize) => Outcome<T, DirectivesRefusal>,
 ): Promise<Outcome<T, DirectivesRefusal>> {
   const found = read()
   const node = !found.ok && found.refusal.wantsNode ? await nodeSizeHere(context) : undefined

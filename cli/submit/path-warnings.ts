@@ -2,13 +2,16 @@
 // job. It reads the script, and the helper scripts in the job's directory that the script names.
 // The check is a heuristic: it sees literal paths and well-known variables only.
 
-import type { Stats } from 'node:fs'
-import { existsSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, statSync, type Stats } from 'node:fs'
 import { dirname, isAbsolute, join, relative, resolve, sep } from 'node:path'
-import type { ScriptLine, ScriptWarning } from '../../protocol/scripts/script-warnings.ts'
 import {
-  commandLines, namedEnvironmentWarnings, ownSoftwareFix, siteDirectoryWarnings,
+  commandLines,
+  namedEnvironmentWarnings,
+  ownSoftwareFix,
+  siteDirectoryWarnings,
   submissionWarnings,
+  type ScriptLine,
+  type ScriptWarning,
 } from '../../protocol/scripts/script-warnings.ts'
 
 export interface JobFiles {
@@ -50,15 +53,15 @@ export function pathWarnings(job: JobFiles): readonly string[] {
     const lines = commandLines(text)
     const named = namedPaths(lines, job.directory, seen)
     for (const { path, status } of named) {
-      const helper = sources.length <= helpersMax && status && job.isSent(path) &&
-        helperText(path, status)
+      const helper =
+        sources.length <= helpersMax && status && job.isSent(path) && helperText(path, status)
       if (helper) sources.push({ name: relative(job.directory, path), text: helper })
     }
     const warnings: ScriptWarning[] = [
       ...siteDirectoryWarnings(lines, (variable) => isOwnDirectory(job, variable)),
-      ...job.staysHome ? [] : namedEnvironmentWarnings(lines),
+      ...(job.staysHome ? [] : namedEnvironmentWarnings(lines)),
       ...submissionWarnings(lines),
-      ...job.staysHome ? [] : homeSoftwareWarnings(lines, job.env['HOME']),
+      ...(job.staysHome ? [] : homeSoftwareWarnings(lines, job.env['HOME'])),
       ...named.flatMap((one) => {
         const why = whyMissing(job, one)
         return why === undefined ? [] : { line: one.line, text: `${one.word} ${why}` }
@@ -75,11 +78,13 @@ export function pathWarnings(job: JobFiles): readonly string[] {
 
 /** `~/miniconda3/...` needs another fix than data in the home directory does. */
 function homeSoftwareWarnings(lines: readonly ScriptLine[], home = ''): readonly ScriptWarning[] {
-  return lines.flatMap(({ line, text }) => {
-    const [one, rest] = inHome.exec(text) ?? []
-    if (rest === undefined || !isAbsolute(home) || !isSoftware(join(home, rest), home)) return []
-    return { line, text: `${one} ${softwareText}` }
-  }).slice(0, 1)
+  return lines
+    .flatMap(({ line, text }) => {
+      const [one, rest] = inHome.exec(text) ?? []
+      if (rest === undefined || !isAbsolute(home) || !isSoftware(join(home, rest), home)) return []
+      return { line, text: `${one} ${softwareText}` }
+    })
+    .slice(0, 1)
 }
 
 interface NamedPath {
@@ -92,7 +97,9 @@ interface NamedPath {
 
 /** After a change of directory, a relative path that does not exist here may mean anything. */
 function namedPaths(
-  lines: readonly ScriptLine[], directory: string, seen: Set<string>,
+  lines: readonly ScriptLine[],
+  directory: string,
+  seen: Set<string>,
 ): readonly NamedPath[] {
   const named: NamedPath[] = []
   let hasMoved = false
@@ -115,21 +122,22 @@ function whyMissing(job: JobFiles, { word: one, path, status }: NamedPath): stri
   const { root, directory } = job
   const isAbsoluteWord = isAbsolute(one)
   if (isAbsoluteWord && (job.staysHome || isEverywhere(path, status))) return undefined
-  const isVisible = root === undefined ? !isAbsoluteWord && isInside(path, directory)
-    : isInside(path, root)
+  const isVisible =
+    root === undefined ? !isAbsoluteWord && isInside(path, directory) : isInside(path, root)
   if (isVisible && (!status || path === directory || job.isSent(path))) return undefined
   if (isVisible) {
-    return root === undefined ? `is not sent with the job; add --in ${one}`
+    return root === undefined
+      ? `is not sent with the job; add --in ${one}`
       : 'is not sent with the job'
   }
   if (isSoftware(path, '/')) return softwareText
   // A path of another site, such as its software, is no mistake.
   if (isAbsoluteWord && !status && !hasParentHere(path)) return undefined
   return status?.isFile()
-    ? 'is not sent with the job; copy it into the job\'s directory, or run the job here with ' +
-      '--place home'
-    : 'is outside of the job\'s directory: its content is not sent, and files written to it are ' +
-      'not returned'
+    ? "is not sent with the job; copy it into the job's directory, or run the job here with " +
+        '--place home'
+    : "is outside of the job's directory: its content is not sent, and files written to it are " +
+        'not returned'
 }
 
 function isEverywhere(path: string, status: Stats | undefined): boolean {

@@ -6,8 +6,7 @@ import type { PlanRow, QuoteResponse } from '../../node/http/api/quotes.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
-import type { Microcredits } from '../../protocol/base/units.ts'
-import { formatCredits } from '../../protocol/base/units.ts'
+import { formatCredits, type Microcredits } from '../../protocol/base/units.ts'
 import type { JobChange } from '../../protocol/rules/jobs/request.ts'
 import { quoteKey } from '../../protocol/rules/market/quote-key.ts'
 import { beginText } from '../../protocol/scripts/explain-rows.ts'
@@ -16,9 +15,8 @@ import type { OptionTable } from '../base/arguments.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure, usageFailure } from '../base/failure.ts'
 import type { Keyboard } from '../base/terminal.ts'
-import type { QuotedJob } from './quote-text.ts'
-import { noPlan, plansText, sizeText } from './quote-text.ts'
 import { typedTimes } from './constraints.ts'
+import { noPlan, plansText, sizeText, type QuotedJob } from './quote-text.ts'
 
 export const choiceOptions: OptionTable = {
   choose: { kind: 'flag', help: 'show what it would cost and when it would be done, and ask' },
@@ -43,10 +41,13 @@ export function quotedTimes(options: JobOptions): string {
 }
 
 export function askQuote(
-  context: Context, { document, wishes, times }: QuotedJob,
+  context: Context,
+  { document, wishes, times }: QuotedJob,
 ): Promise<QuoteResponse> {
   return context.client().post<QuoteResponse>('/v1/quotes', {
-    job: unshape(document), wishes: unshape(wishes), ...(times !== '' && { times }),
+    job: unshape(document),
+    wishes: unshape(wishes),
+    ...(times !== '' && { times }),
   })
 }
 
@@ -58,13 +59,16 @@ export async function choiceOf(context: Context, job: QuotedJob): Promise<Choice
   if (args.flag('choose') && number !== undefined) {
     throw usageFailure('--choose asks which plan, --take says it: give one of them')
   }
-  const { plan, madeEpochMs, beginsEpochMs = madeEpochMs } = number === undefined
-    ? await planAsked(context, job) : await planNamed(context, job, number)
+  const {
+    plan,
+    madeEpochMs,
+    beginsEpochMs = madeEpochMs,
+  } = number === undefined ? await planAsked(context, job) : await planNamed(context, job, number)
   const sites = plan.sites.map(({ site }) => site as SiteName)
   const budget = BigInt(plan.atMost) as Microcredits
   const doneInMs = plan.doneEpochMs - madeEpochMs
   // A site may have a slot less for a moment.
-  const whole = Math.ceil((plan.doneEpochMs - beginsEpochMs) / 1_000 * 1.05) + 60
+  const whole = Math.ceil(((plan.doneEpochMs - beginsEpochMs) / 1_000) * 1.05) + 60
   return { plan, doneInMs, change: { sites, budget, whole } }
 }
 
@@ -89,15 +93,20 @@ function rangeText(plans: readonly PlanRow[]): string {
 }
 
 function planOf(plans: readonly PlanRow[], number: string): PlanRow | undefined {
-  return /^[0-9]{1,3}$/.test(number) ? plans.find((plan) => plan.number === Number(number))
+  return /^[0-9]{1,3}$/.test(number)
+    ? plans.find((plan) => plan.number === Number(number))
     : undefined
 }
 
 async function planAsked(context: Context, job: QuotedJob): Promise<Meant> {
-  const { terminal: { keyboard, err } } = context
+  const {
+    terminal: { keyboard, err },
+  } = context
   if (!keyboard?.tty) {
-    throw usageFailure('--choose asks a question, and stdin is no terminal: ' +
-      `${sameCommand(context, 'quote')}, then submit --take N`)
+    throw usageFailure(
+      '--choose asks a question, and stdin is no terminal: ' +
+        `${sameCommand(context, 'quote')}, then submit --take N`,
+    )
   }
   const answer = await askQuote(context, job)
   const best = answer.plans.find((plan) => plan.best) ?? answer.plans[0]
@@ -118,13 +127,16 @@ async function planAsked(context: Context, job: QuotedJob): Promise<Meant> {
 async function* linesOf(keyboard: Keyboard): AsyncIterable<string> {
   let [typed, isOver] = ['', false]
   let wake = (): void => undefined
-  const stop = keyboard.onBytes((bytes) => {
-    typed += Buffer.from(bytes).toString()
-    wake()
-  }, () => {
-    isOver = true
-    wake()
-  })
+  const stop = keyboard.onBytes(
+    (bytes) => {
+      typed += Buffer.from(bytes).toString()
+      wake()
+    },
+    () => {
+      isOver = true
+      wake()
+    },
+  )
   try {
     for (;;) {
       const end = typed.indexOf('\n')
@@ -141,7 +153,9 @@ async function* linesOf(keyboard: Keyboard): AsyncIterable<string> {
 
 /** Waits for the first round, which decides whether the plan can still be had. */
 export async function settleChoice(
-  context: Context, job: string, asked: QuotedJob & { readonly choice: Choice },
+  context: Context,
+  job: string,
+  asked: QuotedJob & { readonly choice: Choice },
 ): Promise<void> {
   for (let tries = 0; tries < settleTries; tries++) {
     const { state, note } = await context.client().get<JobDetail>(`/v1/jobs/${job}`)
@@ -153,26 +167,31 @@ export async function settleChoice(
 
 /** The failure that tells what has changed since the quote, and the command for the new plan. */
 async function costlier(
-  context: Context, { choice: { plan }, ...job }: QuotedJob & { readonly choice: Choice },
+  context: Context,
+  { choice: { plan }, ...job }: QuotedJob & { readonly choice: Choice },
   note: string,
 ): Promise<Error> {
   const answer = await askQuote(context, job)
   const names = plan.sites.map(({ site }) => site)
-  const same = answer.plans.find(({ sites }) =>
-    sites.map(({ site }) => site).join(' ') === names.join(' '))
+  const same = answer.plans.find(
+    ({ sites }) => sites.map(({ site }) => site).join(' ') === names.join(' '),
+  )
   const gone = answer.sites.find(({ site, verdict }) => verdict !== 'bid' && names.includes(site))
   const isCostlier = same && BigInt(same.atMost) > BigInt(plan.atMost)
   const why = isCostlier
     ? `${names.join(' and ')} now ask${names.length === 1 ? 's' : ''} ` +
       `${formatCredits(BigInt(same.atMost))}, you chose ${formatCredits(BigInt(plan.atMost))}`
-    : gone ? `${gone.site} does not bid now: ${gone.detail ?? gone.reason ?? gone.verdict}`
-    : undefined
+    : gone
+      ? `${gone.site} does not bid now: ${gone.detail ?? gone.reason ?? gone.verdict}`
+      : undefined
   const next = same ?? answer.plans.find(({ best }) => best) ?? answer.plans[0]
   const command = next && sameCommand(context, 'submit', ['--take', String(next.number)])
   // The job's note says itself that nothing ran.
   const text = why === undefined ? `${note}.` : `${why}. Nothing ran, nothing is charged.`
-  return failure('dearer', text +
-    (command === undefined ? '' : ` ${same ? 'To take it' : 'Another plan'}: ${command}`))
+  return failure(
+    'dearer',
+    text + (command === undefined ? '' : ` ${same ? 'To take it' : 'Another plan'}: ${command}`),
+  )
 }
 
 /** Options that the other command does not have, or that `suggest` adds itself. */
@@ -183,10 +202,15 @@ const left = {
 
 /** What was typed, as another command and with other options. */
 export function sameCommand(
-  { args, suggest }: Context, verb: 'quote' | 'submit', more: readonly string[] = [],
+  { args, suggest }: Context,
+  verb: 'quote' | 'submit',
+  more: readonly string[] = [],
 ): string {
-  const said = args.given.filter(({ name }) => !left[verb].has(name)).flatMap(({ name, value }) =>
-    value === undefined ? [`--${name}`] : [`--${name}`, shellWord(value)])
+  const said = args.given
+    .filter(({ name }) => !left[verb].has(name))
+    .flatMap(({ name, value }) =>
+      value === undefined ? [`--${name}`] : [`--${name}`, shellWord(value)],
+    )
   const work = args.rest === undefined ? args.words : ['--', ...args.rest]
   return suggest(verb, ...more, ...said, ...work.map(shellWord))
 }

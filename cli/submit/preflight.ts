@@ -17,11 +17,15 @@ export interface Preflight {
 }
 
 export async function preflight(
-  context: Context, document: JobDocument, options: JobOptions,
+  context: Context,
+  document: JobDocument,
+  options: JobOptions,
 ): Promise<Preflight> {
   const { notify, notifyTo } = options
   // Of the script the daemon needs only the modules.
-  const script = loadedModules(document.script).map((name) => `module load ${name}\n`).join('')
+  const script = loadedModules(document.script)
+    .map((name) => `module load ${name}\n`)
+    .join('')
   try {
     const { budget, notes } = await context.client().post<PreflightResponse>('/v1/preflight', {
       job: unshape({ ...document, script, args: [], environment: [] }),
@@ -37,7 +41,9 @@ export async function preflight(
 
 /** For commands that also work without the daemon. Undefined if it is not running. */
 export async function preflightIfRunning(
-  context: Context, document: JobDocument, options: JobOptions,
+  context: Context,
+  document: JobDocument,
+  options: JobOptions,
 ): Promise<Preflight | undefined> {
   try {
     return await preflight(context, document, options)
@@ -49,7 +55,9 @@ export async function preflightIfRunning(
 
 /** Notes on the comma-separated addresses that get no mail from this site. */
 export async function mailNotes(context: Context, to: string): Promise<readonly PreflightNote[]> {
-  return context.client().post<readonly PreflightNote[]>('/v1/preflight/mail', { notify_to: to })
+  return context
+    .client()
+    .post<readonly PreflightNote[]>('/v1/preflight/mail', { notify_to: to })
     .catch((error: unknown) => {
       if (isUnknownRoute(error)) return []
       throw error
@@ -63,7 +71,9 @@ function isUnknownRoute(error: unknown): boolean {
 
 /** Writes to stderr, so that the output of --quiet, --json and --parsable is unchanged. */
 export async function printNotes(
-  { terminal }: Context, notes: readonly PreflightNote[], prefix: 'note' | 'gridnode' = 'note',
+  { terminal }: Context,
+  notes: readonly PreflightNote[],
+  prefix: 'note' | 'gridnode' = 'note',
 ): Promise<void> {
   for (const { text } of notes) await terminal.err.write(`${prefix}: ${printable(text)}\n`)
 }

@@ -5,17 +5,22 @@ import { toHex } from '../../protocol/base/crypto.ts'
 import type { Context } from '../base/command.ts'
 import { usageFailure } from '../base/failure.ts'
 import { openUser } from '../base/user-key.ts'
-import { quotedTimes } from './plan-selection.ts'
+import { constraintsOf } from './constraints.ts'
 import { sizeOfInputs } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
 import {
-  checkExpressions, directorySeen, readWork, refusedText, ScriptRefused, wholeOptions,
+  checkExpressions,
+  directorySeen,
+  readWork,
+  refusedText,
+  ScriptRefused,
+  wholeOptions,
 } from './job-script.ts'
-import { beginEpochMs } from './start-conditions.ts'
+import { quotedTimes } from './plan-selection.ts'
 import { preflight, printNotes } from './preflight.ts'
 import type { QuotedJob } from './quote-text.ts'
 import { carriedScript } from './script-text.ts'
-import { constraintsOf } from './constraints.ts'
+import { beginEpochMs } from './start-conditions.ts'
 
 /** @throws what `submit` would refuse, too */
 export async function quotedJob(context: Context): Promise<QuotedJob> {
@@ -46,10 +51,15 @@ export async function quotedJob(context: Context): Promise<QuotedJob> {
   const constraints = constraintsOf(merged, terminal.nowEpochMs()) ?? {}
   const { document, notes } = await preflight(context, draft, merged)
   if (merged.dependencies || merged.hold === true) {
-    await terminal.err.write('note: the job waits for other jobs or a release, so its start is ' +
-      'unknown; times and prices are as if it did not wait\n')
+    await terminal.err.write(
+      'note: the job waits for other jobs or a release, so its start is ' +
+        'unknown; times and prices are as if it did not wait\n',
+    )
   }
   // The plans show the cost.
-  await printNotes(context, notes.filter(({ code }) => code !== 'budget_raised'))
+  await printNotes(
+    context,
+    notes.filter(({ code }) => code !== 'budget_raised'),
+  )
   return { document, wishes: constraints, times: quotedTimes(merged) }
 }

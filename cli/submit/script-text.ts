@@ -29,7 +29,8 @@ export function inBytes(text: string): string {
 export function carriedScript({ text, isUtf8 }: ScriptText): string {
   if (isUtf8) return text
   const escaped = text.replaceAll(/[\\\u0080-\u00ff]/g, (character) =>
-    character === '\\' ? '\\\\' : `\\0${character.charCodeAt(0).toString(8)}`)
+    character === '\\' ? '\\\\' : `\\0${character.charCodeAt(0).toString(8)}`,
+  )
   const end = `GRIDNODE_END_${text.length}`
   // printf writes nothing after \c, so a line break at the end is kept.
   return `#!/bin/sh

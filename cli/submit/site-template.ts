@@ -3,7 +3,9 @@
 import { accessSync, constants, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import {
-  templateFile, templateNames, templatesDirectory,
+  templateFile,
+  templateNames,
+  templatesDirectory,
 } from '../../protocol/scripts/site-templates.ts'
 import { whyUnreadable } from '../base/denied.ts'
 import { failure, usageFailure } from '../base/failure.ts'
@@ -14,8 +16,10 @@ export function siteTemplate(siteDirectory: string, name: string): string {
   const file = templateFile(name)
   if (file !== undefined && isPresent(join(folder, file))) return join(folder, file)
   const names = isPresent(folder) ? templateNames(readdirSync(folder)) : []
-  throw usageFailure(`this site has no template '${name}'; `
-    + (names.length === 0 ? `it has none in ${folder}` : `it has ${names.join(', ')}`))
+  throw usageFailure(
+    `this site has no template '${name}'; ` +
+      (names.length === 0 ? `it has none in ${folder}` : `it has ${names.join(', ')}`),
+  )
 }
 
 /** @throws if the user may not read it */

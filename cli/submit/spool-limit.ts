@@ -10,13 +10,18 @@ const uncheckedBytesMax = 64 * 2 ** 20
 
 export async function checkSpoolLimit({ client }: Context, sizeBytes: number): Promise<void> {
   if (sizeBytes <= uncheckedBytesMax) return
-  const info = await client().get<NodeInfo>('/v1/info').catch((error: unknown) => {
-    // A dry run needs no daemon.
-    if (error instanceof CommandFailure) return undefined
-    throw error
-  })
+  const info = await client()
+    .get<NodeInfo>('/v1/info')
+    .catch((error: unknown) => {
+      // A dry run needs no daemon.
+      if (error instanceof CommandFailure) return undefined
+      throw error
+    })
   if (info?.spoolBytesMax === undefined || sizeBytes <= info.spoolBytesMax) return
-  throw failure('bad_inputs', `the inputs have ${formatBytes(sizeBytes)}, and this site stores ` +
-    `at most ${formatBytes(info.spoolBytesMax)}; send less, or ask the administrator to raise ` +
-    'staging.spool_max')
+  throw failure(
+    'bad_inputs',
+    `the inputs have ${formatBytes(sizeBytes)}, and this site stores ` +
+      `at most ${formatBytes(info.spoolBytesMax)}; send less, or ask the administrator to raise ` +
+      'staging.spool_max',
+  )
 }

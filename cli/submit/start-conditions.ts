@@ -18,7 +18,8 @@ const parentsMax = 256
 
 /** In the submitter's time zone, unless `begin` has an offset. */
 export function beginEpochMs(
-  begin: BeginOption | undefined, nowEpochMs: number,
+  begin: BeginOption | undefined,
+  nowEpochMs: number,
 ): number | undefined {
   if (begin === undefined) return undefined
   if (begin.kind === 'in') return nowEpochMs + begin.seconds * 1_000
@@ -28,16 +29,24 @@ export function beginEpochMs(
   }
   const now = new Date(nowEpochMs)
   const { year, month, day, hour, minute, second } = nextTime(begin, {
-    year: now.getFullYear(), month: now.getMonth() + 1, day: now.getDate(),
-    hour: now.getHours(), minute: now.getMinutes(), second: now.getSeconds(),
+    year: now.getFullYear(),
+    month: now.getMonth() + 1,
+    day: now.getDate(),
+    hour: now.getHours(),
+    minute: now.getMinutes(),
+    second: now.getSeconds(),
   })
   return new Date(year, month - 1, day, hour, minute, second).getTime()
 }
 
 function nextUtcEpochMs(begin: BeginOption & { readonly kind: 'at' }, now: Date): number {
   const { year, month, day, hour, minute, second } = nextTime(begin, {
-    year: now.getUTCFullYear(), month: now.getUTCMonth() + 1, day: now.getUTCDate(),
-    hour: now.getUTCHours(), minute: now.getUTCMinutes(), second: now.getUTCSeconds(),
+    year: now.getUTCFullYear(),
+    month: now.getUTCMonth() + 1,
+    day: now.getUTCDate(),
+    hour: now.getUTCHours(),
+    minute: now.getUTCMinutes(),
+    second: now.getUTCSeconds(),
   })
   return Date.UTC(year, month - 1, day, hour, minute, second)
 }
@@ -56,7 +65,8 @@ export interface NamedParents {
  * @throws when there is none; with `all`, a job that is not there counts as over
  */
 export async function resolveDependencies(
-  context: Context, dependencies: DependenciesOption | undefined,
+  context: Context,
+  dependencies: DependenciesOption | undefined,
   names: NamedParents = { kind: 'newest' },
 ): Promise<ResolvedDependencies> {
   const found = new Map<string, ResolvedDependencies[number]>()
@@ -65,8 +75,10 @@ export async function resolveDependencies(
     for (const job of jobs) found.set(`${kind} ${job}`, { kind, job, delay_seconds: delaySeconds })
   }
   if (found.size <= parentsMax) return [...found.values()]
-  throw usageFailure(`it would wait for ${found.size} jobs, and at most ${parentsMax} are taken; ` +
-    'hand in tasks that belong together as one array')
+  throw usageFailure(
+    `it would wait for ${found.size} jobs, and at most ${parentsMax} are taken; ` +
+      'hand in tasks that belong together as one array',
+  )
 }
 
 /**
@@ -74,12 +86,16 @@ export async function resolveDependencies(
  * by name.
  */
 async function jobsOf(
-  context: Context, word: string, names: NamedParents,
+  context: Context,
+  word: string,
+  names: NamedParents,
 ): Promise<readonly string[]> {
   const decimal = jobOfDecimal(/^[0-9]+/.exec(word)?.[0] ?? '')
   const isNumber = /^[0-9]+(\[\])?$/.test(word)
-  const ids = [...(isNumber && decimal ? [decimal] : []),
-    ...(/^[0-9a-f]{4,12}$/.test(word) ? [word] : [])]
+  const ids = [
+    ...(isNumber && decimal ? [decimal] : []),
+    ...(/^[0-9a-f]{4,12}$/.test(word) ? [word] : []),
+  ]
   for (const id of ids) {
     try {
       return [(await context.client().get<JobSummary>(`/v1/jobs/${id}`)).job]
@@ -91,21 +107,30 @@ async function jobsOf(
     throw usageFailure(`${word} is a task: a job waits for whole jobs, or with aftercorr by task`)
   }
   if (names.kind === 'all') {
-    return (await ownJobs(context, word)).filter(({ job, endedEpochMs }) =>
-      endedEpochMs === undefined || names.counts?.(job) === true).map(({ job }) => job)
+    return (await ownJobs(context, word))
+      .filter(({ job, endedEpochMs }) => endedEpochMs === undefined || names.counts?.(job) === true)
+      .map(({ job }) => job)
   }
-  const meant = isPattern(word) ? await ownJobs(context, word)
+  const meant = isPattern(word)
+    ? await ownJobs(context, word)
     : await context.client().get<readonly JobSummary[]>('/v1/jobs', {
-        state: 'all', owner: ownKey(context), name: word, limit: 1,
+        state: 'all',
+        owner: ownKey(context),
+        name: word,
+        limit: 1,
       })
   if (meant.length > 0) return meant.map(({ job }) => job)
-  throw failure('unknown_job', `you have no job ${word} at this node to wait for; 'gridnode ` +
-    "status' lists the jobs")
+  throw failure(
+    'unknown_job',
+    `you have no job ${word} at this node to wait for; 'gridnode ` + "status' lists the jobs",
+  )
 }
 
 /** This user's jobs with a name, the newest first. The name may contain * and ?. */
 export function ownJobs(
-  context: Context, name: string, state: 'open' | 'all' = 'all',
+  context: Context,
+  name: string,
+  state: 'open' | 'all' = 'all',
 ): Promise<readonly JobSummary[]> {
   const chosen = { [isPattern(name) ? 'like' : 'name']: name }
   return allJobs(context, { state, owner: ownKey(context), ...chosen })

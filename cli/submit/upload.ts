@@ -2,17 +2,18 @@
 // ones many in a request.
 
 import { open } from 'node:fs/promises'
+import {
+  bundleBytesMax,
+  bundleChunksMax,
+  bundledBytesMax,
+  encodeBundle,
+} from '../../node/http/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
-import {
-  bundleBytesMax, bundleChunksMax, bundledBytesMax, encodeBundle,
-} from '../../node/http/api/chunk-bundle.ts'
 import type { Client } from '../base/client.ts'
 import { CommandFailure } from '../base/failure.ts'
-import type { LiveLine } from '../base/progress.ts'
-import { transferText } from '../base/progress.ts'
-import type { Snapshot } from './inputs.ts'
-import { changed, readFully } from './inputs.ts'
+import { transferText, type LiveLine } from '../base/progress.ts'
+import { changed, readFully, type Snapshot } from './inputs.ts'
 
 const parallelUploads = 8
 const hashesPerQuestion = 4_096
@@ -66,7 +67,9 @@ function bundled(hashes: readonly Hash[], lengthOf: (hash: Hash) => number): Has
 }
 
 async function sendChunks(
-  load: readonly Hash[], snapshot: Snapshot, client: Client,
+  load: readonly Hash[],
+  snapshot: Snapshot,
+  client: Client,
 ): Promise<void> {
   if (load.length > 1) {
     const chunks: Uint8Array[] = []

@@ -9,7 +9,8 @@ const namesShown = 20
 
 /** @param root the directory that the job sees under its own path; undefined if there is none */
 export async function reportVariables(
-  terminal: Context['terminal'], options: JobOptions,
+  terminal: Context['terminal'],
+  options: JobOptions,
   { root }: { readonly root: string | undefined } = { root: terminal.cwd },
 ): Promise<void> {
   const { sent, withheld } = inheritedVariables({ options, env: terminal.env })
@@ -26,18 +27,26 @@ export async function reportVariables(
 
 function softwareNotes(sent: ReadonlyMap<string, string>, root: string | undefined): string[] {
   const defaults = sent.get('LMOD_SYSTEM_DEFAULT_MODULES')?.split(':') ?? []
-  const modules = (sent.get('LOADEDMODULES') ?? '').split(':').filter((module) =>
-    module !== '' && !defaults.some((one) => `${module}/`.startsWith(`${one}/`)))
+  const modules = (sent.get('LOADEDMODULES') ?? '')
+    .split(':')
+    .filter(
+      (module) => module !== '' && !defaults.some((one) => `${module}/`.startsWith(`${one}/`)),
+    )
   // Many logins activate the base environment of conda, whatever the job needs.
   const conda = sent.get('CONDA_DEFAULT_ENV') === 'base' ? undefined : sent.get('CONDA_PREFIX')
   const outside = [sent.get('VIRTUAL_ENV'), conda]
     .filter((path) => path !== undefined && path !== '')
     .filter((path) => root === undefined || !`${path}/`.startsWith(`${root}/`))
   return [
-    ...listed(modules, (names) =>
-      `another site loads its own modules for ${names}; select sites with --require`),
-    ...outside.map((path) => `the active environment ${path} is not used at another site; ` +
-      "activate one that is in the job's directory, or use --place home"),
+    ...listed(
+      modules,
+      (names) => `another site loads its own modules for ${names}; select sites with --require`,
+    ),
+    ...outside.map(
+      (path) =>
+        `the active environment ${path} is not used at another site; ` +
+        "activate one that is in the job's directory, or use --place home",
+    ),
   ]
 }
 

@@ -3,8 +3,10 @@
 // Invariant: the number of documents is bounded.
 
 import { createReadStream } from 'node:fs'
-import type { DocumentLine } from '../../protocol/accounting/verify/document-lines.ts'
-import { documentLines } from '../../protocol/accounting/verify/document-lines.ts'
+import {
+  documentLines,
+  type DocumentLine,
+} from '../../protocol/accounting/verify/document-lines.ts'
 import type { DocumentFiles } from '../../protocol/accounting/verify/verify.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { openDocuments } from '../../protocol/rules/audit/documents.ts'
@@ -13,7 +15,8 @@ const documentsMax = 100_000
 
 /** Throws when a file cannot be read, or has more than fits into memory. */
 export async function readDocumentFiles(
-  paths: readonly string[], signal?: AbortSignal,
+  paths: readonly string[],
+  signal?: AbortSignal,
 ): Promise<DocumentFiles> {
   const lines: (Omit<DocumentLine, 'text'> & { readonly path: string })[] = []
   for (const path of paths) {
@@ -25,18 +28,24 @@ export async function readDocumentFiles(
       lines.push({ path, number, read })
     }
   }
-  const readable = lines.flatMap(({ read }) => 'hash' in read ? [read] : [])
+  const readable = lines.flatMap(({ read }) => ('hash' in read ? [read] : []))
   return {
     documents: openDocuments(readable),
     count: readable.length,
-    findings: (opened) => lines.flatMap((line) => {
-      const { read, path, number } = line
-      const detail = 'detail' in read ? `is no document: ${read.detail}`
-        : opened.has(read.hash) ? undefined
-          : `a ${read.kind} document that no entry of these ledgers commits to`
-      if (detail === undefined) return []
-      const text = `line ${number}: ${detail}`
-      return [{ path, site: '' as SiteName, index: undefined, rule: 'I13' as const, detail: text }]
-    }),
+    findings: (opened) =>
+      lines.flatMap((line) => {
+        const { read, path, number } = line
+        const detail =
+          'detail' in read
+            ? `is no document: ${read.detail}`
+            : opened.has(read.hash)
+              ? undefined
+              : `a ${read.kind} document that no entry of these ledgers commits to`
+        if (detail === undefined) return []
+        const text = `line ${number}: ${detail}`
+        return [
+          { path, site: '' as SiteName, index: undefined, rule: 'I13' as const, detail: text },
+        ]
+      }),
   }
 }

@@ -3,18 +3,17 @@
 //
 // Invariant: a ledger that does not fit its signed checkpoint gives no keys.
 
+import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
+import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
+import { readHead } from '../../protocol/accounting/verify/log-head.ts'
 import { fromHex, sameBytes } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { verifyNote } from '../../protocol/base/note.ts'
 import { openReplay } from '../../protocol/rules/audit/replay.ts'
+import { checkNow, type SignatureCheck } from '../../protocol/rules/ledger/entry.ts'
 import type { EvidenceContext } from '../../protocol/rules/ledger/evidence.ts'
-import type { MemberKeys } from '../../protocol/rules/ledger/tables.ts'
-import type { SignatureCheck } from '../../protocol/rules/ledger/entry.ts'
-import { checkNow } from '../../protocol/rules/ledger/entry.ts'
 import { logOrigin, parseStatement } from '../../protocol/rules/ledger/statement.ts'
-import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
-import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
-import { readHead } from '../../protocol/accounting/verify/log-head.ts'
+import type { MemberKeys } from '../../protocol/rules/ledger/tables.ts'
 
 /** The signers of all others follow from these statements alone. */
 const keyKinds: ReadonlySet<string> = new Set(['federation', 'genesis', 'key', 'policy'])
@@ -28,7 +27,8 @@ export interface KnownKeys extends EvidenceContext {
 
 /** Throws an Error that says which ledger cannot be used, and why. */
 export async function keysFrom(
-  inputs: readonly LogFiles[], signal?: AbortSignal,
+  inputs: readonly LogFiles[],
+  signal?: AbortSignal,
 ): Promise<KnownKeys> {
   const logs = []
   for (const files of inputs) logs.push(await keysOfLog(files, signal))
@@ -54,7 +54,8 @@ export async function keysFrom(
 
 /** Keys are only added, so the record with more changes is the newer one. */
 function isNewer(left: MemberKeys, right: MemberKeys): boolean {
-  return left.epoch !== right.epoch ? left.epoch > right.epoch
+  return left.epoch !== right.epoch
+    ? left.epoch > right.epoch
     : left.retired.length > right.retired.length
 }
 
@@ -76,8 +77,9 @@ async function keysOfLog(files: LogFiles, signal: AbortSignal | undefined) {
   if (!summary || !founder) throw new Error(`${files.name}: its first entries open no ledger`)
   const { federation, epoch, members } = summary
   const name = logOrigin(site, federation, epoch)
-  const isSigned = checkpoint.origin === name
-    && verifyNote(note, { name, publicKey: fromHex(summary.logKey) ?? new Uint8Array() })
+  const isSigned =
+    checkpoint.origin === name &&
+    verifyNote(note, { name, publicKey: fromHex(summary.logKey) ?? new Uint8Array() })
   if (!isSigned || !sameBytes(replay.head().root, checkpoint.rootHash)) {
     throw new Error(`${files.name} is not what its checkpoint commits to; see gridnode verify`)
   }

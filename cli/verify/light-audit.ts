@@ -6,24 +6,30 @@
 // head is proven to continue the one that this site has cosigned. The work grows with the entries
 // since the reconciliation, not with the log.
 
+import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
+import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
+import { readHead, type LogHead } from '../../protocol/accounting/verify/log-head.ts'
+import {
+  nodeName,
+  openTreeFiles,
+  type TreeFiles,
+} from '../../protocol/accounting/verify/tree-files.ts'
 import { fromHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import {
-  appendHash, consistencyProof, emptyFrontier, inclusionProof, leafHash, verifyConsistency,
+  appendHash,
+  consistencyProof,
+  emptyFrontier,
+  inclusionProof,
+  leafHash,
+  verifyConsistency,
   verifyInclusion,
 } from '../../protocol/base/merkle.ts'
 import { verifyNote } from '../../protocol/base/note.ts'
 import { tileWidth } from '../../protocol/base/tiles.ts'
 import { parseTlogProof, verifyTlogProof } from '../../protocol/base/tlog-proof.ts'
+import { parseStatement, type PlacedStatement } from '../../protocol/rules/ledger/statement.ts'
 import { directionKey } from '../../protocol/rules/ledger/tables.ts'
-import type { PlacedStatement } from '../../protocol/rules/ledger/statement.ts'
-import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
-import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
-import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
-import { readHead } from '../../protocol/accounting/verify/log-head.ts'
-import type { LogHead } from '../../protocol/accounting/verify/log-head.ts'
-import type { TreeFiles } from '../../protocol/accounting/verify/tree-files.ts'
-import { nodeName, openTreeFiles } from '../../protocol/accounting/verify/tree-files.ts'
 
 /** What this site knows of the other one. */
 export interface KnownPair {
@@ -32,14 +38,14 @@ export interface KnownPair {
   readonly origin: string
   /** Hexadecimal. */
   readonly logKey: string
-  readonly head?: { readonly size: number, readonly root: string }
-  readonly reconciled?: { readonly sid: string, readonly index: number }
+  readonly head?: { readonly size: number; readonly root: string }
+  readonly reconciled?: { readonly sid: string; readonly index: number }
 }
 
 export interface LightParts {
   readonly pair: KnownPair
   /** The entries of our own log from an index on. */
-  own(from: number): AsyncIterable<{ readonly index: number, readonly note: string }>
+  own(from: number): AsyncIterable<{ readonly index: number; readonly note: string }>
   readonly files: LogFiles
   /** The tlog-proof of one of our statements, if we have it. */
   receipt(sid: string): Promise<string | undefined>
@@ -76,8 +82,16 @@ export async function lightAudit(parts: LightParts): Promise<LightReport> {
   const { pair, files } = parts
   const findings: Findings = []
   const report = (more: Partial<LightReport>): LightReport => ({
-    verdict: findings.length > 0 ? 'broken' : 'holds', site: pair.site, size: 0, read: 0,
-    compared: 0, underWay: 0, receipts: 0, linked: false, since: pair.reconciled?.index, findings,
+    verdict: findings.length > 0 ? 'broken' : 'holds',
+    site: pair.site,
+    size: 0,
+    read: 0,
+    compared: 0,
+    underWay: 0,
+    receipts: 0,
+    linked: false,
+    since: pair.reconciled?.index,
+    findings,
     ...more,
   })
   const ours = await ownSince(parts)
@@ -102,7 +116,10 @@ export async function lightAudit(parts: LightParts): Promise<LightReport> {
 
 /** Checks that the head is signed, and continues the one that we have cosigned. */
 async function checkShown(
-  pair: KnownPair, { checkpoint, note }: LogHead, tree: TreeFiles, findings: Findings,
+  pair: KnownPair,
+  { checkpoint, note }: LogHead,
+  tree: TreeFiles,
+  findings: Findings,
 ): Promise<boolean> {
   const { origin, size, rootHash } = checkpoint
   if (origin !== pair.origin) {
@@ -121,12 +138,20 @@ async function checkShown(
   }
   const proof = await tree.withNodes((nodeAt) => consistencyProof(head.size, size, nodeAt))
   const fromRoot = fromHex(head.root) ?? new Uint8Array()
-  const continues = proof && verifyConsistency({
-    from: head.size, to: size, fromRoot, toRoot: rootHash, proof,
-  })
+  const continues =
+    proof &&
+    verifyConsistency({
+      from: head.size,
+      to: size,
+      fromRoot,
+      toRoot: rootHash,
+      proof,
+    })
   if (!continues) {
-    findings.push(`its head of ${size} entries does not continue the one of ${head.size} that this `
-      + 'site has cosigned')
+    findings.push(
+      `its head of ${size} entries does not continue the one of ${head.size} that this ` +
+        'site has cosigned',
+    )
   }
   return continues === true
 }
@@ -173,8 +198,9 @@ function placedIn({ own, site }: KnownPair, index: number, note: string): Placed
   const parsed = parseStatement(note)
   if (!parsed.ok || parsed.value.statement.kind === 'federation') return undefined
   const { statement, sid } = parsed.value
-  const isOurs = (statement.from === own && statement.to === site)
-    || (statement.from === site && statement.to === own)
+  const isOurs =
+    (statement.from === own && statement.to === site) ||
+    (statement.from === site && statement.to === own)
   return isOurs ? { sid, index, note, statement } : undefined
 }
 
@@ -184,11 +210,17 @@ function placedIn({ own, site }: KnownPair, index: number, note: string): Placed
  */
 async function peerSince(
   { pair, files }: LightParts,
-  { head, tree, offer }: {
-    readonly head: LogHead, readonly tree: TreeFiles, readonly offer: string,
+  {
+    head,
+    tree,
+    offer,
+  }: {
+    readonly head: LogHead
+    readonly tree: TreeFiles
+    readonly offer: string
   },
   findings: Findings,
-): Promise<{ readonly since: readonly Placed[], readonly read: number }> {
+): Promise<{ readonly since: readonly Placed[]; readonly read: number }> {
   const { size } = head.checkpoint
   const found: Placed[] = []
   let read = 0
@@ -196,11 +228,13 @@ async function peerSince(
   for (let first = last; first >= 0; first -= tileWidth) {
     const { value: bundle } = await bundlesOf(files, size, first).next()
     if (bundle?.kind !== 'entries') {
-      findings.push(`its entries from ${first} on cannot be read, and the reconciliation lies `
-        + `before them${bundle ? `: ${bundle.detail}` : ''}`)
+      findings.push(
+        `its entries from ${first} on cannot be read, and the reconciliation lies ` +
+          `before them${bundle ? `: ${bundle.detail}` : ''}`,
+      )
       break
     }
-    if (!await isProven(tree, head, { first, entries: bundle.entries })) {
+    if (!(await isProven(tree, head, { first, entries: bundle.entries }))) {
       const last = first + bundle.entries.length - 1
       findings.push(`its entries ${first} to ${last} are not those that its head commits to`)
       break
@@ -224,7 +258,7 @@ async function peerSince(
 async function isProven(
   tree: TreeFiles,
   { checkpoint: { size, rootHash } }: LogHead,
-  { first, entries }: { readonly first: number, readonly entries: readonly Uint8Array[] },
+  { first, entries }: { readonly first: number; readonly entries: readonly Uint8Array[] },
 ): Promise<boolean> {
   const hashes = entries.map(leafHash)
   const known = new Map<string, Uint8Array>()
@@ -237,8 +271,11 @@ async function isProven(
     frontier = grown.frontier
   }
   const proof = await tree.withNodes((nodeAt) => inclusionProof(first, size, nodeAt), known)
-  return proof !== undefined && hashes[0] !== undefined
-    && verifyInclusion({ leafHash: hashes[0], index: first, size, root: rootHash, proof })
+  return (
+    proof !== undefined &&
+    hashes[0] !== undefined &&
+    verifyInclusion({ leafHash: hashes[0], index: first, size, root: rootHash, proof })
+  )
 }
 
 function numberOf({ from, to, e, n }: PlacedStatement): string {
@@ -247,8 +284,14 @@ function numberOf({ from, to, e, n }: PlacedStatement): string {
 
 function compare(
   { own, site }: KnownPair,
-  { ours, newer, theirs }: {
-    readonly ours: OwnSince, readonly newer: readonly Placed[], readonly theirs: readonly Placed[],
+  {
+    ours,
+    newer,
+    theirs,
+  }: {
+    readonly ours: OwnSince
+    readonly newer: readonly Placed[]
+    readonly theirs: readonly Placed[]
   },
   findings: Findings,
 ): Pick<LightReport, 'compared' | 'underWay'> {
@@ -259,8 +302,10 @@ function compare(
     const other = there.get(number)
     if (other?.sid === sid) compared += 1
     else if (other) {
-      findings.push(`statement ${statement.n} of ${statement.from} is ${other.sid.slice(0, 16)} in `
-        + `its log (entry ${other.index}), in ours ${sid.slice(0, 16)}`)
+      findings.push(
+        `statement ${statement.n} of ${statement.from} is ${other.sid.slice(0, 16)} in ` +
+          `its log (entry ${other.index}), in ours ${sid.slice(0, 16)}`,
+      )
     } else if (statement.from === own || newer.some((one) => one.sid === sid)) underWay += 1
     else {
       findings.push(`its log lacks its own statement ${statement.n} to ${own}, ${statement.kind}`)
@@ -270,8 +315,9 @@ function compare(
     if (here.has(number)) continue
     if (statement.from === site) underWay += 1
     else {
-      findings.push(`its log has at entry ${index} a statement ${statement.n} of ${own} that ours `
-        + 'has not')
+      findings.push(
+        `its log has at entry ${index} a statement ${statement.n} of ${own} that ours ` + 'has not',
+      )
     }
   }
   return { compared, underWay }
@@ -297,8 +343,10 @@ async function checkReceipts(
       continue
     }
     const index = there.get(sid)
-    findings.push(`it has given a receipt for statement ${statement.n} of ${pair.own} at entry `
-      + `${proven.value.index}; its log has it ${index === undefined ? 'nowhere' : `at ${index}`}`)
+    findings.push(
+      `it has given a receipt for statement ${statement.n} of ${pair.own} at entry ` +
+        `${proven.value.index}; its log has it ${index === undefined ? 'nowhere' : `at ${index}`}`,
+    )
   }
   return count
 }

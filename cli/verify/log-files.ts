@@ -37,11 +37,11 @@ export async function findLogs(paths: readonly string[]): Promise<LogFiles[]> {
     if (!names.some(({ name }) => name === 'checkpoint')) {
       for (const each of names.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
         const files = directoryFiles(join(path, each.name))
-        if (each.isDirectory() && await files.read('checkpoint', 0)) inside.push(files)
+        if (each.isDirectory() && (await files.read('checkpoint', 0))) inside.push(files)
       }
     }
     if (inside.length > 0) found.push(...inside)
-    else found.push({ ...directoryFiles(path), ...await absenceOf(path) })
+    else found.push({ ...directoryFiles(path), ...(await absenceOf(path)) })
   }
   return found
 }
@@ -50,8 +50,9 @@ async function absenceOf(path: string): Promise<{ readonly absence?: string }> {
   try {
     if ((await stat(path)).isDirectory()) return {}
     return {
-      absence: 'it is a file; expected the directory that `gridnode ledger export DIR` wrote, '
-        + 'unpacked if it came as one file',
+      absence:
+        'it is a file; expected the directory that `gridnode ledger export DIR` wrote, ' +
+        'unpacked if it came as one file',
     }
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? error.code : ''

@@ -5,8 +5,7 @@ import { findingText, firstCauses } from '../../protocol/accounting/verify/repor
 import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
 import type { PairReport } from '../../protocol/rules/audit/pairs.ts'
-import type { Context } from '../base/command.ts'
-import { wrap } from '../base/command.ts'
+import { wrap, type Context } from '../base/command.ts'
 import { instant, plural, printable, table } from '../base/output.ts'
 
 const shownMax = 50
@@ -27,14 +26,18 @@ export function reportText(context: Context, report: VerifyReport, all: boolean)
     ...report.grants.map((grant) => {
       const free = grant.amount - grant.spent - grant.held
       const rest = report.asOfEpochMs > grant.untilEpochMs ? 'expired' : 'free'
-      return `allocation ${grant.name} of ${grant.grantee} by ${grant.authority}: ` +
+      return (
+        `allocation ${grant.name} of ${grant.grantee} by ${grant.authority}: ` +
         `${formatCredits(grant.amount)}, spent ${formatCredits(grant.spent)}, held ` +
         `${formatCredits(grant.held)}, ${rest} ${formatCredits(free)}`
+      )
     }),
-    ...(report.documents.given === 0 ? [] : [
-      `${plural(report.documents.given, 'document')} given, ` +
-        `${plural(report.documents.opened, 'commitment')} opened`,
-    ]),
+    ...(report.documents.given === 0
+      ? []
+      : [
+          `${plural(report.documents.given, 'document')} given, ` +
+            `${plural(report.documents.opened, 'commitment')} opened`,
+        ]),
     ...report.notes.map((note) => `note: ${note}`),
   ]
   if (lines.length > 0) {
@@ -66,14 +69,16 @@ function logsText(report: VerifyReport, layout: Parameters<typeof table>[2]): st
 
 /** The first causes, each with the number of faults that follow from it; or all faults. */
 function findingLines({ findings, findingsMore }: VerifyReport, all: boolean): string[] {
-  const shown = all ? findings.map((finding) => ({ finding, following: 0 }))
+  const shown = all
+    ? findings.map((finding) => ({ finding, following: 0 }))
     : firstCauses({ findings })
   const lines = shown.slice(0, all ? shown.length : shownMax).map(({ finding, following }) => {
     const text = findingText(finding)
     if (all) return finding.cause === undefined ? text : `${text}; follows from ${finding.cause}`
     if (following === 0) return text
-    return `${text}; ${following === 1 ? 'one more fault follows'
-      : `${following} more faults follow`}`
+    return `${text}; ${
+      following === 1 ? 'one more fault follows' : `${following} more faults follow`
+    }`
   })
   const left = shown.length - lines.length + findingsMore
   if (left > 0) lines.push(`and ${plural(left, 'more fault')}: see them with --all`)
@@ -85,12 +90,14 @@ function holdLines({ openHolds, asOfEpochMs }: VerifyReport, all: boolean): stri
   const lines = openHolds.slice(0, max).map((hold) => {
     const what = hold.state === 'asked' ? 'was asked to hold' : 'holds'
     const due = hold.pastDue ? 'past due since' : 'until'
-    const claimed = hold.claimed > hold.accepted
-      ? `, ${formatCredits(hold.claimed - hold.accepted)} claimed` : ''
+    const claimed =
+      hold.claimed > hold.accepted ? `, ${formatCredits(hold.claimed - hold.accepted)} claimed` : ''
     const disputed = hold.disputed === '' ? '' : ' and disputed'
-    return `open for ${formatDuration(hold.ageSeconds)}: ${hold.host} ${what} ` +
+    return (
+      `open for ${formatDuration(hold.ageSeconds)}: ${hold.host} ${what} ` +
       `${formatCredits(hold.amount)} for ${hold.home} ${due} ${instant(hold.validUntilEpochMs)}` +
       `${claimed}${disputed}`
+    )
   })
   const left = openHolds.length - lines.length
   if (left > 0) lines.push(`and ${plural(left, 'more open hold')}: see them with --all`)
@@ -108,21 +115,26 @@ function hanging(text: string, width: number): string {
  */
 function pairsText(report: VerifyReport, layout: Parameters<typeof table>[2]): string {
   const text = pairsTable(report, layout, instant)
-  return !text.includes('…') ? text
+  return !text.includes('…')
+    ? text
     : pairsTable(report, layout, (ms) => `${instant(ms).slice(5, 16)}Z`)
 }
 
 function pairsTable(
-  report: VerifyReport, layout: Parameters<typeof table>[2], timeText: (epochMs: number) => string,
+  report: VerifyReport,
+  layout: Parameters<typeof table>[2],
+  timeText: (epochMs: number) => string,
 ): string {
   const amount = (value: bigint): string => formatCredits(value).replace(' cr', '')
   const { pairs } = report
   // Columns with only zeros are left out.
-  const sums = ([
-    ['DISPUTED', (pair) => pair.disputed], ['BY CLAUSE', (pair) => pair.byClause],
-    ['SETTLED', (pair) => pair.settled],
-  ] as const satisfies readonly (readonly [string, (pair: PairReport) => bigint])[])
-    .filter(([, of]) => pairs.some((pair) => of(pair) !== 0n))
+  const sums = (
+    [
+      ['DISPUTED', (pair) => pair.disputed],
+      ['BY CLAUSE', (pair) => pair.byClause],
+      ['SETTLED', (pair) => pair.settled],
+    ] as const satisfies readonly (readonly [string, (pair: PairReport) => bigint])[]
+  ).filter(([, of]) => pairs.some((pair) => of(pair) !== 0n))
   return table(
     [
       { title: 'DEBTOR', shrinkTo: 8 },
@@ -136,8 +148,14 @@ function pairsTable(
       { title: 'COMPLETE UP TO', shrinkTo: 11 },
     ],
     pairs.map((pair) => [
-      pair.debtor, pair.creditor, amount(pair.agreed), amount(pair.claimed),
-      ...sums.map(([, of]) => amount(of(pair))), amount(pair.held), amount(pair.limit), pair.seen,
+      pair.debtor,
+      pair.creditor,
+      amount(pair.agreed),
+      amount(pair.claimed),
+      ...sums.map(([, of]) => amount(of(pair))),
+      amount(pair.held),
+      amount(pair.limit),
+      pair.seen,
       pair.completeUntilEpochMs === 0 ? '' : timeText(pair.completeUntilEpochMs),
     ]),
     layout,
@@ -150,14 +168,21 @@ function verdictText(context: Context, report: VerifyReport, shown: number): str
   const entries = report.logs.reduce((sum, log) => sum + log.entries, 0)
   switch (report.verdict) {
     case 'holds':
-      return `${style.green('all holds')}: ${plural(report.logs.length, 'ledger')}, ` +
+      return (
+        `${style.green('all holds')}: ${plural(report.logs.length, 'ledger')}, ` +
         `${plural(entries, 'entry', 'entries')}, federation ${report.federation}\n` +
-        `${report.completeUntilEpochMs === 0 ? '' :
-          `complete up to ${instant(report.completeUntilEpochMs)} by the sites' own clocks\n`}`
+        `${
+          report.completeUntilEpochMs === 0
+            ? ''
+            : `complete up to ${instant(report.completeUntilEpochMs)} by the sites' own clocks\n`
+        }`
+      )
     case 'broken':
-      return `${style.red('something does not hold')}: ` +
+      return (
+        `${style.red('something does not hold')}: ` +
         `${plural(faults, 'fault')}, ` +
         `${shown < faults ? 'the first causes above, all with --all' : 'listed above'}\n`
+      )
     case 'unusable':
       return `${style.red('nothing can be said')}: an input is no ledger\n`
   }

@@ -10,7 +10,10 @@ import type { Signed } from '../../protocol/accounting/verify/signature-batch.ts
 import { checkPublicKey, toHex, verify } from '../../protocol/base/crypto.ts'
 
 // The prebuilt addon needs glibc 2.33, which RHEL 8 lacks.
-const sodium = await import('sodium-native').then((loaded) => loaded.default, () => undefined)
+const sodium = await import('sodium-native').then(
+  (loaded) => loaded.default,
+  () => undefined,
+)
 
 const keysMax = 4_096
 /** Whether a key may sign, by its hexadecimal digits. */
@@ -24,8 +27,11 @@ export function isSigned({ publicKey, message, signature }: Signed): boolean {
 /** True only if `verify` accepts it, too. False means nothing. */
 export function isQuickYes({ publicKey, message, signature }: Signed): boolean {
   if (!sodium || signature.length !== 64 || !isSound(publicKey)) return false
-  return sodium.crypto_sign_verify_detached(asBuffer(signature), asBuffer(message),
-    asBuffer(publicKey))
+  return sodium.crypto_sign_verify_detached(
+    asBuffer(signature),
+    asBuffer(message),
+    asBuffer(publicKey),
+  )
 }
 
 function isSound(publicKey: Uint8Array): boolean {

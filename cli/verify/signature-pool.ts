@@ -6,9 +6,12 @@
 
 import { availableParallelism } from 'node:os'
 import { Worker } from 'node:worker_threads'
-import type { SignatureBatch, SignaturePool } from '../../protocol/accounting/verify/signature-batch.ts'
-import { openPlainPool } from '../../protocol/accounting/verify/signature-batch.ts'
-import type { BatchResponse, BatchRequest } from './signature-worker.ts'
+import {
+  openPlainPool,
+  type SignatureBatch,
+  type SignaturePool,
+} from '../../protocol/accounting/verify/signature-batch.ts'
+import type { BatchRequest, BatchResponse } from './signature-worker.ts'
 
 /** Starting a thread takes as long as a few hundred signatures. */
 const signaturesWorthThreads = 2_048
@@ -28,7 +31,7 @@ export function openSignaturePool(threads: number): SignaturePool {
       const idlest = workers.reduce((one, other) => (other.load() < one.load() ? other : one))
       return idlest.check(batch)
     },
-    close: async () => void await Promise.all(workers.map((worker) => worker.close())),
+    close: async () => void (await Promise.all(workers.map((worker) => worker.close()))),
   }
 }
 

@@ -2,8 +2,7 @@
 // byte for each.
 
 import { parentPort } from 'node:worker_threads'
-import { signedIn } from '../../protocol/accounting/verify/signature-batch.ts'
-import type { SignatureBatch } from '../../protocol/accounting/verify/signature-batch.ts'
+import { signedIn, type SignatureBatch } from '../../protocol/accounting/verify/signature-batch.ts'
 import { isSigned } from './signature-check.ts'
 
 export interface BatchRequest {

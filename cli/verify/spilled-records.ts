@@ -8,9 +8,9 @@
 import { closeSync, openSync, readSync, unlinkSync, writeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { Spill } from '../../protocol/accounting/verify/verify-log.ts'
 import { assert } from '../../protocol/base/assert.ts'
 import { pack, unpack } from '../../protocol/base/record.ts'
-import type { Spill } from '../../protocol/accounting/verify/verify-log.ts'
 import type { Records } from '../../protocol/rules/audit/replay-tables.ts'
 
 export interface DiskSpill extends Spill {
@@ -42,7 +42,9 @@ export function openSpill(options: SpillOptions = {}): DiskSpill {
 }
 
 function spilledRecords(
-  file: SpillFile, isDead: (value: unknown) => boolean, recordsMax: number,
+  file: SpillFile,
+  isDead: (value: unknown) => boolean,
+  recordsMax: number,
 ): Records {
   const live = new Map<string, unknown>()
   // Two generations: a record that is used moves to the young one. The old one leaves memory as a

@@ -2,8 +2,11 @@
 // records that need not be in memory. What is checked is in protocol/accounting/verify/.
 
 import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
-import type { VerifyOptions, VerifyReport } from '../../protocol/accounting/verify/verify.ts'
-import { verifyLogs as verifyWith } from '../../protocol/accounting/verify/verify.ts'
+import {
+  verifyLogs as verifyWith,
+  type VerifyOptions,
+  type VerifyReport,
+} from '../../protocol/accounting/verify/verify.ts'
 import { openSignaturePool, threadsFor } from './signature-pool.ts'
 import { openSpill } from './spilled-records.ts'
 

@@ -22,25 +22,42 @@ export function creditsArg(amount: bigint): string {
  * Returns the `logAction` of a server. If the action issued a statement, the record links to its
  * ledger entry, which is one of the most recent.
  */
-export function actNoter(
-  { loop, ...log }: { readonly loop: Loop; readonly tables: Loop['tables']; readonly store: Store },
-): (who: string, words: readonly unknown[], answer: unknown) => void {
+export function actNoter({
+  loop,
+  ...log
+}: {
+  readonly loop: Loop
+  readonly tables: Loop['tables']
+  readonly store: Store
+}): (who: string, words: readonly unknown[], answer: unknown) => void {
   return (who, words, answer) => {
-    const { sid, sids = [] } = { ...answer as object } as { sid?: string; sids?: readonly string[] }
+    const { sid, sids = [] } = { ...(answer as object) } as {
+      sid?: string
+      sids?: readonly string[]
+    }
     const said = sid ?? sids.at(-1)
     if (said === undefined) return noteAct(loop, who, words)
-    void searchEntries(log, { limit: entriesSearched }).then(
-      ({ rows }) => rows.find((row) => row.sid === said)?.index, () => undefined,
-    ).then((entry) => noteAct(loop, who, words, entry))
+    void searchEntries(log, { limit: entriesSearched })
+      .then(
+        ({ rows }) => rows.find((row) => row.sid === said)?.index,
+        () => undefined,
+      )
+      .then((entry) => noteAct(loop, who, words, entry))
   }
 }
 
 export function noteAct(
-  loop: Pick<Loop, 'push'>, who: string, words: readonly unknown[], entry?: number,
+  loop: Pick<Loop, 'push'>,
+  who: string,
+  words: readonly unknown[],
+  entry?: number,
 ): void {
   const what = words.map((word) => quoted(String(word))).join(' ')
   loop.push({
-    kind: 'acted', who, what: clip(what, whatBytesMax), ...(entry !== undefined && { entry }),
+    kind: 'acted',
+    who,
+    what: clip(what, whatBytesMax),
+    ...(entry !== undefined && { entry }),
   })
 }
 
@@ -53,8 +70,15 @@ export const actSorts = ['when', '-when', 'who', '-who', 'what', '-what'] as con
 
 /** The newest first, also among those that are equal in what they are sorted by. */
 export function actsPage(
-  tables: Loop['tables'], { skip, limit, sort = 'when' }: {
-    readonly skip: number; readonly limit: number; readonly sort?: (typeof actSorts)[number]
+  tables: Loop['tables'],
+  {
+    skip,
+    limit,
+    sort = 'when',
+  }: {
+    readonly skip: number
+    readonly limit: number
+    readonly sort?: (typeof actSorts)[number]
   },
 ): ActsPage {
   const all = sorted(tables, 'acts').map(([, act]) => act)

@@ -9,16 +9,17 @@ import { keysOf, speaksFor } from '../../protocol/machine/home/users/users.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { userSignerName } from '../../protocol/rules/jobs/job.ts'
 import type { JobDetail } from '../http/api/jobs.ts'
-import type { ApiRefused, Reply } from '../http/refusal.ts'
-import { refused } from '../http/refusal.ts'
+import { refused, type ApiRefused, type Reply } from '../http/refusal.ts'
+import { refusalOf } from '../loop/refusals.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import { clock } from '../system/clock.ts'
 import { jobDetail } from '../views/jobs/job-view.ts'
 import type { Services } from './services.ts'
-import { refusalOf } from '../loop/refusals.ts'
 
 const requestShape = record({
-  verb: literal('cancel'), job: jobId(), at: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+  verb: literal('cancel'),
+  job: jobId(),
+  at: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
 })
 const requestAgeMsMax = 10 * 60_000
 
@@ -26,7 +27,8 @@ export async function cancelJob(node: Services, job: Job, note: string): Reply<J
   const refusal = ownerAsked(node, job, note)
   if (refusal) return refusal
   const answer = await node.watchers.ask((request) =>
-    node.loop.push({ kind: 'cancelRequested', request, job: job.id }))
+    node.loop.push({ kind: 'cancelRequested', request, job: job.id }),
+  )
   if (answer.kind !== 'done') return refusalOf(answer)
   return ok(jobDetail(node.tables, get(node.tables, 'jobs', job.id) ?? job))
 }
@@ -41,17 +43,23 @@ function ownerAsked(node: Services, job: Job, note: string): ApiRefused | undefi
   }
   const { document } = get(node.tables, 'jobNotes', job.id)!
   const verifier = { name: userSignerName(document.user), publicKey: fromHex(document.key)! }
-  if (asked.value.job === job.id && sealed.value.signerName !== verifier.name
-    && verifySealed(sealed.value, { ...verifier, name: sealed.value.signerName })) {
+  if (
+    asked.value.job === job.id &&
+    sealed.value.signerName !== verifier.name &&
+    verifySealed(sealed.value, { ...verifier, name: sealed.value.signerName })
+  ) {
     const how = `repeat the command with GRIDNODE_USER=${document.user}`
     return refused('not_owner', `job ${job.id} was submitted as ${document.user}; ${how}`)
   }
   // [NAME-4] All good keys of the person who owns it.
   const view = viewOf(node.tables)
   const user = view.get('keys', document.key)?.user ?? document.user
-  const isOwners = [document.key, ...keysOf(view, user).map(([key]) => key)].some((key) =>
-    speaksFor(view, key, document.key) && fromHex(key)?.length === 32
-    && verifySealed(sealed.value, { ...verifier, publicKey: fromHex(key)! }))
+  const isOwners = [document.key, ...keysOf(view, user).map(([key]) => key)].some(
+    (key) =>
+      speaksFor(view, key, document.key) &&
+      fromHex(key)?.length === 32 &&
+      verifySealed(sealed.value, { ...verifier, publicKey: fromHex(key)! }),
+  )
   if (asked.value.job !== job.id || !isOwners) {
     return refused('not_owner', `job ${job.id} belongs to ${document.user}, who has another key`)
   }

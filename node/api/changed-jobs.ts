@@ -4,8 +4,8 @@
 import type { ChangedJobs, ChangesResponse } from '../http/api/console.ts'
 import type { Viewer } from '../http/caller.ts'
 import { clock as systemClock } from '../system/clock.ts'
-import type { Services } from './services.ts'
 import { isOwn, maySee } from '../views/jobs/visibility.ts'
+import type { Services } from './services.ts'
 
 type Parts = Pick<Services, 'tables' | 'watchers' | 'info'>
 
@@ -23,12 +23,18 @@ type Clock = Pick<typeof systemClock, 'deadline' | 'sleep' | 'monotonicMs'>
 
 /** Waits until jobs change that the viewer sees, but answers a first question at once. */
 export async function nextChanges(
-  parts: Parts, { since, viewer, waitSeconds }: {
+  parts: Parts,
+  {
+    since,
+    viewer,
+    waitSeconds,
+  }: {
     readonly since: string | undefined
     readonly viewer: Viewer | undefined
     readonly waitSeconds: number
   },
-  signal: AbortSignal, clock: Clock = systemClock,
+  signal: AbortSignal,
+  clock: Clock = systemClock,
 ): Promise<ChangesResponse> {
   const soon = AbortSignal.any([signal, clock.deadline(waitSeconds * 1_000)])
   const endMs = clock.monotonicMs() + waitSeconds * 1_000
@@ -39,7 +45,8 @@ export async function nextChanges(
     await clock.sleep(lookMs)
   }
   const now = clock.monotonicMs()
-  const turn = !mayWait() ? now
+  const turn = !mayWait()
+    ? now
     : Math.min(endMs, takeTurn(parts, isConcerned() ? 'own' : 'others', now))
   if (turn > now) await clock.sleep(turn - now)
   const jobs = changedJobs(parts, since, viewer)
@@ -61,14 +68,18 @@ export function placeNow({ watchers, info }: Parts): string {
 
 /** Undefined when they cannot be named. Auditors see no jobs, but books, which follow them. */
 function changedJobs(
-  { tables, watchers, info }: Parts, since: string | undefined, viewer: Viewer | undefined,
+  { tables, watchers, info }: Parts,
+  since: string | undefined,
+  viewer: Viewer | undefined,
 ): ChangedJobs | undefined {
   const [, started, changes] = /^(\d+)\.(\d+)$/.exec(since ?? '') ?? []
   if (!viewer || viewer.isAuditor || started !== String(info().startedEpochMs)) return undefined
-  const all = watchers.changedSince(Number(changes))
+  const all = watchers
+    .changedSince(Number(changes))
     ?.filter((job) => maySee(tables, job, viewer, 'summary'))
   if (!all) return undefined
-  const { true: own = [], false: others = [] } =
-    Object.groupBy(all, (job) => String(isOwn(tables, job, viewer.key)))
+  const { true: own = [], false: others = [] } = Object.groupBy(all, (job) =>
+    String(isOwn(tables, job, viewer.key)),
+  )
   return { own, others }
 }

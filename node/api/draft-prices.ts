@@ -2,27 +2,36 @@
 // asked, so it may be asked for at each pause in typing.
 
 import { shaped } from '../../protocol/base/shape.ts'
-import { jobDocumentShape } from '../../protocol/rules/jobs/job.ts'
 import { constraintsShape } from '../../protocol/rules/jobs/constraints.ts'
+import { jobDocumentShape } from '../../protocol/rules/jobs/job.ts'
 import type { DraftJob, DraftPrices } from '../http/api/drafts.ts'
 import type { Services } from './services.ts'
 
 /** Undefined for a job that would be refused. */
 export async function draftPrices(
-  { loop, watchers }: Pick<Services, 'loop' | 'watchers'>, draft: DraftJob,
+  { loop, watchers }: Pick<Services, 'loop' | 'watchers'>,
+  draft: DraftJob,
 ): Promise<DraftPrices | undefined> {
   const document = shaped(jobDocumentShape, draft.document)
   const { notify: _, notify_to: __, ...rest } = draft.wishes
   const constraints = shaped(constraintsShape, rest)
   if (!document.ok || !constraints.ok) return undefined
-  const answer = await watchers.ask((request) => loop.push({
-    kind: 'estimateRequested', request, document: { ...document.value, ...constraints.value },
-  }))
+  const answer = await watchers.ask((request) =>
+    loop.push({
+      kind: 'estimateRequested',
+      request,
+      document: { ...document.value, ...constraints.value },
+    }),
+  )
   if (answer.kind !== 'estimated') return undefined
   const { tasks, budget, sites, more, highest, unfit, moreUnfit } = answer
   return {
-    tasks, more, unfit, moreUnfit,
-    budget: String(budget), highest: String(highest),
+    tasks,
+    more,
+    unfit,
+    moreUnfit,
+    budget: String(budget),
+    highest: String(highest),
     sites: sites.map((site) => ({ ...site, cost: String(site.cost) })),
   }
 }

@@ -7,46 +7,50 @@
 
 import { toBase64 } from '../../protocol/base/crypto.ts'
 import { decode, encode } from '../../protocol/base/encoding.ts'
-import type { JobId, SiteName } from '../../protocol/base/ids.ts'
-import { compareBytes, parseHash, parseSiteName } from '../../protocol/base/ids.ts'
+import {
+  compareBytes,
+  parseHash,
+  parseSiteName,
+  type JobId,
+  type SiteName,
+} from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok } from '../../protocol/base/outcome.ts'
+import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { parseRanges, rangesHave } from '../../protocol/base/ranges.ts'
 import { record, shaped, text } from '../../protocol/base/shape.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { noMemberText } from '../../protocol/machine/links/directory.ts'
+import { isThere, type Knowing } from '../../protocol/machine/links/reach.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
-import type { Knowing } from '../../protocol/machine/links/reach.ts'
-import { isThere } from '../../protocol/machine/links/reach.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
-import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
-import { isVerb, readRequest, requestBytesMax } from '../../protocol/rules/jobs/request.ts'
-import { clock } from '../system/clock.ts'
-import type { ApiReason, ApiRefusal, Reply } from '../http/refusal.ts'
-import { apiStatus, refused } from '../http/refusal.ts'
-import { argsShape, listMax } from '../http/job-request-schema.ts'
-import type { AskResponse, AskArgs, AskBody } from '../http/api/requests.ts'
-import type { Loop } from '../loop/loop.ts'
-import type { Network } from '../net/interface.ts'
-import { openRate } from '../net/rate.ts'
+import {
+  isVerb,
+  readRequest,
+  requestBytesMax,
+  type JobRequest,
+} from '../../protocol/rules/jobs/request.ts'
 import { keepInputs } from '../home/home-work.ts'
-import { askMark } from '../serving.ts'
 import { taskMark } from '../host/task-access.ts'
-import { messageOf } from '../system/failure.ts'
-import type { Serving } from '../serving.ts'
-import type { ChunkStore } from '../staging/chunk-store.ts'
-import { fileBytes, taskLog } from '../views/jobs/job-streams.ts'
-import type { LogParts } from '../views/jobs/job-streams.ts'
-import { noteAct } from './admin-log.ts'
-import { resultList, resultNamed } from '../views/jobs/job-results.ts'
-import type { Users } from '../users/users.ts'
-import { isOwn } from '../views/jobs/visibility.ts'
+import type { AskArgs, AskBody, AskResponse } from '../http/api/requests.ts'
+import { argsShape, listMax } from '../http/job-request-schema.ts'
+import { apiStatus, refused, type ApiReason, type ApiRefusal, type Reply } from '../http/refusal.ts'
+import type { Loop } from '../loop/loop.ts'
 import { requestReasons } from '../loop/refusals.ts'
-import { withFailures } from '../views/jobs/failures.ts'
-import { jobDetail, jobSummary, whyAnswer } from '../views/jobs/job-view.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
+import type { Network } from '../net/interface.ts'
+import { openRate } from '../net/rate.ts'
+import { askMark, type Serving } from '../serving.ts'
+import type { ChunkStore } from '../staging/chunk-store.ts'
+import { clock } from '../system/clock.ts'
+import { messageOf } from '../system/failure.ts'
+import type { Users } from '../users/users.ts'
+import { withFailures } from '../views/jobs/failures.ts'
+import { resultList, resultNamed } from '../views/jobs/job-results.ts'
+import { fileBytes, taskLog, type LogParts } from '../views/jobs/job-streams.ts'
+import { jobDetail, jobSummary, whyAnswer } from '../views/jobs/job-view.ts'
+import { isOwn } from '../views/jobs/visibility.ts'
+import { noteAct } from './admin-log.ts'
 
 export interface RequestParts {
   readonly self: Knowing['self']
@@ -84,11 +88,13 @@ const asksPerMinute = 1_200
 const questionBytesMax = 2 * requestBytesMax
 
 /** Where the output of tasks is read: here, or at their host. */
-export function logPartsOf(
-  { self, loop, chunks, serving, network }: Pick<
-    RequestParts, 'self' | 'loop' | 'chunks' | 'serving' | 'network'
-  >,
-): LogParts {
+export function logPartsOf({
+  self,
+  loop,
+  chunks,
+  serving,
+  network,
+}: Pick<RequestParts, 'self' | 'loop' | 'chunks' | 'serving' | 'network'>): LogParts {
   return {
     tables: loop.tables,
     site: self.site,
@@ -117,9 +123,13 @@ export function jobRequests(parts: RequestParts): JobRequests {
       }
       const answer = await passOn(parts, to, { note, args }, askTimeoutMs)
       // `unproven` would make the command prove its login here, which the other site ignores.
-      return answer.ok || answer.refusal.reason !== 'unproven' ? answer
-        : refused('no_proof', `${to} does not know your key; an SSH key that it knows can vouch `
-          + `for it: gridnode account claim @${to} --ssh FILE`)
+      return answer.ok || answer.refusal.reason !== 'unproven'
+        ? answer
+        : refused(
+            'no_proof',
+            `${to} does not know your key; an SSH key that it knows can vouch ` +
+              `for it: gridnode account claim @${to} --ssh FILE`,
+          )
     },
 
     async answer(from, question) {
@@ -142,7 +152,10 @@ function readQuestion(question: string): { note: string; args: AskArgs } {
 }
 
 async function passOn(
-  parts: RequestParts, to: SiteName, question: { note: string; args: AskArgs }, timeoutMs: number,
+  parts: RequestParts,
+  to: SiteName,
+  question: { note: string; args: AskArgs },
+  timeoutMs: number,
 ): Asked {
   try {
     const text = askMark + JSON.stringify(question)
@@ -156,7 +169,9 @@ async function passOn(
 /** Checks the answer of another site like any input. */
 function readAnswer(from: SiteName, answer: unknown): Outcome<AskResponse, ApiRefusal> {
   const said = (answer ?? {}) as {
-    ok?: unknown; value?: AskResponse; refusal?: { reason?: unknown; detail?: unknown }
+    ok?: unknown
+    value?: AskResponse
+    refusal?: { reason?: unknown; detail?: unknown }
   }
   if (said.ok === true && said.value?.kind === 'value') return ok(said.value)
   if (said.ok === true && said.value?.kind === 'bytes') return ok(said.value)
@@ -176,7 +191,7 @@ function isThereNow({ self, loop }: RequestParts, site: SiteName): boolean {
 async function locate(parts: RequestParts, note: string): Asked {
   const here = await answerHere(parts, { note, args: {}, from: parts.self.site })
   if (here.ok || here.refusal.reason !== 'not_found') return here
-  const members = [...parts.loop.tables.get('members')?.keys() ?? []] as SiteName[]
+  const members = [...(parts.loop.tables.get('members')?.keys() ?? [])] as SiteName[]
   const others = members.filter((site) => site !== parts.self.site)
   const up = parts.network.peersUp()
   const far: SiteName[] = []
@@ -196,8 +211,11 @@ async function locate(parts: RequestParts, note: string): Asked {
   await Promise.all(Array.from({ length: locateAtOnce }, next))
   if (found) return ok(found)
   const away = asked < others.length ? `; ${others.length - asked} others were not asked` : ''
-  return refused('not_found', `no job of yours by that id is here or at the ${asked} sites that ` +
-    `were asked${away}. With JOB@SITE its home is asked directly`)
+  return refused(
+    'not_found',
+    `no job of yours by that id is here or at the ${asked} sites that ` +
+      `were asked${away}. With JOB@SITE its home is asked directly`,
+  )
 }
 
 interface Question {
@@ -227,14 +245,26 @@ async function answerHere(parts: RequestParts, question: Question): Asked {
   }
   if (isVerb(request.verb)) return act(parts, job.value, request, operator.value)
   switch (request.verb) {
-    case 'locate': return ok(value({ site, job: job.value.id }))
+    case 'locate':
+      return ok(value({ site, job: job.value.id }))
     case 'status':
-      return ok(value(await withFailures({ tables, chunks: parts.chunks },
-        shortDetail(parts, job.value, request.tasks))))
-    case 'why': return ok(value(whyAnswer(tables, job.value)))
-    case 'peek': case 'exec': return taskPiece(parts, job.value, request, question)
-    case 'logs': return logPiece(parts, job.value, question.args)
-    default: return resultPiece(parts, job.value, question.args)
+      return ok(
+        value(
+          await withFailures(
+            { tables, chunks: parts.chunks },
+            shortDetail(parts, job.value, request.tasks),
+          ),
+        ),
+      )
+    case 'why':
+      return ok(value(whyAnswer(tables, job.value)))
+    case 'peek':
+    case 'exec':
+      return taskPiece(parts, job.value, request, question)
+    case 'logs':
+      return logPiece(parts, job.value, question.args)
+    default:
+      return resultPiece(parts, job.value, question.args)
   }
 }
 
@@ -243,13 +273,18 @@ async function answerHere(parts: RequestParts, question: Question): Asked {
  * say so. A user who is no operator is told that, whatever jobs there are.
  */
 function operatorOf(
-  { self, operators }: RequestParts, { verb, operator, key, user }: JobRequest, isAdmin: boolean,
+  { self, operators }: RequestParts,
+  { verb, operator, key, user }: JobRequest,
+  isAdmin: boolean,
 ): Outcome<string | undefined, ApiRefusal> {
   if (operator !== 1) return ok(isVerb(verb) ? undefined : operators().get(key))
   const name = operators().get(key) ?? (isAdmin ? user : undefined)
   if (name !== undefined) return ok(name)
-  return refused('not_admin', `${user} is no operator of ${self.site}; its administrator can ` +
-    `name the user key there, under [operators] of the config: ${user} = "${key}"`)
+  return refused(
+    'not_admin',
+    `${user} is no operator of ${self.site}; its administrator can ` +
+      `name the user key there, under [operators] of the config: ${user} = "${key}"`,
+  )
 }
 
 function value(of: unknown): AskResponse {
@@ -261,13 +296,17 @@ function shortDetail({ loop: { tables }, people }: RequestParts, job: Job, tasks
   const only = tasks === undefined ? undefined : parseRanges(tasks, { last: limits.taskNumberMax })
   const detail = jobDetail(tables, job, only)
   return {
-    ...detail, script: detail.script.slice(0, scriptCharactersMax), ...people.nearlySpentFor(job),
+    ...detail,
+    script: detail.script.slice(0, scriptCharactersMax),
+    ...people.nearlySpentFor(job),
   }
 }
 
 /** [ASK-3] Looks among the user's own jobs only. */
 function jobFor(
-  { loop: { tables } }: RequestParts, { job: word, key }: JobRequest, isOperator: boolean,
+  { loop: { tables } }: RequestParts,
+  { job: word, key }: JobRequest,
+  isOperator: boolean,
 ): Outcome<Job, ApiRefusal> {
   // Any member may ask with any key, so the jobs are searched without sorting them.
   const mine: Job[] = []
@@ -284,9 +323,11 @@ function jobFor(
 }
 
 function listOf(
-  { loop: { tables } }: RequestParts, { key }: JobRequest, { state = 'all', limit }: AskArgs,
+  { loop: { tables } }: RequestParts,
+  { key }: JobRequest,
+  { state = 'all', limit }: AskArgs,
 ) {
-  return [...tables.get('jobs')?.keys() ?? []]
+  return [...(tables.get('jobs')?.keys() ?? [])]
     .filter((id) => isOwn(tables, id, key))
     .map((id) => get(tables, 'jobs', id)!)
     .filter((job) => state === 'all' || (job.state.kind === 'ended') === (state === 'ended'))
@@ -296,24 +337,35 @@ function listOf(
 }
 
 const verbReasons: Readonly<Record<string, ApiReason>> = {
-  not_found: 'not_found', busy: 'busy', malformed: 'malformed',
+  not_found: 'not_found',
+  busy: 'busy',
+  malformed: 'malformed',
 }
 
 async function act(
-  parts: RequestParts, job: Job, asked: JobRequest, operator: string | undefined,
+  parts: RequestParts,
+  job: Job,
+  asked: JobRequest,
+  operator: string | undefined,
 ): Asked {
   const { loop, watchers, chunks } = parts
   // [NAME-8]
   const document = asked.verb === 'release' && get(loop.tables, 'jobNotes', job.id)?.document
-  const notMember = document && await parts.people.whyNotInProject(document)
+  const notMember = document && (await parts.people.whyNotInProject(document))
   if (notMember) return notMember
   const inputs = parseHash(asked.change?.inputs ?? '')
-  if (inputs && await keepInputs(chunks, job.id, inputs) > 0) {
+  if (inputs && (await keepInputs(chunks, job.id, inputs)) > 0) {
     return refused('conflict', 'some of the inputs are not here; send them first')
   }
-  const answer = await watchers.ask((request) => loop.push({
-    kind: 'verbRequested', request, job: job.id, asked, ...(operator !== undefined && { operator }),
-  }))
+  const answer = await watchers.ask((request) =>
+    loop.push({
+      kind: 'verbRequested',
+      request,
+      job: job.id,
+      asked,
+      ...(operator !== undefined && { operator }),
+    }),
+  )
   if (answer.kind === 'refused') {
     return refused(verbReasons[answer.code] ?? 'conflict', answer.detail)
   }
@@ -327,7 +379,10 @@ async function act(
 
 /** Passes a question about a running task to its host. */
 async function taskPiece(
-  parts: RequestParts, job: Job, request: JobRequest, { note, args }: Question,
+  parts: RequestParts,
+  job: Job,
+  request: JobRequest,
+  { note, args }: Question,
 ): Asked {
   const { self, loop, network, serving } = parts
   const { exec } = request
@@ -340,13 +395,16 @@ async function taskPiece(
     return refused('conflict', `task ${number} of job ${job.id} does not run now: it is ${state}`)
   }
   const offset = args.offset ?? 0
-  const asked = request.verb === 'exec'
-    ? { kind: 'exec', tranche: task.tranche, task: number, note, offset }
-    : { kind: 'look', tranche: task.tranche, task: number, path: args.path ?? '', offset }
+  const asked =
+    request.verb === 'exec'
+      ? { kind: 'exec', tranche: task.tranche, task: number, note, offset }
+      : { kind: 'look', tranche: task.tranche, task: number, path: args.path ?? '', offset }
   const text = taskMark + encode(asked)
   try {
-    const answer = task.host === self.site ? await serving.request(self.site, text)
-      : await network.request(task.host, text, { timeoutMs: askTimeoutMs })
+    const answer =
+      task.host === self.site
+        ? await serving.request(self.site, text)
+        : await network.request(task.host, text, { timeoutMs: askTimeoutMs })
     return readTaskAnswer(answer)
   } catch (error) {
     return refused('peer_down', `${task.host} did not answer: ${messageOf(error)}`)
@@ -374,15 +432,19 @@ async function logPiece(parts: RequestParts, job: Job, args: AskArgs): Asked {
 
 /** The task of this number, or the only one. */
 export function taskMeant(
-  tables: Tables, { id, total }: Job, task: number | undefined,
+  tables: Tables,
+  { id, total }: Job,
+  task: number | undefined,
 ): Outcome<number, ApiRefusal> {
   const said = get(tables, 'jobNotes', id)?.document.tasks ?? ''
   const tasks = parseRanges(said, { last: limits.taskNumberMax }) ?? []
   if (task === undefined) {
-    return total === 1 ? ok(tasks[0]?.[0] ?? 0)
+    return total === 1
+      ? ok(tasks[0]?.[0] ?? 0)
       : refused('malformed', `job ${id} is an array of ${total} tasks; say which with --task N`)
   }
-  return rangesHave(tasks, task) ? ok(task)
+  return rangesHave(tasks, task)
+    ? ok(task)
     : refused('malformed', `job ${id} has no task ${task}, only ${said.slice(0, 80)}`)
 }
 
@@ -394,9 +456,14 @@ function isTaskOver({ loop: { tables } }: RequestParts, id: JobId, task: number)
 }
 
 async function resultPiece(
-  parts: RequestParts, job: Job, { path, offset, directories }: AskArgs,
+  parts: RequestParts,
+  job: Job,
+  { path, offset, directories }: AskArgs,
 ): Asked {
-  const { loop: { tables }, chunks } = parts
+  const {
+    loop: { tables },
+    chunks,
+  } = parts
   if (path === undefined) {
     return ok(value(await resultList(tables, chunks, job, { directories: directories === 1 })))
   }

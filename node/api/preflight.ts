@@ -7,18 +7,16 @@ import { formatCredits } from '../../protocol/base/units.ts'
 import { inherits, isSameOwner } from '../../protocol/machine/home/inherited-inputs.ts'
 import { defaultBudget, fitOffers } from '../../protocol/machine/home/prices/default-budget.ts'
 import { defaultBudgetMin } from '../../protocol/rules/jobs/budget.ts'
-import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import { jobDocumentShape } from '../../protocol/rules/jobs/job.ts'
+import { constraintsShape, type NoticeConstraints } from '../../protocol/rules/jobs/constraints.ts'
+import { jobDocumentShape, type JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { configuredName, projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
-import type { NoticeConstraints } from '../../protocol/rules/jobs/constraints.ts'
-import { constraintsShape } from '../../protocol/rules/jobs/constraints.ts'
 import { loadedModules, moduleWarning } from '../../protocol/scripts/script-modules.ts'
+import { mailRuleText, recipientsOf } from '../config/mail-recipients.ts'
 import type { DraftResponse } from '../http/api/drafts.ts'
 import type { PreflightNote, PreflightResponse } from '../http/api/quotes.ts'
 import { viewOf } from '../loop/tables.ts'
 import { clock } from '../system/clock.ts'
 import type { Services } from './services.ts'
-import { mailRuleText, recipientsOf } from '../config/mail-recipients.ts'
 
 type Site = Pick<Services, 'self' | 'tables' | 'mailDomains'>
 
@@ -32,13 +30,17 @@ export interface PreflightRequest {
 export function preflight(site: Site, request: PreflightRequest): PreflightResponse {
   const { self, tables } = site
   const { job, hasBudget } = request
-  const { budget, needed } = hasBudget ? { budget: job.budget, needed: job.budget }
+  const { budget, needed } = hasBudget
+    ? { budget: job.budget, needed: job.budget }
     : defaultBudget({ self, view: viewOf(tables), now: clock.now() }, job)
   return {
     budget: String(budget),
     notes: [
-      ...hasBudget ? [] : budgetNotes({ budget, needed }), ...projectNotes(site, job),
-      ...mailNotes(site, request.wishes), ...moduleNotes(site, job), ...parentNotes(site, job),
+      ...(hasBudget ? [] : budgetNotes({ budget, needed })),
+      ...projectNotes(site, job),
+      ...mailNotes(site, request.wishes),
+      ...moduleNotes(site, job),
+      ...parentNotes(site, job),
     ],
   }
 }
@@ -50,12 +52,15 @@ export function withPreflight(site: Site, draft: DraftResponse): DraftResponse {
   if (!draft.job || !job.ok || !constraints.ok) return draft
   const row = draft.rows.find(({ what }) => what === 'budget')
   const { budget, notes } = preflight(site, {
-    job: job.value, wishes: constraints.value, hasBudget: row?.from !== 'default',
+    job: job.value,
+    wishes: constraints.value,
+    hasBudget: row?.from !== 'default',
   })
   return {
     ...draft,
     rows: draft.rows.map((one) =>
-      one === row ? { ...one, value: formatCredits(BigInt(budget)) } : one),
+      one === row ? { ...one, value: formatCredits(BigInt(budget)) } : one,
+    ),
     notes: [...draft.notes, ...notes.map(({ text }) => ({ line: 0, words: text }))],
     job: { ...draft.job, document: { ...draft.job.document, budget } },
   }
@@ -65,16 +70,19 @@ function projectNotes({ self: { people } }: Site, { project }: JobDocument): Pre
   if (project === undefined || !people || people.projects.size === 0) return []
   if (configuredName(people, project) !== undefined) return []
   const near = nearest(projectKey(project), [...people.projects.keys()].map(projectKey))
-  const hint = near === undefined ? "'gridnode account' lists yours"
-    : `did you mean ${configuredName(people, near)}?`
-  const text = `${project} is not a project of this site, so it is only a label and does not ` +
+  const hint =
+    near === undefined
+      ? "'gridnode account' lists yours"
+      : `did you mean ${configuredName(people, near)}?`
+  const text =
+    `${project} is not a project of this site, so it is only a label and does not ` +
     `pay for the job; ${hint}`
   return [{ code: 'unknown_project', text }]
 }
 
 function parentNotes({ tables }: Site, job: JobDocument): PreflightNote[] {
   const view = viewOf(tables)
-  return (inherits(job) ? job.after ?? [] : []).flatMap(({ job: id }): PreflightNote[] => {
+  return (inherits(job) ? (job.after ?? []) : []).flatMap(({ job: id }): PreflightNote[] => {
     const parent = view.get('jobs', id)
     const text = `job ${id} belongs to another user, so this job waits for it but gets no files`
     return parent && !isSameOwner(view, parent, job) ? [{ code: 'foreign_parent', text }] : []
@@ -83,8 +91,9 @@ function parentNotes({ tables }: Site, job: JobDocument): PreflightNote[] {
 
 function moduleNotes({ self, tables }: Site, job: JobDocument): PreflightNote[] {
   if (loadedModules(job.script).length === 0) return []
-  const foreign = fitOffers({ self, view: viewOf(tables), now: clock.now() }, job)
-    .map(({ site, attributes }) => ({ site, attributes: attributes.map(({ name }) => name) }))
+  const foreign = fitOffers({ self, view: viewOf(tables), now: clock.now() }, job).map(
+    ({ site, attributes }) => ({ site, attributes: attributes.map(({ name }) => name) }),
+  )
   const text = moduleWarning(job.script, foreign)
   return text === undefined ? [] : [{ code: 'missing_module', text }]
 }
@@ -112,11 +121,16 @@ function noMail(addresses: readonly string[], why: string): PreflightNote {
   return { code: 'no_mail', text: `no mail is sent to ${addresses.join(', ')}: ${why}` }
 }
 
-function budgetNotes(
-  { budget, needed }: { readonly budget: bigint; readonly needed: bigint },
-): PreflightNote[] {
+function budgetNotes({
+  budget,
+  needed,
+}: {
+  readonly budget: bigint
+  readonly needed: bigint
+}): PreflightNote[] {
   if (needed > budget) {
-    const text = `the job may cost up to ${formatCredits(needed)}, but without --budget this ` +
+    const text =
+      `the job may cost up to ${formatCredits(needed)}, but without --budget this ` +
       `site limits it to ${formatCredits(budget)}; tasks that exceed the budget are not placed`
     return [{ code: 'budget_limited', text }]
   }

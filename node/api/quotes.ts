@@ -1,23 +1,20 @@
 // Asks the core what a job would cost, and remembers the answers for a while, so that a plan can be
 // taken. Nothing of it is stored.
 
-import type { Hash } from '../../protocol/base/ids.ts'
-import { compareBytes } from '../../protocol/base/ids.ts'
-import type { QuotedPlan, Quoted } from '../../protocol/machine/model/quote-records.ts'
+import { compareBytes, type Hash } from '../../protocol/base/ids.ts'
+import type { Quoted, QuotedPlan } from '../../protocol/machine/model/quote-records.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
-import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import { tasksOf } from '../../protocol/rules/jobs/job.ts'
 import type { Constraints } from '../../protocol/rules/jobs/constraints.ts'
+import { tasksOf, type JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { quoteKey } from '../../protocol/rules/market/quote-key.ts'
 import type { PlanRow, QuoteResponse } from '../http/api/quotes.ts'
-import type { Reply } from '../http/refusal.ts'
-import { refused } from '../http/refusal.ts'
+import { refused, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
+import { refusalOf } from '../loop/refusals.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import { openRate } from '../net/rate.ts'
 import { clock } from '../system/clock.ts'
 import { whyRow } from '../views/jobs/job-view.ts'
-import { refusalOf } from '../loop/refusals.ts'
 import { wrongDocument } from './submission.ts'
 
 export interface Quotes {
@@ -32,11 +29,15 @@ const usersMax = 10_000
 const keptMs = 10 * 60_000
 const keptMax = 1_000
 
-export function openQuotes(
-  { self, loop, watchers }: {
-    readonly self: Self; readonly loop: Loop; readonly watchers: Watchers
-  },
-): Quotes {
+export function openQuotes({
+  self,
+  loop,
+  watchers,
+}: {
+  readonly self: Self
+  readonly loop: Loop
+  readonly watchers: Watchers
+}): Quotes {
   const rate = openRate(perMinute, usersMax)
   const answers = new Map<Hash, QuoteResponse>()
   const keep = (key: Hash, answer: QuoteResponse): void => {
@@ -58,7 +59,8 @@ export function openQuotes(
         return refused('busy', `${perMinute} quotes a minute for one user; try again in a moment`)
       }
       const answer = await watchers.ask((request) =>
-        loop.push({ kind: 'quoteRequested', request, document: { ...document, ...constraints } }))
+        loop.push({ kind: 'quoteRequested', request, document: { ...document, ...constraints } }),
+      )
       if (answer.kind !== 'quoted') return refusalOf(answer)
       const key = quoteKey(document, constraints, times)
       const told = answerOf(answer, key)
@@ -69,8 +71,10 @@ export function openQuotes(
     async kept(key) {
       const answer = answers.get(key)
       if (answer && answer.madeEpochMs + keptMs >= clock.now()) return { ok: true, value: answer }
-      return refused('not_found', 'there is no quote for this script and these options from the ' +
-        'last 10 minutes')
+      return refused(
+        'not_found',
+        'there is no quote for this script and these options from the ' + 'last 10 minutes',
+      )
     },
   }
 }
@@ -82,15 +86,18 @@ function answerOf(quoted: Quoted, key: Hash): QuoteResponse {
     const tasksMax = quoted.takes[site]
     return { ...whyRow(site, entry), ...(tasksMax !== undefined && { tasksMax }) }
   })
-  const unnamed = Object.entries(quoted.unnamed ?? {}).map(([reason, count]) =>
-    ({ reason, sites: count }))
+  const unnamed = Object.entries(quoted.unnamed ?? {}).map(([reason, count]) => ({
+    reason,
+    sites: count,
+  }))
   return {
     key,
     madeEpochMs: now,
     tasks: quoted.tasks,
     budget: String(quoted.budget),
     plans: quoted.plans.map((plan, at) =>
-      planRow(plan, { at, now: beginsEpochMs ?? now, isBest: at === quoted.best })),
+      planRow(plan, { at, now: beginsEpochMs ?? now, isBest: at === quoted.best }),
+    ),
     shown: quoted.shown,
     all: quoted.all,
     sites: sites.sort((a, b) => compareBytes(a.site, b.site)),
@@ -104,8 +111,15 @@ function answerOf(quoted: Quoted, key: Hash): QuoteResponse {
 }
 
 function planRow(
-  plan: QuotedPlan, { at, now, isBest }: {
-    readonly at: number; readonly now: number; readonly isBest: boolean
+  plan: QuotedPlan,
+  {
+    at,
+    now,
+    isBest,
+  }: {
+    readonly at: number
+    readonly now: number
+    readonly isBest: boolean
   },
 ): PlanRow {
   return {

@@ -7,17 +7,24 @@ import type { Config } from '../config/config.ts'
 import { socketGate } from '../http/browser-gateway.ts'
 import { adminSocketName, socketName, startServer } from '../http/server.ts'
 import { grantAccess } from '../site/directory-access.ts'
-import type { Opened } from '../system/opened.ts'
 import type { Logger } from '../system/logger.ts'
+import type { Opened } from '../system/opened.ts'
+import { makeUsersDirectory } from '../users/users.ts'
 import { actNoter } from './admin-log.ts'
 import { endpoints } from './endpoints/table.ts'
 import type { Services } from './services.ts'
-import { makeUsersDirectory } from '../users/users.ts'
 
 /** Gives the path of the first. */
 export async function openSockets(
-  { directory, config, opened, logger }: {
-    readonly directory: string; readonly config: Config; readonly opened: Opened
+  {
+    directory,
+    config,
+    opened,
+    logger,
+  }: {
+    readonly directory: string
+    readonly config: Config
+    readonly opened: Opened
     readonly logger: Logger
   },
   node: Services,
@@ -25,11 +32,19 @@ export async function openSockets(
   const socketPath = join(directory, socketName)
   const { socketMode } = config.api
   const listen = async (path: string, mode: number, isAdmin: boolean): Promise<void> => {
-    const server = opened.add(await startServer({
-      socketPath: path, socketMode: mode, gate: socketGate({ isAdmin }), endpoints, node, logger,
-      bounds: { connectionsMax: config.limits.apiConnectionsMax },
-      logAction: actNoter(node),
-    }), (one) => one.stop())
+    const server = opened.add(
+      await startServer({
+        socketPath: path,
+        socketMode: mode,
+        gate: socketGate({ isAdmin }),
+        endpoints,
+        node,
+        logger,
+        bounds: { connectionsMax: config.limits.apiConnectionsMax },
+        logAction: actNoter(node),
+      }),
+      (one) => one.stop(),
+    )
     node.metrics.addDoor(path === socketPath ? 'socket' : 'admin', () => server.counters())
   }
   const isShared = (socketMode & 0o077) !== 0

@@ -2,27 +2,23 @@
 // checked, keeps the inputs, and asks the core.
 
 import { parseHash } from '../../protocol/base/ids.ts'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok } from '../../protocol/base/outcome.ts'
+import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { noMemberText } from '../../protocol/machine/links/directory.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
-import type { JobDocument, SignedJob } from '../../protocol/rules/jobs/job.ts'
-import { readJob } from '../../protocol/rules/jobs/job.ts'
-import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
-import { readRequest } from '../../protocol/rules/jobs/request.ts'
+import { readJob, type JobDocument, type SignedJob } from '../../protocol/rules/jobs/job.ts'
+import { readRequest, type JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { compileRank, compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
-import type { SubmitResponse } from '../http/api/jobs.ts'
-import type { ApiRefusal, ApiRefused, Reply } from '../http/refusal.ts'
-import { refused } from '../http/refusal.ts'
 import { inputsOwner, keepInputs } from '../home/home-work.ts'
+import type { SubmitResponse } from '../http/api/jobs.ts'
+import { refused, type ApiRefusal, type ApiRefused, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
+import { refusalOf, requestReasons, stagingRefusal } from '../loop/refusals.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
 import { usualNotices } from '../users/default-notifications.ts'
 import type { Users } from '../users/users.ts'
-import { refusalOf, requestReasons, stagingRefusal } from '../loop/refusals.ts'
 
 export interface SubmissionParts {
   readonly directory: string
@@ -37,7 +33,9 @@ export interface SubmissionParts {
 
 /** `alter`: a signed request with the owner's wishes, which count from the first round [JOB-13]. */
 export async function submit(
-  parts: SubmissionParts, note: string, alter?: string,
+  parts: SubmissionParts,
+  note: string,
+  alter?: string,
 ): Reply<SubmitResponse> {
   const { loop, chunks, watchers } = parts
   const job = readJob(note)
@@ -47,14 +45,17 @@ export async function submit(
     return refused(word, `${reason}: ${detail}`)
   }
   const { document, id } = job.value
-  const unproven = parts.people.whyTakenBack(document.key) ?? (parts.mustProve
-    ? parts.people.whyUnproven(document.key, document.user) : undefined)
+  const unproven =
+    parts.people.whyTakenBack(document.key) ??
+    (parts.mustProve ? parts.people.whyUnproven(document.key, document.user) : undefined)
   const { user } = document
-  const wrong = unproven ?? await parts.people.whyNotInProject(document)
-    ?? wrongDocument(parts, document)
+  const wrong =
+    unproven ?? (await parts.people.whyNotInProject(document)) ?? wrongDocument(parts, document)
   if (wrong) return wrong
-  const constraints = alter === undefined || get(loop.tables, 'jobs', id) ? ok(undefined)
-    : readConstraints(parts, job.value, alter)
+  const constraints =
+    alter === undefined || get(loop.tables, 'jobs', id)
+      ? ok(undefined)
+      : readConstraints(parts, job.value, alter)
   if (!constraints.ok) return constraints
   const inputs = parseHash(document.inputs)
   if (inputs) {
@@ -67,11 +68,15 @@ export async function submit(
       return stagingRefusal(error)
     }
   }
-  const answer = await watchers.ask((request) => loop.push({
-    kind: 'jobSubmitted', request, job: job.value,
-    ...(constraints.value && { alter: constraints.value }),
-    ...(parts.self.tellsOwners && { usual: usualNotices(parts.directory, user) }),
-  }))
+  const answer = await watchers.ask((request) =>
+    loop.push({
+      kind: 'jobSubmitted',
+      request,
+      job: job.value,
+      ...(constraints.value && { alter: constraints.value }),
+      ...(parts.self.tellsOwners && { usual: usualNotices(parts.directory, user) }),
+    }),
+  )
   if (answer.kind !== 'submitted') {
     if (!get(loop.tables, 'jobs', id)) await chunks.release(inputsOwner(id))
     return refusalOf(answer)
@@ -79,13 +84,17 @@ export async function submit(
   const allowance = parts.people.pays(document)
   const { already, obstacle } = answer
   return ok({
-    job: answer.job, already, ...(obstacle && { obstacle }), ...(allowance && { allowance }),
+    job: answer.job,
+    already,
+    ...(obstacle && { obstacle }),
+    ...(allowance && { allowance }),
   })
 }
 
 /** What the core takes for checked, beyond the form of a job; undefined: nothing is wrong. */
 export function wrongDocument(
-  { self, loop }: Pick<SubmissionParts, 'self' | 'loop'>, document: JobDocument,
+  { self, loop }: Pick<SubmissionParts, 'self' | 'loop'>,
+  document: JobDocument,
 ): ApiRefused | undefined {
   if (document.requirements !== '') {
     const compiled = compileRequirement(document.requirements)
@@ -109,7 +118,9 @@ export function wrongDocument(
 
 /** They are the owner's, for this job. */
 function readConstraints(
-  { self: { site } }: SubmissionParts, { id, document }: SignedJob, note: string,
+  { self: { site } }: SubmissionParts,
+  { id, document }: SignedJob,
+  note: string,
 ): Outcome<JobRequest, ApiRefusal> {
   const read = readRequest(note, { site, from: site, nowMs: clock.now() })
   if (!read.ok) return refused(requestReasons[read.refusal.reason], `alter: ${read.refusal.detail}`)

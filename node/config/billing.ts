@@ -3,10 +3,8 @@
 import * as v from 'valibot'
 import { parseSiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../protocol/base/outcome.ts'
-import type { MapRule } from '../../protocol/rules/jobs/users/account-map.ts'
-import { parseMapRule } from '../../protocol/rules/jobs/users/account-map.ts'
+import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import { parseMapRule, type MapRule } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { BillingRules, CreditValue } from '../../protocol/rules/jobs/users/billing-rules.ts'
 import * as fields from './fields.ts'
 import { key } from './fields.ts'
@@ -15,43 +13,58 @@ import { key } from './fields.ts'
 const noDecimals = 'BIF CLP DJF GNF ISK JPY KMF KRW PYG RWF UGX VND VUV XAF XOF XPF'.split(' ')
 const threeDecimals = 'BHD IQD JOD KWD LYD OMR TND'.split(' ')
 
-const textLines = (): fields.Field<readonly string[]> => fields.lines('lines of text', (text) =>
-  /^\P{Cc}{1,200}$/u.test(text) ? ok(text)
-    : refuse({ detail: `expected a line of 1 to 200 characters, got ${fields.describe(text)}` }))
+const textLines = (): fields.Field<readonly string[]> =>
+  fields.lines('lines of text', (text) =>
+    /^\P{Cc}{1,200}$/u.test(text)
+      ? ok(text)
+      : refuse({ detail: `expected a line of 1 to 200 characters, got ${fields.describe(text)}` }),
+  )
 
 export const billingSchema = v.object({
   credit_value: key(
     'The value of one credit in a currency, such as "0.02 EUR". Invoices then show their total ' +
       'in that currency. "none": credits only.',
-    fields.textAs('an amount with at most 6 decimals and a currency code, such as "0.02 EUR", ' +
-      'or "none"', parseCreditValue), 'none',
+    fields.textAs(
+      'an amount with at most 6 decimals and a currency code, such as "0.02 EUR", ' + 'or "none"',
+      parseCreditValue,
+    ),
+    'none',
   ),
   payment_term: key(
     "The time from the end of a month to the due date of that month's charges.",
-    fields.seconds({ min: 0, max: 3_660 * 86_400 }), '30d',
+    fields.seconds({ min: 0, max: 3_660 * 86_400 }),
+    '30d',
   ),
   note: key(
     "Lines to print on this site's invoices, such as bank details and a tax number.",
-    textLines(), [],
+    textLines(),
+    [],
   ),
   usage_format: key(
     'The format of the files that ledger.usage_records writes: "ur" (OGF Usage Record 2.0) or ' +
       '"apel" (EMI Compute Accounting Record, which APEL reads).',
-    fields.word('ur', 'apel'), 'ur',
+    fields.word('ur', 'apel'),
+    'ur',
   ),
   scheduler_accounts: key(
     'The scheduler account to which a job is charged (sbatch --account), by the first rule that ' +
       'matches, such as "a.example * physics = grid_physics". The account may contain {home} and ' +
       '{project}. With none, or without a matching rule, the default account applies.',
-    fields.lines('rules HOME USER PROJECT = ACCOUNT', parseAccountRule), [],
+    fields.lines('rules HOME USER PROJECT = ACCOUNT', parseAccountRule),
+    [],
   ),
   addresses: key(
     'The postal addresses on invoices, of this site and of others.',
-    fields.tableOf('addresses', {
-      expected: 'the name of a site',
-      ok: (name) => parseSiteName(name) !== undefined,
-      max: limits.sitesMax,
-    }, textLines()), {},
+    fields.tableOf(
+      'addresses',
+      {
+        expected: 'the name of a site',
+        ok: (name) => parseSiteName(name) !== undefined,
+        max: limits.sitesMax,
+      },
+      textLines(),
+    ),
+    {},
     { example: '"site-b.example" = ["University of B", "1 College Road", "B-Town"]' },
   ),
 })
@@ -84,6 +97,9 @@ function parseAccountRule(text: string): Outcome<MapRule, { readonly detail: str
   if (!rule.ok) return rule
   return /^(?![-.@])(?:[\w.@-]|\{home\}|\{project\}){1,64}$/.test(account)
     ? ok({ ...rule.value, account })
-    : refuse({ detail: 'expected an account of letters, digits, . _ - @, {home} and {project}, ' +
-      `or none, got ${fields.describe(account)}` })
+    : refuse({
+        detail:
+          'expected an account of letters, digits, . _ - @, {home} and {project}, ' +
+          `or none, got ${fields.describe(account)}`,
+      })
 }

@@ -5,12 +5,30 @@ import { parseTree } from './toml.ts'
 
 /** Sections, and single keys, that a running node takes over; the rest counts from a start on. */
 const liveSections = new Set([
-  'tariff', 'price', 'guests', 'market', 'credit', 'attributes', 'accounts', 'operators',
-  'queues', 'queue', 'notify', 'people', 'person', 'project', 'billing',
+  'tariff',
+  'price',
+  'guests',
+  'market',
+  'credit',
+  'attributes',
+  'accounts',
+  'operators',
+  'queues',
+  'queue',
+  'notify',
+  'people',
+  'person',
+  'project',
+  'billing',
 ])
 const liveKeys = new Set([
-  'scheduler.draining', 'scheduler.speed', 'limits.jobs_open', 'staging.keep_results',
-  'ledger.usage_records', 'limits.default_budget', 'site.time_zone',
+  'scheduler.draining',
+  'scheduler.speed',
+  'limits.jobs_open',
+  'staging.keep_results',
+  'ledger.usage_records',
+  'limits.default_budget',
+  'site.time_zone',
 ])
 
 /** Whether a running node takes over a new value of `section.key`. */
@@ -30,7 +48,8 @@ export function configChanges(before: string, after: string): ConfigChanges {
   const keys = [...new Set([...old.keys(), ...now.keys()])].toSorted()
   const changed = keys.filter((key) => old.get(key) !== now.get(key))
   return {
-    live: changed.filter(countsAtOnce), restart: changed.filter((key) => !countsAtOnce(key)),
+    live: changed.filter(countsAtOnce),
+    restart: changed.filter((key) => !countsAtOnce(key)),
   }
 }
 
@@ -38,8 +57,10 @@ function valuesOf(text: string): Map<string, string> {
   const values = new Map<string, string>()
   for (const [section, table] of Object.entries(parseTree(text))) {
     for (const [key, value] of Object.entries(table as object)) {
-      values.set(`${section}.${key}`, JSON.stringify(value, (_, one: unknown) =>
-        typeof one === 'bigint' ? String(one) : one))
+      values.set(
+        `${section}.${key}`,
+        JSON.stringify(value, (_, one: unknown) => (typeof one === 'bigint' ? String(one) : one)),
+      )
     }
   }
   return values

@@ -12,31 +12,26 @@ import { TomlError } from 'smol-toml'
 import * as v from 'valibot'
 import { clip } from '../../protocol/base/clip.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
+import { nearestFew } from '../../protocol/base/nearest.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
+import type { QueueRules } from '../../protocol/rules/jobs/queue.ts'
 import type { AccountRules } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { UsersRules } from '../../protocol/rules/jobs/users/allowance.ts'
 import type { BillingRules } from '../../protocol/rules/jobs/users/billing-rules.ts'
-import type { QueueRules } from '../../protocol/rules/jobs/queue.ts'
 import type { GuestRules } from '../../protocol/rules/market/guests.ts'
 import type { HostPrices } from '../../protocol/rules/market/prices.ts'
+import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { buildBilling } from './billing.ts'
-import type { ConsoleConfig } from './console.ts'
-import { buildConsole, consoleFaults } from './console.ts'
-import { describe, isTable } from './fields.ts'
-import { buildUsers, projectFaults } from './users.ts'
-import type { Polling } from './polling.ts'
-import { buildPolling } from './polling.ts'
+import { buildConsole, consoleFaults, type ConsoleConfig } from './console.ts'
+import { describe, isTable, type ListenAddress, type Machine } from './fields.ts'
+import { buildPolling, type Polling } from './polling.ts'
 import { buildGuests, buildPrices, priceFaults } from './prices.ts'
 import { buildQueues, queueFaults } from './queues.ts'
-import type { SchedulerConfig } from './scheduler.ts'
-import { buildScheduler, schedulerKeys, schedulerKinds } from './scheduler.ts'
-import type { ConfigRead } from './schema.ts'
-import type { ListenAddress, Machine } from './fields.ts'
-import { schemaFor, sections } from './schema.ts'
-import { nearestFew } from '../../protocol/base/nearest.ts'
-import { messageOf, Problem, codeOf } from '../system/failure.ts'
-import { openedBefore, parseTree } from './toml.ts'
+import { buildScheduler, schedulerKeys, schedulerKinds, type SchedulerConfig } from './scheduler.ts'
+import { schemaFor, sections, type ConfigRead } from './schema.ts'
 import { tomlLines } from './toml-lines.ts'
+import { openedBefore, parseTree } from './toml.ts'
+import { buildUsers, projectFaults } from './users.ts'
 
 export const configFileName = 'gridnode.toml'
 
@@ -157,11 +152,18 @@ export class ConfigProblem extends Problem {
   readonly faults: readonly ConfigFault[]
 
   constructor(file: string, faults: readonly ConfigFault[]) {
-    const lines = faults.slice(0, faultsShownMax).map(({ line, key, message }) =>
-      `  ${file}:${line}: ${key === '' ? '' : `${clip(key, 200)}: `}${clip(message, 1_000)}`)
-    const count = faults.length > faultsShownMax
-      ? `more than ${faultsShownMax} problems; the first are`
-      : faults.length === 1 ? 'a problem' : `${faults.length} problems`
+    const lines = faults
+      .slice(0, faultsShownMax)
+      .map(
+        ({ line, key, message }) =>
+          `  ${file}:${line}: ${key === '' ? '' : `${clip(key, 200)}: `}${clip(message, 1_000)}`,
+      )
+    const count =
+      faults.length > faultsShownMax
+        ? `more than ${faultsShownMax} problems; the first are`
+        : faults.length === 1
+          ? 'a problem'
+          : `${faults.length} problems`
     super('config', `the config has ${count}:\n${lines.join('\n')}`)
     this.faults = faults
   }
@@ -201,8 +203,12 @@ export function readText(path: string): string {
   } catch (cause) {
     if (cause instanceof Problem) throw cause
     if (codeOf(cause) === 'ENOENT') {
-      throw new Problem('config', `there is no site at ${dirname(path)}; make one with ` +
-        "'gridnode init', or name the right directory with --dir DIR or GRIDNODE_DIR", cause)
+      throw new Problem(
+        'config',
+        `there is no site at ${dirname(path)}; make one with ` +
+          "'gridnode init', or name the right directory with --dir DIR or GRIDNODE_DIR",
+        cause,
+      )
     }
     throw new Problem('config', `cannot read the config ${path}: ${messageOf(cause)}`, cause)
   }
@@ -251,8 +257,10 @@ function parseToml(text: string, file: string): Record<string, unknown> {
     if (!(error instanceof TomlError)) throw error
     const what = error.message.split('\n')[0]?.replace(/^Invalid TOML document: /, '') ?? ''
     const before = openedBefore(text, error.line)
-    const message = before === undefined ? `expected TOML, but at column ${error.column}: ${what}`
-      : `this section is in line ${before} already; put its keys together`
+    const message =
+      before === undefined
+        ? `expected TOML, but at column ${error.column}: ${what}`
+        : `this section is in line ${before} already; put its keys together`
     throw new ConfigProblem(file, [{ line: error.line, key: '', message }])
   }
 }
@@ -266,7 +274,9 @@ function messageFor(issue: v.BaseIssue<unknown>, path: readonly string[]): strin
 
 /** Every key that no schema names, with what may have been meant. */
 function* unknownKeys(
-  tree: Record<string, unknown>, kind: unknown, machine: Machine,
+  tree: Record<string, unknown>,
+  kind: unknown,
+  machine: Machine,
 ): Iterable<readonly [readonly string[], string]> {
   const keysOf = (section: string): readonly string[] | undefined => {
     if (section === 'scheduler') return schedulerKeys(kind, machine)
@@ -372,15 +382,21 @@ function build(read: ConfigRead): Config {
     },
     billing: buildBilling(read.billing),
     ledger: {
-      listen: read.ledger.listen, retentionSeconds: read.ledger.retention,
+      listen: read.ledger.listen,
+      retentionSeconds: read.ledger.retention,
       usageRecords: read.ledger.usage_records,
     },
     notify: {
-      run: read.notify.run, mail: read.notify.mail, mailDomains: read.notify.mail_domains,
-      site: read.notify.site, from: read.notify.from, backupAgeSecondsMax: read.notify.backup_age,
+      run: read.notify.run,
+      mail: read.notify.mail,
+      mailDomains: read.notify.mail_domains,
+      site: read.notify.site,
+      from: read.notify.from,
+      backupAgeSecondsMax: read.notify.backup_age,
     },
     metrics: {
-      listen: read.metrics.listen, tokenFile: read.metrics.token_file,
+      listen: read.metrics.listen,
+      tokenFile: read.metrics.token_file,
       peersMax: read.metrics.peers,
     },
     attributes: new Map(read.attributes),
@@ -389,7 +405,8 @@ function build(read: ConfigRead): Config {
     queues: buildQueues(read),
     people: buildUsers(read),
     staging: {
-      spoolBytesMax: staging.spool_max, keepResultsSeconds: staging.keep_results,
+      spoolBytesMax: staging.spool_max,
+      keepResultsSeconds: staging.keep_results,
       jobsDirectory: staging.jobs,
     },
     limits: {

@@ -5,12 +5,16 @@
 
 import { isIPv4, isIPv6 } from 'node:net'
 import * as v from 'valibot'
-import { parseSiteName } from '../../protocol/base/ids.ts'
+import { parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
-import type { Microcredits } from '../../protocol/base/units.ts'
 import {
-  formatBytes, formatCredits, formatDuration, parseBytes, parseCredits, parseDurationSeconds,
+  formatBytes,
+  formatCredits,
+  formatDuration,
+  parseBytes,
+  parseCredits,
+  parseDurationSeconds,
+  type Microcredits,
 } from '../../protocol/base/units.ts'
 
 export type Field<T> = v.GenericSchema<unknown, T>
@@ -37,21 +41,28 @@ export function wanted<T>(means: string, value: Field<T>, notes: MoreNotes = {})
 
 /** A key with a default, which is written as in the file. */
 export function key<T>(
-  means: string, value: Field<T>, byDefault: NonNullable<unknown>, notes: MoreNotes = {},
+  means: string,
+  value: Field<T>,
+  byDefault: NonNullable<unknown>,
+  notes: MoreNotes = {},
 ): Field<T> {
   return v.optional(wanted(means, value, notes), byDefault) as Field<T>
 }
 
 /** A key without a default. */
 export function openKey<T>(
-  means: string, value: Field<T>, notes: Required<MoreNotes>,
+  means: string,
+  value: Field<T>,
+  notes: Required<MoreNotes>,
 ): Field<T | undefined> {
   return v.optional(wanted(means, value, notes)) as Field<T | undefined>
 }
 
 /** `parse` gives the value, or undefined when `input` is not what `expected` says. */
 function field<T>(
-  expected: string, parse: (input: unknown) => T | undefined, takes = expected,
+  expected: string,
+  parse: (input: unknown) => T | undefined,
+  takes = expected,
 ): Field<T> {
   return v.pipe(
     v.unknown(),
@@ -98,23 +109,26 @@ function inRange<T extends number | bigint>(value: T, min: T, max: T): T | undef
 
 export function siteName(): Field<SiteName> {
   return field('a name of lower-case letters, digits, - and ., such as "site-a.example"', (input) =>
-    typeof input === 'string' ? parseSiteName(input) : undefined)
+    typeof input === 'string' ? parseSiteName(input) : undefined,
+  )
 }
 
 /** '' is nobody. */
 export function siteOrNobody(): Field<SiteName | ''> {
   return field('the name of a site, such as "c.example", or "" for nobody', (input) =>
-    input === '' ? '' : typeof input === 'string' ? parseSiteName(input) : undefined)
+    input === '' ? '' : typeof input === 'string' ? parseSiteName(input) : undefined,
+  )
 }
 
 export function text(expected: string, pattern: RegExp): Field<string> {
   return field(expected, (input) =>
-    typeof input === 'string' && pattern.test(input) ? input : undefined)
+    typeof input === 'string' && pattern.test(input) ? input : undefined,
+  )
 }
 
 /** Something else that is written as a text. */
 export function textAs<T>(expected: string, parse: (text: string) => T | undefined): Field<T> {
-  return field(expected, (input) => typeof input === 'string' ? parse(input) : undefined)
+  return field(expected, (input) => (typeof input === 'string' ? parse(input) : undefined))
 }
 
 export function word<const Word extends string>(...words: readonly Word[]): Field<Word> {
@@ -123,42 +137,58 @@ export function word<const Word extends string>(...words: readonly Word[]): Fiel
 }
 
 export function integer(range: { readonly min: number; readonly max: number }): Field<number> {
-  return field(`a whole number from ${range.min} to ${range.max}`, (input) => {
-    if (typeof input === 'number' && !Number.isInteger(input)) return undefined
-    if (typeof input !== 'number' && typeof input !== 'bigint') return undefined
-    return inRange(Number(input), range.min, range.max)
-  }, `${range.min} to ${range.max}`)
+  return field(
+    `a whole number from ${range.min} to ${range.max}`,
+    (input) => {
+      if (typeof input === 'number' && !Number.isInteger(input)) return undefined
+      if (typeof input !== 'number' && typeof input !== 'bigint') return undefined
+      return inRange(Number(input), range.min, range.max)
+    },
+    `${range.min} to ${range.max}`,
+  )
 }
 
 /** Thousandths from a number such as `1.25`. */
 export function permille(range: { readonly min: number; readonly max: number }): Field<number> {
   const [least, most] = [range.min / 1_000, range.max / 1_000]
-  return field(`a number from ${least} to ${most} with at most 3 decimals`, (input) => {
-    if (typeof input !== 'number' && typeof input !== 'bigint') return undefined
-    const scaled = Number(input) * 1_000
-    const rounded = Math.round(scaled)
-    if (!(Math.abs(scaled - rounded) < 1e-6)) return undefined
-    return inRange(rounded, range.min, range.max)
-  }, `${least} to ${most}`)
+  return field(
+    `a number from ${least} to ${most} with at most 3 decimals`,
+    (input) => {
+      if (typeof input !== 'number' && typeof input !== 'bigint') return undefined
+      const scaled = Number(input) * 1_000
+      const rounded = Math.round(scaled)
+      if (!(Math.abs(scaled - rounded) < 1e-6)) return undefined
+      return inRange(rounded, range.min, range.max)
+    },
+    `${least} to ${most}`,
+  )
 }
 
 export function seconds(range: { readonly min: number; readonly max: number }): Field<number> {
   const bounds = `${formatDuration(range.min)} to ${formatDuration(range.max)}`
-  return field(`a time with its unit such as "10m" or "1h30m", from ${bounds}`, (input) => {
-    const value = typeof input === 'string' ? parseDurationSeconds(input) : undefined
-    return value === undefined ? undefined : inRange(value, range.min, range.max)
-  }, bounds)
+  return field(
+    `a time with its unit such as "10m" or "1h30m", from ${bounds}`,
+    (input) => {
+      const value = typeof input === 'string' ? parseDurationSeconds(input) : undefined
+      return value === undefined ? undefined : inRange(value, range.min, range.max)
+    },
+    bounds,
+  )
 }
 
 export function milliseconds(range: { readonly min: number; readonly max: number }): Field<number> {
   const bounds = `${formatMilliseconds(range.min)} to ${formatMilliseconds(range.max)}`
-  return field(`a time with its unit such as "500ms" or "2s", from ${bounds}`, (input) => {
-    if (typeof input !== 'string') return undefined
-    const short = /^([0-9]{1,9})\s*ms$/.exec(input.trim())
-    const whole = parseDurationSeconds(input)
-    const value = short ? Number(short[1]) : whole === undefined ? undefined : whole * 1_000
-    return value === undefined ? undefined : inRange(value, range.min, range.max)
-  }, bounds)
+  return field(
+    `a time with its unit such as "500ms" or "2s", from ${bounds}`,
+    (input) => {
+      if (typeof input !== 'string') return undefined
+      const short = /^([0-9]{1,9})\s*ms$/.exec(input.trim())
+      const whole = parseDurationSeconds(input)
+      const value = short ? Number(short[1]) : whole === undefined ? undefined : whole * 1_000
+      return value === undefined ? undefined : inRange(value, range.min, range.max)
+    },
+    bounds,
+  )
 }
 
 function formatMilliseconds(value: number): string {
@@ -167,30 +197,42 @@ function formatMilliseconds(value: number): string {
 
 export function bytes(range: { readonly min: number; readonly max: number }): Field<number> {
   const bounds = `${formatBytes(range.min)} to ${formatBytes(range.max)}`
-  return field(`a size with its unit such as "4GiB", from ${bounds}`, (input) => {
-    const value = typeof input === 'string' ? parseBytes(input) : undefined
-    return value === undefined ? undefined : inRange(value, range.min, range.max)
-  }, bounds)
+  return field(
+    `a size with its unit such as "4GiB", from ${bounds}`,
+    (input) => {
+      const value = typeof input === 'string' ? parseBytes(input) : undefined
+      return value === undefined ? undefined : inRange(value, range.min, range.max)
+    },
+    bounds,
+  )
 }
 
 /** Money; the unit has to be there, so that nobody takes credits for millionths of them. */
 export function credits(max: bigint): Field<Microcredits> {
-  return field(`an amount such as "12.5 cr", at most ${formatCredits(max)}`, (input) => {
-    if (typeof input !== 'string' || !/cr(edits?)?\s*$/.test(input)) return undefined
-    const value = parseCredits(input)
-    return value === undefined ? undefined : inRange(value, 0n as Microcredits, max as Microcredits)
-  }, 'an amount')
+  return field(
+    `an amount such as "12.5 cr", at most ${formatCredits(max)}`,
+    (input) => {
+      if (typeof input !== 'string' || !/cr(edits?)?\s*$/.test(input)) return undefined
+      const value = parseCredits(input)
+      return value === undefined
+        ? undefined
+        : inRange(value, 0n as Microcredits, max as Microcredits)
+    },
+    'an amount',
+  )
 }
 
 /** The mode of the socket: for the owner, or for the owner's group as well; never for others. */
 export function socketMode(): Field<number> {
   return field('"0600" (owner only) or "0660" (owner and group)', (input) =>
-    input === '0600' ? 0o600 : input === '0660' ? 0o660 : undefined)
+    input === '0600' ? 0o600 : input === '0660' ? 0o660 : undefined,
+  )
 }
 
 export function absolutePath(): Field<string> {
   return field('an absolute path such as "/etc/slurm/slurm.conf"', (input) =>
-    typeof input === 'string' && /^\/[^\u0000]{0,4000}$/.test(input) ? input : undefined)
+    typeof input === 'string' && /^\/[^\u0000]{0,4000}$/.test(input) ? input : undefined,
+  )
 }
 
 export function absolutePaths(): Field<readonly string[]> {
@@ -230,8 +272,9 @@ export function argumentList(): Field<readonly string[]> {
   return field('a list of options such as ["--account=grid"]', (input) => {
     if (!Array.isArray(input) || input.length > 64) return undefined
     const list: readonly unknown[] = input
-    const fits = list.every((one) =>
-      typeof one === 'string' && /^--?[^\u0000\n]{1,1000}$/.test(one))
+    const fits = list.every(
+      (one) => typeof one === 'string' && /^--?[^\u0000\n]{1,1000}$/.test(one),
+    )
     return fits ? (list as readonly string[]) : undefined
   })
 }
@@ -248,9 +291,10 @@ export function words(what: string): Field<readonly string[]> {
 
 /** TCP multiaddrs. A node listens on an IP address and can announce a name too. */
 export function addresses(use: 'listen' | 'announce'): Field<readonly string[]> {
-  const examples = use === 'listen'
-    ? '"/ip4/0.0.0.0/tcp/7700" or "/ip6/::/tcp/7700"'
-    : '"/dns/site-a.example/tcp/7700" or "/ip4/192.0.2.7/tcp/7700"'
+  const examples =
+    use === 'listen'
+      ? '"/ip4/0.0.0.0/tcp/7700" or "/ip6/::/tcp/7700"'
+      : '"/dns/site-a.example/tcp/7700" or "/ip4/192.0.2.7/tcp/7700"'
   const least = use === 'listen' ? 1 : 0
   return v.pipe(
     v.unknown(),
@@ -285,7 +329,8 @@ const linesMax = 10_000
 
 /** A list of lines that `parse` reads one by one. */
 export function lines<T>(
-  what: string, parse: (line: string) => Outcome<T, { readonly detail: string }>,
+  what: string,
+  parse: (line: string) => Outcome<T, { readonly detail: string }>,
 ): Field<readonly T[]> {
   return v.pipe(
     v.unknown(),
@@ -324,7 +369,8 @@ function placeIn(input: Record<string, unknown>, key: string): v.IssuePathItem {
 
 /** A section of its own, such as `[queue.NAME]`; each fault is said of the key that it is about. */
 export function section<const Entries extends v.ObjectEntries>(
-  title: string, schema: v.StrictObjectSchema<Entries, undefined>,
+  title: string,
+  schema: v.StrictObjectSchema<Entries, undefined>,
 ): Field<v.InferOutput<typeof schema>> {
   return v.pipe(
     v.unknown(),
@@ -340,8 +386,10 @@ export function section<const Entries extends v.ObjectEntries>(
       for (const { type, path, message } of read.issues) {
         const name = String(path?.[0]?.key)
         const hint = isTable(input[name]) ? quotingHint : ''
-        const what = type === 'strict_object' && !keys.includes(name)
-          ? `unknown key; expected one of ${keys.join(', ')}${hint}` : message
+        const what =
+          type === 'strict_object' && !keys.includes(name)
+            ? `unknown key; expected one of ${keys.join(', ')}${hint}`
+            : message
         addIssue({ message: what, path: [placeIn(input, name)] })
       }
       return NEVER
@@ -353,7 +401,9 @@ export function section<const Entries extends v.ObjectEntries>(
 export function tableOf<T>(
   what: string,
   key: {
-    readonly expected: string; readonly ok: (key: string) => boolean; readonly max: number
+    readonly expected: string
+    readonly ok: (key: string) => boolean
+    readonly max: number
     /** The limit to report, if a later check enforces a lower one than `max`. */
     readonly limit?: number
   },

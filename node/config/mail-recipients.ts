@@ -10,7 +10,8 @@ export interface Recipients {
  * @param domains empty if the site sends no mail
  */
 export function recipientsOf(
-  { user, to }: { readonly user: string; readonly to: string }, domains: readonly string[],
+  { user, to }: { readonly user: string; readonly to: string },
+  domains: readonly string[],
 ): Recipients {
   if (to === '') {
     return { accepted: domains.slice(0, 1).map((domain) => `${user}@${domain}`), rejected: [] }
@@ -22,6 +23,7 @@ export function recipientsOf(
 }
 
 export function mailRuleText(domains: readonly string[]): string {
-  return domains.length === 0 ? 'this site sends no mail'
+  return domains.length === 0
+    ? 'this site sends no mail'
     : `this site sends mail only to addresses in ${domains.join(', ')}`
 }

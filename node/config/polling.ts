@@ -18,19 +18,22 @@ export const pollingKeys = {
   poll_interval: key(
     "How often the scheduler is queried for this site's tasks while none starts or ends. Starts " +
       "and ends are seen at once, in the task's directory.",
-    interval(), '30s',
+    interval(),
+    '30s',
   ),
   capacity_interval: key(
     'How often the scheduler is queried for nodes, licenses and the queue length while no task ' +
       'of this site starts or ends.',
-    interval(), '30s',
+    interval(),
+    '30s',
   ),
 }
 
 /** The embedded executor has neither key: a query costs it nothing. */
-export function buildPolling(
-  read: { readonly poll_interval?: number; readonly capacity_interval?: number },
-): Polling {
+export function buildPolling(read: {
+  readonly poll_interval?: number
+  readonly capacity_interval?: number
+}): Polling {
   const { poll_interval: tasks, capacity_interval: capacity } = read
   if (tasks === undefined || capacity === undefined) {
     return { busyMs: 1_000, tasksMs: 1_000, capacityMs: 5_000 }

@@ -3,21 +3,21 @@
 
 import * as v from 'valibot'
 import { encode } from '../../protocol/base/encoding.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
-import { parseSiteName } from '../../protocol/base/ids.ts'
+import { parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
 import { unshape } from '../../protocol/base/shape.ts'
-import type { Microcredits } from '../../protocol/base/units.ts'
-import { formatBytes, microcreditsMax } from '../../protocol/base/units.ts'
+import { formatBytes, microcreditsMax, type Microcredits } from '../../protocol/base/units.ts'
 import type { GuestRules } from '../../protocol/rules/market/guests.ts'
-import type { HostPriceRow, HostPrices } from '../../protocol/rules/market/prices.ts'
 import {
-  otherwiseName, priceLimits, priceNamePattern,
+  otherwiseName,
+  priceLimits,
+  priceNamePattern,
+  type HostPriceRow,
+  type HostPrices,
 } from '../../protocol/rules/market/prices.ts'
 import * as fields from './fields.ts'
 import { key, openKey, wanted } from './fields.ts'
-import type { ZoneRead } from './queues.ts'
-import { buildZone, hoursField } from './queues.ts'
+import { buildZone, hoursField, type ZoneRead } from './queues.ts'
 import type { SchedulerKind } from './scheduler.ts'
 
 const yearSeconds = 366 * 86_400
@@ -27,37 +27,46 @@ const amount = (): fields.Field<Microcredits> => fields.credits(microcreditsMax)
 
 const homes = fields.lines('names of sites', (text) => {
   const site = parseSiteName(text)
-  return site ? ok(site) : refuse({
-    detail: `expected the name of a site, got ${JSON.stringify(text)}`,
-  })
+  return site
+    ? ok(site)
+    : refuse({
+        detail: `expected the name of a site, got ${JSON.stringify(text)}`,
+      })
 })
 
 export const priceSchema = v.strictObject({
   hours: key(
     'When it counts, such as "mon-fri 18:00-08:00" or "sat,sun", in site.time_zone.',
-    hoursField(), [], { otherwise: 'always' },
+    hoursField(),
+    [],
+    { otherwise: 'always' },
   ),
   whole_walltime: key(
     'Only for tasks whose whole walltime lies in these hours. Otherwise the time of the bid ' +
       'decides, however long the task runs.',
-    fields.flag(), false,
+    fields.flag(),
+    false,
   ),
   homes: key('The sites whose jobs it is for.', homes, [], { otherwise: 'all sites' }),
   gpus: openKey(
-    'Only for tasks with graphics processors (true) or without (false).', fields.flag(),
+    'Only for tasks with graphics processors (true) or without (false).',
+    fields.flag(),
     { otherwise: 'both', example: 'true' },
   ),
   memory_min: openKey(
     'Only for tasks that ask for so much memory.',
-    fields.bytes({ min: mebibyte, max: 2 ** 52 }), { otherwise: 'any', example: '"256GiB"' },
+    fields.bytes({ min: mebibyte, max: 2 ** 52 }),
+    { otherwise: 'any', example: '"256GiB"' },
   ),
   cores_min: openKey(
-    'Only for tasks that ask for so many cores.', fields.integer({ min: 1, max: 65_536 }),
+    'Only for tasks that ask for so many cores.',
+    fields.integer({ min: 1, max: 65_536 }),
     { otherwise: 'any', example: '32' },
   ),
   walltime_max: openKey(
     'Only for tasks that ask for at most so much time.',
-    fields.seconds({ min: 1, max: yearSeconds }), { otherwise: 'any', example: '"1h"' },
+    fields.seconds({ min: 1, max: yearSeconds }),
+    { otherwise: 'any', example: '"1h"' },
   ),
   queue: openKey(
     "A queue of this site's own scheduler: tasks at this price run there. It is for what a node " +
@@ -66,18 +75,21 @@ export const priceSchema = v.strictObject({
     { otherwise: 'where tasks go that pay by [tariff]', example: '"bigmem"' },
   ),
   task: openKey('What a task pays for its start.', amount(), { ...asTariff, example: '"0 cr"' }),
-  core_hour: openKey(
-    'What it pays for an hour of a core.', amount(), { ...asTariff, example: '"1 cr"' },
-  ),
-  gib_hour: openKey(
-    'What it pays for an hour of a GiB of memory.', amount(), { ...asTariff, example: '"0 cr"' },
-  ),
-  gpu_hour: openKey(
-    'What it pays for an hour of a graphics processor.', amount(),
-    { ...asTariff, example: '"12 cr"' },
-  ),
+  core_hour: openKey('What it pays for an hour of a core.', amount(), {
+    ...asTariff,
+    example: '"1 cr"',
+  }),
+  gib_hour: openKey('What it pays for an hour of a GiB of memory.', amount(), {
+    ...asTariff,
+    example: '"0 cr"',
+  }),
+  gpu_hour: openKey('What it pays for an hour of a graphics processor.', amount(), {
+    ...asTariff,
+    example: '"12 cr"',
+  }),
   load_factor_max: openKey(
-    'So many times that when the site is full.', fields.permille({ min: 1_000, max: 1_000_000 }),
+    'So many times that when the site is full.',
+    fields.permille({ min: 1_000, max: 1_000_000 }),
     { ...asTariff, example: '1' },
   ),
 })
@@ -89,10 +101,16 @@ export const priceSections = {
   price: wanted(
     'The price list: prices for certain hours, sites or tasks, each with a section [price.NAME]. ' +
       'The first that matches counts, in the order of the file, and else [tariff].',
-    fields.tableOf('prices', {
-      expected: 'a name of a-z, 0-9 and - that begins with a letter', max: namesRead,
-      limit: priceLimits.rows, ok: (one) => priceNamePattern.test(one),
-    }, fields.section('price.NAME', priceSchema)),
+    fields.tableOf(
+      'prices',
+      {
+        expected: 'a name of a-z, 0-9 and - that begins with a letter',
+        max: namesRead,
+        limit: priceLimits.rows,
+        ok: (one) => priceNamePattern.test(one),
+      },
+      fields.section('price.NAME', priceSchema),
+    ),
   ),
 }
 
@@ -100,11 +118,14 @@ export const guestsSection = v.object({
   hours: key(
     'When jobs of other sites may run here, such as "mon-fri 18:00-08:00", in site.time_zone. ' +
       'Only tasks whose whole walltime ends in time are taken.',
-    hoursField(), [], { otherwise: 'always' },
+    hoursField(),
+    [],
+    { otherwise: 'always' },
   ),
   cores: key(
     'On how many cores, all of them together. 0: no limit.',
-    fields.integer({ min: 0, max: 10_000_000 }), 0,
+    fields.integer({ min: 0, max: 10_000_000 }),
+    0,
   ),
 })
 
@@ -134,9 +155,7 @@ export interface PricesRead extends ZoneRead {
 }
 
 /** The rows before `[tariff]`, which is the last. */
-export function buildPrices(
-  { price, tariff, ...zone }: Omit<PricesRead, 'scheduler'>,
-): HostPrices {
+export function buildPrices({ price, tariff, ...zone }: Omit<PricesRead, 'scheduler'>): HostPrices {
   const { offsetMinutes, offsetChanges, timeZone } = buildZone(zone)
   return {
     offset_minutes: offsetMinutes,
@@ -171,8 +190,10 @@ function rowOf(name: string, read: RowRead, tariff: PricesRead['tariff']): HostP
   }
 }
 
-const withoutQueues: Partial<Record<SchedulerKind, string>> =
-  { embedded: 'the embedded executor', htcondor: 'HTCondor' }
+const withoutQueues: Partial<Record<SchedulerKind, string>> = {
+  embedded: 'the embedded executor',
+  htcondor: 'HTCondor',
+}
 
 /** What is wrong with rows that are each right by themselves. */
 export function* priceFaults(read: PricesRead): Iterable<readonly [readonly string[], string]> {
@@ -188,7 +209,10 @@ export function* priceFaults(read: PricesRead): Iterable<readonly [readonly stri
     if (row.queue !== undefined && noQueues !== undefined) {
       yield [['price', name, 'queue'], `${noQueues} has no queues`]
     }
-    for (const [what, most] of [['hours', hoursPerRow], ['homes', homesPerRow]] as const) {
+    for (const [what, most] of [
+      ['hours', hoursPerRow],
+      ['homes', homesPerRow],
+    ] as const) {
       if (row[what].length <= most) continue
       yield [['price', name, what], `expected at most ${most}, got ${row[what].length}`]
     }
@@ -198,6 +222,9 @@ export function* priceFaults(read: PricesRead): Iterable<readonly [readonly stri
   const { offset_minutes, rows: built } = buildPrices(read)
   const size = Buffer.byteLength(encode(unshape({ offset_minutes, rows: built })))
   if (size <= bytes) return
-  yield [['price'], `the list takes ${formatBytes(size)} in offers, at most ` +
-    `${formatBytes(bytes)}; give rows shorter names or fewer homes`]
+  yield [
+    ['price'],
+    `the list takes ${formatBytes(size)} in offers, at most ` +
+      `${formatBytes(bytes)}; give rows shorter names or fewer homes`,
+  ]
 }

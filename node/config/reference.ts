@@ -4,12 +4,11 @@
 import * as v from 'valibot'
 import { countsAtOnce } from './changes.ts'
 import type { KeyNotes, Machine } from './fields.ts'
-import { userSchema, projectSchema } from './users.ts'
 import { priceSchema } from './prices.ts'
 import { queueSchema } from './queues.ts'
-import { schedulerKinds } from './scheduler.ts'
-import type { SchedulerKind } from './scheduler.ts'
+import { schedulerKinds, type SchedulerKind } from './scheduler.ts'
 import { schemaFor } from './schema.ts'
+import { projectSchema, userSchema } from './users.ts'
 
 export interface ConfigKey extends KeyNotes {
   readonly section: string
@@ -28,7 +27,10 @@ const anyMachine: Machine = { cores: 1, memoryBytes: 2 ** 30 }
 
 /** Sections whose tables the administrator names, such as `[queue.NAME]`. */
 const named: Readonly<Record<string, v.GenericSchema>> = {
-  price: priceSchema, queue: queueSchema, person: userSchema, project: projectSchema,
+  price: priceSchema,
+  queue: queueSchema,
+  person: userSchema,
+  project: projectSchema,
 }
 
 /** In the order of the file that init writes; those of a queue in the section `queue.NAME`. */
@@ -40,7 +42,7 @@ export function configKeys(machine: Machine = anyMachine): readonly ConfigKey[] 
       for (const key of keysOf(section, schema.wrapped)) {
         const path = `${section}.${key.name}`
         if (!keys.has(path)) keys.set(path, key)
-        kindsOf.set(path, [...kindsOf.get(path) ?? [], kind])
+        kindsOf.set(path, [...(kindsOf.get(path) ?? []), kind])
       }
     }
   }
@@ -61,11 +63,15 @@ function keysOf(section: string, schema: v.GenericSchema): ConfigKey[] {
 }
 
 function keyOf(section: string, name: string, schema: v.GenericSchema): ConfigKey {
-  const { wrapped = schema, default: byDefault } =
-    schema as { readonly wrapped?: v.GenericSchema; readonly default?: unknown }
+  const { wrapped = schema, default: byDefault } = schema as {
+    readonly wrapped?: v.GenericSchema
+    readonly default?: unknown
+  }
   return {
-    ...v.getMetadata(wrapped) as unknown as KeyNotes,
-    section, name, live: countsAtOnce(`${section}.${name}`),
+    ...(v.getMetadata(wrapped) as unknown as KeyNotes),
+    section,
+    name,
+    live: countsAtOnce(`${section}.${name}`),
     byDefault: byDefault === undefined ? undefined : JSON.stringify(byDefault),
   }
 }
@@ -98,8 +104,11 @@ export const configFormat =
 
 /** What counts when the key is left out; '' for a table, which is then empty. */
 export function defaultText({ otherwise, byDefault, table }: ConfigKey): string {
-  return table ? '' : byDefault === undefined && otherwise === undefined
-    ? 'has to be there' : `default ${otherwise ?? byDefault}`
+  return table
+    ? ''
+    : byDefault === undefined && otherwise === undefined
+      ? 'has to be there'
+      : `default ${otherwise ?? byDefault}`
 }
 
 /** Lines of at most `columns`, each after `margin`. */

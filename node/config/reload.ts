@@ -1,16 +1,13 @@
 // `gridnode reload`: the config is read again while the node runs. What is wrong with it is said
 // and changes nothing; what can count at once does, the rest is named.
 
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
-import type { Config } from './config.ts'
-import { localMachine, parseConfig, readText } from './config.ts'
-import type { ConfigChanges } from './changes.ts'
-import { configChanges } from './changes.ts'
 import type { Loop } from '../loop/loop.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
+import { configChanges, type ConfigChanges } from './changes.ts'
+import { localMachine, parseConfig, readText, type Config } from './config.ts'
 import { settingsOf } from './settings.ts'
 
 export interface Reloading {

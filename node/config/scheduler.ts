@@ -1,15 +1,14 @@
 // The section [scheduler]: its keys depend on its `kind`. A key is told of here and nowhere else.
 
 import * as v from 'valibot'
-import * as fields from './fields.ts'
-import { key, openKey, wanted } from './fields.ts'
-import type { Machine } from './fields.ts'
-import { pollingKeys } from './polling.ts'
 import type { TaskLimits } from '../scheduler/embedded/isolation.ts'
 import type { GridEngineConfig } from '../scheduler/grid-engine/driver.ts'
 import type { HtcondorConfig } from '../scheduler/htcondor/driver.ts'
 import type { LsfConfig } from '../scheduler/lsf/driver.ts'
 import type { PbsConfig } from '../scheduler/pbs/driver.ts'
+import * as fields from './fields.ts'
+import { key, openKey, wanted, type Machine } from './fields.ts'
+import { pollingKeys } from './polling.ts'
 
 /** Runs jobs on this machine. */
 export interface EmbeddedConfig {
@@ -60,7 +59,13 @@ export type OtherConfig = { readonly speedPermille: number } & (
 export type SchedulerConfig = EmbeddedConfig | SlurmConfig | OtherConfig
 
 export const schedulerKinds = [
-  'embedded', 'slurm', 'grid-engine', 'pbs', 'torque', 'lsf', 'htcondor',
+  'embedded',
+  'slurm',
+  'grid-engine',
+  'pbs',
+  'torque',
+  'lsf',
+  'htcondor',
 ] as const
 export type SchedulerKind = (typeof schedulerKinds)[number]
 
@@ -72,12 +77,14 @@ const shared = {
   kind: wanted(kindMeans, fields.word(...schedulerKinds)),
   draining: key(
     "Finish what is here and take no new work, also not from this site's own users.",
-    fields.flag(), false,
+    fields.flag(),
+    false,
   ),
   speed: key(
     'How fast a core is, against the reference core of 1. Estimates of when a task ends scale ' +
       'with it and expressions can ask for it. Prices and walltimes do not.',
-    fields.permille({ min: 1, max: 1_000_000 }), 1,
+    fields.permille({ min: 1, max: 1_000_000 }),
+    1,
   ),
 }
 
@@ -85,42 +92,50 @@ export function embeddedSchema(machine: Machine) {
   return v.object({
     ...shared,
     kind: key(kindMeans, fields.word(...schedulerKinds), 'embedded'),
-    cores: key(
-      'Cores that jobs may use.', fields.integer({ min: 1, max: 65_536 }), machine.cores,
-      { otherwise: 'all' },
-    ),
+    cores: key('Cores that jobs may use.', fields.integer({ min: 1, max: 65_536 }), machine.cores, {
+      otherwise: 'all',
+    }),
     memory: key(
-      'Memory that jobs may use.', fields.bytes({ min: 2 ** 20, max: 1_024 * tebibyte }),
-      sizeText(machine.memoryBytes), { otherwise: 'three quarters' },
+      'Memory that jobs may use.',
+      fields.bytes({ min: 2 ** 20, max: 1_024 * tebibyte }),
+      sizeText(machine.memoryBytes),
+      { otherwise: 'three quarters' },
     ),
     walltime_max: key(
       'The longest walltime. \'gridnode init\' sets it to "7d".',
-      fields.seconds({ min: 1, max: yearSeconds }), '24h',
+      fields.seconds({ min: 1, max: yearSeconds }),
+      '24h',
     ),
     sandbox: key(
       'What a task sees of this machine. With bubblewrap it sees the system read-only, its own ' +
         'directory, a /tmp of its own, no home directories and nothing of the node. "auto": so, ' +
         'if bubblewrap works here. "none": all that its account sees.',
-      fields.word('auto', 'bubblewrap', 'none'), 'auto',
+      fields.word('auto', 'bubblewrap', 'none'),
+      'auto',
     ),
     sandbox_view: key(
       'Which files a task in the sandbox can read. "system": /usr, /etc, /opt, the usual ' +
         'software directories such as /apps and /cvmfs, and sandbox_show. "all": also all other ' +
         "file systems, with any copy of the site's keys there. 'gridnode init' sets \"system\".",
-      fields.word('system', 'all'), 'all',
+      fields.word('system', 'all'),
+      'all',
     ),
     sandbox_show: key(
       'Directories that the sandbox hides and tasks may read all the same, such as software in ' +
         '/home.',
-      fields.absolutePaths(), [],
+      fields.absolutePaths(),
+      [],
     ),
     sandbox_network: key('Whether a task in the sandbox has a network.', fields.flag(), true),
     processes_max: key(
       'How many processes and threads a task may have at once.',
-      fields.integer({ min: 64, max: 4_194_304 }), 10_000,
+      fields.integer({ min: 64, max: 4_194_304 }),
+      10_000,
     ),
     open_files_max: key(
-      'How many files a process may have open.', fields.integer({ min: 64, max: 2 ** 30 }), 65_536,
+      'How many files a process may have open.',
+      fields.integer({ min: 64, max: 2 ** 30 }),
+      65_536,
     ),
     file_max: openKey(
       'The largest file that a task may write.',
@@ -138,12 +153,13 @@ function sizeText(bytes: number): string {
 const name = (expected: string): fields.Field<string> =>
   fields.text(expected, /^[A-Za-z0-9][A-Za-z0-9_.:@-]{0,127}$/)
 const found = 'what the commands find'
-const queueMeans = 'The queue of tasks that name none. For grid-engine and lsf also several with '
-  + 'commas: each task goes to those that allow it.'
-const queue = openKey(
-  queueMeans, name('the name of a queue'),
-  { otherwise: "the scheduler's default", example: '"all.q"' },
-)
+const queueMeans =
+  'The queue of tasks that name none. For grid-engine and lsf also several with ' +
+  'commas: each task goes to those that allow it.'
+const queue = openKey(queueMeans, name('the name of a queue'), {
+  otherwise: "the scheduler's default",
+  example: '"all.q"',
+})
 const severalQueues = openKey(
   queueMeans,
   fields.text(
@@ -155,11 +171,11 @@ const severalQueues = openKey(
 const gpus = key('Whether there are graphics processors.', fields.flag(), false)
 const licenses = key(
   'Licences that the scheduler counts. Torque has none.',
-  fields.words('names of licences such as ["solver"]'), [],
+  fields.words('names of licences such as ["solver"]'),
+  [],
 )
-const port = (variable: string, example: string) => openKey(
-  variable, fields.integer({ min: 1, max: 65_535 }), { otherwise: found, example },
-)
+const port = (variable: string, example: string) =>
+  openKey(variable, fields.integer({ min: 1, max: 65_535 }), { otherwise: found, example })
 const conf = openKey(
   'For slurm SLURM_CONF, for lsf the directory of lsf.conf, for htcondor CONDOR_CONFIG.',
   fields.absolutePath(),
@@ -170,26 +186,29 @@ const argumentsMean =
 
 const batch = {
   ...shared,
-  bin: openKey(
-    "Where the scheduler's commands are.", fields.absolutePath(),
-    { otherwise: 'the PATH', example: '"/usr/bin"' },
-  ),
+  bin: openKey("Where the scheduler's commands are.", fields.absolutePath(), {
+    otherwise: 'the PATH',
+    example: '"/usr/bin"',
+  }),
   arguments: key(argumentsMean, fields.words('options such as ["-A", "grid"]'), []),
   memory_enforced: key(
     'Whether the scheduler ends jobs that use more memory than they asked for.',
-    fields.flag(), false,
+    fields.flag(),
+    false,
   ),
   ...pollingKeys,
   job_worklife: key(
     'How long after its start a job of an array goes on with further tasks of the array. The ' +
       'scheduler is asked for so much more time. "0s": each task has a job of its own.',
-    fields.seconds({ min: 0, max: 86_400 }), '1m',
+    fields.seconds({ min: 0, max: 86_400 }),
+    '1m',
   ),
   bubblewrap: key(
     'Whether every compute node has bubblewrap and lets jobs use it. Only then jobs of sbatch, ' +
       "qsub and bsub ('gridnode compat') run here, whose tasks see the directory where they were " +
       'submitted.',
-    fields.flag(), false,
+    fields.flag(),
+    false,
   ),
 }
 
@@ -210,13 +229,16 @@ const complexes = fields.words('names of complexes such as ["gpu"]')
 const complex = name('the name of a complex')
 
 const gridEngineSchema = v.object({
-  ...batch, queue: severalQueues,
-  root: openKey(
-    'SGE_ROOT.', fields.absolutePath(), { otherwise: found, example: '"/var/lib/gridengine"' },
-  ),
-  cell: openKey(
-    'SGE_CELL.', name('the name of a cell'), { otherwise: found, example: '"default"' },
-  ),
+  ...batch,
+  queue: severalQueues,
+  root: openKey('SGE_ROOT.', fields.absolutePath(), {
+    otherwise: found,
+    example: '"/var/lib/gridengine"',
+  }),
+  cell: openKey('SGE_CELL.', name('the name of a cell'), {
+    otherwise: found,
+    example: '"default"',
+  }),
   qmaster_port: port('SGE_QMASTER_PORT.', '6444'),
   execd_port: port('SGE_EXECD_PORT.', '6445'),
   parallel_environment: openKey(
@@ -224,36 +246,48 @@ const gridEngineSchema = v.object({
     name('the name of a parallel environment'),
     { otherwise: 'none, and a task has one core', example: '"smp"' },
   ),
-  memory_complex: openKey(
-    'The complex by which memory is asked for.', complex,
-    { otherwise: 'none', example: '"h_vmem"' },
-  ),
-  gpu_complex: openKey(
-    'The complex that counts graphics processors.', complex,
-    { otherwise: 'none', example: '"gpu"' },
-  ),
+  memory_complex: openKey('The complex by which memory is asked for.', complex, {
+    otherwise: 'none',
+    example: '"h_vmem"',
+  }),
+  gpu_complex: openKey('The complex that counts graphics processors.', complex, {
+    otherwise: 'none',
+    example: '"gpu"',
+  }),
   licence_complexes: key('The complexes that count licences.', complexes, []),
   per_job_complexes: key(
-    "The complexes with consumable JOB, which are not multiplied by a task's slots.", complexes, [],
+    "The complexes with consumable JOB, which are not multiplied by a task's slots.",
+    complexes,
+    [],
   ),
 })
 
 const pbsSchema = v.object({
-  ...batch, queue, gpus, licences: licenses,
-  server: openKey(
-    'The server.', name('the name of a server'),
-    { otherwise: 'the default server', example: '"pbs.example"' },
-  ),
+  ...batch,
+  queue,
+  gpus,
+  licences: licenses,
+  server: openKey('The server.', name('the name of a server'), {
+    otherwise: 'the default server',
+    example: '"pbs.example"',
+  }),
   operator: key(
     "Whether the node's account is an operator of the server, who may suspend and requeue.",
-    fields.flag(), false,
+    fields.flag(),
+    false,
   ),
 })
 
 const lsfSchema = v.object({
-  ...batch, conf, queue: severalQueues, gpus, licences: licenses,
+  ...batch,
+  conf,
+  queue: severalQueues,
+  gpus,
+  licences: licenses,
   memory_per_slot: key(
-    'Whether memory is reserved for each slot instead of each host.', fields.flag(), false,
+    'Whether memory is reserved for each slot instead of each host.',
+    fields.flag(),
+    false,
   ),
 })
 
@@ -262,12 +296,19 @@ const htcondorSchema = v.object({ ...batch, conf, queue, gpus, licences: license
 /** An unknown kind is read as the embedded one, and complained of. */
 export function schedulerSchema(kind: unknown, machine: Machine) {
   switch (kind) {
-    case 'slurm': return slurmSchema
-    case 'grid-engine': return gridEngineSchema
-    case 'pbs': case 'torque': return pbsSchema
-    case 'lsf': return lsfSchema
-    case 'htcondor': return htcondorSchema
-    default: return embeddedSchema(machine)
+    case 'slurm':
+      return slurmSchema
+    case 'grid-engine':
+      return gridEngineSchema
+    case 'pbs':
+    case 'torque':
+      return pbsSchema
+    case 'lsf':
+      return lsfSchema
+    case 'htcondor':
+      return htcondorSchema
+    default:
+      return embeddedSchema(machine)
   }
 }
 
@@ -276,85 +317,112 @@ export function schedulerKeys(kind: unknown, machine: Machine): readonly string[
 }
 
 /** Of whichever kind. */
-export type SchedulerRead =
-  & Partial<v.InferOutput<ReturnType<typeof embeddedSchema>>>
-  & Partial<v.InferOutput<typeof slurmSchema>>
-  & Partial<v.InferOutput<typeof gridEngineSchema>>
-  & Partial<v.InferOutput<typeof pbsSchema>>
-  & Partial<v.InferOutput<typeof lsfSchema>>
+export type SchedulerRead = Partial<v.InferOutput<ReturnType<typeof embeddedSchema>>> &
+  Partial<v.InferOutput<typeof slurmSchema>> &
+  Partial<v.InferOutput<typeof gridEngineSchema>> &
+  Partial<v.InferOutput<typeof pbsSchema>> &
+  Partial<v.InferOutput<typeof lsfSchema>>
 
 export function buildScheduler(read: SchedulerRead): SchedulerConfig {
   const speedPermille = read.speed!
   const kind = read.kind!
   const given = <Key extends string, Value>(
-    key: Key, value: Value | undefined,
+    key: Key,
+    value: Value | undefined,
   ): { readonly [K in Key]?: Value } =>
     (value === undefined ? {} : { [key]: value }) as { readonly [K in Key]?: Value }
   const common = {
-    ...given('binDirectory', read.bin), ...given('queue', read.queue),
-    memoryEnforced: read.memory_enforced ?? false, worklifeSeconds: read.job_worklife ?? 0,
+    ...given('binDirectory', read.bin),
+    ...given('queue', read.queue),
+    memoryEnforced: read.memory_enforced ?? false,
+    worklifeSeconds: read.job_worklife ?? 0,
     bubblewrap: read.bubblewrap ?? false,
   }
   const extraArguments = read.arguments ?? []
   const counted = { gpus: read.gpus ?? false, licences: read.licences ?? [] }
   switch (kind) {
-    case 'embedded': return {
-      kind,
-      cores: read.cores!,
-      memoryBytes: read.memory!,
-      walltimeSecondsMax: read.walltime_max!,
-      sandbox: read.sandbox!,
-      sandboxShow: read.sandbox_show!,
-      sandboxView: read.sandbox_view!,
-      sandboxNetwork: read.sandbox_network!,
-      limits: {
-        processesMax: read.processes_max!, openFilesMax: read.open_files_max!,
-        ...given('fileBytesMax', read.file_max),
-      },
-      speedPermille,
-    }
-    case 'slurm': return {
-      kind,
-      confPath: read.conf,
-      binDirectory: read.bin,
-      partition: read.partition,
-      extraArguments,
-      memoryEnforced: common.memoryEnforced,
-      worklifeSeconds: common.worklifeSeconds,
-      bubblewrap: common.bubblewrap,
-      speedPermille,
-    }
-    case 'grid-engine': return {
-      kind, speedPermille,
-      driver: {
-        ...common, extraArguments,
-        ...given('root', read.root), ...given('cell', read.cell),
-        ...given('qmasterPort', read.qmaster_port), ...given('execdPort', read.execd_port),
-        ...given('parallelEnvironment', read.parallel_environment),
-        ...given('memoryComplex', read.memory_complex), ...given('gpuComplex', read.gpu_complex),
-        licenceComplexes: read.licence_complexes ?? [],
-        perJobComplexes: read.per_job_complexes ?? [],
-      },
-    }
-    case 'pbs': case 'torque': return {
-      kind, speedPermille,
-      driver: {
-        ...common, ...counted, extraArguments, ...given('server', read.server),
-        operator: read.operator ?? false,
-      },
-    }
-    case 'lsf': return {
-      kind, speedPermille,
-      driver: {
-        ...common, ...counted, extraArguments, ...given('confDirectory', read.conf),
-        memoryPerSlot: read.memory_per_slot ?? false,
-      },
-    }
-    case 'htcondor': return {
-      kind, speedPermille,
-      driver: {
-        ...common, ...counted, ...given('confPath', read.conf), extraLines: extraArguments,
-      },
-    }
+    case 'embedded':
+      return {
+        kind,
+        cores: read.cores!,
+        memoryBytes: read.memory!,
+        walltimeSecondsMax: read.walltime_max!,
+        sandbox: read.sandbox!,
+        sandboxShow: read.sandbox_show!,
+        sandboxView: read.sandbox_view!,
+        sandboxNetwork: read.sandbox_network!,
+        limits: {
+          processesMax: read.processes_max!,
+          openFilesMax: read.open_files_max!,
+          ...given('fileBytesMax', read.file_max),
+        },
+        speedPermille,
+      }
+    case 'slurm':
+      return {
+        kind,
+        confPath: read.conf,
+        binDirectory: read.bin,
+        partition: read.partition,
+        extraArguments,
+        memoryEnforced: common.memoryEnforced,
+        worklifeSeconds: common.worklifeSeconds,
+        bubblewrap: common.bubblewrap,
+        speedPermille,
+      }
+    case 'grid-engine':
+      return {
+        kind,
+        speedPermille,
+        driver: {
+          ...common,
+          extraArguments,
+          ...given('root', read.root),
+          ...given('cell', read.cell),
+          ...given('qmasterPort', read.qmaster_port),
+          ...given('execdPort', read.execd_port),
+          ...given('parallelEnvironment', read.parallel_environment),
+          ...given('memoryComplex', read.memory_complex),
+          ...given('gpuComplex', read.gpu_complex),
+          licenceComplexes: read.licence_complexes ?? [],
+          perJobComplexes: read.per_job_complexes ?? [],
+        },
+      }
+    case 'pbs':
+    case 'torque':
+      return {
+        kind,
+        speedPermille,
+        driver: {
+          ...common,
+          ...counted,
+          extraArguments,
+          ...given('server', read.server),
+          operator: read.operator ?? false,
+        },
+      }
+    case 'lsf':
+      return {
+        kind,
+        speedPermille,
+        driver: {
+          ...common,
+          ...counted,
+          extraArguments,
+          ...given('confDirectory', read.conf),
+          memoryPerSlot: read.memory_per_slot ?? false,
+        },
+      }
+    case 'htcondor':
+      return {
+        kind,
+        speedPermille,
+        driver: {
+          ...common,
+          ...counted,
+          ...given('confPath', read.conf),
+          extraLines: extraArguments,
+        },
+      }
   }
 }

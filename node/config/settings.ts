@@ -2,17 +2,15 @@
 
 import { cpus, machine, platform, release } from 'node:os'
 import type { Self } from '../../protocol/machine/model/tables.ts'
-import { version } from '../system/version.ts'
 import type { UnisolatedUse } from '../../protocol/rules/jobs/users/account-map.ts'
+import { version } from '../system/version.ts'
 import type { Config } from './config.ts'
 
 const roundRetryMsMin = 2_000
 const roundRetryMsMax = 60_000
 
 /** What the administrator has set, and may set anew while the node runs. */
-export type Settings = Omit<
-  Self, 'site' | 'federation' | 'signer' | 'witness' | 'scheduler'
->
+export type Settings = Omit<Self, 'site' | 'federation' | 'signer' | 'witness' | 'scheduler'>
 
 export function settingsOf(config: Config): Settings {
   return {
@@ -55,10 +53,13 @@ export function settingsOf(config: Config): Settings {
     defaultBudgetMax: config.limits.defaultBudgetMicrocreditsMax,
     usageRecords: config.ledger.usageRecords,
     billing: config.billing,
-    tellsOwners: config.notify.run !== ''
-      || (config.notify.mail !== '' && config.notify.mailDomains.length > 0),
-    attributes: [...new Map([...ownMachine(), ...config.attributes])]
-      .map(([name, value]) => ({ name, value })),
+    tellsOwners:
+      config.notify.run !== '' ||
+      (config.notify.mail !== '' && config.notify.mailDomains.length > 0),
+    attributes: [...new Map([...ownMachine(), ...config.attributes])].map(([name, value]) => ({
+      name,
+      value,
+    })),
     keepResultsSeconds: config.staging.keepResultsSeconds,
     resultsMibMax: Math.floor(resultBytesMax(config) / 2 ** 20),
     draining: config.draining,
@@ -85,7 +86,9 @@ export function resultBytesMax(config: Config): number {
 function ownMachine(): (readonly [string, string])[] {
   const model = cpus()[0]?.model.trim() ?? ''
   return [
-    ['os', platform()], ['arch', machine()], ['kernel', release()],
+    ['os', platform()],
+    ['arch', machine()],
+    ['kernel', release()],
     ['gridnode_version', version],
     ...(model === '' ? [] : [['cpu_model', model.slice(0, 128)] as const]),
   ]

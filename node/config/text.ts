@@ -1,13 +1,12 @@
 // The config file that init writes: every key with a comment, defaults commented out, so that the
 // file says all there is to say and an upgrade can still change a default that nobody chose.
 
-import { configFileName } from './config.ts'
-import type { SchedulerKind } from './scheduler.ts'
-import type { Machine } from './fields.ts'
-import type { ConfigKey } from './reference.ts'
-import { configKeys, kindsText, wrapped } from './reference.ts'
-import { machineTimeZone } from './time-zone.ts'
 import { Problem } from '../system/failure.ts'
+import { configFileName } from './config.ts'
+import type { Machine } from './fields.ts'
+import { configKeys, kindsText, wrapped, type ConfigKey } from './reference.ts'
+import type { SchedulerKind } from './scheduler.ts'
+import { machineTimeZone } from './time-zone.ts'
 
 export interface ConfigChoices {
   readonly site: string
@@ -33,8 +32,11 @@ export function configText(choices: ConfigChoices, machine: Machine): string {
     ['limits.default_budget', '"5000 cr"'],
   ])
   if (choices.scheduler === 'embedded') {
-    chosen.set('scheduler.cores', String(cores)).set('scheduler.memory', JSON.stringify(memory))
-      .set('scheduler.walltime_max', '"7d"').set('scheduler.sandbox_view', '"system"')
+    chosen
+      .set('scheduler.cores', String(cores))
+      .set('scheduler.memory', JSON.stringify(memory))
+      .set('scheduler.walltime_max', '"7d"')
+      .set('scheduler.sandbox_view', '"system"')
   }
   const keys = configKeys(machine)
   const sections = Map.groupBy(keys, ({ section }) => section)
@@ -79,8 +81,9 @@ function lineOf(key: ConfigKey, chosen: ReadonlyMap<string, string>): string {
 const exampleNames: Readonly<Record<string, string>> = { person: 'eve', project: 'physics' }
 
 function exampleSection(section: string, keys: readonly ConfigKey[]): string {
-  const lines = keys.map(({ name, byDefault, example = '' }) =>
-    `#   ${name} = ${byDefault ?? example}\n`)
+  const lines = keys.map(
+    ({ name, byDefault, example = '' }) => `#   ${name} = ${byDefault ?? example}\n`,
+  )
   return `#\n#   [${section}.${exampleNames[section] ?? 'night'}]\n${lines.join('')}`
 }
 
@@ -100,8 +103,9 @@ function setKey(text: string, path: string, value: string): string {
   const next = lines.findIndex((line, index) => index > start && line.startsWith('['))
   const end = next < 0 ? lines.length : next
   const assigned = `${/^[a-z0-9_-]+$/.test(key) ? key : JSON.stringify(key)} = ${value}`
-  const at = lines.findIndex((line, index) =>
-    index > start && index < end && new RegExp(`^#?${key} = `).test(line))
+  const at = lines.findIndex(
+    (line, index) => index > start && index < end && new RegExp(`^#?${key} = `).test(line),
+  )
   if (at >= 0) lines[at] = assigned
   else lines.splice(start + 1, 0, assigned)
   return lines.join('\n')

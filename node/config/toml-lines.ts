@@ -46,12 +46,13 @@ export function tomlLines(text: string): TomlLines {
 /** The tables `[a.b]` of a text, in order; `isEmpty`: nothing stands below it. */
 export function headersOf(
   text: string,
-): readonly { readonly name: string, readonly line: number, readonly isEmpty: boolean }[] {
+): readonly { readonly name: string; readonly line: number; readonly isEmpty: boolean }[] {
   const all = [...statements(text)]
   return all.flatMap(({ line, text: statement }, at) => {
     const [, name] = /^\[([^[\]]+)\]\s*(?:#.*)?$/.exec(statement) ?? []
     const next = all[at + 1]
-    return name === undefined ? []
+    return name === undefined
+      ? []
       : [{ name: name.trim(), line, isEmpty: !next || !isAssignment(next.text) }]
   })
 }

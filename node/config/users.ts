@@ -2,11 +2,14 @@
 
 import * as v from 'valibot'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
-import type { Microcredits } from '../../protocol/base/units.ts'
-import { microcredits, microcreditsMax } from '../../protocol/base/units.ts'
+import { microcredits, microcreditsMax, type Microcredits } from '../../protocol/base/units.ts'
 import { projectPattern } from '../../protocol/rules/jobs/users/account-map.ts'
-import type { Allowance, UsersRules, Project } from '../../protocol/rules/jobs/users/allowance.ts'
-import { parseGets } from '../../protocol/rules/jobs/users/allowance.ts'
+import {
+  parseGets,
+  type Allowance,
+  type Project,
+  type UsersRules,
+} from '../../protocol/rules/jobs/users/allowance.ts'
 import { userPattern } from '../../protocol/rules/jobs/users/user-note.ts'
 import * as fields from './fields.ts'
 import { key, openKey, wanted } from './fields.ts'
@@ -16,63 +19,82 @@ const memberPattern = /^([A-Za-z0-9._-]{1,64}(@[a-z0-9.-]{1,253})?|%(?! )[^\p{Cc
 
 const allowance = {
   gets: openKey(
-    'What may be spent, such as "100 cr a month", "a quarter" or "a year". Jobs at home cost '
-      + 'nothing, unless `people.own_work` says so.',
+    'What may be spent, such as "100 cr a month", "a quarter" or "a year". Jobs at home cost ' +
+      'nothing, unless `people.own_work` says so.',
     fields.textAs('credits and a time such as "100 cr a month"', parseGets),
     { otherwise: 'no limit', example: '"100 cr a month"' },
   ),
   beyond: key(
-    'What becomes of jobs when it is spent. "stop": they wait for the next period. "slow": they go '
-      + 'behind all others, for `over` more. "warn": they go on.',
-    fields.word('stop', 'slow', 'warn'), 'stop',
+    'What becomes of jobs when it is spent. "stop": they wait for the next period. "slow": they go ' +
+      'behind all others, for `over` more. "warn": they go on.',
+    fields.word('stop', 'slow', 'warn'),
+    'stop',
   ),
-  over: openKey(
-    'How much more may be spent with "slow".', fields.credits(microcreditsMax),
-    { otherwise: 'a tenth', example: '"10 cr"' },
-  ),
+  over: openKey('How much more may be spent with "slow".', fields.credits(microcreditsMax), {
+    otherwise: 'a tenth',
+    example: '"10 cr"',
+  }),
 }
 
 const ownWork = key(
-  'The part of this site\'s prices that its own people pay for jobs here, without the load: 0 is '
-    + 'nothing, 1 as much as guests. It counts for budgets and allowances; the site owes nobody '
-    + 'anything for it.',
-  fields.permille({ min: 0, max: 1_000 }), 0,
+  "The part of this site's prices that its own people pay for jobs here, without the load: 0 is " +
+    'nothing, 1 as much as guests. It counts for budgets and allowances; the site owes nobody ' +
+    'anything for it.',
+  fields.permille({ min: 0, max: 1_000 }),
+  0,
 )
 
 export const userSchema = v.strictObject(allowance)
 export const projectSchema = v.strictObject({
   of: openKey(
-    'The authority that has the project: it says who belongs to it, and gives this site slices of '
-      + 'its allowance.',
-    fields.siteName(), { otherwise: 'this site has it', example: '"council.example"' },
+    'The authority that has the project: it says who belongs to it, and gives this site slices of ' +
+      'its allowance.',
+    fields.siteName(),
+    { otherwise: 'this site has it', example: '"council.example"' },
   ),
   people: key(
-    'Who may name it in a job: users, groups of this machine as %name, and people of other sites '
-      + 'as user@site.',
-    fields.lines('users', (text) => memberPattern.test(text) ? ok(text)
-      : refuse({ detail: `expected a user or %group, got ${JSON.stringify(text)}` })), [],
+    'Who may name it in a job: users, groups of this machine as %name, and people of other sites ' +
+      'as user@site.',
+    fields.lines('users', (text) =>
+      memberPattern.test(text)
+        ? ok(text)
+        : refuse({ detail: `expected a user or %group, got ${JSON.stringify(text)}` }),
+    ),
+    [],
   ),
   ...allowance,
-  each: openKey(
-    'The most for one person in that time.', fields.credits(microcreditsMax),
-    { otherwise: 'no limit', example: '"1000 cr"' },
-  ),
+  each: openKey('The most for one person in that time.', fields.credits(microcreditsMax), {
+    otherwise: 'no limit',
+    example: '"1000 cr"',
+  }),
 })
 
 export const usersSections = {
   people: v.object({ ...allowance, own_work: ownWork }),
   person: wanted(
     'Other values for single people, each with a section [person.NAME].',
-    fields.tableOf('people', {
-      expected: 'the name of a user', ok: (one) => userPattern.test(one), max: 10_000,
-    }, fields.section('person.NAME', userSchema)),
+    fields.tableOf(
+      'people',
+      {
+        expected: 'the name of a user',
+        ok: (one) => userPattern.test(one),
+        max: 10_000,
+      },
+      fields.section('person.NAME', userSchema),
+    ),
   ),
   project: wanted(
-    'Projects that pay for the jobs that name them, each with a section [project.NAME]. Other '
-      + 'names of projects are labels. Names are case-insensitive.',
-    fields.tableOf('projects', {
-      expected: 'the name of a project', ok: (one) => projectPattern.test(one), max: 1_000,
-    }, fields.section('project.NAME', projectSchema)),
+    'Projects that pay for the jobs that name them, each with a section [project.NAME]. Other ' +
+      'names of projects are labels. Names are case-insensitive.',
+    fields.tableOf(
+      'projects',
+      {
+        expected: 'the name of a project',
+        ok: (one) => projectPattern.test(one),
+        max: 1_000,
+      },
+      fields.section('project.NAME', projectSchema),
+    ),
   ),
 }
 
@@ -92,28 +114,37 @@ export function buildUsers({ people, person, project }: UsersRead): UsersRules |
   return {
     ...(!isFree && { ownWorkPermille }),
     ...(everybody && { everybody }),
-    people: new Map(person.flatMap(([name, read]) => {
-      const own = allowanceOf(read)
-      return own ? [[name, own] as const] : []
-    })),
-    projects: new Map(project.map(([name, read]): [string, Project] => {
-      const own = allowanceOf(read)
-      const { each, of } = read
-      return [name, {
-        people: read.people, ...(own && { allowance: own }), ...(each !== undefined && { each }),
-        ...(of !== undefined && { of }),
-      }]
-    })),
+    people: new Map(
+      person.flatMap(([name, read]) => {
+        const own = allowanceOf(read)
+        return own ? [[name, own] as const] : []
+      }),
+    ),
+    projects: new Map(
+      project.map(([name, read]): [string, Project] => {
+        const own = allowanceOf(read)
+        const { each, of } = read
+        return [
+          name,
+          {
+            people: read.people,
+            ...(own && { allowance: own }),
+            ...(each !== undefined && { each }),
+            ...(of !== undefined && { of }),
+          },
+        ]
+      }),
+    ),
   }
 }
 
 /** A slice is a sum that the authority has given away, so there is always an end of it. */
-export function* projectFaults(
-  { project }: UsersRead,
-): Iterable<readonly [readonly string[], string]> {
+export function* projectFaults({
+  project,
+}: UsersRead): Iterable<readonly [readonly string[], string]> {
   for (const [name, read] of project) {
     const { people, beyond, of } = read
-    for (const key of of === undefined ? [] : ['gets', 'each', 'over'] as const) {
+    for (const key of of === undefined ? [] : (['gets', 'each', 'over'] as const)) {
       if (read[key] !== undefined) yield [['project', name, key], 'its authority has it']
     }
     if (of !== undefined && beyond !== 'stop') {

@@ -9,18 +9,16 @@ import type { IncomingMessage } from 'node:http'
 import { isIPv4, isIPv6 } from 'node:net'
 import { join } from 'node:path'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
+import { actNoter } from '../api/admin-log.ts'
+import { endpoints } from '../api/endpoints/table.ts'
+import type { Services } from '../api/services.ts'
 import type { Config } from '../config/config.ts'
 import type { Gate } from '../http/browser-gateway.ts'
-import type { ApiServer } from '../http/server.ts'
-import { startServer } from '../http/server.ts'
-import { actNoter } from '../api/admin-log.ts'
-import type { Services } from '../api/services.ts'
-import { endpoints } from '../api/endpoints/table.ts'
+import { startServer, type ApiServer } from '../http/server.ts'
 import { messageOf } from '../system/failure.ts'
-import type { Opened } from '../system/opened.ts'
 import type { Logger } from '../system/logger.ts'
-import type { Pages } from './pages.ts'
-import { openPages } from './pages.ts'
+import type { Opened } from '../system/opened.ts'
+import { openPages, type Pages } from './pages.ts'
 
 export const consoleSocketName = 'console.sock'
 /** Several chunks of 4 MiB share a slow line. */
@@ -34,15 +32,25 @@ const headers = {
 
 /** A site works without it, such as where the path of its directory leaves no room for the name. */
 export async function openConsole(
-  { directory, config, opened, logger }: {
-    readonly directory: string; readonly config: Config; readonly opened: Opened
+  {
+    directory,
+    config,
+    opened,
+    logger,
+  }: {
+    readonly directory: string
+    readonly config: Config
+    readonly opened: Opened
     readonly logger: Logger
   },
   node: Services,
 ): Promise<void> {
   const { url, frames, listen, socketMode } = config.console
   const shared = {
-    endpoints, node, logger, gate: gateOf(node.logins, openPages(frames), url),
+    endpoints,
+    node,
+    logger,
+    gate: gateOf(node.logins, openPages(frames), url),
     bounds: { connectionsMax: config.limits.consoleConnectionsMax, requestMs: uploadMs },
     logAction: actNoter(node),
   }
@@ -61,7 +69,9 @@ export async function openConsole(
 }
 
 export function gateOf(
-  logins: Pick<Services['logins'], 'viewerOf' | 'useTicket'>, pages: Pages, url: string,
+  logins: Pick<Services['logins'], 'viewerOf' | 'useTicket'>,
+  pages: Pages,
+  url: string,
 ): Gate {
   return {
     headers,
@@ -71,8 +81,9 @@ export function gateOf(
       if (!isOurs(host, url)) {
         return refuse({
           reason: 'wrong_host',
-          detail: `this site is not ${host.slice(0, 100)}; its administrator names its address `
-            + 'with the key url of [console]',
+          detail:
+            `this site is not ${host.slice(0, 100)}; its administrator names its address ` +
+            'with the key url of [console]',
         })
       }
       const path = (request.url ?? '/').replace(/^\/+/, '')
@@ -85,19 +96,24 @@ export function gateOf(
           const etag = /^"[0-9a-f]{64}"$/.exec(String(request.headers['if-range']))?.[0]
           if (etag !== undefined) request.headers['if-match'] = etag
           const found = logins.useTicket(ticket, etag !== undefined)
-          return found ? ok({ url: found.path, caller: { via: 'browser', viewer: found.viewer } })
+          return found
+            ? ok({ url: found.path, caller: { via: 'browser', viewer: found.viewer } })
             : refuse({ reason: 'no_login', detail: 'this address was good once, for a minute' })
         }
         const file = pages.file(path.split('?')[0]!, takesGzip(request))
-        return file ? ok(file)
+        return file
+          ? ok(file)
           : refuse({ reason: 'not_found', detail: 'there is no such page; the first one is /' })
       }
       const session = request.headers['x-gridnode-session']
       const idle = /^\d{1,9}$/.exec(String(request.headers['x-gridnode-idle']))?.[0]
-      const viewer = typeof session === 'string'
-        ? logins.viewerOf(session, idle === undefined ? undefined : Number(idle)) : undefined
+      const viewer =
+        typeof session === 'string'
+          ? logins.viewerOf(session, idle === undefined ? undefined : Number(idle))
+          : undefined
       return ok({
-        url: `/${path}`, caller: viewer ? { via: 'browser', viewer } : { via: 'anonymous' },
+        url: `/${path}`,
+        caller: viewer ? { via: 'browser', viewer } : { via: 'anonymous' },
       })
     },
   }

@@ -13,10 +13,18 @@ import { createLogger } from '../system/logger.ts'
 import { consoleSocketName, gateOf } from './listener.ts'
 import { openPages } from './pages.ts'
 
-const door = endpointsFor<object>()('GET /v1/view/door', { socket: 'none', browser: 'public' },
-  noParams, async (): Reply<DoorResponse> => ok({
-    site: '', federationName: '', nowEpochMs: clock.now(), isOffline: true,
-  }))
+const door = endpointsFor<object>()(
+  'GET /v1/view/door',
+  { socket: 'none', browser: 'public' },
+  noParams,
+  async (): Reply<DoorResponse> =>
+    ok({
+      site: '',
+      federationName: '',
+      nowEpochMs: clock.now(),
+      isOffline: true,
+    }),
+)
 
 export interface OfflinePage {
   readonly socketPath: string
@@ -28,9 +36,15 @@ export async function openOffline(directory: string): Promise<OfflinePage> {
   const socketPath = join(directory, consoleSocketName)
   const nobody = { viewerOf: () => undefined, useTicket: () => undefined }
   const server = await startServer({
-    socketPath, socketMode: 0o600, endpoints: [door], node: {},
+    socketPath,
+    socketMode: 0o600,
+    endpoints: [door],
+    node: {},
     logger: createLogger({
-      sink: process.stderr, level: 'error', readable: true, linesPerSecondMax: 10,
+      sink: process.stderr,
+      level: 'error',
+      readable: true,
+      linesPerSecondMax: 10,
     }),
     gate: gateOf(nobody, openPages([]), ''),
   })

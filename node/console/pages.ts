@@ -17,12 +17,19 @@ const style = fileURLToPath(new URL('./page/console-page.css', import.meta.url))
 const frame = fileURLToPath(new URL('./page/console-page.html', import.meta.url))
 const icon = fileURLToPath(new URL('./page/icon.svg', import.meta.url))
 
-const policy = (frames: readonly string[]): string => [
-  "default-src 'none'", "script-src 'self'", "style-src 'self'", "img-src 'self' blob:",
-  "connect-src 'self'", "base-uri 'none'", "form-action 'none'",
-  `frame-ancestors ${frames.length === 0 ? "'none'" : frames.join(' ')}`,
-  "require-trusted-types-for 'script'", 'trusted-types gridnode',
-].join('; ')
+const policy = (frames: readonly string[]): string =>
+  [
+    "default-src 'none'",
+    "script-src 'self'",
+    "style-src 'self'",
+    "img-src 'self' blob:",
+    "connect-src 'self'",
+    "base-uri 'none'",
+    "form-action 'none'",
+    `frame-ancestors ${frames.length === 0 ? "'none'" : frames.join(' ')}`,
+    "require-trusted-types-for 'script'",
+    'trusted-types gridnode',
+  ].join('; ')
 
 /** What a browser keeps to while it shows the page. */
 const rulesFor = (frames: readonly string[]) => ({
@@ -69,20 +76,26 @@ export function openPages(frames: readonly string[] = []): Pages {
 
 function readAll(): ReadonlyMap<string, Content> {
   const scripts = loadScripts()
-  const texts = [...Object.values(scripts.texts),
-    readFileSync(style, 'utf8'), readFileSync(icon, 'utf8')]
+  const texts = [
+    ...Object.values(scripts.texts),
+    readFileSync(style, 'utf8'),
+    readFileSync(icon, 'utf8'),
+  ]
   const folder = `a/${sha256Hex(texts.join('\0')).slice(0, 16)}`
   const script = 'text/javascript; charset=utf-8'
   const [first = '', ...others] = scripts.initial
   const ahead = others.map((name) => `<link rel="modulepreload" href="${folder}/${name}">`)
-  const html = readFileSync(frame, 'utf8').replaceAll('FOLDER', folder)
-    .replace('FIRST', first).replace('<!-- ahead -->', ahead.join('\n'))
+  const html = readFileSync(frame, 'utf8')
+    .replaceAll('FOLDER', folder)
+    .replace('FIRST', first)
+    .replace('<!-- ahead -->', ahead.join('\n'))
   return new Map([
     ['', content('text/html; charset=utf-8', html)],
     [`${folder}/page.css`, content('text/css; charset=utf-8', readFileSync(style, 'utf8'))],
     [`${folder}/icon.svg`, content('image/svg+xml', readFileSync(icon, 'utf8'))],
-    ...Object.entries(scripts.texts).map(([name, text]) =>
-      [`${folder}/${name}`, content(script, text)] as const),
+    ...Object.entries(scripts.texts).map(
+      ([name, text]) => [`${folder}/${name}`, content(script, text)] as const,
+    ),
   ])
 }
 

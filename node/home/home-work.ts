@@ -1,24 +1,22 @@
 // Does the work of a home for its jobs: takes in their inputs, fetches the results of each task
 // from its host, and drops the inputs at the end.
 
-import type { Hash, JobId } from '../../protocol/base/ids.ts'
-import { parseHash } from '../../protocol/base/ids.ts'
+import { parseHash, type Hash, type JobId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { parseRanges, rangesValues } from '../../protocol/base/ranges.ts'
 import { inputTrees } from '../../protocol/machine/home/inherited-inputs.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
 import { chunksOf } from '../../protocol/rules/jobs/manifest.ts'
-import { get, viewOf } from '../loop/tables.ts'
 import type { Loop } from '../loop/loop.ts'
+import { get, viewOf } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
-import { messageOf } from '../system/failure.ts'
-import type { Logger } from '../system/logger.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { StagingError } from '../staging/staging-error.ts'
 import { loadPackedTree, packingOf, retainTree } from '../staging/stored-tree.ts'
-import { fetchTree } from '../staging/transfer.ts'
-import type { TransferProgress } from '../staging/transfer.ts'
+import { fetchTree, type TransferProgress } from '../staging/transfer.ts'
+import { messageOf } from '../system/failure.ts'
+import type { Logger } from '../system/logger.ts'
 
 export interface HomeParts {
   readonly site: string
@@ -55,7 +53,9 @@ export async function keepInputs(store: ChunkStore, job: string, inputs: Hash): 
 }
 
 export async function takeResult(
-  parts: HomeParts, effect: TakeResult, signal: AbortSignal,
+  parts: HomeParts,
+  effect: TakeResult,
+  signal: AbortSignal,
 ): Promise<void> {
   const { job, task, tranche, host } = effect
   const named = { job, task, tranche }

@@ -4,30 +4,31 @@
 
 import { posix } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
-import type { Hash } from '../../protocol/base/ids.ts'
-import { parseHash } from '../../protocol/base/ids.ts'
+import { parseHash, type Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import type { Effect } from '../../protocol/machine/model/effects.ts'
-import type { Left } from '../../protocol/machine/home/inherited-inputs.ts'
-import { newlyLeft, withLeft } from '../../protocol/machine/home/inherited-inputs.ts'
-import type { Past } from '../../protocol/rules/jobs/inherit.ts'
+import { newlyLeft, withLeft, type Left } from '../../protocol/machine/home/inherited-inputs.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
-import { openInheritance } from '../../protocol/rules/jobs/inherit.ts'
-import { expandPattern } from '../../protocol/rules/jobs/output-paths.ts'
-import type { Manifest, ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
+import type { Effect } from '../../protocol/machine/model/effects.ts'
+import { openInheritance, type Past } from '../../protocol/rules/jobs/inherit.ts'
 import {
-  describeStageRefusal, packedSizeOf, pathFault,
+  describeStageRefusal,
+  packedSizeOf,
+  pathFault,
+  type Manifest,
+  type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
-import type { OutputPattern } from '../../protocol/rules/jobs/output-patterns.ts'
-import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
 import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
-import type { HomeParts } from './home-work.ts'
-import { inputsOwner } from './home-work.ts'
+import { expandPattern } from '../../protocol/rules/jobs/output-paths.ts'
+import {
+  parseOutputPatterns,
+  type OutputPattern,
+} from '../../protocol/rules/jobs/output-patterns.ts'
 import { get, viewOf } from '../loop/tables.ts'
-import { messageOf } from '../system/failure.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { StagingError } from '../staging/staging-error.ts'
 import { loadTree, storeTree } from '../staging/stored-tree.ts'
+import { messageOf } from '../system/failure.ts'
+import { inputsOwner, type HomeParts } from './home-work.ts'
 
 type LayInputs = Extract<Effect, { kind: 'layInputs' }>
 
@@ -37,7 +38,9 @@ const everything = parseOutputPatterns(['**'])
 const treesKept = 8
 
 export async function layInputs(
-  { loop, store, logger }: HomeParts, { job, wish, tasks }: LayInputs, signal: AbortSignal,
+  { loop, store, logger }: HomeParts,
+  { job, wish, tasks }: LayInputs,
+  signal: AbortSignal,
 ): Promise<void> {
   const view = viewOf(loop.tables)
   const document = documentNow(view, job)
@@ -74,7 +77,7 @@ export async function layInputs(
     const { manifest, past } = made.value
     const tree = await storeTree(store, manifest, inputsOwner(job))
     const inputs = { tree, bytes: packedSizeOf(manifest) }
-    const from = withLeft(again === undefined ? [] : known?.from ?? [], left)
+    const from = withLeft(again === undefined ? [] : (known?.from ?? []), left)
     loop.push({ kind: 'inputsLaid', ...named, inputs, past, from })
   } catch (error) {
     if (signal.aborted) return
@@ -86,19 +89,23 @@ export async function layInputs(
 }
 
 function handedOn(
-  tables: HomeParts['loop']['tables'], { job }: Left,
+  tables: HomeParts['loop']['tables'],
+  { job }: Left,
 ): { readonly outputs: readonly OutputPattern[]; readonly past: Past } {
   const document = get(tables, 'jobNotes', job)?.document
   // Unchanged inputs are absent from such a job's results, which does not mean they were deleted.
-  const outputs = parseOutputPatterns(!document || returnsChangedFiles(document) ? []
-    : document.outputs)
+  const outputs = parseOutputPatterns(
+    !document || returnsChangedFiles(document) ? [] : document.outputs,
+  )
   const past = get(tables, 'inherited', job)?.past ?? []
   return { outputs: outputs.ok ? outputs.value : [], past }
 }
 
 /** The files that a task left, with its output at the path in a shared directory. */
 async function withStreams(
-  store: ChunkStore, tables: HomeParts['loop']['tables'], { job, task, site, left }: Left,
+  store: ChunkStore,
+  tables: HomeParts['loop']['tables'],
+  { job, task, site, left }: Left,
 ): Promise<Manifest> {
   const { manifest } = await loadTree(store, left)
   const document = get(tables, 'jobNotes', job)?.document
@@ -114,10 +121,13 @@ async function withStreams(
   const error = streams.join === 1 || streams.error === streams.out ? out : placeOf(streams.error)
   const found = (stream: string): ManifestFile[] =>
     manifest.files.filter(({ path }) => path === stream)
-  const placed = out === error && out !== ''
-    ? [await joined(store, out, [...found('stdout'), ...found('stderr')])]
-    : [...found('stdout').map((file) => ({ ...file, path: out })),
-      ...found('stderr').map((file) => ({ ...file, path: error }))]
+  const placed =
+    out === error && out !== ''
+      ? [await joined(store, out, [...found('stdout'), ...found('stderr')])]
+      : [
+          ...found('stdout').map((file) => ({ ...file, path: out })),
+          ...found('stderr').map((file) => ({ ...file, path: error })),
+        ]
   const files = placed.filter(({ path }) => path !== '')
   const taken = new Set(files.map(({ path }) => path))
   const others = manifest.files.filter(({ path }) => !taken.has(path))
@@ -126,7 +136,9 @@ async function withStreams(
 
 /** Joins several files into one. */
 async function joined(
-  store: ChunkStore, path: string, parts: readonly ManifestFile[],
+  store: ChunkStore,
+  path: string,
+  parts: readonly ManifestFile[],
 ): Promise<ManifestFile> {
   const filled = parts.filter(({ sizeBytes }) => sizeBytes > 0)
   const [only] = filled
@@ -139,7 +151,7 @@ async function joined(
     chunks.push(hash)
   }
   for (const hash of filled.flatMap((file) => file.chunks)) {
-    rest = Buffer.concat([rest, await store.read(hash) ?? Buffer.alloc(0)])
+    rest = Buffer.concat([rest, (await store.read(hash)) ?? Buffer.alloc(0)])
     if (rest.length < limits.chunkBytes) continue
     await put(rest.subarray(0, limits.chunkBytes))
     rest = rest.subarray(limits.chunkBytes)

@@ -6,8 +6,8 @@ import type { SiteName } from '../../protocol/base/ids.ts'
 import { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Period } from '../../protocol/rules/jobs/users/allowance.ts'
-import { mostOf, usersAt } from '../../protocol/rules/jobs/users/slices.ts'
 import { configuredName } from '../../protocol/rules/jobs/users/project-name.ts'
+import { mostOf, usersAt } from '../../protocol/rules/jobs/users/slices.ts'
 import type { Loop } from '../loop/loop.ts'
 import { viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
@@ -15,10 +15,15 @@ import type { Network } from '../net/interface.ts'
 import { openRate } from '../net/rate.ts'
 import { clock } from '../system/clock.ts'
 import type { Logger } from '../system/logger.ts'
-import type { ProjectResponse, ProjectQuestion } from './slice-request.ts'
-import { answerTo, askAboutProject, readProjectQuestion } from './slice-request.ts'
-import { readUsageReport, usageMark, usageReporter, usageTaken } from './usage-reports.ts'
 import { wantedFor } from './slice-demand.ts'
+import {
+  answerTo,
+  askAboutProject,
+  readProjectQuestion,
+  type ProjectQuestion,
+  type ProjectResponse,
+} from './slice-request.ts'
+import { readUsageReport, usageMark, usageReporter, usageTaken } from './usage-reports.ts'
 
 /** How often this site looks whether there is something to ask. */
 const lookMs = 5_000
@@ -73,7 +78,8 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
   }
 
   const hearFrom = async (
-    of: SiteName, { project, wanted }: { readonly project: string, readonly wanted: bigint },
+    of: SiteName,
+    { project, wanted }: { readonly project: string; readonly wanted: bigint },
   ): Promise<void> => {
     const request = (question: string): Promise<string> =>
       network.request(of, question, { timeoutMs: requestMs })
@@ -81,7 +87,8 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
     const { known, people, each, most, slow } = answer
     if (known === 0) throw new Error('it has no such project')
     loop.push({
-      kind: 'projectHeard', project,
+      kind: 'projectHeard',
+      project,
       heard: {
         people,
         ...(each && { each: { amount: each.amount, period: each.period as Period } }),
@@ -92,28 +99,34 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
   }
 
   const reportUsage = usageReporter((authority, text) =>
-    network.request(authority, text, { timeoutMs: requestMs }))
+    network.request(authority, text, { timeoutMs: requestMs }),
+  )
 
   const look = (): void => {
     reportUsage(viewOf(loop.tables), self().site, clock.monotonicMs()).catch((error: unknown) =>
-      logger.warn('cannot report the use of allocations to their authority', { error }))
+      logger.warn('cannot report the use of allocations to their authority', { error }),
+    )
     for (const [project, { of }] of self().people?.projects ?? []) {
       if (of === undefined) continue
       askFor(project, of).catch((error: unknown) =>
-        logger.warn('the authority of a project cannot be asked', { project, of, error }))
+        logger.warn('the authority of a project cannot be asked', { project, of, error }),
+      )
     }
   }
   const timer = clock.every(lookMs, look)
 
-  const give = async (from: SiteName, { project: named, wanted }: ProjectQuestion):
-  Promise<ProjectResponse> => {
+  const give = async (
+    from: SiteName,
+    { project: named, wanted }: ProjectQuestion,
+  ): Promise<ProjectResponse> => {
     const project = configuredName(self().people, named) ?? named
     const rules = self().people?.projects.get(project)
     const users = rules ? usersAt(rules, from) : []
     if (!rules || users.length === 0) return { known: rules ? 1 : 0, people: [] }
     if (wanted > 0n) {
       const done = await watchers.ask((request) =>
-        loop.push({ kind: 'sliceRequested', request, project, grantee: from, wanted }))
+        loop.push({ kind: 'sliceRequested', request, project, grantee: from, wanted }),
+      )
       if (done.kind === 'refused') {
         const what = 'a project gives other sites no money; is this one an authority of the policy?'
         logger.warn(what, { project, why: done.detail })
@@ -123,7 +136,8 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
     const books = { self: self(), view: viewOf(loop.tables), now: clock.now() }
     const isSlow = allowanceFor(books, { user: '', project })?.standing.isSlow
     return {
-      known: 1, people: users,
+      known: 1,
+      people: users,
       ...(each !== undefined && allowance && { each: { amount: each, period: allowance.period } }),
       ...(allowance && { most: mostOf(allowance) }),
       ...(isSlow && { slow: 1 }),

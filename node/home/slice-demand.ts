@@ -3,13 +3,13 @@
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
-import { withoutResting } from '../../protocol/machine/home/users/allocations.ts'
 import { cheapestTask, offersUnpaid } from '../../protocol/machine/home/prices/unfunded-task.ts'
+import { withoutResting } from '../../protocol/machine/home/users/allocations.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import { needsOf } from '../../protocol/rules/jobs/needs.ts'
+import { isSameProject } from '../../protocol/rules/jobs/users/project-name.ts'
 import { sliceEveryMs } from '../../protocol/rules/jobs/users/slices.ts'
 import { freeOf } from '../../protocol/rules/ledger/tables.ts'
-import { isSameProject } from '../../protocol/rules/jobs/users/project-name.ts'
 import { viewOf } from '../loop/tables.ts'
 import { clock } from '../system/clock.ts'
 
@@ -22,14 +22,24 @@ const jobsAtOnce = 200
  * is next.
  */
 export async function wantedFor(
-  here: SiteName, tables: Tables, project: string, asked?: bigint,
+  here: SiteName,
+  tables: Tables,
+  project: string,
+  asked?: bigint,
 ): Promise<bigint> {
   const view = viewOf(tables)
   const now = clock.now()
-  const known = [...view.entries('ledgerGrants')].map(([, grant]) => grant).filter((grant) =>
-    grant.grantee === here && isSameProject(grant.name, project) && grant.untilEpochMs > now)
+  const known = [...view.entries('ledgerGrants')]
+    .map(([, grant]) => grant)
+    .filter(
+      (grant) =>
+        grant.grantee === here && isSameProject(grant.name, project) && grant.untilEpochMs > now,
+    )
   const own = withoutResting(view, known)
-  const free = own.reduce<bigint>((most, grant) => freeOf(grant) > most ? freeOf(grant) : most, 0n)
+  const free = own.reduce<bigint>(
+    (most, grant) => (freeOf(grant) > most ? freeOf(grant) : most),
+    0n,
+  )
   const left = own.reduce((sum, grant) => sum + freeOf(grant), 0n)
   const all = own.reduce((sum, { amount }) => sum + amount, 0n)
   const isServed = own.some(({ startsEpochMs }) => startsEpochMs > now - sliceEveryMs)
@@ -40,15 +50,19 @@ export async function wantedFor(
 
 /** Jobs of one form are priced once. No slice pays for a task that costs more than `most`. */
 async function costliestTask(
-  here: SiteName, tables: Tables, project: string, below: bigint | undefined,
+  here: SiteName,
+  tables: Tables,
+  project: string,
+  below: bigint | undefined,
 ): Promise<bigint> {
   const view = viewOf(tables)
   const books = { view, self: { site: here }, now: clock.now() }
   const most = view.get('projects', project)?.most
   const priced = new Set<string>()
   let costliest = 0n
-  const jobs = [...view.entries('jobs')].filter(([, { state, waiting }]) =>
-    state.kind !== 'ended' && rangesSize(waiting) > 0)
+  const jobs = [...view.entries('jobs')].filter(
+    ([, { state, waiting }]) => state.kind !== 'ended' && rangesSize(waiting) > 0,
+  )
   for (const [at, [, job]] of jobs.entries()) {
     if (at % jobsAtOnce === jobsAtOnce - 1) await clock.sleep(0)
     const document = documentNow(view, job.id)
@@ -57,13 +71,17 @@ async function costliestTask(
     const offers = offersUnpaid(books, job)
     const { cores, memory_mib, walltime_seconds } = document
     const form = JSON.stringify([
-      cores, memory_mib, walltime_seconds, needsOf(document), offers.map(({ site }) => site),
+      cores,
+      memory_mib,
+      walltime_seconds,
+      needsOf(document),
+      offers.map(({ site }) => site),
     ])
     if (priced.has(form)) continue
     priced.add(form)
     const cheapest = cheapestTask(books, job.id, offers)
-    const isPayable = (most === undefined || cheapest <= most)
-      && (below === undefined || cheapest < below)
+    const isPayable =
+      (most === undefined || cheapest <= most) && (below === undefined || cheapest < below)
     if (cheapest > costliest && isPayable) costliest = cheapest
   }
   return costliest

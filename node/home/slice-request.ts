@@ -2,9 +2,16 @@
 
 import { decode, encode } from '../../protocol/base/encoding.ts'
 import {
-  amount, integer, list, openRecord, optional, shaped, text, unshape,
+  amount,
+  integer,
+  list,
+  openRecord,
+  optional,
+  shaped,
+  text,
+  unshape,
+  type Shaped,
 } from '../../protocol/base/shape.ts'
-import type { Shaped } from '../../protocol/base/shape.ts'
 import { projectPattern } from '../../protocol/rules/jobs/users/account-map.ts'
 import { userPattern } from '../../protocol/rules/jobs/users/user-note.ts'
 import { usageMark } from './usage-reports.ts'
@@ -23,9 +30,12 @@ const answerShape = openRecord({
   known: integer({ min: 0, max: 1 }),
   people: list(text({ bytesMax: 64, pattern: userPattern }), { max: usersMax }),
   /** The most for one person in a period; absent: no limit. */
-  each: optional(openRecord({
-    amount: amount(), period: text({ bytesMax: 8, pattern: /^(month|quarter|year)$/ }),
-  })),
+  each: optional(
+    openRecord({
+      amount: amount(),
+      period: text({ bytesMax: 8, pattern: /^(month|quarter|year)$/ }),
+    }),
+  ),
   /** What the project gets in a period, all together. */
   most: optional(amount()),
   slow: optional(integer({ min: 1, max: 1 })),
@@ -40,13 +50,14 @@ export function isProjectQuestion(said: string): boolean {
 /** `request` takes a question to the authority. */
 export async function askAboutProject(
   request: (question: string) => Promise<string>,
-  { project, wanted }: { readonly project: string, readonly wanted: bigint },
+  { project, wanted }: { readonly project: string; readonly wanted: bigint },
 ): Promise<ProjectResponse> {
   const question = encode({ project, wanted: String(wanted) })
   const said = await request(marks.all + question)
   // An authority that does not know this question knows the other one. Silence is another matter.
-  const answer = readAnswer(said)
-    ?? (said === '' ? undefined : readAnswer(await request(marks.people + question)))
+  const answer =
+    readAnswer(said) ??
+    (said === '' ? undefined : readAnswer(await request(marks.people + question)))
   if (!answer) throw new Error('its answer cannot be read; is it an older version?')
   return answer
 }

@@ -3,14 +3,23 @@
 
 import { decode, encode } from '../../protocol/base/encoding.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import type { View } from '../../protocol/base/tables.ts'
 import {
-  amount, hash, list, openRecord, shaped, siteName, text, unshape,
+  amount,
+  hash,
+  list,
+  openRecord,
+  shaped,
+  siteName,
+  text,
+  unshape,
 } from '../../protocol/base/shape.ts'
+import type { View } from '../../protocol/base/tables.ts'
 import { microcredits } from '../../protocol/base/units.ts'
 import { strandedHolds } from '../../protocol/machine/home/users/allocations.ts'
 import type {
-  AllocationUsage, ProjectUsage, UsageReport,
+  AllocationUsage,
+  ProjectUsage,
+  UsageReport,
 } from '../../protocol/machine/model/relation-records.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import { projectPattern } from '../../protocol/rules/jobs/users/account-map.ts'
@@ -27,15 +36,25 @@ const repeatMs = 3_600_000
 const retryMs = 60_000
 
 const reportShape = openRecord({
-  allocations: list(openRecord({
-    sid: hash(), held: amount(), spent: amount(),
-    stranded: list(openRecord({ host: siteName(), amount: amount() }), { max: most.stranded }),
-  }), { max: most.allocations }),
-  months: list(openRecord({
-    project: text({ bytesMax: 63, pattern: projectPattern }),
-    month: text({ bytesMax: 7, pattern: /^\d{4}-(0[1-9]|1[0-2])$/ }),
-    users: list(openRecord({ user: text({ bytesMax: 64 }), spent: amount() }), { max: most.users }),
-  }), { max: most.months }),
+  allocations: list(
+    openRecord({
+      sid: hash(),
+      held: amount(),
+      spent: amount(),
+      stranded: list(openRecord({ host: siteName(), amount: amount() }), { max: most.stranded }),
+    }),
+    { max: most.allocations },
+  ),
+  months: list(
+    openRecord({
+      project: text({ bytesMax: 63, pattern: projectPattern }),
+      month: text({ bytesMax: 7, pattern: /^\d{4}-(0[1-9]|1[0-2])$/ }),
+      users: list(openRecord({ user: text({ bytesMax: 64 }), spent: amount() }), {
+        max: most.users,
+      }),
+    }),
+    { max: most.months },
+  ),
 })
 
 export function readUsageReport(request: string): UsageReport | undefined {
@@ -67,29 +86,33 @@ export function usageReporter(
   const sent = new Map<SiteName, Sent>()
   const textOf = (record: object): string => encode(unshape(record))
   return async (view, here, nowMs) => {
-    await Promise.all([...allocationsBy(view, here)].map(async ([authority, all]) => {
-      const before = sent.get(authority)
-      const known = before && nowMs - before.sinceMs < repeatMs ? before
-        : { records: new Map<string, string>(), sinceMs: nowMs, pausedUntilMs: 0, complete: '' }
-      sent.set(authority, known)
-      const state = all.map(textOf).join()
-      if (nowMs < known.pausedUntilMs || state === known.complete) return
-      known.complete = ''
-      const isNew = (record: Reported): boolean =>
-        known.records.get(keyOf(record)) !== textOf(record)
-      const names = new Set(all.map(({ sid }) => view.get('ledgerGrants', sid)!.name))
-      const allocations = all.filter(isNew).slice(0, most.allocations)
-      const months = monthsOf(view, here, names).filter(isNew).slice(0, most.months)
-      if (allocations.length + months.length === 0) {
-        known.complete = state
-        return
-      }
-      known.pausedUntilMs = nowMs + retryMs
-      const response = await request(authority, usageMark + textOf({ allocations, months }))
-      if (response !== usageTaken) return
-      known.pausedUntilMs = 0
-      for (const one of [...allocations, ...months]) known.records.set(keyOf(one), textOf(one))
-    }))
+    await Promise.all(
+      [...allocationsBy(view, here)].map(async ([authority, all]) => {
+        const before = sent.get(authority)
+        const known =
+          before && nowMs - before.sinceMs < repeatMs
+            ? before
+            : { records: new Map<string, string>(), sinceMs: nowMs, pausedUntilMs: 0, complete: '' }
+        sent.set(authority, known)
+        const state = all.map(textOf).join()
+        if (nowMs < known.pausedUntilMs || state === known.complete) return
+        known.complete = ''
+        const isNew = (record: Reported): boolean =>
+          known.records.get(keyOf(record)) !== textOf(record)
+        const names = new Set(all.map(({ sid }) => view.get('ledgerGrants', sid)!.name))
+        const allocations = all.filter(isNew).slice(0, most.allocations)
+        const months = monthsOf(view, here, names).filter(isNew).slice(0, most.months)
+        if (allocations.length + months.length === 0) {
+          known.complete = state
+          return
+        }
+        known.pausedUntilMs = nowMs + retryMs
+        const response = await request(authority, usageMark + textOf({ allocations, months }))
+        if (response !== usageTaken) return
+        known.pausedUntilMs = 0
+        for (const one of [...allocations, ...months]) known.records.set(keyOf(one), textOf(one))
+      }),
+    )
   }
 }
 
@@ -107,7 +130,9 @@ function allocationsBy(view: View<CoreTables>, here: SiteName): Map<SiteName, Al
 
 /** The sums that `gridnode report` shows here. Users beyond the bound are summed as `*`. */
 function monthsOf(
-  view: View<CoreTables>, here: SiteName, names: ReadonlySet<string>,
+  view: View<CoreTables>,
+  here: SiteName,
+  names: ReadonlySet<string>,
 ): ProjectUsage[] {
   const sums = new Map<string, Map<string, bigint>>()
   for (const [, used] of view.entries('usageMonths')) {
@@ -119,7 +144,8 @@ function monthsOf(
     sums.set(key, users.set(user, (users.get(user) ?? 0n) + used.amount))
   }
   return [...sums].map(([key, users]) => ({
-    month: key.slice(0, 7), project: key.slice(7),
+    month: key.slice(0, 7),
+    project: key.slice(7),
     users: [...users].map(([user, spent]) => ({ user, spent: microcredits(spent) })),
   }))
 }

@@ -2,8 +2,7 @@
 // directories, and they share no group with each other.
 
 import { chmod } from 'node:fs/promises'
-import { namedAccounts } from '../../protocol/rules/jobs/users/account-map.ts'
-import type { AccountRules } from '../../protocol/rules/jobs/users/account-map.ts'
+import { namedAccounts, type AccountRules } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { LocalAccount } from '../scheduler/driver.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { ownEnvironment } from '../scheduler/processes/own-environment.ts'
@@ -22,18 +21,26 @@ const waitMs = 4_000
 
 /** @throws Problem `account` */
 export async function requireAccess(
-  account: LocalAccount, directory: string, signal: AbortSignal,
+  account: LocalAccount,
+  directory: string,
+  signal: AbortSignal,
 ): Promise<void> {
-  const { code, stderr } = await run([
-    ...accountArguments(account), 'sh', '-c', `cd "$0" || exit ${closedCode}`, directory,
-  ], { timeoutMs, signal, env: ownEnvironment(), cwd: '/' })
+  const { code, stderr } = await run(
+    [...accountArguments(account), 'sh', '-c', `cd "$0" || exit ${closedCode}`, directory],
+    { timeoutMs, signal, env: ownEnvironment(), cwd: '/' },
+  )
   if (code === 0) return
-  const needs = usesSudo() ? "; it needs the sudo rule that 'gridnode init' prints, and under " +
-    'systemd the drop-in setuid.conf' : ''
-  throw new Problem('account', code === closedCode
-    ? `${account.name} cannot enter ${directory}; set staging.jobs to a directory outside the ` +
-      'data directory whose parents every job account can traverse'
-    : `the daemon cannot switch to ${account.name} (${stderr.trim().slice(0, 200)})${needs}`)
+  const needs = usesSudo()
+    ? "; it needs the sudo rule that 'gridnode init' prints, and under " +
+      'systemd the drop-in setuid.conf'
+    : ''
+  throw new Problem(
+    'account',
+    code === closedCode
+      ? `${account.name} cannot enter ${directory}; set staging.jobs to a directory outside the ` +
+          'data directory whose parents every job account can traverse'
+      : `the daemon cannot switch to ${account.name} (${stderr.trim().slice(0, 200)})${needs}`,
+  )
 }
 
 /** Returns a function that gives one message for each unusable account, from a recent check. */
@@ -75,8 +82,10 @@ async function faultsOf(names: readonly string[], directory?: string): Promise<s
       const other = groups.get(account.gid)
       groups.set(account.gid, name)
       if (other === undefined || !usesSudo()) continue
-      faults.push(`${name} and ${other} have the same primary group and can read each other's ` +
-        'tasks; give each a group of its own')
+      faults.push(
+        `${name} and ${other} have the same primary group and can read each other's ` +
+          'tasks; give each a group of its own',
+      )
     } catch (error) {
       faults.push(messageOf(error))
     }

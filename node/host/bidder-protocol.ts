@@ -65,8 +65,9 @@ function answerOf(said: Readonly<Record<string, unknown>>): BidderResponse {
     return nothing(`expected "refuse" with a reason, got ${shown(JSON.stringify(refuse))}`)
   }
   if (row !== undefined && typeof row !== 'string') {
-    return nothing(`expected "row" with a name of the price list, got ${
-      shown(JSON.stringify(row))}`)
+    return nothing(
+      `expected "row" with a name of the price list, got ${shown(JSON.stringify(row))}`,
+    )
   }
   const named = row === undefined ? {} : { row: clip(plain(row), 32) }
   if (factor === undefined) return { kind: 'price', ...named }
@@ -74,8 +75,9 @@ function answerOf(said: Readonly<Record<string, unknown>>): BidderResponse {
   if (factorPermille >= 1 && factorPermille <= factorPermilleMax) {
     return { kind: 'price', factorPermille, ...named }
   }
-  return nothing(`expected "factor" with a number from 0.001 on, got ${
-    shown(JSON.stringify(factor))}`)
+  return nothing(
+    `expected "factor" with a number from 0.001 on, got ${shown(JSON.stringify(factor))}`,
+  )
 }
 
 function parsed(line: string): unknown {

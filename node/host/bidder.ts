@@ -10,10 +10,8 @@ import { clip } from '../../protocol/base/clip.ts'
 import type { BidderQuestion } from '../../protocol/machine/model/effects.ts'
 import type { BidderResponse } from '../../protocol/machine/model/events.ts'
 import type { Loop } from '../loop/loop.ts'
-import type { Piped } from '../scheduler/processes/exec.ts'
-import { spawnPiped } from '../scheduler/processes/exec.ts'
-import type { Timer } from '../system/clock.ts'
-import { clock } from '../system/clock.ts'
+import { spawnPiped, type Piped } from '../scheduler/processes/exec.ts'
+import { clock, type Timer } from '../system/clock.ts'
 import type { Logger } from '../system/logger.ts'
 import { questionLine, readAnswer } from './bidder-protocol.ts'
 
@@ -75,7 +73,9 @@ export function openBidder(
     const decoder = new TextDecoder()
     const words = new TextDecoder()
     const one: Running = {
-      open: new Map(), rest: '', watch: undefined,
+      open: new Map(),
+      rest: '',
+      watch: undefined,
       piped: spawnPiped([program], {
         env: environment(),
         cwd: '/',
@@ -106,9 +106,12 @@ export function openBidder(
   /** Nobody waits for a hanging program: the core has its deadline. It is only to end. */
   const watch = (one: Running): void => {
     one.watch?.stop()
-    one.watch = one.open.size === 0 ? undefined : clock.after(hangsMs, () => {
-      if (running === one) ended(one, `it has answered nothing for ${hangsMs / 1_000} s`)
-    })
+    one.watch =
+      one.open.size === 0
+        ? undefined
+        : clock.after(hangsMs, () => {
+            if (running === one) ended(one, `it has answered nothing for ${hangsMs / 1_000} s`)
+          })
   }
 
   const heard = (one: Running, text: string): void => {
@@ -163,11 +166,14 @@ export function whyNotRun(program: string, key = 'market.bidder'): string | unde
   if (program === '') return undefined
   const mode = modeOf(program)
   if (mode === undefined) {
-    return `${key}: expected the absolute path of a program that can be run, got ` +
+    return (
+      `${key}: expected the absolute path of a program that can be run, got ` +
       JSON.stringify(program)
+    )
   }
   // It runs as the user of the node, who may be root.
-  return (mode & 0o002) === 0 ? undefined
+  return (mode & 0o002) === 0
+    ? undefined
     : `${key}: everybody may change ${program}: chmod o-w ${program}`
 }
 
@@ -185,6 +191,7 @@ function modeOf(path: string): number | undefined {
 /** Python would keep answers back in a buffer; nobody should have to know that. */
 function environment(): Record<string, string> {
   const kept = ['PATH', 'LANG', 'TZ'].flatMap((name) =>
-    process.env[name] === undefined ? [] : [[name, process.env[name]]])
-  return { ...Object.fromEntries(kept) as Record<string, string>, PYTHONUNBUFFERED: '1' }
+    process.env[name] === undefined ? [] : [[name, process.env[name]]],
+  )
+  return { ...(Object.fromEntries(kept) as Record<string, string>), PYTHONUNBUFFERED: '1' }
 }

@@ -5,10 +5,9 @@ import type { TrancheId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { keepsCheckpoints } from '../../protocol/machine/host/records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
-import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
-import { packedSizeOf } from '../../protocol/rules/jobs/manifest.ts'
-import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
+import { packedSizeOf, type Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
+import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
 import { unreturnedOf } from '../../protocol/rules/jobs/unreturned.ts'
 import { get } from '../loop/tables.ts'
 import type { Collected, CollectOptions } from '../staging/collect.ts'
@@ -17,8 +16,7 @@ import { loadTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 import { endMarkers } from './foreign-scripts/own-job.ts'
-import type { HostParts, Work } from './host-work.ts'
-import { inputTreeOf, outOwner, workOf } from './host-work.ts'
+import { inputTreeOf, outOwner, workOf, type HostParts, type Work } from './host-work.ts'
 
 const triesMax = 6
 const retryMs = 5_000
@@ -28,7 +26,10 @@ const problemsLoggedMax = 20
 const noInputs: Manifest = { files: [], directories: [] }
 
 export async function collectTask(
-  parts: HostParts, id: TrancheId, task: number, signal: AbortSignal,
+  parts: HostParts,
+  id: TrancheId,
+  task: number,
+  signal: AbortSignal,
 ): Promise<void> {
   const work = workOf(parts, id)
   if (!work) return
@@ -38,30 +39,44 @@ export async function collectTask(
     const directory = parts.workspace.directory(id, task)
     const how = await requestedEnd(parts, work, task)
     const isRequeued = how === 'requeued'
-    const collected = await collectWithinLimits(parts, directory,
-      isRequeued ? ['**'] : document.outputs, {
-        owner: outOwner(id), bytesMax: parts.outputBytesMax, signal, streams: true,
+    const collected = await collectWithinLimits(
+      parts,
+      directory,
+      isRequeued ? ['**'] : document.outputs,
+      {
+        owner: outOwner(id),
+        bytesMax: parts.outputBytesMax,
+        signal,
+        streams: true,
         attributes: tranche.restarts !== undefined,
         seenAt: tranche.restarts === undefined ? undefined : document.seen_at,
         inputs: () => inputsOf(parts, work),
         // What a checkpoint or an earlier job has added to the inputs is a result, too.
         isChangedOnly: returnsChangedFiles(document) && !isRequeued && !tranche.inputs,
-      })
+      },
+    )
     const { problems, problemCount: count, overflow } = collected
     for (const { path, problem } of problems.slice(0, problemsLoggedMax)) {
       parts.logger.warn('an output cannot be taken', { ...named, path, problem })
     }
     // The owner may have forgotten or misspelled a pattern. One task of a tranche shows that.
-    const isInDoubt = !isRequeued && (collected.missing.length > 0 ||
-      (document.outputs.length === 0 && task === tranche.tasks[0]?.[0]))
+    const isInDoubt =
+      !isRequeued &&
+      (collected.missing.length > 0 ||
+        (document.outputs.length === 0 && task === tranche.tasks[0]?.[0]))
     const unmatched = isInDoubt ? await unmatchedFiles(parts, work, { directory, collected }) : []
     const unreturned = unreturnedOf([...problems, ...unmatched], {
-      count: count + unmatched.length, overflow,
+      count: count + unmatched.length,
+      overflow,
     })
     parts.loop.push({
-      kind: 'taskCollected', ...named, tree: collected.treeHash,
-      treeBytes: packedSizeOf(collected.manifest), missing: collected.missing.slice(0, 256),
-      ...(unreturned && { unreturned }), ...(how && { how }),
+      kind: 'taskCollected',
+      ...named,
+      tree: collected.treeHash,
+      treeBytes: packedSizeOf(collected.manifest),
+      missing: collected.missing.slice(0, 256),
+      ...(unreturned && { unreturned }),
+      ...(how && { how }),
     })
   } catch (error) {
     if (signal.aborted) return
@@ -73,31 +88,44 @@ export async function collectTask(
 
 /** [RUN-12] A requeue by the owner, or an end that the task has requested for itself. */
 async function requestedEnd(
-  { loop, workspace }: HostParts, { tranche, document }: Work, task: number,
+  { loop, workspace }: HostParts,
+  { tranche, document }: Work,
+  task: number,
 ): Promise<'requeued' | 'cancelled' | undefined> {
   const { how, exit_code: code } = get(loop.tables, 'hostTasks', taskKey(tranche.id, task)) ?? {}
   if (how === 'requeued') return how
   if (document.dialect === undefined || (how !== 'exited' && how !== 'walltime')) return undefined
-  const requested = document.dialect === 'grid_engine' && code === gridEngineRequeueCode
-    ? 'requeued' : await workspace.marker(workspace.directory(tranche.id, task), endMarkers)
+  const requested =
+    document.dialect === 'grid_engine' && code === gridEngineRequeueCode
+      ? 'requeued'
+      : await workspace.marker(workspace.directory(tranche.id, task), endMarkers)
   return requested === 'requeued' && !keepsCheckpoints(tranche, document) ? undefined : requested
 }
 
 /** What the task has created at the top of its directory and is not among its results. */
 async function unmatchedFiles(
-  parts: HostParts, work: Work,
+  parts: HostParts,
+  work: Work,
   { directory, collected }: { readonly directory: string; readonly collected: Collected },
 ): Promise<readonly { readonly path: string; readonly reason: 'unmatched' }[]> {
   const top = await parts.workspace.look(directory, '', { offset: 0, bytesMax: 0 })
-  const entries = top.kind === 'directory'
-    ? top.entries.filter(({ name }) => !name.startsWith('.')) : []
+  const entries =
+    top.kind === 'directory' ? top.entries.filter(({ name }) => !name.startsWith('.')) : []
   if (entries.length === 0) return []
-  const known = new Set([await inputsOf(parts, work), collected.manifest]
-    .flatMap(({ files, directories, links = [] }) =>
-      [...directories, ...[...files, ...links, ...collected.problems].map(({ path }) => path)])
-    .map((path) => path.split('/', 1)[0]))
-  return entries.filter(({ name }) => !known.has(name)).map(({ name, kind }) =>
-    ({ path: kind === 'directory' ? `${name}/` : name, reason: 'unmatched' }))
+  const known = new Set(
+    [await inputsOf(parts, work), collected.manifest]
+      .flatMap(({ files, directories, links = [] }) => [
+        ...directories,
+        ...[...files, ...links, ...collected.problems].map(({ path }) => path),
+      ])
+      .map((path) => path.split('/', 1)[0]),
+  )
+  return entries
+    .filter(({ name }) => !known.has(name))
+    .map(({ name, kind }) => ({
+      path: kind === 'directory' ? `${name}/` : name,
+      reason: 'unmatched',
+    }))
 }
 
 /** At its own home a cancelled job may have lost its inputs already. Then all files count. */
@@ -113,21 +141,28 @@ async function inputsOf({ store }: HostParts, work: Work): Promise<Manifest> {
 
 /** [RUN-13] If the files are too many even to be listed, the streams are returned alone. */
 async function collectWithinLimits(
-  { workspace }: HostParts, directory: string, outputs: readonly string[], options: CollectOptions,
+  { workspace }: HostParts,
+  directory: string,
+  outputs: readonly string[],
+  options: CollectOptions,
 ): Promise<Collected> {
   const collect = (texts: readonly string[]): Promise<Collected> => {
     const patterns = parseOutputPatterns(texts)
     return patiently(options.signal, () =>
-      workspace.collect(directory, patterns.ok ? patterns.value : [], options))
+      workspace.collect(directory, patterns.ok ? patterns.value : [], options),
+    )
   }
   try {
     return await collect(outputs)
   } catch (error) {
     if (codeOf(error) !== 'TREE_TOO_LARGE') throw error
     const overflow = {
-      bytes: 0, bytes_max: options.bytesMax, files: 0, files_max: limits.filesPerManifest,
+      bytes: 0,
+      bytes_max: options.bytesMax,
+      files: 0,
+      files_max: limits.filesPerManifest,
     }
-    return { ...await collect([]), overflow }
+    return { ...(await collect([])), overflow }
   }
 }
 

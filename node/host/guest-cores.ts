@@ -5,13 +5,17 @@
 // and number, so a crash starts no task twice. Its cores count as used until its ends were seen.
 
 import { sha256Hex } from '../../protocol/base/crypto.ts'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import type {
-  ControlRefusal, ControlVerb, Driver, EndedTask, Observation, Submission, SubmitRefusal,
+  ControlRefusal,
+  ControlVerb,
+  Driver,
+  EndedTask,
+  Observation,
+  Submission,
+  SubmitRefusal,
 } from '../scheduler/driver.ts'
-import type { TrancheStore } from '../scheduler/tranche-store.ts'
-import { trancheStore } from '../scheduler/tranche-store.ts'
+import { trancheStore, type TrancheStore } from '../scheduler/tranche-store.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
@@ -56,7 +60,8 @@ const waitingWords = 'waiting for the cores of guests'
 
 /** `inner` with the limit. Its other members are inherited, so it must have no private fields. */
 export function withGuestCores<Inner extends Driver>(
-  inner: Inner, options: GuestCoresOptions,
+  inner: Inner,
+  options: GuestCoresOptions,
 ): Inner {
   const cores = new GuestCores(inner, options)
   const { enter } = inner
@@ -64,7 +69,7 @@ export function withGuestCores<Inner extends Driver>(
     start: () => cores.start(),
     stop: () => cores.stop(),
     submit: (submission, signal) => cores.submit(submission, signal),
-    find: async (tag, signal) => cores.localId(tag) ?? await inner.find(tag, signal),
+    find: async (tag, signal) => cores.localId(tag) ?? (await inner.find(tag, signal)),
     query: (signal) => cores.query(signal),
     cancel: (tag, tasks, signal) => cores.cancel(tag, tasks, signal),
     control: (tag, tasks, verb, signal) => cores.control(tag, tasks, verb, signal),
@@ -123,17 +128,23 @@ class GuestCores {
   }
 
   async submit(
-    submission: Submission, signal: AbortSignal,
+    submission: Submission,
+    signal: AbortSignal,
   ): Promise<Outcome<{ readonly localId: string }, SubmitRefusal>> {
     const { tag } = submission
-    const isLimited = this.#tranches.has(tag) || (submission.guest && this.#options.coresMax() > 0
-      // It may have been submitted as a whole before the limit was set.
-      && await this.#inner.find(tag, signal) === undefined)
+    const isLimited =
+      this.#tranches.has(tag) ||
+      (submission.guest &&
+        this.#options.coresMax() > 0 &&
+        // It may have been submitted as a whole before the limit was set.
+        (await this.#inner.find(tag, signal)) === undefined)
     if (!isLimited) return await this.#inner.submit(submission, signal)
     return await this.#change(async () => {
       const waiting = submission.tasks.map(({ taskIndex }) => taskIndex)
       const tranche = this.#tranches.get(tag) ?? {
-        sequence: ++this.#sequence, submission, over: new Set(),
+        sequence: ++this.#sequence,
+        submission,
+        over: new Set(),
         note: { parts: [], waiting, held: [], ended: [] },
       }
       this.#tranches.set(tag, tranche)
@@ -162,7 +173,9 @@ class GuestCores {
       for (const taskIndex of note.waiting) {
         const held = note.held.includes(taskIndex) && { held: true as const }
         observations.push({
-          tag, taskIndex, status: { kind: 'queued', words: waitingWords, ...held },
+          tag,
+          taskIndex,
+          status: { kind: 'queued', words: waitingWords, ...held },
         })
       }
       observations.push(...note.ended.map((one) => ({ tag, ...one })))
@@ -185,7 +198,10 @@ class GuestCores {
   }
 
   async control(
-    tag: string, tasks: Named, verb: ControlVerb, signal: AbortSignal,
+    tag: string,
+    tasks: Named,
+    verb: ControlVerb,
+    signal: AbortSignal,
   ): Promise<Outcome<undefined, ControlRefusal>> {
     const tranche = this.#tranches.get(tag)
     if (!tranche) return await this.#inner.control(tag, tasks, verb, signal)
@@ -200,19 +216,25 @@ class GuestCores {
       const waiting = among(note.waiting, tasks)
       if (waiting.length > 0) answers.push(this.#controlWaiting(tranche, waiting, verb))
       // As within one submission, tasks in the wrong state are skipped if the verb suits others.
-      return answers.find((one) => !one.ok && one.refusal.reason !== 'state')
-        ?? answers.find((one) => one.ok) ?? answers[0] ?? ok(undefined)
+      return (
+        answers.find((one) => !one.ok && one.refusal.reason !== 'state') ??
+        answers.find((one) => one.ok) ??
+        answers[0] ??
+        ok(undefined)
+      )
     })
   }
 
   #controlWaiting(
-    tranche: Limited, tasks: readonly number[], { kind }: ControlVerb,
+    tranche: Limited,
+    tasks: readonly number[],
+    { kind }: ControlVerb,
   ): Outcome<undefined, ControlRefusal> {
     if (kind !== 'hold' && kind !== 'release') {
       return refuse({ reason: 'state', words: `expected a running task, it is ${waitingWords}` })
     }
     const { note } = tranche
-    note.held = [...without(note.held, tasks), ...kind === 'hold' ? tasks : []]
+    note.held = [...without(note.held, tasks), ...(kind === 'hold' ? tasks : [])]
     this.#save(tranche)
     this.#hint()
     return ok(undefined)
@@ -249,7 +271,12 @@ class GuestCores {
     const refusals = new Map<string, SubmitRefusal>()
     const most = this.#options.coresMax() || Infinity
     for (const [tag, tranche] of this.#tranches) {
-      const { note, submission: { resources: { coresPerTask } } } = tranche
+      const {
+        note,
+        submission: {
+          resources: { coresPerTask },
+        },
+      } = tranche
       if (coresPerTask > most) {
         const words = `the site now gives guests at most ${most} cores`
         this.#endUnsubmitted(tranche, note.waiting, { how: 'stopped', words })
@@ -302,12 +329,19 @@ class GuestCores {
   }
 
   #endUnsubmitted(
-    tranche: Limited, tasks: readonly number[], end: Pick<EndedTask, 'how' | 'words'>,
+    tranche: Limited,
+    tasks: readonly number[],
+    end: Pick<EndedTask, 'how' | 'words'>,
   ): void {
     if (tasks.length === 0) return
     const now = clock.now()
-    const status: EndedTask =
-      { kind: 'ended', exitCode: -1, startedEpochMs: now, endedEpochMs: now, ...end }
+    const status: EndedTask = {
+      kind: 'ended',
+      exitCode: -1,
+      startedEpochMs: now,
+      endedEpochMs: now,
+      ...end,
+    }
     tranche.note.ended.push(...tasks.map((taskIndex) => ({ taskIndex, status })))
     tranche.note.waiting = without(tranche.note.waiting, tasks)
     this.#save(tranche)

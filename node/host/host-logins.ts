@@ -31,7 +31,8 @@ export async function hostLogin(
   if (last && atMs - last.atMs < keptMs) return { login: await last.login, isSandboxed }
   const login = loginEnvironment({ account, isSandboxed }).catch((error: unknown) => {
     logger.warn('the login shell failed; tasks may lack modules', {
-      account: name, error: messageOf(error),
+      account: name,
+      error: messageOf(error),
     })
     return last?.login ?? new Map([['PATH', ownEnvironment()['PATH'] ?? '/usr/bin:/bin']])
   })

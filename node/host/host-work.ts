@@ -2,31 +2,17 @@
 // the scheduler and deletes the files. Each piece is named by the tranche, may be repeated after a
 // crash, and reports its result by one event.
 
-import type { Hash, TrancheId } from '../../protocol/base/ids.ts'
-import { parseHash } from '../../protocol/base/ids.ts'
+import { parseHash, type Hash, type TrancheId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import type { Ranges } from '../../protocol/base/ranges.ts'
-import { parseRanges, rangesValues } from '../../protocol/base/ranges.ts'
+import { parseRanges, rangesValues, type Ranges } from '../../protocol/base/ranges.ts'
 import type { HostContract, HostTranche } from '../../protocol/machine/model/host-records.ts'
+import { requiredGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
-import { requiredGpuModel } from '../../protocol/rules/jobs/gpu-model.ts'
-import { clock } from '../system/clock.ts'
-import { processesOf } from './foreign-scripts/processes.ts'
-import { hasPreface } from './foreign-scripts/variables.ts'
-import { requireAccess } from './account-check.ts'
-import { hostLogin } from './host-logins.ts'
-import { layOut, startName } from './job-directories.ts'
-import { localAccount } from './local-account.ts'
-import { scriptArguments } from './script-setup.ts'
-import type { TaskEnvironment } from './task-environment.ts'
-import { taskEnvironmentOf } from './task-environment.ts'
-import { get } from '../loop/tables.ts'
-import type { Loop } from '../loop/loop.ts'
 import type { Owner } from '../../protocol/rules/jobs/users/account-map.ts'
+import type { Loop } from '../loop/loop.ts'
+import { get } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
-import type { Logger } from '../system/logger.ts'
-import { messageOf, Problem } from '../system/failure.ts'
 import type { Driver, LocalAccount, Resources } from '../scheduler/driver.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
@@ -34,6 +20,17 @@ import { StagingError } from '../staging/staging-error.ts'
 import { loadTree } from '../staging/stored-tree.ts'
 import { fetchTree } from '../staging/transfer.ts'
 import type { Workspace } from '../staging/workspace.ts'
+import { clock } from '../system/clock.ts'
+import { messageOf, Problem } from '../system/failure.ts'
+import type { Logger } from '../system/logger.ts'
+import { requireAccess } from './account-check.ts'
+import { processesOf } from './foreign-scripts/processes.ts'
+import { hasPreface } from './foreign-scripts/variables.ts'
+import { hostLogin } from './host-logins.ts'
+import { layOut, startName } from './job-directories.ts'
+import { localAccount } from './local-account.ts'
+import { scriptArguments } from './script-setup.ts'
+import { taskEnvironmentOf, type TaskEnvironment } from './task-environment.ts'
 
 export interface HostParts {
   readonly site: string
@@ -53,7 +50,12 @@ const submitTimeoutMs = 120_000
 const cancelTimeoutMs = 60_000
 /** Failures that trying again here cannot mend. */
 const permanent = new Set([
-  'account', 'SPOOL_FULL', 'TREE_REFUSED', 'TREE_TOO_LARGE', 'CHUNK_ABSENT', 'CHUNK_REFUSED',
+  'account',
+  'SPOOL_FULL',
+  'TREE_REFUSED',
+  'TREE_TOO_LARGE',
+  'CHUNK_ABSENT',
+  'CHUNK_REFUSED',
   'PATH_REFUSED',
 ])
 const noInputs: Manifest = { files: [], directories: [] }
@@ -71,11 +73,14 @@ export function workOf(parts: HostParts, id: TrancheId): Work | undefined {
   const contract = tranche && get(parts.loop.tables, 'hostContracts', tranche.contract)
   const job = tranche && get(parts.loop.tables, 'hostJobs', tranche.contract)
   return tranche && contract && job
-    ? { tranche, contract, document: job.document, job: job.job } : undefined
+    ? { tranche, contract, document: job.document, job: job.job }
+    : undefined
 }
 
 export async function stageTranche(
-  parts: HostParts, id: TrancheId, signal: AbortSignal,
+  parts: HostParts,
+  id: TrancheId,
+  signal: AbortSignal,
 ): Promise<void> {
   const work = workOf(parts, id)
   if (!work) return
@@ -84,9 +89,18 @@ export async function stageTranche(
     const manifest = await bringInputs(parts, work, signal)
     const environment = await environmentFor(parts, work, account)
     const isBatchHost = parts.driver.kind !== 'embedded'
-    await layOut(parts, {
-      ...work, site: parts.site, manifest, account, environment, isBatchHost,
-    }, signal)
+    await layOut(
+      parts,
+      {
+        ...work,
+        site: parts.site,
+        manifest,
+        account,
+        environment,
+        isBatchHost,
+      },
+      signal,
+    )
     if (account && isBatchHost && !usesSudo()) {
       await requireAccess(account, parts.workspace.directory(id, work.tranche.tasks[0]![0]), signal)
     }
@@ -128,22 +142,27 @@ async function bringInputs(parts: HostParts, work: Work, signal: AbortSignal): P
 
 /** Undefined for the node's own. */
 async function accountOf(
-  { contract }: Work, signal: AbortSignal,
+  { contract }: Work,
+  signal: AbortSignal,
 ): Promise<LocalAccount | undefined> {
   const { account } = contract
-  return account && await localAccount(account.name, account.owner.user, signal)
+  return account && (await localAccount(account.name, account.owner.user, signal))
 }
 
 async function environmentFor(
-  parts: HostParts, { tranche, document }: Work, account: LocalAccount | undefined,
+  parts: HostParts,
+  { tranche, document }: Work,
+  account: LocalAccount | undefined,
 ): Promise<TaskEnvironment> {
   const isHome = tranche.home === parts.site
-  const environment = taskEnvironmentOf(document, { ...await hostLogin(parts, account), isHome })
+  const environment = taskEnvironmentOf(document, { ...(await hostLogin(parts, account)), isHome })
   return account ? { ...environment, mayLackHome: true } : environment
 }
 
 export async function submitTranche(
-  parts: HostParts, id: TrancheId, signal: AbortSignal,
+  parts: HostParts,
+  id: TrancheId,
+  signal: AbortSignal,
 ): Promise<void> {
   const work = workOf(parts, id)
   if (!work) return
@@ -152,29 +171,36 @@ export async function submitTranche(
   try {
     const account = await accountOf(work, deadline)
     const environment = await environmentFor(parts, work, account)
-    const chargeAccount = parts.chargeAccount?.(
-      { home: tranche.home, user: document.user, project: document.project ?? '' })
-    const submitted = await parts.driver.submit({
-      tag: id,
-      ...(chargeAccount !== undefined && { chargeAccount }),
-      jobName: document.name,
-      tasks: [...rangesValues(tranche.tasks)].map((taskIndex) => ({
-        taskIndex, directory: parts.workspace.directory(id, taskIndex),
-      })),
-      command: [`./.gridnode/${startName(document)}`, ...scriptArguments(document, environment)],
-      environment: variablesOf(work, environment, parts.site),
-      resources: {
-        coresPerTask: contract.cores,
-        memoryBytesPerTask: contract.memoryMib * 2 ** 20,
-        walltimeSeconds: contract.walltimeSeconds,
-        ...moreResources(document),
+    const chargeAccount = parts.chargeAccount?.({
+      home: tranche.home,
+      user: document.user,
+      project: document.project ?? '',
+    })
+    const submitted = await parts.driver.submit(
+      {
+        tag: id,
+        ...(chargeAccount !== undefined && { chargeAccount }),
+        jobName: document.name,
+        tasks: [...rangesValues(tranche.tasks)].map((taskIndex) => ({
+          taskIndex,
+          directory: parts.workspace.directory(id, taskIndex),
+        })),
+        command: [`./.gridnode/${startName(document)}`, ...scriptArguments(document, environment)],
+        environment: variablesOf(work, environment, parts.site),
+        resources: {
+          coresPerTask: contract.cores,
+          memoryBytesPerTask: contract.memoryMib * 2 ** 20,
+          walltimeSeconds: contract.walltimeSeconds,
+          ...moreResources(document),
+        },
+        ...(contract.queue !== undefined && { queue: contract.queue }),
+        ...(document.seen_at !== undefined && { seenAt: document.seen_at }),
+        owner: { user: document.user, home: tranche.home },
+        ...(tranche.home !== parts.site && { guest: true }),
+        ...(account && { account }),
       },
-      ...(contract.queue !== undefined && { queue: contract.queue }),
-      ...(document.seen_at !== undefined && { seenAt: document.seen_at }),
-      owner: { user: document.user, home: tranche.home },
-      ...(tranche.home !== parts.site && { guest: true }),
-      ...(account && { account }),
-    }, deadline)
+      deadline,
+    )
     if (submitted.ok) {
       parts.loop.push({ kind: 'trancheSubmitted', tranche: id, localId: submitted.value.localId })
     } else {
@@ -200,17 +226,23 @@ export function moreResources(document: JobDocument): Partial<Resources> {
     ...(processes && { processes }),
     ...(gpuModel !== undefined && { gpuModel }),
     ...(gpus !== undefined && { gpusPerTask: gpus }),
-    ...(chunks && { chunks: chunks.map((chunk) => ({
-      nodes: chunk.nodes, coresPerNode: chunk.cores,
-      memoryBytesPerNode: chunk.memory_mib * 2 ** 20, gpusPerNode: chunk.gpus,
-    })) }),
+    ...(chunks && {
+      chunks: chunks.map((chunk) => ({
+        nodes: chunk.nodes,
+        coresPerNode: chunk.cores,
+        memoryBytesPerNode: chunk.memory_mib * 2 ** 20,
+        gpusPerNode: chunk.gpus,
+      })),
+    }),
     ...(licences && { licences }),
   }
 }
 
 /** The job's own variables cannot replace ours, which have a prefix. */
 function variablesOf(
-  { tranche, contract, document, job }: Work, environment: TaskEnvironment, site: string,
+  { tranche, contract, document, job }: Work,
+  environment: TaskEnvironment,
+  site: string,
 ) {
   return {
     ...Object.fromEntries(environment.variables),
@@ -247,7 +279,10 @@ export async function cancelTranche(
 
 /** Does the first open order of a tranche. */
 export async function controlTranche(
-  parts: HostParts, id: TrancheId, n: number, signal: AbortSignal,
+  parts: HostParts,
+  id: TrancheId,
+  n: number,
+  signal: AbortSignal,
 ): Promise<void> {
   const order = get(parts.loop.tables, 'hostOrders', id)?.open[0]
   if (order?.n !== n) return
@@ -259,8 +294,8 @@ export async function controlTranche(
       await parts.driver.cancel(id, tasks, deadline)
       return parts.loop.push({ kind: 'orderDone', ...named, words: '' })
     }
-    const verb = order.verb === 'signal' ? { kind: order.verb, name: order.signal }
-      : { kind: order.verb }
+    const verb =
+      order.verb === 'signal' ? { kind: order.verb, name: order.signal } : { kind: order.verb }
     const done = await parts.driver.control(id, tasks, verb, deadline)
     const words = done.ok ? '' : `${done.refusal.reason}: ${done.refusal.words}`
     parts.loop.push({ kind: 'orderDone', ...named, words })
@@ -294,7 +329,8 @@ export async function removeTranche(parts: HostParts, id: TrancheId): Promise<vo
       if (tries < removalTries) await clock.sleep(1_000)
       else {
         return parts.logger.warn('clearing up failed; it is tried again in five minutes', {
-          tranche: id, error: messageOf(error),
+          tranche: id,
+          error: messageOf(error),
         })
       }
     }

@@ -3,8 +3,11 @@
 import type { HostTranche } from '../../protocol/machine/model/host-records.ts'
 import { withTimesUpTo } from '../../protocol/rules/jobs/file-attributes.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
-import { reservedName, withoutLinkCopies } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  reservedName,
+  withoutLinkCopies,
+  type Manifest,
+} from '../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 
 interface Inputs {
@@ -18,7 +21,8 @@ export function startingFiles(inputs: Inputs, nowEpochMs: number): Manifest {
   const files = withTimesUpTo(manifest.files, nowEpochMs * 1_000)
   if (!inputs.tranche.restarts) return { ...manifest, files }
   // A checkpoint has the streams of the earlier runs, which this run continues or replaces.
-  const streams = truncatesStreams(inputs.document) ? []
+  const streams = truncatesStreams(inputs.document)
+    ? []
     : files.filter(({ path }) => streamNames.includes(path))
   return {
     ...manifest,
@@ -31,6 +35,8 @@ export function startingFiles(inputs: Inputs, nowEpochMs: number): Manifest {
 
 /** Slurm truncates the output of a requeued job unless it has `--open-mode=append`. */
 function truncatesStreams({ dialect, environment }: Inputs['document']): boolean {
-  return dialect === 'slurm' &&
+  return (
+    dialect === 'slurm' &&
     !environment.some(({ name, value }) => name === 'SLURM_OPEN_MODE' && value === 'a')
+  )
 }

@@ -5,25 +5,22 @@
 import { chmod, mkdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { limits } from '../../protocol/base/limits.ts'
-import type { Ranges } from '../../protocol/base/ranges.ts'
-import { parseRanges, rangesValues } from '../../protocol/base/ranges.ts'
+import { parseRanges, rangesValues, type Ranges } from '../../protocol/base/ranges.ts'
 import type { HostTranche } from '../../protocol/machine/model/host-records.ts'
-import { dialectPreface, hasPreface } from './foreign-scripts/variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
-import { reservedName, sizeOf } from '../../protocol/rules/jobs/manifest.ts'
+import { reservedName, sizeOf, type Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import { realProgramsName } from '../scheduler/batch/view.ts'
 import type { LocalAccount } from '../scheduler/driver.ts'
 import { temporaryName } from '../scheduler/processes/sandbox.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { inParallel } from '../staging/parallel.ts'
-import type { SmallFile } from '../staging/small-files.ts'
-import { smallBytes, smallEntries } from '../staging/small-files.ts'
+import { smallBytes, smallEntries, type SmallFile } from '../staging/small-files.ts'
 import type { Workspace } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
-import { startingFiles } from './initial-files.ts'
 import { codeOf } from '../system/failure.ts'
+import { dialectPreface, hasPreface } from './foreign-scripts/variables.ts'
+import { startingFiles } from './initial-files.ts'
 import { scriptFiles } from './script-setup.ts'
 import { copyAsAccount, preparedName } from './sudo-workspace.ts'
 import type { TaskEnvironment } from './task-environment.ts'
@@ -70,10 +67,13 @@ export async function layOut(places: Places, given: LayOut, signal: AbortSignal)
   for (let at = 0; at < all.length; at += atOnce) {
     const tasks = all.slice(at, at + atOnce)
     const prepared = {
-      ...tranche, id: preparedName(tranche.id), tasks: tasks.map((task) => [task, task] as const),
+      ...tranche,
+      id: preparedName(tranche.id),
+      tasks: tasks.map((task) => [task, task] as const),
     }
     await copyAsAccount(places.workspace, { tranche: tranche.id, tasks, account, signal }, () =>
-      layOutAll(places, { ...plan, tranche: prepared, account: undefined }, signal))
+      layOutAll(places, { ...plan, tranche: prepared, account: undefined }, signal),
+    )
   }
 }
 
@@ -87,18 +87,24 @@ async function layOutAll(places: Places, plan: LayOut, signal: AbortSignal): Pro
 
 /** Returns the tasks that are left. */
 async function layOutSmall(
-  { workspace, store }: Places, plan: LayOut, signal: AbortSignal,
+  { workspace, store }: Places,
+  plan: LayOut,
+  signal: AbortSignal,
 ): Promise<number[]> {
   const { tranche, document, manifest, account } = plan
   const tasks = [...rangesValues(tranche.tasks)]
   const inputs = await smallInputs(store, manifest)
   if (!inputs) return tasks
-  const own = (name: string, text: string): SmallFile =>
-    ({ path: join(reservedName, name), bytes: Buffer.from(text), mode: programMode })
+  const own = (name: string, text: string): SmallFile => ({
+    path: join(reservedName, name),
+    bytes: Buffer.from(text),
+    mode: programMode,
+  })
   const scripts = [...scriptsOf(plan)]
   const files = [...inputs, ...scripts.map(([name, text]) => own(name, text))]
   const directories = [
-    ...manifest.directories, ...(account ? [temporaryName] : []),
+    ...manifest.directories,
+    ...(account ? [temporaryName] : []),
     ...(document.seen_at === undefined ? [] : [realProgramsName]),
   ]
   const prefaceOf = prefaces(plan)
@@ -109,23 +115,34 @@ async function layOutSmall(
       const preface = prefaceOf(task)
       return { task, files: preface === undefined ? [] : [own(prefaceName, preface)] }
     })
-    left.push(...await workspace.placeSmall({
-      tranche: tranche.id, tasks: some, files, directories,
-      ...(account && { account: { uid: account.uid, gid: account.gid } }),
-    }))
+    left.push(
+      ...(await workspace.placeSmall({
+        tranche: tranche.id,
+        tasks: some,
+        files,
+        directories,
+        ...(account && { account: { uid: account.uid, gid: account.gid } }),
+      })),
+    )
   }
   return left
 }
 
 /** The files of a small tree; undefined when it is not small, or not whole. */
 async function smallInputs(
-  store: ChunkStore, manifest: Manifest,
+  store: ChunkStore,
+  manifest: Manifest,
 ): Promise<SmallFile[] | undefined> {
   const entries = manifest.files.length + manifest.directories.length
   if (entries > smallEntries || sizeOf(manifest) > smallBytes) return undefined
   if (manifest.links?.length) return undefined
   const files: SmallFile[] = []
-  for (const { path, executable, chunks: [hash], modifiedEpochUs } of manifest.files) {
+  for (const {
+    path,
+    executable,
+    chunks: [hash],
+    modifiedEpochUs,
+  } of manifest.files) {
     const bytes = hash === undefined ? new Uint8Array(0) : await store.read(hash)
     if (!bytes) return undefined
     files.push({ path, bytes, mode: executable === 1 ? 0o755 : 0o644, modifiedEpochUs })
@@ -164,9 +181,7 @@ function scriptsOf({ document, environment, isBatchHost = false }: LayOut): Map<
 }
 
 /** What sets the variables of the job's dialect in a task, and then runs the script. */
-function prefaces(
-  { document, job, tranche, site }: LayOut,
-): (task: number) => string | undefined {
+function prefaces({ document, job, tranche, site }: LayOut): (task: number) => string | undefined {
   if (!hasPreface(document)) return () => undefined
   const tasks: Ranges = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
   const { home, restarts } = tranche
@@ -175,8 +190,7 @@ function prefaces(
 
 /** Always a new file, because a task of an earlier attempt may still have the old one open. */
 async function writeProgram(path: string, text: string): Promise<void> {
-  const write = (): Promise<void> =>
-    writeFile(path, text, { flag: 'wx', mode: programMode })
+  const write = (): Promise<void> => writeFile(path, text, { flag: 'wx', mode: programMode })
   await write().catch(async (error: unknown) => {
     if (codeOf(error) !== 'EEXIST') throw error
     await rm(path)

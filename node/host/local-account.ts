@@ -20,7 +20,9 @@ const ownUidMin = 1_000
  * @throws Problem `account`: there is no such account, or it cannot be used
  */
 export async function localAccount(
-  name: string, user: string, signal: AbortSignal,
+  name: string,
+  user: string,
+  signal: AbortSignal,
 ): Promise<LocalAccount> {
   const passwd = await run(['getent', 'passwd', name], { timeoutMs, signal })
   const [found, , uid, gid, , home] = passwd.stdout.split('\n')[0]!.split(':')
@@ -29,7 +31,10 @@ export async function localAccount(
   }
   const groups = await run(['id', '-G', name], { timeoutMs, signal })
   const account: LocalAccount = {
-    name, uid: Number(uid), gid: Number(gid), home,
+    name,
+    uid: Number(uid),
+    gid: Number(gid),
+    home,
     groups: groups.stdout.trim().split(/\s+/).map(Number),
   }
   const whole = [account.uid, account.gid, ...account.groups].every(Number.isSafeInteger)
@@ -39,8 +44,11 @@ export async function localAccount(
   if (account.uid === 0) throw new Problem('account', `${name} is root; no job runs as root`)
   const isUsersOwn = name.split('@')[0] === user
   if (isUsersOwn && account.uid < ownUidMin) {
-    throw new Problem('account', `${name} is an account of the system (its number is below ` +
-      `${ownUidMin}); who is called so at another site does not get it`)
+    throw new Problem(
+      'account',
+      `${name} is an account of the system (its number is below ` +
+        `${ownUidMin}); who is called so at another site does not get it`,
+    )
   }
   if (usesSudo()) requireSeparate(account, isUsersOwn)
   return account
@@ -53,11 +61,17 @@ function requireSeparate({ name, uid, gid, groups }: LocalAccount, isUsersOwn: b
     throw new Problem('account', `${name} is the daemon's account; a job account must be another`)
   }
   if (gid === own.gid || (!isUsersOwn && groups.includes(own.gid))) {
-    throw new Problem('account', `${name} is in the daemon's group and could reach its sockets; ` +
-      'remove it from that group')
+    throw new Problem(
+      'account',
+      `${name} is in the daemon's group and could reach its sockets; ` +
+        'remove it from that group',
+    )
   }
   if (!process.getgroups?.().includes(gid)) {
-    throw new Problem('account', `the daemon cannot read the results of ${name}; run ` +
-      `'usermod -aG ${gid} ${own.username}' and restart the daemon`)
+    throw new Problem(
+      'account',
+      `the daemon cannot read the results of ${name}; run ` +
+        `'usermod -aG ${gid} ${own.username}' and restart the daemon`,
+    )
   }
 }

@@ -4,8 +4,7 @@
 
 import { isPossibleVariable, isSessionVariable } from '../../protocol/rules/jobs/job-variables.ts'
 import { looksSecret } from '../../protocol/rules/jobs/secret-variables.ts'
-import type { LocalAccount } from '../scheduler/driver.ts'
-import { SchedulerFailure } from '../scheduler/driver.ts'
+import { SchedulerFailure, type LocalAccount } from '../scheduler/driver.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { ownEnvironment } from '../scheduler/processes/own-environment.ts'
 import { accountArguments } from '../scheduler/processes/switch-account.ts'
@@ -34,11 +33,14 @@ const print = `printf '\\0${marker}\\0'; exec /usr/bin/env -0`
  *
  * @throws SchedulerFailure when the login shell does not finish
  */
-export async function loginEnvironment(
-  { account, isSandboxed, base = ownEnvironment() }: Login,
-): Promise<Map<string, string>> {
+export async function loginEnvironment({
+  account,
+  isSandboxed,
+  base = ownEnvironment(),
+}: Login): Promise<Map<string, string>> {
   const env = {
-    ...base, ...(account && { HOME: account.home, USER: account.name, LOGNAME: account.name }),
+    ...base,
+    ...(account && { HOME: account.home, USER: account.name, LOGNAME: account.name }),
   }
   const read = async (...args: readonly string[]): Promise<[string, string][]> => {
     try {
@@ -50,7 +52,8 @@ export async function loginEnvironment(
     }
   }
   const [own, system] = await Promise.all([
-    read('-lc', print), isSandboxed ? read('--noprofile', '-lc', `. /etc/profile; ${print}`) : [],
+    read('-lc', print),
+    isSandboxed ? read('--noprofile', '-lc', `. /etc/profile; ${print}`) : [],
   ])
   const shown = own.filter(([name]) => !isSandboxed || isSiteVariable(name))
   const found = new Map([...system, ...shown])
@@ -61,18 +64,24 @@ export async function loginEnvironment(
 function variablesIn(output: string): [string, string][] {
   const parts = output.split('\0')
   if (!parts.includes(marker)) throw new SchedulerFailure('malformed', 'the profile ended bash')
-  return parts.slice(parts.indexOf(marker) + 1, -1)
-    .map((pair): [string, string] =>
-      [pair.slice(0, pair.indexOf('=')), pair.slice(pair.indexOf('=') + 1)])
-    .filter(([name, value]) =>
-      isPossibleVariable(name, value) && !isSessionVariable(name) && !looksSecret(name, value))
+  return parts
+    .slice(parts.indexOf(marker) + 1, -1)
+    .map((pair): [string, string] => [
+      pair.slice(0, pair.indexOf('=')),
+      pair.slice(pair.indexOf('=') + 1),
+    ])
+    .filter(
+      ([name, value]) =>
+        isPossibleVariable(name, value) && !isSessionVariable(name) && !looksSecret(name, value),
+    )
 }
 
 /** Debian's /etc/profile discards the daemon's PATH. What a profile prepends stays in front. */
 function mergedPath(paths: { readonly login: string; readonly daemon: string }): string {
   const [login, daemon] = [paths.login.split(':'), paths.daemon.split(':')]
-  const shared = login.findIndex((entry) =>
-    daemon.includes(entry) || /^(\/usr(\/local)?)?\/s?bin$/.test(entry))
+  const shared = login.findIndex(
+    (entry) => daemon.includes(entry) || /^(\/usr(\/local)?)?\/s?bin$/.test(entry),
+  )
   const all = [...login.slice(0, shared < 0 ? undefined : shared), ...daemon, ...login]
   return [...new Set(all)].filter((entry) => entry !== '').join(':')
 }

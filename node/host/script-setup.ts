@@ -17,24 +17,32 @@ const jobName = 'job-script'
  * no setup is needed.
  */
 export function scriptFiles(
-  script: string, environment: TaskEnvironment, { refusesSubmissions = false } = {},
+  script: string,
+  environment: TaskEnvironment,
+  { refusesSubmissions = false } = {},
 ): Map<string, string> {
   const hasModules = environment.variables.has('MODULESHOME')
   const own = withPrologue(script, hasModules)
   const lines = [
     ...(refusesSubmissions ? [refuseSubmissions] : []),
-    ...variableLines(environment), ...(hasModules ? [zshLine] : []), ...moduleLines(environment),
+    ...variableLines(environment),
+    ...(hasModules ? [zshLine] : []),
+    ...moduleLines(environment),
   ]
   if (lines.length === 0 && environment.special.size === 0) return new Map([['script', own]])
   const special = [...environment.special].map(([name, value]) => quote(`${name}=${value}`))
   const setup = [
     '#!/bin/sh',
     `[ "$JOB_SCRIPT" != "$PWD/.gridnode/script" ] || JOB_SCRIPT=$PWD/.gridnode/${jobName}`,
-    `set -- ./.gridnode/${jobName} "$@"`, ...lines,
-    `exec /usr/bin/env ${special.join(' ')} "$@"`, '',
+    `set -- ./.gridnode/${jobName} "$@"`,
+    ...lines,
+    `exec /usr/bin/env ${special.join(' ')} "$@"`,
+    '',
   ].join('\n')
   return new Map([
-    ['script', setup], [jobName, own], ...(hasModules ? [['.zshenv', zshenv] as const] : []),
+    ['script', setup],
+    [jobName, own],
+    ...(hasModules ? [['.zshenv', zshenv] as const] : []),
   ])
 }
 
@@ -42,15 +50,20 @@ function variableLines(environment: TaskEnvironment): string[] {
   const { defaults, fallbacks, scratch, mayLackHome } = environment
   return [
     ...(mayLackHome
-      ? ['[ -d "$HOME" ] || { export HOME="$PWD/.gridnode/tmp"; mkdir -p "$HOME"; }'] : []),
-    ...[...defaults].map(([name, value]) => `if [ -z "\${${name}+set}" ]; then
+      ? ['[ -d "$HOME" ] || { export HOME="$PWD/.gridnode/tmp"; mkdir -p "$HOME"; }']
+      : []),
+    ...[...defaults].map(
+      ([name, value]) => `if [ -z "\${${name}+set}" ]; then
   export ${name}=${quote(value)}
 elif [ "$${name}" != ${quote(value)} ]; then
   echo "gridnode: ${name} keeps the value of the allocation: $${name}" >&2
-fi`),
-    ...[...fallbacks].map(([name, entries]) => `for gn_entry in ${entries.map(quote).join(' ')}; do
+fi`,
+    ),
+    ...[...fallbacks].map(
+      ([name, entries]) => `for gn_entry in ${entries.map(quote).join(' ')}; do
   [ ! -e "$gn_entry" ] || export ${name}="\${${name}:+$${name}:}$gn_entry"
-done`),
+done`,
+    ),
     ...scratch.map((name) => `export ${name}="$PWD/.gridnode/tmp"; mkdir -p "$${name}"`),
   ]
 }
@@ -93,8 +106,10 @@ function definitionFor(shell: string, code: string): string {
   }
   if (!/^(ba|da|m?k)?sh$/.test(name)) return ''
   // On the script's own line, so that the line numbers in error messages stay right.
-  return 'command -v module >/dev/null || [ ! -r "$MODULESHOME/init/sh" ] || ' +
+  return (
+    'command -v module >/dev/null || [ ! -r "$MODULESHOME/init/sh" ] || ' +
     '. "$MODULESHOME/init/sh"; '
+  )
 }
 
 /**
@@ -105,9 +120,11 @@ function ownCommandsFor(firstLine: string, shell: string, code: string): string 
   const isLogin = /\s(-[a-z]*l[a-z]*|--login)\b/.test(firstLine)
   if (!/^(ba|da|m?k|z)?sh$/.test(basename(shell))) return ''
   if (!isLogin && !/(source|\.)\s+\S*profile\b/.test(code)) return ''
-  return '[ -z "$GRIDNODE_COMMANDS" ] || { PATH=$GRIDNODE_COMMANDS:$PATH; ' +
+  return (
+    '[ -z "$GRIDNODE_COMMANDS" ] || { PATH=$GRIDNODE_COMMANDS:$PATH; ' +
     'for gn_name in "$GRIDNODE_COMMANDS"/*; do gn_name=${gn_name##*/}; ' +
     'eval "$gn_name() { \\"\\$GRIDNODE_COMMANDS/$gn_name\\" \\"\\$@\\"; }"; done; }; '
+  )
 }
 
 function withPrologue(script: string, hasModules: boolean): string {

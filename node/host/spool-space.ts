@@ -4,10 +4,10 @@
 
 import { statfs } from 'node:fs/promises'
 import type { Tables } from '../../protocol/base/tables.ts'
-import { clock } from '../system/clock.ts'
 import { get } from '../loop/tables.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { freeBytesMinDefault } from '../staging/workspace.ts'
+import { clock } from '../system/clock.ts'
 
 /** How long a chunk without an owner stays, for example between its upload and the submission. */
 export const chunkGraceMs = 10 * 60_000
@@ -28,13 +28,17 @@ export interface SpoolRoomOptions {
 
 export function spoolRoom(options: SpoolRoomOptions): SpoolRoom {
   const { directory, bytesMax, chunks } = options
-  const diskBytesFree = options.diskBytesFree ?? (async () => {
-    const { bavail, bsize } = await statfs(directory)
-    return bavail * bsize
-  })
-  const bytesFree = async (): Promise<number> => Math.max(0, Math.min(
-    await diskBytesFree() - freeBytesMinDefault, bytesMax - chunks.usage().bytes,
-  ))
+  const diskBytesFree =
+    options.diskBytesFree ??
+    (async () => {
+      const { bavail, bsize } = await statfs(directory)
+      return bavail * bsize
+    })
+  const bytesFree = async (): Promise<number> =>
+    Math.max(
+      0,
+      Math.min((await diskBytesFree()) - freeBytesMinDefault, bytesMax - chunks.usage().bytes),
+    )
   let collectedMs = -collectEveryMs
   return {
     async bytesFree() {
@@ -53,9 +57,14 @@ export async function releaseOrphans(tables: Tables, chunks: ChunkStore): Promis
   for (const owner of await chunks.owners()) {
     const [kind, id = ''] = owner.split('-')
     const job = get(tables, 'jobs', id)
-    const isKept = kind === 'job' ? job !== undefined && job.state.kind !== 'ended'
-      : kind === 'result' || kind === 'checkpoint' ? job !== undefined
-      : kind === 'stage' || kind === 'out' ? get(tables, 'hostTranches', id) !== undefined : true
+    const isKept =
+      kind === 'job'
+        ? job !== undefined && job.state.kind !== 'ended'
+        : kind === 'result' || kind === 'checkpoint'
+          ? job !== undefined
+          : kind === 'stage' || kind === 'out'
+            ? get(tables, 'hostTranches', id) !== undefined
+            : true
     if (!isKept) await chunks.release(owner)
   }
 }

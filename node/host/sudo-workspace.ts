@@ -10,8 +10,7 @@ import { dirname, join } from 'node:path'
 import type { TrancheId } from '../../protocol/base/ids.ts'
 import { reservedName } from '../../protocol/rules/jobs/manifest.ts'
 import type { LocalAccount } from '../scheduler/driver.ts'
-import { run } from '../scheduler/processes/exec.ts'
-import type { RunResult } from '../scheduler/processes/exec.ts'
+import { run, type RunResult } from '../scheduler/processes/exec.ts'
 import { ownEnvironment } from '../scheduler/processes/own-environment.ts'
 import { sudoArguments, usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { Workspace } from '../staging/workspace.ts'
@@ -21,10 +20,11 @@ const timeoutMs = 6 * 3_600_000
 const directoriesAtOnce = 256
 
 /** A task may have closed files to its group, or given them to another of its groups. */
-const shareTree = 'chmod -R u+rX,g+rX -- "$@"; find "$@" ! -gid "$(id -g)" ' +
-  '-exec chgrp -h "$(id -g)" {} +; :'
+const shareTree =
+  'chmod -R u+rX,g+rX -- "$@"; find "$@" ! -gid "$(id -g)" ' + '-exec chgrp -h "$(id -g)" {} +; :'
 const sharePaths = 'for path; do [ ! -h "$path" ] && chmod g+rX -- "$path" || break; done; :'
-const empty = 'chmod -R u+rwX -- "$@"; chmod 750 -- "$@" && chgrp "$(id -g)" -- "$@" && ' +
+const empty =
+  'chmod -R u+rwX -- "$@"; chmod 750 -- "$@" && chgrp "$(id -g)" -- "$@" && ' +
   'find "$@" -mindepth 1 -delete'
 
 /** The name under which the daemon prepares the directories of a tranche. */
@@ -66,7 +66,8 @@ export function withJobAccounts(workspace: Workspace): Workspace {
     },
     async removeTasks(tranche, tasks) {
       for (let at = 0; at < tasks.length; at += directoriesAtOnce) {
-        const some = tasks.slice(at, at + directoriesAtOnce)
+        const some = tasks
+          .slice(at, at + directoriesAtOnce)
           .map((task) => workspace.directory(tranche, task))
         const owners = await Promise.all(some.map(jobAccountOf))
         const foreign = some.filter((_, index) => owners[index] !== undefined)
@@ -86,7 +87,12 @@ export function withJobAccounts(workspace: Workspace): Workspace {
  */
 export async function copyAsAccount(
   workspace: Workspace,
-  { tranche, tasks, account, signal }: {
+  {
+    tranche,
+    tasks,
+    account,
+    signal,
+  }: {
     readonly tranche: TrancheId
     readonly tasks: readonly number[]
     readonly account: LocalAccount
@@ -106,10 +112,23 @@ export async function copyAsAccount(
   await chmod(to, 0o770)
   try {
     const script = `tar -C "$0" --format=posix --mode=g+rX -cf - ${tasks.join(' ')} | "$@"`
-    const copied = await run([
-      'bash', '-o', 'pipefail', '-c', script, from,
-      ...sudoArguments(account.uid), 'tar', '-C', to, '-xf', '-',
-    ], { timeoutMs, signal, env: ownEnvironment(), cwd: '/' })
+    const copied = await run(
+      [
+        'bash',
+        '-o',
+        'pipefail',
+        '-c',
+        script,
+        from,
+        ...sudoArguments(account.uid),
+        'tar',
+        '-C',
+        to,
+        '-xf',
+        '-',
+      ],
+      { timeoutMs, signal, env: ownEnvironment(), cwd: '/' },
+    )
     requireDone(copied, `${account.name} cannot create its task directories in ${to}`)
   } finally {
     await chmod(to, 0o750)
@@ -126,8 +145,11 @@ async function jobAccountOf(directory: string): Promise<number | undefined> {
 async function asOwner(directory: string, script: string, paths: readonly string[]): Promise<void> {
   const uid = await jobAccountOf(directory)
   if (uid === undefined) return
-  const result = await run([...sudoArguments(uid), 'sh', '-c', script, 'sh', ...paths],
-    { timeoutMs, env: ownEnvironment(), cwd: '/' })
+  const result = await run([...sudoArguments(uid), 'sh', '-c', script, 'sh', ...paths], {
+    timeoutMs,
+    env: ownEnvironment(),
+    cwd: '/',
+  })
   requireDone(result, `cannot access ${directory} as its owner`)
 }
 

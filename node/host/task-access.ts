@@ -10,19 +10,28 @@ import { decode, encode } from '../../protocol/base/encoding.ts'
 import type { SiteName, TrancheId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import {
-  integer, literal, record, shaped, text, trancheId, union,
+  integer,
+  literal,
+  record,
+  shaped,
+  text,
+  trancheId,
+  union,
 } from '../../protocol/base/shape.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
-import type { Exec } from '../../protocol/rules/jobs/request.ts'
-import { readExec, requestAgeMsMax, requestBytesMax } from '../../protocol/rules/jobs/request.ts'
-import { clock } from '../system/clock.ts'
-import { get } from '../loop/tables.ts'
+import {
+  readExec,
+  requestAgeMsMax,
+  requestBytesMax,
+  type Exec,
+} from '../../protocol/rules/jobs/request.ts'
 import type { Loop } from '../loop/loop.ts'
-import { messageOf } from '../system/failure.ts'
+import { get } from '../loop/tables.ts'
 import type { Driver } from '../scheduler/driver.ts'
-import type { Piped } from '../scheduler/processes/exec.ts'
-import { spawnPiped } from '../scheduler/processes/exec.ts'
+import { spawnPiped, type Piped } from '../scheduler/processes/exec.ts'
 import type { Workspace } from '../staging/workspace.ts'
+import { clock } from '../system/clock.ts'
+import { messageOf } from '../system/failure.ts'
 
 export interface TaskDoorParts {
   readonly loop: Loop
@@ -125,7 +134,8 @@ export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDo
   })
 
   const begin = async (
-    session: Session, { command, terminal, rows, columns }: Exec,
+    session: Session,
+    { command, terminal, rows, columns }: Exec,
   ): Promise<string | undefined> => {
     if (!driver.enter) return 'nobody can be let into the tasks of this scheduler'
     const entered = await driver.enter(session.tranche, session.task, clock.deadline(waitMs * 10))
@@ -163,7 +173,10 @@ export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDo
     const { prefix, environment, cwd } = entered.value
     const set = ['stty', '-F', tty, 'rows', String(rows), 'cols', String(columns)]
     spawnPiped([...prefix, ...set], {
-      env: environment, cwd, onOutput: () => undefined, onExit: () => undefined,
+      env: environment,
+      cwd,
+      onOutput: () => undefined,
+      onExit: () => undefined,
     }).closeInput()
   }
 
@@ -175,19 +188,33 @@ export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDo
     if (exec.command.length === 0) return 'there is no such session; it may have been idle too long'
     if (at < openedMs) return 'this host has started since that was asked; ask again'
     const open = [...sessions.values()]
-    const ofTask = open.filter(({ tranche, task }) =>
-      tranche === asked.tranche && task === asked.task)
+    const ofTask = open.filter(
+      ({ tranche, task }) => tranche === asked.tranche && task === asked.task,
+    )
     const ofHome = open.filter(({ home }) => home === asked.home)
-    if (sessions.size >= sessionsMax || ofTask.length >= sessionsPerTask ||
-      ofHome.length >= sessionsPerHome || spent.size >= spentMax) {
-      return `${ofTask.length} sessions are open in this task, ${ofHome.length} of ` +
+    if (
+      sessions.size >= sessionsMax ||
+      ofTask.length >= sessionsPerTask ||
+      ofHome.length >= sessionsPerHome ||
+      spent.size >= spentMax
+    ) {
+      return (
+        `${ofTask.length} sessions are open in this task, ${ofHome.length} of ` +
         `${asked.home}; end one, or try again later`
+      )
     }
     const session: Session = {
-      ...asked, process: undefined, output: Buffer.alloc(0), dropped: 0,
-      taken: 0, code: undefined, lastAskedMs: clock.monotonicMs(), wake: undefined,
+      ...asked,
+      process: undefined,
+      output: Buffer.alloc(0),
+      dropped: 0,
+      taken: 0,
+      code: undefined,
+      lastAskedMs: clock.monotonicMs(),
+      wake: undefined,
       waitMs: exec.terminal === 1 ? typingWaitMs : waitMs,
-      tty: undefined, size: `${exec.rows} ${exec.columns}`,
+      tty: undefined,
+      size: `${exec.rows} ${exec.columns}`,
     }
     sessions.set(session.key, session)
     const why = await begin(session, exec).catch(messageOf)
@@ -197,7 +224,8 @@ export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDo
   }
 
   const exec = async (
-    tranche: TrancheId, { note, offset, task }: { note: string; offset: number; task: number },
+    tranche: TrancheId,
+    { note, offset, task }: { note: string; offset: number; task: number },
   ): Promise<Said> => {
     const known = get(loop.tables, 'hostTranches', tranche)
     const job = known && get(loop.tables, 'hostJobs', known.contract)
@@ -213,8 +241,8 @@ export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDo
       return refused('it is for another task')
     }
     if (!open && !runs(tranche, task)) return refused('it does not run now')
-    const session = open ?? await sessionOf(
-      { key: name, home: known.home, tranche, task }, read.value)
+    const session =
+      open ?? (await sessionOf({ key: name, home: known.home, tranche, task }, read.value))
     if (typeof session === 'string') return refused(session)
     if (asked.leave === 1) {
       drop(session)
@@ -275,7 +303,9 @@ function takeInput(session: Session, { input, before, end }: Exec): void {
 
 /** The output from `offset` on. Waits a little if there is none. */
 async function fetched(
-  session: Session, offset: number, drop: (session: Session) => void,
+  session: Session,
+  offset: number,
+  drop: (session: Session) => void,
 ): Promise<Said> {
   const begin = Math.max(0, offset - session.dropped)
   session.output = session.output.subarray(Math.min(begin, session.output.length))
@@ -297,7 +327,10 @@ async function fetched(
   // The last answer may be lost, so the session is kept until no request comes any more.
   if (ended && bytes.length === 0) drop(session)
   return {
-    kind: 'session', bytes: toBase64(bytes), taken: session.taken, over: ended ? 1 : 0,
+    kind: 'session',
+    bytes: toBase64(bytes),
+    taken: session.taken,
+    over: ended ? 1 : 0,
     code: session.code ?? 0,
   }
 }
@@ -312,7 +345,8 @@ function takeName(session: Session): void {
 
 /** `script` (util-linux) gives the command a terminal of its own. */
 function onTerminal(
-  command: readonly string[], { rows, columns }: { rows: number; columns: number },
+  command: readonly string[],
+  { rows, columns }: { rows: number; columns: number },
 ): readonly string[] {
   const size = rows > 0 && columns > 0 ? `stty rows ${rows} cols ${columns} 2>/dev/null; ` : ''
   const words = command.map((word) => `'${word.replaceAll("'", `'\\''`)}'`).join(' ')
@@ -320,7 +354,9 @@ function onTerminal(
 }
 
 async function look(
-  workspace: Workspace, directory: string, at: { path: string; offset: number },
+  workspace: Workspace,
+  directory: string,
+  at: { path: string; offset: number },
 ): Promise<Said> {
   const { path, offset } = at
   const seen = await workspace.look(directory, path, { offset, bytesMax: lookBytesMax })

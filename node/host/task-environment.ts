@@ -5,8 +5,8 @@
 // login, as under plain `sbatch`. foreign-scripts/README.md has the details.
 
 import { posix } from 'node:path'
-import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { decodeVariables, isPlainName } from '../../protocol/rules/jobs/job-variables.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 
 export interface TaskHost {
   readonly login: ReadonlyMap<string, string>
@@ -37,26 +37,35 @@ export interface TaskEnvironment {
 
 type Job = Pick<JobDocument, 'environment' | 'dialect' | 'script' | 'seen_at'>
 
-const allocationNames = new RegExp('^((CUDA|ROCR|HIP|NVIDIA|HABANA)_VISIBLE_DEVICES|' +
-  'GPU_DEVICE_ORDINAL|ZE_AFFINITY_MASK|CUDA_MPS_[A-Z_]*|' +
-  'NSLOTS|NHOSTS|NQUEUES|PE_HOSTFILE|_CONDOR_.*)$')
-const moduleNames = new RegExp('^(BASH_ENV|ENV|FPATH|MODULE(PATH.*|SHOME|RCFILE|_VERSION.*)|' +
-  '_*(MODULES|LMOD)_.*|LOADEDMODULES.*|_LMFILES_.*|_ModuleTable.*|.*_modshare|' +
-  'BASH_FUNC_(module|ml|_module_raw|switchml|scl)(%%|\\(\\)))$')
+const allocationNames = new RegExp(
+  '^((CUDA|ROCR|HIP|NVIDIA|HABANA)_VISIBLE_DEVICES|' +
+    'GPU_DEVICE_ORDINAL|ZE_AFFINITY_MASK|CUDA_MPS_[A-Z_]*|' +
+    'NSLOTS|NHOSTS|NQUEUES|PE_HOSTFILE|_CONDOR_.*)$',
+)
+const moduleNames = new RegExp(
+  '^(BASH_ENV|ENV|FPATH|MODULE(PATH.*|SHOME|RCFILE|_VERSION.*)|' +
+    '_*(MODULES|LMOD)_.*|LOADEDMODULES.*|_LMFILES_.*|_ModuleTable.*|.*_modshare|' +
+    'BASH_FUNC_(module|ml|_module_raw|switchml|scl)(%%|\\(\\)))$',
+)
 /** Variables that describe software which is installed at a site. */
-const installationNames = new RegExp('^(_?CONDA_.*|_CE_.*|MAMBA_.*|VIRTUAL_ENV.*|PYTHONHOME|' +
-  'LD_PRELOAD|ZDOTDIR|EB(ROOT|VERSION|DEVEL).*|SPACK_.*|LSF_.*|OPAL_PREFIX|' +
-  'BASH_FUNC_(_*conda.*|_*mamba.*|_?spack.*|which)(%%|\\(\\)))$')
-const searchPathNames = new RegExp('^(|MAN|INFO|PYTHON|C|CLASS|(LD_)?LIBRARY_|LD_RUN_|' +
-  'PKG_CONFIG_|(C|CPLUS)_INCLUDE_|CMAKE_PREFIX_)PATH$|^(PERL5LIB|R_LIBS(_USER|_SITE)?)$')
+const installationNames = new RegExp(
+  '^(_?CONDA_.*|_CE_.*|MAMBA_.*|VIRTUAL_ENV.*|PYTHONHOME|' +
+    'LD_PRELOAD|ZDOTDIR|EB(ROOT|VERSION|DEVEL).*|SPACK_.*|LSF_.*|OPAL_PREFIX|' +
+    'BASH_FUNC_(_*conda.*|_*mamba.*|_?spack.*|which)(%%|\\(\\)))$',
+)
+const searchPathNames = new RegExp(
+  '^(|MAN|INFO|PYTHON|C|CLASS|(LD_)?LIBRARY_|LD_RUN_|' +
+    'PKG_CONFIG_|(C|CPLUS)_INCLUDE_|CMAKE_PREFIX_)PATH$|^(PERL5LIB|R_LIBS(_USER|_SITE)?)$',
+)
 const scratchNames = /^((LOCAL_|P|C)?SCRATCH|SCRATCH_?DIR)$/
 /** Preferences of the user, for which a login only has defaults. */
 const preferenceNames = /^(LANG|LANGUAGE|LC_.*|TZ|.*_NUM_THREADS)$/
 
 /** Whether the variable says where a site's software or storage is. */
 export function isSiteVariable(name: string): boolean {
-  return [moduleNames, installationNames, searchPathNames, scratchNames]
-    .some((names) => names.test(name))
+  return [moduleNames, installationNames, searchPathNames, scratchNames].some((names) =>
+    names.test(name),
+  )
 }
 
 export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
@@ -67,8 +76,11 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
   // In a sandbox, the host's scratch file system is read-only.
   const scratch = [...new Set([...inherited.keys(), ...host.login.keys()])].filter((name) => {
     const value = merged.values.get(name)
-    return scratchNames.test(name) && !named.has(name) &&
+    return (
+      scratchNames.test(name) &&
+      !named.has(name) &&
       (value === undefined || (host.isSandboxed && !leadsToJob(job, name, value)))
+    )
   })
   return {
     variables: where((name) => isPlainName(name) && !allocationNames.test(name)),
@@ -88,8 +100,10 @@ interface Merged extends Pick<TaskEnvironment, 'fallbacks' | 'ownPath' | 'module
 
 function atHome(inherited: ReadonlyMap<string, string>, { login }: TaskHost): Merged {
   // The state of a module system must come from one shell.
-  const kept = [...login].filter(([name]) => !inherited.has('MODULEPATH') ||
-    !moduleNames.test(name) || name.startsWith('BASH_FUNC_'))
+  const kept = [...login].filter(
+    ([name]) =>
+      !inherited.has('MODULEPATH') || !moduleNames.test(name) || name.startsWith('BASH_FUNC_'),
+  )
   const values = new Map([...kept, ...inherited])
   return { values, fallbacks: new Map(), ownPath: [], modules: [] }
 }
@@ -113,8 +127,11 @@ function elsewhere(job: Job, inherited: ReadonlyMap<string, string>, { login }: 
   const loaded = (variables: ReadonlyMap<string, string>): string[] =>
     (variables.get('LOADEDMODULES') ?? '').split(':').filter((name) => /^\w\S*$/.test(name))
   const defaults = inherited.get('LMOD_SYSTEM_DEFAULT_MODULES')?.split(':') ?? []
-  const modules = loaded(inherited).filter((module) => !loaded(login).includes(module) &&
-    !defaults.some((one) => `${module}/`.startsWith(`${one}/`)))
+  const modules = loaded(inherited).filter(
+    (module) =>
+      !loaded(login).includes(module) &&
+      !defaults.some((one) => `${module}/`.startsWith(`${one}/`)),
+  )
   return { values, fallbacks, ownPath, modules }
 }
 

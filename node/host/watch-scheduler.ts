@@ -8,20 +8,26 @@ import { clip } from '../../protocol/base/clip.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
 import type { ObservedTask } from '../../protocol/machine/model/events.ts'
 import type {
-  CapacityMore, CapacityRecord, QueueFigures,
+  CapacityMore,
+  CapacityRecord,
+  QueueFigures,
 } from '../../protocol/machine/model/tables.ts'
 import { gpuModelAttributes } from '../../protocol/rules/jobs/gpu-model.ts'
-import type { Ability } from '../../protocol/rules/jobs/needs.ts'
-import { abilityNames } from '../../protocol/rules/jobs/needs.ts'
+import { abilityNames, type Ability } from '../../protocol/rules/jobs/needs.ts'
 import type { Polling } from '../config/polling.ts'
-import { clock } from '../system/clock.ts'
 import type { Loop } from '../loop/loop.ts'
+import type {
+  Capacity,
+  Driver,
+  Isolation,
+  NamedQueue,
+  Observation,
+  TaskStatus,
+} from '../scheduler/driver.ts'
+import { largestTasks } from '../scheduler/largest.ts'
+import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
-import { largestTasks } from '../scheduler/largest.ts'
-import type {
-  Capacity, Driver, Isolation, NamedQueue, Observation, TaskStatus,
-} from '../scheduler/driver.ts'
 
 export interface WatchOptions extends Polling {
   readonly driver: Driver
@@ -58,18 +64,28 @@ const pausePerQuiet = 3
 function moreOf(driver: Driver, capacity: Capacity): { more: CapacityMore } {
   const { abilities } = driver
   const able: Readonly<Record<Ability, boolean>> = {
-    nodes: abilities.nodes, chunks: abilities.chunks, gpus: abilities.gpus,
-    licences: abilities.licences, seen_at: abilities.seenAt,
+    nodes: abilities.nodes,
+    chunks: abilities.chunks,
+    gpus: abilities.gpus,
+    licences: abilities.licences,
+    seen_at: abilities.seenAt,
     // The site's map decides this, not the scheduler.
     accounts: false,
   }
   const words = abilityNames.filter((word) => able[word])
   const { nodesTotal = 1, gpusTotal = 0, gpusFree = 0, licences = [] } = capacity
   const queues = capacity.queues.map(({ name }) => name.slice(0, 64)).slice(0, 64)
-  return { more: {
-    abilities: words, nodesTotal, gpusTotal, gpusFree, licences: licences.slice(0, 64), queues,
-    attributes: [...keptAs(driver), ...gpuModelAttributes(capacity.gpuModels ?? [])],
-  } }
+  return {
+    more: {
+      abilities: words,
+      nodesTotal,
+      gpusTotal,
+      gpusFree,
+      licences: licences.slice(0, 64),
+      queues,
+      attributes: [...keptAs(driver), ...gpuModelAttributes(capacity.gpuModels ?? [])],
+    },
+  }
 }
 
 /** The names are those of requirements. */
@@ -86,12 +102,15 @@ function keptWithin(isolation: Isolation): CapacityMore['attributes'] {
   const { connected, processesMax, openFilesMax, fileBytesMax } = isolation
   const fileMib = fileBytesMax && Math.floor(fileBytesMax / 2 ** 20)
   const limits = {
-    processes_per_task_max: processesMax, open_files_max: openFilesMax, file_mib_max: fileMib,
+    processes_per_task_max: processesMax,
+    open_files_max: openFilesMax,
+    file_mib_max: fileMib,
   }
   return [
     { name: 'connectivity_out', value: String(connected) },
     ...Object.entries(limits).flatMap(([name, value]) =>
-      value !== undefined && Number.isSafeInteger(value) ? [{ name, value }] : []),
+      value !== undefined && Number.isSafeInteger(value) ? [{ name, value }] : [],
+    ),
   ]
 }
 
@@ -103,9 +122,12 @@ function missingText({ name, capacity }: NamedQueue): string {
 /** The parts of a status whose change is an event. */
 function shownOf(status: TaskStatus): string {
   switch (status.kind) {
-    case 'queued': return status.held ? 'held' : 'queued'
-    case 'running': return status.suspended ? 'suspended' : 'running'
-    default: return status.kind
+    case 'queued':
+      return status.held ? 'held' : 'queued'
+    case 'running':
+      return status.suspended ? 'suspended' : 'running'
+    default:
+      return status.kind
   }
 }
 
@@ -213,8 +235,12 @@ export function watchScheduler(options: WatchOptions): Watch {
   const capacityRecord = (capacity: Capacity, spoolBytesFree: number): CapacityRecord => {
     const { queues, node, named = [] } = capacity
     const figures = named.flatMap((one) => figuresOf(one) ?? [])
-    const reasons = [...capacity.reasons ?? [], ...named.flatMap((one) =>
-      figures.some(({ name }) => name === one.name) ? [] : [missingText(one)])]
+    const reasons = [
+      ...(capacity.reasons ?? []),
+      ...named.flatMap((one) =>
+        figures.some(({ name }) => name === one.name) ? [] : [missingText(one)],
+      ),
+    ]
     const largest = (pick: (queue: Capacity['queues'][number]) => number): number =>
       queues.reduce((most, queue) => Math.max(most, pick(queue)), 0)
     const together = largestTasks(queues, options.walltimeSecondsMax)
@@ -228,8 +254,10 @@ export function watchScheduler(options: WatchOptions): Watch {
       tasksRunning: capacity.tasksRunning,
       coresPerTaskMax: largest((queue) => queue.coresPerNodeMax),
       memoryMibPerTaskMax: Math.floor(largest((queue) => queue.memoryBytesPerNodeMax) / 2 ** 20),
-      walltimeSecondsMax:
-        Math.min(options.walltimeSecondsMax, largest((queue) => queue.walltimeSecondsMax)),
+      walltimeSecondsMax: Math.min(
+        options.walltimeSecondsMax,
+        largest((queue) => queue.walltimeSecondsMax),
+      ),
       spoolBytesFree,
       reachable: true,
       ...(node && {
@@ -251,8 +279,10 @@ export function watchScheduler(options: WatchOptions): Watch {
     if (told.length > 0 && reasons.length === 0) {
       logger.info('the scheduler offers again what was set up')
     }
-    const same = last && JSON.stringify({ ...last, observedEpochMs: 0 }) ===
-      JSON.stringify({ ...capacity, observedEpochMs: 0 })
+    const same =
+      last &&
+      JSON.stringify({ ...last, observedEpochMs: 0 }) ===
+        JSON.stringify({ ...capacity, observedEpochMs: 0 })
     last = capacity
     if (!same) loop.push({ kind: 'capacityObserved', capacity })
   }

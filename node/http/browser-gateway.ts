@@ -2,8 +2,7 @@
 // web console is in node/console/.
 
 import type { IncomingMessage } from 'node:http'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok } from '../../protocol/base/outcome.ts'
+import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import type { Caller } from './caller.ts'
 import type { ApiRefusal } from './refusal.ts'
 
@@ -37,7 +36,9 @@ export function socketGate({ isAdmin }: { readonly isAdmin: boolean }): Gate {
       const { 'x-gridnode-user': name, 'x-gridnode-caller': header } = headers
       const isValidName = typeof name === 'string' && /^[\w.@-]{1,64}$/.test(name)
       const caller: Caller = {
-        via: 'socket', isAdmin, claimedName: isValidName ? name : 'somebody',
+        via: 'socket',
+        isAdmin,
+        claimedName: isValidName ? name : 'somebody',
         ...(typeof header === 'string' && { signed: { header, target: `${method} ${url}` } }),
       }
       return ok({ url, caller })

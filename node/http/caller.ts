@@ -60,20 +60,26 @@ export interface Access<Socket = SocketAccess, Browser = BrowserAccess> {
 }
 
 /** The kinds of caller that can reach the handler of an endpoint with this access. */
-export type AllowedCaller<Socket, Browser> = Exclude<Caller,
+export type AllowedCaller<Socket, Browser> = Exclude<
+  Caller,
   | (Socket extends 'none' ? SocketCaller : never)
   | (Browser extends 'none' ? BrowserCaller : never)
-  | (Browser extends 'public' ? never : AnonymousCaller)>
+  | (Browser extends 'public' ? never : AnonymousCaller)
+>
 
 /** Returns the refusal, or undefined if the caller has access. */
 export function authorize({ socket, browser }: Access, caller: Caller): ApiRefusal | undefined {
   switch (caller.via) {
-    case 'socket': return authorizeSocket(socket, caller)
-    case 'browser': return authorizeBrowser(browser, caller.viewer)
+    case 'socket':
+      return authorizeSocket(socket, caller)
+    case 'browser':
+      return authorizeBrowser(browser, caller.viewer)
     case 'anonymous':
-      return browser === 'public' ? undefined
+      return browser === 'public'
+        ? undefined
         : { reason: 'no_login', detail: 'log in first: gridnode open' }
-    default: return unhandled(caller)
+    default:
+      return unhandled(caller)
   }
 }
 
@@ -81,10 +87,12 @@ function authorizeSocket(access: SocketAccess, { isAdmin }: SocketCaller): ApiRe
   if (access === 'none') {
     return { reason: 'no_login', detail: 'this route is only available in the web console' }
   }
-  return access === 'user' || isAdmin ? undefined : {
-    reason: 'not_admin',
-    detail: 'only the site\'s administrator may do this: access to admin.sock is required',
-  }
+  return access === 'user' || isAdmin
+    ? undefined
+    : {
+        reason: 'not_admin',
+        detail: "only the site's administrator may do this: access to admin.sock is required",
+      }
 }
 
 function authorizeBrowser(access: BrowserAccess, viewer: Viewer): ApiRefusal | undefined {
@@ -96,7 +104,8 @@ function authorizeBrowser(access: BrowserAccess, viewer: Viewer): ApiRefusal | u
   if (access === 'public' || access === 'login' || access === role || viewer.isAdmin) {
     return undefined
   }
-  const detail = viewer.isAuditor ? 'auditors have read-only access to accounting data'
+  const detail = viewer.isAuditor
+    ? 'auditors have read-only access to accounting data'
     : 'an administrator login is required: gridnode open --admin'
   return { reason: 'not_admin', detail }
 }
@@ -104,18 +113,25 @@ function authorizeBrowser(access: BrowserAccess, viewer: Viewer): ApiRefusal | u
 /** Returns the caller's name for the admin log. */
 export function callerName(caller: Caller): string {
   switch (caller.via) {
-    case 'socket': return caller.claimedName
-    case 'browser': return `${caller.viewer.user}, ${caller.viewer.browser}`
-    case 'anonymous': return 'anonymous'
+    case 'socket':
+      return caller.claimedName
+    case 'browser':
+      return `${caller.viewer.user}, ${caller.viewer.browser}`
+    case 'anonymous':
+      return 'anonymous'
   }
 }
 
 /** Returns the caller's browser session, if it has one. */
 export function sessionOf(caller: Caller): Viewer | undefined {
   switch (caller.via) {
-    case 'browser': return caller.viewer
-    case 'socket': case 'anonymous': return undefined
-    default: return unhandled(caller)
+    case 'browser':
+      return caller.viewer
+    case 'socket':
+    case 'anonymous':
+      return undefined
+    default:
+      return unhandled(caller)
   }
 }
 

@@ -4,14 +4,11 @@
 // An answer is sent as JSON, with three exceptions. An async iterable is sent as lines of JSON, a
 // `FileStream` as bytes, and undefined as an empty answer.
 
-import type { Hash, SiteName } from '../../protocol/base/ids.ts'
-import { parseHash, parseSiteName } from '../../protocol/base/ids.ts'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok } from '../../protocol/base/outcome.ts'
+import { parseHash, parseSiteName, type Hash, type SiteName } from '../../protocol/base/ids.ts'
+import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import type { Access, AllowedCaller, BrowserAccess, Caller, SocketAccess } from './caller.ts'
 import type { ParamsParser } from './params.ts'
-import type { ApiRefusal, Reply } from './refusal.ts'
-import { refused } from './refusal.ts'
+import { refused, type ApiRefusal, type Reply } from './refusal.ts'
 
 export interface FileStream {
   /** The exact size of the stream; undefined if it is not known yet. */
@@ -52,8 +49,11 @@ export type Call<Allowed extends Caller = Caller> = Allowed & {
 type AdminLogArgs<Params> = (params: Params, response: unknown) => readonly unknown[]
 
 /** Requires `log` of every endpoint by which the administrator changes something. */
-type LogRequired<Route, Socket> =
-  Route extends `GET ${string}` ? unknown : Socket extends 'admin' ? { log: unknown } : unknown
+type LogRequired<Route, Socket> = Route extends `GET ${string}`
+  ? unknown
+  : Socket extends 'admin'
+    ? { log: unknown }
+    : unknown
 
 /** `Node` is the type that handlers get. */
 export interface Endpoint<Node> {
@@ -82,17 +82,21 @@ interface Places {
 }
 
 type PlaceOf<Route extends string> = {
-  readonly [Name in keyof Places as Route extends `${string}/:${Name}${string}` ? Name : never]:
-    Places[Name]
+  readonly [
+    Name in keyof Places as Route extends `${string}/:${Name}${string}` ? Name : never
+  ]: Places[Name]
 }
 
 const places: {
   readonly [Name in keyof Places]: readonly [
-    expected: string, parse: (word: string) => Places[Name] | undefined,
+    expected: string,
+    parse: (word: string) => Places[Name] | undefined,
   ]
 } = {
-  id: ['a job\'s id, 4 to 12 of 0-9 and a-f', (word) =>
-    /^[0-9a-f]{4,12}$/.test(word) ? word : undefined],
+  id: [
+    "a job's id, 4 to 12 of 0-9 and a-f",
+    (word) => (/^[0-9a-f]{4,12}$/.test(word) ? word : undefined),
+  ],
   hash: ['a hash, 64 of 0-9 and a-f', parseHash],
   site: ['the name of a site', parseSiteName],
 }
@@ -100,15 +104,25 @@ const places: {
 /** Returns the function that makes the entries of a table. */
 export function endpointsFor<Node>() {
   return <
-    const Route extends `${'GET' | 'POST' | 'PUT'} /v1/${string}`, Socket extends SocketAccess,
-    Browser extends BrowserAccess, Asked extends object,
+    const Route extends `${'GET' | 'POST' | 'PUT'} /v1/${string}`,
+    Socket extends SocketAccess,
+    Browser extends BrowserAccess,
+    Asked extends object,
   >(
     route: Route,
-    { socket, browser, log }:
-      Access<Socket, Browser> & { readonly log?: AdminLogArgs<Asked> } & LogRequired<Route, Socket>,
+    {
+      socket,
+      browser,
+      log,
+    }: Access<Socket, Browser> & { readonly log?: AdminLogArgs<Asked> } & LogRequired<
+        Route,
+        Socket
+      >,
     question: ParamsParser<Asked>,
     answer: (
-      node: Node, asked: Asked & PlaceOf<Route>, caller: Call<AllowedCaller<Socket, Browser>>,
+      node: Node,
+      asked: Asked & PlaceOf<Route>,
+      caller: Call<AllowedCaller<Socket, Browser>>,
     ) => Reply<unknown>,
   ): Endpoint<Node> => {
     const [method = '', path = ''] = route.split(' ')
@@ -127,8 +141,11 @@ export function endpointsFor<Node>() {
         return asked.ok ? ok({ ...asked.value, ...named.value }) : asked
       },
       answer: async (node, asked, caller) =>
-        answer(node, asked as Asked & PlaceOf<Route>,
-          caller as Call<AllowedCaller<Socket, Browser>>),
+        answer(
+          node,
+          asked as Asked & PlaceOf<Route>,
+          caller as Call<AllowedCaller<Socket, Browser>>,
+        ),
     }
   }
 }

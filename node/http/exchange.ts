@@ -6,14 +6,12 @@
 // answer for a whole one.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import { clock } from '../system/clock.ts'
 import type { ApiError } from './api/jobs.ts'
 import type { FileStream } from './endpoint.ts'
 import { firstBytes, selectRange } from './range.ts'
-import type { ApiReason, ApiRefusal } from './refusal.ts'
-import { apiStatus } from './refusal.ts'
-import { clock } from '../system/clock.ts'
+import { apiStatus, type ApiReason, type ApiRefusal } from './refusal.ts'
 
 /** Bytes of bodies that are being read now. */
 export interface BodyBudget {
@@ -53,9 +51,10 @@ export async function readBody(
 }
 
 function tooLarge(bytesMax: number, came: string): Outcome<never, ApiRefusal> {
-  const detail = bytesMax === 0
-    ? 'expected no body with this request'
-    : `expected a body of at most ${bytesMax} bytes, got ${came}`
+  const detail =
+    bytesMax === 0
+      ? 'expected no body with this request'
+      : `expected a body of at most ${bytesMax} bytes, got ${came}`
   return refuse({ reason: 'too_large', detail })
 }
 
@@ -84,8 +83,9 @@ function isIterable(answer: unknown): answer is AsyncIterable<unknown> {
 }
 
 function isFile(answer: unknown): answer is FileStream {
-  return typeof answer === 'object' && answer !== null && 'bytes' in answer
-    && isIterable(answer.bytes)
+  return (
+    typeof answer === 'object' && answer !== null && 'bytes' in answer && isIterable(answer.bytes)
+  )
 }
 
 /**
@@ -94,7 +94,9 @@ function isFile(answer: unknown): answer is FileStream {
  * @throws what the source threw, or the reason of `signal`; the response is then destroyed.
  */
 export async function writeAnswer(
-  response: ServerResponse, answer: unknown, options: WriteOptions,
+  response: ServerResponse,
+  answer: unknown,
+  options: WriteOptions,
 ): Promise<void> {
   if (answer === undefined) {
     response.writeHead(204).end()
@@ -112,7 +114,8 @@ export async function writeAnswer(
 }
 
 async function writeFile(
-  response: ServerResponse, { sizeBytes, type, bytes, resumable }: FileStream,
+  response: ServerResponse,
+  { sizeBytes, type, bytes, resumable }: FileStream,
   options: WriteOptions,
 ): Promise<void> {
   // The connection is cut if there are fewer or more bytes than stated.
@@ -129,7 +132,8 @@ async function writeFile(
     if (selected.status === 206) {
       const { start, end } = selected
       response.writeHead(206, {
-        'content-length': end - start, 'content-range': `bytes ${start}-${end - 1}/${sizeBytes}`,
+        'content-length': end - start,
+        'content-range': `bytes ${start}-${end - 1}/${sizeBytes}`,
       })
       return pour(response, firstBytes(resumable.from(start), end - start), (one) => one, options)
     }
@@ -185,11 +189,12 @@ function interruptible(signal: AbortSignal): {
   const onAbort = (): void => interrupt?.()
   signal.addEventListener('abort', onAbort, { once: true })
   return {
-    until: (promise) => new Promise((resolve, reject) => {
-      interrupt = () => reject(signal.reason as Error)
-      if (signal.aborted) interrupt()
-      promise.then(resolve, reject)
-    }),
+    until: (promise) =>
+      new Promise((resolve, reject) => {
+        interrupt = () => reject(signal.reason as Error)
+        if (signal.aborted) interrupt()
+        promise.then(resolve, reject)
+      }),
     close: () => signal.removeEventListener('abort', onAbort),
   }
 }
@@ -223,6 +228,8 @@ export class StalledReader extends Error {
 /** The whole text of a response, for a bare socket. */
 export function rawRefusal(reason: ApiReason, detail: string): string {
   const body = errorText({ reason, detail })
-  return `HTTP/1.1 ${apiStatus[reason]} Refused\r\ncontent-type: application/json\r\n` +
+  return (
+    `HTTP/1.1 ${apiStatus[reason]} Refused\r\ncontent-type: application/json\r\n` +
     `content-length: ${Buffer.byteLength(body)}\r\nconnection: close\r\n\r\n${body}`
+  )
 }

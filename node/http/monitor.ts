@@ -47,29 +47,38 @@ export async function startMonitor(options: MonitorOptions): Promise<Monitor> {
   const { listen, logger } = options
   const counters = openCounters()
   const server = http.createServer({
-    requestTimeout: requestMs, headersTimeout: requestMs, keepAliveTimeout: 60_000,
-    connectionsCheckingInterval: 1_000, maxHeaderSize: 8 * 1024,
+    requestTimeout: requestMs,
+    headersTimeout: requestMs,
+    keepAliveTimeout: 60_000,
+    connectionsCheckingInterval: 1_000,
+    maxHeaderSize: 8 * 1024,
   })
   server.maxConnections = connectionsMax
   server.on('request', (request, response) => {
     counters.add('api_requests')
-    void answerTo(options, request).catch((error: unknown): Answer => {
-      logger.error('the metrics cannot be made', { error })
-      counters.add('api_refused_internal')
-      return { status: 500, text: 'failed' }
-    }).then((answer) => {
-      if (answer.status !== 200 && answer.status !== 500) {
-        counters.add(`api_refused_${answer.status}`)
-      }
-      send(request, response, answer)
-    })
+    void answerTo(options, request)
+      .catch((error: unknown): Answer => {
+        logger.error('the metrics cannot be made', { error })
+        counters.add('api_refused_internal')
+        return { status: 500, text: 'failed' }
+      })
+      .then((answer) => {
+        if (answer.status !== 200 && answer.status !== 500) {
+          counters.add(`api_refused_${answer.status}`)
+        }
+        send(request, response, answer)
+      })
   })
   try {
     server.listen(listen.port, listen.host)
     await once(server, 'listening')
   } catch (cause) {
-    throw new Problem('system', `cannot serve metrics on ${listen.host} port ${listen.port}: ` +
-      `${messageOf(cause)}; choose another address for metrics.listen, or leave it out`, cause)
+    throw new Problem(
+      'system',
+      `cannot serve metrics on ${listen.host} port ${listen.port}: ` +
+        `${messageOf(cause)}; choose another address for metrics.listen, or leave it out`,
+      cause,
+    )
   }
   server.on('error', (error) => logger.error('the metrics cannot be served', { error }))
   let stopped: Promise<void> | undefined
@@ -93,9 +102,12 @@ async function answerTo(options: MonitorOptions, request: IncomingMessage): Prom
       const { type, text } = await options.metrics(headers.accept ?? '')
       return { status: 200, type, text }
     }
-    case '/healthz': return yesOrNo(options.isAlive(), 'alive', 'stuck')
-    case '/readyz': return yesOrNo(options.isReady(), 'ready', 'stopping')
-    default: return { status: 404, text: 'expected /metrics, /healthz or /readyz' }
+    case '/healthz':
+      return yesOrNo(options.isAlive(), 'alive', 'stuck')
+    case '/readyz':
+      return yesOrNo(options.isReady(), 'ready', 'stopping')
+    default:
+      return { status: 404, text: 'expected /metrics, /healthz or /readyz' }
   }
 }
 
@@ -114,7 +126,9 @@ function send(request: IncomingMessage, response: ServerResponse, answer: Answer
   const body = Buffer.from(type.startsWith('text/plain; charset') ? `${text}\n` : text)
   response.on('error', () => {})
   response.writeHead(status, {
-    'content-type': type, 'content-length': body.length, 'cache-control': 'no-store',
+    'content-type': type,
+    'content-length': body.length,
+    'cache-control': 'no-store',
     ...(status === 401 && { 'www-authenticate': 'Bearer' }),
     ...(request.method !== 'GET' && request.method !== 'HEAD' && { connection: 'close' }),
   })

@@ -2,12 +2,9 @@
 // that does not fit is refused as `malformed`, with what was expected.
 
 import { limits } from '../../protocol/base/limits.ts'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok } from '../../protocol/base/outcome.ts'
-import type { Shape } from '../../protocol/base/shape.ts'
-import { shaped } from '../../protocol/base/shape.ts'
-import type { ApiRefusal } from './refusal.ts'
-import { refused } from './refusal.ts'
+import { ok, type Outcome } from '../../protocol/base/outcome.ts'
+import { shaped, type Shape } from '../../protocol/base/shape.ts'
+import { refused, type ApiRefusal } from './refusal.ts'
 
 export interface ParamsParser<Asked extends object> {
   readonly parameters: readonly string[]
@@ -45,7 +42,8 @@ export function query<const Parameters extends Readonly<Record<string, Parameter
 export const noParams = query({})
 
 export function json<T extends object>(
-  shape: Shape<T>, bodyBytesMax: number = limits.statementBytes,
+  shape: Shape<T>,
+  bodyBytesMax: number = limits.statementBytes,
 ): ParamsParser<T> {
   return {
     parameters: [],
@@ -96,7 +94,8 @@ export const stringParam: Parameter<string | undefined> = ok
 
 /** A required parameter. `expected` follows its name in the refusal. */
 export function required<T>(
-  expected: string, parse: (came: string) => T | undefined,
+  expected: string,
+  parse: (came: string) => T | undefined,
 ): Parameter<T> {
   return (came, name) => {
     const value = came === undefined ? undefined : parse(came)
@@ -105,20 +104,22 @@ export function required<T>(
 }
 
 export function optional<T>(
-  expected: string, parse: (came: string) => T | undefined,
+  expected: string,
+  parse: (came: string) => T | undefined,
 ): Parameter<T | undefined> {
   const read = required(expected, parse)
-  return (came, name) => came === undefined ? ok(came) : read(came, name)
+  return (came, name) => (came === undefined ? ok(came) : read(came, name))
 }
 
 /** A text that is not empty and has at most so many bytes. */
 export function atMost(bytesMax: number): (came: string) => string | undefined {
-  return (came) => came !== '' && Buffer.byteLength(came) <= bytesMax ? came : undefined
+  return (came) => (came !== '' && Buffer.byteLength(came) <= bytesMax ? came : undefined)
 }
 
 /** One of `known`, or `otherwise` when it is absent. */
 export function oneOf<const Word extends string, Otherwise extends Word | undefined>(
-  known: readonly Word[], otherwise: Otherwise,
+  known: readonly Word[],
+  otherwise: Otherwise,
 ): Parameter<Word | Otherwise> {
   return (came, name) => {
     if (came === undefined) return ok(otherwise)
@@ -133,9 +134,11 @@ export const booleanParam: Parameter<boolean> = (came, name) => {
   return read.ok ? ok(read.value === '1') : read
 }
 
-export function count<Otherwise extends number | undefined>(
-  range: { readonly min: number; readonly max: number; readonly otherwise: Otherwise },
-): Parameter<number | Otherwise> {
+export function count<Otherwise extends number | undefined>(range: {
+  readonly min: number
+  readonly max: number
+  readonly otherwise: Otherwise
+}): Parameter<number | Otherwise> {
   return (came, name) => {
     if (came === undefined) return ok(range.otherwise)
     const value = /^(0|[1-9][0-9]{0,15})$/.test(came) ? Number(came) : -1

@@ -10,7 +10,9 @@ export type Selection =
 
 /** @param etag with its quotes */
 export function selectRange(
-  headers: IncomingHttpHeaders, sizeBytes: number, etag: string,
+  headers: IncomingHttpHeaders,
+  sizeBytes: number,
+  etag: string,
 ): Selection {
   const required = headers['if-match']?.split(',').map((one) => one.trim())
   if (required && !required.includes(etag) && !required.includes('*')) return { status: 412 }
@@ -24,7 +26,8 @@ export function selectRange(
 }
 
 export async function* firstBytes(
-  source: AsyncIterable<Uint8Array>, count: number,
+  source: AsyncIterable<Uint8Array>,
+  count: number,
 ): AsyncIterable<Uint8Array> {
   let left = count
   for await (const part of source) {

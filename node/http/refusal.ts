@@ -1,8 +1,7 @@
 // Refusals of the local API: a code with its HTTP status, and a sentence. A thrown error is a fault
 // of the node, and is answered with `internal`.
 
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { refuse } from '../../protocol/base/outcome.ts'
+import { refuse, type Outcome } from '../../protocol/base/outcome.ts'
 
 /** All codes of `ApiError`, each with its HTTP status. */
 export const apiStatus = {

@@ -7,27 +7,28 @@
 import { once } from 'node:events'
 import { chmodSync, renameSync, rmSync, statSync } from 'node:fs'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import { connect } from 'node:net'
-import type { Socket } from 'node:net'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../protocol/base/outcome.ts'
-import { clock } from '../system/clock.ts'
-import type { Counters } from '../system/counters.ts'
-import { openCounters } from '../system/counters.ts'
+import { connect, type Socket } from 'node:net'
 import { nearestFew } from '../../protocol/base/nearest.ts'
-import { messageOf, Problem, codeOf } from '../system/failure.ts'
+import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import { clock } from '../system/clock.ts'
+import { openCounters, type Counters } from '../system/counters.ts'
+import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { http } from '../system/http.ts'
 import type { Logger } from '../system/logger.ts'
-import { authorize, callerName } from './caller.ts'
-import type { BodyBudget } from './exchange.ts'
-import {
-  isStream, rawRefusal, readBody, StalledReader, writeAnswer, writeRefusal,
-} from './exchange.ts'
-import type { Endpoint } from './endpoint.ts'
 import type { Gate } from './browser-gateway.ts'
+import { authorize, callerName } from './caller.ts'
+import type { Endpoint } from './endpoint.ts'
+import {
+  isStream,
+  rawRefusal,
+  readBody,
+  StalledReader,
+  writeAnswer,
+  writeRefusal,
+  type BodyBudget,
+} from './exchange.ts'
 import type { ApiReason, ApiRefusal, Reply } from './refusal.ts'
-import type { Unauthenticated } from './unauthenticated.ts'
-import { boundUnauthenticated } from './unauthenticated.ts'
+import { boundUnauthenticated, type Unauthenticated } from './unauthenticated.ts'
 
 export const socketName = 'node.sock'
 /** For the administrator alone, if the other socket is open to a group. */
@@ -125,7 +126,8 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
     stopping: new AbortController(),
     gate: options.gate,
     strangers: options.gate.isPublic
-      ? boundUnauthenticated(server, Math.ceil(bounds.connectionsMax / 2)) : undefined,
+      ? boundUnauthenticated(server, Math.ceil(bounds.connectionsMax / 2))
+      : undefined,
     logAction: options.logAction,
   }
   const serve = (request: IncomingMessage, response: ServerResponse): void => {
@@ -136,7 +138,8 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
   server.on('checkContinue', serve)
   server.on('drop', () => refused(shared, 'busy'))
   server.on('clientError', (error: NodeJS.ErrnoException, socket: Socket) =>
-    onClientError(shared, error, socket))
+    onClientError(shared, error, socket),
+  )
   const socketPath = 'socketPath' in options ? options.socketPath : ''
   if ('socketPath' in options) await listen(server, socketPath, options.socketMode)
   else await listenAt(server, options.listen)
@@ -144,7 +147,7 @@ export async function startServer<Node>(options: ApiServerOptions<Node>): Promis
   let stopped: Promise<void> | undefined
   const address = server.address()
   return {
-    port: typeof address === 'object' ? address?.port ?? 0 : 0,
+    port: typeof address === 'object' ? (address?.port ?? 0) : 0,
     counters: shared.counters.all,
     stop: () => (stopped ??= stop(shared, server, socketPath)),
   }
@@ -155,9 +158,12 @@ async function listen(server: Server, path: string, mode: number): Promise<void>
   const draft = `${path}.new`
   const bytesMax = 107
   if (Buffer.byteLength(draft) > bytesMax) {
-    throw new Problem('socket', `the path of the socket is too long: expected at most ` +
-      `${bytesMax - 4} bytes, got ${Buffer.byteLength(path)} (${path}); ` +
-      'use a data directory with a shorter path')
+    throw new Problem(
+      'socket',
+      `the path of the socket is too long: expected at most ` +
+        `${bytesMax - 4} bytes, got ${Buffer.byteLength(path)} (${path}); ` +
+        'use a data directory with a shorter path',
+    )
   }
   if (await answers(path)) {
     throw new Problem('socket', `another process serves ${path}; stop it, or use another directory`)
@@ -176,7 +182,8 @@ async function listen(server: Server, path: string, mode: number): Promise<void>
 }
 
 async function listenAt(
-  server: Server, { host, port }: { readonly host: string; readonly port: number },
+  server: Server,
+  { host, port }: { readonly host: string; readonly port: number },
 ): Promise<void> {
   try {
     server.listen(port, host)
@@ -202,7 +209,9 @@ async function answers(path: string): Promise<boolean> {
 }
 
 async function serveOne(
-  shared: Shared, request: IncomingMessage, response: ServerResponse,
+  shared: Shared,
+  request: IncomingMessage,
+  response: ServerResponse,
 ): Promise<void> {
   shared.counters.add('api_requests')
   const gone = new AbortController()
@@ -228,7 +237,10 @@ async function serveOne(
 }
 
 async function answerTo(
-  shared: Shared, request: IncomingMessage, response: ServerResponse, gone: AbortSignal,
+  shared: Shared,
+  request: IncomingMessage,
+  response: ServerResponse,
+  gone: AbortSignal,
 ): Promise<Outcome<void, ApiRefusal>> {
   if (shared.stopping.signal.aborted) {
     return refuse({ reason: 'stopping', detail: 'the node is stopping; start it again first' })
@@ -262,7 +274,10 @@ async function answerTo(
   // A stop cuts streams, because they may never end. Other requests may finish.
   const signal = AbortSignal.any([gone, shared.stopping.signal])
   const answer = await inTime(
-    endpoint.answer(shared.node, asked.value, { ...caller, signal }), gone, shared.bounds.answerMs)
+    endpoint.answer(shared.node, asked.value, { ...caller, signal }),
+    gone,
+    shared.bounds.answerMs,
+  )
   if (!answer.ok) return answer
   if (endpoint.log) {
     shared.logAction?.(callerName(caller), endpoint.log(asked.value, answer.value), answer.value)
@@ -278,9 +293,7 @@ async function answerTo(
 }
 
 /** Waits for the answer. `timeout` if it takes too long. @throws if the client goes away */
-async function inTime<T>(
-  asked: Reply<T>, gone: AbortSignal, answerMs: number,
-): Reply<T> {
+async function inTime<T>(asked: Reply<T>, gone: AbortSignal, answerMs: number): Reply<T> {
   const ended = Promise.withResolvers<Outcome<T, ApiRefusal>>()
   const detail = `the node gave no answer in ${answerMs} ms; ask again`
   const timer = clock.after(answerMs, () => ended.resolve(refuse({ reason: 'timeout', detail })))
@@ -296,7 +309,9 @@ async function inTime<T>(
 }
 
 function findEndpoint<Node>(
-  endpoints: readonly Endpoint<Node>[], method: string, path: string,
+  endpoints: readonly Endpoint<Node>[],
+  method: string,
+  path: string,
 ): Outcome<{ readonly endpoint: Endpoint<Node>; readonly place: string }, ApiRefusal> {
   const methods: string[] = []
   const came = path.split('/')
@@ -351,7 +366,10 @@ function wrongQuery(query: URLSearchParams, known: readonly string[]): ApiRefusa
 
 /** Reads on for a while what the client sends, because otherwise it could not read the refusal. */
 async function finishRefused(
-  shared: Shared, request: IncomingMessage, response: ServerResponse, refusal: ApiRefusal,
+  shared: Shared,
+  request: IncomingMessage,
+  response: ServerResponse,
+  refusal: ApiRefusal,
 ): Promise<void> {
   if (response.headersSent || response.destroyed) return
   if (request.complete) {

@@ -3,15 +3,14 @@
 
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { ReceiptNumber } from '../../protocol/machine/model/log-records.ts'
-import type { MessageOf } from '../../protocol/machine/model/messages.ts'
-import { receiptsPerMessage } from '../../protocol/machine/model/messages.ts'
+import { receiptsPerMessage, type MessageOf } from '../../protocol/machine/model/messages.ts'
 import { numberKey } from '../../protocol/rules/ledger/tables.ts'
 import type { LiveLog } from './live-log.ts'
 
 /** Statements that are not in our log are left out. Throws the errors of the log. */
 export async function* receiptMessages(
   log: Pick<LiveLog, 'self' | 'checkpoint' | 'indexOf' | 'receipt'>,
-  asked: { readonly to: SiteName, readonly numbers: readonly ReceiptNumber[] },
+  asked: { readonly to: SiteName; readonly numbers: readonly ReceiptNumber[] },
 ): AsyncGenerator<MessageOf<'receipts'>, undefined> {
   const { note } = await log.checkpoint()
   let proofs: MessageOf<'receipts'>['proofs'][number][] = []

@@ -5,28 +5,23 @@
 // (node/store/high-water-mark.ts) was raised to it, one at a time, so that the mark never falls. One size is
 // signed once. Nothing beyond the newest signed head is shown. A node in quarantine signs nothing.
 
-import type { KeyPair } from '../../protocol/base/crypto.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
 import { assert } from '../../protocol/base/assert.ts'
 import { formatCheckpoint, parseCheckpoint } from '../../protocol/base/checkpoint.ts'
 import { withSignatureLines } from '../../protocol/base/cosignature.ts'
-import {
-  consistencyProof, frontierAt, inclusionProof, root,
-} from '../../protocol/base/merkle.ts'
-import type { OpenNote } from '../../protocol/base/note.ts'
-import { parseNote, signNote, verifyNote } from '../../protocol/base/note.ts'
-import type { Tile } from '../../protocol/base/tiles.ts'
-import { parseTilePath, tileWidth } from '../../protocol/base/tiles.ts'
+import type { KeyPair } from '../../protocol/base/crypto.ts'
+import type { SiteName } from '../../protocol/base/ids.ts'
+import { consistencyProof, frontierAt, inclusionProof, root } from '../../protocol/base/merkle.ts'
+import { parseNote, signNote, verifyNote, type OpenNote } from '../../protocol/base/note.ts'
+import { parseTilePath, tileWidth, type Tile } from '../../protocol/base/tiles.ts'
 import { formatTlogProof } from '../../protocol/base/tlog-proof.ts'
-import type { LedgerHead } from '../../protocol/rules/ledger/tables.ts'
-import { entryKey } from '../../protocol/rules/ledger/tables.ts'
 import { logOrigin } from '../../protocol/rules/ledger/statement.ts'
-import type { Store } from '../store/level.ts'
-import { prunedName, snapshotsName } from '../store/ledger-export.ts'
-import { prunedBelow, readTile, withNodes } from '../store/log-tiles.ts'
+import { entryKey, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { markOf, raiseMarkTo, readMark } from '../store/high-water-mark.ts'
-import { StoreError } from '../store/store-error.ts'
+import { prunedName, snapshotsName } from '../store/ledger-export.ts'
+import type { Store } from '../store/level.ts'
+import { prunedBelow, readTile, withNodes } from '../store/log-tiles.ts'
 import type { SnapshotFiles } from '../store/snapshot-files.ts'
+import { StoreError } from '../store/store-error.ts'
 
 export interface LiveLogParts {
   readonly store: Pick<Store, 'get' | 'range'>
@@ -37,7 +32,7 @@ export interface LiveLogParts {
   /** The process does not know yet whether its database is the newest [DELIVER-8]. */
   early?(): boolean
   /** Signature lines of witnesses for a head of this size, whose text they are of. */
-  cosignatures?(head: { readonly size: number, readonly text: string }): readonly string[]
+  cosignatures?(head: { readonly size: number; readonly text: string }): readonly string[]
   readonly snapshots?: Pick<SnapshotFiles, 'sizes' | 'read'>
 }
 
@@ -69,8 +64,8 @@ export interface LiveLog {
   indexOf(number: string): Promise<number | undefined>
   /** Sizes here and below are at most that of `headAt`: the caller has compared. */
   rootAt(size: number): Promise<Uint8Array>
-  inclusionProof(at: { readonly index: number, readonly size: number }): Promise<Uint8Array[]>
-  consistencyProof(at: { readonly from: number, readonly to: number }): Promise<Uint8Array[]>
+  inclusionProof(at: { readonly index: number; readonly size: number }): Promise<Uint8Array[]>
+  consistencyProof(at: { readonly from: number; readonly to: number }): Promise<Uint8Array[]>
   /** Undefined for a tile that no signed head of this log has. */
   tile(tile: Tile): Promise<Uint8Array | undefined>
   /**
@@ -128,7 +123,7 @@ export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
       const text = await textFile(parts, path)
       if (text !== undefined) return { kind: 'text', bytes: Buffer.from(text) }
       const tile = parseTilePath(path)
-      const bytes = tile && await live.tile(tile)
+      const bytes = tile && (await live.tile(tile))
       return bytes && { kind: tile.level === 'entries' ? 'entries' : 'tile', bytes }
     },
     async receipt(index, under) {
@@ -144,10 +139,11 @@ export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
 
 /** Texts with which a reader of a pruned log begins. They are not part of tlog-tiles. */
 async function textFile(
-  { store, snapshots }: LiveLogParts, path: string,
+  { store, snapshots }: LiveLogParts,
+  path: string,
 ): Promise<string | undefined> {
-  const below = path === prunedName || path.startsWith(`${snapshotsName}/`)
-    ? await prunedBelow(store) : 0
+  const below =
+    path === prunedName || path.startsWith(`${snapshotsName}/`) ? await prunedBelow(store) : 0
   if (below === 0) return undefined
   if (path === prunedName) return `${below}\n`
   const size = Number(path.slice(snapshotsName.length + 1))
@@ -164,7 +160,7 @@ function openSigning(parts: LiveLogParts, origin: string): Signing {
   const { logKey, markPath } = parts
   const marked = readMark(markPath)
   let shown = marked?.origin === origin ? marked.size : 0
-  let last: { readonly head: LedgerHead, readonly text: string, readonly note: string } | undefined
+  let last: { readonly head: LedgerHead; readonly text: string; readonly note: string } | undefined
   let tail: Promise<unknown> = Promise.resolve()
 
   /** Public statements raise the mark themselves, perhaps while an older head is being read. */
@@ -181,8 +177,10 @@ function openSigning(parts: LiveLogParts, origin: string): Signing {
     refuseQuarantined(parts)
     const head = await newestHead()
     if (originOf(head) !== origin) {
-      throw new StoreError('QUARANTINE', `the log is ${originOf(head)} and not ${origin} any more; `
-        + 'start the node again')
+      throw new StoreError(
+        'QUARANTINE',
+        `the log is ${originOf(head)} and not ${origin} any more; ` + 'start the node again',
+      )
     }
     const { size } = head.frontier
     if (last?.head.frontier.size !== size) {
@@ -223,18 +221,26 @@ function refuseQuarantined({ quarantined }: LiveLogParts): void {
 
 /** A checkpoint of this very log, as it or an earlier run signed it. */
 function openOwn(
-  { logKey }: LiveLogParts, origin: string, note: string,
-): { readonly open: OpenNote, readonly checkpoint: { readonly size: number } } {
+  { logKey }: LiveLogParts,
+  origin: string,
+  note: string,
+): { readonly open: OpenNote; readonly checkpoint: { readonly size: number } } {
   const open = parseNote(note, { bytesMax: checkpointBytesMax })
   const checkpoint = open.ok ? parseCheckpoint(open.value.text) : open
-  assert(open.ok && checkpoint.ok && verifyNote(open.value, {
-    name: origin, publicKey: logKey.publicKey,
-  }), `a receipt stands under a head that ${origin} signed`)
+  assert(
+    open.ok &&
+      checkpoint.ok &&
+      verifyNote(open.value, {
+        name: origin,
+        publicKey: logKey.publicKey,
+      }),
+    `a receipt stands under a head that ${origin} signed`,
+  )
   return { open: open.value, checkpoint: checkpoint.value }
 }
 
 async function readHead(store: Pick<Store, 'get'>): Promise<LedgerHead> {
-  const head = await store.get('ledgerHead', 'head') as LedgerHead | undefined
+  const head = (await store.get('ledgerHead', 'head')) as LedgerHead | undefined
   if (!head) throw new StoreError('CORRUPT', 'the database has no ledger')
   return head
 }

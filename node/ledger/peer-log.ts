@@ -49,7 +49,8 @@ export function logHeader(path: string): string {
 }
 
 export function openPeerLog(
-  log: Pick<LiveLog, 'file'>, bounds: Partial<PeerLogBounds> = {},
+  log: Pick<LiveLog, 'file'>,
+  bounds: Partial<PeerLogBounds> = {},
 ): PeerLog {
   const { filesPerMinute, bytesPerMinute, inWorkMax } = { ...peerLogBounds, ...bounds }
   const files = openRate(filesPerMinute, limits.sitesMax)

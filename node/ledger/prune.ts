@@ -7,21 +7,22 @@
 import { lstatSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { sameBytes } from '../../protocol/base/crypto.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
-import { compareBytes } from '../../protocol/base/ids.ts'
+import { compareBytes, type SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { leafHash } from '../../protocol/base/merkle.ts'
 import { decodeBundle, tilePath, tileWidth } from '../../protocol/base/tiles.ts'
-import type { IssuedSnapshot, PrunedRecord } from '../../protocol/machine/model/log-records.ts'
-import { snapshotKey } from '../../protocol/machine/model/log-records.ts'
-import type { LedgerHead } from '../../protocol/rules/ledger/tables.ts'
-import { entryKey } from '../../protocol/rules/ledger/tables.ts'
+import {
+  snapshotKey,
+  type IssuedSnapshot,
+  type PrunedRecord,
+} from '../../protocol/machine/model/log-records.ts'
 import { stateOf } from '../../protocol/rules/ledger/snapshot.ts'
 import { everybody, parseStatement } from '../../protocol/rules/ledger/statement.ts'
-import { Problem } from '../system/failure.ts'
+import { entryKey, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import type { Store } from '../store/level.ts'
 import { readTile } from '../store/log-tiles.ts'
 import type { SnapshotFiles } from '../store/snapshot-files.ts'
+import { Problem } from '../system/failure.ts'
 
 export interface PruneConstraint {
   /** Rounded down to whole bundles. */
@@ -47,18 +48,22 @@ type Reading = Pick<Store, 'get' | 'range'>
 
 /** @throws Problem `prune`: why these entries must stay, and what to do about it */
 export async function examinePrune(
-  store: Reading, snapshots: SnapshotFiles, constraint: PruneConstraint,
+  store: Reading,
+  snapshots: SnapshotFiles,
+  constraint: PruneConstraint,
 ): Promise<Prunable> {
   const below = constraint.below - (constraint.below % tileWidth)
-  const head = await store.get('ledgerHead', 'head') as LedgerHead | undefined
+  const head = (await store.get('ledgerHead', 'head')) as LedgerHead | undefined
   if (!head || below === 0 || below > head.frontier.size) {
-    throw problem(`expected an index from ${tileWidth} on, as whole bundles of ${tileWidth} `
-      + `entries are dropped, and at most ${head?.frontier.size ?? 0}, which are here; got `
-      + String(constraint.below))
+    throw problem(
+      `expected an index from ${tileWidth} on, as whole bundles of ${tileWidth} ` +
+        `entries are dropped, and at most ${head?.frontier.size ?? 0}, which are here; got ` +
+        String(constraint.below),
+    )
   }
   const snapshot = await snapshotAbove(store, snapshots, below)
   const mirrors = mirrorPaths(constraint.mirrors)
-  const pruned = await store.get('pruned', 'own') as PrunedRecord | undefined
+  const pruned = (await store.get('pruned', 'own')) as PrunedRecord | undefined
   const sites = new Set<SiteName>()
   let newestEpochMs = 0
   for (let first = pruned?.below ?? 0; first < below; first += tileWidth) {
@@ -74,8 +79,10 @@ export async function examinePrune(
   }
   const ageMs = constraint.nowEpochMs - newestEpochMs
   if (ageMs < constraint.retentionMs) {
-    throw problem(`the youngest entry below ${below} is ${days(ageMs)} days old, and entries are `
-      + `kept for ${days(constraint.retentionMs)} days (ledger.retention)`)
+    throw problem(
+      `the youngest entry below ${below} is ${days(ageMs)} days old, and entries are ` +
+        `kept for ${days(constraint.retentionMs)} days (ledger.retention)`,
+    )
   }
   sites.delete(head.site)
   return { below, snapshot, sites: [...sites].sort(compareBytes) }
@@ -83,33 +90,42 @@ export async function examinePrune(
 
 /** The lowest snapshot at or above `below` whose text is here. */
 async function snapshotAbove(
-  store: Reading, snapshots: SnapshotFiles, below: number,
+  store: Reading,
+  snapshots: SnapshotFiles,
+  below: number,
 ): Promise<number> {
   for (const size of snapshots.sizes().filter((one) => one >= below)) {
-    const said = await store.get('snapshots', snapshotKey(size)) as IssuedSnapshot | undefined
+    const said = (await store.get('snapshots', snapshotKey(size))) as IssuedSnapshot | undefined
     const text = snapshots.read(size)
     if (said && text && stateOf(text.slice(0, -1).split('\n')) === said.state) return size
   }
-  throw problem(`there is no snapshot at or above entry ${below}; make one: gridnode ledger `
-    + 'snapshot')
+  throw problem(
+    `there is no snapshot at or above entry ${below}; make one: gridnode ledger ` + 'snapshot',
+  )
 }
 
 function mirrorPaths(directories: readonly string[]): string[] {
-  const paths = new Set(directories.map((directory) => {
-    try {
-      return realpathSync(directory)
-    } catch (cause) {
-      throw problem(`the mirror ${directory} cannot be read`, cause)
-    }
-  }))
+  const paths = new Set(
+    directories.map((directory) => {
+      try {
+        return realpathSync(directory)
+      } catch (cause) {
+        throw problem(`the mirror ${directory} cannot be read`, cause)
+      }
+    }),
+  )
   if (paths.size >= mirrorsMin) return [...paths]
-  throw problem(`expected ${mirrorsMin} mirrors in different directories, got ${paths.size}; `
-    + 'write them with: gridnode ledger export DIR')
+  throw problem(
+    `expected ${mirrorsMin} mirrors in different directories, got ${paths.size}; ` +
+      'write them with: gridnode ledger export DIR',
+  )
 }
 
 /** The entries of a bundle, which must be the same in all mirrors and fit our own hash tile. */
 async function mirrored(
-  store: Reading, mirrors: readonly string[], index: number,
+  store: Reading,
+  mirrors: readonly string[],
+  index: number,
 ): Promise<Uint8Array[]> {
   const own = await readTile(store, { level: 0, index, width: tileWidth })
   const path = tilePath({ level: 'entries', index, width: tileWidth })
@@ -134,14 +150,17 @@ function readMirror(mirror: string, path: string): Uint8Array {
     }
     return readFileSync(file)
   } catch (cause) {
-    throw problem(`the mirror has no ${file}; export the ledger there again, before it is pruned`,
-      cause)
+    throw problem(
+      `the mirror has no ${file}; export the ledger there again, before it is pruned`,
+      cause,
+    )
   }
 }
 
 /** Removes the entries below from the database, in commits of bounded size. */
 export async function dropEntries(
-  store: Pick<Store, 'range' | 'commit'>, below: number,
+  store: Pick<Store, 'range' | 'commit'>,
+  below: number,
 ): Promise<void> {
   for (;;) {
     const keys: string[] = []

@@ -21,13 +21,14 @@ export function searchName({ search, entries }: ReadEntries): string {
  * the log has. Throws a StoreError: CORRUPT, STORE_FAILED.
  */
 export async function readEntries(
-  store: Pick<Store, 'get'>, { search, entries }: ReadEntries,
+  store: Pick<Store, 'get'>,
+  { search, entries }: ReadEntries,
 ): Promise<Omit<EventOf<'entriesRead'>, 'at'> | undefined> {
   const notes: string[] = []
   for (const name of entries) {
     const index = 'index' in name ? name.index : await store.get('ledgerNumbers', name.number)
-    const note = typeof index === 'number'
-      ? await store.get('ledgerEntries', entryKey(index)) : undefined
+    const note =
+      typeof index === 'number' ? await store.get('ledgerEntries', entryKey(index)) : undefined
     notes.push(typeof note === 'string' ? note : '')
   }
   return notes[0] === search.note ? undefined : { kind: 'entriesRead', search, notes }
@@ -35,7 +36,9 @@ export async function readEntries(
 
 /** Looks for two receipts that put different statements of `site` at one index of another log. */
 export async function readPlaces(
-  store: Pick<Store, 'get' | 'range'>, site: SiteName, places: readonly string[],
+  store: Pick<Store, 'get' | 'range'>,
+  site: SiteName,
+  places: readonly string[],
 ): Promise<Omit<EventOf<'placeTaken'>, 'at'>[]> {
   const found: Omit<EventOf<'placeTaken'>, 'at'>[] = []
   for (const place of new Set(places)) {
@@ -43,11 +46,11 @@ export async function readPlaces(
     // '0' is the character after '/'.
     for await (const [key] of store.range('receiptPlaces', `${place}/`, `${place}0`)) {
       const sid = key.slice(place.length + 1)
-      const kept = await store.get('receipts', sid) as KeptReceipt | undefined
+      const kept = (await store.get('receipts', sid)) as KeptReceipt | undefined
       const number = kept && numberKey(site, kept.peer, kept)
-      const index = number && await store.get('ledgerNumbers', number)
-      const leaf = typeof index === 'number'
-        ? await store.get('ledgerEntries', entryKey(index)) : undefined
+      const index = number && (await store.get('ledgerNumbers', number))
+      const leaf =
+        typeof index === 'number' ? await store.get('ledgerEntries', entryKey(index)) : undefined
       if (kept && typeof leaf === 'string') there.push({ leaf, proof: kept.proof })
       if (there.length === 2) break
     }

@@ -9,19 +9,21 @@ import { join } from 'node:path'
 import { parseCheckpoint } from '../../protocol/base/checkpoint.ts'
 import { sameBytes } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import type { Frontier } from '../../protocol/base/merkle.ts'
-import { append, emptyFrontier, root } from '../../protocol/base/merkle.ts'
+import { append, emptyFrontier, root, type Frontier } from '../../protocol/base/merkle.ts'
 import { headBounds, parseNote, verifyNote } from '../../protocol/base/note.ts'
 import type { Draft, View } from '../../protocol/base/tables.ts'
 import { decodeBundle, tilePath, tileWidth } from '../../protocol/base/tiles.ts'
 import { countingMoney } from '../../protocol/machine/ledger/usage-months.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import { openHead } from '../../protocol/rules/ledger/tables.ts'
 import { checkNow, logFederation, logPlaced } from '../../protocol/rules/ledger/entry.ts'
 import { logVerifier } from '../../protocol/rules/ledger/keys.ts'
 import { describeLedgerRefusal } from '../../protocol/rules/ledger/refusal.ts'
-import type { ParsedStatement } from '../../protocol/rules/ledger/statement.ts'
-import { everybody, parseStatement } from '../../protocol/rules/ledger/statement.ts'
+import {
+  everybody,
+  parseStatement,
+  type ParsedStatement,
+} from '../../protocol/rules/ledger/statement.ts'
+import { openHead } from '../../protocol/rules/ledger/tables.ts'
 import { messageOf, Problem } from '../system/failure.ts'
 
 export interface ReadExport {
@@ -32,11 +34,8 @@ export interface ReadExport {
   readonly taken: number
 }
 
-
 /** Fills the empty `view` with the ledger of `self`. @throws Problem `untrue`, `system` */
-export function readExport(
-  view: Draft<CoreTables>, self: SiteName, directory: string,
-): ReadExport {
+export function readExport(view: Draft<CoreTables>, self: SiteName, directory: string): ReadExport {
   const untrue = (what: string): Problem => new Problem('untrue', `${directory}: ${what}`)
   const note = parseNote(readText(join(directory, 'checkpoint')), headBounds)
   const checkpoint = note.ok ? parseCheckpoint(note.value.text) : note
@@ -47,9 +46,10 @@ export function readExport(
   if (!sameBytes(root(entries.frontier), rootHash)) {
     throw untrue('its entries are not those of its checkpoint; run gridnode verify on it')
   }
-  const taken = site === self
-    ? takeOwn(view, self, entries.parsed, untrue)
-    : takePublic(view, self, entries.parsed, untrue)
+  const taken =
+    site === self
+      ? takeOwn(view, self, entries.parsed, untrue)
+      : takePublic(view, self, entries.parsed, untrue)
   const member = view.get('ledgerMembers', site)
   const epoch = Number(/\/e([0-9]+)$/.exec(origin)?.[1])
   const verifier = member && logVerifier(member, site, { fed: openHead(view).federation, epoch })
@@ -65,13 +65,19 @@ function readText(path: string): string {
   try {
     return readFileSync(path, 'utf8')
   } catch (cause) {
-    throw new Problem('system', `cannot read ${path}: ${messageOf(cause)}; expected the directory `
-      + 'of an export, as gridnode ledger export writes it', cause)
+    throw new Problem(
+      'system',
+      `cannot read ${path}: ${messageOf(cause)}; expected the directory ` +
+        'of an export, as gridnode ledger export writes it',
+      cause,
+    )
   }
 }
 
 function readEntries(
-  directory: string, size: number, untrue: (what: string) => Problem,
+  directory: string,
+  size: number,
+  untrue: (what: string) => Problem,
 ): { readonly frontier: Frontier; readonly parsed: readonly ParsedStatement[] } {
   let frontier = emptyFrontier
   const parsed: ParsedStatement[] = []
@@ -98,14 +104,18 @@ function readEntries(
 
 /** Takes every entry in its order, so the log is the same as the exported one. */
 function takeOwn(
-  view: Draft<CoreTables>, self: SiteName, entries: readonly ParsedStatement[],
+  view: Draft<CoreTables>,
+  self: SiteName,
+  entries: readonly ParsedStatement[],
   untrue: (what: string) => Problem,
 ): number {
   for (const [index, parsed] of entries.entries()) {
-    const logged = index === 0
-      ? logFederation(view, self, parsed, checkNow)
-      : countingMoney({ view, self: { site: self } }, (watched) =>
-        logPlaced(watched, parsed, checkNow))
+    const logged =
+      index === 0
+        ? logFederation(view, self, parsed, checkNow)
+        : countingMoney({ view, self: { site: self } }, (watched) =>
+            logPlaced(watched, parsed, checkNow),
+          )
     if (!logged.ok) throw untrue(`entry ${index}: ${describeLedgerRefusal(logged.refusal)}`)
   }
   return entries.length
@@ -113,7 +123,9 @@ function takeOwn(
 
 /** Takes the federation, our own first genesis as entry 1, and then the public statements. */
 function takePublic(
-  view: View<CoreTables>, self: SiteName, entries: readonly ParsedStatement[],
+  view: View<CoreTables>,
+  self: SiteName,
+  entries: readonly ParsedStatement[],
   untrue: (what: string) => Problem,
 ): number {
   const isOwnGenesis = ({ statement }: ParsedStatement): boolean =>
@@ -130,8 +142,10 @@ function takePublic(
     const logged = logPlaced(view, parsed, checkNow)
     // A peer may lack some of our own. They come back once a later epoch has begun.
     if (!logged.ok && statement.from !== self) {
-      throw untrue(`${statement.kind} ${statement.n} of ${statement.from}: `
-        + describeLedgerRefusal(logged.refusal))
+      throw untrue(
+        `${statement.kind} ${statement.n} of ${statement.from}: ` +
+          describeLedgerRefusal(logged.refusal),
+      )
     }
     if (logged.ok) taken++
   }

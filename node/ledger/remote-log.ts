@@ -3,11 +3,11 @@
 
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { parseTilePath } from '../../protocol/base/tiles.ts'
-import { clock } from '../system/clock.ts'
-import type { Network } from '../net/interface.ts'
 import { failure } from '../net/failure.ts'
-import { fileAbsent, filePresent, logHeader } from './peer-log.ts'
+import type { Network } from '../net/interface.ts'
+import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
+import { fileAbsent, filePresent, logHeader } from './peer-log.ts'
 
 /** The shape that the verifier reads logs through. */
 export interface RemoteLog {
@@ -33,7 +33,9 @@ const busyMsDefault = 500
 const textPattern = /^(checkpoint|pruned|snapshot\/[1-9][0-9]{0,15})$/
 
 export function remoteLog(
-  network: Pick<Network, 'fetch'>, site: SiteName, options: RemoteLogOptions = {},
+  network: Pick<Network, 'fetch'>,
+  site: SiteName,
+  options: RemoteLogOptions = {},
 ): RemoteLog {
   const { signal, fileMs = fileMsDefault, busyMs = busyMsDefault } = options
   return {
@@ -65,7 +67,8 @@ export function remoteLog(
 }
 
 async function fetchFile(
-  stream: AsyncIterable<Uint8Array>, bytesMax: number,
+  stream: AsyncIterable<Uint8Array>,
+  bytesMax: number,
 ): Promise<Uint8Array | undefined> {
   const parts: Uint8Array[] = []
   let size = 0

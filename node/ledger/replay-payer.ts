@@ -8,9 +8,8 @@ import { fromHex, sameBytes } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { decodeBundle, tilePath, tileWidth } from '../../protocol/base/tiles.ts'
-import type { Replay } from '../../protocol/rules/audit/replay.ts'
-import { openReplay } from '../../protocol/rules/audit/replay.ts'
 import { unclosed } from '../../protocol/rules/audit/pairs.ts'
+import { openReplay, type Replay } from '../../protocol/rules/audit/replay.ts'
 import { checkNow } from '../../protocol/rules/ledger/entry.ts'
 import type { Network } from '../net/interface.ts'
 import { remoteLog } from './remote-log.ts'
@@ -22,9 +21,7 @@ export interface Replayed {
 
 export interface PayerReplays {
   /** Up to a head that was proven to the caller. Throws when the home's log cannot be read now. */
-  upTo(
-    home: SiteName, head: PayerHead, signal: AbortSignal,
-  ): Promise<Replayed>
+  upTo(home: SiteName, head: PayerHead, signal: AbortSignal): Promise<Replayed>
 }
 
 export interface PayerHead {
@@ -54,7 +51,7 @@ interface Kept {
   /** The tables of its ledger. */
   readonly tables: readonly { readonly size: number }[]
   /** Roots at sizes that were asked for, newest last. */
-  roots: readonly { readonly size: number, readonly root: Uint8Array }[]
+  roots: readonly { readonly size: number; readonly root: Uint8Array }[]
   fault: string
 }
 
@@ -73,7 +70,8 @@ function recordsIn({ tables }: Kept): number {
 }
 
 export function openPayerReplays(
-  network: Pick<Network, 'fetch'>, bounds: PayerBounds = payerBounds,
+  network: Pick<Network, 'fetch'>,
+  bounds: PayerBounds = payerBounds,
 ): PayerReplays {
   const kept = new Map<SiteName, Kept>()
   const tails = new Map<SiteName, Promise<unknown>>()
@@ -101,7 +99,8 @@ export function openPayerReplays(
   return {
     upTo(home, head, signal) {
       const recordsMax = bounds.recordsMax
-      const turn = (tails.get(home) ?? Promise.resolve()).catch(() => undefined)
+      const turn = (tails.get(home) ?? Promise.resolve())
+        .catch(() => undefined)
         .then(() => replay({ home, head, signal, recordsMax }))
         .then(({ holds, detail }) => ({ holds, detail }))
       tails.set(home, turn)
@@ -121,7 +120,9 @@ interface Asked {
 type Found = Replayed & { readonly isOther: boolean }
 
 async function replayed(
-  network: Pick<Network, 'fetch'>, known: Kept, { home, head, signal, recordsMax }: Asked,
+  network: Pick<Network, 'fetch'>,
+  known: Kept,
+  { home, head, signal, recordsMax }: Asked,
 ): Promise<Found> {
   const { replay } = known
   const log = remoteLog(network, home, { signal })
@@ -135,8 +136,8 @@ async function replayed(
     if (!bundle?.ok) {
       const pruned = bytes ? undefined : await log.read('pruned', 32)
       const detail = pruned
-        ? `${home} has dropped its entries below ${Buffer.from(pruned).toString().trim()}: what `
-          + 'its allocations were spent on cannot be replayed any more'
+        ? `${home} has dropped its entries below ${Buffer.from(pruned).toString().trim()}: what ` +
+          'its allocations were spent on cannot be replayed any more'
         : `${home} does not give ${path} of its log`
       return refused(detail)
     }
@@ -159,7 +160,8 @@ async function replayed(
   }
   const summary = head.epoch > 1 ? replay.summary() : undefined
   const open = summary && unclosed(summary, { epoch: head.epoch, sites: head.closedBy })
-  return open === undefined ? { holds: true, detail: '', isOther: false }
+  return open === undefined
+    ? { holds: true, detail: '', isOther: false }
     : refused(`${home} has begun anew, and ${open} has not closed what was before`)
 }
 

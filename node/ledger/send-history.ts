@@ -1,15 +1,16 @@
 // Reads the statements that another site has lost from our log, and sends them.
 
 import type { Tables } from '../../protocol/base/tables.ts'
+import { historyFor, type Reading } from '../../protocol/machine/ledger/history.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
-import type { Reading } from '../../protocol/machine/ledger/history.ts'
-import { historyFor } from '../../protocol/machine/ledger/history.ts'
 import type { MessageOf } from '../../protocol/machine/model/messages.ts'
 import { viewOf } from '../loop/tables.ts'
 import type { Store } from '../store/level.ts'
 
 export async function historyMessage(
-  store: Pick<Store, 'get'>, tables: Tables, asked: Extract<Effect, { kind: 'tellHistory' }>,
+  store: Pick<Store, 'get'>,
+  tables: Tables,
+  asked: Extract<Effect, { kind: 'tellHistory' }>,
 ): Promise<MessageOf<'history'>> {
   return read(historyFor(viewOf(tables), asked), store)
 }

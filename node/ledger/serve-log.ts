@@ -10,13 +10,12 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
+import { StoreError } from '../store/store-error.ts'
 import { clock } from '../system/clock.ts'
-import type { Counters } from '../system/counters.ts'
-import { openCounters } from '../system/counters.ts'
+import { openCounters, type Counters } from '../system/counters.ts'
 import { messageOf, Problem } from '../system/failure.ts'
 import { http } from '../system/http.ts'
 import type { Logger } from '../system/logger.ts'
-import { StoreError } from '../store/store-error.ts'
 import type { LiveLog, LogFile } from './live-log.ts'
 
 export interface LogServerBounds {
@@ -45,7 +44,7 @@ export const logServerBounds: LogServerBounds = {
 
 export interface LogServerOptions {
   /** Port 0 takes a free one. */
-  readonly listen: { readonly host: string, readonly port: number }
+  readonly listen: { readonly host: string; readonly port: number }
   readonly log: Pick<LiveLog, 'file'>
   readonly logger: Logger
   readonly bounds?: Partial<LogServerBounds>
@@ -101,8 +100,12 @@ export async function startLogServer(options: LogServerOptions): Promise<LogServ
     server.listen(listen.port, listen.host)
     await once(server, 'listening')
   } catch (cause) {
-    throw new Problem('system', `cannot serve the ledger on ${listen.host} port ${listen.port}: `
-      + `${messageOf(cause)}; choose another address for ledger.listen, or leave it out`, cause)
+    throw new Problem(
+      'system',
+      `cannot serve the ledger on ${listen.host} port ${listen.port}: ` +
+        `${messageOf(cause)}; choose another address for ledger.listen, or leave it out`,
+      cause,
+    )
   }
   server.on('error', (error) => logger.error('the ledger cannot be served', { error }))
   let stopped: Promise<void> | undefined
@@ -114,7 +117,9 @@ export async function startLogServer(options: LogServerOptions): Promise<LogServ
 }
 
 async function serveOne(
-  shared: Shared, request: IncomingMessage, response: ServerResponse,
+  shared: Shared,
+  request: IncomingMessage,
+  response: ServerResponse,
 ): Promise<void> {
   shared.counters.add('log_http_requests')
   request.on('error', () => {})
@@ -152,8 +157,8 @@ function refusalOf(shared: Shared, request: IncomingMessage): Answer | undefined
 async function answerTo(shared: Shared, request: IncomingMessage): Promise<Answer> {
   const url = request.url ?? ''
   try {
-    const file = url.startsWith('/') && url.length <= pathMax
-      ? await shared.log.file(url.slice(1)) : undefined
+    const file =
+      url.startsWith('/') && url.length <= pathMax ? await shared.log.file(url.slice(1)) : undefined
     return file ? await answerWith(file, request) : plain(404, 'there is no such file')
   } catch (error) {
     if (error instanceof StoreError && error.code === 'QUARANTINE') {
@@ -182,27 +187,37 @@ async function answerWith({ kind, bytes }: LogFile, request: IncomingMessage): P
 
 /** Whether `gzip` is named and not given the weight 0 (RFC 9110, section 12.5.3). */
 function takesGzip(accepted: string | string[] | undefined): boolean {
-  return String(accepted ?? '').toLowerCase().split(',').some((each) => {
-    const [coding = '', ...rest] = each.split(';').map((part) => part.trim())
-    return coding === 'gzip' && !rest.some((part) => /^q=0(\.0*)?$/.test(part))
-  })
+  return String(accepted ?? '')
+    .toLowerCase()
+    .split(',')
+    .some((each) => {
+      const [coding = '', ...rest] = each.split(';').map((part) => part.trim())
+      return coding === 'gzip' && !rest.some((part) => /^q=0(\.0*)?$/.test(part))
+    })
 }
 
 function plain(
-  status: number, text: string, headers: Readonly<Record<string, string>> = {},
+  status: number,
+  text: string,
+  headers: Readonly<Record<string, string>> = {},
 ): Answer {
   const base = { 'content-type': textType, 'cache-control': 'no-store' }
   return { status, headers: { ...base, ...headers }, body: Buffer.from(`${text}\n`) }
 }
 
 function send(
-  shared: Shared, request: IncomingMessage, response: ServerResponse, answer: Answer,
+  shared: Shared,
+  request: IncomingMessage,
+  response: ServerResponse,
+  answer: Answer,
 ): void {
   const { status, headers, body } = answer
   shared.counters.add(`log_http_${status}`)
   if (response.destroyed) return
   response.writeHead(status, {
-    ...headers, 'content-length': body.length, 'x-content-type-options': 'nosniff',
+    ...headers,
+    'content-length': body.length,
+    'x-content-type-options': 'nosniff',
   })
   if (request.method === 'HEAD') {
     response.end()

@@ -11,10 +11,10 @@ import type { LiveLog, SignedHead } from './live-log.ts'
  */
 export async function headMessage(
   log: LiveLog,
-  held: { readonly known: number, readonly also: number },
+  held: { readonly known: number; readonly also: number },
   signed?: SignedHead,
 ): Promise<MessageOf<'head'>> {
-  const { head, note } = signed ?? await log.checkpoint()
+  const { head, note } = signed ?? (await log.checkpoint())
   const to = head.frontier.size
   const proofFrom = async (from: number): Promise<string[]> =>
     (await log.consistencyProof({ from, to })).map(toHex)
@@ -30,7 +30,8 @@ export async function headMessage(
 
 /** The size of a head that we signed and whose root our tree does not have; undefined if none. */
 export async function deniedHead(
-  log: Pick<LiveLog, 'rootAt'>, roots: readonly { readonly size: number, readonly root: string }[],
+  log: Pick<LiveLog, 'rootAt'>,
+  roots: readonly { readonly size: number; readonly root: string }[],
 ): Promise<number | undefined> {
   for (const { size, root } of roots) {
     if (toHex(await log.rootAt(size)) !== root) return size

@@ -2,8 +2,8 @@
 // name that is asked for again while it waits or runs is the same piece. Work that waits for a peer
 // names that peer, and even a slow one leaves half of the lanes to others.
 
-import type { Logger } from '../system/logger.ts'
 import { messageOf } from '../system/failure.ts'
+import type { Logger } from '../system/logger.ts'
 
 export interface Lanes {
   /** `work` reports its result itself. An error that it throws is our own fault and is logged. */
@@ -47,7 +47,8 @@ export function openLanes(width: number, logger: Logger): Lanes {
       waiting.splice(at, 1)
       account(piece, 1)
       const { signal } = piece.giveUp
-      const done = piece.work(signal)
+      const done = piece
+        .work(signal)
         .catch((error: unknown) => {
           if (signal.aborted) return
           logger.error(`${piece.name} failed unexpectedly`, { error: messageOf(error) })

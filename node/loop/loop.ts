@@ -5,15 +5,11 @@
 // durable; steps that arrive while a batch is being written share the next one (group commit);
 // after a failed commit nothing is performed any more, because memory is ahead of the disk.
 
-import type { Write } from '../../protocol/base/tables.ts'
-import { applyWrites } from '../../protocol/base/tables.ts'
-import type { Tables } from '../../protocol/base/tables.ts'
+import { applyWrites, type Tables, type Write } from '../../protocol/base/tables.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
 import type { Event } from '../../protocol/machine/model/events.ts'
-import type { Self } from '../../protocol/machine/model/tables.ts'
-import { coldTables, volatileTables } from '../../protocol/machine/model/tables.ts'
-import type { Stepped } from '../../protocol/machine/step.ts'
-import { step, wakeAt } from '../../protocol/machine/step.ts'
+import { coldTables, volatileTables, type Self } from '../../protocol/machine/model/tables.ts'
+import { step, wakeAt, type Stepped } from '../../protocol/machine/step.ts'
 
 /** Everything that the loop needs from outside. */
 export interface LoopPorts {
@@ -53,7 +49,10 @@ export interface Loop {
 
 /** Events with content of other sites. */
 const fromPeers: ReadonlySet<LoopEvent['kind']> = new Set([
-  'messageReceived', 'offerHeard', 'callHeard', 'joinRequested',
+  'messageReceived',
+  'offerHeard',
+  'callHeard',
+  'joinRequested',
 ])
 
 /**
@@ -61,7 +60,11 @@ const fromPeers: ReadonlySet<LoopEvent['kind']> = new Set([
  * report or answer covers them.
  */
 const inSwarms: ReadonlySet<LoopEvent['kind']> = new Set([
-  'tasksObserved', 'taskCollected', 'taskCollectFailed', 'resultTaken', 'resultFailed',
+  'tasksObserved',
+  'taskCollected',
+  'taskCollectFailed',
+  'resultTaken',
+  'resultFailed',
   'messageDelivered',
 ])
 

@@ -2,20 +2,33 @@
 
 import type { Answer } from '../../protocol/machine/model/effects.ts'
 import type { RequestRefusal } from '../../protocol/rules/jobs/request.ts'
-import type { ApiReason, ApiRefused } from '../http/refusal.ts'
-import { refused } from '../http/refusal.ts'
+import { refused, type ApiReason, type ApiRefused } from '../http/refusal.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 
 const reasons: Readonly<Record<string, ApiReason>> = {
-  not_found: 'not_found', ambiguous: 'ambiguous', too_many_jobs: 'busy', id_taken: 'conflict',
-  not_member: 'not_found', bad_dependency: 'malformed', bad_wish: 'malformed', too_late: 'too_late',
-  queue_unknown: 'malformed', queue_access: 'not_owner', queue_size: 'malformed',
-  queue_full: 'busy', key_removed: 'not_yours', not_yours: 'not_yours', name_taken: 'not_yours',
-  too_many_keys: 'busy', other_person: 'other_person',
+  not_found: 'not_found',
+  ambiguous: 'ambiguous',
+  too_many_jobs: 'busy',
+  id_taken: 'conflict',
+  not_member: 'not_found',
+  bad_dependency: 'malformed',
+  bad_wish: 'malformed',
+  too_late: 'too_late',
+  queue_unknown: 'malformed',
+  queue_access: 'not_owner',
+  queue_size: 'malformed',
+  queue_full: 'busy',
+  key_removed: 'not_yours',
+  not_yours: 'not_yours',
+  name_taken: 'not_yours',
+  too_many_keys: 'busy',
+  other_person: 'other_person',
 }
 
 export const requestReasons: Readonly<Record<RequestRefusal['reason'], ApiReason>> = {
-  malformed: 'malformed', bad_signature: 'bad_signature', too_old: 'conflict',
+  malformed: 'malformed',
+  bad_signature: 'bad_signature',
+  too_old: 'conflict',
   not_here: 'malformed',
 }
 

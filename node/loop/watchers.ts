@@ -3,8 +3,8 @@
 
 import type { JobId } from '../../protocol/base/ids.ts'
 import type { Answer } from '../../protocol/machine/model/effects.ts'
-import { clock } from '../system/clock.ts'
 import type { JobEvent } from '../http/api/jobs.ts'
+import { clock } from '../system/clock.ts'
 
 export interface Watchers {
   /** Names a request, and resolves with its answer. */
@@ -63,18 +63,19 @@ export function openWatchers(): Watchers {
       asked.delete(request)
     },
     changes: () => changes,
-    changedSince: (since) => since < forgotten ? undefined
-      : [...latest].flatMap(([job, at]) => at > since ? [job] : []),
-    nextChange: (signal) => new Promise((resolve) => {
-      const done = (): void => {
-        waiting.delete(done)
-        signal.removeEventListener('abort', done)
-        resolve()
-      }
-      waiting.add(done)
-      signal.addEventListener('abort', done)
-      if (signal.aborted) done()
-    }),
+    changedSince: (since) =>
+      since < forgotten ? undefined : [...latest].flatMap(([job, at]) => (at > since ? [job] : [])),
+    nextChange: (signal) =>
+      new Promise((resolve) => {
+        const done = (): void => {
+          waiting.delete(done)
+          signal.removeEventListener('abort', done)
+          resolve()
+        }
+        waiting.add(done)
+        signal.addEventListener('abort', done)
+        if (signal.aborted) done()
+      }),
     changed(job) {
       changes++
       latest.delete(job)

@@ -1,9 +1,14 @@
 // Checks whether the daemon could start with the config file as it is on disk now.
 
-import type { SiteName } from '../../protocol/base/ids.ts'
 import { clip } from '../../protocol/base/clip.ts'
-import type { Config } from '../config/config.ts'
-import { ConfigProblem, localMachine, parseConfig, readText } from '../config/config.ts'
+import type { SiteName } from '../../protocol/base/ids.ts'
+import {
+  ConfigProblem,
+  localMachine,
+  parseConfig,
+  readText,
+  type Config,
+} from '../config/config.ts'
 import { messageOf } from '../system/failure.ts'
 
 /**
@@ -12,7 +17,9 @@ import { messageOf } from '../system/failure.ts'
  * @param refusal why a valid config is unusable at this site
  */
 export function configFault(
-  path: string, site: SiteName, refusal: (config: Config) => string | undefined,
+  path: string,
+  site: SiteName,
+  refusal: (config: Config) => string | undefined,
 ): string | undefined {
   try {
     const config = parseConfig(readText(path), path, localMachine())

@@ -7,11 +7,10 @@ import type { Self } from '../../protocol/machine/model/tables.ts'
 import { account, ledgerHead } from '../../protocol/rules/ledger/tables.ts'
 import type { PeerRow } from '../http/api/jobs.ts'
 import { viewOf } from '../loop/tables.ts'
-import type { Family, Sample } from './exposition.ts'
-import { by, counter, gauge } from './exposition.ts'
-import { creditUsed } from './health.ts'
 import { openRows } from '../views/site/open-items.ts'
 import { peerRows } from '../views/site/site-view.ts'
+import { by, counter, gauge, type Family, type Sample } from './exposition.ts'
+import { creditUsed } from './health.ts'
 import type { Tally } from './tally.ts'
 
 export interface MoneyFacts {
@@ -28,41 +27,64 @@ export function moneyFamilies(facts: MoneyFacts): Family[] {
   const rows = peerRows(tables, self, now)
   const states = { up: 0, idle: 0, down: 0 }
   for (const { state } of rows) states[state]++
-  const ranked = rows.map((row) => ({ row, trade: tradeWith(tables, self.site, row) }))
+  const ranked = rows
+    .map((row) => ({ row, trade: tradeWith(tables, self.site, row) }))
     .toSorted((a, b) => (a.trade === b.trade ? 0 : a.trade > b.trade ? -1 : 1))
     .map(({ row }) => row)
   const [named, others] = [ranked.slice(0, peersMax), ranked.slice(peersMax)]
   const each = (
-    value: (row: PeerRow) => number, of: (values: readonly number[]) => number = sum,
+    value: (row: PeerRow) => number,
+    of: (values: readonly number[]) => number = sum,
   ): Sample[] => [
     ...named.map((row) => ({ labels: { peer: row.site }, value: value(row) })),
     ...(others.length === 0 ? [] : [{ labels: { peer: 'other' }, value: of(others.map(value)) }]),
   ]
-  const used = (direction: 'given' | 'received'): Sample[] => each(({ site: name }) => {
-    const site = name as SiteName
-    const part = direction === 'given' ? creditUsed(tables, self.site, site)
-      : creditUsed(tables, site, self.site)
-    return Number(part ?? 0n) / 1000
-  }, (values) => Math.max(...values)).map((sample) =>
-    ({ ...sample, labels: { ...sample.labels, direction } }))
+  const used = (direction: 'given' | 'received'): Sample[] =>
+    each(
+      ({ site: name }) => {
+        const site = name as SiteName
+        const part =
+          direction === 'given'
+            ? creditUsed(tables, self.site, site)
+            : creditUsed(tables, site, self.site)
+        return Number(part ?? 0n) / 1000
+      },
+      (values) => Math.max(...values),
+    ).map((sample) => ({ ...sample, labels: { ...sample.labels, direction } }))
   return [
-    counter('earned_credits', 'What other sites have accepted to owe this one.',
-      { value: Number(tally.credits.earned) / 1e6 }),
-    counter('spent_credits', 'What this site has accepted to owe others.',
-      { value: Number(tally.credits.spent) / 1e6 }),
+    counter('earned_credits', 'What other sites have accepted to owe this one.', {
+      value: Number(tally.credits.earned) / 1e6,
+    }),
+    counter('spent_credits', 'What this site has accepted to owe others.', {
+      value: Number(tally.credits.spent) / 1e6,
+    }),
     gauge('peers', 'The other members of the federation.', ...by('state', states)),
-    gauge('peer_up', '1 if the member can be reached; of other: how many can.',
-      ...each(({ state }) => Number(state !== 'down'))),
-    gauge('peer_balance_credits', 'What the member owes this site; negative: what it is owed.',
-      ...each(({ balance }) => Number(balance) / 1e6)),
-    gauge('peer_undelivered_statements', 'Statements that the member has not acknowledged.',
-      ...each(({ undelivered }) => undelivered)),
-    gauge('peer_credit_used_ratio', 'What is owed and held, of the limit; of other: the most.',
-      ...used('given'), ...used('received')),
+    gauge(
+      'peer_up',
+      '1 if the member can be reached; of other: how many can.',
+      ...each(({ state }) => Number(state !== 'down')),
+    ),
+    gauge(
+      'peer_balance_credits',
+      'What the member owes this site; negative: what it is owed.',
+      ...each(({ balance }) => Number(balance) / 1e6),
+    ),
+    gauge(
+      'peer_undelivered_statements',
+      'Statements that the member has not acknowledged.',
+      ...each(({ undelivered }) => undelivered),
+    ),
+    gauge(
+      'peer_credit_used_ratio',
+      'What is owed and held, of the limit; of other: the most.',
+      ...used('given'),
+      ...used('received'),
+    ),
     gauge('open_claims', 'Claims and payments that wait for an answer.', ...claims(facts)),
     gauge('evidence', 'Proofs of lies that are kept.', ...by('accused', evidence(facts))),
-    gauge('ledger_entries', 'Entries of the ledger of this site.',
-      { value: ledgerHead(viewOf(tables))?.frontier.size ?? 0 }),
+    gauge('ledger_entries', 'Entries of the ledger of this site.', {
+      value: ledgerHead(viewOf(tables))?.frontier.size ?? 0,
+    }),
   ]
 }
 
@@ -84,8 +106,12 @@ function claims({ tables, self, now }: MoneyFacts): Sample[] {
     const key = `${waitsFor}/${pastDue ? 'yes' : 'no'}`
     counts.set(key, (counts.get(key) ?? 0) + 1)
   }
-  return ['us', 'them'].flatMap((waits_for) => ['yes', 'no'].map((past_due) =>
-    ({ labels: { waits_for, past_due }, value: counts.get(`${waits_for}/${past_due}`) ?? 0 })))
+  return ['us', 'them'].flatMap((waits_for) =>
+    ['yes', 'no'].map((past_due) => ({
+      labels: { waits_for, past_due },
+      value: counts.get(`${waits_for}/${past_due}`) ?? 0,
+    })),
+  )
 }
 
 function evidence({ tables, self }: MoneyFacts): Record<string, number> {

@@ -51,7 +51,8 @@ export const contentTypes: Readonly<Record<Format, string>> = {
 const units = ['seconds', 'bytes', 'ratio', 'credits']
 
 export function exposition(
-  families: readonly (Family | HistogramFamily)[], format: Format,
+  families: readonly (Family | HistogramFamily)[],
+  format: Format,
 ): string {
   const lines: string[] = []
   for (const family of families) {
@@ -89,8 +90,9 @@ function boundText(bound: number): string {
 }
 
 function labelText(labels: Labels): string {
-  const all = Object.entries(labels)
-    .map(([name, value]) => `${name}="${escaped(value).replaceAll('"', '\\"')}"`)
+  const all = Object.entries(labels).map(
+    ([name, value]) => `${name}="${escaped(value).replaceAll('"', '\\"')}"`,
+  )
   return all.length === 0 ? '' : `{${all.join(',')}}`
 }
 

@@ -7,14 +7,17 @@ import { openAccountCheck } from '../host/account-check.ts'
 import type { Driver } from '../scheduler/driver.ts'
 import type { HealthFacts } from './health-facts.ts'
 
-export function openIsolationFacts(
-  parts: { readonly directory: string; readonly driver: Driver; config(): Config },
-): (config: Config) => Promise<Pick<HealthFacts, 'exposure' | 'accountFaults'>> {
+export function openIsolationFacts(parts: {
+  readonly directory: string
+  readonly driver: Driver
+  config(): Config
+}): (config: Config) => Promise<Pick<HealthFacts, 'exposure' | 'accountFaults'>> {
   const { directory, driver } = parts
   // These two take effect at a restart.
   const { scheduler, staging } = parts.config()
   const check = openAccountCheck(
-    driver.kind === 'embedded' ? undefined : resolve(directory, staging.jobsDirectory))
+    driver.kind === 'embedded' ? undefined : resolve(directory, staging.jobsDirectory),
+  )
   return async (config) => ({
     exposure: exposureOf({ ...config, scheduler }, driver.isolation?.sandbox === 'bubblewrap'),
     accountFaults: await check(config.accounts),
@@ -27,18 +30,22 @@ function exposureOf(config: Config, isSandboxed: boolean): HealthFacts['exposure
   const isEmbedded = scheduler.kind === 'embedded'
   if (isEmbedded && scheduler.sandbox === 'none') return undefined
   if (isEmbedded && isSandboxed) {
-    return scheduler.sandboxView === 'system' ? undefined : {
-      text: "tasks can read any copy of this site's keys that the daemon's account can read",
-      todo: 'set scheduler.sandbox_view = "system" and list software in scheduler.sandbox_show, ' +
-        'or accept the risk with accounts.shared = true',
-    }
+    return scheduler.sandboxView === 'system'
+      ? undefined
+      : {
+          text: "tasks can read any copy of this site's keys that the daemon's account can read",
+          todo:
+            'set scheduler.sandbox_view = "system" and list software in scheduler.sandbox_show, ' +
+            'or accept the risk with accounts.shared = true',
+        }
   }
   const text = {
     all: "tasks run under the daemon's account without a sandbox and can read this site's keys",
     own: 'the site takes no guest jobs: they would run as the daemon without a sandbox',
     none: 'the site takes no jobs: they would run as the daemon without a sandbox',
   }[unisolatedUse(config)]
-  const fix = isEmbedded ? 'install bubblewrap and restart the daemon'
+  const fix = isEmbedded
+    ? 'install bubblewrap and restart the daemon'
     : 'set up job accounts in accounts.map'
   return { text, todo: `${fix}, or accept the risk with accounts.shared = true` }
 }

@@ -12,9 +12,7 @@ export interface OpenPages {
   count(): number
 }
 
-export function openPagesSeen(
-  clock: Pick<typeof systemClock, 'now'> = systemClock,
-): OpenPages {
+export function openPagesSeen(clock: Pick<typeof systemClock, 'now'> = systemClock): OpenPages {
   /** The browser that asked last stands last. */
   const browsers = new Map<string, { readonly pages: number; readonly untilEpochMs: number }>()
   const dropOld = (): void => {

@@ -5,8 +5,7 @@ import { statSync } from 'node:fs'
 import { stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Self } from '../../protocol/machine/model/tables.ts'
-import type { Config } from '../config/config.ts'
-import { configFileName } from '../config/config.ts'
+import { configFileName, type Config } from '../config/config.ts'
 import type { HealthResponse } from '../http/api/health.ts'
 import type { Loop } from '../loop/loop.ts'
 import type { Network } from '../net/interface.ts'
@@ -18,9 +17,9 @@ import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
 import type { Measurements } from '../system/measurements.ts'
 import { drainedByHand } from '../views/site/admission-status.ts'
-import { openIsolationFacts } from './isolation-facts.ts'
 import { configFault } from './config-check.ts'
 import { healthOf } from './health.ts'
+import { openIsolationFacts } from './isolation-facts.ts'
 
 export interface SiteHealthParts {
   readonly directory: string
@@ -64,7 +63,10 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
   const isolationFacts = openIsolationFacts(parts)
   let kept: Kept | undefined
   const diskBytesFree = async (): Promise<number | undefined> =>
-    statfs(directory).then(({ bavail, bsize }) => bavail * bsize, () => undefined)
+    statfs(directory).then(
+      ({ bavail, bsize }) => bavail * bsize,
+      () => undefined,
+    )
 
   const configPath = join(directory, configFileName)
   const lastBackupEpochMs = (): number | undefined => readLastBackup(directory)?.atEpochMs
@@ -72,13 +74,26 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
   const look = async (): Promise<HealthResponse> => {
     const [disk, rootKeyEpochMs, siteCreatedEpochMs] = await Promise.all([
       diskBytesFree(),
-      stat(keyPath(directory, 'root')).then(({ ctimeMs }) => ctimeMs, () => undefined),
+      stat(keyPath(directory, 'root')).then(
+        ({ ctimeMs }) => ctimeMs,
+        () => undefined,
+      ),
       // The network key is never replaced.
-      stat(keyPath(directory, 'network')).then(({ mtimeMs }) => Math.round(mtimeMs),
-        () => parts.startedEpochMs),
+      stat(keyPath(directory, 'network')).then(
+        ({ mtimeMs }) => Math.round(mtimeMs),
+        () => parts.startedEpochMs,
+      ),
     ])
-    const { draining, staging: { keepResultsSeconds, spoolBytesMax } } = parts.config()
-    const { api, console: { socketMode }, notify, billing } = parts.config()
+    const {
+      draining,
+      staging: { keepResultsSeconds, spoolBytesMax },
+    } = parts.config()
+    const {
+      api,
+      console: { socketMode },
+      notify,
+      billing,
+    } = parts.config()
     const ageSecondsMax = notify.backupAgeSecondsMax
     const { commit } = measures
     return healthOf({
@@ -87,7 +102,7 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       now: clock.now(),
       startedEpochMs: parts.startedEpochMs,
       schedulerSilent: parts.driver.silence(),
-      ...await isolationFacts(parts.config()),
+      ...(await isolationFacts(parts.config())),
       sandboxFault: parts.driver.isolation?.sandboxFault,
       diskBytesFree: disk,
       spool: { bytes: parts.chunks.usage().bytes, bytesMax: spoolBytesMax },
@@ -96,10 +111,13 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       restartKeys: parts.restartKeys(),
       configFault: configFault(configPath, self.site, parts.configRefusal),
       accessFixes: accessFixes(directory, {
-        mode: api.socketMode | socketMode, gid: process.getegid!(),
+        mode: api.socketMode | socketMode,
+        gid: process.getegid!(),
       }),
-      backup: ageSecondsMax === 'off' ? undefined
-        : { lastEpochMs: lastBackupEpochMs(), siteCreatedEpochMs, ageSecondsMax },
+      backup:
+        ageSecondsMax === 'off'
+          ? undefined
+          : { lastEpochMs: lastBackupEpochMs(), siteCreatedEpochMs, ageSecondsMax },
       unlinkedMs: (site) => parts.network.unlinkedMs(site),
     })
   }
@@ -109,8 +127,8 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       const [atMs, config] = [clock.monotonicMs(), parts.config()]
       const drainedEpochMs = drainedByHand(loop.tables)?.sinceEpochMs
       const stamp = `${fileStamp(configPath)} ${lastBackupEpochMs()}`
-      const isSame = kept?.config === config && kept.drainedEpochMs === drainedEpochMs &&
-        kept.stamp === stamp
+      const isSame =
+        kept?.config === config && kept.drainedEpochMs === drainedEpochMs && kept.stamp === stamp
       if (!kept || !isSame || atMs - kept.atMs > keptMs) {
         kept = { atMs, config, drainedEpochMs, stamp, answer: look() }
       }

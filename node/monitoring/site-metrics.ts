@@ -8,15 +8,13 @@ import type { Loop } from '../loop/loop.ts'
 import type { MeasuredDriver } from '../scheduler/measured-driver.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
+import type { Logger } from '../system/logger.ts'
 import type { Measurements } from '../system/measurements.ts'
 import type { Opened } from '../system/opened.ts'
-import type { Logger } from '../system/logger.ts'
-import type { Format } from './exposition.ts'
-import { contentTypes, exposition } from './exposition.ts'
-import { metricsOf } from './metrics.ts'
 import type { Overview } from '../views/jobs/overview.ts'
-import type { OpenPages } from './open-pages.ts'
-import { openPagesSeen } from './open-pages.ts'
+import { contentTypes, exposition, type Format } from './exposition.ts'
+import { metricsOf } from './metrics.ts'
+import { openPagesSeen, type OpenPages } from './open-pages.ts'
 import type { SiteHealth } from './site-health.ts'
 import type { Tally } from './tally.ts'
 
@@ -56,8 +54,12 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
   const make = async (): Promise<Made> => {
     const config = parts.config()
     const [answer, diskBytesFree, openFiles] = await Promise.all([
-      health.look(), health.diskBytesFree(),
-      readdir('/proc/self/fd').then((all) => all.length, () => undefined),
+      health.look(),
+      health.diskBytesFree(),
+      readdir('/proc/self/fd').then(
+        (all) => all.length,
+        () => undefined,
+      ),
     ])
     const { user, system } = process.cpuUsage()
     return metricsOf({
@@ -75,7 +77,9 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
       diskBytesFree,
       lastBackupEpochMs: health.lastBackupEpochMs(),
       process: {
-        cpuSeconds: (user + system) / 1e6, residentBytes: process.memoryUsage.rss(), openFiles,
+        cpuSeconds: (user + system) / 1e6,
+        residentBytes: process.memoryUsage.rss(),
+        openFiles,
       },
       peersMax: config.metrics.peersMax,
     })
@@ -85,7 +89,8 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
     async text(accept) {
       const atMs = clock.monotonicMs()
       if (!kept || atMs - kept.atMs > keptMs) kept = { atMs, made: make() }
-      const format: Format = accept.includes('application/openmetrics-text') ? 'openmetrics'
+      const format: Format = accept.includes('application/openmetrics-text')
+        ? 'openmetrics'
         : 'classic'
       return { type: contentTypes[format], text: exposition(await kept.made, format) }
     },
@@ -95,7 +100,13 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
 }
 
 /** For monitoring programs, if the config says so. */
-export async function serveMetrics({ config, opened, logger, health, metrics }: {
+export async function serveMetrics({
+  config,
+  opened,
+  logger,
+  health,
+  metrics,
+}: {
   readonly config: Config
   readonly opened: Opened
   readonly logger: Logger
@@ -105,14 +116,20 @@ export async function serveMetrics({ config, opened, logger, health, metrics }: 
   const { listen, tokenFile } = config.metrics
   if (listen === 'off') return
   let isReady = true
-  const server = opened.add(await startMonitor({
-    listen, token: tokenIn(tokenFile), metrics: (accept) => metrics.text(accept),
-    isAlive: () => health.isAlive(), isReady: () => isReady,
-    logger: logger.with({ part: 'metrics' }),
-  }), (one) => {
-    isReady = false
-    return one.stop()
-  })
+  const server = opened.add(
+    await startMonitor({
+      listen,
+      token: tokenIn(tokenFile),
+      metrics: (accept) => metrics.text(accept),
+      isAlive: () => health.isAlive(),
+      isReady: () => isReady,
+      logger: logger.with({ part: 'metrics' }),
+    }),
+    (one) => {
+      isReady = false
+      return one.stop()
+    },
+  )
   metrics.addDoor('metrics', () => server.counters())
   logger.info('metrics are served', { host: listen.host, port: server.port })
 }
@@ -123,8 +140,10 @@ function tokenIn(path: string): () => string | undefined {
   let [token, readMs] = ['', -Infinity]
   const read = (): void => {
     readMs = clock.monotonicMs()
-    void readFile(path, 'utf8').then((text) => (token = text.split('\n', 1)[0]!.trim()),
-      () => (token = ''))
+    void readFile(path, 'utf8').then(
+      (text) => (token = text.split('\n', 1)[0]!.trim()),
+      () => (token = ''),
+    )
   }
   read()
   return () => {

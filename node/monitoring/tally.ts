@@ -1,16 +1,18 @@
 // Counts since the node's start what the metrics need and no record has: ended jobs, rounds, waits,
 // core time, credits. The loop passes each write before it is applied.
 
+import { rangesSize } from '../../protocol/base/ranges.ts'
 import type { Tables, Write } from '../../protocol/base/tables.ts'
 import type {
-  Auction, HomeTask, HomeTranche, Job,
+  Auction,
+  HomeTask,
+  HomeTranche,
+  Job,
 } from '../../protocol/machine/model/home-records.ts'
 import type { AnsweredCall, HostTask } from '../../protocol/machine/model/host-records.ts'
 import type { Account } from '../../protocol/rules/ledger/tables.ts'
-import { rangesSize } from '../../protocol/base/ranges.ts'
 import { get } from '../loop/tables.ts'
-import type { Histogram } from '../system/measurements.ts'
-import { openHistogram } from '../system/measurements.ts'
+import { openHistogram, type Histogram } from '../system/measurements.ts'
 
 export interface Tally {
   writing(writes: readonly Write[]): void
@@ -68,8 +70,9 @@ export function openTally(tables: Tables, own: string): Tally {
       const round = value as Auction | undefined
       const before = get(tables, 'auctions', key)
       if (!round || round.closedEpochMs === 0 || before?.closedEpochMs !== 0) return
-      const awarded = Object.values(round.entries).some((entry) =>
-        entry.kind === 'bid' && entry.awarded > 0)
+      const awarded = Object.values(round.entries).some(
+        (entry) => entry.kind === 'bid' && entry.awarded > 0,
+      )
       const job = newest<Job>(all, 'jobs', round.job) ?? get(tables, 'jobs', round.job)
       const isLeft = job !== undefined && rangesSize(job.waiting) > 0
       tally.rounds[!awarded ? 'nothing' : isLeft ? 'part' : 'placed']++

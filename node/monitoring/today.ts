@@ -7,20 +7,24 @@ import type { MeasuredDriver } from '../scheduler/measured-driver.ts'
 import { clock } from '../system/clock.ts'
 import type { Measurements } from '../system/measurements.ts'
 import type { History, OwnSample } from '../views/site/history.ts'
-import type { Tally } from './tally.ts'
 import { waitingNow } from '../views/site/queue-view.ts'
 import type { Trade } from '../views/site/trade.ts'
+import type { Tally } from './tally.ts'
 
 const dayMs = 86_400_000
 const hoursShownMs = dayMs / 2
 
 /** Each call gives what was counted since the one before. */
 export function ownSamples(
-  tables: Tables, { bids, tasks }: Pick<Tally, 'bids' | 'tasks'>,
+  tables: Tables,
+  { bids, tasks }: Pick<Tally, 'bids' | 'tasks'>,
 ): () => OwnSample {
   const counted = (): Omit<OwnSample, 'tasksWaiting'> => ({
-    callsWon: bids.won, callsLost: bids.lost,
-    tasksOwn: tasks.own, tasksOfOthers: tasks.others, tasksLost: tasks.lost,
+    callsWon: bids.won,
+    callsLost: bids.lost,
+    tasksOwn: tasks.own,
+    tasksOfOthers: tasks.others,
+    tasksLost: tasks.lost,
   })
   let last = counted()
   return () => {
@@ -37,14 +41,23 @@ export function ownSamples(
   }
 }
 
-export async function todayView({ tables, history, trade, driver, measures }: {
-  readonly tables: Tables
-  readonly history: Pick<History, 'readOwn'>
-  readonly trade: Pick<Trade, 'today'>
-  readonly driver: Pick<MeasuredDriver, 'silence'>
-  readonly measures: Pick<Measurements, 'scheduler'>
-}, now = clock.now()): Promise<TodayResponse> {
-  const fromEpochMs = now - now % dayMs
+export async function todayView(
+  {
+    tables,
+    history,
+    trade,
+    driver,
+    measures,
+  }: {
+    readonly tables: Tables
+    readonly history: Pick<History, 'readOwn'>
+    readonly trade: Pick<Trade, 'today'>
+    readonly driver: Pick<MeasuredDriver, 'silence'>
+    readonly measures: Pick<Measurements, 'scheduler'>
+  },
+  now = clock.now(),
+): Promise<TodayResponse> {
+  const fromEpochMs = now - (now % dayMs)
   const shownFromMs = now - hoursShownMs
   const points = await history.readOwn(Math.min(fromEpochMs, shownFromMs))
   const today = points.filter(({ epochMs }) => epochMs >= fromEpochMs)
@@ -55,8 +68,11 @@ export async function todayView({ tables, history, trade, driver, measures }: {
   const silence = driver.silence()
   return {
     fromEpochMs,
-    earned: String(earned), spent: String(spent),
-    tasksOwn: sum('tasksOwn'), tasksOfOthers: sum('tasksOfOthers'), tasksLost: sum('tasksLost'),
+    earned: String(earned),
+    spent: String(spent),
+    tasksOwn: sum('tasksOwn'),
+    tasksOfOthers: sum('tasksOfOthers'),
+    tasksLost: sum('tasksLost'),
     tasksWaiting: tasks,
     ...(sinceEpochMs !== undefined && { waitsSinceEpochMs: sinceEpochMs }),
     schedulerSeconds: measures.scheduler.look.worst(),

@@ -11,9 +11,17 @@ loopback.addAddress('::1', 'ipv6')
 /** Reached only from the same network (RFC 1918, 3927, 4193, 4291, 6598). */
 const nearby = new BlockList()
 for (const [net, bits] of [
-  ['10.0.0.0', 8], ['172.16.0.0', 12], ['192.168.0.0', 16], ['100.64.0.0', 10], ['169.254.0.0', 16],
-] as const) nearby.addSubnet(net, bits, 'ipv4')
-for (const [net, bits] of [['fc00::', 7], ['fe80::', 10]] as const) {
+  ['10.0.0.0', 8],
+  ['172.16.0.0', 12],
+  ['192.168.0.0', 16],
+  ['100.64.0.0', 10],
+  ['169.254.0.0', 16],
+] as const)
+  nearby.addSubnet(net, bits, 'ipv4')
+for (const [net, bits] of [
+  ['fc00::', 7],
+  ['fe80::', 10],
+] as const) {
   nearby.addSubnet(net, bits, 'ipv6')
 }
 

@@ -7,19 +7,18 @@
 //  - It runs identify on every connection. Here only the connection with messages is identified, so
 //    that gossip never uses one that is meant for a transfer.
 
-import { identify } from '@libp2p/identify'
-import type { Identify } from '@libp2p/identify'
+import { Server } from 'node:net'
+import type { gossipsub, GossipSub } from '@chainsafe/libp2p-gossipsub'
+import { identify, type Identify } from '@libp2p/identify'
+import type { ConnectionGater, Libp2p, PrivateKey } from '@libp2p/interface'
 import { noise } from '@libp2p/noise'
 import { tcp } from '@libp2p/tcp'
 import { tls } from '@libp2p/tls'
 import { yamux } from '@libp2p/yamux'
-import { createLibp2p } from 'libp2p'
-import type { ConnectionGater, Libp2p, PrivateKey } from '@libp2p/interface'
-import type { gossipsub, GossipSub } from '@chainsafe/libp2p-gossipsub'
-import { Server } from 'node:net'
 import type { Multiaddr } from '@multiformats/multiaddr'
-import type { NetBounds } from './limits.ts'
+import { createLibp2p } from 'libp2p'
 import type { Transports } from './dial.ts'
+import type { NetBounds } from './limits.ts'
 
 export type Node = Libp2p<{
   identify: Identify
@@ -72,14 +71,18 @@ export function stackOf(bounds: NetBounds) {
  * The transports alone. Dialling is done by dial.ts. The listening addresses come straight from the
  * transports, because libp2p hides public ones until a service that is not used here confirms them.
  */
-export function transportsOf(
-  { transportManager }: { readonly transportManager: TransportManager },
-): Transports & { servers(): Server[] } {
+export function transportsOf({
+  transportManager,
+}: {
+  readonly transportManager: TransportManager
+}): Transports & { servers(): Server[] } {
   return {
     // The field is private, but nothing else gives the socket that libp2p listens on.
-    servers: () => transportManager.getListeners()
-      .map((listener) => (listener as { server?: unknown }).server)
-      .filter((server) => server instanceof Server),
+    servers: () =>
+      transportManager
+        .getListeners()
+        .map((listener) => (listener as { server?: unknown }).server)
+        .filter((server) => server instanceof Server),
     listening: () => transportManager.getAddrs(),
     dial: (address, options) => transportManager.dial(address, options),
   }

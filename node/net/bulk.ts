@@ -10,20 +10,16 @@
 
 import type { Connection, Stream } from '@libp2p/interface'
 import { limits } from '../../protocol/base/limits.ts'
-import { clock } from '../system/clock.ts'
-import type { Timer } from '../system/clock.ts'
-import type { NetBounds } from './limits.ts'
-import type { ChannelDoor } from './channel.ts'
-import { ticketBytes } from './channel.ts'
+import { clock, type Timer } from '../system/clock.ts'
 import type { Counters } from '../system/counters.ts'
+import { ticketBytes, type ChannelDoor } from './channel.ts'
 import { errorFrameOf, orAborted, readError } from './exchange.ts'
 import { failure, isForPeer } from './failure.ts'
 import { frameKind, frameOf, headerOf, readBody, readHeader, readText } from './frames.ts'
+import type { NetBounds } from './limits.ts'
 import type { Known } from './members.ts'
-import { openPipe } from './pipe.ts'
-import type { Pipe, PipeEnd, ReadingPipe, WritingPipe } from './pipe.ts'
-import { openReadingPipe, openWritingPipe } from './socket-pipe.ts'
-import type { Channel } from './socket-pipe.ts'
+import { openPipe, type Pipe, type PipeEnd, type ReadingPipe, type WritingPipe } from './pipe.ts'
+import { openReadingPipe, openWritingPipe, type Channel } from './socket-pipe.ts'
 
 const countBytes = 8
 const idleFrame = frameOf(frameKind.idle, new Uint8Array(0))
@@ -66,8 +62,12 @@ export async function* readBulk(
     for (;;) {
       const frame = await watch.reading(readHeader(pipe, limits.messageBytes))
       if (!frame) throw failure('broken', `the stream ended without an end after ${total} bytes`)
-      if (frame.kind === frameKind.channel && follow && pipe === control
-        && frame.bytes === ticketBytes) {
+      if (
+        frame.kind === frameKind.channel &&
+        follow &&
+        pipe === control &&
+        frame.bytes === ticketBytes
+      ) {
         pipe = openReadingPipe(await follow(await readBody(control, ticketBytes)), bounds)
         if (signal.aborted) stop()
         continue
@@ -81,7 +81,7 @@ export async function* readBulk(
       if (frame.kind !== frameKind.data && frame.kind !== frameKind.idle) {
         throw failure('malformed', `a frame of kind ${frame.kind} in a bulk stream`)
       }
-      for (let left = frame.bytes; left > 0; ) {
+      for (let left = frame.bytes; left > 0;) {
         const part = await watch.reading(pipe.readSome(left))
         if (!part) throw failure('broken', `the stream ended within a frame, at ${total} bytes`)
         left -= part.byteLength
@@ -165,7 +165,7 @@ export async function serveBulk(stream: Stream, options: ServeOptions): Promise<
   try {
     const header = await readText(control, frameKind.text, bounds.fetchHeaderBytes)
     late.stop()
-    pipe = await channelOf(control, options) ?? control
+    pipe = (await channelOf(control, options)) ?? control
     try {
       const total = await pour(options.open(header, pipe.closed), pipe, options)
       await pipe.write(endFrame(total))
@@ -188,22 +188,29 @@ export async function serveBulk(stream: Stream, options: ServeOptions): Promise<
 
 /** Tells the reader of a channel, and waits until it is open. */
 async function channelOf(
-  control: Pipe, { bounds, channels, counters }: ServeOptions,
+  control: Pipe,
+  { bounds, channels, counters }: ServeOptions,
 ): Promise<WritingPipe | undefined> {
   const offer = channels?.offer()
   if (!offer) return undefined
   const late = clock.after(bounds.handshakeMs, () =>
-    control.abort(failure('timeout', 'the reader did not open its channel')))
+    control.abort(failure('timeout', 'the reader did not open its channel')),
+  )
   try {
     await control.write(frameOf(frameKind.channel, offer.ticket))
     const pipe = openWritingPipe(await orAborted(offer.opened, control.closed), bounds)
     counters.add('channelsServed')
     // The connection below would count as dead if nothing were said on it.
-    const keepAlive = clock.every(bounds.fetchKeepAliveMs, () =>
-      void control.write(idleFrame).catch(() => undefined))
+    const keepAlive = clock.every(
+      bounds.fetchKeepAliveMs,
+      () => void control.write(idleFrame).catch(() => undefined),
+    )
     pipe.closed.addEventListener('abort', () => keepAlive.stop(), { once: true })
-    control.closed.addEventListener('abort', () =>
-      pipe.abort(failure('broken', 'the stream beside the channel is closed')), { once: true })
+    control.closed.addEventListener(
+      'abort',
+      () => pipe.abort(failure('broken', 'the stream beside the channel is closed')),
+      { once: true },
+    )
     return pipe
   } finally {
     late.stop()

@@ -9,16 +9,14 @@
 // 22, that of libp2p is 19.
 
 import type { Server, Socket } from 'node:net'
-import { connect, createServer } from 'node:tls'
-import type { ConnectionOptions, TLSSocket } from 'node:tls'
+import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'node:tls'
 import type { Connection } from '@libp2p/interface'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
-import type { NetBounds } from './limits.ts'
 import { failure } from './failure.ts'
-import { openInbox } from './inbox.ts'
-import type { OnRead } from './inbox.ts'
+import { openInbox, type OnRead } from './inbox.ts'
+import type { NetBounds } from './limits.ts'
 import type { Channel } from './socket-pipe.ts'
 
 const nameBytes = 16
@@ -143,15 +141,22 @@ export interface Place {
 /** Where the other end listens; undefined when that is not known, or not plain TCP. */
 export function placeOf({ direction, remoteAddr }: Connection): Place | undefined {
   const [at, tcp, ...more] = remoteAddr.getComponents()
-  const isPlain = /^(ip4|ip6|dns|dns4|dns6)$/.test(at?.name ?? '') && tcp?.name === 'tcp'
-    && more.every(({ name }) => name === 'p2p')
+  const isPlain =
+    /^(ip4|ip6|dns|dns4|dns6)$/.test(at?.name ?? '') &&
+    tcp?.name === 'tcp' &&
+    more.every(({ name }) => name === 'p2p')
   if (direction !== 'outbound' || !isPlain || at?.value === undefined) return undefined
   return { host: at.value, port: Number(tcp.value) }
 }
 
 /** @throws a Failure `down` */
 export function openChannel(
-  place: Place, ticket: Uint8Array, { bounds, signal }: {
+  place: Place,
+  ticket: Uint8Array,
+  {
+    bounds,
+    signal,
+  }: {
     readonly bounds: NetBounds
     readonly signal: AbortSignal
   },
@@ -160,7 +165,8 @@ export function openChannel(
   const identity = toHex(ticket.subarray(0, nameBytes))
   const psk = Buffer.from(ticket.subarray(nameBytes))
   const options: ConnectionOptions & { readonly onread: OnRead } = {
-    ...tls, ...place,
+    ...tls,
+    ...place,
     // Nobody's certificate is good here.
     ca: [],
     rejectUnauthorized: true,

@@ -4,18 +4,17 @@ import type { Connection, Stream } from '@libp2p/interface'
 import { assert } from '../../protocol/base/assert.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { clock } from '../system/clock.ts'
-import type { NetBounds } from './limits.ts'
-import { readBulk } from './bulk.ts'
-import { openChannel, placeOf } from './channel.ts'
-import type { BulkPool } from './bulk.ts'
 import type { Counters } from '../system/counters.ts'
+import { codeOf, messageOf } from '../system/failure.ts'
+import { readBulk, type BulkPool } from './bulk.ts'
+import { openChannel, placeOf } from './channel.ts'
 import { ask } from './exchange.ts'
 import { failure } from './failure.ts'
+import type { Network } from './interface.ts'
+import type { NetBounds } from './limits.ts'
 import type { Links } from './links.ts'
 import type { Known, Members } from './members.ts'
-import type { Network } from './interface.ts'
 import type { Protocols } from './serve.ts'
-import { codeOf, messageOf } from '../system/failure.ts'
 
 export interface ClientParts {
   readonly protocols: Protocols
@@ -91,15 +90,18 @@ export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'fetch'>
       if (signal.aborted) throw failure('aborted', 'the bulk stream was given up', signal.reason)
       counters.add('fetchesSent')
       const { connection, release } = await bulk.acquire(peer, signal)
-      const isWanted = bytesExpected >= bounds.channelBytesMin
-        && (withoutChannel.get(peer.id) ?? 0) <= clock.monotonicMs()
+      const isWanted =
+        bytesExpected >= bounds.channelBytesMin &&
+        (withoutChannel.get(peer.id) ?? 0) <= clock.monotonicMs()
       const place = isWanted ? placeOf(connection) : undefined
       let isClosed = false
-      const follow = place && ((ticket: Uint8Array) =>
-        openChannel(place, ticket, { bounds, signal }).catch((error: unknown) => {
-          isClosed = true
-          throw error
-        }))
+      const follow =
+        place &&
+        ((ticket: Uint8Array) =>
+          openChannel(place, ticket, { bounds, signal }).catch((error: unknown) => {
+            isClosed = true
+            throw error
+          }))
       async function* read(
         protocol: string | string[],
       ): AsyncGenerator<Uint8Array, void, undefined> {

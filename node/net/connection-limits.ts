@@ -3,12 +3,11 @@
 // A connection without streams is closed.
 
 import type { Connection, ConnectionGater } from '@libp2p/interface'
-import { clock } from '../system/clock.ts'
-import type { Timer } from '../system/clock.ts'
-import type { Node } from './assemble.ts'
-import type { NetBounds } from './limits.ts'
+import { clock, type Timer } from '../system/clock.ts'
 import type { Counters } from '../system/counters.ts'
+import type { Node } from './assemble.ts'
 import { failure } from './failure.ts'
+import type { NetBounds } from './limits.ts'
 import type { Members } from './members.ts'
 
 export interface ConnectionLimits {

@@ -9,19 +9,21 @@
 import type { Connection } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { limits } from '../../protocol/base/limits.ts'
-import { clock } from '../system/clock.ts'
-import type { Timer } from '../system/clock.ts'
-import type { NetBounds } from './limits.ts'
-import { failure } from './failure.ts'
+import { clock, type Timer } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
+import { failure } from './failure.ts'
+import type { NetBounds } from './limits.ts'
 
 /** The part of libp2p's transports that is used here. */
 export interface Transports {
   listening(): readonly Multiaddr[]
-  dial(address: Multiaddr, options: {
-    readonly signal: AbortSignal
-    onProgress(event: { readonly type: string }): void
-  }): Promise<Connection>
+  dial(
+    address: Multiaddr,
+    options: {
+      readonly signal: AbortSignal
+      onProgress(event: { readonly type: string }): void
+    },
+  ): Promise<Connection>
 }
 
 /** The addresses contain the peer id, so the dial fails if another peer answers. */
@@ -41,7 +43,8 @@ export function openDialer(transports: Transports, bounds: NetBounds): Dial {
       const last = worked.get(peer.id)
       const isLast = (address: Multiaddr): boolean => address.toString() === last
       const addresses = [
-        ...peer.addresses.filter(isLast), ...peer.addresses.filter((one) => !isLast(one)),
+        ...peer.addresses.filter(isLast),
+        ...peer.addresses.filter((one) => !isLast(one)),
       ]
       const won = await firstOf(transports, { addresses, bounds, signal })
       worked.delete(peer.id)
@@ -105,7 +108,11 @@ interface Won {
 /** The first encrypted connection to the right peer. The other attempts are aborted. */
 async function firstOf(
   transports: Transports,
-  { addresses, bounds, signal }: {
+  {
+    addresses,
+    bounds,
+    signal,
+  }: {
     readonly addresses: readonly Multiaddr[]
     readonly bounds: NetBounds
     readonly signal: AbortSignal

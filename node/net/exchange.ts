@@ -7,16 +7,16 @@
 
 import type { Stream } from '@libp2p/interface'
 import { clock } from '../system/clock.ts'
-import type { NetBounds } from './limits.ts'
+import { codeOf, messageOf } from '../system/failure.ts'
 import { failure, isForPeer, remoteFailure } from './failure.ts'
 import { frameKind, frameOf, readBody, readHeader, readText, textOf } from './frames.ts'
-import { openPipe } from './pipe.ts'
-import type { Pipe, ReadingPipe } from './pipe.ts'
-import { codeOf, messageOf } from '../system/failure.ts'
+import type { NetBounds } from './limits.ts'
+import { openPipe, type Pipe, type ReadingPipe } from './pipe.ts'
 
 /** The body of an error frame: `<code>\n<text>`. */
 export function errorFrameOf(error: unknown, bounds: NetBounds): Uint8Array {
-  const body = isForPeer(error) ? `${codeOf(error)}\n${messageOf(error)}`
+  const body = isForPeer(error)
+    ? `${codeOf(error)}\n${messageOf(error)}`
     : 'internal\ninternal error'
   // A character takes at most three bytes here.
   const bounded = body.slice(0, Math.floor(bounds.errorTextBytes / 3))

@@ -49,7 +49,8 @@ export function frameOf(kind: number, body: Uint8Array | string): Uint8Array {
 
 /** The next frame's header; undefined when the stream ended between two frames. */
 export async function readHeader(
-  pipe: ReadingPipe, bytesMax: number,
+  pipe: ReadingPipe,
+  bytesMax: number,
 ): Promise<FrameHeader | undefined> {
   const header = await pipe.readExactly(frameHeaderBytes)
   if (!header) return undefined

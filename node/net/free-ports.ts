@@ -23,7 +23,8 @@ export async function requireFreePorts(listen: readonly string[]): Promise<void>
 
 export function listenFailure(listen: readonly string[], cause: unknown): Error {
   const [code = 'unknown'] = /\bE[A-Z]{4,}\b/.exec(String(cause)) ?? []
-  const text = `could not listen on ${listen.join(', ')} (${code}); is another program there, or ` +
+  const text =
+    `could not listen on ${listen.join(', ')} (${code}); is another program there, or ` +
     'is the address not one of this machine? See network.listen in the config'
   return Object.assign(new Error(text, { cause }), { code: 'listen' })
 }

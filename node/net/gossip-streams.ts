@@ -5,12 +5,12 @@
 
 import type { Connection } from '@libp2p/interface'
 import { clock } from '../system/clock.ts'
-import type { Node } from './assemble.ts'
-import type { NetBounds } from './limits.ts'
 import type { Counters } from '../system/counters.ts'
-import type { NetworkOptions } from './interface.ts'
-import type { Known } from './members.ts'
 import { messageOf } from '../system/failure.ts'
+import type { Node } from './assemble.ts'
+import type { NetworkOptions } from './interface.ts'
+import type { NetBounds } from './limits.ts'
+import type { Known } from './members.ts'
 
 export interface GossipStreams {
   /** `connection` is that of the message link. */
@@ -21,7 +21,12 @@ export interface GossipStreams {
 
 const identifyTries = 3
 
-export function openGossipStreams({ libp2p, bounds, counters, log }: {
+export function openGossipStreams({
+  libp2p,
+  bounds,
+  counters,
+  log,
+}: {
   readonly libp2p: Node
   readonly bounds: NetBounds
   readonly counters: Counters
@@ -41,7 +46,8 @@ export function openGossipStreams({ libp2p, bounds, counters, log }: {
           if (tried < identifyTries) continue
           const reason = messageOf(error)
           log('warn', 'no gossip with a site: it did not identify itself', {
-            site: peer.site, reason,
+            site: peer.site,
+            reason,
           })
           return
         }
@@ -56,8 +62,9 @@ export function openGossipStreams({ libp2p, bounds, counters, log }: {
     reopen(peer, connection) {
       const ageMs = clock.now() - connection.timeline.open
       const streams = libp2p.getConnections(peer.peerId).flatMap((one) => one.streams)
-      const sends = streams.some(({ direction, protocol }) =>
-        direction === 'outbound' && protocol.startsWith('/meshsub/'))
+      const sends = streams.some(
+        ({ direction, protocol }) => direction === 'outbound' && protocol.startsWith('/meshsub/'),
+      )
       if (sends || ageMs < bounds.sweepMs) return
       counters.add('gossipStreamsMended')
       void identify(peer, connection)

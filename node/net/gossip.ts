@@ -6,22 +6,26 @@
 // sites behind one address lose no score, publishing without subscribers is no error, and own texts
 // go to the mesh and not to all peers.
 
-import { gossipsub, StrictSign, TopicValidatorResult } from '@chainsafe/libp2p-gossipsub'
-import type { GossipSub, Message } from '@chainsafe/libp2p-gossipsub'
+import {
+  gossipsub,
+  StrictSign,
+  TopicValidatorResult,
+  type GossipSub,
+  type Message,
+} from '@chainsafe/libp2p-gossipsub'
 import { assert } from '../../protocol/base/assert.ts'
 import { sha256 } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { clock } from '../system/clock.ts'
-import type { NetBounds } from './limits.ts'
 import type { Counters } from '../system/counters.ts'
+import { messageOf } from '../system/failure.ts'
 import { crash, failure } from './failure.ts'
 import { textOf } from './frames.ts'
-import type { Members } from './members.ts'
 import type { GossipTopic, GossipVerdict, LogLevel } from './interface.ts'
-import { openRate } from './rate.ts'
-import type { Rate } from './rate.ts'
-import { messageOf } from '../system/failure.ts'
+import type { NetBounds } from './limits.ts'
+import type { Members } from './members.ts'
+import { openRate, type Rate } from './rate.ts'
 
 type Components = Parameters<ReturnType<typeof gossipsub>>[0]
 type Handle = Components['registrar']['handle']

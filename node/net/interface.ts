@@ -81,7 +81,10 @@ export interface Network {
    * asked for.
    */
   fetch(
-    to: SiteName, header: string, signal: AbortSignal, bytesExpected?: number,
+    to: SiteName,
+    header: string,
+    signal: AbortSignal,
+    bytesExpected?: number,
   ): AsyncIterable<Uint8Array>
   counters(): Record<string, number>
   stop(): Promise<void>

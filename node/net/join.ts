@@ -5,15 +5,15 @@ import { createLibp2p } from 'libp2p'
 import { assert } from '../../protocol/base/assert.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { clock } from '../system/clock.ts'
+import { codeOf, messageOf } from '../system/failure.ts'
 import { stackOf, transportsOf } from './assemble.ts'
-import { netBounds } from './limits.ts'
 import { openDialer } from './dial.ts'
 import { ask, orAborted } from './exchange.ts'
 import { failure } from './failure.ts'
-import { peerIdOfKey, privateKeyOfSeed } from './keys.ts'
-import { addressOf } from './members.ts'
 import type { JoinOptions } from './interface.ts'
-import { codeOf, messageOf } from '../system/failure.ts'
+import { peerIdOfKey, privateKeyOfSeed } from './keys.ts'
+import { netBounds } from './limits.ts'
+import { addressOf } from './members.ts'
 
 export function joinProtocol(federation: string): string {
   return `/gridnode/${federation}/join/1`
@@ -33,7 +33,9 @@ export async function joinVia(options: JoinOptions): Promise<string> {
   const privateKey = privateKeyOfSeed(options.networkSecret)
   const signal = clock.deadline(timeoutMs)
   const libp2p = await createLibp2p({
-    ...stackOf(netBounds), privateKey, services: { transports: transportsOf },
+    ...stackOf(netBounds),
+    privateKey,
+    services: { transports: transportsOf },
   })
   try {
     const connection = await dialled()

@@ -1,8 +1,8 @@
 // Converts network keys of sites to libp2p identities: the peer id is the Ed25519 key.
 
 import { privateKeyFromRaw, publicKeyFromRaw } from '@libp2p/crypto/keys'
-import { peerIdFromPublicKey } from '@libp2p/peer-id'
 import type { PeerId, PrivateKey } from '@libp2p/interface'
+import { peerIdFromPublicKey } from '@libp2p/peer-id'
 import { keyPairFromSeed } from '../../protocol/base/crypto.ts'
 
 const keyBytes = 32

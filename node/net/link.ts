@@ -10,12 +10,12 @@ import type { Connection } from '@libp2p/interface'
 import { assert } from '../../protocol/base/assert.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { clock } from '../system/clock.ts'
-import type { NetBounds } from './limits.ts'
 import type { Counters } from '../system/counters.ts'
+import { codeOf } from '../system/failure.ts'
 import { crash, failure } from './failure.ts'
 import { frameHeaderBytes, frameKind, frameOf, readBody, readHeader, textOf } from './frames.ts'
+import type { NetBounds } from './limits.ts'
 import type { Pipe } from './pipe.ts'
-import { codeOf } from '../system/failure.ts'
 
 /** The first frame of each side. `opens` counts the streams that it has opened (links.ts). */
 export interface Hello {

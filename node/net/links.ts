@@ -9,23 +9,19 @@
 //    the link is broken.
 
 import type { Connection, Stream } from '@libp2p/interface'
-import type { SiteName } from '../../protocol/base/ids.ts'
-import { compareBytes } from '../../protocol/base/ids.ts'
-import { clock } from '../system/clock.ts'
-import type { Timer } from '../system/clock.ts'
-import { entropy } from '../system/entropy.ts'
-import type { NetBounds } from './limits.ts'
+import { compareBytes, type SiteName } from '../../protocol/base/ids.ts'
+import { clock, type Timer } from '../system/clock.ts'
 import type { Counters } from '../system/counters.ts'
+import { entropy } from '../system/entropy.ts'
+import { codeOf, messageOf } from '../system/failure.ts'
+import { version } from '../system/version.ts'
 import { failure } from './failure.ts'
 import { frameKind, frameOf, readText } from './frames.ts'
-import { openLink } from './link.ts'
-import { version } from '../system/version.ts'
-import type { Hello, Link } from './link.ts'
-import type { Known, Members } from './members.ts'
 import type { LogLevel } from './interface.ts'
-import { openPipe } from './pipe.ts'
-import type { Pipe } from './pipe.ts'
-import { codeOf, messageOf } from '../system/failure.ts'
+import type { NetBounds } from './limits.ts'
+import { openLink, type Hello, type Link } from './link.ts'
+import type { Known, Members } from './members.ts'
+import { openPipe, type Pipe } from './pipe.ts'
 
 export interface LinksOptions {
   /** Our own peer id. */
@@ -104,8 +100,16 @@ function parseHello(text: string): Hello {
   } catch (cause) {
     throw failure('malformed', 'a hello that is not JSON', cause)
   }
-  const { incarnation, opens, clockMs, version: named } = (value ?? {}) as {
-    incarnation?: unknown; opens?: unknown; clockMs?: unknown; version?: unknown
+  const {
+    incarnation,
+    opens,
+    clockMs,
+    version: named,
+  } = (value ?? {}) as {
+    incarnation?: unknown
+    opens?: unknown
+    clockMs?: unknown
+    version?: unknown
   }
   if (typeof incarnation !== 'string' || !/^[0-9a-f]{16}$/.test(incarnation)) {
     throw failure('malformed', 'a hello without an incarnation of 16 hexadecimal digits')
@@ -157,7 +161,8 @@ export function openLinks(options: LinksOptions): Links {
    */
   function closeIdle(nowMs: number): void {
     const onDemand = [...peers.values()].flatMap(({ known, link }) =>
-      known.onDemand && link ? [link] : [])
+      known.onDemand && link ? [link] : [],
+    )
     onDemand.sort((a, b) => b.usedMs() - a.usedMs())
     for (const [at, link] of onDemand.entries()) {
       const idleMs = at < bounds.linksOnDemandMax ? bounds.linkIdleMs : bounds.linkIdleMs / 2
@@ -239,7 +244,8 @@ export function openLinks(options: LinksOptions): Links {
     peer.version = remote.version
     if (Math.abs(aheadMs) > bounds.clockOffMs) {
       log('warn', 'the clock of a site and ours differ; mend the one that is wrong', {
-        site, aheadSeconds: Math.round(aheadMs / 1_000),
+        site,
+        aheadSeconds: Math.round(aheadMs / 1_000),
       })
     }
     options.onUp(peer.known, connection)
@@ -247,15 +253,23 @@ export function openLinks(options: LinksOptions): Links {
 
   /** A process that has ended never links again: one that comes back runs beside the other. */
   function noteProcess(peer: Peer, { incarnation: its }: Hello, { remoteAddr }: Connection): void {
-    const { incarnations, known: { site } } = peer
+    const {
+      incarnations,
+      known: { site },
+    } = peer
     const isSecond = incarnations.includes(its) && incarnations.at(-1) !== its
     peer.incarnations = [...incarnations.filter((one) => one !== its), its].slice(-4)
     if (!isSecond) return
     counters.add('linksOfTwoCopies')
-    log('warn', 'two processes are linked in turn with the key of one site: a second copy of its '
-      + 'data directory runs somewhere; its administrator has to stop that one', {
-      site, address: remoteAddr.toString(),
-    })
+    log(
+      'warn',
+      'two processes are linked in turn with the key of one site: a second copy of its ' +
+        'data directory runs somewhere; its administrator has to stop that one',
+      {
+        site,
+        address: remoteAddr.toString(),
+      },
+    )
   }
 
   /** Dials, sends a hello and waits for that of the peer. */

@@ -2,14 +2,13 @@
 // member with an unusable key, and an address that cannot be read, are left out with a warning.
 // They do not affect other members.
 
-import { multiaddr } from '@multiformats/multiaddr'
-import type { Multiaddr } from '@multiformats/multiaddr'
 import type { PeerId } from '@libp2p/interface'
+import { multiaddr, type Multiaddr } from '@multiformats/multiaddr'
 import { toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import { peerIdOfKey } from './keys.ts'
-import type { LogLevel, Member } from './interface.ts'
 import { messageOf } from '../system/failure.ts'
+import type { LogLevel, Member } from './interface.ts'
+import { peerIdOfKey } from './keys.ts'
 
 export interface Known {
   readonly site: SiteName

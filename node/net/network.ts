@@ -5,38 +5,28 @@
 // frame and wait has a bound. Messages that are lost with a connection are not sent again here; the
 // core above does that.
 
-import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { Connection } from '@libp2p/interface'
+import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import { clock } from '../system/clock.ts'
-import type { Timer } from '../system/clock.ts'
-import { clientOf } from './client.ts'
+import { clock, type Timer } from '../system/clock.ts'
+import { openCounters, type Counters } from '../system/counters.ts'
 import { toldAddresses } from './addresses.ts'
-import { assemble } from './assemble.ts'
-import type { Node } from './assemble.ts'
-import { netBounds } from './limits.ts'
-import type { NetBounds } from './limits.ts'
-import { openBulkPool } from './bulk.ts'
-import type { BulkPool } from './bulk.ts'
-import { openChannelDoor } from './channel.ts'
-import type { ChannelDoor } from './channel.ts'
-import { openCounters } from '../system/counters.ts'
-import type { Counters } from '../system/counters.ts'
-import { openDialer } from './dial.ts'
-import type { Network, NetworkOptions } from './interface.ts'
+import { assemble, type Node } from './assemble.ts'
+import { openBulkPool, type BulkPool } from './bulk.ts'
+import { openChannelDoor, type ChannelDoor } from './channel.ts'
+import { clientOf } from './client.ts'
 import { openConnectionLimits } from './connection-limits.ts'
+import { openDialer } from './dial.ts'
 import { failure } from './failure.ts'
 import { listenFailure } from './free-ports.ts'
-import { gossipService, openGossip } from './gossip.ts'
-import type { Gossip } from './gossip.ts'
 import { openGossipStreams } from './gossip-streams.ts'
+import { gossipService, openGossip, type Gossip } from './gossip.ts'
+import type { Network, NetworkOptions } from './interface.ts'
 import { privateKeyOfSeed } from './keys.ts'
-import { openLinks } from './links.ts'
-import type { Links } from './links.ts'
-import { openMembers } from './members.ts'
-import type { Known, Members } from './members.ts'
-import { protocolsOf, serveProtocols } from './serve.ts'
-import type { Protocols } from './serve.ts'
+import { netBounds, type NetBounds } from './limits.ts'
+import { openLinks, type Links } from './links.ts'
+import { openMembers, type Known, type Members } from './members.ts'
+import { protocolsOf, serveProtocols, type Protocols } from './serve.ts'
 
 export { joinVia } from './join.ts'
 
@@ -54,7 +44,12 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
   const onGossip = options.onGossip.bind(options)
   const gossipOptions = { federation, selfId, members, bounds, counters, onGossip, log }
   const unauthenticatedAllowed = options.onJoin !== undefined
-  const connectionLimits = openConnectionLimits({ members, bounds, counters, strangersAllowed: unauthenticatedAllowed })
+  const connectionLimits = openConnectionLimits({
+    members,
+    bounds,
+    counters,
+    strangersAllowed: unauthenticatedAllowed,
+  })
   const libp2p = await assemble({
     privateKey,
     listen: options.listen,
@@ -101,7 +96,16 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
   }
   const channels = openChannelDoor(bounds)
   const parts: Parts = {
-    libp2p, announce, protocols, members, links, bulk, channels, bounds, counters, watch,
+    libp2p,
+    announce,
+    protocols,
+    members,
+    links,
+    bulk,
+    channels,
+    bounds,
+    counters,
+    watch,
   }
   await serveProtocols(libp2p, { ...parts, options, log })
   try {
@@ -140,14 +144,14 @@ async function stopAll(parts: Parts): Promise<void> {
   late.abort()
 }
 
-function networkOf(
-  parts: Parts, gossip: Gossip, onPeer: NetworkOptions['onPeer'],
-): Network {
+function networkOf(parts: Parts, gossip: Gossip, onPeer: NetworkOptions['onPeer']): Network {
   const { counters, libp2p, links, members } = parts
   return {
     peerId: libp2p.peerId.toString(),
-    addresses: () => parts.announce.length > 0 ? parts.announce
-      : toldAddresses(libp2p.services.transports.listening().map(String)),
+    addresses: () =>
+      parts.announce.length > 0
+        ? parts.announce
+        : toldAddresses(libp2p.services.transports.listening().map(String)),
     setMembers(list) {
       const { gone } = members.replace(list)
       links.refresh(gone)

@@ -214,7 +214,7 @@ function openReader(stream: Stream, bounds: NetBounds): Reader {
       if (first.byteLength === count) return first
       const whole = new Uint8Array(count)
       whole.set(first)
-      for (let filled = first.byteLength; filled < count; ) {
+      for (let filled = first.byteLength; filled < count;) {
         if (!(await available())) {
           throw failure('broken', `the stream ended after ${filled} of ${count} bytes`)
         }

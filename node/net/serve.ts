@@ -3,19 +3,19 @@
 
 import type { Connection, Stream } from '@libp2p/interface'
 import { limits } from '../../protocol/base/limits.ts'
-import type { Node } from './assemble.ts'
-import type { NetBounds } from './limits.ts'
-import type { ChannelDoor } from './channel.ts'
-import { serveBulk } from './bulk.ts'
 import type { Counters } from '../system/counters.ts'
+import { codeOf, messageOf } from '../system/failure.ts'
+import type { Node } from './assemble.ts'
+import { serveBulk } from './bulk.ts'
+import type { ChannelDoor } from './channel.ts'
 import { answer } from './exchange.ts'
 import { failure } from './failure.ts'
+import type { NetworkOptions } from './interface.ts'
 import { joinProtocol } from './join.ts'
+import type { NetBounds } from './limits.ts'
 import type { Links } from './links.ts'
 import type { Known, Members } from './members.ts'
-import type { NetworkOptions } from './interface.ts'
 import { openRate } from './rate.ts'
-import { codeOf, messageOf } from '../system/failure.ts'
 
 export interface Protocols {
   readonly message: string
@@ -97,24 +97,25 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
       maxOutboundStreams: bounds.requestStreamsPerPeer,
     },
   )
-  const serveFetches = (protocol: string, channels?: ChannelDoor): Promise<void> => libp2p.handle(
-    protocol,
-    forMembers((stream, from) => {
-      counters.add('fetchesReceived')
-      const served = serveBulk(stream, {
-        bounds,
-        counters,
-        channels,
-        open: (header, signal) => options.onFetch(from.site, header, signal),
-        onFault: onFault('fetch'),
-      })
-      countFailure(served, 'fetch')
-    }),
-    {
-      maxInboundStreams: 2 * bounds.fetchStreamsPerPeer,
-      maxOutboundStreams: bounds.fetchStreamsPerPeer,
-    },
-  )
+  const serveFetches = (protocol: string, channels?: ChannelDoor): Promise<void> =>
+    libp2p.handle(
+      protocol,
+      forMembers((stream, from) => {
+        counters.add('fetchesReceived')
+        const served = serveBulk(stream, {
+          bounds,
+          counters,
+          channels,
+          open: (header, signal) => options.onFetch(from.site, header, signal),
+          onFault: onFault('fetch'),
+        })
+        countFailure(served, 'fetch')
+      }),
+      {
+        maxInboundStreams: 2 * bounds.fetchStreamsPerPeer,
+        maxOutboundStreams: bounds.fetchStreamsPerPeer,
+      },
+    )
   await serveFetches(protocols.fetch)
   await serveFetches(protocols.channel, parts.channels)
   const { onJoin } = options

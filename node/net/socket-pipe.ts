@@ -3,9 +3,9 @@
 
 import type { Socket } from 'node:net'
 import { clock } from '../system/clock.ts'
-import type { NetBounds } from './limits.ts'
 import { failure } from './failure.ts'
 import type { Inbox } from './inbox.ts'
+import type { NetBounds } from './limits.ts'
 import type { PipeEnd, ReadingPipe, WritingPipe } from './pipe.ts'
 
 const nothing = new Uint8Array(0)
@@ -99,7 +99,7 @@ export function openReadingPipe({ socket, inbox }: Channel, bounds: NetBounds): 
       if (first.byteLength === count) return first
       const whole = new Uint8Array(count)
       whole.set(first)
-      for (let filled = first.byteLength; filled < count; ) {
+      for (let filled = first.byteLength; filled < count;) {
         if (!(await available(count - filled))) {
           throw failure('broken', `the connection ended after ${filled} of ${count} bytes`)
         }
@@ -129,7 +129,8 @@ export function openWritingPipe(socket: Socket, bounds: NetBounds): WritingPipe 
     while (waits() && !end.closed.aborted) {
       writing ??= Promise.withResolvers<void>()
       const stalled = clock.after(bounds.fetchWriteMs, () =>
-        socket.destroy(failure('timeout', `the peer read nothing for ${bounds.fetchWriteMs} ms`)))
+        socket.destroy(failure('timeout', `the peer read nothing for ${bounds.fetchWriteMs} ms`)),
+      )
       await writing.promise.finally(() => stalled.stop())
     }
     if (end.closed.aborted) throw end.closed.reason

@@ -7,8 +7,7 @@ import type { Config } from '../config/config.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
-import type { Told } from './notification-text.ts'
-import { composeMail, jsonLine, mailText } from './notification-text.ts'
+import { composeMail, jsonLine, mailText, type Told } from './notification-text.ts'
 
 export type Messages = readonly [Told, ...Told[]]
 
@@ -47,9 +46,16 @@ export function openTeller(parts: {
       }
       const taken = half.get(id)
       half.delete(id)
-      const ended = await Promise.all(wanted.filter(([by]) => by !== taken)
-        .map(async ([by, start]) => start().then(() => ({ by, why: undefined }),
-          (why: unknown) => ({ by, why }))))
+      const ended = await Promise.all(
+        wanted
+          .filter(([by]) => by !== taken)
+          .map(async ([by, start]) =>
+            start().then(
+              () => ({ by, why: undefined }),
+              (why: unknown) => ({ by, why }),
+            ),
+          ),
+      )
       const failed = ended.find(({ why }) => why !== undefined)
       if (!failed) return
       const other = taken ?? ended.find(({ why }) => why === undefined)?.by
@@ -61,20 +67,31 @@ export function openTeller(parts: {
 
 /** @throws if mail is not configured, or if the mail program fails or hangs */
 export async function sendTestMail(
-  site: string, config: Config['notify'], to: string,
+  site: string,
+  config: Config['notify'],
+  to: string,
 ): Promise<void> {
   if (config.mail === '') throw new Error('notify.mail is not set, so this site sends no mail')
   if (!mailAddress.test(to) || to.startsWith('-')) {
     throw new Error(`expected a mail address, got ${JSON.stringify(to)}`)
   }
   const epochMs = clock.now()
-  const input = composeMail(site, { from: senderOf(site, config), to: [to] }, {
-    subject: 'test mail', id: `test.${epochMs}`, epochMs,
-    body: `The gridnode daemon of ${site} can send mail.\n`,
-  })
+  const input = composeMail(
+    site,
+    { from: senderOf(site, config), to: [to] },
+    {
+      subject: 'test mail',
+      id: `test.${epochMs}`,
+      epochMs,
+      body: `The gridnode daemon of ${site} can send mail.\n`,
+    },
+  )
   await runProgram(mailCommand(config, [to]), { input, timeoutMs: testMailMs }).catch((cause) => {
-    throw new Error(`the test mail was not sent: ${messageOf(cause)}. Under systemd, sendmail ` +
-      'needs the drop-in setuid.conf', { cause })
+    throw new Error(
+      `the test mail was not sent: ${messageOf(cause)}. Under systemd, sendmail ` +
+        'needs the drop-in setuid.conf',
+      { cause },
+    )
   })
 }
 
@@ -87,7 +104,8 @@ function mailCommand({ mail }: Config['notify'], to: readonly string[]): string[
 }
 
 async function runProgram(
-  argv: readonly string[], options: { input: string; timeoutMs: number; signal?: AbortSignal },
+  argv: readonly string[],
+  options: { input: string; timeoutMs: number; signal?: AbortSignal },
 ): Promise<void> {
   const done = await run(argv, { ...options, env: environment(), cwd: '/', outputBytesMax })
   if (done.code === 0) return
@@ -95,8 +113,10 @@ async function runProgram(
 }
 
 function environment(): Record<string, string> {
-  return Object.fromEntries(['PATH', 'LANG', 'TZ'].flatMap((name) => {
-    const value = process.env[name]
-    return value === undefined ? [] : [[name, value]]
-  }))
+  return Object.fromEntries(
+    ['PATH', 'LANG', 'TZ'].flatMap((name) => {
+      const value = process.env[name]
+      return value === undefined ? [] : [[name, value]]
+    }),
+  )
 }

@@ -2,8 +2,7 @@
 // it is over. After a restart of the node what is still wrong is told again.
 
 import type { Finding, HealthResponse } from '../http/api/health.ts'
-import type { Timer } from '../system/clock.ts'
-import { clock } from '../system/clock.ts'
+import { clock, type Timer } from '../system/clock.ts'
 import type { HealthNotice } from './notification-text.ts'
 
 export interface HealthWatch {
@@ -32,33 +31,40 @@ export function openHealthWatch(parts: {
 
   const tell = async (one: Known, isOver: boolean): Promise<boolean> => {
     const epochMs = isOver ? clock.now() : one.sinceEpochMs
-    return parts.tell({ kind: 'health', epochMs, isOver, finding: one.finding })
-      .then(() => true, () => false)
+    return parts.tell({ kind: 'health', epochMs, isOver, finding: one.finding }).then(
+      () => true,
+      () => false,
+    )
   }
 
   const see = async (): Promise<void> => {
     const { findings } = await parts.health()
     const now = clock.now()
-    const grave = new Map(findings.filter(({ severity }) => severity !== 'info')
-      .map((finding) => [finding.check, finding]))
+    const grave = new Map(
+      findings
+        .filter(({ severity }) => severity !== 'info')
+        .map((finding) => [finding.check, finding]),
+    )
     for (const [check, finding] of grave) {
       const one = known.get(check) ?? { finding, sinceEpochMs: now, isTold: false }
       const isDue = !one.isTold && now - one.sinceEpochMs >= parts.afterMs
-      const isTold = one.isTold || (isDue && await tell({ ...one, finding }, false))
+      const isTold = one.isTold || (isDue && (await tell({ ...one, finding }, false)))
       known.set(check, { finding, sinceEpochMs: one.sinceEpochMs, isTold })
     }
     for (const [check, one] of known) {
       if (grave.has(one.finding.check)) continue
-      if (!one.isTold || await tell(one, true)) known.delete(check)
+      if (!one.isTold || (await tell(one, true))) known.delete(check)
     }
   }
 
   const again = (): void => {
     timer = clock.after(parts.everyMs, () => {
-      void see().catch(() => undefined).finally(() => {
-        timer = undefined
-        if (!isStopped && parts.isWanted()) again()
-      })
+      void see()
+        .catch(() => undefined)
+        .finally(() => {
+          timer = undefined
+          if (!isStopped && parts.isWanted()) again()
+        })
     })
   }
 

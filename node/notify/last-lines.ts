@@ -36,7 +36,8 @@ export async function lastLines(tables: Tables, store: ChunkStore, job: JobId): 
  * one is read after the other, and only the first ones have lines.
  */
 export async function withLines(
-  notices: readonly JobNotice[], linesOf: (job: JobId) => Promise<string>,
+  notices: readonly JobNotice[],
+  linesOf: (job: JobId) => Promise<string>,
 ): Promise<readonly FailNotice[]> {
   const told: FailNotice[] = []
   let left = taskMax

@@ -4,8 +4,8 @@
 import { printable } from '../../protocol/base/printable.ts'
 import { formatCredits, formatDuration } from '../../protocol/base/units.ts'
 import type { JobNotice } from '../../protocol/machine/model/notice-records.ts'
-import type { TaskReason } from '../../protocol/rules/jobs/task-reason.ts'
 import { walltimePercentOf } from '../../protocol/rules/jobs/constraints.ts'
+import type { TaskReason } from '../../protocol/rules/jobs/task-reason.ts'
 import type { Finding } from '../http/api/health.ts'
 
 /** Something that health has found, or that is over. */
@@ -25,8 +25,12 @@ export type Told = FailNotice | HealthNotice
 
 /** The same for each try, so that who gets it twice knows it. */
 export function noticeId(told: Told): string {
-  const about = told.kind === 'health' ? told.finding.check
-    : told.allowance ? `${told.job}.allowance` : told.job
+  const about =
+    told.kind === 'health'
+      ? told.finding.check
+      : told.allowance
+        ? `${told.job}.allowance`
+        : told.job
   return `${told.kind}.${about}.${told.epochMs}`
 }
 
@@ -42,11 +46,20 @@ export function jsonLine(site: string, told: Told): string {
   const { job, name, user, to, state, total, done, failed, cancelled, spent, budget } = told
   const { allowance, failure, lines = '' } = told
   return `${JSON.stringify({
-    ...first, job, name, user, ...(to !== '' && { to }), state,
-    tasks: { total, done, failed, cancelled }, spent: String(spent), budget: String(budget),
+    ...first,
+    job,
+    name,
+    user,
+    ...(to !== '' && { to }),
+    state,
+    tasks: { total, done, failed, cancelled },
+    spent: String(spent),
+    budget: String(budget),
     ...(allowance && {
       allowance: {
-        ...allowance, spent: String(allowance.spent), gets: String(allowance.gets),
+        ...allowance,
+        spent: String(allowance.spent),
+        gets: String(allowance.gets),
       },
     }),
     text: sentence(told),
@@ -57,7 +70,9 @@ export function jsonLine(site: string, told: Told): string {
 
 /** A whole mail, of one message or of several. */
 export function mailText(
-  site: string, { from, to }: Envelope, all: readonly [Told, ...Told[]],
+  site: string,
+  { from, to }: Envelope,
+  all: readonly [Told, ...Told[]],
 ): string {
   const [first] = all
   const subject = all.length > 1 ? `${all.length} messages about jobs` : subjectOf(first)
@@ -71,7 +86,8 @@ export interface Envelope {
 }
 
 export function composeMail(
-  site: string, { from, to }: Envelope,
+  site: string,
+  { from, to }: Envelope,
   { subject, id, epochMs, body }: Record<'subject' | 'id' | 'body', string> & { epochMs: number },
 ): string {
   const recipients = to.join(', ')
@@ -111,12 +127,18 @@ function splitLine(line: string): string[] {
 /** The event, for the subject and for the first sentence. */
 function eventOf({ kind, state, failed }: JobNotice): readonly [subject: string, sentence: string] {
   switch (kind) {
-    case 'end': return [state, `It has ended: ${state}.`]
-    case 'fail': return failed > 0 ? ['a task has failed', 'The first of its tasks has failed.']
-      : [`it has failed (${state})`, `It has ended without completing: ${state}.`]
-    case 'budget': return ['its budget is nearly spent', 'Nine tenths of its budget are spent.']
-    case 'start': return ['it has started', 'The first of its tasks runs.']
-    case 'stuck': return ['it finds no place', 'None of its tasks has found a place for an hour.']
+    case 'end':
+      return [state, `It has ended: ${state}.`]
+    case 'fail':
+      return failed > 0
+        ? ['a task has failed', 'The first of its tasks has failed.']
+        : [`it has failed (${state})`, `It has ended without completing: ${state}.`]
+    case 'budget':
+      return ['its budget is nearly spent', 'Nine tenths of its budget are spent.']
+    case 'start':
+      return ['it has started', 'The first of its tasks runs.']
+    case 'stuck':
+      return ['it finds no place', 'None of its tasks has found a place for an hour.']
     default: {
       const percent = walltimePercentOf(kind)
       const limit = percent === 100 ? 'its time limit' : `${percent}% of its time limit`
@@ -126,7 +148,8 @@ function eventOf({ kind, state, failed }: JobNotice): readonly [subject: string,
 }
 
 const remedies: Readonly<Partial<Record<TaskReason, string>>> = {
-  memory: ' Request more memory.', walltime: ' Request a longer walltime.',
+  memory: ' Request more memory.',
+  walltime: ' Request a longer walltime.',
 }
 
 /** The job's note describes its placement, which explains neither a failed task nor a timeout. */
@@ -153,8 +176,10 @@ function sentence(told: JobNotice): string {
   const money = `${formatCredits(spent)} of ${formatCredits(budget)} spent`
   if (told.allowance) {
     const { name, until, spent: used, gets } = told.allowance
-    return `${formatCredits(used)} of the ${formatCredits(gets)} that ${printable(name)} pays ` +
+    return (
+      `${formatCredits(used)} of the ${formatCredits(gets)} that ${printable(name)} pays ` +
       `with until the end of ${until} are spent. Of this job ${tasks}; ${money}.`
+    )
   }
   return `${eventOf(told)[1]} ${tasks}; ${money}.`
 }
@@ -162,18 +187,27 @@ function sentence(told: JobNotice): string {
 function bodyOf(told: Told): string {
   if (told.kind === 'health') {
     const { text, todo, sinceEpochMs } = told.finding
-    const lasted = sinceEpochMs === undefined ? ''
-      : `, after ${formatDuration(Math.max(0, Math.floor((told.epochMs - sinceEpochMs) / 1_000)))}`
+    const lasted =
+      sinceEpochMs === undefined
+        ? ''
+        : `, after ${formatDuration(Math.max(0, Math.floor((told.epochMs - sinceEpochMs) / 1_000)))}`
     return told.isOver ? `It is over${lasted}: ${text}\n` : `${text}\n  ${todo}\n`
   }
   const { job, name, lines = '' } = told
-  const written = lines === '' ? ''
-    : `\nIts last lines:\n${lines.split('\n').map((line) => `  ${printable(line)}\n`).join('')}\n`
+  const written =
+    lines === ''
+      ? ''
+      : `\nIts last lines:\n${lines
+          .split('\n')
+          .map((line) => `  ${printable(line)}\n`)
+          .join('')}\n`
   const more = told.kind === 'stuck' || told.state === 'expired' ? 'why' : 'logs'
   // The owner chooses the recipients and the job's name, so the mail must identify the owner.
   const title = `Job ${job}, ${printable(name)}\nSubmitted by ${told.user}.`
-  return `${title}\n${sentence(told)}\n${causeOf(told)}${written}` +
+  return (
+    `${title}\n${sentence(told)}\n${causeOf(told)}${written}` +
     `  gridnode status ${job}\n  gridnode ${more} ${job}\n`
+  )
 }
 
 /** As RFC 2047 has it, where there is more than ASCII. */
@@ -189,6 +223,7 @@ function headerText(text: string): string {
     }
     word += sign
   }
-  return [...words, word].map((one) => `=?UTF-8?B?${Buffer.from(one).toString('base64')}?=`)
+  return [...words, word]
+    .map((one) => `=?UTF-8?B?${Buffer.from(one).toString('base64')}?=`)
     .join('\n ')
 }

@@ -7,19 +7,17 @@
 import type { JobId, SiteName } from '../../protocol/base/ids.ts'
 import type { JobNotice, Notice } from '../../protocol/machine/model/notice-records.ts'
 import type { Config } from '../config/config.ts'
+import { recipientsOf } from '../config/mail-recipients.ts'
 import type { HealthResponse } from '../http/api/health.ts'
 import type { UsageFiles } from '../ledger/usage-files.ts'
 import type { Loop } from '../loop/loop.ts'
 import { get, sorted } from '../loop/tables.ts'
-import type { Timer } from '../system/clock.ts'
-import { clock } from '../system/clock.ts'
+import { clock, type Timer } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
+import { openTeller, type Messages } from './deliver.ts'
 import { openHealthWatch } from './health-watch.ts'
-import type { Messages } from './deliver.ts'
 import { withLines } from './last-lines.ts'
-import { recipientsOf } from '../config/mail-recipients.ts'
-import { openTeller } from './deliver.ts'
 
 export interface NoticesParts {
   readonly site: SiteName
@@ -71,7 +69,10 @@ export function openNotices(parts: NoticesParts): Notices {
   const bounds = { ...boundsDefault, ...parts.bounds }
   const stopping = new AbortController()
   const teller = openTeller({
-    site, signal: stopping.signal, programMs: bounds.programMs, config: parts.config,
+    site,
+    signal: stopping.signal,
+    programMs: bounds.programMs,
+    config: parts.config,
   })
   const tries = new Map<string, { readonly count: number; readonly againMs: number }>()
   /** What is being given, or was taken and is still in the table; by key and time. */
@@ -91,7 +92,8 @@ export function openNotices(parts: NoticesParts): Notices {
     const { rejected } = recipients(notice)
     if (rejected.length > 0 && parts.config().mail !== '') {
       logger.warn('no mail is sent to addresses outside notify.mail_domains', {
-        about: key, to: rejected.join(', '),
+        about: key,
+        to: rejected.join(', '),
       })
     }
     tries.delete(key)
@@ -111,9 +113,12 @@ export function openNotices(parts: NoticesParts): Notices {
   const give = async (user: string, to: string, all: readonly Waiting[]): Promise<void> => {
     for (const one of all) busy.add(nameOf(one))
     giving++
-    told.set(user, [...told.get(user) ?? [], clock.now()])
+    told.set(user, [...(told.get(user) ?? []), clock.now()])
     try {
-      const messages = await withLines(all.map(({ notice }) => notice), parts.lastLines)
+      const messages = await withLines(
+        all.map(({ notice }) => notice),
+        parts.lastLines,
+      )
       const addresses = to === '' ? [] : to.split(',')
       await teller.tell(all[0]!.key, addresses, messages as unknown as Messages)
       for (const one of all) over(one, true)
@@ -188,8 +193,9 @@ export function openNotices(parts: NoticesParts): Notices {
     const waits = (usage: string): boolean =>
       get(loop.tables, 'notices', `usage/${usage}`) !== undefined
     await files.publish(waits)
-    const due = sorted(loop.tables, 'notices').flatMap(([, one]) =>
-      one.kind === 'usage' ? [one] : []).slice(0, bounds.recordsAtOnce)
+    const due = sorted(loop.tables, 'notices')
+      .flatMap(([, one]) => (one.kind === 'usage' ? [one] : []))
+      .slice(0, bounds.recordsAtOnce)
     for (const { usage, epochMs } of await files.write(site, due)) {
       loop.push({ kind: 'noticeGiven', key: `usage/${usage}`, epochMs, taken: true })
     }
@@ -199,18 +205,20 @@ export function openNotices(parts: NoticesParts): Notices {
     isKeepingAgain = isKeeping
     if (isKeeping) return
     isKeeping = true
-    void keepAccounts().catch((error: unknown) => {
-      logger.warn('usage records cannot be written; they are tried again', {
-        error: messageOf(error),
+    void keepAccounts()
+      .catch((error: unknown) => {
+        logger.warn('usage records cannot be written; they are tried again', {
+          error: messageOf(error),
+        })
+        retry ??= clock.after(minuteMs, () => {
+          retry = undefined
+          accounts()
+        })
       })
-      retry ??= clock.after(minuteMs, () => {
-        retry = undefined
-        accounts()
+      .finally(() => {
+        isKeeping = false
+        if (isKeepingAgain) look()
       })
-    }).finally(() => {
-      isKeeping = false
-      if (isKeepingAgain) look()
-    })
   }
 
   const watch = openHealthWatch({

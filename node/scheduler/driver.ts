@@ -278,7 +278,14 @@ export class SchedulerFailure extends Failure<SchedulerFailureCode> {
 }
 
 export type DriverKind =
-  | 'embedded' | 'slurm' | 'grid-engine' | 'pbs' | 'torque' | 'lsf' | 'htcondor' | 'fake'
+  | 'embedded'
+  | 'slurm'
+  | 'grid-engine'
+  | 'pbs'
+  | 'torque'
+  | 'lsf'
+  | 'htcondor'
+  | 'fake'
 
 /** How to start a process beside a running task, in its place and with its resources. */
 export interface Entered {
@@ -311,11 +318,7 @@ export interface Driver {
   /** All our tasks, by a single query of the scheduler. Ended tasks are included until `forget`. */
   query(signal: AbortSignal): Promise<readonly Observation[]>
   /** Idempotent; an unknown tag or a task that has ended is no error. */
-  cancel(
-    tag: string,
-    taskIndexes: readonly number[] | 'all',
-    signal: AbortSignal,
-  ): Promise<void>
+  cancel(tag: string, taskIndexes: readonly number[] | 'all', signal: AbortSignal): Promise<void>
   /** Tasks that have ended, and tags that are not known, are passed over. */
   control(
     tag: string,
@@ -325,7 +328,9 @@ export interface Driver {
   ): Promise<Outcome<undefined, ControlRefusal>>
   /** Absent where no process can be started beside a running task. */
   enter?(
-    tag: string, taskIndex: number, signal: AbortSignal,
+    tag: string,
+    taskIndex: number,
+    signal: AbortSignal,
   ): Promise<Outcome<Entered, ControlRefusal>>
   /**
    * The caller has stored the results, so the tag is no longer reported. No running task is ended.

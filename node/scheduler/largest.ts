@@ -2,8 +2,7 @@
 // another the longest walltime, and no task gets both. So beside the largest of each limit there is
 // a list of what one task can have together.
 
-import type { LargestTask } from '../../protocol/rules/jobs/needs.ts'
-import { largestMax } from '../../protocol/rules/jobs/needs.ts'
+import { largestMax, type LargestTask } from '../../protocol/rules/jobs/needs.ts'
 import type { NodeCapacity, QueueCapacity } from './driver.ts'
 
 type Size = readonly number[]
@@ -29,13 +28,16 @@ function leading(sizes: readonly Size[], most: number): Size[] {
 
 /** For `QueueCapacity.nodes`. */
 export function largestNodes(nodes: readonly NodeCapacity[]): readonly NodeCapacity[] {
-  return leading(nodes.map(({ cores, memoryBytes }) => [cores, memoryBytes]), largestMax)
-    .map(([cores = 0, memoryBytes = 0]) => ({ cores, memoryBytes }))
+  return leading(
+    nodes.map(({ cores, memoryBytes }) => [cores, memoryBytes]),
+    largestMax,
+  ).map(([cores = 0, memoryBytes = 0]) => ({ cores, memoryBytes }))
 }
 
 /** Empty if one task can have the largest of each. */
 export function largestTasks(
-  queues: readonly QueueCapacity[], walltimeSecondsMax: number,
+  queues: readonly QueueCapacity[],
+  walltimeSecondsMax: number,
 ): readonly LargestTask[] {
   const sizes = queues.flatMap((queue): Size[] => {
     const { coresPerNodeMax, memoryBytesPerNodeMax } = queue
@@ -43,11 +45,19 @@ export function largestTasks(
     const walltime = Math.min(walltimeSecondsMax, queue.walltimeSecondsMax)
     return (queue.nodes ?? [whole]).map(({ cores, memoryBytes }) => [
       Math.min(cores, coresPerNodeMax),
-      Math.floor(Math.min(memoryBytes, memoryBytesPerNodeMax) / 2 ** 20), walltime,
+      Math.floor(Math.min(memoryBytes, memoryBytesPerNodeMax) / 2 ** 20),
+      walltime,
     ])
   })
-  const largest = leading(sizes.filter((size) => size.every((one) => one > 0)), largestMax)
-  return largest.length < 2 ? []
-    : largest.map(([cores = 0, memory_mib = 0, walltime_seconds = 0]) =>
-      ({ cores, memory_mib, walltime_seconds }))
+  const largest = leading(
+    sizes.filter((size) => size.every((one) => one > 0)),
+    largestMax,
+  )
+  return largest.length < 2
+    ? []
+    : largest.map(([cores = 0, memory_mib = 0, walltime_seconds = 0]) => ({
+        cores,
+        memory_mib,
+        walltime_seconds,
+      }))
 }

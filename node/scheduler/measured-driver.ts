@@ -1,8 +1,8 @@
 // Measures how long the scheduler takes for each call, and since when it does not answer.
 
 import { clock } from '../system/clock.ts'
-import type { Measurements } from '../system/measurements.ts'
 import { messageOf } from '../system/failure.ts'
+import type { Measurements } from '../system/measurements.ts'
 import type { Driver } from './driver.ts'
 
 export interface Silence {
@@ -15,10 +15,14 @@ export interface MeasuredDriver extends Driver {
   silence(): Silence | undefined
 }
 
-export function measuredDriver(driver: Driver, measures: Measurements['scheduler']): MeasuredDriver {
+export function measuredDriver(
+  driver: Driver,
+  measures: Measurements['scheduler'],
+): MeasuredDriver {
   const silences = new Map<'query' | 'capacity', Silence>()
   const timed = async <T>(
-    call: keyof Measurements['scheduler'], work: () => Promise<T>,
+    call: keyof Measurements['scheduler'],
+    work: () => Promise<T>,
   ): Promise<T> => {
     const end = measures[call].begin()
     try {

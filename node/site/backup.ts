@@ -6,18 +6,23 @@
 // has signed more since, and would contradict itself.
 
 import {
-  chmodSync, closeSync, copyFileSync, existsSync, fsyncSync, mkdirSync, openSync, readdirSync,
+  chmodSync,
+  closeSync,
+  copyFileSync,
+  existsSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
   statSync,
 } from 'node:fs'
 import { join, resolve, sep } from 'node:path'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
-import {
-  ownTemplatesDirectory, templatesDirectory,
-} from '../../protocol/scripts/site-templates.ts'
+import { ownTemplatesDirectory, templatesDirectory } from '../../protocol/scripts/site-templates.ts'
 import { configFileName } from '../config/config.ts'
-import { snapshotsDirectory } from '../store/snapshot-files.ts'
 import { openCommitCount } from '../store/commit-count.ts'
 import type { Store } from '../store/level.ts'
+import { snapshotsDirectory } from '../store/snapshot-files.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { databaseName } from './enroll.ts'
@@ -30,8 +35,13 @@ export const choicesDirectory = 'own-choices'
 
 /** The entries of the data directory that a backup has besides the database. */
 export const backedUpFiles: readonly string[] = [
-  configFileName, 'keys', snapshotsDirectory, siteDefaultsFile, templatesDirectory,
-  ownTemplatesDirectory, choicesDirectory,
+  configFileName,
+  'keys',
+  snapshotsDirectory,
+  siteDefaultsFile,
+  templatesDirectory,
+  ownTemplatesDirectory,
+  choicesDirectory,
 ]
 
 export interface BackupOptions {
@@ -45,8 +55,10 @@ export interface BackupOptions {
 export async function backUp({ directory, store, target }: BackupOptions): Promise<number> {
   const place = resolve(target)
   if (`${place}${sep}`.startsWith(`${resolve(directory)}${sep}`)) {
-    throw new Problem('exists', `${place} is inside the data directory; a backup belongs on `
-      + 'another disk')
+    throw new Problem(
+      'exists',
+      `${place} is inside the data directory; a backup belongs on ` + 'another disk',
+    )
   }
   const occupied = (): Problem =>
     new Problem('exists', `there is something in ${place} already; name a new directory`)
@@ -61,8 +73,12 @@ export async function backUp({ directory, store, target }: BackupOptions): Promi
     return records
   }).catch((error: unknown) => {
     if (![error, (error as Error).cause].some((one) => codeOf(one) === 'EROFS')) throw error
-    throw new Problem('system', `${messageOf(error)}. The daemon writes the backup: under systemd, `
-      + 'add its parent directory to ReadWritePaths of the unit', error)
+    throw new Problem(
+      'system',
+      `${messageOf(error)}. The daemon writes the backup: under systemd, ` +
+        'add its parent directory to ReadWritePaths of the unit',
+      error,
+    )
   })
   recordBackup(directory, { atEpochMs: clock.now(), target: place })
   return copied
@@ -70,7 +86,8 @@ export async function backUp({ directory, store, target }: BackupOptions): Promi
 
 /** Copies those that exist, without the root key. Symbolic links are replaced by their targets. */
 export function copyEntries(
-  names: readonly string[], { from, to }: { readonly from: string, readonly to: string },
+  names: readonly string[],
+  { from, to }: { readonly from: string; readonly to: string },
 ): void {
   const rootKey = keyPath(from, 'root')
   const copy = (source: string, target: string): void => {

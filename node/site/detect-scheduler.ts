@@ -6,16 +6,16 @@
 
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { batchShell } from '../scheduler/batch/shell.ts'
 import type { BatchShell, SchedulerDialect } from '../scheduler/batch/dialect.ts'
+import { batchShell } from '../scheduler/batch/shell.ts'
 import type { Capacity, DriverKind } from '../scheduler/driver.ts'
-import { run } from '../scheduler/processes/exec.ts'
 import { gridEngineDialect } from '../scheduler/grid-engine/driver.ts'
 import { htcondorDialect } from '../scheduler/htcondor/driver.ts'
 import { lsfDialect } from '../scheduler/lsf/driver.ts'
 import { pbsDialect } from '../scheduler/pbs/driver.ts'
-import { slurmDialect } from '../scheduler/slurm/driver.ts'
 import { torqueDialect } from '../scheduler/pbs/torque.ts'
+import { run } from '../scheduler/processes/exec.ts'
+import { slurmDialect } from '../scheduler/slurm/driver.ts'
 
 export type BatchKind = Exclude<DriverKind, 'embedded' | 'fake'>
 
@@ -75,7 +75,7 @@ export async function detectSchedulers(
 ): Promise<Detected> {
   const asked = signs.filter(({ kind }) => only === undefined || kind === only)
   const looked = await Promise.all(asked.map((sign) => detectOne(sign, environment)))
-  const all = looked.flatMap((one) => one && 'kind' in one ? [one] : [])
+  const all = looked.flatMap((one) => (one && 'kind' in one ? [one] : []))
   // The same command may belong to one of several schedulers.
   const mute = new Map<string, MuteCommand>()
   for (const one of looked) if (one && 'words' in one) mute.set(one.program, one)
@@ -94,33 +94,49 @@ async function detectOne(
   environment: Environment,
 ): Promise<FoundScheduler | MuteCommand | undefined> {
   const path = environment['PATH'] ?? ''
-  const program = path.split(':').map((directory) => join(directory || '/', argv[0] ?? ''))
+  const program = path
+    .split(':')
+    .map((directory) => join(directory || '/', argv[0] ?? ''))
     .find((candidate) => existsSync(candidate))
   if (program === undefined) return undefined
   const said = await answer([program, ...argv.slice(1)], environment)
   const version = says.exec(said)?.[1]
   // `gridnode compat` imitates the scheduler's commands: a site cannot be another site's scheduler.
-  if (said.split('\n').find((line) => says.test(line))?.endsWith('gridnode')) return undefined
+  if (
+    said
+      .split('\n')
+      .find((line) => says.test(line))
+      ?.endsWith('gridnode')
+  )
+    return undefined
   if (version === undefined) return { program, words: said.trim().split('\n').at(-1) ?? '' }
   const directory = dirname(program)
   const usual = ['/bin', '/usr/bin', '/usr/local/bin'].includes(directory)
   const places = { ...(usual ? {} : { bin: directory }), ...placesOf(kind, environment) }
-  const shellOf = (dialect: SchedulerDialect): BatchShell => batchShell({
-    binDirectory: directory, commandTimeoutMs: timeoutMs,
-  }, dialect.environment)
+  const shellOf = (dialect: SchedulerDialect): BatchShell =>
+    batchShell(
+      {
+        binDirectory: directory,
+        commandTimeoutMs: timeoutMs,
+      },
+      dialect.environment,
+    )
   const dialect = dialectOf(kind, places)
-  const keys = Object.fromEntries(Object.entries(places)
-    .map(([key, value]) => [key, key.endsWith('port') ? value : JSON.stringify(value)]))
+  const keys = Object.fromEntries(
+    Object.entries(places).map(([key, value]) => [
+      key,
+      key.endsWith('port') ? value : JSON.stringify(value),
+    ]),
+  )
   const base = { kind, title: dialect.title, program, version }
   try {
     const signal = new AbortController().signal
     const capacity = await dialect.capacity(shellOf(dialect), signal)
     const more = kind === 'grid-engine' ? await gridEngineKeys(shellOf(dialect), signal) : {}
-    const gpus = countsGpus.includes(kind) && (capacity.gpusTotal ?? 0) > 0
-      ? { gpus: 'true' } : {}
+    const gpus = countsGpus.includes(kind) && (capacity.gpusTotal ?? 0) > 0 ? { gpus: 'true' } : {}
     return { ...base, capacity, why: '', keys: { ...keys, ...more, ...gpus } }
   } catch (error) {
-    const why = error instanceof Error ? error.message.split('\n')[0] ?? '' : String(error)
+    const why = error instanceof Error ? (error.message.split('\n')[0] ?? '') : String(error)
     return { ...base, capacity: undefined, why, keys }
   }
 }
@@ -131,8 +147,11 @@ const countsGpus: readonly BatchKind[] = ['pbs', 'torque', 'lsf', 'htcondor']
 /** Paths that the commands take from this environment. A service may have another one. */
 function placesOf(kind: BatchKind, environment: Environment): Record<string, string> {
   const variables: Readonly<Record<string, string>> = {
-    slurm: 'conf=SLURM_CONF', pbs: 'server=PBS_SERVER', torque: 'server=PBS_DEFAULT',
-    lsf: 'conf=LSF_ENVDIR', htcondor: 'conf=CONDOR_CONFIG',
+    slurm: 'conf=SLURM_CONF',
+    pbs: 'server=PBS_SERVER',
+    torque: 'server=PBS_DEFAULT',
+    lsf: 'conf=LSF_ENVDIR',
+    htcondor: 'conf=CONDOR_CONFIG',
     'grid-engine':
       'root=SGE_ROOT cell=SGE_CELL qmaster_port=SGE_QMASTER_PORT execd_port=SGE_EXECD_PORT',
   }
@@ -148,19 +167,28 @@ function placesOf(kind: BatchKind, environment: Environment): Record<string, str
 function dialectOf(kind: BatchKind, places: Readonly<Record<string, string>>): SchedulerDialect {
   const stateDirectory = '/'
   const { conf, server } = places
-  const named = <Key extends string>(key: Key, value: string | undefined): Partial<
-    Record<Key, string>
-  > => (value === undefined ? {} : { [key]: value }) as Partial<Record<Key, string>>
+  const named = <Key extends string>(
+    key: Key,
+    value: string | undefined,
+  ): Partial<Record<Key, string>> =>
+    (value === undefined ? {} : { [key]: value }) as Partial<Record<Key, string>>
   switch (kind) {
-    case 'slurm': return slurmDialect({ stateDirectory, ...named('confPath', conf) })
-    case 'pbs': return pbsDialect({ stateDirectory, ...named('server', server) })
-    case 'torque': return torqueDialect({ stateDirectory, ...named('server', server) })
-    case 'lsf': return lsfDialect({ stateDirectory, ...named('confDirectory', conf) })
-    case 'htcondor': return htcondorDialect({ stateDirectory, ...named('confPath', conf) })
+    case 'slurm':
+      return slurmDialect({ stateDirectory, ...named('confPath', conf) })
+    case 'pbs':
+      return pbsDialect({ stateDirectory, ...named('server', server) })
+    case 'torque':
+      return torqueDialect({ stateDirectory, ...named('server', server) })
+    case 'lsf':
+      return lsfDialect({ stateDirectory, ...named('confDirectory', conf) })
+    case 'htcondor':
+      return htcondorDialect({ stateDirectory, ...named('confPath', conf) })
     default: {
       const { qmaster_port: qmasterPort, execd_port: execdPort } = places
       return gridEngineDialect({
-        stateDirectory, ...named('root', places['root']), ...named('cell', places['cell']),
+        stateDirectory,
+        ...named('root', places['root']),
+        ...named('cell', places['cell']),
         ...(qmasterPort === undefined ? {} : { qmasterPort: Number(qmasterPort) }),
         ...(execdPort === undefined ? {} : { execdPort: Number(execdPort) }),
       })
@@ -185,12 +213,14 @@ async function gridEngineKeys(
     break
   }
   const complexes = parseComplexes(await ask(['qconf', '-sc']))
-  const memory = complexes.find(({ name, counted }) =>
-    counted && ['h_vmem', 'mem_free', 'virtual_free', 'h_rss'].includes(name))
+  const memory = complexes.find(
+    ({ name, counted }) =>
+      counted && ['h_vmem', 'mem_free', 'virtual_free', 'h_rss'].includes(name),
+  )
   if (memory) found['memory_complex'] = JSON.stringify(memory.name)
   const gpu = complexes.find(({ name, counted }) => counted && /^(n|num_)?gpus?$/.test(name))
   if (gpu) found['gpu_complex'] = JSON.stringify(gpu.name)
-  const perJob = [memory, gpu].flatMap((one) => one?.perJob ? [one.name] : [])
+  const perJob = [memory, gpu].flatMap((one) => (one?.perJob ? [one.name] : []))
   if (perJob.length > 0) found['per_job_complexes'] = JSON.stringify(perJob)
   return found
 }
@@ -199,12 +229,15 @@ async function gridEngineKeys(
 export function parseComplexes(
   text: string,
 ): { readonly name: string; readonly counted: boolean; readonly perJob: boolean }[] {
-  return text.split('\n').filter((line) => /^\w/.test(line)).flatMap((line) => {
-    const fields = line.trim().split(/\s+/)
-    const [name = '', , , , requestable, consumable] = fields
-    if (fields.length < 8 || requestable === 'NO') return []
-    return [{ name, counted: consumable !== 'NO', perJob: consumable === 'JOB' }]
-  })
+  return text
+    .split('\n')
+    .filter((line) => /^\w/.test(line))
+    .flatMap((line) => {
+      const fields = line.trim().split(/\s+/)
+      const [name = '', , , , requestable, consumable] = fields
+      if (fields.length < 8 || requestable === 'NO') return []
+      return [{ name, counted: consumable !== 'NO', perJob: consumable === 'JOB' }]
+    })
 }
 
 /** Versions of software modules by name, the last of each; empty when there are no modules. */
@@ -219,7 +252,8 @@ export async function detectModules(
 export async function detectSoftwareRoots(environment: Environment): Promise<string[]> {
   const argv = ['bash', '-lc', 'printf "\\nroots=%s\\n" "$MODULEPATH:$MODULESHOME"']
   const paths = /^roots=(.*)$/m.exec(await answer(argv, environment))?.[1]?.split(':') ?? []
-  const roots = paths.filter((path) => /^\/(?!(usr|etc|opt)\/)./.test(path))
+  const roots = paths
+    .filter((path) => /^\/(?!(usr|etc|opt)\/)./.test(path))
     .map((path) => path.replace(/(?<=.)\/(modulefiles|modules|share|lmod)(\/.*)?$/i, ''))
   // A private module directory must not reveal the home directory.
   return [...new Set(roots)].filter((root) => !`${environment['HOME']}/`.startsWith(`${root}/`))
@@ -231,8 +265,9 @@ const modulesMax = 200
 export function parseModules(text: string): Map<string, string> {
   const found = new Map<string, string>()
   for (const line of text.split('\n')) {
-    const match = /^([A-Za-z][\w+.-]{0,40})\/v?(\d[\w.+-]{0,40})(\(default\)|<[^>]*>)?$/
-      .exec(line.trim())
+    const match = /^([A-Za-z][\w+.-]{0,40})\/v?(\d[\w.+-]{0,40})(\(default\)|<[^>]*>)?$/.exec(
+      line.trim(),
+    )
     if (!match || (found.size >= modulesMax && !found.has(match[1] ?? ''))) continue
     found.set(match[1] ?? '', match[2] ?? '')
   }
@@ -242,8 +277,9 @@ export function parseModules(text: string): Map<string, string> {
 /** The output of a command, on either stream; empty when it cannot be run or takes too long. */
 async function answer(argv: readonly string[], environment: Environment): Promise<string> {
   try {
-    const env = Object.fromEntries(Object.entries(environment)
-      .filter((pair): pair is [string, string] => pair[1] !== undefined))
+    const env = Object.fromEntries(
+      Object.entries(environment).filter((pair): pair is [string, string] => pair[1] !== undefined),
+    )
     const said = await run(argv, { timeoutMs, env, outputBytesMax: 4 * 1024 * 1024 })
     return `${said.stdout}\n${said.stderr}`
   } catch {

@@ -37,9 +37,12 @@ export function grantAccess(directory: string, access: SocketAccess): string[] {
 
 /** The commands that would let users in; empty if they can get in. */
 export function accessFixes(directory: string, access: SocketAccess): string[] {
-  return missingAccess(directory, access).map(({ path, change, gid }) =>
-    `${gid === undefined ? '' : `chgrp ${gid} ${shellWord(path)} && `}chmod ${change} ${
-      shellWord(path)}`)
+  return missingAccess(directory, access).map(
+    ({ path, change, gid }) =>
+      `${gid === undefined ? '' : `chgrp ${gid} ${shellWord(path)} && `}chmod ${change} ${shellWord(
+        path,
+      )}`,
+  )
 }
 
 interface Missing {
@@ -81,6 +84,9 @@ function sharedFiles(directory: string): string[] {
   } catch {
     // A site need not have templates.
   }
-  return [join(directory, siteDefaultsFile), templates, ...names.map((one) => join(templates, one))]
-    .filter((path) => existsSync(path))
+  return [
+    join(directory, siteDefaultsFile),
+    templates,
+    ...names.map((one) => join(templates, one)),
+  ].filter((path) => existsSync(path))
 }

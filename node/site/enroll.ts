@@ -8,39 +8,43 @@
 
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join as joinPath, resolve } from 'node:path'
-import { shellWord } from '../../protocol/base/shell-word.ts'
 import { fromHex, toHex } from '../../protocol/base/crypto.ts'
-import type { FederationId, SiteName } from '../../protocol/base/ids.ts'
-import { parseSiteName } from '../../protocol/base/ids.ts'
+import { parseSiteName, type FederationId, type SiteName } from '../../protocol/base/ids.ts'
+import { isoTime } from '../../protocol/base/iso-time.ts'
+import { shellWord } from '../../protocol/base/shell-word.ts'
 import { draft } from '../../protocol/base/tables.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import { ledgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { openLedger, sealFederation, sealGenesis } from '../../protocol/rules/ledger/ledger.ts'
-import type { JoinResponse, JoinToken } from '../../protocol/rules/ledger/membership.ts'
 import {
-  encodeJoinRequest, parseJoinToken, readJoinAnswer,
+  encodeJoinRequest,
+  parseJoinToken,
+  readJoinAnswer,
+  type JoinResponse,
+  type JoinToken,
 } from '../../protocol/rules/ledger/membership.ts'
 import { parseStatement, rootSigner } from '../../protocol/rules/ledger/statement.ts'
-import { clock } from '../system/clock.ts'
-import type { Config } from '../config/config.ts'
+import { ledgerHead } from '../../protocol/rules/ledger/tables.ts'
+import {
+  configFileName,
+  localMachine,
+  parseConfig,
+  readConfig,
+  type Config,
+} from '../config/config.ts'
 import type { Machine } from '../config/fields.ts'
-import { configFileName, localMachine, parseConfig, readConfig } from '../config/config.ts'
-import { configText } from '../config/text.ts'
 import type { SchedulerKind } from '../config/scheduler.ts'
+import { configText } from '../config/text.ts'
+import { openStore, type Store } from '../store/level.ts'
+import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
+import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { createFile, replaceFile } from '../system/files.ts'
-import type { Keys } from './identity.ts'
-import { keyUses, makeKeys, readKeys, siteKeysOf } from './identity.ts'
-import { verifiedAnswer, refusalText } from './join-response.ts'
-import type { Joined } from './join-response.ts'
+import { advice, ownAddresses, survey } from './host-environment.ts'
+import { keyUses, makeKeys, readKeys, siteKeysOf, type Keys } from './identity.ts'
 import { isolationAdvice } from './isolation-advice.ts'
+import { refusalText, verifiedAnswer, type Joined } from './join-response.ts'
 import { acquireLock } from './lock.ts'
 import { fillDirectory } from './new-directory.ts'
-import { messageOf, Problem, codeOf } from '../system/failure.ts'
-import { isoTime } from '../../protocol/base/iso-time.ts'
-import { openStore } from '../store/level.ts'
-import type { Store } from '../store/level.ts'
-import { advice, ownAddresses, survey } from './host-environment.ts'
 
 export type { Joined } from './join-response.ts'
 
@@ -86,8 +90,10 @@ export interface Initialized {
 /** @throws Problem `exists`, `config`, `system`; nothing is left behind then */
 export async function init(given: InitOptions): Promise<Initialized> {
   const seen = given.look ? await survey(given.scheduler) : undefined
-  const options = seen === undefined ? given
-    : { ...given, scheduler: seen.scheduler, set: { ...seen.set, ...given.set } }
+  const options =
+    seen === undefined
+      ? given
+      : { ...given, scheduler: seen.scheduler, set: { ...seen.set, ...given.set } }
   const directory = resolve(options.directory)
   const machine = localMachine()
   const { config, text } = plannedConfig(options, machine)
@@ -108,7 +114,7 @@ export async function init(given: InitOptions): Promise<Initialized> {
       configPath: joinPath(directory, configFileName),
       site: config.site.name,
       federation,
-      notes: [...seen?.notes ?? await advice(config, machine), ...notes],
+      notes: [...(seen?.notes ?? (await advice(config, machine))), ...notes],
       ...(sudoers !== undefined && { sudoers }),
     }
   } catch (cause) {
@@ -118,28 +124,38 @@ export async function init(given: InitOptions): Promise<Initialized> {
 }
 
 function plannedConfig(
-  options: InitOptions, machine: Machine,
+  options: InitOptions,
+  machine: Machine,
 ): { readonly config: Config; readonly text: string } {
   if (!parseSiteName(options.site)) {
-    throw new Problem('config', 'expected a site\'s name of lower-case letters, digits, - and ., ' +
-      `such as site-a.example, got ${JSON.stringify(options.site)}`)
+    throw new Problem(
+      'config',
+      "expected a site's name of lower-case letters, digits, - and ., " +
+        `such as site-a.example, got ${JSON.stringify(options.site)}`,
+    )
   }
   const { site, cores, memoryBytes, set } = options
-  const text = configText({
-    site,
-    listen: options.listen ?? defaultListen,
-    scheduler: options.scheduler ?? 'embedded',
-    ...(cores === undefined ? {} : { cores }),
-    ...(memoryBytes === undefined ? {} : { memoryBytes }),
-    ...(set === undefined ? {} : { set }),
-  }, machine)
+  const text = configText(
+    {
+      site,
+      listen: options.listen ?? defaultListen,
+      scheduler: options.scheduler ?? 'embedded',
+      ...(cores === undefined ? {} : { cores }),
+      ...(memoryBytes === undefined ? {} : { memoryBytes }),
+      ...(set === undefined ? {} : { set }),
+    },
+    machine,
+  )
   return { config: parseConfig(text, configFileName, machine), text }
 }
 
 function requireFederationName(name: string): void {
   if (/^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$/.test(name)) return
-  throw new Problem('config', 'expected a federation\'s name of at most 63 lower-case letters, ' +
-    `digits, - and ., got ${JSON.stringify(name)}`)
+  throw new Problem(
+    'config',
+    "expected a federation's name of at most 63 lower-case letters, " +
+      `digits, - and ., got ${JSON.stringify(name)}`,
+  )
 }
 
 function notEmpty(directory: string, names: readonly string[]): Problem {
@@ -151,7 +167,10 @@ function notEmpty(directory: string, names: readonly string[]): Problem {
 
 /** Opens the ledger of a new federation, with this site as its founder. */
 async function found(
-  directory: string, config: Config, keys: Keys, name: string,
+  directory: string,
+  config: Config,
+  keys: Keys,
+  name: string,
 ): Promise<FederationId> {
   const site = config.site.name
   const at = clock.now()
@@ -226,12 +245,18 @@ function readToken(text: string): JoinToken {
     throw new Problem('token', `not a token to join with: ${token.refusal.detail}`)
   }
   if (token.value.addresses.length === 0) {
-    throw new Problem('token', `the token names no address of ${token.value.sponsor}; set ` +
-      'network.announce there and invite again')
+    throw new Problem(
+      'token',
+      `the token names no address of ${token.value.sponsor}; set ` +
+        'network.announce there and invite again',
+    )
   }
   if (token.value.expires <= clock.now()) {
-    throw new Problem('token', `the token expired at ${isoTime(token.value.expires)}; ask ` +
-      `${token.value.sponsor} for a new one (gridnode invite)`)
+    throw new Problem(
+      'token',
+      `the token expired at ${isoTime(token.value.expires)}; ask ` +
+        `${token.value.sponsor} for a new one (gridnode invite)`,
+    )
   }
   return token.value
 }
@@ -267,8 +292,11 @@ async function requireNoMember(store: Store, directory: string): Promise<void> {
   const head = ledgerHead(draft<CoreTables>(tables))
   if (!head) return
   const command = `gridnode start --dir ${shellWord(directory)}`
-  throw new Problem('exists', `${head.site} is a member of ${head.federationName} already ` +
-    `(${head.federation.slice(0, 16)}); start it with \`${command}\``)
+  throw new Problem(
+    'exists',
+    `${head.site} is a member of ${head.federationName} already ` +
+      `(${head.federation.slice(0, 16)}); start it with \`${command}\``,
+  )
 }
 
 /** The genesis of this site in this federation: the one that was sent before, if there is one. */
@@ -280,8 +308,11 @@ function genesisOf(directory: string, { token, config, keys }: Joining): string 
     const note = readFileSync(path, 'utf8')
     const parsed = parseStatement(note)
     const statement = parsed.ok ? parsed.value.statement : undefined
-    const same = statement?.kind === 'genesis' && statement.fed === token.federation &&
-      statement.from === site && statement.root === toHex(keys.root.publicKey) &&
+    const same =
+      statement?.kind === 'genesis' &&
+      statement.fed === token.federation &&
+      statement.from === site &&
+      statement.root === toHex(keys.root.publicKey) &&
       keysInGenesis.every((use) => statement.keys[use] === siteKeys[use])
     if (same) return note
   }
@@ -293,7 +324,9 @@ function genesisOf(directory: string, { token, config, keys }: Joining): string 
 }
 
 async function askSponsor(
-  options: JoinOptions, { token, config, keys }: Joining, genesis: string,
+  options: JoinOptions,
+  { token, config, keys }: Joining,
+  genesis: string,
 ): Promise<JoinResponse> {
   const { joinVia } = await import('../net/network.ts')
   const { sponsor, addresses, secret } = token
@@ -329,7 +362,8 @@ function sponsorProblem({ sponsor, addresses }: JoinToken, cause: unknown): Prob
   if (code.startsWith('refused')) {
     return new Problem('refused', `${sponsor} refuses: ${messageOf(cause)}`, cause)
   }
-  const words = `${sponsor} gave no answer. Tried ${addresses.join(', ')}: ${messageOf(cause)}. ` +
+  const words =
+    `${sponsor} gave no answer. Tried ${addresses.join(', ')}: ${messageOf(cause)}. ` +
     'Is it running, and reachable from here? The token can be used again.'
   return new Problem('unreachable', words, cause)
 }

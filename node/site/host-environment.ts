@@ -2,12 +2,12 @@
 
 import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
-import { addressesMax } from '../../protocol/rules/ledger/membership.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
-import type { Config } from '../config/config.ts'
+import { addressesMax } from '../../protocol/rules/ledger/membership.ts'
 import { softwareAttribute } from '../../protocol/scripts/script-modules.ts'
-import type { SchedulerKind } from '../config/scheduler.ts'
+import type { Config } from '../config/config.ts'
 import type { Machine } from '../config/fields.ts'
+import type { SchedulerKind } from '../config/scheduler.ts'
 import { toldAddresses } from '../net/addresses.ts'
 import { messageOf } from '../system/failure.ts'
 import type { FoundScheduler, MuteCommand } from './detect-scheduler.ts'
@@ -27,7 +27,8 @@ function expanded(address: string): string[] {
   const family = kind === 'ip4' && host === '0.0.0.0' ? 'IPv4' : host === '::' ? 'IPv6' : undefined
   if (family === undefined) return [address]
   const all = Object.values(networkInterfaces()).flatMap((interfaces) => interfaces ?? [])
-  return all.filter((one) => one.family === family && !/^fe80:/i.test(one.address))
+  return all
+    .filter((one) => one.family === family && !/^fe80:/i.test(one.address))
     .map((one) => `/${kind}/${one.address}/tcp/${port}`)
 }
 
@@ -55,9 +56,10 @@ export async function advice(config: Config, machine: Machine): Promise<string[]
 async function slurmAnswer(config: Config): Promise<{ ok: boolean; words: string }> {
   const { scheduler } = config
   const { run } = await import('../scheduler/processes/exec.ts')
-  const [bin, conf] = scheduler.kind === 'slurm'
-    ? [scheduler.binDirectory, scheduler.confPath]
-    : [undefined, undefined]
+  const [bin, conf] =
+    scheduler.kind === 'slurm'
+      ? [scheduler.binDirectory, scheduler.confPath]
+      : [undefined, undefined]
   const program = bin === undefined ? 'sinfo' : join(bin, 'sinfo')
   const inherited = process.env as Record<string, string>
   try {
@@ -89,10 +91,13 @@ export async function survey(wanted: SchedulerKind | undefined): Promise<Survey>
     await import('./detect-scheduler.ts')
   const only = wanted === undefined || wanted === 'embedded' ? undefined : wanted
   const [{ found: all, mute }, modules] = await Promise.all([
-    detectSchedulers(process.env, only), detectModules(process.env),
+    detectSchedulers(process.env, only),
+    detectModules(process.env),
   ])
-  const taken = wanted === 'embedded' ? undefined
-    : all.find(({ capacity }) => capacity !== undefined || wanted !== undefined)
+  const taken =
+    wanted === 'embedded'
+      ? undefined
+      : all.find(({ capacity }) => capacity !== undefined || wanted !== undefined)
   const scheduler = wanted ?? taken?.kind ?? 'embedded'
   const set: Record<string, string> = {}
   for (const [key, value] of Object.entries(taken?.keys ?? {})) set[`scheduler.${key}`] = value
@@ -113,8 +118,8 @@ export async function survey(wanted: SchedulerKind | undefined): Promise<Survey>
   if (published > 0) {
     notes.push(`${published} software modules are published in [attributes].`)
   }
-  const roots = scheduler === 'embedded' && modules.size > 0
-    ? await detectSoftwareRoots(process.env) : []
+  const roots =
+    scheduler === 'embedded' && modules.size > 0 ? await detectSoftwareRoots(process.env) : []
   if (roots.length > 0) {
     set['scheduler.sandbox_show'] = JSON.stringify(roots)
     notes.push(`Tasks can read the software in ${roots.join(', ')} (scheduler.sandbox_show).`)
@@ -125,9 +130,10 @@ export async function survey(wanted: SchedulerKind | undefined): Promise<Survey>
 /** Mostly the scheduler's own configuration is elsewhere, or not there yet. */
 function textOnMute({ program, words }: MuteCommand, only: SchedulerKind | undefined): string {
   const said = words === '' ? 'without a word' : `(${words})`
-  const next = only === undefined
-    ? 'to use its scheduler, make it answer and set [scheduler] in the config'
-    : 'make it answer, or say in [scheduler] of the config where its own configuration is'
+  const next =
+    only === undefined
+      ? 'to use its scheduler, make it answer and set [scheduler] in the config'
+      : 'make it answer, or say in [scheduler] of the config where its own configuration is'
   return `${program} is here and does not answer ${said}: ${next}.`
 }
 
@@ -137,11 +143,16 @@ function textOn(found: FoundScheduler, isTaken: boolean): string {
   const verdict = isTaken ? 'it was taken' : `--scheduler ${kind} would take it`
   if (!capacity) return `${title} ${version} does not answer (${why}); ${verdict}.`
   const { queues, nodesTotal = 1, coresTotal, memoryBytesTotal, gpusTotal = 0 } = capacity
-  const names = queues.slice(0, 5).map((queue) => queue.name).join(', ')
+  const names = queues
+    .slice(0, 5)
+    .map((queue) => queue.name)
+    .join(', ')
   const more = queues.length > 5 ? ', …' : ''
   const parts = [
     `${queues.length === 1 ? 'queue' : `${queues.length} queues`} ${names}${more}`,
-    `${nodesTotal} nodes`, `${coresTotal} cores`, formatBytes(memoryBytesTotal),
+    `${nodesTotal} nodes`,
+    `${coresTotal} cores`,
+    formatBytes(memoryBytesTotal),
     ...(gpusTotal > 0 ? [`${gpusTotal} graphics processors`] : []),
   ]
   return `${title} ${version} answers: ${parts.join('; ')}; ${verdict}.`

@@ -6,14 +6,12 @@
 // used. No message contains any part of a seed.
 
 import { randomBytes } from 'node:crypto'
-import { closeSync, constants, fstatSync, mkdirSync, openSync, readSync } from 'node:fs'
-import type { Stats } from 'node:fs'
+import { closeSync, constants, fstatSync, mkdirSync, openSync, readSync, type Stats } from 'node:fs'
 import { join } from 'node:path'
-import type { KeyPair } from '../../protocol/base/crypto.ts'
-import { fromHex, keyPairFromSeed, toHex } from '../../protocol/base/crypto.ts'
+import { fromHex, keyPairFromSeed, toHex, type KeyPair } from '../../protocol/base/crypto.ts'
 import type { SiteKeys } from '../../protocol/rules/ledger/statement.ts'
+import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { createFile } from '../system/files.ts'
-import { messageOf, Problem, codeOf } from '../system/failure.ts'
 
 /**
  * root: rotates the others, offline after set-up. statement: signs statements. log: signs
@@ -79,8 +77,11 @@ export function makeKey(path: string): KeyPair {
 export function readKey(path: string): KeyPair {
   const seed = fromHex(readKeyText(path))
   if (seed?.length === 32) return keyPairFromSeed(seed)
-  throw bad(path, 'expected 64 lower-case hexadecimal digits and a newline, got something else',
-    'restore the file from its backup')
+  throw bad(
+    path,
+    'expected 64 lower-case hexadecimal digits and a newline, got something else',
+    'restore the file from its backup',
+  )
 }
 
 function readKeyText(path: string): string {
@@ -113,14 +114,20 @@ function requirePrivate(path: string, stats: Stats): void {
   if (!stats.isFile()) throw bad(path, 'expected a file, got something else', 'put the key there')
   const uid = process.getuid?.()
   if (uid !== undefined && stats.uid !== uid) {
-    throw bad(path, `expected it to belong to user ${uid}, it belongs to ${stats.uid}`,
-      `chown ${uid} ${path}`)
+    throw bad(
+      path,
+      `expected it to belong to user ${uid}, it belongs to ${stats.uid}`,
+      `chown ${uid} ${path}`,
+    )
   }
   const others = stats.mode & 0o077
   if (others !== 0) {
     const mode = (stats.mode & 0o777).toString(8).padStart(4, '0')
-    throw bad(path, `expected mode 0600, got ${mode}: others may have read it`,
-      `chmod 600 ${path} if nobody else had access to it, else replace the key`)
+    throw bad(
+      path,
+      `expected mode 0600, got ${mode}: others may have read it`,
+      `chmod 600 ${path} if nobody else had access to it, else replace the key`,
+    )
   }
 }
 

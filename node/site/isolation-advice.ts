@@ -18,24 +18,41 @@ export async function isolationAdvice(config: Config, directory: string): Promis
   const { scheduler, accounts } = config
   if (scheduler.kind === 'embedded') return { notes: await sandboxNotes(config) }
   if (accounts.map.length > 0) return accountAdvice(config, directory)
-  return { notes: unisolatedNotes(config, 'This site has no job accounts',
-    "Set accounts.map (see 'Job accounts' in OPERATING, or init --job-accounts)") }
+  return {
+    notes: unisolatedNotes(
+      config,
+      'This site has no job accounts',
+      "Set accounts.map (see 'Job accounts' in OPERATING, or init --job-accounts)",
+    ),
+  }
 }
 
 async function sandboxNotes(config: Config): Promise<string[]> {
   const { scheduler } = config
   if (scheduler.kind !== 'embedded') return []
   const { openSandbox } = await import('../scheduler/processes/sandbox.ts')
-  const { sandbox, fault } = scheduler.sandbox === 'none' ? {} : await openSandbox({
-    kind: 'auto', hide: [], show: scheduler.sandboxShow, network: scheduler.sandboxNetwork,
-    view: scheduler.sandboxView,
-  })
-  const mapped = config.accounts.map.length > 0 && (!sandbox || usesSudo())
-    ? ['With the embedded executor, job accounts need a root daemon and the sandbox. ' +
-      'Otherwise the daemon does not start.'] : []
+  const { sandbox, fault } =
+    scheduler.sandbox === 'none'
+      ? {}
+      : await openSandbox({
+          kind: 'auto',
+          hide: [],
+          show: scheduler.sandboxShow,
+          network: scheduler.sandboxNetwork,
+          view: scheduler.sandboxView,
+        })
+  const mapped =
+    config.accounts.map.length > 0 && (!sandbox || usesSudo())
+      ? [
+          'With the embedded executor, job accounts need a root daemon and the sandbox. ' +
+            'Otherwise the daemon does not start.',
+        ]
+      : []
   if (sandbox || scheduler.sandbox === 'none') return mapped
-  const cause = fault === undefined ? 'bubblewrap is not installed'
-    : `bubblewrap is installed but fails (${fault})`
+  const cause =
+    fault === undefined
+      ? 'bubblewrap is not installed'
+      : `bubblewrap is installed but fails (${fault})`
   return scheduler.sandbox === 'auto'
     ? [...unisolatedNotes(config, cause, 'Make bubblewrap work'), ...mapped]
     : [`${cause}. Until that is fixed, the daemon does not start.`]
@@ -46,17 +63,22 @@ function unisolatedNotes(config: Config, cause: string, fix: string): string[] {
   const use = unisolatedUse(config)
   if (use === 'all') return [`${risk} accounts.shared accepts that.`]
   const refused = use === 'own' ? 'no guest jobs' : 'no jobs, since its socket is shared'
-  return [`${risk} So the site takes ${refused}. ${fix}, or accept the risk with ` +
-    'accounts.shared = true.']
+  return [
+    `${risk} So the site takes ${refused}. ${fix}, or accept the risk with ` +
+      'accounts.shared = true.',
+  ]
 }
 
 function accountAdvice(config: Config, directory: string): IsolationAdvice {
   const names = namedAccounts(config.accounts)
   const way = relative(directory, resolve(directory, config.staging.jobsDirectory))
-  const notes = way.startsWith('..') || isAbsolute(way) ? [] : [
-    'Job accounts cannot enter the data directory. Set staging.jobs to a directory outside it ' +
-      'that the compute nodes share.',
-  ]
+  const notes =
+    way.startsWith('..') || isAbsolute(way)
+      ? []
+      : [
+          'Job accounts cannot enter the data directory. Set staging.jobs to a directory outside it ' +
+            'that the compute nodes share.',
+        ]
   if (names.length === 0) return { notes }
   const daemon = userInfo().username
   const sudoers = usesSudo() ? sudoersText(daemon, names) : undefined
@@ -65,13 +87,18 @@ function accountAdvice(config: Config, directory: string): IsolationAdvice {
     '  id "$name" || useradd --user-group --no-create-home --home-dir /nonexistent "$name"',
     ...(sudoers === undefined ? [] : [`  usermod -aG "$(id -gn "$name")" '${daemon}'`]),
     'done',
-    ...(sudoers === undefined ? [] : [
-      `cat >/etc/sudoers.d/gridnode <<'END'\n${sudoers}END`, 'chmod 440 /etc/sudoers.d/gridnode',
-    ]),
+    ...(sudoers === undefined
+      ? []
+      : [
+          `cat >/etc/sudoers.d/gridnode <<'END'\n${sudoers}END`,
+          'chmod 440 /etc/sudoers.d/gridnode',
+        ]),
   ]
   const dropIn = sudoers === undefined ? 'accounts.conf' : 'setuid.conf'
-  notes.push('Tasks run under job accounts, which must exist on the compute nodes too. Under ' +
-    `systemd install the drop-in ${dropIn}. Before the daemon starts, run as root:\n` +
-    commands.join('\n'))
+  notes.push(
+    'Tasks run under job accounts, which must exist on the compute nodes too. Under ' +
+      `systemd install the drop-in ${dropIn}. Before the daemon starts, run as root:\n` +
+      commands.join('\n'),
+  )
   return { notes, ...(sudoers !== undefined && { sudoers }) }
 }

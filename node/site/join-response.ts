@@ -3,8 +3,7 @@
 
 import { fromHex, sameBytes } from '../../protocol/base/crypto.ts'
 import type { FederationId, SiteName } from '../../protocol/base/ids.ts'
-import type { Draft } from '../../protocol/base/tables.ts'
-import { draft } from '../../protocol/base/tables.ts'
+import { draft, type Draft } from '../../protocol/base/tables.ts'
 import type { CoreTables, MemberRecord } from '../../protocol/machine/model/tables.ts'
 import { admitMember, isMember, logPublic, openLedger } from '../../protocol/rules/ledger/ledger.ts'
 import type { JoinResponse, JoinToken } from '../../protocol/rules/ledger/membership.ts'
@@ -73,7 +72,7 @@ function admitAll(
   const members = new Map<SiteName, MemberRecord>()
   let waiting = answer.members
   while (waiting.length > 0) {
-    const left: typeof waiting[number][] = []
+    const left: (typeof waiting)[number][] = []
     let why = ''
     for (const member of waiting) {
       const { genesis, policy } = member
@@ -101,9 +100,10 @@ function admitAll(
 }
 
 /** A refusal of the ledger as text. */
-export function refusalText(
-  refusal: { readonly reason: string; readonly detail?: unknown },
-): string {
+export function refusalText(refusal: {
+  readonly reason: string
+  readonly detail?: unknown
+}): string {
   const { reason, detail } = refusal
   return typeof detail === 'string' ? `${reason}: ${detail}` : reason
 }

@@ -7,17 +7,14 @@
 
 import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { KeyPair } from '../../protocol/base/crypto.ts'
-import { toHex } from '../../protocol/base/crypto.ts'
-import type { MemberKeys } from '../../protocol/rules/ledger/tables.ts'
+import { toHex, type KeyPair } from '../../protocol/base/crypto.ts'
 import { erasOf } from '../../protocol/rules/ledger/keys.ts'
-import type { SiteKeys } from '../../protocol/rules/ledger/statement.ts'
-import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
-import { createFile, syncDirectory } from '../system/files.ts'
-import type { Keys, runningKeyUses } from './identity.ts'
-import { keyPath, makeKey, readKey } from './identity.ts'
-import { Problem } from '../system/failure.ts'
+import { parseStatement, type SiteKeys } from '../../protocol/rules/ledger/statement.ts'
+import type { MemberKeys } from '../../protocol/rules/ledger/tables.ts'
 import { StoreError } from '../store/store-error.ts'
+import { Problem } from '../system/failure.ts'
+import { createFile, syncDirectory } from '../system/files.ts'
+import { keyPath, makeKey, readKey, type Keys, type runningKeyUses } from './identity.ts'
 
 const noteName = 'renewal'
 const folderName = 'keys'
@@ -38,23 +35,29 @@ export type RingUse = 'statement' | 'log' | 'witness'
 export function readRings(directory: string): Ring[] {
   const folder = join(directory, folderName)
   const names = existsSync(folder) ? readdirSync(folder) : []
-  return names.flatMap((name): Ring[] => {
-    const match = ringPattern.exec(name)
-    if (!match) return []
-    const own = join(folder, name)
-    const note = join(own, noteName)
-    return [{
-      epoch: Number(match[1]),
-      turn: Number(match[2] ?? 0),
-      directory: own,
-      note: existsSync(note) ? readFileSync(note, 'utf8') : undefined,
-    }]
-  }).toSorted((a, b) => a.epoch - b.epoch || a.turn - b.turn)
+  return names
+    .flatMap((name): Ring[] => {
+      const match = ringPattern.exec(name)
+      if (!match) return []
+      const own = join(folder, name)
+      const note = join(own, noteName)
+      return [
+        {
+          epoch: Number(match[1]),
+          turn: Number(match[2] ?? 0),
+          directory: own,
+          note: existsSync(note) ? readFileSync(note, 'utf8') : undefined,
+        },
+      ]
+    })
+    .toSorted((a, b) => a.epoch - b.epoch || a.turn - b.turn)
 }
 
 /** The keys of a ring that has no note yet: made now, or those that an interrupted run has made. */
 export function openRing<Use extends RingUse>(
-  directory: string, name: string, uses: readonly Use[],
+  directory: string,
+  name: string,
+  uses: readonly Use[],
 ): { readonly directory: string; readonly keys: Keys<Use> } {
   const own = join(directory, folderName, name)
   if (existsSync(join(own, noteName))) {
@@ -62,10 +65,12 @@ export function openRing<Use extends RingUse>(
   }
   mkdirSync(own, { mode: 0o700, recursive: true })
   syncDirectory(join(directory, folderName))
-  const keys = Object.fromEntries(uses.map((use) => {
-    const path = join(own, `${use}.key`)
-    return [use, existsSync(path) ? readKey(path) : makeKey(path)]
-  })) as Keys<Use>
+  const keys = Object.fromEntries(
+    uses.map((use) => {
+      const path = join(own, `${use}.key`)
+      return [use, existsSync(path) ? readKey(path) : makeKey(path)]
+    }),
+  ) as Keys<Use>
   return { directory: own, keys }
 }
 
@@ -82,13 +87,17 @@ export function requireNewestKeys(directory: string, member: MemberKeys | undefi
   const parsed = ring?.note === undefined ? undefined : parseStatement(ring.note)
   const statement = parsed?.ok ? parsed.value.statement : undefined
   if (!ring || !member || !statement || statement.kind === 'federation') return
-  const isKnown = statement.kind === 'key'
-    ? erasOf(member).some(({ keys }) => keys.statement === statement.statement)
-    : statement.e <= member.epoch
+  const isKnown =
+    statement.kind === 'key'
+      ? erasOf(member).some(({ keys }) => keys.statement === statement.statement)
+      : statement.e <= member.epoch
   if (isKnown) return
-  throw new StoreError('QUARANTINE', `the root key has signed ${ring.directory}/${noteName}, and `
-    + 'the database does not know it: it was restored from a backup, or gridnode ledger recover '
-    + 'was interrupted. Run gridnode ledger recover')
+  throw new StoreError(
+    'QUARANTINE',
+    `the root key has signed ${ring.directory}/${noteName}, and ` +
+      'the database does not know it: it was restored from a backup, or gridnode ledger recover ' +
+      'was interrupted. Run gridnode ledger recover',
+  )
 }
 
 /**
@@ -96,7 +105,8 @@ export function requireNewestKeys(directory: string, member: MemberKeys | undefi
  * missing
  */
 export function readNamedKeys(
-  directory: string, named: SiteKeys,
+  directory: string,
+  named: SiteKeys,
 ): Keys<(typeof runningKeyUses)[number]> {
   const rings = readRings(directory).toReversed()
   const find = (use: RingUse): KeyPair => {
@@ -107,9 +117,12 @@ export function readNamedKeys(
       const key = readKey(path)
       if (toHex(key.publicKey) === named[use]) return key
     }
-    throw new Problem('key', `the ledger names the ${use} key ${named[use].slice(0, 16)}…, and `
-      + `${paths.join(', ')} ${paths.length === 1 ? 'is another one' : 'are others'}; restore `
-      + 'keys/ from its newest backup, or begin a new epoch: gridnode ledger recover')
+    throw new Problem(
+      'key',
+      `the ledger names the ${use} key ${named[use].slice(0, 16)}…, and ` +
+        `${paths.join(', ')} ${paths.length === 1 ? 'is another one' : 'are others'}; restore ` +
+        'keys/ from its newest backup, or begin a new epoch: gridnode ledger recover',
+    )
   }
   return {
     statement: find('statement'),

@@ -11,18 +11,24 @@
 // lives, and counts as long as the file is fresh.
 
 import {
-  mkdirSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync, writeFileSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  statSync,
+  writeFileSync,
 } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { toHex } from '../../protocol/base/crypto.ts'
-import { clock } from '../system/clock.ts'
-import { entropy } from '../system/entropy.ts'
-import { createFile, replaceFile } from '../system/files.ts'
-import { messageOf, Problem, codeOf } from '../system/failure.ts'
 import { isoTime } from '../../protocol/base/iso-time.ts'
 import { readProcess } from '../scheduler/processes/process-table.ts'
+import { clock } from '../system/clock.ts'
+import { entropy } from '../system/entropy.ts'
+import { codeOf, messageOf, Problem } from '../system/failure.ts'
+import { createFile, replaceFile } from '../system/files.ts'
 
 export interface Lock {
   /** Idempotent. */
@@ -151,14 +157,16 @@ function isFresh(folder: string, number: number): boolean {
 
 function touch(path: string): void {
   // By the clock of the disk: times that we gave would be of our own.
-  void open(path, 'r+').then(async (file) => {
-    try {
-      const bytes = await file.readFile()
-      await file.write(bytes, 0, bytes.length, 0)
-    } finally {
-      await file.close()
-    }
-  }).catch(() => undefined)
+  void open(path, 'r+')
+    .then(async (file) => {
+      try {
+        const bytes = await file.readFile()
+        await file.write(bytes, 0, bytes.length, 0)
+      } finally {
+        await file.close()
+      }
+    })
+    .catch(() => undefined)
 }
 
 /** The name that people know, and what tells machines of one name apart. */
@@ -181,7 +189,9 @@ function create(path: string, holder: Holder): boolean {
 }
 
 function numbers(folder: string): number[] {
-  const found = readdirSync(folder).filter((name) => /^[1-9][0-9]{0,14}$/.test(name)).map(Number)
+  const found = readdirSync(folder)
+    .filter((name) => /^[1-9][0-9]{0,14}$/.test(name))
+    .map(Number)
   return found.sort((left, right) => left - right)
 }
 

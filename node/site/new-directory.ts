@@ -5,23 +5,34 @@
 // failure leaves nothing behind. After a kill, the next attempt removes what was left.
 
 import {
-  chmodSync, chownSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmdirSync,
-  rmSync, statSync,
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+  statSync,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { configFileName } from '../config/config.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { replaceFile, syncDirectory } from '../system/files.ts'
-import type { Lock } from './lock.ts'
-import { acquireLock } from './lock.ts'
+import { acquireLock, type Lock } from './lock.ts'
 
 const workName = '.unfinished'
 /** Lists the entries that are being moved into place. */
 const movingName = 'moving'
 
 /** What file systems create at their own top. */
-export const fileSystemEntries: readonly string[] =
-  ['lost+found', '.snapshot', '.snapshots', '.zfs']
+export const fileSystemEntries: readonly string[] = [
+  'lost+found',
+  '.snapshot',
+  '.snapshots',
+  '.zfs',
+]
 
 /**
  * Leaves `directory` with mode 0700.
@@ -78,8 +89,10 @@ export function createDirectory(directory: string): boolean {
     return true
   } catch (cause) {
     if (cause instanceof Problem) throw cause
-    const fix = codeOf(cause) === 'EACCES'
-      ? `. Create it as root: install -d -o ${process.getuid?.()} -m 700 ${directory}` : ''
+    const fix =
+      codeOf(cause) === 'EACCES'
+        ? `. Create it as root: install -d -o ${process.getuid?.()} -m 700 ${directory}`
+        : ''
     throw new Problem('system', `cannot create ${directory}: ${messageOf(cause)}${fix}`, cause)
   }
 }
@@ -99,8 +112,11 @@ function takeOwnership(directory: string): void {
   const owner = statSync(directory).uid
   if (uid !== undefined && owner !== uid) {
     if (uid !== 0) {
-      throw new Problem('system', `${directory} belongs to user ${owner}. Run this command as `
-        + `that user, or as root: chown ${uid} ${directory}`)
+      throw new Problem(
+        'system',
+        `${directory} belongs to user ${owner}. Run this command as ` +
+          `that user, or as root: chown ${uid} ${directory}`,
+      )
     }
     chownSync(directory, 0, -1)
   }
@@ -116,7 +132,9 @@ function foreignEntries(directory: string): string[] {
 function unfinishedEntries(directory: string): string[] {
   const list = join(directory, workName, movingName)
   if (!existsSync(list) || existsSync(join(directory, configFileName))) return []
-  return readFileSync(list, 'utf8').split('\n').filter((name) => /^[\w][\w.-]*$/.test(name))
+  return readFileSync(list, 'utf8')
+    .split('\n')
+    .filter((name) => /^[\w][\w.-]*$/.test(name))
 }
 
 function remove(path: string): void {

@@ -8,37 +8,36 @@
 
 import { existsSync, readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import type { KeyPair } from '../../protocol/base/crypto.ts'
-import { fromHex, keyPairFromSeed, toHex } from '../../protocol/base/crypto.ts'
+import { fromHex, keyPairFromSeed, toHex, type KeyPair } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Signer } from '../../protocol/base/note.ts'
-import type { Draft } from '../../protocol/base/tables.ts'
-import { draft } from '../../protocol/base/tables.ts'
+import { draft, type Draft } from '../../protocol/base/tables.ts'
 import {
-  endWork, sealEpoch, sealRotation, takeRenewal,
+  endWork,
+  sealEpoch,
+  sealRotation,
+  takeRenewal,
 } from '../../protocol/machine/federation/restore.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import { ledgerHead, openHead } from '../../protocol/rules/ledger/tables.ts'
-import { describeLedgerRefusal } from '../../protocol/rules/ledger/refusal.ts'
-import type { LedgerRefusal } from '../../protocol/rules/ledger/refusal.ts'
+import { describeLedgerRefusal, type LedgerRefusal } from '../../protocol/rules/ledger/refusal.ts'
 import { rootSigner } from '../../protocol/rules/ledger/statement.ts'
+import { ledgerHead, openHead } from '../../protocol/rules/ledger/tables.ts'
+import { configFileName, readConfig, type Config } from '../config/config.ts'
+import { readExport, type ReadExport } from '../ledger/read-export.ts'
+import { checkMark, markName, markOf, raiseMark, raiseMarkTo } from '../store/high-water-mark.ts'
+import { openStore, type Store } from '../store/level.ts'
 import { clock } from '../system/clock.ts'
-import type { Config } from '../config/config.ts'
-import { configFileName, readConfig } from '../config/config.ts'
+import { Problem } from '../system/failure.ts'
 import { databaseName } from './enroll.ts'
 import { keyPath, readKey } from './identity.ts'
 import { keepNote, openRing, readRings } from './key-rings.ts'
-import type { ReadExport } from '../ledger/read-export.ts'
-import { readExport } from '../ledger/read-export.ts'
 import { acquireLock } from './lock.ts'
-import { Problem } from '../system/failure.ts'
-import { openStore } from '../store/level.ts'
-import type { Store } from '../store/level.ts'
-import { checkMark, markName, markOf, raiseMark, raiseMarkTo } from '../store/high-water-mark.ts'
 
 /** A key file, the content of one, or the key itself. */
 export type RootKeySource =
-  | { readonly path: string } | { readonly text: string } | { readonly pair: KeyPair }
+  | { readonly path: string }
+  | { readonly text: string }
+  | { readonly pair: KeyPair }
 
 export interface RepairOptions {
   readonly directory: string
@@ -69,13 +68,19 @@ export async function recover(options: RecoverOptions): Promise<Recovered> {
     const database = join(directory, databaseName)
     const isThere = existsSync(database) && readdirSync(database).length > 0
     if (options.from !== undefined && isThere) {
-      throw new Problem('exists', `there is a database in ${database}; if it cannot be used any `
-        + 'more, move it away first. Nothing was changed')
+      throw new Problem(
+        'exists',
+        `there is a database in ${database}; if it cannot be used any ` +
+          'more, move it away first. Nothing was changed',
+      )
     }
     if (options.from === undefined && !isThere) {
-      throw new Problem('config', `there is no database in ${database}; put the newest backup of `
-        + 'it there, or begin from an exported ledger, of this site or of a peer: '
-        + 'gridnode ledger recover --from DIR')
+      throw new Problem(
+        'config',
+        `there is no database in ${database}; put the newest backup of ` +
+          'it there, or begin from an exported ledger, of this site or of a peer: ' +
+          'gridnode ledger recover --from DIR',
+      )
     }
     // If the export cannot be read, no database is left behind.
     const read = options.from === undefined ? undefined : exported(config, options.from)
@@ -119,8 +124,11 @@ export function rootKeyOf(directory: string, source: RootKeySource | undefined):
   if (source === undefined) {
     const path = keyPath(directory, 'root')
     if (existsSync(path)) return readKey(path)
-    throw new Problem('key', `the key ${path} cannot be used: there is no such file; name the `
-      + 'root key with --root-key FILE')
+    throw new Problem(
+      'key',
+      `the key ${path} cannot be used: there is no such file; name the ` +
+        'root key with --root-key FILE',
+    )
   }
   if ('pair' in source) return source.pair
   if ('path' in source) return readKey(source.path)
@@ -130,7 +138,8 @@ export function rootKeyOf(directory: string, source: RootKeySource | undefined):
 }
 
 function exported(
-  config: Config, from: string,
+  config: Config,
+  from: string,
 ): { readonly view: Draft<CoreTables>; readonly read: ReadExport } {
   const view = draft<CoreTables>(new Map())
   return { view, read: readExport(view, config.site.name, resolve(from)) }
@@ -167,20 +176,27 @@ async function beginEpoch(opened: Opened, from: ReadExport | undefined): Promise
     ...(from && { from }),
     jobsEnded: ended.jobs,
     tranchesEnded: ended.tranches,
-    peers: [...view.entries('members')].map(([name]) => name as SiteName)
-      .filter((name) => name !== site).toSorted(),
+    peers: [...view.entries('members')]
+      .map(([name]) => name as SiteName)
+      .filter((name) => name !== site)
+      .toSorted(),
   }
 }
 
 function requireMember({ directory, config, view, root }: Opened): void {
   const head = ledgerHead(view)
   if (!head) {
-    throw new Problem('config', `the database of ${directory} has no ledger; this site belongs to `
-      + 'no federation yet: gridnode join TOKEN')
+    throw new Problem(
+      'config',
+      `the database of ${directory} has no ledger; this site belongs to ` +
+        'no federation yet: gridnode join TOKEN',
+    )
   }
   if (head.site !== config.site.name) {
-    throw new Problem('config', `the config says site.name = "${config.site.name}", but this `
-      + `database is ${head.site}'s`)
+    throw new Problem(
+      'config',
+      `the config says site.name = "${config.site.name}", but this ` + `database is ${head.site}'s`,
+    )
   }
   if (view.get('ledgerMembers', head.site)?.root !== toHex(root.key.publicKey)) {
     throw new Problem('key', `this is not the root key of ${head.site}; nothing was changed`)
@@ -205,8 +221,11 @@ function takeRings({ directory, view }: Opened): string[] {
 }
 
 function unusable(what: string, refusal: LedgerRefusal): Problem {
-  return new Problem('key', `${what} does not belong to this ledger: `
-    + `${describeLedgerRefusal(refusal)}; restore keys/ and the database of one site`)
+  return new Problem(
+    'key',
+    `${what} does not belong to this ledger: ` +
+      `${describeLedgerRefusal(refusal)}; restore keys/ and the database of one site`,
+  )
 }
 
 export interface Rotated {
@@ -235,8 +254,11 @@ async function changeKeys(opened: Opened): Promise<Rotated> {
   await checkMark(markPath, store, ledgerHead(view))
   const held = view.get('quarantine', 'own')
   if (held) {
-    throw new Problem('config', `this site is in quarantine: ${held.detail}; a new epoch brings `
-      + 'new keys, too: gridnode ledger recover')
+    throw new Problem(
+      'config',
+      `this site is in quarantine: ${held.detail}; a new epoch brings ` +
+        'new keys, too: gridnode ledger recover',
+    )
   }
   const { site, epoch } = openHead(view)
   // An interrupted run has signed its note. That one counts, and no other note gets its number.
@@ -246,8 +268,9 @@ async function changeKeys(opened: Opened): Promise<Rotated> {
     if (!taken.ok) throw unusable(ring, taken.refusal)
   }
   const isResumed = view.writes().length > 0
-  const turns = readRings(directory)
-    .filter((ring) => ring.epoch === epoch && ring.note !== undefined)
+  const turns = readRings(directory).filter(
+    (ring) => ring.epoch === epoch && ring.note !== undefined,
+  )
   const turn = Math.max(0, ...turns.map((ring) => ring.turn)) + (isResumed ? 0 : 1)
   const name = `e${epoch}.${turn}`
   if (!isResumed) {
@@ -256,8 +279,11 @@ async function changeKeys(opened: Opened): Promise<Rotated> {
     const witness = toHex(ring.keys.witness.publicKey)
     const sealed = sealRotation(view, root, { statement, witness, at: clock.now() })
     if (!sealed.ok && sealed.refusal.reason === 'malformed') {
-      throw new Problem('config', 'this site has spoken to more sites than a change of keys can '
-        + 'list; a new epoch brings new keys, too: gridnode ledger recover')
+      throw new Problem(
+        'config',
+        'this site has spoken to more sites than a change of keys can ' +
+          'list; a new epoch brings new keys, too: gridnode ledger recover',
+      )
     }
     const { note } = granted(sealed)
     granted(takeRenewal(view, note))
@@ -269,9 +295,7 @@ async function changeKeys(opened: Opened): Promise<Rotated> {
 }
 
 /** Our own statement was refused, so the database is not as it should be. */
-function granted<T>(
-  outcome: { ok: true; value: T } | { ok: false; refusal: LedgerRefusal },
-): T {
+function granted<T>(outcome: { ok: true; value: T } | { ok: false; refusal: LedgerRefusal }): T {
   if (outcome.ok) return outcome.value
   const { refusal } = outcome
   throw new Problem('config', `the ledger refuses it: ${describeLedgerRefusal(refusal)}`)

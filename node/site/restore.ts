@@ -6,19 +6,25 @@
 // start, and the command can be repeated. Replaced files are kept. The root key is not stored.
 
 import {
-  chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync,
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
 } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import type { KeyPair } from '../../protocol/base/crypto.ts'
 import { isoTime } from '../../protocol/base/iso-time.ts'
 import { draft } from '../../protocol/base/tables.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import { ledgerHead } from '../../protocol/rules/ledger/tables.ts'
-import type { LedgerHead } from '../../protocol/rules/ledger/tables.ts'
+import { ledgerHead, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { configFileName } from '../config/config.ts'
 import { commitCountPath } from '../store/commit-count.ts'
-import { openStore } from '../store/level.ts'
 import { markName } from '../store/high-water-mark.ts'
+import { openStore } from '../store/level.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, Problem } from '../system/failure.ts'
 import { syncDirectory } from '../system/files.ts'
@@ -29,9 +35,7 @@ import { readRings } from './key-rings.ts'
 import { lastBackupName } from './last-backup.ts'
 import { acquireLock, isLocked, lockName } from './lock.ts'
 import { createDirectory, fileSystemEntries } from './new-directory.ts'
-import type { Recovered } from './repair.ts'
-import { recover, rootKeyOf } from './repair.ts'
-import type { RootKeySource } from './repair.ts'
+import { recover, rootKeyOf, type Recovered, type RootKeySource } from './repair.ts'
 
 export interface RestoreOptions {
   readonly directory: string
@@ -78,8 +82,11 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
 
 function requireBackup(backup: string, directory: string): void {
   if (backup === directory) {
-    throw new Problem('config', `${backup} is the data directory itself. To begin a new epoch `
-      + 'with the database that it has, run gridnode ledger recover')
+    throw new Problem(
+      'config',
+      `${backup} is the data directory itself. To begin a new epoch ` +
+        'with the database that it has, run gridnode ledger recover',
+    )
   }
   for (const name of [configFileName, 'keys/network.key', `${databaseName}/CURRENT`]) {
     if (statSync(join(backup, name), { throwIfNoEntry: false })) continue
@@ -92,20 +99,29 @@ function requireBackup(backup: string, directory: string): void {
 function requireOwnSite(directory: string, backup: string): void {
   const { uid } = statSync(directory)
   if (uid !== process.getuid?.()) {
-    throw new Problem('system', `${directory} belongs to user ${uid}. Run this command as the `
-      + "daemon's account, which must own that directory")
+    throw new Problem(
+      'system',
+      `${directory} belongs to user ${uid}. Run this command as the ` +
+        "daemon's account, which must own that directory",
+    )
   }
   const key = keyPath(directory, 'network')
   if (existsSync(key)) {
     if (readFileSync(key).equals(readFileSync(keyPath(backup, 'network')))) return
-    throw new Problem('exists', `${directory} has the keys of another site than ${backup}; `
-      + 'nothing was changed. Choose another --dir')
+    throw new Problem(
+      'exists',
+      `${directory} has the keys of another site than ${backup}; ` +
+        'nothing was changed. Choose another --dir',
+    )
   }
   const allowed = new Set([...fileSystemEntries, workName, lockName, 'spool', 'keys'])
   const names = readdirSync(directory).filter((name) => !allowed.has(name))
   if (names.length === 0) return
-  throw new Problem('exists', `${directory} is not empty (it has ${names.slice(0, 3).join(', ')}) `
-    + 'and has no keys/network.key; nothing was changed. Empty it, or choose another --dir')
+  throw new Problem(
+    'exists',
+    `${directory} is not empty (it has ${names.slice(0, 3).join(', ')}) ` +
+      'and has no keys/network.key; nothing was changed. Empty it, or choose another --dir',
+  )
 }
 
 async function headIn(directory: string): Promise<LedgerHead | undefined> {
@@ -125,15 +141,23 @@ async function requireOlder(directory: string, backup: LedgerHead): Promise<void
   if (!head || (head.epoch - backup.epoch || head.frontier.size - backup.frontier.size) < 0) return
   const position = ({ epoch, frontier }: LedgerHead): string =>
     `epoch ${epoch}, ${frontier.size} ledger entries`
-  throw new Problem('exists', `the database in ${directory} (${position(head)}) is not older than `
-    + `the backup (${position(backup)}); nothing was changed. Start the site. If it reports `
-    + 'QUARANTINE, run gridnode ledger recover. To discard that database, add --replace')
+  throw new Problem(
+    'exists',
+    `the database in ${directory} (${position(head)}) is not older than ` +
+      `the backup (${position(backup)}); nothing was changed. Start the site. If it reports ` +
+      'QUARANTINE, run gridnode ledger recover. To discard that database, add --replace',
+  )
 }
 
-async function beginEpoch(
-  { directory, work, rootKey }:
-  { readonly directory: string, readonly work: string, readonly rootKey: KeyPair },
-): Promise<Recovered> {
+async function beginEpoch({
+  directory,
+  work,
+  rootKey,
+}: {
+  readonly directory: string
+  readonly work: string
+  readonly rootKey: KeyPair
+}): Promise<Recovered> {
   // Epochs that began after the backup must not be signed a second time.
   const rings = readRings(directory).map((ring) => join('keys', basename(ring.directory)))
   copyEntries(rings, { from: directory, to: work })
@@ -147,7 +171,9 @@ function moveIntoPlace(work: string, directory: string): string | undefined {
   protectAndSync(join(directory, 'keys'))
   const replaced = join(directory, `replaced-${isoTime(clock.now()).replaceAll(':', '')}`)
   const names = [
-    ...backedUpFiles.filter((name) => name !== 'keys'), markName, commitCountPath(databaseName),
+    ...backedUpFiles.filter((name) => name !== 'keys'),
+    markName,
+    commitCountPath(databaseName),
   ]
   // The old database goes first, with what an interrupted open would put back in its place.
   for (const name of [`${databaseName}.opening`, databaseName, lastBackupName, ...names]) {

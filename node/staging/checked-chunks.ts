@@ -32,8 +32,13 @@ export function openCheckedChunks(now: () => number): CheckedChunks {
     },
     has(hash, { ino, mtimeMs, ctimeMs }) {
       const known = checked.get(hash)
-      return known !== undefined && Math.abs(now() - known.atMs) < checkedMs
-        && known.ino === ino && known.mtimeMs === mtimeMs && known.ctimeMs === ctimeMs
+      return (
+        known !== undefined &&
+        Math.abs(now() - known.atMs) < checkedMs &&
+        known.ino === ino &&
+        known.mtimeMs === mtimeMs &&
+        known.ctimeMs === ctimeMs
+      )
     },
   }
 }

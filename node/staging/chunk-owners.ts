@@ -9,10 +9,9 @@
 import { open, readdir, readFile, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
-import type { Hash } from '../../protocol/base/ids.ts'
-import { parseHash } from '../../protocol/base/ids.ts'
-import { StagingError } from './staging-error.ts'
+import { parseHash, type Hash } from '../../protocol/base/ids.ts'
 import { codeOf } from '../system/failure.ts'
+import { StagingError } from './staging-error.ts'
 
 export interface ChunkOwners {
   retain(owner: string, hashes: Iterable<Hash>): Promise<void>
@@ -68,7 +67,7 @@ export function openChunkOwners(place: { directory: string; partial: string }): 
   }
   const readLast = async (owner: string): Promise<Last> => {
     const number = await findLast(owner)
-    return { number, hashes: await read(fileName(owner, number)) ?? new Set() }
+    return { number, hashes: (await read(fileName(owner, number))) ?? new Set() }
   }
   const remember = (owner: string, last: Last): void => {
     remembered.delete(owner)
@@ -79,7 +78,7 @@ export function openChunkOwners(place: { directory: string; partial: string }): 
   const replace = (name: string, hashes: Set<Hash>): Promise<void> =>
     replaceFile(join(place.directory, name), join(place.partial, `owner-${name}`), hashes)
   const write = async (owner: string, more: Set<Hash>): Promise<void> => {
-    const last = remembered.get(owner) ?? await readLast(owner)
+    const last = remembered.get(owner) ?? (await readLast(owner))
     const fresh = [...more].filter((hash) => !last.hashes.has(hash))
     if (fresh.length === 0) return remember(owner, last)
     const isFull = last.hashes.size >= fullCount
@@ -89,7 +88,7 @@ export function openChunkOwners(place: { directory: string; partial: string }): 
     remember(owner, { number, hashes })
   }
   const removeDownTo = async (owner: string, first: number): Promise<void> => {
-    const number = remembered.get(owner)?.number ?? await findLast(owner)
+    const number = remembered.get(owner)?.number ?? (await findLast(owner))
     remembered.delete(owner)
     for (let at = number; at >= first; at--) {
       await rm(join(place.directory, fileName(owner, at)), { force: true })
@@ -126,7 +125,7 @@ export function openChunkOwners(place: { directory: string; partial: string }): 
         remembered.delete(owner)
         const kept = new Set<Hash>()
         for (let at = 1; at <= number; at++) {
-          for (const hash of await read(fileName(owner, at)) ?? []) {
+          for (const hash of (await read(fileName(owner, at))) ?? []) {
             if (hashes.has(hash)) kept.add(hash)
           }
         }
@@ -139,7 +138,7 @@ export function openChunkOwners(place: { directory: string; partial: string }): 
       oneAtATime(async () => {
         const retained = new Set<Hash>()
         for (const name of await readdir(place.directory)) {
-          for (const hash of await read(name) ?? []) retained.add(hash)
+          for (const hash of (await read(name)) ?? []) retained.add(hash)
         }
         return retained
       }),

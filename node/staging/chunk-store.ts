@@ -8,30 +8,37 @@
 // an owner retains, that is in use, or that was used within the grace time. One process owns the
 // directory.
 
-import { constants, type FileHandle, mkdir, open } from 'node:fs/promises'
-import { readdir, rename, rm, stat, utimes } from 'node:fs/promises'
 import { statSync, unlinkSync } from 'node:fs'
+import {
+  constants,
+  mkdir,
+  open,
+  readdir,
+  rename,
+  rm,
+  stat,
+  utimes,
+  type FileHandle,
+} from 'node:fs/promises'
 import { join } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
-import type { Hash } from '../../protocol/base/ids.ts'
-import { parseHash } from '../../protocol/base/ids.ts'
+import { parseHash, type Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { divUp, formatBytes } from '../../protocol/base/units.ts'
-import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
-import { chunkLength, chunksPerTreeMax } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  chunkLength,
+  chunksPerTreeMax,
+  type ManifestFile,
+} from '../../protocol/rules/jobs/manifest.ts'
 import { clock } from '../system/clock.ts'
-import type { CheckedChunks } from './checked-chunks.ts'
-import { openCheckedChunks } from './checked-chunks.ts'
+import { codeOf } from '../system/failure.ts'
+import { openCheckedChunks, type CheckedChunks } from './checked-chunks.ts'
 import { openChunkOwners } from './chunk-owners.ts'
 import { readAll, writeAll } from './confined.ts'
-import type {
-  KeepChunk, KeptChunk, ReadChunk, TouchChunk, TouchedChunk,
-} from './small-chunks.ts'
-import type { BufferPool } from './parallel.ts'
-import { inParallel, openBufferPool } from './parallel.ts'
+import { inParallel, openBufferPool, type BufferPool } from './parallel.ts'
+import type { KeepChunk, KeptChunk, ReadChunk, TouchChunk, TouchedChunk } from './small-chunks.ts'
 import { spoolFull, StagingError, writeError } from './staging-error.ts'
-import { codeOf } from '../system/failure.ts'
 
 export interface ChunkStoreOptions {
   readonly directory: string
@@ -181,8 +188,11 @@ class DirectoryChunkStore implements ChunkStore {
   }
 
   readSmall(hashes: readonly Hash[]): Promise<readonly (Uint8Array | undefined)[]> {
-    return Promise.all(hashes.map((hash) => this.#using(hash, async () =>
-      this.#keeper?.read({ path: this.fileOf(hash), hash }))))
+    return Promise.all(
+      hashes.map((hash) =>
+        this.#using(hash, async () => this.#keeper?.read({ path: this.fileOf(hash), hash })),
+      ),
+    )
   }
 
   async readInto(hash: Hash, buffer: Buffer): Promise<number | undefined> {
@@ -294,7 +304,7 @@ class DirectoryChunkStore implements ChunkStore {
       const known = await this.#keeper?.touch({ path, atMs })
       if (known?.size === -1) return undefined
       try {
-        const { size, ino } = known ?? await stat(path)
+        const { size, ino } = known ?? (await stat(path))
         if (!known) await utimes(path, atMs / 1000, atMs / 1000)
         this.#noteStamped(hash, { size, ino, atMs })
         return { size, ino }

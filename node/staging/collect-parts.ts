@@ -3,13 +3,11 @@
 
 import type { FileHandle } from 'node:fs/promises'
 import { codeOf } from '../system/failure.ts'
-import type { Collected, Collection } from './collect.ts'
-import { storeCollected } from './collect.ts'
+import { storeCollected, type Collected, type Collection } from './collect.ts'
 import { openAny, openDirectories, openDirectory } from './confined.ts'
 import type { CollectPart } from './result-parts.ts'
 import type { SmallFiles } from './small-files-thread.ts'
-import type { TreeBuilder } from './tree-builder.ts'
-import { openTreeBuilder } from './tree-builder.ts'
+import { openTreeBuilder, type TreeBuilder } from './tree-builder.ts'
 
 export interface CollectParts extends Collection, Omit<CollectPart, 'walk' | 'isOver'> {
   /** The task's. */
@@ -23,7 +21,8 @@ let walks = 0
  * @throws TREE_TOO_LARGE, SPOOL_FULL
  */
 export async function collectParts(
-  small: SmallFiles, options: CollectParts,
+  small: SmallFiles,
+  options: CollectParts,
 ): Promise<Collected | undefined> {
   const { tranche, task, patterns, directory, store, signal } = options
   const builder = openTreeBuilder(options)
@@ -48,7 +47,8 @@ export async function collectParts(
 
 /** False: something else is there now. */
 async function takeLarge(
-  builder: TreeBuilder, root: FileHandle,
+  builder: TreeBuilder,
+  root: FileHandle,
   { path, names }: { readonly path: string; readonly names: readonly string[] },
 ): Promise<boolean> {
   try {

@@ -9,18 +9,20 @@ import { exceedsBytes } from '../../protocol/base/encoding.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { linkDestination } from '../../protocol/rules/jobs/file-attributes.ts'
-import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
-import { reservedName, withoutAttributes } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  reservedName,
+  withoutAttributes,
+  type Manifest,
+} from '../../protocol/rules/jobs/manifest.ts'
 import type { OutputPattern } from '../../protocol/rules/jobs/output-patterns.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
-import type { ChunkStore } from './chunk-store.ts'
-import { storeTree } from './stored-tree.ts'
-import { isWithin, openAny, openDirectory, realPathOf } from './confined.ts'
-import type { BuiltTree, TreeBuilder } from './tree-builder.ts'
-import { openTreeBuilder } from './tree-builder.ts'
-import { walkTree } from './walk.ts'
-import { openWanted } from './output-filter.ts'
 import { codeOf } from '../system/failure.ts'
+import type { ChunkStore } from './chunk-store.ts'
+import { isWithin, openAny, openDirectory, realPathOf } from './confined.ts'
+import { openWanted } from './output-filter.ts'
+import { storeTree } from './stored-tree.ts'
+import { openTreeBuilder, type BuiltTree, type TreeBuilder } from './tree-builder.ts'
+import { walkTree } from './walk.ts'
 
 export interface CollectOptions {
   /** Retains the tree's chunks. */
@@ -54,42 +56,48 @@ export interface Collection extends Omit<CollectOptions, 'inputs'> {
 
 /** @throws TREE_TOO_LARGE, SPOOL_FULL */
 export async function collectTree(
-  root: FileHandle, patterns: readonly OutputPattern[], options: Collection,
+  root: FileHandle,
+  patterns: readonly OutputPattern[],
+  options: Collection,
 ): Promise<Collected> {
   const { signal, seenAt, streams = false } = options
   const builder = openTreeBuilder(options)
   const wanted = openWanted(patterns, streams)
   const tops = [await realPathOf(root), ...(seenAt === undefined ? [] : [seenAt])]
   // Without patterns there is nothing to look for.
-  if (patterns.length > 0) await walkTree({
-    root,
-    prefix: '',
-    enters: wanted.enters,
-    takes: (path, kind) => wanted.takes(path, kind) || (kind === 'file' && wanted.isShadowed(path)),
-    async file(path, handle, stats) {
-      if (wanted.isShadowed(path)) return noteShadowed(builder, options, { path, stats })
-      await builder.file(path, handle, stats)
-      wanted.note(path, 'file')
-    },
-    emptyDirectory(path) {
-      builder.emptyDirectory(path)
-      wanted.note(path, 'directory')
-    },
-    link(path, content) {
-      const link = { path, target: portableTarget(path, content, tops) }
-      if (!wanted.takes(path, 'file') || exceedsBytes(link.target, limits.pathBytes)) return false
-      return builder.link(link) || (seenAt !== undefined && linkDestination(link) !== undefined)
-    },
-    problem: (problem) => builder.problem(problem),
-    signal,
-  })
+  if (patterns.length > 0)
+    await walkTree({
+      root,
+      prefix: '',
+      enters: wanted.enters,
+      takes: (path, kind) =>
+        wanted.takes(path, kind) || (kind === 'file' && wanted.isShadowed(path)),
+      async file(path, handle, stats) {
+        if (wanted.isShadowed(path)) return noteShadowed(builder, options, { path, stats })
+        await builder.file(path, handle, stats)
+        wanted.note(path, 'file')
+      },
+      emptyDirectory(path) {
+        builder.emptyDirectory(path)
+        wanted.note(path, 'directory')
+      },
+      link(path, content) {
+        const link = { path, target: portableTarget(path, content, tops) }
+        if (!wanted.takes(path, 'file') || exceedsBytes(link.target, limits.pathBytes)) return false
+        return builder.link(link) || (seenAt !== undefined && linkDestination(link) !== undefined)
+      },
+      problem: (problem) => builder.problem(problem),
+      signal,
+    })
   if (streams) for (const name of await takeStreams(root, builder)) wanted.note(name, 'file')
   return storeCollected(builder, wanted.missing(), options)
 }
 
 /** @throws TREE_TOO_LARGE, SPOOL_FULL */
 export async function storeCollected(
-  builder: TreeBuilder, missing: readonly string[], { store, owner, attributes }: Collection,
+  builder: TreeBuilder,
+  missing: readonly string[],
+  { store, owner, attributes }: Collection,
 ): Promise<Collected> {
   const built = builder.finish()
   const manifest = attributes === true ? built.manifest : withoutAttributes(built.manifest)
@@ -104,7 +112,8 @@ function portableTarget(path: string, target: string, tops: readonly string[]): 
 
 /** An input of that name, such as a fetched log of an earlier job, is no lost result. */
 function noteShadowed(
-  builder: TreeBuilder, { inputs }: Collection,
+  builder: TreeBuilder,
+  { inputs }: Collection,
   { path, stats }: { readonly path: string; readonly stats: Stats },
 ): void {
   if (inputs?.files.some((file) => file.path === path && file.sizeBytes === stats.size)) return

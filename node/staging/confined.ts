@@ -5,7 +5,7 @@
 // Invariant: only `openRoot`, `openNamed` and `openFollowing` follow links. A caller of the last
 // one must ask `isWithin`.
 
-import { constants, type FileHandle, mkdir, open, readlink, unlink } from 'node:fs/promises'
+import { constants, mkdir, open, readlink, unlink, type FileHandle } from 'node:fs/promises'
 import { assert } from '../../protocol/base/assert.ts'
 import { codeOf } from '../system/failure.ts'
 
@@ -66,7 +66,9 @@ export function openDirectory(directory: FileHandle, name: string | Buffer): Pro
 
 /** As `openDirectory`, making it when there is nothing; `onMade` is called then. */
 export async function makeDirectory(
-  directory: FileHandle, name: string, onMade?: () => void,
+  directory: FileHandle,
+  name: string,
+  onMade?: () => void,
 ): Promise<FileHandle> {
   try {
     return await openDirectory(directory, name)
@@ -106,7 +108,9 @@ export async function openDirectories(
 
 /** A new file in the place of whatever file or link was there; EISDIR when it is a directory. */
 export async function createFile(
-  directory: FileHandle, name: string, mode: number,
+  directory: FileHandle,
+  name: string,
+  mode: number,
 ): Promise<FileHandle> {
   const path = below(directory, name)
   const flags = O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW
@@ -130,9 +134,11 @@ export function isWithin(path: string, directory: string): boolean {
 
 /** Writes all of `bytes` at `position`. */
 export async function writeAll(
-  file: FileHandle, bytes: Uint8Array, position: number,
+  file: FileHandle,
+  bytes: Uint8Array,
+  position: number,
 ): Promise<void> {
-  for (let done = 0; done < bytes.length; ) {
+  for (let done = 0; done < bytes.length;) {
     const { bytesWritten } = await file.write(bytes, done, bytes.length - done, position + done)
     done += bytesWritten
   }
@@ -140,7 +146,9 @@ export async function writeAll(
 
 /** Fills `bytes` from `position`; gives the number read, less only at the end of the file. */
 export async function readAll(
-  file: FileHandle, bytes: Uint8Array, position: number,
+  file: FileHandle,
+  bytes: Uint8Array,
+  position: number,
 ): Promise<number> {
   let done = 0
   while (done < bytes.length) {

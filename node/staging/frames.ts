@@ -71,7 +71,7 @@ export interface FrameReader {
 export function openFrameReader(next: () => Promise<Uint8Array | undefined>): FrameReader {
   let rest = new Uint8Array(0)
   const fill = async (bytes: Uint8Array): Promise<void> => {
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       if (rest.length === 0) {
         const more = await next()
         if (!more) throw new StagingError('TRANSFER_INTERRUPTED', 'the stream ended inside a frame')

@@ -1,14 +1,19 @@
 // Lists and reads files in a job's directory while the job runs. Each name on the path is opened
 // from the handle before it, and none may be a link.
 
-import type { FileHandle } from 'node:fs/promises'
-import { lstat, opendir } from 'node:fs/promises'
-import { pathFault, faultTexts } from '../../protocol/rules/jobs/manifest.ts'
+import { lstat, opendir, type FileHandle } from 'node:fs/promises'
+import { faultTexts, pathFault } from '../../protocol/rules/jobs/manifest.ts'
+import { codeOf } from '../system/failure.ts'
 import {
-  below, openAny, openDirectories, openDirectory, pathOf, readAll, reopenForReading,
+  below,
+  openAny,
+  openDirectories,
+  openDirectory,
+  pathOf,
+  readAll,
+  reopenForReading,
 } from './confined.ts'
 import { quoted, StagingError } from './staging-error.ts'
-import { codeOf } from '../system/failure.ts'
 
 export type Looked =
   | { readonly kind: 'file'; readonly bytes: Uint8Array; readonly sizeBytes: number }
@@ -28,7 +33,9 @@ const namesMax = 100_000
 
 /** @throws PATH_REFUSED: there is no such file, or it is a link or a device */
 export async function lookAt(
-  directory: FileHandle, path: string, range: { offset: number; bytesMax: number },
+  directory: FileHandle,
+  path: string,
+  range: { offset: number; bytesMax: number },
 ): Promise<Looked> {
   const names = path === '' ? [] : path.split('/')
   const fault = path === '' ? undefined : pathFault(path)

@@ -3,9 +3,14 @@
 // directory is no output.
 
 import { reservedName } from '../../protocol/rules/jobs/manifest.ts'
-import type { OutputPattern, MatchState } from '../../protocol/rules/jobs/output-patterns.ts'
-import { enterName, isHopeless } from '../../protocol/rules/jobs/output-patterns.ts'
-import { matchAtRoot, takenBy } from '../../protocol/rules/jobs/output-patterns.ts'
+import {
+  enterName,
+  isHopeless,
+  matchAtRoot,
+  takenBy,
+  type MatchState,
+  type OutputPattern,
+} from '../../protocol/rules/jobs/output-patterns.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 
 type Kind = 'file' | 'directory'

@@ -7,12 +7,17 @@
 
 import { constants } from 'node:fs'
 import type { Hash } from '../../protocol/base/ids.ts'
-import type { Opened } from './confined.ts'
-import { below } from './confined.ts'
+import { below, type Opened } from './confined.ts'
 import { readChunk } from './small-chunks.ts'
-import type { Held } from './small-files.ts'
 import {
-  directoryIn, held, makeUnlessThere, NotSmall, setTime, unlessOdd, writeAll,
+  directoryIn,
+  held,
+  makeUnlessThere,
+  NotSmall,
+  setTime,
+  unlessOdd,
+  writeAll,
+  type Held,
 } from './small-files.ts'
 
 export interface PlaceChunks {
@@ -38,24 +43,25 @@ const { O_CREAT, O_EXCL, O_NOFOLLOW, O_WRONLY } = constants
 export function placeChunks(root: Opened, { tranche, task, files }: PlaceChunks): number[] {
   const left = new Set(files.keys())
   const byParent = Map.groupBy(files.entries(), ([, { path }]) =>
-    path.slice(0, Math.max(0, path.lastIndexOf('/'))))
+    path.slice(0, Math.max(0, path.lastIndexOf('/'))),
+  )
   unlessOdd(() => {
     using parent = directoryIn(root, tranche)
     using directory = directoryIn(parent, task)
     for (const [path, some] of byParent) {
-      unlessOdd(() => inside(directory, path === '' ? [] : path.split('/'), (at) => {
-        for (const [place, file] of some) {
-          if (unlessOdd(() => placeOne(at, file))) left.delete(place)
-        }
-      }))
+      unlessOdd(() =>
+        inside(directory, path === '' ? [] : path.split('/'), (at) => {
+          for (const [place, file] of some) {
+            if (unlessOdd(() => placeOne(at, file))) left.delete(place)
+          }
+        }),
+      )
     }
   })
   return [...left]
 }
 
-function inside(
-  at: Held, [name, ...others]: readonly string[], work: (at: Held) => void,
-): void {
+function inside(at: Held, [name, ...others]: readonly string[], work: (at: Held) => void): void {
   if (name === undefined) return work(at)
   makeUnlessThere(at, name)
   using next = directoryIn(at, name)
@@ -66,8 +72,11 @@ function placeOne(at: Held, file: PlacedChunk): true {
   const { path, mode, hash, source, sizeBytes } = file
   const bytes = readChunk({ path: source, hash })
   if (bytes?.length !== sizeBytes) throw new NotSmall()
-  using made = held(below(at, path.slice(path.lastIndexOf('/') + 1)),
-    O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, mode)
+  using made = held(
+    below(at, path.slice(path.lastIndexOf('/') + 1)),
+    O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW,
+    mode,
+  )
   writeAll(made, bytes)
   setTime(made, file.modifiedEpochUs)
   return true

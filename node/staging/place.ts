@@ -1,18 +1,19 @@
 // Writes a tree into a job's directory. A job may have had the directory before. So no link is
 // followed, every file is made anew, and every chunk is checked when it is read.
 
-import { type FileHandle, rm, symlink, unlink } from 'node:fs/promises'
+import { rm, symlink, unlink, type FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
-import type { Manifest, ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
-import { reservedName } from '../../protocol/rules/jobs/manifest.ts'
-import type { ChunkStore } from './chunk-store.ts'
 import {
-  below, createFile, makeDirectory, openDirectories, writeAll,
-} from './confined.ts'
+  reservedName,
+  type Manifest,
+  type ManifestFile,
+} from '../../protocol/rules/jobs/manifest.ts'
+import { codeOf } from '../system/failure.ts'
+import type { ChunkStore } from './chunk-store.ts'
+import { below, createFile, makeDirectory, openDirectories, writeAll } from './confined.ts'
 import { inParallel } from './parallel.ts'
 import { quoted, StagingError, writeError } from './staging-error.ts'
-import { codeOf } from '../system/failure.ts'
 
 const filesAtOnce = 4
 const chunksAtOnce = 2
@@ -81,7 +82,10 @@ async function withDirectory(
 }
 
 async function placeFile(
-  store: ChunkStore, directory: FileHandle, file: ManifestFile, where: string,
+  store: ChunkStore,
+  directory: FileHandle,
+  file: ManifestFile,
+  where: string,
 ): Promise<void> {
   const name = file.path.slice(file.path.lastIndexOf('/') + 1)
   let made: FileHandle

@@ -5,12 +5,12 @@
 // Directories nested deeper than depthMax are moved up to the top and emptied from there, so the
 // number of open handles is bounded.
 
-import { chmod, type FileHandle, opendir, rename, rmdir, unlink } from 'node:fs/promises'
+import { chmod, opendir, rename, rmdir, unlink, type FileHandle } from 'node:fs/promises'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { entropy } from '../system/entropy.ts'
+import { codeOf } from '../system/failure.ts'
 import { below, openDirectory, pathOf } from './confined.ts'
 import { inParallel } from './parallel.ts'
-import { codeOf } from '../system/failure.ts'
 
 const depthMax = 32
 /** After so many passes a directory that is not empty is still being written to. */
@@ -71,7 +71,8 @@ async function unlinked(directory: FileHandle, name: string | Buffer): Promise<b
  * The directory, made writable and listable; undefined when it is gone or no directory any more.
  */
 async function openToEmpty(
-  directory: FileHandle, name: string | Buffer,
+  directory: FileHandle,
+  name: string | Buffer,
 ): Promise<FileHandle | undefined> {
   try {
     const child = await openDirectory(directory, name)

@@ -6,18 +6,14 @@
 
 import { constants, fstatSync, readdirSync } from 'node:fs'
 import type { Hash } from '../../protocol/base/ids.ts'
-import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
-import { pathFault, reservedName } from '../../protocol/rules/jobs/manifest.ts'
+import { pathFault, reservedName, type ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { codeOf } from '../system/failure.ts'
-import type { Opened } from './confined.ts'
-import { below, O_PATH, pathOf } from './confined.ts'
-import type { Held } from './small-files.ts'
-import { directoryIn, held, NotSmall, readSmallFile, unlessOdd } from './small-files.ts'
+import { below, O_PATH, pathOf, type Opened } from './confined.ts'
+import { openWanted, type Wanted } from './output-filter.ts'
+import { directoryIn, held, NotSmall, readSmallFile, unlessOdd, type Held } from './small-files.ts'
 import { walkEntriesMax } from './walk.ts'
-import type { Wanted } from './output-filter.ts'
-import { openWanted } from './output-filter.ts'
 
 export interface CollectPart {
   /** A number of the caller's own, the same for all parts of a task. */
@@ -62,9 +58,9 @@ interface Walk {
   part: Part
 }
 
-export function openResultParts(
-  root: Opened,
-): { next(request: CollectPart): ResultPart | undefined } {
+export function openResultParts(root: Opened): {
+  next(request: CollectPart): ResultPart | undefined
+} {
   const walks = new Map<number, { walk: Walk; steps: Generator<undefined, void> }>()
   const begin = ({ walk: id, tranche, task, patterns: texts }: CollectPart) => {
     const patterns = parseOutputPatterns(texts)
@@ -101,7 +97,9 @@ export function openResultParts(
 
 /** Stops after each part. */
 function* steps(
-  root: Opened, walk: Walk, [tranche, task]: readonly [string, string],
+  root: Opened,
+  walk: Walk,
+  [tranche, task]: readonly [string, string],
 ): Generator<undefined, void> {
   using parent = directoryIn(root, tranche)
   using directory = directoryIn(parent, task)
@@ -118,7 +116,9 @@ function* steps(
 }
 
 function* gather(
-  walk: Walk, directory: Held, above: readonly string[],
+  walk: Walk,
+  directory: Held,
+  above: readonly string[],
 ): Generator<undefined, void> {
   const { wanted } = walk
   const entries = readdirSync(pathOf(directory), { encoding: 'buffer' })
@@ -146,7 +146,9 @@ function* gather(
 }
 
 function take(
-  { part, wanted }: Walk, found: Held, file: { path: string; names: readonly string[] },
+  { part, wanted }: Walk,
+  found: Held,
+  file: { path: string; names: readonly string[] },
 ): void {
   const stats = fstatSync(found.fd)
   if (!stats.isFile()) throw new NotSmall()

@@ -31,7 +31,8 @@ export async function* serve(options: ServeOptions): AsyncGenerator<Uint8Array, 
   const { scope, hashes } = decodeRequest(options.header)
   const small = new Map<Hash, Uint8Array>()
   const readSmall = async (from: number): Promise<void> => {
-    const some = hashes.slice(from, from + readAtOnce)
+    const some = hashes
+      .slice(from, from + readAtOnce)
       .filter((hash) => options.allowed(scope, hash))
     for (const [place, bytes] of (await store.readSmall(some)).entries()) {
       if (bytes) small.set(some[place]!, bytes)
@@ -41,7 +42,7 @@ export async function* serve(options: ServeOptions): AsyncGenerator<Uint8Array, 
   let turn = 0
   const readLarge = async (hash: Hash): Promise<Uint8Array | 'absent'> => {
     // The other one may hold the chunk that is being sent.
-    const buffer = (buffers[turn ^= 1] ??= Buffer.allocUnsafeSlow(limits.chunkBytes))
+    const buffer = (buffers[(turn ^= 1)] ??= Buffer.allocUnsafeSlow(limits.chunkBytes))
     const length = await store.readInto(hash, buffer)
     return length === undefined ? 'absent' : buffer.subarray(0, length)
   }

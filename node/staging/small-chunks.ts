@@ -2,8 +2,18 @@
 // files. One is written whole or not at all, by rename. The chunk store has checked its hash, and
 // counts it.
 
-import { closeSync, constants, fstatSync, mkdirSync, openSync, readSync } from 'node:fs'
-import { renameSync, statSync, utimesSync, writeSync } from 'node:fs'
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  mkdirSync,
+  openSync,
+  readSync,
+  renameSync,
+  statSync,
+  utimesSync,
+  writeSync,
+} from 'node:fs'
 import { dirname } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'

@@ -6,12 +6,12 @@
 // to the thorough way. An idle thread does not keep the process alive.
 
 import { Worker } from 'node:worker_threads'
-import type { Opened } from './confined.ts'
 import type { SmallKeeper } from './chunk-store.ts'
+import type { Opened } from './confined.ts'
 import type { PlaceChunks } from './place-chunks.ts'
 import type { CollectPart, ResultPart } from './result-parts.ts'
+import type { SmallRequest, SmallResponse } from './small-files-worker.ts'
 import type { CollectSmall, PlaceSmall, SmallTree } from './small-files.ts'
-import type { SmallResponse, SmallRequest } from './small-files-worker.ts'
 
 export interface SmallFiles extends SmallKeeper {
   /** Gives the tasks that are left to the thorough way. */
@@ -33,9 +33,14 @@ const filesToStart = 200
 /** Of what can as well be done without the thread. */
 function filesOf(request: SmallRequest): number {
   switch (request.kind) {
-    case 'keep': case 'touch': case 'read': return 1
-    case 'placeChunks': return request.files.length
-    default: return filesToStart
+    case 'keep':
+    case 'touch':
+    case 'read':
+      return 1
+    case 'placeChunks':
+      return request.files.length
+    default:
+      return filesToStart
   }
 }
 
@@ -90,12 +95,13 @@ export function openSmallFiles(root: Opened, onLost: (cause: unknown) => void): 
     worker.postMessage(requests)
     ;[requests, asking] = [[], []]
   }
-  const ask = (request: SmallRequest): Promise<SmallResponse> => new Promise((resolve) => {
-    if (isOver) return resolve(undefined)
-    if (asking.length === 0) queueMicrotask(flush)
-    requests.push(request)
-    asking.push(resolve)
-  })
+  const ask = (request: SmallRequest): Promise<SmallResponse> =>
+    new Promise((resolve) => {
+      if (isOver) return resolve(undefined)
+      if (asking.length === 0) queueMicrotask(flush)
+      requests.push(request)
+      asking.push(resolve)
+    })
   return {
     async place(request) {
       const left = await ask({ kind: 'place', ...request })

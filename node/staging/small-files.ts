@@ -7,26 +7,42 @@
 // was there before, any failure) is refused as a whole. place.ts, collect.ts and removal.ts then do
 // it thoroughly, and have the messages for it.
 
-import { chmodSync, closeSync, constants, fchmodSync, fchownSync, fstatSync } from 'node:fs'
-import { futimesSync, lchownSync, mkdirSync } from 'node:fs'
-import { openSync, readdirSync, readSync, rmdirSync, statfsSync, unlinkSync } from 'node:fs'
-import { writeSync } from 'node:fs'
-import type { Stats } from 'node:fs'
+import {
+  chmodSync,
+  closeSync,
+  constants,
+  fchmodSync,
+  fchownSync,
+  fstatSync,
+  futimesSync,
+  lchownSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readSync,
+  rmdirSync,
+  statfsSync,
+  unlinkSync,
+  writeSync,
+  type Stats,
+} from 'node:fs'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
-import type { Manifest, ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import {
-  packTree, pathFault, reservedName, withoutAttributes,
+  packTree,
+  pathFault,
+  reservedName,
+  withoutAttributes,
+  type Manifest,
+  type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
 import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
-import type { Opened } from './confined.ts'
-import { below, O_PATH, pathOf } from './confined.ts'
-import { manifestFrom, withTime } from './tree-builder.ts'
-import type { Wanted } from './output-filter.ts'
-import { openWanted } from './output-filter.ts'
 import { codeOf } from '../system/failure.ts'
+import { below, O_PATH, pathOf, type Opened } from './confined.ts'
+import { openWanted, type Wanted } from './output-filter.ts'
+import { manifestFrom, withTime } from './tree-builder.ts'
 
 export interface SmallFile {
   readonly path: string
@@ -118,7 +134,9 @@ export function placeSmall(root: Opened, request: PlaceSmall): number[] {
 }
 
 function placeOne(
-  parent: Held, { task, files }: PlaceSmall['tasks'][number], request: PlaceSmall,
+  parent: Held,
+  { task, files }: PlaceSmall['tasks'][number],
+  request: PlaceSmall,
 ): boolean {
   const { account } = request
   // One that is there is not ours to trust.
@@ -130,8 +148,11 @@ function placeOne(
   for (const file of [...request.files, ...files]) {
     const names = file.path.split('/')
     inside(directory, names.slice(0, -1), made, (at) => {
-      using created = held(below(at, names.at(-1)!), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW,
-        file.mode)
+      using created = held(
+        below(at, names.at(-1)!),
+        O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW,
+        file.mode,
+      )
       writeAll(created, file.bytes)
       setTime(created, file.modifiedEpochUs)
       // Of what is the owner's alone, such as the script, the umask may have taken bits away.
@@ -144,7 +165,8 @@ function placeOne(
   for (const path of [...made].reverse()) {
     const names = path.split('/')
     inside(directory, names.slice(0, -1), made, (at) =>
-      lchownSync(below(at, names.at(-1)!), account.uid, account.gid))
+      lchownSync(below(at, names.at(-1)!), account.uid, account.gid),
+    )
   }
   chmodSync(pathOf(directory), 0o700)
   lchownSync(below(parent, String(task)), account.uid, account.gid)
@@ -153,7 +175,10 @@ function placeOne(
 
 /** Makes the directories on the way that are not there. */
 function inside(
-  at: Held, [name, ...others]: readonly string[], made: Set<string>, work: (at: Held) => void,
+  at: Held,
+  [name, ...others]: readonly string[],
+  made: Set<string>,
+  work: (at: Held) => void,
   before = '',
 ): void {
   if (name === undefined) return work(at)
@@ -175,7 +200,7 @@ export function makeUnlessThere(at: Opened, name: string): void {
 }
 
 export function writeAll({ fd }: Held, bytes: Uint8Array): void {
-  for (let done = 0; done < bytes.length; ) {
+  for (let done = 0; done < bytes.length;) {
     done += writeSync(fd, bytes, done, bytes.length - done, done)
   }
 }
@@ -199,8 +224,13 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
   const patterns = parseOutputPatterns(texts)
   if (!patterns.ok) return undefined
   const all: Gathering = {
-    wanted: openWanted(patterns.value, true), files: new Map(), directories: new Set(),
-    chunks: new Map(), bytesMax: Math.min(bytesMax, collectedBytes), bytes: 0, entries: 0,
+    wanted: openWanted(patterns.value, true),
+    files: new Map(),
+    directories: new Set(),
+    chunks: new Map(),
+    bytesMax: Math.min(bytesMax, collectedBytes),
+    bytes: 0,
+    entries: 0,
   }
   return unlessOdd(() => {
     using parent = directoryIn(root, tranche)
@@ -263,7 +293,12 @@ function take(all: Gathering, found: Held, path: string): void {
 
 /** Adds the file's bytes to `chunks`. Only for what has at most one chunk. */
 export function readSmallFile(
-  found: Held, { path, stats, chunks }: {
+  found: Held,
+  {
+    path,
+    stats,
+    chunks,
+  }: {
     readonly path: string
     readonly stats: Stats
     readonly chunks: Map<Hash, Uint8Array>
@@ -284,7 +319,8 @@ export function readSmallFile(
 
 /** Gives the tasks that are left to the thorough way. */
 export function removeSmall(
-  root: Opened, { tranche, tasks }: { tranche: string; tasks: readonly number[] },
+  root: Opened,
+  { tranche, tasks }: { tranche: string; tasks: readonly number[] },
 ): number[] {
   const left = unlessOdd(() => {
     using parent = directoryIn(root, tranche)

@@ -1,10 +1,15 @@
 // Stores trees in the chunk store, and loads them by their hashes.
 
 import type { Hash } from '../../protocol/base/ids.ts'
-import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import {
-  applyAttributes, attributesFileOf, chunksOf, describeStageRefusal, packTree, unpackManifest,
+  applyAttributes,
+  attributesFileOf,
+  chunksOf,
+  describeStageRefusal,
+  packTree,
+  unpackManifest,
   unpackRoot,
+  type Manifest,
 } from '../../protocol/rules/jobs/manifest.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { StagingError } from './staging-error.ts'
@@ -19,7 +24,9 @@ const latelyChunks = 64
  * @throws TREE_TOO_LARGE, SPOOL_FULL
  */
 export async function storeTree(
-  store: ChunkStore, manifest: Manifest, owner: string,
+  store: ChunkStore,
+  manifest: Manifest,
+  owner: string,
 ): Promise<Hash> {
   const packed = packTree(manifest)
   if (!packed.ok) throw new StagingError('TREE_TOO_LARGE', describeStageRefusal(packed.refusal))
@@ -62,7 +69,7 @@ function noteStored(store: ChunkStore, treeHash: Hash, all: readonly Hash[]): vo
  */
 export async function retainTree(store: ChunkStore, treeHash: Hash, owner: string): Promise<void> {
   const known = lately.get(store)?.get(treeHash)
-  if (known && await store.has(treeHash)) return store.retain(owner, known)
+  if (known && (await store.has(treeHash))) return store.retain(owner, known)
   const { manifest, packing } = await loadTree(store, treeHash)
   await store.retain(owner, [...chunksOf(manifest).keys(), ...packing])
 }
@@ -95,7 +102,9 @@ export async function loadPackedTree(store: ChunkStore, treeHash: Hash): Promise
 
 /** @throws CHUNK_MISSING */
 export async function withAttributes(
-  store: ChunkStore, treeHash: Hash, packed: LoadedTree,
+  store: ChunkStore,
+  treeHash: Hash,
+  packed: LoadedTree,
 ): Promise<LoadedTree> {
   const file = attributesFileOf(packed.manifest)
   if (!file) return packed
@@ -114,7 +123,9 @@ export async function packingOf(store: ChunkStore, treeHash: Hash): Promise<read
 }
 
 async function joinChunks(
-  store: ChunkStore, hashes: readonly Hash[], treeHash: Hash,
+  store: ChunkStore,
+  hashes: readonly Hash[],
+  treeHash: Hash,
 ): Promise<Buffer> {
   const pieces: Buffer[] = []
   for (const hash of hashes) pieces.push(await requireChunk(store, hash, treeHash))

@@ -7,16 +7,20 @@
 
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
-import { chunkLength, chunksOf, sizeOf } from '../../protocol/rules/jobs/manifest.ts'
-import { describeStageRefusal, unpackRoot } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  chunkLength,
+  chunksOf,
+  describeStageRefusal,
+  sizeOf,
+  unpackRoot,
+  type Manifest,
+} from '../../protocol/rules/jobs/manifest.ts'
 import { clock } from '../system/clock.ts'
+import { codeOf, messageOf } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
-import type { FrameReader } from './frames.ts'
-import { chunksPerRequest, encodeRequest, openFrameReader } from './frames.ts'
+import { chunksPerRequest, encodeRequest, openFrameReader, type FrameReader } from './frames.ts'
 import { StagingError } from './staging-error.ts'
 import { loadPackedTree, treeRefused, withAttributes } from './stored-tree.ts'
-import { codeOf, messageOf } from '../system/failure.ts'
 
 /** One peer. Its stream ends only when the peer has sent all; an interruption is thrown. */
 export interface ChunkSource {
@@ -140,7 +144,13 @@ async function bring(
   let bytesLeft = 0
   for (const length of left.values()) bytesLeft += length ?? 0
   const bringing: Bringing = {
-    options, left, tries: new Map(), slots: [], bytesLeft, mismatches: 0, report,
+    options,
+    left,
+    tries: new Map(),
+    slots: [],
+    bytesLeft,
+    mismatches: 0,
+    report,
   }
   report(bringing)
   if (bytesLeft > 0) await store.demandRoom(bytesLeft)
@@ -154,7 +164,8 @@ async function bring(
 }
 
 async function missingOf(
-  store: ChunkStore, chunks: ReadonlyMap<Hash, number | undefined>,
+  store: ChunkStore,
+  chunks: ReadonlyMap<Hash, number | undefined>,
 ): Promise<Map<Hash, number | undefined>> {
   const known = new Map<Hash, number>()
   const missing = new Map<Hash, number | undefined>()
@@ -187,7 +198,10 @@ async function awaitOthers(bringing: Bringing, expected: Expected): Promise<void
   if (pending) {
     await unlessAborted(options.signal, (aborted) => Promise.race([pending, aborted]))
   }
-  await takeArrived(bringing, [...left.keys()].filter((hash) => !expected.has(hash)))
+  await takeArrived(
+    bringing,
+    [...left.keys()].filter((hash) => !expected.has(hash)),
+  )
 }
 
 /** Removes chunks that other fetches have brought, and returns the rest. */
@@ -208,7 +222,8 @@ function arrived(bringing: Bringing, hash: Hash): void {
  * Runs `work` with a promise that rejects when the signal fires; nothing stays registered after.
  */
 async function unlessAborted<T>(
-  signal: AbortSignal, work: (aborted: Promise<never>) => Promise<T>,
+  signal: AbortSignal,
+  work: (aborted: Promise<never>) => Promise<T>,
 ): Promise<T> {
   const aborted = Promise.withResolvers<never>()
   aborted.promise.catch(() => undefined)
@@ -277,7 +292,9 @@ function interrupted(cause: unknown): StagingError {
  * ends with all of them stored.
  */
 async function receiveBatch(
-  bringing: Bringing, batch: readonly Hash[], reader: FrameReader,
+  bringing: Bringing,
+  batch: readonly Hash[],
+  reader: FrameReader,
 ): Promise<void> {
   const { left, slots } = bringing
   const failures: unknown[] = []

@@ -6,17 +6,25 @@ import type { Stats } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
-import type { ManifestLink } from '../../protocol/rules/jobs/file-attributes.ts'
-import { epochUsOf, linksMax } from '../../protocol/rules/jobs/file-attributes.ts'
-import type { Manifest, ManifestFile, StageRefusal } from '../../protocol/rules/jobs/manifest.ts'
-import { describeStageRefusal, manifestOf } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  epochUsOf,
+  linksMax,
+  type ManifestLink,
+} from '../../protocol/rules/jobs/file-attributes.ts'
+import {
+  describeStageRefusal,
+  manifestOf,
+  type Manifest,
+  type ManifestFile,
+  type StageRefusal,
+} from '../../protocol/rules/jobs/manifest.ts'
 import { hasSameContent, streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { Overflow } from '../../protocol/rules/jobs/unreturned.ts'
+import { codeOf } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { reopenForReading } from './confined.ts'
 import { StagingError } from './staging-error.ts'
 import type { Problem } from './walk.ts'
-import { codeOf } from '../system/failure.ts'
 
 export interface BuildOptions {
   readonly store: ChunkStore
@@ -60,14 +68,17 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
   const directories = new Set<string>()
   const links = new Map<string, ManifestLink>()
   const problems: Problem[] = []
-  const [found, taken] = [{ files: 0, bytes: 0, streams: 0 }, { files: 0, bytes: 0, streams: 0 }]
+  const [found, taken] = [
+    { files: 0, bytes: 0, streams: 0 },
+    { files: 0, bytes: 0, streams: 0 },
+  ]
   let [problemCount, hasOverflow] = [0, false]
   const problem = (one: Problem): void => {
     if (++problemCount <= problemsMax) problems.push(one)
   }
   const admit = (path: string, sizeBytes: number): boolean => {
     const isStream = streamNames.includes(path)
-    const [kind, count] = isStream ? ['streams', 0] as const : ['bytes', 1] as const
+    const [kind, count] = isStream ? (['streams', 0] as const) : (['bytes', 1] as const)
     found[kind] += sizeBytes
     found.files += count
     if (taken[kind] + sizeBytes > bytesMax || taken.files + count > filesMax) {
@@ -123,8 +134,10 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
         throw new StagingError(code, describeStageRefusal(manifest.refusal))
       }
       const overflow = {
-        bytes: Math.max(found.bytes, found.streams), bytes_max: bytesMax,
-        files: found.files, files_max: filesMax,
+        bytes: Math.max(found.bytes, found.streams),
+        bytes_max: bytesMax,
+        files: found.files,
+        files_max: filesMax,
       }
       return { manifest: manifest.value, problems, problemCount, ...(hasOverflow && { overflow }) }
     },
@@ -138,7 +151,8 @@ export function withTime(file: ManifestFile, { mtimeMs }: Stats): ManifestFile {
 
 /** Of what was found, directories that turned out to have something in them included. */
 export function manifestFrom(
-  files: ReadonlyMap<string, ManifestFile>, directories: ReadonlySet<string>,
+  files: ReadonlyMap<string, ManifestFile>,
+  directories: ReadonlySet<string>,
   links: readonly ManifestLink[] = [],
 ): Outcome<Manifest, StageRefusal> {
   const inhabited = ancestorsOf([...files.keys(), ...directories])

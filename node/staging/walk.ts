@@ -6,15 +6,14 @@
 // directory that is its own ancestor.
 
 import type { Dir, Stats } from 'node:fs'
-import { type FileHandle, opendir, readlink } from 'node:fs/promises'
+import { opendir, readlink, type FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
-import { pathFault } from '../../protocol/rules/jobs/manifest.ts'
-import { faultTexts } from '../../protocol/rules/jobs/manifest.ts'
+import { faultTexts, pathFault } from '../../protocol/rules/jobs/manifest.ts'
 import type { UnreturnedReason } from '../../protocol/rules/jobs/unreturned.ts'
+import { codeOf } from '../system/failure.ts'
 import { below, isWithin, openAny, openFollowing, pathOf, realPathOf } from './confined.ts'
 import { inParallel } from './parallel.ts'
 import { quoted, StagingError } from './staging-error.ts'
-import { codeOf } from '../system/failure.ts'
 
 export interface Problem {
   readonly path: string
@@ -61,7 +60,10 @@ interface State {
 type Ancestors = readonly string[]
 
 async function walkDirectory(
-  state: State, directory: FileHandle, path: string, ancestors: Ancestors,
+  state: State,
+  directory: FileHandle,
+  path: string,
+  ancestors: Ancestors,
 ): Promise<void> {
   const { walk } = state
   const stats = await directory.stat()
@@ -113,7 +115,10 @@ function childPath(walk: Walk, path: string, name: Buffer): string | undefined {
 
 /** Hands out a file; true when the entry is a directory to descend into. */
 async function visit(
-  state: State, directory: FileHandle, name: Buffer, path: string,
+  state: State,
+  directory: FileHandle,
+  name: Buffer,
+  path: string,
 ): Promise<boolean> {
   const resolved = await resolve(state, directory, name, path)
   if (!resolved) return false
@@ -133,7 +138,11 @@ async function visit(
 }
 
 async function descend(
-  state: State, directory: FileHandle, name: Buffer, path: string, ancestors: Ancestors,
+  state: State,
+  directory: FileHandle,
+  name: Buffer,
+  path: string,
+  ancestors: Ancestors,
 ): Promise<void> {
   const resolved = await resolve(state, directory, name, path)
   if (!resolved) return
@@ -148,7 +157,10 @@ async function descend(
 
 /** Names what the entry is or, when it is a link, what it leads to inside the root. */
 async function resolve(
-  state: State, directory: FileHandle, name: Buffer, path: string,
+  state: State,
+  directory: FileHandle,
+  name: Buffer,
+  path: string,
 ): Promise<{ readonly found: FileHandle; readonly stats: Stats } | undefined> {
   const { walk, rootPath } = state
   let found: FileHandle | undefined

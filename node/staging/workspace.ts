@@ -2,29 +2,50 @@
 // task that is placed again gets a new one. Every path is walked from the spool's handle, name by
 // name, and nothing outside the spool is written or deleted.
 
-import type { FileHandle } from 'node:fs/promises'
-import { chmod, chown, lchown, lstat, mkdir, readdir, rmdir, statfs } from 'node:fs/promises'
+import {
+  chmod,
+  chown,
+  lchown,
+  lstat,
+  mkdir,
+  readdir,
+  rmdir,
+  statfs,
+  type FileHandle,
+} from 'node:fs/promises'
 import { dirname, isAbsolute, join, relative, resolve } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
-import type { Manifest, ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
-import { reservedName, sizeOf } from '../../protocol/rules/jobs/manifest.ts'
+import {
+  reservedName,
+  sizeOf,
+  type Manifest,
+  type ManifestFile,
+} from '../../protocol/rules/jobs/manifest.ts'
 import type { OutputPattern } from '../../protocol/rules/jobs/output-patterns.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 import type { ChunkStore } from './chunk-store.ts'
-import type { Collected, CollectOptions } from './collect.ts'
-import { collectTree } from './collect.ts'
 import { collectParts } from './collect-parts.ts'
-import { below, makeDirectory, openAny, openDirectories, openDirectory } from './confined.ts'
-import { isWithin, openRoot, pathOf, readAll, reopenForReading } from './confined.ts'
-import { lookAt } from './inspect.ts'
-import type { Looked } from './inspect.ts'
+import { collectTree, type Collected, type CollectOptions } from './collect.ts'
+import {
+  below,
+  isWithin,
+  makeDirectory,
+  openAny,
+  openDirectories,
+  openDirectory,
+  openRoot,
+  pathOf,
+  readAll,
+  reopenForReading,
+} from './confined.ts'
+import { lookAt, type Looked } from './inspect.ts'
 import { placeTree } from './place.ts'
 import { removeTree } from './removal.ts'
-import type { PlaceSmall } from './small-files.ts'
 import { openSmallFiles } from './small-files-thread.ts'
+import type { PlaceSmall } from './small-files.ts'
 import { spoolFull, StagingError, writeError } from './staging-error.ts'
 import { storePacked } from './stored-tree.ts'
 
@@ -49,13 +70,17 @@ export interface Workspace {
   placeSmall(request: Omit<PlaceSmall, 'freeBytesMin'>): Promise<readonly number[]>
   /** @throws TREE_TOO_LARGE, SPOOL_FULL */
   collect(
-    directory: string, patterns: readonly OutputPattern[], options: CollectOptions,
+    directory: string,
+    patterns: readonly OutputPattern[],
+    options: CollectOptions,
   ): Promise<Collected>
   /** The first of these files that the task has created in its `.gridnode/`. */
   marker<Name extends string>(directory: string, names: readonly Name[]): Promise<Name | undefined>
   /** At most `bytesMax` bytes of the job's output so far; none while there is no output file. */
   peek(
-    directory: string, stream: 'stdout' | 'stderr', range: { offset: number; bytesMax: number },
+    directory: string,
+    stream: 'stdout' | 'stderr',
+    range: { offset: number; bytesMax: number },
   ): Promise<Peeked>
   /**
    * What lies at `path` in a job's directory: the beginning of a list, or a piece of a file. Links
@@ -63,7 +88,9 @@ export interface Workspace {
    * @throws PATH_REFUSED
    */
   look(
-    directory: string, path: string, range: { offset: number; bytesMax: number },
+    directory: string,
+    path: string,
+    range: { offset: number; bytesMax: number },
   ): Promise<Looked>
   /** Makes a job's directory, with all that is in it, another account's; for root only. */
   give(directory: string, account: { readonly uid: number; readonly gid: number }): Promise<void>
@@ -109,7 +136,8 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     return [tranche, task]
   }
   const opened = async <T>(
-    directory: string, work: (handle: FileHandle) => Promise<T>,
+    directory: string,
+    work: (handle: FileHandle) => Promise<T>,
   ): Promise<T> => {
     await using handle = await openDirectories(root, namesOf(directory), openDirectory)
     return await work(handle)
@@ -142,7 +170,9 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
   store.keepSmallBy(small)
   /** Places the small files of a large tree; gives those that are left. */
   const placeSmallOf = async (
-    { files }: Manifest, directory: string, signal: AbortSignal | undefined,
+    { files }: Manifest,
+    directory: string,
+    signal: AbortSignal | undefined,
   ): Promise<readonly ManifestFile[]> => {
     const [tranche, task] = namesOf(directory)
     const isSmall = ({ chunks, sizeBytes }: ManifestFile): boolean =>
@@ -153,7 +183,10 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       signal?.throwIfAborted()
       const some = all.slice(at, at + placedAtOnce)
       const asked = some.map(({ executable, chunks: [hash], ...file }) => ({
-        ...file, mode: executable === 1 ? 0o755 : 0o644, hash: hash!, source: store.fileOf(hash!),
+        ...file,
+        mode: executable === 1 ? 0o755 : 0o644,
+        hash: hash!,
+        source: store.fileOf(hash!),
       }))
       for (const place of await small.placeChunks({ tranche, task, files: asked })) {
         left.push(some[place]!)
@@ -189,9 +222,10 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       const [tranche, task] = namesOf(directory)
       const texts = patterns.map(({ text }) => text)
       const request = { tranche, task: Number(task), patterns: texts }
-      const tree = streams && /^\d+$/.test(task)
-        ? await small.collect({ ...request, bytesMax, attributes })
-        : undefined
+      const tree =
+        streams && /^\d+$/.test(task)
+          ? await small.collect({ ...request, bytesMax, attributes })
+          : undefined
       if (tree) {
         await storePacked(store, tree, owner)
         return { ...tree, problems: [], problemCount: 0 }
@@ -199,26 +233,26 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       const collection = { ...collectOptions, store, inputs: await collectOptions.inputs?.() }
       return opened(directory, async (handle) => {
         const asked = { ...collection, ...request, directory: handle }
-        const collected = streams && /^\d+$/.test(task) && await collectParts(small, asked)
+        const collected = streams && /^\d+$/.test(task) && (await collectParts(small, asked))
         return collected || collectTree(handle, patterns, collection)
       })
     },
-    marker: (directory, names) => opened(directory, async (handle) => {
-      await using own = await openDirectory(handle, reservedName)
-      for (const name of names) {
-        if (await lstat(below(own, name)).catch(() => undefined)) return name
-      }
-      return undefined
-    }).catch((error: unknown) => {
-      if (['ENOENT', 'ENOTDIR'].includes(codeOf(error))) return undefined
-      throw error
-    }),
+    marker: (directory, names) =>
+      opened(directory, async (handle) => {
+        await using own = await openDirectory(handle, reservedName)
+        for (const name of names) {
+          if (await lstat(below(own, name)).catch(() => undefined)) return name
+        }
+        return undefined
+      }).catch((error: unknown) => {
+        if (['ENOENT', 'ENOTDIR'].includes(codeOf(error))) return undefined
+        throw error
+      }),
     peek: (directory, stream, { offset, bytesMax }) =>
       opened(directory, (handle) =>
         peekFile(handle, stream, { offset, bytesMax: Math.min(bytesMax, peekBytesMax) }),
       ),
-    look: (directory, path, range) =>
-      opened(directory, (handle) => lookAt(handle, path, range)),
+    look: (directory, path, range) => opened(directory, (handle) => lookAt(handle, path, range)),
     async give(directory, account) {
       // The account must be able to reach its directory, but not to list the others.
       await chmod(pathOf(root), 0o711)
@@ -248,7 +282,8 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
  * Links are given away themselves, not their targets.
  */
 async function giveTree(
-  directory: FileHandle, account: { readonly uid: number; readonly gid: number },
+  directory: FileHandle,
+  account: { readonly uid: number; readonly gid: number },
 ): Promise<void> {
   const { uid, gid } = account
   const give = async (path: string): Promise<void> => {
@@ -267,12 +302,16 @@ async function giveTree(
 
 /** Adds to `made` the names of those that were not there. */
 async function makeDirectories(
-  root: FileHandle, names: readonly string[], where: string, made: string[],
+  root: FileHandle,
+  names: readonly string[],
+  where: string,
+  made: string[],
 ): Promise<FileHandle> {
   for (let tries = 1; ; tries++) {
     try {
       return await openDirectories(root, names, (directory, name) =>
-        makeDirectory(directory, name, () => made.push(name)))
+        makeDirectory(directory, name, () => made.push(name)),
+      )
     } catch (error) {
       // The tranche's directory may be deleted with its last task just when another task comes.
       if (codeOf(error) !== 'ENOENT' || tries === 3) throw writeError(error, where, 4096)
@@ -281,7 +320,8 @@ async function makeDirectories(
 }
 
 async function requireRoom(
-  root: FileHandle, need: { spool: string; sizeBytes: number; freeBytesMin: number },
+  root: FileHandle,
+  need: { spool: string; sizeBytes: number; freeBytesMin: number },
 ): Promise<void> {
   const { bavail, bsize } = await statfs(pathOf(root))
   if (need.sizeBytes + need.freeBytesMin <= bavail * bsize) return

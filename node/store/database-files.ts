@@ -6,11 +6,17 @@
 // at any point leaves the database or the kept files, and the next opening takes what there is.
 
 import {
-  existsSync, linkSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync,
+  existsSync,
+  linkSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { StoreError } from './store-error.ts'
 import { syncDirectory } from '../system/files.ts'
+import { StoreError } from './store-error.ts'
 
 export interface KeptFiles {
   /** The opened database is whole, so the kept files are deleted. */
@@ -29,9 +35,13 @@ export function findDatabase(directory: string): boolean {
   if (!existsSync(directory) && existsSync(kept)) rename(kept, directory)
   mkdirSync(directory, { recursive: true, mode: 0o700 })
   const names = readdirSync(directory)
-  const gone = (name: string): StoreError => new StoreError('CORRUPT', `the database ${directory} `
-    + `has lost ${name}; check the disk, keep a copy of the directory, and put the missing files `
-    + 'back if they can still be had')
+  const gone = (name: string): StoreError =>
+    new StoreError(
+      'CORRUPT',
+      `the database ${directory} ` +
+        `has lost ${name}; check the disk, keep a copy of the directory, and put the missing files ` +
+        'back if they can still be had',
+    )
   if (!names.includes('CURRENT')) {
     // A first start that was cut short leaves neither tables nor commits.
     if (names.some(isOfLaterStart)) throw gone('its file CURRENT')
@@ -109,6 +119,9 @@ function isLog(name: string): boolean {
 }
 
 function isOfLaterStart(name: string): boolean {
-  return isLog(name) || /^\d+\.(ldb|sst)$/.test(name)
-    || (/^MANIFEST-\d+$/.test(name) && name !== firstManifest)
+  return (
+    isLog(name) ||
+    /^\d+\.(ldb|sst)$/.test(name) ||
+    (/^MANIFEST-\d+$/.test(name) && name !== firstManifest)
+  )
 }

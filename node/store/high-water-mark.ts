@@ -9,12 +9,11 @@ import { fromHex, sameBytes, sha256Hex, toHex } from '../../protocol/base/crypto
 import { decode, encode } from '../../protocol/base/encoding.ts'
 import { frontierAt, root } from '../../protocol/base/merkle.ts'
 import { hash, hex, integer, record, shaped, text } from '../../protocol/base/shape.ts'
-import type { LedgerHead } from '../../protocol/rules/ledger/tables.ts'
-import { nodeKey } from '../../protocol/rules/ledger/tables.ts'
 import { logOrigin } from '../../protocol/rules/ledger/statement.ts'
+import { nodeKey, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
+import { syncDirectory, writeSynced } from '../system/files.ts'
 import type { Store } from './level.ts'
 import { StoreError, storeError } from './store-error.ts'
-import { syncDirectory, writeSynced } from '../system/files.ts'
 
 /** In the data directory, beside the database. */
 export const markName = 'ledger.mark'
@@ -63,9 +62,12 @@ export function raiseMarkTo(path: string, mark: Mark): void {
   const before = readMark(path)
   if (before?.origin === mark.origin && before.size >= mark.size) {
     if (before.size === mark.size && before.root === mark.root) return
-    throw new StoreError('QUARANTINE', `the mark ${path} says that ${before.size} entries of `
-      + `${mark.origin} with root ${before.root} were shown to others, the database has `
-      + `${mark.size} with root ${mark.root}`)
+    throw new StoreError(
+      'QUARANTINE',
+      `the mark ${path} says that ${before.size} entries of ` +
+        `${mark.origin} with root ${before.root} were shown to others, the database has ` +
+        `${mark.size} with root ${mark.root}`,
+    )
   }
   raiseMark(path, mark)
 }
@@ -82,8 +84,11 @@ export function readMark(path: string): Mark | undefined {
   const value = decode(content, { bytesMax: markBytesMax })
   const found = value.ok ? shaped(markShape, value.value) : value
   if (!found.ok || found.value.check !== checkOf(found.value)) {
-    throw new StoreError('CORRUPT', `the high-water mark ${path} is damaged; ask the peers how far `
-      + 'they have seen this log before going on')
+    throw new StoreError(
+      'CORRUPT',
+      `the high-water mark ${path} is damaged; ask the peers how far ` +
+        'they have seen this log before going on',
+    )
   }
   const { origin, size, root: rootHash } = found.value
   return { origin, size, root: rootHash }
@@ -94,17 +99,23 @@ export function readMark(path: string): Mark | undefined {
  * shown.
  */
 export async function checkMark(
-  path: string, store: Pick<Store, 'get'>, head: LedgerHead | undefined,
+  path: string,
+  store: Pick<Store, 'get'>,
+  head: LedgerHead | undefined,
 ): Promise<void> {
   const mark = readMark(path)
   if (!mark) return
-  const quarantine = (what: string): StoreError => new StoreError('QUARANTINE', `${what}. The `
-    + 'database was restored from a backup or has lost writes. Going on would contradict what '
-    + 'peers have seen, so this log stays closed. Keep a copy of the directory as it is. If the '
-    + 'newest copy of db/ can still be had, put that back; otherwise begin a new epoch with what '
-    + 'there is: gridnode ledger recover')
-  const shown = `the mark ${path} says that ${mark.size} entries of ${mark.origin} were shown to `
-    + 'others'
+  const quarantine = (what: string): StoreError =>
+    new StoreError(
+      'QUARANTINE',
+      `${what}. The ` +
+        'database was restored from a backup or has lost writes. Going on would contradict what ' +
+        'peers have seen, so this log stays closed. Keep a copy of the directory as it is. If the ' +
+        'newest copy of db/ can still be had, put that back; otherwise begin a new epoch with what ' +
+        'there is: gridnode ledger recover',
+    )
+  const shown =
+    `the mark ${path} says that ${mark.size} entries of ${mark.origin} were shown to ` + 'others'
   if (!head) throw quarantine(`${shown}, but the database has no ledger`)
   if (markOf(head).origin !== mark.origin) {
     throw quarantine(`${shown}, but the database holds ${markOf(head).origin}`)

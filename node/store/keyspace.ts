@@ -3,16 +3,37 @@
 // for the store itself.
 
 import { assert } from '../../protocol/base/assert.ts'
-import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import { coldTables, volatileTables } from '../../protocol/machine/model/tables.ts'
+import { coldTables, volatileTables, type CoreTables } from '../../protocol/machine/model/tables.ts'
 
 type Volatile =
-  'links' | 'offers' | 'capacity' | 'offerState' | 'addresses' | 'counters' | 'ownHeads'
-  | 'evidenceSent' | 'headsOwed' | 'begun'
-  | 'heardPeers' | 'histories' | 'receiptsOwed' | 'queueUse' | 'spending' | 'roster' | 'exchanged'
-  | 'liveTranches' | 'unreached' | 'callsWaiting' | 'submitRefusals'
-  | 'answeredCalls' | 'openQuestions' | 'offerFactor' | 'quotes'
-  | 'ownFigures' | 'tariffsByRates' | 'tariffsAsked'
+  | 'links'
+  | 'offers'
+  | 'capacity'
+  | 'offerState'
+  | 'addresses'
+  | 'counters'
+  | 'ownHeads'
+  | 'evidenceSent'
+  | 'headsOwed'
+  | 'begun'
+  | 'heardPeers'
+  | 'histories'
+  | 'receiptsOwed'
+  | 'queueUse'
+  | 'spending'
+  | 'roster'
+  | 'exchanged'
+  | 'liveTranches'
+  | 'unreached'
+  | 'callsWaiting'
+  | 'submitRefusals'
+  | 'answeredCalls'
+  | 'openQuestions'
+  | 'offerFactor'
+  | 'quotes'
+  | 'ownFigures'
+  | 'tariffsByRates'
+  | 'tariffsAsked'
 type StoredTable = Exclude<keyof CoreTables, Volatile>
 
 /** The store's own records: the version of the layout and the marks of commits. */
@@ -120,8 +141,9 @@ export function isStored(table: string): boolean {
 }
 
 /** Tables that are kept in memory while the node runs. */
-export const hotStoredTables: readonly string[] =
-  storedTables.filter((table) => !coldTables.has(table))
+export const hotStoredTables: readonly string[] = storedTables.filter(
+  (table) => !coldTables.has(table),
+)
 
 export function isHot(table: string): boolean {
   return !coldTables.has(table)
@@ -137,7 +159,7 @@ export function storedKey(namespace: number, key: string): string {
 }
 
 /** All keys of a namespace: from `first` on and before `end`. */
-export function boundsOf(namespace: number): { readonly first: string, readonly end: string } {
+export function boundsOf(namespace: number): { readonly first: string; readonly end: string } {
   const prefix = prefixOf(namespace)
   return { first: `${prefix}:`, end: `${prefix};` }
 }

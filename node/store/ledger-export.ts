@@ -6,19 +6,18 @@
 
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import type { KeyPair } from '../../protocol/base/crypto.ts'
-import { sameBytes } from '../../protocol/base/crypto.ts'
 import { formatCheckpoint, parseCheckpoint } from '../../protocol/base/checkpoint.ts'
+import { sameBytes, type KeyPair } from '../../protocol/base/crypto.ts'
 import { frontierAt, root } from '../../protocol/base/merkle.ts'
 import { headBounds, parseNote, signNote, verifyNote } from '../../protocol/base/note.ts'
 import { tilePath, tilesFor, tileWidth } from '../../protocol/base/tiles.ts'
-import type { LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { logOrigin } from '../../protocol/rules/ledger/statement.ts'
+import type { LedgerHead } from '../../protocol/rules/ledger/tables.ts'
+import { syncDirectory, writeSynced } from '../system/files.ts'
 import type { Store } from './level.ts'
 import { prunedBelow, readTile, withNodes } from './log-tiles.ts'
 import type { SnapshotFiles } from './snapshot-files.ts'
 import { StoreError, storeError } from './store-error.ts'
-import { syncDirectory, writeSynced } from '../system/files.ts'
 
 export interface Exported {
   readonly origin: string
@@ -29,12 +28,12 @@ export interface Exported {
 
 export interface ExportOptions {
   /** The head to write and its signed checkpoint; by default the newest, signed with the key. */
-  readonly signed?: { readonly head: LedgerHead, readonly note: string }
+  readonly signed?: { readonly head: LedgerHead; readonly note: string }
   readonly signal?: AbortSignal
   /** Texts of snapshots of this log. */
   readonly snapshots?: Pick<SnapshotFiles, 'sizes' | 'read'>
   /** Called after each file. */
-  readonly onFile?: (done: { readonly files: number, readonly of: number }) => void
+  readonly onFile?: (done: { readonly files: number; readonly of: number }) => void
 }
 
 interface Job {
@@ -63,8 +62,8 @@ export async function exportLedger(
   options: ExportOptions = {},
 ): Promise<Exported> {
   const target = resolve(directory)
-  const head = options.signed?.head
-    ?? await store.get('ledgerHead', 'head') as LedgerHead | undefined
+  const head =
+    options.signed?.head ?? ((await store.get('ledgerHead', 'head')) as LedgerHead | undefined)
   if (!head) throw new StoreError('EXPORT_REFUSED', 'there is no ledger yet: nothing to export')
   const origin = logOrigin(head.site, head.federation, head.epoch)
   const note = options.signed?.note ?? signHead(head, { origin, logKey })
@@ -80,7 +79,7 @@ export async function exportLedger(
 
 function signHead(
   { frontier }: LedgerHead,
-  { origin, logKey }: { readonly origin: string, readonly logKey: KeyPair },
+  { origin, logKey }: { readonly origin: string; readonly logKey: KeyPair },
 ): string {
   const text = formatCheckpoint({ origin, size: frontier.size, rootHash: root(frontier) })
   return signNote(text, { name: origin, key: logKey })
@@ -116,11 +115,17 @@ async function goOn(job: Job, directory: string, publicKey: Uint8Array): Promise
 
 /** How many entries the export in `directory` has; refused unless it is one of this very log. */
 async function sizeThere(
-  { store, origin, head }: Job, directory: string, publicKey: Uint8Array,
+  { store, origin, head }: Job,
+  directory: string,
+  publicKey: Uint8Array,
 ): Promise<number> {
-  const refused = (what: string): StoreError => new StoreError('EXPORT_REFUSED', `${directory} `
-    + `exists already and ${what}; name a directory that does not exist, or that holds an export `
-    + `of ${origin}`)
+  const refused = (what: string): StoreError =>
+    new StoreError(
+      'EXPORT_REFUSED',
+      `${directory} ` +
+        `exists already and ${what}; name a directory that does not exist, or that holds an export ` +
+        `of ${origin}`,
+    )
   const path = join(directory, checkpointName)
   if (!existsSync(path)) throw refused('holds no checkpoint')
   if (statSync(path).size > headBounds.bytesMax) throw refused('its checkpoint cannot be read')
@@ -142,7 +147,9 @@ async function sizeThere(
 
 /** What a log of `from` entries lacks, and the checkpoint after everything else. */
 async function writeFiles(
-  { store, origin, head, note, options }: Job, directory: string, from: number,
+  { store, origin, head, note, options }: Job,
+  directory: string,
+  from: number,
 ): Promise<Exported> {
   const { size } = head.frontier
   const tiles = tilesFor({ from, size })

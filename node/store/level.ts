@@ -9,18 +9,23 @@
 // lost end. (Cold records are the ledger's, whose tree finds what is missing.)
 
 import { Level } from 'level'
-import type { Tables, Write } from '../../protocol/base/tables.ts'
 import { integer, record, shaped } from '../../protocol/base/shape.ts'
-import type { CommitCount } from './commit-count.ts'
-import { commitCountPath, openCommitCount } from './commit-count.ts'
-import type { KeptFiles } from './database-files.ts'
-import { findDatabase, keepFiles } from './database-files.ts'
+import type { Tables, Write } from '../../protocol/base/tables.ts'
+import { syncDirectory } from '../system/files.ts'
+import { commitCountPath, openCommitCount, type CommitCount } from './commit-count.ts'
+import { findDatabase, keepFiles, type KeptFiles } from './database-files.ts'
 import {
-  boundsOf, hotStoredTables, innerKey, isHot, isStored, namespaceOf, ownNamespace, storedKey,
+  boundsOf,
+  hotStoredTables,
+  innerKey,
+  isHot,
+  isStored,
+  namespaceOf,
+  ownNamespace,
+  storedKey,
 } from './keyspace.ts'
 import { checksumOf, openRecord, sealRecord } from './sealed-record.ts'
 import { StoreError, storeError } from './store-error.ts'
-import { syncDirectory } from '../system/files.ts'
 
 export interface Store {
   /** Every stored record but those of the cold tables. */
@@ -64,7 +69,9 @@ export async function openStore(directory: string, options: OpenOptions = {}): P
     const isThere = findDatabase(directory)
     kept = isThere ? keepFiles(directory) : undefined
     database = new Level(directory, {
-      keyEncoding: 'utf8', valueEncoding: 'utf8', createIfMissing: !isThere,
+      keyEncoding: 'utf8',
+      valueEncoding: 'utf8',
+      createIfMissing: !isThere,
     })
     await database.open()
     await checkVersion(database)
@@ -86,17 +93,20 @@ export async function openStore(directory: string, options: OpenOptions = {}): P
 
 function requireCommits(directory: string, found: number, counted: number): void {
   if (found >= counted) return
-  throw new StoreError('QUARANTINE', `${commitCountPath(directory)} says that ${counted} commits `
-    + `were made, but the database has only ${found}. It was restored from a backup or has lost `
-    + 'writes. Going on would contradict what peers have seen, so it stays closed. Keep a copy '
-    + 'of the directory as it is. If the newest copy of db/ can still be had, put that back; '
-    + 'otherwise begin a new epoch with what there is: gridnode ledger recover')
+  throw new StoreError(
+    'QUARANTINE',
+    `${commitCountPath(directory)} says that ${counted} commits ` +
+      `were made, but the database has only ${found}. It was restored from a backup or has lost ` +
+      'writes. Going on would contradict what peers have seen, so it stays closed. Keep a copy ' +
+      'of the directory as it is. If the newest copy of db/ can still be had, put that back; ' +
+      'otherwise begin a new epoch with what there is: gridnode ledger recover',
+  )
 }
 
 function storeOn(
   database: Level,
   directory: string,
-  { found, commits }: { readonly found: Survey, readonly commits: CommitCount },
+  { found, commits }: { readonly found: Survey; readonly commits: CommitCount },
 ): Store {
   const { checks } = found
   let { sequence, count, sum } = found.mark
@@ -114,9 +124,11 @@ function storeOn(
       if (!isStored(table)) continue
       const stored = storedKey(namespaceOf(table), key)
       const sealed = value === undefined ? undefined : sealRecord(stored, value)
-      batch.push(sealed === undefined
-        ? { type: 'del', key: stored }
-        : { type: 'put', key: stored, value: sealed })
+      batch.push(
+        sealed === undefined
+          ? { type: 'del', key: stored }
+          : { type: 'put', key: stored, value: sealed },
+      )
       if (isHot(table)) note(stored, sealed === undefined ? undefined : checksumOf(sealed))
     }
     sequence += 1
@@ -138,9 +150,11 @@ function storeOn(
       return tables
     },
     commit(writes) {
-      tail = tail.then(() => write(writes)).catch((error: unknown) => {
-        throw storeError(error, `writing to the database ${directory}`)
-      })
+      tail = tail
+        .then(() => write(writes))
+        .catch((error: unknown) => {
+          throw storeError(error, `writing to the database ${directory}`)
+        })
       return tail
     },
     async get(table, key) {
@@ -174,7 +188,9 @@ function storeOn(
 /** An iterator sees the database as it was when it was made. */
 async function copyAll(database: Level, directory: string): Promise<Copied> {
   const copy = new Level(directory, {
-    keyEncoding: 'utf8', valueEncoding: 'utf8', errorIfExists: true,
+    keyEncoding: 'utf8',
+    valueEncoding: 'utf8',
+    errorIfExists: true,
   })
   await copy.open()
   const iterator = database.iterator()
@@ -200,11 +216,13 @@ async function copyAll(database: Level, directory: string): Promise<Copied> {
 }
 
 type Operation =
-  | { readonly type: 'put', readonly key: string, readonly value: string }
-  | { readonly type: 'del', readonly key: string }
+  | { readonly type: 'put'; readonly key: string; readonly value: string }
+  | { readonly type: 'del'; readonly key: string }
 
 async function* recordsIn(
-  database: Level, first: string, end: string,
+  database: Level,
+  first: string,
+  end: string,
 ): AsyncIterable<readonly [string, unknown]> {
   try {
     for await (const [key, value] of database.iterator({ gte: first, lt: end })) {
@@ -219,16 +237,22 @@ async function checkVersion(database: Level): Promise<void> {
   const stored = await database.get(versionKey)
   if (stored === undefined) {
     for await (const key of database.keys({ limit: 1 })) {
-      throw new StoreError('CORRUPT', `it has records (${key.slice(0, 40)}) but no version: `
-        + 'damaged, or not a database of gridnode')
+      throw new StoreError(
+        'CORRUPT',
+        `it has records (${key.slice(0, 40)}) but no version: ` +
+          'damaged, or not a database of gridnode',
+      )
     }
     await database.put(versionKey, sealRecord(versionKey, layoutVersion), { sync: true })
     return
   }
   const version = openRecord(versionKey, stored)
   if (version !== layoutVersion) {
-    throw new StoreError('VERSION', `its layout has version ${String(version)}, this gridnode `
-      + `reads version ${layoutVersion}; use the gridnode that wrote it`)
+    throw new StoreError(
+      'VERSION',
+      `its layout has version ${String(version)}, this gridnode ` +
+        `reads version ${layoutVersion}; use the gridnode that wrote it`,
+    )
   }
 }
 
@@ -264,8 +288,10 @@ async function survey(database: Level, directory: string): Promise<Survey> {
     }
   }
   if (checks.size !== mark.count || sum !== mark.sum) {
-    throw lost(directory,
-      `commit ${mark.sequence} left ${mark.count} records, ${checks.size} are there`)
+    throw lost(
+      directory,
+      `commit ${mark.sequence} left ${mark.count} records, ${checks.size} are there`,
+    )
   }
   return { mark, checks }
 }
@@ -286,8 +312,11 @@ async function lastMark(database: Level, directory: string): Promise<Mark> {
 }
 
 function lost(directory: string, what: string): StoreError {
-  return new StoreError('CORRUPT', `the database ${directory} has lost records (${what}); check `
-    + 'the disk, keep a copy of the directory, and do not go on with it')
+  return new StoreError(
+    'CORRUPT',
+    `the database ${directory} has lost records (${what}); check ` +
+      'the disk, keep a copy of the directory, and do not go on with it',
+  )
 }
 
 const markPrefix = 'commit/'

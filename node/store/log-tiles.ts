@@ -4,10 +4,9 @@
 
 import { assert } from '../../protocol/base/assert.ts'
 import type { NodeAt } from '../../protocol/base/merkle.ts'
-import type { Tile } from '../../protocol/base/tiles.ts'
-import { encodeBundle, encodeTile, tileWidth } from '../../protocol/base/tiles.ts'
-import { entryKey, nodeKey } from '../../protocol/rules/ledger/tables.ts'
+import { encodeBundle, encodeTile, tileWidth, type Tile } from '../../protocol/base/tiles.ts'
 import type { PrunedRecord } from '../../protocol/machine/model/log-records.ts'
+import { entryKey, nodeKey } from '../../protocol/rules/ledger/tables.ts'
 import type { Store } from './level.ts'
 import { StoreError } from './store-error.ts'
 
@@ -23,7 +22,7 @@ export function readTile(store: Reading, tile: Tile): Promise<Uint8Array | undef
 
 /** The entries below this index were pruned, or are being pruned. */
 export async function prunedBelow(store: Pick<Store, 'get'>): Promise<number> {
-  const pruned = await store.get('pruned', 'own') as PrunedRecord | undefined
+  const pruned = (await store.get('pruned', 'own')) as PrunedRecord | undefined
   return pruned?.below ?? 0
 }
 
@@ -36,14 +35,16 @@ async function readBundle(store: Reading, tile: Tile): Promise<Uint8Array | unde
     entries.push(Buffer.from(note))
   }
   if (entries.length < tile.width) {
-    if (first + tile.width <= await prunedBelow(store)) return undefined
+    if (first + tile.width <= (await prunedBelow(store))) return undefined
     throw missing(`entry ${first + entries.length}`)
   }
   return encodeBundle(entries)
 }
 
 async function readHashTile(
-  store: Pick<Store, 'range'>, tile: Tile, tileLevel: number,
+  store: Pick<Store, 'range'>,
+  tile: Tile,
+  tileLevel: number,
 ): Promise<Uint8Array> {
   const level = tileLevel * 8
   const first = tile.index * tileWidth
@@ -62,7 +63,8 @@ async function readHashTile(
  * same nodes both times. A proof asks for some hundred at most.
  */
 export async function withNodes<T>(
-  store: Pick<Reading, 'get'>, work: (nodeAt: NodeAt) => T,
+  store: Pick<Reading, 'get'>,
+  work: (nodeAt: NodeAt) => T,
 ): Promise<T> {
   const wanted = new Set<string>()
   work((level, index) => {

@@ -16,9 +16,12 @@ export function sealRecord(storedKey: string, value: unknown): string {
 export function openRecord(storedKey: string, stored: string): unknown {
   const text = stored.slice(checksumDigits)
   if (stored.slice(0, checksumDigits) !== checksum(storedKey, text)) {
-    throw new StoreError('CORRUPT', `the stored record ${printable(storedKey)} is damaged: its `
-      + 'checksum does not fit; check the disk, keep a copy of the directory, and do not go on '
-      + 'with it')
+    throw new StoreError(
+      'CORRUPT',
+      `the stored record ${printable(storedKey)} is damaged: its ` +
+        'checksum does not fit; check the disk, keep a copy of the directory, and do not go on ' +
+        'with it',
+    )
   }
   return unpack(text)
 }
@@ -29,7 +32,9 @@ export function checksumOf(stored: string): number {
 }
 
 function checksum(storedKey: string, text: string): string {
-  return crc32(text, crc32(`${storedKey}\n`)).toString(16).padStart(checksumDigits, '0')
+  return crc32(text, crc32(`${storedKey}\n`))
+    .toString(16)
+    .padStart(checksumDigits, '0')
 }
 
 function printable(key: string): string {

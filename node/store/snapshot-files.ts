@@ -2,7 +2,7 @@
 // directory. Invariants: a file under its name is whole. Its text is compared with the log when it
 // is read.
 
-import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { syncDirectory, writeSynced } from '../system/files.ts'
 
@@ -21,7 +21,9 @@ const filesMax = 4
 export function openSnapshotFiles(directory: string): SnapshotFiles {
   const sizes = (): number[] => {
     if (!existsSync(directory)) return []
-    return readdirSync(directory).filter((name) => /^(0|[1-9][0-9]{0,15})$/.test(name)).map(Number)
+    return readdirSync(directory)
+      .filter((name) => /^(0|[1-9][0-9]{0,15})$/.test(name))
+      .map(Number)
       .sort((a, b) => a - b)
   }
   return {

@@ -28,33 +28,54 @@ export class StoreError extends Failure<StoreCode> {
 export function storeError(error: unknown, doing: string): StoreError {
   if (error instanceof StoreError) return error
   const codes = chainOf(error).map(({ code }) => code)
-  const texts = chainOf(error).map(({ message }) => message).join(': ')
+  const texts = chainOf(error)
+    .map(({ message }) => message)
+    .join(': ')
   // LevelDB has one code for every failure to lock, and gives errno only as text.
   const lacksLocks = /not implemented|not supported|no locks available/i.test(texts)
   if (codes.includes('LEVEL_LOCKED') && lacksLocks) {
-    return new StoreError('STORE_FAILED', `${doing}: ${texts}; the data directory needs a file `
-      + 'system with POSIX locks (on Lustre, the mount option flock)', error)
+    return new StoreError(
+      'STORE_FAILED',
+      `${doing}: ${texts}; the data directory needs a file ` +
+        'system with POSIX locks (on Lustre, the mount option flock)',
+      error,
+    )
   }
   if (codes.includes('LEVEL_LOCKED')) {
-    return new StoreError('LOCKED', `${doing}: another gridnode has it open; stop that one first, `
-      + 'or start this one with a data directory of its own', error)
+    return new StoreError(
+      'LOCKED',
+      `${doing}: another gridnode has it open; stop that one first, ` +
+        'or start this one with a data directory of its own',
+      error,
+    )
   }
-  if (codes.includes('ENOSPC') || codes.includes('EDQUOT')
-    || /no space left|quota exceeded/i.test(texts)) {
-    return new StoreError('DISK_FULL', `${doing}: the disk is full; make room and start again, `
-      + 'nothing that was acknowledged is lost', error)
+  if (
+    codes.includes('ENOSPC') ||
+    codes.includes('EDQUOT') ||
+    /no space left|quota exceeded/i.test(texts)
+  ) {
+    return new StoreError(
+      'DISK_FULL',
+      `${doing}: the disk is full; make room and start again, ` +
+        'nothing that was acknowledged is lost',
+      error,
+    )
   }
   // An empty table cannot be mapped into memory.
   const isEmptyTable = /\.(ldb|sst): Invalid argument/.test(texts)
   if (codes.includes('LEVEL_CORRUPTION') || /corruption/i.test(texts) || isEmptyTable) {
-    return new StoreError('CORRUPT', `${doing}: the database is damaged (${texts}); check the `
-      + 'disk, keep a copy of the directory, and do not go on with this one', error)
+    return new StoreError(
+      'CORRUPT',
+      `${doing}: the database is damaged (${texts}); check the ` +
+        'disk, keep a copy of the directory, and do not go on with this one',
+      error,
+    )
   }
   return new StoreError('STORE_FAILED', `${doing}: ${texts}`, error)
 }
 
-function chainOf(error: unknown): { readonly code: string, readonly message: string }[] {
-  const chain: { code: string, message: string }[] = []
+function chainOf(error: unknown): { readonly code: string; readonly message: string }[] {
+  const chain: { code: string; message: string }[] = []
   for (let at = error; at instanceof Error && chain.length < 8; at = at.cause) {
     chain.push({ code: codeOf(at), message: at.message })
   }

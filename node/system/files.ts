@@ -3,7 +3,15 @@
 // disk when the call returns.
 
 import {
-  closeSync, fchmodSync, fsyncSync, linkSync, openSync, renameSync, rmSync, unlinkSync, writeSync,
+  closeSync,
+  fchmodSync,
+  fsyncSync,
+  linkSync,
+  openSync,
+  renameSync,
+  rmSync,
+  unlinkSync,
+  writeSync,
 } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { toHex } from '../../protocol/base/crypto.ts'
@@ -60,7 +68,7 @@ function place(path: string, text: string, mode: number, put: (draft: string) =>
 export function writeSynced(
   path: string,
   bytes: Uint8Array,
-  { flag, mode }: { readonly flag: 'w' | 'wx', readonly mode: number },
+  { flag, mode }: { readonly flag: 'w' | 'wx'; readonly mode: number },
 ): void {
   const file = openSync(path, flag, mode)
   try {

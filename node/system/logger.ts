@@ -160,12 +160,14 @@ function plain(value: unknown, concealed: readonly string[], depth: number): unk
   if (value instanceof Error) return plainError(value, inner)
   if (Array.isArray(value)) return value.slice(0, membersMax).map(inner)
   if (value instanceof Set) return [...value].slice(0, membersMax).map(inner)
-  const entries = value instanceof Map
-    ? [...value].map(([key, one]) => [String(key), one] as const)
-    : Object.entries(value)
+  const entries =
+    value instanceof Map
+      ? [...value].map(([key, one]) => [String(key), one] as const)
+      : Object.entries(value)
   return Object.fromEntries(
-    entries.slice(0, membersMax).map(([key, one]) =>
-      [key, secretName.test(key) ? '[secret]' : inner(one)]),
+    entries
+      .slice(0, membersMax)
+      .map(([key, one]) => [key, secretName.test(key) ? '[secret]' : inner(one)]),
   )
 }
 
@@ -176,7 +178,13 @@ function plainError(error: Error, inner: (value: unknown) => unknown): Fields {
     ...(code === undefined ? {} : { code: inner(code) }),
     ...(error.cause === undefined ? {} : { cause: inner(error.cause) }),
     // Where it happened; the message is not repeated.
-    at: inner(error.stack?.split('\n').slice(1, 6).map((line) => line.trim()).join(' < ') ?? ''),
+    at: inner(
+      error.stack
+        ?.split('\n')
+        .slice(1, 6)
+        .map((line) => line.trim())
+        .join(' < ') ?? '',
+    ),
   }
 }
 

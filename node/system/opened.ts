@@ -30,11 +30,12 @@ export interface Phase {
 
 /** Runs `open`. If it throws, closes everything that it has added to `opened` and rethrows. */
 export async function openPhase<T extends object>(
-  logger: Logger, open: (opened: Opened) => Promise<T>,
+  logger: Logger,
+  open: (opened: Opened) => Promise<T>,
 ): Promise<T & Phase> {
   const opened = new Opened()
   try {
-    return { ...await open(opened), close: () => opened.close(logger) }
+    return { ...(await open(opened)), close: () => opened.close(logger) }
   } catch (error) {
     await opened.close(logger)
     throw error

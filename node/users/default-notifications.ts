@@ -1,12 +1,14 @@
 // Of what a person wants to be told for all jobs, and at which address. A job that says something
 // else has its way.
 
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { refuse } from '../../protocol/base/outcome.ts'
-import type { NoticeConstraints } from '../../protocol/rules/jobs/constraints.ts'
-import { everyNoticeKind, mailAddresses } from '../../protocol/rules/jobs/constraints.ts'
-import { choicesOf, choose } from './preferences.ts'
+import { refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import {
+  everyNoticeKind,
+  mailAddresses,
+  type NoticeConstraints,
+} from '../../protocol/rules/jobs/constraints.ts'
 import { mailRuleText, recipientsOf } from '../config/mail-recipients.ts'
+import { choicesOf, choose } from './preferences.ts'
 
 /** Among a person's choices: the kinds with commas between them, a blank, the address. */
 const name = 'notices'
@@ -19,7 +21,9 @@ export function usualNotices(directory: string, user: string): NoticeConstraints
 
 /** @param domains to which the site sends mail */
 export function constraintNotices(
-  directory: string, user: string, { notify = [], notify_to: to = '' }: NoticeConstraints,
+  directory: string,
+  user: string,
+  { notify = [], notify_to: to = '' }: NoticeConstraints,
   domains: readonly string[],
 ): Outcome<void, string> {
   if (recipientsOf({ user, to }, domains).rejected.length > 0) return refuse(mailRuleText(domains))

@@ -16,7 +16,7 @@ export interface Groups {
 }
 
 export function openGroups(): Groups {
-  const cache = new Map<string, { readonly groups: readonly string[], untilMs: number }>()
+  const cache = new Map<string, { readonly groups: readonly string[]; untilMs: number }>()
   return {
     async of(login) {
       const last = cache.get(login)

@@ -5,26 +5,29 @@ import type { Tables } from '../../protocol/base/tables.ts'
 import { domainLogin } from '../../protocol/rules/jobs/users/login-name.ts'
 import type { User } from '../../protocol/rules/jobs/users/user-note.ts'
 import { viewOf } from '../loop/tables.ts'
-import type { Login } from './login-proof.ts'
-import { accountNamed } from './login-proof.ts'
+import { accountNamed, type Login } from './login-proof.ts'
 
 /** Undefined if the login may use the name that `person` claims. */
 export async function whyNotNamed(
-  tables: Tables, { user: login, account }: Login, { user, key }: User,
+  tables: Tables,
+  { user: login, account }: Login,
+  { user, key }: User,
 ): Promise<string | undefined> {
   if (user === login) return undefined
   const bind = `ask the administrator for gridnode people bind ${user} ${key}`
   const names = domainLogin(login)
   if (!names || (user !== names.short && user !== names.long)) {
-    return `you say that you are ${user}, and this account is ${login}: unset GRIDNODE_USER, or `
-      + bind
+    return (
+      `you say that you are ${user}, and this account is ${login}: unset GRIDNODE_USER, or ` + bind
+    )
   }
   const fix = user === names.short ? `set GRIDNODE_USER=${names.long}` : bind
-  if ((await accountNamed(user) ?? account) !== account) {
+  if (((await accountNamed(user)) ?? account) !== account) {
     return `the name ${user} belongs to another account of this machine; ${fix}`
   }
   const domain = user === names.short ? shortNamesDomain(tables) : undefined
-  return (domain ?? names.domain) === names.domain ? undefined
+  return (domain ?? names.domain) === names.domain
+    ? undefined
     : `names without a domain are for logins of ${domain} at this site; ${fix}`
 }
 

@@ -5,12 +5,20 @@
 // Invariant: a file counts only if nobody but its owner could have written what it says.
 
 import {
-  closeSync, constants, existsSync, fstatSync, lstatSync, openSync, readdirSync, readSync,
-  rmdirSync, rmSync, unlinkSync,
+  closeSync,
+  constants,
+  existsSync,
+  fstatSync,
+  lstatSync,
+  openSync,
+  readdirSync,
+  readSync,
+  rmdirSync,
+  rmSync,
+  unlinkSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 
@@ -37,9 +45,11 @@ export async function loginBehind(path: string): Promise<Outcome<Login, string>>
   const user = passwd.stdout.split(':')[0] ?? ''
   // 65534 stands for owners that the system does not show.
   if (passwd.code !== 0 || user === '' || account === 65_534) {
-    return refuse(`the file belongs to account ${account}, which has no name here: this disk hides `
-      + 'owners. Use an SSH key (gridnode account claim @SITE --ssh FILE), or ask the '
-      + 'administrator for gridnode people bind')
+    return refuse(
+      `the file belongs to account ${account}, which has no name here: this disk hides ` +
+        'owners. Use an SSH key (gridnode account claim @SITE --ssh FILE), or ask the ' +
+        'administrator for gridnode people bind',
+    )
   }
   return ok({ user, account, text })
 }
@@ -58,24 +68,27 @@ export async function accountNamed(login: string): Promise<number | undefined> {
  * @returns the names of some entries that remain
  */
 export function removeStrayFiles(
-  directory: string, isPending: (name: string) => boolean,
+  directory: string,
+  isPending: (name: string) => boolean,
 ): string[] {
   const names = existsSync(directory) ? readdirSync(directory) : []
-  return names.filter((name) => {
-    const path = join(directory, name)
-    try {
-      const found = lstatSync(path)
-      if (isPending(name) && (found.isDirectory() || found.size <= bytesMax)) return false
-      if (found.isDirectory()) rmdirSync(path)
-      else unlinkSync(path)
-      return false
-    } catch (error) {
-      return codeOf(error) !== 'ENOENT'
-    }
-  }).slice(0, 10)
+  return names
+    .filter((name) => {
+      const path = join(directory, name)
+      try {
+        const found = lstatSync(path)
+        if (isPending(name) && (found.isDirectory() || found.size <= bytesMax)) return false
+        if (found.isDirectory()) rmdirSync(path)
+        else unlinkSync(path)
+        return false
+      } catch (error) {
+        return codeOf(error) !== 'ENOENT'
+      }
+    })
+    .slice(0, 10)
 }
 
-function readProof(path: string): Outcome<{ account: number, text: string }, string> {
+function readProof(path: string): Outcome<{ account: number; text: string }, string> {
   let file: number
   try {
     // A link is not followed, and a pipe is not waited for.
@@ -88,13 +101,20 @@ function readProof(path: string): Outcome<{ account: number, text: string }, str
     const found = fstatSync(file)
     const { nlink, uid, mode, size } = found
     // Whoever else may write to it could have linked or moved it here.
-    const wrong = !found.isFile() ? 'something else'
-      : nlink > 1 ? 'one with another name beside this'
-      : (mode & 0o022) !== 0 ? `mode ${(mode & 0o777).toString(8)}`
-      : size > bytesMax ? `${size} bytes` : undefined
+    const wrong = !found.isFile()
+      ? 'something else'
+      : nlink > 1
+        ? 'one with another name beside this'
+        : (mode & 0o022) !== 0
+          ? `mode ${(mode & 0o777).toString(8)}`
+          : size > bytesMax
+            ? `${size} bytes`
+            : undefined
     if (wrong !== undefined) {
-      return refuse(`${path}: expected a plain file of at most ${bytesMax} bytes that only its `
-        + `owner can write to, got ${wrong}`)
+      return refuse(
+        `${path}: expected a plain file of at most ${bytesMax} bytes that only its ` +
+          `owner can write to, got ${wrong}`,
+      )
     }
     const bytes = Buffer.alloc(bytesMax)
     return ok({ account: uid, text: bytes.toString('utf8', 0, readSync(file, bytes)) })

@@ -6,24 +6,21 @@
 
 import { fromHex, sha256Hex, toHex, verify } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok } from '../../protocol/base/outcome.ts'
+import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { formatDuration } from '../../protocol/base/units.ts'
 import { readLogin } from '../../protocol/rules/jobs/users/login.ts'
-import type { Session } from '../../protocol/rules/jobs/users/session-text.ts'
-import { sessionText } from '../../protocol/rules/jobs/users/session-text.ts'
+import { sessionText, type Session } from '../../protocol/rules/jobs/users/session-text.ts'
 import type { ConsoleConfig } from '../config/console.ts'
 import type { LoginResponse, SessionResponse, TicketResponse } from '../http/api/console.ts'
 import type { Viewer } from '../http/caller.ts'
-import type { ApiRefusal, Reply } from '../http/refusal.ts'
-import { refused } from '../http/refusal.ts'
+import { refused, type ApiRefusal, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
+import { refusalOf } from '../loop/refusals.ts'
 import { get } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import { clock as systemClock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
 import type { Users } from './users.ts'
-import { refusalOf } from '../loop/refusals.ts'
 
 const minuteMs = 60_000
 const codeMs = 5 * minuteMs
@@ -65,7 +62,8 @@ export interface Logins extends Pick<ConsoleConfig, 'others'> {
   ticket(path: string, viewer: Viewer): Reply<TicketResponse>
   /** `isResumed`: continues a download of results that this ticket began within a day. */
   useTicket(
-    ticket: string, isResumed?: boolean,
+    ticket: string,
+    isResumed?: boolean,
   ): { readonly path: string; readonly viewer: Viewer } | undefined
 }
 
@@ -79,55 +77,89 @@ interface Code {
 }
 
 export function openLogins({
-  site, loop, watchers, people, url, staySeconds, others, clock = systemClock,
+  site,
+  loop,
+  watchers,
+  people,
+  url,
+  staySeconds,
+  others,
+  clock = systemClock,
 }: LoginParts): Logins {
   const isSafe = url.startsWith('https:')
   const codes = new Map<string, Code>()
   const sessions = new Map<string, { readonly key: string; readonly untilEpochMs: number }>()
   const begun = new Map<string, { path: string; viewer: Viewer; untilEpochMs: number }>()
-  const tickets = new Map<string, {
-    readonly path: string; readonly viewer: Viewer; readonly untilEpochMs: number
-  }>()
+  const tickets = new Map<
+    string,
+    {
+      readonly path: string
+      readonly viewer: Viewer
+      readonly untilEpochMs: number
+    }
+  >()
   /** By a browser's key: the times in its signatures of late, and when a person last used it. */
-  const seen = new Map<string, {
-    readonly signed: readonly number[]; readonly usedEpochMs: number
-  }>()
+  const seen = new Map<
+    string,
+    {
+      readonly signed: readonly number[]
+      readonly usedEpochMs: number
+    }
+  >()
   const isIdle = ({ isAdmin, key }: Viewer): boolean =>
     isAdmin && clock.now() - (seen.get(key)?.usedEpochMs ?? clock.now()) > adminIdleMs
 
   const viewerWith = (key: string): Viewer | undefined => {
     const known = get(loop.tables, 'keys', key)
     const isGood = known?.state === 'good' && (known.untilEpochMs ?? 0) > clock.now()
-    return isGood ? {
-      user: known.user, key, browser: known.about, isAdmin: known.admin === 1, others,
-      ...(known.auditor && { isAuditor: true as const, others: 'none' as const }),
-    } : undefined
+    return isGood
+      ? {
+          user: known.user,
+          key,
+          browser: known.about,
+          isAdmin: known.admin === 1,
+          others,
+          ...(known.auditor && { isAuditor: true as const, others: 'none' as const }),
+        }
+      : undefined
   }
 
   /** Uses the code up, and has the key known as the person's. */
-  const letIn = async (
-    { code, key, about }: Pick<Session, 'code' | 'key' | 'about'>,
-  ): Promise<Outcome<void, ApiRefusal>> => {
+  const letIn = async ({
+    code,
+    key,
+    about,
+  }: Pick<Session, 'code' | 'key' | 'about'>): Promise<Outcome<void, ApiRefusal>> => {
     const found = codes.get(sha256Hex(Buffer.from(code)))
     if (!found || found.untilEpochMs < clock.now()) {
       return refused('no_login', 'this link is too old, or of another site: it works for 5 minutes')
     }
     if (found.used !== undefined) {
-      return refused('no_login', `this link was used ${found.used}. If that was not you: `
-        + 'gridnode account shows the browser\'s key, and gridnode account keys remove ends it')
+      return refused(
+        'no_login',
+        `this link was used ${found.used}. If that was not you: ` +
+          "gridnode account shows the browser's key, and gridnode account keys remove ends it",
+      )
     }
     found.used = `at ${new Date(clock.now()).toISOString().slice(11, 19)} UTC by ${about}`
     const longestMs = found.isAdmin ? adminMs : isSafe ? Infinity : httpMs
     const stay = Math.min((found.auditSeconds ?? staySeconds) * 1_000, longestMs)
-    const answer = await watchers.ask((request) => loop.push({
-      kind: 'keyProven', request, key,
-      proven: {
-        user: found.user, how: 'browser', account: -1, untilEpochMs: clock.now() + stay,
-        about: found.auditSeconds === undefined ? about : `of an auditor, ${about}`,
-        ...(found.isAdmin && { admin: 1 as const }),
-        ...(found.auditSeconds !== undefined && { auditor: 1 as const }),
-      },
-    }))
+    const answer = await watchers.ask((request) =>
+      loop.push({
+        kind: 'keyProven',
+        request,
+        key,
+        proven: {
+          user: found.user,
+          how: 'browser',
+          account: -1,
+          untilEpochMs: clock.now() + stay,
+          about: found.auditSeconds === undefined ? about : `of an auditor, ${about}`,
+          ...(found.isAdmin && { admin: 1 as const }),
+          ...(found.auditSeconds !== undefined && { auditor: 1 as const }),
+        },
+      }),
+    )
     if (answer.kind === 'done') return ok(undefined)
     // The same link may be opened in another browser, or with another key.
     if (answer.kind === 'refused') delete found.used
@@ -145,8 +177,10 @@ export function openLogins({
         return refused('malformed', 'the login is for another site, or older than 5 minutes')
       }
       if ((admin === 1 || audit_s !== undefined) && !isAdmin) {
-        return refused('not_admin', 'only who may open admin.sock sees the pages of the site, and '
-          + 'lets auditors in')
+        return refused(
+          'not_admin',
+          'only who may open admin.sock sees the pages of the site, and ' + 'lets auditors in',
+        )
       }
       const unproven = people.whyUnproven(key, user)
       if (unproven && !isAdmin) return unproven
@@ -155,15 +189,19 @@ export function openLogins({
       if (!bound.ok) return bound
       dropOld(codes, now)
       if (codes.size >= codesMax) return refused('busy', 'too many links at once; try again')
-      const auditSeconds = audit_s === undefined ? undefined
-        : Math.min(audit_s, isSafe ? audit_s : httpMs / 1_000)
+      const auditSeconds =
+        audit_s === undefined ? undefined : Math.min(audit_s, isSafe ? audit_s : httpMs / 1_000)
       codes.set(code, {
-        user, isAdmin: admin === 1 && audit_s === undefined, auditSeconds,
+        user,
+        isAdmin: admin === 1 && audit_s === undefined,
+        auditSeconds,
         untilEpochMs: now + codeMs,
       })
       if (admin === 1 || auditSeconds !== undefined) {
-        const what = auditSeconds === undefined ? 'open --admin'
-          : `open --as auditor --for ${formatDuration(auditSeconds)}`
+        const what =
+          auditSeconds === undefined
+            ? 'open --admin'
+            : `open --as auditor --for ${formatDuration(auditSeconds)}`
         loop.push({ kind: 'acted', who: user, what })
       }
       return ok({ site, url, ...(auditSeconds !== undefined && { auditSeconds }) })
@@ -175,12 +213,12 @@ export function openLogins({
       const text = Buffer.from(sessionText({ site, ...asked }))
       const [publicKey, signed] = [fromHex(key), fromHex(signature)]
       if (!publicKey || !signed || !verify(publicKey, text, signed)) {
-        return refused('bad_signature', 'the browser\'s signature does not fit to its key')
+        return refused('bad_signature', "the browser's signature does not fit to its key")
       }
       const last = seen.get(key)
       const signedBefore = (last?.signed ?? []).filter((one) => now - one < 2 * clockMsMax)
       if (Math.abs(now - at) > clockMsMax || signedBefore.includes(at)) {
-        return refused('no_login', 'the browser\'s signature is too old, or was used before')
+        return refused('no_login', "the browser's signature is too old, or was used before")
       }
       if (signedBefore.length >= signaturesMax) return refused('busy', 'too many; wait a minute')
       if (code !== '') {

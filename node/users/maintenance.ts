@@ -4,8 +4,8 @@
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { clock } from '../system/clock.ts'
 import type { Logger } from '../system/logger.ts'
-import type { Users } from './users.ts'
 import { collectErasedFiles } from './remove-user.ts'
+import type { Users } from './users.ts'
 
 const intervalMs = 60_000
 
@@ -15,12 +15,17 @@ export interface UsersUpkeep {
   stop(): void
 }
 
-export function openUsersUpkeep(
-  { people, chunks, directory, logger }: {
-    readonly people: Users; readonly chunks: ChunkStore; readonly directory: string
-    readonly logger: Logger
-  },
-): UsersUpkeep {
+export function openUsersUpkeep({
+  people,
+  chunks,
+  directory,
+  logger,
+}: {
+  readonly people: Users
+  readonly chunks: ChunkStore
+  readonly directory: string
+  readonly logger: Logger
+}): UsersUpkeep {
   let isStopped = false
   let reported = ''
   const round = async (): Promise<void> => {
@@ -36,7 +41,8 @@ export function openUsersUpkeep(
   const look = (): void => {
     timer.stop()
     if (isStopped) return
-    void round().catch((error: unknown) => logger.warn('cannot recheck the users', { error }))
+    void round()
+      .catch((error: unknown) => logger.warn('cannot recheck the users', { error }))
       .finally(() => {
         timer.stop()
         if (!isStopped) timer = clock.after(intervalMs, look)

@@ -3,8 +3,7 @@
 
 import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import { choicesDirectory } from '../site/backup.ts'
 import { replaceFile } from '../system/files.ts'
 
@@ -26,7 +25,8 @@ export function choicesOf(directory: string, user: string): Choices {
 
 /** An empty value takes the choice back. */
 export function choose(
-  directory: string, user: string,
+  directory: string,
+  user: string,
   { name, value }: { readonly name: string; readonly value: string },
 ): Outcome<void, string> {
   const before = choicesOf(directory, user)

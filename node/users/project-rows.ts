@@ -5,40 +5,49 @@ import { slicesOf } from '../../protocol/machine/home/users/allocations.ts'
 import type { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
 import { monthsOfPeriod } from '../../protocol/rules/jobs/users/allowance.ts'
 import { configuredName, projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
-import type { ProjectRow } from '../http/api/users.ts'
 import type { ProjectHomeRow, ProjectHomesResponse } from '../http/api/relations.ts'
+import type { ProjectRow } from '../http/api/users.ts'
 import { allowanceRow } from './allowance-row.ts'
 
 type Books = Parameters<typeof allowanceFor>[0]
 
 /** Those of the config; `only`: the one of this name. */
 export function projectRows(books: Books, only: string | undefined): readonly ProjectRow[] {
-  const names = [...books.self.people?.projects.keys() ?? []].toSorted()
+  const names = [...(books.self.people?.projects.keys() ?? [])].toSorted()
   const wanted = configuredName(books.self.people, only)
-  return names.filter((name) => only === undefined || name === wanted).map((project) => {
-    const allowance = allowanceRow(books, { user: '', project })
-    const months = periodOf(books, allowance)
-    return { project, ...(allowance && { allowance }), people: spentBy(books, project, months) }
-  })
+  return names
+    .filter((name) => only === undefined || name === wanted)
+    .map((project) => {
+      const allowance = allowanceRow(books, { user: '', project })
+      const months = periodOf(books, allowance)
+      return { project, ...(allowance && { allowance }), people: spentBy(books, project, months) }
+    })
 }
 
 /** [SLICE-5] What each home was granted and has spent: in `month`, or in the present period. */
 export function projectHomes(
-  books: Books, name: string, month: string | undefined,
+  books: Books,
+  name: string,
+  month: string | undefined,
 ): ProjectHomesResponse | undefined {
   const { view, self } = books
   const project = configuredName(self.people, name)
   if (project === undefined) return undefined
-  const months = month === undefined ? periodOf(books, allowanceRow(books, { user: '', project }))
-    : [month]
-  const slices = slicesOf(view, { authority: self.site, project })
-    .filter(({ grantee }) => grantee !== self.site)
+  const months =
+    month === undefined ? periodOf(books, allowanceRow(books, { user: '', project })) : [month]
+  const slices = slicesOf(view, { authority: self.site, project }).filter(
+    ({ grantee }) => grantee !== self.site,
+  )
   const others = [...new Set(slices.map(({ grantee }) => grantee))].toSorted().map((home) => {
     const given = slices.filter(({ grantee }) => grantee === home)
-    const granted = given.filter(({ startsEpochMs }) => months.includes(monthOf(startsEpochMs)))
+    const granted = given
+      .filter(({ startsEpochMs }) => months.includes(monthOf(startsEpochMs)))
       .reduce((sum, { amount }) => sum + amount, 0n)
-    const users = ranked(months.flatMap((one) =>
-      view.get('projectUsage', `${projectKey(project)}/${home}/${one}`)?.users ?? []))
+    const users = ranked(
+      months.flatMap(
+        (one) => view.get('projectUsage', `${projectKey(project)}/${home}/${one}`)?.users ?? [],
+      ),
+    )
     const hasReported = given.some(({ sid }) => view.get('allocationUsage', sid))
     return { home, granted: String(granted), ...(hasReported && { spent: sumOf(users) }), users }
   })
@@ -48,7 +57,8 @@ export function projectHomes(
 }
 
 function periodOf({ now }: Books, allowance: ProjectRow['allowance']): readonly string[] {
-  return allowance?.of !== undefined || !allowance ? [monthOf(now)]
+  return allowance?.of !== undefined || !allowance
+    ? [monthOf(now)]
     : monthsOfPeriod(allowance.period, now)
 }
 
@@ -58,9 +68,11 @@ function sumOf(rows: readonly { readonly spent?: string }[]): string {
 
 /** Who has spent most comes first. */
 function spentBy(
-  { view, self }: Books, project: string, months: readonly string[],
+  { view, self }: Books,
+  project: string,
+  months: readonly string[],
 ): ProjectRow['people'] {
-  const rows: { user: string, spent: bigint }[] = []
+  const rows: { user: string; spent: bigint }[] = []
   for (const [, used] of view.entries('usageMonths')) {
     const isOther = used.granted && !used.slice
     if (used.home !== self.site || isOther) continue
@@ -71,11 +83,13 @@ function spentBy(
 }
 
 function ranked(
-  rows: readonly { readonly user: string, readonly spent: bigint }[],
+  rows: readonly { readonly user: string; readonly spent: bigint }[],
 ): ProjectRow['people'] {
   const sums = new Map<string, bigint>()
   for (const { user, spent } of rows) sums.set(user, (sums.get(user) ?? 0n) + spent)
-  return [...sums].toSorted(([a, left], [b, right]) =>
-    left === right ? (a < b ? -1 : 1) : left > right ? -1 : 1)
+  return [...sums]
+    .toSorted(([a, left], [b, right]) =>
+      left === right ? (a < b ? -1 : 1) : left > right ? -1 : 1,
+    )
     .map(([user, spent]) => ({ user, spent: String(spent) }))
 }

@@ -12,10 +12,11 @@ import type { Job } from '../../protocol/machine/model/home-records.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { ownTemplatesDirectory } from '../../protocol/scripts/site-templates.ts'
+import { chunkGraceMs } from '../host/spool-space.ts'
 import type { ForgetResponse } from '../http/api/users.ts'
 import type { Reply } from '../http/refusal.ts'
-import { chunkGraceMs } from '../host/spool-space.ts'
 import type { Loop } from '../loop/loop.ts'
+import { refusalOf } from '../loop/refusals.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import { choicesDirectory } from '../site/backup.ts'
@@ -24,7 +25,6 @@ import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
 import { jobsNewestFirst } from '../views/jobs/job-list.ts'
 import { jobSummary } from '../views/jobs/job-view.ts'
-import { refusalOf } from '../loop/refusals.ts'
 
 interface Parts {
   /** Returns the current settings. */
@@ -38,7 +38,9 @@ const listedMax = 100
 const erasureMark = 'erasure-pending'
 
 export async function forgetUser(
-  { loop, watchers }: Parts, user: string, { cancels }: { readonly cancels: boolean },
+  { loop, watchers }: Parts,
+  user: string,
+  { cancels }: { readonly cancels: boolean },
 ): Reply<ForgetResponse> {
   const { tables } = loop
   const openJobs = (): Job[] =>
@@ -48,7 +50,8 @@ export async function forgetUser(
   // The command may be repeated with --cancel after the keys are revoked.
   if (hasKeys || openJobs().length === 0) {
     const answer = await watchers.ask((request) =>
-      loop.push({ kind: 'personForgotten', request, user }))
+      loop.push({ kind: 'personForgotten', request, user }),
+    )
     if (answer.kind !== 'done') return refusalOf(answer)
     detail = answer.detail
   }
@@ -67,7 +70,8 @@ export async function eraseUser(
 ): Reply<{ readonly detail: string }> {
   const pseudonym = `erased-${toHex(entropy.randomBytes(4))}`
   const answer = await watchers.ask((request) =>
-    loop.push({ kind: 'userErased', request, user, pseudonym }))
+    loop.push({ kind: 'userErased', request, user, pseudonym }),
+  )
   if (answer.kind !== 'done') return refusalOf(answer)
   for (const folder of [choicesDirectory, ownTemplatesDirectory]) {
     rmSync(join(directory, folder, `${user}.json`), { force: true })
@@ -78,7 +82,8 @@ export async function eraseUser(
 
 /** The spool normally keeps unused files until it needs the space, and spares recent ones. */
 export async function collectErasedFiles(
-  directory: string, chunks: Pick<ChunkStore, 'gc'>,
+  directory: string,
+  chunks: Pick<ChunkStore, 'gc'>,
 ): Promise<void> {
   const path = join(directory, erasureMark)
   const erasedMs = () => statSync(path, { throwIfNoEntry: false })?.mtimeMs
@@ -95,27 +100,48 @@ export async function collectErasedFiles(
  * @returns the ids of the jobs that it held
  */
 export async function holdJobsOfFormerMembers(
-  { self, loop, watchers }: Parts, projectLeft: (job: JobDocument) => Promise<string | undefined>,
+  { self, loop, watchers }: Parts,
+  projectLeft: (job: JobDocument) => Promise<string | undefined>,
 ): Promise<string[]> {
   const { tables } = loop
   const { site, people } = self()
   const held: string[] = []
   if (!people || people.projects.size === 0) return held
-  const placeable = [...viewOf(tables).entries('jobs')].map(([, job]) => job).filter((job) =>
-    job.state.kind === 'open' && rangesSize(subtractRanges(addRanges(job.waiting, job.parked),
-      get(tables, 'jobOrders', job.id)?.held ?? [])) > 0)
+  const placeable = [...viewOf(tables).entries('jobs')]
+    .map(([, job]) => job)
+    .filter(
+      (job) =>
+        job.state.kind === 'open' &&
+        rangesSize(
+          subtractRanges(
+            addRanges(job.waiting, job.parked),
+            get(tables, 'jobOrders', job.id)?.held ?? [],
+          ),
+        ) > 0,
+    )
   for (const { id } of placeable) {
     const document = documentNow(viewOf(tables), id)
-    const project = document && await projectLeft(document)
+    const project = document && (await projectLeft(document))
     if (!document || project === undefined) continue
     const { user, key } = document
-    const answer = await watchers.ask((request) => loop.push({
-      kind: 'verbRequested', request, job: id, operator: `gridnode (${user} left ${project})`,
-      asked: {
-        verb: 'hold', job: id, user, key, home: site, via: site, at: clock.now(),
-        nonce: toHex(entropy.randomBytes(16)),
-      },
-    }))
+    const answer = await watchers.ask((request) =>
+      loop.push({
+        kind: 'verbRequested',
+        request,
+        job: id,
+        operator: `gridnode (${user} left ${project})`,
+        asked: {
+          verb: 'hold',
+          job: id,
+          user,
+          key,
+          home: site,
+          via: site,
+          at: clock.now(),
+          nonce: toHex(entropy.randomBytes(16)),
+        },
+      }),
+    )
     if (answer.kind === 'done') held.push(id)
   }
   return held

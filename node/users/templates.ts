@@ -6,10 +6,12 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { limits } from '../../protocol/base/limits.ts'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import {
-  ownTemplatesDirectory, templateFile, templateNames, templatesDirectory,
+  ownTemplatesDirectory,
+  templateFile,
+  templateNames,
+  templatesDirectory,
 } from '../../protocol/scripts/site-templates.ts'
 import type { Template, TemplateNames } from '../http/api/drafts.ts'
 import { replaceFile } from '../system/files.ts'
@@ -35,9 +37,7 @@ export async function namesOfTemplates(directory: string, user: string): Promise
   return { own, site: templateNames(files) }
 }
 
-export async function siteTemplate(
-  directory: string, name: string,
-): Promise<Template | undefined> {
+export async function siteTemplate(directory: string, name: string): Promise<Template | undefined> {
   const fileName = templateFile(name)
   if (fileName === undefined) return undefined
   const path = join(directory, templatesDirectory, fileName)
@@ -52,12 +52,16 @@ const ownPath = (directory: string, user: string): string =>
 
 export function ownTemplates(directory: string, user: string): readonly NamedTemplate[] {
   const path = ownPath(directory, user)
-  return existsSync(path) ? JSON.parse(readFileSync(path, 'utf8')) as readonly NamedTemplate[] : []
+  return existsSync(path)
+    ? (JSON.parse(readFileSync(path, 'utf8')) as readonly NamedTemplate[])
+    : []
 }
 
 /** Saves, renames or removes one. What has the new name goes. */
 export function changeTemplates(
-  directory: string, user: string, change: TemplateChange,
+  directory: string,
+  user: string,
+  change: TemplateChange,
 ): Outcome<void, string> {
   const left = changed(ownTemplates(directory, user), change)
   const text = JSON.stringify(left)
@@ -70,12 +74,14 @@ export function changeTemplates(
 }
 
 export function changed(
-  all: readonly NamedTemplate[], { was, name, template }: TemplateChange,
+  all: readonly NamedTemplate[],
+  { was, name, template }: TemplateChange,
 ): readonly NamedTemplate[] {
   const content = template ?? all.find((one) => one.name === was)
   const others = all.filter((one) => one.name !== was && one.name !== name)
   if (name === undefined) return others
   // Another page may have removed it since; what has the new name stays then.
-  return !content ? all : [...others, { ...content, name }]
-    .toSorted((a, b) => a.name < b.name ? -1 : 1)
+  return !content
+    ? all
+    : [...others, { ...content, name }].toSorted((a, b) => (a.name < b.name ? -1 : 1))
 }

@@ -9,34 +9,38 @@ import type { allowanceFor } from '../../protocol/machine/home/users/allowances.
 import { isKeyOf, keysOf } from '../../protocol/machine/home/users/users.ts'
 import type { Event, EventOf } from '../../protocol/machine/model/events.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
-import type { KnownKey } from '../../protocol/machine/model/user-records.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
+import type { KnownKey } from '../../protocol/machine/model/user-records.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import type { User } from '../../protocol/rules/jobs/users/user-note.ts'
-import { readUser } from '../../protocol/rules/jobs/users/user-note.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
 import { configuredName } from '../../protocol/rules/jobs/users/project-name.ts'
 import { parseSshKey } from '../../protocol/rules/jobs/users/ssh-key.ts'
+import { readUser, type User } from '../../protocol/rules/jobs/users/user-note.ts'
 import type { JobSummary } from '../http/api/jobs.ts'
 import type {
-  AccountResponse, AllowanceRow, ForgetResponse, KeyRow, NonceResponse, UserRow, ProjectRow,
+  AccountResponse,
+  AllowanceRow,
+  ForgetResponse,
+  KeyRow,
+  NonceResponse,
+  ProjectRow,
+  UserRow,
 } from '../http/api/users.ts'
-import type { ApiRefused, Reply } from '../http/refusal.ts'
-import { refused } from '../http/refusal.ts'
+import { refused, type ApiRefused, type Reply } from '../http/refusal.ts'
 import type { Loop } from '../loop/loop.ts'
+import { refusalOf } from '../loop/refusals.ts'
 import { sorted, viewOf } from '../loop/tables.ts'
 import type { Watchers } from '../loop/watchers.ts'
 import { openRate } from '../net/rate.ts'
-import { openGroups } from './groups.ts'
-import { loginBehind, removeStrayFiles } from './login-proof.ts'
-import { isSshSigned } from './ssh-proof.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
 import { allowanceRow, nearlySpentFor, withNearlySpent } from './allowance-row.ts'
+import { openGroups } from './groups.ts'
 import { whyNotNamed } from './login-names.ts'
+import { loginBehind, removeStrayFiles } from './login-proof.ts'
 import { projectRows } from './project-rows.ts'
-import { refusalOf } from '../loop/refusals.ts'
 import { forgetUser, holdJobsOfFormerMembers } from './remove-user.ts'
+import { isSshSigned } from './ssh-proof.ts'
 
 const nonceMs = 60_000
 const noncesMax = 1_000
@@ -109,10 +113,12 @@ export function openUsers(parts: UsersParts): Users {
     const answer = await watchers.ask((request) => loop.push({ ...event, request }))
     return answer.kind === 'done' ? ok({ detail: answer.detail }) : refusalOf(answer)
   }
-  const prove = (person: User, proof: Pick<KnownKey, 'how' | 'account' | 'login'>) => ask({
-    kind: 'keyProven', key: person.key,
-    proven: { user: person.user, about: person.about, ...proof },
-  })
+  const prove = (person: User, proof: Pick<KnownKey, 'how' | 'account' | 'login'>) =>
+    ask({
+      kind: 'keyProven',
+      key: person.key,
+      proven: { user: person.user, about: person.about, ...proof },
+    })
 
   /** Undefined if the directory service or the project's authority has not responded yet. */
   const isMember = async (user: string, project: string): Promise<boolean | undefined> => {
@@ -124,8 +130,9 @@ export function openUsers(parts: UsersParts): Users {
     if (!rules || remote?.includes(user) || rules.people.includes(user)) return true
     const wanted = rules.people.filter((name) => name.startsWith('%'))
     if (wanted.length === 0) return remote && false
-    const login = keysOf(view(), user)
-      .find(([, key]) => key.state !== 'forgotten' && key.login !== undefined)?.[1].login
+    const login = keysOf(view(), user).find(
+      ([, key]) => key.state !== 'forgotten' && key.login !== undefined,
+    )?.[1].login
     const own = await groups.of(login ?? user)
     return own?.some((name) => wanted.includes(`%${name}`)) || (own && remote && false)
   }
@@ -136,7 +143,7 @@ export function openUsers(parts: UsersParts): Users {
   const projectLeft = async (job: JobDocument): Promise<string | undefined> => {
     const isForgotten = view().get('keys', job.key)?.state === 'forgotten'
     for (const project of projectsOf(job)) {
-      if (isForgotten || await isMember(job.user, project) === false) return project
+      if (isForgotten || (await isMember(job.user, project)) === false) return project
     }
     return undefined
   }
@@ -148,7 +155,8 @@ export function openUsers(parts: UsersParts): Users {
     if (!ssh.ok) return refused('malformed', ssh.refusal)
     const { key, comment } = ssh.value
     return ask({
-      kind: 'keyProven', key: sha256Hex(`${user} ${key}`),
+      kind: 'keyProven',
+      key: sha256Hex(`${user} ${key}`),
       proven: { ...proven, about: comment.slice(0, 100), ssh: key },
     })
   }
@@ -164,9 +172,12 @@ export function openUsers(parts: UsersParts): Users {
     }
     if (!rate.allow(user)) return refused('busy', 'too many claims; try again in a minute')
     const known = keysOf(view(), user).flatMap(([, one]) =>
-      one.state === 'good' && one.ssh !== undefined ? [one.ssh] : [])
-    const signed = known.length === 0 ? { ok: false as const, refusal: `${user} has none here` }
-      : await isSshSigned(note, signature, known)
+      one.state === 'good' && one.ssh !== undefined ? [one.ssh] : [],
+    )
+    const signed =
+      known.length === 0
+        ? { ok: false as const, refusal: `${user} has none here` }
+        : await isSshSigned(note, signature, known)
     if (!signed.ok) return refused('no_proof', `by SSH key: ${signed.refusal}`)
     return prove(person.value, { how: 'ssh', account: -1 })
   }
@@ -177,8 +188,11 @@ export function openUsers(parts: UsersParts): Users {
     if (keys.add === undefined) return ok({ detail: '' })
     // A user key has to prove itself: anybody may know its public half.
     if (/^[0-9a-f]{64}$/.test(keys.add)) {
-      return refused('malformed', 'expected the line of an SSH key (a .pub file); a user key '
-        + 'proves itself by gridnode account')
+      return refused(
+        'malformed',
+        'expected the line of an SSH key (a .pub file); a user key ' +
+          'proves itself by gridnode account',
+      )
     }
     return bind(user, keys.add)
   }
@@ -186,25 +200,35 @@ export function openUsers(parts: UsersParts): Users {
   return {
     whyUnproven(key, user) {
       if (isKeyOf(view(), key, user)) return undefined
-      return refused('unproven', `the key ${key.slice(0, 8)} is not known as ${user}'s; `
-        + 'gridnode account proves it by your login')
+      return refused(
+        'unproven',
+        `the key ${key.slice(0, 8)} is not known as ${user}'s; ` +
+          'gridnode account proves it by your login',
+      )
     },
     whyTakenBack(key) {
       const state = view().get('keys', key)?.state ?? 'good'
-      return state === 'good' ? undefined : refused('not_yours', `the key ${key.slice(0, 8)} was `
-        + 'taken back; remove its file, and a new key is made')
+      return state === 'good'
+        ? undefined
+        : refused(
+            'not_yours',
+            `the key ${key.slice(0, 8)} was ` +
+              'taken back; remove its file, and a new key is made',
+          )
     },
     async whyNotInProject(job) {
       for (const project of projectsOf(job)) {
         if (await isMember(job.user, project)) continue
-        return refused('not_in_project', `${job.user} does not belong to ${project}; ask its `
-          + 'administrator')
+        return refused(
+          'not_in_project',
+          `${job.user} does not belong to ${project}; ask its ` + 'administrator',
+        )
       }
       return undefined
     },
     recheckMembers: () => holdJobsOfFormerMembers(parts, projectLeft),
-    removeStrayFiles: () => removeStrayFiles(join(directory, 'people'),
-      (name) => (nonces.get(name) ?? 0) >= clock.now()),
+    removeStrayFiles: () =>
+      removeStrayFiles(join(directory, 'people'), (name) => (nonces.get(name) ?? 0) >= clock.now()),
     pays: (job) => allowanceRow(books(), job),
     nearlySpentFor: (job) => nearlySpentFor(books(), job),
     withNearlySpent: (jobs) => withNearlySpent(books(), jobs),
@@ -233,7 +257,9 @@ export function openUsers(parts: UsersParts): Users {
       const wrongName = await whyNotNamed(loop.tables, login.value, person.value)
       if (wrongName !== undefined) return refused('not_yours', wrongName)
       return prove(person.value, {
-        how: 'login', account, ...(user !== person.value.user && { login: user }),
+        how: 'login',
+        account,
+        ...(user !== person.value.user && { login: user }),
       })
     },
     bind,
@@ -244,9 +270,12 @@ export function openUsers(parts: UsersParts): Users {
     },
     projects: (name) => projectRows({ self: self(), view: view(), now: clock.now() }, name),
     list(user) {
-      const users = Map.groupBy(sorted(loop.tables, 'keys')
-        .filter(([, key]) => key.state === 'good' && (user === undefined || key.user === user)),
-      ([, key]) => key.user)
+      const users = Map.groupBy(
+        sorted(loop.tables, 'keys').filter(
+          ([, key]) => key.state === 'good' && (user === undefined || key.user === user),
+        ),
+        ([, key]) => key.user,
+      )
       return [...users].map(([name, keys]) => {
         const account = keys.find(([, key]) => key.account >= 0)?.[1].account
         return { user: name, keys: keys.map(keyRow), ...(account !== undefined && { account }) }
@@ -257,28 +286,40 @@ export function openUsers(parts: UsersParts): Users {
       // [NAME-1] Who may open the administrator's socket is believed.
       const bound = isAdmin && !isKeyOf(view(), key, user) ? await this.bind(user, key) : undefined
       if (bound && !bound.ok) return bound
-      const done = request.verb === 'claim' ? await claim(request)
-        : isKeyOf(view(), key, user) ? await change(request) : this.whyUnproven(key, user)
+      const done =
+        request.verb === 'claim'
+          ? await claim(request)
+          : isKeyOf(view(), key, user)
+            ? await change(request)
+            : this.whyUnproven(key, user)
       return done && !done.ok ? done : ok(await this.account(user))
     },
     async account(user) {
-      const keys = keysOf(view(), user).filter(([, one]) => one.state === 'good').map(keyRow)
+      const keys = keysOf(view(), user)
+        .filter(([, one]) => one.state === 'good')
+        .map(keyRow)
       const projects: string[] = []
       for (const name of self().people?.projects.keys() ?? []) {
-        if (!await this.whyNotInProject({ user, project: name })) projects.push(name)
+        if (!(await this.whyNotInProject({ user, project: name }))) projects.push(name)
       }
-      const allowances = [undefined, ...projects].flatMap((project) =>
-        this.pays({ user, ...(project !== undefined && { project }) }) ?? [])
+      const allowances = [undefined, ...projects].flatMap(
+        (project) => this.pays({ user, ...(project !== undefined && { project }) }) ?? [],
+      )
       return { user, site, keys, ...(projects.length > 0 && { projects }), allowances }
     },
   }
 }
 
-function keyRow(
-  [key, { how, about, sinceEpochMs, untilEpochMs, ssh }]: readonly [string, KnownKey],
-): KeyRow {
+function keyRow([key, { how, about, sinceEpochMs, untilEpochMs, ssh }]: readonly [
+  string,
+  KnownKey,
+]): KeyRow {
   return {
-    key, how, about, sinceEpochMs, isSsh: ssh !== undefined,
+    key,
+    how,
+    about,
+    sinceEpochMs,
+    isSsh: ssh !== undefined,
     ...(untilEpochMs !== undefined && { untilEpochMs }),
   }
 }

@@ -2,8 +2,7 @@
 // [GRANT-6]. It is separate from the balance of the pair, because the authority's log does not have
 // the holds. Invariant: each accepted amount is in exactly one of the two accounts.
 
-import type { SiteName } from '../base/ids.ts'
-import { compareBytes } from '../base/ids.ts'
+import { compareBytes, type SiteName } from '../base/ids.ts'
 import { allocationPaymentOf } from '../rules/ledger/allocation-payment.ts'
 import type { History, HistoryEvent } from './history.ts'
 
@@ -21,7 +20,8 @@ export interface AllocationBalance {
  * for any other account. Undefined if it does not belong to such an account of the log's site.
  */
 export function chargedToAuthority(
-  event: HistoryEvent, history: History,
+  event: HistoryEvent,
+  history: History,
 ): HistoryEvent | undefined {
   if (event.kind === 'settled') {
     const isReceipt = event.how === 'forgiven' && event.creditor === history.log
@@ -42,7 +42,7 @@ export function openAllocationBalances(): {
   take(event: HistoryEvent): void
   result(): readonly AllocationBalance[]
 } {
-  const sums = new Map<SiteName, { readonly accepted: bigint, readonly paid: bigint }>()
+  const sums = new Map<SiteName, { readonly accepted: bigint; readonly paid: bigint }>()
   const add = (site: SiteName, accepted: bigint, paid: bigint): void => {
     const before = sums.get(site) ?? { accepted: 0n, paid: 0n }
     sums.set(site, { accepted: before.accepted + accepted, paid: before.paid + paid })
@@ -52,7 +52,9 @@ export function openAllocationBalances(): {
       if (event.kind === 'accepted') add(event.hold.home, event.moved, 0n)
       if (event.kind === 'settled') add(event.debtor, 0n, event.amount)
     },
-    result: () => [...sums].toSorted(([a], [b]) => compareBytes(a, b))
-      .map(([site, { accepted, paid }]) => ({ site, accepted, paid, net: accepted - paid })),
+    result: () =>
+      [...sums]
+        .toSorted(([a], [b]) => compareBytes(a, b))
+        .map(([site, { accepted, paid }]) => ({ site, accepted, paid, net: accepted - paid })),
   }
 }

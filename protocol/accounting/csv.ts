@@ -17,7 +17,9 @@ export interface CsvForm {
 }
 
 export function csvText(
-  header: readonly string[], rows: Iterable<readonly Cell[]>, form: CsvForm = {},
+  header: readonly string[],
+  rows: Iterable<readonly Cell[]>,
+  form: CsvForm = {},
 ): string {
   const head = header.join(form.hasCommas ? ';' : ',')
   return `${form.hasMark ? '\ufeff' : ''}${head}\r\n${csvRows(rows, form)}`
@@ -25,7 +27,8 @@ export function csvText(
 
 /** Without a header: more of a table whose beginning was written before. */
 export function csvRows(
-  rows: Iterable<readonly Cell[]>, { hasCommas = false }: CsvForm = {},
+  rows: Iterable<readonly Cell[]>,
+  { hasCommas = false }: CsvForm = {},
 ): string {
   const between = hasCommas ? ';' : ','
   let text = ''

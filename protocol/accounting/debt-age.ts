@@ -29,8 +29,16 @@ export function dueDateOfCharge(epochMs: number, termSeconds: number): number {
  * once its due day has ended.
  */
 export function ageOfDebt(
-  debt: bigint, charges: readonly Charge[], { termSeconds, nowEpochMs, otherwiseEpochMs }: {
-    readonly termSeconds: number, readonly nowEpochMs: number, readonly otherwiseEpochMs: number
+  debt: bigint,
+  charges: readonly Charge[],
+  {
+    termSeconds,
+    nowEpochMs,
+    otherwiseEpochMs,
+  }: {
+    readonly termSeconds: number
+    readonly nowEpochMs: number
+    readonly otherwiseEpochMs: number
   },
 ): DebtAge {
   const newestFirst = charges.toSorted((a, b) => b.epochMs - a.epochMs)

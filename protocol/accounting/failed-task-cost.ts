@@ -14,9 +14,7 @@ export interface Shared {
   readonly amount: bigint
 }
 
-export function lostOf(
-  { tasks, failed, coreSeconds, failedSeconds, amount }: Shared,
-): bigint {
+export function lostOf({ tasks, failed, coreSeconds, failedSeconds, amount }: Shared): bigint {
   if (failed === 0 || tasks === 0) return 0n
   return failedSeconds === undefined || coreSeconds === 0
     ? mulDivDown(amount, BigInt(failed), BigInt(tasks))

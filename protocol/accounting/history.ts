@@ -5,16 +5,24 @@
 // claim, forgiveness, agreed proposal and ruling is asked. The hold is done when the two meet.
 // Memory holds terms, open holds and accounts, not the log.
 
-import { compareBytes } from '../base/ids.ts'
-import type { Sid, SiteName } from '../base/ids.ts'
-import type { Microcredits } from '../base/units.ts'
-import { clampMicrocredits, microcredits, zeroMicrocredits } from '../base/units.ts'
-import { directionKey } from '../rules/ledger/tables.ts'
+import { compareBytes, type Sid, type SiteName } from '../base/ids.ts'
+import {
+  clampMicrocredits,
+  microcredits,
+  zeroMicrocredits,
+  type Microcredits,
+} from '../base/units.ts'
 import { contractLifeMs } from '../rules/ledger/holds.ts'
-import type {
-  ContractOffer, PairStatement, Statement, StatementKind, StatementOf, Usage,
+import {
+  everybody,
+  type ContractOffer,
+  type PairStatement,
+  type Statement,
+  type StatementKind,
+  type StatementOf,
+  type Usage,
 } from '../rules/ledger/statement.ts'
-import { everybody } from '../rules/ledger/statement.ts'
+import { directionKey } from '../rules/ledger/tables.ts'
 
 /** A statement at its index in the log. */
 export interface LoggedStatement {
@@ -69,32 +77,32 @@ export interface HoldHistory {
   /** When the home had first accepted or contested all of the final usage, epoch ms. */
   readonly answeredEpochMs: number | undefined
   /** The arbiter's newest ruling. */
-  readonly ruled: { readonly amount: Microcredits, readonly said: SaidAt } | undefined
+  readonly ruled: { readonly amount: Microcredits; readonly said: SaidAt } | undefined
   readonly state: 'asked' | 'held' | 'done' | 'void' | 'declined'
 }
 
 export type HistoryEvent =
   /** A final usage was issued. */
-  | { readonly kind: 'claimed', readonly hold: HoldHistory, readonly claim: Claim }
+  | { readonly kind: 'claimed'; readonly hold: HoldHistory; readonly claim: Claim }
   /** The home owes the host more, or an allocation has paid it. */
   | {
-    readonly kind: 'accepted'
-    readonly said: SaidAt
-    readonly hold: HoldHistory
-    readonly claim: Claim
-    readonly moved: Microcredits
-    /** Usage of that claim for which nothing was accepted before. */
-    readonly used: Usage
-  }
-  | { readonly kind: 'ended', readonly said: SaidAt, readonly hold: HoldHistory }
+      readonly kind: 'accepted'
+      readonly said: SaidAt
+      readonly hold: HoldHistory
+      readonly claim: Claim
+      readonly moved: Microcredits
+      /** Usage of that claim for which nothing was accepted before. */
+      readonly used: Usage
+    }
+  | { readonly kind: 'ended'; readonly said: SaidAt; readonly hold: HoldHistory }
   | ({ readonly kind: 'settled' } & Settled)
   | {
-    readonly kind: 'accused'
-    readonly said: SaidAt
-    readonly accused: SiteName
-    readonly epoch: number
-    readonly proof: string
-  }
+      readonly kind: 'accused'
+      readonly said: SaidAt
+      readonly accused: SiteName
+      readonly epoch: number
+      readonly proof: string
+    }
 
 /** A payment outside, or a debt that was given up: the debtor owes less. */
 export interface Settled {
@@ -202,22 +210,36 @@ function takePair(books: Books, statement: PairStatement, said: SaidAt): History
     case 'contract':
       if (statement.side === 'offer') offerTerms(books, statement, said)
       return []
-    case 'hold': return askHold(books, statement, said)
-    case 'held': return update(books, statement.hold, (hold) =>
-      ({ ...hold, state: 'held', heldEpochMs: said.at }))
+    case 'hold':
+      return askHold(books, statement, said)
+    case 'held':
+      return update(books, statement.hold, (hold) => ({
+        ...hold,
+        state: 'held',
+        heldEpochMs: said.at,
+      }))
     case 'declined':
-    case 'void': return giveUp(books, statement, said)
-    case 'usage': return claim(books, statement, said)
-    case 'accept': return accept(books, statement, said)
-    case 'dispute': return dispute(books, statement, said)
-    case 'resolve': return resolve(books, statement, said)
-    case 'settle': return settle(books, statement, said)
-    default: return []
+    case 'void':
+      return giveUp(books, statement, said)
+    case 'usage':
+      return claim(books, statement, said)
+    case 'accept':
+      return accept(books, statement, said)
+    case 'dispute':
+      return dispute(books, statement, said)
+    case 'resolve':
+      return resolve(books, statement, said)
+    case 'settle':
+      return settle(books, statement, said)
+    default:
+      return []
   }
 }
 
 function offerTerms(
-  books: Books, offer: StatementOf<'contract'> & ContractOffer, { sid, at }: SaidAt,
+  books: Books,
+  offer: StatementOf<'contract'> & ContractOffer,
+  { sid, at }: SaidAt,
 ): void {
   const direction = directionKey(offer.from, offer.to)
   const offers = books.terms.get(direction) ?? new Map<Sid, typeof offer>()
@@ -229,7 +251,9 @@ function offerTerms(
 }
 
 function update(
-  books: Books, sid: Sid, change: (hold: HoldHistory) => HoldHistory,
+  books: Books,
+  sid: Sid,
+  change: (hold: HoldHistory) => HoldHistory,
 ): HistoryEvent[] {
   const hold = books.holds.get(sid)
   if (hold) books.holds.set(sid, change(hold))
@@ -265,7 +289,9 @@ function askHold(books: Books, asked: StatementOf<'hold'>, said: SaidAt): Histor
 }
 
 function giveUp(
-  books: Books, { kind, hold: sid }: StatementOf<'declined' | 'void'>, said: SaidAt,
+  books: Books,
+  { kind, hold: sid }: StatementOf<'declined' | 'void'>,
+  said: SaidAt,
 ): HistoryEvent[] {
   const hold = books.holds.get(sid)
   books.holds.delete(sid)
@@ -334,7 +360,8 @@ function resolve(books: Books, statement: StatementOf<'resolve'>, at: SaidAt): H
       const agreed = byHome({ ...hold, asks: smaller(hold.asks, amount) }, amount, at)
       return move(books, agreed, at, hold.final)
     }
-    case 'forgive': return asked(books, statement.hold, statement.amount, at)
+    case 'forgive':
+      return asked(books, statement.hold, statement.amount, at)
     case 'ruling': {
       const hold = books.holds.get(statement.hold)
       if (!hold?.final) return []
@@ -342,7 +369,8 @@ function resolve(books: Books, statement: StatementOf<'resolve'>, at: SaidAt): H
       const asks = smaller(hold.asks, statement.amount)
       return move(books, { ...hold, ruled, asks }, at, hold.final)
     }
-    case 'clause': return []
+    case 'clause':
+      return []
   }
 }
 
@@ -376,9 +404,8 @@ function move(books: Books, hold: HoldHistory, said: SaidAt, cited: Claim): Hist
 function settle(books: Books, statement: StatementOf<'settle'>, at: SaidAt): HistoryEvent[] {
   if (statement.side === 'offer') {
     const { amount, reference } = statement
-    const [debtor, creditor] = statement.payer === 'author'
-      ? [statement.from, statement.to]
-      : [statement.to, statement.from]
+    const [debtor, creditor] =
+      statement.payer === 'author' ? [statement.from, statement.to] : [statement.to, statement.from]
     books.settlements.set(at.sid, { creditor, debtor, amount, how: 'paid', reference })
     return []
   }
@@ -405,15 +432,18 @@ function sumsOf(books: Books): PairSums[] {
     const [creditor = '', debtor = ''] = key.split('>')
     let pair = pairs.get(key)
     if (!pair) {
-      pairs.set(key, pair = {
-        creditor: creditor as SiteName,
-        debtor: debtor as SiteName,
-        accepted: zeroMicrocredits,
-        settled: zeroMicrocredits,
-        claimed: zeroMicrocredits,
-        disputed: zeroMicrocredits,
-        held: zeroMicrocredits,
-      })
+      pairs.set(
+        key,
+        (pair = {
+          creditor: creditor as SiteName,
+          debtor: debtor as SiteName,
+          accepted: zeroMicrocredits,
+          settled: zeroMicrocredits,
+          claimed: zeroMicrocredits,
+          disputed: zeroMicrocredits,
+          held: zeroMicrocredits,
+        }),
+      )
     }
     return pair
   }
@@ -428,8 +458,9 @@ function sumsOf(books: Books): PairSums[] {
     const rest = hold.final ? 0n : hold.amount - hold.accepted - open
     pair.held = microcredits(pair.held + rest)
   }
-  return [...pairs.values()].toSorted((a, b) =>
-    compareBytes(a.creditor, b.creditor) || compareBytes(a.debtor, b.debtor))
+  return [...pairs.values()].toSorted(
+    (a, b) => compareBytes(a.creditor, b.creditor) || compareBytes(a.debtor, b.debtor),
+  )
 }
 
 /** Asked for, and not accepted. */

@@ -6,10 +6,14 @@
 
 import { unreachable } from '../base/assert.ts'
 import type { Sid, SiteName } from '../base/ids.ts'
-import type { Microcredits } from '../base/units.ts'
-import { microcredits } from '../base/units.ts'
-import type { History, HistoryEvent, HoldHistory, SaidAt } from './history.ts'
-import { openPart } from './history.ts'
+import { microcredits, type Microcredits } from '../base/units.ts'
+import {
+  openPart,
+  type History,
+  type HistoryEvent,
+  type HoldHistory,
+  type SaidAt,
+} from './history.ts'
 
 /**
  * Kept promises: `delivered` (the host's work was accepted in the end) and `paid` (the home
@@ -40,12 +44,16 @@ export interface HoldOutcome {
 export function countsAs(how: How): Counts {
   switch (how) {
     case 'delivered':
-    case 'paid': return 'kept'
+    case 'paid':
+      return 'kept'
     case 'overruled':
-    case 'unpaid': return 'failed'
+    case 'unpaid':
+      return 'failed'
     case 'paid_late':
-    case 'given_up': return 'neither'
-    default: return unreachable(how)
+    case 'given_up':
+      return 'neither'
+    default:
+      return unreachable(how)
   }
 }
 
@@ -56,10 +64,14 @@ export function outcomesOf(log: SiteName, event: HistoryEvent): HoldOutcome[] {
   switch (hold.state) {
     case 'asked':
     case 'held':
-    case 'declined': return []
-    case 'void': return [judged(log, hold, said, { role: 'host', how: 'given_up' }, hold.amount)]
-    case 'done': return doneOutcomes(log, hold, said).filter(({ value }) => value > 0n)
-    default: return unreachable(hold.state)
+    case 'declined':
+      return []
+    case 'void':
+      return [judged(log, hold, said, { role: 'host', how: 'given_up' }, hold.amount)]
+    case 'done':
+      return doneOutcomes(log, hold, said).filter(({ value }) => value > 0n)
+    default:
+      return unreachable(hold.state)
   }
 }
 
@@ -89,7 +101,12 @@ export function unpaidOutcomes(history: History): HoldOutcome[] {
     // A later statement of the home to this host shows that it was there and did not answer.
     if (history.newestEpochMs(home, host) <= deadline) return []
     const unpaid = judged(
-      history.log, hold, final.said, { role: 'home', how: 'unpaid' }, openPart(hold))
+      history.log,
+      hold,
+      final.said,
+      { role: 'home', how: 'unpaid' },
+      openPart(hold),
+    )
     return unpaid.value > 0n ? [{ ...unpaid, endedEpochMs: deadline }] : []
   })
 }
@@ -107,7 +124,7 @@ function judged(
   log: SiteName,
   hold: HoldHistory,
   said: SaidAt,
-  { role, how }: { readonly role: 'home' | 'host', readonly how: How },
+  { role, how }: { readonly role: 'home' | 'host'; readonly how: How },
   value: bigint,
 ): HoldOutcome {
   const { home, host } = hold

@@ -4,13 +4,11 @@
 
 import { sha256Hex } from '../base/crypto.ts'
 import { encode } from '../base/encoding.ts'
-import type { SiteName } from '../base/ids.ts'
-import { compareBytes } from '../base/ids.ts'
+import { compareBytes, type SiteName } from '../base/ids.ts'
 import { dateTimeText, monthAfter, monthOf, monthStart } from '../base/months.ts'
 import { decimalCredits } from '../base/units.ts'
 import type { CreditValue, InvoiceTerms } from '../rules/jobs/users/billing-rules.ts'
-import type { Cell, CsvForm } from './csv.ts'
-import { csvText } from './csv.ts'
+import { csvText, type Cell, type CsvForm } from './csv.ts'
 import { dueDateOfCharge } from './debt-age.ts'
 import type { Invoice } from './invoice.ts'
 
@@ -43,25 +41,37 @@ export interface InvoiceHead {
 
 /** Undefined for the whole ledger, which is a statement of account and not an invoice. */
 export function invoiceHead(
-  invoice: Invoice, terms: InvoiceTerms, nowEpochMs: number,
+  invoice: Invoice,
+  terms: InvoiceTerms,
+  nowEpochMs: number,
 ): InvoiceHead | undefined {
-  const { us, them, period: { fromEpochMs, untilEpochMs } } = invoice
+  const {
+    us,
+    them,
+    period: { fromEpochMs, untilEpochMs },
+  } = invoice
   if (untilEpochMs === Number.MAX_SAFE_INTEGER) return undefined
   const net = invoice.settlements.reduce(
-    (sum, { creditor, amount }) => creditor === us ? sum + amount : sum - amount,
-    invoice.closingBalance - invoice.openingBalance)
+    (sum, { creditor, amount }) => (creditor === us ? sum + amount : sum - amount),
+    invoice.closingBalance - invoice.openingBalance,
+  )
   const [payee, payer, total] = net < 0n ? [them, us, -net] : [us, them, net]
-  const party = (site: SiteName): Party =>
-    ({ site, address: Object.hasOwn(terms.addresses, site) ? terms.addresses[site]! : [] })
+  const party = (site: SiteName): Party => ({
+    site,
+    address: Object.hasOwn(terms.addresses, site) ? terms.addresses[site]! : [],
+  })
   const month = monthOf(fromEpochMs)
-  const isMonth = fromEpochMs === monthStart(month)
-    && untilEpochMs === monthStart(monthAfter(month))
+  const isMonth =
+    fromEpochMs === monthStart(month) && untilEpochMs === monthStart(monthAfter(month))
   const dates = isMonth ? [month] : [dayText(fromEpochMs), dayText(untilEpochMs - 1)]
-  const pair = sha256Hex(encode([us, them].toSorted(compareBytes))).slice(0, 8).toUpperCase()
+  const pair = sha256Hex(encode([us, them].toSorted(compareBytes)))
+    .slice(0, 8)
+    .toUpperCase()
   const { creditValue: value, paymentTermSeconds } = terms
   return {
-    number: [...dates.map((date) => date.replaceAll('-', '')), pair].join('-')
-      + (invoice.account === 'allocations' ? '-A' : ''),
+    number:
+      [...dates.map((date) => date.replaceAll('-', '')), pair].join('-') +
+      (invoice.account === 'allocations' ? '-A' : ''),
     date: dayText(untilEpochMs - 1),
     dueDate: dayText(dueDateOfCharge(untilEpochMs - 1, paymentTermSeconds)),
     isProvisional: nowEpochMs < untilEpochMs,
@@ -90,9 +100,12 @@ export function headFacts(head: InvoiceHead): (readonly [label: string, text: st
     ['To', party(head.payer)],
     ['Date', head.date],
     ['Due', head.dueDate],
-    ['Total', money
-      ? `${money.total} ${money.currency} (${credits} at ${money.perCredit} ${money.currency})`
-      : credits],
+    [
+      'Total',
+      money
+        ? `${money.total} ${money.currency} (${credits} at ${money.perCredit} ${money.currency})`
+        : credits,
+    ],
     ...(head.note.length > 0 ? [['Note', head.note.join('\n')] as const] : []),
   ]
 }
@@ -115,34 +128,91 @@ export function dayText(epochMs: number): string {
  * currency, because rounded rows would not add up to it.
  */
 export function invoiceCsv(
-  invoice: Invoice, head: InvoiceHead | undefined, form?: CsvForm,
+  invoice: Invoice,
+  head: InvoiceHead | undefined,
+  form?: CsvForm,
 ): string {
   const first = [head?.number ?? '', head?.date ?? '', head?.dueDate ?? '']
   const credits = (amount: bigint): Cell => ({ decimal: decimalCredits(amount) })
   const rows: Cell[][] = [
     ...invoice.lines.map(({ creditor, debtor, accepted, used, amount, grant }) => [
-      ...first, grant === '' ? 'charge' : 'allocation', creditor, debtor, accepted.index,
-      dateTimeText(accepted.at), used.tasks, used.core_s, used.gib_s, credits(amount), '', '',
-      grant, '', '',
+      ...first,
+      grant === '' ? 'charge' : 'allocation',
+      creditor,
+      debtor,
+      accepted.index,
+      dateTimeText(accepted.at),
+      used.tasks,
+      used.core_s,
+      used.gib_s,
+      credits(amount),
+      '',
+      '',
+      grant,
+      '',
+      '',
     ]),
     ...invoice.settlements.map(({ creditor, debtor, said, how, amount, reference }) => [
-      ...first, how, creditor, debtor, said.index, dateTimeText(said.at), '', '', '',
-      credits(amount), '', '', reference, '', '',
+      ...first,
+      how,
+      creditor,
+      debtor,
+      said.index,
+      dateTimeText(said.at),
+      '',
+      '',
+      '',
+      credits(amount),
+      '',
+      '',
+      reference,
+      '',
+      '',
     ]),
   ]
   if (head) {
     const { payee, payer, money } = head
     rows.push([
-      ...first, head.isProvisional ? 'provisional_total' : 'total', payee.site, payer.site, '', '',
-      '', '', '', credits(head.total), money ? { decimal: money.total } : '', money?.currency ?? '',
-      head.note.join(', '), payee.address.join(', '), payer.address.join(', '),
+      ...first,
+      head.isProvisional ? 'provisional_total' : 'total',
+      payee.site,
+      payer.site,
+      '',
+      '',
+      '',
+      '',
+      '',
+      credits(head.total),
+      money ? { decimal: money.total } : '',
+      money?.currency ?? '',
+      head.note.join(', '),
+      payee.address.join(', '),
+      payer.address.join(', '),
     ])
   }
-  return csvText([
-    'invoice', 'date', 'due_date', 'kind', 'creditor', 'debtor', 'entry', 'time_utc', 'tasks',
-    'core_seconds', 'gib_seconds', 'credits', 'amount', 'currency', 'reference',
-    'creditor_address', 'debtor_address',
-  ], rows, form)
+  return csvText(
+    [
+      'invoice',
+      'date',
+      'due_date',
+      'kind',
+      'creditor',
+      'debtor',
+      'entry',
+      'time_utc',
+      'tasks',
+      'core_seconds',
+      'gib_seconds',
+      'credits',
+      'amount',
+      'currency',
+      'reference',
+      'creditor_address',
+      'debtor_address',
+    ],
+    rows,
+    form,
+  )
 }
 
 function decimalText(units: bigint, decimals: number): string {

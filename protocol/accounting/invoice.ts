@@ -5,15 +5,19 @@
 // changes no balance.
 
 import type { Sid, SiteName } from '../base/ids.ts'
-import type { Outcome } from '../base/outcome.ts'
-import { ok, refuse } from '../base/outcome.ts'
-import type { Microcredits } from '../base/units.ts'
-import { microcredits } from '../base/units.ts'
-import type {
-  Claim, History, HistoryEvent, HoldHistory, PairSums, SaidAt, Settled,
-} from './history.ts'
+import { ok, refuse, type Outcome } from '../base/outcome.ts'
+import { microcredits, type Microcredits } from '../base/units.ts'
 import { allocationPaymentOf } from '../rules/ledger/allocation-payment.ts'
 import type { Usage } from '../rules/ledger/statement.ts'
+import type {
+  Claim,
+  History,
+  HistoryEvent,
+  HoldHistory,
+  PairSums,
+  SaidAt,
+  Settled,
+} from './history.ts'
 
 /** Nobody would read a longer document. A shorter period has fewer lines. */
 export const invoiceLinesMax = 100_000
@@ -87,9 +91,12 @@ export interface InvoiceWriter {
   result(history: History): Outcome<Invoice, TooManyLines>
 }
 
-export function openInvoice(
-  { us, them, period, account }: Pick<Invoice, 'us' | 'them' | 'period' | 'account'>,
-): InvoiceWriter {
+export function openInvoice({
+  us,
+  them,
+  period,
+  account,
+}: Pick<Invoice, 'us' | 'them' | 'period' | 'account'>): InvoiceWriter {
   let openingBalance = 0n
   const lines: InvoiceLine[] = []
   const settlements: Settled[] = []
@@ -128,15 +135,17 @@ export function openInvoice(
           return
         }
         case 'ended':
-        case 'accused': return
+        case 'accused':
+          return
       }
     },
     result(history) {
       if ([lines, settlements, runs].some(({ length }) => length > invoiceLinesMax)) {
         return refuse({ reason: 'too_many_lines', max: invoiceLinesMax })
       }
-      const moved = lines.reduce((sum, line) => sum + signed(us, line.creditor, owedOf(line)), 0n)
-        - settlements.reduce((sum, one) => sum + signed(us, one.creditor, one.amount), 0n)
+      const moved =
+        lines.reduce((sum, line) => sum + signed(us, line.creditor, owedOf(line)), 0n) -
+        settlements.reduce((sum, one) => sum + signed(us, one.creditor, one.amount), 0n)
       return ok({
         us,
         them,
@@ -149,7 +158,8 @@ export function openInvoice(
         runs,
         owedToUs: sumsFor(us, lines, settlements),
         owedByUs: sumsFor(them, lines, settlements),
-        open: account ? []
+        open: account
+          ? []
           : history.sums().filter(({ creditor, debtor }) => isOurs(creditor, debtor)),
       })
     },
@@ -183,7 +193,9 @@ function signed(us: SiteName, creditor: SiteName, amount: bigint): bigint {
 }
 
 function sumsFor(
-  creditor: SiteName, all: readonly InvoiceLine[], settlements: readonly Settled[],
+  creditor: SiteName,
+  all: readonly InvoiceLine[],
+  settlements: readonly Settled[],
 ): InvoiceSums {
   const lines = all.filter((line) => line.creditor === creditor)
   const total = (amounts: readonly bigint[]): Microcredits =>
@@ -195,7 +207,8 @@ function sumsFor(
     used: { tasks: count('tasks'), core_s: count('core_s'), gib_s: count('gib_s') },
     amount: total(lines.map(({ amount }) => amount)),
     granted: total(lines.map((line) => line.amount - owedOf(line))),
-    settled: total(settlements.filter((one) => one.creditor === creditor)
-      .map(({ amount }) => amount)),
+    settled: total(
+      settlements.filter((one) => one.creditor === creditor).map(({ amount }) => amount),
+    ),
   }
 }

@@ -38,8 +38,9 @@ const namePattern = /^[A-Za-z_][A-Za-z0-9_.-]*(:[A-Za-z_][A-Za-z0-9_.-]*)?$/
 const voidElements: ReadonlySet<string> = new Set(['meta', 'br', 'hr', 'col'])
 
 function write({ name, attributes, children }: MarkupElement, indent: string, to: string[]): void {
-  const pairs = Object.entries(attributes).map(([key, value]) =>
-    ` ${checked(key)}="${escapeMarkup(value).replaceAll('\n', '&#10;')}"`)
+  const pairs = Object.entries(attributes).map(
+    ([key, value]) => ` ${checked(key)}="${escapeMarkup(value).replaceAll('\n', '&#10;')}"`,
+  )
   const open = `${indent}<${checked(name)}${pairs.join('')}`
   if (children.length === 0 && voidElements.has(name)) {
     to.push(`${open}/>\n`)
@@ -67,7 +68,11 @@ function checked(name: string): string {
 }
 
 export function escapeMarkup(text: string): string {
-  return printable(text.toWellFormed()).replaceAll(/[\ufffe\uffff]/g, '?')
-    .replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;')
-    .replaceAll('"', '&quot;').replaceAll('\'', '&#39;')
+  return printable(text.toWellFormed())
+    .replaceAll(/[\ufffe\uffff]/g, '?')
+    .replaceAll('&', '&amp;')
+    .replaceAll('<', '&lt;')
+    .replaceAll('>', '&gt;')
+    .replaceAll('"', '&quot;')
+    .replaceAll("'", '&#39;')
 }

@@ -7,10 +7,8 @@
 import { assert } from '../base/assert.ts'
 import { sha256Hex } from '../base/crypto.ts'
 import { encode } from '../base/encoding.ts'
-import { compareBytes } from '../base/ids.ts'
-import type { SiteName } from '../base/ids.ts'
-import type { Microcredits } from '../base/units.ts'
-import { microcredits } from '../base/units.ts'
+import { compareBytes, type SiteName } from '../base/ids.ts'
+import { microcredits, type Microcredits } from '../base/units.ts'
 
 /** What `debtor` owes `creditor` net; above 0. */
 export interface Debt {
@@ -46,9 +44,12 @@ export function findNetting(debts: readonly Debt[]): Netting {
   const circles: Circle[] = []
   for (let sites = findCircle(owed); sites; sites = findCircle(owed)) {
     assert(circles.length < debts.length, 'each circle takes a debt away')
-    const steps = sites.map((debtor, at) =>
-      ({ debtor, creditor: sites?.[(at + 1) % sites.length] as SiteName }))
-    const amount = steps.map(({ debtor, creditor }) => owed.get(debtor)?.get(creditor) ?? 0n)
+    const steps = sites.map((debtor, at) => ({
+      debtor,
+      creditor: sites?.[(at + 1) % sites.length] as SiteName,
+    }))
+    const amount = steps
+      .map(({ debtor, creditor }) => owed.get(debtor)?.get(creditor) ?? 0n)
       .reduce((least, one) => (one < least ? one : least))
     for (const { debtor, creditor } of steps) lessen(owed, debtor, creditor, amount)
     circles.push(circleOf(sites, microcredits(amount)))
@@ -59,8 +60,10 @@ export function findNetting(debts: readonly Debt[]): Netting {
 
 /** What the site is owed less what it owes. */
 export function positionOf(site: SiteName, debts: readonly Debt[]): bigint {
-  return sum(debts.filter(({ creditor }) => creditor === site))
-    - sum(debts.filter(({ debtor }) => debtor === site))
+  return (
+    sum(debts.filter(({ creditor }) => creditor === site)) -
+    sum(debts.filter(({ debtor }) => debtor === site))
+  )
 }
 
 function index(debts: readonly Debt[]): Debts {
@@ -83,7 +86,7 @@ function inOrder(sites: Iterable<SiteName>): SiteName[] {
 function findCircle(owed: Debts): SiteName[] | undefined {
   const dead = new Set<SiteName>()
   for (const first of inOrder(owed.keys())) {
-    const path: { readonly site: SiteName, readonly next: SiteName[] }[] = []
+    const path: { readonly site: SiteName; readonly next: SiteName[] }[] = []
     const enter = (site: SiteName): void => {
       path.push({ site, next: inOrder(owed.get(site)?.keys() ?? []).toReversed() })
     }
@@ -120,15 +123,22 @@ function circleOf(found: readonly SiteName[], amount: Microcredits): Circle {
     sites,
     amount,
     reference: `netting ${named.slice(0, 16)}`,
-    settlements: sites.map((debtor, at) =>
-      ({ debtor, creditor: sites[(at + 1) % sites.length] as SiteName, amount })),
+    settlements: sites.map((debtor, at) => ({
+      debtor,
+      creditor: sites[(at + 1) % sites.length] as SiteName,
+      amount,
+    })),
   }
 }
 
 function debtsIn(owed: Debts): Debt[] {
   return inOrder(owed.keys()).flatMap((debtor) =>
-    inOrder(owed.get(debtor)?.keys() ?? []).map((creditor) =>
-      ({ debtor, creditor, amount: microcredits(owed.get(debtor)?.get(creditor) ?? 0n) })))
+    inOrder(owed.get(debtor)?.keys() ?? []).map((creditor) => ({
+      debtor,
+      creditor,
+      amount: microcredits(owed.get(debtor)?.get(creditor) ?? 0n),
+    })),
+  )
 }
 
 function sum(debts: readonly Debt[]): bigint {

@@ -1,8 +1,7 @@
 // The words of a price list: for whom a row is, what a full site asks, and when it has guests.
 
 import { formatBytes, formatDuration } from '../base/units.ts'
-import type { Zone } from '../rules/jobs/hours.ts'
-import { weekTime } from '../rules/jobs/hours.ts'
+import { weekTime, type Zone } from '../rules/jobs/hours.ts'
 
 /** Whose tasks a row is for, and of which size. What is left out does not matter. */
 export interface PriceTerms {
@@ -38,7 +37,12 @@ interface Guests {
 }
 
 /** `guests from sat 00:00 until mon 00:00, on at most 64 cores`; '' where nothing limits them. */
-export function guestsText({ guests, epochMs, offsetMinutes = 0, offsetChanges }: Partial<Zone> & {
+export function guestsText({
+  guests,
+  epochMs,
+  offsetMinutes = 0,
+  offsetChanges,
+}: Partial<Zone> & {
   readonly guests?: Guests
   readonly epochMs: number
 }): string {
@@ -46,8 +50,7 @@ export function guestsText({ guests, epochMs, offsetMinutes = 0, offsetChanges }
   const zone = { offsetMinutes, offsetChanges }
   const { fromEpochMs, untilEpochMs, cores } = guests
   const from = fromEpochMs > epochMs ? ` from ${timeText(fromEpochMs, zone)}` : ''
-  const until = untilEpochMs === undefined ? ''
-    : ` until ${timeText(untilEpochMs, zone)}`
+  const until = untilEpochMs === undefined ? '' : ` until ${timeText(untilEpochMs, zone)}`
   const most = cores === undefined ? '' : ` on at most ${coresText(cores)}`
   return `guests${from}${until}${most}`
 }
@@ -60,13 +63,17 @@ export function timeText(epochMs: number, zone: Zone): string {
 
 /** `2.0x`, `1.25x` */
 export function timesText(permille: number): string {
-  const digits = String(permille % 1_000).padStart(3, '0').replace(/0{1,2}$/, '')
+  const digits = String(permille % 1_000)
+    .padStart(3, '0')
+    .replace(/0{1,2}$/, '')
   return `${Math.floor(permille / 1_000)}.${digits}x`
 }
 
 /** `2 GiB up`, `up to 8 GiB`, `2 GiB to 8 GiB`; '' for any size. */
 function rangeText(
-  least: number | undefined, most: number | undefined, text: (figure: number) => string,
+  least: number | undefined,
+  most: number | undefined,
+  text: (figure: number) => string,
 ): string {
   if (least === undefined) return most === undefined ? '' : `up to ${text(most)}`
   return most === undefined ? `${text(least)} up` : `${text(least)} to ${text(most)}`

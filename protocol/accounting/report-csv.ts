@@ -1,8 +1,7 @@
 // A report as a file for spreadsheets: the rows of the answer, without one for the total.
 
 import { decimalCredits } from '../base/units.ts'
-import type { Cell, CsvForm } from './csv.ts'
-import { csvText } from './csv.ts'
+import { csvText, type Cell, type CsvForm } from './csv.ts'
 
 /** As the local API sends it: amounts are decimal strings of microcredits. */
 export interface SentReport {
@@ -24,13 +23,30 @@ export interface SentReport {
 
 export function reportCsv({ by, rows }: SentReport, form?: CsvForm): string {
   return csvText(
-    [...by, 'tasks', 'failed', 'core_hours', 'gib_hours', 'credits', 'jobs', 'cpu_hours',
-      'gpu_hours', 'waited_hours', 'refunded_credits'],
+    [
+      ...by,
+      'tasks',
+      'failed',
+      'core_hours',
+      'gib_hours',
+      'credits',
+      'jobs',
+      'cpu_hours',
+      'gpu_hours',
+      'waited_hours',
+      'refunded_credits',
+    ],
     rows.map((row): Cell[] => [
-      ...row.of, row.tasks, row.failed, { decimal: hoursText(row.coreSeconds, 4) },
-      { decimal: hoursText(row.gibSeconds, 4) }, { decimal: decimalCredits(BigInt(row.amount)) },
-      row.jobs, ...[row.cpuSeconds, row.gpuSeconds, row.waitedSeconds].map((seconds = 0) =>
-        ({ decimal: hoursText(seconds, 4) })),
+      ...row.of,
+      row.tasks,
+      row.failed,
+      { decimal: hoursText(row.coreSeconds, 4) },
+      { decimal: hoursText(row.gibSeconds, 4) },
+      { decimal: decimalCredits(BigInt(row.amount)) },
+      row.jobs,
+      ...[row.cpuSeconds, row.gpuSeconds, row.waitedSeconds].map((seconds = 0) => ({
+        decimal: hoursText(seconds, 4),
+      })),
       { decimal: decimalCredits(BigInt(row.refunded ?? 0)) },
     ]),
     form,

@@ -12,12 +12,12 @@ interface Sums {
 
 /** Which part of its cores the processor time of the tasks has filled, where that is known. */
 export function usedText({ cpuSeconds = 0, measuredSeconds = 0 }: Sums): string {
-  return measuredSeconds === 0 ? '-' : `${Math.round(cpuSeconds * 100 / measuredSeconds)} %`
+  return measuredSeconds === 0 ? '-' : `${Math.round((cpuSeconds * 100) / measuredSeconds)} %`
 }
 
 /** Of a task, on average. */
 export function waitText({ tasks, waitedSeconds }: Sums): string {
   if (tasks === 0 || waitedSeconds === undefined) return '-'
   const seconds = Math.round(waitedSeconds / tasks)
-  return formatDuration(seconds < 600 ? seconds : seconds - seconds % 60)
+  return formatDuration(seconds < 600 ? seconds : seconds - (seconds % 60))
 }

@@ -3,10 +3,8 @@
 
 import { compareBytes } from '../base/ids.ts'
 import { monthAfter } from '../base/months.ts'
-import type { Outcome } from '../base/outcome.ts'
-import { ok, refuse } from '../base/outcome.ts'
-import type { RunTimes, UsageDetails } from '../rules/jobs/run.ts'
-import { addDetails, joinTimes } from '../rules/jobs/run.ts'
+import { ok, refuse, type Outcome } from '../base/outcome.ts'
+import { addDetails, joinTimes, type RunTimes, type UsageDetails } from '../rules/jobs/run.ts'
 import { isSameProject, projectKey } from '../rules/jobs/users/project-name.ts'
 
 /** By which a report can be split, in the order of its columns. */
@@ -30,14 +28,15 @@ export interface ReportSums extends UsageDetails {
   readonly jobs: number
 }
 
-export type MonthOfUsage = Readonly<Record<ReportColumn, string>> & Omit<ReportSums, 'jobs'> & {
-  /** Absent in old records. */
-  readonly jobs?: number
-  /** Of what one job has used; absent in sums of many. */
-  readonly job?: string
-  readonly name?: string
-  readonly ran?: RunTimes
-}
+export type MonthOfUsage = Readonly<Record<ReportColumn, string>> &
+  Omit<ReportSums, 'jobs'> & {
+    /** Absent in old records. */
+    readonly jobs?: number
+    /** Of what one job has used; absent in sums of many. */
+    readonly job?: string
+    readonly name?: string
+    readonly ran?: RunTimes
+  }
 
 /**
  * own: jobs of this site's users, wherever they ran; others: jobs of other sites that ran here;
@@ -89,7 +88,8 @@ export function parseSplit(text: string): readonly SplitColumn[] | undefined {
   const named = text.split(',')
   const known = reportGroups.filter((group) => named.includes(group))
   if (known.length !== named.length) return undefined
-  return named.includes('job') ? withJob.filter((one) => isOneOf(ofJob, one) || isOneOf(known, one))
+  return named.includes('job')
+    ? withJob.filter((one) => isOneOf(ofJob, one) || isOneOf(known, one))
     : known
 }
 
@@ -102,19 +102,20 @@ function isOneOf(all: readonly string[], one: string): boolean {
  * have rows where they were used, the dearest first.
  */
 export function reportOf(
-  records: Iterable<MonthOfUsage>, asked: ReportQuestion,
+  records: Iterable<MonthOfUsage>,
+  asked: ReportQuestion,
 ): Outcome<Report, TooManyRows> {
   const isByJob = asked.by.includes('job')
   const by = (isByJob ? withJob : reportColumns).filter((column) => asked.by.includes(column))
   const groups = new Map<string, ReportRow>()
   const months = new Set<string>()
-  const spellings = new Map([...asked.projects ?? []].map((name) => [projectKey(name), name]))
+  const spellings = new Map([...(asked.projects ?? [])].map((name) => [projectKey(name), name]))
   let total = nothing
   for (const record of records) {
     if (!isMeant(record, asked)) continue
     const project = spellings.get(projectKey(record.project)) ?? record.project
     spellings.set(projectKey(project), project)
-    const of = by.map((column) => column === 'project' ? project : record[column] ?? '')
+    const of = by.map((column) => (column === 'project' ? project : (record[column] ?? '')))
     const key = JSON.stringify(of)
     const known = groups.get(key)
     const ran = isByJob ? joinTimes(known?.ran, record.ran) : undefined
@@ -130,8 +131,10 @@ export function reportOf(
   }
   if (by[0] === 'month' && !isByJob) addIdleMonths(groups, months, by.length === 1)
   if (groups.size > reportRowsMax) return refuse({ reason: 'too_many_rows', max: reportRowsMax })
-  const rows = [...groups.values()].toSorted((left, right) =>
-    (isByJob ? Number(right.amount - left.amount) : 0) || inOrder(left.of, right.of))
+  const rows = [...groups.values()].toSorted(
+    (left, right) =>
+      (isByJob ? Number(right.amount - left.amount) : 0) || inOrder(left.of, right.of),
+  )
   return ok({ by, rows, total })
 }
 
@@ -151,8 +154,12 @@ export function restOf(all: ReportSums, part: ReportSums): ReportSums | undefine
     Math.max(0, all[name] - part[name])
   const amount = all.amount > part.amount ? all.amount - part.amount : 0n
   const rest = {
-    tasks: over('tasks'), failed: over('failed'), core_s: over('core_s'), gib_s: over('gib_s'),
-    amount, jobs: over('jobs'),
+    tasks: over('tasks'),
+    failed: over('failed'),
+    core_s: over('core_s'),
+    gib_s: over('gib_s'),
+    amount,
+    jobs: over('jobs'),
   }
   return rest.tasks > 0 || amount > 0n ? rest : undefined
 }
@@ -172,13 +179,16 @@ function added(left: ReportSums, right: MonthOfUsage): ReportSums {
 }
 
 function addIdleMonths(
-  groups: Map<string, ReportRow>, used: ReadonlySet<string>, isByMonth: boolean,
+  groups: Map<string, ReportRow>,
+  used: ReadonlySet<string>,
+  isByMonth: boolean,
 ): void {
   const known = [...used].toSorted(compareBytes)
   const [first, last] = [known[0], known.at(-1)]
   if (first === undefined || last === undefined) return
-  const others = new Map([...groups.values()].map(({ of: [, ...rest] }) =>
-    [JSON.stringify(rest), rest]))
+  const others = new Map(
+    [...groups.values()].map(({ of: [, ...rest] }) => [JSON.stringify(rest), rest]),
+  )
   if (isByMonth) others.set('[]', [])
   for (let month = first; month <= last; month = monthAfter(month)) {
     for (const rest of others.values()) {

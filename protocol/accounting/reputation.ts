@@ -6,15 +6,11 @@
 // the score is 500. Each counterparty changes R and S by at most the observer's credit to it. With
 // time everything only counts less.
 
-import { compareBytes } from '../base/ids.ts'
-import type { SiteName } from '../base/ids.ts'
-import type { Microcredits } from '../base/units.ts'
-import { microcredits } from '../base/units.ts'
-import type { HoldOutcome } from './hold-outcomes.ts'
-import { countsAs } from './hold-outcomes.ts'
+import { compareBytes, type SiteName } from '../base/ids.ts'
+import { microcredits, type Microcredits } from '../base/units.ts'
+import { holdWeightMax, scoreOf, weighByAge, type Weights } from '../rules/market/reputation.ts'
 import type { SaidAt } from './history.ts'
-import type { Weights } from '../rules/market/reputation.ts'
-import { holdWeightMax, scoreOf, weighByAge } from '../rules/market/reputation.ts'
+import { countsAs, type HoldOutcome } from './hold-outcomes.ts'
 
 /** The newest entries, which are shown with a score. Further ones are counted. */
 export const entriesToldMax = 1_000
@@ -72,7 +68,7 @@ export interface Score {
 
 /** Collects the outcomes of a site. Memory grows only with its counterparties. */
 export function openScore(terms: ReputationTerms): Score {
-  const sums = new Map<SiteName, { kept: bigint, failed: bigint }>()
+  const sums = new Map<SiteName, { kept: bigint; failed: bigint }>()
   const holds = openHoldBound()
   const evidence: SaidAt[] = []
   let entries: WeighedOutcome[] = []
@@ -93,7 +89,8 @@ export function openScore(terms: ReputationTerms): Score {
     },
     accuse: (said) => void evidence.push(said),
     result({ challenged = false } = {}) {
-      const counterparties = [...sums].toSorted(([a], [b]) => compareBytes(a, b))
+      const counterparties = [...sums]
+        .toSorted(([a], [b]) => compareBytes(a, b))
         .map(([site, sum]) => boundByCredit(terms, site, sum))
       const total = {
         kept: sumOf(counterparties.map(({ counted }) => counted.kept)),
@@ -139,20 +136,27 @@ function openHoldBound(): {
 function boundByCredit(
   { observer, credit }: ReputationTerms,
   site: SiteName,
-  { kept, failed }: { readonly kept: bigint, readonly failed: bigint },
+  { kept, failed }: { readonly kept: bigint; readonly failed: bigint },
 ): CounterpartyWeights {
   const weighed = { kept: microcredits(kept), failed: microcredits(failed) }
   if (site === observer) return { site, credit: undefined, weighed, counted: weighed }
   const limit = credit(site)
   const counted = {
-    kept: microcredits(smaller(kept, limit)), failed: microcredits(smaller(failed, limit)),
+    kept: microcredits(smaller(kept, limit)),
+    failed: microcredits(smaller(failed, limit)),
   }
   return { site, credit: limit, weighed, counted }
 }
 
 function newest(entries: readonly WeighedOutcome[]): WeighedOutcome[] {
-  return entries.toSorted((a, b) => b.endedEpochMs - a.endedEpochMs
-    || compareBytes(a.log, b.log) || b.index - a.index || compareBytes(a.how, b.how))
+  return entries
+    .toSorted(
+      (a, b) =>
+        b.endedEpochMs - a.endedEpochMs ||
+        compareBytes(a.log, b.log) ||
+        b.index - a.index ||
+        compareBytes(a.how, b.how),
+    )
     .slice(0, entriesToldMax)
 }
 

@@ -6,16 +6,14 @@
 
 import { sha256Hex } from '../base/crypto.ts'
 import { encode } from '../base/encoding.ts'
-import { dateTimeText, monthAfter, monthStart } from '../base/months.ts'
 import type { Sid } from '../base/ids.ts'
-import type { Microcredits } from '../base/units.ts'
-import { decimalCredits } from '../base/units.ts'
+import { dateTimeText, monthAfter, monthStart } from '../base/months.ts'
+import { decimalCredits, type Microcredits } from '../base/units.ts'
 import { jobIdOf } from '../rules/jobs/job.ts'
 import type { RunTimes } from '../rules/jobs/run.ts'
 import type { Usage } from '../rules/ledger/statement.ts'
 import type { InvoiceRun } from './invoice.ts'
-import type { MarkupElement } from './markup.ts'
-import { element, render } from './markup.ts'
+import { element, render, type MarkupElement } from './markup.ts'
 
 export const usageRecordNamespace = 'http://schema.ogf.org/urf/2013/04/urf'
 const computeRecordNamespace = 'http://eu-emi.eu/namespaces/2012/11/computerecord'
@@ -40,9 +38,16 @@ export interface UsageFacts {
 
 export function factsOfRun({ hold, claim }: InvoiceRun): UsageFacts {
   return {
-    host: hold.host, home: hold.home, usage: claim.said.sid, hold: hold.sid, job: hold.terms.job,
-    cores: hold.terms.cores, heldEpochMs: hold.heldEpochMs ?? hold.asked.at,
-    claimedEpochMs: claim.said.at, used: claim.usage, amount: claim.amount,
+    host: hold.host,
+    home: hold.home,
+    usage: claim.said.sid,
+    hold: hold.sid,
+    job: hold.terms.job,
+    cores: hold.terms.cores,
+    heldEpochMs: hold.heldEpochMs ?? hold.asked.at,
+    claimedEpochMs: claim.said.at,
+    used: claim.usage,
+    amount: claim.amount,
   }
 }
 
@@ -66,33 +71,58 @@ export interface JobFacts {
 
 /** Of final usages. Users are not on the ledger: the subject is the home. */
 export function usageRecords(usages: readonly UsageFacts[], format: RecordFormat = 'ur'): string {
-  return written(format, usages.map((facts) => ({
-    id: `${facts.host}/usage/${facts.usage}`, createdEpochMs: facts.claimedEpochMs,
-    home: facts.home, host: facts.host,
-    coreSeconds: facts.used.core_s, cores: facts.cores, amount: facts.amount,
-    // All runs lie between these, by the host's clock.
-    startedEpochMs: facts.heldEpochMs, endedEpochMs: facts.claimedEpochMs,
-    job: jobIdOf(facts.job as Sid), localJob: `hold/${facts.hold}`,
-    status: facts.failed === undefined ? undefined : statusOf(facts.used.tasks, facts.failed),
-  })))
+  return written(
+    format,
+    usages.map((facts) => ({
+      id: `${facts.host}/usage/${facts.usage}`,
+      createdEpochMs: facts.claimedEpochMs,
+      home: facts.home,
+      host: facts.host,
+      coreSeconds: facts.used.core_s,
+      cores: facts.cores,
+      amount: facts.amount,
+      // All runs lie between these, by the host's clock.
+      startedEpochMs: facts.heldEpochMs,
+      endedEpochMs: facts.claimedEpochMs,
+      job: jobIdOf(facts.job as Sid),
+      localJob: `hold/${facts.hold}`,
+      status: facts.failed === undefined ? undefined : statusOf(facts.used.tasks, facts.failed),
+    })),
+  )
 }
 
 /** A later record of the same month and job has the same identity, and counts instead. */
 export function jobRecords(
-  jobs: readonly JobFacts[], nowEpochMs: number, format: RecordFormat = 'ur',
+  jobs: readonly JobFacts[],
+  nowEpochMs: number,
+  format: RecordFormat = 'ur',
 ): string {
-  return written(format, jobs.map((facts) => {
-    const { month, home, site: host, user, project, queue, job, name, tasks, failed } = facts
-    const [startedEpochMs, next] = [monthStart(month), monthStart(monthAfter(month))]
-    const endedEpochMs = Math.min(next, Math.max(startedEpochMs, nowEpochMs))
-    const ofMonth = { startedEpochMs, endedEpochMs, cores: 1 }
-    const id = sha256Hex(encode([month, host, user, project, queue, job, name]))
-    return {
-      id: `${home}/usage/${id}`, createdEpochMs: nowEpochMs, home, host, user, project, queue, job,
-      name, coreSeconds: facts.coreSeconds, amount: facts.amount, ...ofMonth, ...facts.ran,
-      status: statusOf(tasks, failed),
-    }
-  }))
+  return written(
+    format,
+    jobs.map((facts) => {
+      const { month, home, site: host, user, project, queue, job, name, tasks, failed } = facts
+      const [startedEpochMs, next] = [monthStart(month), monthStart(monthAfter(month))]
+      const endedEpochMs = Math.min(next, Math.max(startedEpochMs, nowEpochMs))
+      const ofMonth = { startedEpochMs, endedEpochMs, cores: 1 }
+      const id = sha256Hex(encode([month, host, user, project, queue, job, name]))
+      return {
+        id: `${home}/usage/${id}`,
+        createdEpochMs: nowEpochMs,
+        home,
+        host,
+        user,
+        project,
+        queue,
+        job,
+        name,
+        coreSeconds: facts.coreSeconds,
+        amount: facts.amount,
+        ...ofMonth,
+        ...facts.ran,
+        status: statusOf(tasks, failed),
+      }
+    }),
+  )
 }
 
 function statusOf(tasks: number, failed: number): 'completed' | 'failed' {
@@ -124,9 +154,10 @@ function written(format: RecordFormat, records: readonly RecordFacts[]): string 
 }
 
 /** CPU time never exceeds wall time times processors. */
-function extentOf(
-  { coreSeconds, cores, startedEpochMs, endedEpochMs }: RecordFacts,
-): { readonly wallSeconds: number, readonly processors: number } {
+function extentOf({ coreSeconds, cores, startedEpochMs, endedEpochMs }: RecordFacts): {
+  readonly wallSeconds: number
+  readonly processors: number
+} {
   const betweenSeconds = Math.max(1, Math.ceil((endedEpochMs - startedEpochMs) / 1_000))
   const taskSeconds = Math.ceil(coreSeconds / cores)
   const wallSeconds = Math.min(taskSeconds, betweenSeconds)
@@ -140,18 +171,28 @@ function extentOf(
 function apelRecordOf(facts: RecordFacts): MarkupElement {
   const { home, host, user = '', job, project = '' } = facts
   const { wallSeconds, processors } = extentOf(facts)
-  return element('urf:UsageRecord', {},
-    element('urf:RecordIdentity',
-      { 'urf:createTime': dateTimeText(facts.createdEpochMs), 'urf:recordId': facts.id }),
-    element('urf:JobIdentity', {},
+  return element(
+    'urf:UsageRecord',
+    {},
+    element('urf:RecordIdentity', {
+      'urf:createTime': dateTimeText(facts.createdEpochMs),
+      'urf:recordId': facts.id,
+    }),
+    element(
+      'urf:JobIdentity',
+      {},
       element('urf:GlobalJobId', {}, `${home}/job/${job}`),
       // APEL identifies a record by this field, so the records of one job need a suffix.
-      element('urf:LocalJobId', {}, `${job}.${facts.id.slice(-64, -48)}`)),
-    element('urf:UserIdentity', {},
+      element('urf:LocalJobId', {}, `${job}.${facts.id.slice(-64, -48)}`),
+    ),
+    element(
+      'urf:UserIdentity',
+      {},
       named('urf:GlobalUserName', user && `${user}@${home}`),
       element('urf:Group', {}, home),
       project === '' ? undefined : element('urf:GroupAttribute', { 'urf:type': 'group' }, project),
-      named('urf:LocalUserId', user)),
+      named('urf:LocalUserId', user),
+    ),
     named('urf:JobName', facts.name),
     element('urf:Charge', { 'urf:unit': 'credit' }, decimalCredits(facts.amount)),
     named('urf:Status', facts.status),
@@ -164,38 +205,54 @@ function apelRecordOf(facts: RecordFacts): MarkupElement {
     element('urf:MachineName', {}, host),
     element('urf:SubmitHost', {}, home),
     named('urf:Queue', facts.queue),
-    element('urf:Site', {}, host))
+    element('urf:Site', {}, host),
+  )
 }
 
 function recordOf(facts: RecordFacts): MarkupElement {
   const { home, host, user = '', startedEpochMs, endedEpochMs } = facts
   const { wallSeconds, processors } = extentOf(facts)
-  return element('urf:UsageRecord', {},
-    element('urf:RecordIdentityBlock', {},
+  return element(
+    'urf:UsageRecord',
+    {},
+    element(
+      'urf:RecordIdentityBlock',
+      {},
       element('urf:RecordId', {}, facts.id),
       element('urf:CreateTime', {}, dateTimeText(facts.createdEpochMs)),
-      element('urf:Site', {}, host)),
-    element('urf:SubjectIdentityBlock', {},
+      element('urf:Site', {}, host),
+    ),
+    element(
+      'urf:SubjectIdentityBlock',
+      {},
       named('urf:LocalUserId', user),
       named('urf:LocalGroupId', facts.project),
       named('urf:GlobalUserId', user && `${user}@${home}`),
       element('urf:GlobalGroupId', {}, home),
-      element('urf:Site', {}, home)),
-    element('urf:ComputeUsageBlock', {},
+      element('urf:Site', {}, home),
+    ),
+    element(
+      'urf:ComputeUsageBlock',
+      {},
       element('urf:CpuDuration', { 'urf:usageType': 'all' }, seconds(facts.coreSeconds)),
       element('urf:WallDuration', {}, seconds(wallSeconds)),
       element('urf:StartTime', {}, dateTimeText(startedEpochMs)),
       element('urf:EndTime', {}, dateTimeText(endedEpochMs)),
       element('urf:Processors', {}, String(processors)),
-      element('urf:Charge', { 'urf:unit': 'credit' }, decimalCredits(facts.amount))),
-    element('urf:JobUsageBlock', {},
+      element('urf:Charge', { 'urf:unit': 'credit' }, decimalCredits(facts.amount)),
+    ),
+    element(
+      'urf:JobUsageBlock',
+      {},
       element('urf:GlobalJobId', {}, `${home}/job/${facts.job}`),
       named('urf:LocalJobId', facts.localJob),
       named('urf:JobName', facts.name),
       element('urf:MachineName', {}, host),
       element('urf:SubmitHost', {}, home),
       named('urf:Queue', facts.queue),
-      named('urf:Status', facts.status)))
+      named('urf:Status', facts.status),
+    ),
+  )
 }
 
 function named(name: string, text: string | undefined): MarkupElement | undefined {

@@ -9,11 +9,9 @@
 
 import { assert } from './assert.ts'
 import { fromBase64, toBase64 } from './crypto.ts'
-import { malformed } from './encoding.ts'
-import type { Malformed } from './encoding.ts'
+import { malformed, type Malformed } from './encoding.ts'
 import { isKeyName } from './note.ts'
-import { ok } from './outcome.ts'
-import type { Outcome } from './outcome.ts'
+import { ok, type Outcome } from './outcome.ts'
 
 export interface Checkpoint {
   /** The log's identity and its key's name: `site-a.example/gridnode/0123456789abcdef/e1`. */

@@ -14,12 +14,18 @@
 import { assert } from './assert.ts'
 import { parseCheckpoint } from './checkpoint.ts'
 import { sign, toHex, verify } from './crypto.ts'
-import { malformed } from './encoding.ts'
-import type { Malformed } from './encoding.ts'
-import type { OpenNote, Signer, Verifier } from './note.ts'
-import { formatNote, keyId, noteAlgorithm, parseNote, signatureLine } from './note.ts'
-import { ok } from './outcome.ts'
-import type { Outcome } from './outcome.ts'
+import { malformed, type Malformed } from './encoding.ts'
+import {
+  formatNote,
+  keyId,
+  noteAlgorithm,
+  parseNote,
+  signatureLine,
+  type OpenNote,
+  type Signer,
+  type Verifier,
+} from './note.ts'
+import { ok, type Outcome } from './outcome.ts'
 
 export interface Cosignature {
   /** The witness key's name. */
@@ -74,8 +80,12 @@ export function cosign(checkpointText: string, signer: Signer, seconds: number):
  */
 export function openCosignatures(note: OpenNote, witnesses: readonly Verifier[]): Cosignature[] {
   if (!parseCheckpoint(note.text).ok) return []
-  const known = new Map(witnesses.map((witness) => [lineKey(witness.name,
-    keyId(witness.name, witness.publicKey, noteAlgorithm.cosignature)), witness]))
+  const known = new Map(
+    witnesses.map((witness) => [
+      lineKey(witness.name, keyId(witness.name, witness.publicKey, noteAlgorithm.cosignature)),
+      witness,
+    ]),
+  )
   const found: Cosignature[] = []
   const keys = new Set<string>()
   for (const { name, keyId: id, signature } of note.signatures) {
@@ -93,11 +103,13 @@ export function openCosignatures(note: OpenNote, witnesses: readonly Verifier[])
 
 /** Names of the given witnesses whose line under the note holds for nothing: it was damaged. */
 export function damagedCosignatures(note: OpenNote, witnesses: readonly Verifier[]): string[] {
-  return witnesses.filter((witness) => {
-    const id = keyId(witness.name, witness.publicKey, noteAlgorithm.cosignature)
-    const isThere = note.signatures.some((one) => one.name === witness.name && one.keyId === id)
-    return isThere && openCosignatures(note, [witness]).length === 0
-  }).map(({ name }) => name)
+  return witnesses
+    .filter((witness) => {
+      const id = keyId(witness.name, witness.publicKey, noteAlgorithm.cosignature)
+      const isThere = note.signatures.some((one) => one.name === witness.name && one.keyId === id)
+      return isThere && openCosignatures(note, [witness]).length === 0
+    })
+    .map(({ name }) => name)
 }
 
 /** What cosignatures that were opened prove under a policy of n witnesses, f of which may lie. */
@@ -125,7 +137,8 @@ export function quorumTime(cosignatures: readonly Cosignature[], rule: QuorumRul
  * left out, and so is what goes beyond the sixteen lines that a note may have.
  */
 export function withSignatureLines(
-  note: string, lines: readonly string[],
+  note: string,
+  lines: readonly string[],
 ): Outcome<string, Malformed> {
   const open = parseNote(note, { bytesMax: checkpointBytesMax })
   if (!open.ok) return open
@@ -155,8 +168,11 @@ function timeOf(text: string, signature: Uint8Array, witness: Verifier): number 
   const time = view.getBigUint64(0)
   if (time > BigInt(cosignatureSecondsMax) || time < 1n) return undefined
   const seconds = Number(time)
-  const holds = verify(witness.publicKey, signedMessage(text, seconds),
-    signature.subarray(timeBytes))
+  const holds = verify(
+    witness.publicKey,
+    signedMessage(text, seconds),
+    signature.subarray(timeBytes),
+  )
   return holds ? seconds : undefined
 }
 

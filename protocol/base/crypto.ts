@@ -11,16 +11,21 @@
 // Rules 1 and 4 are stricter than OpenSSL and Go. @noble alone multiplies by the cofactor and takes
 // signatures whose R has a torsion part; it agrees with rule 3 once R is checked to be free of it.
 
-import { createHash, createPrivateKey, createPublicKey, hash as hashOnce } from 'node:crypto'
-import { sign as nodeSign, verify as nodeVerify } from 'node:crypto'
-import type { KeyObject } from 'node:crypto'
+import {
+  createHash,
+  createPrivateKey,
+  createPublicKey,
+  hash as hashOnce,
+  sign as nodeSign,
+  verify as nodeVerify,
+  type KeyObject,
+} from 'node:crypto'
 import * as ed from '@noble/ed25519'
 import { sha512 } from '@noble/hashes/sha2.js'
 import { assert } from './assert.ts'
 import type { Hash } from './ids.ts'
 import { limits } from './limits.ts'
-import { ok, refuse } from './outcome.ts'
-import type { Outcome } from './outcome.ts'
+import { ok, refuse, type Outcome } from './outcome.ts'
 
 ed.hashes.sha512 = sha512
 
@@ -85,11 +90,7 @@ export function sign(key: KeyPair, message: Uint8Array): Uint8Array {
 }
 
 /** Whether `signature` over `message` holds under the rules above. Any bytes are safe to pass. */
-export function verify(
-  publicKey: Uint8Array,
-  message: Uint8Array,
-  signature: Uint8Array,
-): boolean {
+export function verify(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean {
   if (publicKey.length !== 32 || signature.length !== 64 || isIdentity(signature)) return false
   const key = publicKeyOf(publicKey)
   return key !== undefined && nodeVerify(null, message, key, signature)

@@ -52,7 +52,8 @@ function heapOf(records: Records, numberOf: NumberOf): Entry[] {
   const known = all.get(numberOf)
   if (known) return known
   // What is sorted is a heap.
-  const heap = [...records].map(([key, record]): Entry => [key, numberOf(record as never)])
+  const heap = [...records]
+    .map(([key, record]): Entry => [key, numberOf(record as never)])
     .sort((a, b) => a[1] - b[1])
   all.set(numberOf, heap)
   return heap

@@ -10,8 +10,7 @@
 import { assert } from './assert.ts'
 import { compareBytes } from './ids.ts'
 import { limits } from './limits.ts'
-import { ok, refuse } from './outcome.ts'
-import type { Outcome } from './outcome.ts'
+import { ok, refuse, type Outcome } from './outcome.ts'
 
 export type Value = string | number | readonly Value[] | { readonly [key: string]: Value }
 

@@ -9,13 +9,17 @@
 
 import { assert } from './assert.ts'
 import { sha256Hex } from './crypto.ts'
-import { decode, encode, malformed } from './encoding.ts'
-import type { Malformed, Value } from './encoding.ts'
+import { decode, encode, malformed, type Malformed, type Value } from './encoding.ts'
 import type { Sid } from './ids.ts'
-import { parseNote, signNote, verifyNote } from './note.ts'
-import type { OpenNote, Signer, Verifier } from './note.ts'
-import { ok } from './outcome.ts'
-import type { Outcome } from './outcome.ts'
+import {
+  parseNote,
+  signNote,
+  verifyNote,
+  type OpenNote,
+  type Signer,
+  type Verifier,
+} from './note.ts'
+import { ok, type Outcome } from './outcome.ts'
 
 export interface Sealed {
   readonly kind: string

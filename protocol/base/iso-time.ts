@@ -8,11 +8,11 @@ export function isoTime(epochMs: number): string {
   const ms = epochMs - Math.floor(epochMs / dayMs) * dayMs
   const era = Math.floor(days / 146_097)
   const dayOfEra = days - era * 146_097
-  const leaps = Math.floor(dayOfEra / 1_460) - Math.floor(dayOfEra / 36_524)
-    + Math.floor(dayOfEra / 146_096)
+  const leaps =
+    Math.floor(dayOfEra / 1_460) - Math.floor(dayOfEra / 36_524) + Math.floor(dayOfEra / 146_096)
   const yearOfEra = Math.floor((dayOfEra - leaps) / 365)
-  const dayOfYear = dayOfEra
-    - (365 * yearOfEra + Math.floor(yearOfEra / 4) - Math.floor(yearOfEra / 100))
+  const dayOfYear =
+    dayOfEra - (365 * yearOfEra + Math.floor(yearOfEra / 4) - Math.floor(yearOfEra / 100))
   const monthFromMarch = Math.floor((5 * dayOfYear + 2) / 153)
   const day = dayOfYear - Math.floor((153 * monthFromMarch + 2) / 5) + 1
   const month = monthFromMarch < 10 ? monthFromMarch + 3 : monthFromMarch - 9

@@ -185,7 +185,7 @@ function rangeHash(low: number, high: number, nodeAt: NodeAt): Uint8Array {
 /** The complete subtrees that make up leaves low … high − 1, widest first. */
 function subtrees(low: number, high: number): { level: number; index: number }[] {
   const found: { level: number; index: number }[] = []
-  for (let at = low; at < high; ) {
+  for (let at = low; at < high;) {
     let [level, width] = [0, 1]
     while (width * 2 <= high - at) [level, width] = [level + 1, width * 2]
     found.push({ level, index: (at - (at % width)) / width })

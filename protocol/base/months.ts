@@ -23,18 +23,18 @@ export function dateTimeText(epochMs: number): string {
   return `${month}-${String(day).padStart(2, '0')}T${time}Z`
 }
 
-function dateOf(epochMs: number): { readonly month: string, readonly day: number } {
+function dateOf(epochMs: number): { readonly month: string; readonly day: number } {
   const days = Math.floor(epochMs / dayMs) + daysBefore1970
   const cycle = Math.floor(days / cycleDays)
   const day = days - cycle * cycleDays
-  const leapDays = Math.floor(day / 1_460) - Math.floor(day / 36_524)
-    + Math.floor(day / (cycleDays - 1))
+  const leapDays =
+    Math.floor(day / 1_460) - Math.floor(day / 36_524) + Math.floor(day / (cycleDays - 1))
   const year = Math.floor((day - leapDays) / 365)
   const dayOfYear = day - (365 * year + Math.floor(year / 4) - Math.floor(year / 100))
   // March is 0. Five months from March on have 153 days, and so have the next five.
   const month = Math.floor((5 * dayOfYear + 2) / 153)
   const isNextYear = month >= 10
-  const months = (cycle * 400 + year + (isNextYear ? 1 : 0)) * 12 + (month + 2) % 12
+  const months = (cycle * 400 + year + (isNextYear ? 1 : 0)) * 12 + ((month + 2) % 12)
   return { month: monthText(months), day: dayOfYear - Math.floor((153 * month + 2) / 5) + 1 }
 }
 
@@ -46,7 +46,7 @@ export function monthAfter(month: string, count = 1): string {
 
 function monthText(months: number): string {
   const known = Math.min(Math.max(0, months), lastYear * 12 + 11)
-  const [year, month] = [Math.floor(known / 12), known % 12 + 1]
+  const [year, month] = [Math.floor(known / 12), (known % 12) + 1]
   return `${String(year).padStart(4, '0')}-${String(month).padStart(2, '0')}`
 }
 
@@ -71,7 +71,8 @@ export function parseMonths(text: string, now: string): Months | undefined {
   const [first = '', last = first, ...more] = text.split('..')
   const [from, until] = [parseMonth(first), parseMonth(last)]
   return from !== undefined && until !== undefined && from <= until && more.length === 0
-    ? { from, until } : undefined
+    ? { from, until }
+    : undefined
 }
 
 /** When a month begins, in milliseconds since 1970. */

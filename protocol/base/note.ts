@@ -9,12 +9,9 @@
 // strict base64. A parsed note proves nothing until `verifyNote` says so.
 
 import { assert } from './assert.ts'
-import { fromBase64, sha256, sign, toBase64, verify } from './crypto.ts'
-import type { KeyPair } from './crypto.ts'
-import { exceedsBytes, malformed } from './encoding.ts'
-import type { Malformed } from './encoding.ts'
-import { ok } from './outcome.ts'
-import type { Outcome } from './outcome.ts'
+import { fromBase64, sha256, sign, toBase64, verify, type KeyPair } from './crypto.ts'
+import { exceedsBytes, malformed, type Malformed } from './encoding.ts'
+import { ok, type Outcome } from './outcome.ts'
 
 export interface Signer {
   /** The key's name, such as `site-a.example/gridnode/s1`. */

@@ -9,8 +9,9 @@ export function ok<Value>(value: Value): { readonly ok: true; readonly value: Va
   return { ok: true, value }
 }
 
-export function refuse<Refusal>(
-  refusal: Refusal,
-): { readonly ok: false; readonly refusal: Refusal } {
+export function refuse<Refusal>(refusal: Refusal): {
+  readonly ok: false
+  readonly refusal: Refusal
+} {
   return { ok: false, refusal }
 }

@@ -98,5 +98,8 @@ export function takeRanges(ranges: Ranges, count: number): { taken: Ranges; rest
 
 /** The set of the given numbers (any order, repeats allowed). */
 export function rangesOf(values: Iterable<number>): Ranges {
-  return addRanges([...values].map((value) => [value, value] as const), emptyRanges)
+  return addRanges(
+    [...values].map((value) => [value, value] as const),
+    emptyRanges,
+  )
 }

@@ -5,15 +5,22 @@
 // optional); every text, number and list has a bound; the result shares no object with the input.
 // `unshape` is the way back: for each shape, decoding `unshape(value)` gives `value` again.
 
-import type { Malformed, Value } from './encoding.ts'
-import { exceedsBytes, malformed } from './encoding.ts'
-import { parseContractId, parseHash, parseJobId, parseSiteName, parseTrancheId } from './ids.ts'
-import type { ContractId, Hash, JobId, SiteName, TrancheId } from './ids.ts'
+import { exceedsBytes, malformed, type Malformed, type Value } from './encoding.ts'
+import {
+  parseContractId,
+  parseHash,
+  parseJobId,
+  parseSiteName,
+  parseTrancheId,
+  type ContractId,
+  type Hash,
+  type JobId,
+  type SiteName,
+  type TrancheId,
+} from './ids.ts'
 import { limits } from './limits.ts'
-import { ok } from './outcome.ts'
-import type { Outcome } from './outcome.ts'
-import { parseAmount } from './units.ts'
-import type { Microcredits } from './units.ts'
+import { ok, type Outcome } from './outcome.ts'
+import { parseAmount, type Microcredits } from './units.ts'
 
 export interface Shape<T> {
   /** The value as a T; throws what `shaped` alone catches. `path` is the place in the document. */
@@ -141,7 +148,8 @@ export function oneOf<const T extends string>(...values: readonly T[]): Shape<T>
 
 /** A list of words; those of a later version are passed over. */
 export function knownOf<const T extends string>(
-  values: readonly T[], bound: { readonly max: number },
+  values: readonly T[],
+  bound: { readonly max: number },
 ): Shape<readonly T[]> {
   const known: ReadonlySet<string> = new Set(values)
   const words = list(text({ bytesMax: 64 }), bound)

@@ -32,7 +32,9 @@ export interface Draft<T> extends View<T> {
    * `numberOf` is for records that are no numbers.
    */
   upTo<K extends keyof T & string>(
-    table: K, most: number, numberOf?: (record: T[K]) => number,
+    table: K,
+    most: number,
+    numberOf?: (record: T[K]) => number,
   ): [string, number][]
   /** The records for which `has` holds, without a look at the others; see subset.ts. */
   those<K extends keyof T & string>(table: K, has: (record: T[K]) => boolean): T[K][]

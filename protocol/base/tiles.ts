@@ -8,11 +8,9 @@
 // (x001/x234/067); a path has one spelling, and only that one is parsed; a full tile never changes.
 
 import { assert } from './assert.ts'
-import { malformed } from './encoding.ts'
-import type { Malformed } from './encoding.ts'
-import { ok } from './outcome.ts'
-import type { Outcome } from './outcome.ts'
+import { malformed, type Malformed } from './encoding.ts'
 import type { NodeAt } from './merkle.ts'
+import { ok, type Outcome } from './outcome.ts'
 
 export const tileWidth = 256
 const hashBytes = 32

@@ -11,16 +11,19 @@
 // C2SP is refused: nothing here needs it, and no signature covers it.
 
 import { assert } from './assert.ts'
-import type { Checkpoint } from './checkpoint.ts'
-import { parseCheckpoint } from './checkpoint.ts'
+import { parseCheckpoint, type Checkpoint } from './checkpoint.ts'
 import { fromBase64, toBase64 } from './crypto.ts'
-import { exceedsBytes, malformed } from './encoding.ts'
-import type { Malformed } from './encoding.ts'
+import { exceedsBytes, malformed, type Malformed } from './encoding.ts'
 import { leafHash, verifyInclusion } from './merkle.ts'
-import type { OpenNote, Verifier } from './note.ts'
-import { formatNote, headBounds, parseNote, verifyNote } from './note.ts'
-import { ok, refuse } from './outcome.ts'
-import type { Outcome } from './outcome.ts'
+import {
+  formatNote,
+  headBounds,
+  parseNote,
+  verifyNote,
+  type OpenNote,
+  type Verifier,
+} from './note.ts'
+import { ok, refuse, type Outcome } from './outcome.ts'
 
 export interface TlogProof {
   /** Of the entry, from 0. */
@@ -35,10 +38,10 @@ export interface TlogProof {
 export type ProofRefusal =
   | Malformed
   /** The checkpoint names another log. */
-  | { readonly reason: 'other_log', readonly detail: string }
-  | { readonly reason: 'bad_signature', readonly detail: string }
+  | { readonly reason: 'other_log'; readonly detail: string }
+  | { readonly reason: 'bad_signature'; readonly detail: string }
   /** The entry is not at that place of the tree. */
-  | { readonly reason: 'not_included', readonly detail: string }
+  | { readonly reason: 'not_included'; readonly detail: string }
 
 export interface ProvenInclusion {
   readonly index: number
@@ -51,7 +54,8 @@ export interface ProvenInclusion {
 export const tlogProofBytesMax = 16 * 1024
 /** For a proof in a file: witnesses from outside may have signed its checkpoint, too. */
 export const proofFileBounds = {
-  bytesMax: tlogProofBytesMax + headBounds.bytesMax, signaturesMax: headBounds.signaturesMax,
+  bytesMax: tlogProofBytesMax + headBounds.bytesMax,
+  signaturesMax: headBounds.signaturesMax,
 } as const
 const header = 'c2sp.org/tlog-proof@v1'
 /** A tree of 2^53 leaves is 53 levels high. */
@@ -97,7 +101,7 @@ export function parseTlogProof(
 /** Whether `leaf` is an entry of the log whose key and origin `log` has. */
 export function verifyTlogProof(
   proof: TlogProof,
-  claim: { readonly leaf: Uint8Array, readonly log: Verifier },
+  claim: { readonly leaf: Uint8Array; readonly log: Verifier },
 ): Outcome<ProvenInclusion, ProofRefusal> {
   const { index, hashes, note } = proof
   const { leaf, log } = claim

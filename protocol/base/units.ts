@@ -55,7 +55,9 @@ export function formatCredits(amount: bigint): string {
 
 /** A factor in thousandths, as a person reads it: at least two decimals, no more than needed. */
 export function formatPermille(permille: number): string {
-  const decimals = String(permille % 1_000).padStart(3, '0').replace(/0$/, '')
+  const decimals = String(permille % 1_000)
+    .padStart(3, '0')
+    .replace(/0$/, '')
   return `${Math.floor(permille / 1_000)}.${decimals}`
 }
 
@@ -82,7 +84,13 @@ export function divUp(value: number, divisor: number): number {
 }
 
 const durationSeconds: Readonly<Record<string, number>> = {
-  s: 1, sec: 1, m: 60, min: 60, h: 3_600, d: 86_400, w: 604_800,
+  s: 1,
+  sec: 1,
+  m: 60,
+  min: 60,
+  h: 3_600,
+  d: 86_400,
+  w: 604_800,
 }
 
 /** Seconds from `90s`, `15m`, `1h30m`, `2d`; a bare number is refused (which unit?). */
@@ -102,7 +110,12 @@ export function formatDuration(seconds: number): string {
   if (seconds < 60) return `${seconds}s`
   const parts: string[] = []
   let rest = seconds
-  for (const [unit, size] of [['d', 86_400], ['h', 3_600], ['m', 60], ['s', 1]] as const) {
+  for (const [unit, size] of [
+    ['d', 86_400],
+    ['h', 3_600],
+    ['m', 60],
+    ['s', 1],
+  ] as const) {
     const count = Math.floor(rest / size)
     if (count > 0) parts.push(`${count}${unit}`)
     rest -= count * size
@@ -112,9 +125,18 @@ export function formatDuration(seconds: number): string {
 
 const byteUnits: Readonly<Record<string, number>> = {
   b: 1,
-  kb: 1e3, mb: 1e6, gb: 1e9, tb: 1e12,
-  kib: 2 ** 10, mib: 2 ** 20, gib: 2 ** 30, tib: 2 ** 40,
-  k: 2 ** 10, m: 2 ** 20, g: 2 ** 30, t: 2 ** 40,
+  kb: 1e3,
+  mb: 1e6,
+  gb: 1e9,
+  tb: 1e12,
+  kib: 2 ** 10,
+  mib: 2 ** 20,
+  gib: 2 ** 30,
+  tib: 2 ** 40,
+  k: 2 ** 10,
+  m: 2 ** 20,
+  g: 2 ** 30,
+  t: 2 ** 40,
 }
 
 /** Bytes from `512MiB`, `4GiB`, `2GB` (decimal), `4G` (binary, as schedulers read it). */

@@ -2,33 +2,30 @@
 // effect has no result gets the same effect again, under the same name. Each door looks the name up
 // first, so nothing is done twice. This is the only list of what can be open after a crash.
 
-import { alarmText } from './links/quarantine.ts'
-import { onStarted as startDays } from './ledger/daily.ts'
-import { onStarted as startPeers } from './federation/members.ts'
 import type { SiteName } from '../base/ids.ts'
 import { rangesSize } from '../base/ranges.ts'
-import { grantCredit } from './ledger/delivery.ts'
-import type { EventOf } from './model/events.ts'
+import { onStarted as startPeers } from './federation/members.ts'
 import { refreshOffer } from './federation/offers.ts'
-import {
-  noteStart, publicFrom, whyNoPublicStatements,
-} from './links/readiness.ts'
-import type { Turn } from './model/turn.ts'
-import { answer, setTimer } from './model/turn.ts'
-import { showHeadsOwed } from './ledger/heads.ts'
 import { closeAuction } from './home/auction.ts'
-import { roundsSoon } from './home/placing.ts'
-import { countSpending } from './ledger/spending.ts'
-import { countQueues } from './home/users/queues.ts'
-import { documentOf } from './home/records.ts'
 import { inherits } from './home/inherited-inputs.ts'
+import { roundsSoon } from './home/placing.ts'
 import { resumeProofs } from './home/proofs.ts'
+import { documentOf } from './home/records.ts'
 import { askResult } from './home/results.ts'
 import { resumeAward } from './home/tranches.ts'
+import { countQueues } from './home/users/queues.ts'
 import { resumeChecks } from './host/allocations.ts'
 import { reviseGuests } from './host/guest-hours.ts'
 import { findTariffs, postPrices } from './host/prices.ts'
 import { resumeTranche } from './host/tranches.ts'
+import { onStarted as startDays } from './ledger/daily.ts'
+import { grantCredit } from './ledger/delivery.ts'
+import { showHeadsOwed } from './ledger/heads.ts'
+import { countSpending } from './ledger/spending.ts'
+import { alarmText } from './links/quarantine.ts'
+import { noteStart, publicFrom, whyNoPublicStatements } from './links/readiness.ts'
+import type { EventOf } from './model/events.ts'
+import { answer, setTimer, type Turn } from './model/turn.ts'
 
 export function onStarted(turn: Turn, event: EventOf<'started'>): void {
   const held = turn.view.get('quarantine', 'own')
@@ -93,7 +90,10 @@ export function onDrainRequested(turn: Turn, event: EventOf<'drainRequested'>): 
   if (drain) view.put('drained', 'own', { sinceEpochMs: now, reason })
   else if (view.get('drained', 'own')) view.remove('drained', 'own')
   refreshOffer(turn)
-  const detail = drain ? 'the site takes no new work; what is here goes on'
-    : turn.self.draining ? 'the config still says scheduler.draining = true' : 'the site takes work'
+  const detail = drain
+    ? 'the site takes no new work; what is here goes on'
+    : turn.self.draining
+      ? 'the config still says scheduler.draining = true'
+      : 'the site takes work'
   answer(turn, request, { kind: 'done', detail })
 }

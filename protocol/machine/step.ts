@@ -4,70 +4,71 @@
 
 import { unreachable } from '../base/assert.ts'
 import type { SiteName } from '../base/ids.ts'
-import type { Tables, View, Write } from '../base/tables.ts'
-import { draft } from '../base/tables.ts'
-import type { Logged } from '../rules/ledger/ledger.ts'
-import { directionOf } from '../rules/ledger/ledger.ts'
-import type { PairStatement } from '../rules/ledger/statement.ts'
-import { everybody } from '../rules/ledger/statement.ts'
-import { deliver } from './ledger/delivery.ts'
+import { draft, type Tables, type View, type Write } from '../base/tables.ts'
+import { directionOf, type Logged } from '../rules/ledger/ledger.ts'
+import { everybody, type PairStatement } from '../rules/ledger/statement.ts'
 import { onCharter, onGrantRequested, onPolicyRequested } from './federation/charter.ts'
-import { onSliceRequested, onUsageReported } from './federation/slices.ts'
-import type { Effect } from './model/effects.ts'
-import type { Event } from './model/events.ts'
-import * as evidence from './ledger/evidence.ts'
-import { onNoticeGiven } from './ledger/notices.ts'
-import { onEntriesRead } from './ledger/evidence-search.ts'
-import type { Message } from './model/messages.ts'
-import { decodeMessage } from './model/messages.ts'
-import { onCosigned, onHead, onHeadDenied, onHeadWanted, onHeads } from './ledger/heads.ts'
-import { keepJudged, keepOffer } from './federation/offers.ts'
 import * as peers from './federation/members.ts'
-import * as receipts from './ledger/receipts.ts'
-import * as days from './ledger/daily.ts'
-import { onNotReached } from './links/reach.ts'
-import { onConfigured, onDrainRequested, onStarted } from './restart.ts'
-import * as recovery from './federation/recovery.ts'
-import type { CoreTables, Self } from './model/tables.ts'
-import type { Turn } from './model/turn.ts'
-import { count, isUp } from './model/turn.ts'
-import { giveUpCalls, onAnswer, sendWaitingCalls } from './home/auction.ts'
-import { closeContractsWithAccused } from './home/records.ts'
-import { acceptDueOf, onUsage } from './home/claims.ts'
-import { onActed } from './operator/admin-log.ts'
-import { onHeadShown, proveMarked } from './home/proofs.ts'
-import { onClause } from './home/clause.ts'
-import { onCancelRequested, onJobSubmitted } from './home/jobs.ts'
-import { onControlled } from './home/task-control.ts'
-import { onHeartbeat } from './home/leases.ts'
-import { onKeyProven, onKeyRemoved, onUserForgotten, onProjectHeard } from './home/users/users.ts'
-import { onEstimateRequested } from './home/estimate.ts'
-import { onQuoteRequested } from './home/quotes.ts'
-import { onHostUp, placeMarked, roundsSoon } from './home/placing.ts'
-import { onDeclined, onHeld, onReports, onVoid } from './home/reports.ts'
-import { onResultFailed, onResultTaken } from './home/results.ts'
-import { eraseUser } from './home/users/erase-user.ts'
-import { onVerbRequested } from './home/requests.ts'
-import { onInputsLaid, onInputsNotLaid } from './home/waiting.ts'
-import { ackMarked, onDocumentsWanted } from './home/tranches.ts'
-import { dropBidsToAccused, onAnnounce, onAuctionClosed, onBidderAnswered } from './host/bids.ts'
-import { offerQuestion, onOfferPriced } from './host/bidder.ts'
-import { finishResolvedOf, onAccept, onTrancheRemoved } from './host/claims.ts'
-import { onControl, onOrderDone, onOrderFailed } from './host/task-control.ts'
-import { onContractClosed, onContractOffer } from './host/contracts.ts'
-import { noteTimes } from './host/clause.ts'
-import { onGuestsEndRequested } from './host/guests.ts'
-import { onHold, onHoldProof, onPayerReplayed } from './host/allocations.ts'
-import { onOperatorRequest } from './operator/operator.ts'
+import { keepJudged, keepOffer } from './federation/offers.ts'
 import { onPeerUp as quietOnUp, onReconciled } from './federation/reconcile.ts'
-import { onHomeUp, onHeartbeatHeard } from './host/heartbeat.ts'
+import * as recovery from './federation/recovery.ts'
+import { onSliceRequested, onUsageReported } from './federation/slices.ts'
+import { giveUpCalls, onAnswer, sendWaitingCalls } from './home/auction.ts'
+import { acceptDueOf, onUsage } from './home/claims.ts'
+import { onClause } from './home/clause.ts'
+import { onEstimateRequested } from './home/estimate.ts'
+import { onCancelRequested, onJobSubmitted } from './home/jobs.ts'
+import { onHeartbeat } from './home/leases.ts'
+import { onHostUp, placeMarked, roundsSoon } from './home/placing.ts'
+import { onHeadShown, proveMarked } from './home/proofs.ts'
+import { onQuoteRequested } from './home/quotes.ts'
+import { closeContractsWithAccused } from './home/records.ts'
+import { onDeclined, onHeld, onReports, onVoid } from './home/reports.ts'
+import { onVerbRequested } from './home/requests.ts'
+import { onResultFailed, onResultTaken } from './home/results.ts'
+import { onControlled } from './home/task-control.ts'
+import { ackMarked, onDocumentsWanted } from './home/tranches.ts'
+import { eraseUser } from './home/users/erase-user.ts'
+import { onKeyProven, onKeyRemoved, onProjectHeard, onUserForgotten } from './home/users/users.ts'
+import { onInputsLaid, onInputsNotLaid } from './home/waiting.ts'
+import { onHold, onHoldProof, onPayerReplayed } from './host/allocations.ts'
+import { offerQuestion, onOfferPriced } from './host/bidder.ts'
+import { dropBidsToAccused, onAnnounce, onAuctionClosed, onBidderAnswered } from './host/bids.ts'
+import { finishResolvedOf, onAccept, onTrancheRemoved } from './host/claims.ts'
+import { noteTimes } from './host/clause.ts'
+import { onContractClosed, onContractOffer } from './host/contracts.ts'
+import { onGuestsEndRequested } from './host/guests.ts'
+import { onHeartbeatHeard, onHomeUp } from './host/heartbeat.ts'
 import { reportMarked } from './host/reports.ts'
-import { onTaskCollectFailed, onTaskCollected, onTasksObserved } from './host/tasks.ts'
+import { onControl, onOrderDone, onOrderFailed } from './host/task-control.ts'
+import { onTaskCollected, onTaskCollectFailed, onTasksObserved } from './host/tasks.ts'
 import {
-  giveBackHeld, onAck, onDocuments, onStaged, onStagingFailed, onSubmitFailed, onSubmitRefused,
+  giveBackHeld,
+  onAck,
+  onDocuments,
+  onStaged,
+  onStagingFailed,
+  onSubmitFailed,
+  onSubmitRefused,
   onSubmitted,
 } from './host/tranches.ts'
+import * as days from './ledger/daily.ts'
+import { deliver } from './ledger/delivery.ts'
+import { onEntriesRead } from './ledger/evidence-search.ts'
+import * as evidence from './ledger/evidence.ts'
+import { onCosigned, onHead, onHeadDenied, onHeads, onHeadWanted } from './ledger/heads.ts'
+import { onNoticeGiven } from './ledger/notices.ts'
+import * as receipts from './ledger/receipts.ts'
+import { onNotReached } from './links/reach.ts'
+import type { Effect } from './model/effects.ts'
+import type { Event } from './model/events.ts'
+import { decodeMessage, type Message } from './model/messages.ts'
+import type { CoreTables, Self } from './model/tables.ts'
+import { count, isUp, type Turn } from './model/turn.ts'
+import { onActed } from './operator/admin-log.ts'
+import { onOperatorRequest } from './operator/operator.ts'
 import { refresh } from './refresh.ts'
+import { onConfigured, onDrainRequested, onStarted } from './restart.ts'
 import { onWoken } from './timers.ts'
 
 export { wakeAt } from './model/turn.ts'
@@ -85,9 +86,18 @@ export interface Stepped {
 export function step(self: Self, tables: Tables, ...events: readonly [Event, ...Event[]]): Stepped {
   const view = draft<CoreTables>(tables)
   const turn: Turn = {
-    self, view, now: events.at(-1)!.at, effects: [], trailing: [], toDeliver: new Set(),
-    toReport: new Set(), toAck: new Set(), toPlace: new Set(), freedQueues: new Set(),
-    accused: new Set(), cosigned: new Set(),
+    self,
+    view,
+    now: events.at(-1)!.at,
+    effects: [],
+    trailing: [],
+    toDeliver: new Set(),
+    toReport: new Set(),
+    toAck: new Set(),
+    toPlace: new Set(),
+    freedQueues: new Set(),
+    accused: new Set(),
+    cosigned: new Set(),
   }
   const before = issuedToAll(self, view)
   for (const event of events) route(turn, event)
@@ -112,21 +122,30 @@ function issuedToAll(self: Self, view: View<CoreTables>): number {
 function route(turn: Turn, event: Event): void {
   const { self } = turn
   switch (event.kind) {
-    case 'started': return onStarted(turn, event)
-    case 'woken': return onWoken(turn)
-    case 'messageReceived': return onMessage(turn, event.from, event.encoded)
-    case 'messageDelivered': return dispatch(turn, self.site, event.message)
-    case 'peerCameUp': return onPeerUp(turn, event.site)
-    case 'peerWentDown': return peers.onPeerDown(turn, event.site)
+    case 'started':
+      return onStarted(turn, event)
+    case 'woken':
+      return onWoken(turn)
+    case 'messageReceived':
+      return onMessage(turn, event.from, event.encoded)
+    case 'messageDelivered':
+      return dispatch(turn, self.site, event.message)
+    case 'peerCameUp':
+      return onPeerUp(turn, event.site)
+    case 'peerWentDown':
+      return peers.onPeerDown(turn, event.site)
     case 'peerNotReached':
       onNotReached(turn, event.site)
       return giveUpCalls(turn, event.site)
-    case 'offerHeard': return keepJudged(turn, event.kept) ? roundsSoon(turn) : undefined
+    case 'offerHeard':
+      return keepJudged(turn, event.kept) ? roundsSoon(turn) : undefined
     case 'callHeard':
       // [ANNOUNCE-12] Thousands may receive it. Only linked sites answer.
       return isUp(turn, event.from)
-        ? onAnnounce(turn, event.from, { kind: 'announce', note: event.note }) : undefined
-    case 'noticeGiven': return onNoticeGiven(turn, event)
+        ? onAnnounce(turn, event.from, { kind: 'announce', note: event.note })
+        : undefined
+    case 'noticeGiven':
+      return onNoticeGiven(turn, event)
     case 'capacityObserved':
       turn.view.put('capacity', 'own', event.capacity)
       return refresh(turn)
@@ -134,58 +153,101 @@ function route(turn: Turn, event: Event): void {
       if (event.question !== offerQuestion) return onBidderAnswered(turn, event)
       onOfferPriced(turn, event.answer)
       return refresh(turn)
-    case 'configured': return onConfigured(turn)
-    case 'drainRequested': return onDrainRequested(turn, event)
-    case 'guestsEndRequested': return onGuestsEndRequested(turn, event)
-    case 'jobSubmitted': return onJobSubmitted(turn, event)
-    case 'keyProven': return onKeyProven(turn, event)
-    case 'keyRemoved': return onKeyRemoved(turn, event)
-    case 'projectHeard': return onProjectHeard(turn, event)
-    case 'userErased': return eraseUser(turn, event)
-    case 'personForgotten': return onUserForgotten(turn, event)
-    case 'acted': return onActed(turn, event)
-    case 'quoteRequested': return onQuoteRequested(turn, event)
-    case 'estimateRequested': return onEstimateRequested(turn, event)
-    case 'cancelRequested': return onCancelRequested(turn, event)
-    case 'verbRequested': return onVerbRequested(turn, event)
-    case 'inviteRequested': return peers.onInviteRequested(turn, event)
-    case 'policyRequested': return onPolicyRequested(turn, event)
-    case 'grantRequested': return onGrantRequested(turn, event)
-    case 'sliceRequested': return onSliceRequested(turn, event)
-    case 'usageReported': return onUsageReported(turn, event)
-    case 'entriesRead': return onEntriesRead(turn, event)
-    case 'placeTaken': return evidence.noteInclusions(turn, event.first, event.second)
-    case 'snapshotRequested': return days.onSnapshotRequested(turn, event)
-    case 'pruneRequested': return days.onPruneRequested(turn, event)
-    case 'entriesDropped': return days.onEntriesDropped(turn, event)
-    case 'joinRequested': return peers.onJoinRequested(turn, event)
-    case 'creditRequested': return peers.onCreditRequested(turn, event)
-    case 'operatorRequested': return onOperatorRequest(turn, event)
-    case 'trancheStaged': return onStaged(turn, event)
-    case 'trancheStagingFailed': return onStagingFailed(turn, event)
-    case 'trancheSubmitted': return onSubmitted(turn, event)
+    case 'configured':
+      return onConfigured(turn)
+    case 'drainRequested':
+      return onDrainRequested(turn, event)
+    case 'guestsEndRequested':
+      return onGuestsEndRequested(turn, event)
+    case 'jobSubmitted':
+      return onJobSubmitted(turn, event)
+    case 'keyProven':
+      return onKeyProven(turn, event)
+    case 'keyRemoved':
+      return onKeyRemoved(turn, event)
+    case 'projectHeard':
+      return onProjectHeard(turn, event)
+    case 'userErased':
+      return eraseUser(turn, event)
+    case 'personForgotten':
+      return onUserForgotten(turn, event)
+    case 'acted':
+      return onActed(turn, event)
+    case 'quoteRequested':
+      return onQuoteRequested(turn, event)
+    case 'estimateRequested':
+      return onEstimateRequested(turn, event)
+    case 'cancelRequested':
+      return onCancelRequested(turn, event)
+    case 'verbRequested':
+      return onVerbRequested(turn, event)
+    case 'inviteRequested':
+      return peers.onInviteRequested(turn, event)
+    case 'policyRequested':
+      return onPolicyRequested(turn, event)
+    case 'grantRequested':
+      return onGrantRequested(turn, event)
+    case 'sliceRequested':
+      return onSliceRequested(turn, event)
+    case 'usageReported':
+      return onUsageReported(turn, event)
+    case 'entriesRead':
+      return onEntriesRead(turn, event)
+    case 'placeTaken':
+      return evidence.noteInclusions(turn, event.first, event.second)
+    case 'snapshotRequested':
+      return days.onSnapshotRequested(turn, event)
+    case 'pruneRequested':
+      return days.onPruneRequested(turn, event)
+    case 'entriesDropped':
+      return days.onEntriesDropped(turn, event)
+    case 'joinRequested':
+      return peers.onJoinRequested(turn, event)
+    case 'creditRequested':
+      return peers.onCreditRequested(turn, event)
+    case 'operatorRequested':
+      return onOperatorRequest(turn, event)
+    case 'trancheStaged':
+      return onStaged(turn, event)
+    case 'trancheStagingFailed':
+      return onStagingFailed(turn, event)
+    case 'trancheSubmitted':
+      return onSubmitted(turn, event)
     case 'trancheSubmitRefused':
       onSubmitRefused(turn, event)
       return refresh(turn)
-    case 'trancheSubmitFailed': return onSubmitFailed(turn, event)
-    case 'orderDone': return onOrderDone(turn, event)
-    case 'orderFailed': return onOrderFailed(turn, event)
+    case 'trancheSubmitFailed':
+      return onSubmitFailed(turn, event)
+    case 'orderDone':
+      return onOrderDone(turn, event)
+    case 'orderFailed':
+      return onOrderFailed(turn, event)
     case 'tasksObserved':
       onTasksObserved(turn, event)
       return refresh(turn)
-    case 'taskCollected': return onTaskCollected(turn, event)
-    case 'taskCollectFailed': return onTaskCollectFailed(turn, event)
+    case 'taskCollected':
+      return onTaskCollected(turn, event)
+    case 'taskCollectFailed':
+      return onTaskCollectFailed(turn, event)
     case 'trancheRemoved':
       onTrancheRemoved(turn, event.tranche)
       return refresh(turn)
-    case 'headShown': return onHeadShown(turn, event)
-    case 'headDenied': return onHeadDenied(turn, event)
-    case 'payerReplayed': return onPayerReplayed(turn, event)
-    case 'inputsLaid': return onInputsLaid(turn, event)
-    case 'inputsNotLaid': return onInputsNotLaid(turn, event)
-    case 'resultTaken': return onResultTaken(turn, event)
-    case 'resultFailed': return onResultFailed(turn, event)
-    default: return unreachable(event)
+    case 'headShown':
+      return onHeadShown(turn, event)
+    case 'headDenied':
+      return onHeadDenied(turn, event)
+    case 'payerReplayed':
+      return onPayerReplayed(turn, event)
+    case 'inputsLaid':
+      return onInputsLaid(turn, event)
+    case 'inputsNotLaid':
+      return onInputsNotLaid(turn, event)
+    case 'resultTaken':
+      return onResultTaken(turn, event)
+    case 'resultFailed':
+      return onResultFailed(turn, event)
+    default:
+      return unreachable(event)
   }
 }
 
@@ -214,46 +276,71 @@ function onMessage(turn: Turn, from: SiteName, encoded: string): void {
 
 function dispatch(turn: Turn, from: SiteName, message: Message): void {
   switch (message.kind) {
-    case 'summary': return peers.onSummary(turn, from, message)
-    case 'members': return peers.onMembers(turn, from, message)
+    case 'summary':
+      return peers.onSummary(turn, from, message)
+    case 'members':
+      return peers.onMembers(turn, from, message)
     case 'offers': {
       for (const note of message.notes) onOffer(turn, note)
       return undefined
     }
-    case 'announce': return onAnnounce(turn, from, message)
-    case 'answer': return onAnswer(turn, from, message)
-    case 'auction_closed': return onAuctionClosed(turn, from, message.auction)
+    case 'announce':
+      return onAnnounce(turn, from, message)
+    case 'answer':
+      return onAnswer(turn, from, message)
+    case 'auction_closed':
+      return onAuctionClosed(turn, from, message.auction)
     case 'statements':
       return recovery.onPeerStatements(turn, from, message, (logged) => onStatement(turn, logged))
-    case 'history_wanted': return recovery.onHistoryWanted(turn, from, message)
+    case 'history_wanted':
+      return recovery.onHistoryWanted(turn, from, message)
     case 'history':
       return recovery.onHistory(turn, from, message, (logged) => onStatement(turn, logged))
-    case 'close_wanted': return recovery.onCloseWanted(turn, from, message)
-    case 'documents': return onDocuments(turn, from, message)
-    case 'documents_wanted': return onDocumentsWanted(turn, from, message.tranche)
-    case 'reports': return onReports(turn, from, message)
+    case 'close_wanted':
+      return recovery.onCloseWanted(turn, from, message)
+    case 'documents':
+      return onDocuments(turn, from, message)
+    case 'documents_wanted':
+      return onDocumentsWanted(turn, from, message.tranche)
+    case 'reports':
+      return onReports(turn, from, message)
     case 'acks': {
       for (const ack of message.acks) onAck(turn, from, ack)
       return undefined
     }
-    case 'pulse': return onHeartbeat(turn, from, message)
-    case 'pulse_heard': return onHeartbeatHeard(turn, from, message)
-    case 'charter': return onCharter(turn, from, message)
-    case 'head_wanted': return onHeadWanted(turn, from, message)
-    case 'head': return onHead(turn, from, message)
-    case 'cosigned': return onCosigned(turn, from, message)
-    case 'heads': return onHeads(turn, from, message)
-    case 'hold_proof': return onHoldProof(turn, from, message)
-    case 'receipts': return receipts.onReceipts(turn, from, message)
-    case 'receipts_wanted': return receipts.onReceiptsWanted(turn, from, message)
-    case 'evidence': return evidence.onEvidence(turn, from, message)
-    case 'evidence_known': return evidence.onEvidenceKnown(turn, from, message)
+    case 'pulse':
+      return onHeartbeat(turn, from, message)
+    case 'pulse_heard':
+      return onHeartbeatHeard(turn, from, message)
+    case 'charter':
+      return onCharter(turn, from, message)
+    case 'head_wanted':
+      return onHeadWanted(turn, from, message)
+    case 'head':
+      return onHead(turn, from, message)
+    case 'cosigned':
+      return onCosigned(turn, from, message)
+    case 'heads':
+      return onHeads(turn, from, message)
+    case 'hold_proof':
+      return onHoldProof(turn, from, message)
+    case 'receipts':
+      return receipts.onReceipts(turn, from, message)
+    case 'receipts_wanted':
+      return receipts.onReceiptsWanted(turn, from, message)
+    case 'evidence':
+      return evidence.onEvidence(turn, from, message)
+    case 'evidence_known':
+      return evidence.onEvidenceKnown(turn, from, message)
     case 'control':
       onControl(turn, from, message)
       return giveBackHeld(turn, from, message.tranche)
-    case 'controlled': return onControlled(turn, from, message)
-    case 'contract_closed': return onContractClosed(turn, from, message.contract)
-    default: return unreachable(message)
+    case 'controlled':
+      return onControlled(turn, from, message)
+    case 'contract_closed':
+      return onContractClosed(turn, from, message.contract)
+    default:
+      return unreachable(message)
   }
 }
 
@@ -263,24 +350,34 @@ function onStatement(turn: Turn, logged: Logged<PairStatement>): void {
   const { from } = statement
   receipts.oweReceipt(turn, logged)
   switch (statement.kind) {
-    case 'credit': return roundsSoon(turn)
+    case 'credit':
+      return roundsSoon(turn)
     case 'contract':
       return statement.side === 'offer' ? onContractOffer(turn, logged, statement) : undefined
-    case 'hold': return onHold(turn, logged, statement)
-    case 'held': return onHeld(turn, from, statement.hold)
-    case 'declined': return onDeclined(turn, from, statement.hold, statement.reason)
-    case 'usage': return onUsage(turn, from, statement.hold, statement.final)
-    case 'accept': return onAccept(turn, from, statement.hold, statement.final)
-    case 'void': return onVoid(turn, from, statement.hold, statement.reason)
+    case 'hold':
+      return onHold(turn, logged, statement)
+    case 'held':
+      return onHeld(turn, from, statement.hold)
+    case 'declined':
+      return onDeclined(turn, from, statement.hold, statement.reason)
+    case 'usage':
+      return onUsage(turn, from, statement.hold, statement.final)
+    case 'accept':
+      return onAccept(turn, from, statement.hold, statement.final)
+    case 'void':
+      return onVoid(turn, from, statement.hold, statement.reason)
     case 'resolve':
       acceptDueOf(turn, from)
       finishResolvedOf(turn, from)
       return statement.side === 'clause' ? onClause(turn, from, statement.hold) : undefined
     case 'dispute':
-    case 'settle': return undefined
+    case 'settle':
+      return undefined
     case 'reconcile':
-      return statement.side === 'close' ? recovery.onClose(turn, from)
+      return statement.side === 'close'
+        ? recovery.onClose(turn, from)
         : onReconciled(turn, from, logged.sid, statement)
-    default: return unreachable(statement)
+    default:
+      return unreachable(statement)
   }
 }

@@ -2,43 +2,41 @@
 
 import { unreachable } from '../base/assert.ts'
 import type { ContractId, JobId, Sid, SiteName, TrancheId } from '../base/ids.ts'
-import { resend } from './ledger/delivery.ts'
-import * as evidence from './ledger/evidence.ts'
-import { onStuckDue } from './home/users/notices.ts'
-import { checkWalltime } from './home/walltime-notices.ts'
-import { onChallengeDue } from './ledger/heads.ts'
 import * as peers from './federation/members.ts'
-import * as receipts from './ledger/receipts.ts'
-import * as days from './ledger/daily.ts'
-import { onPublicDue } from './restart.ts'
+import { onReconcileDue } from './federation/reconcile.ts'
 import * as recovery from './federation/recovery.ts'
-import type { Turn } from './model/turn.ts'
-import { count, dueTimers } from './model/turn.ts'
 import { closeAuction } from './home/auction.ts'
-import { onProofDue } from './home/proofs.ts'
 import { answerClause } from './home/clause.ts'
 import { onForget } from './home/jobs.ts'
-import { tellOrders } from './home/task-control.ts'
-import { onKeyEnded } from './home/users/users.ts'
-import { closeQuote } from './home/quotes.ts'
 import { onRoundDue } from './home/placing.ts'
+import { onProofDue } from './home/proofs.ts'
+import { closeQuote } from './home/quotes.ts'
 import { onLeaseEnd } from './home/reports.ts'
 import { onResultRetry } from './home/results.ts'
+import { tellOrders } from './home/task-control.ts'
+import { onStuckDue } from './home/users/notices.ts'
+import { onKeyEnded } from './home/users/users.ts'
 import { onWaitDue } from './home/waiting.ts'
-import { onBidExpiry, onBidderLate } from './host/bids.ts'
-import { claimIfDue, onKeepEnded } from './host/claims.ts'
-import { doOrders } from './host/task-control.ts'
-import { onIdle } from './host/contracts.ts'
-import { onHoursOver } from './host/guest-hours.ts'
-import { onKeptOutEnded } from './host/excluded-jobs.ts'
+import { checkWalltime } from './home/walltime-notices.ts'
 import { onCheckDue } from './host/allocations.ts'
-import { onMeter } from './host/meter.ts'
-import { onReconcileDue } from './federation/reconcile.ts'
+import { onBidderLate, onBidExpiry } from './host/bids.ts'
+import { claimIfDue, onKeepEnded } from './host/claims.ts'
+import { onIdle } from './host/contracts.ts'
+import { onKeptOutEnded } from './host/excluded-jobs.ts'
+import { onHoursOver } from './host/guest-hours.ts'
 import { onHeartbeatDue } from './host/heartbeat.ts'
+import { onMeter } from './host/meter.ts'
+import { doOrders } from './host/task-control.ts'
 import { onRetry, onStopRetry } from './host/tranches.ts'
-import type { TimerKind } from './model/timer-names.ts'
-import { isTimerKind } from './model/timer-names.ts'
+import * as days from './ledger/daily.ts'
+import { resend } from './ledger/delivery.ts'
+import * as evidence from './ledger/evidence.ts'
+import { onChallengeDue } from './ledger/heads.ts'
+import * as receipts from './ledger/receipts.ts'
+import { isTimerKind, type TimerKind } from './model/timer-names.ts'
+import { count, dueTimers, type Turn } from './model/turn.ts'
 import { refresh } from './refresh.ts'
+import { onPublicDue } from './restart.ts'
 
 /** Removes and handles each expired timer. A handler that needs another timer sets it itself. */
 export function onWoken(turn: Turn): void {
@@ -54,46 +52,87 @@ export function onWoken(turn: Turn): void {
 
 function onTimer(turn: Turn, kind: TimerKind, name: string): void {
   switch (kind) {
-    case 'deliver': return resend(turn, name as SiteName)
-    case 'recover': return recovery.onRetry(turn, name as SiteName)
-    case 'exchange': return peers.onExchange(turn)
-    case 'challenge': return onChallengeDue(turn, name)
-    case 'speak': return onPublicDue(turn)
-    case 'proof': return onProofDue(turn, name as Sid)
-    case 'check': return onCheckDue(turn, name as Sid)
-    case 'evidence': return evidence.onEvidenceDue(turn, name)
-    case 'day': return days.onDay(turn)
-    case 'receipts': return receipts.onReceiptsDue(turn, name as SiteName)
-    case 'wanted': return receipts.onWantedDue(turn, name as SiteName)
-    case 'offer': return refresh(turn)
-    case 'invite': return peers.onInviteExpiry(turn, name)
-    case 'key': return onKeyEnded(turn, name)
-    case 'round': return onRoundDue(turn, name as JobId)
-    case 'late': return void turn.toPlace.add(name as JobId)
-    case 'stuck': return onStuckDue(turn, name as JobId)
-    case 'walltime': return checkWalltime(turn, name as JobId)
-    case 'window': return closeAuction(turn, name)
-    case 'quote': return closeQuote(turn, name)
-    case 'wait': return onWaitDue(turn, name as JobId)
-    case 'control': return tellOrders(turn, name as TrancheId)
-    case 'order': return doOrders(turn, name as TrancheId)
-    case 'lease': return onLeaseEnd(turn, name as TrancheId)
-    case 'result': return onResultRetry(turn, name)
-    case 'forget': return onForget(turn, name as JobId)
-    case 'bid': return onBidExpiry(turn, name)
-    case 'bidder': return onBidderLate(turn, name)
-    case 'idle': return onIdle(turn, name as ContractId)
-    case 'report': return void turn.toReport.add(name as TrancheId)
-    case 'pulse': return onHeartbeatDue(turn, name as SiteName)
-    case 'guest': return onKeptOutEnded(turn, name)
-    case 'hours': return onHoursOver(turn, name as TrancheId)
-    case 'keep': return onKeepEnded(turn, name as TrancheId)
-    case 'meter': return onMeter(turn, name as TrancheId)
-    case 'clause': return answerClause(turn, name as TrancheId)
-    case 'reconcile': return onReconcileDue(turn, name as SiteName)
-    case 'claim': return claimIfDue(turn, name as TrancheId)
-    case 'retry': return onRetry(turn, name as TrancheId)
-    case 'stop': return onStopRetry(turn, name as TrancheId)
-    default: return unreachable(kind)
+    case 'deliver':
+      return resend(turn, name as SiteName)
+    case 'recover':
+      return recovery.onRetry(turn, name as SiteName)
+    case 'exchange':
+      return peers.onExchange(turn)
+    case 'challenge':
+      return onChallengeDue(turn, name)
+    case 'speak':
+      return onPublicDue(turn)
+    case 'proof':
+      return onProofDue(turn, name as Sid)
+    case 'check':
+      return onCheckDue(turn, name as Sid)
+    case 'evidence':
+      return evidence.onEvidenceDue(turn, name)
+    case 'day':
+      return days.onDay(turn)
+    case 'receipts':
+      return receipts.onReceiptsDue(turn, name as SiteName)
+    case 'wanted':
+      return receipts.onWantedDue(turn, name as SiteName)
+    case 'offer':
+      return refresh(turn)
+    case 'invite':
+      return peers.onInviteExpiry(turn, name)
+    case 'key':
+      return onKeyEnded(turn, name)
+    case 'round':
+      return onRoundDue(turn, name as JobId)
+    case 'late':
+      return void turn.toPlace.add(name as JobId)
+    case 'stuck':
+      return onStuckDue(turn, name as JobId)
+    case 'walltime':
+      return checkWalltime(turn, name as JobId)
+    case 'window':
+      return closeAuction(turn, name)
+    case 'quote':
+      return closeQuote(turn, name)
+    case 'wait':
+      return onWaitDue(turn, name as JobId)
+    case 'control':
+      return tellOrders(turn, name as TrancheId)
+    case 'order':
+      return doOrders(turn, name as TrancheId)
+    case 'lease':
+      return onLeaseEnd(turn, name as TrancheId)
+    case 'result':
+      return onResultRetry(turn, name)
+    case 'forget':
+      return onForget(turn, name as JobId)
+    case 'bid':
+      return onBidExpiry(turn, name)
+    case 'bidder':
+      return onBidderLate(turn, name)
+    case 'idle':
+      return onIdle(turn, name as ContractId)
+    case 'report':
+      return void turn.toReport.add(name as TrancheId)
+    case 'pulse':
+      return onHeartbeatDue(turn, name as SiteName)
+    case 'guest':
+      return onKeptOutEnded(turn, name)
+    case 'hours':
+      return onHoursOver(turn, name as TrancheId)
+    case 'keep':
+      return onKeepEnded(turn, name as TrancheId)
+    case 'meter':
+      return onMeter(turn, name as TrancheId)
+    case 'clause':
+      return answerClause(turn, name as TrancheId)
+    case 'reconcile':
+      return onReconcileDue(turn, name as SiteName)
+    case 'claim':
+      return claimIfDue(turn, name as TrancheId)
+    case 'retry':
+      return onRetry(turn, name as TrancheId)
+    case 'stop':
+      return onStopRetry(turn, name as TrancheId)
+    default:
+      return unreachable(kind)
   }
 }

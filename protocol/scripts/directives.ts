@@ -1,23 +1,30 @@
 // Reads the options in a job's script: `#GRID` lines, and the directives of the scheduler that it
 // was written for, by that scheduler's own rules. The same script reads the same at every node.
 
-import type { Outcome } from '../base/outcome.ts'
-import { ok, refuse } from '../base/outcome.ts'
-import { isAskLine, readAskLine } from './options/prompts.ts'
-import { readLsf } from './lsf/script.ts'
-import { encodingFault } from './encoding-check.ts'
-import type {
-  DialectInput, DirectiveFault, IgnoredDirective, NodeSize, OpenFault, Reading, Setting,
-  SubmitSwitches,
-} from './options/reading.ts'
+import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import type { Dialect } from '../rules/jobs/job.ts'
-import { faultOf, honour, newReading, unknownOption } from './options/reading.ts'
+import { encodingFault } from './encoding-check.ts'
 import { readGridEngine } from './grid-engine/script.ts'
-import type { JobOptions } from './options/job-options.ts'
-import { joinJobOptions, overrideJobOptions } from './options/job-options.ts'
+import { readLsf } from './lsf/script.ts'
+import { joinJobOptions, overrideJobOptions, type JobOptions } from './options/job-options.ts'
 import { ownOptionAliases, ownOptionNames, readOwnOption } from './options/native-options.ts'
-import { pbsFlavor, readPbs } from './pbs/script.ts'
+import { isAskLine, readAskLine } from './options/prompts.ts'
+import {
+  faultOf,
+  honour,
+  newReading,
+  unknownOption,
+  type DialectInput,
+  type DirectiveFault,
+  type IgnoredDirective,
+  type NodeSize,
+  type OpenFault,
+  type Reading,
+  type Setting,
+  type SubmitSwitches,
+} from './options/reading.ts'
 import { firstCommandLine, otherDashes, splitWords } from './options/script-lines.ts'
+import { pbsFlavor, readPbs } from './pbs/script.ts'
 import { readSlurm } from './slurm/script.ts'
 
 export { describeFault } from './options/reading.ts'
@@ -40,8 +47,14 @@ export interface Directives {
 }
 
 export const noDirectives: Directives = {
-  options: {}, lines: {}, written: {}, settings: [], ignored: [], dialect: undefined,
-  switches: {}, operands: [],
+  options: {},
+  lines: {},
+  written: {},
+  settings: [],
+  ignored: [],
+  dialect: undefined,
+  switches: {},
+  operands: [],
 }
 
 export interface DirectivesRefusal {
@@ -72,14 +85,18 @@ export interface ReadOptions {
 
 /** [SCRIPT-3] Reads a script, with the command line of its submitting command if there is one. */
 export function readDirectives(
-  script: string, asked: ReadOptions = {},
+  script: string,
+  asked: ReadOptions = {},
 ): Outcome<Directives, DirectivesRefusal> {
   const dialect = dialectOf(script, asked.dialect)
   const whole = wholeFault(script, dialect)
   if (whole) return refuse({ reason: 'bad_script', faults: [whole] })
   const { args, variables, defaults, node } = asked
   const input = {
-    script, ...(args && { args }), ...(variables && { variables }), ...(defaults && { defaults }),
+    script,
+    ...(args && { args }),
+    ...(variables && { variables }),
+    ...(defaults && { defaults }),
     ...(node && { node }),
   }
   const reading = dialect === undefined ? newReading() : readersOf[dialect](input)
@@ -89,7 +106,8 @@ export function readDirectives(
 
 /** Reads only a command line, to find the script that it names. */
 export function readArguments(
-  dialect: Dialect, args: readonly string[],
+  dialect: Dialect,
+  args: readonly string[],
 ): Outcome<Directives, DirectivesRefusal> {
   const reading = readersOf[dialect]({ args })
   // Only with the script it is known whether something answers them.
@@ -113,7 +131,8 @@ interface Concluding {
 
 /** [SCRIPT-4] Drops faults that a `#GRID` line or gridnode's command line answers. */
 function concluded(
-  reading: Reading, { grid, dialect, said }: Concluding,
+  reading: Reading,
+  { grid, dialect, said }: Concluding,
 ): Outcome<Directives, DirectivesRefusal> {
   const byLine = <T extends { readonly line: number }>(all: readonly T[]): T[] =>
     all.toSorted((a, b) => a.line - b.line)
@@ -122,8 +141,12 @@ function concluded(
   const answered = reading.open.filter(isAnswered)
   const left = reading.open.filter((fault) => !isAnswered(fault))
   const faults = [...reading.faults, ...left, ...grid.faults]
-  const ignored = answered.map(({ line, option }): IgnoredDirective =>
-    ({ line, option, why: 'what you say for gridnode itself counts over it', overridden: true }))
+  const ignored = answered.map(({ line, option }): IgnoredDirective => ({
+    line,
+    option,
+    why: 'what you say for gridnode itself counts over it',
+    overridden: true,
+  }))
   const understood: Directives = {
     options: overrideJobOptions(joinJobOptions(reading.options), joinJobOptions(grid.options)),
     lines: { ...reading.lines, ...grid.lines },
@@ -137,7 +160,10 @@ function concluded(
   if (faults.length === 0) return ok(understood)
   const wantsNode = reading.node === undefined && left.some(isOfNode)
   return refuse({
-    reason: 'bad_script', faults: byLine(faults), understood, ...(wantsNode && { wantsNode }),
+    reason: 'bad_script',
+    faults: byLine(faults),
+    understood,
+    ...(wantsNode && { wantsNode }),
   })
 }
 
@@ -167,8 +193,13 @@ interface Foreign {
 
 type Family = 'SBATCH' | 'PBS' | 'BSUB' | '$'
 
-const familyOf: Readonly<Record<Dialect, Family>> =
-  { slurm: 'SBATCH', pbs: 'PBS', torque: 'PBS', lsf: 'BSUB', grid_engine: '$' }
+const familyOf: Readonly<Record<Dialect, Family>> = {
+  slurm: 'SBATCH',
+  pbs: 'PBS',
+  torque: 'PBS',
+  lsf: 'BSUB',
+  grid_engine: '$',
+}
 
 /** Also the dashes of word processors: such a line is refused, and not taken for a comment. */
 const dash = `[-${otherDashes}]`
@@ -195,11 +226,16 @@ function directiveLines(script: string): Foreign[] {
 export function dialectOf(script: string, asked: Dialect | undefined): Dialect | undefined {
   if (asked !== undefined) return asked
   switch (directiveLines(script)[0]?.family) {
-    case 'SBATCH': return 'slurm'
-    case 'PBS': return pbsFlavor(script)
-    case 'BSUB': return 'lsf'
-    case '$': return 'grid_engine'
-    default: return undefined
+    case 'SBATCH':
+      return 'slurm'
+    case 'PBS':
+      return pbsFlavor(script)
+    case 'BSUB':
+      return 'lsf'
+    case '$':
+      return 'grid_engine'
+    default:
+      return undefined
   }
 }
 
@@ -207,8 +243,10 @@ function judgeForeign(reading: Reading, script: string, dialect: Dialect | undef
   const own = dialect === undefined ? undefined : familyOf[dialect]
   for (const { line, family } of directiveLines(script)) {
     if (family === own) continue
-    const why = own === undefined ? 'no dialect was chosen'
-      : `the script is read by its #${own} lines; --dialect chooses others`
+    const why =
+      own === undefined
+        ? 'no dialect was chosen'
+        : `the script is read by its #${own} lines; --dialect chooses others`
     reading.ignored.push({ line, option: `#${family}`, why })
   }
 }
@@ -260,8 +298,12 @@ function readGridWords(reading: Reading, words: readonly string[], line: number)
     const separate = joined === undefined && next !== undefined && !next.startsWith('--')
     if (separate) at++
     if (!ownOptionNames.includes(name)) {
-      unknownOption(reading, { line, written }, `--${name}`,
-        ownOptionNames.map((one) => `--${one}`))
+      unknownOption(
+        reading,
+        { line, written },
+        `--${name}`,
+        ownOptionNames.map((one) => `--${one}`),
+      )
       continue
     }
     const value = separate ? next : joined

@@ -3,11 +3,11 @@
 
 import { formatRanges, rangesSize } from '../base/ranges.ts'
 import { formatCredits, formatDuration } from '../base/units.ts'
-import type { Directives } from './directives.ts'
-import type { BeginOption, JobOptions } from './options/job-options.ts'
-import { jobDefaults, sizeOf } from './job-document.ts'
-import { tasksVariable } from './slurm/layout.ts'
 import { ceilingsText } from '../rules/jobs/constraints.ts'
+import type { Directives } from './directives.ts'
+import { jobDefaults, sizeOf } from './job-document.ts'
+import type { BeginOption, JobOptions } from './options/job-options.ts'
+import { tasksVariable } from './slurm/layout.ts'
 
 export interface ExplainRow {
   /** Identifies the row in `explain --json` and in the web console, so it must not change. */
@@ -36,7 +36,12 @@ export interface Explained {
 }
 
 export function explainRows(explained: Explained): ExplainRow[] {
-  const { directives, options: { merged }, fallbackName, interpreter } = explained
+  const {
+    directives,
+    options: { merged },
+    fallbackName,
+    interpreter,
+  } = explained
   const rows: ExplainRow[] = []
   const add = (what: string, value: string, ...keys: readonly (keyof JobOptions)[]): void => {
     rows.push({ what, value, ...sourceOf(explained, keys) })
@@ -47,8 +52,11 @@ export function explainRows(explained: Explained): ExplainRow[] {
   }
   if (merged.array) add('tasks', arrayText(merged.array), 'array')
   addSize(merged, add)
-  add('walltime', formatDuration(merged.walltimeSeconds ?? jobDefaults.walltimeSeconds),
-    'walltimeSeconds')
+  add(
+    'walltime',
+    formatDuration(merged.walltimeSeconds ?? jobDefaults.walltimeSeconds),
+    'walltimeSeconds',
+  )
   if (merged.gpuModel !== undefined) add('GPU model', merged.gpuModel, 'gpuModel')
   if (merged.licences) {
     const words = merged.licences.map(({ name, count }) => `${name}:${count}`)
@@ -121,34 +129,40 @@ export function beginText(begin: BeginOption): string {
   if (begin.day === undefined) return `the next ${clock}`
   const month = begin.month === undefined ? 'the next' : two(begin.month)
   const year = begin.year === undefined ? '' : `${begin.year}-`
-  return begin.month === undefined ? `${month} ${begin.day}. at ${clock}`
+  return begin.month === undefined
+    ? `${month} ${begin.day}. at ${clock}`
     : `${year}${month}-${two(begin.day)} ${clock}`
 }
 
 function addFiles(merged: JobOptions, add: Add): void {
   const { inputs, outputs, environment, wholeEnvironment } = merged
   if (inputs) {
-    const words = inputs.map(({ path, name }) => name === undefined ? path : `${path}=${name}`)
+    const words = inputs.map(({ path, name }) => (name === undefined ? path : `${path}=${name}`))
     add('in', words.join(', '), 'inputs')
   }
   if (outputs) add('out', outputs.join(', '), 'outputs')
   const variables = (environment ?? []).map(({ name, value }) =>
-    value === undefined ? name : `${name}=${value}`)
+    value === undefined ? name : `${name}=${value}`,
+  )
   if (wholeEnvironment === true) {
     add('variables', ['all of yours', ...variables].join(', '), 'wholeEnvironment', 'environment')
   } else if (variables.length > 0) add('variables', variables.join(', '), 'environment')
   if (merged.stdoutPath !== undefined) add('stdout', merged.stdoutPath, 'stdoutPath')
   if (merged.joinStreams === true) add('stderr', 'with stdout', 'joinStreams')
   else if (merged.stderrPath !== undefined) add('stderr', merged.stderrPath, 'stderrPath')
-  const appended = [merged.appendStdout && 'stdout', merged.appendStderr && 'stderr']
-    .filter(Boolean)
+  const appended = [merged.appendStdout && 'stdout', merged.appendStderr && 'stderr'].filter(
+    Boolean,
+  )
   if (appended.length > 0) {
-    add('append', `${appended.join(', ')} (by the batch commands)`,
-      merged.appendStdout ? 'appendStdout' : 'appendStderr')
+    add(
+      'append',
+      `${appended.join(', ')} (by the batch commands)`,
+      merged.appendStdout ? 'appendStdout' : 'appendStderr',
+    )
   }
   if (merged.workDirectory !== undefined) {
-    const own = merged.workDirectory === '.' ? "where it is submitted (the task's own)"
-      : merged.workDirectory
+    const own =
+      merged.workDirectory === '.' ? "where it is submitted (the task's own)" : merged.workDirectory
     add('directory', own, 'workDirectory')
   }
 }
@@ -163,13 +177,16 @@ function addMarket(merged: JobOptions, add: Add): void {
   if (merged.atMost) add('at most', ceilingsText(merged.atMost), 'atMost')
   add('place', merged.place ?? jobDefaults.place, 'place')
   if (merged.sites) add('sites', merged.sites.join(', '), 'sites')
-  add('start within',
+  add(
+    'start within',
     formatDuration(merged.startWithinSeconds ?? jobDefaults.startWithinSeconds),
-    'startWithinSeconds')
+    'startWithinSeconds',
+  )
 }
 
 function sourceOf(
-  { directives, options: { commandLine, site } }: Explained, keys: readonly (keyof JobOptions)[],
+  { directives, options: { commandLine, site } }: Explained,
+  keys: readonly (keyof JobOptions)[],
 ): Pick<ExplainRow, 'from' | 'line' | 'option'> {
   for (const key of keys) {
     if (commandLine[key] !== undefined) return { from: 'command line', line: 0, option: '' }

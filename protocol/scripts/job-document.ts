@@ -1,17 +1,15 @@
 // Makes the document of a job, which is then signed. The command line comes before the script's
 // directives, and these before the defaults.
 
-import { withGpuModel } from '../rules/jobs/gpu-model.ts'
-import type { Outcome } from '../base/outcome.ts'
-import { ok, refuse } from '../base/outcome.ts'
-import { parseOutputPatterns } from '../rules/jobs/output-patterns.ts'
-import { describeStageRefusal } from '../rules/jobs/manifest.ts'
-import { shaped, unshape } from '../base/shape.ts'
+import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import { formatRanges } from '../base/ranges.ts'
+import { shaped, unshape } from '../base/shape.ts'
 import { defaultBudgetMin } from '../rules/jobs/budget.ts'
-import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
-import { jobDocumentShape } from '../rules/jobs/job.ts'
+import { withGpuModel } from '../rules/jobs/gpu-model.ts'
+import { jobDocumentShape, type Dialect, type JobDocument } from '../rules/jobs/job.ts'
+import { describeStageRefusal } from '../rules/jobs/manifest.ts'
 import { changedFilesPattern } from '../rules/jobs/output-names.ts'
+import { parseOutputPatterns } from '../rules/jobs/output-patterns.ts'
 import type { JobChange } from '../rules/jobs/request.ts'
 import { environmentOf } from './job-environment.ts'
 import type { JobOptions } from './options/job-options.ts'
@@ -106,8 +104,9 @@ export function jobDocument(request: JobRequest): Outcome<JobDocument, BadJob> {
 export function timelessConstraints(options: JobOptions): Outcome<JobChange, BadJob> {
   const { deadline, startBy, late, atMost, sitesMax, notify, notifyTo } = options
   if (late !== undefined && !deadline && !startBy) {
-    return bad('--late says what becomes of tasks that miss --deadline or --start-by: give one ' +
-      'of them')
+    return bad(
+      '--late says what becomes of tasks that miss --deadline or --start-by: give one ' + 'of them',
+    )
   }
   return ok({
     ...(late !== undefined && { late }),
@@ -130,9 +129,12 @@ export function sizeOf(options: JobOptions): {
     return { cores, memory_mib: memoryMibOf(options, cores), gpus: options.gpus ?? 0 }
   }
   const chunks = options.chunks.map(({ nodes, cores, memoryMib, gpus }) => ({
-    nodes, cores, gpus, memory_mib: memoryMib > 0 ? memoryMib : memoryMibOf(options, cores),
+    nodes,
+    cores,
+    gpus,
+    memory_mib: memoryMib > 0 ? memoryMib : memoryMibOf(options, cores),
   }))
-  const sum = (of: (chunk: typeof chunks[number]) => number): number =>
+  const sum = (of: (chunk: (typeof chunks)[number]) => number): number =>
     chunks.reduce((total, chunk) => total + chunk.nodes * of(chunk), 0)
   return {
     cores: sum((chunk) => chunk.cores),
@@ -148,7 +150,7 @@ function memoryMibOf(options: JobOptions, cores: number): number {
 }
 
 function requirementsOf({ requirements, gpuModel }: JobOptions): string {
-  return gpuModel === undefined ? requirements ?? '' : withGpuModel(requirements, gpuModel)
+  return gpuModel === undefined ? (requirements ?? '') : withGpuModel(requirements, gpuModel)
 }
 
 function whenOf({ options, after, beginEpochMs, seenAt, dialect }: JobRequest) {

@@ -1,11 +1,13 @@
 // Selects the environment variables that a job document carries, and lists those that it omits.
 
-import type { Outcome } from '../base/outcome.ts'
-import { ok, refuse } from '../base/outcome.ts'
-import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
+import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import {
-  encodeVariables, isPossibleVariable, isSchedulerVariable, isSessionVariable,
+  encodeVariables,
+  isPossibleVariable,
+  isSchedulerVariable,
+  isSessionVariable,
 } from '../rules/jobs/job-variables.ts'
+import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
 import { looksSecret } from '../rules/jobs/secret-variables.ts'
 import type { JobOptions } from './options/job-options.ts'
 
@@ -35,9 +37,11 @@ const bad = (detail: string) => refuse<BadVariable>({ reason: 'bad_job', detail 
 const inheritedLengthMax = 400_000
 
 /** Variables that every login has, or that the batch commands read as options. */
-const usualSettings = new RegExp('^(SBATCH_.*|SLURM_(CONF.*|TIME_FORMAT|CLUSTERS|HOME|ROOT|DIR)|' +
-  'PBS_(CONF_FILE|EXEC|HOME|SERVER|DEFAULT|DPREFIX)|SGE_(ROOT|CELL|CLUSTER_NAME|ARCH|.*_PORT)|' +
-  'LSB_(DEFAULT.*|SHAREDIR|CONFDIR))$')
+const usualSettings = new RegExp(
+  '^(SBATCH_.*|SLURM_(CONF.*|TIME_FORMAT|CLUSTERS|HOME|ROOT|DIR)|' +
+    'PBS_(CONF_FILE|EXEC|HOME|SERVER|DEFAULT|DPREFIX)|SGE_(ROOT|CELL|CLUSTER_NAME|ARCH|.*_PORT)|' +
+    'LSB_(DEFAULT.*|SHAREDIR|CONFDIR))$',
+)
 
 export function environmentOf(
   request: EnvironmentRequest,
@@ -53,8 +57,10 @@ export function environmentOf(
       return bad(`the variable ${name} is not set here; write --env ${name}=VALUE`)
     }
     if (!isPossibleVariable(name, value)) {
-      return bad(`the variable ${JSON.stringify(name.slice(0, 80))} cannot be set: expected a ` +
-        'name without spaces and a value of at most 130000 bytes')
+      return bad(
+        `the variable ${JSON.stringify(name.slice(0, 80))} cannot be set: expected a ` +
+          'name without spaces and a value of at most 130000 bytes',
+      )
     }
     named.set(name, value)
   }
@@ -62,14 +68,18 @@ export function environmentOf(
 }
 
 /** The submitter's variables that the job gets without naming them, and those that it does not. */
-export function inheritedVariables(
-  { options, env }: EnvironmentRequest,
-): { readonly sent: ReadonlyMap<string, string>; readonly withheld: Withheld } {
+export function inheritedVariables({ options, env }: EnvironmentRequest): {
+  readonly sent: ReadonlyMap<string, string>
+  readonly withheld: Withheld
+} {
   const sent = new Map<string, string>()
   const withheld: Withheld = { secret: [], unfit: [], scheduler: [] }
   if (options.wholeEnvironment !== true) return { sent, withheld }
-  const named = new Set([...options.runVariables ?? [], ...options.environment ?? []]
-    .filter(({ name, value }) => (value ?? env[name]) !== undefined).map(({ name }) => name))
+  const named = new Set(
+    [...(options.runVariables ?? []), ...(options.environment ?? [])]
+      .filter(({ name, value }) => (value ?? env[name]) !== undefined)
+      .map(({ name }) => name),
+  )
   // Inside a job, the scheduler's variables describe that job.
   const isInJob = ['SLURM_JOB_ID', 'PBS_JOBID', 'LSB_JOBID', 'SGE_TASK_ID'].some((id) => id in env)
   let room = inheritedLengthMax

@@ -13,10 +13,29 @@ export interface SiteSoftware {
 const load = /(?:^|[;&|(]|\b(?:then|else|do)\s)\s*(?:module\s+(?:load|add)|ml)\s+([^;&|)<>]*)/g
 const moduleName = /^["']?([A-Za-z][\w+.-]{0,40})(?:\/|["']?$)/
 /** `ml NAME` loads a module, unless NAME is one of Lmod's other commands. */
-const otherCommand = new RegExp(`^(${[
-  'av', 'avail', 'list', 'purge', 'spider', 'show', 'help', 'whatis', 'unload', 'rm', 'del', 'swap',
-  'switch', 'use', 'unuse', 'reset', 'restore', 'save', 'try-load',
-].join('|')})$`)
+const otherCommand = new RegExp(
+  `^(${[
+    'av',
+    'avail',
+    'list',
+    'purge',
+    'spider',
+    'show',
+    'help',
+    'whatis',
+    'unload',
+    'rm',
+    'del',
+    'swap',
+    'switch',
+    'use',
+    'unuse',
+    'reset',
+    'restore',
+    'save',
+    'try-load',
+  ].join('|')})$`,
+)
 const modulesMax = 20
 const sitesShown = 5
 
@@ -30,9 +49,13 @@ export function loadedModules(script: string): readonly string[] {
   const names = commandLines(script.replaceAll('\\\n', ' '))
     .flatMap(({ text }) => [...text.matchAll(load)])
     .flatMap(([, args = '']) => {
-      const words = args.trim().split(/\s+/).filter((word) => !word.startsWith('-'))
+      const words = args
+        .trim()
+        .split(/\s+/)
+        .filter((word) => !word.startsWith('-'))
       if (otherCommand.test(words[0] ?? '')) return []
-      return words.filter((word) => word !== 'load' && word !== 'add')
+      return words
+        .filter((word) => word !== 'load' && word !== 'add')
         .flatMap((word) => moduleName.exec(word)?.[1] ?? [])
     })
   return [...new Set(names)].slice(0, modulesMax)
@@ -43,21 +66,31 @@ export function loadedModules(script: string): readonly string[] {
  * @returns undefined if each of them publishes all modules that the script loads
  */
 export function moduleWarning(
-  script: string, foreign: readonly SiteSoftware[],
+  script: string,
+  foreign: readonly SiteSoftware[],
 ): string | undefined {
   const lacks = ({ attributes }: SiteSoftware, module: string): boolean =>
     !attributes.includes(softwareAttribute(module))
-  const missing = loadedModules(script)
-    .filter((module) => foreign.some((site) => lacks(site, module)))
+  const missing = loadedModules(script).filter((module) =>
+    foreign.some((site) => lacks(site, module)),
+  )
   if (missing.length === 0) return undefined
   const sites = foreign.filter((site) => missing.some((module) => lacks(site, module)))
   const more = sites.length > sitesShown ? ` and ${sites.length - sitesShown} more` : ''
-  const names = sites.slice(0, sitesShown).map(({ site }) => site).join(', ') + more
+  const names =
+    sites
+      .slice(0, sitesShown)
+      .map(({ site }) => site)
+      .join(', ') + more
   const requirement = missing
     .map((module) => `"${softwareAttribute(module).replace('software_', '')}" in software`)
     .join(' && ')
-  const fix = sites.length === foreign.length ? 'run the job here with --place home'
-    : `select sites with --require '${requirement}'`
-  return `'module load' may fail at ${names}, where the published software lacks ` +
+  const fix =
+    sites.length === foreign.length
+      ? 'run the job here with --place home'
+      : `select sites with --require '${requirement}'`
+  return (
+    `'module load' may fail at ${names}, where the published software lacks ` +
     `${missing.join(' or ')}; ${fix}`
+  )
 }

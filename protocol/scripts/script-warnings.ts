@@ -22,7 +22,8 @@ const tilde = /(?:^|[\s=:"'(])~(?:[a-z_][\w.-]*)?(?:\/|\s|$)/
 const namedEnvironment = /\b(?:conda|mamba|micromamba|source)\s+activate\s+([\w][\w.-]*)(?:\s|$)/
 const submitCommand = /(?:^|[;&|(`]|\b(?:then|else|do)\s)\s*(sbatch|qsub|qresub|bsub)(?:\s|$)/
 
-export const ownSoftwareFix = 'put the environment into the job\'s directory, select sites that ' +
+export const ownSoftwareFix =
+  "put the environment into the job's directory, select sites that " +
   'have the software with --require, or run the job here with --place home'
 
 /** The lines of a script without its comments and directives. */
@@ -39,7 +40,8 @@ export function commandLines(script: string): readonly ScriptLine[] {
  * @param isOwnDirectory whether a variable names a directory of the submitter that is not sent
  */
 export function siteDirectoryWarnings(
-  lines: readonly ScriptLine[], isOwnDirectory: (name: string) => boolean = () => false,
+  lines: readonly ScriptLine[],
+  isOwnDirectory: (name: string) => boolean = () => false,
 ): readonly ScriptWarning[] {
   const seen = new Set<string>()
   const warnings: ScriptWarning[] = []
@@ -48,9 +50,10 @@ export function siteDirectoryWarnings(
     seen.add(name)
     warnings.push({
       line,
-      text: `${name === 'HOME' ? '$HOME (~)' : `$${name}`} is another directory at the site that ` +
+      text:
+        `${name === 'HOME' ? '$HOME (~)' : `$${name}`} is another directory at the site that ` +
         'runs the job: your files are not in it, and files written to it are not returned; keep ' +
-        'inputs and results in the job\'s directory',
+        "inputs and results in the job's directory",
     })
   }
   for (const { line, text } of lines) {
@@ -67,21 +70,28 @@ export function siteDirectoryWarnings(
 
 /** Conda environments that are activated by name are in the submitter's home directory. */
 export function namedEnvironmentWarnings(lines: readonly ScriptLine[]): readonly ScriptWarning[] {
-  return lines.flatMap(({ line, text }) => {
-    const name = namedEnvironment.exec(text)?.[1]
-    if (name === undefined || name === 'base') return []
-    return { line, text: `the conda environment ${name} is not sent; ${ownSoftwareFix}` }
-  }).slice(0, 1)
+  return lines
+    .flatMap(({ line, text }) => {
+      const name = namedEnvironment.exec(text)?.[1]
+      if (name === undefined || name === 'base') return []
+      return { line, text: `the conda environment ${name} is not sent; ${ownSoftwareFix}` }
+    })
+    .slice(0, 1)
 }
 
 /** The host refuses these commands, and the script may not notice. */
 export function submissionWarnings(lines: readonly ScriptLine[]): readonly ScriptWarning[] {
-  return lines.flatMap(({ line, text }) => {
-    const name = submitCommand.exec(text)?.[1]
-    return name === undefined ? [] : {
-      line,
-      text: `${name} is refused inside a job; to continue a long run, requeue the job, or submit ` +
-        'a chain beforehand with --dependency=singleton',
-    }
-  }).slice(0, 1)
+  return lines
+    .flatMap(({ line, text }) => {
+      const name = submitCommand.exec(text)?.[1]
+      return name === undefined
+        ? []
+        : {
+            line,
+            text:
+              `${name} is refused inside a job; to continue a long run, requeue the job, or submit ` +
+              'a chain beforehand with --dependency=singleton',
+          }
+    })
+    .slice(0, 1)
 }

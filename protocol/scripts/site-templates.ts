@@ -2,8 +2,7 @@
 // options/prompts.ts): the files `templates/NAME.sh` in the site's directory.
 
 import { compareBytes } from '../base/ids.ts'
-import { isAskLine, readAskLine, whyNoAnswer } from './options/prompts.ts'
-import type { AskLine } from './options/prompts.ts'
+import { isAskLine, readAskLine, whyNoAnswer, type AskLine } from './options/prompts.ts'
 import { firstCommandLine } from './options/script-lines.ts'
 
 export const templatesDirectory = 'templates'
@@ -18,15 +17,22 @@ export function templateFile(name: string): string | undefined {
 
 /** Of the files of that directory, in order. */
 export function templateNames(files: readonly string[]): readonly string[] {
-  return files.filter((file) => file.endsWith(suffix)).map((file) => file.slice(0, -suffix.length))
-    .filter((name) => templateFile(name) !== undefined).toSorted(compareBytes).slice(0, 100)
+  return files
+    .filter((file) => file.endsWith(suffix))
+    .map((file) => file.slice(0, -suffix.length))
+    .filter((name) => templateFile(name) !== undefined)
+    .toSorted(compareBytes)
+    .slice(0, 100)
 }
 
 /** What a script asks, as far as it can be read. */
 export function asksOf(script: string): readonly AskLine[] {
   const stop = firstCommandLine(script)
-  return script.split('\n', stop === 0 ? undefined : stop).filter(isAskLine).map(readAskLine)
-    .flatMap((read) => read.ok ? [read.value] : [])
+  return script
+    .split('\n', stop === 0 ? undefined : stop)
+    .filter(isAskLine)
+    .map(readAskLine)
+    .flatMap((read) => (read.ok ? [read.value] : []))
 }
 
 /** What is wrong with answers among the options that are given beside a script, by their names. */

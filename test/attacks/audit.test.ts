@@ -1,24 +1,36 @@
 // Attacks that only an auditor sees: logs that were cut, rewritten or forked and signed again with
 // the site's real keys, exported and verified without a node.
 
+import { verifyLogs } from '../../cli/verify/verify.ts'
+import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import { emptyFrontier } from '../../protocol/base/merkle.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import {
-  checkEvidence, encodeEvidence, evidenceContext,
+  checkEvidence,
+  encodeEvidence,
+  evidenceContext,
 } from '../../protocol/rules/ledger/evidence.ts'
-import { appendEntry, openHead, putHead } from '../../protocol/rules/ledger/tables.ts'
 import { changeKeys, logPublic, sealKeys } from '../../protocol/rules/ledger/ledger.ts'
 import { parseStatement, rootSigner } from '../../protocol/rules/ledger/statement.ts'
-import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
-import { verifyLogs } from '../../cli/verify/verify.ts'
-import type { Context } from '../harness.ts'
-import { assert, suite } from '../harness.ts'
+import { appendEntry, openHead, putHead } from '../../protocol/rules/ledger/tables.ts'
+import { assert, suite, type Context } from '../harness.ts'
 import { exportOf, memoryFiles } from '../protocol/rules/ledger/exports.ts'
-import type { TestSite } from '../protocol/rules/ledger/sites.ts'
 import {
-  acceptInput, agreedDeal, credits, federation, heldInput, holdInput, keyFor, must, start, step,
-  tell, usageInput, view,
+  acceptInput,
+  agreedDeal,
+  credits,
+  federation,
+  heldInput,
+  holdInput,
+  keyFor,
+  must,
+  start,
+  step,
+  tell,
+  usageInput,
+  view,
+  type TestSite,
 } from '../protocol/rules/ledger/sites.ts'
 import { another } from './liar.ts'
 
@@ -53,13 +65,15 @@ function leavesOf(at: TestSite): string[] {
 function relogged(at: TestSite, leaves: readonly string[]): TestSite {
   const liar: TestSite = { ...at, tables: new Map() }
   const head = openHead(view(at))
-  must(step(liar, (v) => {
-    putHead(v, { ...head, frontier: emptyFrontier })
-    for (const [index, note] of leaves.entries()) {
-      appendEntry(v, { note, number: `entry ${index}` })
-    }
-    return ok(undefined)
-  }))
+  must(
+    step(liar, (v) => {
+      putHead(v, { ...head, frontier: emptyFrontier })
+      for (const [index, note] of leaves.entries()) {
+        appendEntry(v, { note, number: `entry ${index}` })
+      }
+      return ok(undefined)
+    }),
+  )
   return liar
 }
 
@@ -89,15 +103,24 @@ t('two honest logs hold', async (ctx) => {
 
 t('a truncated tail: the other log has what is missing', async (ctx) => {
   const { home, host, accept } = two()
-  const cut = relogged(home, leavesOf(home).filter((leaf) => leaf !== accept))
+  const cut = relogged(
+    home,
+    leavesOf(home).filter((leaf) => leaf !== accept),
+  )
   broken(await verified(ctx, cut, host), 'home.example I3')
 })
 
 t('withheld entries: a gap in what was received', async (ctx) => {
   const { home, host } = two()
   const held = leavesOf(home).find((leaf) => leaf.startsWith('gridnode/v1/held\n'))
-  const report = await verified(ctx, relogged(home, leavesOf(home).filter((leaf) =>
-    leaf !== held)), host)
+  const report = await verified(
+    ctx,
+    relogged(
+      home,
+      leavesOf(home).filter((leaf) => leaf !== held),
+    ),
+    host,
+  )
   assert.equal(report.verdict, 'broken')
   assert.ok(rules(report).includes('home.example I2'), rules(report).join())
 })
@@ -105,11 +128,16 @@ t('withheld entries: a gap in what was received', async (ctx) => {
 t('a rewritten entry: both logs together are the proof', async (ctx) => {
   const { home, host, accept } = two()
   const denied = another(home.signer.statement, accept, { amount: credits(1), final: 0 })
-  const liar = relogged(home, leavesOf(home).map((leaf) => leaf === accept ? denied : leaf))
+  const liar = relogged(
+    home,
+    leavesOf(home).map((leaf) => (leaf === accept ? denied : leaf)),
+  )
   const report = await verified(ctx, liar, host)
   assert.equal(report.verdict, 'broken')
-  assert.ok(rules(report).some((rule) => rule === 'home.example I2' || rule === 'home.example I3'),
-    rules(report).join())
+  assert.ok(
+    rules(report).some((rule) => rule === 'home.example I2' || rule === 'home.example I3'),
+    rules(report).join(),
+  )
   const document = encodeEvidence({ kind: 'double_number', first: denied, second: accept })
   const lie = assert.accepted(checkEvidence(document, evidenceContext(view(host))))
   assert.equal([lie.accused, lie.epoch], [home.name, 1])
@@ -117,11 +145,17 @@ t('a rewritten entry: both logs together are the proof', async (ctx) => {
 
 t('two stories of one log: its two exports contradict each other', async (ctx) => {
   const { home, usage } = two()
-  const forged = relogged(home, leavesOf(home).filter((leaf) => leaf !== usage))
+  const forged = relogged(
+    home,
+    leavesOf(home).filter((leaf) => leaf !== usage),
+  )
   const longer = relogged(home, [...leavesOf(forged), leavesOf(forged)[0]!])
   const report = await verified(ctx, home, longer)
   assert.equal(report.verdict, 'broken')
-  assert.ok(report.findings.some(({ rule }) => rule === 'I9'), rules(report).join())
+  assert.ok(
+    report.findings.some(({ rule }) => rule === 'I9'),
+    rules(report).join(),
+  )
 })
 
 t('a stale head: an older export of the same log is no lie', async (ctx) => {
@@ -175,10 +209,12 @@ t('replay into a log: another federation, direction, epoch; the same leaf twice'
   const { statement } = home.signer
   const of = async (leaf: string): Promise<string[]> =>
     rules(await verified(ctx, relogged(host, [...leaves, leaf])))
-  assert.equal(await of(another(statement, accept, { fed: sha256Hex('other') })),
-    ['host.example I1'])
-  assert.equal(await of(another(statement, accept, { from: host.name, to: home.name })),
-    ['host.example I1'])
+  assert.equal(await of(another(statement, accept, { fed: sha256Hex('other') })), [
+    'host.example I1',
+  ])
+  assert.equal(await of(another(statement, accept, { from: host.name, to: home.name })), [
+    'host.example I1',
+  ])
   assert.equal(await of(another(statement, accept, { e: 2 })), ['host.example I1'])
   assert.equal(await of(accept), ['host.example I5'])
 })
@@ -187,9 +223,14 @@ t('a stolen key: what its thief said after it was taken back is not in order', a
   const { home, host, accept } = two()
   const [statement, witness] = ['statement 2', 'witness 2'].map((use) => keyFor(home.name, use))
   const last = [{ site: host.name, n: 3 }]
-  const key = must(sealKeys(view(home), rootSigner(home.name, home.root), {
-    statement: toHex(statement!.publicKey), witness: toHex(witness!.publicKey), last, at: start,
-  })).note
+  const key = must(
+    sealKeys(view(home), rootSigner(home.name, home.root), {
+      statement: toHex(statement!.publicKey),
+      witness: toHex(witness!.publicKey),
+      last,
+      at: start,
+    }),
+  ).note
   must(step(home, (v) => changeKeys(v, home.name, key)))
   must(step(host, (v) => logPublic(v, host.name, key)))
   // Everything it had said before stays in order.

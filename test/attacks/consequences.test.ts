@@ -4,25 +4,47 @@
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { microcredits, zeroMicrocredits } from '../../protocol/base/units.ts'
-import { accuse } from '../../protocol/machine/ledger/evidence.ts'
 import { openContracts } from '../../protocol/machine/home/records.ts'
+import { accuse } from '../../protocol/machine/ledger/evidence.ts'
 import type { Message } from '../../protocol/machine/model/messages.ts'
 import type { Turn } from '../../protocol/machine/model/turn.ts'
-import type { Evidence } from '../../protocol/rules/ledger/evidence.ts'
-import { encodeEvidence } from '../../protocol/rules/ledger/evidence.ts'
-import { account, directionKey } from '../../protocol/rules/ledger/tables.ts'
+import { encodeEvidence, type Evidence } from '../../protocol/rules/ledger/evidence.ts'
 import { balanceOf, creditLimit, directionOf } from '../../protocol/rules/ledger/ledger.ts'
+import { account, directionKey } from '../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../harness.ts'
-import type { Site } from '../protocol/machine/pair.ts'
 import {
-  carry, federation, happen, homeTranches, hostTranches, pass, runAll, submitJob, takeAll, tell,
-  view, within,
+  carry,
+  federation,
+  happen,
+  homeTranches,
+  hostTranches,
+  pass,
+  runAll,
+  submitJob,
+  takeAll,
+  tell,
+  view,
+  within,
+  type Site,
 } from '../protocol/machine/pair.ts'
 import { jobWith } from '../sim/actors/users.ts'
 import { another, signedText } from './liar.ts'
 import {
-  accusations, allKnow, announce, crafted, credit, entriesOf, evidenceOf, nobodyKnows, prove,
-  remote, running, show, sites, textOf, twoLeaves,
+  accusations,
+  allKnow,
+  announce,
+  crafted,
+  credit,
+  entriesOf,
+  evidenceOf,
+  nobodyKnows,
+  prove,
+  remote,
+  running,
+  show,
+  sites,
+  textOf,
+  twoLeaves,
 } from './sites.ts'
 
 const t = suite('what comes of a proof')
@@ -48,18 +70,22 @@ t('a false accusation is refused, counted against who brought it, and changes no
   assert.equal({ entries: entriesOf(home), tables: snapshot(home) }, before)
   const counters = new Map(view(home).entries('counters'))
   assert.equal(counters.get(`evidence_false_from_${third.name}`), 5)
-  assert.equal([counters.get('evidence_refused_proves_nothing'),
-    counters.get('evidence_refused_malformed')], [3, 2])
+  assert.equal(
+    [counters.get('evidence_refused_proves_nothing'), counters.get('evidence_refused_malformed')],
+    [3, 2],
+  )
   nobodyKnows(home, third)
 })
 
 /** All that is stored, as text. */
 function snapshot(at: Site): string {
   const volatile = new Set(['counters', 'evidenceSent', 'links'])
-  const tables = [...at.tables].filter(([name]) => !volatile.has(name))
+  const tables = [...at.tables]
+    .filter(([name]) => !volatile.has(name))
     .map(([name, records]) => [name, [...records]])
   return JSON.stringify(tables, (_, value: unknown) =>
-    typeof value === 'bigint' ? String(value) : value)
+    typeof value === 'bigint' ? String(value) : value,
+  )
 }
 
 t('spam of true documents: one is kept for a site and epoch, the log says it once', () => {
@@ -72,7 +98,11 @@ t('spam of true documents: one is kept for a site and epoch, the log says it onc
     tell(world, third, home, { kind: 'evidence', document })
   }
   const sent = home.out.filter(({ message }) => message.kind === 'evidence')
-  assert.equal(sent.map(({ to }) => to), [liar.name], 'who has shown one has one')
+  assert.equal(
+    sent.map(({ to }) => to),
+    [liar.name],
+    'who has shown one has one',
+  )
   carry(world)
   pass(world, 130_000)
   assert.equal(evidenceOf(home).length, 1)
@@ -106,7 +136,10 @@ t('documents are shown once to each connection, and to who comes back without th
   }
   carry(world, watch)
   assert.equal(shown, [third.name], 'asked again and again, it is shown once')
-  assert.equal(evidenceOf(third).map(({ from }) => from), [home.name])
+  assert.equal(
+    evidenceOf(third).map(({ from }) => from),
+    [home.name],
+  )
 })
 
 t('a proven liar gets no bid, an open one is taken back', () => {
@@ -129,17 +162,28 @@ t('a proven liar is not asked and gets no award; others do the work', () => {
   submitJob(world, home, jobWith({ ...remote.document, tasks: '1-3', array: 1 }))
   pass(world, 10_000)
   assert.equal([...new Set(homeTranches(home).map(({ host }) => host))], [third.name])
-  const entries = [...view(home).entries('auctions')].map(([, auction]) =>
-    auction.entries[liar.name])
-  assert.equal(entries.map((entry) => entry?.kind === 'unfit' && entry.reason), ['frozen'])
+  const entries = [...view(home).entries('auctions')].map(
+    ([, auction]) => auction.entries[liar.name],
+  )
+  assert.equal(
+    entries.map((entry) => entry?.kind === 'unfit' && entry.reason),
+    ['frozen'],
+  )
 })
 
 t('what runs at a proven liar goes on, is claimed and paid; nothing new goes there', () => {
   const all = sites()
   const { world, home, liar, third } = all
-  submitJob(world, home, jobWith({
-    ...remote.document, sites: [liar.name], tasks: '1-20', array: 1,
-  }))
+  submitJob(
+    world,
+    home,
+    jobWith({
+      ...remote.document,
+      sites: [liar.name],
+      tasks: '1-20',
+      array: 1,
+    }),
+  )
   const before = homeTranches(home).length
   const open = (): boolean[] =>
     [...view(home).entries('homeContracts')].map(([, contract]) => contract.open)
@@ -160,16 +204,26 @@ t('what runs at a proven liar goes on, is claimed and paid; nothing new goes the
 t('what the same step does after the proof finds no contract with the liar any more', () => {
   const all = sites()
   const { world, home, liar } = all
-  submitJob(world, home, jobWith({
-    ...remote.document, sites: [liar.name], tasks: '1-20', array: 1,
-  }))
+  submitJob(
+    world,
+    home,
+    jobWith({
+      ...remote.document,
+      sites: [liar.name],
+      tasks: '1-20',
+      array: 1,
+    }),
+  )
   const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
   const openNow = (turn: Turn): number => openContracts(turn, job!).length
   assert.equal(within(world, home, openNow), 1)
-  assert.equal(within(world, home, (turn) => {
-    accuse(turn, twoLeaves(all))
-    return openNow(turn)
-  }), 0)
+  assert.equal(
+    within(world, home, (turn) => {
+      accuse(turn, twoLeaves(all))
+      return openNow(turn)
+    }),
+    0,
+  )
 })
 
 t('a fork cancels no debt: what the liar owes it owes', () => {
@@ -191,9 +245,10 @@ t('a fork cancels no debt: what the liar owes it owes', () => {
 
 /** The newest acceptance in a log. */
 function accepted(at: Site): string {
-  return [...at.cold].filter(([key]) => key.startsWith('ledgerEntries/'))
-    .map(([, note]) => note as string).findLast((note) =>
-      note.startsWith('gridnode/v1/accept\n'))!
+  return [...at.cold]
+    .filter(([key]) => key.startsWith('ledgerEntries/'))
+    .map(([, note]) => note as string)
+    .findLast((note) => note.startsWith('gridnode/v1/accept\n'))!
 }
 
 t('only a person gives credit to a proven liar again; a restart does not', () => {
@@ -239,7 +294,8 @@ t('withheld entries: what comes after a gap is not logged, the gap is asked for'
   show(world, liar, home, notes[2]!)
   assert.equal(entriesOf(home), before)
   const asked = home.out.flatMap(({ message }) =>
-    message.kind === 'statements' ? [message.have] : [])
+    message.kind === 'statements' ? [message.have] : [],
+  )
   assert.equal(asked.at(-1), n)
   show(world, liar, home, ...notes)
   assert.equal(creditLimit(view(home), liar.name, home.name), 7n)
@@ -272,10 +328,14 @@ t('an overdraft: holds beyond the limit are declined, the exposure stays within 
   pass(world, 30_000)
   const books = account(view(host!), host!.name, liar!.name)
   assert.ok(books.held <= 150_000n, `held ${books.held}`)
-  const said = [...host!.cold].filter(([key]) => key.startsWith('ledgerEntries/'))
+  const said = [...host!.cold]
+    .filter(([key]) => key.startsWith('ledgerEntries/'))
     .filter(([, note]) => (note as string).startsWith('gridnode/v1/held\n'))
   const sums = [...view(host!).entries('ledgerHolds')].map(([, { state }]) => state)
-  assert.ok(sums.every((state) => state !== 'asked'), `each hold is answered: ${sums.join()}`)
+  assert.ok(
+    sums.every((state) => state !== 'asked'),
+    `each hold is answered: ${sums.join()}`,
+  )
   assert.ok(BigInt(said.length) * 61_000n <= 150_000n)
 })
 
@@ -291,9 +351,14 @@ t('a refused acceptance: the host ends in a defined state, and silence proves no
   world.nowMs += 2 * 86_400_000
   pass(world, 5_000, (_, from) => from === liar)
   const left = hostTranches(home).map(({ phase }) => phase)
-  assert.ok(left.every((phase) => phase === 'settled'), `ended: ${left.join()}`)
-  const open = [...view(home).entries('ledgerHolds')].map(([, { state, claimed }]) =>
-    [state, claimed > 0n])
+  assert.ok(
+    left.every((phase) => phase === 'settled'),
+    `ended: ${left.join()}`,
+  )
+  const open = [...view(home).entries('ledgerHolds')].map(([, { state, claimed }]) => [
+    state,
+    claimed > 0n,
+  ])
   assert.equal(open, [['held', true]], 'the claim stays open on the ledger')
   nobodyKnows(home, third)
 })
@@ -307,8 +372,10 @@ t('spam of claims: a hold has at most 64 that wait', () => {
   const note = crafted(world, liar, home, usage)
   let [n, prev] = [directionOf(view(home), liar.name, home.name).n, '']
   for (let turn = 0; turn < 100; turn++) {
-    const next = turn === 0 ? note
-      : another(liar.self.signer.statement, note, { n: n + 1, prev, at: world.nowMs + turn })
+    const next =
+      turn === 0
+        ? note
+        : another(liar.self.signer.statement, note, { n: n + 1, prev, at: world.nowMs + turn })
     show(world, liar, home, next)
     if (directionOf(view(home), liar.name, home.name).n === n) break
     n += 1
@@ -328,11 +395,15 @@ t('proof against ourselves is kept for the operator; we do not freeze ourselves'
   const all = sites()
   const { world, liar, third } = all
   const document = encodeEvidence({
-    kind: 'malformed', note: signedText(liar.self.signer.statement, 'credit', '{"a": 1}'),
+    kind: 'malformed',
+    note: signedText(liar.self.signer.statement, 'credit', '{"a": 1}'),
   })
   tell(world, third, liar, { kind: 'evidence', document })
   pass(world, 61_000)
   assert.equal(view(liar).get('counters', 'evidence_against_us'), 1)
-  assert.equal(evidenceOf(liar).map(({ accused, sid }) => [accused, sid]), [[liar.name, '']])
+  assert.equal(
+    evidenceOf(liar).map(({ accused, sid }) => [accused, sid]),
+    [[liar.name, '']],
+  )
   assert.equal([...view(liar).entries('ledgerFrozen')], [])
 })

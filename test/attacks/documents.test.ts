@@ -3,27 +3,48 @@
 
 import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
 import { signNote } from '../../protocol/base/note.ts'
-import type {
-  Evidence, EvidenceContext, EvidenceRefusal,
+import {
+  checkEvidence,
+  encodeEvidence,
+  evidenceBytesMax,
+  evidenceContext,
+  type Evidence,
+  type EvidenceContext,
+  type EvidenceRefusal,
 } from '../../protocol/rules/ledger/evidence.ts'
 import {
-  checkEvidence, encodeEvidence, evidenceBytesMax, evidenceContext,
-} from '../../protocol/rules/ledger/evidence.ts'
-import {
-  changeKeys, logPublic, openEpoch, sealGenesis, sealKeys,
+  changeKeys,
+  logPublic,
+  openEpoch,
+  sealGenesis,
+  sealKeys,
 } from '../../protocol/rules/ledger/ledger.ts'
-import { openHead } from '../../protocol/rules/ledger/tables.ts'
 import {
-  parseStatement, rootSigner, statementSigner,
+  parseStatement,
+  rootSigner,
+  statementSigner,
 } from '../../protocol/rules/ledger/statement.ts'
+import { openHead } from '../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../harness.ts'
-import type { Deal, TestSite } from '../protocol/rules/ledger/sites.ts'
 import {
-  agreedDeal, credits, federation, hear, heldInput, holdInput, keyFor, must, say, start, step, tell,
-  usageInput, view,
+  agreedDeal,
+  credits,
+  federation,
+  hear,
+  heldInput,
+  holdInput,
+  keyFor,
+  must,
+  say,
+  start,
+  step,
+  tell,
+  usageInput,
+  view,
+  type Deal,
+  type TestSite,
 } from '../protocol/rules/ledger/sites.ts'
-import type { LogOf } from './liar.ts'
-import { another, shownLog, signedText } from './liar.ts'
+import { another, shownLog, signedText, type LogOf } from './liar.ts'
 
 const t = suite('proofs of lies')
 
@@ -55,7 +76,10 @@ function proves(at: TestSite, evidence: Evidence, accused: TestSite, epoch = 1):
 }
 
 function provesNothing(
-  at: TestSite, evidence: Evidence, reason: EvidenceRefusal['reason'], detail: RegExp,
+  at: TestSite,
+  evidence: Evidence,
+  reason: EvidenceRefusal['reason'],
+  detail: RegExp,
 ): void {
   const checked = checkEvidence(encodeEvidence(evidence), contextOf(at))
   assert.refused(checked, reason)
@@ -102,11 +126,15 @@ t('E2: two entries at one place, under heads of two sizes', () => {
   const { home, third } = three()
   const one = shownLog(logOf(home), ['a', 'b', 'c'])
   const two = shownLog(logOf(home), ['a', 'x', 'c', 'd', 'e'])
-  const what = proves(third, {
-    kind: 'fork_leaf',
-    first: { leaf: 'b', proof: one.receipt(1) },
-    second: { leaf: 'x', proof: two.receipt(1) },
-  }, home)
+  const what = proves(
+    third,
+    {
+      kind: 'fork_leaf',
+      first: { leaf: 'b', proof: one.receipt(1) },
+      second: { leaf: 'x', proof: two.receipt(1) },
+    },
+    home,
+  )
   assert.match(what, /two different entries number 1/)
 })
 
@@ -115,8 +143,11 @@ t('E2: the same leaf twice is a false accusation, so are two places and a wrong 
   const one = shownLog(logOf(home), ['a', 'b', 'c'])
   const longer = shownLog(logOf(home), ['a', 'b', 'c', 'd'])
   const first = { leaf: 'b', proof: one.receipt(1) }
-  const fork = (leaf: string, proof: string): Evidence =>
-    ({ kind: 'fork_leaf', first, second: { leaf, proof } })
+  const fork = (leaf: string, proof: string): Evidence => ({
+    kind: 'fork_leaf',
+    first,
+    second: { leaf, proof },
+  })
   provesNothing(third, fork('b', longer.receipt(1)), 'proves_nothing', /same entry/)
   provesNothing(third, fork('c', longer.receipt(2)), 'proves_nothing', /two places/)
   provesNothing(third, fork('x', longer.receipt(1)), 'proves_nothing', /not number 1/)
@@ -147,14 +178,26 @@ t('replay across directions: numbers of two sequences prove nothing', () => {
   const { home, host, third } = three()
   const first = credit(host, home, 1_000)
   const elsewhere = credit(host, third, 500)
-  provesNothing(third, { kind: 'double_number', first, second: elsewhere }, 'proves_nothing',
-    /two sequences/)
+  provesNothing(
+    third,
+    { kind: 'double_number', first, second: elsewhere },
+    'proves_nothing',
+    /two sequences/,
+  )
   const back = credit(home, host, 500)
-  provesNothing(third, { kind: 'double_number', first, second: back }, 'proves_nothing',
-    /two sites/)
+  provesNothing(
+    third,
+    { kind: 'double_number', first, second: back },
+    'proves_nothing',
+    /two sites/,
+  )
   const turned = another(host.signer.statement, first, { from: home.name, to: host.name })
-  provesNothing(third, { kind: 'double_number', first: back, second: turned }, 'bad_signature',
-    /home.example/)
+  provesNothing(
+    third,
+    { kind: 'double_number', first: back, second: turned },
+    'bad_signature',
+    /home.example/,
+  )
 })
 
 t('replay across federations: a statement of another federation proves nothing', () => {
@@ -173,10 +216,15 @@ function secondEpoch(at: TestSite, ...others: readonly TestSite[]): TestSite {
   for (const use of ['log', 'statement', 'witness'] as const) {
     keys[use] = toHex(keyFor(at.name, `${use} 2`).publicKey)
   }
-  const note = must(sealGenesis(rootSigner(at.name, at.root), {
-    fed: head.federation, site: at.name, keys, at: start,
-    after: { epoch: 1, genesis, closes: [] },
-  })).note
+  const note = must(
+    sealGenesis(rootSigner(at.name, at.root), {
+      fed: head.federation,
+      site: at.name,
+      keys,
+      at: start,
+      after: { epoch: 1, genesis, closes: [] },
+    }),
+  ).note
   must(step(at, (v) => openEpoch(v, at.name, note)))
   for (const other of others) must(step(other, (v) => logPublic(v, other.name, note)))
   const key = keyFor(at.name, 'statement 2')
@@ -197,27 +245,48 @@ t('replay across epochs: one number in two epochs proves nothing, two in one do'
   proves(third, { kind: 'double_number', first: second, second: both }, later, 2)
   // Who has not heard of the new epoch blames nobody.
   const [, , stranger] = federation('home.example', 'host.example', 'third.example')
-  provesNothing(stranger!, { kind: 'double_number', first: second, second: both },
-    'unknown_site', /epoch 2/)
+  provesNothing(
+    stranger!,
+    { kind: 'double_number', first: second, second: both },
+    'unknown_site',
+    /epoch 2/,
+  )
 })
 
 t('two geneses: of a later epoch they prove a lie, of the first nobody was admitted with', () => {
   const { home, host, third } = three()
-  const genesis = (after?: { epoch: number, genesis: string }, at = start): string =>
-    must(sealGenesis(rootSigner(host.name, host.root), {
-      fed: openHead(view(home)).federation, site: host.name, keys: host.keys, at,
-      ...(after && { after: { ...after, closes: [] } } as object),
-    })).note
-  provesNothing(third, {
-    kind: 'double_number', first: host.genesis, second: genesis(undefined, start + 1),
-  }, 'proves_nothing', /admitted/)
+  const genesis = (after?: { epoch: number; genesis: string }, at = start): string =>
+    must(
+      sealGenesis(rootSigner(host.name, host.root), {
+        fed: openHead(view(home)).federation,
+        site: host.name,
+        keys: host.keys,
+        at,
+        ...(after && ({ after: { ...after, closes: [] } } as object)),
+      }),
+    ).note
+  provesNothing(
+    third,
+    {
+      kind: 'double_number',
+      first: host.genesis,
+      second: genesis(undefined, start + 1),
+    },
+    'proves_nothing',
+    /admitted/,
+  )
   secondEpoch(host, third)
   const previous = must(parseStatement(host.genesis)).sid
-  proves(third, {
-    kind: 'double_number',
-    first: genesis({ epoch: 1, genesis: previous }),
-    second: genesis({ epoch: 1, genesis: previous }, start + 1),
-  }, host, 2)
+  proves(
+    third,
+    {
+      kind: 'double_number',
+      first: genesis({ epoch: 1, genesis: previous }),
+      second: genesis({ epoch: 1, genesis: previous }, start + 1),
+    },
+    host,
+    2,
+  )
 })
 
 t('malformed: a text that breaks rule 1, signed by the valid key', () => {
@@ -229,9 +298,14 @@ t('malformed: a text that breaks rule 1, signed by the valid key', () => {
   }
   const place = { e: 1, fed, from: host.name, to: home.name, n: 1, prev: '', at: start }
   const beyond = { ...place, limit: String(2n ** 63n) }
-  const what = proves(third, {
-    kind: 'malformed', note: signedText(signer.statement, 'credit', beyond),
-  }, host)
+  const what = proves(
+    third,
+    {
+      kind: 'malformed',
+      note: signedText(signer.statement, 'credit', beyond),
+    },
+    host,
+  )
   assert.match(what, /signed a credit that is none: limit/)
 })
 
@@ -271,7 +345,9 @@ function claimed({ home, host }: Three): Claimed {
   tell(host, home, heldInput(deal, hold.sid))
   const usage = say(host, usageInput(deal, hold.sid, { amount: 1_000_000, core_s: 3_600 })).note
   const notes = {
-    hold: hold.note, contract: entry(home, deal.contract), tariff: entry(home, deal.tariff),
+    hold: hold.note,
+    contract: entry(home, deal.contract),
+    tariff: entry(home, deal.tariff),
   }
   return { deal, notes, hold, usage }
 }
@@ -280,15 +356,24 @@ t('a lied usage: an amount that is not the price by its own tariff', () => {
   const sites = three()
   const { notes, usage } = claimed(sites)
   const { host, third } = sites
-  const over = (said: Record<string, unknown>): Evidence =>
-    ({ kind: 'overcharge', ...notes, usage: another(host.signer.statement, usage, said) })
-  assert.match(proves(third, over({ amount: credits(1_000_001) }), host),
-    /claimed 1000001 microcredits for what costs 1000000/)
+  const over = (said: Record<string, unknown>): Evidence => ({
+    kind: 'overcharge',
+    ...notes,
+    usage: another(host.signer.statement, usage, said),
+  })
+  assert.match(
+    proves(third, over({ amount: credits(1_000_001) }), host),
+    /claimed 1000001 microcredits for what costs 1000000/,
+  )
   proves(third, over({ amount: credits(999_999) }), host)
   // Beyond the hold only the hold is due.
   proves(third, over({ core_s: 36_000, amount: credits(10_000_000) }), host)
-  provesNothing(third, over({ core_s: 36_000, amount: credits(2_000_000) }), 'proves_nothing',
-    /the price/)
+  provesNothing(
+    third,
+    over({ core_s: 36_000, amount: credits(2_000_000) }),
+    'proves_nothing',
+    /the price/,
+  )
 })
 
 t('a lied usage: more tasks than the hold is for', () => {
@@ -296,8 +381,10 @@ t('a lied usage: more tasks than the hold is for', () => {
   const { notes, usage } = claimed(sites)
   const { host, third } = sites
   const many = another(host.signer.statement, usage, { tasks: 11 })
-  assert.match(proves(third, { kind: 'overcharge', ...notes, usage: many }, host),
-    /claimed for 11 tasks on a hold for 10/)
+  assert.match(
+    proves(third, { kind: 'overcharge', ...notes, usage: many }, host),
+    /claimed for 11 tasks on a hold for 10/,
+  )
 })
 
 t('an honest claim proves nothing, whatever is put beside it', () => {
@@ -313,8 +400,9 @@ t('an honest claim proves nothing, whatever is put beside it', () => {
   const tariff = another(host.signer.statement, notes.tariff, { core_hour: credits(1) })
   provesNothing(third, over({ tariff }), 'proves_nothing', /belong together/)
   provesNothing(third, over({ tariff: notes.hold }), 'proves_nothing', /expected a tariff/)
-  const byThief = another({ ...host.signer.statement, key: home.signer.statement.key }, usage,
-    { amount: credits(5) })
+  const byThief = another({ ...host.signer.statement, key: home.signer.statement.key }, usage, {
+    amount: credits(5),
+  })
   provesNothing(third, over({ usage: byThief }), 'bad_signature', /host/)
 })
 
@@ -337,19 +425,29 @@ t('a lied usage: a later claim that says less', () => {
   provesNothing(third, fell({ core_s: 1, hold: sha256Hex('x') }), 'proves_nothing', /two holds/)
   provesNothing(third, fell({ core_s: 1, n: statement.n }), 'proves_nothing', /later one/)
   const earlier = another(host.signer.statement, usage, { ...later, core_s: 1 })
-  provesNothing(third, { kind: 'fell', first: earlier, second: usage }, 'proves_nothing',
-    /later one/)
+  provesNothing(
+    third,
+    { kind: 'fell', first: earlier, second: usage },
+    'proves_nothing',
+    /later one/,
+  )
 })
 
 /** New statement and witness keys, known to all who are named. */
 function rekey(
-  at: TestSite, last: readonly { site: TestSite['name'], n: number }[],
+  at: TestSite,
+  last: readonly { site: TestSite['name']; n: number }[],
   ...others: readonly TestSite[]
-): { readonly note: string, readonly at: TestSite } {
+): { readonly note: string; readonly at: TestSite } {
   const [statement, witness] = ['statement 2', 'witness 2'].map((use) => keyFor(at.name, use))
-  const note = must(sealKeys(view(at), rootSigner(at.name, at.root), {
-    statement: toHex(statement!.publicKey), witness: toHex(witness!.publicKey), last, at: start,
-  })).note
+  const note = must(
+    sealKeys(view(at), rootSigner(at.name, at.root), {
+      statement: toHex(statement!.publicKey),
+      witness: toHex(witness!.publicKey),
+      last,
+      at: start,
+    }),
+  ).note
   must(step(at, (v) => changeKeys(v, at.name, note)))
   for (const other of others) must(step(other, (v) => logPublic(v, other.name, note)))
   const signer = { ...at.signer, statement: statementSigner(at.name, 1, statement!) }
@@ -364,10 +462,18 @@ t('a stolen key: what it signs after it was taken back proves nothing', () => {
   const { at: owner, note } = rekey(host, [{ site: home.name, n: 1 }], third)
   const honest = say(owner, { kind: 'credit', to: home.name, at: start, limit: credits(7) }).note
   const stolen = another(thief, honest, { limit: credits(2 ** 40) })
-  provesNothing(third, { kind: 'double_number', first: honest, second: stolen },
-    'bad_signature', /host/)
-  provesNothing(third, { kind: 'malformed', note: signedText(thief, 'credit', '{}') },
-    'bad_signature', /accused/)
+  provesNothing(
+    third,
+    { kind: 'double_number', first: honest, second: stolen },
+    'bad_signature',
+    /host/,
+  )
+  provesNothing(
+    third,
+    { kind: 'malformed', note: signedText(thief, 'credit', '{}') },
+    'bad_signature',
+    /accused/,
+  )
   must(step(home, (v) => logPublic(v, home.name, note)))
   assert.refused(hear(home, host, stolen), 'bad_signature')
   must(hear(home, host, honest))
@@ -383,17 +489,31 @@ t('a stolen key: the number by which it was taken back proves nothing, heard of 
   const { statement } = must(parseStatement(note))
   assert.ok(statement.kind === 'key')
   const tariff = say(home, {
-    kind: 'tariff', to: '*', at: start, task: credits(0), core_hour: credits(0),
-    gib_hour: credits(0), speed_permille: 1_000, factor_permille_max: 1_000, rounding: 'down',
+    kind: 'tariff',
+    to: '*',
+    at: start,
+    task: credits(0),
+    core_hour: credits(0),
+    gib_hour: credits(0),
+    speed_permille: 1_000,
+    factor_permille_max: 1_000,
+    rounding: 'down',
   }).note
   const { n, prev } = statement
   const stolen = another(thief, tariff, { from: host.name, n, prev })
-  for (const [first, second] of [[note, stolen], [stolen, note]] as const) {
+  for (const [first, second] of [
+    [note, stolen],
+    [stolen, note],
+  ] as const) {
     provesNothing(third, { kind: 'double_number', first, second }, 'bad_signature', /host/)
   }
   must(step(third, (v) => logPublic(v, third.name, note)))
-  provesNothing(third, { kind: 'double_number', first: note, second: stolen }, 'bad_signature',
-    /host/)
+  provesNothing(
+    third,
+    { kind: 'double_number', first: note, second: stolen },
+    'bad_signature',
+    /host/,
+  )
 })
 
 t('every document is bounded and canonical', () => {

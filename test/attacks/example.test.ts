@@ -5,7 +5,10 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import {
-  checkEvidence, encodeEvidence, evidenceBytesMax, evidenceContext,
+  checkEvidence,
+  encodeEvidence,
+  evidenceBytesMax,
+  evidenceContext,
 } from '../../protocol/rules/ledger/evidence.ts'
 import { assert, suite } from '../harness.ts'
 import { agreedDeal, credits, federation, view } from '../protocol/rules/ledger/sites.ts'
@@ -22,7 +25,10 @@ t('the page shows the document that the code makes, and its hash', () => {
   const document = encodeEvidence({ kind: 'double_number', first, second })
   const lie = assert.accepted(checkEvidence(document, evidenceContext(view(third!))))
   assert.equal(lie, {
-    accused: host!.name, epoch: 1, kind: 'double_number', doc: sha256Hex(document),
+    accused: host!.name,
+    epoch: 1,
+    kind: 'double_number',
+    doc: sha256Hex(document),
     what: 'signed two statements number 1 to home.example',
   })
   const page = readFileSync(join(import.meta.dirname, '../vectors/ledger/examples.md'), 'utf8')

@@ -6,19 +6,31 @@ import { microcredits } from '../../protocol/base/units.ts'
 import type { Message } from '../../protocol/machine/model/messages.ts'
 import { encodeEvidence } from '../../protocol/rules/ledger/evidence.ts'
 import {
-  creditLimit, directionOf, logPublic, sealKeys,
+  creditLimit,
+  directionOf,
+  logPublic,
+  sealKeys,
 } from '../../protocol/rules/ledger/ledger.ts'
 import { parseStatement, rootSigner } from '../../protocol/rules/ledger/statement.ts'
 import { assert, suite } from '../harness.ts'
-import type { Site } from '../protocol/machine/pair.ts'
-import { carry, happen, pass, submitJob, tell, view } from '../protocol/machine/pair.ts'
-import { keyFor, must } from '../sim/site/identity.ts'
+import { carry, happen, pass, submitJob, tell, view, type Site } from '../protocol/machine/pair.ts'
 import { jobWith } from '../sim/actors/users.ts'
+import { keyFor, must } from '../sim/site/identity.ts'
 import { another, shownLog, signedText } from './liar.ts'
 import {
-  accusations, allKnow, crafted, credit, entriesOf, evidenceOf, nobodyKnows, remote, running, show,
+  accusations,
+  allKnow,
+  crafted,
+  credit,
+  entriesOf,
+  evidenceOf,
+  nobodyKnows,
+  remote,
+  running,
+  show,
   sites,
-  textOf, twoLeaves,
+  textOf,
+  twoLeaves,
 } from './sites.ts'
 
 const t = suite('lies found by nodes')
@@ -76,9 +88,9 @@ t('E3: two public statements with one number, shown as tariffs of two bids', () 
   carry(world, swapped)
   allKnow(all, 'double_number')
 
-  function bidNaming(note: string, tariff: string): { parsed: boolean, note: string } {
+  function bidNaming(note: string, tariff: string): { parsed: boolean; note: string } {
     const [, line = ''] = note.split('\n')
-    const said = { ...JSON.parse(line) as object, tariff }
+    const said = { ...(JSON.parse(line) as object), tariff }
     if (!note.startsWith('gridnode/v1/bid\n')) return { parsed: false, note }
     const signed = signedText(liar.self.signer.statement, 'bid', said as never)
     return { parsed: true, note: signed }
@@ -128,9 +140,17 @@ t('a lied usage: a claim that falls', () => {
   show(world, liar, home, first)
   assert.equal(view(home).get('ledgerHolds', hold)?.claimed, 11_000n)
   const { n } = directionOf(view(home), liar.name, home.name)
-  show(world, liar, home, another(liar.self.signer.statement, first, {
-    n: n + 1, prev: sha256Hex(textOf(first)), core_s: 9, amount: microcredits(10_000n),
-  }))
+  show(
+    world,
+    liar,
+    home,
+    another(liar.self.signer.statement, first, {
+      n: n + 1,
+      prev: sha256Hex(textOf(first)),
+      core_s: 9,
+      amount: microcredits(10_000n),
+    }),
+  )
   assert.equal(view(home).get('ledgerHolds', hold)?.claimed, 11_000n)
   allKnow(all, 'fell')
 })
@@ -160,7 +180,10 @@ t('a stale head, and a longer one that nobody has linked, prove nothing', () => 
   tell(world, liar, home, { kind: 'head', note: shownLog(log, ['a']).head, ...head })
   tell(world, liar, home, { kind: 'head', note: shownLog(log, ['x', 'y', 'z']).head, ...head })
   tell(world, third, home, { kind: 'heads', notes: [shownLog(log, ['x', 'y', 'z']).head] })
-  assert.equal([...view(home).entries('heads')].map(([, { note }]) => note), stored)
+  assert.equal(
+    [...view(home).entries('heads')].map(([, { note }]) => note),
+    stored,
+  )
   nobodyKnows(home, third)
 })
 
@@ -172,7 +195,10 @@ t('E2: a document of two receipts is checked by each that hears of it, and passe
   pass(world, 61_000)
   const [kept] = evidenceOf(home)
   assert.equal([kept?.proof, kept?.from, kept?.accused], ['fork_leaf', third.name, liar.name])
-  assert.equal(evidenceOf(liar).map(({ from }) => from), [home.name])
+  assert.equal(
+    evidenceOf(liar).map(({ from }) => from),
+    [home.name],
+  )
   assert.equal(accusations(home).length, 1)
 })
 
@@ -181,12 +207,14 @@ t('E2: receipts that put two statements at one place of a log', () => {
   const { world, home, liar } = all
   running(all)
   happen(world, home, {
-    kind: 'jobSubmitted', request: 'r',
+    kind: 'jobSubmitted',
+    request: 'r',
     job: jobWith({ ...remote.document, sites: [liar.name], name: 'second' }),
   })
   carry(world)
   pass(world, 3_000)
-  const holds = [...home.cold].filter(([key]) => key.startsWith('ledgerEntries/'))
+  const holds = [...home.cold]
+    .filter(([key]) => key.startsWith('ledgerEntries/'))
     .map(([, note]) => note as string)
     .filter((note) => note.startsWith('gridnode/v1/hold\n'))
   assert.equal(holds.length, 2)
@@ -208,17 +236,24 @@ t('E3: two statements of new keys with one number; what a thief says there is no
   const { world, home, liar } = all
   const { site, root } = liar.identity
   const fresh = (use: string): string => toHex(keyFor(site, use).publicKey)
-  const rekeyed = (turn: number): string => must(sealKeys(view(liar), rootSigner(site, root), {
-    statement: fresh(`statement ${turn}`), witness: fresh(`witness ${turn}`), last: [],
-    at: world.nowMs,
-  })).note
+  const rekeyed = (turn: number): string =>
+    must(
+      sealKeys(view(liar), rootSigner(site, root), {
+        statement: fresh(`statement ${turn}`),
+        witness: fresh(`witness ${turn}`),
+        last: [],
+        at: world.nowMs,
+      }),
+    ).note
   const [first, second] = [rekeyed(2), rekeyed(3)]
   const { genesis, policy } = view(home).get('members', site)!
-  const told = (note: string): void => void tell(world, liar, home, {
-    kind: 'members', members: [{ genesis, policy, addresses: [], renewals: [note] }],
-  })
+  const told = (note: string): void =>
+    void tell(world, liar, home, {
+      kind: 'members',
+      members: [{ genesis, policy, addresses: [], renewals: [note] }],
+    })
   const [, tariff] = [...view(liar).entries('tariffNotes')][0]!
-  const { n, prev } = must(parseStatement(first)).statement as { n: number, prev: string }
+  const { n, prev } = must(parseStatement(first)).statement as { n: number; prev: string }
   const stolen = another(liar.self.signer.statement, tariff, { n, prev })
   told(first)
   const trial = view(home)
@@ -226,5 +261,8 @@ t('E3: two statements of new keys with one number; what a thief says there is no
   nobodyKnows(home)
   told(second)
   carry(world)
-  assert.equal(evidenceOf(home).map(({ proof }) => proof), ['double_number'])
+  assert.equal(
+    evidenceOf(home).map(({ proof }) => proof),
+    ['double_number'],
+  )
 })

@@ -1,22 +1,26 @@
 // What a site that lies can sign with its own real keys: second statements, second heads, second
 // trees; and proofs of them.
 
-import type { KeyPair } from '../../protocol/base/crypto.ts'
-import { sha256 } from '../../protocol/base/crypto.ts'
+import { formatCheckpoint } from '../../protocol/base/checkpoint.ts'
+import { sha256, type KeyPair } from '../../protocol/base/crypto.ts'
 import { encode } from '../../protocol/base/encoding.ts'
 import type { FederationId, SiteName } from '../../protocol/base/ids.ts'
-import { formatCheckpoint } from '../../protocol/base/checkpoint.ts'
 import { append, emptyFrontier, inclusionProof, root } from '../../protocol/base/merkle.ts'
-import type { Signer } from '../../protocol/base/note.ts'
-import { parseNote, signNote } from '../../protocol/base/note.ts'
+import { parseNote, signNote, type Signer } from '../../protocol/base/note.ts'
 import { formatTlogProof } from '../../protocol/base/tlog-proof.ts'
-import type { Statement } from '../../protocol/rules/ledger/statement.ts'
-import { logOrigin, parseStatement, sealStatement } from '../../protocol/rules/ledger/statement.ts'
+import {
+  logOrigin,
+  parseStatement,
+  sealStatement,
+  type Statement,
+} from '../../protocol/rules/ledger/statement.ts'
 import { must } from '../sim/site/identity.ts'
 
 /** The same statement with something else in it, signed like the first. */
 export function another(
-  signer: Signer, note: string, change: { readonly [field: string]: unknown },
+  signer: Signer,
+  note: string,
+  change: { readonly [field: string]: unknown },
 ): string {
   const { statement } = must(parseStatement(note))
   return must(sealStatement({ ...statement, ...change } as Statement, signer)).note
@@ -24,7 +28,9 @@ export function another(
 
 /** Any text at all that claims to be a statement. */
 export function signedText(
-  signer: Signer, kind: string, body: string | Parameters<typeof encode>[0],
+  signer: Signer,
+  kind: string,
+  body: string | Parameters<typeof encode>[0],
 ): string {
   const line = typeof body === 'string' ? body : encode(body)
   return signNote(`gridnode/v1/${kind}\n${line}\n`, signer)
@@ -59,8 +65,11 @@ export function shownLog(of: LogOf, leaves: readonly string[]): ShownLog {
   return {
     head,
     receipt(index) {
-      const hashes = inclusionProof(index, leaves.length, (level, at) =>
-        nodes.get(`${level}/${at}`) ?? sha256(''))
+      const hashes = inclusionProof(
+        index,
+        leaves.length,
+        (level, at) => nodes.get(`${level}/${at}`) ?? sha256(''),
+      )
       const note = must(parseNote(head, { bytesMax: 4_096 }))
       return formatTlogProof({ index, hashes, note })
     },

@@ -4,19 +4,26 @@ import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Sid } from '../../protocol/base/ids.ts'
 import { microcredits } from '../../protocol/base/units.ts'
 import type { KeptEvidence } from '../../protocol/machine/model/trust-records.ts'
-import { sealAnnouncement } from '../../protocol/rules/market/announce.ts'
 import type { Evidence } from '../../protocol/rules/ledger/evidence.ts'
-import { openHead } from '../../protocol/rules/ledger/tables.ts'
 import { directionOf, issueStatement } from '../../protocol/rules/ledger/ledger.ts'
-import type { Statement } from '../../protocol/rules/ledger/statement.ts'
-import { sealStatement } from '../../protocol/rules/ledger/statement.ts'
+import { sealStatement, type Statement } from '../../protocol/rules/ledger/statement.ts'
+import { openHead } from '../../protocol/rules/ledger/tables.ts'
+import { sealAnnouncement } from '../../protocol/rules/market/announce.ts'
 import { assert } from '../harness.ts'
-import type { Site, World } from '../protocol/machine/pair.ts'
 import {
-  carry, commit, federation, homeTranches, pass, submitJob, tell, view,
+  carry,
+  commit,
+  federation,
+  homeTranches,
+  pass,
+  submitJob,
+  tell,
+  view,
+  type Site,
+  type World,
 } from '../protocol/machine/pair.ts'
-import { must } from '../sim/site/identity.ts'
 import { jobWith } from '../sim/actors/users.ts'
+import { must } from '../sim/site/identity.ts'
 import { shownLog, signedText } from './liar.ts'
 
 export interface Four {
@@ -40,9 +47,14 @@ export function show(world: World, from: Site, to: Site, ...notes: readonly stri
 /** Logged at the liar, told to nobody yet. */
 export function credit(world: World, from: Site, to: Site, limit: bigint): string {
   const trial = view(from)
-  const said = must(issueStatement(trial, from.identity.signer, {
-    kind: 'credit', to: to.name, at: world.nowMs, limit: microcredits(limit),
-  }))
+  const said = must(
+    issueStatement(trial, from.identity.signer, {
+      kind: 'credit',
+      to: to.name,
+      at: world.nowMs,
+      limit: microcredits(limit),
+    }),
+  )
   commit(from, trial.writes())
   return said.note
 }
@@ -51,7 +63,12 @@ export function credit(world: World, from: Site, to: Site, limit: bigint): strin
 export function crafted(world: World, from: Site, to: Site, said: object): string {
   const last = directionOf(view(from), from.name, to.name)
   const place = {
-    e: 1, fed: from.self.federation, from: from.name, to: to.name, n: last.n + 1, prev: last.sid,
+    e: 1,
+    fed: from.self.federation,
+    from: from.name,
+    to: to.name,
+    n: last.n + 1,
+    prev: last.sid,
     at: Math.max(world.nowMs, last.at),
   }
   return must(sealStatement({ ...place, ...said } as Statement, from.self.signer.statement)).note
@@ -67,22 +84,31 @@ export function entriesOf(at: Site): number {
 
 /** The own log's statements about others. */
 export function accusations(at: Site): string[] {
-  return [...at.cold].filter(([key]) => key.startsWith('ledgerEntries/'))
+  return [...at.cold]
+    .filter(([key]) => key.startsWith('ledgerEntries/'))
     .map(([, note]) => note as string)
     .filter((note) => note.startsWith('gridnode/v1/evidence\n'))
 }
 
 /** Everybody but the liar keeps one proof, says it once, and gives the liar nothing new. */
 export function allKnow(
-  { world, home, liar, third }: Four, kind: KeptEvidence['proof'], finder: Site = home,
+  { world, home, liar, third }: Four,
+  kind: KeptEvidence['proof'],
+  finder: Site = home,
 ): void {
   carry(world)
   pass(world, 61_000)
   for (const at of [home, third]) {
     const kept = evidenceOf(at)
-    assert.equal(kept.map(({ accused, epoch, proof }) => [accused, epoch, proof]),
-      [[liar.name, 1, kind]], `the proof at ${at.name}`)
-    assert.equal(kept.map(({ from }) => from === ''), [at === finder])
+    assert.equal(
+      kept.map(({ accused, epoch, proof }) => [accused, epoch, proof]),
+      [[liar.name, 1, kind]],
+      `the proof at ${at.name}`,
+    )
+    assert.equal(
+      kept.map(({ from }) => from === ''),
+      [at === finder],
+    )
     assert.equal(accusations(at).length, 1, `the statement of ${at.name}`)
     assert.ok(view(at).get('ledgerFrozen', liar.name), `${at.name} has frozen its credit`)
     assert.ok(accusations(at)[0]!.includes(kept[0]!.doc), 'it names the document')
@@ -108,10 +134,20 @@ export function textOf(note: string): string {
 export const remote = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 })
 
 export function announce(world: World, from: Site, to: Site): void {
-  const note = sealAnnouncement({
-    fed: from.self.federation, auction: 'ab'.repeat(8), home: from.name, tasks: 1, cores: 1,
-    memory_mib: 256, walltime_seconds: 60, inputs_bytes: 0, window_ms: 1_000,
-  }, from.identity.signer.statement)
+  const note = sealAnnouncement(
+    {
+      fed: from.self.federation,
+      auction: 'ab'.repeat(8),
+      home: from.name,
+      tasks: 1,
+      cores: 1,
+      memory_mib: 256,
+      walltime_seconds: 60,
+      inputs_bytes: 0,
+      window_ms: 1_000,
+    },
+    from.identity.signer.statement,
+  )
   tell(world, from, to, { kind: 'announce', note })
 }
 
@@ -132,15 +168,21 @@ export function twoLeaves({ liar }: Four): Evidence {
 }
 
 /** A job of the home runs at the liar; what the liar's own machine says of it is kept back. */
-export function running(all: Four): { readonly hold: Sid, readonly usage: object } {
+export function running(all: Four): { readonly hold: Sid; readonly usage: object } {
   const { world, home, liar } = all
   submitJob(world, home, jobWith({ ...remote.document, sites: [liar.name] }))
   const [tranche] = homeTranches(home)
   assert.equal([tranche?.host, tranche?.state.kind], [liar.name, 'live'])
   const hold = tranche!.hold as Sid
   const usage = {
-    kind: 'usage', hold, final: 0, tasks: 1, core_s: 10, gib_s: 0,
-    amount: microcredits(1_000n + 10_000n), meter: sha256Hex('meter'),
+    kind: 'usage',
+    hold,
+    final: 0,
+    tasks: 1,
+    core_s: 10,
+    gib_s: 0,
+    amount: microcredits(1_000n + 10_000n),
+    meter: sha256Hex('meter'),
   }
   return { hold, usage }
 }

@@ -8,9 +8,8 @@ import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { buildGoVerifier, goMissing, timeGoVerifier } from '../verifiers/go-verifier.ts'
-import type { Figure } from './results.ts'
-import { paired, rateFigure, seconds } from './results.ts'
 import { writeLogs } from './ledger-log.ts'
+import { paired, rateFigure, seconds, type Figure } from './results.ts'
 
 const entriesTimed = 70_000
 const entriesSmall = 100_000
@@ -45,10 +44,12 @@ async function rawRate(count: number): Promise<number> {
   try {
     await Promise.all(workers.map(answer))
     const spent = await seconds(async () => {
-      await Promise.all(workers.map((worker) => {
-        worker.postMessage(each)
-        return answer(worker)
-      }))
+      await Promise.all(
+        workers.map((worker) => {
+          worker.postMessage(each)
+          return answer(worker)
+        }),
+      )
     })
     return (each * threads) / spent
   } finally {
@@ -57,7 +58,8 @@ async function rawRate(count: number): Promise<number> {
 }
 
 async function withLogs<T>(
-  entries: number, use: (logs: ReturnType<typeof writeLogs>) => T | Promise<T>,
+  entries: number,
+  use: (logs: ReturnType<typeof writeLogs>) => T | Promise<T>,
 ): Promise<T> {
   const directory = mkdtempSync(join(tmpdir(), 'gridnode-bench-'))
   try {
@@ -80,15 +82,16 @@ export async function auditFigures(): Promise<Figure[]> {
     const missing = goMissing()
     if (missing.length === 0) {
       const go = await buildGoVerifier()
-      const others = await paired(rounds, rate,
-        async () => rateOf(await timeGoVerifier(go, host)))
+      const others = await paired(rounds, rate, async () => rateOf(await timeGoVerifier(go, host)))
       figures.push(rateFigure(name, 'the verifier in Go, same files', '/s', others))
     } else {
       console.log(`audit: nothing against Go, it is not installed (${missing.join(', ')})`)
     }
     const both = await paired(1, async () => rateOf(audit(host, home)), rate)
-    return [...figures, rateFigure('audit of two logs that mirror one another', 'one of them', '/s',
-      both)]
+    return [
+      ...figures,
+      rateFigure('audit of two logs that mirror one another', 'one of them', '/s', both),
+    ]
   })
 }
 
@@ -98,11 +101,13 @@ export async function auditMemoryFigures(): Promise<Figure[]> {
     await withLogs(entriesSmall, ({ host }) => audit(host)),
     await withLogs(entriesLarge, ({ host }) => audit(host)),
   ]
-  return [{
-    name: `memory of an audit of ${large.entries.toLocaleString('en')} entries`,
-    ours: `${large.peakMib} MiB`,
-    peerName: `of ${small.entries.toLocaleString('en')} entries`,
-    peer: `${small.peakMib} MiB`,
-    ratio: (small.peakMib / large.peakMib).toFixed(2),
-  }]
+  return [
+    {
+      name: `memory of an audit of ${large.entries.toLocaleString('en')} entries`,
+      ours: `${large.peakMib} MiB`,
+      peerName: `of ${small.entries.toLocaleString('en')} entries`,
+      peer: `${small.peakMib} MiB`,
+      ratio: (small.peakMib / large.peakMib).toFixed(2),
+    },
+  ]
 }

@@ -5,8 +5,8 @@ import { readFileSync } from 'node:fs'
 import { Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ChangesResponse } from '../../node/http/api/console.ts'
 import { ageMaxMs, restMs } from '../../node/console/page/shared/while-visible.ts'
+import type { ChangesResponse } from '../../node/http/api/console.ts'
 import type { Site } from '../e2e/site.ts'
 import type { Page } from '../node/console/rig/browser.ts'
 
@@ -38,19 +38,27 @@ export async function questionsOf(page: Page, place: string): Promise<Questions>
 }
 
 function ask(
-  site: Site, path: string, headers: Questions['headers'], agent?: Agent,
+  site: Site,
+  path: string,
+  headers: Questions['headers'],
+  agent?: Agent,
 ): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const socketPath = join(site.directory, 'console.sock')
-    const asked = request({ socketPath, path, headers: { host: 'localhost', ...headers },
-      ...(agent && { agent }) }, (answer) => {
-      const parts: Buffer[] = []
-      answer.on('data', (part: Buffer) => parts.push(part)).on('error', reject).on('end', () => {
-        const body = Buffer.concat(parts)
-        if (answer.statusCode === 200) resolve(body)
-        else reject(new Error(`${path}: ${String(body)}`))
-      })
-    })
+    const asked = request(
+      { socketPath, path, headers: { host: 'localhost', ...headers }, ...(agent && { agent }) },
+      (answer) => {
+        const parts: Buffer[] = []
+        answer
+          .on('data', (part: Buffer) => parts.push(part))
+          .on('error', reject)
+          .on('end', () => {
+            const body = Buffer.concat(parts)
+            if (answer.statusCode === 200) resolve(body)
+            else reject(new Error(`${path}: ${String(body)}`))
+          })
+      },
+    )
     asked.on('error', reject).end()
   })
 }
@@ -90,8 +98,10 @@ export function openPages(site: Site, pages: readonly Questions[]): OpenPages {
       const changes = `/v1/view/changes${since === '' ? '' : `?wait=12&since=${since}`}`
       const news = JSON.parse(String(await ask(site, changes, headers, agent))) as ChangesResponse
       const tookMs = performance.now() - askedMs
-      const isDue = (path: string): boolean => news.at !== since && performance.now() -
-        (answeredMs.get(path) ?? -Infinity) >= ageMaxMs(path.slice(1), news.jobs)
+      const isDue = (path: string): boolean =>
+        news.at !== since &&
+        performance.now() - (answeredMs.get(path) ?? -Infinity) >=
+          ageMaxMs(path.slice(1), news.jobs)
       await Promise.all(paths.filter(isDue).map(look))
       since = news.at
       await sleep(restMs(tookMs))
@@ -130,10 +140,12 @@ export async function connectionsOf(page: Page): Promise<number> {
   let least = Infinity
   for (let look = 0; look < looksAtConnections; look++) {
     await sleep(1_000)
-    const open = readFileSync('/proc/net/tcp', 'utf8').split('\n').filter((line) => {
-      const [, , remote, state] = line.trim().split(/\s+/)
-      return remote === `0100007F:${port}` && state === established
-    })
+    const open = readFileSync('/proc/net/tcp', 'utf8')
+      .split('\n')
+      .filter((line) => {
+        const [, , remote, state] = line.trim().split(/\s+/)
+        return remote === `0100007F:${port}` && state === established
+      })
     least = Math.min(least, open.length)
   }
   return least
@@ -161,7 +173,8 @@ export async function manyChanges(
     const { jsEventListeners } = await browser.send('Memory.getDOMCounters')
     return { bytes: usedSize, listeners: jsEventListeners }
   }
-  const change = (count: number): Promise<unknown> => page.evaluate(`(async () => {
+  const change = (count: number): Promise<unknown> =>
+    page.evaluate(`(async () => {
     const channel = new BroadcastChannel('gridnode ' + location.pathname)
     for (let at = 0; at < ${count}; at++) {
       const shown = new Promise((resolve) => {

@@ -9,20 +9,22 @@ import type { Terminal } from '../../cli/base/terminal.ts'
 import { openUser } from '../../cli/base/user-key.ts'
 import type { JobSummary } from '../../node/http/api/jobs.ts'
 import { openFederation } from '../e2e/federation.ts'
-import type { User } from '../e2e/jobs.ts'
-import { submit, tester } from '../e2e/jobs.ts'
+import { submit, tester, type User } from '../e2e/jobs.ts'
 import type { Site } from '../e2e/site.ts'
 import { eventually } from '../harness.ts'
-import type { Page } from '../node/console/rig/browser.ts'
-import { openChromium } from '../node/console/rig/browser.ts'
+import { openChromium, type Page } from '../node/console/rig/browser.ts'
 import { fillSite } from '../node/console/rig/filled-site.ts'
 import { measureFirstPage, weigh } from '../node/console/rig/first-page.ts'
 import { openConsole } from '../node/console/rig/open-console.ts'
 import {
-  allBytes, askEach, connectionsOf, manyChanges, openPages, questionsOf,
+  allBytes,
+  askEach,
+  connectionsOf,
+  manyChanges,
+  openPages,
+  questionsOf,
 } from './console-pages.ts'
-import type { Figure } from './results.ts'
-import { median } from './results.ts'
+import { median, type Figure } from './results.ts'
 import { benchContext } from './submit.ts'
 
 const [jobs, tasks, pages, tabs, rounds] = [10_000, 100_000, 20, 8, 3]
@@ -35,7 +37,10 @@ const programs = join(import.meta.dirname, 'programs')
 function limit(name: string, value: number, most: number, unit: string): Figure {
   const text = (number: number): string => `${Number(number.toPrecision(3))} ${unit}`
   return {
-    name, ours: text(value), peerName: 'limit', peer: text(most),
+    name,
+    ours: text(value),
+    peerName: 'limit',
+    peer: text(most),
     ratio: value <= 0 ? 'none' : (most / value).toFixed(2),
   }
 }
@@ -44,11 +49,17 @@ export async function consoleFigures(): Promise<Figure[]> {
   const ctx = benchContext()
   try {
     const folder = ctx.tmp()
-    const { sites: [site] } = await openFederation(ctx, {
-      sites: [{ name: 'a.example', cores: 8 }], set: { 'log.level': '"warn"' },
+    const {
+      sites: [site],
+    } = await openFederation(ctx, {
+      sites: [{ name: 'a.example', cores: 8 }],
+      set: { 'log.level': '"warn"' },
     })
     const env = { GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(folder, 'ada') }
-    const { name, signer: { key } } = openUser({ env, cwd: folder } as unknown as Terminal)
+    const {
+      name,
+      signer: { key },
+    } = openUser({ env, cwd: folder } as unknown as Terminal)
     const delays = join(folder, 'delays')
     writeFileSync(delays, '')
     process.env['GRIDNODE_BENCH_DELAYS'] = delays
@@ -59,11 +70,11 @@ export async function consoleFigures(): Promise<Figure[]> {
     await page.goto(await openConsole(ctx, site!, folder, []))
     await page.waitForSelector('table')
     return [
-      ...await firstPageFigures(page),
-      ...await answerFigures(site!, page, large),
-      ...await tabFigures(page),
-      ...await dayFigures(page),
-      ...await loadFigures(site!, page, { large, delays, user: { name, key } }),
+      ...(await firstPageFigures(page)),
+      ...(await answerFigures(site!, page, large)),
+      ...(await tabFigures(page)),
+      ...(await dayFigures(page)),
+      ...(await loadFigures(site!, page, { large, delays, user: { name, key } })),
       ...unusedFigures(),
     ]
   } finally {
@@ -79,7 +90,12 @@ async function firstPageFigures(page: Page): Promise<Figure[]> {
     median(found.map((one) => one[where][what]))
   return [
     limit('first page, gzipped', slow.bytes / 1_000, 80, 'kB'),
-    limit('with Submit and Verify', await allBytes(page, ['submit', 'verify']) / 1_000, 250, 'kB'),
+    limit(
+      'with Submit and Verify',
+      (await allBytes(page, ['submit', 'verify'])) / 1_000,
+      250,
+      'kB',
+    ),
     limit('first page', slow.requests, 30, 'requests'),
     limit('first paint, processor 4 times slower', of('slow', 'paintMs'), 500, 'ms'),
     limit('usable, processor 4 times slower', of('slow', 'usableMs'), 1_000, 'ms'),
@@ -101,7 +117,8 @@ async function answerFigures(site: Site, page: Page, large: string): Promise<Fig
     figures.push(
       limit(`${name}, at the node`, median(times), 50, 'ms'),
       limit(`${name}, answers`, bytes / 1_000, kilobytes, 'kB'),
-      limit(`${name}, things in it`, elements, 1_500, 'elements'))
+      limit(`${name}, things in it`, elements, 1_500, 'elements'),
+    )
   }
   return figures
 }
@@ -140,23 +157,31 @@ interface Load {
 
 /** Milliseconds that the node has had a processor. */
 function processorMs(site: Site): number {
-  const fields = readFileSync(`/proc/${site.pid()}/stat`, 'utf8').replace(/^.*\) /, '').split(' ')
+  const fields = readFileSync(`/proc/${site.pid()}/stat`, 'utf8')
+    .replace(/^.*\) /, '')
+    .split(' ')
   const ticksPerSecond = 100
-  return (Number(fields[11]) + Number(fields[12])) * 1_000 / ticksPerSecond
+  return ((Number(fields[11]) + Number(fields[12])) * 1_000) / ticksPerSecond
 }
 
 /** While an array of tasks that do nothing runs. */
 async function loadOf(
-  site: Site, delays: string, user = tester, asked = (): number => 0,
+  site: Site,
+  delays: string,
+  user = tester,
+  asked = (): number => 0,
 ): Promise<Load> {
   const lines = (): string[] => readFileSync(delays, 'utf8').split('\n').slice(0, -1)
   const before = lines().length
   const [beganMs, askedBefore, atMs] = [processorMs(site), asked(), performance.now()]
   const job = await submit(site, { script: '#!/bin/sh\n', tasks: `0-${tasksRun - 1}`, user })
-  await eventually(async () => {
-    const all = await site.client.get<JobSummary[]>('/v1/jobs', { state: 'ended', limit: 5 })
-    return all.some((one) => one.job === job)
-  }, { timeoutSeconds: 600, what: 'the array has ended' })
+  await eventually(
+    async () => {
+      const all = await site.client.get<JobSummary[]>('/v1/jobs', { state: 'ended', limit: 5 })
+      return all.some((one) => one.job === job)
+    },
+    { timeoutSeconds: 600, what: 'the array has ended' },
+  )
   const tookMs = processorMs(site) - beganMs
   const seconds = (performance.now() - atMs) / 1_000
   const status = readFileSync(`/proc/${site.pid()}/status`, 'utf8')
@@ -169,19 +194,32 @@ async function loadOf(
 }
 
 async function loadFigures(
-  site: Site, page: Page,
-  { large, delays, user }: {
-    readonly large: string; readonly delays: string; readonly user: User
+  site: Site,
+  page: Page,
+  {
+    large,
+    delays,
+    user,
+  }: {
+    readonly large: string
+    readonly delays: string
+    readonly user: User
   },
 ): Promise<Figure[]> {
-  const asked = [await questionsOf(page, 'jobs'), await questionsOf(page, `jobs/${large}`),
-    await questionsOf(page, 'money')]
+  const asked = [
+    await questionsOf(page, 'jobs'),
+    await questionsOf(page, `jobs/${large}`),
+    await questionsOf(page, 'money'),
+  ]
   await page.goto('about:blank')
   await loadOf(site, delays)
   const [none, open, own]: [Load[], Load[], Load[]] = [[], [], []]
   for (let round = 0; round < rounds; round++) {
     none.push(await loadOf(site, delays))
-    const all = openPages(site, Array.from({ length: pages }, (_, at) => asked[at % 3]!))
+    const all = openPages(
+      site,
+      Array.from({ length: pages }, (_, at) => asked[at % 3]!),
+    )
     await sleep(openingMs)
     open.push(await loadOf(site, delays, tester, all.asked))
     own.push(await loadOf(site, delays, user, all.asked))
@@ -191,25 +229,36 @@ async function loadFigures(
     median(loads.map((one) => one[what]))
   const more = (loads: readonly Load[]): number =>
     100 * (of(loads, 'msPerTask') / of(none, 'msPerTask') - 1)
-  const share = `processor time of the node for a task (${
-    of(none, 'msPerTask').toFixed(1)} ms without)`
+  const share = `processor time of the node for a task (${of(none, 'msPerTask').toFixed(
+    1,
+  )} ms without)`
   const delay = `delay of the loop, 99 % (${Math.round(of(none, 'delayMs'))} ms without)`
   return [
     limit(`${pages} open pages: more memory`, open[0]!.memoryMib - none[0]!.memoryMib, 40, 'MiB'),
     limit(`${pages} open pages: ${delay}`, of(open, 'delayMs'), 50, 'ms'),
     limit(`${pages} open pages of others: more ${share}`, more(open), 3, '%'),
-    limit(`${pages} open pages of others: questions`, of(open, 'questionsPerSecond'), pages,
-      'a second'),
+    limit(
+      `${pages} open pages of others: questions`,
+      of(open, 'questionsPerSecond'),
+      pages,
+      'a second',
+    ),
     limit(`${pages} pages of the job's owner: more of the same time`, more(own), 3, '%'),
-    limit(`${pages} pages of the job's owner: questions`, of(own, 'questionsPerSecond'), pages,
-      'a second'),
+    limit(
+      `${pages} pages of the job's owner: questions`,
+      of(own, 'questionsPerSecond'),
+      pages,
+      'a second',
+    ),
   ]
 }
 
 function unusedFigures(): Figure[] {
-  const { stdout, stderr } = spawnSync(process.execPath, [
-    '--expose-gc', join(programs, 'unused-console.ts'),
-  ], { encoding: 'utf8' })
+  const { stdout, stderr } = spawnSync(
+    process.execPath,
+    ['--expose-gc', join(programs, 'unused-console.ts')],
+    { encoding: 'utf8' },
+  )
   if (stdout === '') throw new Error(stderr)
   const { bytes, timers } = JSON.parse(stdout) as { bytes: number; timers: number }
   return [

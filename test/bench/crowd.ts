@@ -3,12 +3,18 @@
 
 import type { JobId } from '../../protocol/base/ids.ts'
 import {
-  commit, federation, pass, runAll, submitJob, takeAll, view,
+  commit,
+  federation,
+  pass,
+  runAll,
+  submitJob,
+  takeAll,
+  view,
+  type Site,
+  type World,
 } from '../protocol/machine/pair.ts'
-import type { Site, World } from '../protocol/machine/pair.ts'
 import { jobWith } from '../sim/actors/users.ts'
-import type { Figure } from './results.ts'
-import { paired, timeFigure } from './results.ts'
+import { paired, timeFigure, type Figure } from './results.ts'
 
 const others = 10_000
 const rounds = 15
@@ -49,6 +55,10 @@ function oneJob(count: number): number {
 
 export async function crowdFigures(): Promise<Figure[]> {
   oneJob(0)
-  const pairs = await paired(rounds, async () => oneJob(others), async () => oneJob(0))
+  const pairs = await paired(
+    rounds,
+    async () => oneJob(others),
+    async () => oneJob(0),
+  )
   return [timeFigure(`one job among ${others} that are held`, 'the same with no others', pairs)]
 }

@@ -6,8 +6,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { EmbeddedDriver } from '../../node/scheduler/embedded/driver.ts'
 import { eventually } from '../harness.ts'
-import type { Figure } from './results.ts'
-import { paired, rateFigure, seconds } from './results.ts'
+import { paired, rateFigure, seconds, type Figure } from './results.ts'
 import { benchContext } from './submit.ts'
 
 const never = new AbortController().signal
@@ -21,15 +20,21 @@ export async function embeddedFigures(): Promise<Figure[]> {
     const ours = async (): Promise<number> => {
       const root = ctx.tmp()
       const driver = new EmbeddedDriver({
-        stateDirectory: join(root, 'state'), cores: 8, memoryBytes: 2 ** 34,
-        walltimeSecondsMax: 3_600, speedPermille: 1_000,
+        stateDirectory: join(root, 'state'),
+        cores: 8,
+        memoryBytes: 2 ** 34,
+        walltimeSecondsMax: 3_600,
+        speedPermille: 1_000,
       })
       await driver.start()
       const run = async (tasks: number): Promise<number> => {
         const tag = (++made).toString(16).padStart(16, '0')
         const submission = {
-          tag, jobName: 'bench', command: ['true'],
-          environment: {}, tasks: Array.from({ length: tasks }, (_, taskIndex) => {
+          tag,
+          jobName: 'bench',
+          command: ['true'],
+          environment: {},
+          tasks: Array.from({ length: tasks }, (_, taskIndex) => {
             const directory = join(root, tag, String(taskIndex))
             mkdirSync(directory, { recursive: true })
             return { taskIndex, directory }
@@ -38,10 +43,13 @@ export async function embeddedFigures(): Promise<Figure[]> {
         }
         return seconds(async () => {
           await driver.submit(submission, never)
-          await eventually(async () => {
-            const seen = await driver.query(never)
-            return seen.every(({ status }) => status.kind === 'ended')
-          }, { timeoutSeconds: 600, what: 'all tasks have ended' })
+          await eventually(
+            async () => {
+              const seen = await driver.query(never)
+              return seen.every(({ status }) => status.kind === 'ended')
+            },
+            { timeoutSeconds: 600, what: 'all tasks have ended' },
+          )
         })
       }
       // As on a node that has been up for a while.
@@ -51,12 +59,20 @@ export async function embeddedFigures(): Promise<Figure[]> {
       await driver.stop()
       return count / took
     }
-    const peer = async (): Promise<number> => count / await seconds(() => {
-      const script = `i=0; while [ $i -lt ${count} ]; do /bin/true; i=$((i + 1)); done`
-      spawnSync('sh', ['-c', script])
-    })
-    return [rateFigure('tasks of the embedded executor', 'one shell that runs true in a loop',
-      'tasks/s', await paired(3, ours, peer))]
+    const peer = async (): Promise<number> =>
+      count /
+      (await seconds(() => {
+        const script = `i=0; while [ $i -lt ${count} ]; do /bin/true; i=$((i + 1)); done`
+        spawnSync('sh', ['-c', script])
+      }))
+    return [
+      rateFigure(
+        'tasks of the embedded executor',
+        'one shell that runs true in a loop',
+        'tasks/s',
+        await paired(3, ours, peer),
+      ),
+    ]
   } finally {
     await ctx.end()
   }

@@ -5,14 +5,19 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { join } from 'node:path'
-import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
-import type { SlurmCluster } from '../real/slurm-cluster.ts'
+import { slurmMissing, startSlurmCluster, type SlurmCluster } from '../real/slurm-cluster.ts'
 import { imageTasks } from '../sim/image.ts'
-import type { Figure } from './results.ts'
-import type { Timed } from './image.ts'
 import {
-  fastTasks, idealSeconds, imageFigure, imageScript, openImage, runOnce, stampsOf,
+  fastTasks,
+  idealSeconds,
+  imageFigure,
+  imageScript,
+  openImage,
+  runOnce,
+  stampsOf,
+  type Timed,
 } from './image.ts'
+import type { Figure } from './results.ts'
 import { benchContext } from './submit.ts'
 
 export async function imageSlurmFigures(): Promise<Figure[]> {
@@ -24,7 +29,8 @@ export async function imageSlurmFigures(): Promise<Figure[]> {
   try {
     const open = async (name: string, cpus: number): Promise<SlurmCluster> => {
       const cluster = await startSlurmCluster(ctx.tmp(), {
-        clusterName: name, nodes: [{ name: `${name}1`, cpus }],
+        clusterName: name,
+        nodes: [{ name: `${name}1`, cpus }],
       })
       ctx.after(() => cluster.stop())
       return cluster
@@ -32,8 +38,9 @@ export async function imageSlurmFigures(): Promise<Figure[]> {
     const clusters = { fast: await open('fast', 64), slow: await open('slow', 36) }
     const directory = ctx.tmp()
     const byHand = await splitByHand(clusters, directory)
-    const site = (cluster: SlurmCluster): Record<string, string> =>
-      ({ 'scheduler.conf': JSON.stringify(cluster.confPath) })
+    const site = (cluster: SlurmCluster): Record<string, string> => ({
+      'scheduler.conf': JSON.stringify(cluster.confPath),
+    })
     const federation = await openImage(ctx, {
       fast: { scheduler: 'slurm', set: site(clusters.fast) },
       slow: { scheduler: 'slurm', set: { ...site(clusters.slow), 'scheduler.speed': '0.75' } },
@@ -41,14 +48,20 @@ export async function imageSlurmFigures(): Promise<Figure[]> {
     const load = loadavg()[0]!.toFixed(1)
     const ours = await runOnce(federation, join(directory, 'ours'))
     await Promise.all(federation.sites.map((one) => one.stop()))
-    console.log(`image-slurm: load average ${load} before, ${loadavg()[0]!.toFixed(1)} after; by ` +
-      `hand ${(byHand.makespanSeconds / idealSeconds).toFixed(2)} times the ideal, ` +
-      `federated ${(ours.makespanSeconds / idealSeconds).toFixed(2)} times`)
+    console.log(
+      `image-slurm: load average ${load} before, ${loadavg()[0]!.toFixed(1)} after; by ` +
+        `hand ${(byHand.makespanSeconds / idealSeconds).toFixed(2)} times the ideal, ` +
+        `federated ${(ours.makespanSeconds / idealSeconds).toFixed(2)} times`,
+    )
     return [
-      imageFigure('1,500 tasks on Slurms of 64 + 36, first start to last end',
-        { seconds: ours.makespanSeconds, against: 'split by hand', peer: byHand.makespanSeconds }),
+      imageFigure('1,500 tasks on Slurms of 64 + 36, first start to last end', {
+        seconds: ours.makespanSeconds,
+        against: 'split by hand',
+        peer: byHand.makespanSeconds,
+      }),
       imageFigure('the same, from the submission on', {
-        seconds: ours.submitToDoneSeconds, against: 'split by hand, to the last end',
+        seconds: ours.submitToDoneSeconds,
+        against: 'split by hand, to the last end',
         peer: byHand.submitToDoneSeconds,
       }),
     ]
@@ -58,7 +71,8 @@ export async function imageSlurmFigures(): Promise<Figure[]> {
 }
 
 async function splitByHand(
-  clusters: { readonly fast: SlurmCluster; readonly slow: SlurmCluster }, directory: string,
+  clusters: { readonly fast: SlurmCluster; readonly slow: SlurmCluster },
+  directory: string,
 ): Promise<Timed> {
   const stamps = join(directory, 'by-hand')
   mkdirSync(stamps)
@@ -67,11 +81,17 @@ async function splitByHand(
   const begin = Date.now()
   const sbatch = (name: 'fast' | 'slow', array: string): Promise<string> =>
     clusters[name].command([
-      'sbatch', `--array=${array}`, '--output=/dev/null', '--time=1', `--chdir=${directory}`,
-      script, name,
+      'sbatch',
+      `--array=${array}`,
+      '--output=/dev/null',
+      '--time=1',
+      `--chdir=${directory}`,
+      script,
+      name,
     ])
   await Promise.all([
-    sbatch('fast', `0-${fastTasks - 1}`), sbatch('slow', `${fastTasks}-${imageTasks - 1}`),
+    sbatch('fast', `0-${fastTasks - 1}`),
+    sbatch('slow', `${fastTasks}-${imageTasks - 1}`),
   ])
   const stamped = await stampsOf(stamps)
   return { ...stamped, submitToDoneSeconds: (stamped.lastEndMs - begin) / 1_000 }

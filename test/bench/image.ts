@@ -10,8 +10,7 @@ import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { loadavg } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Federation, SitePlan } from '../e2e/federation.ts'
-import { ended, openFederation } from '../e2e/federation.ts'
+import { ended, openFederation, type Federation, type SitePlan } from '../e2e/federation.ts'
 import { submit } from '../e2e/jobs.ts'
 import { idealRounds, imageTasks } from '../sim/image.ts'
 import type { Figure } from './results.ts'
@@ -69,8 +68,10 @@ export async function stampsOf(directory: string, tasks = imageTasks): Promise<S
     if (performance.now() > untilMs) throw new Error(`expected ${tasks} tasks to end in 600 s`)
     await sleep(1_000)
   }
-  const at = (ending: string): number[] => readdirSync(directory)
-    .filter((name) => name.endsWith(ending)).map((name) => statSync(join(directory, name)).mtimeMs)
+  const at = (ending: string): number[] =>
+    readdirSync(directory)
+      .filter((name) => name.endsWith(ending))
+      .map((name) => statSync(join(directory, name)).mtimeMs)
   const firstStartMs = Math.min(...at('.start'))
   const lastEndMs = Math.max(...at('.end'))
   return { firstStartMs, lastEndMs, makespanSeconds: (lastEndMs - firstStartMs) / 1_000 }
@@ -83,7 +84,8 @@ export interface ImageSites {
 
 /** A federation of the two sites; what it says about jobs goes as it does for people. */
 export function openImage(
-  ctx: ReturnType<typeof benchContext>, { fast, slow }: ImageSites,
+  ctx: ReturnType<typeof benchContext>,
+  { fast, slow }: ImageSites,
 ): Promise<Federation> {
   const tasks = { memoryMib: 65_536 }
   const set = {
@@ -107,7 +109,9 @@ export interface Timed extends Stamps {
 }
 
 export async function runOnce(
-  federation: Federation, stamps: string, besideSleep = 0,
+  federation: Federation,
+  stamps: string,
+  besideSleep = 0,
 ): Promise<Timed> {
   mkdirSync(stamps, { recursive: true })
   const home = federation.site('fast.example')
@@ -159,17 +163,26 @@ export async function imageFigures(): Promise<Figure[]> {
     const load = loadavg()[0]!.toFixed(1)
     const timed = await runOnce(federation, join(ctx.tmp(), 'stamps'), besideSleep)
     await Promise.all(federation.sites.map((site) => site.stop()))
-    console.log(`image: a task needs ${(besideSleep * 1_000).toFixed(1)} ms beside its sleep; ` +
-      `load average ${load} before, ${loadavg()[0]!.toFixed(1)} after`)
+    console.log(
+      `image: a task needs ${(besideSleep * 1_000).toFixed(1)} ms beside its sleep; ` +
+        `load average ${load} before, ${loadavg()[0]!.toFixed(1)} after`,
+    )
     return [
-      imageFigure('1,500 tasks on 64 + 36 embedded slots, first start to last end',
-        { seconds: timed.makespanSeconds, against: 'no less is possible', peer: idealSeconds }),
+      imageFigure('1,500 tasks on 64 + 36 embedded slots, first start to last end', {
+        seconds: timed.makespanSeconds,
+        against: 'no less is possible',
+        peer: idealSeconds,
+      }),
       imageFigure('the same', {
-        seconds: timed.makespanSeconds, against: 'split by hand, xargs -P 64 and -P 36',
+        seconds: timed.makespanSeconds,
+        against: 'split by hand, xargs -P 64 and -P 36',
         peer: byHand.makespanSeconds,
       }),
-      imageFigure('the same, from the submission to done',
-        { seconds: timed.submitToDoneSeconds, against: 'no less is possible', peer: idealSeconds }),
+      imageFigure('the same, from the submission to done', {
+        seconds: timed.submitToDoneSeconds,
+        against: 'no less is possible',
+        peer: idealSeconds,
+      }),
     ]
   } finally {
     await ctx.end()
@@ -177,10 +190,14 @@ export async function imageFigures(): Promise<Figure[]> {
 }
 
 export function imageFigure(
-  name: string, { seconds, against, peer }: { seconds: number; against: string; peer: number },
+  name: string,
+  { seconds, against, peer }: { seconds: number; against: string; peer: number },
 ): Figure {
   return {
-    name, ours: `${seconds.toFixed(2)} s`, peerName: against, peer: `${peer.toFixed(2)} s`,
+    name,
+    ours: `${seconds.toFixed(2)} s`,
+    peerName: against,
+    peer: `${peer.toFixed(2)} s`,
     ratio: `${(peer / seconds).toFixed(3)}, theirs is ${(seconds / peer).toFixed(3)} times`,
   }
 }

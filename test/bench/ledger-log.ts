@@ -10,15 +10,25 @@ import { root } from '../../protocol/base/merkle.ts'
 import { signNote } from '../../protocol/base/note.ts'
 import type { View } from '../../protocol/base/tables.ts'
 import { encodeBundle, tilePath, tileWidth } from '../../protocol/base/tiles.ts'
-import type { LedgerTables } from '../../protocol/rules/ledger/tables.ts'
-import { openHead } from '../../protocol/rules/ledger/tables.ts'
 import { logPlaced } from '../../protocol/rules/ledger/entry.ts'
 import { directionOf } from '../../protocol/rules/ledger/pairs.ts'
-import type { StatementInput } from '../../protocol/rules/ledger/statement.ts'
-import { logOrigin, sealStatement } from '../../protocol/rules/ledger/statement.ts'
-import type { Deal, TestSite } from '../protocol/rules/ledger/sites.ts'
 import {
-  acceptInput, agreedDeal, federation, heldInput, holdInput, must, offerInput, usageInput,
+  logOrigin,
+  sealStatement,
+  type StatementInput,
+} from '../../protocol/rules/ledger/statement.ts'
+import { openHead, type LedgerTables } from '../../protocol/rules/ledger/tables.ts'
+import {
+  acceptInput,
+  agreedDeal,
+  federation,
+  heldInput,
+  holdInput,
+  must,
+  offerInput,
+  usageInput,
+  type Deal,
+  type TestSite,
 } from '../protocol/rules/ledger/sites.ts'
 
 export interface WrittenLogs {
@@ -36,8 +46,10 @@ const statementsPerContract = 2 + 4 * holdsPerContract
 export function writeLogs(directory: string, entries: number): WrittenLogs {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const deal = agreedDeal(home, host, 1_000_000_000)
-  const logs = [host, home].map((site) => openWriter(join(directory, site.name), site)) as
-    [Writer, Writer]
+  const logs = [host, home].map((site) => openWriter(join(directory, site.name), site)) as [
+    Writer,
+    Writer,
+  ]
   const [{ view }] = logs
   const say = (from: TestSite, to: TestSite, input: StatementInput): Sid => {
     const last = directionOf(view, from.name, to.name)
@@ -61,9 +73,7 @@ export function writeLogs(directory: string, entries: number): WrittenLogs {
 }
 
 /** One hold's life. */
-function pay(
-  say: (from: TestSite, to: TestSite, input: StatementInput) => Sid, deal: Deal,
-): void {
+function pay(say: (from: TestSite, to: TestSite, input: StatementInput) => Sid, deal: Deal): void {
   const { home, host } = deal
   const hold = say(home, host, holdInput(deal, 1_000))
   say(host, home, heldInput(deal, hold))
@@ -82,7 +92,7 @@ function openWriter(directory: string, site: TestSite): Writer {
   const { tables } = site
   const recordsOf = (table: string): Map<string, unknown> => {
     let records = tables.get(table)
-    if (!records) tables.set(table, records = new Map<string, unknown>())
+    if (!records) tables.set(table, (records = new Map<string, unknown>()))
     return records
   }
   const tiles = openTiles(directory)
@@ -127,7 +137,7 @@ function openTiles(directory: string): {
   add(level: Level, item: Uint8Array): void
   end(): void
 } {
-  const open = new Map<Level, { index: number, items: Uint8Array[] }>()
+  const open = new Map<Level, { index: number; items: Uint8Array[] }>()
   const flush = (level: Level, index: number, items: readonly Uint8Array[]): void => {
     const path = join(directory, tilePath({ level, index, width: items.length }))
     mkdirSync(dirname(path), { recursive: true })

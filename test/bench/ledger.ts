@@ -5,21 +5,21 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Level } from 'level'
+import { openStore, type Store } from '../../node/store/level.ts'
 import { keyPairFromSeed, sha256 } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import type { Tables } from '../../protocol/base/tables.ts'
-import { applyWrites, draft } from '../../protocol/base/tables.ts'
-import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import { coldTables } from '../../protocol/machine/model/tables.ts'
-import type { LedgerSigner } from '../../protocol/rules/ledger/ledger.ts'
+import { applyWrites, draft, type Tables } from '../../protocol/base/tables.ts'
+import { coldTables, type CoreTables } from '../../protocol/machine/model/tables.ts'
 import {
-  admitMember, issueStatement, openLedger, sealFederation, sealGenesis,
+  admitMember,
+  issueStatement,
+  openLedger,
+  sealFederation,
+  sealGenesis,
+  type LedgerSigner,
 } from '../../protocol/rules/ledger/ledger.ts'
 import { rootSigner, statementSigner } from '../../protocol/rules/ledger/statement.ts'
-import type { Store } from '../../node/store/level.ts'
-import { openStore } from '../../node/store/level.ts'
-import type { Figure } from './results.ts'
-import { paired, rateFigure, seconds } from './results.ts'
+import { paired, rateFigure, seconds, type Figure } from './results.ts'
 
 const groupSize = 256
 const statements = 4_096
@@ -44,15 +44,20 @@ function must<T>(outcome: { ok: true; value: T } | { ok: false; refusal: unknown
 async function openSite(store: Store): Promise<Site> {
   const [site, peer] = ['bench-a', 'bench-b'] as [SiteName, SiteName]
   const view = draft<CoreTables>(new Map())
-  const genesisOf = (name: SiteName, fed: never): string => must(sealGenesis(
-    rootSigner(name, keyOf(`${name} root`)),
-    {
-      fed, site: name, at: 1,
-      keys: {
-        log: hexOf(`${name} log`), statement: hexOf(`${name} statement`),
-        witness: hexOf(`${name} witness`), network: hexOf(`${name} network`),
-      },
-    })).note
+  const genesisOf = (name: SiteName, fed: never): string =>
+    must(
+      sealGenesis(rootSigner(name, keyOf(`${name} root`)), {
+        fed,
+        site: name,
+        at: 1,
+        keys: {
+          log: hexOf(`${name} log`),
+          statement: hexOf(`${name} statement`),
+          witness: hexOf(`${name} witness`),
+          network: hexOf(`${name} network`),
+        },
+      }),
+    ).note
   const root = rootSigner(site, keyOf(`${site} root`))
   const nonce = '00'.repeat(16)
   const federation = must(sealFederation(root, { name: 'bench', founder: site, nonce, at: 1 }))
@@ -61,17 +66,31 @@ async function openSite(store: Store): Promise<Site> {
   const key = keyOf(`${site} statement`)
   const signer = { site, epoch: 1, statement: statementSigner(site, 1, key) }
   const genesis = genesisOf(peer, fed)
-  const sid = must(sealGenesis(rootSigner(peer, keyOf(`${peer} root`)), {
-    fed, site: peer, at: 1,
-    keys: {
-      log: hexOf(`${peer} log`), statement: hexOf(`${peer} statement`),
-      witness: hexOf(`${peer} witness`), network: hexOf(`${peer} network`),
-    },
-  })).sid
+  const sid = must(
+    sealGenesis(rootSigner(peer, keyOf(`${peer} root`)), {
+      fed,
+      site: peer,
+      at: 1,
+      keys: {
+        log: hexOf(`${peer} log`),
+        statement: hexOf(`${peer} statement`),
+        witness: hexOf(`${peer} witness`),
+        network: hexOf(`${peer} network`),
+      },
+    }),
+  ).sid
   const rootHex = Buffer.from(keyOf(`${peer} root`).publicKey).toString('hex')
-  const policy = must(issueStatement(view, signer, {
-    kind: 'policy', to: '*', about: 'admit', at: 1, admit: peer, root: rootHex, genesis: sid,
-  }))
+  const policy = must(
+    issueStatement(view, signer, {
+      kind: 'policy',
+      to: '*',
+      about: 'admit',
+      at: 1,
+      admit: peer,
+      root: rootHex,
+      genesis: sid,
+    }),
+  )
   must(admitMember(view, site, { policy: policy.note, genesis }))
   const tables: Tables = new Map()
   applyWrites(tables, view.writes(), coldTables)
@@ -88,9 +107,14 @@ async function sayDurably(store: Store, site: Site, count: number): Promise<void
   for (let done = 0; done < count; done += groupSize) {
     const view = draft<CoreTables>(site.tables)
     for (let at = 0; at < groupSize; at++) {
-      must(issueStatement(view, site.signer, {
-        kind: 'credit', to: site.peer, at: done + at, limit: BigInt(done + at) as never,
-      }))
+      must(
+        issueStatement(view, site.signer, {
+          kind: 'credit',
+          to: site.peer,
+          at: done + at,
+          limit: BigInt(done + at) as never,
+        }),
+      )
     }
     const writes = view.writes()
     applyWrites(site.tables, writes, coldTables)
@@ -125,9 +149,11 @@ export async function ledgerFigures(): Promise<Figure[]> {
     const store = await openStore(join(directory, 'db'))
     const site = await openSite(store)
     let round = 0
-    const said = await paired(rounds,
+    const said = await paired(
+      rounds,
       async () => statements / (await seconds(() => sayDurably(store, site, statements))),
-      () => rawBatches(join(directory, `raw${round++}`), statements))
+      () => rawBatches(join(directory, `raw${round++}`), statements),
+    )
     await store.close()
     return [
       rateFigure('statements said durably', 'the same bytes, LevelDB, synced alike', '/s', said),

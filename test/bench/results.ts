@@ -22,7 +22,9 @@ export interface Pair {
 
 /** Ours and the peer in turn, A B A B …, so that a drift of the machine hits both. */
 export async function paired(
-  rounds: number, ours: () => Promise<number>, peer: () => Promise<number>,
+  rounds: number,
+  ours: () => Promise<number>,
+  peer: () => Promise<number>,
 ): Promise<Pair[]> {
   const pairs: Pair[] = []
   for (let round = 0; round < rounds; round++) {
@@ -42,20 +44,36 @@ export interface Figure {
 
 /** For rates (more is better): ours over the peer's, round by round. */
 export function rateFigure(
-  name: string, peerName: string, unit: string, pairs: readonly Pair[],
+  name: string,
+  peerName: string,
+  unit: string,
+  pairs: readonly Pair[],
 ): Figure {
-  return figure(name, peerName, pairs, (value) => `${grouped(value)} ${unit}`,
-    pairs.map(({ ours, peer }) => ours / peer))
+  return figure(
+    name,
+    peerName,
+    pairs,
+    (value) => `${grouped(value)} ${unit}`,
+    pairs.map(({ ours, peer }) => ours / peer),
+  )
 }
 
 /** For times (less is better): the peer's over ours, round by round. */
 export function timeFigure(name: string, peerName: string, pairs: readonly Pair[]): Figure {
-  return figure(name, peerName, pairs, (value) => `${Math.round(value * 1000)} ms`,
-    pairs.map(({ ours, peer }) => peer / ours))
+  return figure(
+    name,
+    peerName,
+    pairs,
+    (value) => `${Math.round(value * 1000)} ms`,
+    pairs.map(({ ours, peer }) => peer / ours),
+  )
 }
 
 function figure(
-  name: string, peerName: string, pairs: readonly Pair[], text: (value: number) => string,
+  name: string,
+  peerName: string,
+  pairs: readonly Pair[],
+  text: (value: number) => string,
   ratios: readonly number[],
 ): Figure {
   const low = Math.min(...ratios).toFixed(2)
@@ -70,14 +88,23 @@ function figure(
 }
 
 function grouped(value: number): string {
-  return Math.round(value).toString().replace(/\B(?=(\d{3})+$)/g, ',')
+  return Math.round(value)
+    .toString()
+    .replace(/\B(?=(\d{3})+$)/g, ',')
 }
 
 export function printFigures(figures: readonly Figure[]): void {
-  const rows = [['what', 'ours', 'against', 'theirs', 'ratio'],
-    ...figures.map((one) => [one.name, one.ours, one.peerName, one.peer, one.ratio])]
+  const rows = [
+    ['what', 'ours', 'against', 'theirs', 'ratio'],
+    ...figures.map((one) => [one.name, one.ours, one.peerName, one.peer, one.ratio]),
+  ]
   const widths = rows[0]!.map((_, column) => Math.max(...rows.map((row) => row[column]!.length)))
   for (const row of rows) {
-    console.log(row.map((cell, column) => cell.padEnd(widths[column]!)).join('  ').trimEnd())
+    console.log(
+      row
+        .map((cell, column) => cell.padEnd(widths[column]!))
+        .join('  ')
+        .trimEnd(),
+    )
   }
 }

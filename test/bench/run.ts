@@ -4,8 +4,7 @@
 import { availableParallelism, cpus } from 'node:os'
 import { join } from 'node:path'
 import { buildProgram } from '../runner/build-program.ts'
-import type { Figure } from './results.ts'
-import { printFigures } from './results.ts'
+import { printFigures, type Figure } from './results.ts'
 
 const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   ledger: async () => (await import('./ledger.ts')).ledgerFigures(),
@@ -36,6 +35,6 @@ const root = join(import.meta.dirname, '../..')
 Object.assign(process.env, await buildProgram(root, join(root, '.cache', `program-${process.pid}`)))
 const figures: Figure[] = []
 for (const name of named.length > 0 ? named : Object.keys(benches)) {
-  figures.push(...await benches[name]!())
+  figures.push(...(await benches[name]!()))
 }
 printFigures(figures)

@@ -12,16 +12,15 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { entropy } from '../../node/system/entropy.ts'
 import type { Network } from '../../node/net/interface.ts'
 import { startNetwork } from '../../node/net/network.ts'
 import { openChunkStore } from '../../node/staging/chunk-store.ts'
 import { fetchTree } from '../../node/staging/transfer.ts'
 import { openWorkspace } from '../../node/staging/workspace.ts'
+import { entropy } from '../../node/system/entropy.ts'
 import { keyPairFromSeed, sha256, sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash, SiteName, TrancheId } from '../../protocol/base/ids.ts'
-import type { Figure } from './results.ts'
-import { paired, seconds, timeFigure } from './results.ts'
+import { paired, seconds, timeFigure, type Figure } from './results.ts'
 
 const sizeBytes = 256 * 2 ** 20
 const smallFiles = 5_000
@@ -40,7 +39,7 @@ async function startServer(directory: string, file: string): Promise<Served> {
   const child = spawn(process.execPath, [program, directory, file, federation], {
     stdio: ['pipe', 'pipe', 'inherit'],
   })
-  const [line] = await once(createInterface({ input: child.stdout }), 'line') as [string]
+  const [line] = (await once(createInterface({ input: child.stdout }), 'line')) as [string]
   const { addresses, treeHash } = JSON.parse(line) as Omit<Served, 'stop'>
   return {
     addresses,
@@ -59,17 +58,23 @@ async function connect(served: Served): Promise<Network> {
     site: 'bench-client' as SiteName,
     networkSecret: sha256('bench client'),
     listen: ['/ip4/127.0.0.1/tcp/0'],
-    members: [{
-      site: server,
-      networkKey: keyPairFromSeed(sha256('bench server')).publicKey,
-      addresses: served.addresses,
-    }],
+    members: [
+      {
+        site: server,
+        networkKey: keyPairFromSeed(sha256('bench server')).publicKey,
+        addresses: served.addresses,
+      },
+    ],
     federation,
     onMessage: () => undefined,
-    onPeer: (_, state) => { if (state === 'up') up() },
+    onPeer: (_, state) => {
+      if (state === 'up') up()
+    },
     onGossip: () => 'ignore',
     onRequest: () => Promise.reject(new Error('no requests here')),
-    onFetch: () => { throw new Error('nothing to fetch here') },
+    onFetch: () => {
+      throw new Error('nothing to fetch here')
+    },
   })
   await isUp
   return network
@@ -129,16 +134,33 @@ async function startSshd(directory: string): Promise<Sshd | undefined> {
   spawnSync('cp', [join(home, 'user.pub'), join(home, 'authorized')])
   const port = await freePort()
   const config = [
-    `Port ${port}`, 'ListenAddress 127.0.0.1', `HostKey ${join(home, 'host')}`, 'UsePAM no',
-    `AuthorizedKeysFile ${join(home, 'authorized')}`, 'StrictModes no', 'PidFile none',
-    'PermitRootLogin yes', 'Subsystem sftp internal-sftp', '',
+    `Port ${port}`,
+    'ListenAddress 127.0.0.1',
+    `HostKey ${join(home, 'host')}`,
+    'UsePAM no',
+    `AuthorizedKeysFile ${join(home, 'authorized')}`,
+    'StrictModes no',
+    'PidFile none',
+    'PermitRootLogin yes',
+    'Subsystem sftp internal-sftp',
+    '',
   ]
   writeFileSync(join(home, 'config'), config.join('\n'))
   const child = spawn(program, ['-D', '-f', join(home, 'config')], { stdio: 'ignore' })
   const scp = [
-    'scp', '-q', '-r', '-P', String(port), '-i', join(home, 'user'),
-    '-o', 'StrictHostKeyChecking=no',
-    '-o', 'UserKnownHostsFile=/dev/null', '-o', 'BatchMode=yes',
+    'scp',
+    '-q',
+    '-r',
+    '-P',
+    String(port),
+    '-i',
+    join(home, 'user'),
+    '-o',
+    'StrictHostKeyChecking=no',
+    '-o',
+    'UserKnownHostsFile=/dev/null',
+    '-o',
+    'BatchMode=yes',
   ]
   return {
     scp,
@@ -184,7 +206,8 @@ export async function stagingFigures(): Promise<Figure[]> {
   try {
     const figures: Figure[] = []
     for (const [name, write] of [
-      ['256 MiB staged to a host', writeLarge], ['5,000 small files staged', writeSmall],
+      ['256 MiB staged to a host', writeLarge],
+      ['5,000 small files staged', writeSmall],
     ] as const) {
       const place = mkdtempSync(join(directory, 'round-'))
       const input = join(place, 'input')

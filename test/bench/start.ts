@@ -6,8 +6,7 @@ import { once } from 'node:events'
 import { readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { bundleProgram } from '../../cli/build/bundle.ts'
-import type { Figure } from './results.ts'
-import { paired, timeFigure } from './results.ts'
+import { paired, timeFigure, type Figure } from './results.ts'
 import { benchContext } from './submit.ts'
 
 const rounds = 9
@@ -19,8 +18,10 @@ function secondsOf(argv: readonly string[]): number {
   const script = '"$@" >/dev/null 2>&1; times'
   const { stdout } = spawnSync('sh', ['-c', script, 'sh', ...argv], { encoding: 'utf8' })
   const [, children = ''] = stdout.trim().split('\n')
-  return [...children.matchAll(/([0-9]+)m([0-9.]+)s/g)]
-    .reduce((sum, [, minutes, seconds]) => sum + Number(minutes) * 60 + Number(seconds), 0)
+  return [...children.matchAll(/([0-9]+)m([0-9.]+)s/g)].reduce(
+    (sum, [, minutes, seconds]) => sum + Number(minutes) * 60 + Number(seconds),
+    0,
+  )
 }
 
 /** Processor seconds of a node until it says that the site is up. */
@@ -29,7 +30,9 @@ async function secondsUntilUp(argv: readonly [string, ...string[]]): Promise<num
   const child = spawn(program, words, { stdio: ['ignore', 'pipe', 'ignore'] })
   const ended = once(child, 'exit')
   await once(child.stdout, 'data')
-  const after = readFileSync(`/proc/${child.pid}/stat`, 'utf8').replace(/^.*\) /, '').split(' ')
+  const after = readFileSync(`/proc/${child.pid}/stat`, 'utf8')
+    .replace(/^.*\) /, '')
+    .split(' ')
   child.kill('SIGTERM')
   await ended
   return (Number(after[11]) + Number(after[12])) / ticksPerSecond
@@ -43,8 +46,18 @@ export async function startFigures(): Promise<Figure[]> {
     symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
     const program = join(folder, 'cli', 'gridnode')
     const site = join(folder, 'site')
-    const made = ['init', '--dir', site, '--found', 'bench', '--cores', '1', '--listen',
-      '/ip4/127.0.0.1/tcp/0', 'a.example']
+    const made = [
+      'init',
+      '--dir',
+      site,
+      '--found',
+      'bench',
+      '--cores',
+      '1',
+      '--listen',
+      '/ip4/127.0.0.1/tcp/0',
+      'a.example',
+    ]
     spawnSync(program, made)
     const bare = async (): Promise<number> => secondsOf([process.execPath, '-e', '0'])
     const against = async (name: string, ours: () => Promise<number>): Promise<Figure> => {
@@ -54,7 +67,8 @@ export async function startFigures(): Promise<Figure[]> {
     return [
       await against('gridnode help', async () => secondsOf([program, 'help'])),
       await against('gridnode status, no node', async () =>
-        secondsOf([program, 'status', '--dir', site])),
+        secondsOf([program, 'status', '--dir', site]),
+      ),
       await against('a site is up', () => secondsUntilUp([program, 'start', '--dir', site])),
     ]
   } finally {

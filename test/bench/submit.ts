@@ -7,11 +7,9 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { openFederation } from '../e2e/federation.ts'
-import type { Context } from '../harness.ts'
-import { eventually } from '../harness.ts'
+import { eventually, type Context } from '../harness.ts'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
-import type { Figure } from './results.ts'
-import { paired, timeFigure } from './results.ts'
+import { paired, timeFigure, type Figure } from './results.ts'
 
 const rounds = 5
 const gridnode = join(import.meta.dirname, '..', '..', 'cli', 'gridnode')
@@ -26,7 +24,9 @@ export function benchContext(): Context & { end(): Promise<void> } {
       return directory
     },
     after: (close) => void closers.push(close),
-    skip: (reason) => { throw new Error(reason) },
+    skip: (reason) => {
+      throw new Error(reason)
+    },
     signal: new AbortController().signal,
     async end() {
       for (const close of closers.splice(0).reverse()) await close()
@@ -45,7 +45,8 @@ async function toFirstLine(stamp: string, submit: () => void): Promise<number> {
   const begin = now()
   submit()
   await eventually(() => existsSync(stamp) && readFileSync(stamp, 'utf8').trim() !== '', {
-    timeoutSeconds: 60, what: 'the script has started',
+    timeoutSeconds: 60,
+    what: 'the script has started',
   })
   return (Number(readFileSync(stamp, 'utf8')) / 1e6 - begin) / 1000
 }
@@ -82,17 +83,44 @@ export async function submitFigures(): Promise<Figure[]> {
     const script = join(directory, 'job.sh')
     writeFileSync(script, `#!/bin/sh\ndate +%s%N > ${stamp}.new && mv ${stamp}.new ${stamp}\n`)
     const env = { GRIDNODE_USER_KEY: join(directory, 'user.key'), ...cluster.env }
-    const through = (site: string) => (): Promise<number> => toFirstLine(stamp, () => command([
-      gridnode, 'submit', '--dir', sites[0]!.directory, '--sites', site, '--cores', '1',
-      '--memory', '64MiB', '--walltime', '30s', '--budget', '100cr', script,
-    ], env))
-    const direct = (): Promise<number> => toFirstLine(stamp, () =>
-      command(['sbatch', '--output=/dev/null', '--chdir', directory, script], env))
+    const through = (site: string) => (): Promise<number> =>
+      toFirstLine(stamp, () =>
+        command(
+          [
+            gridnode,
+            'submit',
+            '--dir',
+            sites[0]!.directory,
+            '--sites',
+            site,
+            '--cores',
+            '1',
+            '--memory',
+            '64MiB',
+            '--walltime',
+            '30s',
+            '--budget',
+            '100cr',
+            script,
+          ],
+          env,
+        ),
+      )
+    const direct = (): Promise<number> =>
+      toFirstLine(stamp, () =>
+        command(['sbatch', '--output=/dev/null', '--chdir', directory, script], env),
+      )
     return [
-      timeFigure('submit to first line, Slurm at another site', 'sbatch on that cluster',
-        await paired(rounds, through('slurmhost'), direct)),
-      timeFigure('submit to first line, embedded at another site', 'sbatch on a cluster',
-        await paired(rounds, through('embeddedhost'), direct)),
+      timeFigure(
+        'submit to first line, Slurm at another site',
+        'sbatch on that cluster',
+        await paired(rounds, through('slurmhost'), direct),
+      ),
+      timeFigure(
+        'submit to first line, embedded at another site',
+        'sbatch on a cluster',
+        await paired(rounds, through('embeddedhost'), direct),
+      ),
     ]
   } finally {
     await ctx.end()

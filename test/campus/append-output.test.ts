@@ -11,14 +11,28 @@ const t = suite('appending on the campus')
 t('a log keeps the output of earlier runs', async (ctx) => {
   const campus = await openCampus(ctx, { sites: { slurm: {}, sge: {} } })
   const [slurm, sge] = [campus.site('slurm'), campus.site('sge')]
-  const logs = await Promise.all([
-    { home: slurm, host: sge, compat: 'slurm', submit: 'sbatch -Q -W -t 1 --open-mode=append' },
-    { home: sge, host: slurm, compat: 'grid_engine', submit: 'qsub >/dev/null -sync y -cwd -j y' },
-  ].flatMap(({ home, submit, ...federated }) => [{}, federated].map((options, at) => {
-    const ada = home.user('ada')
-    ada.write(`run${at}/job.sh`, '#!/bin/sh\n#$ -S /bin/sh\necho later\n')
-    return ada.run(`echo earlier >run.log && ${submit} -o run.log job.sh && cat run.log`,
-      { cwd: `run${at}`, ...options })
-  })))
-  assert.equal(logs, logs.map(() => 'earlier\nlater\n'))
+  const logs = await Promise.all(
+    [
+      { home: slurm, host: sge, compat: 'slurm', submit: 'sbatch -Q -W -t 1 --open-mode=append' },
+      {
+        home: sge,
+        host: slurm,
+        compat: 'grid_engine',
+        submit: 'qsub >/dev/null -sync y -cwd -j y',
+      },
+    ].flatMap(({ home, submit, ...federated }) =>
+      [{}, federated].map((options, at) => {
+        const ada = home.user('ada')
+        ada.write(`run${at}/job.sh`, '#!/bin/sh\n#$ -S /bin/sh\necho later\n')
+        return ada.run(`echo earlier >run.log && ${submit} -o run.log job.sh && cat run.log`, {
+          cwd: `run${at}`,
+          ...options,
+        })
+      }),
+    ),
+  )
+  assert.equal(
+    logs,
+    logs.map(() => 'earlier\nlater\n'),
+  )
 })

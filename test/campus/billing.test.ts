@@ -10,19 +10,23 @@ import { openCampus } from './campus.ts'
 const t = suite('billing')
 
 t('a job is charged to the account of its home, invoiced, recorded and refunded', async (ctx) => {
-  const campus = await openCampus(ctx, { sites: {
-    slurm: { set: {
-      'tariff.task': '"2 cr"',
-      'tariff.core_hour': '"0 cr"',
-      'tariff.load_factor_max': '1',
-      'ledger.usage_records': 'true',
-      'billing.usage_format': '"apel"',
-      'billing.credit_value': '"0.25 EUR"',
-      'billing.scheduler_accounts': '["* * * = grid_{home}"]',
-      'billing.addresses.embedded.example': '["Institute of Embedding"]',
-    } },
-    embedded: { set: { 'people.gets': '"1 cr a month"' } },
-  } })
+  const campus = await openCampus(ctx, {
+    sites: {
+      slurm: {
+        set: {
+          'tariff.task': '"2 cr"',
+          'tariff.core_hour': '"0 cr"',
+          'tariff.load_factor_max': '1',
+          'ledger.usage_records': 'true',
+          'billing.usage_format': '"apel"',
+          'billing.credit_value': '"0.25 EUR"',
+          'billing.scheduler_accounts': '["* * * = grid_{home}"]',
+          'billing.addresses.embedded.example': '["Institute of Embedding"]',
+        },
+      },
+      embedded: { set: { 'people.gets': '"1 cr a month"' } },
+    },
+  })
   const [home, host] = [campus.site('embedded'), campus.site('slurm')]
   const [ada, admin, hostAdmin] = [home.user('ada'), home.user('gridnode'), host.user('gridnode')]
   const submit = 'gridnode submit -w --place remote -t 1m -- true'
@@ -42,15 +46,20 @@ t('a job is charged to the account of its home, invoiced, recorded and refunded'
   assert.match(await invoice(), /To +embedded\.example\n +Institute of Embedding\n/)
   const [{ job }] = JSON.parse(await ada.run('gridnode status --all --json')) as [JobSummary]
   await eventually(async () =>
-    (await hostAdmin.attempt('cat /srv/gridnode/usage/*.apel')).out.includes(`LocalJobId>${job}.`))
+    (await hostAdmin.attempt('cat /srv/gridnode/usage/*.apel')).out.includes(`LocalJobId>${job}.`),
+  )
 
   assert.ok((await ada.attempt(`gridnode refund ${job} --reason mine`)).code !== 0)
   await admin.run(`gridnode refund ${job} 0.5 --reason slow`)
   assert.match(await admin.run(`gridnode refund ${job} --reason broken`), 'refunded 1.50 cr')
   assert.match(await ada.run(`gridnode status ${job}`), /refund +2\.00 cr/)
-  const { allowances } = JSON.parse(await ada.run('gridnode account --json')) as
-    { allowances: { left: string }[] }
-  assert.equal(allowances.map(({ left }) => left), ['5000000'])
+  const { allowances } = JSON.parse(await ada.run('gridnode account --json')) as {
+    allowances: { left: string }[]
+  }
+  assert.equal(
+    allowances.map(({ left }) => left),
+    ['5000000'],
+  )
   const { total } = await report()
   assert.equal([total.amount, total.refunded], ['2000000', '2000000'])
   const acts = await admin.run('gridnode acts')

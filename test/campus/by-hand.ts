@@ -9,8 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import type { Context } from '../harness.ts'
-import { openCampus } from './campus.ts'
-import type { Campus, CampusPlan } from './campus.ts'
+import { openCampus, type Campus, type CampusPlan } from './campus.ts'
 
 const [directory, plan = '{}'] = process.argv.slice(2)
 if (directory === undefined) throw new Error('usage: by-hand.ts DIR [PLAN]')

@@ -3,8 +3,7 @@
 // takes 30 s
 
 import { assert, suite } from '../harness.ts'
-import { openCampus } from './campus.ts'
-import type { Campus } from './campus.ts'
+import { openCampus, type Campus } from './campus.ts'
 
 const t = suite('campus')
 let campus: Campus
@@ -16,9 +15,16 @@ t.before(async (ctx) => {
 t('sites share no files, accounts, processes or network', async () => {
   campus.site('slurm').user('ada').write('/tmp/mark', '')
   campus.site('slurm').user('ada').write('mark', '')
-  const seen = await Promise.all(campus.sites.map((site) => site.user('ada').run(
-    'echo $(hostname) $(id -u) $PWD $SCRATCH $(hostname -I) $(ls mark /tmp/mark 2>/dev/null) ' +
-    '$(pgrep -cx slurmctld) $(type -P sbatch qsub)')))
+  const seen = await Promise.all(
+    campus.sites.map((site) =>
+      site
+        .user('ada')
+        .run(
+          'echo $(hostname) $(id -u) $PWD $SCRATCH $(hostname -I) $(ls mark /tmp/mark 2>/dev/null) ' +
+            '$(pgrep -cx slurmctld) $(type -P sbatch qsub)',
+        ),
+    ),
+  )
   assert.equal(seen, [
     'slurm-head 2001 /home/ada /scratch/ada 198.18.1.2 /tmp/mark mark 1 /usr/bin/sbatch\n',
     'sge-head 3001 /users/ada /lustre/scratch/ada 198.18.2.2 0 /usr/bin/qsub\n',
@@ -27,17 +33,23 @@ t('sites share no files, accounts, processes or network', async () => {
 })
 
 t('every site has its own module system', async () => {
-  const seen = await Promise.all(campus.sites.map((site) => site.user('bob').run(
-    'module load seqtool/1.0 && echo $(type -P seqtool) ${LMOD_CMD:+Lmod}')))
+  const seen = await Promise.all(
+    campus.sites.map((site) =>
+      site.user('bob').run('module load seqtool/1.0 && echo $(type -P seqtool) ${LMOD_CMD:+Lmod}'),
+    ),
+  )
   assert.equal(seen, [
-    '/apps/seqtool/1.0/bin/seqtool Lmod\n', '/sw/seqtool/1.0/bin/seqtool\n',
+    '/apps/seqtool/1.0/bin/seqtool Lmod\n',
+    '/sw/seqtool/1.0/bin/seqtool\n',
     '/opt/software/seqtool/1.0/bin/seqtool Lmod\n',
   ])
 })
 
 t('Slurm has two nodes, each with its own name and /tmp', async () => {
-  const out = await campus.site('slurm').user('bob').run(
-    "srun -N 2 sh -c 'touch /tmp/on-$(hostname); echo $(id -un) /tmp/on-* $(ls /srv)' | sort")
+  const out = await campus
+    .site('slurm')
+    .user('bob')
+    .run("srun -N 2 sh -c 'touch /tmp/on-$(hostname); echo $(id -un) /tmp/on-* $(ls /srv)' | sort")
   assert.equal(out, 'bob /tmp/on-n1\nbob /tmp/on-n2\n')
 })
 
@@ -69,18 +81,24 @@ t('a user cannot read the keys or act for the site', async () => {
 
 t('a job runs at each other site under the right account, also after a restart', async () => {
   await campus.site('embedded').restart()
-  await Promise.all(campus.sites.map(async (home, index) => {
-    const host = campus.sites[(index + 1) % campus.sites.length]!
-    const out = await home.user('ada').run(
-      `gridnode logs $(gridnode submit --quiet --wait --sites ${host.name} -- id -un)`)
-    assert.match(out, host.id === 'embedded' ? /^gridnode\n$/ : /^gridjob\d\n$/)
-  }))
+  await Promise.all(
+    campus.sites.map(async (home, index) => {
+      const host = campus.sites[(index + 1) % campus.sites.length]!
+      const out = await home
+        .user('ada')
+        .run(`gridnode logs $(gridnode submit --quiet --wait --sites ${host.name} -- id -un)`)
+      assert.match(out, host.id === 'embedded' ? /^gridnode\n$/ : /^gridjob\d\n$/)
+    }),
+  )
 })
 
 t('the commands of gridnode compat take a directory to another site and back', async () => {
   const ada = campus.site('embedded').user('ada')
   ada.write('work/in', 'hello\n')
-  await ada.run("sbatch -W -t 1 --wrap 'cat in >out; echo $GRIDNODE_SITE >>out'",
-    { cwd: 'work', compat: 'slurm', host: campus.site('slurm') })
+  await ada.run("sbatch -W -t 1 --wrap 'cat in >out; echo $GRIDNODE_SITE >>out'", {
+    cwd: 'work',
+    compat: 'slurm',
+    host: campus.site('slurm'),
+  })
   assert.equal(ada.read('work/out'), 'hello\nslurm.example\n')
 })

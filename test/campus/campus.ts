@@ -7,15 +7,12 @@ import { dirname, join } from 'node:path'
 import { bundleProgram } from '../../cli/build/bundle.ts'
 import type { OfferRow } from '../../node/http/api/jobs.ts'
 import type { InviteResponse } from '../../node/http/api/site.ts'
-import { demandNamespaces, openStar } from '../e2e/namespaces.ts'
-import type { Star } from '../e2e/namespaces.ts'
-import type { Context } from '../harness.ts'
-import { eventually } from '../harness.ts'
+import { demandNamespaces, openStar, type Star } from '../e2e/namespaces.ts'
+import { eventually, type Context } from '../harness.ts'
 import { readableTree } from '../readable-tree.ts'
 import { gridEngineMissing } from '../real/grid-engine-cluster.ts'
 import { slurmMissing } from '../real/slurm-cluster.ts'
-import { buildSite } from './site.ts'
-import type { CampusSite, SiteId, SiteOptions } from './site.ts'
+import { buildSite, type CampusSite, type SiteId, type SiteOptions } from './site.ts'
 import { checkoutMount, modulePackages, packagesMount } from './software.ts'
 
 export type { CampusSite, Flavour, SiteId, SiteOptions, User, UserRunOptions } from './site.ts'
@@ -51,16 +48,23 @@ export async function openCampus(ctx: Context, plan: CampusPlan = {}): Promise<C
     [checkoutMount]: checkout,
     [packagesMount]: modulePackages,
   }
-  const sites = await allOf(ids.map((id, index) => buildSite(ctx, {
-    ...wanted[id], id, mounts,
-    set: { ...plan.set, ...wanted[id]?.set },
-    network: network.within(id),
-    listen: network.listen(id),
-    found: index === 0 ? 'campus' : undefined,
-  })))
+  const sites = await allOf(
+    ids.map((id, index) =>
+      buildSite(ctx, {
+        ...wanted[id],
+        id,
+        mounts,
+        set: { ...plan.set, ...wanted[id]?.set },
+        network: network.within(id),
+        listen: network.listen(id),
+        found: index === 0 ? 'campus' : undefined,
+      }),
+    ),
+  )
   await federate(sites)
   return {
-    sites, network,
+    sites,
+    network,
     site(id) {
       const found = sites.find((site) => site.id === id)
       if (!found) throw new Error(`this campus has the sites ${ids.join(', ')}, not ${id}`)
@@ -75,8 +79,9 @@ function requireCampus(ctx: Context, ids: readonly SiteId[]): void {
   const missing = [
     ...(ids.includes('slurm') ? slurmMissing() : []),
     ...(ids.includes('sge') ? gridEngineMissing() : []),
-    ...['bwrap', 'sudo', 'cc', 'lua5.3', 'tclsh']
-      .filter((name) => spawnSync('sh', ['-c', `command -v ${name}`]).status !== 0),
+    ...['bwrap', 'sudo', 'cc', 'lua5.3', 'tclsh'].filter(
+      (name) => spawnSync('sh', ['-c', `command -v ${name}`]).status !== 0,
+    ),
     ...(existsSync(join(modulePackages, 'complete')) ? [] : ['test/campus/install-modules']),
   ]
   if (missing.length > 0) ctx.skip(`the campus needs ${missing.join(', ')}; see .ci/run`)
@@ -97,17 +102,23 @@ async function installProgram(ctx: Context): Promise<string> {
 async function federate(sites: readonly CampusSite[]): Promise<void> {
   const [founder, ...others] = sites
   await founder!.start()
-  await allOf(others.map(async (site) => {
-    const { token } = await founder!.client.post<InviteResponse>(
-      '/v1/invites', { valid_seconds: 600 })
-    await site.user('gridnode').run('gridnode join -', { input: token })
-    await site.start()
-  }))
+  await allOf(
+    others.map(async (site) => {
+      const { token } = await founder!.client.post<InviteResponse>('/v1/invites', {
+        valid_seconds: 600,
+      })
+      await site.user('gridnode').run('gridnode join -', { input: token })
+      await site.start()
+    }),
+  )
   for (const { name, client } of sites) {
-    await eventually(async () => {
-      const offers = await client.get<OfferRow[]>('/v1/offers')
-      return sites.every((one) => offers.some((row) => row.site === one.name && row.up))
-    }, { what: `${name} has the offers of all sites` })
+    await eventually(
+      async () => {
+        const offers = await client.get<OfferRow[]>('/v1/offers')
+        return sites.every((one) => offers.some((row) => row.site === one.name && row.up))
+      },
+      { what: `${name} has the offers of all sites` },
+    )
   }
 }
 

@@ -4,8 +4,7 @@
 
 import type { JobDetail } from '../../node/http/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { openCampus } from './campus.ts'
-import type { Campus } from './campus.ts'
+import { openCampus, type Campus } from './campus.ts'
 
 const t = suite('failure reasons')
 let campus: Campus
@@ -13,34 +12,48 @@ const ada = () => campus.site('embedded').user('ada')
 const slurm = { cwd: 'work', compat: 'slurm' } as const
 
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: {
-    embedded: {},
-    slurm: { slurm: { nodes: [{ name: 'n1', cpus: 4, gpus: 2 }] } },
-  } })
+  campus = await openCampus(ctx, {
+    sites: {
+      embedded: {},
+      slurm: { slurm: { nodes: [{ name: 'n1', cpus: 4, gpus: 2 }] } },
+    },
+  })
   ada().write('work/keep', '')
 })
 
 t('failed tasks are grouped by their last line, after --wait and in status', async () => {
-  ada().write('array.sh', `#!/bin/sh
+  ada().write(
+    'array.sh',
+    `#!/bin/sh
 echo working
 [ "$GRIDNODE_TASK_ID" = 3 ] && exec no-such-tool
 printf 'reading sample %s\\n\\033[31mreference index missing\\033[0m\\n' "$GRIDNODE_TASK_ID" >&2
 exit 3
-`)
+`,
+  )
   const ran = await ada().attempt(
-    'gridnode submit -q --wait -t 1m -m 100MiB --sites slurm.example --array 1-3 array.sh')
+    'gridnode submit -q --wait -t 1m -m 100MiB --sites slurm.example --array 1-3 array.sh',
+  )
   const job = ran.out.trim()
   for (const text of [ran.err, await ada().run(`gridnode status ${job}`)]) {
-    assert.match(text, '  2 tasks (1-2) failed, exit code 3\n    end of stderr of task 1:\n' +
-      '    | reading sample 1\n    | reference index missing\n')
+    assert.match(
+      text,
+      '  2 tasks (1-2) failed, exit code 3\n    end of stderr of task 1:\n' +
+        '    | reading sample 1\n    | reference index missing\n',
+    )
     assert.match(text, 'task 3 failed at slurm.example, exit code 127 (command not found)')
     assert.match(text, /\| .*no-such-tool: not found\n +hint: /)
   }
   const one = JSON.parse(await ada().run(`gridnode status --json '${job}[3]'`)) as JobDetail
-  assert.equal(one.failures?.map(({ tasks, first }) => [tasks, first.reason]), [['3', 'exit_code']])
+  assert.equal(
+    one.failures?.map(({ tasks, first }) => [tasks, first.reason]),
+    [['3', 'exit_code']],
+  )
   assert.equal(await ada().run(`gridnode logs ${job} --task 3`), 'working\n')
-  assert.match(await ada().run(`script -qc 'gridnode logs ${job} --task 3' /dev/null`),
-    /^working\r\n.*--- stderr ---.*\r\n.*not found/)
+  assert.match(
+    await ada().run(`script -qc 'gridnode logs ${job} --task 3' /dev/null`),
+    /^working\r\n.*--- stderr ---.*\r\n.*not found/,
+  )
 })
 
 t('a job that lacks memory.csv or walltimes.txt is FAILED, and sacct lists it last', async () => {
@@ -66,43 +79,65 @@ t('each submitting command warns of a job that no site can run, and queues it', 
     assert.match(err, warning)
     assert.match(err, /to run it now, request at most .* of memory/)
   }
-  await eventually(async () =>
-    await ada().run('squeue -h -n huge -o %r', slurm) === 'PartitionConfig\n')
+  await eventually(
+    async () => (await ada().run('squeue -h -n huge -o %r', slurm)) === 'PartitionConfig\n',
+  )
   assert.match(await ada().run('bjobs -p', { compat: 'lsf' }), /\n no site .* needs 2 TiB/)
   assert.match(await ada().run('qstat -f', { compat: 'posix' }), /comment = no site can run it/)
-  await eventually(async () => /scheduling info: +no site .* needs 2 TiB/.test(
-    await ada().run('qstat -j wide', { compat: 'grid_engine' })))
+  await eventually(async () =>
+    /scheduling info: +no site .* needs 2 TiB/.test(
+      await ada().run('qstat -j wide', { compat: 'grid_engine' }),
+    ),
+  )
 })
 
 t('a DRMAA client and a job without enough budget are warned too', async () => {
-  ada().write('work/client.py', `import drmaa
+  ada().write(
+    'work/client.py',
+    `import drmaa
 with drmaa.Session() as session:
     job = session.createJobTemplate()
     job.remoteCommand = "true"
     job.hardWallclockTimeLimit = b"7200:00:00"
     session.runJob(job)
-`)
-  const drmaa = await ada().attempt('gridnode compat --drmaa ~/lib >/dev/null && ' +
-    'DRMAA_LIBRARY_PATH=~/lib/libdrmaa.so python3 client.py', { cwd: 'work' })
+`,
+  )
+  const drmaa = await ada().attempt(
+    'gridnode compat --drmaa ~/lib >/dev/null && ' +
+      'DRMAA_LIBRARY_PATH=~/lib/libdrmaa.so python3 client.py',
+    { cwd: 'work' },
+  )
   assert.match(drmaa.err, 'no known site can run this job: it needs 300d of walltime')
   assert.equal(drmaa.code, 0)
-  const poor = await ada().attempt("GRIDNODE_BATCH_OPTIONS='--place remote --budget 0.000001' " +
-    'sbatch -J poor -t 60 --wrap true', slurm)
+  const poor = await ada().attempt(
+    "GRIDNODE_BATCH_OPTIONS='--place remote --budget 0.000001' " +
+      'sbatch -J poor -t 60 --wrap true',
+    slurm,
+  )
   const [, fix] = /raise the budget \((gridnode alter \w+ --budget \d+)\)/.exec(poor.err) ?? []
-  await eventually(async () =>
-    await ada().run('squeue -h -n poor -o %r', slurm) === 'AssocMaxBillingMinutesPerJob\n')
+  await eventually(
+    async () =>
+      (await ada().run('squeue -h -n poor -o %r', slurm)) === 'AssocMaxBillingMinutesPerJob\n',
+  )
   await ada().run(fix!)
-  await eventually(async () =>
-    await ada().run('sacct -nP --name poor -o State', slurm) === 'COMPLETED\n')
+  await eventually(
+    async () => (await ada().run('sacct -nP --name poor -o State', slurm)) === 'COMPLETED\n',
+  )
 })
 
 t('the Slurm commands show projects, GPUs, eligible times and expected starts', async () => {
-  await campus.site('embedded').user('gridnode').run(
-    `printf '[project.Climate]\\npeople = ["ada"]\\n' \\
-    >>/srv/gridnode/gridnode.toml; gridnode reload`)
+  await campus
+    .site('embedded')
+    .user('gridnode')
+    .run(
+      `printf '[project.Climate]\\npeople = ["ada"]\\n' \\
+    >>/srv/gridnode/gridnode.toml; gridnode reload`,
+    )
   assert.equal(await ada().run('sshare -U -nP -o Account,User', slurm), 'climate|ada\n')
-  assert.equal(await campus.site('embedded').user('bob').run('sshare -U -n', { compat: 'slurm' }),
-    '')
+  assert.equal(
+    await campus.site('embedded').user('bob').run('sshare -U -n', { compat: 'slurm' }),
+    '',
+  )
   assert.match(await ada().run('sinfo -h -M slurm.example -o %G', slurm), /^gpu:(\w+:)?2\n$/)
   const id = (await ada().run('sbatch --parsable -H --wrap true', slurm)).trim()
   const eligible = `sacct -nP -j ${id} -o Eligible`
@@ -110,13 +145,17 @@ t('the Slurm commands show projects, GPUs, eligible times and expected starts', 
   await ada().run(`scontrol release ${id}`, slurm)
   await eventually(async () => /^\d{4}-/.test(await ada().run(eligible, slurm)))
   await ada().run('sbatch -J later --begin now+1day --wrap true', slurm)
-  await eventually(async () => /^\d{4}-\S+ BeginTime\n$/.test(
-    await ada().run("squeue --start -h -n later -o '%S %r'", slurm)))
+  await eventually(async () =>
+    /^\d{4}-\S+ BeginTime\n$/.test(await ada().run("squeue --start -h -n later -o '%S %r'", slurm)),
+  )
 })
 
 t('sbatch -M runs at that site, also with a singleton dependency', async () => {
-  const ran = await ada().attempt('sbatch -W --parsable -M slurm.example -d singleton -J one ' +
-    "-t 1 -o where --wrap 'echo $GRIDNODE_SITE'", slurm)
+  const ran = await ada().attempt(
+    'sbatch -W --parsable -M slurm.example -d singleton -J one ' +
+      "-t 1 -o where --wrap 'echo $GRIDNODE_SITE'",
+    slurm,
+  )
   assert.equal([ran.code, ran.err], [0, ''])
   assert.match(ran.out, /^\d+;slurm\.example\n$/)
   assert.equal(ada().read('work/where'), 'slurm.example\n')

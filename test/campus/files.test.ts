@@ -5,8 +5,7 @@
 
 import { lstatSync, readlinkSync, statSync } from 'node:fs'
 import { assert, eventually, suite } from '../harness.ts'
-import type { Campus } from './campus.ts'
-import { openCampus } from './campus.ts'
+import { openCampus, type Campus } from './campus.ts'
 
 const t = suite('campus: files')
 let campus: Campus
@@ -37,8 +36,10 @@ t('make rebuilds after an edit, and results keep their order and their stamps', 
   await work.run(`sbatch -W -t 1 -o out --wrap 'make -s; cat result; touch stamp
     for name in c a b; do echo $name >$name.ckpt; sleep 0.05; done'`)
   assert.equal(work.read('out'), 'new\n')
-  assert.equal(await work.run('ls -t *.ckpt; make -q && echo current'),
-    'b.ckpt\na.ckpt\nc.ckpt\ncurrent\n')
+  assert.equal(
+    await work.run('ls -t *.ckpt; make -q && echo current'),
+    'b.ckpt\na.ckpt\nc.ckpt\ncurrent\n',
+  )
   assert.ok(statSync(work.path('stamp')).mtimeMs > statSync(work.path('params')).mtimeMs)
 })
 
@@ -76,10 +77,13 @@ t('results for a link to scratch arrive beside the link, and that is said', asyn
 t('every file that is not copied back is named, also without a waiting command', async () => {
   const work = project('dropped')
   work.write('.gridnodeignore', 'checkpoints/\n')
-  const id = (await work.run(`sbatch --parsable -t 1 -o out --wrap 'echo 1 >"a\\b"; echo 1 >stdout
-    ln -s /etc/hostname h; mkdir checkpoints; echo 1 >checkpoints/last.pt'`)).trim()
+  const id = (
+    await work.run(`sbatch --parsable -t 1 -o out --wrap 'echo 1 >"a\\b"; echo 1 >stdout
+    ln -s /etc/hostname h; mkdir checkpoints; echo 1 >checkpoints/last.pt'`)
+  ).trim()
   const expected = [
-    'a\\b was not returned: its name has a backslash', 'h was not returned: it is a symbolic link',
+    'a\\b was not returned: its name has a backslash',
+    'h was not returned: it is a symbolic link',
     'stdout was not returned: its name is reserved',
     'not copied back because of .gridnodeignore: checkpoints/last.pt',
   ]
@@ -93,17 +97,39 @@ t('every file that is not copied back is named, also without a waiting command',
 
 t('paths that do not travel are named at submission', async () => {
   const work = project('warned')
-  await work.run('mkdir -p ~/miniconda3/conda-meta ~/miniconda3/etc; touch $SCRATCH/ref.fa ' +
-    '~/miniconda3/etc/conda.sh')
+  await work.run(
+    'mkdir -p ~/miniconda3/conda-meta ~/miniconda3/etc; touch $SCRATCH/ref.fa ' +
+      '~/miniconda3/etc/conda.sh',
+  )
   work.write('helper.py', `open("${work.ada.scratch}/ref.fa")\n`)
-  work.write('job.sh', ['#!/bin/bash', '#SBATCH -H -t 1', 'mkdir ../out', 'cp a $SCRATCH/',
-    `source ${work.ada.home}/miniconda3/etc/conda.sh`, 'python3 helper.py', 'cd ~/warned',
-    'cd build; cmake ..; ls /usr/bin /tmp/x $TMPDIR', ''].join('\n'))
+  work.write(
+    'job.sh',
+    [
+      '#!/bin/bash',
+      '#SBATCH -H -t 1',
+      'mkdir ../out',
+      'cp a $SCRATCH/',
+      `source ${work.ada.home}/miniconda3/etc/conda.sh`,
+      'python3 helper.py',
+      'cd ~/warned',
+      'cd build; cmake ..; ls /usr/bin /tmp/x $TMPDIR',
+      '',
+    ].join('\n'),
+  )
   const { err } = await work.attempt('scancel $(sbatch --parsable job.sh)')
-  assert.equal(err.split('\n').filter(Boolean).map((line) => line.split(' is ')[0]), [
-    'line 3: ../out', 'line 4: $SCRATCH', `line 5: ${work.ada.home}/miniconda3/etc/conda.sh`,
-    'line 7: $HOME (~)', `helper.py, line 1: ${work.ada.scratch}/ref.fa`,
-  ].map((text) => `gridnode: warning: ${text}`))
+  assert.equal(
+    err
+      .split('\n')
+      .filter(Boolean)
+      .map((line) => line.split(' is ')[0]),
+    [
+      'line 3: ../out',
+      'line 4: $SCRATCH',
+      `line 5: ${work.ada.home}/miniconda3/etc/conda.sh`,
+      'line 7: $HOME (~)',
+      `helper.py, line 1: ${work.ada.scratch}/ref.fa`,
+    ].map((text) => `gridnode: warning: ${text}`),
+  )
   assert.match(err, /software of this site.*--require.*--place home/)
 })
 
@@ -114,8 +140,9 @@ t('a script with directives returns its new and changed files by default', async
   work.write('job.sh', '#!/bin/sh\n#SBATCH -t 1 -o log\necho 2 >data/changed; echo 3 >gc.csv\n')
   await work.run('gridnode submit --sites sge.example --in data --fetch got job.sh')
   assert.equal(await work.run('cd got; find . -type f | sort'), './data/changed\n./gc.csv\n./log\n')
-  const wrong =
-    await work.attempt('gridnode submit --sites sge.example --in data -o gc.txt -w job.sh')
+  const wrong = await work.attempt(
+    'gridnode submit --sites sge.example --in data -o gc.txt -w job.sh',
+  )
   assert.equal(wrong.code, 1)
   assert.match(wrong.err, /gc\.csv was not returned: no --out pattern matches it/)
 })
@@ -131,7 +158,9 @@ for (const host of ['embedded', 'sge'] as const) {
     assert.match(told, "results of 11 GiB exceed the host's limit of 100 MiB")
     assert.equal([work.read('got/stdout'), work.read('got/small.dat')], ['hello\n', '1\n'])
     const job = JSON.parse(await work.run(`gridnode status --json ${out.trim()}`))
-    assert.equal([job.taskRows[0].reason, job.contracts.length, job.contracts[0].tasks],
-      ['results_too_large', 1, 1])
+    assert.equal(
+      [job.taskRows[0].reason, job.contracts.length, job.contracts[0].tasks],
+      ['results_too_large', 1, 1],
+    )
   })
 }

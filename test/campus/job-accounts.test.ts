@@ -5,8 +5,7 @@
 
 import type { HealthResponse } from '../../node/http/api/health.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { openCampus } from './campus.ts'
-import type { Campus, SiteId, User } from './campus.ts'
+import { openCampus, type Campus, type SiteId, type User } from './campus.ts'
 
 const t = suite('job accounts')
 let campus: Campus
@@ -21,12 +20,17 @@ const submit = (host: SiteId): string => `gridnode submit --sites ${host}.exampl
 async function startSleeper(user: User, host: SiteId): Promise<{ job: string; path: string }> {
   const script = 'umask 077; echo private >secret; echo "at $PWD" >where; exec sleep 280'
   const job = /[0-9a-f]{12}/.exec(await user.run(`${submit(host)} -- sh -c '${script}'`))![0]
-  const path = await eventually(async () =>
-    /^at (.*)$/m.exec((await user.attempt(`gridnode peek ${job} where`)).out)?.[1])
+  const path = await eventually(
+    async () => /^at (.*)$/m.exec((await user.attempt(`gridnode peek ${job} where`)).out)?.[1],
+  )
   return { job, path }
 }
 
-for (const [host, home] of [['slurm', 'sge'], ['sge', 'slurm'], ['embedded', 'slurm']] as const) {
+for (const [host, home] of [
+  ['slurm', 'sge'],
+  ['sge', 'slurm'],
+  ['embedded', 'slurm'],
+] as const) {
   t(`a guest at ${host} reaches no key, socket, backup or other task`, async () => {
     const site = campus.site(host)
     const admin = site.user('gridnode')
@@ -35,18 +39,28 @@ for (const [host, home] of [['slurm', 'sge'], ['sge', 'slurm'], ['embedded', 'sl
     const [ada, bob] = [campus.site(home).user('ada'), site.user('bob')]
     const other = await startSleeper(bob, host)
     const paths = [
-      '/srv/gridnode/keys', '/srv/gridnode/db', '/srv/gridnode/chunks', '/srv/gridnode/admin.sock',
-      '/srv/gridnode/node.sock', '/backup/today/keys', '/backup/copy.d/keys', other.path + '/.',
+      '/srv/gridnode/keys',
+      '/srv/gridnode/db',
+      '/srv/gridnode/chunks',
+      '/srv/gridnode/admin.sock',
+      '/srv/gridnode/node.sock',
+      '/backup/today/keys',
+      '/backup/copy.d/keys',
+      other.path + '/.',
     ]
-    ada.write(`${host}/probe.sh`, `#!/bin/sh
+    ada.write(
+      `${host}/probe.sh`,
+      `#!/bin/sh
       id -un
       for path in ${paths.join(' ')}; do ! ls -d "$path" 2>/dev/null; done
       chmod +x input && touch "$HOME/file" || echo 'cannot write'
       ln -s /srv/gridnode/keys/network.key link
-      umask 077; mkdir closed; cp input closed/copy; chmod 700 . .gridnode`)
+      umask 077; mkdir closed; cp input closed/copy; chmod 700 . .gridnode`,
+    )
     ada.write(`${host}/input`, 'data\n')
-    await ada.attempt(`${submit(host)} --in input --out closed --out 'l*' --fetch got probe.sh`,
-      { cwd: host })
+    await ada.attempt(`${submit(host)} --in input --out closed --out 'l*' --fetch got probe.sh`, {
+      cwd: host,
+    })
     const got = (name: string): Promise<string> =>
       ada.run(`find got -name ${name} -type f -exec cat {} +`, { cwd: host })
     assert.match(await got('stdout'), host === 'embedded' ? /^gridnode\n$/ : /^gridjob\d\n$/)
@@ -58,14 +72,18 @@ for (const [host, home] of [['slurm', 'sge'], ['sge', 'slurm'], ['embedded', 'sl
     const sleeps = async (): Promise<boolean> =>
       (await site.user('root').attempt('pgrep -fx "sleep 279"')).code === 0
     const client = await bob.run(
-      `gridnode exec ${other.job} -- sleep 279 </dev/null >/dev/null 2>&1 & echo $!`)
+      `gridnode exec ${other.job} -- sleep 279 </dev/null >/dev/null 2>&1 & echo $!`,
+    )
     await eventually(sleeps, { what: 'the process starts' })
     await bob.run(`kill ${client}`)
-    await eventually(async () => !await sleeps(), { what: 'the process ends with its client' })
+    await eventually(async () => !(await sleeps()), { what: 'the process ends with its client' })
     await bob.run(`gridnode cancel ${other.job}`)
     await eventually(() => !site.user('root').exists(other.path), { what: 'the cleanup' })
     const { findings } = await site.client.get<HealthResponse>('/v1/health')
-    assert.equal(findings.filter(({ check }) => /isolation|job_accounts/.test(check)), [])
+    assert.equal(
+      findings.filter(({ check }) => /isolation|job_accounts/.test(check)),
+      [],
+    )
   })
 }
 
@@ -74,8 +92,9 @@ t("an older site's sandbox shows other file systems, but not the backups", async
   const admin = site.user('gridnode')
   await admin.run('echo tool >/backup/tool; sed -i /^sandbox_view/d /srv/gridnode/gridnode.toml')
   await site.restart()
-  const out = await site.user('ada').run(
-    `gridnode logs $(${submit('embedded')} --quiet --wait -- find /backup -type f)`)
+  const out = await site
+    .user('ada')
+    .run(`gridnode logs $(${submit('embedded')} --quiet --wait -- find /backup -type f)`)
   assert.equal(out, '/backup/tool\n')
   assert.match((await admin.attempt('gridnode health')).out, /any copy of this site's keys/)
 })
@@ -86,8 +105,11 @@ t('a task whose directory is missing on the compute node is lost by the site', a
     nsenter --target=$pid --mount mount -t tmpfs none /shared; done`)
   const ada = site.user('ada')
   const job = (await ada.run(`${submit('slurm')} --quiet -- true`)).trim()
-  await eventually(async () => /could not enter its directory/.test(
-    (await ada.attempt(`gridnode why ${job}; gridnode status ${job}`)).out))
+  await eventually(async () =>
+    /could not enter its directory/.test(
+      (await ada.attempt(`gridnode why ${job}; gridnode status ${job}`)).out,
+    ),
+  )
   await ada.attempt(`gridnode cancel ${job}`)
 })
 
@@ -97,10 +119,12 @@ t('without the sudo rule, health and the job name the cause', async () => {
   await site.restart()
   const admin = site.user('gridnode')
   const health = await eventually(async () =>
-    /.*cannot switch to gridjob1.*/.exec((await admin.attempt('gridnode health')).out))
+    /.*cannot switch to gridjob1.*/.exec((await admin.attempt('gridnode health')).out),
+  )
   assert.match(health[0], /sudo/)
   const ada = site.user('ada')
   const job = /[0-9a-f]{12}/.exec(await ada.run(`${submit('slurm')} -- true`))![0]
   await eventually(async () =>
-    /cannot create its task directories/.test((await ada.attempt(`gridnode why ${job}`)).out))
+    /cannot create its task directories/.test((await ada.attempt(`gridnode why ${job}`)).out),
+  )
 })

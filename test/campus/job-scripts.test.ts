@@ -9,10 +9,15 @@ import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Ran } from '../e2e/command.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { openCampus } from './campus.ts'
-import type { Campus, CampusSite, Flavour, SiteId, User } from './campus.ts'
-import { jobScripts } from './job-scripts.ts'
-import type { JobScript } from './job-scripts.ts'
+import {
+  openCampus,
+  type Campus,
+  type CampusSite,
+  type Flavour,
+  type SiteId,
+  type User,
+} from './campus.ts'
+import { jobScripts, type JobScript } from './job-scripts.ts'
 import { checkoutMount } from './software.ts'
 
 /** Contents by relative path. */
@@ -31,7 +36,11 @@ interface Trial {
 const t = suite('job scripts')
 const siteIds = ['slurm', 'sge', 'embedded'] as const
 const waitOptions: Readonly<Record<Flavour, string>> = {
-  slurm: '-W', posix: '-W block=true', torque: '', grid_engine: '-sync y', lsf: '-K',
+  slurm: '-W',
+  posix: '-W block=true',
+  torque: '',
+  grid_engine: '-sync y',
+  lsf: '-K',
 }
 /** Jobs mostly wait, so the trials of the following scripts start early. */
 const scriptsAhead = 2
@@ -51,7 +60,12 @@ t.before(async (ctx) => {
 })
 
 t.after(() => {
-  const lines = table.map((row) => row.map((cell) => cell.padEnd(21)).join('').trimEnd())
+  const lines = table.map((row) =>
+    row
+      .map((cell) => cell.padEnd(21))
+      .join('')
+      .trimEnd(),
+  )
   process.stdout.write(`\n${lines.join('\n')}\n`)
 })
 
@@ -61,16 +75,22 @@ for (const [index, script] of jobScripts.entries()) {
     if (index === 0) (workflow = runSnakemake()).catch(() => undefined)
     const [trial] = jobScripts.slice(index, index + 1 + scriptsAhead).map(trialOf)
     const { reference, hosts } = await trial!
-    assert.ok(reference.code === 0 && script.writes in reference.changes,
-      `the plain scheduler writes ${script.writes}: ${JSON.stringify(reference)}`)
-    const faults = new Map([...hosts].map(([id, outcome]) =>
-      [id, faultOf(outcome, reference, warningOf(script, id))]))
-    table.push([script.name, ...siteIds.map((id) => {
-      if (!hosts.has(id)) return '(home)'
-      if (faults.get(id) !== undefined) return 'FAILED'
-      return warningOf(script, id) ? 'warned' : `same files${hosts.get(id)!.err ? ', note' : ''}`
-    })])
-    const report = [...faults].flatMap(([id, fault]) => fault ? [`at ${id}: ${fault}`] : [])
+    assert.ok(
+      reference.code === 0 && script.writes in reference.changes,
+      `the plain scheduler writes ${script.writes}: ${JSON.stringify(reference)}`,
+    )
+    const faults = new Map(
+      [...hosts].map(([id, outcome]) => [id, faultOf(outcome, reference, warningOf(script, id))]),
+    )
+    table.push([
+      script.name,
+      ...siteIds.map((id) => {
+        if (!hosts.has(id)) return '(home)'
+        if (faults.get(id) !== undefined) return 'FAILED'
+        return warningOf(script, id) ? 'warned' : `same files${hosts.get(id)!.err ? ', note' : ''}`
+      }),
+    ])
+    const report = [...faults].flatMap(([id, fault]) => (fault ? [`at ${id}: ${fault}`] : []))
     assert.ok(report.length === 0, report.join('\n'))
   })
 }
@@ -90,8 +110,12 @@ function installSolver(site: CampusSite): void {
 async function runSnakemake(): Promise<string> {
   const ada = campus.site('sge').user('ada')
   const cwd = await copyFixture(campus.site('sge'), 'snakemake', 'snakemake')
-  await ada.run('snakemake --slurm --jobs 2',
-    { cwd, compat: 'slurm', host: campus.site('slurm'), env: batchOptions })
+  await ada.run('snakemake --slurm --jobs 2', {
+    cwd,
+    compat: 'slurm',
+    host: campus.site('slurm'),
+    env: batchOptions,
+  })
   return ada.read(`${cwd}/summary.txt`)
 }
 
@@ -104,8 +128,11 @@ function faultOf(outcome: Outcome, reference: Outcome, warning?: RegExp): string
   if (warning) return warning.test(err) ? undefined : `expected ${warning}, got '${err}'`
   const differences = [...new Set([...Object.keys(reference.changes), ...Object.keys(changes)])]
     .filter((path) => reference.changes[path] !== changes[path])
-    .map((path) => `  ${path}: expected ${JSON.stringify(reference.changes[path])}, ` +
-      `got ${JSON.stringify(changes[path])}`)
+    .map(
+      (path) =>
+        `  ${path}: expected ${JSON.stringify(reference.changes[path])}, ` +
+        `got ${JSON.stringify(changes[path])}`,
+    )
   if (code === 0 && differences.length === 0) return undefined
   return [`exit code ${code}, stderr '${err}'`, ...differences].join('\n')
 }
@@ -123,11 +150,17 @@ async function runTrial(script: JobScript): Promise<Trial> {
   const hostIds = siteIds.filter((id) => id !== script.home)
   const [reference, ...outcomes] = await Promise.all([
     runPlain(script, script.plain ?? submit),
-    ...hostIds.map((id) => observe(script, script.home, id, (ada, cwd) => ada.attempt(submit, {
-      cwd, compat: flavour, host: campus.site(id),
-      // A warning counts only if the user gets it without waiting for the job.
-      env: { ...batchOptions, WAIT: warningOf(script, id) ? '' : waitOptions[flavour] },
-    }))),
+    ...hostIds.map((id) =>
+      observe(script, script.home, id, (ada, cwd) =>
+        ada.attempt(submit, {
+          cwd,
+          compat: flavour,
+          host: campus.site(id),
+          // A warning counts only if the user gets it without waiting for the job.
+          env: { ...batchOptions, WAIT: warningOf(script, id) ? '' : waitOptions[flavour] },
+        }),
+      ),
+    ),
   ])
   return { reference, hosts: new Map(hostIds.map((id, at) => [id, outcomes[at]!])) }
 }
@@ -136,9 +169,10 @@ async function runPlain(script: JobScript, submit: string): Promise<Outcome> {
   const flavour = script.flavour === 'grid_engine' ? 'grid_engine' : 'slurm'
   return await observe(script, flavour === 'slurm' ? 'slurm' : 'sge', 'plain', async (ada, cwd) => {
     let ran: Ran | undefined
-    const ended = ada.attempt(submit, { cwd, env: { WAIT: waitOptions[flavour] } })
+    const ended = ada
+      .attempt(submit, { cwd, env: { WAIT: waitOptions[flavour] } })
       .then((result) => (ran = result))
-    if (script.name === 'requeue') await eventually(async () => ran ?? await releaseRequeued())
+    if (script.name === 'requeue') await eventually(async () => ran ?? (await releaseRequeued()))
     return await ended
   })
 }
@@ -155,7 +189,10 @@ async function releaseRequeued(): Promise<boolean> {
 
 /** Runs `submit` in a fresh copy of the script's folder. */
 async function observe(
-  script: JobScript, at: SiteId, label: string, submit: (ada: User, cwd: string) => Promise<Ran>,
+  script: JobScript,
+  at: SiteId,
+  label: string,
+  submit: (ada: User, cwd: string) => Promise<Ran>,
 ): Promise<Outcome> {
   const site = campus.site(at)
   const ada = site.user('ada')
@@ -169,7 +206,7 @@ async function observe(
     .map((path) => {
       // Compiled Python contains the path and the time of its source.
       const isVolatile = path.endsWith('.pyc') || script.volatile?.includes(path)
-      return [withoutJobId(path), isVolatile ? '(present)' : after[path] ?? '(deleted)'] as const
+      return [withoutJobId(path), isVolatile ? '(present)' : (after[path] ?? '(deleted)')] as const
     })
   return { ...ran, changes: Object.fromEntries(changes) }
 }
@@ -183,14 +220,16 @@ async function copyFixture(site: CampusSite, folder: string, name: string): Prom
 }
 
 function filesIn(directory: string, prefix = ''): Files {
-  return Object.fromEntries(readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
-    const [path, name] = [join(directory, entry.name), prefix + entry.name]
-    if (entry.isDirectory()) return Object.entries(filesIn(path, `${name}/`))
-    if (entry.isSymbolicLink()) return [[name, `(link to ${readlinkSync(path)})`] as const]
-    const bytes = readFileSync(path)
-    const digest = (): string => `(binary ${createHash('sha256').update(bytes).digest('hex')})`
-    return [[name, bytes.includes(0) ? digest() : bytes.toString()] as const]
-  }))
+  return Object.fromEntries(
+    readdirSync(directory, { withFileTypes: true }).flatMap((entry) => {
+      const [path, name] = [join(directory, entry.name), prefix + entry.name]
+      if (entry.isDirectory()) return Object.entries(filesIn(path, `${name}/`))
+      if (entry.isSymbolicLink()) return [[name, `(link to ${readlinkSync(path)})`] as const]
+      const bytes = readFileSync(path)
+      const digest = (): string => `(binary ${createHash('sha256').update(bytes).digest('hex')})`
+      return [[name, bytes.includes(0) ? digest() : bytes.toString()] as const]
+    }),
+  )
 }
 
 /** Job ids differ between schedulers. The index of an array task stays in the name. */

@@ -8,8 +8,7 @@ import { once } from 'node:events'
 import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { run } from '../e2e/command.ts'
-import type { Ran } from '../e2e/command.ts'
+import { run, type Ran } from '../e2e/command.ts'
 import type { Context } from '../harness.ts'
 
 export interface AccountPlan {
@@ -64,8 +63,17 @@ const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 
 export async function bootMachine(ctx: Context, plan: MachinePlan): Promise<Machine> {
   const [command = '', ...args] = [
-    ...plan.network, 'unshare', '--mount', '--pid', '--uts', '--ipc', '--fork',
-    'bash', join(import.meta.dirname, 'boot-machine'), ctx.tmp(), plan.hostname,
+    ...plan.network,
+    'unshare',
+    '--mount',
+    '--pid',
+    '--uts',
+    '--ipc',
+    '--fork',
+    'bash',
+    join(import.meta.dirname, 'boot-machine'),
+    ctx.tmp(),
+    plan.hostname,
     ...Object.entries(plan.mounts).map(([target, source]) => `${source}:${target}`),
   ]
   const init = spawn(command, args, { env: { PATH: systemPath }, detached: true })
@@ -84,8 +92,12 @@ export async function bootMachine(ctx: Context, plan: MachinePlan): Promise<Mach
   createAccounts(root, plan.accounts)
   root.write('/etc/hostname', `${plan.hostname}\n`)
   root.write('/etc/hosts', `127.0.0.1 localhost\n127.0.0.1 ${plan.hostname}\n`)
-  root.write('/etc/nsswitch.conf', ['passwd', 'group', 'shadow', 'hosts', 'services', 'protocols']
-    .map((database) => `${database}: files\n`).join(''))
+  root.write(
+    '/etc/nsswitch.conf',
+    ['passwd', 'group', 'shadow', 'hosts', 'services', 'protocols']
+      .map((database) => `${database}: files\n`)
+      .join(''),
+  )
   return {
     account(name) {
       const found = accounts.find((one) => one.name === name)
@@ -98,21 +110,31 @@ export async function bootMachine(ctx: Context, plan: MachinePlan): Promise<Mach
 /** Keeps the system accounts of the real machine and replaces its users. */
 function createAccounts(root: Account, accounts: readonly AccountPlan[]): void {
   const replace = (path: string, entries: readonly string[]): void => {
-    const system = root.read(path).split('\n').filter((line) => {
-      const [name, , id] = line.split(':')
-      const isSystem = Number(id) < 1_000 || Number(id) === 65_534
-      return isSystem && !accounts.some((one) => one.name === name)
-    })
+    const system = root
+      .read(path)
+      .split('\n')
+      .filter((line) => {
+        const [name, , id] = line.split(':')
+        const isSystem = Number(id) < 1_000 || Number(id) === 65_534
+        return isSystem && !accounts.some((one) => one.name === name)
+      })
     root.write(path, `${[...system, ...entries].join('\n')}\n`)
   }
-  replace('/etc/passwd', accounts.map(({ name, uid, home }) =>
-    `${name}:x:${uid}:${uid}::${home}:/bin/bash`))
-  replace('/etc/group', accounts.map(({ name, uid }) => {
-    const members = accounts.filter(({ groups }) => groups?.includes(name))
-    return `${name}:x:${uid}:${members.map((one) => one.name).join(',')}`
-  }))
-  root.write('/etc/shadow', ['root', ...accounts.map(({ name }) => name)]
-    .map((name) => `${name}:*:::::::\n`).join(''))
+  replace(
+    '/etc/passwd',
+    accounts.map(({ name, uid, home }) => `${name}:x:${uid}:${uid}::${home}:/bin/bash`),
+  )
+  replace(
+    '/etc/group',
+    accounts.map(({ name, uid }) => {
+      const members = accounts.filter(({ groups }) => groups?.includes(name))
+      return `${name}:x:${uid}:${members.map((one) => one.name).join(',')}`
+    }),
+  )
+  root.write(
+    '/etc/shadow',
+    ['root', ...accounts.map(({ name }) => name)].map((name) => `${name}:*:::::::\n`).join(''),
+  )
   for (const { uid, home } of accounts) {
     createDirectory(root.path(dirname(home)), 0)
     createDirectory(root.path(home), uid, 0o700)
@@ -123,21 +145,52 @@ function openAccount(pid: number, plan: AccountPlan): Account {
   const { name, uid, home } = plan
   const path = (inside: string): string => `/proc/${pid}/root${resolve(home, inside)}`
   const prefix = [
-    'nsenter', `--target=${pid}`, '--mount', '--pid', '--uts', '--ipc', '--net',
-    '/usr/bin/setpriv', `--reuid=${uid}`, `--regid=${uid}`, '--init-groups',
-    '/usr/bin/env', '-i', '-C', home, `HOME=${home}`, `USER=${name}`, `LOGNAME=${name}`,
-    'SHELL=/bin/bash', 'LANG=C.UTF-8', `PATH=${systemPath}`,
+    'nsenter',
+    `--target=${pid}`,
+    '--mount',
+    '--pid',
+    '--uts',
+    '--ipc',
+    '--net',
+    '/usr/bin/setpriv',
+    `--reuid=${uid}`,
+    `--regid=${uid}`,
+    '--init-groups',
+    '/usr/bin/env',
+    '-i',
+    '-C',
+    home,
+    `HOME=${home}`,
+    `USER=${name}`,
+    `LOGNAME=${name}`,
+    'SHELL=/bin/bash',
+    'LANG=C.UTF-8',
+    `PATH=${systemPath}`,
   ]
   const attempt: Account['attempt'] = async (script, { cwd = '.', env = {}, input = '' } = {}) => {
     const preamble = 'umask 022; cd "$1" || exit; shift; (($# == 0)) || export "$@"; set --; '
-    return await run('nsenter', [
-      ...prefix.slice(1), 'timeout', '--signal=KILL', String(commandSecondsMax),
-      'bash', '-lc', preamble + script, 'bash', cwd,
-      ...Object.entries(env).map(([key, value]) => `${key}=${value}`),
-    ], { input })
+    return await run(
+      'nsenter',
+      [
+        ...prefix.slice(1),
+        'timeout',
+        '--signal=KILL',
+        String(commandSecondsMax),
+        'bash',
+        '-lc',
+        preamble + script,
+        'bash',
+        cwd,
+        ...Object.entries(env).map(([key, value]) => `${key}=${value}`),
+      ],
+      { input },
+    )
   }
   return {
-    ...plan, prefix, path, attempt,
+    ...plan,
+    prefix,
+    path,
+    attempt,
     async run(script, options) {
       const { code, out, err } = await attempt(script, options)
       if (code === 0) return out

@@ -9,10 +9,14 @@ import { writeArchive } from '../../cli/build/archive.ts'
 import { read } from '../docs/pages.ts'
 import { demandNamespaces, openStar } from '../e2e/namespaces.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { openTerminal, untypedSteps } from '../manual/terminal.ts'
-import type { Terminal } from '../manual/terminal.ts'
-import { followTheRest, loseAndRestore, setUp, upgradeAndProbe } from '../manual/walk.ts'
-import type { Member } from '../manual/walk.ts'
+import { openTerminal, untypedSteps, type Terminal } from '../manual/terminal.ts'
+import {
+  followTheRest,
+  loseAndRestore,
+  setUp,
+  upgradeAndProbe,
+  type Member,
+} from '../manual/walk.ts'
 import { readableTree } from '../readable-tree.ts'
 import { slurmMissing } from '../real/slurm-cluster.ts'
 import { allReleased, checkout, programOf } from '../released/versions.ts'
@@ -44,8 +48,14 @@ t.before(async (ctx) => {
     '/opt/node_modules': readableTree(ctx, realpathSync(join(release, 'node_modules'))),
   }
   const boot = async (name: string): Promise<Terminal> => {
-    const root = (await bootMachine(ctx,
-      { hostname: name, accounts: [], network: network.within(name), mounts })).account('root')
+    const root = (
+      await bootMachine(ctx, {
+        hostname: name,
+        accounts: [],
+        network: network.within(name),
+        mounts,
+      })
+    ).account('root')
     root.write('/usr/local/bin/systemctl', read('test/manual/systemctl'))
     copyFileSync(archive, root.path(basename(archive)))
     return openTerminal(name, (script) => root.attempt(script))
@@ -62,7 +72,9 @@ t.before(async (ctx) => {
 
 /** The release needs a writable parent for its data directory, and a chmod for its users. */
 async function installRelease(): Promise<void> {
-  await a.quietly('root', `set -e
+  await a.quietly(
+    'root',
+    `set -e
     cp -r /admin/release /opt/gridnode && chmod -R a+rX /opt/gridnode
     rm -rf /opt/gridnode/node_modules && ln -s /opt/node_modules /opt/gridnode/
     ln -s /opt/gridnode/cli/gridnode /usr/local/bin/
@@ -73,7 +85,8 @@ async function installRelease(): Promise<void> {
       --memory 2GiB --set api.socket_mode=0660 --set market.window=15s a.example
     chmod 750 /srv/gridnode && chown root /srv
     cp /opt/gridnode/docs/deploy/systemd/gridnode.service /etc/systemd/system/
-    systemctl start gridnode`)
+    systemctl start gridnode`,
+  )
 }
 
 t('the first steps end in a site that runs jobs under job accounts', async () => {
@@ -85,17 +98,22 @@ t('the first steps end in a site that runs jobs under job accounts', async () =>
 t('a backup restores a lost site, and its balance', () => loseAndRestore(b, member))
 
 t('a site of the last release is upgraded while its job runs', async () => {
-  const job = (await a.run('ada', 'gridnode submit --quiet --sites a.example -- '
-    + "sh -c 'echo began; until [ -e go ]; do sleep 0.2; done; echo ended'")).trim()
+  const job = (
+    await a.run(
+      'ada',
+      'gridnode submit --quiet --sites a.example -- ' +
+        "sh -c 'echo began; until [ -e go ]; do sleep 0.2; done; echo ended'",
+    )
+  ).trim()
   await eventually(() => a.quietly('root', 'grep -rl ^began /srv/gridnode/spool'))
   await a.follow('Upgrade')
   await a.quietly('root', 'for task in /srv/gridnode/spool/*/*/; do touch $task/go; done')
-  assert.match(await a.run('ada', `gridnode logs --follow ${job}`),
-    /^began\nended$/m)
+  assert.match(await a.run('ada', `gridnode logs --follow ${job}`), /^began\nended$/m)
 })
 
-t('keys, sockets, backups and files of other users are out of reach',
-  () => upgradeAndProbe(b, member))
+t('keys, sockets, backups and files of other users are out of reach', () =>
+  upgradeAndProbe(b, member),
+)
 
 t('all other commands and config examples work', async () => {
   await followTheRest(b)

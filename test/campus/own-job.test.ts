@@ -4,8 +4,7 @@
 // takes 70 s
 
 import { assert, eventually, suite } from '../harness.ts'
-import type { Campus, UserRunOptions } from './campus.ts'
-import { openCampus } from './campus.ts'
+import { openCampus, type Campus, type UserRunOptions } from './campus.ts'
 
 const t = suite('campus: a task and its own job')
 let campus: Campus
@@ -30,10 +29,14 @@ function project(name: string, host: Id, compat: UserRunOptions['compat'] = 'slu
 for (const host of ['slurm', 'sge', 'embedded'] as const) {
   t(`a script requeues itself twice and continues from its checkpoint: ${host}`, async () => {
     const work = project(`requeue-${host}`, host)
-    work.write('job.sh', '#!/bin/bash', '#SBATCH -t 5 -o out --requeue',
+    work.write(
+      'job.sh',
+      '#!/bin/bash',
+      '#SBATCH -t 5 -o out --requeue',
       'echo "run ${SLURM_RESTART_COUNT:-0}" | tee -a runs; touch "of-${SLURM_RESTART_COUNT:-0}"',
       'if [ "$(wc -l <runs)" -lt 3 ]; then scontrol requeue $SLURM_JOB_ID; sleep 600; fi',
-      'squeue -h -j $SLURM_JOB_ID -o "%T %l %L" >state; scontrol show job $SLURM_JOB_ID >shown')
+      'squeue -h -j $SLURM_JOB_ID -o "%T %l %L" >state; scontrol show job $SLURM_JOB_ID >shown',
+    )
     await work.run('sbatch -W job.sh')
     assert.equal([work.read('runs'), work.read('out')], ['run 0\nrun 1\nrun 2\n', 'run 2\n'])
     assert.equal(await work.run('ls of-*'), 'of-0\nof-1\nof-2\n')
@@ -44,8 +47,12 @@ for (const host of ['slurm', 'sge', 'embedded'] as const) {
 
 t('a requeue from outside keeps the checkpoint, and so does a cancel after it', async () => {
   const work = project('outside', 'slurm')
-  work.write('job.sh', '#!/bin/bash', '#SBATCH -t 10 -o out --open-mode=append',
-    'echo x >>checkpoint; echo "run ${SLURM_RESTART_COUNT:-0}"; sleep 600')
+  work.write(
+    'job.sh',
+    '#!/bin/bash',
+    '#SBATCH -t 10 -o out --open-mode=append',
+    'echo x >>checkpoint; echo "run ${SLURM_RESTART_COUNT:-0}"; sleep 600',
+  )
   const id = (await work.run('sbatch --parsable job.sh')).trim()
   const job = BigInt(id).toString(16).padStart(12, '0')
   const prints = (text: string) =>
@@ -61,11 +68,18 @@ t('a requeue from outside keeps the checkpoint, and so does a cancel after it', 
 
 t('each task of an array has its own checkpoint', async () => {
   const work = project('array', 'embedded')
-  work.write('job.sh', '#!/bin/bash', '#SBATCH -t 5 -a 0-3', 'n=$SLURM_ARRAY_TASK_ID; echo x >>$n',
-    '[ "$(wc -l <$n)" -gt $((n % 2)) ] || scontrol requeue ${SLURM_ARRAY_JOB_ID}_$n')
+  work.write(
+    'job.sh',
+    '#!/bin/bash',
+    '#SBATCH -t 5 -a 0-3',
+    'n=$SLURM_ARRAY_TASK_ID; echo x >>$n',
+    '[ "$(wc -l <$n)" -gt $((n % 2)) ] || scontrol requeue ${SLURM_ARRAY_JOB_ID}_$n',
+  )
   await work.run('sbatch -W job.sh')
-  assert.equal(await work.run('wc -l 0 1 2 3 | xargs; ls | grep -c gridnode- || :'),
-    '1 0 2 1 1 2 2 3 6 total\n0\n')
+  assert.equal(
+    await work.run('wc -l 0 1 2 3 | xargs; ls | grep -c gridnode- || :'),
+    '1 0 2 1 1 2 2 3 6 total\n0\n',
+  )
 })
 
 t('scripts of the other schedulers requeue themselves in their own way', async () => {
@@ -74,36 +88,52 @@ t('scripts of the other schedulers requeue themselves in their own way', async (
     ['posix', 'qsub -W block=true job.sh', '#PBS -j oe', 'qrerun $PBS_JOBID; sleep 600'],
     ['lsf', 'bsub -K <job.sh', '#BSUB -o out', 'brequeue $LSB_JOBID; sleep 600'],
   ] as const
-  await Promise.all(scripts.map(async ([flavour, submit, directive, requeue]) => {
-    const work = project(flavour, 'slurm', flavour)
-    work.write('job.sh', '#!/bin/sh', directive, 'echo "run $GRIDNODE_RESTART_COUNT" >>runs',
-      `[ "$(wc -l <runs)" -gt 1 ] || { ${requeue}; }`)
-    await work.run(submit)
-    assert.equal(work.read('runs'), 'run \nrun 1\n', flavour)
-  }))
+  await Promise.all(
+    scripts.map(async ([flavour, submit, directive, requeue]) => {
+      const work = project(flavour, 'slurm', flavour)
+      work.write(
+        'job.sh',
+        '#!/bin/sh',
+        directive,
+        'echo "run $GRIDNODE_RESTART_COUNT" >>runs',
+        `[ "$(wc -l <runs)" -gt 1 ] || { ${requeue}; }`,
+      )
+      await work.run(submit)
+      assert.equal(work.read('runs'), 'run \nrun 1\n', flavour)
+    }),
+  )
 })
 
 t('gridnode submit returns the files of all runs of a requeued script', async () => {
   const work = project('submit', 'sge')
   work.write('data/in', '1')
-  work.write('job.sh', '#!/bin/bash', '#SBATCH -t 5 -o log',
-    '[ -e first ] || { touch first; scontrol requeue $SLURM_JOB_ID; sleep 600; }; touch second')
+  work.write(
+    'job.sh',
+    '#!/bin/bash',
+    '#SBATCH -t 5 -o log',
+    '[ -e first ] || { touch first; scontrol requeue $SLURM_JOB_ID; sleep 600; }; touch second',
+  )
   await work.run('gridnode submit --sites sge.example --in data --fetch got job.sh')
   assert.equal(await work.run('ls got'), 'first\nlog\nsecond\n')
 })
 
 t('a task cannot submit jobs or touch other jobs, and can cancel itself', async () => {
   const work = project('refused', 'slurm')
-  work.write('job.sh', '#!/bin/bash -l', '#SBATCH -t 1 -o out --no-requeue',
+  work.write(
+    'job.sh',
+    '#!/bin/bash -l',
+    '#SBATCH -t 1 -o out --no-requeue',
     'sbatch --wrap true; scancel 1; scontrol requeue $SLURM_JOB_ID; scancel $SLURM_JOB_ID',
-    'sleep 600')
+    'sleep 600',
+  )
   const { out } = await work.attempt('sbatch -W --parsable job.sh')
   assert.match(work.read('out'), /^sbatch: error: a gridnode job cannot submit jobs.*singleton/m)
   assert.match(work.read('out'), /^scancel: error: job 1 is not this job/m)
   assert.match(work.read('out'), /^scontrol: error: this job was submitted as not rerunnable/m)
   assert.match(await work.run(`sacct -n -X -j ${out.trim()} -o state`), /CANCEL/)
   const plain = await work.attempt(
-    'gridnode submit --sites slurm.example --fetch got -- env sbatch --wrap true')
+    'gridnode submit --sites slurm.example --fetch got -- env sbatch --wrap true',
+  )
   assert.equal(plain.code, 1)
   assert.match(work.read('got/stderr'), /cannot submit jobs/)
 })

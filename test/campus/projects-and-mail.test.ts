@@ -3,8 +3,7 @@
 // takes 40 s
 
 import { assert, eventually, suite } from '../harness.ts'
-import { openCampus } from './campus.ts'
-import type { Campus } from './campus.ts'
+import { openCampus, type Campus } from './campus.ts'
 import type { CampusSite, User } from './site.ts'
 
 const t = suite('projects and mail')
@@ -13,14 +12,21 @@ let home: CampusSite
 let ada: User
 
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: {
-    slurm: {},
-    embedded: {
-      set: { 'notify.mail': '"/opt/mail"', 'notify.mail_domains': '["uni.example"]' },
-      prepare: (site) => site.user('root').write('/opt/mail',
-        '#!/bin/sh\nprintf "%s\\n" "$(echo "args: $*"; cat)" >>/tmp/mails\n'),
+  campus = await openCampus(ctx, {
+    sites: {
+      slurm: {},
+      embedded: {
+        set: { 'notify.mail': '"/opt/mail"', 'notify.mail_domains': '["uni.example"]' },
+        prepare: (site) =>
+          site
+            .user('root')
+            .write(
+              '/opt/mail',
+              '#!/bin/sh\nprintf "%s\\n" "$(echo "args: $*"; cat)" >>/tmp/mails\n',
+            ),
+      },
     },
-  } })
+  })
   home = campus.site('embedded')
   await home.user('gridnode').run('cat >>/srv/gridnode/gridnode.toml && gridnode reload', {
     input: '[project.TG-ABC123]\npeople = ["ada"]\ngets = "500 cr a month"\n',
@@ -33,8 +39,10 @@ const batch = () => ({ cwd: 'work', compat: 'slurm', host: campus.site('slurm') 
 
 async function mailWith(subject: RegExp): Promise<string> {
   const root = home.user('root')
-  const find = () => (root.exists('/tmp/mails') ? root.read('/tmp/mails') : '')
-    .split(/^(?=args: )/m).find((mail) => subject.test(mail))
+  const find = () =>
+    (root.exists('/tmp/mails') ? root.read('/tmp/mails') : '')
+      .split(/^(?=args: )/m)
+      .find((mail) => subject.test(mail))
   await eventually(() => find() !== undefined, { what: `a mail matches ${subject}` })
   return find()!
 }
@@ -45,9 +53,13 @@ t('every spelling of a project pays from it, and is only for its members', async
     ada.run('gridnode submit -w --place remote -t 1m --project Tg-Abc123 work/job.sh'),
   ])
   const admin = home.user('gridnode')
-  const report = JSON.parse(await admin.run('gridnode report --by project --json')) as
-    { rows: { of: string[]; tasks: number }[] }
-  assert.equal(report.rows.map(({ of, tasks }) => [of, tasks]), [[['TG-ABC123'], 2]])
+  const report = JSON.parse(await admin.run('gridnode report --by project --json')) as {
+    rows: { of: string[]; tasks: number }[]
+  }
+  assert.equal(
+    report.rows.map(({ of, tasks }) => [of, tasks]),
+    [[['TG-ABC123'], 2]],
+  )
   assert.match(await admin.run('gridnode project tg-abc123'), /^ada /m)
   assert.match(await ada.run('gridnode status --project TG-ABC123'), /job\.sh[^]*job\.sh/)
   const refused = await home.user('bob').attempt('gridnode submit --project tg-Abc123 -- true')
@@ -56,8 +68,11 @@ t('every spelling of a project pays from it, and is only for its members', async
 })
 
 t('a mistyped project and an address that gets no mail are named at submission', async () => {
-  const { code, err } = await ada.attempt('sbatch -H -J held -A tg-abc132 --mail-type=END ' +
-    '--mail-user=ada@uni.example,ada@cs.uni.example job.sh', batch())
+  const { code, err } = await ada.attempt(
+    'sbatch -H -J held -A tg-abc132 --mail-type=END ' +
+      '--mail-user=ada@uni.example,ada@cs.uni.example job.sh',
+    batch(),
+  )
   assert.equal(code, 0)
   assert.match(err, /tg-abc132 is not a project of this site.*did you mean TG-ABC123\?/)
   assert.match(err, /no mail is sent to ada@cs\.uni\.example: .* only to addresses in uni\.example/)
@@ -67,21 +82,30 @@ t('a mistyped project and an address that gets no mail are named at submission',
 })
 
 t('a job whose dependency has failed is reported to both addresses', async () => {
-  await ada.run('first=$(sbatch --parsable -t 1 --wrap false) && sbatch -J second ' +
-    '-d afterok:$first --mail-type=FAIL,INVALID_DEPEND --mail-user=a@uni.example,b@uni.example ' +
-    'job.sh', { cwd: 'work', compat: 'slurm', host: home })
+  await ada.run(
+    'first=$(sbatch --parsable -t 1 --wrap false) && sbatch -J second ' +
+      '-d afterok:$first --mail-type=FAIL,INVALID_DEPEND --mail-user=a@uni.example,b@uni.example ' +
+      'job.sh',
+    { cwd: 'work', compat: 'slurm', host: home },
+  )
   const mail = await mailWith(/Subject: .* second \w+: it has failed/)
   assert.match(mail, /^args: -i a@uni\.example b@uni\.example\n/)
 })
 
 t('time limits are reported, and a task killed for its memory has that reason', async () => {
   ada.write('slow.sh', '#!/bin/sh\n#SBATCH --mail-type=TIME_LIMIT,TIME_LIMIT_50\nsleep 3000\n')
-  ada.write('large.sh', '#!/bin/sh\nexec python3 -c "x = b\'a\' * 2**28; ' +
-    'import time; time.sleep(3000)"\n')
-  await ada.run('gridnode submit --place home -t 15s slow.sh && ' +
-    'gridnode submit --place home --memory 64MiB --notify fail large.sh')
-  assert.match(await mailWith(/Subject: .* large\.sh /),
-    /\nTask 0 failed: .*more memory.* Request more memory\.\n/)
+  ada.write(
+    'large.sh',
+    "#!/bin/sh\nexec python3 -c \"x = b'a' * 2**28; " + 'import time; time.sleep(3000)"\n',
+  )
+  await ada.run(
+    'gridnode submit --place home -t 15s slow.sh && ' +
+      'gridnode submit --place home --memory 64MiB --notify fail large.sh',
+  )
+  assert.match(
+    await mailWith(/Subject: .* large\.sh /),
+    /\nTask 0 failed: .*more memory.* Request more memory\.\n/,
+  )
   await mailWith(/slow\.sh \w+: a task reached 50% of its time limit/)
   await mailWith(/slow\.sh \w+: a task reached its time limit/)
 })

@@ -16,11 +16,14 @@ t('one running task costs at most half a call a second', async (ctx) => {
   await root.run('sdiag --reset')
   const sinceMs = clock.monotonicMs()
   // A slow machine only lowers the rate, and a daemon that polls too often never gets there.
-  const calls = await eventually(async () => {
-    const seconds = (clock.monotonicMs() - sinceMs) / 1_000
-    if (seconds < 30) return undefined
-    const [, count] = /^\s+gridnode +\( *\d+\) count:(\d+)/m.exec(await root.run('sdiag')) ?? []
-    return Number(count) <= seconds / 2 ? Number(count) : undefined
-  }, { what: 'the daemon has made at most half a call a second' })
+  const calls = await eventually(
+    async () => {
+      const seconds = (clock.monotonicMs() - sinceMs) / 1_000
+      if (seconds < 30) return undefined
+      const [, count] = /^\s+gridnode +\( *\d+\) count:(\d+)/m.exec(await root.run('sdiag')) ?? []
+      return Number(count) <= seconds / 2 ? Number(count) : undefined
+    },
+    { what: 'the daemon has made at most half a call a second' },
+  )
   assert.ok(calls > 0)
 })

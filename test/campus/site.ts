@@ -3,22 +3,18 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import type { Client } from '../../cli/base/client.ts'
-import { openClient } from '../../cli/base/client.ts'
+import { openClient, type Client } from '../../cli/base/client.ts'
 import type { SchedulerKind } from '../../node/config/scheduler.ts'
 import type { Ran } from '../e2e/command.ts'
-import type { Context } from '../harness.ts'
-import { eventually, exitOf } from '../harness.ts'
+import { eventually, exitOf, type Context } from '../harness.ts'
 import type { GridEngineOptions } from '../real/grid-engine-cluster.ts'
 import type { SlurmClusterOptions } from '../real/slurm-cluster.ts'
-import { bootMachine } from './machine.ts'
-import type { Account, MachinePlan, RunOptions } from './machine.ts'
-import { checkoutMount, installModules, limitToRhel8 } from './software.ts'
-import type { ModuleSystem } from './software.ts'
+import { bootMachine, type Account, type MachinePlan, type RunOptions } from './machine.ts'
+import { checkoutMount, installModules, limitToRhel8, type ModuleSystem } from './software.ts'
 import type { SchedulerPlan } from './start-scheduler.ts'
 
 export type SiteId = 'slurm' | 'sge' | 'embedded'
-export type Flavour = typeof flavours[number]
+export type Flavour = (typeof flavours)[number]
 
 export interface SiteOptions {
   /** Config keys with TOML values, such as `{ 'tariff.core_hour': '"2 cr"' }`. */
@@ -88,17 +84,33 @@ const cluster = { 'scheduler.bubblewrap': 'true', 'staging.jobs': `"${jobsDirect
 
 const layouts: Readonly<Record<SiteId, Layout>> = {
   slurm: {
-    scheduler: 'slurm', firstUid: 2_000, homes: '/home', scratch: '/scratch',
-    software: '/apps', modules: 'lmod', rhel8: true, set: cluster,
+    scheduler: 'slurm',
+    firstUid: 2_000,
+    homes: '/home',
+    scratch: '/scratch',
+    software: '/apps',
+    modules: 'lmod',
+    rhel8: true,
+    set: cluster,
   },
   sge: {
-    scheduler: 'grid-engine', firstUid: 3_000, homes: '/users', scratch: '/lustre/scratch',
-    software: '/sw', modules: 'environment-modules', rhel8: false,
+    scheduler: 'grid-engine',
+    firstUid: 3_000,
+    homes: '/users',
+    scratch: '/lustre/scratch',
+    software: '/sw',
+    modules: 'environment-modules',
+    rhel8: false,
     set: { ...cluster, 'scheduler.parallel_environment': '"smp"' },
   },
   embedded: {
-    scheduler: 'embedded', firstUid: 4_000, homes: '/home', scratch: '/data/scratch',
-    software: '/opt/software', modules: 'lmod', rhel8: false,
+    scheduler: 'embedded',
+    firstUid: 4_000,
+    homes: '/home',
+    scratch: '/data/scratch',
+    software: '/opt/software',
+    modules: 'lmod',
+    rhel8: false,
     set: { 'scheduler.cores': '8', 'scheduler.memory': '"16GiB"' },
   },
 }
@@ -125,7 +137,9 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
   const layout = layouts[id]
   const mode = plan.accounts ?? (id === 'embedded' ? undefined : 'sudo')
   const accounts = ['gridnode', ...users].map((name, index) => ({
-    name, uid: layout.firstUid + index, home: `${layout.homes}/${name}`,
+    name,
+    uid: layout.firstUid + index,
+    home: `${layout.homes}/${name}`,
     groups: users.includes(name) ? ['gridnode'] : [],
   }))
   const machine = await bootMachine(ctx, { hostname: `${id}-head`, accounts, network, mounts })
@@ -147,11 +161,13 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
   const settings = Object.entries({ ...everySite, ...layout.set, ...plan.set })
   const printed = await service.run('mapfile -t args; gridnode init "${args[@]}"', {
     input: [
-      `--scheduler=${layout.scheduler}`, `--listen=${plan.listen}`,
+      `--scheduler=${layout.scheduler}`,
+      `--listen=${plan.listen}`,
       ...(plan.found === undefined ? [] : [`--found=${plan.found}`]),
       ...(hasJobAccounts ? [`--job-accounts=${jobAccounts.join()}`] : []),
       ...(mode === 'shared' ? ['--set=accounts.shared=true'] : []),
-      ...settings.map(([key, value]) => `--set=${key}=${value}`), site.name,
+      ...settings.map(([key, value]) => `--set=${key}=${value}`),
+      site.name,
     ].join('\n'),
   })
   if (hasJobAccounts) {
@@ -167,15 +183,23 @@ ${/run as root:\n([^]*)\nnext:/.exec(printed)![1]}
 /** The options of setpriv that stand for the unit and the drop-in of each set-up. */
 function unitLimits(mode: SiteOptions['accounts'], gid: number): string[] {
   if (mode === 'sudo') return []
-  return ['--no-new-privs', ...(mode !== 'root' ? [] : [
-    `--regid=${gid}`, '--keep-groups',
-    '--bounding-set=-all,+setuid,+setgid,+chown,+dac_override,+fowner,+kill',
-  ])]
+  return [
+    '--no-new-privs',
+    ...(mode !== 'root'
+      ? []
+      : [
+          `--regid=${gid}`,
+          '--keep-groups',
+          '--bounding-set=-all,+setuid,+setgid,+chown,+dac_override,+fowner,+kill',
+        ]),
+  ]
 }
 
 async function installSystem(root: Account, layout: Layout): Promise<void> {
-  root.write('/etc/profile.d/site.sh',
-    `export SCRATCH=${layout.scratch}/$USER GRIDNODE_DIR=${dataDirectory}\n`)
+  root.write(
+    '/etc/profile.d/site.sh',
+    `export SCRATCH=${layout.scratch}/$USER GRIDNODE_DIR=${dataDirectory}\n`,
+  )
   root.write('/etc/zsh/zprofile', "emulate sh -c '. /etc/profile'\n")
   const absent = [
     ...(layout.scheduler === 'slurm' ? [] : ['slurm-client']),
@@ -192,12 +216,20 @@ async function installSystem(root: Account, layout: Layout): Promise<void> {
 
 async function startScheduler(root: Account, { id, slurm, gridEngine }: SitePlan): Promise<void> {
   if (id === 'embedded') return
-  const nodes = [{ name: 'n1', cpus: 4 }, { name: 'n2', cpus: 4 }]
-  const plan: SchedulerPlan = id === 'slurm' ? { kind: 'slurm', options: { nodes, ...slurm } }
-    : { kind: 'grid-engine', options: { slots: 8, ...gridEngine } }
+  const nodes = [
+    { name: 'n1', cpus: 4 },
+    { name: 'n2', cpus: 4 },
+  ]
+  const plan: SchedulerPlan =
+    id === 'slurm'
+      ? { kind: 'slurm', options: { nodes, ...slurm } }
+      : { kind: 'grid-engine', options: { slots: 8, ...gridEngine } }
   // Without the login profile: the daemons must not pass it on to jobs.
-  await root.run(`cd ${checkoutMount} && env -i PATH="$PATH" node_modules/.bin/node ` +
-    'test/campus/start-scheduler.ts "$PLAN"', { env: { PLAN: JSON.stringify(plan) } })
+  await root.run(
+    `cd ${checkoutMount} && env -i PATH="$PATH" node_modules/.bin/node ` +
+      'test/campus/start-scheduler.ts "$PLAN"',
+    { env: { PLAN: JSON.stringify(plan) } },
+  )
 }
 
 function userOf(account: Account, layout: Layout): User {
@@ -206,11 +238,13 @@ function userOf(account: Account, layout: Layout): User {
     const bin = `~/.local/compat/${compat}`
     const sites = host ? `--sites=${host.name} ` : ''
     // The lock serializes the first commands of a user.
-    return `mkdir -p ${bin} && flock ${bin} sh -c 'test -e "$0.ready" || ` +
+    return (
+      `mkdir -p ${bin} && flock ${bin} sh -c 'test -e "$0.ready" || ` +
       `{ gridnode compat --flavour ${compat} "$0" >/dev/null && : >"$0.ready"; }' ${bin} || exit
       PATH=${bin}:$PATH
       ${host ? `export GRIDNODE_BATCH_OPTIONS="${sites}$GRIDNODE_BATCH_OPTIONS"` : ''}
       ${script}`
+    )
   }
   return {
     ...account,
@@ -224,18 +258,28 @@ type Daemon = Pick<CampusSite, 'client' | 'log' | 'start' | 'stop' | 'restart'>
 
 /** Runs the daemon as its systemd unit does: no login profile, and umask 077. */
 function daemonOf(
-  ctx: Context, service: Account, { id, limits }: { id: SiteId, limits: readonly string[] },
+  ctx: Context,
+  service: Account,
+  { id, limits }: { id: SiteId; limits: readonly string[] },
 ): Daemon {
   const client = openClient(service.path(dataDirectory))
   let log = ''
-  let current: { readonly pid: number, readonly ended: Promise<unknown> } | undefined
+  let current: { readonly pid: number; readonly ended: Promise<unknown> } | undefined
   // The daemon ends with its machine.
   ctx.after(() => (current = undefined))
   const start = async (): Promise<void> => {
-    const child = spawn('nsenter', [
-      ...service.prefix.slice(1), 'setpriv', ...limits, 'sh', '-c',
-      `umask 077; cd /; echo $$; exec gridnode start --dir ${dataDirectory} >&2`,
-    ], { stdio: ['ignore', 'pipe', 'pipe'], detached: true })
+    const child = spawn(
+      'nsenter',
+      [
+        ...service.prefix.slice(1),
+        'setpriv',
+        ...limits,
+        'sh',
+        '-c',
+        `umask 077; cd /; echo $$; exec gridnode start --dir ${dataDirectory} >&2`,
+      ],
+      { stdio: ['ignore', 'pipe', 'pipe'], detached: true },
+    )
     child.stderr.setEncoding('utf8').on('data', (text: string) => (log += text))
     const ended = once(child, 'exit')
     const [printed] = await Promise.race([once(child.stdout, 'data'), ended])
@@ -245,8 +289,10 @@ function daemonOf(
       if (current !== daemon) return
       throw new Error(`the daemon of ${id} exited unexpectedly: ${log.slice(-3_000)}`)
     })
-    await eventually(() => client.get('/v1/info'),
-      { what: `the daemon of ${id} responds`, unless: exitOf(child) })
+    await eventually(() => client.get('/v1/info'), {
+      what: `the daemon of ${id} responds`,
+      unless: exitOf(child),
+    })
   }
   const stop: Daemon['stop'] = async (signal = 'TERM') => {
     if (!current) return
@@ -256,7 +302,9 @@ function daemonOf(
     await ended
   }
   return {
-    client, start, stop,
+    client,
+    start,
+    stop,
     log: () => log,
     async restart() {
       await stop()

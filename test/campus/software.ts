@@ -31,28 +31,39 @@ const modules: Readonly<Record<string, Readonly<Record<string, string>>>> = {
 
 /** @param prefix the site's software directory, such as /apps */
 export async function installModules(
-  root: Account, system: ModuleSystem, prefix: string,
+  root: Account,
+  system: ModuleSystem,
+  prefix: string,
 ): Promise<void> {
   if (system === 'none') return
   for (const [name, programs] of Object.entries(modules)) {
     for (const [program, script] of Object.entries(programs)) {
       root.write(`${prefix}/${name}/bin/${program}`, script)
     }
-    root.write(`${prefix}/modulefiles/${name}`, [
-      '#%Module1.0', `prepend-path PATH ${prefix}/${name}/bin`,
-      `setenv ${name.split('/')[0]!.toUpperCase()}_ROOT ${prefix}/${name}`, '',
-    ].join('\n'))
+    root.write(
+      `${prefix}/modulefiles/${name}`,
+      [
+        '#%Module1.0',
+        `prepend-path PATH ${prefix}/${name}/bin`,
+        `setenv ${name.split('/')[0]!.toUpperCase()}_ROOT ${prefix}/${name}`,
+        '',
+      ].join('\n'),
+    )
   }
-  await root.run(system === 'lmod' ? `set -e
+  await root.run(
+    system === 'lmod'
+      ? `set -e
     cp -a ${packagesMount}/lmod/usr/share/lmod ${prefix}/
     rm ${prefix}/lmod/lmod/lib
     cp -a ${packagesMount}/lmod/usr/lib/lmod/*/lib ${prefix}/lmod/lmod/
     cp -a ${packagesMount}/lmod/etc/. /etc/
     grep -rlI /usr/share/lmod ${prefix}/lmod /etc/profile.d/lmod.sh |
       xargs sed -i 's|/usr/share/lmod|${prefix}/lmod|g'
-    echo ${prefix}/modulefiles >/etc/lmod/modulespath` : `set -e
+    echo ${prefix}/modulefiles >/etc/lmod/modulespath`
+      : `set -e
     cp -a ${packagesMount}/environment-modules/{etc,usr} /
-    echo ${prefix}/modulefiles >/etc/environment-modules/modulespath`)
+    echo ${prefix}/modulefiles >/etc/environment-modules/modulespath`,
+  )
 }
 
 /** Replaces the programs in /usr/bin, so that no PATH and no absolute path bypasses the limits. */

@@ -2,14 +2,12 @@
 // daemons end with the site. The argument is a SchedulerPlan as JSON.
 
 import { appendFileSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { startGridEngine } from '../real/grid-engine-cluster.ts'
-import type { GridEngineOptions } from '../real/grid-engine-cluster.ts'
-import { startSlurmCluster } from '../real/slurm-cluster.ts'
-import type { SlurmClusterOptions } from '../real/slurm-cluster.ts'
+import { startGridEngine, type GridEngineOptions } from '../real/grid-engine-cluster.ts'
+import { startSlurmCluster, type SlurmClusterOptions } from '../real/slurm-cluster.ts'
 
 export type SchedulerPlan =
-  | { readonly kind: 'slurm', readonly options: SlurmClusterOptions }
-  | { readonly kind: 'grid-engine', readonly options: GridEngineOptions }
+  | { readonly kind: 'slurm'; readonly options: SlurmClusterOptions }
+  | { readonly kind: 'grid-engine'; readonly options: GridEngineOptions }
 
 const directory = '/var/spool/scheduler'
 
@@ -43,7 +41,11 @@ mkdirSync(directory)
 if (plan.kind === 'slurm') await startSlurm(plan.options)
 else {
   const { env } = await startGridEngine(directory, plan.options)
-  writeFileSync('/etc/profile.d/sge.sh', Object.entries(env)
-    .filter(([name]) => name.startsWith('SGE_'))
-    .map(([name, value]) => `export ${name}=${value}\n`).join(''))
+  writeFileSync(
+    '/etc/profile.d/sge.sh',
+    Object.entries(env)
+      .filter(([name]) => name.startsWith('SGE_'))
+      .map(([name, value]) => `export ${name}=${value}\n`)
+      .join(''),
+  )
 }

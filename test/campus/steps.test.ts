@@ -4,8 +4,7 @@
 // whole check only
 
 import { assert, suite } from '../harness.ts'
-import { openCampus } from './campus.ts'
-import type { Campus } from './campus.ts'
+import { openCampus, type Campus } from './campus.ts'
 
 const t = suite('steps at a foreign site')
 let campus: Campus
@@ -15,12 +14,14 @@ t.before(async (ctx) => {
 
 /** Runs a script at the Slurm site, and returns a reader of its files' sorted lines. */
 async function runJob(
-  name: string, files: Readonly<Record<string, string>>, compat: 'slurm' | 'posix' = 'slurm',
+  name: string,
+  files: Readonly<Record<string, string>>,
+  compat: 'slurm' | 'posix' = 'slurm',
 ): Promise<(file: string) => string[]> {
   const ada = campus.site('embedded').user('ada')
   for (const [path, text] of Object.entries(files)) ada.write(`${name}/${path}`, text)
-  const command = compat === 'slurm' ? 'sbatch -W -o log job.sh'
-    : 'qsub -W block=true -j oe -o log job.sh'
+  const command =
+    compat === 'slurm' ? 'sbatch -W -o log job.sh' : 'qsub -W block=true -j oe -o log job.sh'
   const host = campus.site('slurm')
   const { code, err } = await ada.attempt(command, { cwd: name, compat, host })
   const read = (file: string): string[] => ada.read(`${name}/${file}`).trim().split('\n').toSorted()
@@ -32,8 +33,10 @@ const asRank = 'echo "$(hostname) $PWD $(cat input)"'
 
 t("[VAR-5] srun: the job's directory, files and id, however it is called", async () => {
   const read = await runJob('srun', {
-    'input': 'data\n', 'sub/input': 'below\n', 'tool.sh': `#!/bin/sh\n${asRank}\n`,
-    'programs': '# ranks\n0 cat input\n1 cat sub/input\n',
+    input: 'data\n',
+    'sub/input': 'below\n',
+    'tool.sh': `#!/bin/sh\n${asRank}\n`,
+    programs: '# ranks\n0 cat input\n1 cat sub/input\n',
     'job.sh': `#!/bin/bash -e
 #SBATCH -t 2 -N 2 -n 2 --array=7
 srun tool.sh >plain
@@ -49,13 +52,20 @@ srun -N1 -n1 sh -c 'exit 9' 2>/dev/null || echo $? >code
   })
   assert.equal(read('plain'), ['n1 /home/ada/srun data', 'n2 /home/ada/srun data'])
   assert.match(read('chdir')[0]!, /^n[12] \/home\/ada\/srun\/sub below$/)
-  assert.equal(['bare', 'rank0', 'rank1', 'multi', 'nested', 'code', 'log'].map(read),
-    [['0: data'], ['data'], ['data'], ['below', 'data'], ['data'], ['9'], ['']])
+  assert.equal(['bare', 'rank0', 'rank1', 'multi', 'nested', 'code', 'log'].map(read), [
+    ['0: data'],
+    ['data'],
+    ['data'],
+    ['below', 'data'],
+    ['data'],
+    ['9'],
+    [''],
+  ])
 })
 
 t('[VAR-5] [VAR-6] mpirun on two nodes; ranks of a node share a user namespace', async () => {
   const read = await runJob('mpi', {
-    'input': 'data\n',
+    input: 'data\n',
     'job.sh': `#!/bin/bash -e
 #SBATCH -t 2 -N 2 --ntasks-per-node=2
 mpirun sh -c '${asRank}' >ranks
@@ -64,21 +74,28 @@ srun sh -c 'echo $(hostname) $(readlink /proc/self/ns/user); : >up$SLURM_PROCID
 false && apptainer exec image.sif true || true
 `,
   })
-  assert.equal(read('ranks'), ['n1', 'n1', 'n2', 'n2'].map((node) => `${node} /home/ada/mpi data`))
+  assert.equal(
+    read('ranks'),
+    ['n1', 'n1', 'n2', 'n2'].map((node) => `${node} /home/ada/mpi data`),
+  )
   assert.equal(read('namespaces'), ['2'])
   assert.match(read('log').join('\n'), /^gridnode: setuid programs .* if apptainer needs them/)
 })
 
 t("[VAR-5] a PBS script's mpirun and srun use the allocation", async () => {
-  const read = await runJob('pbs', {
-    'input': 'data\n',
-    'job.sh': `#!/bin/bash -e
+  const read = await runJob(
+    'pbs',
+    {
+      input: 'data\n',
+      'job.sh': `#!/bin/bash -e
 #PBS -l select=2:ncpus=1:mem=256mb -l walltime=00:02:00
 cd "$PBS_O_WORKDIR"
 mpirun sh -c '${asRank}' >mpirun
 srun sh -c '${asRank}' >srun
 `,
-  }, 'posix')
+    },
+    'posix',
+  )
   const both = ['n1 /home/ada/pbs data', 'n2 /home/ada/pbs data']
   assert.equal([read('mpirun'), read('srun')], [both, both])
 })
@@ -86,12 +103,15 @@ srun sh -c '${asRank}' >srun
 t('an unmodified snakemake --slurm finishes', async () => {
   const ada = campus.site('embedded').user('ada')
   ada.write('flow/input', 'data\n')
-  ada.write('flow/Snakefile', `rule copy:
+  ada.write(
+    'flow/Snakefile',
+    `rule copy:
     input: "input"
     output: "result"
     resources: mem_mb=512, runtime=2
     shell: "cat {input} >{output}; hostname >>{output}"
-`)
+`,
+  )
   const options = { cwd: 'flow', compat: 'slurm', host: campus.site('slurm') } as const
   await ada.run('snakemake --slurm --jobs 1 --latency-wait 60', options)
   assert.match(ada.read('flow/result'), /^data\nn[12]\n$/)

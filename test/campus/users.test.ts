@@ -15,8 +15,12 @@ let ada: User, bob: User, admin: User, root: User
 t.before(async (ctx) => {
   const campus = await openCampus(ctx, { sites: { embedded: { set: { 'people.own_work': '1' } } } })
   site = campus.site('embedded')
-  ;[ada, bob, admin, root] =
-    [site.user('ada'), site.user('bob'), site.user('gridnode'), site.user('root')]
+  ;[ada, bob, admin, root] = [
+    site.user('ada'),
+    site.user('bob'),
+    site.user('gridnode'),
+    site.user('root'),
+  ]
   await root.run(`set -e
     printf '%s\\n' physics:x:45001:ada 'physics students:x:45002:bob' \\
       'lab staff@uni.example:x:45003:bob,cy@uni.example' >>/etc/group
@@ -27,7 +31,8 @@ t.before(async (ctx) => {
       install -d -o $uid /home/$uid
     done`)
   await admin.run('cat >>/srv/gridnode/gridnode.toml && gridnode reload', {
-    input: '[project.physics]\npeople = ["%physics"]\n' +
+    input:
+      '[project.physics]\npeople = ["%physics"]\n' +
       '[project.lab]\npeople = ["%lab staff@uni.example"]\ngets = "50 cr a month"\n',
   })
 })
@@ -67,19 +72,25 @@ t('whole group names decide who may submit to a project or get a quote for it', 
 })
 
 t('a login with a domain gets its short name unless that is ambiguous', async () => {
-  const as = (uid: number, command: string) => root.attempt(`cd /home/${uid} && HOME=$PWD ` +
-    `setpriv --reuid ${uid} --regid gridnode --clear-groups ${command}`)
+  const as = (uid: number, command: string) =>
+    root.attempt(
+      `cd /home/${uid} && HOME=$PWD ` +
+        `setpriv --reuid ${uid} --regid gridnode --clear-groups ${command}`,
+    )
   assert.match((await as(45_101, 'gridnode account')).out, /^cy at embedded[^]*\nlab /)
   assert.match((await as(45_102, 'gridnode account')).err, 'set GRIDNODE_USER=cy.other.example')
-  assert.match((await as(45_102, 'env GRIDNODE_USER=cy.other.example gridnode account')).out,
-    /^cy\.other\.example at /)
+  assert.match(
+    (await as(45_102, 'env GRIDNODE_USER=cy.other.example gridnode account')).out,
+    /^cy\.other\.example at /,
+  )
   assert.match((await as(45_103, 'gridnode account')).err, 'ada belongs to another account')
 })
 
 t('[NAME-8] jobs of a user who has left are held, cancelled and erased', async () => {
   await bob.run('gridnode submit -w --project lab -t 1m -- sh -c "sleep 1; echo bob-output"')
-  const job = idOf(await bob.run(
-    'gridnode submit --project lab -t 10m --array 1-12%1 -- sleep 600'))
+  const job = idOf(
+    await bob.run('gridnode submit --project lab -t 10m --array 1-12%1 -- sleep 600'),
+  )
   await eventually(async () => (await detailOf(job)).tasks.running === 1)
   await root.run('sed -i s/:bob,cy@/:cy@/ /etc/group')
   await bob.run('head -c 1M /dev/zero >/srv/gridnode/people/large')
@@ -89,12 +100,17 @@ t('[NAME-8] jobs of a user who has left are held, cancelled and erased', async (
   for (const command of ['submit --project lab -- true', `release ${job}`]) {
     assert.match((await bob.attempt(`gridnode ${command}`)).err, 'bob does not belong to lab')
   }
-  assert.match(await admin.run('gridnode people forget bob'),
-    new RegExp(`${job} .* lab\n.*gridnode cancel --operator --user bob`))
+  assert.match(
+    await admin.run('gridnode people forget bob'),
+    new RegExp(`${job} .* lab\n.*gridnode cancel --operator --user bob`),
+  )
   assert.match((await admin.attempt('gridnode people erase bob')).err, `job ${job} is still open`)
   assert.match(await admin.run('gridnode people forget --cancel bob'), 'cancelled 1 open job')
-  await eventually(async () => (await detailOf(job)).contracts.every(({ state }) =>
-    state === 'settled') && (await detailOf(job)).state === 'cancelled')
+  await eventually(
+    async () =>
+      (await detailOf(job)).contracts.every(({ state }) => state === 'settled') &&
+      (await detailOf(job)).state === 'cancelled',
+  )
   const report = () => admin.run('gridnode report --by user,project,job --json')
   const totalOf = (text: string) => (JSON.parse(text) as { total: { amount: string } }).total
   const before = await report()
@@ -103,13 +119,16 @@ t('[NAME-8] jobs of a user who has left are held, cancelled and erased', async (
   assert.match(await admin.run('gridnode people erase bob'), /erased-[0-9a-f]{8}/)
   const after = await report()
   assert.equal(totalOf(after), totalOf(before))
-  const shown = after + await admin.run('gridnode status -A; gridnode people; gridnode project lab')
+  const shown =
+    after + (await admin.run('gridnode status -A; gridnode people; gridnode project lab'))
   assert.ok(!/bob|list\.sh/.test(shown), shown)
   // The spool keeps files for some minutes, so the test makes them older.
   const holders = (text: string) => root.run(`grep -rlx '${text}' /srv/gridnode || true`)
-  assert.ok(await holders('bob-output') !== '')
-  await admin.run('cd /srv/gridnode && find chunks erasure-pending -exec touch -d -1hour {} + && ' +
-    'gridnode reload')
+  assert.ok((await holders('bob-output')) !== '')
+  await admin.run(
+    'cd /srv/gridnode && find chunks erasure-pending -exec touch -d -1hour {} + && ' +
+      'gridnode reload',
+  )
   await eventually(() => !root.exists('/srv/gridnode/erasure-pending'))
   assert.equal(await holders('bob-output'), '')
 })

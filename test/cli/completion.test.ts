@@ -3,10 +3,9 @@
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { commandTable } from '../../cli/command-table.ts'
 import { commandSyntax } from '../../cli/command-syntax.ts'
-import type { Context } from '../harness.ts'
-import { assert, suite } from '../harness.ts'
+import { commandTable } from '../../cli/command-table.ts'
+import { assert, suite, type Context } from '../harness.ts'
 import { fixtureNode, run } from './fixture-node.ts'
 
 const t = suite('completion')
@@ -24,11 +23,16 @@ async function scriptFor(ctx: Context, shell: string): Promise<string> {
 function shell(ctx: Context, name: string, args: readonly string[]): string {
   const programs = ctx.tmp()
   const jobs = '3f2a91c0b7d4\\tcount: $(x), done\\n41bb02c9d1aa\\tsweep, active\\n'
-  writeFileSync(join(programs, 'gridnode'), `#!/bin/sh
+  writeFileSync(
+    join(programs, 'gridnode'),
+    `#!/bin/sh
 [ "$*" = complete ] && printf '${jobs}'
-`, { mode: 0o755 })
+`,
+    { mode: 0o755 },
+  )
   const ran = spawnSync(name, args, {
-    encoding: 'utf8', timeout: 300_000,
+    encoding: 'utf8',
+    timeout: 300_000,
     env: { PATH: `${programs}:${process.env['PATH']}`, HOME: ctx.tmp() },
   })
   const { code } = (ran.error ?? {}) as NodeJS.ErrnoException
@@ -41,16 +45,35 @@ t('bash completes commands, options and first words, and leaves the rest to file
   const script = await scriptFor(ctx, 'bash')
   const lines = [
     'try() { COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _gridnode; echo "${COMPREPLY[*]}"; }',
-    'try gridnode sub', 'try gridnode submit --cor', 'try gridnode completion ""',
-    'try gridnode help exp', 'try gridnode submit --in sub', 'try gridnode submit job',
-    'try gridnode why 3', 'try gridnode cancel 3f2a91c0b7d4 ""',
-    'try gridnode billing inv', 'try gridnode billing invoice --per', 'try gridnode kill 3',
-    'try gridnode billing ledger ent', 'try gridnode submit --max-p',
+    'try gridnode sub',
+    'try gridnode submit --cor',
+    'try gridnode completion ""',
+    'try gridnode help exp',
+    'try gridnode submit --in sub',
+    'try gridnode submit job',
+    'try gridnode why 3',
+    'try gridnode cancel 3f2a91c0b7d4 ""',
+    'try gridnode billing inv',
+    'try gridnode billing invoice --per',
+    'try gridnode kill 3',
+    'try gridnode billing ledger ent',
+    'try gridnode submit --max-p',
   ]
   assert.equal(shell(ctx, 'bash', ['-c', `. "$0"\n${lines.join('\n')}`, script]).split('\n'), [
-    'submit', '--cores', 'bash zsh fish', 'explain expressions', '', '',
-    '3f2a91c0b7d4', '3f2a91c0b7d4 41bb02c9d1aa',
-    'invoice', '--period', '3f2a91c0b7d4', 'entries', '--max-price', '',
+    'submit',
+    '--cores',
+    'bash zsh fish',
+    'explain expressions',
+    '',
+    '',
+    '3f2a91c0b7d4',
+    '3f2a91c0b7d4 41bb02c9d1aa',
+    'invoice',
+    '--period',
+    '3f2a91c0b7d4',
+    'entries',
+    '--max-price',
+    '',
   ])
 })
 
@@ -70,7 +93,9 @@ t('zsh completes them at a terminal', async (ctx) => {
   const script = await scriptFor(ctx, 'zsh')
   const typed = join(ctx.tmp(), 'typed')
   // Each read waits for what it names, which comes from the completion alone.
-  writeFileSync(typed, `zmodload zsh/zpty
+  writeFileSync(
+    typed,
+    `zmodload zsh/zpty
 zpty z zsh -f -i
 zpty -w z 'autoload -U compinit; compinit -u -D; . ${script}; PS1=rea; PS1+="dy> "'
 zpty -r z out '*ready> *'
@@ -84,7 +109,8 @@ zpty -n -w z $'\\C-ugridnode billing invoice --per\\t'
 zpty -r z out '*--period*'
 zpty -d z
 echo done
-`)
+`,
+  )
   assert.equal(shell(ctx, 'zsh', ['-f', typed]), 'done\n')
 })
 
@@ -111,7 +137,8 @@ t('man pages have every command and option, and no text in them is an order', as
   const known = /^\.(TH|SH|TP|PP|B|BR|nf|fi)( |$)/
   for (const path of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
     if (!/\.\d$/.test(path)) continue
-    const orders = readFileSync(join(folder, path), 'utf8').split('\n')
+    const orders = readFileSync(join(folder, path), 'utf8')
+      .split('\n')
       .filter((line) => /^[.']/.test(line) && !known.test(line))
     assert.equal(orders, [], path)
   }

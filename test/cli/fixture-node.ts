@@ -2,13 +2,12 @@
 // terminal that records its output. The tests of the commands run against them.
 
 import { createHash } from 'node:crypto'
-import type { IncomingMessage, ServerResponse } from 'node:http'
-import { createServer } from 'node:http'
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { join } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
+import type { Keyboard, Sink, Terminal } from '../../cli/base/terminal.ts'
 import { runGridnode } from '../../cli/main.ts'
 import { decodeBundle } from '../../node/http/api/chunk-bundle.ts'
-import type { Keyboard, Sink, Terminal } from '../../cli/base/terminal.ts'
 import type { Context } from '../harness.ts'
 
 export interface Asked {
@@ -139,7 +138,10 @@ export interface RunOptions {
 
 function keyboardWith(typed: string): Keyboard {
   return {
-    tty: true, rows: () => 24, columns: () => 80, raw: () => undefined,
+    tty: true,
+    rows: () => 24,
+    columns: () => 80,
+    raw: () => undefined,
     onBytes(listener, onEnd) {
       setImmediate(() => {
         listener(Buffer.from(typed))
@@ -180,10 +182,11 @@ export async function run(
     env: { HOME: home, GRIDNODE_USER: 'alice', ...options.env },
     cwd: options.cwd ?? home,
     nowEpochMs: () => options.nowEpochMs ?? fixtureEpochMs,
-    sleep: (_, signal) => new Promise((resolve, reject) => {
-      signal?.addEventListener('abort', () => reject(signal.reason as Error))
-      setImmediate(resolve)
-    }),
+    sleep: (_, signal) =>
+      new Promise((resolve, reject) => {
+        signal?.addEventListener('abort', () => reject(signal.reason as Error))
+        setImmediate(resolve)
+      }),
     onInterrupt(listener) {
       options.interrupt?.(listener)
       return () => undefined

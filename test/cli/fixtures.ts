@@ -1,7 +1,12 @@
 // Answers of a node, typed by its API: a federation of three sites, and jobs in several states.
 
 import type {
-  JobDetail, JobSummary, OfferRow, PeerRow, TaskCounts, WhyResponse,
+  JobDetail,
+  JobSummary,
+  OfferRow,
+  PeerRow,
+  TaskCounts,
+  WhyResponse,
 } from '../../node/http/api/jobs.ts'
 import { fixtureEpochMs } from './fixture-node.ts'
 
@@ -9,7 +14,14 @@ const second = 1_000
 
 export function counts(some: Partial<TaskCounts>): TaskCounts {
   return {
-    total: 1, waiting: 0, queued: 0, running: 0, returning: 0, done: 0, failed: 0, cancelled: 0,
+    total: 1,
+    waiting: 0,
+    queued: 0,
+    running: 0,
+    returning: 0,
+    done: 0,
+    failed: 0,
+    cancelled: 0,
     ...some,
   }
 }
@@ -65,27 +77,50 @@ export const activeDetail: JobDetail = {
   taskNumbers: '0-15',
   taskRows: [
     ...[0, 1, 2].map((task) => ({
-      task, state: 'done' as const, site: 'b.example', contract: 'aaaabbbbccccdddd', exitCode: 0,
-      startedEpochMs: fixtureEpochMs - 60 * second, endedEpochMs: fixtureEpochMs - 50 * second,
+      task,
+      state: 'done' as const,
+      site: 'b.example',
+      contract: 'aaaabbbbccccdddd',
+      exitCode: 0,
+      startedEpochMs: fixtureEpochMs - 60 * second,
+      endedEpochMs: fixtureEpochMs - 50 * second,
     })),
     ...[3, 4, 5, 6].map((task) => ({
-      task, state: 'running' as const, site: 'b.example', contract: 'aaaabbbbccccdddd',
+      task,
+      state: 'running' as const,
+      site: 'b.example',
+      contract: 'aaaabbbbccccdddd',
       startedEpochMs: fixtureEpochMs - 12 * second,
     })),
     {
-      task: 7, state: 'running', site: 'c.example', contract: '1111222233334444',
+      task: 7,
+      state: 'running',
+      site: 'c.example',
+      contract: '1111222233334444',
       startedEpochMs: fixtureEpochMs - 3 * second,
     },
   ],
   contracts: [
     {
-      contract: 'aaaabbbbccccdddd', site: 'b.example', slots: 4, tasks: 7, held: '280000',
-      claimed: '120000', accepted: '120000', state: 'open',
+      contract: 'aaaabbbbccccdddd',
+      site: 'b.example',
+      slots: 4,
+      tasks: 7,
+      held: '280000',
+      claimed: '120000',
+      accepted: '120000',
+      state: 'open',
       leaseUntilEpochMs: fixtureEpochMs + 300 * second,
     },
     {
-      contract: '1111222233334444', site: 'c.example', slots: 1, tasks: 1, held: '120000',
-      claimed: '0', accepted: '0', state: 'open',
+      contract: '1111222233334444',
+      site: 'c.example',
+      slots: 1,
+      tasks: 1,
+      held: '120000',
+      claimed: '0',
+      accepted: '0',
+      state: 'open',
     },
   ],
 }
@@ -97,13 +132,23 @@ export const failedDetail: JobDetail = {
   taskNumbers: '0-1',
   taskRows: [
     {
-      task: 1, state: 'failed', site: 'c.example', contract: '1111222233334444', exitCode: 7,
+      task: 1,
+      state: 'failed',
+      site: 'c.example',
+      contract: '1111222233334444',
+      exitCode: 7,
       detail: 'the output counts/*.txt is missing',
-      startedEpochMs: fixtureEpochMs - 12 * second, endedEpochMs: fixtureEpochMs - 10 * second,
+      startedEpochMs: fixtureEpochMs - 12 * second,
+      endedEpochMs: fixtureEpochMs - 10 * second,
     },
     {
-      task: 0, state: 'done', site: 'b.example', contract: 'aaaabbbbccccdddd', exitCode: 0,
-      startedEpochMs: fixtureEpochMs - 60 * second, endedEpochMs: fixtureEpochMs - 50 * second,
+      task: 0,
+      state: 'done',
+      site: 'b.example',
+      contract: 'aaaabbbbccccdddd',
+      exitCode: 0,
+      startedEpochMs: fixtureEpochMs - 60 * second,
+      endedEpochMs: fixtureEpochMs - 50 * second,
     },
   ],
 }
@@ -135,14 +180,24 @@ export const offerRow: OfferRow = {
 
 export const offerRows: readonly OfferRow[] = [
   {
-    ...offerRow, site: 'b.example', own: false, coresTotal: 128, coresFree: 96,
-    speedPermille: 1_500, rateCoreHour: '80000', askedCoreHour: '80000',
-    scheduler: 'slurm', memoryMibTotal: 524_288,
+    ...offerRow,
+    site: 'b.example',
+    own: false,
+    coresTotal: 128,
+    coresFree: 96,
+    speedPermille: 1_500,
+    rateCoreHour: '80000',
+    askedCoreHour: '80000',
+    scheduler: 'slurm',
+    memoryMibTotal: 524_288,
   },
   offerRow,
   {
-    ...offerRow, site: 'cluster-with-a-long-name.department.university.example', own: false,
-    up: false, speedPermille: 850,
+    ...offerRow,
+    site: 'cluster-with-a-long-name.department.university.example',
+    own: false,
+    up: false,
+    speedPermille: 850,
   },
 ]
 
@@ -157,19 +212,36 @@ export const whyAnswer: WhyResponse = {
       policy: 'soonest',
       rows: [
         {
-          site: 'b.example', verdict: 'bid', slots: 4, queueSlots: 8, startInSeconds: 0,
-          completionInSeconds: 400, taskPrice: '40000', awardedTasks: 7, rank: 1,
+          site: 'b.example',
+          verdict: 'bid',
+          slots: 4,
+          queueSlots: 8,
+          startInSeconds: 0,
+          completionInSeconds: 400,
+          taskPrice: '40000',
+          awardedTasks: 7,
+          rank: 1,
         },
         {
-          site: 'c.example', verdict: 'bid', slots: 1, startInSeconds: 30,
-          completionInSeconds: 600, taskPrice: '120000', awardedTasks: 1, rank: 2,
+          site: 'c.example',
+          verdict: 'bid',
+          slots: 1,
+          startInSeconds: 30,
+          completionInSeconds: 600,
+          taskPrice: '120000',
+          awardedTasks: 1,
+          rank: 2,
         },
         {
-          site: 'a.example', verdict: 'unfit', reason: 'too_large',
+          site: 'a.example',
+          verdict: 'unfit',
+          reason: 'too_large',
           detail: 'a task asks for 2 cores of 512 MiB; the largest task here has 1 core',
         },
         {
-          site: 'd.example', verdict: 'refused', reason: 'credit',
+          site: 'd.example',
+          verdict: 'refused',
+          reason: 'credit',
           detail: 'a.example would owe 12.00 cr, the limit is 10.00 cr',
         },
         { site: 'e.example', verdict: 'silent' },
@@ -180,13 +252,25 @@ export const whyAnswer: WhyResponse = {
 
 export const peerRows: readonly PeerRow[] = [
   {
-    site: 'b.example', state: 'up', addresses: ['/ip4/127.0.0.1/tcp/4001'], admittedBy: 'a.example',
-    offerAgeSeconds: 12, creditGiven: '10000000', creditReceived: '20000000', balance: '-120000',
+    site: 'b.example',
+    state: 'up',
+    addresses: ['/ip4/127.0.0.1/tcp/4001'],
+    admittedBy: 'a.example',
+    offerAgeSeconds: 12,
+    creditGiven: '10000000',
+    creditReceived: '20000000',
+    balance: '-120000',
     undelivered: 0,
   },
   {
-    site: 'c.example', state: 'down', addresses: ['/ip4/127.0.0.1/tcp/4002'],
-    admittedBy: 'b.example', creditGiven: '0', creditReceived: '5000000', balance: '0',
-    undelivered: 3, trouble: 'connection refused since 2m',
+    site: 'c.example',
+    state: 'down',
+    addresses: ['/ip4/127.0.0.1/tcp/4002'],
+    admittedBy: 'b.example',
+    creditGiven: '0',
+    creditReceived: '5000000',
+    balance: '0',
+    undelivered: 3,
+    trouble: 'connection refused since 2m',
   },
 ]

@@ -42,8 +42,10 @@ t('a huge script, input or expression is refused before it is read', async (ctx)
 })
 
 t('a config beyond a limit names the limit, in a short message', () => {
-  assert.match(configFaults(`[project.p]\npeople = [${repeated(20_000, (at) => `"u${at}",`)}]\n`),
-    'at most 10000 users, got 20000')
+  assert.match(
+    configFaults(`[project.p]\npeople = [${repeated(20_000, (at) => `"u${at}",`)}]\n`),
+    'at most 10000 users, got 20000',
+  )
   assert.match(configFaults(repeated(5_000, (at) => `[price.p${at}]\n`)), 'at most 16 prices')
   assert.match(configFaults(`${repeated(90_000, (at) => `[s${at}]\n`)}[site]\n`), 'line 1 already')
   assert.match(configFaults(`${'a.'.repeat(100_000)}a = 1\n`), 'network.a: unknown key')
@@ -85,9 +87,11 @@ t('job-defaults may have any line ends', () => {
 })
 
 t('a file system without locks is not taken for a second daemon', () => {
-  const failure = (text: string): string => storeError(
-    Object.assign(new Error(`IO error: lock db/LOCK: ${text}`), { code: 'LEVEL_LOCKED' }), 'open',
-  ).message
+  const failure = (text: string): string =>
+    storeError(
+      Object.assign(new Error(`IO error: lock db/LOCK: ${text}`), { code: 'LEVEL_LOCKED' }),
+      'open',
+    ).message
   assert.match(failure('Function not implemented'), /not implemented; .* POSIX locks/)
   assert.match(failure('Resource temporarily unavailable'), 'another gridnode')
 })

@@ -11,7 +11,10 @@ const root = join(import.meta.dirname, '../..')
 
 /** The newest symbol versions of RHEL 8: glibc 2.28, and the libraries of GCC 8. */
 const newest: Readonly<Record<string, string>> = {
-  GLIBC: '2.28', GLIBCXX: '3.4.25', CXXABI: '1.3.11', GCC: '7.0.0',
+  GLIBC: '2.28',
+  GLIBCXX: '3.4.25',
+  CXXABI: '1.3.11',
+  GCC: '7.0.0',
 }
 
 /** verify-threads.test.ts verifies a ledger without it. */
@@ -28,8 +31,11 @@ function shippedPackages(): readonly string[] {
 }
 
 function versionsNeeded(file: string): readonly string[] {
-  const ran = spawnSync('readelf', ['--version-info', '--wide', join(root, file)],
-    { encoding: 'utf8', maxBuffer: 2 ** 26, env: { ...process.env, LC_ALL: 'C' } })
+  const ran = spawnSync('readelf', ['--version-info', '--wide', join(root, file)], {
+    encoding: 'utf8',
+    maxBuffer: 2 ** 26,
+    env: { ...process.env, LC_ALL: 'C' },
+  })
   assert.equal(ran.status, 0, `readelf (binutils) failed: ${ran.error?.message ?? ran.stderr}`)
   return Array.from(ran.stdout.matchAll(/ Name: (\S+) +Flags: none/g), (found) => found[1]!)
 }
@@ -40,7 +46,8 @@ function isTooNew(symbolVersion: string): boolean {
 }
 
 t('need no newer system libraries than those of RHEL 8, or have a fallback', () => {
-  const files = shippedPackages().filter((path) => !withFallback.includes(path))
+  const files = shippedPackages()
+    .filter((path) => !withFallback.includes(path))
     .flatMap((path) => globSync([`${path}/**/*.{node,so}`, `${path}/bin/node`], { cwd: root }))
     .filter((file) => !file.includes('/prebuilds/') || /\/linux-(x64|arm64)\//.test(file))
     .filter((file) => !file.includes('musl'))
@@ -48,7 +55,10 @@ t('need no newer system libraries than those of RHEL 8, or have a fallback', () 
   assert.ok(files.filter((file) => file.includes('classic-level')).length >= 2)
   for (const file of files) {
     const needed = versionsNeeded(file)
-    assert.ok(needed.some((version) => version.startsWith('GLIBC_')), file)
+    assert.ok(
+      needed.some((version) => version.startsWith('GLIBC_')),
+      file,
+    )
     assert.equal({ file, tooNew: needed.filter(isTooNew) }, { file, tooNew: [] })
   }
 })

@@ -4,11 +4,17 @@
 // whole check only
 
 import { spawnSync } from 'node:child_process'
-import { chmodSync, chownSync, cpSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
-import { symlinkSync } from 'node:fs'
+import {
+  chmodSync,
+  chownSync,
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
-import type { Context } from '../harness.ts'
-import { assert, suite } from '../harness.ts'
+import { assert, suite, type Context } from '../harness.ts'
 
 const t = suite('package')
 const root = join(import.meta.dirname, '../..')
@@ -24,15 +30,23 @@ interface Place {
 }
 
 /** How this machine reaches its package registry: through a proxy, with certificates of its own. */
-const network = Object.fromEntries(Object.entries(process.env).filter(([name]) =>
-  /^(NODE_EXTRA_CA_CERTS|SSL_CERT_\w+|\w+_proxy|npm_config_(registry|cafile|cache))$/i.test(name)))
+const network = Object.fromEntries(
+  Object.entries(process.env).filter(([name]) =>
+    /^(NODE_EXTRA_CA_CERTS|SSL_CERT_\w+|\w+_proxy|npm_config_(registry|cafile|cache))$/i.test(name),
+  ),
+)
 
 /** Runs it to its end, without what this test was started with; gives what it has printed. */
 function run(program: string, args: readonly string[], place: Place): string {
   const { PATH, HOME } = process.env
-  const path = PATH?.split(':').filter((folder) => !folder.startsWith(root)).join(':')
+  const path = PATH?.split(':')
+    .filter((folder) => !folder.startsWith(root))
+    .join(':')
   const ran = spawnSync(program, args, {
-    encoding: 'utf8', timeout: 600_000, maxBuffer: 1 << 26, ...place,
+    encoding: 'utf8',
+    timeout: 600_000,
+    maxBuffer: 1 << 26,
+    ...place,
     ...(place.uid === undefined ? {} : { gid: place.uid }),
     env: { ...network, PATH: path, HOME, ...place.env },
   })
@@ -73,16 +87,25 @@ t('is installed from the packed file, without scripts, and run by another user',
   const files = run('tar', ['-tzf', file], { cwd: folder }).split('\n')
   const others = files.filter((path) => /\.tsx?$|\/test\/|node_modules/.test(path))
   assert.equal(others, [], 'only what runs')
-  const page = ['console-page.html', 'console-page.css', 'icon.svg']
-    .map((name) => `node/console/page/${name}`)
-  for (const path of ['LICENSE', 'README.md', 'lib/main.js', 'lib/LICENCES.txt',
-    'lib/console-page.json', ...page]) {
+  const page = ['console-page.html', 'console-page.css', 'icon.svg'].map(
+    (name) => `node/console/page/${name}`,
+  )
+  for (const path of [
+    'LICENSE',
+    'README.md',
+    'lib/main.js',
+    'lib/LICENCES.txt',
+    'lib/console-page.json',
+    ...page,
+  ]) {
     assert.ok(files.includes(`package/${path}`), path)
   }
   const prefix = join(folder, 'a prefix')
-  run('npm', [
-    'install', '--global', '--ignore-scripts', '--prefer-offline', '--prefix', prefix, file,
-  ], { cwd: folder })
+  run(
+    'npm',
+    ['install', '--global', '--ignore-scripts', '--prefer-offline', '--prefix', prefix, file],
+    { cwd: folder },
+  )
   const program = join(prefix, 'bin/gridnode')
   assert.equal(run(program, ['version'], { cwd: '/' }), `gridnode ${version}\n`)
   const home = join(top, 'a home')
@@ -91,7 +114,11 @@ t('is installed from the packed file, without scripts, and run by another user',
   if (isRoot) chownSync(home, nobody, nobody)
   const place = { cwd: home, env: { HOME: home, TMPDIR: home }, ...(isRoot ? { uid: nobody } : {}) }
   runsTheDemo(run(program, ['demo'], place), 'gridnode demo')
-  assert.equal(readdirSync(home).filter((name) => !name.startsWith('.')), [], 'nothing is left')
+  assert.equal(
+    readdirSync(home).filter((name) => !name.startsWith('.')),
+    [],
+    'nothing is left',
+  )
 })
 
 t('is installed from git into a project', (ctx) => {

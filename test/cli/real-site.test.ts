@@ -2,13 +2,11 @@
 // queried, audited and stopped.
 // takes 30 s
 
-import type { ChildProcess } from 'node:child_process'
-import { spawn } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobDetail, JobSummary, OfferRow } from '../../node/http/api/jobs.ts'
-import type { Context } from '../harness.ts'
-import { assert, eventually, exitOf, suite } from '../harness.ts'
+import { assert, eventually, exitOf, suite, type Context } from '../harness.ts'
 
 const main = join(import.meta.dirname, '../../cli/main.ts')
 
@@ -37,7 +35,10 @@ function person(ctx: Context): Person {
   const directory = join(home, 'site')
   const cwd = ctx.tmp()
   const env: NodeJS.ProcessEnv = {
-    ...process.env, HOME: home, GRIDNODE_DIR: directory, GRIDNODE_USER: 'alice',
+    ...process.env,
+    HOME: home,
+    GRIDNODE_DIR: directory,
+    GRIDNODE_USER: 'alice',
   }
   const begin: Person['begin'] = (...args) => {
     const child = spawn(process.execPath, [main, ...args], { env, cwd, stdio: 'pipe' })
@@ -46,7 +47,8 @@ function person(ctx: Context): Person {
     child.stdout.on('data', (data: Buffer) => (out += data.toString()))
     child.stderr.on('data', (data: Buffer) => (err += data.toString()))
     const ended = new Promise<Ended>((resolve) =>
-      child.on('close', (code) => resolve({ code, out, err })))
+      child.on('close', (code) => resolve({ code, out, err })),
+    )
     return { child, ended }
   }
   const run: Person['run'] = (...args) => begin(...args).ended
@@ -76,8 +78,9 @@ async function startedSite(ctx: Context): Promise<Started> {
   assert.equal([made.code, made.err], [0, ''])
   assert.match(made.out, /^site a\.example made in .*\nfederation [0-9a-f]{64}\n/)
   const node = alice.begin('start')
-  await eventually(async () => (await alice.run('status')).code === 0,
-    { unless: exitOf(node.child) })
+  await eventually(async () => (await alice.run('status')).code === 0, {
+    unless: exitOf(node.child),
+  })
   return { alice, node }
 }
 
@@ -88,20 +91,24 @@ site('runs a job from its files to its results, and its ledger verifies', async 
   mkdirSync(join(alice.cwd, 'texts'))
   writeFileSync(join(alice.cwd, 'texts/0'), 'one two three\n')
   writeFileSync(join(alice.cwd, 'texts/1'), 'four\n')
-  writeFileSync(join(alice.cwd, 'count.sh'), `#!/bin/sh
+  writeFileSync(
+    join(alice.cwd, 'count.sh'),
+    `#!/bin/sh
 #SBATCH -J count -t 5 --mem=64M
 #GRID --array 0-1 --in texts --out counts
 mkdir counts
 echo "counts $GRIDNODE_TASK_ID"
 wc -w < texts/$GRIDNODE_TASK_ID > counts/words
-`)
+`,
+  )
   const quoted = await alice.run('quote', 'count.sh')
   assert.match(quoted.out, /^2 tasks, each 1 core, .* at most 5m\n.*\n\* 1 {2}a\.example +now /)
   const done = await alice.run('submit', '--fetch', 'results', 'count.sh')
   assert.equal(done.code, 0, done.err)
   assert.match(done.out, /done: 2 of 2 tasks done at a\.example/)
   const words = [0, 1].map((task) =>
-    readFileSync(join(alice.cwd, `results/${task}/counts/words`), 'utf8').trim())
+    readFileSync(join(alice.cwd, `results/${task}/counts/words`), 'utf8').trim(),
+  )
   assert.equal(words, ['3', '1'])
   const [job] = await alice.json<JobSummary[]>('status', '--user', 'alice')
   const detail = await alice.json<JobDetail>('status', job!.job.slice(0, 6))
@@ -150,21 +157,33 @@ site('passes on how jobs fail, cancels them, and refuses a second start', async 
   alice.env['GRIDNODE_USER'] = 'alice'
   const cancelled = await alice.run('cancel', job)
   assert.equal([cancelled.code, cancelled.err], [0, ''])
-  await eventually(async () =>
-    (await alice.json<JobSummary>('status', job)).state === 'cancelled')
+  await eventually(async () => (await alice.json<JobSummary>('status', job)).state === 'cancelled')
   node.child.kill('SIGTERM')
   assert.equal((await node.ended).code, 0)
 })
 
 site('is made with keys of the config as a shell hands them over', async (ctx) => {
   const alice = person(ctx)
-  const set = ['market.window=200ms', 'market.lease="5m"', 'tariff.core_hour=3 cr',
-    'scheduler.speed=2.0', 'api.socket_mode=0660'].flatMap((one) => ['--set', one])
+  const set = [
+    'market.window=200ms',
+    'market.lease="5m"',
+    'tariff.core_hour=3 cr',
+    'scheduler.speed=2.0',
+    'api.socket_mode=0660',
+  ].flatMap((one) => ['--set', one])
   assert.equal((await alice.run('init', ...set, '--cores', '1', 'a.example')).code, 0)
   const text = readFileSync(join(alice.directory, 'gridnode.toml'), 'utf8')
-  const lines = ['window = "200ms"', 'lease = "5m"', 'core_hour = "3 cr"', 'speed = 2.0',
-    'socket_mode = "0660"']
-  assert.equal(lines.filter((line) => !text.includes(`\n${line}\n`)), [])
+  const lines = [
+    'window = "200ms"',
+    'lease = "5m"',
+    'core_hour = "3 cr"',
+    'speed = 2.0',
+    'socket_mode = "0660"',
+  ]
+  assert.equal(
+    lines.filter((line) => !text.includes(`\n${line}\n`)),
+    [],
+  )
 })
 
 site('keeps its keys to itself', async (ctx) => {

@@ -2,8 +2,16 @@
 // only record how they were called.
 
 import { spawn, spawnSync } from 'node:child_process'
-import { chmodSync, cpSync, existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
-import { symlinkSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { assert, suite, type Context } from '../harness.ts'
 
@@ -48,15 +56,25 @@ function checkout(ctx: Context): Checkout {
       CALLS: callFile,
       PATH: `${join(root, 'node_modules/.bin')}:${programs}:/usr/bin:/bin`,
     },
-    calls: () => existsSync(callFile) ? readFileSync(callFile, 'utf8').trim().split('\n') : [],
+    calls: () => (existsSync(callFile) ? readFileSync(callFile, 'utf8').trim().split('\n') : []),
   }
 }
 
-function sh(at: Checkout, command: string, env: Record<string, string> = {}, cwd = '/'): {
-  code: number | null, out: string, err: string,
+function sh(
+  at: Checkout,
+  command: string,
+  env: Record<string, string> = {},
+  cwd = '/',
+): {
+  code: number | null
+  out: string
+  err: string
 } {
   const ran = spawnSync('/bin/sh', ['-c', command], {
-    cwd, encoding: 'utf8', timeout: 600_000, env: { ...at.env, ROOT: at.root, ...env },
+    cwd,
+    encoding: 'utf8',
+    timeout: 600_000,
+    env: { ...at.env, ROOT: at.root, ...env },
   })
   return { code: ran.status, out: ran.stdout, err: ran.stderr }
 }
@@ -84,7 +102,7 @@ setup('installs nothing when the lock file names the same packages', (ctx) => {
   const at = checkout(ctx)
   const lock = (version: string, of: string, dev: string): string =>
     `{\n  "version": "${version}",\n  "packages": {\n    "node_modules/a": {\n` +
-      `      "version": "${of}",\n${dev}      "license": "MIT"\n    }\n  }\n}\n`
+    `      "version": "${of}",\n${dev}      "license": "MIT"\n    }\n  }\n}\n`
   const calls = (text: string): number => {
     writeFileSync(join(at.root, 'package-lock.json'), text)
     assert.equal(sh(at, 'sh "$ROOT/cli/setup"').code, 0)
@@ -97,11 +115,19 @@ setup('installs nothing when the lock file names the same packages', (ctx) => {
 
 setup('runs npm once when two start at the same time', async (ctx) => {
   const at = checkout(ctx)
-  const codes = await Promise.all([1, 2, 3].map(() => new Promise((resolve, reject) => {
-    const child = spawn('/bin/sh', [join(at.root, 'cli/setup')], { env: at.env, stdio: 'ignore' })
-    child.once('error', reject)
-    child.once('exit', resolve)
-  })))
+  const codes = await Promise.all(
+    [1, 2, 3].map(
+      () =>
+        new Promise((resolve, reject) => {
+          const child = spawn('/bin/sh', [join(at.root, 'cli/setup')], {
+            env: at.env,
+            stdio: 'ignore',
+          })
+          child.once('error', reject)
+          child.once('exit', resolve)
+        }),
+    ),
+  )
   assert.equal(codes, [0, 0, 0])
   assert.equal(at.calls().length, 1)
 })
@@ -145,7 +171,12 @@ launcher('hands its arguments on unchanged, through symbolic links and from anyw
   symlinkSync('first', join(links, 'gridnode'))
   const expected = [
     `NODE cache=${at.root}/node_modules/.cache/gridnode`,
-    '<--disable-warning=ExperimentalWarning>', `<${at.root}/cli/main.ts>`, '<a b>', '<>', '<*>', '',
+    '<--disable-warning=ExperimentalWarning>',
+    `<${at.root}/cli/main.ts>`,
+    '<a b>',
+    '<>',
+    '<*>',
+    '',
   ].join('\n')
   const ways = [
     '"$ROOT/cli/gridnode"',
@@ -173,7 +204,11 @@ launcher('falls back to a Node of version 24 or newer on the PATH, and to no old
   const at = checkout(ctx)
   mkdirSync(join(at.root, 'node_modules'))
   const node = join(at.env['CALLS'] ?? '', '../bin/node')
-  for (const [major, code] of [[24, 0], [25, 0], [22, 1]] as const) {
+  for (const [major, code] of [
+    [24, 0],
+    [25, 0],
+    [22, 1],
+  ] as const) {
     writeFileSync(node, `#!/bin/sh\n[ "$1" = -p ] && echo ${major} && exit\necho ran\n`)
     chmodSync(node, 0o755)
     const ran = sh(at, '"$ROOT/cli/gridnode" status')

@@ -7,9 +7,7 @@ import { ordersOpenMax } from '../../protocol/machine/model/control-records.ts'
 import { proposalsMax } from '../../protocol/rules/ledger/accounts.ts'
 import { contractLifeMs, openClaimsMax } from '../../protocol/rules/ledger/holds.ts'
 import { requirementBytesMax } from '../../protocol/rules/jobs/requirements.ts'
-import {
-  outputPatternBytesMax, outputPatternsMax,
-} from '../../protocol/rules/jobs/output-patterns.ts'
+import { outputPatternBytesMax, outputPatternsMax } from '../../protocol/rules/jobs/output-patterns.ts'
 import { manifestBytesMax } from '../../protocol/rules/jobs/manifest.ts'
 import { assert, suite } from '../harness.ts'
 import { filesBelow, read, same } from './pages.ts'

@@ -5,8 +5,7 @@ import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { program } from '../e2e/site.ts'
-import { assert, eventually, exitOf, suite } from '../harness.ts'
-import type { Context } from '../harness.ts'
+import { assert, eventually, exitOf, suite, type Context } from '../harness.ts'
 import { read } from './pages.ts'
 
 const t = suite('START')

@@ -6,19 +6,18 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Context } from '../harness.ts'
-import { assert, eventually, suite } from '../harness.ts'
-import type { Federation } from './federation.ts'
-import { booksHold, ended, openFederation, whyOf } from './federation.ts'
-import type { User } from './jobs.ts'
-import { cancel, logOf, newUser, submit } from './jobs.ts'
+import { assert, eventually, suite, type Context } from '../harness.ts'
+import { booksHold, ended, openFederation, whyOf, type Federation } from './federation.ts'
+import { cancel, logOf, newUser, submit, type User } from './jobs.ts'
 
 const t = suite('accounts')
 const names = ['ada', 'g1', 'g2'].map((name) => `gn${process.pid % 100_000}${name}`)
 const [ada = '', first = '', second = ''] = names
 
 function demandAccounts(ctx: Context): void {
-  const able = process.getuid?.() === 0 && spawnSync('useradd', ['--help']).status === 0 &&
+  const able =
+    process.getuid?.() === 0 &&
+    spawnSync('useradd', ['--help']).status === 0 &&
     spawnSync('bwrap', ['--ro-bind', '/', '/', 'true']).status === 0
   if (!able && process.env['CI'] === undefined) ctx.skip('needs root, useradd and bubblewrap')
   assert.ok(able, 'root, with useradd and bubblewrap')
@@ -30,18 +29,28 @@ t.before(async (ctx) => {
   for (const name of names) {
     const made = spawnSync('useradd', ['--no-create-home', '--shell', '/usr/sbin/nologin', name])
     assert.equal(made.status, 0, String(made.stderr))
-    ctx.after(() => { spawnSync('userdel', [name]) })
+    ctx.after(() => {
+      spawnSync('userdel', [name])
+    })
   }
   federation = await openFederation(ctx, {
     sites: [
-      { name: 'a.example', cores: 1, set: {
-        'accounts.export': '["mallory * = none", "* * = *"]',
-      } },
-      { name: 'b.example', cores: 8, set: {
-        'scheduler.sandbox': '"bubblewrap"',
-        'accounts.map': `["a.example ada * = ${ada}", "* eve * = none", "a.example * grid = pool"]`,
-        'accounts.pool': `["${first}", "${second}"]`,
-      } },
+      {
+        name: 'a.example',
+        cores: 1,
+        set: {
+          'accounts.export': '["mallory * = none", "* * = *"]',
+        },
+      },
+      {
+        name: 'b.example',
+        cores: 8,
+        set: {
+          'scheduler.sandbox': '"bubblewrap"',
+          'accounts.map': `["a.example ada * = ${ada}", "* eve * = none", "a.example * grid = pool"]`,
+          'accounts.pool': `["${first}", "${second}"]`,
+        },
+      },
     ],
   })
 })
@@ -62,7 +71,9 @@ t('a job runs under the account that the map gives to its owner', async (ctx) =>
   const here = at(ctx)
   const home = here.site('a.example')
   const job = await submit(home, {
-    script: who, outputs: ['result'], user: newUser('ada'),
+    script: who,
+    outputs: ['result'],
+    user: newUser('ada'),
     options: { sites: ['b.example' as never] },
   })
   const detail = await ended(home, job)
@@ -77,9 +88,12 @@ t('a job runs under the account that the map gives to its owner', async (ctx) =>
 t('an account of the pool has one owner at a time', async (ctx) => {
   const home = at(ctx).site('a.example')
   const users = ['bob', 'cat', 'dan'].map((name) => newUser(name)) as [User, User, User]
-  const submitAs = (user: User, script: string): Promise<string> => submit(home, {
-    script, user, options: { sites: ['b.example' as never], project: 'grid' } as never,
-  })
+  const submitAs = (user: User, script: string): Promise<string> =>
+    submit(home, {
+      script,
+      user,
+      options: { sites: ['b.example' as never], project: 'grid' } as never,
+    })
   const accountOf = (job: string): Promise<string> =>
     eventually(async () => /^(.+)\n/.exec(await logOf(home, job))?.[1])
   const endless = '#!/bin/sh\nid -un; while :; do sleep 0.2; done\n'
@@ -106,11 +120,15 @@ t('who has no account there, or may not go there, is told so', async (ctx) => {
   ] as const) {
     const owner = newUser(user)
     const job = await submit(home, {
-      script: who, user: owner, options: { sites: ['b.example' as never] },
+      script: who,
+      user: owner,
+      options: { sites: ['b.example' as never] },
     })
-    const row = await eventually(async () => (await whyOf(home, job)).rounds
-      .flatMap((round) => round.rows)
-      .find(({ site, reason }) => site === 'b.example' && reason === 'account'))
+    const row = await eventually(async () =>
+      (await whyOf(home, job)).rounds
+        .flatMap((round) => round.rows)
+        .find(({ site, reason }) => site === 'b.example' && reason === 'account'),
+    )
     assert.match(row.detail ?? '', detail)
     await cancel(home, job, owner)
     assert.equal((await ended(home, job)).sites, [])
@@ -118,6 +136,6 @@ t('who has no account there, or may not go there, is told so', async (ctx) => {
 })
 
 t('the books hold', async (ctx) => {
-  const { findings } = await booksHold(at(ctx)) as unknown as { findings?: readonly unknown[] }
+  const { findings } = (await booksHold(at(ctx))) as unknown as { findings?: readonly unknown[] }
   assert.equal(findings ?? [], [])
 })

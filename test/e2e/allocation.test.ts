@@ -6,10 +6,17 @@
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { FederationResponse } from '../../node/http/api/jobs.ts'
-import { suite, assert, eventually } from '../harness.ts'
 import { blocksOf, read, section } from '../docs/pages.ts'
-import type { Federation } from './federation.ts'
-import { booksHold, ended, jobOf, openFederation, untilJob, whyOf } from './federation.ts'
+import { assert, eventually, suite } from '../harness.ts'
+import {
+  booksHold,
+  ended,
+  jobOf,
+  openFederation,
+  untilJob,
+  whyOf,
+  type Federation,
+} from './federation.ts'
 import { logOf, newUser, submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
@@ -42,7 +49,10 @@ t('only the founder sets the policy, only an authority grants', async () => {
   const policy = { witnesses: [...names], quorum: 3, authorities: ['a.example'] }
   await assert.rejects(home().client.post('/v1/federation/policy', policy), /only a\.example sets/)
   const grant = {
-    grantee: 'b.example', name: 'physics', amount: '9000000000', starts: Date.now() - 1_000,
+    grantee: 'b.example',
+    name: 'physics',
+    amount: '9000000000',
+    starts: Date.now() - 1_000,
     until: Date.now() + 3_600_000,
   }
   await assert.rejects(founder().client.post('/v1/federation/grants', grant), /may not grant/)
@@ -50,10 +60,13 @@ t('only the founder sets the policy, only an authority grants', async () => {
   await assert.rejects(home().client.post('/v1/federation/grants', grant), /may not grant/)
   await founder().client.post('/v1/federation/grants', grant)
   for (const name of names) {
-    await eventually(async () => {
-      const { policy: known, grants } = await view(federation.site(name))
-      return known?.quorum === 3 && grants.length === 1
-    }, { what: `${name} has the policy and the allocation` })
+    await eventually(
+      async () => {
+        const { policy: known, grants } = await view(federation.site(name))
+        return known?.quorum === 3 && grants.length === 1
+      },
+      { what: `${name} has the policy and the allocation` },
+    )
   }
 })
 
@@ -75,7 +88,11 @@ t('a job on an allocation runs where its home has no credit; the books hold', as
   assert.equal(grant?.spent, (await jobOf(home(), id)).spent)
   assert.ok(BigInt(grant?.spent ?? 0) > 0n, 'the allocation has paid')
   const report = await booksHold(federation)
-  assert.equal(report.pairs.filter(({ agreed }) => agreed > 0n), [], 'nobody owes anything')
+  assert.equal(
+    report.pairs.filter(({ agreed }) => agreed > 0n),
+    [],
+    'nobody owes anything',
+  )
 })
 
 t('who has no such allocation is told so at once', async () => {
@@ -92,10 +109,13 @@ t('one of four witnesses may be away; without a second one nothing is spent', as
   const before = (await view(home())).grants[0]?.spent
   await second!.kill()
   const id = await submit(home(), { ...job, options })
-  await eventually(async () => {
-    const { rounds } = await whyOf(home(), id)
-    return JSON.stringify(rounds).includes('grant')
-  }, { what: 'a host declines for want of a proof' })
+  await eventually(
+    async () => {
+      const { rounds } = await whyOf(home(), id)
+      return JSON.stringify(rounds).includes('grant')
+    },
+    { what: 'a host declines for want of a proof' },
+  )
   const wanted = 'waits for witnesses: 1 of 2 have signed; away: c.example, d.example'
   await untilJob(home(), id, ({ note }) => note === wanted)
   assert.equal((await view(home())).grants[0]?.spent, before, 'nothing is spent')

@@ -19,7 +19,12 @@ export interface Ran {
 
 /** Makes the directory `name` in `folder`, for a user of the node whose data lies in `node`. */
 export function place(
-  folder: string, name: string, { node, flavour }: {
+  folder: string,
+  name: string,
+  {
+    node,
+    flavour,
+  }: {
     readonly node: string
     readonly flavour: string
   },
@@ -53,7 +58,11 @@ export function run(place: Place, words: readonly string[], input = ''): string 
 export function attempt({ directory, env }: Place, words: readonly string[], input = ''): Ran {
   const [command = '', ...args] = words
   const ran = spawnSync(command, args, {
-    cwd: directory, env, input, encoding: 'utf8', timeout: 540_000,
+    cwd: directory,
+    env,
+    input,
+    encoding: 'utf8',
+    timeout: 540_000,
   })
   return { code: ran.status, out: ran.stdout, err: ran.stderr }
 }

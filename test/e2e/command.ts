@@ -3,8 +3,7 @@
 
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
-import type { Site } from './site.ts'
-import { program } from './site.ts'
+import { program, type Site } from './site.ts'
 
 const longestMs = 540_000
 
@@ -23,16 +22,22 @@ interface Around {
 
 /** `own` is the program itself, whichever version it is. */
 export async function run(
-  own: string, words: readonly string[], { env, cwd, input = '' }: Around = {},
+  own: string,
+  words: readonly string[],
+  { env, cwd, input = '' }: Around = {},
 ): Promise<Ran> {
   const child = spawn(own, words, {
-    env: { ...process.env, ...env }, timeout: longestMs, killSignal: 'SIGKILL',
+    env: { ...process.env, ...env },
+    timeout: longestMs,
+    killSignal: 'SIGKILL',
     ...(cwd === undefined ? {} : { cwd }),
   })
   let [out, err] = ['', '']
   child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text))
   child.stderr.setEncoding('utf8').on('data', (text: string) => (err += text))
-  child.stdin.on('error', () => { /* It ended before it read its input. */ })
+  child.stdin.on('error', () => {
+    /* It ended before it read its input. */
+  })
   child.stdin.end(input)
   const code = await new Promise<number | null>((resolve, reject) => {
     child.once('error', reject).once('close', resolve)
@@ -54,7 +59,9 @@ export interface As {
 
 /** The command at a site, as a user who has a key of their own. */
 export function gridnodeAs(
-  at: Site, [name = '', ...rest]: readonly string[], { user, folder, input = '' }: As,
+  at: Site,
+  [name = '', ...rest]: readonly string[],
+  { user, folder, input = '' }: As,
 ): Promise<Ran> {
   const env = { GRIDNODE_USER: user, GRIDNODE_USER_KEY: join(folder, user) }
   return run(at.program, [name, '--dir', at.directory, ...rest], { env, cwd: folder, input })

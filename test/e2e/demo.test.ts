@@ -2,12 +2,10 @@
 // kill, a daemon crash and `--keep`. Each run has its own TMPDIR, which identifies its processes.
 // takes 100 s
 
-import type { ChildProcess } from 'node:child_process'
-import { spawn } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Context } from '../harness.ts'
-import { assert, eventually, suite } from '../harness.ts'
+import { assert, eventually, suite, type Context } from '../harness.ts'
 import { endProcess, program } from './site.ts'
 
 const t = suite('demo')
@@ -21,7 +19,10 @@ interface Demo {
 
 /** @param path a directory to prepend to the PATH of the demo and its tasks */
 function startDemo(
-  ctx: Context, temporary: string, args: readonly string[] = [], path = '/usr/bin',
+  ctx: Context,
+  temporary: string,
+  args: readonly string[] = [],
+  path = '/usr/bin',
 ): Demo {
   // In an ssh session the console link would need a forwarded port.
   const { SSH_CONNECTION: _, ...inherited } = process.env
@@ -66,14 +67,17 @@ async function waitForOutput(demo: Demo, pattern: RegExp): Promise<void> {
 
 /** Returns the processes that were started with this temporary directory. */
 function processesOf(temporary: string): number[] {
-  return readdirSync('/proc').filter((name) => /^[0-9]+$/.test(name)).map(Number).filter((pid) => {
-    try {
-      const environment = readFileSync(`/proc/${pid}/environ`, 'latin1').split('\0')
-      return environment.includes(`TMPDIR=${temporary}`)
-    } catch {
-      return false
-    }
-  })
+  return readdirSync('/proc')
+    .filter((name) => /^[0-9]+$/.test(name))
+    .map(Number)
+    .filter((pid) => {
+      try {
+        const environment = readFileSync(`/proc/${pid}/environ`, 'latin1').split('\0')
+        return environment.includes(`TMPDIR=${temporary}`)
+      } catch {
+        return false
+      }
+    })
 }
 
 function assertCleanedUp(temporary: string): void {
@@ -87,9 +91,13 @@ function directoryOf({ temporary }: Demo): string {
 }
 
 const sections = [
-  'Three sites form a federation', 'The sites bid for a job', 'The winners run the tasks',
-  'Sites refuse jobs that exceed their limits', 'The sites settle the charges',
-  'An auditor verifies the ledgers offline', 'Next steps',
+  'Three sites form a federation',
+  'The sites bid for a job',
+  'The winners run the tasks',
+  'Sites refuse jobs that exceed their limits',
+  'The sites settle the charges',
+  'An auditor verifies the ledgers offline',
+  'Next steps',
 ]
 
 /** Checks the text that appears both with and without --verbose. */
@@ -106,7 +114,8 @@ function assertSummary(demo: Demo): void {
   assert.match(text, /identifies the forgery: entry \d+ of alder/)
   assert.match(text, /web console:\n {2}(npm start --|gridnode demo) --keep\n/)
   // Lines with a path are exempt: the test's temporary directory has an unusually long name.
-  const wide = text.split('\n')
+  const wide = text
+    .split('\n')
     .filter((line) => [...line].length > 80 && !line.includes(demo.temporary))
   assert.equal(wide, [], 'lines fit in 80 columns')
   assert.ok(!text.includes('\u001b'), 'piped output has no colors')
@@ -136,7 +145,16 @@ t.slow('shows every command and its output with --verbose', async (ctx) => {
   assertSummary(demo)
   const text = demo.output()
   const commands = [
-    'init', 'start', 'invite', 'offers', 'quote', 'submit', 'why', 'fetch', 'ledger', 'verify',
+    'init',
+    'start',
+    'invite',
+    'offers',
+    'quote',
+    'submit',
+    'why',
+    'fetch',
+    'ledger',
+    'verify',
   ]
   for (const command of commands) assert.match(text, new RegExp(`^\\$ gridnode ${command}\\b`, 'm'))
   for (const site of ['alder', 'birch', 'cedar']) {
@@ -164,7 +182,8 @@ t.slow('reports the failed step and the logs when a daemon dies', async (ctx) =>
   const demo = startDemo(ctx, createTemporary(ctx), ['--verbose'], blockingSleep(ctx))
   await waitForOutput(demo, /\$ gridnode offers/)
   const birch = processesOf(demo.temporary).find((pid) =>
-    readFileSync(`/proc/${pid}/cmdline`, 'utf8').endsWith('\0start\0--dir\0birch\0'))
+    readFileSync(`/proc/${pid}/cmdline`, 'utf8').endsWith('\0start\0--dir\0birch\0'),
+  )
   process.kill(birch!, 'SIGKILL')
   assert.equal(await demo.ended, 1, demo.output())
   assertCleanedUp(demo.temporary)

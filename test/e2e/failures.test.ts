@@ -5,16 +5,26 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type {
-  JobSummary, NodeInfo, OfferRow, SubmitResponse, WhyRow,
+  JobSummary,
+  NodeInfo,
+  OfferRow,
+  SubmitResponse,
+  WhyRow,
 } from '../../node/http/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import { suite, assert, eventually } from '../harness.ts'
-import type { Context } from '../harness.ts'
+import { assert, eventually, suite, type Context } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
-import type { Federation } from './federation.ts'
 import {
-  askedEntriesOf, booksHold, ended, everybodyMeets, jobOf, ledgerOf, openFederation, untilJob,
+  askedEntriesOf,
+  booksHold,
+  ended,
+  everybodyMeets,
+  jobOf,
+  ledgerOf,
+  openFederation,
+  untilJob,
   whyOf,
+  type Federation,
 } from './federation.ts'
 import { cancel, prepare, resultBytes, resultsOf, submit } from './jobs.ts'
 import type { Site } from './site.ts'
@@ -31,7 +41,8 @@ t.before(async (ctx) => {
       { name: 'b.example', cores: 2 },
       { name: 'c.example', cores: 2, set: { 'tariff.core_hour': '"360 cr"' } },
       {
-        name: 'd.example', cores: 1,
+        name: 'd.example',
+        cores: 1,
         set: { 'tariff.core_hour': '"36 cr"', 'staging.spool_max': '"1MiB"' },
       },
     ],
@@ -46,8 +57,9 @@ t.before.each(async () => {
 
 const site = (letter: string): Site => federation.site(`${letter}.example`)
 const home = (): Site => site('a')
-const on = (...letters: string[]) =>
-  ({ options: { sites: letters.map((letter) => `${letter}.example` as SiteName) } })
+const on = (...letters: string[]) => ({
+  options: { sites: letters.map((letter) => `${letter}.example` as SiteName) },
+})
 const trivial = '#!/bin/sh\necho "$GRIDNODE_SITE" >site\n'
 
 function inputOf(mebibytes: number): { path: string; name: string } {
@@ -74,8 +86,7 @@ t('two submits at once: the same note is one job, two notes are two', async () =
   const same = await prepare({ script: trivial })
   const other = await prepare({ script: trivial })
   const post = (note: string) => home().client.post<SubmitResponse>('/v1/jobs', note)
-  const [one, two, three] =
-    await Promise.all([post(same.note), post(same.note), post(other.note)])
+  const [one, two, three] = await Promise.all([post(same.note), post(same.note), post(other.note)])
   assert.equal(one!.job, two!.job)
   assert.equal(one!.already, !two!.already)
   assert.ok(three!.job !== one!.job)
@@ -86,8 +97,9 @@ t('two homes want one slot at once: both jobs are done, one after the other', as
   const work = { script: '#!/bin/sh\nsleep 0.5\n', ...on('d') }
   const jobs = await Promise.all([submit(home(), work), submit(site('b'), work)])
   const [first, second] = await Promise.all([ended(home(), jobs[0]!), ended(site('b'), jobs[1]!)])
-  const spans = [first, second].map(({ taskRows: [row] }) =>
-    [row?.startedEpochMs ?? 0, row?.endedEpochMs ?? 0] as const).toSorted((x, y) => x[0] - y[0])
+  const spans = [first, second]
+    .map(({ taskRows: [row] }) => [row?.startedEpochMs ?? 0, row?.endedEpochMs ?? 0] as const)
+    .toSorted((x, y) => x[0] - y[0])
   assert.ok(spans[0]![1] <= spans[1]![0], 'never two tasks on the one core')
 })
 
@@ -107,8 +119,11 @@ t('a peer silent in the auction is silent there, then late, and keeps no slot', 
   goOn()
   assert.equal(silent.get('c')?.verdict, 'silent')
   // After 20 s of silence the link is given up, and with it what the peer had still to say.
-  await eventually(async () => (await rowsOf(job)).get('c')?.verdict === 'late'
-    || home().log().includes('the peer was silent for'))
+  await eventually(
+    async () =>
+      (await rowsOf(job)).get('c')?.verdict === 'late' ||
+      home().log().includes('the peer was silent for'),
+  )
   const detail = await ended(home(), job)
   assert.equal([detail.state, detail.sites], ['done', ['b.example']])
 })
@@ -129,7 +144,8 @@ t.slow('a winner that refuses: the next best of the same auction has the job', a
   for (const one of [home(), site('b'), site('c')]) await one.bringUp()
   const goOn = silence(ctx, site('d'))
   const job = await submit(home(), {
-    script: trivial, inputs: [inputOf(3)],
+    script: trivial,
+    inputs: [inputOf(3)],
     options: { policy: 'cheapest', place: 'remote' } as const,
   })
   await eventually(async () => {
@@ -151,7 +167,8 @@ t.slow('a winner that refuses: the next best of the same auction has the job', a
 
 t('a promised output that is not there fails the task by name, the rest comes back', async () => {
   const job = await submit(home(), {
-    script: '#!/bin/sh\nmkdir out; echo x >out/one\n', outputs: ['out/one', 'out/two', 'log/*'],
+    script: '#!/bin/sh\nmkdir out; echo x >out/one\n',
+    outputs: ['out/one', 'out/two', 'log/*'],
     ...on('b'),
   })
   const detail = await ended(home(), job)
@@ -181,7 +198,8 @@ t.slow('a host that finds its spool full only when it stages gives the task back
   await site('c').bringUp()
   await everybodyMeets(federation)
   const work = () => ({
-    script: '#!/bin/sh\nsleep 1\n', inputs: [inputOf(4)],
+    script: '#!/bin/sh\nsleep 1\n',
+    inputs: [inputOf(4)],
     options: { policy: 'cheapest', place: 'remote' } as const,
   })
   const jobs = await Promise.all([submit(home(), work()), submit(home(), work())])
@@ -198,7 +216,9 @@ t('a home whose spool is full takes no job and keeps nothing of it', async () =>
 
 t('results that the home has no room for: the job ends and says so', async () => {
   const job = await submit(home(), {
-    script: '#!/bin/sh\nhead -c 20000000 /dev/urandom >big\n', outputs: ['big'], ...on('b'),
+    script: '#!/bin/sh\nhead -c 20000000 /dev/urandom >big\n',
+    outputs: ['big'],
+    ...on('b'),
   })
   await untilJob(home(), job, ({ taskRows: [row] }) => row?.state === 'returning')
   await eventually(() => home().log().includes('fetching results failed'))

@@ -4,19 +4,17 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join as joinPath } from 'node:path'
+import { directoryFiles } from '../../cli/verify/log-files.ts'
+import { verifyLogs } from '../../cli/verify/verify.ts'
+import type { SchedulerKind } from '../../node/config/scheduler.ts'
 import type { JobDetail, OfferRow, PeerRow, WhyResponse } from '../../node/http/api/jobs.ts'
 import type { ExportResponse, LedgerEntryRow, LedgerSummary } from '../../node/http/api/ledger.ts'
 import type { InviteResponse } from '../../node/http/api/site.ts'
 import { init, join } from '../../node/site/enroll.ts'
-import { directoryFiles } from '../../cli/verify/log-files.ts'
 import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
-import { verifyLogs } from '../../cli/verify/verify.ts'
-import type { SchedulerKind } from '../../node/config/scheduler.ts'
-import type { Context } from '../harness.ts'
-import { assert, eventually } from '../harness.ts'
+import { assert, eventually, type Context } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
-import type { Site } from './site.ts'
-import { program, siteAt } from './site.ts'
+import { program, siteAt, type Site } from './site.ts'
 
 export interface SitePlan {
   readonly name: string
@@ -81,16 +79,19 @@ export async function openFederation(ctx: Context, plan: FederationPlan): Promis
       ...(index === 0 && { found: 'testers' }),
       ...(one.scheduler && { scheduler: one.scheduler }),
       ...((one.scheduler ?? 'embedded') === 'embedded' && {
-        cores: one.cores ?? 2, memoryBytes: (one.memoryMib ?? 4_096) * 2 ** 20,
+        cores: one.cores ?? 2,
+        memoryBytes: (one.memoryMib ?? 4_096) * 2 ** 20,
       }),
       set: {
         ...quick,
         'accounts.shared': 'true',
         // Tasks of tests tell what they did in files outside.
         ...((one.scheduler ?? 'embedded') === 'embedded' && {
-          'scheduler.sandbox': '"none"', 'scheduler.sandbox_view': '"all"',
+          'scheduler.sandbox': '"none"',
+          'scheduler.sandbox_view': '"all"',
         }),
-        ...plan.set, ...one.set,
+        ...plan.set,
+        ...one.set,
       },
     })
     sites.push(siteAt(ctx, one.name, own, network?.within(one.name) ?? plan.within))
@@ -98,8 +99,9 @@ export async function openFederation(ctx: Context, plan: FederationPlan): Promis
   const [founder, ...others] = sites
   await founder!.start()
   for (const site of others) {
-    const { token } = await founder!.client.post<InviteResponse>(
-      '/v1/invites', { valid_seconds: 600 })
+    const { token } = await founder!.client.post<InviteResponse>('/v1/invites', {
+      valid_seconds: 600,
+    })
     if (network) runThere(network.within(site.name), ['join', '--dir', site.directory, token])
     else await join({ directory: site.directory, token })
   }
@@ -126,14 +128,17 @@ export function runThere(within: readonly string[], words: readonly string[]): s
 export async function everybodyMeets({ sites }: Pick<Federation, 'sites'>): Promise<void> {
   const up = sites.filter((site) => site.running())
   for (const { name, client, crash } of up) {
-    await eventually(async () => {
-      const offers = await client.get<OfferRow[]>('/v1/offers')
-      const peers = await client.get<PeerRow[]>('/v1/peers')
-      const here = (one: Site): boolean => offers.some((row) => row.site === one.name && row.up)
-      const met = (one: Site): boolean => one.name === name ||
-        peers.some((row) => row.site === one.name && row.undelivered === 0)
-      return up.every((one) => here(one) && met(one))
-    }, { what: `${name} sees all other sites`, unless: crash })
+    await eventually(
+      async () => {
+        const offers = await client.get<OfferRow[]>('/v1/offers')
+        const peers = await client.get<PeerRow[]>('/v1/peers')
+        const here = (one: Site): boolean => offers.some((row) => row.site === one.name && row.up)
+        const met = (one: Site): boolean =>
+          one.name === name || peers.some((row) => row.site === one.name && row.undelivered === 0)
+        return up.every((one) => here(one) && met(one))
+      },
+      { what: `${name} sees all other sites`, unless: crash },
+    )
   }
 }
 
@@ -176,14 +181,19 @@ export function ended(site: Site, job: string): Promise<JobDetail> {
 
 /** As soon as `holds` is true of the job. */
 export async function untilJob(
-  site: Site, job: string, holds: (detail: JobDetail) => boolean,
+  site: Site,
+  job: string,
+  holds: (detail: JobDetail) => boolean,
 ): Promise<JobDetail> {
   let last: JobDetail | undefined
   try {
-    return await eventually(async () => {
-      last = await jobOf(site, job)
-      return holds(last) ? last : undefined
-    }, { what: `job ${job}: ${holds.toString().slice(0, 120)}`, unless: site.crash })
+    return await eventually(
+      async () => {
+        last = await jobOf(site, job)
+        return holds(last) ? last : undefined
+      },
+      { what: `job ${job}: ${holds.toString().slice(0, 120)}`, unless: site.crash },
+    )
   } catch (cause) {
     const why = await whyOf(site, job).catch(String)
     const log = site.log().slice(-3_000)
@@ -195,13 +205,17 @@ export async function untilJob(
 /** Nothing is held or claimed any more at any site, and everything that was said has arrived. */
 export async function settled({ sites }: Pick<Federation, 'sites'>): Promise<void> {
   for (const site of sites.filter((one) => one.running())) {
-    await eventually(async () => {
-      const { pairs } = await ledgerOf(site)
-      const peers = await site.client.get<PeerRow[]>('/v1/peers')
-      const closed = pairs.every(({ heldByUs, heldByThem }) =>
-        heldByUs === '0' && heldByThem === '0')
-      return closed && peers.every(({ undelivered }) => undelivered === 0)
-    }, { what: `${site.name} has no open hold and nothing undelivered`, unless: site.crash })
+    await eventually(
+      async () => {
+        const { pairs } = await ledgerOf(site)
+        const peers = await site.client.get<PeerRow[]>('/v1/peers')
+        const closed = pairs.every(
+          ({ heldByUs, heldByThem }) => heldByUs === '0' && heldByThem === '0',
+        )
+        return closed && peers.every(({ undelivered }) => undelivered === 0)
+      },
+      { what: `${site.name} has no open hold and nothing undelivered`, unless: site.crash },
+    )
   }
 }
 
@@ -224,20 +238,23 @@ export async function untilExportsHold(
   federation: Pick<Federation, 'sites' | 'directory'>,
   verify: (directory: string) => Promise<VerifyReport>,
 ): Promise<VerifyReport> {
-  return await eventually(async () => {
-    const directory = joinPath(federation.directory, `exports-${exports++}`)
-    mkdirSync(directory)
-    for (const { name, client } of federation.sites.filter((one) => one.running())) {
-      await client.post<ExportResponse>('/v1/ledger/export', {
-        directory: joinPath(directory, name),
-      })
-    }
-    const report = await verify(directory)
-    assert.equal([report.verdict, report.findings], ['holds', []])
-    assert.equal(report.openHolds, [], 'no hold is open')
-    await balancesAgree(federation)
-    return report
-  }, { what: 'all ledgers hold' })
+  return await eventually(
+    async () => {
+      const directory = joinPath(federation.directory, `exports-${exports++}`)
+      mkdirSync(directory)
+      for (const { name, client } of federation.sites.filter((one) => one.running())) {
+        await client.post<ExportResponse>('/v1/ledger/export', {
+          directory: joinPath(directory, name),
+        })
+      }
+      const report = await verify(directory)
+      assert.equal([report.verdict, report.findings], ['holds', []])
+      assert.equal(report.openHolds, [], 'no hold is open')
+      await balancesAgree(federation)
+      return report
+    },
+    { what: 'all ledgers hold' },
+  )
 }
 
 /** What one side says the other owes is what the other says it owes. */

@@ -7,8 +7,7 @@ import { join } from 'node:path'
 import type { PeerRow } from '../../node/http/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { gridnodeAs } from './command.ts'
-import type { Federation } from './federation.ts'
-import { booksHold, ended, openFederation, whyOf } from './federation.ts'
+import { booksHold, ended, openFederation, whyOf, type Federation } from './federation.ts'
 import { logOf, submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
@@ -38,7 +37,7 @@ async function stateOf(at: Site, letter: string): Promise<PeerRow['state'] | und
  */
 async function areSeen(at: string, letters: string, state: PeerRow['state']): Promise<void> {
   for (const letter of letters) {
-    await eventually(async () => await stateOf(site(at), letter) === state, {
+    await eventually(async () => (await stateOf(site(at), letter)) === state, {
       what: `${letter} is ${state} at ${at}`,
     })
   }
@@ -46,8 +45,10 @@ async function areSeen(at: string, letters: string, state: PeerRow['state']): Pr
 
 /** How often a site has linked to another one. */
 function linksMade(at: Site, letter: string): number {
-  return at.log().split('\n').filter((line) =>
-    line.includes('linked to a site') && line.includes(site(letter).name)).length
+  return at
+    .log()
+    .split('\n')
+    .filter((line) => line.includes('linked to a site') && line.includes(site(letter).name)).length
 }
 
 t('[LINK-1] each stays linked to its neighbours, and to nobody else', async () => {
@@ -62,7 +63,8 @@ t('[LINK-2] a job runs at a site to which there was no link', async () => {
   await areSeen('a', 'e', 'idle')
   const before = linksMade(site('a'), 'e')
   const job = await submit(site('a'), {
-    script: '#!/bin/sh\necho "at $GRIDNODE_SITE"\n', options: { sites: ['e.example'] } as never,
+    script: '#!/bin/sh\necho "at $GRIDNODE_SITE"\n',
+    options: { sites: ['e.example'] } as never,
   })
   const detail = await ended(site('a'), job)
   assert.equal([detail.state, await logOf(site('a'), job)], ['done', 'at e.example\n'])

@@ -8,12 +8,22 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { OfferRow } from '../../node/http/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import { suite, assert, eventually } from '../harness.ts'
-import type { GridEngineCluster } from '../real/grid-engine-cluster.ts'
-import { gridEngineMissing, startGridEngine } from '../real/grid-engine-cluster.ts'
+import { assert, eventually, suite } from '../harness.ts'
+import {
+  gridEngineMissing,
+  startGridEngine,
+  type GridEngineCluster,
+} from '../real/grid-engine-cluster.ts'
 import { gridnodeAs } from './command.ts'
-import type { Federation } from './federation.ts'
-import { booksHold, ended, everybodyMeets, jobOf, openFederation, untilJob } from './federation.ts'
+import {
+  booksHold,
+  ended,
+  everybodyMeets,
+  jobOf,
+  openFederation,
+  untilJob,
+  type Federation,
+} from './federation.ts'
 import { cancel, logOf, resultBytes, submit } from './jobs.ts'
 
 const t = suite('a site with Grid Engine')
@@ -33,10 +43,12 @@ t.before(async (ctx) => {
     sites: [
       { name: 'a.example', cores: 1 },
       {
-        name: 'g.example', scheduler: 'grid-engine',
+        name: 'g.example',
+        scheduler: 'grid-engine',
         set: {
           'scheduler.bin': JSON.stringify(cluster.programs),
-          'scheduler.root': JSON.stringify(root), 'scheduler.cell': JSON.stringify(cell),
+          'scheduler.root': JSON.stringify(root),
+          'scheduler.cell': JSON.stringify(cell),
           'scheduler.qmaster_port': String(qmasterPort),
           'scheduler.execd_port': String(execdPort),
           'scheduler.parallel_environment': JSON.stringify(parallelEnvironment),
@@ -86,7 +98,9 @@ t('a task that fails under Grid Engine brings its exit code home', async () => {
 
 t('a cancelled job is gone from Grid Engine', async () => {
   const job = await submit(home(), {
-    tasks: '0-5', script: '#!/bin/sh\nwhile :; do sleep 1; done\n', ...there,
+    tasks: '0-5',
+    script: '#!/bin/sh\nwhile :; do sleep 1; done\n',
+    ...there,
   })
   await untilJob(home(), job, ({ tasks }) => tasks.running === 4)
   const offers = await host().client.get<OfferRow[]>('/v1/offers')
@@ -106,8 +120,11 @@ t('a command and a shell beside a task in Grid Engine, and nothing left of them'
   assert.equal([handed.code, handed.err], [0, ''])
   const job = handed.out.trim()
   await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
-  const inside = await gridnodeAs(home(), ['exec', job, '--', 'sh', '-c',
-    'echo "$JOB_NAME $GRIDNODE_JOB_ID"; exit 7'], ada)
+  const inside = await gridnodeAs(
+    home(),
+    ['exec', job, '--', 'sh', '-c', 'echo "$JOB_NAME $GRIDNODE_JOB_ID"; exit 7'],
+    ada,
+  )
   assert.equal([inside.code, inside.err], [7, ''])
   assert.match(inside.out, new RegExp(`^gn-[0-9a-f]{16} ${job}`))
   const shell = await gridnodeAs(home(), ['shell', job], { ...ada, input: 'tty; exit 3\n' })
@@ -124,8 +141,11 @@ t('a command and a shell beside a task in Grid Engine, and nothing left of them'
 })
 
 t('Grid Engine goes on while the node is away, and nothing runs twice', async () => {
-  const [side, over, gate] = ['side', 'over', 'gate'].map((name) => join(folder, name)) as
-    [string, string, string]
+  const [side, over, gate] = ['side', 'over', 'gate'].map((name) => join(folder, name)) as [
+    string,
+    string,
+    string,
+  ]
   const script = `#!/bin/sh
 echo "$GRIDNODE_TASK_ID" >>${side}
 until [ -e ${gate} ]; do sleep 0.1; done

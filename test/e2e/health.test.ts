@@ -12,8 +12,13 @@ import { openFederation } from './federation.ts'
 const t = suite('health of a running site')
 
 t('config, backup, drain, mail and versions', async (ctx) => {
-  const { sites: [first] } = await openFederation(ctx, {
-    sites: [{ name: 'a.example', cores: 1 }, { name: 'b.example', cores: 1 }],
+  const {
+    sites: [first],
+  } = await openFederation(ctx, {
+    sites: [
+      { name: 'a.example', cores: 1 },
+      { name: 'b.example', cores: 1 },
+    ],
   })
   const site = first!
   const run = async (...args: string[]): Promise<string> => {
@@ -32,7 +37,8 @@ t('config, backup, drain, mail and versions', async (ctx) => {
   const mail = join(folder, 'sendmail')
   writeFileSync(mail, '#!/bin/sh\ncat >"$0.sent"\n', { mode: 0o755 })
   site.configure(ctx, {
-    'notify.mail': JSON.stringify(mail), 'notify.from': '"hpc@uni.example"',
+    'notify.mail': JSON.stringify(mail),
+    'notify.from': '"hpc@uni.example"',
     'notify.backup_age': '"1s"',
   })
   await site.bringUp()

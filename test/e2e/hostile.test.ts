@@ -4,25 +4,30 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { readKeys } from '../../node/site/identity.ts'
 import type { NodeInfo, PeerRow } from '../../node/http/api/jobs.ts'
 import type { ExportResponse } from '../../node/http/api/ledger.ts'
-import { encodeRequest } from '../../node/staging/frames.ts'
 import type { Network } from '../../node/net/interface.ts'
 import { startNetwork } from '../../node/net/network.ts'
+import { readKeys } from '../../node/site/identity.ts'
+import { encodeRequest } from '../../node/staging/frames.ts'
 import { fromHex } from '../../protocol/base/crypto.ts'
-import { decodeBundle, tilePath } from '../../protocol/base/tiles.ts'
 import { encode } from '../../protocol/base/encoding.ts'
-import { parseHash, parseSiteName } from '../../protocol/base/ids.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
+import { parseHash, parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import type { Context } from '../harness.ts'
-import { suite, assert, eventually } from '../harness.ts'
+import { decodeBundle, tilePath } from '../../protocol/base/tiles.ts'
+import { assert, eventually, suite, type Context } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
-import type { Federation } from './federation.ts'
 import {
-  askedEntriesOf, booksHold, ended, entriesOf, everybodyMeets, jobOf, ledgerOf, openFederation,
+  askedEntriesOf,
+  booksHold,
+  ended,
+  entriesOf,
+  everybodyMeets,
+  jobOf,
+  ledgerOf,
+  openFederation,
   untilJob,
+  type Federation,
 } from './federation.ts'
 import { submit } from './jobs.ts'
 import type { Site } from './site.ts'
@@ -33,7 +38,9 @@ let federation: Federation
 t.before(async (ctx) => {
   federation = await openFederation(ctx, {
     sites: [
-      { name: 'a.example', cores: 1 }, { name: 'b.example', cores: 2 }, { name: 'm.example' },
+      { name: 'a.example', cores: 1 },
+      { name: 'b.example', cores: 2 },
+      { name: 'm.example' },
     ],
   })
 })
@@ -48,23 +55,30 @@ async function impersonate(ctx: Context, target: Site): Promise<Network> {
   const observer = target === home() ? host() : home()
   const peers = await observer.client.get<PeerRow[]>('/v1/peers')
   const addresses = peers.find(({ site }) => site === target.name)?.addresses ?? []
-  const genesis = (await entriesOf(target)).find((entry) =>
-    entry.kind === 'genesis' && entry.from === target.name)
+  const genesis = (await entriesOf(target)).find(
+    (entry) => entry.kind === 'genesis' && entry.from === target.name,
+  )
   const keys = genesis?.body['keys'] as { network: string }
   const { federation: id } = await ledgerOf(target)
   const own = await startNetwork({
     site: 'm.example' as SiteName,
     networkSecret: network.secretKey,
     listen: ['/ip4/127.0.0.1/tcp/0'],
-    members: [{
-      site: parseSiteName(target.name)!, networkKey: fromHex(keys.network)!, addresses,
-    }],
+    members: [
+      {
+        site: parseSiteName(target.name)!,
+        networkKey: fromHex(keys.network)!,
+        addresses,
+      },
+    ],
     federation: id,
     onMessage: () => undefined,
     onPeer: () => undefined,
     onGossip: () => 'ignore',
     onRequest: () => Promise.resolve('no'),
-    onFetch: async function* () { yield new Uint8Array(0) },
+    onFetch: async function* () {
+      yield new Uint8Array(0)
+    },
   })
   ctx.after(() => own.stop())
   await eventually(() => own.isUp(parseSiteName(target.name)!), { what: 'the member is linked' })
@@ -76,16 +90,34 @@ const hex = (bytes: number): string => randomBytes(bytes).toString('hex')
 /** Frames of every kind that make no sense, or make sense and are not m.example's to say. */
 function nonsense(tranche: string, contract: string, note: string): string[] {
   const task = {
-    task: 0, state: 'ended', how: 'exited', exit_code: 0, detail: '', started_ms: 1, ended_ms: 2,
-    core_s: 1, gib_s: 1, tree: '', tree_bytes: 0, missing: [],
+    task: 0,
+    state: 'ended',
+    how: 'exited',
+    exit_code: 0,
+    detail: '',
+    started_ms: 1,
+    ended_ms: 2,
+    core_s: 1,
+    gib_s: 1,
+    tree: '',
+    tree_bytes: 0,
+    missing: [],
   }
   const report = { tranche, revision: 99, phase: 'settling', tasks: [task] }
   const ack = { tranche, revision: 99, directive: 'lapsed', lease_seconds: 1, taken: '' }
   return [
-    '', 'not json', '{', '[]', 'null', '"text"', '{"kind":"statements"}', '{"kind":"no-such"}',
+    '',
+    'not json',
+    '{',
+    '[]',
+    'null',
+    '"text"',
+    '{"kind":"statements"}',
+    '{"kind":"no-such"}',
     ' {"kind":"documents_wanted"} ',
     `{"kind":"documents_wanted","tranche":"${tranche.toUpperCase()}"}`,
-    '['.repeat(5_000), 'x'.repeat(limits.messageBytes - 16),
+    '['.repeat(5_000),
+    'x'.repeat(limits.messageBytes - 16),
     encode({ kind: 'statements', notes: [note, 'no note', ''], have: 0, have_e: 1, heard: 1 }),
     encode({ kind: 'statements', notes: [], have: Number.MAX_SAFE_INTEGER, have_e: 1, heard: 1 }),
     encode({ kind: 'announce', note }),
@@ -98,7 +130,11 @@ function nonsense(tranche: string, contract: string, note: string): string[] {
     encode({ kind: 'contract_closed', contract }),
     encode({ kind: 'documents_wanted', tranche }),
     encode({
-      kind: 'documents', contract, tranche, job: note, document: { salt: hex(16), tasks: '0' },
+      kind: 'documents',
+      contract,
+      tranche,
+      job: note,
+      document: { salt: hex(16), tasks: '0' },
     }),
   ]
 }
@@ -117,8 +153,10 @@ t('frames that make no sense, or are not its to send, change nothing but counter
   const tranche = hold.sid.slice(0, contract.length)
   for (const target of [home(), host()]) {
     const info = await target.client.get<NodeInfo>('/v1/info')
-    const books = async (): Promise<unknown> =>
-      [(await ledgerOf(target)).pairs, await askedEntriesOf(target)]
+    const books = async (): Promise<unknown> => [
+      (await ledgerOf(target)).pairs,
+      await askedEntriesOf(target),
+    ]
     const before = await books()
     const hostile = await impersonate(ctx, target)
     const name = parseSiteName(target.name)!
@@ -130,10 +168,13 @@ t('frames that make no sense, or are not its to send, change nothing but counter
     hostile.publish('offers', foreign)
     await refusedToAsk(hostile, name, { tranche, contract, signal: ctx.signal })
     const malformed = (info: NodeInfo): number => info.counters['message_malformed'] ?? 0
-    await eventually(async () => {
-      const now = await target.client.get<NodeInfo>('/v1/info')
-      return malformed(now) >= malformed(info) + 10
-    }, { what: 'the malformed frames are counted' })
+    await eventually(
+      async () => {
+        const now = await target.client.get<NodeInfo>('/v1/info')
+        return malformed(now) >= malformed(info) + 10
+      },
+      { what: 'the malformed frames are counted' },
+    )
     assert.equal(await books(), before, 'no statement came in')
     await hostile.stop()
   }
@@ -147,7 +188,8 @@ t('frames that make no sense, or are not its to send, change nothing but counter
 
 /** It may neither look at a task of others nor have one chunk of theirs. */
 async function refusedToAsk(
-  hostile: Network, to: SiteName,
+  hostile: Network,
+  to: SiteName,
   about: { readonly tranche: string; readonly contract: string; readonly signal: AbortSignal },
 ): Promise<void> {
   const { tranche, contract, signal } = about
@@ -157,7 +199,7 @@ async function refusedToAsk(
   for (const scope of [`in/${contract}`, `out/${tranche}/0`, '../../keys', 'in/', '']) {
     const header = encodeRequest({ scope, hashes: [parseHash(hex(32))!] })
     // The head of one frame that says no, or nothing.
-    assert.ok(await bytesOf(hostile.fetch(to, header, signal)) <= 36)
+    assert.ok((await bytesOf(hostile.fetch(to, header, signal))) <= 36)
   }
   assert.equal(await bytesOf(hostile.fetch(to, 'no header', signal)), -1)
 }
@@ -165,8 +207,9 @@ async function refusedToAsk(
 /** The statement itself, from the site's exported ledger. */
 async function noteOf(site: Site, index: number): Promise<string> {
   const directory = join(federation.directory, `notes-${hex(4)}`)
-  const { entries: width } =
-    await site.client.post<ExportResponse>('/v1/ledger/export', { directory })
+  const { entries: width } = await site.client.post<ExportResponse>('/v1/ledger/export', {
+    directory,
+  })
   const path = tilePath({ level: 'entries', index: 0, width })
   const bundle = decodeBundle(readFileSync(join(directory, path)), width)
   return Buffer.from((bundle.ok ? bundle.value : [])[index]!).toString()

@@ -7,10 +7,8 @@ import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, eventually, suite } from '../harness.ts'
-import type { As, Ran } from './command.ts'
-import { gridnodeAs } from './command.ts'
-import type { Federation } from './federation.ts'
-import { ended, openFederation, untilJob } from './federation.ts'
+import { gridnodeAs, type As, type Ran } from './command.ts'
+import { ended, openFederation, untilJob, type Federation } from './federation.ts'
 import type { Site } from './site.ts'
 
 const t = suite('inside')
@@ -22,10 +20,15 @@ t.before(async (ctx) => {
   folder = ctx.tmp()
   federation = await openFederation(ctx, {
     sites: [
-      { name: 'a.example', cores: 1 }, { name: 'b.example', cores: 2 },
-      { name: 'c.example', cores: 2, set: {
-        'scheduler.sandbox': canSandbox ? '"bubblewrap"' : '"none"',
-      } },
+      { name: 'a.example', cores: 1 },
+      { name: 'b.example', cores: 2 },
+      {
+        name: 'c.example',
+        cores: 2,
+        set: {
+          'scheduler.sandbox': canSandbox ? '"bubblewrap"' : '"none"',
+        },
+      },
     ],
   })
 })
@@ -44,8 +47,11 @@ async function done(at: Site, ...words: string[]): Promise<string> {
 /** One that waits until it is told to end. */
 async function running(where: string): Promise<string> {
   const path = join(folder, `wait-${where}.sh`)
-  writeFileSync(path, '#!/bin/sh\nmkdir -p deep; echo one >deep/file; export MINE=yes\n' +
-    'ln -s /etc/passwd link\nwhile [ ! -e go ]; do sleep 0.1; done\n')
+  writeFileSync(
+    path,
+    '#!/bin/sh\nmkdir -p deep; echo one >deep/file; export MINE=yes\n' +
+      'ln -s /etc/passwd link\nwhile [ ! -e go ]; do sleep 0.1; done\n',
+  )
   const terms = ['--budget', '9000', '--walltime', '30m', '--sites', where]
   const words = ['submit', '--quiet', ...terms, path]
   const ran = await gridnode(site('a'), words)
@@ -68,8 +74,15 @@ for (const host of ['b.example', 'c.example']) {
     for (const path of ['../../..', 'deep/../../x', '/etc/passwd']) {
       assert.notEqual((await gridnode(third, ['peek', job, path])).code, 0, path)
     }
-    const inside = await done(third, 'exec', job, '--', 'sh', '-c',
-      'cat deep/file; echo $GRIDNODE_JOB_ID; echo to the error >&2')
+    const inside = await done(
+      third,
+      'exec',
+      job,
+      '--',
+      'sh',
+      '-c',
+      'cat deep/file; echo $GRIDNODE_JOB_ID; echo to the error >&2',
+    )
     assert.equal(inside.split('\n').toSorted(), ['', 'one', 'to the error', job].toSorted())
     const failing = await gridnode(third, ['exec', job, '--', 'sh', '-c', 'exit 7'])
     assert.equal(failing.code, 7)
@@ -87,7 +100,11 @@ for (const host of ['b.example', 'c.example']) {
 
 t('nobody but the owner is let in, and told no more than that there is no such job', async () => {
   const job = await running('b.example')
-  for (const words of [['peek', job], ['exec', job, '--', 'true'], ['shell', job]]) {
+  for (const words of [
+    ['peek', job],
+    ['exec', job, '--', 'true'],
+    ['shell', job],
+  ]) {
     const at = words[0] === 'peek' ? site('a') : site('c')
     const ran = await gridnode(at, words, { user: 'eve' })
     assert.notEqual(ran.code, 0)

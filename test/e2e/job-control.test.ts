@@ -7,10 +7,16 @@ import { join } from 'node:path'
 import type { JobDetail, TaskRow } from '../../node/http/api/jobs.ts'
 import { reserveMs } from '../../protocol/rules/market/deadlines.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import type { Ran } from './command.ts'
-import { gridnodeAs } from './command.ts'
-import type { Federation } from './federation.ts'
-import { booksHold, ended, everybodyMeets, jobOf, openFederation, untilJob } from './federation.ts'
+import { gridnodeAs, type Ran } from './command.ts'
+import {
+  booksHold,
+  ended,
+  everybodyMeets,
+  jobOf,
+  openFederation,
+  untilJob,
+  type Federation,
+} from './federation.ts'
 import type { Site } from './site.ts'
 
 const t = suite('verbs')
@@ -85,8 +91,10 @@ t('a host sees whose jobs run there, and ends one with a reason that its owner r
   await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
   const listed = await done(site('b'), 'guests')
   assert.match(listed, new RegExp(`^a\\.example +ada +${job} +long +1 +0 +1 `, 'm'))
-  assert.match(await done(site('b'), 'guests', 'end', job.slice(0, 6), '--reason', 'new disks'),
-    `1 task of job ${job} of ada at a.example is being ended`)
+  assert.match(
+    await done(site('b'), 'guests', 'end', job.slice(0, 6), '--reason', 'new disks'),
+    `1 task of job ${job} of ada at a.example is being ended`,
+  )
   const words = 'ended by the administrator of b.example: new disks'
   await untilJob(home(), job, ({ givenBack }) => givenBack?.[0]?.words === words)
   for (const command of ['status', 'why']) {
@@ -94,8 +102,9 @@ t('a host sees whose jobs run there, and ends one with a reason that its owner r
     assert.match(text, words)
   }
   // The home may offer it once more, and is refused.
-  await eventually(async () =>
-    await done(site('b'), 'guests') === 'no jobs of other sites are here\n')
+  await eventually(
+    async () => (await done(site('b'), 'guests')) === 'no jobs of other sites are here\n',
+  )
   assert.equal((await gridnode(home(), ['cancel', job])).code, 0)
   assert.equal((await ended(home(), job)).state, 'cancelled')
 })
@@ -103,8 +112,20 @@ t('a host sees whose jobs run there, and ends one with a reason that its owner r
 /** A job for b that is in time if it starts within `seconds`; undefined if it was refused. */
 async function endedWithSpare(seconds: number): Promise<JobDetail | undefined> {
   const deadline = `now+${600 + reserveMs / 1_000 + seconds}`
-  const { code, out } = await gridnode(home(), ['submit', '--quiet', '--budget', '9000',
-    '--walltime', '10m', '--deadline', deadline, '--sites', 'b.example', '--', 'true'])
+  const { code, out } = await gridnode(home(), [
+    'submit',
+    '--quiet',
+    '--budget',
+    '9000',
+    '--walltime',
+    '10m',
+    '--deadline',
+    deadline,
+    '--sites',
+    'b.example',
+    '--',
+    'true',
+  ])
   return code === 0 ? await ended(home(), out.trim()) : undefined
 }
 
@@ -165,9 +186,7 @@ t('a script traps a signal; it is suspended and resumed; two verbs at once', asy
   const job = await submit(script, '--sites', 'b.example')
   await untilJob(home(), job, (detail) => states(detail).includes('running'))
   await eventually(() => existsSync(mark))
-  await Promise.all([
-    done(site('c'), 'signal', 'SIGUSR1', job), done(home(), 'suspend', job),
-  ])
+  await Promise.all([done(site('c'), 'signal', 'SIGUSR1', job), done(home(), 'suspend', job)])
   await untilJob(home(), job, (detail) => states(detail).includes('suspended'))
   await done(site('c'), 'resume', job)
   writeFileSync(`${mark}.go`, '')
@@ -176,16 +195,23 @@ t('a script traps a signal; it is suspended and resumed; two verbs at once', asy
   assert.equal(readFileSync(mark, 'utf8'), 'up\ntrapped\n')
   const asked = last.asked?.map(({ verb, sites }) => [verb, sites.map(({ state }) => state)]) ?? []
   assert.equal(new Set(asked.map(([verb]) => verb)), new Set(['resume', 'signal', 'suspend']))
-  assert.ok(asked.every(([, sites]) => sites?.[0] === 'done'), JSON.stringify(asked))
+  assert.ok(
+    asked.every(([, sites]) => sites?.[0] === 'done'),
+    JSON.stringify(asked),
+  )
 })
 
 t('tasks in the queue of a host are held there, others of the array cancelled', async () => {
   const gate = join(folder, 'gate')
   const script = `until [ -e ${gate} ]; do sleep 0.1; done`
   const job = await submit(script, '--array', '0-5', '--sites', 'b.example')
-  await untilJob(home(), job, (detail) =>
-    states(detail).filter((state) => state === 'running').length === 2
-    && states(detail).length > 3)
+  await untilJob(
+    home(),
+    job,
+    (detail) =>
+      states(detail).filter((state) => state === 'running').length === 2 &&
+      states(detail).length > 3,
+  )
   await done(site('c'), 'hold', job)
   const held = await untilJob(home(), job, (detail) => states(detail).includes('held'))
   const [first] = held.taskRows.filter(({ state }) => state === 'held')

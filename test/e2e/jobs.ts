@@ -2,13 +2,12 @@
 // document signed; and what a test wants to know of their results.
 
 import { createHash } from 'node:crypto'
-import { takeSnapshot } from '../../cli/submit/inputs.ts'
-import { uploadSnapshot } from '../../cli/submit/upload.ts'
-import { jobDocument } from '../../cli/submit/job-request.ts'
 import type { LiveLine } from '../../cli/base/progress.ts'
+import { takeSnapshot } from '../../cli/submit/inputs.ts'
+import { jobDocument } from '../../cli/submit/job-request.ts'
+import { uploadSnapshot } from '../../cli/submit/upload.ts'
 import type { JobDetail, ResultFile, SubmitResponse } from '../../node/http/api/jobs.ts'
-import type { KeyPair } from '../../protocol/base/crypto.ts'
-import { keyPairFromSeed, toHex } from '../../protocol/base/crypto.ts'
+import { keyPairFromSeed, toHex, type KeyPair } from '../../protocol/base/crypto.ts'
 import { seal } from '../../protocol/base/envelope.ts'
 import { parseRanges } from '../../protocol/base/ranges.ts'
 import { microcredits } from '../../protocol/base/units.ts'
@@ -106,7 +105,9 @@ export async function resultBytes(site: Site, job: string, path: string): Promis
 }
 
 export async function logOf(
-  site: Site, job: string, query: { task?: number; stream?: string; follow?: number } = {},
+  site: Site,
+  job: string,
+  query: { task?: number; stream?: string; follow?: number } = {},
 ): Promise<string> {
   const parts: Uint8Array[] = []
   for await (const part of site.client.bytes(`/v1/jobs/${job}/log`, query)) parts.push(part)

@@ -6,10 +6,13 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { LightReport } from '../../cli/verify/light-audit.ts'
-import type { DocumentsResponse, ReceiptResponse, SnapshotResponse } from '../../node/http/api/ledger.ts'
+import type {
+  DocumentsResponse,
+  ReceiptResponse,
+  SnapshotResponse,
+} from '../../node/http/api/ledger.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import type { Ran } from './command.ts'
-import { gridnode } from './command.ts'
+import { gridnode, type Ran } from './command.ts'
 import { ended, entriesOf, openFederation, settled } from './federation.ts'
 import { submit } from './jobs.ts'
 import type { Site } from './site.ts'
@@ -20,10 +23,14 @@ const t = suite('what running sites keep')
 async function receiptFor(site: Site, kind: string): Promise<ReceiptResponse> {
   let found: ReceiptResponse | undefined
   await eventually(async () => {
-    const entry = (await entriesOf(site)).findLast((one) =>
-      one.kind === kind && one.from === site.name)
-    found = entry && await site.client.get<ReceiptResponse>(
-      '/v1/ledger/receipt', { entry: entry.index }).catch(() => undefined)
+    const entry = (await entriesOf(site)).findLast(
+      (one) => one.kind === kind && one.from === site.name,
+    )
+    found =
+      entry &&
+      (await site.client
+        .get<ReceiptResponse>('/v1/ledger/receipt', { entry: entry.index })
+        .catch(() => undefined))
     return found !== undefined
   })
   return found!
@@ -31,11 +38,15 @@ async function receiptFor(site: Site, kind: string): Promise<ReceiptResponse> {
 
 t('receipts, documents, a light audit and a snapshot of a job that was paid', async (ctx) => {
   const federation = await openFederation(ctx, {
-    sites: [{ name: 'a.example', cores: 1 }, { name: 'b.example', cores: 2 }],
+    sites: [
+      { name: 'a.example', cores: 1 },
+      { name: 'b.example', cores: 2 },
+    ],
   })
   const [a, b] = federation.sites as [Site, Site]
   const job = await submit(a, {
-    script: '#!/bin/sh\nsleep 2\necho done\n', options: { place: 'remote' },
+    script: '#!/bin/sh\nsleep 2\necho done\n',
+    options: { place: 'remote' },
   })
   assert.equal((await ended(a, job)).state, 'done')
   await settled(federation)
@@ -47,8 +58,15 @@ t('receipts, documents, a light audit and a snapshot of a job that was paid', as
   await receiptFor(b, 'usage')
 
   const file = (name: string): string => join(federation.directory, name)
-  const shown = await gridnode('ledger', '--dir', a.directory, 'receipt', String(hold.index),
-    '--out', file('hold.proof'))
+  const shown = await gridnode(
+    'ledger',
+    '--dir',
+    a.directory,
+    'receipt',
+    String(hold.index),
+    '--out',
+    file('hold.proof'),
+  )
   assert.equal([shown.code, shown.err], [0, ''])
   assert.ok(existsSync(file('hold.proof')) && existsSync(file('hold.proof.entry')))
   for (const site of [a, b]) {
@@ -76,8 +94,15 @@ t('receipts, documents, a light audit and a snapshot of a job that was paid', as
     answers.push(await site.client.get<DocumentsResponse>('/v1/ledger/documents', { job }))
   }
   assert.ok(answers.every(({ lines }) => lines.length > 0))
-  const verified = await gridnode('verify', '--documents', file('documents-a.example'),
-    '--documents', file('documents-b.example'), file('log-a.example'), file('log-b.example'))
+  const verified = await gridnode(
+    'verify',
+    '--documents',
+    file('documents-a.example'),
+    '--documents',
+    file('documents-b.example'),
+    file('log-a.example'),
+    file('log-b.example'),
+  )
   assert.equal([verified.code, verified.err], [0, ''], verified.out)
   assert.match(verified.out, /5 documents given, 4 commitments opened/)
 
@@ -94,8 +119,18 @@ t('receipts, documents, a light audit and a snapshot of a job that was paid', as
   assert.equal(again.code, 0)
   assert.ok(existsSync(file(`log-a.example/snapshot/${size}`)))
   assert.equal((await gridnode('verify', file('log-a.example'))).code, 0)
-  const early = await gridnode('ledger', '--dir', a.directory, 'prune', '--below', '256',
-    '--mirror', file('log-a.example'), '--mirror', file('log-b.example'))
+  const early = await gridnode(
+    'ledger',
+    '--dir',
+    a.directory,
+    'prune',
+    '--below',
+    '256',
+    '--mirror',
+    file('log-a.example'),
+    '--mirror',
+    file('log-b.example'),
+  )
   assert.equal(early.code, 1)
   assert.match(early.err, /bundles of 256/)
 })
@@ -103,7 +138,8 @@ t('receipts, documents, a light audit and a snapshot of a job that was paid', as
 t('a running site drops its first entries; what is left verifies, and goes on', async (ctx) => {
   const federation = await openFederation(ctx, {
     sites: [
-      { name: 'a.example', cores: 1, set: { 'ledger.retention': '"0s"' } }, { name: 'b.example' },
+      { name: 'a.example', cores: 1, set: { 'ledger.retention': '"0s"' } },
+      { name: 'b.example' },
     ],
   })
   const [a, b] = federation.sites as [Site, Site]

@@ -8,8 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { JobSummary, SubmitResponse } from '../../node/http/api/jobs.ts'
 import { assert } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
-import { random } from '../sim/random.ts'
-import type { Random } from '../sim/random.ts'
+import { random, type Random } from '../sim/random.ts'
 import { ended, entriesOf, jobOf } from './federation.ts'
 import { cancel, prepare, resultBytes, sha256 } from './jobs.ts'
 import type { Site } from './site.ts'
@@ -65,10 +64,17 @@ export function openLoad(options: LoadOptions): Load {
   writeFileSync(lines, '')
   const goOn = { yes: true }
   const cancels: Promise<unknown>[] = []
-  const people = options.homes.map((home) => handInJobs({
-    ...options, home, lines, goOn, answered, cancels,
-    chance: random(options.seed, `jobs of ${home.name}`),
-  }))
+  const people = options.homes.map((home) =>
+    handInJobs({
+      ...options,
+      home,
+      lines,
+      goOn,
+      answered,
+      cancels,
+      chance: random(options.seed, `jobs of ${home.name}`),
+    }),
+  )
   const all = Promise.all(people)
   // Whoever waits hears of it; until then it has an owner.
   all.catch(() => undefined)
@@ -79,11 +85,14 @@ export function openLoad(options: LoadOptions): Load {
       await all
       await Promise.all(cancels)
     },
-    runs: () => readFileSync(lines, 'utf8').split('\n').filter((line) => line !== '')
-      .map((line) => {
-        const [job = '', task = '', contract = ''] = line.split(' ')
-        return { job, task: Number(task), contract, line }
-      }),
+    runs: () =>
+      readFileSync(lines, 'utf8')
+        .split('\n')
+        .filter((line) => line !== '')
+        .map((line) => {
+          const [job = '', task = '', contract = ''] = line.split(' ')
+          return { job, task: Number(task), contract, line }
+        }),
   }
 }
 
@@ -123,7 +132,7 @@ async function handIn(person: Person, count: number): Promise<void> {
   writeFileSync(path, input)
   const [least, most] = chance.chance(longPermille) ? longMs : shortMs
   const seconds = (chance.between(least, most) / 1_000).toFixed(3)
-  const place = chance.chance(remotePermille) ? 'remote' as const : 'anywhere' as const
+  const place = chance.chance(remotePermille) ? ('remote' as const) : ('anywhere' as const)
   const cancelAfterMs = chance.chance(cancelPermille) ? chance.between(...cancelMs) : -1
   const { note, upload } = await prepare({
     ...(tasks > 1 && { tasks: `1-${tasks}` }),
@@ -143,7 +152,11 @@ cp input result
       answered.push({ home, job, tasks, input })
       if (cancelAfterMs < 0) return
       // A try: the home may be down.
-      cancels.push(pause(cancelAfterMs).then(() => cancel(home, job)).catch(() => undefined))
+      cancels.push(
+        pause(cancelAfterMs)
+          .then(() => cancel(home, job))
+          .catch(() => undefined),
+      )
       return
     } catch (error) {
       // Whoever is asked again when it is up gives the same answer to the same request.
@@ -202,8 +215,11 @@ export async function paidForWhatRan(load: Load): Promise<void> {
   for (const home of new Set(load.answered.map((one) => one.home))) {
     const entries = await entriesOf(home)
     const jobs = load.answered.filter((one) => one.home === home)
-    const contractOf = new Map(entries.filter(({ kind, from }) => kind === 'hold' &&
-      from === home.name).map(({ sid, body }) => [sid, String(body['contract'])]))
+    const contractOf = new Map(
+      entries
+        .filter(({ kind, from }) => kind === 'hold' && from === home.name)
+        .map(({ sid, body }) => [sid, String(body['contract'])]),
+    )
     const claimed = new Map<string, number>()
     const accepted = new Map<string, bigint>()
     for (const { kind, body } of entries) {
@@ -231,8 +247,16 @@ export function ranOnce(load: Load): void {
   const runs = load.runs()
   const seen = new Set<string>()
   const twice = runs.filter(({ line }) => seen.has(line) || !seen.add(line))
-  assert.equal(twice.map(({ line }) => line), [], 'no task ran twice under one contract')
+  assert.equal(
+    twice.map(({ line }) => line),
+    [],
+    'no task ran twice under one contract',
+  )
   const known = new Set(load.answered.map(({ job }) => job))
   const strange = runs.filter(({ job }) => !known.has(job))
-  assert.equal(strange.map(({ line }) => line), [], 'nothing ran that nobody handed in')
+  assert.equal(
+    strange.map(({ line }) => line),
+    [],
+    'nothing ran that nobody handed in',
+  )
 }

@@ -12,20 +12,22 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import type { PeerRow } from '../../node/http/api/jobs.ts'
-import { suite, assert, eventually } from '../harness.ts'
+import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
+import { assert, eventually, suite } from '../harness.ts'
 import { seed } from '../seed.ts'
-import { random } from '../sim/random.ts'
-import type { Random } from '../sim/random.ts'
-import type { Federation } from './federation.ts'
+import { random, type Random } from '../sim/random.ts'
 import {
-  everybodyMeets, ledgerOf, openFederation, runThere, settled, untilExportsHold,
+  everybodyMeets,
+  ledgerOf,
+  openFederation,
+  runThere,
+  settled,
+  untilExportsHold,
+  type Federation,
 } from './federation.ts'
-import type { Load, Outcomes } from './load.ts'
-import { openLoad, outcomesOf, paidForWhatRan, ranOnce } from './load.ts'
-import type { Star } from './namespaces.ts'
-import { demandNamespaces, openStar } from './namespaces.ts'
+import { openLoad, outcomesOf, paidForWhatRan, ranOnce, type Load, type Outcomes } from './load.ts'
+import { demandNamespaces, openStar, type Star } from './namespaces.ts'
 import type { Site } from './site.ts'
 
 const t = suite('in namespaces')
@@ -62,7 +64,10 @@ t.before(async (ctx) => {
     },
   })
   load = openLoad({
-    folder: ctx.tmp(), seed, openMax: 3, signal: ctx.signal,
+    folder: ctx.tmp(),
+    seed,
+    openMax: 3,
+    signal: ctx.signal,
     homes: homes.map((name) => federation.site(name)),
   })
 })
@@ -76,19 +81,23 @@ async function hears(one: Site, other: Site): Promise<boolean> {
 
 /** For `cutMs`, and until both have noticed; then it is as it was, and they find each other. */
 async function whileCut(
-  between: readonly [Site, Site], cut: () => void, mend: () => void,
+  between: readonly [Site, Site],
+  cut: () => void,
+  mend: () => void,
 ): Promise<void> {
   const [one, other] = between
   cut()
   counts.cuts++
   await Promise.all([
     pause(cutMs),
-    eventually(async () => !(await hears(one, other)) && !(await hears(other, one)),
-      { what: `${one.name} and ${other.name} do not hear each other` }),
+    eventually(async () => !(await hears(one, other)) && !(await hears(other, one)), {
+      what: `${one.name} and ${other.name} do not hear each other`,
+    }),
   ])
   mend()
-  await eventually(async () => await hears(one, other) && await hears(other, one),
-    { what: `${one.name} and ${other.name} have met again` })
+  await eventually(async () => (await hears(one, other)) && (await hears(other, one)), {
+    what: `${one.name} and ${other.name} have met again`,
+  })
 }
 
 t('a line is cut for several leases, a direction of another pair with it', async () => {
@@ -97,24 +106,36 @@ t('a line is cut for several leases, a direction of another pair with it', async
   const c = names[2]!
   const [a, b] = [names[0]!, names[1]!]
   await Promise.all([
-    whileCut([site('c'), site('d')], () => star.cutLine(c), () => star.mendLine(c)),
-    whileCut([site('a'), site('b')], () => star.drop(a, b), () => star.pass(a, b)),
+    whileCut(
+      [site('c'), site('d')],
+      () => star.cutLine(c),
+      () => star.mendLine(c),
+    ),
+    whileCut(
+      [site('a'), site('b')],
+      () => star.drop(a, b),
+      () => star.pass(a, b),
+    ),
   ])
   assert.ok(load.runs().length > before, 'the others went on')
 })
 
-t(`nodes are killed ${killsWanted} times at random, also while lines are cut`, async () => {
-  const kills = openKills()
-  const cuts = random(seed, 'cuts')
-  while (counts.kills < killsWanted) {
-    drawCut(cuts)
-    await kills.stretch()
-    // What is cut may stay so in the next stretch.
-    if (cuts.chance(600)) star.mendAll()
-  }
-  star.mendAll()
-  await kills.allUp()
-}, { timeoutSeconds: 600 + killsWanted * 4 })
+t(
+  `nodes are killed ${killsWanted} times at random, also while lines are cut`,
+  async () => {
+    const kills = openKills()
+    const cuts = random(seed, 'cuts')
+    while (counts.kills < killsWanted) {
+      drawCut(cuts)
+      await kills.stretch()
+      // What is cut may stay so in the next stretch.
+      if (cuts.chance(600)) star.mendAll()
+    }
+    star.mendAll()
+    await kills.allUp()
+  },
+  { timeoutSeconds: 600 + killsWanted * 4 },
+)
 
 function drawCut(chance: Random): void {
   const [one, other] = [chance.pick(names), chance.pick(names)]
@@ -142,12 +163,15 @@ function openKills(): Kills {
     await victim.kill()
     counts.kills++
     const downMs = chance.chance(600) ? 0 : chance.between(300, 5_000)
-    ways.set(victim, pause(downMs).then(() => {
-      // A node that is killed before it is up ends by a signal; one that gives up ends with a code.
-      victim.start().catch((error: unknown) => {
-        if (!String(error).includes('ended with -1')) failed.push(error)
-      })
-    }))
+    ways.set(
+      victim,
+      pause(downMs).then(() => {
+        // A node that is killed before it is up ends by a signal; one that gives up ends with a code.
+        victim.start().catch((error: unknown) => {
+          if (!String(error).includes('ended with -1')) failed.push(error)
+        })
+      }),
+    )
   }
   const noneFailed = (): void => {
     if (failed.length > 0) throw new AggregateError(failed, String(failed[0]))
@@ -171,9 +195,10 @@ function openKills(): Kills {
     async allUp() {
       await Promise.all(ways.values())
       for (const { name, client, pid } of federation.sites) {
-        await eventually(async () =>
-          (await client.get<{ pid: number }>('/v1/info')).pid === pid(),
-        { what: `${name} is up` })
+        await eventually(
+          async () => (await client.get<{ pid: number }>('/v1/info')).pid === pid(),
+          { what: `${name} is up` },
+        )
       }
       noneFailed()
     },
@@ -191,9 +216,15 @@ t('all heals: every job is over, and nothing ran twice under one contract', asyn
 t('all ledgers verify and mirror each other, no hold is open, nothing is left', async () => {
   await settled(federation)
   await paidForWhatRan(load)
-  const report = await untilExportsHold(federation, async (directory) =>
-    JSON.parse(runThere([], ['verify', '--json', directory])) as VerifyReport)
-  assert.equal(report.pairs.filter(({ seen }) => seen !== 'both'), [], 'both sides are there')
+  const report = await untilExportsHold(
+    federation,
+    async (directory) => JSON.parse(runThere([], ['verify', '--json', directory])) as VerifyReport,
+  )
+  assert.equal(
+    report.pairs.filter(({ seen }) => seen !== 'both'),
+    [],
+    'both sides are there',
+  )
   counts.entries = report.logs.reduce((sum, { entries }) => sum + entries, 0)
   let sum = 0n
   for (const one of federation.sites) {
@@ -205,13 +236,18 @@ t('all ledgers verify and mirror each other, no hold is open, nothing is left', 
 
 /** Directories of jobs and records of tasks are gone. */
 async function clearedUp({ name, directory, log }: Site): Promise<void> {
-  const left = (): string[] => ['spool', 'embedded/records'].flatMap((path) =>
-    existsSync(join(directory, path))
-      ? readdirSync(join(directory, path)).map((file) => `${path}/${file}`) : [])
+  const left = (): string[] =>
+    ['spool', 'embedded/records'].flatMap((path) =>
+      existsSync(join(directory, path))
+        ? readdirSync(join(directory, path)).map((file) => `${path}/${file}`)
+        : [],
+    )
   const what = `${name} cleared up`
   await eventually(() => left().length === 0, { what }).catch((cause) => {
     const ids = [...new Set(left().flatMap((path) => path.match(/[0-9a-f]{12,}/g) ?? []))]
-    const lines = log().split('\n').filter((line) => ids.some((id) => line.includes(id)))
+    const lines = log()
+      .split('\n')
+      .filter((line) => ids.some((id) => line.includes(id)))
     const details = `${left().join('\n')}\n${lines.slice(-60).join('\n')}`
     throw Object.assign(new Error(String(cause), { cause }), { details })
   })
@@ -219,10 +255,14 @@ async function clearedUp({ name, directory, log }: Site): Promise<void> {
 
 t.after(() => {
   const { jobs, tasks, states, notes } = outcomes ?? { jobs: 0, tasks: 0, states: {}, notes: [] }
-  const how = Object.entries(states).map(([state, count]) => `${count} ${state}`).join(', ')
+  const how = Object.entries(states)
+    .map(([state, count]) => `${count} ${state}`)
+    .join(', ')
   const seconds = Math.round((performance.now() - began) / 1_000)
   for (const note of notes) process.stdout.write(`${note}\n`)
-  process.stdout.write(`${counts.kills} kills, ${counts.cuts} cuts, ${jobs} jobs (${how}), ` +
-    `${tasks} tasks, ${load?.runs().length ?? 0} runs, ${counts.entries} ledger entries, ` +
-    `${seconds} s\n`)
+  process.stdout.write(
+    `${counts.kills} kills, ${counts.cuts} cuts, ${jobs} jobs (${how}), ` +
+      `${tasks} tasks, ${load?.runs().length ?? 0} runs, ${counts.entries} ledger entries, ` +
+      `${seconds} s\n`,
+  )
 })

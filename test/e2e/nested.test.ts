@@ -16,17 +16,31 @@ t('a site on the commands of another offers its cores and runs an array', async 
   const work = place(folder, 'work', { node: inner.sites[0]!.directory, flavour: 'slurm' })
   const outer = await openFederation(ctx, {
     within: ['env', `HOME=${work.env['HOME']}`],
-    sites: [{
-      name: 'outer.example', scheduler: 'slurm',
-      set: { 'scheduler.bin': JSON.stringify(join(folder, 'slurm-bin')) },
-    }],
+    sites: [
+      {
+        name: 'outer.example',
+        scheduler: 'slurm',
+        set: { 'scheduler.bin': JSON.stringify(join(folder, 'slurm-bin')) },
+      },
+    ],
   })
   const at = (command: string): string[] => [program, command, '--dir', outer.sites[0]!.directory]
   const [offer] = JSON.parse(run(work, [...at('offers'), '--json'])) as { coresTotal: number }[]
   assert.equal(offer?.coresTotal, 3)
   const script = 'echo task $GRIDNODE_TASK_ID of $GRIDNODE_SITE; exit $GRIDNODE_TASK_ID'
-  const { out } = attempt(work,
-    [...at('submit'), '-q', '--wait', '-t', '5m', '--array', '0,3', '--', 'sh', '-c', script])
+  const { out } = attempt(work, [
+    ...at('submit'),
+    '-q',
+    '--wait',
+    '-t',
+    '5m',
+    '--array',
+    '0,3',
+    '--',
+    'sh',
+    '-c',
+    script,
+  ])
   const [job = ''] = out.split('\n')
   assert.match(run(work, [...at('status'), job]), /^3 +failed +outer\.example +3 /m)
   for (const task of ['0', '3']) {

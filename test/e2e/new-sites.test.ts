@@ -11,11 +11,9 @@ import type { InviteResponse } from '../../node/http/api/site.ts'
 import { init, join } from '../../node/site/enroll.ts'
 import { assert, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
-import type { Place } from './batch-place.ts'
-import { follow, place } from './batch-place.ts'
+import { follow, place, type Place } from './batch-place.ts'
 import { everybodyMeets } from './federation.ts'
-import type { Site } from './site.ts'
-import { program, siteAt } from './site.ts'
+import { program, siteAt, type Site } from './site.ts'
 
 const t = suite('new sites')
 let home: Site
@@ -24,11 +22,18 @@ let user: Place
 t.before(async (ctx) => {
   const folder = ctx.tmp()
   const sites: Site[] = []
-  for (const [site, cores] of [['a.example', 1], ['b.example', 64]] as const) {
+  for (const [site, cores] of [
+    ['a.example', 1],
+    ['b.example', 64],
+  ] as const) {
     const directory = joinPath(folder, site)
     await init({
-      directory, site, listen: [`/ip4/127.0.0.1/tcp/${await freePort()}`], cores,
-      memoryBytes: cores * 2 ** 31, ...(sites.length === 0 && { found: 'testers' }),
+      directory,
+      site,
+      listen: [`/ip4/127.0.0.1/tcp/${await freePort()}`],
+      cores,
+      memoryBytes: cores * 2 ** 31,
+      ...(sites.length === 0 && { found: 'testers' }),
       // A slow machine must not lose bids.
       set: { 'market.window': '"15s"' },
     })
@@ -50,8 +55,9 @@ const usual = ['--cores', '24', '--walltime', '15h']
 t('24 cores for 15 hours are explained, quoted and run with one budget', async () => {
   writeFileSync(joinPath(user.directory, 'job.sh'), '#!/bin/sh\ntrue\n')
   assert.match((await gridnode('explain', ...usual, 'job.sh')).out, /budget +720\.00 cr +default/)
-  const quoted = JSON.parse((await gridnode('quote', '--json', ...usual, 'job.sh')).out) as
-    QuoteResponse
+  const quoted = JSON.parse(
+    (await gridnode('quote', '--json', ...usual, 'job.sh')).out,
+  ) as QuoteResponse
   assert.equal([quoted.budget, quoted.plans[0]?.atMost], ['720000000', '360000000'])
   const ran = await gridnode('submit', '--wait', ...usual, 'job.sh')
   assert.equal(ran.code, 0)
@@ -60,8 +66,19 @@ t('24 cores for 15 hours are explained, quoted and run with one budget', async (
 })
 
 t('sbatch runs 36 cores for 48 hours at the other site, and reports the budget', async () => {
-  const ran = await follow(user, ['sbatch', '-W', '-n', '36', '-t', '48:00:00', '--mem=1G', '-o',
-    'out', '--wrap', 'echo $GRIDNODE_SITE'])
+  const ran = await follow(user, [
+    'sbatch',
+    '-W',
+    '-n',
+    '36',
+    '-t',
+    '48:00:00',
+    '--mem=1G',
+    '-o',
+    'out',
+    '--wrap',
+    'echo $GRIDNODE_SITE',
+  ])
   assert.equal(ran.code, 0)
   assert.match(ran.err, /^gridnode: the job may cost up to 3,?456\.00 cr; --budget sets another/m)
   assert.equal(readFileSync(joinPath(user.directory, 'out'), 'utf8'), 'b.example\n')

@@ -7,14 +7,14 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { join } from 'node:path'
-import type { JobDetail, SubmitResponse } from '../../node/http/api/jobs.ts'
 import { endpoints } from '../../node/api/endpoints/table.ts'
+import type { JobDetail, SubmitResponse } from '../../node/http/api/jobs.ts'
 import { keyPairFromSeed, sha256Hex, sign, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import { signCaller } from '../../protocol/rules/jobs/users/caller.ts'
 import { userSignerName } from '../../protocol/rules/jobs/job.ts'
-import { signLogin } from '../../protocol/rules/jobs/users/login.ts'
 import { looks, signRequest, verbs } from '../../protocol/rules/jobs/request.ts'
+import { signCaller } from '../../protocol/rules/jobs/users/caller.ts'
+import { signLogin } from '../../protocol/rules/jobs/users/login.ts'
 import { sessionText } from '../../protocol/rules/jobs/users/session-text.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openFederation } from './federation.ts'
@@ -32,14 +32,34 @@ let site: Site
 let other: Site
 let job = ''
 
-interface Call { readonly method: string; readonly url: string; readonly body: string }
-interface Door { readonly socket: string; headers(call: Call): Record<string, string> }
-interface Response { readonly status: number; readonly text: string }
+interface Call {
+  readonly method: string
+  readonly url: string
+  readonly body: string
+}
+interface Door {
+  readonly socket: string
+  headers(call: Call): Record<string, string>
+}
+interface Response {
+  readonly status: number
+  readonly text: string
+}
 
 t.before(async (ctx) => {
-  const federation = await openFederation(ctx, { sites: [{ name: home, cores: 2, set: {
-    'api.socket_mode': '"0660"', 'operators.olga': `"${publicKey('olga')}"`,
-  } }, { name: 'b.example', cores: 1 }] })
+  const federation = await openFederation(ctx, {
+    sites: [
+      {
+        name: home,
+        cores: 2,
+        set: {
+          'api.socket_mode': '"0660"',
+          'operators.olga': `"${publicKey('olga')}"`,
+        },
+      },
+      { name: 'b.example', cores: 1 },
+    ],
+  })
   ;[site, other] = federation.sites as [Site, Site]
   for (const user of ['ada', 'eve']) {
     await site.client.post('/v1/people/bind', { user, key: publicKey(user) })
@@ -47,91 +67,179 @@ t.before(async (ctx) => {
   const cwd = ctx.tmp()
   writeFileSync(join(cwd, 'key'), toHex(seedOf('ada')), { mode: 0o600 })
   writeFileSync(join(cwd, `${secret}.in`), secret)
-  writeFileSync(join(cwd, 'job.sh'),
-    `#!/bin/sh\necho ${secret} $1 $V; echo ${secret} >&2; cp ${secret}.in ${secret}.out\n`)
-  const out = execFileSync(site.program, [
-    'submit', '--dir', site.directory, '--json', '--env', `V=${secret}`, '--in', `${secret}.in`,
-    '--place', 'home',
-    '--out', `${secret}.out`, '--out', `${secret}.missing`, 'job.sh', secret,
-  ], { cwd, encoding: 'utf8', env: {
-    ...process.env, GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(cwd, 'key'),
-  } })
+  writeFileSync(
+    join(cwd, 'job.sh'),
+    `#!/bin/sh\necho ${secret} $1 $V; echo ${secret} >&2; cp ${secret}.in ${secret}.out\n`,
+  )
+  const out = execFileSync(
+    site.program,
+    [
+      'submit',
+      '--dir',
+      site.directory,
+      '--json',
+      '--env',
+      `V=${secret}`,
+      '--in',
+      `${secret}.in`,
+      '--place',
+      'home',
+      '--out',
+      `${secret}.out`,
+      '--out',
+      `${secret}.missing`,
+      'job.sh',
+      secret,
+    ],
+    {
+      cwd,
+      encoding: 'utf8',
+      env: {
+        ...process.env,
+        GRIDNODE_USER: 'ada',
+        GRIDNODE_USER_KEY: join(cwd, 'key'),
+      },
+    },
+  )
   job = (JSON.parse(out) as SubmitResponse).job
-  await eventually(async () =>
-    (await site.client.get<JobDetail>(`/v1/jobs/${job}`)).state === 'failed')
+  await eventually(
+    async () => (await site.client.get<JobDetail>(`/v1/jobs/${job}`)).state === 'failed',
+  )
 })
 
 function send(door: Door, call: Call): Promise<Response> {
   return new Promise((resolve, reject) => {
-    request({
-      socketPath: join(site.directory, door.socket), method: call.method, path: call.url,
-      headers: door.headers(call), agent: false,
-    }, (response) => {
-      let text = ''
-      response.on('data', (part: Buffer) => (text += part.toString()))
-        .on('close', () => resolve({ status: response.statusCode ?? 0, text }))
-    }).on('error', reject).end(call.body)
+    request(
+      {
+        socketPath: join(site.directory, door.socket),
+        method: call.method,
+        path: call.url,
+        headers: door.headers(call),
+        agent: false,
+      },
+      (response) => {
+        let text = ''
+        response
+          .on('data', (part: Buffer) => (text += part.toString()))
+          .on('close', () => resolve({ status: response.statusCode ?? 0, text }))
+      },
+    )
+      .on('error', reject)
+      .end(call.body)
   })
 }
 
 const anonymous: Door = { socket: 'node.sock', headers: () => ({}) }
 
 function signedBy(keyName: string, user = keyName, nowMs?: number): Door {
-  return { socket: 'node.sock', headers: ({ method, url }) => ({
-    'x-gridnode-caller':
-      signCaller(user, keyOf(keyName), { target: `${method} ${url}`, nowMs: nowMs ?? Date.now() }),
-  }) }
+  return {
+    socket: 'node.sock',
+    headers: ({ method, url }) => ({
+      'x-gridnode-caller': signCaller(user, keyOf(keyName), {
+        target: `${method} ${url}`,
+        nowMs: nowMs ?? Date.now(),
+      }),
+    }),
+  }
 }
 
 async function browserOf(user: string): Promise<Door> {
   const [code, at] = [`code${Date.now()}`, Date.now()]
-  await site.client.post('/v1/logins', signLogin({
-    user, key: publicKey(user), site: home, code: sha256Hex(code), admin: 0, at,
-  }, signerOf(user)))
+  await site.client.post(
+    '/v1/logins',
+    signLogin(
+      {
+        user,
+        key: publicKey(user),
+        site: home,
+        code: sha256Hex(code),
+        admin: 0,
+        at,
+      },
+      signerOf(user),
+    ),
+  )
   const fields = { key: publicKey(`${user} browser`), at, code, about: 'test' }
-  const signature =
-    toHex(sign(keyOf(`${user} browser`), Buffer.from(sessionText({ site: home, ...fields }))))
-  const { text } = await send({ ...anonymous, socket: 'console.sock' },
-    { method: 'POST', url: '/v1/session', body: JSON.stringify({ ...fields, signature }) })
+  const signature = toHex(
+    sign(keyOf(`${user} browser`), Buffer.from(sessionText({ site: home, ...fields }))),
+  )
+  const { text } = await send(
+    { ...anonymous, socket: 'console.sock' },
+    { method: 'POST', url: '/v1/session', body: JSON.stringify({ ...fields, signature }) },
+  )
   const { session } = JSON.parse(text) as { session: string }
   assert.ok(session, text)
   return { socket: 'console.sock', headers: () => ({ 'x-gridnode-session': session }) }
 }
 
 function requestsOf(user: string): string[] {
-  return [...looks, ...verbs].flatMap((verb) => [{}, { operator: 1 }].map((role) => signRequest({
-    verb, job: verb === 'list' ? '' : job, user, key: publicKey(user), home, via: home,
-    at: Date.now(), nonce: sha256Hex(verb).slice(0, 32), ...role,
-  }, signerOf(user))))
+  return [...looks, ...verbs].flatMap((verb) =>
+    [{}, { operator: 1 }].map((role) =>
+      signRequest(
+        {
+          verb,
+          job: verb === 'list' ? '' : job,
+          user,
+          key: publicKey(user),
+          home,
+          via: home,
+          at: Date.now(),
+          nonce: sha256Hex(verb).slice(0, 32),
+          ...role,
+        },
+        signerOf(user),
+      ),
+    ),
+  )
 }
 
 /** Routes whose request needs arguments, none of which selects a job. */
 const withoutJob = new Set([
-  'POST /v1/chunks/missing', 'PUT /v1/chunks', 'PUT /v1/chunks/:hash', 'POST /v1/jobs',
-  'POST /v1/preflight', 'POST /v1/quotes', 'POST /v1/people', 'POST /v1/view/account',
-  'POST /v1/logins', 'POST /v1/session', 'POST /v1/view/choices', 'POST /v1/view/draft',
-  'POST /v1/view/tree', 'GET /v1/view/template', 'POST /v1/view/ledger/draft',
-  'GET /v1/ledger/receipt', 'GET /v1/sites/:site/log',
+  'POST /v1/chunks/missing',
+  'PUT /v1/chunks',
+  'PUT /v1/chunks/:hash',
+  'POST /v1/jobs',
+  'POST /v1/preflight',
+  'POST /v1/quotes',
+  'POST /v1/people',
+  'POST /v1/view/account',
+  'POST /v1/logins',
+  'POST /v1/session',
+  'POST /v1/view/choices',
+  'POST /v1/view/draft',
+  'POST /v1/view/tree',
+  'GET /v1/view/template',
+  'POST /v1/view/ledger/draft',
+  'GET /v1/ledger/receipt',
+  'GET /v1/sites/:site/log',
 ])
 
 function callsOf(method: string, path: string, user: string): Call[] {
   const month = new Date().toISOString().slice(0, 7)
   const notes = requestsOf(user)
   const queries: Record<string, string> = {
-    '/v1/jobs': '?state=all', '/v1/batch': '?state=all', '/v1/view/jobs': '?whose=all',
-    '/v1/view/jobs/csv': '?whose=all', '/v1/view/jobs/values': '?whose=all',
-    '/v1/jobs/:id/results/file': '?path=stdout', '/v1/jobs/:id/tree/file': '?path=stdout',
+    '/v1/jobs': '?state=all',
+    '/v1/batch': '?state=all',
+    '/v1/view/jobs': '?whose=all',
+    '/v1/view/jobs/csv': '?whose=all',
+    '/v1/view/jobs/values': '?whose=all',
+    '/v1/jobs/:id/results/file': '?path=stdout',
+    '/v1/jobs/:id/tree/file': '?path=stdout',
     '/v1/report': `?from=${month}&until=${month}&by=job`,
   }
   const bodies: Record<string, string[]> = {
     '/v1/ask': notes.map((note) => JSON.stringify({ site: home, note, args: {} })),
-    '/v1/jobs/:id/cancel': notes.slice(-2), '/v1/view/jobs/:id/order': notes,
+    '/v1/jobs/:id/cancel': notes.slice(-2),
+    '/v1/view/jobs/:id/order': notes,
     '/v1/jobs/:id/results/files': ['{"paths":["stdout"]}'],
     '/v1/ticket': [JSON.stringify({ path: `/v1/jobs/${job}/log` })],
   }
   const url = path.replace(':id', job).replace(':hash', '0'.repeat(64)).replace(':site', home)
-  return (method === 'GET' ? [''] : bodies[path] ?? ['{}'])
-    .map((body) => ({ method, url: url + (method === 'GET' ? queries[path] ?? '' : ''), body }))
+  return (method === 'GET' ? [''] : (bodies[path] ?? ['{}'])).map((body) => ({
+    method,
+    url: url + (method === 'GET' ? (queries[path] ?? '') : ''),
+    body,
+  }))
 }
 
 /** The routes that respond with `needle`, plain or as the bytes of /v1/ask. */
@@ -141,9 +249,12 @@ async function routesRevealing(door: Door, user: string, needle = secret): Promi
     for (const call of callsOf(method, path, user)) {
       const { status, text } = await send(door, call)
       const { ticket, bytes = '' } = /^\{"(ticket|kind":"bytes)/.test(text)
-        ? JSON.parse(text) as { ticket?: string; bytes?: string } : {}
-      const more = ticket === undefined ? Buffer.from(bytes, 'base64').toString()
-        : (await send(door, { method: 'GET', url: `/d/${ticket}/log`, body: '' })).text
+        ? (JSON.parse(text) as { ticket?: string; bytes?: string })
+        : {}
+      const more =
+        ticket === undefined
+          ? Buffer.from(bytes, 'base64').toString()
+          : (await send(door, { method: 'GET', url: `/d/${ticket}/log`, body: '' })).text
       assert.ok(status !== 500, `${method} ${path}: ${text}`)
       if ((text + more).includes(needle)) found.add(`${method} ${path}`)
     }
@@ -152,19 +263,42 @@ async function routesRevealing(door: Door, user: string, needle = secret): Promi
 }
 
 t('every route is called with a valid request, or is known to select no job', () => {
-  const untried = endpoints.filter((one) => one.access.socket !== 'admin').filter((one) =>
-    callsOf(one.method, one.path, 'eve').some(({ url, body }) => !one.read({
-      place: one.path.includes(':id') ? job : one.path.includes(':site') ? home : '0'.repeat(64),
-      query: new URLSearchParams(url.split('?')[1]), body: Buffer.from(body),
-    }).ok)).map(({ method, path }) => `${method} ${path}`)
-  assert.equal(untried.filter((route) => !withoutJob.has(route)), [])
+  const untried = endpoints
+    .filter((one) => one.access.socket !== 'admin')
+    .filter((one) =>
+      callsOf(one.method, one.path, 'eve').some(
+        ({ url, body }) =>
+          !one.read({
+            place: one.path.includes(':id')
+              ? job
+              : one.path.includes(':site')
+                ? home
+                : '0'.repeat(64),
+            query: new URLSearchParams(url.split('?')[1]),
+            body: Buffer.from(body),
+          }).ok,
+      ),
+    )
+    .map(({ method, path }) => `${method} ${path}`)
+  assert.equal(
+    untried.filter((route) => !withoutJob.has(route)),
+    [],
+  )
 })
 
 t('[NAME-7] the owner and operators read the contents', async () => {
   const own = await routesRevealing(signedBy('ada'), 'ada')
   for (const route of [
-    '', '/log', '/results', '/results/file', '/results/all', '/tree', '/tree/file', '/events',
-  ]) assert.ok(own.includes(`GET /v1/jobs/:id${route}`), route)
+    '',
+    '/log',
+    '/results',
+    '/results/file',
+    '/results/all',
+    '/tree',
+    '/tree/file',
+    '/events',
+  ])
+    assert.ok(own.includes(`GET /v1/jobs/:id${route}`), route)
   for (const route of ['POST /v1/ask', 'GET /v1/batch']) assert.ok(own.includes(route), route)
   assert.equal(await routesRevealing(signedBy('olga'), 'olga'), own)
   const inBrowser = await routesRevealing(await browserOf('ada'), 'ada')
@@ -174,11 +308,15 @@ t('[NAME-7] the owner and operators read the contents', async () => {
 
 t('[NAME-7] no route reveals them to another user, who still sees the queue', async () => {
   const doors = {
-    anonymous, eve: signedBy('eve'), browser: await browserOf('eve'),
+    anonymous,
+    eve: signedBy('eve'),
+    browser: await browserOf('eve'),
     'an unknown key with the name ada': signedBy('new', 'ada'),
     'an expired signature': signedBy('ada', 'ada', Date.now() - 600_000),
-    'a signature for another URL':
-      { ...anonymous, headers: (call: Call) => signedBy('ada').headers({ ...call, url: '/v1/x' }) },
+    'a signature for another URL': {
+      ...anonymous,
+      headers: (call: Call) => signedBy('ada').headers({ ...call, url: '/v1/x' }),
+    },
   }
   for (const [name, door] of Object.entries(doors)) {
     assert.equal([name, await routesRevealing(door, 'eve')], [name, []])
@@ -188,8 +326,9 @@ t('[NAME-7] no route reveals them to another user, who still sees the queue', as
 
 t('a user of another site gets no contents, and is told how to claim a key', (ctx) => {
   const env = { ...process.env, GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(ctx.tmp(), 'key') }
-  const errorOf = (verb: string, word: string): string => spawnSync(other.program,
-    [verb, '--dir', other.directory, word], { env, encoding: 'utf8' }).stderr
+  const errorOf = (verb: string, word: string): string =>
+    spawnSync(other.program, [verb, '--dir', other.directory, word], { env, encoding: 'utf8' })
+      .stderr
   assert.match(errorOf('logs', `${job}@${home}`), 'that you may ask for')
   assert.match(errorOf('account', `@${home}`), 'gridnode account claim @a.example --ssh FILE')
 })

@@ -12,8 +12,7 @@ import type { SiteName } from '../../protocol/base/ids.ts'
 import { monthOf } from '../../protocol/base/months.ts'
 import { decimalCredits } from '../../protocol/base/units.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import type { Federation } from './federation.ts'
-import { booksHold, ended, jobOf, openFederation, whyOf } from './federation.ts'
+import { booksHold, ended, jobOf, openFederation, whyOf, type Federation } from './federation.ts'
 import { newUser, submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
@@ -50,14 +49,20 @@ t.before(async (ctx) => {
 
 t('a host refuses a project until it gives the authority credit, then invoices it', async () => {
   const id = await submitWork()
-  await eventually(async () => JSON.stringify(await whyOf(site('b'), id))
-    .includes('c.example accepts no allocations of a.example'))
+  await eventually(async () =>
+    JSON.stringify(await whyOf(site('b'), id)).includes(
+      'c.example accepts no allocations of a.example',
+    ),
+  )
   await run('c', 'ledger credit a.example 5000')
   assert.equal((await ended(site('b'), id)).state, 'done')
-  await eventually(async () => {
-    const [grant] = (await site('a').client.get<FederationResponse>('/v1/federation')).grants
-    return grant?.held === '0' && grant.spent !== '0'
-  }, { what: 'the authority knows what was spent' })
+  await eventually(
+    async () => {
+      const [grant] = (await site('a').client.get<FederationResponse>('/v1/federation')).grants
+      return grant?.held === '0' && grant.spent !== '0'
+    },
+    { what: 'the authority knows what was spent' },
+  )
   const { spent } = await jobOf(site('b'), id)
   const month = monthOf(Date.now())
   const [{ spending }] = JSON.parse(await run('a', `project climate --month ${month} --json`))
@@ -68,16 +73,20 @@ t('a host refuses a project until it gives the authority credit, then invoices i
 
   const owed = async (): Promise<string | undefined> =>
     JSON.parse(await run('c', 'balance --json')).allocations[0]?.net
-  await eventually(async () => await owed() === spent)
+  await eventually(async () => (await owed()) === spent)
   assert.match(await run('c', 'balance'), /ALLOCATIONS OF.*\na\.example /)
-  assert.match(await run('c', `invoice a.example -p ${month} --allocations`),
-    /-A[^]*what c\.example ran for allocations of a\.example/)
+  assert.match(
+    await run('c', `invoice a.example -p ${month} --allocations`),
+    /-A[^]*what c\.example ran for allocations of a\.example/,
+  )
   const amount = decimalCredits(BigInt(spent))
   await run('c', `ledger settle a.example ${amount} --allocations --reference bank-17`)
   assert.equal(await owed(), '0')
   const invoice = JSON.parse(await run('c', 'invoice a.example --allocations --json'))
-  assert.equal([invoice.owedToUs.amount, invoice.owedToUs.settled, invoice.closingBalance],
-    [spent, spent, '0'])
+  assert.equal(
+    [invoice.owedToUs.amount, invoice.owedToUs.settled, invoice.closingBalance],
+    [spent, spent, '0'],
+  )
   assert.equal(JSON.parse(await run('c', 'invoice a.example --json')).settlements, [])
   await booksHold(federation)
 })

@@ -6,8 +6,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { PeerRow } from '../../node/http/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import type { Federation } from './federation.ts'
-import { openFederation } from './federation.ts'
+import { openFederation, type Federation } from './federation.ts'
 import { demandNamespaces, openStar } from './namespaces.ts'
 import type { Site } from './site.ts'
 
@@ -38,8 +37,10 @@ t.before(async (ctx) => {
   federation = await openFederation(ctx, {
     network: {
       listen: () => undefined,
-      within: (site) => site === names[0] ? star.within(site)
-        : [...star.within(site), 'env', `NODE_OPTIONS=--import=${clockFile}`],
+      within: (site) =>
+        site === names[0]
+          ? star.within(site)
+          : [...star.within(site), 'env', `NODE_OPTIONS=--import=${clockFile}`],
     },
     sites: names.map((name) => ({ name, cores: 1 })),
     set: { 'log.level': '"info"' },
@@ -62,13 +63,17 @@ t('both restart, one with a clock that is two hours behind, and meet again', asy
   for (const site of [a, b]) await site.stop()
   writeFileSync(clockFile, clockBehind(2 * 3_600_000))
   for (const site of [a, b]) await site.start()
-  await eventually(async () => (await rowOf(a, b.name)).state === 'up' &&
-    (await rowOf(b, a.name)).state === 'up', { what: 'they are linked' })
+  await eventually(
+    async () => (await rowOf(a, b.name)).state === 'up' && (await rowOf(b, a.name)).state === 'up',
+    { what: 'they are linked' },
+  )
   // Something else may be said of a peer that was linked just now.
   await eventually(async () =>
-    /^its clock is \S+ ahead of/.test((await rowOf(b, a.name)).trouble ?? ''))
+    /^its clock is \S+ ahead of/.test((await rowOf(b, a.name)).trouble ?? ''),
+  )
   await eventually(async () =>
-    /^its clock is \S+ behind/.test((await rowOf(a, b.name)).trouble ?? ''))
+    /^its clock is \S+ behind/.test((await rowOf(a, b.name)).trouble ?? ''),
+  )
   for (const site of [a, b]) {
     await eventually(() => site.log().includes('the clock of a site and ours differ'))
   }

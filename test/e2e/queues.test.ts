@@ -8,8 +8,7 @@ import type { HealthResponse } from '../../node/http/api/health.ts'
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import type { ReloadResponse } from '../../node/http/api/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import type { Federation } from './federation.ts'
-import { ended, jobOf, openFederation, untilJob, whyOf } from './federation.ts'
+import { ended, jobOf, openFederation, untilJob, whyOf, type Federation } from './federation.ts'
 import { newUser, submit } from './jobs.ts'
 import type { Site } from './site.ts'
 
@@ -19,7 +18,10 @@ const home = (): Site => federation.site('a.example')
 
 t.before(async (ctx) => {
   federation = await openFederation(ctx, {
-    sites: [{ name: 'a.example', cores: 4 }, { name: 'b.example', cores: 4 }],
+    sites: [
+      { name: 'a.example', cores: 4 },
+      { name: 'b.example', cores: 4 },
+    ],
   })
 })
 
@@ -58,21 +60,22 @@ t('queues that are added while the node runs bind its users at once', async (ctx
   assert.equal(restart, [])
   await assert.rejects(
     submit(home(), { script: nap, options: { queue: 'lost' } as never }),
-    /no queue lost; it has normal, small/)
+    /no queue lost; it has normal, small/,
+  )
   await assert.rejects(
     submit(home(), { script: nap, options: { queue: 'small' } as never }),
-    /tester may not use queue small/)
+    /tester may not use queue small/,
+  )
   const ada = newUser('ada')
   await assert.rejects(
     submit(home(), { script: nap, tasks: '1-3', user: ada, options: { queue: 'small' } as never }),
-    /at most 2 tasks/)
+    /at most 2 tasks/,
+  )
   const gate = join(ctx.tmp(), 'gate')
   const script = `#!/bin/sh\nuntil [ -e ${gate} ]; do sleep 0.1; done\n`
   const small = { script, user: ada, options: { queue: 'small' } as never }
   const first = await submit(home(), small)
-  await assert.rejects(
-    submit(home(), small),
-    /ada has 1 open jobs in queue small/)
+  await assert.rejects(submit(home(), small), /ada has 1 open jobs in queue small/)
   writeFileSync(gate, '')
   assert.equal((await ended(home(), first)).state, 'done')
 })
@@ -106,8 +109,12 @@ t('what others are told follows the config that is read again', async () => {
   const tellsOwners = async (): Promise<boolean> =>
     (await home().client.get<NodeInfo>('/v1/info')).tellsOwners === true
   assert.equal(await tellsOwners(), false)
-  writeFileSync(path, good.replace(/^#?run = .*$/m, 'run = "/bin/true"')
-    .replace(/^#?core_hour = .*$/m, 'core_hour = "7 cr"'))
+  writeFileSync(
+    path,
+    good
+      .replace(/^#?run = .*$/m, 'run = "/bin/true"')
+      .replace(/^#?core_hour = .*$/m, 'core_hour = "7 cr"'),
+  )
   assert.equal((await reload(home())).live, ['notify.run', 'tariff.core_hour'])
   assert.equal(await tellsOwners(), true)
   await eventually(async () => {
@@ -142,8 +149,13 @@ t('[BIDDER-2] a program of its own prices the bids of a site, and may fail', asy
   await eventually(async () => {
     const { calls } = await site.client.get<BidsResponse>('/v1/bids', { home: 'a.example' })
     const refused = calls.some(({ by, outcome }) => by === 'nobody' && outcome === 'refused')
-    return refused && calls.some(({ by, factorPermille, outcome }) =>
-      by === 'program' && factorPermille === 500 && outcome === 'won')
+    return (
+      refused &&
+      calls.some(
+        ({ by, factorPermille, outcome }) =>
+          by === 'program' && factorPermille === 500 && outcome === 'won',
+      )
+    )
   })
   // Without the program the load decides again.
   writeFileSync(path, before)
@@ -154,8 +166,9 @@ t('[BIDDER-2] a program of its own prices the bids of a site, and may fail', asy
 t('a site that is drained takes nothing, over a restart, until it is taken back', async () => {
   const site = federation.site('b.example')
   const isTold = async (): Promise<boolean> =>
-    (await site.client.get<HealthResponse>('/v1/health')).findings.some((one) =>
-      one.check === 'drained')
+    (await site.client.get<HealthResponse>('/v1/health')).findings.some(
+      (one) => one.check === 'drained',
+    )
   assert.equal(await isTold(), false)
   await site.client.post('/v1/drain', { drain: 1, reason: 'new disks' })
   assert.equal(await isTold(), true)

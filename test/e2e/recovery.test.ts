@@ -5,17 +5,24 @@
 //   GRIDNODE_E2E_ROUNDS=N   so many random moments instead of a few
 // takes 270 s
 
-import { existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { JobDetail, JobEvent } from '../../node/http/api/jobs.ts'
 import type { LedgerEntryRow } from '../../node/http/api/ledger.ts'
-import { suite, assert, eventually, sampled } from '../harness.ts'
+import { assert, eventually, sampled, suite } from '../harness.ts'
 import { randomBytes, seed } from '../seed.ts'
 import { random } from '../sim/random.ts'
-import type { Federation } from './federation.ts'
 import {
-  booksHold, ended, entriesOf, everybodyMeets, jobOf, openFederation, settled, untilJob,
+  booksHold,
+  ended,
+  entriesOf,
+  everybodyMeets,
+  jobOf,
+  openFederation,
+  settled,
+  untilJob,
+  type Federation,
 } from './federation.ts'
 import { logOf, resultBytes, sha256, submit } from './jobs.ts'
 import type { Site } from './site.ts'
@@ -29,7 +36,8 @@ t.before(async (ctx) => {
   folder = ctx.tmp()
   federation = await openFederation(ctx, {
     sites: [
-      { name: 'a.example', cores: 1 }, { name: 'b.example', cores: 2 },
+      { name: 'a.example', cores: 1 },
+      { name: 'b.example', cores: 2 },
       { name: 'c.example', cores: 2 },
     ],
     set: { 'market.lease': '"2m"' },
@@ -77,7 +85,10 @@ cp input result
 async function endWalk({ home: from, job, input, side }: Walk): Promise<JobDetail> {
   const detail = await ended(from, job)
   assert.equal([detail.state, detail.tasks.done], ['done', taskCount], detail.note)
-  const ran = readFileSync(side, 'utf8').trim().split('\n').map((line) => line.split(' ')[0])
+  const ran = readFileSync(side, 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => line.split(' ')[0])
   assert.equal(new Set(ran).size, taskCount, 'every task ran')
   assert.equal(ran.length, taskCount, `every task ran once: ${ran.join()}`)
   for (let task = 1; task <= taskCount; task++) {
@@ -96,14 +107,18 @@ async function paidOnce(from: Site, job: string): Promise<void> {
   const remote = detail.contracts.filter(({ site }) => site !== from.name)
   const entries = await entriesOf(from)
   const of = (kind: string): LedgerEntryRow[] => entries.filter((entry) => entry.kind === kind)
-  const contracts = of('contract').map(({ sid }) => sid)
+  const contracts = of('contract')
+    .map(({ sid }) => sid)
     .filter((sid) => remote.some(({ contract }) => sid.startsWith(contract)))
   const holds = of('hold').filter(({ body }) => contracts.includes(String(body['contract'])))
   const ours = ({ body }: LedgerEntryRow): boolean => holds.some(({ sid }) => sid === body['hold'])
   const usages = of('usage').filter((entry) => entry.body['final'] === 1 && ours(entry))
   // What was accepted is cumulative; what came to nothing is done without a word.
-  const paid = new Map(of('accept').filter(ours).map(({ body }) =>
-    [String(body['hold']), BigInt(String(body['amount']))]))
+  const paid = new Map(
+    of('accept')
+      .filter(ours)
+      .map(({ body }) => [String(body['hold']), BigInt(String(body['amount']))]),
+  )
   const tasks = usages.reduce((sum, { body }) => sum + Number(body['tasks']), 0)
   const atHome = detail.taskRows.filter(({ site }) => site === from.name).length
   assert.equal(tasks, taskCount - atHome, 'each remote task is paid once')
@@ -116,8 +131,10 @@ async function paidOnce(from: Site, job: string): Promise<void> {
 /** Directories of jobs and records of tasks are gone at every site. */
 async function nothingLeft(): Promise<void> {
   for (const { name, directory, log } of federation.sites) {
-    const left = (): string[] => ['spool', 'embedded/records'].flatMap((path) =>
-      existsSync(join(directory, path)) ? readdirSync(join(directory, path)) : [])
+    const left = (): string[] =>
+      ['spool', 'embedded/records'].flatMap((path) =>
+        existsSync(join(directory, path)) ? readdirSync(join(directory, path)) : [],
+      )
     const what = `${name} cleared up`
     await eventually(() => left().length === 0, { what }).catch((cause) => {
       const lines = log().split('\n').slice(-30).join('\n')
@@ -130,13 +147,17 @@ async function nothingLeft(): Promise<void> {
 type Point = (walk: Walk) => Promise<unknown>
 
 const over = (detail: JobDetail): boolean => detail.endedEpochMs !== undefined
-const state = (holds: (detail: JobDetail) => boolean): Point =>
-  ({ job }) => untilJob(home(), job, (detail) => holds(detail) || over(detail))
-const event = (holds: (event: JobEvent) => boolean): Point => async ({ job }) => {
-  for await (const one of home().client.lines<JobEvent>(`/v1/jobs/${job}/events`)) {
-    if (holds(one)) return
+const state =
+  (holds: (detail: JobDetail) => boolean): Point =>
+  ({ job }) =>
+    untilJob(home(), job, (detail) => holds(detail) || over(detail))
+const event =
+  (holds: (event: JobEvent) => boolean): Point =>
+  async ({ job }) => {
+    for await (const one of home().client.lines<JobEvent>(`/v1/jobs/${job}/events`)) {
+      if (holds(one)) return
+    }
   }
-}
 
 const points: Record<string, Point> = {
   'the submit is answered': () => Promise.resolve(),
@@ -190,8 +211,10 @@ echo "$$ ends" >>${side}
   await untilJob(home(), job, ({ tasks }) => tasks.running === 3)
   assert.equal((await jobOf(home(), job)).sites.includes(home().name), true)
   // Somebody who follows a task's output or waits for the job does not keep the node from stopping.
-  const cut = [logOf(home(), job, { task: 1, follow: 1 }), points['the job has ended']!(
-    { home: home(), job, input: Buffer.alloc(0), side })].map((one) => one.catch(String))
+  const cut = [
+    logOf(home(), job, { task: 1, follow: 1 }),
+    points['the job has ended']!({ home: home(), job, input: Buffer.alloc(0), side }),
+  ].map((one) => one.catch(String))
   const codes = await Promise.all(federation.sites.map((site) => site.stop()))
   assert.equal(codes, [0, 0, 0])
   await Promise.all(cut)
@@ -211,20 +234,24 @@ echo "$$ ends" >>${side}
   await nothingLeft()
 })
 
-t.slow('killed at random moments, again and again', async () => {
-  const chance = random(seed, 'moments')
-  for (let round = 0; round < rounds; round++) {
-    const walks = [await beginWalk(), await beginWalk([], federation.site('b.example'))]
-    const kills = chance.between(1, 4)
-    for (let kill = 0; kill < kills; kill++) {
-      const first = chance.int(3)
-      const sites = federation.sites.filter((_, at) => at === first || chance.chance(250))
-      await pause(chance.int(2_500))
-      await killAndStart(sites)
+t.slow(
+  'killed at random moments, again and again',
+  async () => {
+    const chance = random(seed, 'moments')
+    for (let round = 0; round < rounds; round++) {
+      const walks = [await beginWalk(), await beginWalk([], federation.site('b.example'))]
+      const kills = chance.between(1, 4)
+      for (let kill = 0; kill < kills; kill++) {
+        const first = chance.int(3)
+        const sites = federation.sites.filter((_, at) => at === first || chance.chance(250))
+        await pause(chance.int(2_500))
+        await killAndStart(sites)
+      }
+      for (const walk of walks) await endWalk(walk)
     }
-    for (const walk of walks) await endWalk(walk)
-  }
-}, { timeoutSeconds: 600 + rounds * 60 })
+  },
+  { timeoutSeconds: 600 + rounds * 60 },
+)
 
 t('all books hold in the end', async () => {
   await booksHold(federation)

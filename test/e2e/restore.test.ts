@@ -4,22 +4,25 @@
 // ran, at another place. Every ledger verifies.
 // takes 50 s
 
-import {
-  cpSync, existsSync, readFileSync, readdirSync, rmSync, writeFileSync,
-} from 'node:fs'
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { PeerRow } from '../../node/http/api/jobs.ts'
 import type { ExportResponse, LedgerEntryRow } from '../../node/http/api/ledger.ts'
 import type { ReportResponse } from '../../node/http/api/report.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { gridnode } from './command.ts'
-import type { Federation } from './federation.ts'
 import {
-  booksHold, ended, entriesOf, everybodyMeets, ledgerOf, openFederation, settled,
+  booksHold,
+  ended,
+  entriesOf,
+  everybodyMeets,
+  ledgerOf,
+  openFederation,
+  settled,
+  type Federation,
 } from './federation.ts'
 import { submit } from './jobs.ts'
-import type { Site } from './site.ts'
-import { siteAt } from './site.ts'
+import { siteAt, type Site } from './site.ts'
 
 const t = suite('restored from a backup')
 
@@ -44,12 +47,14 @@ const host = () => federation.site('b.example')
 async function paidWork(): Promise<void> {
   const before = await balance(host())
   const job = await submit(home(), {
-    tasks: '1-2', script: '#!/bin/sh\nsleep 1\n', options: { place: 'remote' },
+    tasks: '1-2',
+    script: '#!/bin/sh\nsleep 1\n',
+    options: { place: 'remote' },
   })
   const detail = await ended(home(), job)
   assert.equal([detail.state, detail.tasks.done], ['done', 2], detail.note)
   await settled(federation)
-  await eventually(async () => await balance(host()) > before, { what: 'the host is paid' })
+  await eventually(async () => (await balance(host())) > before, { what: 'the host is paid' })
 }
 
 async function balance(site: Site): Promise<bigint> {
@@ -60,43 +65,66 @@ async function balance(site: Site): Promise<bigint> {
 /** Both logs hold the same of the pair, and both may speak. */
 async function together(): Promise<void> {
   await everybodyMeets(federation)
-  await eventually(async () => {
-    const [ours, theirs] = [await balance(home()), await balance(host())]
-    const peers = await home().client.get<PeerRow[]>('/v1/peers')
-    const rows = await host().client.get<PeerRow[]>('/v1/peers')
-    return ours === -theirs && [...peers, ...rows].every((row) => row.trouble === undefined)
-      && (await closes(home())).length + (await closes(host())).length > 0
-  }, { what: 'the ledgers are brought together' })
+  await eventually(
+    async () => {
+      const [ours, theirs] = [await balance(home()), await balance(host())]
+      const peers = await home().client.get<PeerRow[]>('/v1/peers')
+      const rows = await host().client.get<PeerRow[]>('/v1/peers')
+      return (
+        ours === -theirs &&
+        [...peers, ...rows].every((row) => row.trouble === undefined) &&
+        (await closes(home())).length + (await closes(host())).length > 0
+      )
+    },
+    { what: 'the ledgers are brought together' },
+  )
 }
 
 async function closes(site: Site): Promise<LedgerEntryRow[]> {
-  return (await entriesOf(site)).filter(({ kind, body }) =>
-    kind === 'reconcile' && body['side'] === 'close')
+  return (await entriesOf(site)).filter(
+    ({ kind, body }) => kind === 'reconcile' && body['side'] === 'close',
+  )
 }
 
 t('owners are told, and usage records go out', async () => {
-  const ran = await gridnode('submit', '--notify', 'end', '--place', 'home', '--dir',
-    home().directory, '--', 'true')
+  const ran = await gridnode(
+    'submit',
+    '--notify',
+    'end',
+    '--place',
+    'home',
+    '--dir',
+    home().directory,
+    '--',
+    'true',
+  )
   assert.equal([ran.code, ran.err], [0, ''])
   await paidWork()
   const told = join(folder, 'told')
-  const { kind, state } = await eventually(() =>
-    JSON.parse(readFileSync(told, 'utf8')) as Record<string, string>,
-  { what: 'the program of the site has a message' })
+  const { kind, state } = await eventually(
+    () => JSON.parse(readFileSync(told, 'utf8')) as Record<string, string>,
+    { what: 'the program of the site has a message' },
+  )
   assert.equal([kind, state], ['end', 'done'])
   const invoice = await gridnode('invoice', 'a.example', '-f', 'ur', '--dir', host().directory)
   const records = invoice.out.match(/<urf:UsageRecord>[^]*?<\/urf:UsageRecord>/g) ?? []
   assert.ok(records.length > 0)
   const usage = join(host().directory, 'usage')
-  await eventually(() => readdirSync(usage).filter((name) => !name.startsWith('.')).length
-    === records.length, { what: 'a file for each record' })
+  await eventually(
+    () => readdirSync(usage).filter((name) => !name.startsWith('.')).length === records.length,
+    { what: 'a file for each record' },
+  )
   const files = readdirSync(usage).map((name) => readFileSync(join(usage, name), 'utf8'))
   const ids = (text: string): string => /<urf:RecordId>(.*)<\/urf:RecordId>/.exec(text)![1]!
   assert.equal(files.map(ids).toSorted(), records.map(ids).toSorted())
   // Only the host knows the status; the ledger does not record it.
   for (const file of files) assert.match(file, '<urf:Status>completed</urf:Status>')
   const plain = files.map((file) => file.replace(/ *<urf:Status>.*\n/, ''))
-  for (const record of records) assert.ok(plain.some((file) => file.includes(record)), record)
+  for (const record of records)
+    assert.ok(
+      plain.some((file) => file.includes(record)),
+      record,
+    )
 })
 
 t('an older database is refused, recovered, and its site is paid again', async () => {
@@ -111,14 +139,14 @@ t('an older database is refused, recovered, and its site is paid again', async (
   rmSync(join(host().directory, 'db'), { recursive: true })
   cpSync(backup, join(host().directory, 'db'), { recursive: true })
   const refused = host().launch()
-  assert.ok(await refused.ended !== 0, 'it does not start')
+  assert.ok((await refused.ended) !== 0, 'it does not start')
   assert.match(refused.output(), /restored from a backup[^]*gridnode ledger recover/)
   const recovered = await gridnode('ledger', 'recover', '--dir', host().directory)
   assert.equal(recovered.code, 0, recovered.err)
   assert.match(recovered.out, /b\.example is in epoch 2 now/)
   await host().start()
   await together()
-  await eventually(async () => await balance(host()) === owed, {
+  await eventually(async () => (await balance(host())) === owed, {
     what: 'nothing that both agreed on is lost',
   })
   await paidWork()
@@ -134,12 +162,18 @@ t('a lost database is built again from the export of the peer', async () => {
     rmSync(join(host().directory, name), { recursive: true, force: true })
   }
   const recovered = await gridnode(
-    'ledger', 'recover', '--from', directory, '--dir', host().directory)
+    'ledger',
+    'recover',
+    '--from',
+    directory,
+    '--dir',
+    host().directory,
+  )
   assert.equal(recovered.code, 0, recovered.err)
   assert.match(recovered.out, /in epoch 3 now/)
   await host().start()
   await together()
-  await eventually(async () => await balance(host()) === owed, { what: 'the balance is back' })
+  await eventually(async () => (await balance(host())) === owed, { what: 'the balance is back' })
   await paidWork()
   await booksHold(federation)
 })
@@ -155,7 +189,10 @@ t.slow('new keys after a theft: what was said stays true, new work is paid', asy
   await booksHold(federation)
   // Counted anew from the ledger, after all that was lost and brought back.
   const { total } = await host().client.get<ReportResponse>('/v1/report', {
-    from: '1970-01', until: '9999-12', by: 'month', scope: 'others',
+    from: '1970-01',
+    until: '9999-12',
+    by: 'month',
+    scope: 'others',
   })
   assert.equal(BigInt(total.amount), await balance(host()))
 })
@@ -175,7 +212,7 @@ t.slow('a copy that was made while the site ran comes up at another place', asyn
   cpSync(copy, moved, { recursive: true })
   const site = siteAt(ctx, 'b.example', moved)
   const early = site.launch()
-  assert.ok(await early.ended !== 0, 'it does not start as it is')
+  assert.ok((await early.ended) !== 0, 'it does not start as it is')
   assert.match(early.output(), /gridnode ledger recover/)
   assert.ok(!existsSync(join(moved, 'keys', 'root.key')), 'the root key is in no copy')
   cpSync(join(host().directory, 'keys', 'root.key'), join(moved, 'keys', 'root.key'))
@@ -183,6 +220,6 @@ t.slow('a copy that was made while the site ran comes up at another place', asyn
   assert.equal(recovered.code, 0, recovered.err)
   assert.match(recovered.out, /comes back from the peers once the site runs\s+\(a\.example\)/)
   await site.start()
-  await eventually(async () => await balance(site) === owed, { what: 'the balance is back' })
+  await eventually(async () => (await balance(site)) === owed, { what: 'the balance is back' })
   await eventually(() => /asks other sites for what its ledger lacks.*a\.example/.test(site.log()))
 })

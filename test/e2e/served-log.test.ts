@@ -5,12 +5,12 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
 import { directoryFiles } from '../../cli/verify/log-files.ts'
-import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { verifyLogs } from '../../cli/verify/verify.ts'
 import type { ExportResponse, LedgerSummary } from '../../node/http/api/ledger.ts'
 import { markName } from '../../node/store/high-water-mark.ts'
+import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
+import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { assert, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
 import { gridnode } from './command.ts'
@@ -48,9 +48,14 @@ function marked({ directory }: Site): number {
 
 t('HTTP, audit and export all show the log that the mark stands for', async (ctx) => {
   const port = await freePort()
-  const { sites: [a, b], directory } = await openFederation(ctx, {
-    sites: [{ name: 'a.example', set: { 'ledger.listen': `"127.0.0.1:${port}"` } },
-      { name: 'b.example' }],
+  const {
+    sites: [a, b],
+    directory,
+  } = await openFederation(ctx, {
+    sites: [
+      { name: 'a.example', set: { 'ledger.listen': `"127.0.0.1:${port}"` } },
+      { name: 'b.example' },
+    ],
   })
   assert.ok(a && b)
   const entriesOf = async (site: Site): Promise<number> =>
@@ -62,7 +67,7 @@ t('HTTP, audit and export all show the log that the mark stands for', async (ctx
   const served = await verifyLogs([overHttp(port)])
   assert.equal([served.verdict, served.findings], ['holds', []])
   const { entries } = served.logs[0]!
-  assert.ok(entries >= least && marked(a) >= entries && await entriesOf(a) >= marked(a))
+  assert.ok(entries >= least && marked(a) >= entries && (await entriesOf(a)) >= marked(a))
 
   const audited = async (): Promise<VerifyReport> => {
     const ran = await gridnode('audit', '--json', '--dir', b.directory, a.name)
@@ -71,7 +76,10 @@ t('HTTP, audit and export all show the log that the mark stands for', async (ctx
     return report
   }
   const first = await audited()
-  assert.equal(first.logs.map(({ site }) => site), [b.name, a.name])
+  assert.equal(
+    first.logs.map(({ site }) => site),
+    [b.name, a.name],
+  )
 
   const target = join(directory, 'mirror')
   const mirror = async (): Promise<number> => {
@@ -83,15 +91,15 @@ t('HTTP, audit and export all show the log that the mark stands for', async (ctx
   const before = await mirror()
   await grant(5)
   await grant(6)
-  assert.ok(await mirror() >= before + 2)
+  assert.ok((await mirror()) >= before + 2)
 
   await a.kill()
   const away = await gridnode('audit', '--json', '--alone', '--dir', b.directory, a.name)
   assert.equal([away.code, away.out], [1, ''])
   assert.match(away.err, '"code":"peer_down"')
   await a.start()
-  assert.ok(await mirror() >= before + 2)
+  assert.ok((await mirror()) >= before + 2)
   const again = await verifyLogs([overHttp(port), directoryFiles(target)])
   assert.equal([again.verdict, again.findings], ['holds', []])
-  assert.ok(marked(a) >= before + 2 && await entriesOf(a) >= marked(a))
+  assert.ok(marked(a) >= before + 2 && (await entriesOf(a)) >= marked(a))
 })

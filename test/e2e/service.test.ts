@@ -3,12 +3,17 @@
 // takes 15 s
 
 import { spawn, spawnSync } from 'node:child_process'
-import { appendFileSync, chmodSync, existsSync, openSync, readFileSync } from 'node:fs'
-import { writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  chmodSync,
+  existsSync,
+  openSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
-import type { Context } from '../harness.ts'
-import { assert, eventually, suite } from '../harness.ts'
+import { assert, eventually, suite, type Context } from '../harness.ts'
 import { endProcess, program } from './site.ts'
 
 const t = suite('service')
@@ -27,27 +32,43 @@ function siteIn(ctx: Context, port: number): { directory: string; run: Run } {
   const env = { ...process.env, PATH: `${top}:${process.env['PATH']}` }
   const run: Run = (args, more = {}) => {
     const ran = spawnSync(program, [...args, '--dir', directory], {
-      encoding: 'utf8', env: { ...env, ...more }, stdio: ['ignore', 'pipe', log],
+      encoding: 'utf8',
+      env: { ...env, ...more },
+      stdio: ['ignore', 'pipe', log],
     })
     return { code: ran.status, out: ran.stdout, log: readFileSync(join(top, 'log'), 'utf8') }
   }
   const made = run([
-    'init', '--found', 'f', '--cores', '1', '--memory', '1GiB',
-    '--listen', `/ip4/127.0.0.1/tcp/${port}`, 'a.example',
+    'init',
+    '--found',
+    'f',
+    '--cores',
+    '1',
+    '--memory',
+    '1GiB',
+    '--listen',
+    `/ip4/127.0.0.1/tcp/${port}`,
+    'a.example',
   ])
   assert.equal(made.code, 0, made.log)
   return { directory, run }
 }
 
-type Run = (args: readonly string[], env?: Readonly<Record<string, string>>) => {
-  readonly code: number | null, readonly out: string, readonly log: string
+type Run = (
+  args: readonly string[],
+  env?: Readonly<Record<string, string>>,
+) => {
+  readonly code: number | null
+  readonly out: string
+  readonly log: string
 }
 
 t('start --wait ends when it is up; systemd is told; SIGHUP reads the config', async (ctx) => {
   const { directory, run } = siteIn(ctx, 0)
   const socket = join(ctx.tmp(), 'notify')
   const started = run(['start', '--wait', '--json'], {
-    NOTIFY_SOCKET: socket, WATCHDOG_USEC: '1000000',
+    NOTIFY_SOCKET: socket,
+    WATCHDOG_USEC: '1000000',
   })
   assert.equal(started.code, 0, started.log)
   const { pid } = JSON.parse(started.out) as { pid: number }
@@ -57,8 +78,11 @@ t('start --wait ends when it is up; systemd is told; SIGHUP reads the config', a
   const told = (): string =>
     existsSync(`${socket}.told`) ? readFileSync(`${socket}.told`, 'utf8') : ''
   await eventually(() => told().startsWith(`${socket}\nREADY=1\nSTATUS=site a.example is up`))
-  await eventually(() => told().includes(
-    '\nREADY=1\nWATCHDOG=1\nSTATUS=0 of 0 other sites can be reached, all is well\n'))
+  await eventually(() =>
+    told().includes(
+      '\nREADY=1\nWATCHDOG=1\nSTATUS=0 of 0 other sites can be reached, all is well\n',
+    ),
+  )
   const logHas = (text: string): Promise<unknown> =>
     eventually(() => run(['version']).log.includes(text))
   process.kill(pid, 'SIGHUP')
@@ -81,7 +105,8 @@ t('a node goes on when its terminal is closed', async (ctx) => {
   const env = { ...process.env, SHELL: '/bin/sh', PROGRAM: program, SITE: directory }
   const command = 'exec "$PROGRAM" start --dir "$SITE"'
   const terminal = spawn('script', ['--quiet', '--command', command, '/dev/null'], {
-    env, stdio: ['pipe', 'ignore', 'ignore'],
+    env,
+    stdio: ['pipe', 'ignore', 'ignore'],
   })
   const node = (): { pid: number } | undefined =>
     (JSON.parse(run(['version', '--json']).out) as { node?: { pid: number } }).node

@@ -4,17 +4,14 @@
 // Invariant: every process that was started is ended by its own id when the test is over, and so
 // are the tasks of its embedded executor, which would otherwise go on without it.
 
-import type { ChildProcess } from 'node:child_process'
-import { spawn } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Client } from '../../cli/base/client.ts'
-import { openClient } from '../../cli/base/client.ts'
+import { openClient, type Client } from '../../cli/base/client.ts'
 import { configFileName } from '../../node/config/config.ts'
 import type { NodeInfo } from '../../node/http/api/jobs.ts'
 import type { ReloadResponse } from '../../node/http/api/site.ts'
-import type { Context } from '../harness.ts'
-import { eventually, exitOf } from '../harness.ts'
+import { eventually, exitOf, type Context } from '../harness.ts'
 
 export interface Site {
   readonly name: string
@@ -53,15 +50,19 @@ export interface Launched {
 }
 
 /** Becomes the node by exec, so that its pid is the node's. The runner hands over a built one. */
-export const program = process.env['GRIDNODE_TEST_PROGRAM'] ??
-  join(import.meta.dirname, '..', '..', 'cli', 'gridnode')
+export const program =
+  process.env['GRIDNODE_TEST_PROGRAM'] ?? join(import.meta.dirname, '..', '..', 'cli', 'gridnode')
 
 /**
  * @param within words before the command that starts the node; they become it by exec
  * @param own another version of the program
  */
 export function siteAt(
-  ctx: Context, name: string, directory: string, within: readonly string[] = [], own = program,
+  ctx: Context,
+  name: string,
+  directory: string,
+  within: readonly string[] = [],
+  own = program,
 ): Site {
   const [command, ...words] = [...within, own, 'start', '--dir', directory]
   const client = openClient(directory)
@@ -93,11 +94,14 @@ export function siteAt(
     const launched = (current = launch())
     let code: number | null | undefined
     void launched.ended.then((value) => (code = value ?? -1))
-    await eventually(async () => {
-      if (code !== undefined) return true
-      const info = await client.get<NodeInfo>('/v1/info')
-      return info.pid === launched.child.pid
-    }, { what: `${name} answers` })
+    await eventually(
+      async () => {
+        if (code !== undefined) return true
+        const info = await client.get<NodeInfo>('/v1/info')
+        return info.pid === launched.child.pid
+      },
+      { what: `${name} answers` },
+    )
     if (code !== undefined) throw new Error(`${name} ended with ${code}: ${launched.output()}`)
   }
   const running = (): boolean =>
@@ -136,8 +140,9 @@ function setKey(file: string, path: string, value: string): void {
   const [section = '', key = ''] = path.split('.')
   const lines = readFileSync(file, 'utf8').split('\n')
   const start = lines.indexOf(`[${section}]`)
-  const at = lines.findIndex((line, index) => index > start && line.replace(/^#/, '')
-    .startsWith(`${key} = `))
+  const at = lines.findIndex(
+    (line, index) => index > start && line.replace(/^#/, '').startsWith(`${key} = `),
+  )
   if (start < 0 || at < 0) throw new Error(`${file} has no ${path}`)
   lines[at] = `${key} = ${value}`
   writeFileSync(file, lines.join('\n'))

@@ -2,17 +2,16 @@
 // takes 20 s
 
 import { userInfo } from 'node:os'
-import { suite, assert } from '../harness.ts'
-import type { SlurmCluster } from '../real/slurm-cluster.ts'
-import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
-import type { Federation } from './federation.ts'
-import { ended, openFederation } from './federation.ts'
+import { assert, suite } from '../harness.ts'
+import { slurmMissing, startSlurmCluster, type SlurmCluster } from '../real/slurm-cluster.ts'
+import { ended, openFederation, type Federation } from './federation.ts'
 import { submit } from './jobs.ts'
 
 const t = suite('a site with Slurm that limits its users')
 const options = {
   // For more tasks at once than may be in the queue.
-  nodes: [{ name: 'n1', cpus: 8 }], accounting: true,
+  nodes: [{ name: 'n1', cpus: 8 }],
+  accounting: true,
   configuration: ['AccountingStorageEnforce=associations,limits'],
 } as const
 let federation: Federation
@@ -31,13 +30,16 @@ t.before(async (ctx) => {
   await manage('add', 'user', username, 'account=grid').catch(() => {})
   await manage('modify', 'user', username, 'set', 'maxsubmitjobs=4')
   federation = await openFederation(ctx, {
-    sites: [{
-      name: 's.example', scheduler: 'slurm',
-      set: {
-        'scheduler.conf': JSON.stringify(cluster.confPath),
-        'scheduler.arguments': '["--account=grid"]',
+    sites: [
+      {
+        name: 's.example',
+        scheduler: 'slurm',
+        set: {
+          'scheduler.conf': JSON.stringify(cluster.confPath),
+          'scheduler.arguments': '["--account=grid"]',
+        },
       },
-    }],
+    ],
   })
 })
 

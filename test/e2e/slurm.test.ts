@@ -4,16 +4,21 @@
 // whole check only
 // takes 40 s
 
-import { existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { OfferRow } from '../../node/http/api/jobs.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import { suite, assert, eventually } from '../harness.ts'
-import type { SlurmCluster } from '../real/slurm-cluster.ts'
-import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
-import type { Federation } from './federation.ts'
+import { assert, eventually, suite } from '../harness.ts'
+import { slurmMissing, startSlurmCluster, type SlurmCluster } from '../real/slurm-cluster.ts'
 import {
-  booksHold, ended, everybodyMeets, jobOf, openFederation, untilJob, whyOf,
+  booksHold,
+  ended,
+  everybodyMeets,
+  jobOf,
+  openFederation,
+  untilJob,
+  whyOf,
+  type Federation,
 } from './federation.ts'
 import { cancel, logOf, resultBytes, submit } from './jobs.ts'
 
@@ -34,7 +39,8 @@ t.before(async (ctx) => {
     sites: [
       { name: 'a.example', cores: 1 },
       {
-        name: 's.example', scheduler: 'slurm',
+        name: 's.example',
+        scheduler: 'slurm',
         set: {
           'scheduler.conf': JSON.stringify(cluster.confPath),
           'price.wide': '{ cores_min = 2, queue = "wide", core_hour = "7200 cr" }',
@@ -103,7 +109,9 @@ t('a task that fails under Slurm brings its exit code home', async () => {
 
 t('a cancelled job is gone from Slurm', async () => {
   const job = await submit(home(), {
-    tasks: '0-5', script: '#!/bin/sh\nwhile :; do sleep 1; done\n', ...there,
+    tasks: '0-5',
+    script: '#!/bin/sh\nwhile :; do sleep 1; done\n',
+    ...there,
   })
   await untilJob(home(), job, ({ tasks }) => tasks.running === 4)
   const offers = await host().client.get<OfferRow[]>('/v1/offers')
@@ -142,7 +150,9 @@ t('a node that is killed while it submits finds what it submitted', async () => 
   for (const moment of ['contracts', 'queue'] as const) {
     writeFileSync(side, '')
     const job = await submit(home(), {
-      tasks: '0-2', script: `#!/bin/sh\necho "$GRIDNODE_TASK_ID" >>${side}\n`, ...there,
+      tasks: '0-2',
+      script: `#!/bin/sh\necho "$GRIDNODE_TASK_ID" >>${side}\n`,
+      ...there,
     })
     if (moment === 'contracts') await untilJob(home(), job, ({ contracts }) => contracts.length > 0)
     else await eventually(async () => (await spooled()).length > 0 || readFileSync(side).length > 0)
@@ -157,7 +167,8 @@ t('a node that is killed while it submits finds what it submitted', async () => 
 t('a controller that is away for a while ends no job and takes no new one', async () => {
   const gate = join(folder, 'gate')
   const job = await submit(home(), {
-    script: `#!/bin/sh\nuntil [ -e ${gate} ]; do sleep 0.2; done\necho through\n`, ...there,
+    script: `#!/bin/sh\nuntil [ -e ${gate} ]; do sleep 0.2; done\necho through\n`,
+    ...there,
   })
   await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
   await cluster.stopController()
@@ -165,9 +176,14 @@ t('a controller that is away for a while ends no job and takes no new one', asyn
   assert.equal((await jobOf(home(), job)).state, 'active')
   const other = await submit(home(), { script: '#!/bin/sh\ntrue\n', ...there })
   await untilJob(home(), other, ({ note }) => note.includes('no site can run it now'))
-  await eventually(async () => (await whyOf(home(), other)).rounds.some(({ rows }) =>
-    rows.some(({ site, verdict, reason }) => site === 's.example' && verdict === 'refused'
-      && reason === 'scheduler_unknown')))
+  await eventually(async () =>
+    (await whyOf(home(), other)).rounds.some(({ rows }) =>
+      rows.some(
+        ({ site, verdict, reason }) =>
+          site === 's.example' && verdict === 'refused' && reason === 'scheduler_unknown',
+      ),
+    ),
+  )
   writeFileSync(gate, '')
   await cluster.startController()
   assert.equal((await ended(home(), job)).state, 'done')

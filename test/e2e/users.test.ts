@@ -5,23 +5,34 @@
 
 import { spawnSync } from 'node:child_process'
 import {
-  appendFileSync, chmodSync, chownSync, linkSync, mkdirSync, readFileSync, symlinkSync,
+  appendFileSync,
+  chmodSync,
+  chownSync,
+  linkSync,
+  mkdirSync,
+  readFileSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import type { AccountResponse } from '../../node/http/api/users.ts'
-import type { Context } from '../harness.ts'
-import { assert, suite } from '../harness.ts'
+import { assert, suite, type Context } from '../harness.ts'
 import { withReadableCheckout } from '../readable-tree.ts'
 import { openFederation } from './federation.ts'
-import type { Site } from './site.ts'
-import { program } from './site.ts'
+import { program, type Site } from './site.ts'
 
 const t = suite('people')
 const [ada = '', eve = ''] = ['ada', 'eve'].map((name) => `gp${process.pid % 100_000}${name}`)
 
-interface Account { readonly name: string, readonly home: string }
-interface Ran { readonly code: number | null, readonly out: string, readonly err: string }
+interface Account {
+  readonly name: string
+  readonly home: string
+}
+interface Ran {
+  readonly code: number | null
+  readonly out: string
+  readonly err: string
+}
 
 let site: Site
 let group = 0
@@ -41,29 +52,43 @@ t.before(async (ctx) => {
     const home = join(open(ctx.tmp()), name)
     const made = spawnSync('useradd', ['--create-home', '--home-dir', home, '--user-group', name])
     assert.equal(made.status, 0, String(made.stderr))
-    ctx.after(() => { spawnSync('userdel', [name]) })
+    ctx.after(() => {
+      spawnSync('userdel', [name])
+    })
     return { name, home }
   })
   const joint = `gp${process.pid % 100_000}all`
   assert.equal(spawnSync('groupadd', [joint]).status, 0)
-  ctx.after(() => { spawnSync('groupdel', [joint]) })
+  ctx.after(() => {
+    spawnSync('groupdel', [joint])
+  })
   for (const name of [ada, eve]) spawnSync('usermod', ['-aG', joint, name])
   group = Number(spawnSync('getent', ['group', joint], { encoding: 'utf8' }).stdout.split(':')[2])
   const federation = await openFederation(ctx, {
-    sites: [{ name: 'a.example', cores: 2, set: {
-      'api.socket_mode': '"0660"', 'people.gets': '"100 cr a month"',
-    } }],
+    sites: [
+      {
+        name: 'a.example',
+        cores: 2,
+        set: {
+          'api.socket_mode': '"0660"',
+          'people.gets': '"100 cr a month"',
+        },
+      },
+    ],
   })
   site = federation.sites[0]!
   open(federation.directory)
   // People pass through the data directory, and its socket belongs to their group.
   await site.stop()
-  appendFileSync(join(site.directory, 'gridnode.toml'), `
+  appendFileSync(
+    join(site.directory, 'gridnode.toml'),
+    `
 [project.physics]
 people = ["%${ada}"]
 gets = "5000 cr a quarter"
 beyond = "slow"
-`)
+`,
+  )
   chownSync(site.directory, 0, group)
   chmodSync(site.directory, 0o2710)
   await site.start()
@@ -78,10 +103,21 @@ function open(folder: string): string {
 function as({ name, home }: Account, words: readonly string[], env = {}): Ran {
   const [verb = '', ...rest] = words
   const [command, ...args] = [
-    ...readable, 'runuser', '-u', name, '--', program, verb, '--dir', site.directory, ...rest,
+    ...readable,
+    'runuser',
+    '-u',
+    name,
+    '--',
+    program,
+    verb,
+    '--dir',
+    site.directory,
+    ...rest,
   ]
   const ran = spawnSync(command!, args, {
-    encoding: 'utf8', cwd: home, env: { PATH: process.env['PATH'], HOME: home, ...env },
+    encoding: 'utf8',
+    cwd: home,
+    env: { PATH: process.env['PATH'], HOME: home, ...env },
   })
   return { code: ran.status, out: ran.stdout, err: ran.stderr }
 }
@@ -152,8 +188,14 @@ t('a file that another could have written proves nothing', async () => {
   const folder = join(site.directory, 'people')
   const plain = join(own.home, 'plain')
   const tries: Readonly<Record<string, (path: string) => void>> = {
-    'mode 666': (path) => { writeFileSync(path, 'x'); chmodSync(path, 0o666) },
-    'another name beside this': (path) => { writeFileSync(plain, 'x'); linkSync(plain, path) },
+    'mode 666': (path) => {
+      writeFileSync(path, 'x')
+      chmodSync(path, 0o666)
+    },
+    'another name beside this': (path) => {
+      writeFileSync(plain, 'x')
+      linkSync(plain, path)
+    },
     'got a link': (path) => symlinkSync(plain, path),
     'something else': (path) => mkdirSync(path),
     'the file': (path) => writeFileSync(path, 'x'),

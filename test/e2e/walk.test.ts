@@ -4,11 +4,18 @@
 
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { suite, assert, eventually } from '../harness.ts'
+import { assert, eventually, suite } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
-import type { Federation } from './federation.ts'
 import {
-  askedEntriesOf, booksHold, ended, jobOf, ledgerOf, openFederation, untilJob, whyOf,
+  askedEntriesOf,
+  booksHold,
+  ended,
+  jobOf,
+  ledgerOf,
+  openFederation,
+  untilJob,
+  whyOf,
+  type Federation,
 } from './federation.ts'
 import { cancel, logOf, newUser, resultBytes, resultsOf, sha256, submit } from './jobs.ts'
 
@@ -41,7 +48,8 @@ t('an array with inputs: everything arrives and comes back byte for byte', async
   const job = await submit(a(), {
     tasks: '0-9',
     inputs: [
-      { path: join(inputs, 'tree'), name: 'tree' }, { path: join(inputs, 'big'), name: 'data/big' },
+      { path: join(inputs, 'tree'), name: 'tree' },
+      { path: join(inputs, 'big'), name: 'data/big' },
     ],
     outputs: ['out', 'copy-*'],
     script: `#!/bin/sh
@@ -96,14 +104,19 @@ t('why: every site has its bid or its reason', async () => {
   assert.match(detail ?? '', /wants 2 cores, the site has at most 1/)
   const bids = ['b.example', 'c.example'].map((site) => rows.get(site)!)
   for (const bid of bids) assert.equal([bid.verdict, bid.slots], ['bid', 1])
-  assert.equal(bids.reduce((sum, bid) => sum + (bid.awardedTasks ?? 0), 0), 1)
+  assert.equal(
+    bids.reduce((sum, bid) => sum + (bid.awardedTasks ?? 0), 0),
+    1,
+  )
   assert.equal(bids.find((bid) => bid.awardedTasks === 1)?.rank, 1)
 })
 
 t('a job that is to stay at home runs at home and owes nothing', async () => {
   const before = await askedEntriesOf(a())
   const job = await submit(a(), {
-    script: '#!/bin/sh\necho "$GRIDNODE_SITE" >site\n', outputs: ['site'], tasks: '1-2',
+    script: '#!/bin/sh\necho "$GRIDNODE_SITE" >site\n',
+    outputs: ['site'],
+    tasks: '1-2',
     options: { place: 'home' },
   })
   const detail = await ended(a(), job)
@@ -116,11 +129,19 @@ t('a job that nobody can run says why, waits, and can be cancelled', async () =>
   const job = await submit(a(), { script: '#!/bin/sh\ntrue\n', cores: 64 })
   const waiting = await untilJob(a(), job, ({ note }) => note.includes('no site can run it now'))
   assert.equal(waiting.state, 'waiting')
-  assert.match(waiting.note,
-    /no site can run it now: it needs \d+ cores; the largest site has \d+$/)
+  assert.match(
+    waiting.note,
+    /no site can run it now: it needs \d+ cores; the largest site has \d+$/,
+  )
   const [round] = (await whyOf(a(), job)).rounds
-  assert.equal(round!.rows.map(({ verdict, reason }) => [verdict, reason]),
-    [['unfit', 'cores'], ['unfit', 'cores'], ['unfit', 'cores']])
+  assert.equal(
+    round!.rows.map(({ verdict, reason }) => [verdict, reason]),
+    [
+      ['unfit', 'cores'],
+      ['unfit', 'cores'],
+      ['unfit', 'cores'],
+    ],
+  )
   const cancelled = await cancel(a(), job)
   assert.equal(cancelled.state, 'cancelled')
   assert.equal((await ended(a(), job)).tasks.cancelled, 1)
@@ -169,8 +190,11 @@ while :; do echo "$GRIDNODE_TASK_ID" >>${beats}; sleep 0.2; done
   await assert.rejects(cancel(a(), job, newUser('other')), /belongs to tester/)
   assert.equal((await jobOf(a(), job)).state, 'active')
   // At least two seconds of the three cores, so that there is something to pay.
-  await eventually(async () => (await jobOf(a(), job)).taskRows
-    .every(({ startedEpochMs }) => Date.now() - (startedEpochMs ?? Infinity) > 2_000))
+  await eventually(async () =>
+    (await jobOf(a(), job)).taskRows.every(
+      ({ startedEpochMs }) => Date.now() - (startedEpochMs ?? Infinity) > 2_000,
+    ),
+  )
   await cancel(a(), job)
   const detail = await ended(a(), job)
   assert.equal([detail.state, detail.tasks.cancelled], ['cancelled', 7])

@@ -6,18 +6,22 @@
 
 import { spawnSync } from 'node:child_process'
 import {
-  chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync,
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import type { BatchRow } from '../../node/http/api/batch.ts'
-import type { Context } from '../harness.ts'
-import { suite, assert, eventually } from '../harness.ts'
-import { attempt, follow, place as openPlace, run } from './batch-place.ts'
-import type { Federation } from './federation.ts'
-import { logOf } from './jobs.ts'
-import { booksHold, openFederation } from './federation.ts'
+import { assert, eventually, suite, type Context } from '../harness.ts'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
+import { attempt, follow, place as openPlace, run } from './batch-place.ts'
+import { booksHold, openFederation, type Federation } from './federation.ts'
+import { logOf } from './jobs.ts'
 
 const t = suite('workflow managers')
 let federation: Federation
@@ -30,8 +34,8 @@ function missing(...programs: readonly string[]): string[] {
 function need(ctx: Context, ...programs: readonly string[]): void {
   const absent = missing(...programs)
   if (absent.length === 0) return
-  const what = `needs ${absent.join(', ')}: apt install snakemake toil bubblewrap ` +
-    'slurm-wlm munge'
+  const what =
+    `needs ${absent.join(', ')}: apt install snakemake toil bubblewrap ` + 'slurm-wlm munge'
   if (process.env['CI']) throw new Error(what)
   ctx.skip(what)
 }
@@ -45,11 +49,14 @@ t.before(async (ctx) => {
   const set = { 'scheduler.sandbox': '"bubblewrap"' }
   federation = await openFederation(ctx, {
     sites: [
-      { name: 'a.example', cores: 1, set }, { name: 'b.example', cores: 1, set },
+      { name: 'a.example', cores: 1, set },
+      { name: 'b.example', cores: 1, set },
       {
-        name: 'slurm.example', scheduler: 'slurm',
+        name: 'slurm.example',
+        scheduler: 'slurm',
         set: {
-          'scheduler.conf': JSON.stringify(cluster.confPath), 'scheduler.bubblewrap': 'true',
+          'scheduler.conf': JSON.stringify(cluster.confPath),
+          'scheduler.bubblewrap': 'true',
         },
       },
     ],
@@ -66,9 +73,11 @@ const place = (name: string, flavour: string) =>
 /** Prints where each task of a directory's jobs ran; gives the sites. */
 async function sitesOf(what: string, directory: string): Promise<Set<string>> {
   const rows = (await home().client.get<readonly BatchRow[]>('/v1/batch', { state: 'all' }))
-    .filter(({ seenAt }) => seenAt === directory).toReversed()
-  const ran = rows.flatMap((row) => row.taskRows.map(({ site, state }) =>
-    `${row.name} ${state} at ${site}`))
+    .filter(({ seenAt }) => seenAt === directory)
+    .toReversed()
+  const ran = rows.flatMap((row) =>
+    row.taskRows.map(({ site, state }) => `${row.name} ${state} at ${site}`),
+  )
   process.stderr.write(`${what}: ${ran.length} tasks\n${ran.map((one) => `  ${one}\n`).join('')}`)
   return new Set(rows.flatMap((row) => row.taskRows.map(({ site }) => site)))
 }
@@ -83,7 +92,9 @@ t('a directory goes along and what the tasks changed comes back', async (ctx) =>
   writeFileSync(join(directory, 'both'), 'before')
   writeFileSync(join(directory, '.gridnodeignore'), '*.big\n')
   writeFileSync(join(directory, 'a.big'), 'stays')
-  writeFileSync(join(directory, 'job.sh'), `#!/bin/sh
+  writeFileSync(
+    join(directory, 'job.sh'),
+    `#!/bin/sh
 #SBATCH --array=1-3 -o out/%A_%a.log
 test "$(pwd)" = "${directory}" || exit 9
 test ! -e a.big || exit 8
@@ -95,12 +106,15 @@ echo "$SLURM_JOB_ID" >ids.$SLURM_ARRAY_TASK_ID
 echo more >>${directory}/in/text
 rm -f gone
 echo "$1" >both
-`)
+`,
+  )
   // It begins at once: what is written from now on is not sent after it.
   const alone = { ...here, env: { ...here.env, GRIDNODE_BATCH_HELPER: 'off' } }
   const said = attempt(alone, ['sbatch', 'job.sh', 'after'])
-  assert.equal([said.code, said.err],
-    [0, 'gridnode: warning: line 4: a.big is not sent with the job\n'])
+  assert.equal(
+    [said.code, said.err],
+    [0, 'gridnode: warning: line 4: a.big is not sent with the job\n'],
+  )
   assert.match(said.out, /^Submitted batch job \d+\n$/)
   const id = said.out.trim().split(' ').at(-1)!
   writeFileSync(join(directory, 'both'), 'changed here')
@@ -134,12 +148,15 @@ t('what a job leaves comes back though nobody asks', async (ctx) => {
 t('what the batch standard asks of a job is done', async (ctx) => {
   need(ctx, 'bwrap')
   const here = place('posix', 'posix')
-  writeFileSync(join(here.directory, 'gated'), `#!/bin/sh
+  writeFileSync(
+    join(here.directory, 'gated'),
+    `#!/bin/sh
 #PBS -h -N gated -l select=1:ncpus=1:mem=64mb
 trap 'echo usr1 >got; exit 3' USR1
 echo ready
 while :; do sleep 0.2; done
-`)
+`,
+  )
   const id = run(here, ['qsub', 'gated']).trim()
   assert.match(id, /^\d+\.a\.example$/)
   const fact = (name: string): string =>
@@ -153,7 +170,7 @@ while :; do sleep 0.2; done
   // A signal that came before the trap is set would end it.
   const rows = await home().client.get<readonly BatchRow[]>('/v1/batch', { state: 'all' })
   const { job } = rows.find(({ seenAt }) => seenAt === here.directory)!
-  await eventually(async () => await logOf(home(), job) === 'ready\n')
+  await eventually(async () => (await logOf(home(), job)) === 'ready\n')
   run(here, ['qsig', '-s', 'USR1', id])
   await eventually(() => fact('job_state') === 'F')
   assert.equal(fact('Exit_status'), '3')
@@ -167,7 +184,8 @@ while :; do sleep 0.2; done
 
 /** Where every site is busy, one may get all tasks by chance: then it is run once more. */
 async function atSeveral(
-  what: string, once: (directory: string) => Promise<ReadonlySet<string>>,
+  what: string,
+  once: (directory: string) => Promise<ReadonlySet<string>>,
 ): Promise<ReadonlySet<string>> {
   let sites: ReadonlySet<string> = new Set()
   for (let tries = 1; tries <= 3 && sites.size < 2; tries++) sites = await once(`${what}-${tries}`)
@@ -177,7 +195,9 @@ async function atSeveral(
 
 async function snakemake(name: string): Promise<ReadonlySet<string>> {
   const here = place(name, 'slurm')
-  writeFileSync(join(here.directory, 'Snakefile'), `
+  writeFileSync(
+    join(here.directory, 'Snakefile'),
+    `
 PARTS = ["a", "b", "c", "d"]
 rule all:
     input: "sum.txt"
@@ -188,25 +208,43 @@ rule sum:
     input: expand("parts/{name}.txt", name=PARTS)
     output: "sum.txt"
     shell: "cat {input} > {output}"
-`)
+`,
+  )
   const status = join(here.directory, 'status.sh')
-  writeFileSync(status, `#!/bin/sh
+  writeFileSync(
+    status,
+    `#!/bin/sh
 case $(sacct -j "$1" -n -X -P -o State | head -n 1) in
   COMPLETED) echo success ;;
   PENDING|RUNNING|COMPLETING|SUSPENDED) echo running ;;
   *) echo failed ;;
 esac
-`)
+`,
+  )
   chmodSync(status, 0o755)
   const ran = await follow(here, [
-    'snakemake', '--cluster', 'sbatch --parsable -J {rule} -o logs/{rule}.%j.log',
-    '--cluster-status', './status.sh', '--cluster-cancel', 'scancel', '--jobs', '4',
-    '--latency-wait', '60', '--max-status-checks-per-second', '2', '--nocolor',
+    'snakemake',
+    '--cluster',
+    'sbatch --parsable -J {rule} -o logs/{rule}.%j.log',
+    '--cluster-status',
+    './status.sh',
+    '--cluster-cancel',
+    'scancel',
+    '--jobs',
+    '4',
+    '--latency-wait',
+    '60',
+    '--max-status-checks-per-second',
+    '2',
+    '--nocolor',
   ])
   const sites = await sitesOf('Snakemake', here.directory)
   assert.equal(ran.code, 0, ran.err.slice(-4_000))
   const sum = readFileSync(join(here.directory, 'sum.txt'), 'utf8').trim().split('\n')
-  assert.equal(sum.map((line) => line.split(' ')[0]), ['a', 'b', 'c', 'd'])
+  assert.equal(
+    sum.map((line) => line.split(' ')[0]),
+    ['a', 'b', 'c', 'd'],
+  )
   assert.ok(sum.every((line) => sites.has(line.split(' ')[1] ?? '')))
   return sites
 }
@@ -214,7 +252,9 @@ esac
 t('Snakemake hands in all at once, each job to wait for those before it', async (ctx) => {
   need(ctx, 'snakemake')
   const here = place('immediate', 'slurm')
-  writeFileSync(join(here.directory, 'Snakefile'), `
+  writeFileSync(
+    join(here.directory, 'Snakefile'),
+    `
 rule all:
     input: "sum.txt"
 rule part:
@@ -224,16 +264,26 @@ rule sum:
     input: "part.1", "part.2"
     output: "sum.txt"
     shell: "cat {input} > {output}"
-`)
+`,
+  )
   const submit = join(here.directory, 'submit.sh')
-  writeFileSync(submit, `#!/bin/sh
+  writeFileSync(
+    submit,
+    `#!/bin/sh
 while [ $# -gt 1 ]; do after=$after:$1 && shift; done
 exec sbatch --parsable \${after:+--dependency=afterok$after} "$1"
-`)
+`,
+  )
   chmodSync(submit, 0o755)
   const ran = await follow(here, [
-    'snakemake', '--immediate-submit', '--notemp', '--jobs', '9', '--nocolor',
-    '--cluster', './submit.sh {dependencies}',
+    'snakemake',
+    '--immediate-submit',
+    '--notemp',
+    '--jobs',
+    '9',
+    '--nocolor',
+    '--cluster',
+    './submit.sh {dependencies}',
   ])
   assert.equal(ran.code, 0, ran.err.slice(-4_000))
   const sum = join(here.directory, 'sum.txt')
@@ -243,7 +293,9 @@ exec sbatch --parsable \${after:+--dependency=afterok$after} "$1"
 
 async function toil(batchSystem: string, name: string): Promise<ReadonlySet<string>> {
   const here = place(name, batchSystem)
-  writeFileSync(join(here.directory, 'flow.py'), `
+  writeFileSync(
+    join(here.directory, 'flow.py'),
+    `
 import os
 import time
 from toil.common import Toil
@@ -271,32 +323,49 @@ if __name__ == "__main__":
     with Toil(options) as toil:
         for line in toil.start(Job.wrapJobFn(root, **small)):
             print(line)
-`)
+`,
+  )
   const ran = await follow(here, [
-    '/usr/bin/python3', 'flow.py', `file:${join(here.directory, 'store')}`,
-    '--batchSystem', batchSystem, '--statePollingWait', '1', '--retryCount', '0',
-    '--disableCaching', '--disableProgress',
+    '/usr/bin/python3',
+    'flow.py',
+    `file:${join(here.directory, 'store')}`,
+    '--batchSystem',
+    batchSystem,
+    '--statePollingWait',
+    '1',
+    '--retryCount',
+    '0',
+    '--disableCaching',
+    '--disableProgress',
   ])
   const sites = await sitesOf(`Toil on ${batchSystem}`, here.directory)
   assert.equal(ran.code, 0, `Toil on ${batchSystem}: ${ran.err.slice(-6_000)}`)
   const lines = ran.out.split('\n').filter((line) => line.startsWith('part '))
-  assert.equal(lines.map((line) => line.split(' ')[1]), ['0', '1', '2'])
+  assert.equal(
+    lines.map((line) => line.split(' ')[1]),
+    ['0', '1', '2'],
+  )
   assert.ok(lines.every((line) => sites.has(line.split(' ')[2] ?? '')))
   return sites
 }
 
 // All at once: most of the time each of them waits.
-t('Snakemake 7, and Toil on four batch systems, finish workflows at several sites', async (ctx) => {
-  need(ctx, 'snakemake', 'toil')
-  const ran = await Promise.allSettled([
-    atSeveral('snakemake', snakemake),
-    ...['slurm', 'grid_engine', 'torque', 'lsf'].map((batchSystem) =>
-      atSeveral(`toil-${batchSystem}`, (name) => toil(batchSystem, name))),
-  ])
-  for (const one of ran) if (one.status === 'rejected') throw one.reason
-  const sites = ran.flatMap((one) => one.status === 'fulfilled' ? [...one.value] : [])
-  assert.ok(sites.includes('slurm.example'), `all ran at ${[...new Set(sites)].join(', ')}`)
-}, { timeoutSeconds: 1_500 })
+t(
+  'Snakemake 7, and Toil on four batch systems, finish workflows at several sites',
+  async (ctx) => {
+    need(ctx, 'snakemake', 'toil')
+    const ran = await Promise.allSettled([
+      atSeveral('snakemake', snakemake),
+      ...['slurm', 'grid_engine', 'torque', 'lsf'].map((batchSystem) =>
+        atSeveral(`toil-${batchSystem}`, (name) => toil(batchSystem, name)),
+      ),
+    ])
+    for (const one of ran) if (one.status === 'rejected') throw one.reason
+    const sites = ran.flatMap((one) => (one.status === 'fulfilled' ? [...one.value] : []))
+    assert.ok(sites.includes('slurm.example'), `all ran at ${[...new Set(sites)].join(', ')}`)
+  },
+  { timeoutSeconds: 1_500 },
+)
 
 t('all books hold in the end', async () => {
   await booksHold(federation)

@@ -1,41 +1,57 @@
 // The fake scheduler passes the suite of the real ones, on virtual time.
 
-import { SchedulerFailure } from '../../node/scheduler/driver.ts'
-import type { Submission } from '../../node/scheduler/driver.ts'
-import { FakeCluster, FakeDriver } from './fake-driver.ts'
+import { SchedulerFailure, type Submission } from '../../node/scheduler/driver.ts'
 import { assert, suite } from '../harness.ts'
 import { driverSuite } from '../suites/driver.ts'
+import { FakeCluster, FakeDriver } from './fake-driver.ts'
 
 const never = new AbortController().signal
 const makeCluster = (clock: { now(): number }): FakeCluster =>
   new FakeCluster({ clock, cores: 4, memoryBytes: 2 ** 30, walltimeSecondsMax: 86_400 })
 
-driverSuite('driver: fake', async () => {
-  let now = 1_700_000_000_000
-  const cluster = makeCluster({ now: () => now })
-  return {
-    coresTotal: 4, coresTooMany: 5,
-    advance: (ms) => { now += ms },
-    async open() {
-      const driver = new FakeDriver(cluster)
-      await driver.start()
-      return driver
-    },
-    taskDirectory: () => '/nowhere',
-    output: ({ tag }, taskIndex) => cluster.output(tag, taskIndex),
-    queriesAsked: () => cluster.asked.query,
-    outage: {
-      async begin() { cluster.faults.unreachable = true },
-      async end() { cluster.faults.unreachable = false },
-    },
-  }
-}, { outages: true })
+driverSuite(
+  'driver: fake',
+  async () => {
+    let now = 1_700_000_000_000
+    const cluster = makeCluster({ now: () => now })
+    return {
+      coresTotal: 4,
+      coresTooMany: 5,
+      advance: (ms) => {
+        now += ms
+      },
+      async open() {
+        const driver = new FakeDriver(cluster)
+        await driver.start()
+        return driver
+      },
+      taskDirectory: () => '/nowhere',
+      output: ({ tag }, taskIndex) => cluster.output(tag, taskIndex),
+      queriesAsked: () => cluster.asked.query,
+      outage: {
+        async begin() {
+          cluster.faults.unreachable = true
+        },
+        async end() {
+          cluster.faults.unreachable = false
+        },
+      },
+    }
+  },
+  { outages: true },
+)
 
 const t = suite('fake driver: faults')
 
 const submission: Submission = {
-  tag: '00000000000000aa', jobName: 'x', command: ['sleep', '10'], environment: {},
-  tasks: [{ taskIndex: 0, directory: '/nowhere' }, { taskIndex: 1, directory: '/nowhere' }],
+  tag: '00000000000000aa',
+  jobName: 'x',
+  command: ['sleep', '10'],
+  environment: {},
+  tasks: [
+    { taskIndex: 0, directory: '/nowhere' },
+    { taskIndex: 1, directory: '/nowhere' },
+  ],
   resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 60 },
 }
 
@@ -60,11 +76,18 @@ t('loses a task, ends the others at their own time', async () => {
   assert.equal(cluster.wakeAt(), 11_000)
   now = 50_000
   const ended = { kind: 'ended', startedEpochMs: 1_000 }
-  assert.equal(cluster.query().map((seen) => seen.status), [
-    { ...ended, how: 'lost', exitCode: -1, endedEpochMs: 3_000 },
-    {
-      ...ended, how: 'exited', exitCode: 0, endedEpochMs: 11_000,
-      cpuMs: 1, memoryBytesPeak: 2 ** 20,
-    },
-  ])
+  assert.equal(
+    cluster.query().map((seen) => seen.status),
+    [
+      { ...ended, how: 'lost', exitCode: -1, endedEpochMs: 3_000 },
+      {
+        ...ended,
+        how: 'exited',
+        exitCode: 0,
+        endedEpochMs: 11_000,
+        cpuMs: 1,
+        memoryBytesPeak: 2 ** 20,
+      },
+    ],
+  )
 })

@@ -5,21 +5,36 @@
 // Invariants: nothing happens between calls, `advance` catches up with the clock and every call
 // does it first; at one instant tasks end before tasks start, both in order of submission.
 
-import { ok, refuse } from '../../protocol/base/outcome.ts'
-import type { Outcome } from '../../protocol/base/outcome.ts'
-import { SchedulerFailure } from '../../node/scheduler/driver.ts'
-import type {
-  Abilities, Capacity, ControlRefusal, ControlVerb, Driver, EndedHow, Observation, Submission,
-  SubmitRefusal,
+import {
+  SchedulerFailure,
+  type Abilities,
+  type Capacity,
+  type ControlRefusal,
+  type ControlVerb,
+  type Driver,
+  type EndedHow,
+  type Observation,
+  type Submission,
+  type SubmitRefusal,
 } from '../../node/scheduler/driver.ts'
 import {
-  addTranche, capacityOf, emptyQueue, enqueue, hold, nextStarts, observations, release, setEnded,
-  setRunning, setSuspended,
+  addTranche,
+  capacityOf,
+  emptyQueue,
+  enqueue,
+  hold,
+  nextStarts,
+  observations,
+  release,
+  setEnded,
+  setRunning,
+  setSuspended,
+  type Task,
+  type TaskQueue,
 } from '../../node/scheduler/embedded/queue.ts'
-import type { TaskQueue, Task } from '../../node/scheduler/embedded/queue.ts'
 import { faultOf, taskEnvironment } from '../../node/scheduler/tranche-store.ts'
-import { runProgram } from './fake-program.ts'
-import type { ProgramRun } from './fake-program.ts'
+import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import { runProgram, type ProgramRun } from './fake-program.ts'
 
 /** Decides what a task would do if it were left alone. */
 export type Program = (
@@ -61,8 +76,12 @@ interface Execution {
 
 export class FakeCluster {
   readonly config: FakeClusterConfig
-  readonly faults: FakeFaults =
-    { unreachable: false, answersLost: false, refuse: undefined, delay: undefined }
+  readonly faults: FakeFaults = {
+    unreachable: false,
+    answersLost: false,
+    refuse: undefined,
+    delay: undefined,
+  }
   /** How often the scheduler was asked, by verb. */
   readonly asked = { capacity: 0, submit: 0, find: 0, query: 0, cancel: 0, control: 0 }
   /** Every start of a task that ever happened, as `tag.index`: a double run shows here. */
@@ -117,7 +136,9 @@ export class FakeCluster {
     const refusal = this.#refusal(submission)
     if (refusal) return refuse(refusal)
     const tranche = addTranche(this.#taskQueue, {
-      sequence: ++this.#sequence, submission, forgotten: false,
+      sequence: ++this.#sequence,
+      submission,
+      forgotten: false,
       baseOf: (index) => `${tag}.${index}`,
     })
     for (const task of tranche.tasks.values()) enqueue(this.#taskQueue, task)
@@ -151,7 +172,9 @@ export class FakeCluster {
 
   /** Signals that end a process end the task; others are written down. */
   control(
-    tag: string, taskIndexes: readonly number[] | 'all', verb: ControlVerb,
+    tag: string,
+    taskIndexes: readonly number[] | 'all',
+    verb: ControlVerb,
   ): Outcome<undefined, ControlRefusal> {
     this.advance()
     const tranche = this.#taskQueue.tranches.get(tag)
@@ -206,7 +229,9 @@ export class FakeCluster {
     const endsEpochMs = Math.min(walltimeEndMs, now + left.endsEpochMs)
     const isLate = now + left.endsEpochMs > walltimeEndMs
     this.#executions.set(task, {
-      ...left, endsEpochMs, ...(isLate && { how: 'walltime' as const, exitCode: 143 }),
+      ...left,
+      endsEpochMs,
+      ...(isLate && { how: 'walltime' as const, exitCode: 143 }),
     })
   }
 
@@ -309,10 +334,22 @@ export class FakeCluster {
 export class FakeDriver implements Driver {
   readonly kind = 'fake'
   readonly abilities: Abilities = {
-    arrays: true, hold: true, signal: true, suspend: true, startEstimate: false,
-    accounting: true, memoryEnforced: true, walltimeEnforced: true,
-    requeue: false, reservations: false, gpus: false, licences: false, nodes: false,
-    chunks: false, accounts: false, seenAt: false,
+    arrays: true,
+    hold: true,
+    signal: true,
+    suspend: true,
+    startEstimate: false,
+    accounting: true,
+    memoryEnforced: true,
+    walltimeEnforced: true,
+    requeue: false,
+    reservations: false,
+    gpus: false,
+    licences: false,
+    nodes: false,
+    chunks: false,
+    accounts: false,
+    seenAt: false,
   }
   readonly cluster: FakeCluster
   readonly #listeners: (() => void)[] = []
@@ -367,7 +404,8 @@ export class FakeDriver implements Driver {
     signal: AbortSignal,
   ): Promise<Outcome<undefined, ControlRefusal>> {
     const done = await this.#ask('control', signal, () =>
-      this.cluster.control(tag, taskIndexes, verb))
+      this.cluster.control(tag, taskIndexes, verb),
+    )
     this.hint()
     return done
   }

@@ -19,12 +19,15 @@ export function runProgram(
   command: readonly string[],
   environment: Readonly<Record<string, string>>,
 ): ProgramRun {
-  const script = command[0] === 'sh' && command[1] === '-c' ? command[2] ?? '' : command.join(' ')
+  const script = command[0] === 'sh' && command[1] === '-c' ? (command[2] ?? '') : command.join(' ')
   let durationMs = 0
   let exitCode = 0
   let stdout = ''
   let stderr = ''
-  for (const statement of script.split(';').map((part) => part.trim()).filter(Boolean)) {
+  for (const statement of script
+    .split(';')
+    .map((part) => part.trim())
+    .filter(Boolean)) {
     const [verb = '', ...words] = statement.split(/\s+/)
     exitCode = 0
     if (verb === 'exit') {
@@ -46,7 +49,11 @@ export function runProgram(
     }
   }
   return {
-    durationMs: Math.max(1, Math.round(durationMs)), exitCode, cpuMs: 1,
-    memoryBytesPeak: 1024 * 1024, stdout, stderr,
+    durationMs: Math.max(1, Math.round(durationMs)),
+    exitCode,
+    cpuMs: 1,
+    memoryBytesPeak: 1024 * 1024,
+    stdout,
+    stderr,
   }
 }

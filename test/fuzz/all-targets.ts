@@ -12,7 +12,11 @@ import { walkTarget } from './walk-target.ts'
 export function allTargets(): Target[] {
   const recorded = corpus()
   return [
-    ...baseTargets(recorded), ...rulesTargets(recorded), ...nodeTargets(recorded),
-    ...userTargets(), ...stepTargets(recorded), walkTarget(recorded),
+    ...baseTargets(recorded),
+    ...rulesTargets(recorded),
+    ...nodeTargets(recorded),
+    ...userTargets(),
+    ...stepTargets(recorded),
+    walkTarget(recorded),
   ]
 }

@@ -4,26 +4,49 @@
 import { formatCheckpoint, parseCheckpoint } from '../../protocol/base/checkpoint.ts'
 import { openCosignatures, withSignatureLines } from '../../protocol/base/cosignature.ts'
 import {
-  checkPublicKey, fromBase64, fromHex, toBase64, toHex, verify,
+  checkPublicKey,
+  fromBase64,
+  fromHex,
+  toBase64,
+  toHex,
+  verify,
 } from '../../protocol/base/crypto.ts'
-import { decode, encode, fromUtf8 } from '../../protocol/base/encoding.ts'
-import type { Value } from '../../protocol/base/encoding.ts'
+import { decode, encode, fromUtf8, type Value } from '../../protocol/base/encoding.ts'
 import { parseSealed, verifySealed } from '../../protocol/base/envelope.ts'
 import {
-  parseContractId, parseHash, parseJobId, parseSiteName, parseTrancheId,
+  parseContractId,
+  parseHash,
+  parseJobId,
+  parseSiteName,
+  parseTrancheId,
 } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { formatNote, parseNote, verifyNote } from '../../protocol/base/note.ts'
 import {
-  addRanges, formatRanges, parseRanges, rangesHave, rangesSize, subtractRanges, takeRanges,
+  addRanges,
+  formatRanges,
+  parseRanges,
+  rangesHave,
+  rangesSize,
+  subtractRanges,
+  takeRanges,
 } from '../../protocol/base/ranges.ts'
 import { pack, unpack } from '../../protocol/base/record.ts'
 import {
-  decodeBundle, decodeTile, encodeBundle, parseTilePath, tilePath,
+  decodeBundle,
+  decodeTile,
+  encodeBundle,
+  parseTilePath,
+  tilePath,
 } from '../../protocol/base/tiles.ts'
 import { formatTlogProof, parseTlogProof, verifyTlogProof } from '../../protocol/base/tlog-proof.ts'
 import {
-  formatBytes, formatCredits, formatDuration, parseAmount, parseBytes, parseCredits,
+  formatBytes,
+  formatCredits,
+  formatDuration,
+  parseAmount,
+  parseBytes,
+  parseCredits,
   parseDurationSeconds,
 } from '../../protocol/base/units.ts'
 import type { Corpus } from './corpus.ts'
@@ -50,7 +73,9 @@ const texts = (corpus: Corpus): Target[] => [
     cost: 2,
     seeds: () => [
       pack({ a: 12n, b: Uint8Array.of(1, 2), $c: [null, true, 1.5], d: { $n: 'x' } }),
-      '{"$n":"-12"}', '[{"$b":"AAE="},1e5]', ...corpus.messages.slice(0, 30),
+      '{"$n":"-12"}',
+      '[{"$b":"AAE="},1e5]',
+      ...corpus.messages.slice(0, 30),
     ],
     check(input) {
       let value: unknown
@@ -131,7 +156,10 @@ const notes = (corpus: Corpus): Target[] => [
       const open = parseNote(input, { bytesMax: 16_384 })
       if (open.ok) openCosignatures(open.value, corpus.witnesses)
       const split = input.lastIndexOf('\n\n') + 2
-      const lines = input.slice(split).split('\n').map((line) => `${line}\n`)
+      const lines = input
+        .slice(split)
+        .split('\n')
+        .map((line) => `${line}\n`)
       const [note = ''] = corpus.heads
       for (const signed of [note, input]) {
         const whole = withSignatureLines(signed, lines)
@@ -153,8 +181,10 @@ const small: readonly Target[] = [
       const [one, ...others] = [read, parseRanges('2-9,12', { last: 20 })!]
       const two = others[0]!
       const size = rangesSize(one)
-      demand(rangesSize(subtractRanges(one, two)) + rangesSize(two)
-        === rangesSize(addRanges(one, two)), 'left and right make the union')
+      demand(
+        rangesSize(subtractRanges(one, two)) + rangesSize(two) === rangesSize(addRanges(one, two)),
+        'left and right make the union',
+      )
       const { taken, rest } = takeRanges(one, 3)
       demand(rangesSize(taken) === Math.min(3, size), 'as many as asked for')
       same(formatRanges(addRanges(taken, rest)), input)
@@ -164,8 +194,21 @@ const small: readonly Target[] = [
   {
     name: 'units',
     cost: 1,
-    seeds: () => ['12', '0.5', '12.000001 cr', '90s', '1h30m', '2d', '512MiB', '4G', '2 GB', '0',
-      '9223372036854775807', '12credits', '1d 2h'],
+    seeds: () => [
+      '12',
+      '0.5',
+      '12.000001 cr',
+      '90s',
+      '1h30m',
+      '2d',
+      '512MiB',
+      '4G',
+      '2 GB',
+      '0',
+      '9223372036854775807',
+      '12credits',
+      '1d 2h',
+    ],
     check(input) {
       const amount = parseAmount(input)
       if (amount !== undefined) same(String(amount), input)
@@ -185,13 +228,24 @@ const small: readonly Target[] = [
   {
     name: 'names and ids',
     cost: 1,
-    seeds: () => ['site-a.example', 'a', 'a.b-c.d', 'ab'.repeat(6), 'ab'.repeat(8), 'ab'.repeat(32),
-      `${'a'.repeat(63)}`, 'a-'.repeat(31)],
+    seeds: () => [
+      'site-a.example',
+      'a',
+      'a.b-c.d',
+      'ab'.repeat(6),
+      'ab'.repeat(8),
+      'ab'.repeat(32),
+      `${'a'.repeat(63)}`,
+      'a-'.repeat(31),
+    ],
     check(input) {
       const site = parseSiteName(input)
       if (site !== undefined) demand(/^[a-z0-9.-]{1,63}$/.test(site), 'a name of plain characters')
       for (const [parse, length] of [
-        [parseHash, 64], [parseJobId, 12], [parseContractId, 16], [parseTrancheId, 16],
+        [parseHash, 64],
+        [parseJobId, 12],
+        [parseContractId, 16],
+        [parseTrancheId, 16],
       ] as const) {
         const id = parse(input)
         const isId = id === input && /^[0-9a-f]+$/.test(id) && id.length === length
@@ -213,8 +267,13 @@ const small: readonly Target[] = [
   {
     name: 'tile paths',
     cost: 1,
-    seeds: () => ['tile/0/000', 'tile/1/x001/x234/067', 'tile/entries/000.p/12', 'tile/6/x999/999',
-      'tile/0/x009/x007/x199/x254/x740/991'],
+    seeds: () => [
+      'tile/0/000',
+      'tile/1/x001/x234/067',
+      'tile/entries/000.p/12',
+      'tile/6/x999/999',
+      'tile/0/x009/x007/x199/x254/x740/991',
+    ],
     check(input) {
       const tile = parseTilePath(input)
       if (tile) same(tilePath(tile), input)
@@ -227,10 +286,13 @@ const bytes: readonly Target[] = [
     name: 'tiles and bundles',
     cost: 1,
     bytes: true,
-    seeds: () => [
-      encodeBundle([Buffer.from('a'), Buffer.from(''), Buffer.from('xyz')]),
-      encodeBundle([Buffer.alloc(65_535)]), new Uint8Array(96), new Uint8Array(0),
-    ].map((one) => Buffer.from(one).toString('latin1')),
+    seeds: () =>
+      [
+        encodeBundle([Buffer.from('a'), Buffer.from(''), Buffer.from('xyz')]),
+        encodeBundle([Buffer.alloc(65_535)]),
+        new Uint8Array(96),
+        new Uint8Array(0),
+      ].map((one) => Buffer.from(one).toString('latin1')),
     check(input) {
       const raw = Buffer.from(input, 'latin1')
       for (const width of [1, 3, 256]) {
@@ -245,8 +307,11 @@ const bytes: readonly Target[] = [
     name: 'keys and signatures',
     cost: 6,
     bytes: true,
-    seeds: () => [Buffer.alloc(96, 7).toString('latin1'), `\x01${'\0'.repeat(95)}`,
-      Buffer.from('ed'.repeat(96), 'hex').toString('latin1')],
+    seeds: () => [
+      Buffer.alloc(96, 7).toString('latin1'),
+      `\x01${'\0'.repeat(95)}`,
+      Buffer.from('ed'.repeat(96), 'hex').toString('latin1'),
+    ],
     check(input) {
       const raw = Buffer.from(input, 'latin1')
       const [key, signature] = [raw.subarray(0, 32), raw.subarray(32)]

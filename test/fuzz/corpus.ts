@@ -2,29 +2,27 @@
 // signed, what happened at each, and how their records stood at some moments.
 
 import type { Value } from '../../protocol/base/encoding.ts'
+import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Signer, Verifier } from '../../protocol/base/note.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Event } from '../../protocol/machine/model/events.ts'
-import type { Message } from '../../protocol/machine/model/messages.ts'
-import { encodeMessage } from '../../protocol/machine/model/messages.ts'
+import { encodeMessage, type Message } from '../../protocol/machine/model/messages.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
+import { encodeEvidence, type Evidence } from '../../protocol/rules/ledger/evidence.ts'
 import { ledgerText } from '../../protocol/rules/ledger/snapshot.ts'
-import type { ParsedStatement } from '../../protocol/rules/ledger/statement.ts'
-import { logOrigin, parseStatement } from '../../protocol/rules/ledger/statement.ts'
-import type { Evidence } from '../../protocol/rules/ledger/evidence.ts'
-import { encodeEvidence } from '../../protocol/rules/ledger/evidence.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
+import {
+  logOrigin,
+  parseStatement,
+  type ParsedStatement,
+} from '../../protocol/rules/ledger/statement.ts'
 import { another, shownLog, signedText } from '../attacks/liar.ts'
-import type { Site } from '../protocol/machine/pair.ts'
-import { view } from '../protocol/machine/pair.ts'
+import { view, type Site } from '../protocol/machine/pair.ts'
+import { random, type Random } from '../sim/random.ts'
 import { identityOf } from '../sim/site/identity.ts'
-import type { Random } from '../sim/random.ts'
-import { random } from '../sim/random.ts'
-import { mutateText } from './mutate.ts'
 import { mutateDocument } from './mutate-value.ts'
+import { mutateText } from './mutate.ts'
 import type { Pool } from './pool.ts'
-import { walk } from './traffic.ts'
-import type { Happening } from './traffic.ts'
+import { walk, type Happening } from './traffic.ts'
 
 /** The records of a site at a moment. */
 export interface Moment {
@@ -123,8 +121,10 @@ function record(): Corpus {
         const known = events.get(happening.kind) ?? []
         events.set(happening.kind, known)
         if (known.length < perKindMax || chance.chance(20)) {
-          known[known.length < perKindMax ? known.length : chance.int(perKindMax)] =
-            { ...happening, at: 0 } as Event
+          known[known.length < perKindMax ? known.length : chance.int(perKindMax)] = {
+            ...happening,
+            at: 0,
+          } as Event
         }
         return [happening]
       },
@@ -139,10 +139,16 @@ function record(): Corpus {
   for (const message of rareMessages(last)) {
     keep(message.kind, encodeMessage(message), last[0]!.name)
   }
-  return sorted([...messages.values()].flatMap((set) => [...set]), {
-    authors, events: [...events.values()].flat(), occasions, sites: last,
-    moments: [...occasions.map(({ moment }) => moment), ...moments],
-  })
+  return sorted(
+    [...messages.values()].flatMap((set) => [...set]),
+    {
+      authors,
+      events: [...events.values()].flat(),
+      occasions,
+      sites: last,
+      moments: [...occasions.map(({ moment }) => moment), ...moments],
+    },
+  )
 }
 
 export function momentOf(site: Site, nowMs: number): Moment {
@@ -158,34 +164,60 @@ function rareMessages(sites: readonly Site[]): Message[] {
   return [
     { kind: 'history_wanted', issued_e: 1, issued: 0, received_e: 1, received: 2, cursor: '' },
     {
-      kind: 'history', issued: notes.slice(0, 2), issued_end: 0, received: notes.slice(2, 5),
-      received_end: 1, publics: notes.slice(5), publics_end: 1, pruned: 0, cursor: '',
+      kind: 'history',
+      issued: notes.slice(0, 2),
+      issued_end: 0,
+      received: notes.slice(2, 5),
+      received_end: 1,
+      publics: notes.slice(5),
+      publics_end: 1,
+      pruned: 0,
+      cursor: '',
     },
     {
-      kind: 'close_wanted', epoch: 2, ends: 1, issued: 3, last: 'ab'.repeat(32), have: 2, have_e: 1,
+      kind: 'close_wanted',
+      epoch: 2,
+      ends: 1,
+      issued: 3,
+      last: 'ab'.repeat(32),
+      have: 2,
+      have_e: 1,
     },
     { kind: 'documents_wanted', tranche: tranche as never },
-    { kind: 'receipts_wanted', numbers: [{ e: 1, n: 1 }, { e: 1, n: 2 }] },
+    {
+      kind: 'receipts_wanted',
+      numbers: [
+        { e: 1, n: 1 },
+        { e: 1, n: 2 },
+      ],
+    },
     { kind: 'auction_closed', auction: 'ab'.repeat(8) },
     { kind: 'pulse', at: 1_750_000_000_000, leased: 'ab'.repeat(32) as never },
     { kind: 'pulse_heard', at: 1_750_000_000_000, lease_seconds: 60 },
     { kind: 'evidence_known', known: [{ accused: two.name, epoch: 1 }] },
     {
-      kind: 'control', tranche: tranche as never,
+      kind: 'control',
+      tranche: tranche as never,
       orders: [
         { n: 1, verb: 'signal', signal: 'USR1', tasks: '1-4' },
         { n: 2, verb: 'cancel', signal: '', tasks: '2' },
       ],
     },
     {
-      kind: 'controlled', tranche: tranche as never, through: 2,
+      kind: 'controlled',
+      tranche: tranche as never,
+      through: 2,
       refused: [{ n: 1, words: 'it has ended' }],
     },
     {
-      kind: 'documents', contract: 'ab'.repeat(8) as never, tranche: tranche as never,
+      kind: 'documents',
+      contract: 'ab'.repeat(8) as never,
+      tranche: tranche as never,
       job: notes[0] ?? '',
       document: {
-        salt: 'ab'.repeat(16), tasks: '1-4', inputs: { tree: 'ab'.repeat(32) as never, bytes: 9 },
+        salt: 'ab'.repeat(16),
+        tasks: '1-4',
+        inputs: { tree: 'ab'.repeat(32) as never, bytes: 9 },
       },
     },
     ...evidenceOf(sites).map((document): Message => ({ kind: 'evidence', document })),
@@ -198,12 +230,14 @@ function evidenceOf(sites: readonly Site[]): string[] {
   const signer = liar.self.signer.statement
   const log = { name: liar.name, federation: liar.self.federation, log: liar.identity.log }
   const [left, right] = [shownLog(log, ['a', 'b', 'c']), shownLog(log, ['a', 'x', 'c'])]
-  const said = entriesOf(liar).find((note) =>
-    note.includes(`"from":"${liar.name}"`) && note.startsWith('gridnode/v1/credit'))!
+  const said = entriesOf(liar).find(
+    (note) => note.includes(`"from":"${liar.name}"`) && note.startsWith('gridnode/v1/credit'),
+  )!
   const documents: Evidence[] = [
     { kind: 'fork_head', first: left.head, second: right.head },
     {
-      kind: 'fork_leaf', first: { leaf: 'b', proof: left.receipt(1) },
+      kind: 'fork_leaf',
+      first: { leaf: 'b', proof: left.receipt(1) },
       second: { leaf: 'x', proof: right.receipt(1) },
     },
     { kind: 'double_number', first: said, second: another(signer, said, { limit: 1n }) },
@@ -215,7 +249,8 @@ function evidenceOf(sites: readonly Site[]): string[] {
 }
 
 function entriesOf(site: Site): string[] {
-  return [...site.cold].filter(([key]) => key.startsWith('ledgerEntries/'))
+  return [...site.cold]
+    .filter(([key]) => key.startsWith('ledgerEntries/'))
     .map(([, note]) => note as string)
 }
 
@@ -228,7 +263,8 @@ interface Raw {
 }
 
 function sorted(
-  messages: readonly string[], { authors, events, moments, occasions, sites }: Raw,
+  messages: readonly string[],
+  { authors, events, moments, occasions, sites }: Raw,
 ): Corpus {
   const notes = new Set<string>()
   const [heads, proofs] = [new Set<string>(), new Set<string>()]
@@ -244,16 +280,23 @@ function sorted(
   for (const message of messages) visit(JSON.parse(message))
   for (const site of sites) for (const note of entriesOf(site)) notes.add(note)
   const cosigned = sites.flatMap((site) =>
-    [...view(site).entries('ownHeads')].map(([, own]) => own.note))
+    [...view(site).entries('ownHeads')].map(([, own]) => own.note),
+  )
   const withLines = [...proofs].map((proof) => proof.slice(proof.indexOf('\n\n') + 2))
   const [first, second] = [identityOf(0), identityOf(1)]
   const federation = sites[0]!.self.federation
   const few = fewOfEach([...notes])
-  const reports = messages.map((message) => JSON.parse(message) as Message)
-    .flatMap((message) => message.kind === 'reports' ? message.reports : [])
-    .flatMap(({ tasks }) => tasks).slice(0, 3)
+  const reports = messages
+    .map((message) => JSON.parse(message) as Message)
+    .flatMap((message) => (message.kind === 'reports' ? message.reports : []))
+    .flatMap(({ tasks }) => tasks)
+    .slice(0, 3)
   return {
-    messages, authors, events, moments, occasions,
+    messages,
+    authors,
+    events,
+    moments,
+    occasions,
     notes: few,
     heads: [...heads].slice(0, 60),
     cosigned: [...cosigned, ...withLines, ...heads].slice(0, 60),
@@ -264,7 +307,7 @@ function sorted(
     logVerifier: { name: logOrigin(first.site, federation, 1), publicKey: first.log.publicKey },
     witnesses: [first, second].map(({ witness }) => verifierOf(witness)),
     leaves: entriesOf(sites[0]!).slice(0, 60),
-    statements: few.map(parseStatement).flatMap((one) => one.ok ? [one.value] : []),
+    statements: few.map(parseStatement).flatMap((one) => (one.ok ? [one.value] : [])),
     reports: reports as unknown as Value,
     mutated,
     verifierOf(site) {

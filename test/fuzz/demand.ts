@@ -19,7 +19,8 @@ export function same(again: string | Uint8Array | undefined, input: string | Uin
 
 /** Errors of this kind, and no others, may leave `work`. */
 export function onlyThrows<T>(
-  work: () => T, isExpected: (error: unknown) => boolean,
+  work: () => T,
+  isExpected: (error: unknown) => boolean,
 ): T | undefined {
   try {
     return work()

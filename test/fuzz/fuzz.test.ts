@@ -28,8 +28,9 @@ for (const target of targets) {
       const { error, input } = failure
       const shown = JSON.stringify(input.slice(0, 300))
       const replay = `npm run fuzz -- --replay '${target.name}=${saved(input)}'`
-      throw new Error(`${error.message}\n  input: ${shown}\n  replay it with: ${replay}`,
-        { cause: error })
+      throw new Error(`${error.message}\n  input: ${shown}\n  replay it with: ${replay}`, {
+        cause: error,
+      })
     }
     const after = bytesKept()
     const kept = after - before

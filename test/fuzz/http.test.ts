@@ -43,14 +43,20 @@ t(`takes ${requests} changed requests and goes on`, async (ctx) => {
   const failures: string[] = []
   const ignore = (): undefined => undefined
   const logger = {
-    debug: ignore, info: ignore, warn: ignore,
+    debug: ignore,
+    info: ignore,
+    warn: ignore,
     error: (what: string, fields: unknown) => {
       failures.push(`${what} ${JSON.stringify(fields)}`)
     },
   } as unknown as Logger
   const socketPath = join(ctx.tmp(), 'api.sock')
   const server = await startServer({
-    socketPath, socketMode: 0o600, endpoints, node: fakeNode(), logger,
+    socketPath,
+    socketMode: 0o600,
+    endpoints,
+    node: fakeNode(),
+    logger,
     gate: socketGate({ isAdmin: true }),
   })
   ctx.after(() => server.stop())

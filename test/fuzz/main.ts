@@ -15,8 +15,7 @@ import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { drawSeed } from '../seed.ts'
 import { allTargets } from './all-targets.ts'
 import { bytesKept, keptBytesMax } from './memory.ts'
-import type { Failure, Target } from './target.ts'
-import { fuzz, opened, saved, tryOut } from './target.ts'
+import { fuzz, opened, saved, tryOut, type Failure, type Target } from './target.ts'
 
 const { values } = parseArgs({
   options: {
@@ -43,8 +42,12 @@ else await campaign(number(values.minutes ?? '1'), number(values.seed ?? String(
 async function replay(text: string): Promise<void> {
   const split = text.indexOf('=')
   const target = targets.find(({ name }) => name === text.slice(0, split))
-  if (!target) throw new Error(`no target '${text.slice(0, split)}'; there are: ${targets.map(
-    ({ name }) => name).join(', ')}`)
+  if (!target)
+    throw new Error(
+      `no target '${text.slice(0, split)}'; there are: ${targets
+        .map(({ name }) => name)
+        .join(', ')}`,
+    )
   const given = text.slice(split + 1)
   const base64 = given.startsWith('@') ? readFileSync(given.slice(1), 'latin1') : given
   const failure = await tryOut(target, opened(base64))
@@ -63,9 +66,14 @@ interface Tally {
 async function campaign(minutes: number, seed: number): Promise<void> {
   console.log(`seed ${seed}, ${minutes} minutes, ${targets.length} targets`)
   const end = performance.now() + minutes * 60_000
-  const tallies = targets.map((target): Tally =>
-    ({ target, cases: 0, slowestMs: 0, keptBytes: 0, failures: 0 }))
-  const perTurn = Math.max(200, minutes * 60_000 / targets.length / 4)
+  const tallies = targets.map((target): Tally => ({
+    target,
+    cases: 0,
+    slowestMs: 0,
+    keptBytes: 0,
+    failures: 0,
+  }))
+  const perTurn = Math.max(200, (minutes * 60_000) / targets.length / 4)
   for (let turn = 0; performance.now() < end; turn++) {
     for (const tally of tallies) {
       if (performance.now() >= end) break
@@ -78,8 +86,10 @@ async function campaign(minutes: number, seed: number): Promise<void> {
     cases += tally.cases
     failures += tally.failures
     const mebibytes = (tally.keptBytes / 2 ** 20).toFixed(1)
-    console.log(`${tally.target.name}: ${tally.cases} cases, ` +
-      `slowest ${Math.round(tally.slowestMs)} ms, ${mebibytes} MiB kept, ${tally.failures} failed`)
+    console.log(
+      `${tally.target.name}: ${tally.cases} cases, ` +
+        `slowest ${Math.round(tally.slowestMs)} ms, ${mebibytes} MiB kept, ${tally.failures} failed`,
+    )
   }
   console.log(`${cases} cases, ${failures} failed, seed ${seed}`)
   process.exitCode = failures > 0 ? 1 : 0
@@ -89,7 +99,9 @@ async function oneTurn(tally: Tally, seed: number, until: number): Promise<void>
   const { target } = tally
   const before = bytesKept()
   const result = await fuzz(target, {
-    seed, cases: 1_000_000_000, goOn: () => performance.now() < until,
+    seed,
+    cases: 1_000_000_000,
+    goOn: () => performance.now() < until,
   })
   tally.cases += result.cases
   tally.slowestMs = Math.max(tally.slowestMs, result.slowestMs)
@@ -111,7 +123,9 @@ function kept(input: string): string {
 
 function report(tally: Tally, { input, error }: Failure): void {
   tally.failures++
-  console.log(`FAIL ${tally.target.name}: ${error.stack}\n${input.length} characters: ` +
-    `${JSON.stringify(input.slice(0, 400))}\nreplay it with:\n` +
-    `npm run fuzz -- --replay '${tally.target.name}=${kept(input)}'`)
+  console.log(
+    `FAIL ${tally.target.name}: ${error.stack}\n${input.length} characters: ` +
+      `${JSON.stringify(input.slice(0, 400))}\nreplay it with:\n` +
+      `npm run fuzz -- --replay '${tally.target.name}=${kept(input)}'`,
+  )
 }

@@ -2,25 +2,60 @@
 // notes of other kinds and sites, and what all members of a federation can do: signed again with
 // the real key, so that nothing but the content is wrong.
 
-import { isKeyName, signNote } from '../../protocol/base/note.ts'
-import type { Signer } from '../../protocol/base/note.ts'
-import { keyFor } from '../sim/site/identity.ts'
+import { isKeyName, signNote, type Signer } from '../../protocol/base/note.ts'
 import type { Random } from '../sim/random.ts'
+import { keyFor } from '../sim/site/identity.ts'
 import { mutatedCharactersMax, mutateText } from './mutate.ts'
-import { isNote } from './pool.ts'
-import type { Pool } from './pool.ts'
+import { isNote, type Pool } from './pool.ts'
 
 const safe = Number.MAX_SAFE_INTEGER
 const ends = [
-  0, 1, 2, -1, 255, 256, 999, 1_000, 1_001, 65_536, 1_000_000, 2 ** 31, 2 ** 32, 1e9, 1e12, safe,
-  safe - 1, safe + 1, 8_640_000_000_000_000, 1.5, 1e21, -safe,
+  0,
+  1,
+  2,
+  -1,
+  255,
+  256,
+  999,
+  1_000,
+  1_001,
+  65_536,
+  1_000_000,
+  2 ** 31,
+  2 ** 32,
+  1e9,
+  1e12,
+  safe,
+  safe - 1,
+  safe + 1,
+  8_640_000_000_000_000,
+  1.5,
+  1e21,
+  -safe,
 ]
 const amounts = [
-  '0', '1', '-1', '01', '', '1000000', '9223372036854775807', '9223372036854775808',
-  '9007199254740993', '9'.repeat(30),
+  '0',
+  '1',
+  '-1',
+  '01',
+  '',
+  '1000000',
+  '9223372036854775807',
+  '9223372036854775808',
+  '9007199254740993',
+  '9'.repeat(30),
 ]
 const taskRanges = [
-  '', '0', '1-4', '0-999', '0-1000', '0-99999', '0-999999999', '999999999', '0-1000000000', '4-1',
+  '',
+  '0',
+  '1-4',
+  '0-999',
+  '0-1000',
+  '0-99999',
+  '0-999999999',
+  '999999999',
+  '0-1000000000',
+  '4-1',
   Array.from({ length: 9_000 }, (_, at) => 2 * at).join(','),
 ]
 const keys = ['kind', 'a', 'constructor', '__proto__', 'to_string', 'n', 'site', 'A', 'kind_']
@@ -73,13 +108,14 @@ function get({ parent, key }: Place): unknown {
 
 function set({ parent, key }: Place, value: unknown): void {
   Object.defineProperty(parent, key, {
-    value, writable: true, enumerable: true, configurable: true,
+    value,
+    writable: true,
+    enumerable: true,
+    configurable: true,
   })
 }
 
-function changePlace(
-  place: Place, places: readonly Place[], chance: Random, pool: Pool,
-): void {
+function changePlace(place: Place, places: readonly Place[], chance: Random, pool: Pool): void {
   const { parent, key } = place
   const value = get(place)
   if (chance.chance(880)) {
@@ -96,11 +132,12 @@ function changePlace(
       return set(place, chance.pick([0, '', [], {}, pool.text(chance), [value], { a: value }]))
     case 2: {
       const isRecord = typeof value === 'object' && value !== null && !Array.isArray(value)
-      const into = isRecord ? value as Parent : parent
+      const into = isRecord ? (value as Parent) : parent
       if (Array.isArray(into)) return undefined
       return set({ parent: into, key: chance.pick(keys) }, chance.pick([1, '', pool.text(chance)]))
     }
-    case 3: return set(place, nested(value, chance))
+    case 3:
+      return set(place, nested(value, chance))
     default: {
       const other = chance.pick(places)
       const there = get(other)
@@ -125,9 +162,12 @@ function nested(value: unknown, chance: Random): unknown {
 
 function changedNumber(value: number, chance: Random, pool: Pool): number {
   switch (chance.int(4)) {
-    case 0: return value + chance.pick([-1, 1, 1_000, -1_000])
-    case 1: return pool.number(chance)
-    default: return chance.pick(ends)
+    case 0:
+      return value + chance.pick([-1, 1, 1_000, -1_000])
+    case 1:
+      return pool.number(chance)
+    default:
+      return chance.pick(ends)
   }
 }
 
@@ -141,20 +181,28 @@ function changedText(value: string, chance: Random, pool: Pool): string {
   switch (chance.int(5)) {
     case 0:
     case 1:
-    case 2: return pool.like(value, chance)
-    case 3: return value.startsWith('{') ? mutateDocument(value, chance, pool) : pool.text(chance)
-    default: return mutateText(value, chance, [pool.text(chance)])
+    case 2:
+      return pool.like(value, chance)
+    case 3:
+      return value.startsWith('{') ? mutateDocument(value, chance, pool) : pool.text(chance)
+    default:
+      return mutateText(value, chance, [pool.text(chance)])
   }
 }
 
 function changedList(value: readonly unknown[], chance: Random, pool: Pool): unknown[] {
   const copy = [...value]
   switch (chance.int(6)) {
-    case 0: return []
-    case 1: return copy.reverse()
-    case 2: return copy.length > 10_000 ? copy : [...copy, ...structuredClone(copy)]
-    case 3: return [...copy, pool.text(chance)]
-    case 4: return copy.slice(chance.int(copy.length + 1))
+    case 0:
+      return []
+    case 1:
+      return copy.reverse()
+    case 2:
+      return copy.length > 10_000 ? copy : [...copy, ...structuredClone(copy)]
+    case 3:
+      return [...copy, pool.text(chance)]
+    case 4:
+      return copy.slice(chance.int(copy.length + 1))
     default: {
       const most = mutatedCharactersMax / (1 + (JSON.stringify(copy)?.length ?? 0))
       const times = Math.min(chance.pick([17, 65, 300, 1_001]), copy.length * Math.ceil(most))
@@ -171,7 +219,8 @@ export function mutateNote(note: string, chance: Random, pool: Pool): string {
   const text = note.slice(0, split + 1)
   const signer = signerNamed(/^— (\S+) /.exec(note.slice(split + 2))?.[1] ?? '', pool)
   const changed = chance.chance(80)
-    ? otherKind(text, chance, pool) : changedLines(text, chance, pool)
+    ? otherKind(text, chance, pool)
+    : changedLines(text, chance, pool)
   const other = `site-${chance.pick(['a', 'b', 'c'])}.example/gridnode/s1`
   const by = chance.chance(60) ? signerNamed(other, pool) : signer
   if (!by || chance.chance(50)) return `${changed}${note.slice(split + 1)}`
@@ -203,9 +252,16 @@ function signed(text: string, signer: Signer): string | undefined {
 function signerNamed(name: string, { signers }: Pool): Signer | undefined {
   const [owner = '', gridnode, third = '', fourth] = name.split('/')
   if (gridnode !== 'gridnode' || !signers.has(owner) || !isKeyName(name)) return undefined
-  const use = fourth !== undefined ? 'log'
-    : third === 'root' ? 'root' : third === 'user' ? 'user'
-    : /^w[0-9]+$/.test(third) ? 'witness' : 'statement'
+  const use =
+    fourth !== undefined
+      ? 'log'
+      : third === 'root'
+        ? 'root'
+        : third === 'user'
+          ? 'user'
+          : /^w[0-9]+$/.test(third)
+            ? 'witness'
+            : 'statement'
   return { name, key: keyFor(owner, use) }
 }
 

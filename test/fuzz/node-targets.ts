@@ -1,39 +1,51 @@
 // The readers of node/: frames, transfers, the local API's routes, the config, what schedulers and
 // supervisors print, records and marks on the disk.
 
-import { mkdtempSync, rmSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { parseEnd, parseTimes } from '../../node/scheduler/processes/task-records.ts'
-import { encode } from '../../protocol/base/encoding.ts'
-import { sha256Hex } from '../../protocol/base/crypto.ts'
-import type { Hash } from '../../protocol/base/ids.ts'
-import { unshape } from '../../protocol/base/shape.ts'
+import { endpoints } from '../../node/api/endpoints/table.ts'
 import { ConfigProblem, parseConfig } from '../../node/config/config.ts'
 import { configText } from '../../node/config/text.ts'
 import { tomlLines } from '../../node/config/toml-lines.ts'
-import { readAnswer } from '../../node/host/bidder-protocol.ts'
 import { readUsageReport, usageMark } from '../../node/home/usage-reports.ts'
+import { readAnswer } from '../../node/host/bidder-protocol.ts'
 import { logHeader, openPeerLog } from '../../node/ledger/peer-log.ts'
-import { endpoints } from '../../node/api/endpoints/table.ts'
-import { netBounds } from '../../node/net/limits.ts'
 import { readError } from '../../node/net/exchange.ts'
 import {
-  frameKind, frameOf, readBody, readHeader, readText, textOf,
+  frameKind,
+  frameOf,
+  readBody,
+  readHeader,
+  readText,
+  textOf,
 } from '../../node/net/frames.ts'
+import { netBounds } from '../../node/net/limits.ts'
 import type { ReadingPipe } from '../../node/net/pipe.ts'
+import { parseIndexes } from '../../node/scheduler/batch/indexes.ts'
 import { placeRows } from '../../node/scheduler/batch/rows.ts'
 import { failureOf } from '../../node/scheduler/batch/shell.ts'
+import { parseEnd, parseTimes } from '../../node/scheduler/processes/task-records.ts'
 import { parseCounts, parseNodes, parseTimeLimit } from '../../node/scheduler/slurm/capacity.ts'
 import {
-  parseCompletions, parseExit, parseJobs, parseSubmitted, refusalOf,
+  parseCompletions,
+  parseExit,
+  parseJobs,
+  parseSubmitted,
+  refusalOf,
 } from '../../node/scheduler/slurm/output.ts'
-import { parseIndexes } from '../../node/scheduler/batch/indexes.ts'
 import {
-  decodeRequest, encodeFrameHead, encodeRequest, openFrameReader,
+  decodeRequest,
+  encodeFrameHead,
+  encodeRequest,
+  openFrameReader,
 } from '../../node/staging/frames.ts'
 import { readMark } from '../../node/store/high-water-mark.ts'
 import { openRecord, sealRecord } from '../../node/store/sealed-record.ts'
+import { sha256Hex } from '../../protocol/base/crypto.ts'
+import { encode } from '../../protocol/base/encoding.ts'
+import type { Hash } from '../../protocol/base/ids.ts'
+import { unshape } from '../../protocol/base/shape.ts'
 import type { Random } from '../sim/random.ts'
 import type { Corpus } from './corpus.ts'
 import { codeOf, demand, onlyThrows, same } from './demand.ts'
@@ -60,9 +72,12 @@ function pipeOf(bytes: Uint8Array): ReadingPipe {
     throw new Error('the readers of frames only read')
   }
   return {
-    closed: new AbortController().signal, readExactly: take,
+    closed: new AbortController().signal,
+    readExactly: take,
     readSome: (most) => take(Math.min(most, 1)),
-    progress: never, finish: never, abort: never,
+    progress: never,
+    finish: never,
+    abort: never,
   }
 }
 
@@ -73,7 +88,8 @@ const isStaging = (error: unknown): boolean =>
 const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
 
 async function expecting(
-  work: () => Promise<unknown>, isExpected: (error: unknown) => boolean,
+  work: () => Promise<unknown>,
+  isExpected: (error: unknown) => boolean,
 ): Promise<void> {
   try {
     await work()
@@ -91,7 +107,8 @@ const frames = (corpus: Corpus): Target[] => [
     bytes: true,
     seeds: () => [
       ...corpus.messages.slice(0, 20).map((one) => latin1(frameOf(frameKind.text, one))),
-      latin1(frameOf(frameKind.error, 'busy\ntoo much')), latin1(frameOf(frameKind.ping, '')),
+      latin1(frameOf(frameKind.error, 'busy\ntoo much')),
+      latin1(frameOf(frameKind.ping, '')),
     ],
     async check(input) {
       const bytes = Buffer.from(input, 'latin1')
@@ -124,10 +141,16 @@ const frames = (corpus: Corpus): Target[] => [
     name: 'frames of chunks',
     cost: 2,
     bytes: true,
-    seeds: () => [latin1(Buffer.concat([
-      encodeFrameHead(named('a'), 3), Buffer.from('abc'), encodeFrameHead(named('b'), 'absent'),
-      encodeFrameHead(named('c'), 'refused'),
-    ]))],
+    seeds: () => [
+      latin1(
+        Buffer.concat([
+          encodeFrameHead(named('a'), 3),
+          Buffer.from('abc'),
+          encodeFrameHead(named('b'), 'absent'),
+          encodeFrameHead(named('c'), 'refused'),
+        ]),
+      ),
+    ],
     async check(input) {
       const rest = [...input.slice(0, 4_096).matchAll(/[^]{1,7}/g)].map(([piece]) => piece)
       const reader = openFrameReader(() => {
@@ -150,14 +173,19 @@ const frames = (corpus: Corpus): Target[] => [
     cost: 2,
     seeds: () => [logHeader('checkpoint'), logHeader('tile/0/x001/000.p/7')],
     async check(input) {
-      const log = openPeerLog({ file: () => Promise.resolve(undefined) },
-        { filesPerMinute: 1e9, bytesPerMinute: 1e12 })
+      const log = openPeerLog(
+        { file: () => Promise.resolve(undefined) },
+        { filesPerMinute: 1e9, bytesPerMinute: 1e12 },
+      )
       log.isAsked(input)
-      await expecting(async () => {
-        for await (const piece of log.serve(corpus.moments[0]!.site, input)) {
-          demand(piece.length === 1, 'a file that is not there')
-        }
-      }, (error) => codeOf(error) === 'malformed')
+      await expecting(
+        async () => {
+          for await (const piece of log.serve(corpus.moments[0]!.site, input)) {
+            demand(piece.length === 1, 'a file that is not there')
+          }
+        },
+        (error) => codeOf(error) === 'malformed',
+      )
     },
   },
 ]
@@ -166,8 +194,12 @@ const frames = (corpus: Corpus): Target[] => [
 function plain(value: unknown): unknown {
   if (typeof value === 'boolean') return 0
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
-  return Object.fromEntries(Object.entries(value).map(([key, member]) =>
-    [key, member instanceof Uint8Array ? '' : plain(member)]))
+  return Object.fromEntries(
+    Object.entries(value).map(([key, member]) => [
+      key,
+      member instanceof Uint8Array ? '' : plain(member),
+    ]),
+  )
 }
 
 const bodies = (corpus: Corpus): string[] => [
@@ -177,46 +209,62 @@ const bodies = (corpus: Corpus): string[] => [
   '{"verb":"forgive_balance","site":"site-b.example","amount":"5","reference":"x"}',
   '{"verb":"ruling","hold":"abcd","note":"x"}',
   '{"verb":"close","site":"site-b.example","forgive":1}',
-  `{"hashes":["${'ab'.repeat(32)}"]}`, '{"directory":"/tmp/x"}', '{"site":"a","limit":"5"}',
-  '{"below":5,"mirrors":["/a"],"retention_seconds":7}', '{"valid_seconds":600}', '{}',
+  `{"hashes":["${'ab'.repeat(32)}"]}`,
+  '{"directory":"/tmp/x"}',
+  '{"site":"a","limit":"5"}',
+  '{"below":5,"mirrors":["/a"],"retention_seconds":7}',
+  '{"valid_seconds":600}',
+  '{}',
   '{"witnesses":["a","b"],"quorum":2,"authorities":[]}',
-  '{"grantee":"a","name":"physics","amount":"5","starts":1,"until":2}', corpus.notes[0]!,
+  '{"grantee":"a","name":"physics","amount":"5","starts":1,"until":2}',
+  corpus.notes[0]!,
 ]
 
 const queries = [
-  'from=1&limit=5', 'path=checkpoint', 'task=0&stream=stderr', 'where=true', 'entry=0', 'day=1',
-  'job=abcd', 'state=open&user=ada&limit=3',
+  'from=1&limit=5',
+  'path=checkpoint',
+  'task=0&stream=stderr',
+  'where=true',
+  'entry=0',
+  'day=1',
+  'job=abcd',
+  'state=open&user=ada&limit=3',
 ]
 
 /** The server takes headers of so many bytes. */
 const urlMax = 16 * 1024
 
-const api = (corpus: Corpus): Target[] => [{
-  name: 'endpoints of the local API',
-  cost: 3,
-  seeds: () => bodies(corpus).flatMap((body) =>
-    ['5', '12'].map((at) => `${at}\nabcd\nfrom=1&limit=5\n${body}`)),
-  draw(chance, seeds, pool) {
-    const [, , , ...body] = chance.pick(seeds).split('\n')
-    const query = mutateText(chance.pick(queries), chance, ['&from=2'])
-    const name = chance.pick(['abcd', 'ab'.repeat(32), 'site-b.example', pool.text(chance)])
-    const whole = corpus.mutated(body.join('\n'), chance, pool)
-    const head = [name, query].map((line) => line.replaceAll('\n', ''))
-    return [chance.int(endpoints.length), ...head, escaped(whole, chance)].join('\n')
+const api = (corpus: Corpus): Target[] => [
+  {
+    name: 'endpoints of the local API',
+    cost: 3,
+    seeds: () =>
+      bodies(corpus).flatMap((body) =>
+        ['5', '12'].map((at) => `${at}\nabcd\nfrom=1&limit=5\n${body}`),
+      ),
+    draw(chance, seeds, pool) {
+      const [, , , ...body] = chance.pick(seeds).split('\n')
+      const query = mutateText(chance.pick(queries), chance, ['&from=2'])
+      const name = chance.pick(['abcd', 'ab'.repeat(32), 'site-b.example', pool.text(chance)])
+      const whole = corpus.mutated(body.join('\n'), chance, pool)
+      const head = [name, query].map((line) => line.replaceAll('\n', ''))
+      return [chance.int(endpoints.length), ...head, escaped(whole, chance)].join('\n')
+    },
+    check(input) {
+      const [at = '', place = '', query = '', ...body] = input.split('\n')
+      const endpoint = endpoints[Number(at) % endpoints.length]
+      const whole = Buffer.from(body.join('\n'))
+      if (!endpoint || whole.length > Math.max(endpoint.bodyBytesMax, 1_000)) return
+      const asked = endpoint.read({
+        place: place.slice(0, urlMax),
+        query: new URLSearchParams(query.slice(0, urlMax)),
+        body: whole,
+      })
+      if (asked.ok) encode(unshape(plain(asked.value)))
+      else demand(typeof asked.refusal.detail === 'string', 'a reason')
+    },
   },
-  check(input) {
-    const [at = '', place = '', query = '', ...body] = input.split('\n')
-    const endpoint = endpoints[Number(at) % endpoints.length]
-    const whole = Buffer.from(body.join('\n'))
-    if (!endpoint || whole.length > Math.max(endpoint.bodyBytesMax, 1_000)) return
-    const asked = endpoint.read({
-      place: place.slice(0, urlMax), query: new URLSearchParams(query.slice(0, urlMax)),
-      body: whole,
-    })
-    if (asked.ok) encode(unshape(plain(asked.value)))
-    else demand(typeof asked.refusal.detail === 'string', 'a reason')
-  },
-}]
+]
 
 /** JSON can name characters that no text can hold. */
 function escaped(text: string, chance: Random): string {
@@ -226,9 +274,14 @@ function escaped(text: string, chance: Random): string {
 }
 
 const machine = { cores: 8, memoryBytes: 2 ** 34 }
-const config = configText({
-  site: 'site-a.example', scheduler: 'embedded', listen: ['/ip4/127.0.0.1/tcp/0'],
-} as never, machine)
+const config = configText(
+  {
+    site: 'site-a.example',
+    scheduler: 'embedded',
+    listen: ['/ip4/127.0.0.1/tcp/0'],
+  } as never,
+  machine,
+)
 const slurm = (name: string): string =>
   readFileSync(join(import.meta.dirname, '..', 'fixtures', 'slurm', name), 'utf8')
 
@@ -241,28 +294,40 @@ const texts: readonly Target[] = [
     name: "answers of a site's own program for prices",
     cost: 1,
     seeds: () => [
-      '{"id":7}', '{"id":7,"factor":0.8}', '{"id":7,"row":"night","factor":1.25}',
+      '{"id":7}',
+      '{"id":7,"factor":0.8}',
+      '{"id":7,"row":"night","factor":1.25}',
       '{"id":7,"refuse":"not this week"}',
     ],
     check(input) {
       const { answer } = readAnswer(input)
-      const words = answer.kind === 'refuse' ? answer.words
-        : answer.kind === 'nothing' ? answer.why : answer.row ?? ''
+      const words =
+        answer.kind === 'refuse'
+          ? answer.words
+          : answer.kind === 'nothing'
+            ? answer.why
+            : (answer.row ?? '')
       demand(Buffer.byteLength(words) <= 512 && words.isWellFormed(), 'words that a refusal takes')
-      const factor = answer.kind === 'price' ? answer.factorPermille ?? 1 : 1
+      const factor = answer.kind === 'price' ? (answer.factorPermille ?? 1) : 1
       demand(Number.isSafeInteger(factor) && factor >= 1 && factor <= 1_000_000, 'a factor of bids')
     },
   },
   {
     name: "a home's report of its allocations",
     cost: 1,
-    seeds: () => [encode({
-      allocations: [{
-        sid: sha256Hex('slice'), held: '7', spent: '1',
-        stranded: [{ host: 'd.example', amount: '7' }],
-      }],
-      months: [{ project: 'climate', month: '2026-03', users: [{ user: 'ada', spent: '1' }] }],
-    })],
+    seeds: () => [
+      encode({
+        allocations: [
+          {
+            sid: sha256Hex('slice'),
+            held: '7',
+            spent: '1',
+            stranded: [{ host: 'd.example', amount: '7' }],
+          },
+        ],
+        months: [{ project: 'climate', month: '2026-03', users: [{ user: 'ada', spent: '1' }] }],
+      }),
+    ],
     check(input) {
       for (const { project, month } of readUsageReport(usageMark + input)?.months ?? []) {
         demand(!`${project}${month}`.includes('/'), 'parts of a key')
@@ -272,11 +337,15 @@ const texts: readonly Target[] = [
   {
     name: 'config',
     cost: 30,
-    seeds: () => [config, config.replaceAll(/^#([a-z_]+ =)/gm, '$1'),
-      config.replace('"embedded"', '"slurm"'), '[a.b]\n"c d" = [1,\n2]\n'],
+    seeds: () => [
+      config,
+      config.replaceAll(/^#([a-z_]+ =)/gm, '$1'),
+      config.replace('"embedded"', '"slurm"'),
+      '[a.b]\n"c d" = [1,\n2]\n',
+    ],
     check(input) {
-      const isProblem = (error: unknown): boolean => error instanceof ConfigProblem
-        && error.faults.every(({ line }) => line >= 1)
+      const isProblem = (error: unknown): boolean =>
+        error instanceof ConfigProblem && error.faults.every(({ line }) => line >= 1)
       onlyThrows(() => parseConfig(input, 'config.toml', machine), isProblem)
       tomlLines(input).lineOf(['site', 'name'])
     },
@@ -284,9 +353,17 @@ const texts: readonly Target[] = [
   {
     name: 'output of Slurm',
     cost: 3,
-    seeds: () => ['errors.txt', 'jobcomp.txt', 'sinfo.txt', 'squeue-counts.txt', 'squeue-mixed.txt',
-      'squeue-timeout.txt'].map(slurm)
-      .concat('0-3,9%5', '1-7:2', '768', '3:0', '2-12:00:00', '7;c'),
+    seeds: () =>
+      [
+        'errors.txt',
+        'jobcomp.txt',
+        'sinfo.txt',
+        'squeue-counts.txt',
+        'squeue-mixed.txt',
+        'squeue-timeout.txt',
+      ]
+        .map(slurm)
+        .concat('0-3,9%5', '1-7:2', '768', '3:0', '2-12:00:00', '7;c'),
     check(input) {
       const rows = parseJobs(input) ?? []
       for (const { exitCode = 0, startEpochMs, endEpochMs, positions = [] } of rows) {
@@ -297,8 +374,11 @@ const texts: readonly Target[] = [
       const nodes = parseNodes(input)
       if (nodes) {
         const { queues, node, reasons, gpuModels: _, ...totals } = nodes
-        counts(...Object.values(totals), ...Object.values(node ?? {}) as number[])
-        demand(reasons.every((reason) => reason.length > 0), 'a reason has words')
+        counts(...Object.values(totals), ...(Object.values(node ?? {}) as number[]))
+        demand(
+          reasons.every((reason) => reason.length > 0),
+          'a reason has words',
+        )
         for (const { name: __, nodes: sizes = [], ...queue } of queues) {
           counts(...[queue, ...sizes].flatMap((one) => Object.values(one) as number[]))
         }
@@ -316,7 +396,8 @@ const texts: readonly Target[] = [
     name: "supervisors' records",
     cost: 1,
     seeds: () => [
-      'end exited 0 123\n0m1.25s 0m0.03s\n1m1s 0m2.5s\ndone\n', 'end lost -1 0\n\n\ndone\n',
+      'end exited 0 123\n0m1.25s 0m0.03s\n1m1s 0m2.5s\ndone\n',
+      'end lost -1 0\n\n\ndone\n',
     ],
     check(input) {
       const end = parseEnd(input, 7)
@@ -338,7 +419,10 @@ const files = (corpus: Corpus): Target[] => [
     cost: 2,
     seeds: () => [sealRecord('a/b', { a: 1n, b: 'x' }), sealRecord('a/b', [1, null])],
     check(input) {
-      onlyThrows(() => openRecord('a/b', input), (error) => codeOf(error) === 'CORRUPT')
+      onlyThrows(
+        () => openRecord('a/b', input),
+        (error) => codeOf(error) === 'CORRUPT',
+      )
     },
   },
   {
@@ -353,7 +437,10 @@ const files = (corpus: Corpus): Target[] => [
     check(input) {
       const path = join(scratch, 'mark')
       writeFileSync(path, Buffer.from(input, 'latin1'))
-      const mark = onlyThrows(() => readMark(path), (error) => codeOf(error) === 'CORRUPT')
+      const mark = onlyThrows(
+        () => readMark(path),
+        (error) => codeOf(error) === 'CORRUPT',
+      )
       if (mark) demand(mark.size === 5, 'only what was written')
     },
   },

@@ -30,7 +30,8 @@ export function isNote(text: string): boolean {
 }
 
 const everybody: ReadonlySet<string> = new Set([
-  ...'abcdefgh'.split('').map((letter) => `site-${letter}.example`), 'ada',
+  ...'abcdefgh'.split('').map((letter) => `site-${letter}.example`),
+  'ada',
 ])
 
 /** All that stands in `inputs`, which are JSON texts, notes, or neither. */
@@ -72,8 +73,8 @@ export function poolOf(inputs: readonly string[], signers = everybody): Pool {
   return {
     signers,
     like: (text, chance) => chance.pick(byLook.get(lookOf(text)) ?? [text]),
-    text: (chance) => all.length === 0 ? '' : chance.pick(chance.pick(all).texts),
+    text: (chance) => (all.length === 0 ? '' : chance.pick(chance.pick(all).texts)),
     number: (chance) => chance.pick(allNumbers),
-    note: (chance) => notes.length === 0 ? '' : chance.pick(chance.pick(notes).texts),
+    note: (chance) => (notes.length === 0 ? '' : chance.pick(chance.pick(notes).texts)),
   }
 }

@@ -1,19 +1,19 @@
 // What fuzzing has found, each as the smallest input that showed it.
 // takes 10 s
 
+import { endpoints } from '../../node/api/endpoints/table.ts'
+import { parseIndexes } from '../../node/scheduler/batch/indexes.ts'
 import { parseEnd, parseTimes } from '../../node/scheduler/processes/task-records.ts'
+import { parseNodes, parseTimeLimit } from '../../node/scheduler/slurm/capacity.ts'
+import { parseExit } from '../../node/scheduler/slurm/output.ts'
 import { encode } from '../../protocol/base/encoding.ts'
 import { parseNote } from '../../protocol/base/note.ts'
 import { record, shaped, text, union } from '../../protocol/base/shape.ts'
+import { compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
+import { formatJoinToken, parseJoinToken } from '../../protocol/rules/ledger/membership.ts'
 import { readDirectives } from '../../protocol/scripts/directives.ts'
 import { readJobOption } from '../../protocol/scripts/options/job-options.ts'
-import { formatJoinToken, parseJoinToken } from '../../protocol/rules/ledger/membership.ts'
-import { compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
 import { treatSbatchOption } from '../../protocol/scripts/slurm/options.ts'
-import { endpoints } from '../../node/api/endpoints/table.ts'
-import { parseNodes, parseTimeLimit } from '../../node/scheduler/slurm/capacity.ts'
-import { parseExit } from '../../node/scheduler/slurm/output.ts'
-import { parseIndexes } from '../../node/scheduler/batch/indexes.ts'
 import { assert, suite } from '../harness.ts'
 import { identityOf } from '../sim/site/identity.ts'
 import { bytesKept } from './memory.ts'
@@ -22,30 +22,44 @@ const t = suite('found by fuzzing')
 
 t('a token has one text: no byte order mark, no bytes that are no UTF-8', () => {
   const token = formatJoinToken({
-    federation: 'ab'.repeat(32) as never, name: 'name', sponsor: identityOf(0).site,
-    key: 'cd'.repeat(32), addresses: [], secret: '5e'.repeat(16), expires: 9,
+    federation: 'ab'.repeat(32) as never,
+    name: 'name',
+    sponsor: identityOf(0).site,
+    key: 'cd'.repeat(32),
+    addresses: [],
+    secret: '5e'.repeat(16),
+    expires: 9,
   })
   assert.ok(parseJoinToken(token).ok)
   const at = token.indexOf('.') + 1
   const bytes = Buffer.from(token.slice(at), 'base64url')
   const said = (changed: Uint8Array): string =>
     token.slice(0, at) + Buffer.from(changed).toString('base64url')
-  assert.refused(parseJoinToken(said(Buffer.concat([Buffer.from([0xef, 0xbb, 0xbf]), bytes]))),
-    'malformed')
+  assert.refused(
+    parseJoinToken(said(Buffer.concat([Buffer.from([0xef, 0xbb, 0xbf]), bytes]))),
+    'malformed',
+  )
   bytes[bytes.indexOf('name"', bytes.indexOf('name"') + 1)] = 0xff
   assert.refused(parseJoinToken(said(bytes)), 'malformed')
 })
 
 t('a script of the largest size is read, whatever its directives are', () => {
   const scripts = [
-    `#GRID${' a'.repeat(500_000)}`, `#SBATCH -${'H'.repeat(1_000_000)}`,
-    `#GRID${' --in=a'.repeat(140_000)}`, `#SBATCH --export=${'a,'.repeat(400_000)}a`,
+    `#GRID${' a'.repeat(500_000)}`,
+    `#SBATCH -${'H'.repeat(1_000_000)}`,
+    `#GRID${' --in=a'.repeat(140_000)}`,
+    `#SBATCH --export=${'a,'.repeat(400_000)}a`,
   ]
   // In proportion, too, where lines are joined, quotes left open and lists nested.
   const others = [
-    '#PBS -N x\\\n'.repeat(90_000), `#PBS ${'"a '.repeat(300_000)}`, '#BSUB \\\n'.repeat(100_000),
-    `#BSUB${' -a"'.repeat(250_000)}`, `#BSUB -w ${'('.repeat(900_000)}`,
-    `#BSUB -R ${'a'.repeat(900_000)}`, `#$ -l "${' '.repeat(900_000)}a`, '#$ -cwd\n'.repeat(90_000),
+    '#PBS -N x\\\n'.repeat(90_000),
+    `#PBS ${'"a '.repeat(300_000)}`,
+    '#BSUB \\\n'.repeat(100_000),
+    `#BSUB${' -a"'.repeat(250_000)}`,
+    `#BSUB -w ${'('.repeat(900_000)}`,
+    `#BSUB -R ${'a'.repeat(900_000)}`,
+    `#$ -l "${' '.repeat(900_000)}a`,
+    '#$ -cwd\n'.repeat(90_000),
   ]
   for (const script of others) assert.ok(readDirectives(script).ok !== undefined)
   for (const script of scripts) {
@@ -74,7 +88,7 @@ t('what Slurm prints makes no count that is none', () => {
   assert.ok(parseExit('3:11111111111111111') <= 255)
 })
 
-t('a supervisor\'s record holds no exit code or time that a report cannot carry', () => {
+t("a supervisor's record holds no exit code or time that a report cannot carry", () => {
   assert.equal(parseEnd('end exited 256 5\n\n\ndone\n', 7), undefined)
   assert.equal(parseEnd('end exited -7 5\n\n\ndone\n', 7), undefined)
   assert.equal(parseEnd(`end exited 0 ${'9'.repeat(15)}\n\n\ndone\n`, 7), undefined)
@@ -98,8 +112,12 @@ t('what JSON can say and no statement can hold stops at the door of the local AP
 
 t('what is quoted of a wrong value can be said back', () => {
   const shape = union('kind', { a: record({ b: text({ bytesMax: 8 }) }) })
-  for (const wrong of [{ kind: `${'x'.repeat(63)}\u{1f600}` }, { kind: '\ud800' },
-    { kind: 'a', b: 'x', [`${'x'.repeat(63)}\u{1f600}`]: 1 }, { kind: 'a', b: '\ud800' }]) {
+  for (const wrong of [
+    { kind: `${'x'.repeat(63)}\u{1f600}` },
+    { kind: '\ud800' },
+    { kind: 'a', b: 'x', [`${'x'.repeat(63)}\u{1f600}`]: 1 },
+    { kind: 'a', b: '\ud800' },
+  ]) {
     const { detail } = assert.refused(shaped(shape, wrong), 'malformed')
     encode({ detail })
   }

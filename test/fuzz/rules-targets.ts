@@ -4,50 +4,74 @@
 import { fromHex } from '../../protocol/base/crypto.ts'
 import { decode, encode } from '../../protocol/base/encoding.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
-import { shaped, unshape } from '../../protocol/base/shape.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
+import { shaped, unshape } from '../../protocol/base/shape.ts'
+import { draft } from '../../protocol/base/tables.ts'
+import { microcredits } from '../../protocol/base/units.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/machine/model/messages.ts'
-import { readAnnouncement, unfit } from '../../protocol/rules/market/announce.ts'
+import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import {
-  formatDocument, openDocuments, readDocument,
+  formatDocument,
+  openDocuments,
+  readDocument,
 } from '../../protocol/rules/audit/documents.ts'
 import { openReplay, readLeaf } from '../../protocol/rules/audit/replay.ts'
-import { readBidAnswer } from '../../protocol/rules/market/bid.ts'
-import {
-  trancheCommitment, trancheDocumentShape, trancheTasks,
-} from '../../protocol/rules/market/contract.ts'
-import { formatDigestRecord, readDigestRecord } from '../../protocol/rules/ledger/digest.ts'
-import {
-  checkEvidence, encodeEvidence, evidenceContext, readEvidence,
-} from '../../protocol/rules/ledger/evidence.ts'
+import { encodeAttributes, linkDestination } from '../../protocol/rules/jobs/file-attributes.ts'
 import { readJob } from '../../protocol/rules/jobs/job.ts'
 import {
-  isJobOptionName, jobOptionNames, readJobOption,
-} from '../../protocol/scripts/options/job-options.ts'
-import { loadLedger } from '../../protocol/rules/ledger/snapshot.ts'
-import {
-  encodeJoinAnswer, encodeJoinRequest, formatJoinToken, parseJoinToken, readAddresses,
-  readJoinAnswer, readJoinRequest,
-} from '../../protocol/rules/ledger/membership.ts'
-import { considerOffer, offerAttributes } from '../../protocol/rules/market/offer.ts'
-import { compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
-import { readRuling, sealRuling } from '../../protocol/rules/ledger/ruling.ts'
-import { sbatchOptionNames, treatSbatchOption } from '../../protocol/scripts/slurm/options.ts'
-import { encodeAttributes, linkDestination } from '../../protocol/rules/jobs/file-attributes.ts'
-import {
-  applyAttributes, describeStageRefusal, manifestOf, packTree, unpackManifest, unpackRoot,
+  applyAttributes,
+  describeStageRefusal,
+  manifestOf,
+  packTree,
+  unpackManifest,
+  unpackRoot,
   withoutLinkCopies,
 } from '../../protocol/rules/jobs/manifest.ts'
 import {
-  enterName, isHopeless, matchOutputs, parseOutputPatterns, matchAtRoot, takenBy,
+  enterName,
+  isHopeless,
+  matchAtRoot,
+  matchOutputs,
+  parseOutputPatterns,
+  takenBy,
 } from '../../protocol/rules/jobs/output-patterns.ts'
+import { compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
+import { formatDigestRecord, readDigestRecord } from '../../protocol/rules/ledger/digest.ts'
+import {
+  checkEvidence,
+  encodeEvidence,
+  evidenceContext,
+  readEvidence,
+} from '../../protocol/rules/ledger/evidence.ts'
+import {
+  encodeJoinAnswer,
+  encodeJoinRequest,
+  formatJoinToken,
+  parseJoinToken,
+  readAddresses,
+  readJoinAnswer,
+  readJoinRequest,
+} from '../../protocol/rules/ledger/membership.ts'
+import { readRuling, sealRuling } from '../../protocol/rules/ledger/ruling.ts'
+import { loadLedger } from '../../protocol/rules/ledger/snapshot.ts'
 import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
-import { draft } from '../../protocol/base/tables.ts'
-import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import { microcredits } from '../../protocol/base/units.ts'
-import { genesisOf, identityOf, must } from '../sim/site/identity.ts'
-import { jobWith } from '../sim/actors/users.ts'
+import { readAnnouncement, unfit } from '../../protocol/rules/market/announce.ts'
+import { readBidAnswer } from '../../protocol/rules/market/bid.ts'
+import {
+  trancheCommitment,
+  trancheDocumentShape,
+  trancheTasks,
+} from '../../protocol/rules/market/contract.ts'
+import { considerOffer, offerAttributes } from '../../protocol/rules/market/offer.ts'
+import {
+  isJobOptionName,
+  jobOptionNames,
+  readJobOption,
+} from '../../protocol/scripts/options/job-options.ts'
+import { sbatchOptionNames, treatSbatchOption } from '../../protocol/scripts/slurm/options.ts'
 import { goodOffer } from '../protocol/rules/market/notes.ts'
+import { jobWith } from '../sim/actors/users.ts'
+import { genesisOf, identityOf, must } from '../sim/site/identity.ts'
 import type { Corpus } from './corpus.ts'
 import { demand, same } from './demand.ts'
 import { scriptTargets } from './script-targets.ts'
@@ -65,8 +89,14 @@ function detailed(read: Outcome<unknown, { readonly reason: string }>, input: st
 }
 
 export function rulesTargets(corpus: Corpus): Target[] {
-  return [...signed(corpus), ...market(corpus), ...jobs(corpus), ...trees, ...members(corpus),
-    ...proofs(corpus)]
+  return [
+    ...signed(corpus),
+    ...market(corpus),
+    ...jobs(corpus),
+    ...trees,
+    ...members(corpus),
+    ...proofs(corpus),
+  ]
 }
 
 const signed = (corpus: Corpus): Target[] => [
@@ -116,7 +146,8 @@ const signed = (corpus: Corpus): Target[] => [
       const leaves = all.split('\u0001')
       const at = chance.int(leaves.length)
       leaves[at] = chance.chance(300)
-        ? chance.pick(leaves) : corpus.mutated(leaves[at]!, chance, pool)
+        ? chance.pick(leaves)
+        : corpus.mutated(leaves[at]!, chance, pool)
       return leaves.slice(0, at + 8).join('\u0001')
     },
     check(input) {
@@ -128,10 +159,18 @@ const signed = (corpus: Corpus): Target[] => [
   {
     name: 'rulings',
     cost: 3,
-    seeds: () => [sealRuling({
-      fed: 'ab'.repeat(32) as never, hold: 'cd'.repeat(32) as never, amount: microcredits(5n),
-      at: 7,
-    }, identityOf(2).signer.statement), ...corpus.notes.slice(0, 20)],
+    seeds: () => [
+      sealRuling(
+        {
+          fed: 'ab'.repeat(32) as never,
+          hold: 'cd'.repeat(32) as never,
+          amount: microcredits(5n),
+          at: 7,
+        },
+        identityOf(2).signer.statement,
+      ),
+      ...corpus.notes.slice(0, 20),
+    ],
     check(input) {
       const read = readRuling(input)
       detailed(read, input)
@@ -155,7 +194,9 @@ const market = (corpus: Corpus): Target[] => {
       seeds: () => of('offer'),
       check(input) {
         const read = considerOffer(input, {
-          federation, verifierOf: corpus.verifierOf, known: () => undefined,
+          federation,
+          verifierOf: corpus.verifierOf,
+          known: () => undefined,
           nowEpochMs: corpus.moments[0]!.nowMs,
         })
         detailed(read, input)
@@ -166,8 +207,14 @@ const market = (corpus: Corpus): Target[] => {
           if (compiled.ok) compiled.value(attributes)
         }
         unfit(jobWith({}).document, undefined, microcredits(1n), {
-          offer: read.value.offer, own: false, up: true, mayGo: true, rank: 0n, attributes,
-          taskCap: microcredits(1n), creditLeft: microcredits(0n),
+          offer: read.value.offer,
+          own: false,
+          up: true,
+          mayGo: true,
+          rank: 0n,
+          attributes,
+          taskCap: microcredits(1n),
+          creditLeft: microcredits(0n),
         })
       },
     },
@@ -193,10 +240,15 @@ const market = (corpus: Corpus): Target[] => {
         if (!compiled.ok) return
         const { position = 0 } = compiled as { position?: number }
         demand(position <= input.length, 'a position within the text')
-        for (const offer of [goodOffer(), goodOffer({ attributes: [
-          { kind: 'text', name: 'software_gcc', value: '12.2' },
-          { kind: 'number', name: 'cores_total', value: 3 },
-        ] })]) {
+        for (const offer of [
+          goodOffer(),
+          goodOffer({
+            attributes: [
+              { kind: 'text', name: 'software_gcc', value: '12.2' },
+              { kind: 'number', name: 'cores_total', value: 3 },
+            ],
+          }),
+        ]) {
           const met = compiled.value(offerAttributes(offer))
           if (met.ok) demand(typeof met.value === 'boolean', 'true or false')
           else detailed(met, input)
@@ -207,20 +259,29 @@ const market = (corpus: Corpus): Target[] => {
 }
 
 const requirements = [
-  'cores_total >= 64 && "gcc" in software', 'software["gcc"] == "12.2"', 'true', 'cores_free > 0',
-  'size(os) > 2 || os.startsWith("lin")', 'rate_core_hour * 2 / 3 % 7 < -1',
+  'cores_total >= 64 && "gcc" in software',
+  'software["gcc"] == "12.2"',
+  'true',
+  'cores_free > 0',
+  'size(os) > 2 || os.startsWith("lin")',
+  'rate_core_hour * 2 / 3 % 7 < -1',
   '!(arch in ["x86_64"])',
-  'has(software.gcc) ? speed_permille > 1 : false', '((((1))))+1==2', '[1,2,3][0] == 1',
-  `${'('.repeat(40)}true${')'.repeat(40)}`, '1 + 2 * 3 - 4 / 2 >= 9223372036854775807',
+  'has(software.gcc) ? speed_permille > 1 : false',
+  '((((1))))+1==2',
+  '[1,2,3][0] == 1',
+  `${'('.repeat(40)}true${')'.repeat(40)}`,
+  '1 + 2 * 3 - 4 / 2 >= 9223372036854775807',
 ]
-
 
 const jobs = (corpus: Corpus): Target[] => [
   {
     name: 'jobs',
     cost: 4,
-    seeds: () => [jobWith({}).note, jobWith({ tasks: '1-9,12', array: 1, environment: [
-      { name: 'A', value: 'b' }] }).note, ...corpus.notes.slice(0, 5)],
+    seeds: () => [
+      jobWith({}).note,
+      jobWith({ tasks: '1-9,12', array: 1, environment: [{ name: 'A', value: 'b' }] }).note,
+      ...corpus.notes.slice(0, 5),
+    ],
     check(input) {
       const read = readJob(input)
       detailed(read, input)
@@ -234,11 +295,30 @@ const jobs = (corpus: Corpus): Target[] => [
   {
     name: 'options of a job',
     cost: 1,
-    seeds: () => ['name x', 'cores 4', 'memory 4GiB', 'walltime 1h30m', 'walltime 1:00:00',
-      'array 0-15:2%4', 'array [1,5,7-9]', 'in a=b', 'out results/*.csv', 'env A=1', 'budget 1.5',
-      'policy cheapest', 'place home', 'sites a.example,b', 'start-within 2d', 'mem 4G',
+    seeds: () => [
+      'name x',
+      'cores 4',
+      'memory 4GiB',
+      'walltime 1h30m',
+      'walltime 1:00:00',
+      'array 0-15:2%4',
+      'array [1,5,7-9]',
+      'in a=b',
+      'out results/*.csv',
+      'env A=1',
+      'budget 1.5',
+      'policy cheapest',
+      'place home',
+      'sites a.example,b',
+      'start-within 2d',
+      'mem 4G',
       'time 2-12:00',
-      'export A,B=2', 'nodes 1-1', 'mem-per-cpu 100K', 'allocation physics-2026', 'require true'],
+      'export A,B=2',
+      'nodes 1-1',
+      'mem-per-cpu 100K',
+      'allocation physics-2026',
+      'require true',
+    ],
     check(input) {
       const space = input.indexOf(' ')
       const name = space < 0 ? input : input.slice(0, space)
@@ -276,17 +356,26 @@ const jobs = (corpus: Corpus): Target[] => [
 ]
 
 const chunk = 'ab'.repeat(32) as never
-const packed = must(packTree(must(manifestOf({
-  files: [
-    { path: 'a/b.txt', executable: 0, sizeBytes: 3, chunks: [chunk] },
-    { path: 'a/c', executable: 1, sizeBytes: 0, chunks: [] },
-  ],
-  directories: ['empty', 'a/d'],
-}))))
+const packed = must(
+  packTree(
+    must(
+      manifestOf({
+        files: [
+          { path: 'a/b.txt', executable: 0, sizeBytes: 3, chunks: [chunk] },
+          { path: 'a/c', executable: 1, sizeBytes: 0, chunks: [] },
+        ],
+        directories: ['empty', 'a/d'],
+      }),
+    ),
+  ),
+)
 const timed = {
   files: [{ path: 'a/b', executable: 0, sizeBytes: 3, chunks: [chunk], modifiedEpochUs: 17 }],
   directories: [],
-  links: [{ path: 'a/up', target: '../a/b' }, { path: 'python', target: '/usr/bin/python3' }],
+  links: [
+    { path: 'a/up', target: '../a/b' },
+    { path: 'python', target: '/usr/bin/python3' },
+  ],
 } as const
 const latin1 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
 
@@ -344,11 +433,17 @@ const members = (corpus: Corpus): Target[] => [
   {
     name: 'join tokens',
     cost: 1,
-    seeds: () => [formatJoinToken({
-      federation: 'ab'.repeat(32) as never, name: 'nåme', sponsor: identityOf(0).site,
-      key: 'cd'.repeat(32), addresses: ['/ip4/192.0.2.7/tcp/7700'], secret: '5e'.repeat(16),
-      expires: 9,
-    })],
+    seeds: () => [
+      formatJoinToken({
+        federation: 'ab'.repeat(32) as never,
+        name: 'nåme',
+        sponsor: identityOf(0).site,
+        key: 'cd'.repeat(32),
+        addresses: ['/ip4/192.0.2.7/tcp/7700'],
+        secret: '5e'.repeat(16),
+        expires: 9,
+      }),
+    ],
     draw(chance, [token = ''], pool) {
       const prefix = token.slice(0, token.indexOf('.') + 1)
       const text = Buffer.from(token.slice(prefix.length), 'base64url').toString('utf8')
@@ -370,11 +465,16 @@ const members = (corpus: Corpus): Target[] => [
     cost: 3,
     seeds: () => [
       encodeJoinRequest({
-        secret: '5e'.repeat(16), addresses: ['/dns4/a.example/tcp/1'],
+        secret: '5e'.repeat(16),
+        addresses: ['/dns4/a.example/tcp/1'],
         genesis: genesisOf(identityOf(3), 'ab'.repeat(32) as never, 1),
       }),
-      encodeJoinAnswer({ federation: corpus.notes[0]!, members: [
-        { genesis: corpus.notes[1]!, policy: '', addresses: [], renewals: [corpus.notes[2]!] }] }),
+      encodeJoinAnswer({
+        federation: corpus.notes[0]!,
+        members: [
+          { genesis: corpus.notes[1]!, policy: '', addresses: [], renewals: [corpus.notes[2]!] },
+        ],
+      }),
     ],
     check(input) {
       const request = readJoinRequest(input)
@@ -414,7 +514,12 @@ const proofs = (corpus: Corpus): Target[] => [
       formatDocument({ kind: 'tranche', salt: '00'.repeat(16), tasks: '1-9' }),
       encode({ kind: 'meter', salt: '00'.repeat(16), reports: corpus.reports }),
       formatDocument({
-        kind: 'digest', day: 1, count: 1, index: 0, proof: [], root: 'ab'.repeat(32) as never,
+        kind: 'digest',
+        day: 1,
+        count: 1,
+        index: 0,
+        proof: [],
+        root: 'ab'.repeat(32) as never,
         record: digestRecord,
       }),
     ],
@@ -452,6 +557,15 @@ const proofs = (corpus: Corpus): Target[] => [
 ]
 
 const digestRecord = {
-  job: 'ab'.repeat(6) as never, user: 'ada', task: 0, cores: 1, core_s: 2, gib_s: 3, started_ms: 4,
-  ended_ms: 5, how: 'exited', exit_code: 0, salt: '00'.repeat(16),
+  job: 'ab'.repeat(6) as never,
+  user: 'ada',
+  task: 0,
+  cores: 1,
+  core_s: 2,
+  gib_s: 3,
+  started_ms: 4,
+  ended_ms: 5,
+  how: 'exited',
+  exit_code: 0,
+  salt: '00'.repeat(16),
 }

@@ -3,9 +3,9 @@
 
 import { limits } from '../../protocol/base/limits.ts'
 import { dialects } from '../../protocol/rules/jobs/job.ts'
+import { streamPaths } from '../../protocol/rules/jobs/output-paths.ts'
 import { describeFault, readArguments, readDirectives } from '../../protocol/scripts/directives.ts'
 import { layoutFault } from '../../protocol/scripts/options/node-layout.ts'
-import { streamPaths } from '../../protocol/rules/jobs/output-paths.ts'
 import { demand } from './demand.ts'
 import type { Target } from './target.ts'
 
@@ -24,19 +24,23 @@ export const scriptTargets: readonly Target[] = [
   {
     name: 'scripts',
     cost: 4,
-    seeds: () => [script, '#!/bin/sh\n', '#!/bin/bash\n#SBATCH -Hv\n#GRID --array=1,3,5-9\nls\n',
+    seeds: () => [
+      script,
+      '#!/bin/sh\n',
+      '#!/bin/bash\n#SBATCH -Hv\n#GRID --array=1,3,5-9\nls\n',
       '#!/bin/sh\n#GRID --in=a --in=b --env=C=1 --env=D\n#SBATCH --export=A,B=2\n',
       '#!/bin/sh\n#SBATCH -N 2-4 -n 9 --gres=gpu:v100:2\n#SBATCH hetjob\n#SBATCH -B 2:10\n',
       '#!/bin/sh\n#SBATCH -N 2 --exclusive --mem=0\n#SBATCH hetjob\n#SBATCH --mem-per-cpu=2G\n',
       '#PBS -l select=2:mpiprocs=4 -l place=scatter:excl\n#PBS -l nodes=2#excl,mem=8gb\n',
       '#BSUB -nnodes 2 -gpu num=4 -x -R "span[ptile=4] affinity[core(2)]"\n#$ -l exclusive\n',
       '#PBS -l select=2:ncpus=4:mem=8gb+1:ncpus=16,walltime=1:0:0 -J 1-9:2%3\n' +
-      '#PBS -W depend=afterok:1\n',
+        '#PBS -W depend=afterok:1\n',
       '#PBS -t 0-4,9%2 # c\n#PBS -l nodes=2:ppn=4+1:ppn=8#shared,mem=32gb -v "A=1,B"\n',
       '#BSUB -J "a[1-9:2]%3" -n 4,8 -R "select[mem>4] rusage[mem=4:lic=1]" # c\nls\n' +
-      '#BSUB -w "done(1) && ended(b)" -M 4GB -W 1:30 -gpu num=2:mode=shared -b 6:12:20:30\n',
+        '#BSUB -w "done(1) && ended(b)" -M 4GB -W 1:30 -gpu num=2:mode=shared -b 6:12:20:30\n',
       '#BSUB -R "1*{span[hosts=1]} + 8*{rusage[mem=1] affinity[core(2)]}"\n',
-      '#$ -pe smp 4-8 -l h_vmem=1.5G,h_rt=1:0:0 -t 1-9:2 -tc 3\nls\n#$ -soft -l a=1\n'],
+      '#$ -pe smp 4-8 -l h_vmem=1.5G,h_rt=1:0:0 -t 1-9:2 -tc 3\nls\n#$ -soft -l a=1\n',
+    ],
     check(input) {
       const asked = [undefined, ...dialects]
       const node = { cores: 16, memoryMib: 64_000 }
@@ -60,10 +64,14 @@ export const scriptTargets: readonly Target[] = [
   {
     name: 'command lines of schedulers',
     cost: 2,
-    seeds: () => ['-J a --export=ALL,B=1 --wrap=ls', '-V -b y -terse -cwd -N a -hard -l vf=1G ls',
+    seeds: () => [
+      '-J a --export=ALL,B=1 --wrap=ls',
+      '-V -b y -terse -cwd -N a -hard -l vf=1G ls',
       '-S /bin/sh -V -N a -v \u0000 -l mem=4gb,nodes=1:ppn=2 x',
       '-cwd . -J a -R rusage[mem=1] -n 2 ls',
-      '-N 2 -- ls -l', '-d afterok:1:2?afterany:3 -b now+1hour job.sh a b'],
+      '-N 2 -- ls -l',
+      '-d afterok:1:2?afterany:3 -b now+1hour job.sh a b',
+    ],
     check(input) {
       const args = input.split(' ').slice(0, 2_000)
       for (const dialect of dialects) {
@@ -76,15 +84,29 @@ export const scriptTargets: readonly Target[] = [
   {
     name: 'output files',
     cost: 1,
-    seeds: () => ['logs/%x_%4a-%A.%u', '$JOB_NAME.$JOB_ID.$TASK_ID', '%J_%I', 'o.^array_index^',
-      '../x'],
+    seeds: () => [
+      'logs/%x_%4a-%A.%u',
+      '$JOB_NAME.$JOB_ID.$TASK_ID',
+      '%J_%I',
+      'o.^array_index^',
+      '../x',
+    ],
     check(text) {
       const input = text.slice(0, limits.pathBytes)
       for (const dialect of dialects) {
-        const paths = streamPaths({
-          dialect, job: '3f2a91c0b7d4', name: input.slice(0, 40), user: 'a', array: true,
-          out: input, error: '', join: false,
-        }, { task: 7, site: 'b.example' })
+        const paths = streamPaths(
+          {
+            dialect,
+            job: '3f2a91c0b7d4',
+            name: input.slice(0, 40),
+            user: 'a',
+            array: true,
+            out: input,
+            error: '',
+            join: false,
+          },
+          { task: 7, site: 'b.example' },
+        )
         const inside = (path = 'x'): boolean =>
           !path.startsWith('/') && !path.split('/').includes('..') && path !== ''
         demand(inside(paths.out) && inside(paths.error), 'a path inside')

@@ -4,21 +4,17 @@
 // what the simulator's oracle demands, also when time goes on.
 
 import { encode } from '../../protocol/base/encoding.ts'
+import type { SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { pack, unpack } from '../../protocol/base/record.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
-import type { Tables } from '../../protocol/base/tables.ts'
-import { applyWrites, draft } from '../../protocol/base/tables.ts'
-import type { Event } from '../../protocol/machine/model/events.ts'
+import { applyWrites, draft, type Tables } from '../../protocol/base/tables.ts'
 import { judgeGossip } from '../../protocol/machine/federation/gossip.ts'
+import type { Event } from '../../protocol/machine/model/events.ts'
 import { decodeMessage, encodeMessage } from '../../protocol/machine/model/messages.ts'
-import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import { coldTables, volatileTables } from '../../protocol/machine/model/tables.ts'
-import type { Stepped } from '../../protocol/machine/step.ts'
-import { step } from '../../protocol/machine/step.ts'
+import { coldTables, volatileTables, type CoreTables } from '../../protocol/machine/model/tables.ts'
+import { step, type Stepped } from '../../protocol/machine/step.ts'
 import { checkRecords } from '../sim/checks/oracle.ts'
-import type { Random } from '../sim/random.ts'
-import { random, spread } from '../sim/random.ts'
+import { random, spread, type Random } from '../sim/random.ts'
 import type { Corpus, Moment } from './corpus.ts'
 import { demand } from './demand.ts'
 import { mutateDocument } from './mutate-value.ts'
@@ -60,8 +56,10 @@ const messages = (corpus: Corpus): Target => ({
     const stepped = checkStep(moment, { kind: 'messageReceived', from, encoded, at: moment.nowMs })
     if (decodeMessage(encoded).ok) return
     const tables = stepped.writes.map(({ table }) => table)
-    demand(tables.every((table) => table === 'counters') && stepped.effects.length === 0,
-      `what cannot be read changed ${tables.join(', ')}`)
+    demand(
+      tables.every((table) => table === 'counters') && stepped.effects.length === 0,
+      `what cannot be read changed ${tables.join(', ')}`,
+    )
   },
 })
 
@@ -69,7 +67,8 @@ function drawMessage(encoded: string, chance: Random, corpus: Corpus, pool: Pool
   // As it is at another moment, to another site, or by another one; else changed.
   if (chance.chance(100)) return encoded
   return chance.chance(700)
-    ? mutateDocument(encoded, chance, pool) : corpus.mutated(encoded, chance, pool)
+    ? mutateDocument(encoded, chance, pool)
+    : corpus.mutated(encoded, chance, pool)
 }
 
 const gossip = (corpus: Corpus): Target => ({
@@ -107,7 +106,7 @@ const events = (corpus: Corpus): Target => {
       const moment = corpus.moments[Number(at) % corpus.moments.length]!
       const chance = random(Number(seed), 'events')
       const event = Number(seed) === 0 ? unpack(text) : exchanged(unpack(text), chance, moment)
-      checkStep(moment, { ...event as Event, at: moment.nowMs + chance.pick([0, 0, 1, 1e9]) })
+      checkStep(moment, { ...(event as Event), at: moment.nowMs + chance.pick([0, 0, 1, 1e9]) })
     },
   }
 }
@@ -116,28 +115,39 @@ const events = (corpus: Corpus): Target => {
 function exchanged(value: unknown, chance: Random, moment: Moment): unknown {
   if (Array.isArray(value)) return value.map((one) => exchanged(one, chance, moment))
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value
-  return Object.fromEntries(Object.entries(value).map(([key, member]) => {
-    if (!chance.chance(500)) return [key, member]
-    const known = idsOf(key, moment)
-    if (known.length > 0 && typeof member === typeof known[0]) return [key, chance.pick(known)]
-    if (/(Ms|Bytes|Total|Free|Queued|Running|Max|size)$/.test(key) && typeof member === 'number') {
-      return [key, chance.pick([0, 1, member + 1, 1_750_000_000_000, Number.MAX_SAFE_INTEGER])]
-    }
-    if (key === 'exitCode') return [key, chance.pick([-1, 0, 1, 137, 255])]
-    if (key === 'detail') return [key, 'x'.repeat(chance.pick([0, 300, 5_000]))]
-    return [key, exchanged(member, chance, moment)]
-  }))
+  return Object.fromEntries(
+    Object.entries(value).map(([key, member]) => {
+      if (!chance.chance(500)) return [key, member]
+      const known = idsOf(key, moment)
+      if (known.length > 0 && typeof member === typeof known[0]) return [key, chance.pick(known)]
+      if (
+        /(Ms|Bytes|Total|Free|Queued|Running|Max|size)$/.test(key) &&
+        typeof member === 'number'
+      ) {
+        return [key, chance.pick([0, 1, member + 1, 1_750_000_000_000, Number.MAX_SAFE_INTEGER])]
+      }
+      if (key === 'exitCode') return [key, chance.pick([-1, 0, 1, 137, 255])]
+      if (key === 'detail') return [key, 'x'.repeat(chance.pick([0, 300, 5_000]))]
+      return [key, exchanged(member, chance, moment)]
+    }),
+  )
 }
 
 function idsOf(key: string, { tables }: Moment): readonly unknown[] {
-  const keys = (table: string): string[] => [...tables.get(table)?.keys() ?? []]
+  const keys = (table: string): string[] => [...(tables.get(table)?.keys() ?? [])]
   switch (key) {
-    case 'tranche': return [...keys('hostTranches'), ...keys('homeTranches')]
-    case 'job': return keys('jobs')
-    case 'task': return [0, 1, 2, 3, 4, 7, 8]
-    case 'hold': return keys('ledgerHolds')
-    case 'site': return keys('ledgerMembers')
-    default: return []
+    case 'tranche':
+      return [...keys('hostTranches'), ...keys('homeTranches')]
+    case 'job':
+      return keys('jobs')
+    case 'task':
+      return [0, 1, 2, 3, 4, 7, 8]
+    case 'hold':
+      return keys('ledgerHolds')
+    case 'site':
+      return keys('ledgerMembers')
+    default:
+      return []
   }
 }
 
@@ -155,7 +165,7 @@ export function checkStep(moment: Moment, event: Event): Stepped {
 }
 
 function checkSize({ writes, effects }: Stepped, characters: number): void {
-  const most = perStepMax + perHundredMax * characters / 100
+  const most = perStepMax + (perHundredMax * characters) / 100
   demand(writes.length <= most, `${writes.length} records written for ${characters} characters`)
   demand(effects.length <= most, `${effects.length} effects for ${characters} characters`)
 }
@@ -175,7 +185,7 @@ function take({ site, self }: Moment, tables: Tables, stepped: Stepped): void {
       demand(encoded.length <= limits.messageBytes, 'a message within its bound')
     } else if (effect.kind === 'answer') JSON.stringify(effect.answer, bigints)
   }
-  encode([...tables.get('counters')?.keys() ?? []])
+  encode([...(tables.get('counters')?.keys() ?? [])])
   checkRecords({ identity: { site } }, draft<CoreTables>(tables))
 }
 

@@ -1,12 +1,10 @@
 // One thing that is fuzzed, and how: inputs are drawn, checked, and the first that breaks is cut
 // down to what still breaks it. The same seed and count draw the same inputs.
 
-import { random } from '../sim/random.ts'
-import type { Random } from '../sim/random.ts'
-import { mutateBytes, mutatedCharactersMax, mutateText } from './mutate.ts'
+import { random, type Random } from '../sim/random.ts'
 import { mutateDocument } from './mutate-value.ts'
-import { poolOf } from './pool.ts'
-import type { Pool } from './pool.ts'
+import { mutateBytes, mutatedCharactersMax, mutateText } from './mutate.ts'
+import { poolOf, type Pool } from './pool.ts'
 
 export interface Target {
   readonly name: string
@@ -59,8 +57,10 @@ export async function fuzz(target: Target, budget: Budget): Promise<Result> {
     if (failure) return { target: target.name, cases, slowestMs, slowestInput, failure }
   }
   for (; cases < budget.cases && (budget.goOn?.() ?? true); cases++) {
-    const input = (target.draw ?? drawGeneral(target))(chance, seeds, pool)
-      .slice(0, mutatedCharactersMax)
+    const input = (target.draw ?? drawGeneral(target))(chance, seeds, pool).slice(
+      0,
+      mutatedCharactersMax,
+    )
     const before = process.cpuUsage()
     const broken = await tryOut(target, input)
     const { user, system } = process.cpuUsage(before)
@@ -69,7 +69,10 @@ export async function fuzz(target: Target, budget: Budget): Promise<Result> {
     if (ms > slowestMs) [slowestMs, slowestInput] = [ms, input]
     if (!failure) continue
     return {
-      target: target.name, cases: cases + 1, slowestMs, slowestInput,
+      target: target.name,
+      cases: cases + 1,
+      slowestMs,
+      slowestInput,
       failure: await shrink(target, failure),
     }
   }

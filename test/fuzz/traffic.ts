@@ -2,28 +2,33 @@
 // way, allocations, disputes, settlements, heads, receipts, proofs, cancellations, lost links. What
 // is said passes through one function, which may listen or put something else in its place.
 
-import { rangesValues } from '../../protocol/base/ranges.ts'
-import type { SiteName, TrancheId } from '../../protocol/base/ids.ts'
-import { microcredits } from '../../protocol/base/units.ts'
 import { parseCheckpoint } from '../../protocol/base/checkpoint.ts'
+import type { SiteName, TrancheId } from '../../protocol/base/ids.ts'
 import { parseNote } from '../../protocol/base/note.ts'
+import { rangesValues } from '../../protocol/base/ranges.ts'
+import { microcredits } from '../../protocol/base/units.ts'
+import { judgeGossip } from '../../protocol/machine/federation/gossip.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
 import type { Event, ObservedTask } from '../../protocol/machine/model/events.ts'
-import type { Message } from '../../protocol/machine/model/messages.ts'
-import { encodeMessage } from '../../protocol/machine/model/messages.ts'
+import { encodeMessage, type Message } from '../../protocol/machine/model/messages.ts'
 import type { OperatorRequest } from '../../protocol/machine/model/operator-requests.ts'
-import { judgeGossip } from '../../protocol/machine/federation/gossip.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { encodeJoinRequest, secretHashOf } from '../../protocol/rules/ledger/membership.ts'
-import type { Site, World } from '../protocol/machine/pair.ts'
 import {
-  federation, happen, selfOf, startMs, untilHeardMs, view,
+  federation,
+  happen,
+  selfOf,
+  startMs,
+  untilHeardMs,
+  view,
+  type Site,
+  type World,
 } from '../protocol/machine/pair.ts'
+import { jobWith } from '../sim/actors/users.ts'
+import type { Random } from '../sim/random.ts'
 import { genesisOf, identityOf } from '../sim/site/identity.ts'
 import { headShown, proofShown, receiptsShown, replayed } from '../sim/site/show-head.ts'
-import type { Random } from '../sim/random.ts'
-import { jobWith } from '../sim/actors/users.ts'
 
 export type Happening = Event extends infer E ? (E extends Event ? Omit<E, 'at'> : never) : never
 
@@ -55,11 +60,17 @@ const secret = '5e'.repeat(16)
 /** A walk of so many turns; chance decides what is done in each. */
 export function walk(count: number, turns: number, chance: Random, hooks: Hooks = {}): Traffic {
   const market: Partial<Self['market']> = {
-    interimSeconds: 6, autoPermille: 300, arbiter: identityOf(2).site, acceptSeconds: 300,
+    interimSeconds: 6,
+    autoPermille: 300,
+    arbiter: identityOf(2).site,
+    acceptSeconds: 300,
   }
   const base = selfOf(identityOf(0), '' as never)
   const terms = { market: { ...base.market, ...market } }
-  const [world, ...sites] = federation(count, Array.from({ length: count }, () => terms))
+  const [world, ...sites] = federation(
+    count,
+    Array.from({ length: count }, () => terms),
+  )
   const running: Running[] = []
   const happens = (site: Site, happening: Happening): readonly Effect[] => {
     const instead = hooks.happens?.(site, happening) ?? [happening]
@@ -87,22 +98,30 @@ interface Doings extends Traffic {
 }
 
 const unreturned = {
-  count: 2, files: [{ path: 'big.dat', reason: 'limit' }],
+  count: 2,
+  files: [{ path: 'big.dat', reason: 'limit' }],
   overflow: { bytes: 2, bytes_max: 1, files: 2, files_max: 9 },
 }
 
 function begin({ sites, happens }: Doings): void {
   const [founder, grantee] = sites as [Site, Site]
   happens(founder, {
-    kind: 'policyRequested', request: 'p',
+    kind: 'policyRequested',
+    request: 'p',
     policy: {
-      witnesses: sites.map(({ name }) => name), quorum: 3, authorities: [founder.name],
+      witnesses: sites.map(({ name }) => name),
+      quorum: 3,
+      authorities: [founder.name],
     },
   })
   happens(founder, {
-    kind: 'grantRequested', request: 'g',
+    kind: 'grantRequested',
+    request: 'g',
     grant: {
-      grantee: grantee.name, name: 'physics', amount: microcredits(5_000_000n), starts: startMs,
+      grantee: grantee.name,
+      name: 'physics',
+      amount: microcredits(5_000_000n),
+      starts: startMs,
       until: startMs + 86_400_000,
     },
   })
@@ -115,7 +134,8 @@ function act(doings: Doings, turn: number): void {
   if (turn < 3) return submit(doings, sites[turn % sites.length]!, turn)
   switch (chance.int(11)) {
     case 0:
-    case 1: return submit(doings, site, turn)
+    case 1:
+      return submit(doings, site, turn)
     case 2: {
       const [job] = [...view(site).entries('jobs')].map(([id]) => id)
       if (job) happens(site, { kind: 'cancelRequested', request: 'c', job: job as never })
@@ -127,20 +147,26 @@ function act(doings: Doings, turn: number): void {
       happens(other, { kind: 'peerWentDown', site: site.name })
       happens(site, { kind: 'peerCameUp', site: other.name })
       return void happens(other, { kind: 'peerCameUp', site: site.name })
-    case 4: return void happens(site, {
-      kind: 'creditRequested', request: 'k', site: other.name,
-      limit: microcredits(BigInt(chance.int(1_000_000_000))),
-    })
+    case 4:
+      return void happens(site, {
+        kind: 'creditRequested',
+        request: 'k',
+        site: other.name,
+        limit: microcredits(BigInt(chance.int(1_000_000_000))),
+      })
     case 5: {
       happens(site, {
-        kind: 'inviteRequested', request: 'i', secretHash: secretHashOf(secret),
+        kind: 'inviteRequested',
+        request: 'i',
+        secretHash: secretHashOf(secret),
         expiresEpochMs: world.nowMs + 600_000,
       })
       const genesis = genesisOf(identityOf(4 + chance.int(3)), site.self.federation, startMs)
       const encoded = encodeJoinRequest({ secret, genesis, addresses: [] })
       return void happens(site, { kind: 'joinRequested', request: 'j', encoded })
     }
-    case 6: return void happens(site, { kind: 'snapshotRequested', request: 's' })
+    case 6:
+      return void happens(site, { kind: 'snapshotRequested', request: 's' })
     case 7:
     case 8:
     case 9: {
@@ -159,19 +185,26 @@ function act(doings: Doings, turn: number): void {
 function failedWork(tranche: TrancheId, task: number, chance: Random): Happening {
   const detail = 'it did not work'
   switch (chance.int(4)) {
-    case 0: return { kind: 'trancheStagingFailed', tranche, permanent: chance.chance(500), detail }
-    case 1: return { kind: 'trancheSubmitFailed', tranche, detail }
-    case 2: return { kind: 'trancheSubmitRefused', tranche, detail }
-    default: return { kind: 'taskCollectFailed', tranche, task, detail }
+    case 0:
+      return { kind: 'trancheStagingFailed', tranche, permanent: chance.chance(500), detail }
+    case 1:
+      return { kind: 'trancheSubmitFailed', tranche, detail }
+    case 2:
+      return { kind: 'trancheSubmitRefused', tranche, detail }
+    default:
+      return { kind: 'taskCollectFailed', tranche, task, detail }
   }
 }
 
 function submit({ sites, chance, happens }: Doings, site: Site, turn: number): void {
   const many = chance.chance(500)
   const change: Partial<JobDocument> = {
-    nonce: turn.toString(16).padStart(32, '0'), inputs: '', inputs_bytes: 0,
+    nonce: turn.toString(16).padStart(32, '0'),
+    inputs: '',
+    inputs_bytes: 0,
     place: chance.pick(['remote', 'remote', 'anywhere', 'home']),
-    walltime_seconds: chance.pick([20, 60, 600]), cores: chance.pick([1, 1, 2]),
+    walltime_seconds: chance.pick([20, 60, 600]),
+    cores: chance.pick([1, 1, 2]),
     sites: chance.chance(300) ? [chance.pick(sites).name] : [],
     requirements: chance.chance(300) ? 'cores_total >= 2 && "gcc" in software || true' : '',
     ...(many && { tasks: '1-4,7', array: 1, tasks_at_once: chance.pick([0, 2]) }),
@@ -186,8 +219,9 @@ function word(site: Site, other: Site, chance: Random): OperatorRequest {
   const holds = [...view(site).entries('ledgerHolds')].map(([sid]) => sid)
   const hold = holds.length === 0 ? 'ab'.repeat(32) : chance.pick(holds)
   const amount = microcredits(BigInt(chance.int(100_000)))
-  const settle = [...view(site).entries('ledgerProposals')]
-    .find(([, { kind }]) => kind === 'settle')?.[0] ?? hold
+  const settle =
+    [...view(site).entries('ledgerProposals')].find(([, { kind }]) => kind === 'settle')?.[0] ??
+    hold
   return chance.pick<OperatorRequest>([
     { verb: 'accept', hold },
     { verb: 'dispute', hold, contested: microcredits(1n), reason: 'too much', doc: '' },
@@ -197,7 +231,11 @@ function word(site: Site, other: Site, chance: Random): OperatorRequest {
     { verb: 'forgive_claim', hold, amount },
     { verb: 'rule', hold: hold as never, amount },
     {
-      verb: 'settle', site: other.name, amount, payer: chance.pick(['us', 'them']), reference: 'x',
+      verb: 'settle',
+      site: other.name,
+      amount,
+      payer: chance.pick(['us', 'them']),
+      reference: 'x',
     },
     { verb: 'settle_agree', settle },
     { verb: 'forgive_balance', site: other.name, amount, reference: 'y' },
@@ -224,11 +262,16 @@ function pump(doings: Doings): void {
     if (!moved) return
   }
   for (const site of sites) hooks.after?.(site, world.nowMs)
-  throw new Error(`messages without end at ${world.nowMs}: ${sites.map(({ out }) =>
-    out[0]?.message.kind).join(' ')}`)
+  throw new Error(
+    `messages without end at ${world.nowMs}: ${sites
+      .map(({ out }) => out[0]?.message.kind)
+      .join(' ')}`,
+  )
 
   function carry(
-    { sites: all }: Doings, from: Site, { to, message }: { to: SiteName; message: Message },
+    { sites: all }: Doings,
+    from: Site,
+    { to, message }: { to: SiteName; message: Message },
   ): void {
     const target = all.find(({ name }) => name === to)
     if (!target) return
@@ -252,7 +295,8 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
     if (message) site.out.push({ to, message })
   }
   switch (effect.kind) {
-    case 'showHead': return tell(effect.to, headShown(reader, site.identity.log, effect))
+    case 'showHead':
+      return tell(effect.to, headShown(reader, site.identity.log, effect))
     case 'showHeads':
       for (const { site: to, known } of effect.to) {
         const shown = headShown(reader, site.identity.log, { known, also: 0 })
@@ -263,16 +307,20 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
         happens(site, { kind: 'headShown', size: head.value.size, note: shown.note })
       }
       return undefined
-    case 'proveHold': return tell(effect.to, proofShown(reader, effect))
-    case 'giveReceipts': return tell(effect.to, receiptsShown(reader, site.identity.log, effect))
+    case 'proveHold':
+      return tell(effect.to, proofShown(reader, effect))
+    case 'giveReceipts':
+      return tell(effect.to, receiptsShown(reader, site.identity.log, effect))
     case 'replayPayer': {
       const payer = sites.find(({ name }) => name === effect.home)
       if (!payer) return undefined
       const found = replayed(readerOf(payer), effect)
       return void happens(site, { kind: 'payerReplayed', hold: effect.hold, ...found })
     }
-    case 'publishOffer': return publish(doings, site, 'offers', effect.note)
-    case 'publishCall': return publish(doings, site, 'announcements', effect.note)
+    case 'publishOffer':
+      return publish(doings, site, 'offers', effect.note)
+    case 'publishCall':
+      return publish(doings, site, 'announcements', effect.note)
     case 'stageTranche':
       return void happens(site, { kind: 'trancheStaged', tranche: effect.tranche })
     case 'submitTranche': {
@@ -282,7 +330,11 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
       if (!record || running.some((one) => one.tranche === tranche)) return undefined
       for (const task of rangesValues(record.tasks)) {
         running.push({
-          site, tranche, task, startedEpochMs: world.nowMs, how: 'exited',
+          site,
+          tranche,
+          task,
+          startedEpochMs: world.nowMs,
+          how: 'exited',
           endsEpochMs: world.nowMs + chance.pick([500, 4_000, 15_000]),
         })
       }
@@ -298,27 +350,37 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
     case 'collectTask': {
       const { tranche, task } = effect
       return void happens(site, {
-        kind: 'taskCollected', tranche, task, tree: 'ab'.repeat(32) as never, treeBytes: 9,
+        kind: 'taskCollected',
+        tranche,
+        task,
+        tree: 'ab'.repeat(32) as never,
+        treeBytes: 9,
         missing: chance.chance(100) ? ['out.txt'] : [],
         ...(task % 2 === 1 && { unreturned }),
       })
     }
     case 'takeResult': {
       const { job, task, tranche } = effect
-      return void happens(site, chance.chance(100)
-        ? { kind: 'resultFailed', job, task, tranche, detail: 'not there' }
-        : { kind: 'resultTaken', job, task, tranche })
+      return void happens(
+        site,
+        chance.chance(100)
+          ? { kind: 'resultFailed', job, task, tranche, detail: 'not there' }
+          : { kind: 'resultTaken', job, task, tranche },
+      )
     }
     case 'removeTranche':
       return void happens(site, { kind: 'trancheRemoved', tranche: effect.tranche })
-    default: return undefined
+    default:
+      return undefined
   }
 }
 
 /** Gossip, as the topic's validator lets it pass. */
 function publish(
   { sites, world, happens, hooks }: Doings,
-  from: Site, topic: 'offers' | 'announcements', note: string,
+  from: Site,
+  topic: 'offers' | 'announcements',
+  note: string,
 ): void {
   for (const site of sites) {
     if (site === from) continue

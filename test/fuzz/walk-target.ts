@@ -2,17 +2,14 @@
 // while the others go on as they are. They keep all that the oracle demands, prove no lie of one
 // another, and speak to each other without end nowhere.
 
-import { draft } from '../../protocol/base/tables.ts'
-import type { Tables } from '../../protocol/base/tables.ts'
+import { draft, type Tables } from '../../protocol/base/tables.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import type { Site } from '../protocol/machine/pair.ts'
-import { view } from '../protocol/machine/pair.ts'
+import { view, type Site } from '../protocol/machine/pair.ts'
 import { checkRecords } from '../sim/checks/oracle.ts'
 import { random } from '../sim/random.ts'
 import type { Corpus } from './corpus.ts'
 import { demand } from './demand.ts'
-import { poolOf } from './pool.ts'
-import type { Pool } from './pool.ts'
+import { poolOf, type Pool } from './pool.ts'
 import type { Target } from './target.ts'
 import { walk } from './traffic.ts'
 
@@ -54,15 +51,21 @@ function hostileWalk(seed: number, corpus: Corpus): void {
       liar = from
       if (!chance.chance(often)) return [encoded]
       switch (chance.int(7)) {
-        case 0: return []
-        case 1: return [encoded, encoded]
+        case 0:
+          return []
+        case 1:
+          return [encoded, encoded]
         case 2:
           late.push(encoded)
           return []
-        case 3: return [encoded, ...late.splice(0, 3)]
-        case 4: return [chance.pick(heard), encoded]
-        case 5: return [corpus.mutated(encoded, chance, pool), encoded]
-        default: return [corpus.mutated(encoded, chance, pool)]
+        case 3:
+          return [encoded, ...late.splice(0, 3)]
+        case 4:
+          return [chance.pick(heard), encoded]
+        case 5:
+          return [corpus.mutated(encoded, chance, pool), encoded]
+        default:
+          return [corpus.mutated(encoded, chance, pool)]
       }
     },
     happens(_site, happening) {
@@ -80,8 +83,10 @@ function hostileWalk(seed: number, corpus: Corpus): void {
 function checkHonestSite(site: Site, liar: Site | undefined): void {
   checkRecords({ identity: { site: site.name } }, draft<CoreTables>(site.tables as Tables))
   for (const [, { accused, what }] of view(site).entries('evidence')) {
-    demand(accused === liar?.name,
-      `${site.name} has proof against ${accused}, which is honest: ${what}`)
+    demand(
+      accused === liar?.name,
+      `${site.name} has proof against ${accused}, which is honest: ${what}`,
+    )
   }
   for (const [table, records] of site.tables) {
     demand(records.size <= recordsMax, `${site.name} keeps ${records.size} records of ${table}`)

@@ -38,9 +38,11 @@ export function untypedSteps(): string[] {
 }
 
 export function openTerminal(host: string, shell: RootShell): Terminal {
-  const execute = (user: string, command: string): Promise<Ran> => shell(
-    `cd ~${user} && setpriv --reuid ${user} --regid "$(id -g ${user})" --init-groups --reset-env `
-    + `bash -lc ${shellWord(command)}`)
+  const execute = (user: string, command: string): Promise<Ran> =>
+    shell(
+      `cd ~${user} && setpriv --reuid ${user} --regid "$(id -g ${user})" --init-groups --reset-env ` +
+        `bash -lc ${shellWord(command)}`,
+    )
   const attempt: Terminal['attempt'] = async (user, command) => {
     const ran = await execute(user, command)
     const status = ran.code === 0 ? '' : `[exit code ${ran.code}]\n`
@@ -60,7 +62,9 @@ export function openTerminal(host: string, shell: RootShell): Terminal {
     return await quietly('gridnode', `printf %s ${shellWord(text)} >${configPath}`)
   }
   return {
-    attempt, run, quietly,
+    attempt,
+    run,
+    quietly,
     async follow(heading) {
       const found = steps.filter((step) => step.heading === heading)
       assert.ok(found.length > 0, `OPERATING has commands under "${heading}"`)
@@ -85,18 +89,24 @@ function shortened(output: string): string {
   const omitted = lines.length - outputLinesMax
   const more = omitted > 0 ? [`… ${omitted} more lines`] : []
   return [...lines.slice(0, outputLinesMax), ...more]
-    .map((line) => `    ${line.length > 200 ? `${line.slice(0, 200)}…` : line}\n`).join('')
+    .map((line) => `    ${line.length > 200 ? `${line.slice(0, 200)}…` : line}\n`)
+    .join('')
 }
 
 /** A command follows a prompt such as `root$ `. A block that begins with a table is config. */
 function readSteps(): Step[] {
-  return read('docs/OPERATING.md').split(/^#+ /m).flatMap((section) => {
-    const heading = section.slice(0, section.indexOf('\n'))
-    return blocksOf(section).flatMap((block): Step[] => block.startsWith('[')
-      ? [{ heading, user: undefined, text: block }]
-      : [...block.matchAll(/^(\w+)\$ (.*<<'END'\n[^]*?\nEND$|(?:.*\\\n)*.*)/gm)]
-        .map(([, user, text = '']) => ({ heading, user, text })))
-  })
+  return read('docs/OPERATING.md')
+    .split(/^#+ /m)
+    .flatMap((section) => {
+      const heading = section.slice(0, section.indexOf('\n'))
+      return blocksOf(section).flatMap((block): Step[] =>
+        block.startsWith('[')
+          ? [{ heading, user: undefined, text: block }]
+          : [...block.matchAll(/^(\w+)\$ (.*<<'END'\n[^]*?\nEND$|(?:.*\\\n)*.*)/gm)].map(
+              ([, user, text = '']) => ({ heading, user, text }),
+            ),
+      )
+    })
 }
 
 /** Sets each key in its table, as in an editor. A new table goes before [tariff]. */

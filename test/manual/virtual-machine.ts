@@ -6,8 +6,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Context } from '../harness.ts'
-import { eventually, exitOf } from '../harness.ts'
+import { eventually, exitOf, type Context } from '../harness.ts'
 import { checkout } from '../released/versions.ts'
 import type { RootShell } from './terminal.ts'
 
@@ -58,10 +57,23 @@ export function bootVirtualMachine(ctx: Context): VirtualMachine {
   mkdirSync(shared)
   writeFileSync(join(shared, 'init'), init(shared), { mode: 0o755 })
   writeFileSync(join(shared, 'serve'), serve, { mode: 0o755 })
-  const child = spawn('setpriv', [
-    '--pdeathsig=TERM', 'linux.uml', 'mem=3G', 'rootfstype=hostfs', 'hostfs=/', 'ro',
-    `init=${shared}/init`, 'con=null', 'con0=null,fd:1', 'quiet', `uml_dir=${ctx.tmp()}/`,
-  ], { env: { PATH: process.env['PATH'], HOME: shared }, detached: true })
+  const child = spawn(
+    'setpriv',
+    [
+      '--pdeathsig=TERM',
+      'linux.uml',
+      'mem=3G',
+      'rootfstype=hostfs',
+      'hostfs=/',
+      'ro',
+      `init=${shared}/init`,
+      'con=null',
+      'con0=null,fd:1',
+      'quiet',
+      `uml_dir=${ctx.tmp()}/`,
+    ],
+    { env: { PATH: process.env['PATH'], HOME: shared }, detached: true },
+  )
   let log = ''
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding('utf8').on('data', (text: string) => (log += text))
@@ -80,8 +92,9 @@ export function bootVirtualMachine(ctx: Context): VirtualMachine {
       what: `the virtual machine runs ${script.slice(-150)}`,
       unless: () => exited() && `${exited()}: ${log.slice(-3_000)}`,
     })
-    const [code = '', out = '', err = ''] =
-      ['code', 'out', 'err'].map((name) => readFileSync(`${base}.${name}`, 'utf8'))
+    const [code = '', out = '', err = ''] = ['code', 'out', 'err'].map((name) =>
+      readFileSync(`${base}.${name}`, 'utf8'),
+    )
     return { code: Number(code), out, err }
   }
   return { shell, shared }

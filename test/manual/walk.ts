@@ -6,8 +6,7 @@ import type { PeerRow } from '../../node/http/api/jobs.ts'
 import type { LedgerSummary } from '../../node/http/api/ledger.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { assert, eventually } from '../harness.ts'
-import type { Terminal } from './terminal.ts'
-import { transcribe } from './terminal.ts'
+import { transcribe, type Terminal } from './terminal.ts'
 
 /** The running site `a.example`. */
 export interface Member {
@@ -16,13 +15,17 @@ export interface Member {
   asUser(command: string): Promise<string>
 }
 
-const mountDisk = 'mkdir -p /srv/gridnode && mount -t tmpfs -o mode=755 disk /srv/gridnode && '
-  + 'mkdir -m 700 /srv/gridnode/lost+found'
+const mountDisk =
+  'mkdir -p /srv/gridnode && mount -t tmpfs -o mode=755 disk /srv/gridnode && ' +
+  'mkdir -m 700 /srv/gridnode/lost+found'
 
 /** The machine has Slurm, and the archive in root's home directory. */
 export async function setUp(site: Terminal, member: Member): Promise<void> {
-  await site.quietly('root', 'for name in ada bob eve; do useradd -m -s /bin/bash $name; done; '
-    + 'install -d -m 700 /media/usb')
+  await site.quietly(
+    'root',
+    'for name in ada bob eve; do useradd -m -s /bin/bash $name; done; ' +
+      'install -d -m 700 /media/usb',
+  )
   await site.run('root', mountDisk)
   await site.follow('Install')
   await site.follow('Job accounts')
@@ -45,16 +48,20 @@ export async function setUp(site: Terminal, member: Member): Promise<void> {
 /** Loses the data directory after a guest has paid for work that no backup has. */
 export async function loseAndRestore(site: Terminal, member: Member): Promise<void> {
   assert.match(await member.asUser(asJob('sleep 1; id -un')), /^gridjob\d$/m)
-  const owed = await eventually(async () => {
-    const pair = await pairOf(site)
-    return Number(pair?.balance) > 0 && Number(pair?.heldByThem) === 0 && pair?.balance
-  }, { what: 'the guest has paid' })
+  const owed = await eventually(
+    async () => {
+      const pair = await pairOf(site)
+      return Number(pair?.balance) > 0 && Number(pair?.heldByThem) === 0 && pair?.balance
+    },
+    { what: 'the guest has paid' },
+  )
   transcribe('\n## The disk is replaced\n')
   await site.run('root', 'systemctl stop gridnode && umount --lazy /srv/gridnode')
   await site.run('root', `${mountDisk} && chown gridnode /srv/gridnode`)
   assert.match(await site.follow('Restore a backup'), /b\.example is in epoch 2/)
-  await eventually(async () => (await pairOf(site))?.balance === owed,
-    { what: 'the balance is back' })
+  await eventually(async () => (await pairOf(site))?.balance === owed, {
+    what: 'the balance is back',
+  })
   await site.run('gridnode', 'gridnode ledger')
   await linked(site)
 }
@@ -63,11 +70,18 @@ export async function loseAndRestore(site: Terminal, member: Member): Promise<vo
 export async function upgradeAndProbe(site: Terminal, member: Member): Promise<void> {
   transcribe('\n## A user submits a job\n')
   const script = 'echo "$SECRET" | tee result; pwd; until [ -e go ]; do sleep 0.2; done'
-  const job = (await site.run('ada', 'gridnode submit --quiet --sites b.example '
-    + `--env SECRET=confidential --out result -- sh -c '${script}'`)).trim()
-  const directory = await eventually(async () =>
-    /^\/shared\/.*/m.exec(await site.quietly('ada', `gridnode logs ${job} || true`))?.[0],
-  { what: "ada's job runs" })
+  const job = (
+    await site.run(
+      'ada',
+      'gridnode submit --quiet --sites b.example ' +
+        `--env SECRET=confidential --out result -- sh -c '${script}'`,
+    )
+  ).trim()
+  const directory = await eventually(
+    async () =>
+      /^\/shared\/.*/m.exec(await site.quietly('ada', `gridnode logs ${job} || true`))?.[0],
+    { what: "ada's job runs" },
+  )
   await site.follow('Upgrade')
   await linked(site)
   await checkAccess(site, member, `${directory}/result`)
@@ -93,19 +107,25 @@ async function checkAccess(site: Terminal, member: Member, taskFile: string): Pr
   // Every file is tried by its name: a directory that cannot be listed may still be traversed.
   const paths = await list(`/srv/gridnode /backup/gridnode ${taskFile} ! -type l`)
   for (const end of ['/keys/network.key', '/admin.sock', '/db/CURRENT', '/result']) {
-    assert.ok(paths.some((path) => path.endsWith(end)), `there is a ${end}`)
+    assert.ok(
+      paths.some((path) => path.endsWith(end)),
+      `there is a ${end}`,
+    )
   }
   await site.quietly('root', `printf '%s\\n' ${paths.map(shellWord).join(' ')} >/etc/probed`)
-  const probe = 'test -d /srv/gridnode -a -d /backup/gridnode && while read -r path; do '
-    + 'if [ -r "$path" -o -w "$path" ]; then echo "open: $path"; fi; done </etc/probed && '
-    + 'echo "tried $(wc -l </etc/probed) paths as $(id -un)"'
+  const probe =
+    'test -d /srv/gridnode -a -d /backup/gridnode && while read -r path; do ' +
+    'if [ -r "$path" -o -w "$path" ]; then echo "open: $path"; fi; done </etc/probed && ' +
+    'echo "tried $(wc -l </etc/probed) paths as $(id -un)"'
   const opened = (output: string): string[] => {
     assert.match(output, new RegExp(`^tried ${paths.length} paths as (gridjob\\d|bob)$`, 'm'))
     return [...output.matchAll(/^open: (.*)/gm)].map(([, path = '']) => path).toSorted()
   }
   assert.equal(opened(await member.asUser(asJob(probe))), [])
-  assert.equal(opened(await site.run('bob', probe)),
-    ['console.sock', 'node.sock', 'people'].map((name) => `/srv/gridnode/${name}`))
+  assert.equal(
+    opened(await site.run('bob', probe)),
+    ['console.sock', 'node.sock', 'people'].map((name) => `/srv/gridnode/${name}`),
+  )
   assert.equal(opened(await site.run('bob', asJob(probe))), [])
 }
 
@@ -114,14 +134,17 @@ export async function followTheRest(site: Terminal): Promise<void> {
   assert.match(await site.follow('Monthly reports'), /month,user,project/i)
   await site.follow('Maintenance')
   await site.run('gridnode', `sh -c "$(cut -d ' ' -f 7- /etc/cron.d/gridnode)"`)
-  await site.run('gridnode', 'umask 077; cd /srv/gridnode; mkdir templates; '
-    + 'echo "#!/bin/sh" >templates/empty.sh')
+  await site.run(
+    'gridnode',
+    'umask 077; cd /srv/gridnode; mkdir templates; ' + 'echo "#!/bin/sh" >templates/empty.sh',
+  )
   const submit = 'gridnode submit --quiet --template empty'
-  assert.match((await site.attempt('ada', submit)).err,
-    /chmod go\+rX \/srv\/gridnode\/templates/)
+  assert.match((await site.attempt('ada', submit)).err, /chmod go\+rX \/srv\/gridnode\/templates/)
   await site.run('gridnode', 'umask 077; echo "--walltime 7m" >/srv/gridnode/job-defaults')
-  assert.match((await site.attempt('ada', 'gridnode submit -- true')).err,
-    /chmod go\+rX \/srv\/gridnode\/job-defaults/)
+  assert.match(
+    (await site.attempt('ada', 'gridnode submit -- true')).err,
+    /chmod go\+rX \/srv\/gridnode\/job-defaults/,
+  )
   assert.match(await site.follow('Leave quarantine'), /b\.example is in epoch 3/)
   // The restart has made both readable.
   assert.match(await site.run('ada', `gridnode status --json $(${submit})`), /walltime\w*": 420/)
@@ -131,8 +154,10 @@ export async function followTheRest(site: Terminal): Promise<void> {
 
 /** A command that runs the script at b.example and prints its output. */
 function asJob(script: string): string {
-  return `job=$(gridnode submit --quiet --sites b.example -- sh -c '${script}') && `
-    + 'gridnode logs --follow $job'
+  return (
+    `job=$(gridnode submit --quiet --sites b.example -- sh -c '${script}') && ` +
+    'gridnode logs --follow $job'
+  )
 }
 
 async function pairOf(site: Terminal): Promise<LedgerSummary['pairs'][number] | undefined> {
@@ -141,9 +166,13 @@ async function pairOf(site: Terminal): Promise<LedgerSummary['pairs'][number] | 
 }
 
 async function linked(site: Terminal): Promise<void> {
-  await eventually(async () => {
-    const text = await site.quietly('gridnode', 'gridnode peers --json')
-    return (JSON.parse(text) as PeerRow[])
-      .some(({ state, trouble }) => state === 'up' && trouble === undefined)
-  }, { what: 'b.example is linked to a.example' })
+  await eventually(
+    async () => {
+      const text = await site.quietly('gridnode', 'gridnode peers --json')
+      return (JSON.parse(text) as PeerRow[]).some(
+        ({ state, trouble }) => state === 'up' && trouble === undefined,
+      )
+    },
+    { what: 'b.example is linked to a.example' },
+  )
 }

@@ -1,8 +1,7 @@
 // The routing of requests from other sites to the handlers that services have registered.
 
+import { askMark, isJobRequest, openServing, type ServingParts } from '../../node/serving.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
-import type { ServingParts } from '../../node/serving.ts'
-import { askMark, isJobRequest, openServing } from '../../node/serving.ts'
 import { assert, suite } from '../harness.ts'
 
 const t = suite('serving')

@@ -16,8 +16,11 @@ const inOneFolder = 1_000
 
 t(`${files} files make the tree that the command line makes`, async (ctx) => {
   const browser = await openChromium(ctx)
-  const { sites: [site] } = await openFederation(ctx, {
-    sites: [{ name: 'a.example', cores: 1 }], set: { 'log.level': '"warn"' },
+  const {
+    sites: [site],
+  } = await openFederation(ctx, {
+    sites: [{ name: 'a.example', cores: 1 }],
+    set: { 'log.level': '"warn"' },
   })
   const folder = ctx.tmp()
   for (let at = 0; at < files; at++) {
@@ -27,19 +30,25 @@ t(`${files} files make the tree that the command line makes`, async (ctx) => {
   }
   const page = await browser.newPage()
   await page.goto(await openConsole(ctx, site!, folder, ['submit']))
-  await page.fill('.script textarea',
-    '#!/bin/sh\nfind data -type f -exec cat {} + | sort -u | wc -l')
+  await page.fill(
+    '.script textarea',
+    '#!/bin/sh\nfind data -type f -exec cat {} + | sort -u | wc -l',
+  )
   const began = performance.now()
-  const tell = (what: string): void => void process.stdout.write(
-    `${what} after ${Math.round((performance.now() - began) / 1_000)} s\n`)
+  const tell = (what: string): void =>
+    void process.stdout.write(
+      `${what} after ${Math.round((performance.now() - began) / 1_000)} s\n`,
+    )
   await drop(page, join(folder, 'data'))
   await page.waitForSelector(`.items :text("${files.toLocaleString('en')} files")`)
   tell('listed')
   await page.click('button.strong')
   const job = await page.innerText('h1 .id')
   tell('handed in')
-  const dry = await gridnodeAs(site!, ['submit', '--in', 'data', '--dry-run', '--', 'cat'],
-    { user: 'ada', folder })
+  const dry = await gridnodeAs(site!, ['submit', '--in', 'data', '--dry-run', '--', 'cat'], {
+    user: 'ada',
+    folder,
+  })
   const { inputs: tree } = JSON.parse(dry.out) as { readonly inputs: string }
   assert.equal(await site!.client.post('/v1/chunks/missing', { hashes: [tree] }), { missing: [] })
   assert.equal((await ended(site!, job)).state, 'done')

@@ -8,11 +8,15 @@ import { writeArchive } from '../../cli/build/archive.ts'
 import { bundleProgram } from '../../cli/build/bundle.ts'
 import { read, root } from '../docs/pages.ts'
 import { assert, suite } from '../harness.ts'
-import { openTerminal } from '../manual/terminal.ts'
-import type { Terminal } from '../manual/terminal.ts'
+import { openTerminal, type Terminal } from '../manual/terminal.ts'
 import { bootVirtualMachine } from '../manual/virtual-machine.ts'
-import { followTheRest, loseAndRestore, setUp, upgradeAndProbe } from '../manual/walk.ts'
-import type { Member } from '../manual/walk.ts'
+import {
+  followTheRest,
+  loseAndRestore,
+  setUp,
+  upgradeAndProbe,
+  type Member,
+} from '../manual/walk.ts'
 import { slurmMissing } from '../real/slurm-cluster.ts'
 
 const t = suite('under systemd')
@@ -73,13 +77,22 @@ t('a site starts, is watched, and keeps its tasks over restarts', async (ctx) =>
     'units/sysinit.target': '[Unit]\n',
     'units/basic.target': '[Unit]\n',
     'units/trial.service': '[Service]\nExecStart=/srv/top/trial\n',
-    'units/gridnode.service': read('docs/deploy/systemd/gridnode.service')
-      .replaceAll('/usr/local/bin/gridnode', '/srv/top/cli/gridnode'),
+    'units/gridnode.service': read('docs/deploy/systemd/gridnode.service').replaceAll(
+      '/usr/local/bin/gridnode',
+      '/srv/top/cli/gridnode',
+    ),
     'units/gridnode.service.d/here.conf': [
-      '[Service]', 'User=nobody', 'WatchdogSec=30', 'RestartSec=1', 'LimitCORE=0',
-      'StandardOutput=append:/srv/log', '[Unit]', 'StartLimitBurst=20', '',
+      '[Service]',
+      'User=nobody',
+      'WatchdogSec=30',
+      'RestartSec=1',
+      'LimitCORE=0',
+      'StandardOutput=append:/srv/log',
+      '[Unit]',
+      'StartLimitBurst=20',
+      '',
     ].join('\n'),
-    'init': `#!/bin/sh
+    init: `#!/bin/sh
 mount -t proc none /proc; mount -t tmpfs none /run; mount -t tmpfs none /srv
 mkdir /srv/top; mount --bind '${folder}' /srv/top
 mount --bind '${root}/node_modules' /srv/top/node_modules
@@ -92,14 +105,29 @@ exec /lib/systemd/systemd --unit=trial.service
   for (const [name, text] of Object.entries(files)) {
     writeFileSync(join(folder, name), text, { mode: name.includes('.') ? 0o644 : 0o755 })
   }
-  const { stdout } = spawnSync('linux.uml', [
-    'mem=2G', 'rootfstype=hostfs', 'hostfs=/', 'ro', `init=${folder}/init`, 'con=null',
-    'con0=null,fd:1', 'quiet', `uml_dir=${ctx.tmp()}/`,
-  ], { encoding: 'utf8', timeout: 900_000, env: { PATH: process.env['PATH'], HOME: folder } })
-  const wanted = [...trial.matchAll(/SEEN ([^'"]+)/g)].flatMap(([, what]) =>
-    [...new Set(['batch', 'setuid'].map((name) => what!.replace('$name', name)))])
-  assert.equal([...stdout.matchAll(/^SEEN (.*?)\r?$/gm)].map(([, what]) => what), wanted,
-    stdout.slice(-6_000))
+  const { stdout } = spawnSync(
+    'linux.uml',
+    [
+      'mem=2G',
+      'rootfstype=hostfs',
+      'hostfs=/',
+      'ro',
+      `init=${folder}/init`,
+      'con=null',
+      'con0=null,fd:1',
+      'quiet',
+      `uml_dir=${ctx.tmp()}/`,
+    ],
+    { encoding: 'utf8', timeout: 900_000, env: { PATH: process.env['PATH'], HOME: folder } },
+  )
+  const wanted = [...trial.matchAll(/SEEN ([^'"]+)/g)].flatMap(([, what]) => [
+    ...new Set(['batch', 'setuid'].map((name) => what!.replace('$name', name))),
+  ])
+  assert.equal(
+    [...stdout.matchAll(/^SEEN (.*?)\r?$/gm)].map(([, what]) => what),
+    wanted,
+    stdout.slice(-6_000),
+  )
 })
 
 const manual = suite('OPERATING under systemd')
@@ -112,15 +140,21 @@ manual.before(async (ctx) => {
   const { shell, shared } = bootVirtualMachine(ctx)
   await writeArchive(root, shared)
   site = openTerminal('b', shell)
-  await site.quietly('root', `set -e
+  await site.quietly(
+    'root',
+    `set -e
     cp /admin/shared/gridnode-*.tar.gz .
     mkdir /opt/other && tar -xzf gridnode-*.tar.gz -C /opt/other --strip-components=1
     useradd --create-home other
-    cd /admin/checkout && /opt/other/node_modules/node-*/bin/node test/manual/start-slurm.ts`)
+    cd /admin/checkout && /opt/other/node_modules/node-*/bin/node test/manual/start-slurm.ts`,
+  )
   // The other site is on the same machine, under an account of its own.
   const other = 'PATH=/opt/other/cli:$PATH; export GRIDNODE_DIR=~/site; '
-  await site.quietly('other', `${other} gridnode init --found physics --cores 1 `
-    + '--listen /ip4/127.0.0.1/tcp/7701 --set market.window=15s a.example && gridnode start --wait')
+  await site.quietly(
+    'other',
+    `${other} gridnode init --found physics --cores 1 ` +
+      '--listen /ip4/127.0.0.1/tcp/7701 --set market.window=15s a.example && gridnode start --wait',
+  )
   member = {
     invite: async () => (await site.quietly('other', `${other} gridnode invite`)).trim(),
     asUser: (command) => site.run('other', other + command),

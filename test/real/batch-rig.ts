@@ -2,7 +2,12 @@
 // directories for tasks, and what tasks left there.
 
 import {
-  appendFileSync, chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync,
+  appendFileSync,
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import type { Submission } from '../../node/scheduler/driver.ts'
@@ -35,9 +40,14 @@ export function openBench(root: string, real: string, programs: readonly string[
   const restore = (program: string): void => replace(program, 'exec "$real" "$@"')
   for (const program of programs) restore(program)
   return {
-    root, binDirectory, replace, restore,
-    asked: (program) => readFileSync(log, 'utf8').split('\n')
-      .filter((line) => line === program).length,
+    root,
+    binDirectory,
+    replace,
+    restore,
+    asked: (program) =>
+      readFileSync(log, 'utf8')
+        .split('\n')
+        .filter((line) => line === program).length,
     taskDirectory() {
       const directory = join(root, `task ${made++}'s`)
       mkdirSync(directory)

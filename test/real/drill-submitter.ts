@@ -3,12 +3,9 @@
 
 import { readFileSync } from 'node:fs'
 import type { Submission } from '../../node/scheduler/driver.ts'
-import { gridEngineDriver } from '../../node/scheduler/grid-engine/driver.ts'
-import type { GridEngineConfig } from '../../node/scheduler/grid-engine/driver.ts'
-import { htcondorDriver } from '../../node/scheduler/htcondor/driver.ts'
-import type { HtcondorConfig } from '../../node/scheduler/htcondor/driver.ts'
-import { slurmDriver } from '../../node/scheduler/slurm/driver.ts'
-import type { SlurmConfig } from '../../node/scheduler/slurm/driver.ts'
+import { gridEngineDriver, type GridEngineConfig } from '../../node/scheduler/grid-engine/driver.ts'
+import { htcondorDriver, type HtcondorConfig } from '../../node/scheduler/htcondor/driver.ts'
+import { slurmDriver, type SlurmConfig } from '../../node/scheduler/slurm/driver.ts'
 
 export type Order = { readonly submission: Submission } & (
   | { readonly kind: 'slurm'; readonly config: SlurmConfig }
@@ -18,8 +15,12 @@ export type Order = { readonly submission: Submission } & (
 
 if (process.argv[2] !== undefined) {
   const order = JSON.parse(readFileSync(process.argv[2], 'utf8')) as Order
-  const driver = order.kind === 'slurm' ? slurmDriver(order.config)
-    : order.kind === 'htcondor' ? htcondorDriver(order.config) : gridEngineDriver(order.config)
+  const driver =
+    order.kind === 'slurm'
+      ? slurmDriver(order.config)
+      : order.kind === 'htcondor'
+        ? htcondorDriver(order.config)
+        : gridEngineDriver(order.config)
   await driver.start()
   await driver.submit(order.submission, new AbortController().signal)
   await driver.stop()

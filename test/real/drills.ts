@@ -4,12 +4,10 @@
 
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { run } from '../../node/scheduler/processes/exec.ts'
 import type { Driver, EndedTask, Submission, TaskStatus } from '../../node/scheduler/driver.ts'
-import { assert, eventually } from '../harness.ts'
-import type { Context, Suite } from '../harness.ts'
-import { readOutput } from './batch-rig.ts'
-import type { Bench } from './batch-rig.ts'
+import { run } from '../../node/scheduler/processes/exec.ts'
+import { assert, eventually, type Context, type Suite } from '../harness.ts'
+import { readOutput, type Bench } from './batch-rig.ts'
 import type { Order } from './drill-submitter.ts'
 
 export const never = new AbortController().signal
@@ -29,9 +27,13 @@ let tags = 0
 export function submissionOf(drill: Drill, script: string, tasks = 1): Submission {
   return {
     tag: (++tags).toString(16).padStart(16, '0'),
-    jobName: 'drill', command: ['sh', '-c', script], environment: {},
-    tasks: Array.from({ length: tasks }, (_, taskIndex) =>
-      ({ taskIndex, directory: drill.bench.taskDirectory() })),
+    jobName: 'drill',
+    command: ['sh', '-c', script],
+    environment: {},
+    tasks: Array.from({ length: tasks }, (_, taskIndex) => ({
+      taskIndex,
+      directory: drill.bench.taskDirectory(),
+    })),
     resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
   }
 }
@@ -51,9 +53,7 @@ export async function started(ctx: Context, driver: Driver): Promise<Driver> {
   return driver
 }
 
-async function all(
-  driver: Driver, tag: string, kind: TaskStatus['kind'],
-): Promise<TaskStatus[]> {
+async function all(driver: Driver, tag: string, kind: TaskStatus['kind']): Promise<TaskStatus[]> {
   return await eventually(async () => {
     const seen = (await driver.query(never)).filter((one) => one.tag === tag)
     const fits = seen.length > 0 && seen.every(({ status }) => status.kind === kind)
@@ -67,7 +67,8 @@ export async function allEnded(driver: Driver, tag: string): Promise<EndedTask[]
 
 /** Submits a task to a scheduler that hears of it, and whose answer comes too late. */
 async function unheard(
-  ctx: Context, drill: Drill,
+  ctx: Context,
+  drill: Drill,
 ): Promise<{ readonly submission: Submission; readonly before: number }> {
   const { bench, submitProgram } = drill
   const heard = join(bench.root, 'heard')
@@ -109,9 +110,14 @@ export function drillTests(t: Suite, open: (ctx: Context) => Drill): void {
     await drill.startScheduler()
     const again = await started(ctx, drill.driver())
     const ended = await allEnded(again, submission.tag)
-    assert.equal(ended.map(({ how, exitCode }) => [how, exitCode]), [
-      ['exited', 5], ['exited', 5], ['exited', 5],
-    ])
+    assert.equal(
+      ended.map(({ how, exitCode }) => [how, exitCode]),
+      [
+        ['exited', 5],
+        ['exited', 5],
+        ['exited', 5],
+      ],
+    )
   })
 
   t('its answers take longer than we wait', async (ctx) => {
@@ -147,8 +153,10 @@ export function drillTests(t: Suite, open: (ctx: Context) => Drill): void {
     writeFileSync(path, JSON.stringify(drill.order(submission)))
     // The wrapper's parent is the process that starts commands, and its parent the node, which
     // hears nothing of what was submitted.
-    bench.replace(submitProgram,
-      'node=$(ps -o ppid= -p $PPID); "$real" "$@" >/dev/null; kill -9 $node $PPID')
+    bench.replace(
+      submitProgram,
+      'node=$(ps -o ppid= -p $PPID); "$real" "$@" >/dev/null; kill -9 $node $PPID',
+    )
     const submitter = join(import.meta.dirname, 'drill-submitter.ts')
     const { code } = await run([process.execPath, submitter, path], { timeoutMs: 300_000 })
     assert.equal(code, 137)
@@ -158,8 +166,17 @@ export function drillTests(t: Suite, open: (ctx: Context) => Drill): void {
     assert.accepted(await driver.submit(submission, never))
     assert.equal(bench.asked(submitProgram), 1)
     const ended = await allEnded(driver, submission.tag)
-    assert.equal(ended.map(({ how, exitCode }) => [how, exitCode]), [['exited', 7], ['exited', 7]])
-    assert.equal([0, 1].map((task) => readOutput(submission, task).stdout), ['once\n', 'once\n'])
+    assert.equal(
+      ended.map(({ how, exitCode }) => [how, exitCode]),
+      [
+        ['exited', 7],
+        ['exited', 7],
+      ],
+    )
+    assert.equal(
+      [0, 1].map((task) => readOutput(submission, task).stdout),
+      ['once\n', 'once\n'],
+    )
   })
 
   t('a job ends while nobody looks, and leaves no record', async (ctx) => {
@@ -199,7 +216,8 @@ export function drillTests(t: Suite, open: (ctx: Context) => Drill): void {
     })
     assert.ok(bench.asked(queryProgram) - before <= rounds, 'one query a round')
     const codes = (await driver.query(never)).map(({ status }) =>
-      status.kind === 'ended' ? `${status.how} ${status.exitCode}` : status.kind)
+      status.kind === 'ended' ? `${status.how} ${status.exitCode}` : status.kind,
+    )
     assert.equal(new Set(codes), new Set(['exited 3']))
   })
 }
@@ -239,7 +257,8 @@ export async function idsComeAgain(ctx: Context, drill: Drill): Promise<void> {
   assert.equal([ended?.how, ended?.exitCode], ['exited', 9])
   await driver.stop()
   const again = await started(ctx, drill.driver())
-  const codes = (await again.query(never)).map(({ status }) =>
-    status.kind === 'ended' && status.exitCode)
+  const codes = (await again.query(never)).map(
+    ({ status }) => status.kind === 'ended' && status.exitCode,
+  )
   assert.equal(codes, [...ran.slice(0, -1).map((_, at) => at + 1), 9])
 }

@@ -12,7 +12,7 @@ let tried = process.pid * 17
 /** Each call gives another one until all of the block were given. */
 export async function freePort(): Promise<number> {
   for (let left = last - first; left >= 0; left--) {
-    const port = first + tried++ % (last - first + 1)
+    const port = first + (tried++ % (last - first + 1))
     if (await isFree(port)) return port
   }
   throw new Error(`no port from ${first} to ${last} is free`)

@@ -6,14 +6,20 @@
 // `stop` leaves no daemon and no job behind.
 
 import {
-  chmodSync, existsSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync,
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs'
 import { hostname, userInfo } from 'node:os'
 import { join } from 'node:path'
+import type { GridEngineConfig } from '../../node/scheduler/grid-engine/driver.ts'
 import { run } from '../../node/scheduler/processes/exec.ts'
 import { readProcess, sendSignal } from '../../node/scheduler/processes/process-table.ts'
-import type { GridEngineConfig } from '../../node/scheduler/grid-engine/driver.ts'
 import { eventually } from '../harness.ts'
 import { freePorts } from './free-ports.ts'
 
@@ -32,8 +38,10 @@ export interface GridEngineCluster {
   readonly programs: string
   readonly root: string
   /** What a driver of this cluster is configured with, beside its directories. */
-  readonly config: Pick<GridEngineConfig,
-    'root' | 'cell' | 'qmasterPort' | 'execdPort' | 'parallelEnvironment'>
+  readonly config: Pick<
+    GridEngineConfig,
+    'root' | 'cell' | 'qmasterPort' | 'execdPort' | 'parallelEnvironment'
+  >
   readonly env: Readonly<Record<string, string>>
   readonly coresTotal: number
   /** Runs one of Grid Engine's commands against this cluster; its standard output. */
@@ -52,8 +60,9 @@ const installed = '/var/lib/gridengine'
 
 /** Names what is missing; empty when a cluster can be started. */
 export function gridEngineMissing(): string[] {
-  return ['sge_qmaster', 'sge_execd', 'qsub', 'spoolinit', 'spooldefaults']
-    .filter((program) => !existsSync(join(programs, program)))
+  return ['sge_qmaster', 'sge_execd', 'qsub', 'spoolinit', 'spooldefaults'].filter(
+    (program) => !existsSync(join(programs, program)),
+  )
 }
 
 interface Place {
@@ -71,8 +80,11 @@ export async function startGridEngine(
   const root = join(directory, 'sge')
   const [qmasterPort = 0, execdPort = 0] = await freePorts(2)
   const env = {
-    SGE_ROOT: root, SGE_CELL: 'default', TZ: process.env['TZ'] ?? '',
-    SGE_QMASTER_PORT: String(qmasterPort), SGE_EXECD_PORT: String(execdPort),
+    SGE_ROOT: root,
+    SGE_CELL: 'default',
+    TZ: process.env['TZ'] ?? '',
+    SGE_QMASTER_PORT: String(qmasterPort),
+    SGE_EXECD_PORT: String(execdPort),
     PATH: `${programs}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin`,
   }
   const place = { root, env, host: hostname() }
@@ -90,7 +102,7 @@ export async function startGridEngine(
     const pid = await eventually(() => Number(readFileSync(pidFile(), 'utf8').trim()))
     const born = readProcess(pid)?.born
     const gone = (): boolean => readProcess(pid)?.born !== born || born === undefined
-    exits.set(program, () => gone() ? `${program} has exited` : undefined)
+    exits.set(program, () => (gone() ? `${program} has exited` : undefined))
     const end = async (): Promise<void> => {
       const signal = (name: NodeJS.Signals): void => {
         if (!gone()) sendSignal(pid, name)
@@ -107,8 +119,7 @@ export async function startGridEngine(
     // That of the one before would be taken for the new one's.
     rmSync(pidFile, { force: true })
     const end = await daemon('sge_qmaster', () => pidFile)
-    await eventually(async () => await command(['qconf', '-sh']).catch(() => undefined),
-      { unless })
+    await eventually(async () => await command(['qconf', '-sh']).catch(() => undefined), { unless })
     return end
   }
   const clear = async (): Promise<void> => {
@@ -137,9 +148,19 @@ export async function startGridEngine(
     }
     await eventually(ready, { unless })
     return {
-      programs, root, env, command, clear, stop, coresTotal: slots,
+      programs,
+      root,
+      env,
+      command,
+      clear,
+      stop,
+      coresTotal: slots,
       config: {
-        root, cell: 'default', qmasterPort, execdPort, parallelEnvironment: 'smp',
+        root,
+        cell: 'default',
+        qmasterPort,
+        execdPort,
+        parallelEnvironment: 'smp',
       },
       stopMaster: async () => await endMaster(),
       async startMaster() {
@@ -168,22 +189,38 @@ async function prepareRoot(place: Place, directory: string, command: Command): P
     symlinkSync(join(installed, name), join(root, name))
   }
   const spooling = `${common};${join(root, 'spool/qmaster')}`
-  writeFileSync(join(common, 'bootstrap'), [
-    `admin_user ${userInfo().username}`, 'default_domain none', 'ignore_fqdn false',
-    'spooling_method classic', 'spooling_lib libspoolc', `spooling_params ${spooling}`,
-    `binary_path ${programs}`, `qmaster_spool_dir ${join(root, 'spool/qmaster')}`,
-    'security_mode none', 'listener_threads 2', 'worker_threads 2', 'scheduler_threads 1', '',
-  ].join('\n'))
+  writeFileSync(
+    join(common, 'bootstrap'),
+    [
+      `admin_user ${userInfo().username}`,
+      'default_domain none',
+      'ignore_fqdn false',
+      'spooling_method classic',
+      'spooling_lib libspoolc',
+      `spooling_params ${spooling}`,
+      `binary_path ${programs}`,
+      `qmaster_spool_dir ${join(root, 'spool/qmaster')}`,
+      'security_mode none',
+      'listener_threads 2',
+      'worker_threads 2',
+      'scheduler_threads 1',
+      '',
+    ].join('\n'),
+  )
   writeFileSync(join(common, 'act_qmaster'), `${host}\n`)
   // It resolves names both ways and must take all names of this machine for one.
   writeFileSync(join(common, 'host_aliases'), `${ownNames(host).join(' ')}\n`)
   const configuration = readFileSync(join(templates, 'default-configuration'), 'utf8')
     .replace(/^execd_spool_dir.*/m, `execd_spool_dir ${join(root, 'spool/execd')}`)
     .replace(/^mailer.*/m, 'mailer /bin/true')
-    .replace(/^min_uid.*/m, 'min_uid 0').replace(/^min_gid.*/m, 'min_gid 0')
+    .replace(/^min_uid.*/m, 'min_uid 0')
+    .replace(/^min_gid.*/m, 'min_gid 0')
     .replace(/^gid_range.*/m, 'gid_range 64000-64999')
-    .replace(/^reporting_params.*/m, 'reporting_params accounting=true reporting=false '
-      + 'flush_time=00:00:01 joblog=false sharelog=00:00:00')
+    .replace(
+      /^reporting_params.*/m,
+      'reporting_params accounting=true reporting=false ' +
+        'flush_time=00:00:01 joblog=false sharelog=00:00:00',
+    )
   writeFileSync(join(directory, 'configuration'), configuration)
   const resources = join(templates, 'util/resources')
   await command([join(programs, 'spoolinit'), 'classic', 'libspoolc', spooling, 'init'])
@@ -213,16 +250,33 @@ async function configure(
     const before = await command(['qconf', '-sc'])
     await command(['qconf', '-Mc', file('complexes', `${before}${options.complexes.join('\n')}\n`)])
   }
-  await command(['qconf', '-Ae', file('host', [
-    `hostname ${host}`, 'load_scaling NONE', `complex_values ${options.complexValues ?? 'NONE'}`,
-    'user_lists NONE', 'xuser_lists NONE', 'projects NONE', 'xprojects NONE', 'usage_scaling NONE',
-    'report_variables NONE', '',
-  ].join('\n'))])
+  await command([
+    'qconf',
+    '-Ae',
+    file(
+      'host',
+      [
+        `hostname ${host}`,
+        'load_scaling NONE',
+        `complex_values ${options.complexValues ?? 'NONE'}`,
+        'user_lists NONE',
+        'xuser_lists NONE',
+        'projects NONE',
+        'xprojects NONE',
+        'usage_scaling NONE',
+        'report_variables NONE',
+        '',
+      ].join('\n'),
+    ),
+  ])
   await command(['qconf', '-Ap', join(templates, 'util/resources/pe/smp')])
   const queue = (await command(['qconf', '-sq']))
-    .replace(/^qname.*/m, 'qname main').replace(/^hostlist.*/m, `hostlist ${host}`)
-    .replace(/^load_thresholds.*/m, 'load_thresholds NONE').replace(/^pe_list.*/m, 'pe_list smp')
-    .replace(/^slots.*/m, `slots ${slots}`).replace(/^h_rt.*/m, 'h_rt 24:00:00')
+    .replace(/^qname.*/m, 'qname main')
+    .replace(/^hostlist.*/m, `hostlist ${host}`)
+    .replace(/^load_thresholds.*/m, 'load_thresholds NONE')
+    .replace(/^pe_list.*/m, 'pe_list smp')
+    .replace(/^slots.*/m, `slots ${slots}`)
+    .replace(/^h_rt.*/m, 'h_rt 24:00:00')
   await command(['qconf', '-Aq', file('queue', queue)])
   const scheduling = (await command(['qconf', '-ssconf']))
     .replace(/^schedule_interval.*/m, 'schedule_interval 0:0:1')
@@ -232,9 +286,14 @@ async function configure(
 }
 
 function ownNames(host: string): string[] {
-  const lines = readFileSync('/etc/hosts', 'utf8').split('\n')
+  const lines = readFileSync('/etc/hosts', 'utf8')
+    .split('\n')
     .map((line) => line.replace(/#.*/, '').trim().split(/\s+/))
-  const own = lines.filter(([address = '', ...names]) =>
-    names.length > 0 && !address.includes(':') && (address === '127.0.0.1' || names.includes(host)))
+  const own = lines.filter(
+    ([address = '', ...names]) =>
+      names.length > 0 &&
+      !address.includes(':') &&
+      (address === '127.0.0.1' || names.includes(host)),
+  )
   return [...new Set([host, ...own.flatMap(([, ...names]) => names)])]
 }

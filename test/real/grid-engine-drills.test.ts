@@ -5,15 +5,23 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { gridEngineDriver } from '../../node/scheduler/grid-engine/driver.ts'
-import type { GridEngineConfig } from '../../node/scheduler/grid-engine/driver.ts'
-import { assert, eventually, suite } from '../harness.ts'
-import type { Context } from '../harness.ts'
+import { gridEngineDriver, type GridEngineConfig } from '../../node/scheduler/grid-engine/driver.ts'
+import { assert, eventually, suite, type Context } from '../harness.ts'
 import { openBench } from './batch-rig.ts'
-import { allEnded, drillTests, idsComeAgain, never, started, submissionOf } from './drills.ts'
-import type { Drill } from './drills.ts'
-import { gridEngineMissing, startGridEngine } from './grid-engine-cluster.ts'
-import type { GridEngineCluster } from './grid-engine-cluster.ts'
+import {
+  allEnded,
+  drillTests,
+  idsComeAgain,
+  never,
+  started,
+  submissionOf,
+  type Drill,
+} from './drills.ts'
+import {
+  gridEngineMissing,
+  startGridEngine,
+  type GridEngineCluster,
+} from './grid-engine-cluster.ts'
 
 const t = suite('drills: grid engine')
 let shared: GridEngineCluster | undefined
@@ -32,12 +40,17 @@ function open(ctx: Context): Drill {
   const programs = ['qsub', 'qstat', 'qacct', 'qdel', 'qhold', 'qrls', 'qmod']
   const bench = openBench(ctx.tmp(), cluster.programs, programs)
   const config: GridEngineConfig = {
-    ...cluster.config, stateDirectory: join(bench.root, 'state'),
-    graceSeconds: 1, worklifeSeconds: 60,
+    ...cluster.config,
+    stateDirectory: join(bench.root, 'state'),
+    graceSeconds: 1,
+    worklifeSeconds: 60,
     binDirectory: bench.binDirectory,
   }
   return {
-    bench, submitProgram: 'qsub', queryProgram: 'qstat', tasksMany: 200,
+    bench,
+    submitProgram: 'qsub',
+    queryProgram: 'qstat',
+    tasksMany: 200,
     order: (submission) => ({ kind: 'grid-engine', config, submission }),
     driver: (changes = {}) => gridEngineDriver({ ...config, ...changes }),
     killScheduler: () => cluster.stopMaster(),
@@ -46,7 +59,9 @@ function open(ctx: Context): Drill {
 }
 
 // The first of all, while the ids are near their end.
-t('its ids begin anew', async (ctx) => { await idsComeAgain(ctx, open(ctx)) })
+t('its ids begin anew', async (ctx) => {
+  await idsComeAgain(ctx, open(ctx))
+})
 
 drillTests(t, open)
 
@@ -58,8 +73,11 @@ t('a task that is stopped cannot keep its own walltime, and is ended by its limi
     const { tag, tasks, resources } = submission
     const brief = { ...submission, resources: { ...resources, walltimeSeconds } }
     assert.accepted(await driver.submit(brief, never))
-    await eventually(async () => (await driver.query(never))
-      .some((seen) => seen.tag === tag && /running|ended/.test(seen.status.kind)))
+    await eventually(async () =>
+      (await driver.query(never)).some(
+        (seen) => seen.tag === tag && /running|ended/.test(seen.status.kind),
+      ),
+    )
     assert.accepted(await driver.control(tag, 'all', { kind: 'suspend' }, never))
     const [ended] = await allEnded(driver, tag)
     assert.equal([ended?.how, ended?.exitCode], ['walltime', 143])

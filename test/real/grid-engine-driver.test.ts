@@ -7,19 +7,24 @@ import { spawnSync } from 'node:child_process'
 import { chownSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Driver, Submission, TaskStatus } from '../../node/scheduler/driver.ts'
-import { detectSchedulers } from '../../node/site/detect-scheduler.ts'
+import {
+  gridEngineDialect,
+  gridEngineDriver,
+  type GridEngineConfig,
+} from '../../node/scheduler/grid-engine/driver.ts'
 import { run } from '../../node/scheduler/processes/exec.ts'
-import { gridEngineDriver, gridEngineDialect } from '../../node/scheduler/grid-engine/driver.ts'
-import type { GridEngineConfig } from '../../node/scheduler/grid-engine/driver.ts'
-import { assert, eventually, suite } from '../harness.ts'
-import type { Context } from '../harness.ts'
-import { driverSuite } from '../suites/driver.ts'
+import { detectSchedulers } from '../../node/site/detect-scheduler.ts'
+import { assert, eventually, suite, type Context } from '../harness.ts'
 import type { DriverRig } from '../suites/driver-rig.ts'
-import { openBench, readOutput } from './batch-rig.ts'
-import type { Bench } from './batch-rig.ts'
+import { driverSuite } from '../suites/driver.ts'
+import { openBench, readOutput, type Bench } from './batch-rig.ts'
+import {
+  gridEngineMissing,
+  startGridEngine,
+  type GridEngineCluster,
+  type GridEngineOptions,
+} from './grid-engine-cluster.ts'
 import { pointedAt } from './pointed.ts'
-import { gridEngineMissing, startGridEngine } from './grid-engine-cluster.ts'
-import type { GridEngineCluster, GridEngineOptions } from './grid-engine-cluster.ts'
 
 const never = new AbortController().signal
 const commands = ['qsub', 'qstat', 'qacct', 'qdel', 'qhold', 'qrls', 'qmod']
@@ -51,12 +56,18 @@ async function prepare(ctx: Context, cluster = shared): Promise<Rig> {
   assert.ok(cluster)
   const bench = openBench(ctx.tmp(), cluster.programs, commands)
   const config: GridEngineConfig = {
-    ...cluster.config, stateDirectory: join(bench.root, 'state'),
-    graceSeconds: 300, worklifeSeconds: 60,
+    ...cluster.config,
+    stateDirectory: join(bench.root, 'state'),
+    graceSeconds: 300,
+    worklifeSeconds: 60,
     binDirectory: bench.binDirectory,
   }
   return {
-    cluster, bench, config, coresTotal: cluster.coresTotal, coresTooMany: 64,
+    cluster,
+    bench,
+    config,
+    coresTotal: cluster.coresTotal,
+    coresTooMany: 64,
     async open() {
       const driver = gridEngineDriver(config)
       await driver.start()
@@ -73,28 +84,38 @@ async function prepare(ctx: Context, cluster = shared): Promise<Rig> {
 }
 
 const common = driverSuite('driver: grid engine', (ctx) => prepare(ctx), { outages: true })
-common.before(async (ctx) => { shared = await openCluster(ctx) })
-common.after.each(async () => { await shared?.clear() })
+common.before(async (ctx) => {
+  shared = await openCluster(ctx)
+})
+common.after.each(async () => {
+  await shared?.clear()
+})
 
-pointedAt('GRIDNODE_TEST_GRID_ENGINE', (config) => gridEngineDialect({
-  ...config, parallelEnvironment: process.env['GRIDNODE_TEST_PARALLEL_ENVIRONMENT'] ?? 'smp',
-}))
+pointedAt('GRIDNODE_TEST_GRID_ENGINE', (config) =>
+  gridEngineDialect({
+    ...config,
+    parallelEnvironment: process.env['GRIDNODE_TEST_PARALLEL_ENVIRONMENT'] ?? 'smp',
+  }),
+)
 
 const t = suite('grid engine driver on a real one')
 let own: GridEngineCluster | undefined
 t.before(async (ctx) => {
   own = await openCluster(ctx, {
-    complexes: [
-      'gpu gpu INT <= YES YES 0 0', 'solver solver INT <= YES JOB 0 0',
-    ],
+    complexes: ['gpu gpu INT <= YES YES 0 0', 'solver solver INT <= YES JOB 0 0'],
     complexValues: 'gpu=4,solver=1',
   })
 })
-t.after.each(async () => { await own?.clear() })
+t.after.each(async () => {
+  await own?.clear()
+})
 
 function submissionOf(rig: Rig, tag: string, script: string): Submission {
   return {
-    tag, jobName: 'real', command: ['sh', '-c', script], environment: {},
+    tag,
+    jobName: 'real',
+    command: ['sh', '-c', script],
+    environment: {},
     tasks: [{ taskIndex: 0, directory: rig.taskDirectory() }],
     resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
   }
@@ -137,9 +158,12 @@ t('runs a task once even if it was submitted twice', async (ctx) => {
   const rig = await prepare(ctx, own)
   const driver = await open(ctx, rig)
   const script = join(rig.bench.root, 'script')
-  rig.bench.replace('qsub', `cat >'${script}'
+  rig.bench.replace(
+    'qsub',
+    `cat >'${script}'
 "$real" "$@" <'${script}'
-"$real" "$@" <'${script}' >/dev/null`)
+"$real" "$@" <'${script}' >/dev/null`,
+  )
   const submission = submissionOf(rig, '00000000000002aa', 'echo once; sleep 2; exit 3')
   assert.accepted(await driver.submit(submission, never))
   const ended = await until(driver, 'ended')
@@ -209,39 +233,39 @@ t('gives up a job that Grid Engine holds in an error, and says why', async (ctx)
   assert.equal((await rig.cluster.command(['qstat'])).trim(), '', 'it cannot start any more')
 })
 
-t('runs a task as another account, which the one query sees and which can be cancelled', async (
-  ctx,
-) => {
-  if (process.getuid?.() !== 0) ctx.skip('only root can submit for others')
-  const rig = await prepare(ctx, own)
-  const driver = await open(ctx, rig)
-  const nobody = { name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/' }
-  const asking = (tag: string, script: string): Submission => {
-    const submission = { ...submissionOf(rig, tag, script), account: nobody }
-    for (const { directory } of submission.tasks) chownSync(directory, nobody.uid, nobody.gid)
-    return submission
-  }
-  const brief = asking('0000000000000aaa', 'id -u; id -G; echo "$USER"; exit 4')
-  const long = asking('0000000000000aab', 'sleep 8000')
-  for (const one of [brief, long]) assert.accepted(await driver.submit(one, never))
-  const statusOf = async (tag: string): Promise<TaskStatus | undefined> =>
-    (await driver.query(never)).find((one) => one.tag === tag)?.status
-  const ended = await eventually(async () => {
-    const status = await statusOf(brief.tag)
-    return status?.kind === 'ended' ? status : undefined
-  })
-  assert.equal([ended.how, ended.exitCode], ['exited', 4])
-  assert.match(readOutput(brief, 0).stdout, /^65534\n65534( 64\d\d\d)?\nnobody\n$/)
-  await eventually(async () => (await statusOf(long.tag))?.kind === 'running', {
-  })
-  const kill = { kind: 'signal', name: 'KILL' } as const
-  assert.accepted(await driver.control(long.tag, 'all', kill, never))
-  const killed = await eventually(async () => {
-    const status = await statusOf(long.tag)
-    return status?.kind === 'ended' ? status : undefined
-  })
-  assert.equal([killed.how, killed.exitCode], ['exited', 137])
-})
+t(
+  'runs a task as another account, which the one query sees and which can be cancelled',
+  async (ctx) => {
+    if (process.getuid?.() !== 0) ctx.skip('only root can submit for others')
+    const rig = await prepare(ctx, own)
+    const driver = await open(ctx, rig)
+    const nobody = { name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/' }
+    const asking = (tag: string, script: string): Submission => {
+      const submission = { ...submissionOf(rig, tag, script), account: nobody }
+      for (const { directory } of submission.tasks) chownSync(directory, nobody.uid, nobody.gid)
+      return submission
+    }
+    const brief = asking('0000000000000aaa', 'id -u; id -G; echo "$USER"; exit 4')
+    const long = asking('0000000000000aab', 'sleep 8000')
+    for (const one of [brief, long]) assert.accepted(await driver.submit(one, never))
+    const statusOf = async (tag: string): Promise<TaskStatus | undefined> =>
+      (await driver.query(never)).find((one) => one.tag === tag)?.status
+    const ended = await eventually(async () => {
+      const status = await statusOf(brief.tag)
+      return status?.kind === 'ended' ? status : undefined
+    })
+    assert.equal([ended.how, ended.exitCode], ['exited', 4])
+    assert.match(readOutput(brief, 0).stdout, /^65534\n65534( 64\d\d\d)?\nnobody\n$/)
+    await eventually(async () => (await statusOf(long.tag))?.kind === 'running', {})
+    const kill = { kind: 'signal', name: 'KILL' } as const
+    assert.accepted(await driver.control(long.tag, 'all', kill, never))
+    const killed = await eventually(async () => {
+      const status = await statusOf(long.tag)
+      return status?.kind === 'ended' ? status : undefined
+    })
+    assert.equal([killed.how, killed.exitCode], ['exited', 137])
+  },
+)
 
 t('shows a task its directory where the job was submitted, and whoever comes in', async (ctx) => {
   if (spawnSync('bwrap', ['--dev-bind', '/', '/', 'true']).status !== 0) {
@@ -271,33 +295,42 @@ t('shows a task its directory where the job was submitted, and whoever comes in'
 t('is found on this machine, with a config that works', async (ctx) => {
   const { cluster } = await prepare(ctx, own)
   const environment = { ...process.env, ...cluster.env }
-  const { found: [found] } = await detectSchedulers(environment, 'grid-engine')
+  const {
+    found: [found],
+  } = await detectSchedulers(environment, 'grid-engine')
   assert.equal([found?.version, found?.capacity?.coresTotal], ['8.1.9', cluster.coresTotal])
   assert.equal(found?.keys, {
-    bin: JSON.stringify(cluster.programs), root: JSON.stringify(cluster.root), cell: '"default"',
+    bin: JSON.stringify(cluster.programs),
+    root: JSON.stringify(cluster.root),
+    cell: '"default"',
     qmaster_port: String(cluster.config.qmasterPort),
     execd_port: String(cluster.config.execdPort),
-    parallel_environment: '"smp"', gpu_complex: '"gpu"',
+    parallel_environment: '"smp"',
+    gpu_complex: '"gpu"',
   })
 })
 
 t('asks for complexes by the slot or by the job', async (ctx) => {
   const rig = await prepare(ctx, own)
   const driver = await open(ctx, rig, {
-    gpuComplex: 'gpu', licenceComplexes: ['solver'], perJobComplexes: ['solver'],
+    gpuComplex: 'gpu',
+    licenceComplexes: ['solver'],
+    perJobComplexes: ['solver'],
   })
   const asking = (tag: string, gpusPerTask: number, count: number): Submission => ({
     ...submissionOf(rig, tag, 'exit 0'),
     resources: {
-      coresPerTask: 2, memoryBytesPerTask: 0, walltimeSeconds: 60, gpusPerTask,
+      coresPerTask: 2,
+      memoryBytesPerTask: 0,
+      walltimeSeconds: 60,
+      gpusPerTask,
       licences: [{ name: 'solver', count }],
     },
   })
   assert.refused(await driver.submit(asking('00000000000007aa', 3, 1), never), 'tooLarge')
   assert.refused(await driver.submit(asking('00000000000007ab', 8, 1), never), 'tooLarge')
   assert.refused(await driver.submit(asking('00000000000007ac', 2, 2), never), 'tooLarge')
-  const { localId } = assert.accepted(
-    await driver.submit(asking('00000000000007ad', 4, 1), never))
+  const { localId } = assert.accepted(await driver.submit(asking('00000000000007ad', 4, 1), never))
   const told = await rig.cluster.command(['qstat', '-j', localId]).catch(() => '')
   if (told !== '') assert.match(told, /gpu=2,solver=1|solver=1.*gpu=2/)
   const ended = await until(driver, 'ended')
@@ -308,9 +341,13 @@ t('ends a task that takes more memory than it asked for, and says so', async (ct
   const rig = await prepare(ctx, own)
   const driver = await open(ctx, rig, { memoryComplex: 'h_vmem' })
   // Each of its processes is within the limit.
-  const submission = submissionOf(rig, '00000000000010aa', `
+  const submission = submissionOf(
+    rig,
+    '00000000000010aa',
+    `
     fill() { x=$(head -c 40000000 /dev/zero | tr '\\0' a); sleep 8000; }
-    fill & fill & fill & wait`)
+    fill & fill & fill & wait`,
+  )
   const resources = { ...submission.resources, memoryBytesPerTask: 100 * 2 ** 20 }
   assert.accepted(await driver.submit({ ...submission, resources }, never))
   const ended = await until(driver, 'ended')

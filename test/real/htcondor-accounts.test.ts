@@ -20,8 +20,12 @@ t('runs tasks as another account, which can be suspended, signalled and cancelle
     const directory = rig.taskDirectory()
     chownSync(directory, account.uid, account.gid)
     return {
-      tag: tag.padStart(16, '0'), jobName: 'real', command: ['sh', '-c', script], environment: {},
-      account, tasks: [{ taskIndex: 0, directory }],
+      tag: tag.padStart(16, '0'),
+      jobName: 'real',
+      command: ['sh', '-c', script],
+      environment: {},
+      account,
+      tasks: [{ taskIndex: 0, directory }],
       resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
     }
   }
@@ -31,8 +35,10 @@ t('runs tasks as another account, which can be suspended, signalled and cancelle
   const [ended] = await allEnded(driver, brief.tag)
   assert.equal([ended?.how, ended?.exitCode], ['exited', 4])
   assert.equal(readOutput(brief, 0).stdout, '5\n60\ngames /usr/games\n')
-  await eventually(async () => (await driver.query(never)).filter(({ status }) =>
-    status.kind === 'running').length === 2)
+  await eventually(
+    async () =>
+      (await driver.query(never)).filter(({ status }) => status.kind === 'running').length === 2,
+  )
   assert.accepted(await driver.control(cancelled.tag, 'all', { kind: 'suspend' }, never))
   await driver.cancel(cancelled.tag, 'all', never)
   assert.accepted(await driver.control(killed.tag, 'all', { kind: 'signal', name: 'KILL' }, never))

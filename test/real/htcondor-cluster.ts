@@ -5,11 +5,8 @@
 // Invariants: nothing of an installed HTCondor is touched; every process is ended by its own id;
 // `stop` leaves no daemon and no job behind.
 
-import type { ChildProcess } from 'node:child_process'
-import { spawn } from 'node:child_process'
-import {
-  chmodSync, chownSync, existsSync, mkdirSync, readFileSync, writeFileSync,
-} from 'node:fs'
+import { spawn, type ChildProcess } from 'node:child_process'
+import { chmodSync, chownSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { run } from '../../node/scheduler/processes/exec.ts'
@@ -50,13 +47,15 @@ const sbin = join(prefix, 'usr/sbin')
 
 /** Names the programs that are missing; empty when a pool can be started. */
 export function htcondorMissing(): string[] {
-  return ['condor_collector', 'condor_negotiator', 'condor_schedd', 'condor_startd']
-    .filter((program) => !existsSync(join(sbin, program)))
+  return ['condor_collector', 'condor_negotiator', 'condor_schedd', 'condor_startd'].filter(
+    (program) => !existsSync(join(sbin, program)),
+  )
 }
 
 /** @param directory absolute and empty */
 export async function startHtcondor(
-  directory: string, options: HtcondorOptions = {},
+  directory: string,
+  options: HtcondorOptions = {},
 ): Promise<HtcondorCluster> {
   const cores = options.cores ?? 4
   const confPath = join(directory, 'condor_config')
@@ -70,7 +69,9 @@ export async function startHtcondor(
   const port = await freePort()
   writeFileSync(confPath, configurationOf(directory, port, cores, options))
   const env = {
-    CONDOR_CONFIG: confPath, HOME: directory, USER: userInfo().username,
+    CONDOR_CONFIG: confPath,
+    HOME: directory,
+    USER: userInfo().username,
     TZ: process.env['TZ'] ?? '',
     PATH: `${htcondorBin}:${sbin}:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin`,
   }
@@ -99,13 +100,18 @@ export async function startHtcondor(
     (await command(argv)).split('\n').filter((line) => line !== '')
   const startSchedd = async (): Promise<void> => {
     const unless = exitOf(start('schedd'))
-    await eventually(async () => (await list('condor_status', '-schedd', '-af', 'Name')).length > 0
-      && await command(['condor_q']), { unless })
+    await eventually(
+      async () =>
+        (await list('condor_status', '-schedd', '-af', 'Name')).length > 0 &&
+        (await command(['condor_q'])),
+      { unless },
+    )
   }
   const startStartd = async (): Promise<void> => {
     const unless = exitOf(start('startd'))
-    await eventually(async () => (await list('condor_status', '-af', 'Name')).length > 0,
-      { unless })
+    await eventually(async () => (await list('condor_status', '-af', 'Name')).length > 0, {
+      unless,
+    })
   }
   const clear = async (): Promise<void> => {
     if (!ends.has('schedd')) await startSchedd()
@@ -131,38 +137,79 @@ export async function startHtcondor(
     throw new Error(`HTCondor in ${directory} did not start; its log ends: ${log}`, { cause })
   }
   return {
-    confPath, coresTotal: cores, command, startSchedd, startStartd, clear, stop,
+    confPath,
+    coresTotal: cores,
+    command,
+    startSchedd,
+    startStartd,
+    clear,
+    stop,
     stopSchedd: async () => await ends.get('schedd')?.('SIGKILL'),
     stopStartd: async () => await ends.get('startd')?.(),
   }
 }
 
 function configurationOf(
-  directory: string, port: number, cores: number, options: HtcondorOptions,
+  directory: string,
+  port: number,
+  cores: number,
+  options: HtcondorOptions,
 ): string {
   return [
-    `RELEASE_DIR = ${join(prefix, 'usr')}`, `LOCAL_DIR = ${directory}`,
-    'BIN = $(RELEASE_DIR)/bin', 'SBIN = $(RELEASE_DIR)/sbin', 'LIB = $(RELEASE_DIR)/lib/condor',
-    'LIBEXEC = $(RELEASE_DIR)/libexec/condor', 'LOG = $(LOCAL_DIR)/log',
-    'SPOOL = $(LOCAL_DIR)/spool', 'EXECUTE = $(LOCAL_DIR)/execute', 'LOCK = $(LOCAL_DIR)/lock',
+    `RELEASE_DIR = ${join(prefix, 'usr')}`,
+    `LOCAL_DIR = ${directory}`,
+    'BIN = $(RELEASE_DIR)/bin',
+    'SBIN = $(RELEASE_DIR)/sbin',
+    'LIB = $(RELEASE_DIR)/lib/condor',
+    'LIBEXEC = $(RELEASE_DIR)/libexec/condor',
+    'LOG = $(LOCAL_DIR)/log',
+    'SPOOL = $(LOCAL_DIR)/spool',
+    'EXECUTE = $(LOCAL_DIR)/execute',
+    'LOCK = $(LOCAL_DIR)/lock',
     'RUN = $(LOCAL_DIR)/run',
-    'CONDOR_HOST = 127.0.0.1', `COLLECTOR_HOST = 127.0.0.1:${port}`,
-    'NETWORK_INTERFACE = 127.0.0.1', 'BIND_ALL_INTERFACES = false', 'ENABLE_IPV6 = false',
-    'USE_SHARED_PORT = false', 'UID_DOMAIN = pool.example', 'FILESYSTEM_DOMAIN = pool.example',
+    'CONDOR_HOST = 127.0.0.1',
+    `COLLECTOR_HOST = 127.0.0.1:${port}`,
+    'NETWORK_INTERFACE = 127.0.0.1',
+    'BIND_ALL_INTERFACES = false',
+    'ENABLE_IPV6 = false',
+    'USE_SHARED_PORT = false',
+    'UID_DOMAIN = pool.example',
+    'FILESYSTEM_DOMAIN = pool.example',
     // Its daemons are not started by a condor_master, and so are no family to each other.
-    'SEC_DEFAULT_AUTHENTICATION_METHODS = FS', 'SEC_USE_FAMILY_SESSION = FALSE',
+    'SEC_DEFAULT_AUTHENTICATION_METHODS = FS',
+    'SEC_USE_FAMILY_SESSION = FALSE',
     ...['READ', 'WRITE', 'ADMINISTRATOR', 'DAEMON', 'NEGOTIATOR'].map((who) => `ALLOW_${who} = *`),
     // As fast as it goes: it comes with a minute for most of these.
-    'NEGOTIATOR_INTERVAL = 1', 'NEGOTIATOR_MIN_INTERVAL = 1', 'NEGOTIATOR_CYCLE_DELAY = 1',
-    'SCHEDD_INTERVAL = 1', 'PERIODIC_EXPR_INTERVAL = 1', 'MAX_PERIODIC_EXPR_INTERVAL = 2',
-    'UPDATE_INTERVAL = 5', 'SHADOW_QUEUE_UPDATE_INTERVAL = 2', 'STARTER_UPDATE_INTERVAL = 1',
+    'NEGOTIATOR_INTERVAL = 1',
+    'NEGOTIATOR_MIN_INTERVAL = 1',
+    'NEGOTIATOR_CYCLE_DELAY = 1',
+    'SCHEDD_INTERVAL = 1',
+    'PERIODIC_EXPR_INTERVAL = 1',
+    'MAX_PERIODIC_EXPR_INTERVAL = 2',
+    'UPDATE_INTERVAL = 5',
+    'SHADOW_QUEUE_UPDATE_INTERVAL = 2',
+    'STARTER_UPDATE_INTERVAL = 1',
     // What it finds out about the machine takes longer than its start.
-    'RunBenchmarks = FALSE', 'ENABLE_URL_TRANSFERS = FALSE', 'FILETRANSFER_PLUGINS =', 'JAVA =',
-    'DOCKER =', 'SINGULARITY =', 'STARTD_DETECT_GPUS =',
+    'RunBenchmarks = FALSE',
+    'ENABLE_URL_TRANSFERS = FALSE',
+    'FILETRANSFER_PLUGINS =',
+    'JAVA =',
+    'DOCKER =',
+    'SINGULARITY =',
+    'STARTD_DETECT_GPUS =',
     ...(process.getuid?.() === 0 ? [`CONDOR_IDS = ${nobody}.${nobody}`] : []),
-    `NUM_CPUS = ${cores}`, 'MEMORY = 4096', 'NUM_SLOTS_TYPE_1 = 1', 'SLOT_TYPE_1 = 100%',
-    'SLOT_TYPE_1_PARTITIONABLE = TRUE', 'START = TRUE', 'SUSPEND = FALSE', 'PREEMPT = FALSE',
-    'KILL = FALSE', 'WANT_SUSPEND = FALSE', 'WANT_VACATE = FALSE',
-    ...options.configuration ?? [], '',
+    `NUM_CPUS = ${cores}`,
+    'MEMORY = 4096',
+    'NUM_SLOTS_TYPE_1 = 1',
+    'SLOT_TYPE_1 = 100%',
+    'SLOT_TYPE_1_PARTITIONABLE = TRUE',
+    'START = TRUE',
+    'SUSPEND = FALSE',
+    'PREEMPT = FALSE',
+    'KILL = FALSE',
+    'WANT_SUSPEND = FALSE',
+    'WANT_VACATE = FALSE',
+    ...(options.configuration ?? []),
+    '',
   ].join('\n')
 }

@@ -4,19 +4,22 @@
 // takes 100 s
 
 import { htcondorDriver } from '../../node/scheduler/htcondor/driver.ts'
-import { suite } from '../harness.ts'
-import type { Context } from '../harness.ts'
-import { drillTests, idsComeAgain } from './drills.ts'
-import type { Drill } from './drills.ts'
+import { suite, type Context } from '../harness.ts'
+import { drillTests, idsComeAgain, type Drill } from './drills.ts'
 import type { HtcondorCluster } from './htcondor-cluster.ts'
 import { asOrdinaryUser, openCluster, prepare } from './htcondor-rig.ts'
 
 function drillOn(
-  ctx: Context, cluster: HtcondorCluster | undefined, extraLines: readonly string[] = [],
+  ctx: Context,
+  cluster: HtcondorCluster | undefined,
+  extraLines: readonly string[] = [],
 ): Drill {
   const { bench, config } = prepare(ctx, cluster, { graceSeconds: 1, extraLines })
   return {
-    bench, submitProgram: 'condor_submit', queryProgram: 'condor_q', tasksMany: 40,
+    bench,
+    submitProgram: 'condor_submit',
+    queryProgram: 'condor_q',
+    tasksMany: 40,
     order: (submission) => ({ kind: 'htcondor', config, submission }),
     driver: (changes = {}) => htcondorDriver({ ...config, ...changes }),
     killScheduler: async () => await cluster?.stopSchedd(),
@@ -27,12 +30,15 @@ function drillOn(
 asOrdinaryUser(import.meta.filename, () => {
   const t = suite('drills: htcondor, real')
   let shared: HtcondorCluster | undefined
-  t.before(async (ctx) => { shared = await openCluster(ctx, { cores: 32 }) })
+  t.before(async (ctx) => {
+    shared = await openCluster(ctx, { cores: 32 })
+  })
   drillTests(t, (ctx) => drillOn(ctx, shared))
 
   t('its ids begin anew', async (ctx) => {
     const configuration = [
-      'SCHEDD_CLUSTER_INITIAL_VALUE = 1001', 'SCHEDD_CLUSTER_MAXIMUM_VALUE = 1004',
+      'SCHEDD_CLUSTER_INITIAL_VALUE = 1001',
+      'SCHEDD_CLUSTER_MAXIMUM_VALUE = 1004',
     ]
     const cluster = await openCluster(ctx, { configuration })
     // An id is free when its job has left the queue. Then only the history knows of it.

@@ -5,31 +5,35 @@
 
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { detectSchedulers } from '../../node/site/detect-scheduler.ts'
-import type { HtcondorConfig } from '../../node/scheduler/htcondor/driver.ts'
 import type { Driver, EndedTask, Submission } from '../../node/scheduler/driver.ts'
-import { assert, eventually, suite } from '../harness.ts'
-import type { Context } from '../harness.ts'
+import type { HtcondorConfig } from '../../node/scheduler/htcondor/driver.ts'
+import { detectSchedulers } from '../../node/site/detect-scheduler.ts'
+import { assert, eventually, suite, type Context } from '../harness.ts'
 import { driverSuite } from '../suites/driver.ts'
 import { readOutput } from './batch-rig.ts'
 import { allEnded, never, started } from './drills.ts'
-import type { HtcondorCluster } from './htcondor-cluster.ts'
-import { htcondorBin } from './htcondor-cluster.ts'
-import { asOrdinaryUser, openCluster, prepare } from './htcondor-rig.ts'
-import type { Rig } from './htcondor-rig.ts'
+import { htcondorBin, type HtcondorCluster } from './htcondor-cluster.ts'
+import { asOrdinaryUser, openCluster, prepare, type Rig } from './htcondor-rig.ts'
 
 asOrdinaryUser(import.meta.filename, () => {
   let shared: HtcondorCluster | undefined
-  const common = driverSuite('driver: htcondor, real', async (ctx) => prepare(ctx, shared),
-    { outages: true })
-  common.before(async (ctx) => { shared = await openCluster(ctx) })
-  common.after.each(async () => { await shared?.clear() })
+  const common = driverSuite('driver: htcondor, real', async (ctx) => prepare(ctx, shared), {
+    outages: true,
+  })
+  common.before(async (ctx) => {
+    shared = await openCluster(ctx)
+  })
+  common.after.each(async () => {
+    await shared?.clear()
+  })
   ownTests()
 })
 
 /** Of a machine that suspends some jobs for its owner, and keeps an eye on their memory. */
 const configuration = [
-  'use POLICY : HOLD_IF_MEMORY_EXCEEDED', 'SOLVER_LIMIT = 3', 'POLLING_INTERVAL = 1',
+  'use POLICY : HOLD_IF_MEMORY_EXCEEDED',
+  'SOLVER_LIMIT = 3',
+  'POLLING_INTERVAL = 1',
   'WANT_SUSPEND = TARGET.Visited =?= True',
   'SUSPEND = TARGET.Visited =?= True && TotalTimeClaimedSuspended =?= undefined',
   'CONTINUE = time() - EnteredCurrentActivity > 5',
@@ -38,11 +42,16 @@ const configuration = [
 function ownTests(): void {
   const t = suite('htcondor driver on a real pool')
   let own: HtcondorCluster | undefined
-  t.before(async (ctx) => { own = await openCluster(ctx, { configuration }) })
-  t.after.each(async () => { await own?.clear() })
+  t.before(async (ctx) => {
+    own = await openCluster(ctx, { configuration })
+  })
+  t.after.each(async () => {
+    await own?.clear()
+  })
 
   const open = async (
-    ctx: Context, changes: Partial<HtcondorConfig> = {},
+    ctx: Context,
+    changes: Partial<HtcondorConfig> = {},
   ): Promise<{ readonly rig: Rig; readonly driver: Driver }> => {
     const rig = prepare(ctx, own, { graceSeconds: 1, ...changes })
     return { rig, driver: await started(ctx, await rig.open()) }
@@ -59,8 +68,12 @@ function ownTests(): void {
       await eventually(() => readOutput(submission, 0).stdout === 'begun\n')
       await rig.cluster.command([program, localId])
       if (program === 'condor_hold') {
-        await eventually(async () => (await driver.query(never)).some(({ tag, status }) =>
-          tag === submission.tag && status.kind === 'queued' && status.held === true))
+        await eventually(async () =>
+          (await driver.query(never)).some(
+            ({ tag, status }) =>
+              tag === submission.tag && status.kind === 'queued' && status.held === true,
+          ),
+        )
         await rig.cluster.command(['condor_release', localId])
       }
       const [ended] = await allEnded(driver, submission.tag)
@@ -77,9 +90,10 @@ function ownTests(): void {
     await rig.cluster.stopStartd()
     await rig.cluster.startStartd()
     const [ended] = await allEnded(driver, submission.tag)
-    assert.equal([ended?.how, ended?.exitCode, ended?.words], [
-      'lost', -1, 'HTCondor would have started it a second time',
-    ])
+    assert.equal(
+      [ended?.how, ended?.exitCode, ended?.words],
+      ['lost', -1, 'HTCondor would have started it a second time'],
+    )
     assert.equal(readOutput(submission, 0).stdout, 'begun\n')
   })
 
@@ -98,9 +112,17 @@ function ownTests(): void {
     const visited = submissionOf(rig, 'sleep 8; exit 3')
     const { localId } = assert.accepted(await driver.submit(visited, never))
     const [ended] = await allEnded(driver, visited.tag)
-    const [lasted = 0, suspended = 0] = (await rig.cluster.command([
-      'condor_q', localId, '-af', 'RemoteWallClockTime', 'CommittedSuspensionTime',
-    ])).split(' ').map(Number)
+    const [lasted = 0, suspended = 0] = (
+      await rig.cluster.command([
+        'condor_q',
+        localId,
+        '-af',
+        'RemoteWallClockTime',
+        'CommittedSuspensionTime',
+      ])
+    )
+      .split(' ')
+      .map(Number)
     assert.ok(suspended >= 5, `suspended for ${suspended} s of ${lasted}`)
     assert.equal(ended?.exitCode, 3)
     assert.ok(lastedMs(ended) <= (lasted - suspended + 1) * 1_000, JSON.stringify(ended))
@@ -111,12 +133,16 @@ function ownTests(): void {
     const submission = submissionOf(rig, 'exit 4')
     const { localId } = assert.accepted(await driver.submit(submission, never))
     await driver.stop()
-    await eventually(async () =>
-      (await rig.cluster.command(['condor_q', localId, '-af', 'JobStatus'])).trim() === '4')
+    await eventually(
+      async () =>
+        (await rig.cluster.command(['condor_q', localId, '-af', 'JobStatus'])).trim() === '4',
+    )
     await rig.cluster.command(['condor_rm', localId])
     await rig.cluster.command(['condor_rm', '-forcex', localId])
-    await eventually(async () =>
-      (await rig.cluster.command(['condor_history', localId, '-af', 'JobStatus'])).trim() !== '')
+    await eventually(
+      async () =>
+        (await rig.cluster.command(['condor_history', localId, '-af', 'JobStatus'])).trim() !== '',
+    )
     const record = join(submission.tasks[0]!.directory, '.gridnode', `${submission.tag}.end`)
     assert.ok(existsSync(record))
     rmSync(record)
@@ -128,7 +154,10 @@ function ownTests(): void {
   t('licences are counted by the negotiator', async (ctx) => {
     const { driver } = await open(ctx, { licences: ['nosuch', 'solver'] })
     const { licences, reasons } = await driver.capacity(never)
-    assert.equal(licences, [{ name: 'nosuch', count: 0 }, { name: 'solver', count: 3 }])
+    assert.equal(licences, [
+      { name: 'nosuch', count: 0 },
+      { name: 'solver', count: 3 },
+    ])
     assert.equal(reasons, ["HTCondor's negotiator has no NOSUCH_LIMIT: these licences count 0"])
   })
 
@@ -136,7 +165,9 @@ function ownTests(): void {
     const { rig } = await open(ctx)
     const PATH = `${htcondorBin}:${process.env['PATH']}`
     const environment = { ...process.env, PATH, CONDOR_CONFIG: rig.cluster.confPath }
-    const { found: [found] } = await detectSchedulers(environment, 'htcondor')
+    const {
+      found: [found],
+    } = await detectSchedulers(environment, 'htcondor')
     assert.equal([found?.kind, found?.capacity?.coresTotal], ['htcondor', rig.coresTotal])
   })
 }
@@ -149,7 +180,9 @@ let tags = 0
 function submissionOf(rig: Rig, script: string): Submission {
   return {
     tag: (++tags).toString(16).padStart(16, '0'),
-    jobName: 'real', command: ['sh', '-c', script], environment: {},
+    jobName: 'real',
+    command: ['sh', '-c', script],
+    environment: {},
     tasks: [{ taskIndex: 0, directory: rig.taskDirectory() }],
     resources: { coresPerTask: 1, memoryBytesPerTask: 64 * 2 ** 20, walltimeSeconds: 9_000 },
   }

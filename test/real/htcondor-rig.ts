@@ -2,16 +2,18 @@
 // them, and a driver that uses them.
 
 import { join } from 'node:path'
-import { htcondorDriver } from '../../node/scheduler/htcondor/driver.ts'
-import type { HtcondorConfig } from '../../node/scheduler/htcondor/driver.ts'
-import { assert, suite } from '../harness.ts'
-import type { Context } from '../harness.ts'
+import { htcondorDriver, type HtcondorConfig } from '../../node/scheduler/htcondor/driver.ts'
+import { assert, suite, type Context } from '../harness.ts'
 import type { DriverRig } from '../suites/driver-rig.ts'
 import { passesWithoutRoot } from '../without-root.ts'
-import { openBench, readOutput } from './batch-rig.ts'
-import type { Bench } from './batch-rig.ts'
-import { htcondorBin, htcondorMissing, startHtcondor } from './htcondor-cluster.ts'
-import type { HtcondorCluster, HtcondorOptions } from './htcondor-cluster.ts'
+import { openBench, readOutput, type Bench } from './batch-rig.ts'
+import {
+  htcondorBin,
+  htcondorMissing,
+  startHtcondor,
+  type HtcondorCluster,
+  type HtcondorOptions,
+} from './htcondor-cluster.ts'
 
 export interface Rig extends DriverRig {
   readonly cluster: HtcondorCluster
@@ -20,8 +22,18 @@ export interface Rig extends DriverRig {
 }
 
 const commands = [
-  'submit', 'q', 'history', 'rm', 'hold', 'release', 'suspend', 'continue', 'vacate_job', 'qedit',
-  'status', 'config_val',
+  'submit',
+  'q',
+  'history',
+  'rm',
+  'hold',
+  'release',
+  'suspend',
+  'continue',
+  'vacate_job',
+  'qedit',
+  'status',
+  'config_val',
 ].map((name) => `condor_${name}`)
 
 /** Registers the tests of a file; as root it registers one that runs the file as another user. */
@@ -32,7 +44,7 @@ export function asOrdinaryUser(path: string, register: () => void): void {
   }
   suite('htcondor, without root')('all of it works', async (ctx) => {
     skipWithout(ctx)
-    assert.ok(await passesWithoutRoot(ctx, path) > 0)
+    assert.ok((await passesWithoutRoot(ctx, path)) > 0)
   })
 }
 
@@ -42,7 +54,8 @@ function skipWithout(ctx: Context): void {
 }
 
 export async function openCluster(
-  ctx: Context, options: HtcondorOptions = {},
+  ctx: Context,
+  options: HtcondorOptions = {},
 ): Promise<HtcondorCluster> {
   skipWithout(ctx)
   const cluster = await startHtcondor(ctx.tmp(), options)
@@ -51,16 +64,26 @@ export async function openCluster(
 }
 
 export function prepare(
-  ctx: Context, cluster: HtcondorCluster | undefined, changes: Partial<HtcondorConfig> = {},
+  ctx: Context,
+  cluster: HtcondorCluster | undefined,
+  changes: Partial<HtcondorConfig> = {},
 ): Rig {
   assert.ok(cluster)
   const bench = openBench(ctx.tmp(), htcondorBin, commands)
   const config: HtcondorConfig = {
-    stateDirectory: join(bench.root, 'state'), binDirectory: bench.binDirectory,
-    confPath: cluster.confPath, graceSeconds: 300, worklifeSeconds: 60, ...changes,
+    stateDirectory: join(bench.root, 'state'),
+    binDirectory: bench.binDirectory,
+    confPath: cluster.confPath,
+    graceSeconds: 300,
+    worklifeSeconds: 60,
+    ...changes,
   }
   return {
-    cluster, bench, config, coresTotal: cluster.coresTotal, coresTooMany: 64,
+    cluster,
+    bench,
+    config,
+    coresTotal: cluster.coresTotal,
+    coresTooMany: 64,
     async open() {
       const driver = htcondorDriver(config)
       await driver.start()

@@ -9,12 +9,17 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { sizeOf } from '../../protocol/scripts/job-document.ts'
 import {
-  parseBytes, parseIndexes, parsePbsJson, parseSeconds, resourceAt, textAt,
+  parseBytes,
+  parseIndexes,
+  parsePbsJson,
+  parseSeconds,
+  resourceAt,
+  textAt,
 } from '../../node/scheduler/pbs/output.ts'
 import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
 import { describeFault, readDirectives } from '../../protocol/scripts/directives.ts'
+import { sizeOf } from '../../protocol/scripts/job-document.ts'
 
 /** Each field as text; `refused` with the words alone when it was refused. */
 type Meant = Readonly<Record<string, string | number | boolean>>
@@ -24,10 +29,13 @@ function meantHere(script: string): Meant {
   if (!read.ok) return { refused: describeFault(read.refusal.faults[0]!) }
   const { options } = read.value
   const { cores, memory_mib, chunks } = sizeOf(options)
-  const saysMemory = options.memoryMib !== undefined || options.memoryMibPerCore !== undefined
-    || options.chunks?.some((chunk) => chunk.memoryMib > 0)
+  const saysMemory =
+    options.memoryMib !== undefined ||
+    options.memoryMibPerCore !== undefined ||
+    options.chunks?.some((chunk) => chunk.memoryMib > 0)
   return {
-    name: options.name ?? 'job.sh', cores,
+    name: options.name ?? 'job.sh',
+    cores,
     nodes: chunks?.reduce((sum, chunk) => sum + chunk.nodes, 0) ?? 1,
     memoryMib: saysMemory ? memory_mib : 0,
     seconds: options.walltimeSeconds ?? 0,
@@ -45,7 +53,9 @@ function meantThere(path: string): Meant {
   let id: string
   try {
     id = execFileSync('qsub', ['-h', '-q', 'workq', path], {
-      encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'], timeout: 300_000,
+      encoding: 'utf8',
+      stdio: ['ignore', 'pipe', 'pipe'],
+      timeout: 300_000,
     }).trim()
   } catch (error) {
     return { refused: String((error as { stderr?: string }).stderr ?? error).trim() }
@@ -58,7 +68,9 @@ function meantThere(path: string): Meant {
   const asked = (name: string): string => resourceAt(attributes, 'Resource_List', name) ?? '0'
   const submitted = parseIndexes(of('array_indices_submitted').replace(/%.*/, '')) ?? []
   return {
-    name: of('Job_Name'), cores: Number(asked('ncpus')), nodes: Number(asked('nodect')) || 1,
+    name: of('Job_Name'),
+    cores: Number(asked('ncpus')),
+    nodes: Number(asked('nodect')) || 1,
     memoryMib: Math.ceil((parseBytes(asked('mem')) ?? 0) / 2 ** 20),
     seconds: parseSeconds(asked('walltime')) ?? 0,
     tasks: formatRanges(rangesOf(submitted)),
@@ -80,8 +92,9 @@ for (const file of process.argv.slice(2)) {
   const script = readFileSync(file, 'utf8')
   writeFileSync(path, script)
   const [here, there] = [meantHere(script), meantThere(path)]
-  const differences = Object.keys({ ...here, ...there })
-    .filter((name) => here[name] !== there[name])
+  const differences = Object.keys({ ...here, ...there }).filter(
+    (name) => here[name] !== there[name],
+  )
   if ('refused' in here && 'refused' in there) refused++
   else if (differences.length === 0) same++
   else {

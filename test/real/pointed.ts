@@ -7,9 +7,8 @@
 
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { BatchDriver } from '../../node/scheduler/batch/driver.ts'
-import type { BatchConfig } from '../../node/scheduler/batch/driver.ts'
 import type { SchedulerDialect } from '../../node/scheduler/batch/dialect.ts'
+import { BatchDriver, type BatchConfig } from '../../node/scheduler/batch/driver.ts'
 import { readOutput } from '../fakes/batch-commands/rig.ts'
 import { driverSuite } from '../suites/driver.ts'
 
@@ -23,31 +22,40 @@ export function pointedAt(
 ): void {
   const shared = process.env[variable]
   if (shared === undefined) return
-  driverSuite(`driver: ${variable}`, async (ctx) => {
-    const root = mkdtempSync(join(shared, 'gridnode-'))
-    ctx.after(() => rmSync(root, { recursive: true, force: true }))
-    const config: BatchConfig = {
-      stateDirectory: join(root, 'state'), graceSeconds: 300, worklifeSeconds: 60,
-    }
-    const open = async (): Promise<BatchDriver> => {
-      const driver = new BatchDriver(dialect(config), config)
-      await driver.start()
-      return driver
-    }
-    const looking = await open()
-    const { coresTotal } = await looking.capacity(never)
-    await looking.stop()
-    let made = 0
-    return {
-      open, coresTotal, coresTooMany: 1_000_000, output: readOutput,
-      ...options,
-      taskDirectory() {
-        const directory = join(root, `task ${made++}'s`)
-        mkdirSync(directory)
-        return directory
-      },
-      // What a real scheduler was asked is not counted.
-      queriesAsked: () => 0,
-    }
-  }, { outages: false })
+  driverSuite(
+    `driver: ${variable}`,
+    async (ctx) => {
+      const root = mkdtempSync(join(shared, 'gridnode-'))
+      ctx.after(() => rmSync(root, { recursive: true, force: true }))
+      const config: BatchConfig = {
+        stateDirectory: join(root, 'state'),
+        graceSeconds: 300,
+        worklifeSeconds: 60,
+      }
+      const open = async (): Promise<BatchDriver> => {
+        const driver = new BatchDriver(dialect(config), config)
+        await driver.start()
+        return driver
+      }
+      const looking = await open()
+      const { coresTotal } = await looking.capacity(never)
+      await looking.stop()
+      let made = 0
+      return {
+        open,
+        coresTotal,
+        coresTooMany: 1_000_000,
+        output: readOutput,
+        ...options,
+        taskDirectory() {
+          const directory = join(root, `task ${made++}'s`)
+          mkdirSync(directory)
+          return directory
+        },
+        // What a real scheduler was asked is not counted.
+        queriesAsked: () => 0,
+      }
+    },
+    { outages: false },
+  )
 }

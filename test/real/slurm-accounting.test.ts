@@ -7,19 +7,18 @@ import { chownSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Driver, EndedTask, Submission, TaskStatus } from '../../node/scheduler/driver.ts'
 import { slurmDriver } from '../../node/scheduler/slurm/driver.ts'
-import { assert, eventually, suite } from '../harness.ts'
-import type { Context } from '../harness.ts'
-import { openBench, readOutput } from './batch-rig.ts'
-import type { Bench } from './batch-rig.ts'
-import { slurmMissing, startSlurmCluster } from './slurm-cluster.ts'
-import type { SlurmCluster } from './slurm-cluster.ts'
+import { assert, eventually, suite, type Context } from '../harness.ts'
+import { openBench, readOutput, type Bench } from './batch-rig.ts'
+import { slurmMissing, startSlurmCluster, type SlurmCluster } from './slurm-cluster.ts'
 
 const never = new AbortController().signal
 const options = {
-  accounting: true, minJobAgeSeconds: 2,
+  accounting: true,
+  minJobAgeSeconds: 2,
   configuration: [
     'AccountingStorageEnforce=associations',
-    'JobAcctGatherType=jobacct_gather/linux', 'JobAcctGatherFrequency=task=1',
+    'JobAcctGatherType=jobacct_gather/linux',
+    'JobAcctGatherFrequency=task=1',
   ],
 } as const
 
@@ -32,7 +31,9 @@ t.before(async (ctx) => {
   shared = await startSlurmCluster(ctx.tmp(), options)
   ctx.after(() => shared?.stop())
 })
-t.after.each(async () => { await shared?.clear() })
+t.after.each(async () => {
+  await shared?.clear()
+})
 
 interface Site {
   readonly cluster: SlurmCluster
@@ -51,20 +52,28 @@ function siteOf(ctx: Context): Site {
   const programs = ['sbatch', 'squeue', 'scancel', 'sinfo', 'scontrol', 'sacct']
   const bench = openBench(ctx.tmp(), '/usr/bin', programs)
   return {
-    cluster, bench,
+    cluster,
+    bench,
     async open() {
       const driver = slurmDriver({
-        stateDirectory: join(bench.root, 'state'), binDirectory: bench.binDirectory,
-        confPath: cluster.confPath, graceSeconds: 1, commandTimeoutMs: 20_000,
+        stateDirectory: join(bench.root, 'state'),
+        binDirectory: bench.binDirectory,
+        confPath: cluster.confPath,
+        graceSeconds: 1,
+        commandTimeoutMs: 20_000,
       })
       await driver.start()
       ctx.after(() => driver.stop())
       return driver
     },
     submission: (tag, script, tasks = 1) => ({
-      tag: String(tag).padStart(16, '0'), jobName: 'accounted', command: ['sh', '-c', script],
-      tasks: Array.from({ length: tasks }, (_, taskIndex) =>
-        ({ taskIndex, directory: bench.taskDirectory() })),
+      tag: String(tag).padStart(16, '0'),
+      jobName: 'accounted',
+      command: ['sh', '-c', script],
+      tasks: Array.from({ length: tasks }, (_, taskIndex) => ({
+        taskIndex,
+        directory: bench.taskDirectory(),
+      })),
       environment: {},
       resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
     }),
@@ -72,8 +81,9 @@ function siteOf(ctx: Context): Site {
       await cluster.command(['scontrol', 'update', 'nodename=n1', `state=${state}`, 'reason=test'])
     },
     async forgotten() {
-      await eventually(async () =>
-        (await cluster.command(['squeue', '-h', '-t', 'all'])).trim() === '')
+      await eventually(
+        async () => (await cluster.command(['squeue', '-h', '-t', 'all'])).trim() === '',
+      )
     },
   }
 }
@@ -101,9 +111,12 @@ t('knows how tasks ended that squeue has forgotten and that left no record', asy
   const site = siteOf(ctx)
   const { cluster, bench } = site
   const first = await site.open()
-  const killed = site.submission(1, `x=$(head -c 50000000 /dev/zero | tr '\\0' a)
+  const killed = site.submission(
+    1,
+    `x=$(head -c 50000000 /dev/zero | tr '\\0' a)
     until [ -e go ]; do sleep 1; done
-    kill -9 $(ps -o ppid= -p $PPID)`)
+    kill -9 $(ps -o ppid= -p $PPID)`,
+  )
   const done = site.submission(2, 'exit 7')
   const waiting = site.submission(3, 'echo ran')
   const array = site.submission(4, 'echo ran', 3)
@@ -113,8 +126,7 @@ t('knows how tasks ended that squeue has forgotten and that left no record', asy
   await eventually(() => existsSync(record))
   // Slurm measures once a second.
   const measure = ['sstat', '-nP', '--noconvert', '-oMaxRSS', `${localId}.batch`]
-  await eventually(async () => Number(await cluster.command(measure)) > 50_000_000, {
-  })
+  await eventually(async () => Number(await cluster.command(measure)) > 50_000_000, {})
   await site.setNode('drain')
   for (const one of [waiting, array]) {
     const { localId: id } = assert.accepted(await first.submit(one, never))

@@ -4,18 +4,21 @@
 // Invariants: nothing of an installed Slurm is touched; every process is ended by its own id;
 // `stop` leaves no daemon and no job step behind.
 
-import {
-  chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync,
-} from 'node:fs'
+import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname, userInfo } from 'node:os'
 import { join } from 'node:path'
-import { entropy } from '../../node/system/entropy.ts'
 import { run } from '../../node/scheduler/processes/exec.ts'
 import { readProcess, sendSignal } from '../../node/scheduler/processes/process-table.ts'
+import { entropy } from '../../node/system/entropy.ts'
 import { eventually } from '../harness.ts'
 import { freePorts } from './free-ports.ts'
-import { databasePrograms, startSlurmDatabase } from './slurm-database.ts'
-import type { Daemon, SlurmDatabase, StartDaemon } from './slurm-database.ts'
+import {
+  databasePrograms,
+  startSlurmDatabase,
+  type Daemon,
+  type SlurmDatabase,
+  type StartDaemon,
+} from './slurm-database.ts'
 
 export interface SlurmClusterOptions {
   /** `gn` when left out; two clusters side by side need different names. */
@@ -42,7 +45,7 @@ export interface NodeOptions {
   /** Their `Type` in gres.conf. */
   readonly gpuModel?: string
   /** For a node whose host name is `name`: its address, and the arguments that run slurmd there. */
-  readonly host?: { readonly address: string, readonly within: readonly string[] }
+  readonly host?: { readonly address: string; readonly within: readonly string[] }
 }
 
 export interface SlurmCluster {
@@ -74,7 +77,10 @@ export const slurmBin = prefix === undefined ? '/usr/bin' : join(prefix, 'bin')
 /** Where Debian and others put daemons, which is not in everybody's PATH. */
 const path = [
   ...(prefix === undefined ? [] : [slurmBin, join(prefix, 'sbin')]),
-  process.env['PATH'] ?? '', '/usr/sbin', '/usr/local/sbin', '/sbin',
+  process.env['PATH'] ?? '',
+  '/usr/sbin',
+  '/usr/local/sbin',
+  '/sbin',
 ].join(':')
 
 /** Names the programs that are missing; empty when a cluster can be started. */
@@ -100,21 +106,32 @@ export async function startSlurmCluster(
   const confPath = join(directory, 'slurm.conf')
   const placed = nodes.map((node, i) => ({ ...node, port: nodePorts[i] ?? 0 }))
   writeFileSync(join(directory, 'plugstack.conf'), '')
-  writeFileSync(join(directory, 'gres.conf'), nodes.flatMap(({ name, gpus = 0, gpuModel }) =>
-    Array.from({ length: gpus }, (_, at) => {
-      const device = join(directory, `gpu-${name}-${at}`)
-      writeFileSync(device, '')
-      return `NodeName=${name} Name=gpu File=${device}${gpuModel ? ` Type=${gpuModel}` : ''}\n`
-    })).join(''))
+  writeFileSync(
+    join(directory, 'gres.conf'),
+    nodes
+      .flatMap(({ name, gpus = 0, gpuModel }) =>
+        Array.from({ length: gpus }, (_, at) => {
+          const device = join(directory, `gpu-${name}-${at}`)
+          writeFileSync(device, '')
+          return `NodeName=${name} Name=gpu File=${device}${gpuModel ? ` Type=${gpuModel}` : ''}\n`
+        }),
+      )
+      .join(''),
+  )
   const env = { SLURM_CONF: confPath }
   const started: (() => Promise<void>)[] = []
   const exits = new Map<string, () => string | undefined>()
   const unless = (): string | undefined => [...exits.values()].map((exit) => exit()).find(Boolean)
   const command = async (
-    argv: readonly string[], input = '', more: Readonly<Record<string, string>> = {},
+    argv: readonly string[],
+    input = '',
+    more: Readonly<Record<string, string>> = {},
   ): Promise<string> => {
-    const { code, stdout, stderr } =
-      await run(argv, { timeoutMs, input, env: { ...env, ...more, PATH: path } })
+    const { code, stdout, stderr } = await run(argv, {
+      timeoutMs,
+      input,
+      env: { ...env, ...more, PATH: path },
+    })
     if (code !== 0) throw new Error(`${argv.join(' ')} ended with ${code}: ${stderr || stdout}`)
     return stdout
   }
@@ -135,7 +152,7 @@ export async function startSlurmCluster(
       await eventually(gone)
     }
     started.push(end)
-    exits.set(pidFile, () => gone() ? `the daemon of ${pidFile} has exited` : undefined)
+    exits.set(pidFile, () => (gone() ? `the daemon of ${pidFile} has exited` : undefined))
     return { end, signal }
   }
   const clear = async (): Promise<void> => {
@@ -149,7 +166,8 @@ export async function startSlurmCluster(
   try {
     await startMunge(directory, daemon)
     const database = options.accounting
-      ? await startSlurmDatabase(directory, { daemon, command }) : undefined
+      ? await startSlurmDatabase(directory, { daemon, command })
+      : undefined
     const text = configurationText(directory, controllerPort, placed, options, database)
     writeFileSync(confPath, text)
     const startController = async (): Promise<Daemon> =>
@@ -158,7 +176,7 @@ export async function startSlurmCluster(
     const daemonOf = new Map<string, Daemon>()
     for (const { name, host } of nodes) {
       const pidFile = join(directory, `run/slurmd-${name}.pid`)
-      const argv = [...host?.within ?? [], 'slurmd', '-N', name, '-f', confPath]
+      const argv = [...(host?.within ?? []), 'slurmd', '-N', name, '-f', confPath]
       daemonOf.set(name, await daemon(argv, pidFile))
     }
     const ready = async (): Promise<boolean> => {
@@ -169,7 +187,12 @@ export async function startSlurmCluster(
     }
     await eventually(ready, { unless })
     return {
-      confPath, env, command, clear, stop, database,
+      confPath,
+      env,
+      command,
+      clear,
+      stop,
+      database,
       coresTotal: nodes.reduce((sum, node) => sum + node.cpus, 0),
       stopController: async () => await controller.end(),
       async startController() {
@@ -180,23 +203,28 @@ export async function startSlurmCluster(
     }
   } catch (cause) {
     const log = ['slurmctld', ...nodes.map(({ name }) => `slurmd-${name}`)]
-      .map((name) => `\n${name}: ${readTail(join(directory, `log/${name}.log`))}`).join('')
+      .map((name) => `\n${name}: ${readTail(join(directory, `log/${name}.log`))}`)
+      .join('')
     await stop()
     throw new Error(`Slurm in ${directory} did not start; its logs end: ${log}`, { cause })
   }
 }
 
-async function startMunge(
-  directory: string,
-  daemon: StartDaemon,
-): Promise<void> {
+async function startMunge(directory: string, daemon: StartDaemon): Promise<void> {
   const inMunge = (name: string): string => join(directory, 'munge', name)
   writeFileSync(inMunge('key'), entropy.randomBytes(128), { mode: 0o400 })
-  await daemon([
-    'munged', '--num-threads=4', `--socket=${inMunge('socket')}`, `--key-file=${inMunge('key')}`,
-    `--pid-file=${inMunge('pid')}`, `--log-file=${inMunge('log')}`,
-    `--seed-file=${inMunge('seed')}`,
-  ], inMunge('pid'))
+  await daemon(
+    [
+      'munged',
+      '--num-threads=4',
+      `--socket=${inMunge('socket')}`,
+      `--key-file=${inMunge('key')}`,
+      `--pid-file=${inMunge('pid')}`,
+      `--log-file=${inMunge('log')}`,
+      `--seed-file=${inMunge('seed')}`,
+    ],
+    inMunge('pid'),
+  )
 }
 
 function configurationText(
@@ -207,15 +235,17 @@ function configurationText(
   database: SlurmDatabase | undefined,
 ): string {
   const host = hostname()
-  const tuned = 'sched_min_interval=0,sched_interval=1,bf_interval=1,bf_resolution=1,'
-    + 'batch_sched_delay=0,default_queue_depth=2000,partition_job_depth=0'
+  const tuned =
+    'sched_min_interval=0,sched_interval=1,bf_interval=1,bf_resolution=1,' +
+    'batch_sched_delay=0,default_queue_depth=2000,partition_job_depth=0'
   const lines = [
     `ClusterName=${options.clusterName ?? 'gn'}`,
     `SlurmctldHost=${host}(127.0.0.1)`,
     `SlurmctldPort=${controllerPort}`,
     // With NoInAddrAny srun listens on its node's address, but is called back at 127.0.0.1. Nodes
     // with their own address are in a private network namespace.
-    ...(nodes.some((node) => node.host) ? []
+    ...(nodes.some((node) => node.host)
+      ? []
       : ['CommunicationParameters=NoInAddrAny,NoCtldInAddrAny']),
     `SlurmUser=${userInfo().username}`,
     `SlurmdUser=${userInfo().username}`,
@@ -253,13 +283,15 @@ function configurationText(
     ...(options.scheduling === 'default' ? [] : [`SchedulerParameters=${tuned}`]),
     ...(options.configuration ?? []),
     ...(nodes.some(({ gpus }) => gpus) ? ['GresTypes=gpu'] : []),
-    ...nodes.map(({ name, cpus, port, gpus, gpuModel, host: own }) =>
-      `NodeName=${name} NodeHostname=${own ? name : host}`
-      + ` NodeAddr=${own?.address ?? '127.0.0.1'} Port=${port} CPUs=${cpus}`
-      + ` RealMemory=${cpus * 1024} State=UNKNOWN`
-      + (gpus ? ` Gres=gpu:${gpuModel ? `${gpuModel}:` : ''}${gpus}` : '')),
-    `PartitionName=main Nodes=${nodes.map((node) => node.name).join(',')} Default=YES`
-      + ' MaxTime=1-00:00:00 State=UP',
+    ...nodes.map(
+      ({ name, cpus, port, gpus, gpuModel, host: own }) =>
+        `NodeName=${name} NodeHostname=${own ? name : host}` +
+        ` NodeAddr=${own?.address ?? '127.0.0.1'} Port=${port} CPUs=${cpus}` +
+        ` RealMemory=${cpus * 1024} State=UNKNOWN` +
+        (gpus ? ` Gres=gpu:${gpuModel ? `${gpuModel}:` : ''}${gpus}` : ''),
+    ),
+    `PartitionName=main Nodes=${nodes.map((node) => node.name).join(',')} Default=YES` +
+      ' MaxTime=1-00:00:00 State=UP',
     ...(options.partitions ?? []),
   ]
   return `${lines.join('\n')}\n`
@@ -269,7 +301,8 @@ function configurationText(
 function pluginDirectory(): string[] {
   if (prefix !== undefined) return [`PluginDir=${join(prefix, 'lib/slurm')}`]
   const known = ['x86_64', 'aarch64'].flatMap((machine) =>
-    ['slurm-wlm', 'slurm'].map((name) => `/usr/lib/${machine}-linux-gnu/${name}`))
+    ['slurm-wlm', 'slurm'].map((name) => `/usr/lib/${machine}-linux-gnu/${name}`),
+  )
   const found = known.find((directory) => existsSync(join(directory, 'select_cons_tres.so')))
   return found ? [`PluginDir=${found}`] : []
 }

@@ -12,7 +12,9 @@ import { freePorts } from './free-ports.ts'
 
 /** Runs a program that puts itself into the background and writes its id to the file. */
 export type StartDaemon = (
-  argv: readonly string[], pidFile: string, environment?: Readonly<Record<string, string>>,
+  argv: readonly string[],
+  pidFile: string,
+  environment?: Readonly<Record<string, string>>,
 ) => Promise<Daemon>
 
 export interface Daemon {
@@ -33,7 +35,10 @@ export const databasePrograms = ['mariadbd', 'mariadb-install-db', 'slurmdbd', '
 /** @param directory of a cluster whose munged runs */
 export async function startSlurmDatabase(
   directory: string,
-  { daemon, command }: {
+  {
+    daemon,
+    command,
+  }: {
     readonly daemon: StartDaemon
     readonly command: (argv: readonly string[]) => Promise<string>
   },
@@ -43,37 +48,66 @@ export async function startSlurmDatabase(
   mkdirSync(inDatabase(''), { mode: 0o700 })
   const small = ['--innodb-log-file-size=8M', '--innodb-buffer-pool-size=32M']
   await command([
-    'mariadb-install-db', '--no-defaults', `--datadir=${inDatabase('data')}`, `--user=${username}`,
-    '--auth-root-authentication-method=normal', '--skip-test-db', ...small,
+    'mariadb-install-db',
+    '--no-defaults',
+    `--datadir=${inDatabase('data')}`,
+    `--user=${username}`,
+    '--auth-root-authentication-method=normal',
+    '--skip-test-db',
+    ...small,
   ])
   const socket = inDatabase('socket')
-  const mariadbd = await daemon([
-    // It stays where it was started, and so would the pipes of whoever started it.
-    'sh', '-c', 'setsid -f "$@" >/dev/null 2>&1', 'sh',
-    'mariadbd', '--no-defaults', `--datadir=${inDatabase('data')}`, `--user=${username}`,
-    `--socket=${socket}`, '--skip-networking', `--pid-file=${inDatabase('pid')}`,
-    `--log-error=${inDatabase('log')}`, '--innodb-flush-log-at-trx-commit=0', ...small,
-  ], inDatabase('pid'))
+  const mariadbd = await daemon(
+    [
+      // It stays where it was started, and so would the pipes of whoever started it.
+      'sh',
+      '-c',
+      'setsid -f "$@" >/dev/null 2>&1',
+      'sh',
+      'mariadbd',
+      '--no-defaults',
+      `--datadir=${inDatabase('data')}`,
+      `--user=${username}`,
+      `--socket=${socket}`,
+      '--skip-networking',
+      `--pid-file=${inDatabase('pid')}`,
+      `--log-error=${inDatabase('log')}`,
+      '--innodb-flush-log-at-trx-commit=0',
+      ...small,
+    ],
+    inDatabase('pid'),
+  )
   const [port = 0] = await freePorts(1)
   const configuration = join(directory, 'slurmdbd.conf')
-  writeFileSync(configuration, `${[
-    `DbdHost=${hostname()}`, 'DbdAddr=127.0.0.1', `DbdPort=${port}`,
-    'CommunicationParameters=NoInAddrAny',
-    `SlurmUser=${username}`,
-    'AuthType=auth/munge', `AuthInfo=socket=${join(directory, 'munge/socket')}`,
-    `PidFile=${join(directory, 'run/slurmdbd.pid')}`,
-    `LogFile=${join(directory, 'log/slurmdbd.log')}`,
-    'StorageType=accounting_storage/mysql', 'StorageHost=localhost', 'StorageUser=root',
-    'StorageLoc=slurm_accounting',
-  ].join('\n')}\n`, { mode: 0o600 })
+  writeFileSync(
+    configuration,
+    `${[
+      `DbdHost=${hostname()}`,
+      'DbdAddr=127.0.0.1',
+      `DbdPort=${port}`,
+      'CommunicationParameters=NoInAddrAny',
+      `SlurmUser=${username}`,
+      'AuthType=auth/munge',
+      `AuthInfo=socket=${join(directory, 'munge/socket')}`,
+      `PidFile=${join(directory, 'run/slurmdbd.pid')}`,
+      `LogFile=${join(directory, 'log/slurmdbd.log')}`,
+      'StorageType=accounting_storage/mysql',
+      'StorageHost=localhost',
+      'StorageUser=root',
+      'StorageLoc=slurm_accounting',
+    ].join('\n')}\n`,
+    { mode: 0o600 },
+  )
   const environment = { SLURM_CONF: join(directory, 'slurm.conf'), MYSQL_UNIX_PORT: socket }
   const slurmdbd = await daemon(['slurmdbd'], join(directory, 'run/slurmdbd.pid'), environment)
   // It makes its tables first, and slurmctld starts only if it answers.
   await eventually(() => answers(port))
   return {
-    mariadbd, slurmdbd,
+    mariadbd,
+    slurmdbd,
     configuration: [
-      'AccountingStorageType=accounting_storage/slurmdbd', 'AccountingStorageHost=127.0.0.1',
+      'AccountingStorageType=accounting_storage/slurmdbd',
+      'AccountingStorageHost=127.0.0.1',
       `AccountingStoragePort=${port}`,
       // The connection to slurmdbd has a munge of its own.
       `AccountingStoragePass=${join(directory, 'munge/socket')}`,

@@ -4,29 +4,42 @@
 // whole check only
 
 import { join } from 'node:path'
-import { slurmDriver } from '../../node/scheduler/slurm/driver.ts'
-import type { SlurmConfig } from '../../node/scheduler/slurm/driver.ts'
-import { assert, suite } from '../harness.ts'
-import type { Context } from '../harness.ts'
+import { slurmDriver, type SlurmConfig } from '../../node/scheduler/slurm/driver.ts'
+import { assert, suite, type Context } from '../harness.ts'
 import { openBench } from './batch-rig.ts'
-import { allEnded, drillTests, idsComeAgain, never, started, submissionOf } from './drills.ts'
-import type { Drill } from './drills.ts'
-import { slurmBin } from './slurm-cluster.ts'
-import type { SlurmCluster } from './slurm-cluster.ts'
+import {
+  allEnded,
+  drillTests,
+  idsComeAgain,
+  never,
+  started,
+  submissionOf,
+  type Drill,
+} from './drills.ts'
+import { slurmBin, type SlurmCluster } from './slurm-cluster.ts'
 import { openCluster } from './slurm-rig.ts'
 
 function drillOn(
-  ctx: Context, cluster: SlurmCluster | undefined, changes: Partial<SlurmConfig> = {},
+  ctx: Context,
+  cluster: SlurmCluster | undefined,
+  changes: Partial<SlurmConfig> = {},
 ): Drill {
   assert.ok(cluster)
   const programs = ['sbatch', 'squeue', 'scancel', 'sinfo', 'scontrol']
   const bench = openBench(ctx.tmp(), slurmBin, programs)
   const config: SlurmConfig = {
-    stateDirectory: join(bench.root, 'state'), binDirectory: bench.binDirectory,
-    confPath: cluster.confPath, graceSeconds: 1, worklifeSeconds: 60, ...changes,
+    stateDirectory: join(bench.root, 'state'),
+    binDirectory: bench.binDirectory,
+    confPath: cluster.confPath,
+    graceSeconds: 1,
+    worklifeSeconds: 60,
+    ...changes,
   }
   return {
-    bench, submitProgram: 'sbatch', queryProgram: 'squeue', tasksMany: 1_000,
+    bench,
+    submitProgram: 'sbatch',
+    queryProgram: 'squeue',
+    tasksMany: 1_000,
     order: (submission) => ({ kind: 'slurm', config, submission }),
     driver: (more = {}) => slurmDriver({ ...config, ...more }),
     killScheduler: () => cluster.stopController(),
@@ -45,7 +58,8 @@ const own = suite('drills: slurm of its own')
 
 own('its ids begin anew', async (ctx) => {
   const cluster = await openCluster(ctx, {
-    minJobAgeSeconds: 2, configuration: ['FirstJobId=1001', 'MaxJobId=1004'],
+    minJobAgeSeconds: 2,
+    configuration: ['FirstJobId=1001', 'MaxJobId=1004'],
   })
   await idsComeAgain(ctx, drillOn(ctx, cluster))
 })
@@ -53,8 +67,10 @@ own('its ids begin anew', async (ctx) => {
 own('it ends a task that takes more memory than it asked for', async (ctx) => {
   const cluster = await openCluster(ctx, {
     configuration: [
-      'JobAcctGatherType=jobacct_gather/linux', 'JobAcctGatherFrequency=task=1',
-      'JobAcctGatherParams=OverMemoryKill', 'SelectTypeParameters=CR_CPU_Memory',
+      'JobAcctGatherType=jobacct_gather/linux',
+      'JobAcctGatherFrequency=task=1',
+      'JobAcctGatherParams=OverMemoryKill',
+      'SelectTypeParameters=CR_CPU_Memory',
     ],
   })
   const drill = drillOn(ctx, cluster, { memoryEnforced: true })

@@ -4,23 +4,26 @@
 // takes 110 s
 
 import { chownSync } from 'node:fs'
-import { detectSchedulers } from '../../node/site/detect-scheduler.ts'
-import { slurmDialect } from '../../node/scheduler/slurm/driver.ts'
 import type { Submission, TaskStatus } from '../../node/scheduler/driver.ts'
+import { slurmDialect } from '../../node/scheduler/slurm/driver.ts'
+import { detectSchedulers } from '../../node/site/detect-scheduler.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { driverSuite } from '../suites/driver.ts'
 import { readOutput } from './batch-rig.ts'
 import { pointedAt } from './pointed.ts'
-import { slurmBin } from './slurm-cluster.ts'
-import type { SlurmCluster } from './slurm-cluster.ts'
+import { slurmBin, type SlurmCluster } from './slurm-cluster.ts'
 import { never, open, openCluster, prepare, submissionOf, until } from './slurm-rig.ts'
 
 /** One cluster for the suite: to start and stop one takes longer than most tests. */
 let shared: SlurmCluster | undefined
 
 const common = driverSuite('driver: slurm', (ctx) => prepare(ctx, shared), { outages: true })
-common.before(async (ctx) => { shared = await openCluster(ctx) })
-common.after.each(async () => { await shared?.clear() })
+common.before(async (ctx) => {
+  shared = await openCluster(ctx)
+})
+common.after.each(async () => {
+  await shared?.clear()
+})
 
 pointedAt('GRIDNODE_TEST_SLURM', slurmDialect)
 
@@ -29,10 +32,16 @@ const t = suite('slurm driver on a real cluster')
 let forgetful: SlurmCluster | undefined
 t.before(async (ctx) => {
   forgetful = await openCluster(ctx, {
-    minJobAgeSeconds: 2, nodes: [{ name: 'n1', cpus: 2 }, { name: 'n2', cpus: 2 }],
+    minJobAgeSeconds: 2,
+    nodes: [
+      { name: 'n1', cpus: 2 },
+      { name: 'n2', cpus: 2 },
+    ],
   })
 })
-t.after.each(async () => { await forgetful?.clear() })
+t.after.each(async () => {
+  await forgetful?.clear()
+})
 
 t('finds the job whose submission had no answer, instead of submitting it again', async (ctx) => {
   const rig = await prepare(ctx, forgetful)
@@ -58,8 +67,11 @@ t('finds the job whose submission had no answer, instead of submitting it again'
 t('runs a task once even if it was submitted twice', async (ctx) => {
   const rig = await prepare(ctx, forgetful)
   const driver = await open(ctx, rig)
-  rig.bench.replace('sbatch', `cat >'${rig.root}/script'; $real "$@" <'${rig.root}/script'
-$real "$@" <'${rig.root}/script' >'${rig.root}/second'`)
+  rig.bench.replace(
+    'sbatch',
+    `cat >'${rig.root}/script'; $real "$@" <'${rig.root}/script'
+$real "$@" <'${rig.root}/script' >'${rig.root}/second'`,
+  )
   const submission = submissionOf(rig, '00000000000002aa', 'echo once; sleep 2; exit 3')
   assert.accepted(await driver.submit(submission, never))
   const ended = await until(driver, 'ended')
@@ -81,15 +93,19 @@ t('knows how a task ended that Slurm has already forgotten', async (ctx) => {
   await rig.cluster.command(['scontrol', 'update', 'nodename=n1,n2', 'state=resume'])
   const known = async (): Promise<string> =>
     (await rig.cluster.command(['squeue', '-h', '-t', 'all'])).trim()
-  await eventually(async () => await known() === '')
+  await eventually(async () => (await known()) === '')
   const driver = await open(ctx, rig)
   const seen = await eventually(async () => {
     const all = await driver.query(never)
     return all.every(({ status }) => status.kind === 'ended') ? all : undefined
   })
-  assert.equal(seen.map(({ status }) => status.kind === 'ended' && [status.how, status.exitCode]), [
-    ['exited', 4], ['stopped', -1],
-  ])
+  assert.equal(
+    seen.map(({ status }) => status.kind === 'ended' && [status.how, status.exitCode]),
+    [
+      ['exited', 4],
+      ['stopped', -1],
+    ],
+  )
 })
 
 t("an operator's scancel is no cancel of the owner", async (ctx) => {
@@ -101,7 +117,9 @@ t("an operator's scancel is no cancel of the owner", async (ctx) => {
   await rig.cluster.command(['scancel', localId])
   const ended = await until(driver, 'ended')
   assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode, ended.words], [
-    'stopped', 143, 'somebody at the site ended it in the scheduler',
+    'stopped',
+    143,
+    'somebody at the site ended it in the scheduler',
   ])
 })
 
@@ -119,67 +137,77 @@ t('calls a task lost when its node is', async (ctx) => {
   assert.equal(ended.kind === 'ended' && [ended.how, ended.exitCode], ['lost', -1])
 })
 
-t('runs a task as another account, which the one query sees and which can be cancelled', async (
-  ctx,
-) => {
-  if (process.getuid?.() !== 0) ctx.skip('only root can submit for others')
-  const rig = await prepare(ctx, forgetful)
-  const driver = await open(ctx, rig)
-  const nobody = { name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/' }
-  const asking = (tag: string, script: string): Submission => {
-    const submission = { ...submissionOf(rig, tag, script), account: nobody }
-    for (const { directory } of submission.tasks) chownSync(directory, nobody.uid, nobody.gid)
-    return submission
-  }
-  const brief = asking('0000000000000aaa', 'id -u; id -G; echo "$USER"; exit 4')
-  const long = asking('0000000000000aab', 'sleep 8000')
-  for (const one of [brief, long]) assert.accepted(await driver.submit(one, never))
-  const statusOf = async (tag: string): Promise<TaskStatus | undefined> =>
-    (await driver.query(never)).find((one) => one.tag === tag)?.status
-  const ended = await eventually(async () => {
-    const status = await statusOf(brief.tag)
-    return status?.kind === 'ended' ? status : undefined
-  })
-  assert.equal([ended.how, ended.exitCode], ['exited', 4])
-  assert.match(readOutput(brief, 0).stdout, /^65534\n65534( 64\d\d\d)?\nnobody\n$/)
-  await eventually(async () => (await statusOf(long.tag))?.kind === 'running', {
-  })
-  const kill = { kind: 'signal', name: 'KILL' } as const
-  assert.accepted(await driver.control(long.tag, 'all', kill, never))
-  const killed = await eventually(async () => {
-    const status = await statusOf(long.tag)
-    return status?.kind === 'ended' ? status : undefined
-  })
-  assert.equal([killed.how, killed.exitCode], ['exited', 137])
-})
+t(
+  'runs a task as another account, which the one query sees and which can be cancelled',
+  async (ctx) => {
+    if (process.getuid?.() !== 0) ctx.skip('only root can submit for others')
+    const rig = await prepare(ctx, forgetful)
+    const driver = await open(ctx, rig)
+    const nobody = { name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/' }
+    const asking = (tag: string, script: string): Submission => {
+      const submission = { ...submissionOf(rig, tag, script), account: nobody }
+      for (const { directory } of submission.tasks) chownSync(directory, nobody.uid, nobody.gid)
+      return submission
+    }
+    const brief = asking('0000000000000aaa', 'id -u; id -G; echo "$USER"; exit 4')
+    const long = asking('0000000000000aab', 'sleep 8000')
+    for (const one of [brief, long]) assert.accepted(await driver.submit(one, never))
+    const statusOf = async (tag: string): Promise<TaskStatus | undefined> =>
+      (await driver.query(never)).find((one) => one.tag === tag)?.status
+    const ended = await eventually(async () => {
+      const status = await statusOf(brief.tag)
+      return status?.kind === 'ended' ? status : undefined
+    })
+    assert.equal([ended.how, ended.exitCode], ['exited', 4])
+    assert.match(readOutput(brief, 0).stdout, /^65534\n65534( 64\d\d\d)?\nnobody\n$/)
+    await eventually(async () => (await statusOf(long.tag))?.kind === 'running', {})
+    const kill = { kind: 'signal', name: 'KILL' } as const
+    assert.accepted(await driver.control(long.tag, 'all', kill, never))
+    const killed = await eventually(async () => {
+      const status = await statusOf(long.tag)
+      return status?.kind === 'ended' ? status : undefined
+    })
+    assert.equal([killed.how, killed.exitCode], ['exited', 137])
+  },
+)
 
 t('is found on this machine, with a config that works', async (ctx) => {
   const rig = await prepare(ctx, forgetful)
   const PATH = `${slurmBin}:${process.env['PATH']}`
   const environment = { ...process.env, PATH, SLURM_CONF: rig.cluster.confPath }
-  const { found: [found] } = await detectSchedulers(environment, 'slurm')
-  assert.equal([found?.kind, found?.capacity?.coresTotal, found?.keys['conf']], [
-    'slurm', rig.cluster.coresTotal, JSON.stringify(rig.cluster.confPath),
-  ])
+  const {
+    found: [found],
+  } = await detectSchedulers(environment, 'slurm')
+  assert.equal(
+    [found?.kind, found?.capacity?.coresTotal, found?.keys['conf']],
+    ['slurm', rig.cluster.coresTotal, JSON.stringify(rig.cluster.confPath)],
+  )
 })
 
 const several = suite('slurm driver with nodes of several kinds')
 let kinds: SlurmCluster | undefined
 several.before(async (ctx) => {
   kinds = await openCluster(ctx, {
-    nodes: [{ name: 'n1', cpus: 2, gpus: 2 }, { name: 'n2', cpus: 2 }, { name: 'n3', cpus: 2 }],
+    nodes: [
+      { name: 'n1', cpus: 2, gpus: 2 },
+      { name: 'n2', cpus: 2 },
+      { name: 'n3', cpus: 2 },
+    ],
     configuration: ['Licenses=solver:3'],
   })
 })
-several.after.each(async () => { await kinds?.clear() })
+several.after.each(async () => {
+  await kinds?.clear()
+})
 
 several('places processors, nodes, chunks and licences, and shows what there is', async (ctx) => {
   const rig = await prepare(ctx, kinds)
   const driver = await open(ctx, rig)
   const { nodesTotal, gpusTotal, gpusFree, licences } = await driver.capacity(never)
-  assert.equal([nodesTotal, gpusTotal, gpusFree, licences], [
-    3, 2, 2, [{ name: 'solver', count: 3 }],
-  ])
+  assert.equal(
+    [nodesTotal, gpusTotal, gpusFree, licences],
+    [3, 2, 2, [{ name: 'solver', count: 3 }]],
+  )
   const asking = (tag: string, changes: Partial<Submission['resources']>): Submission => ({
     ...submissionOf(rig, tag, 'sleep 8000'),
     resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000, ...changes },
@@ -187,7 +215,9 @@ several('places processors, nodes, chunks and licences, and shows what there is'
   const two = { nodes: 2, coresPerNode: 2, memoryBytesPerNode: 0, gpusPerNode: 0 }
   const one = { nodes: 1, coresPerNode: 1, memoryBytesPerNode: 0, gpusPerNode: 2 }
   const wide = asking('00000000000006aa', {
-    coresPerTask: 5, gpusPerTask: 2, chunks: [one, two],
+    coresPerTask: 5,
+    gpusPerTask: 2,
+    chunks: [one, two],
     licences: [{ name: 'solver', count: 2 }],
   })
   const { localId } = assert.accepted(await driver.submit(wide, never))
@@ -206,8 +236,10 @@ several('places processors, nodes, chunks and licences, and shows what there is'
   })
   await eventually(async () => (await driver.capacity(never)).gpusFree === 1)
   assert.ok(localId.length > 0)
-  assert.refused(await driver.submit(asking('00000000000006ac', { gpusPerTask: 3 }), never),
-    'tooLarge')
+  assert.refused(
+    await driver.submit(asking('00000000000006ac', { gpusPerTask: 3 }), never),
+    'tooLarge',
+  )
   const tasks = [0, 1].map((taskIndex) => ({ taskIndex, directory: rig.taskDirectory() }))
   const mixed = { ...asking('00000000000006ad', { coresPerTask: 5, chunks: [one, two] }), tasks }
   assert.match(assert.refused(await driver.submit(mixed, never), 'tooLarge').words, /one by one/)

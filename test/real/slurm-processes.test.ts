@@ -5,23 +5,28 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { jobDocument } from '../../cli/submit/job-request.ts'
-import { moreResources } from '../../node/host/host-work.ts'
 import { dialectPreface } from '../../node/host/foreign-scripts/variables.ts'
+import { moreResources } from '../../node/host/host-work.ts'
 import type { Submission } from '../../node/scheduler/driver.ts'
 import { readDirectives } from '../../protocol/scripts/directives.ts'
 import { assert, suite } from '../harness.ts'
 import { readOutput } from './batch-rig.ts'
-import { slurmBin } from './slurm-cluster.ts'
-import type { SlurmCluster } from './slurm-cluster.ts'
-import { never, open, openCluster, prepare, until } from './slurm-rig.ts'
-import type { Rig } from './slurm-rig.ts'
+import { slurmBin, type SlurmCluster } from './slurm-cluster.ts'
+import { never, open, openCluster, prepare, until, type Rig } from './slurm-rig.ts'
 
 const t = suite('scripts that start processes at a site with Slurm')
 let cluster: SlurmCluster | undefined
 t.before(async (ctx) => {
-  cluster = await openCluster(ctx, { nodes: [{ name: 'n1', cpus: 4 }, { name: 'n2', cpus: 4 }] })
+  cluster = await openCluster(ctx, {
+    nodes: [
+      { name: 'n1', cpus: 4 },
+      { name: 'n2', cpus: 4 },
+    ],
+  })
 })
-t.after.each(async () => { await cluster?.clear() })
+t.after.each(async () => {
+  await cluster?.clear()
+})
 
 const stepLines = [
   'echo "$SLURM_TASKS_PER_NODE in all $SLURM_NTASKS"',
@@ -30,15 +35,24 @@ const stepLines = [
 
 /** What the node hands to its driver for a script. */
 function submissionOf(
-  rig: Rig, tag: string, options: readonly string[], lines: readonly string[] = stepLines,
+  rig: Rig,
+  tag: string,
+  options: readonly string[],
+  lines: readonly string[] = stepLines,
 ): Submission {
-  const script = [
-    '#!/bin/sh', ...options.map((option) => `#SBATCH ${option}`), ...lines, '',
-  ].join('\n')
+  const script = ['#!/bin/sh', ...options.map((option) => `#SBATCH ${option}`), ...lines, ''].join(
+    '\n',
+  )
   const read = assert.accepted(readDirectives(script))
   const document = jobDocument({
-    options: read.options, fallbackName: 'processes', script, args: [], env: {},
-    inputs: { treeHash: '', sizeBytes: 0 }, dialect: 'slurm', nonce: '0'.repeat(32),
+    options: read.options,
+    fallbackName: 'processes',
+    script,
+    args: [],
+    env: {},
+    inputs: { treeHash: '', sizeBytes: 0 },
+    dialect: 'slurm',
+    nonce: '0'.repeat(32),
     user: { name: 'ada', publicKeyHex: '0'.repeat(64) },
   })
   const directory = rig.taskDirectory()
@@ -46,36 +60,56 @@ function submissionOf(
     writeFileSync(join(directory, '.gridnode', name), text, { mode: 0o700 })
   mkdirSync(join(directory, '.gridnode'))
   write('script', script)
-  write('start', dialectPreface({
-    document, job: '3f2a91c0b7d4', tasks: [[0, 0]], task: 0, home: 'a.example', site: 's.example',
-  }) ?? '')
+  write(
+    'start',
+    dialectPreface({
+      document,
+      job: '3f2a91c0b7d4',
+      tasks: [[0, 0]],
+      task: 0,
+      home: 'a.example',
+      site: 's.example',
+    }) ?? '',
+  )
   return {
-    tag, jobName: 'processes', command: ['./.gridnode/start'], tasks: [{ taskIndex: 0, directory }],
+    tag,
+    jobName: 'processes',
+    command: ['./.gridnode/start'],
+    tasks: [{ taskIndex: 0, directory }],
     environment: {
       ...Object.fromEntries(document.environment.map(({ name, value }) => [name, value])),
       PATH: `${slurmBin}:${process.env['PATH']}`,
     },
     resources: {
-      coresPerTask: document.cores, memoryBytesPerTask: 64 * 2 ** 20, walltimeSeconds: 9_000,
+      coresPerTask: document.cores,
+      memoryBytesPerTask: 64 * 2 ** 20,
+      walltimeSeconds: 9_000,
       ...moreResources(document),
     },
   }
 }
 
 const scripts: readonly (readonly [options: readonly string[], says: readonly string[]])[] = [
-  [['--ntasks=4'], [
-    '0 at n1 with 1', '1 at n1 with 1', '2 at n1 with 1', '3 at n1 with 1', '4 in all 4',
-  ]],
-  [['-n 2', '-c 2', '--mem-per-cpu=16M'], ['0 at n1 with 2', '1 at n1 with 2', '2 in all 2']],
-  [['--nodes=2', '--ntasks-per-node=2', '--mem=64M'], [
-    '0 at n1 with 1', '1 at n1 with 1', '2 at n2 with 1', '2(x2) in all 4', '3 at n2 with 1',
-  ]],
-  [['--nodes=2', '--ntasks=3'], [
-    '0 at n1 with 1', '1 at n1 with 1', '2 at n2 with 1', '2,1 in all 3',
-  ]],
-  [['--nodes=2', '--ntasks-per-node=1', '--cpus-per-task=4'], [
-    '0 at n1 with 4', '1 at n2 with 4', '1(x2) in all 2',
-  ]],
+  [
+    ['--ntasks=4'],
+    ['0 at n1 with 1', '1 at n1 with 1', '2 at n1 with 1', '3 at n1 with 1', '4 in all 4'],
+  ],
+  [
+    ['-n 2', '-c 2', '--mem-per-cpu=16M'],
+    ['0 at n1 with 2', '1 at n1 with 2', '2 in all 2'],
+  ],
+  [
+    ['--nodes=2', '--ntasks-per-node=2', '--mem=64M'],
+    ['0 at n1 with 1', '1 at n1 with 1', '2 at n2 with 1', '2(x2) in all 4', '3 at n2 with 1'],
+  ],
+  [
+    ['--nodes=2', '--ntasks=3'],
+    ['0 at n1 with 1', '1 at n1 with 1', '2 at n2 with 1', '2,1 in all 3'],
+  ],
+  [
+    ['--nodes=2', '--ntasks-per-node=1', '--cpus-per-task=4'],
+    ['0 at n1 with 4', '1 at n2 with 4', '1(x2) in all 2'],
+  ],
 ]
 
 for (const [at, [options, says]] of scripts.entries()) {
@@ -91,10 +125,15 @@ for (const [at, [options, says]] of scripts.entries()) {
   })
 }
 
-for (const [at, [options, says]] of ([
-  [['--ntasks=2'], ['0 of 2 at n1', '1 of 2 at n1']],
-  [['--nodes=2', '--ntasks=2'], ['0 of 2 at n1', '1 of 2 at n2']],
-] as const).entries()) {
+for (const [at, [options, says]] of (
+  [
+    [['--ntasks=2'], ['0 of 2 at n1', '1 of 2 at n1']],
+    [
+      ['--nodes=2', '--ntasks=2'],
+      ['0 of 2 at n1', '1 of 2 at n2'],
+    ],
+  ] as const
+).entries()) {
   t(`mpirun, ${options.join(' ')}`, async (ctx) => {
     if (!existsSync('/usr/bin/mpirun')) ctx.skip('Open MPI (openmpi-bin) is not installed')
     const rig = await prepare(ctx, cluster)

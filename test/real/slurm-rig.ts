@@ -2,16 +2,18 @@
 // them, and a driver that uses them.
 
 import { join } from 'node:path'
-import { slurmDriver } from '../../node/scheduler/slurm/driver.ts'
-import type { SlurmConfig } from '../../node/scheduler/slurm/driver.ts'
 import type { Driver, Submission, TaskStatus } from '../../node/scheduler/driver.ts'
-import { assert, eventually } from '../harness.ts'
-import type { Context } from '../harness.ts'
+import { slurmDriver, type SlurmConfig } from '../../node/scheduler/slurm/driver.ts'
+import { assert, eventually, type Context } from '../harness.ts'
 import type { DriverRig } from '../suites/driver-rig.ts'
-import { openBench, readOutput } from './batch-rig.ts'
-import type { Bench } from './batch-rig.ts'
-import { slurmBin, slurmMissing, startSlurmCluster } from './slurm-cluster.ts'
-import type { SlurmCluster, SlurmClusterOptions } from './slurm-cluster.ts'
+import { openBench, readOutput, type Bench } from './batch-rig.ts'
+import {
+  slurmBin,
+  slurmMissing,
+  startSlurmCluster,
+  type SlurmCluster,
+  type SlurmClusterOptions,
+} from './slurm-cluster.ts'
 
 export const never = new AbortController().signal
 
@@ -23,7 +25,8 @@ export interface Rig extends DriverRig {
 }
 
 export async function openCluster(
-  ctx: Context, options: SlurmClusterOptions = {},
+  ctx: Context,
+  options: SlurmClusterOptions = {},
 ): Promise<SlurmCluster> {
   const missing = slurmMissing()
   if (missing.length > 0) ctx.skip(`needs ${missing.join(', ')}: apt install slurm-wlm munge`)
@@ -38,12 +41,19 @@ export async function prepare(ctx: Context, cluster: SlurmCluster | undefined): 
   const bench = openBench(ctx.tmp(), slurmBin, commands)
   const { root, binDirectory } = bench
   const config: SlurmConfig = {
-    stateDirectory: join(root, 'state'), binDirectory, confPath: cluster.confPath,
-    graceSeconds: 300, worklifeSeconds: 60,
+    stateDirectory: join(root, 'state'),
+    binDirectory,
+    confPath: cluster.confPath,
+    graceSeconds: 300,
+    worklifeSeconds: 60,
   }
   return {
-    cluster, bench, root, config,
-    coresTotal: cluster.coresTotal, coresTooMany: 64,
+    cluster,
+    bench,
+    root,
+    config,
+    coresTotal: cluster.coresTotal,
+    coresTooMany: 64,
     async open() {
       const driver = slurmDriver(config)
       await driver.start()
@@ -61,7 +71,10 @@ export async function prepare(ctx: Context, cluster: SlurmCluster | undefined): 
 
 export function submissionOf(rig: Rig, tag: string, script: string): Submission {
   return {
-    tag, jobName: 'real', command: ['sh', '-c', script], environment: {},
+    tag,
+    jobName: 'real',
+    command: ['sh', '-c', script],
+    environment: {},
     tasks: [{ taskIndex: 0, directory: rig.taskDirectory() }],
     resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
   }

@@ -6,14 +6,11 @@
 import { chmodSync, existsSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { EndedTask, Submission, TaskStatus } from '../../node/scheduler/driver.ts'
-import { slurmDriver } from '../../node/scheduler/slurm/driver.ts'
-import type { SlurmConfig } from '../../node/scheduler/slurm/driver.ts'
-import { assert, eventually, suite } from '../harness.ts'
-import type { Context } from '../harness.ts'
+import { slurmDriver, type SlurmConfig } from '../../node/scheduler/slurm/driver.ts'
+import { assert, eventually, suite, type Context } from '../harness.ts'
 import { readOutput } from './batch-rig.ts'
 import type { SlurmCluster } from './slurm-cluster.ts'
-import { never, open, openCluster, prepare, submissionOf, until } from './slurm-rig.ts'
-import type { Rig } from './slurm-rig.ts'
+import { never, open, openCluster, prepare, submissionOf, until, type Rig } from './slurm-rig.ts'
 
 const t = suite('slurm driver at sites of many kinds')
 let cluster: SlurmCluster | undefined
@@ -27,10 +24,11 @@ t.before(async (ctx) => {
   const prolog = join(folder, 'prolog')
   writeFileSync(prolog, `#!/bin/sh\n[ ! -e '${broken}' ]\n`, { mode: 0o755 })
   cluster = await openCluster(ctx, {
-    nodes: [{ name: 'n1', cpus: 2 }, { name: 'n2', cpus: 2 }],
-    configuration: [
-      `Prolog=${prolog}`, 'PreemptType=preempt/partition_prio', 'PreemptMode=CANCEL',
+    nodes: [
+      { name: 'n1', cpus: 2 },
+      { name: 'n2', cpus: 2 },
     ],
+    configuration: [`Prolog=${prolog}`, 'PreemptType=preempt/partition_prio', 'PreemptMode=CANCEL'],
     partitions: [
       'PartitionName=guests Nodes=n1,n2 PriorityTier=1 Hidden=YES MaxTime=7-00:00:00',
       'PartitionName=own Nodes=n1,n2 PriorityTier=9',
@@ -60,31 +58,37 @@ function isEnded(status: TaskStatus): status is EndedTask {
 /** Takes the whole of both nodes from whoever is there. */
 async function hostsOwnJob(): Promise<void> {
   await cluster?.command([
-    'sbatch', '--partition=own', '--nodes=2', '--exclusive', '--output=/dev/null', '--chdir=/',
+    'sbatch',
+    '--partition=own',
+    '--nodes=2',
+    '--exclusive',
+    '--output=/dev/null',
+    '--chdir=/',
     '--wrap=sleep 2',
   ])
 }
 
-t('a hidden partition gives its cores and shows its jobs to a node that is not root', async (
-  ctx,
-) => {
-  if (process.getuid?.() !== 0) ctx.skip('needs root to become somebody else')
-  const rig = await rigOf(ctx, { partition: 'guests' })
-  const other = 'exec setpriv --reuid=65534 --regid=65534 --clear-groups "$real" "$@"'
-  for (const program of ['squeue', 'sinfo']) rig.bench.replace(program, other)
-  const driver = await open(ctx, rig)
-  const { coresTotal, queues } = await driver.capacity(never)
-  assert.equal([coresTotal, queues.map(({ name }) => name)], [4, ['guests']])
-  const submission = submissionOf(rig, '00000000000010aa', 'echo begun; sleep 8000')
-  await control('update', 'partition=guests', 'state=down')
-  ctx.after(() => control('update', 'partition=guests', 'state=up'))
-  assert.accepted(await driver.submit(submission, never))
-  const waits = await eventually(async () => {
-    const [seen] = await driver.query(never)
-    return seen?.status.kind === 'queued' && seen.status.words ? seen.status : undefined
-  })
-  assert.equal(waits.words, 'PartitionDown')
-})
+t(
+  'a hidden partition gives its cores and shows its jobs to a node that is not root',
+  async (ctx) => {
+    if (process.getuid?.() !== 0) ctx.skip('needs root to become somebody else')
+    const rig = await rigOf(ctx, { partition: 'guests' })
+    const other = 'exec setpriv --reuid=65534 --regid=65534 --clear-groups "$real" "$@"'
+    for (const program of ['squeue', 'sinfo']) rig.bench.replace(program, other)
+    const driver = await open(ctx, rig)
+    const { coresTotal, queues } = await driver.capacity(never)
+    assert.equal([coresTotal, queues.map(({ name }) => name)], [4, ['guests']])
+    const submission = submissionOf(rig, '00000000000010aa', 'echo begun; sleep 8000')
+    await control('update', 'partition=guests', 'state=down')
+    ctx.after(() => control('update', 'partition=guests', 'state=up'))
+    assert.accepted(await driver.submit(submission, never))
+    const waits = await eventually(async () => {
+      const [seen] = await driver.query(never)
+      return seen?.status.kind === 'queued' && seen.status.words ? seen.status : undefined
+    })
+    assert.equal(waits.words, 'PartitionDown')
+  },
+)
 
 t('a preempted task is lost, so that it is placed again', async (ctx) => {
   const rig = await rigOf(ctx, { partition: 'guests' })
@@ -140,19 +144,20 @@ t('a partition that is down offers nothing and says so', async (ctx) => {
   const rig = await rigOf(ctx)
   const driver = await open(ctx, rig)
   const seen = await driver.capacity(never)
-  assert.equal([seen.coresTotal, seen.queues[0]?.walltimeSecondsMax, seen.reasons], [
-    4, 86_400, [],
-  ])
+  assert.equal([seen.coresTotal, seen.queues[0]?.walltimeSecondsMax, seen.reasons], [4, 86_400, []])
   ctx.after(() => control('update', 'partition=main', 'state=up'))
   for (const state of ['down', 'drain', 'inactive']) {
     await control('update', 'partition=main', `state=${state}`)
     const { coresTotal, coresFree, reasons } = await driver.capacity(never)
-    assert.equal([coresTotal, coresFree, reasons], [
-      0, 0, [`Slurm's partition main starts no jobs: its state is ${state}`],
-    ])
+    assert.equal(
+      [coresTotal, coresFree, reasons],
+      [0, 0, [`Slurm's partition main starts no jobs: its state is ${state}`]],
+    )
   }
   const refusal = assert.refused(
-    await driver.submit(submissionOf(rig, '00000000000014aa', 'true'), never), 'full')
+    await driver.submit(submissionOf(rig, '00000000000014aa', 'true'), never),
+    'full',
+  )
   assert.match(refusal.words, /inactive or drain/)
 })
 
@@ -182,7 +187,11 @@ t('a partition of the price list is looked at by itself, and takes what names it
   const driver = await open(ctx, rig)
   driver.lookAt?.(['guests', 'nosuch'])
   const { queues, named = [] } = await driver.capacity(never)
-  assert.equal(queues.map(({ name }) => name), ['main'], 'other tasks go where they went')
+  assert.equal(
+    queues.map(({ name }) => name),
+    ['main'],
+    'other tasks go where they went',
+  )
   const [guests, nosuch] = named.map(({ capacity }) => capacity)
   assert.equal([guests?.coresTotal, guests?.queues[0]?.walltimeSecondsMax], [4, 7 * 86_400])
   assert.match(nosuch?.reasons?.join() ?? '', /no partition nosuch/)
@@ -199,10 +208,15 @@ t('nodes that are planned for a larger job count', async (ctx) => {
   assert.accepted(await driver.submit(submissionOf(rig, '00000000000016aa', 'sleep 8000'), never))
   await until(driver, 'running')
   await cluster?.command([
-    'sbatch', '--nodes=2', '--exclusive', '--output=/dev/null', '--chdir=/', '--wrap=true',
+    'sbatch',
+    '--nodes=2',
+    '--exclusive',
+    '--output=/dev/null',
+    '--chdir=/',
+    '--wrap=true',
   ])
   const states = async (): Promise<string> =>
-    await cluster?.command(['sinfo', '-h', '-N', '-p', 'main', '-O', 'StateLong']) ?? ''
+    (await cluster?.command(['sinfo', '-h', '-N', '-p', 'main', '-O', 'StateLong'])) ?? ''
   await eventually(async () => /planned|mixed-/.test(await states()))
   assert.equal((await driver.capacity(never)).coresTotal, 4)
 })

@@ -10,9 +10,9 @@ import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { assert, suite } from '../harness.ts'
 import { run } from '../e2e/command.ts'
 import { program } from '../e2e/site.ts'
+import { assert, suite } from '../harness.ts'
 import { checkout, programOf, released } from './versions.ts'
 
 const t = suite('released')
@@ -21,15 +21,19 @@ const check = join(checkout, '..', 'shared', 'released', 'check')
 const inCi = /^(1|true)$/i.test(process.env['CI'] ?? '')
 
 if (existsSync(check) || !inCi) {
-  t('what released versions left opens, and holds', async ({ signal, skip }) => {
-    if (!existsSync(check)) skip('there is no ../shared/released/check beside this checkout')
-    try {
-      await promisify(execFile)(check, { cwd: checkout, signal })
-    } catch (cause) {
-      const { stdout: details } = cause as { stdout?: string }
-      throw Object.assign(new Error('released data does not hold', { cause }), { details })
-    }
-  }, { timeoutSeconds: 1_700 })
+  t(
+    'what released versions left opens, and holds',
+    async ({ signal, skip }) => {
+      if (!existsSync(check)) skip('there is no ../shared/released/check beside this checkout')
+      try {
+        await promisify(execFile)(check, { cwd: checkout, signal })
+      } catch (cause) {
+        const { stdout: details } = cause as { stdout?: string }
+        throw Object.assign(new Error('released data does not hold', { cause }), { details })
+      }
+    },
+    { timeoutSeconds: 1_700 },
+  )
 }
 
 for (const version of existsSync(check) ? [] : released) {
@@ -37,7 +41,10 @@ for (const version of existsSync(check) ? [] : released) {
     const before = await optionsOf(programOf(ctx, version), ['help'])
     const now = await optionsOf(program, ['help', '--all'])
     assert.ok(before.includes('submit --array') && before.includes('status -a'), before.join())
-    assert.equal(before.filter((option) => !now.includes(option)), [])
+    assert.equal(
+      before.filter((option) => !now.includes(option)),
+      [],
+    )
   })
 }
 
@@ -49,8 +56,12 @@ async function optionsOf(own: string, listAll: string[]): Promise<string[]> {
     const { code, out } = await run(own, ['help', name])
     assert.equal([name, code], [name, 0])
     const rows = out.matchAll(/^ {2}(?:(-\w), | {4})(--[a-z-]+)/gm)
-    options.push(name, ...[...rows].flatMap(([, short, long]) =>
-      [short, long].flatMap((option) => option === undefined ? [] : [`${name} ${option}`])))
+    options.push(
+      name,
+      ...[...rows].flatMap(([, short, long]) =>
+        [short, long].flatMap((option) => (option === undefined ? [] : [`${name} ${option}`])),
+      ),
+    )
   }
   return options
 }

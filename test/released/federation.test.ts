@@ -7,24 +7,31 @@
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { configFileName } from '../../node/config/config.ts'
 import type { FederationResponse, JobSummary } from '../../node/http/api/jobs.ts'
-import type { QuoteResponse } from '../../node/http/api/quotes.ts'
 import type { LedgerSummary } from '../../node/http/api/ledger.ts'
-import { assert, eventually, suite } from '../harness.ts'
-import { freePort } from '../real/free-ports.ts'
+import type { QuoteResponse } from '../../node/http/api/quotes.ts'
+import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { gridnodeAs, run } from '../e2e/command.ts'
 import {
-  ended, everybodyMeets, jobOf, settled, untilExportsHold, untilJob,
+  ended,
+  everybodyMeets,
+  jobOf,
+  settled,
+  untilExportsHold,
+  untilJob,
 } from '../e2e/federation.ts'
-import type { Site } from '../e2e/site.ts'
-import { program, siteAt } from '../e2e/site.ts'
+import { program, siteAt, type Site } from '../e2e/site.ts'
+import { assert, eventually, suite } from '../harness.ts'
+import { freePort } from '../real/free-ports.ts'
 import { allReleased, programOf, released } from './versions.ts'
 
 const set = [
-  'market.window=4s', 'credit.default_limit=10000 cr', 'tariff.core_hour=3600 cr',
-  'scheduler.sandbox=none', 'log.level=debug',
+  'market.window=4s',
+  'credit.default_limit=10000 cr',
+  'tariff.core_hour=3600 cr',
+  'scheduler.sandbox=none',
+  'log.level=debug',
   // A contract keeps its price for at least so long.
   'market.bid_validity=5s',
 ].flatMap((value) => ['--set', value])
@@ -44,8 +51,12 @@ for (const version of released) {
   const late = (): Site => sites[2]!
 
   /** Four, so that a quorum of the witnesses is there without the one that pays. */
-  const plan = (): [string, string][] =>
-    [['founder', earlier], ['today', program], ['late', earlier], ['latest', program]]
+  const plan = (): [string, string][] => [
+    ['founder', earlier],
+    ['today', program],
+    ['late', earlier],
+    ['latest', program],
+  ]
 
   t.before(async (ctx) => {
     earlier = programOf(ctx, version)
@@ -53,9 +64,23 @@ for (const version of released) {
     for (const [name, own] of plan()) {
       const directory = join(folder, name)
       const listen = `/ip4/127.0.0.1/tcp/${await freePort()}`
-      await done(own, 'init', '--dir', directory, '--listen', listen, '--scheduler', 'embedded',
-        '--cores', '2', '--memory', '2GiB', ...set,
-        ...(sites.length === 0 ? ['--found', 'testers'] : []), `${name}.example`)
+      await done(
+        own,
+        'init',
+        '--dir',
+        directory,
+        '--listen',
+        listen,
+        '--scheduler',
+        'embedded',
+        '--cores',
+        '2',
+        '--memory',
+        '2GiB',
+        ...set,
+        ...(sites.length === 0 ? ['--found', 'testers'] : []),
+        `${name}.example`,
+      )
       // Each is admitted by the one before, which is of the other version.
       const sponsor = sites.at(-1)
       if (sponsor) {
@@ -84,14 +109,28 @@ for (const version of released) {
 
   /** An array with inputs and results, handed in at one site for the other. */
   const work = async (
-    home: Site, host: Site, tasks: number, ...options: string[]
+    home: Site,
+    host: Site,
+    tasks: number,
+    ...options: string[]
   ): Promise<void> => {
     mkdirSync(join(folder, 'data'), { recursive: true })
     writeFileSync(join(folder, 'data', 'words'), 'one two\n')
-    const job = await submit(home, `set -e
+    const job = await submit(
+      home,
+      `set -e
 mkdir out; sleep 1
 { cat data/words; echo "task $GRIDNODE_TASK_ID at $GRIDNODE_SITE"; } >out/text`,
-    '--array', `0-${tasks - 1}`, '--in', 'data', '--out', 'out/*', '--sites', host.name, ...options)
+      '--array',
+      `0-${tasks - 1}`,
+      '--in',
+      'data',
+      '--out',
+      'out/*',
+      '--sites',
+      host.name,
+      ...options,
+    )
     const last = await ended(home, job)
     assert.equal([last.state, last.tasks.done, last.sites], ['done', tasks, [host.name]], last.note)
     const results = `results-${job}`
@@ -108,8 +147,11 @@ mkdir out; sleep 1
   const booksHold = async (): Promise<void> => {
     await settled({ sites })
     for (const own of [earlier, program]) {
-      const report = await untilExportsHold({ sites, directory: folder }, async (directory) =>
-        JSON.parse(await done(own, 'verify', '--json', directory)) as VerifyReport)
+      const report = await untilExportsHold(
+        { sites, directory: folder },
+        async (directory) =>
+          JSON.parse(await done(own, 'verify', '--json', directory)) as VerifyReport,
+      )
       assert.equal(report.logs.length, sites.length)
     }
   }
@@ -127,18 +169,28 @@ mkdir out; sleep 1
     const wish = ['--array', '1-4', '--sites', names.join(',')]
     const path = join(folder, 'job.sh')
     writeFileSync(path, '#!/bin/sh\nsleep 1\n')
-    const quote = async (): Promise<QuoteResponse> => JSON.parse(await as(today(), 'quote', '--json',
-      '--walltime', '2m', '--budget', '5000', ...wish, path)) as QuoteResponse
+    const quote = async (): Promise<QuoteResponse> =>
+      JSON.parse(
+        await as(today(), 'quote', '--json', '--walltime', '2m', '--budget', '5000', ...wish, path),
+      ) as QuoteResponse
     // A busy machine may keep a bid from coming within the window.
-    const answered = (): Promise<QuoteResponse> => eventually(async () => {
-      const answer = await quote()
-      return answer.sites.some(({ verdict }) => verdict === 'silent' || verdict === 'late')
-        ? undefined : answer
-    }, { what: 'both sites answer a quote' })
+    const answered = (): Promise<QuoteResponse> =>
+      eventually(
+        async () => {
+          const answer = await quote()
+          return answer.sites.some(({ verdict }) => verdict === 'silent' || verdict === 'late')
+            ? undefined
+            : answer
+        },
+        { what: 'both sites answer a quote' },
+      )
     await answered()
     // What the first one asked for is free again: both have all of their cores for the second.
     const { plans, sites } = await answered()
-    assert.equal(sites.filter(({ verdict }) => verdict === 'bid').map(({ slots }) => slots), [2, 2])
+    assert.equal(
+      sites.filter(({ verdict }) => verdict === 'bid').map(({ slots }) => slots),
+      [2, 2],
+    )
     const both = plans.find((one) => one.sites.length === 2)!
     const job = await submit(today(), 'sleep 1', ...wish, '--take', String(both.number))
     const last = await ended(today(), job)
@@ -151,12 +203,15 @@ mkdir out; sleep 1
   const charge = async (credits: number): Promise<void> => {
     const file = join(today().directory, configFileName)
     const [config] = readFileSync(file, 'utf8').split('\n[price.earlier]\n')
-    writeFileSync(file, `${config}
+    writeFileSync(
+      file,
+      `${config}
 [price.earlier]
 homes = ["founder.example"]
 core_hour = "${credits} cr"
 load_factor_max = 1
-`)
+`,
+    )
     await today().bringUp()
   }
 
@@ -165,8 +220,11 @@ load_factor_max = 1
     // Of brief tasks all would be there before the change, and keep their price.
     const tasks = ['--array', '1-20%4', '--sites', today().name]
     const gate = join(folder, 'cheaper')
-    const job = await submit(founder(),
-      `[ $GRIDNODE_TASK_ID -lt 5 ] || until [ -e ${gate} ]; do sleep 0.1; done; sleep 1`, ...tasks)
+    const job = await submit(
+      founder(),
+      `[ $GRIDNODE_TASK_ID -lt 5 ] || until [ -e ${gate} ]; do sleep 0.1; done; sleep 1`,
+      ...tasks,
+    )
     await untilJob(founder(), job, (one) => one.tasks.done > 0)
     await charge(900)
     writeFileSync(gate, '')
@@ -187,17 +245,28 @@ load_factor_max = 1
     await as(founder(), 'federation', 'grant', 'today.example', 'physics', '1000')
     await as(founder(), 'federation', 'grant', 'late.example', 'biology', '1000')
     for (const site of sites) {
-      await eventually(async () => {
-        const { policy, grants } = await site.client.get<FederationResponse>('/v1/federation')
-        return policy && grants.length === 2
-      }, { what: `${site.name} has the policy and the allocations` })
+      await eventually(
+        async () => {
+          const { policy, grants } = await site.client.get<FederationResponse>('/v1/federation')
+          return policy && grants.length === 2
+        },
+        { what: `${site.name} has the policy and the allocations` },
+      )
     }
     // A host of version 1 takes no more of them than have a free core.
     await work(today(), founder(), 2, '--allocation', 'physics')
     await work(late(), today(), 4, '--allocation', 'biology')
     // The receipt stands in the log of the earlier version, too.
-    await as(today(), 'ledger', 'settle', founder().name, '0.5', '--allocations',
-      '--reference', 'bank 17')
+    await as(
+      today(),
+      'ledger',
+      'settle',
+      founder().name,
+      '0.5',
+      '--allocations',
+      '--reference',
+      'bank 17',
+    )
     await booksHold()
   })
 
@@ -210,8 +279,12 @@ load_factor_max = 1
     const { policy, grants } = await asked<FederationResponse>('federation')
     return {
       // Rounds of a job that nobody can run begin and end by themselves.
-      jobs: jobs.map(({ job, name, state, tasks }) =>
-        [job, name, state === 'auctioning' ? 'waiting' : state, tasks.total]),
+      jobs: jobs.map(({ job, name, state, tasks }) => [
+        job,
+        name,
+        state === 'auctioning' ? 'waiting' : state,
+        tasks.total,
+      ]),
       balances: pairs.map((pair) => [pair.site, pair.balance]),
       policy,
       grants: grants.map(({ name, grantee, amount }) => [name, grantee, amount]),

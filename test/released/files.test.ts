@@ -5,10 +5,10 @@
 
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { assert, suite } from '../harness.ts'
 import { gridnodeAs } from '../e2e/command.ts'
 import { ended, settled } from '../e2e/federation.ts'
 import type { Site } from '../e2e/site.ts'
+import { assert, suite } from '../harness.ts'
 import { bothVerify, openPair } from './pair.ts'
 import { released } from './versions.ts'
 
@@ -18,7 +18,8 @@ for (const version of released) {
   t(`[STAGE-9] [RUN-13] version ${version.name} as home and as host`, async (ctx) => {
     const embedded = ['--scheduler', 'embedded', '--cores', '1']
     const pair = await openPair(ctx, version, {
-      earlier: embedded, today: [...embedded, '--set', 'staging.spool_max=200MiB'],
+      earlier: embedded,
+      today: [...embedded, '--set', 'staging.spool_max=200MiB'],
     })
     const { folder, earlier, today } = pair
     const data = join(folder, 'data')
@@ -28,8 +29,11 @@ for (const version of released) {
       const script = join(folder, 'job.sh')
       writeFileSync(script, `#!/bin/sh\n#SBATCH -t 1 -o stdout -e stderr\n${line}\n`)
       const as = { user: 'ada', folder }
-      const { out } = await gridnodeAs(home,
-        ['submit', '--json', '--in', `${data}=.`, '--sites', host.name, ...options, script], as)
+      const { out } = await gridnodeAs(
+        home,
+        ['submit', '--json', '--in', `${data}=.`, '--sites', host.name, ...options, script],
+        as,
+      )
       const { job } = JSON.parse(out) as { job: string }
       const detail = await ended(home, job)
       const results = join(folder, job)

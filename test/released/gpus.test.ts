@@ -5,9 +5,9 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { assert, suite } from '../harness.ts'
 import { gridnodeAs } from '../e2e/command.ts'
 import { ended, jobOf, settled } from '../e2e/federation.ts'
+import { assert, suite } from '../harness.ts'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
 import { bothVerify, openPair } from './pair.ts'
 import { released } from './versions.ts'
@@ -24,17 +24,37 @@ for (const version of released) {
     ctx.after(() => cluster.stop())
     const pair = await openPair(ctx, version, {
       earlier: ['--scheduler', 'embedded', '--cores', '1'],
-      today: ['--scheduler', 'slurm', ...[
-        `scheduler.conf=${cluster.confPath}`, 'credit.default_limit=100000 cr',
-        'tariff.core_hour=3600 cr', 'tariff.gpu_hour=7200 cr', 'tariff.load_factor_max=1',
-        'accounts.shared=true',
-      ].flatMap((one) => ['--set', one])],
+      today: [
+        '--scheduler',
+        'slurm',
+        ...[
+          `scheduler.conf=${cluster.confPath}`,
+          'credit.default_limit=100000 cr',
+          'tariff.core_hour=3600 cr',
+          'tariff.gpu_hour=7200 cr',
+          'tariff.load_factor_max=1',
+          'accounts.shared=true',
+        ].flatMap((one) => ['--set', one]),
+      ],
     })
     const { folder, earlier: home, today } = pair
     const script = join(folder, 'job.sh')
     writeFileSync(script, '#!/bin/sh\nsleep 1\n')
-    const words = ['submit', '--json', '--walltime', '2m', '--budget', '50000', '--cores', '2',
-      '--gpus', '1', '--sites', 'today.example', script]
+    const words = [
+      'submit',
+      '--json',
+      '--walltime',
+      '2m',
+      '--budget',
+      '50000',
+      '--cores',
+      '2',
+      '--gpus',
+      '1',
+      '--sites',
+      'today.example',
+      script,
+    ]
     const answer = await gridnodeAs(home, words, { user: 'ada', folder })
     const { job } = JSON.parse(answer.out) as { job: string }
     assert.equal((await ended(home, job)).state, 'done')

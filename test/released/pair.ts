@@ -1,15 +1,12 @@
 // Starts a federation of two sites: one of a released version, and one of today's program.
 
 import { join } from 'node:path'
-import type { Context } from '../harness.ts'
-import { assert } from '../harness.ts'
 import { run } from '../e2e/command.ts'
 import { everybodyMeets, untilExportsHold } from '../e2e/federation.ts'
-import type { Site } from '../e2e/site.ts'
-import { program, siteAt } from '../e2e/site.ts'
+import { program, siteAt, type Site } from '../e2e/site.ts'
+import { assert, type Context } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
-import type { Released } from './versions.ts'
-import { programOf } from './versions.ts'
+import { programOf, type Released } from './versions.ts'
 
 export interface Pair {
   readonly folder: string
@@ -19,14 +16,25 @@ export interface Pair {
 
 /** @param options the arguments of `gridnode init` for each site */
 export async function openPair(
-  ctx: Context, version: Released, options: Record<'earlier' | 'today', readonly string[]>,
+  ctx: Context,
+  version: Released,
+  options: Record<'earlier' | 'today', readonly string[]>,
 ): Promise<Pair> {
   const folder = ctx.tmp()
   const add = async (name: keyof typeof options, own: string, founder?: Site): Promise<Site> => {
     const directory = join(folder, name)
     const listen = `/ip4/127.0.0.1/tcp/${await freePort()}`
-    await done(own, 'init', '--dir', directory, '--listen', listen,
-      ...options[name], ...(founder ? [] : ['--found', 'testers']), `${name}.example`)
+    await done(
+      own,
+      'init',
+      '--dir',
+      directory,
+      '--listen',
+      listen,
+      ...options[name],
+      ...(founder ? [] : ['--found', 'testers']),
+      `${name}.example`,
+    )
     if (founder) {
       const token = await done(founder.program, 'invite', '--dir', founder.directory)
       await done(own, 'join', '--dir', directory, token.trim())
@@ -45,8 +53,11 @@ export async function openPair(
 export async function bothVerify({ folder, earlier, today }: Pair): Promise<void> {
   const sites = [earlier, today]
   for (const site of sites) {
-    await untilExportsHold({ sites, directory: folder }, async (directory) =>
-      JSON.parse(await done(site.program, 'verify', '--json', directory)) as never)
+    await untilExportsHold(
+      { sites, directory: folder },
+      async (directory) =>
+        JSON.parse(await done(site.program, 'verify', '--json', directory)) as never,
+    )
     const evidence = await done(site.program, 'evidence', '--json', '--dir', site.directory)
     assert.equal(JSON.parse(evidence), [])
   }

@@ -5,10 +5,10 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { assert, eventually, suite } from '../harness.ts'
 import { gridnodeAs } from '../e2e/command.ts'
 import { ended } from '../e2e/federation.ts'
 import type { Site } from '../e2e/site.ts'
+import { assert, eventually, suite } from '../harness.ts'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
 import { openPair } from './pair.ts'
 import { released } from './versions.ts'

@@ -3,16 +3,20 @@
 // codecs' own tables, so that a new one is held to it from its first day.
 // whole check only
 
-import { assert, suite } from '../harness.ts'
+import { encode, type Value } from '../../protocol/base/encoding.ts'
 import { seal } from '../../protocol/base/envelope.ts'
-import type { Value } from '../../protocol/base/encoding.ts'
-import { encode } from '../../protocol/base/encoding.ts'
-import type { ListShape, RecordShape, Shape, UnionShape } from '../../protocol/base/shape.ts'
-import { unshape } from '../../protocol/base/shape.ts'
+import {
+  unshape,
+  type ListShape,
+  type RecordShape,
+  type Shape,
+  type UnionShape,
+} from '../../protocol/base/shape.ts'
 import { microcredits } from '../../protocol/base/units.ts'
 import { decodeMessage, messageShape } from '../../protocol/machine/model/messages.ts'
 import { considerOffer, offerShape } from '../../protocol/rules/market/offer.ts'
 import { corpus } from '../fuzz/corpus.ts'
+import { assert, suite } from '../harness.ts'
 import { fed, goodOffer, host, nowMs, verifierFor } from '../protocol/rules/market/notes.ts'
 
 const t = suite('keys of a later version')
@@ -41,7 +45,8 @@ t('are passed over in every record of every message', () => {
 t('are passed over in every record of an offer', () => {
   const offer = goodOffer({
     attributes: [
-      { kind: 'text', name: 'os', value: 'linux' }, { kind: 'number', name: 'disks', value: 2 },
+      { kind: 'text', name: 'os', value: 'linux' },
+      { kind: 'number', name: 'disks', value: 2 },
     ],
     licences: [{ name: 'solver', count: 3 }],
     largest: [{ cores: 4, memory_mib: 512, walltime_seconds: 600 }],
@@ -49,17 +54,32 @@ t('are passed over in every record of an offer', () => {
     prices: {
       offset_minutes: 0,
       offset_changes: [{ at_ms: nowMs + 1, offset_minutes: 60 }],
-      rows: [{
-        name: 'night', task: free, core_hour: free, gib_hour: free, gpu_hour: free,
-        factor_permille_max: 1_000, whole_walltime: {},
-      }, {
-        name: 'default', task: free, core_hour: free, gib_hour: free, gpu_hour: free,
-        factor_permille_max: 1_000,
-      }],
+      rows: [
+        {
+          name: 'night',
+          task: free,
+          core_hour: free,
+          gib_hour: free,
+          gpu_hour: free,
+          factor_permille_max: 1_000,
+          whole_walltime: {},
+        },
+        {
+          name: 'default',
+          task: free,
+          core_hour: free,
+          gib_hour: free,
+          gpu_hour: free,
+          factor_permille_max: 1_000,
+        },
+      ],
     },
   })
   const context = {
-    federation: fed, verifierOf: () => verifierFor(host), known: () => undefined, nowEpochMs: nowMs,
+    federation: fed,
+    verifierOf: () => verifierFor(host),
+    known: () => undefined,
+    nowEpochMs: nowMs,
   }
   const tried = new Set<string>()
   for (const [place, more] of withMore(unshape(offer), 'offer')) {
@@ -72,15 +92,20 @@ t('are passed over in every record of an offer', () => {
 
 /** The records that the table of a codec has, by place, such as `reports.reports[].tasks[]`. */
 function placesOf(shape: Shape<unknown>, place: string): string[] {
-  const { fields, item, variants } =
-    shape as Partial<RecordShape<unknown> & ListShape<unknown> & UnionShape<unknown>>
+  const { fields, item, variants } = shape as Partial<
+    RecordShape<unknown> & ListShape<unknown> & UnionShape<unknown>
+  >
   if (item) return placesOf(item, `${place}[]`)
   if (variants) {
     return Object.entries(variants).flatMap(([kind, one]) => placesOf(one, place || kind))
   }
   if (!fields) return []
-  return [place, ...Object.entries(fields).flatMap(([key, field]) =>
-    placesOf('optional' in field ? field.optional : field, `${place}.${key}`))]
+  return [
+    place,
+    ...Object.entries(fields).flatMap(([key, field]) =>
+      placesOf('optional' in field ? field.optional : field, `${place}.${key}`),
+    ),
+  ]
 }
 
 /** The value with one key more, once in each record that it has, and the place of that record. */

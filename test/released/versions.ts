@@ -27,15 +27,17 @@ export const released = inCi
 /** Why a commit is not in the history of this checkout; undefined when it is. */
 function missing(commit: string): string | undefined {
   const known = spawnSync('git', ['-C', checkout, 'cat-file', '-e', `${commit}^{commit}`])
-  return known.status === 0 ? undefined : known.error?.message ?? String(known.stderr).trim()
+  return known.status === 0 ? undefined : (known.error?.message ?? String(known.stderr).trim())
 }
 
 /** Its sources in a folder of the test's own, set up; gives what starts it, like `cli/gridnode`. */
 export function programOf(ctx: Context, { name, commit }: Released): string {
   const why = missing(commit)
   if (why !== undefined) {
-    ctx.skip(`version ${name}, commit ${commit}, is not in the history of this checkout; a clone ` +
-      `without all of it gets it by 'git fetch --unshallow' (${why})`)
+    ctx.skip(
+      `version ${name}, commit ${commit}, is not in the history of this checkout; a clone ` +
+        `without all of it gets it by 'git fetch --unshallow' (${why})`,
+    )
   }
   const root = join(ctx.tmp(), 'checkout')
   const archive = `${root}.tar`

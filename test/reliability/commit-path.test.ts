@@ -7,13 +7,11 @@
 import { cpSync, mkdirSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
-import { bundled } from '../bundled.ts'
-import { assert, sampled, suite } from '../harness.ts'
-import type { Context } from '../harness.ts'
 import { readMark } from '../../node/store/high-water-mark.ts'
+import { bundled } from '../bundled.ts'
+import { assert, sampled, suite, type Context } from '../harness.ts'
 import { goesOn, toldIn } from './histories.ts'
-import type { Fault, Ran } from './strace.ts'
-import { countsOf, demandStrace, faultText, runTraced } from './strace.ts'
+import { countsOf, demandStrace, faultText, runTraced, type Fault, type Ran } from './strace.ts'
 import type { Told } from './writer.ts'
 
 const t = suite('commit path')
@@ -27,15 +25,35 @@ const quickStep = 11
 
 /** What an opening, a commit or a mark does to its files. */
 const changing = [
-  'write', 'pwrite64', 'fdatasync', 'fsync', 'rename', 'link', 'openat', 'unlink', 'unlinkat',
-  'rmdir', 'mkdir',
+  'write',
+  'pwrite64',
+  'fdatasync',
+  'fsync',
+  'rename',
+  'link',
+  'openat',
+  'unlink',
+  'unlinkat',
+  'rmdir',
+  'mkdir',
 ]
 /** What it asks of them: these fail, but kill nothing that the others do not. */
 const asking = ['read', 'pread64', 'mmap', 'access', 'getdents64']
 /** In no run so far; a test fails when one appears, so that it is made to fail as well. */
 const unheard = [
-  'writev', 'pwritev', 'ftruncate', 'fallocate', 'msync', 'sync_file_range', 'linkat', 'renameat',
-  'renameat2', 'mkdirat', 'open', 'readv', 'preadv',
+  'writev',
+  'pwritev',
+  'ftruncate',
+  'fallocate',
+  'msync',
+  'sync_file_range',
+  'linkat',
+  'renameat',
+  'renameat2',
+  'mkdirat',
+  'open',
+  'readv',
+  'preadv',
 ]
 const calls = [...changing, ...asking, ...unheard]
 const takesRoom = ['write', 'pwrite64', 'fdatasync', 'link', 'openat', 'mkdir']
@@ -58,10 +76,15 @@ interface Outcome {
 }
 
 async function plainRun(
-  directory: string, scratch: string, said: { first: number, count: number },
+  directory: string,
+  scratch: string,
+  said: { first: number; count: number },
 ): Promise<readonly Told[]> {
   const ran = await runTraced(program, [directory, String(said.first), String(said.count), '0'], {
-    directory, calls, fault: { kind: 'none' }, trace: join(scratch, 'trace-of-the-first'),
+    directory,
+    calls,
+    fault: { kind: 'none' },
+    trace: join(scratch, 'trace-of-the-first'),
   })
   assert.equal(ran.code, 0, ran.errors)
   return toldIn(ran.output)
@@ -69,35 +92,51 @@ async function plainRun(
 
 const scenarios: readonly Scenario[] = [
   {
-    name: 'a new database', statements: 4, fillerBytes: 0,
+    name: 'a new database',
+    statements: 4,
+    fillerBytes: 0,
     calls: [...changing, ...asking],
     prepare: async () => [],
   },
   {
-    name: 'a database that is opened again', statements: 4, fillerBytes: 0,
+    name: 'a database that is opened again',
+    statements: 4,
+    fillerBytes: 0,
     calls: [...changing, ...asking],
     prepare: (directory, scratch) => plainRun(directory, scratch, { first: 100, count: 3 }),
   },
   {
-    name: 'a log that becomes tables', statements: 6, fillerBytes: 850_000,
+    name: 'a log that becomes tables',
+    statements: 6,
+    fillerBytes: 850_000,
     calls: ['write', 'fdatasync', 'openat', 'rename', 'unlink'],
     prepare: (directory, scratch) => plainRun(directory, scratch, { first: 100, count: 3 }),
   },
 ]
 
 for (const scenario of scenarios) {
-  t(scenario.name, async (ctx) => {
-    demandStrace(ctx)
-    const begin = performance.now()
-    const outcomes = await sweep(ctx, scenario)
-    report(outcomes, (performance.now() - begin) / 1_000)
-    const hit = outcomes.filter(({ injected }) => injected)
-    assert.equal(hit.length, outcomes.length, 'each fault came to pass')
-    for (const { fault, ran } of hit) assert.equal(ran.signal === 'SIGKILL', fault.kind === 'kill')
-    assert.ok(hit.some(({ ran }) => ran.code === 3), 'some failures stopped the writer')
-    assert.ok(hit.some(({ size, toldSize }) => size > toldSize && toldSize > 0),
-      'some statements were on the disk before anybody was told')
-  }, { timeoutSeconds: 3_000 })
+  t(
+    scenario.name,
+    async (ctx) => {
+      demandStrace(ctx)
+      const begin = performance.now()
+      const outcomes = await sweep(ctx, scenario)
+      report(outcomes, (performance.now() - begin) / 1_000)
+      const hit = outcomes.filter(({ injected }) => injected)
+      assert.equal(hit.length, outcomes.length, 'each fault came to pass')
+      for (const { fault, ran } of hit)
+        assert.equal(ran.signal === 'SIGKILL', fault.kind === 'kill')
+      assert.ok(
+        hit.some(({ ran }) => ran.code === 3),
+        'some failures stopped the writer',
+      )
+      assert.ok(
+        hit.some(({ size, toldSize }) => size > toldSize && toldSize > 0),
+        'some statements were on the disk before anybody was told',
+      )
+    },
+    { timeoutSeconds: 3_000 },
+  )
 }
 
 async function sweep(ctx: Context, scenario: Scenario): Promise<Outcome[]> {
@@ -110,8 +149,12 @@ async function sweep(ctx: Context, scenario: Scenario): Promise<Outcome[]> {
   const counts = countsOf(readFileSync(join(scratch, 'trace-no-fault'), 'utf8'))
   const unforeseen = [...counts.keys()].filter((call) => unheard.includes(call))
   assert.equal(unforeseen, [], 'calls that change files and are not made to fail here')
-  const faults = [...sampled(scenario.calls.flatMap((call) =>
-    faultsOf(call, counts.get(call) ?? 0)), quickStep)]
+  const faults = [
+    ...sampled(
+      scenario.calls.flatMap((call) => faultsOf(call, counts.get(call) ?? 0)),
+      quickStep,
+    ),
+  ]
   const outcomes: Outcome[] = []
   const work = async (): Promise<void> => {
     for (let fault = faults.shift(); fault; fault = faults.shift()) {
@@ -139,9 +182,16 @@ function faultsOf(call: string, count: number): Fault[] {
 
 async function runCase(
   { statements, fillerBytes }: Scenario,
-  { scratch, source, before, fault }: {
-    readonly scratch: string, readonly source: string, readonly before: readonly Told[],
-    readonly fault: Fault,
+  {
+    scratch,
+    source,
+    before,
+    fault,
+  }: {
+    readonly scratch: string
+    readonly source: string
+    readonly before: readonly Told[]
+    readonly fault: Fault
   },
 ): Promise<Outcome> {
   const name = faultText(fault).replaceAll(' ', '-')
@@ -171,7 +221,12 @@ async function runCase(
 
 /** What was done, and how it ended, by call. */
 function report(outcomes: readonly Outcome[], seconds: number): void {
-  interface Row { cases: number, killed: number, stopped: number, ignored: number }
+  interface Row {
+    cases: number
+    killed: number
+    stopped: number
+    ignored: number
+  }
   const rows = new Map<string, Row>()
   for (const { fault, ran } of outcomes) {
     const call = fault.kind === 'none' ? '' : fault.call
@@ -184,7 +239,9 @@ function report(outcomes: readonly Outcome[], seconds: number): void {
   }
   process.stdout.write(`  ${outcomes.length} faults in ${seconds.toFixed(0)} s\n`)
   for (const [call, { cases, killed, stopped, ignored }] of rows) {
-    process.stdout.write(`    ${call}: ${cases}, of them ${killed} killed, ${stopped} stopped by `
-      + `the error, ${ignored} went on without harm\n`)
+    process.stdout.write(
+      `    ${call}: ${cases}, of them ${killed} killed, ${stopped} stopped by ` +
+        `the error, ${ignored} went on without harm\n`,
+    )
   }
 }

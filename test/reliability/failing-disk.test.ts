@@ -3,11 +3,15 @@
 // takes 20 s
 
 import type { LedgerEntryRow } from '../../node/http/api/ledger.ts'
-import type { Federation } from '../e2e/federation.ts'
-import { booksHold, entriesOf, everybodyMeets, openFederation } from '../e2e/federation.ts'
+import {
+  booksHold,
+  entriesOf,
+  everybodyMeets,
+  openFederation,
+  type Federation,
+} from '../e2e/federation.ts'
 import type { Site } from '../e2e/site.ts'
-import type { Context } from '../harness.ts'
-import { assert, eventually, suite } from '../harness.ts'
+import { assert, eventually, suite, type Context } from '../harness.ts'
 import { attach, demandStrace, filesUnder } from './strace.ts'
 
 const t = suite('failing disk')
@@ -21,7 +25,12 @@ t.before(async (ctx) => {
 /** From now on `call` fails on the files of the site's database. */
 async function failFromNow(ctx: Context, site: Site, call: string, error: string): Promise<void> {
   const strace = await attach(site.pid(), [
-    '-o', '/dev/null', '-e', `trace=${call}`, '-e', `inject=${call}:error=${error}`,
+    '-o',
+    '/dev/null',
+    '-e',
+    `trace=${call}`,
+    '-e',
+    `inject=${call}:error=${error}`,
     ...filesUnder(site.directory).flatMap((path) => ['-P', path]),
   ])
   ctx.after(async () => {
@@ -30,7 +39,7 @@ async function failFromNow(ctx: Context, site: Site, call: string, error: string
   })
 }
 
-function grant(limit: number): { site: string, limit: string } {
+function grant(limit: number): { site: string; limit: string } {
   return { site: 'b.example', limit: String(limit) }
 }
 
@@ -58,9 +67,13 @@ for (const { call, error, told } of faults) {
     assert.equal(lastLimit(before), '5')
 
     await failFromNow(ctx, a, call, error)
-    const answers = await Promise.allSettled([6, 7, 8].map((limit) =>
-      a.client.post('/v1/credit', grant(limit))))
-    assert.equal(answers.map(({ status }) => status), ['rejected', 'rejected', 'rejected'])
+    const answers = await Promise.allSettled(
+      [6, 7, 8].map((limit) => a.client.post('/v1/credit', grant(limit))),
+    )
+    assert.equal(
+      answers.map(({ status }) => status),
+      ['rejected', 'rejected', 'rejected'],
+    )
     await eventually(() => !a.running(), { what: 'the node has stopped' })
     assert.match(a.log(), /the node cannot go on; start it again when this is mended/)
     assert.match(a.log(), told)
@@ -72,11 +85,17 @@ for (const { call, error, told } of faults) {
     await everybodyMeets(federation)
     const after = await saidBy(a.name, b)
     assert.equal(after.slice(0, before.length), before)
-    assert.equal(after.map(({ number }) => number), after.map((_, at) => at + 1))
+    assert.equal(
+      after.map(({ number }) => number),
+      after.map((_, at) => at + 1),
+    )
     assert.equal(lastLimit(after), '100')
     const own = (await entriesOf(a)).filter(({ from, to }) => from === a.name && to === b.name)
-    assert.equal(own.slice(0, after.length).map(({ sid }) => sid), after.map(({ sid }) => sid),
-      'both have the same')
+    assert.equal(
+      own.slice(0, after.length).map(({ sid }) => sid),
+      after.map(({ sid }) => sid),
+      'both have the same',
+    )
     await booksHold(federation)
   })
 }

@@ -2,13 +2,21 @@
 // of one of several tiles, and files that are cut, extended, removed or exchanged. None may verify.
 // takes 14 s
 
-import { assert, sampled, suite } from '../harness.ts'
 import { verifyLogs } from '../../cli/verify/verify.ts'
-import { exportOf, memoryFiles } from '../protocol/rules/ledger/exports.ts'
-import type { Files } from '../protocol/rules/ledger/exports.ts'
-import type { TestSite } from '../protocol/rules/ledger/sites.ts'
+import { assert, sampled, suite } from '../harness.ts'
+import { exportOf, memoryFiles, type Files } from '../protocol/rules/ledger/exports.ts'
 import {
-  acceptInput, agreedDeal, credits, federation, heldInput, holdInput, say, start, tell, usageInput,
+  acceptInput,
+  agreedDeal,
+  credits,
+  federation,
+  heldInput,
+  holdInput,
+  say,
+  start,
+  tell,
+  usageInput,
+  type TestSite,
 } from '../protocol/rules/ledger/sites.ts'
 import { seed } from '../seed.ts'
 import { random } from '../sim/random.ts'
@@ -96,10 +104,17 @@ t('the highest bit of every byte of a ledger that has just begun', async (ctx) =
 t('random bytes of a ledger of several tiles', async (ctx) => {
   const files = await exportOf(large(), ctx.tmp())
   const names = [...files.keys()].toSorted((a, b) => (a < b ? -1 : 1))
-  assert.equal(names.map((name) => name.replace(/\.p\/\d+$/, '.p')), [
-    'checkpoint', 'tile/0/000', 'tile/0/001.p', 'tile/1/000.p', 'tile/entries/000',
-    'tile/entries/001.p',
-  ])
+  assert.equal(
+    names.map((name) => name.replace(/\.p\/\d+$/, '.p')),
+    [
+      'checkpoint',
+      'tile/0/000',
+      'tile/0/001.p',
+      'tile/1/000.p',
+      'tile/entries/000',
+      'tile/entries/001.p',
+    ],
+  )
   await holds(files)
   const chance = random(seed, 'sample')
   for (let turn = 0; turn < largeSample; turn++) {
@@ -117,8 +132,9 @@ t('files that are cut, extended or gone', async (ctx) => {
   for (const [path, bytes] of files) {
     const { length } = bytes
     const tried: readonly (readonly [string, Uint8Array | undefined])[] = [
-      ...[0, 1, Math.floor(length / 2), length - 32, length - 1].map((kept) =>
-        [`${path} cut to ${kept} bytes`, bytes.subarray(0, kept)] as const),
+      ...[0, 1, Math.floor(length / 2), length - 32, length - 1].map(
+        (kept) => [`${path} cut to ${kept} bytes`, bytes.subarray(0, kept)] as const,
+      ),
       [`${path} without its first byte`, bytes.subarray(1)],
       [`${path} with a line end more`, Buffer.concat([bytes, Buffer.from('\n')])],
       [`${path} with zeros more`, Buffer.concat([bytes, zeros])],
@@ -145,7 +161,8 @@ t('two files of one ledger exchanged', async (ctx) => {
   for (const [at, one] of names.entries()) {
     for (const other of names.slice(at + 1)) {
       const changed = new Map(files)
-        .set(one, files.get(other) as Uint8Array).set(other, files.get(one) as Uint8Array)
+        .set(one, files.get(other) as Uint8Array)
+        .set(other, files.get(one) as Uint8Array)
       await found(`${one} and ${other} exchanged`, changed)
     }
   }
@@ -155,8 +172,10 @@ t('a file of another ledger, or of an older export, in place of its own', async 
   const [home, host] = paid()
   const older = await exportOf(home, ctx.tmp())
   const mirror = await exportOf(host, ctx.tmp())
-  await found('all but the checkpoint from another site',
-    new Map(mirror).set('checkpoint', older.get('checkpoint') as Uint8Array))
+  await found(
+    'all but the checkpoint from another site',
+    new Map(mirror).set('checkpoint', older.get('checkpoint') as Uint8Array),
+  )
   for (const [path, bytes] of older) {
     const other = mirror.get(path)
     if (other) await found(`${path} of another site`, new Map(older).set(path, other))

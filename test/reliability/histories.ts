@@ -10,13 +10,15 @@ import { toHex } from '../../protocol/base/crypto.ts'
 import { append, emptyFrontier, root } from '../../protocol/base/merkle.ts'
 import { entryKey } from '../../protocol/rules/ledger/tables.ts'
 import { assert } from '../harness.ts'
-import type { Told, Writer } from './writer.ts'
-import { founders, openWriter } from './writer.ts'
+import { founders, openWriter, type Told, type Writer } from './writer.ts'
 
 /** The lines of a program's output that it had finished. */
 export function toldIn(output: string): Told[] {
-  return [...output.matchAll(/^(committed|marked) (\d+) ([0-9a-f]{64})\n/gm)].map((line) =>
-    ({ kind: line[1] as Told['kind'], size: Number(line[2]), root: line[3] as string }))
+  return [...output.matchAll(/^(committed|marked) (\d+) ([0-9a-f]{64})\n/gm)].map((line) => ({
+    kind: line[1] as Told['kind'],
+    size: Number(line[2]),
+    root: line[3] as string,
+  }))
 }
 
 /**
@@ -24,7 +26,9 @@ export function toldIn(output: string): Told[] {
  * was found. Throws a StoreError when the store refuses.
  */
 export async function goesOn(
-  directory: string, told: readonly Told[], scratch: string,
+  directory: string,
+  told: readonly Told[],
+  scratch: string,
 ): Promise<number> {
   const writer = await openWriter(directory)
   try {
@@ -40,7 +44,9 @@ export async function goesOn(
  * be read.
  */
 export async function goesOnFrom(
-  writer: Writer, told: readonly Told[], scratch: string,
+  writer: Writer,
+  told: readonly Told[],
+  scratch: string,
 ): Promise<number> {
   await verifies(writer.store, scratch)
   const roots = await rootsOf(writer.store)

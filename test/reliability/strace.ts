@@ -6,9 +6,9 @@ import type { Context } from '../harness.ts'
 
 export type Fault =
   | { readonly kind: 'none' }
-  | { readonly kind: 'error', readonly call: string, readonly error: string, readonly at: number }
+  | { readonly kind: 'error'; readonly call: string; readonly error: string; readonly at: number }
   /** The process is killed as it enters the call, which is then not made. */
-  | { readonly kind: 'kill', readonly call: string, readonly at: number }
+  | { readonly kind: 'kill'; readonly call: string; readonly at: number }
 
 export interface Ran {
   readonly code: number | null
@@ -36,8 +36,10 @@ export function filesUnder(directory: string): readonly string[] {
       folder,
       join(folder, 'CURRENT'),
       ...numbered.flatMap((number) =>
-        [`${number}.log`, `${number}.ldb`, `${number}.dbtmp`, `MANIFEST-${number}`]
-          .map((name) => join(folder, name))),
+        [`${number}.log`, `${number}.ldb`, `${number}.dbtmp`, `MANIFEST-${number}`].map((name) =>
+          join(folder, name),
+        ),
+      ),
     ]),
   ]
 }
@@ -57,9 +59,16 @@ export function faultText(fault: Fault): string {
 export async function runTraced(
   program: string,
   args: readonly string[],
-  { directory, calls, fault, trace }: {
-    readonly directory: string, readonly calls: readonly string[], readonly fault: Fault,
-    readonly trace: string,
+  {
+    directory,
+    calls,
+    fault,
+    trace,
+  }: {
+    readonly directory: string
+    readonly calls: readonly string[]
+    readonly fault: Fault
+    readonly trace: string
   },
 ): Promise<Ran> {
   const child = spawn(process.execPath, [program, ...args], {
@@ -78,10 +87,20 @@ export async function runTraced(
     child.once('close', (code, signal) => resolve({ code, signal, ...ran }))
   })
   await Promise.race([ready.promise, over])
-  const inject = fault.kind === 'none' ? [] : ['-e', `inject=${fault.call}:`
-    + `${fault.kind === 'kill' ? 'signal=KILL' : `error=${fault.error}`}:when=${fault.at}`]
+  const inject =
+    fault.kind === 'none'
+      ? []
+      : [
+          '-e',
+          `inject=${fault.call}:` +
+            `${fault.kind === 'kill' ? 'signal=KILL' : `error=${fault.error}`}:when=${fault.at}`,
+        ]
   const traced = await attach(child.pid, [
-    '-o', trace, '-e', `trace=${calls.join(',')}`, ...inject,
+    '-o',
+    trace,
+    '-e',
+    `trace=${calls.join(',')}`,
+    ...inject,
     ...filesUnder(directory).flatMap((path) => ['-P', path]),
   ])
   child.stdin.end('.')
@@ -92,8 +111,9 @@ export async function runTraced(
 
 /** Traces all threads of a process from now on; `over` when that process or strace has ended. */
 export async function attach(
-  pid: number | undefined, args: readonly string[],
-): Promise<{ readonly over: Promise<unknown>, stop(): void }> {
+  pid: number | undefined,
+  args: readonly string[],
+): Promise<{ readonly over: Promise<unknown>; stop(): void }> {
   const strace = spawn('strace', ['-f', ...args, '-p', String(pid)], {
     stdio: ['ignore', 'ignore', 'pipe'],
   })

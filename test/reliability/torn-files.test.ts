@@ -7,10 +7,15 @@
 // The rest a peer finds, by its counter of our statements ([DELIVER-3]).
 // takes 9 s
 
-import type { ChildProcess } from 'node:child_process'
-import { spawn } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import {
-  cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -20,8 +25,7 @@ import { seed } from '../seed.ts'
 import { random } from '../sim/random.ts'
 import { goesOn } from './histories.ts'
 import type { Attempt, Outcome } from './programs/try-damage.ts'
-import type { Told } from './writer.ts'
-import { openWriter } from './writer.ts'
+import { openWriter, type Told } from './writer.ts'
 
 const t = suite('torn files')
 const flipsPerFile = 20
@@ -30,7 +34,7 @@ const quickStep = 5
 const blockBytes = 512
 const program = join(import.meta.dirname, 'programs', 'try-damage.ts')
 /** Serves one attempt after the other; another one follows when it was ended by one. */
-const trials: { child: ChildProcess | undefined, ended: number } = { child: undefined, ended: 0 }
+const trials: { child: ChildProcess | undefined; ended: number } = { child: undefined, ended: 0 }
 
 t.after(() => {
   trials.child?.stdin?.end()
@@ -50,10 +54,10 @@ interface Damage {
 
 type Ending =
   /** Found while opening. */
-  | { readonly kind: 'closed', readonly error: Said }
+  | { readonly kind: 'closed'; readonly error: Said }
   /** Found in the ledger's own entries when they were read; the head was right. */
-  | { readonly kind: 'unreadable', readonly error: Said }
-  | { readonly kind: 'went on', readonly size: number }
+  | { readonly kind: 'unreadable'; readonly error: Said }
+  | { readonly kind: 'went on'; readonly size: number }
   /** LevelDB itself gave up, and the process with it: nothing was said. */
   | { readonly kind: 'gave up' }
 
@@ -88,7 +92,9 @@ function lastOf(told: readonly Told[], kind?: Told['kind']): number {
 }
 
 async function tryDamage(
-  directory: string, told: readonly Told[], scratch: string,
+  directory: string,
+  told: readonly Told[],
+  scratch: string,
 ): Promise<Ending> {
   // A new process begins to number its exports anew.
   const own = join(scratch, `trials-${trials.ended}`)
@@ -121,14 +127,21 @@ async function tryDamage(
 function damagesTo(source: string): Damage[] {
   const chance = random(seed, 'places')
   const database = join(source, 'db')
-  const files = ['ledger.mark', ...readdirSync(database).toSorted((a, b) => (a < b ? -1 : 1))
-    .filter((name) => !['LOCK', 'LOG', 'LOG.old'].includes(name)).map((name) => `db/${name}`)]
+  const files = [
+    'ledger.mark',
+    ...readdirSync(database)
+      .toSorted((a, b) => (a < b ? -1 : 1))
+      .filter((name) => !['LOCK', 'LOG', 'LOG.old'].includes(name))
+      .map((name) => `db/${name}`),
+  ]
   return files.flatMap((name) => {
     const { length } = readFileSync(join(source, name))
     const cuts = [0, 1, length >> 2, length >> 1, length - (length >> 2), length - 1]
     const blocks = [0, length >> 2, length >> 1, Math.max(0, length - blockBytes)]
-    const flips = Array.from({ length: Math.min(flipsPerFile, length) }, () =>
-      ({ at: chance.int(length), mask: 1 << chance.int(8) }))
+    const flips = Array.from({ length: Math.min(flipsPerFile, length) }, () => ({
+      at: chance.int(length),
+      mask: 1 << chance.int(8),
+    }))
     const change = (what: string, to: (bytes: Buffer) => Uint8Array): Damage => ({
       what: `${name} ${what}`,
       do: (directory) => {
@@ -139,20 +152,26 @@ function damagesTo(source: string): Damage[] {
     return [
       { what: `${name} removed`, do: (directory: string) => rmSync(join(directory, name)) },
       ...[...new Set(cuts)].map((kept) =>
-        change(`cut to ${kept} of ${length} bytes`, (bytes) => bytes.subarray(0, kept))),
+        change(`cut to ${kept} of ${length} bytes`, (bytes) => bytes.subarray(0, kept)),
+      ),
       ...[...new Set(blocks)].map((at) =>
         change(`with zeros from ${at} on`, (bytes) =>
-          bytes.fill(0, at, Math.min(length, at + blockBytes)))),
-      ...flips.map(({ at, mask }) => change(`with byte ${at} flipped by ${mask}`, (bytes) => {
-        bytes[at] = (bytes[at] as number) ^ mask
-        return bytes
-      })),
+          bytes.fill(0, at, Math.min(length, at + blockBytes)),
+        ),
+      ),
+      ...flips.map(({ at, mask }) =>
+        change(`with byte ${at} flipped by ${mask}`, (bytes) => {
+          bytes[at] = (bytes[at] as number) ^ mask
+          return bytes
+        }),
+      ),
     ]
   })
 }
 
 for (const counted of [true, false]) {
-  const name = counted ? 'a damaged file is found, or has harmed nothing'
+  const name = counted
+    ? 'a damaged file is found, or has harmed nothing'
     : 'without the count of commits, nothing that was shown by a mark is lost'
   t(name, async (ctx) => {
     const scratch = ctx.tmp()
@@ -179,9 +198,11 @@ for (const counted of [true, false]) {
     const gaveUp = endings.filter(({ kind }) => kind === 'gave up').length
     const harmless = endings.filter(({ kind }) => kind === 'went on').length
     const shorter = endings.filter((one) => one.kind === 'went on' && one.size < last).length
-    process.stdout.write(`  ${endings.length} damages: ${closed} kept it closed, ${unreadable} `
-      + `were found when entries were read, ${gaveUp} made LevelDB give up, ${harmless} harmed `
-      + `nothing that was told (${shorter} lost unmarked entries at the end)\n`)
+    process.stdout.write(
+      `  ${endings.length} damages: ${closed} kept it closed, ${unreadable} ` +
+        `were found when entries were read, ${gaveUp} made LevelDB give up, ${harmless} harmed ` +
+        `nothing that was told (${shorter} lost unmarked entries at the end)\n`,
+    )
     assert.ok(closed > 0)
     if (counted || !isQuick) assert.equal(shorter > 0, !counted)
   })
@@ -244,12 +265,15 @@ t('an opening that was cut short is taken up again', async (ctx) => {
   // As when the process is killed between the two renamings that put the files back.
   cpSync(database, join(source, 'db.opening'), { recursive: true })
   rmSync(database, { recursive: true })
-  assert.ok(await goesOn(source, told, scratch) >= lastOf(told))
+  assert.ok((await goesOn(source, told, scratch)) >= lastOf(told))
   assert.ok(!existsSync(join(source, 'db.opening')))
 })
 
 function contentsOf(directory: string): Map<string, string> {
-  return new Map(readdirSync(directory).filter((name) => !/^LO(CK|G|G\.old)$/.test(name))
-    .toSorted((a, b) => (a < b ? -1 : 1))
-    .map((name) => [name, readFileSync(join(directory, name)).toString('base64')]))
+  return new Map(
+    readdirSync(directory)
+      .filter((name) => !/^LO(CK|G|G\.old)$/.test(name))
+      .toSorted((a, b) => (a < b ? -1 : 1))
+      .map((name) => [name, readFileSync(join(directory, name)).toString('base64')]),
+  )
 }

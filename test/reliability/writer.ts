@@ -2,17 +2,23 @@
 // It loads little, since programs that are started hundreds of times begin with it.
 
 import { join } from 'node:path'
-import type { Store } from '../../node/store/level.ts'
-import { openStore } from '../../node/store/level.ts'
-import type { Mark } from '../../node/store/high-water-mark.ts'
-import { checkMark, markOf, raiseMark } from '../../node/store/high-water-mark.ts'
-import type { Tables } from '../../protocol/base/tables.ts'
-import { applyWrites, draft } from '../../protocol/base/tables.ts'
-import type { LedgerHead, LedgerTables } from '../../protocol/rules/ledger/tables.ts'
-import { coldLedgerTables } from '../../protocol/rules/ledger/tables.ts'
+import { checkMark, markOf, raiseMark, type Mark } from '../../node/store/high-water-mark.ts'
+import { openStore, type Store } from '../../node/store/level.ts'
+import { applyWrites, draft, type Tables } from '../../protocol/base/tables.ts'
 import { issueStatement } from '../../protocol/rules/ledger/ledger.ts'
-import type { TestSite } from '../protocol/rules/ledger/sites.ts'
-import { credits, federation, must, site, start } from '../protocol/rules/ledger/sites.ts'
+import {
+  coldLedgerTables,
+  type LedgerHead,
+  type LedgerTables,
+} from '../../protocol/rules/ledger/tables.ts'
+import {
+  credits,
+  federation,
+  must,
+  site,
+  start,
+  type TestSite,
+} from '../protocol/rules/ledger/sites.ts'
 
 /** A commit or a mark that somebody was told of. */
 export interface Told {
@@ -51,7 +57,8 @@ async function writerOn(directory: string, store: Store): Promise<Writer> {
   const [home] = founders()
   if (!headOf()) {
     const writes = [...home.tables].flatMap(([table, records]) =>
-      [...records].map(([key, value]) => ({ table, key, value })))
+      [...records].map(([key, value]) => ({ table, key, value })),
+    )
     await store.commit(writes)
     applyWrites(tables, writes, coldLedgerTables)
   }

@@ -2,15 +2,25 @@
 // start it. Its folder is named by its content, so that later runs find its compiled form again.
 
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs'
-import { rmSync, statSync, symlinkSync, utimesSync } from 'node:fs'
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+} from 'node:fs'
 import { join } from 'node:path'
 
 const keptMs = 86_400_000
 
 /** @returns the environment that tells the tests where it is; none in a tree without a program */
 export async function buildProgram(
-  root: string, scratch: string,
+  root: string,
+  scratch: string,
 ): Promise<Readonly<Record<string, string>>> {
   if (!existsSync(join(root, 'cli/build/bundle.ts'))) return {}
   const { bundleProgram } = await import('../../cli/build/bundle.ts')

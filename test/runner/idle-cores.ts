@@ -7,7 +7,10 @@ const sampleMs = 500
 /** Seconds that are looked at; a file that was begun within them is not seen whole yet. */
 const samplesKept = 6
 
-interface Times { readonly idle: number, readonly all: number }
+interface Times {
+  readonly idle: number
+  readonly all: number
+}
 
 export interface IdleCores {
   /** `undefined` until enough was seen since the last call of `reset`. */
@@ -41,7 +44,7 @@ export function idleBetween(first: Times, last: Times): number {
 
 function timesOf(): Times {
   const times = cpus().map((core) => core.times)
-  const sum = (of: (one: typeof times[number]) => number): number =>
+  const sum = (of: (one: (typeof times)[number]) => number): number =>
     times.reduce((total, one) => total + of(one), 0)
   return {
     idle: sum(({ idle }) => idle),

@@ -15,7 +15,9 @@ interface Seen {
 
 /** As `name (pid)`. */
 export function groupMembers(group: number): string[] {
-  return living().filter((one) => one.group === group).map(({ name, pid }) => `${name} (${pid})`)
+  return living()
+    .filter((one) => one.group === group)
+    .map(({ name, pid }) => `${name} (${pid})`)
 }
 
 export function endGroup(group: number | undefined): void {
@@ -28,9 +30,10 @@ export function endGroup(group: number | undefined): void {
  * it may be the shell of somebody who looks into the folder.
  */
 export function endStrays(folder: string): void {
-  const isStray = ({ pid, hasTerminal }: Seen): boolean => !hasTerminal && (
-    `${orEmpty(() => readlinkSync(`/proc/${pid}/cwd`))}/`.startsWith(`${folder}/`)
-    || orEmpty(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')).includes(`${folder}/`))
+  const isStray = ({ pid, hasTerminal }: Seen): boolean =>
+    !hasTerminal &&
+    (`${orEmpty(() => readlinkSync(`/proc/${pid}/cwd`))}/`.startsWith(`${folder}/`) ||
+      orEmpty(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')).includes(`${folder}/`))
   for (let round = 0; round < roundsMax; round++) {
     const strays = living().filter(isStray)
     if (strays.length === 0) return
@@ -39,13 +42,15 @@ export function endStrays(folder: string): void {
 }
 
 function living(): Seen[] {
-  return readdirSync('/proc').filter((name) => /^\d+$/.test(name)).flatMap((pid) => {
-    const stat = orEmpty(() => readFileSync(`/proc/${pid}/stat`, 'utf8'))
-    const [, name, state, group, terminal] =
-      /^\d+ \((.*)\) (\S) \d+ (\d+) \d+ (-?\d+) /s.exec(stat) ?? []
-    if (name === undefined || state === 'Z') return []
-    return [{ pid: Number(pid), name, group: Number(group), hasTerminal: terminal !== '0' }]
-  })
+  return readdirSync('/proc')
+    .filter((name) => /^\d+$/.test(name))
+    .flatMap((pid) => {
+      const stat = orEmpty(() => readFileSync(`/proc/${pid}/stat`, 'utf8'))
+      const [, name, state, group, terminal] =
+        /^\d+ \((.*)\) (\S) \d+ (\d+) \d+ (-?\d+) /s.exec(stat) ?? []
+      if (name === undefined || state === 'Z') return []
+      return [{ pid: Number(pid), name, group: Number(group), hasTerminal: terminal !== '0' }]
+    })
 }
 
 /** A process may end while it is read, or be somebody else's. */

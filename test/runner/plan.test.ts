@@ -12,7 +12,8 @@ const runner = join(import.meta.dirname, '../run.ts')
 const heads = {
   'sim/walks.test.ts': '// Long walks.\n//\n// takes 80 s\n',
   'real/slurm.test.ts': '// whole check only\n// time limit: 60 s\n',
-  'protocol/rules/a.test.ts': '', 'protocol/rules/b.test.ts': '',
+  'protocol/rules/a.test.ts': '',
+  'protocol/rules/b.test.ts': '',
   'protocol/rules/long.test.ts': '// takes 9 s\n',
 }
 
@@ -32,19 +33,24 @@ const plans = suite('a plan')
 plans('begins with the longest file, and lets small ones share a process', (ctx) => {
   const { batches, leftOut } = planOf(plant(ctx, heads), [], false)
   assert.equal(leftOut, [])
-  assert.equal(batches.map(({ name, seconds, limitSeconds }) => [name, seconds, limitSeconds]), [
-    ['test/sim/walks.test.ts', 80, 1_800],
-    ['test/protocol/rules/long.test.ts', 9, 1_800],
-    ['test/protocol/rules/ (2 files)', 2, 1_800],
-    ['test/real/slurm.test.ts', 1, 60],
-  ])
+  assert.equal(
+    batches.map(({ name, seconds, limitSeconds }) => [name, seconds, limitSeconds]),
+    [
+      ['test/sim/walks.test.ts', 80, 1_800],
+      ['test/protocol/rules/long.test.ts', 9, 1_800],
+      ['test/protocol/rules/ (2 files)', 2, 1_800],
+      ['test/real/slurm.test.ts', 1, 60],
+    ],
+  )
 })
 
 plans('leaves out what only the whole check runs when it is to be quick', (ctx) => {
   const root = plant(ctx, heads)
   assert.equal(planOf(root, [], true).leftOut, ['test/real/slurm.test.ts'])
-  assert.equal(planOf(root, ['real/'], false).batches.map(({ paths }) => paths),
-    [['test/real/slurm.test.ts']])
+  assert.equal(
+    planOf(root, ['real/'], false).batches.map(({ paths }) => paths),
+    [['test/real/slurm.test.ts']],
+  )
 })
 
 const runs = suite('a quick run')
@@ -62,7 +68,8 @@ runs('says in its last lines what it left out and how to run that', (ctx) => {
   const lines = (...args: readonly string[]): string[] => {
     const { CI: _, GRIDNODE_TEST_QUICK: __, ...env } = process.env
     return spawnSync(process.execPath, [runner, '--root', root, ...args], { encoding: 'utf8', env })
-      .stdout.trimEnd().split('\n')
+      .stdout.trimEnd()
+      .split('\n')
   }
   const quick = lines()
   assert.equal(quick.at(-1), '1 passed, 0 failed')

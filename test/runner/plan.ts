@@ -11,10 +11,14 @@ import { join } from 'node:path'
 const limitSecondsDefault = 1_800
 const headLines = 20
 /** Small files of these folders share processes: loading the modules costs more than the tests. */
-const shared = new RegExp(`^test/(${[
-  'protocol/(base|rules|scripts|accounting|machine)', 'attacks', 'cli/(accounting|commands|compat|submit)',
-  'node/(ledger|staging|store|api|views|notify|users|monitoring|console|config|http)',
-].join('|')})/`)
+const shared = new RegExp(
+  `^test/(${[
+    'protocol/(base|rules|scripts|accounting|machine)',
+    'attacks',
+    'cli/(accounting|commands|compat|submit)',
+    'node/(ledger|staging|store|api|views|notify|users|monitoring|console|config|http)',
+  ].join('|')})/`,
+)
 const sharedMax = 12
 
 /** What one process runs: one file, or several small ones of a folder. */
@@ -75,7 +79,7 @@ function batchesOf(files: readonly TestFile[]): Batch[] {
     if (folder === undefined || file.seconds > 1 || file.limitSeconds !== undefined) {
       const { path, seconds, limitSeconds = limitSecondsDefault } = file
       batches.push({ name: path, paths: [path], seconds, limitSeconds })
-    } else small.set(folder, [...small.get(folder) ?? [], file])
+    } else small.set(folder, [...(small.get(folder) ?? []), file])
   }
   for (const [folder, all] of small) {
     const count = Math.ceil(all.length / sharedMax)

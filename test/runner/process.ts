@@ -21,7 +21,7 @@ const describedProcessesMax = 10
 const outputHeadMax = 64 * 1_024
 const outputTailMax = 512 * 1_024
 
-const running = new Map<ChildProcess, { readonly name: string, readonly folder: string }>()
+const running = new Map<ChildProcess, { readonly name: string; readonly folder: string }>()
 
 export interface Report {
   readonly name: string
@@ -68,13 +68,19 @@ export async function runBatch(batch: Batch, { root, folder, env }: Place): Prom
   const leftovers = await leftoversOf(child.pid)
   endGroup(child.pid)
   endStrays(folder)
-  for (let left = outputSeconds * 1_000 / stepMs; left > 0 && !output.isClosed(); left--) {
+  for (let left = (outputSeconds * 1_000) / stepMs; left > 0 && !output.isClosed(); left--) {
     await pause(stepMs)
   }
   running.delete(child)
   const text = output.text()
-  const result = readResult(text) ??
-    { passed: 0, failures: [], causes: {}, skipped: [], leftOut: 0, complete: false }
+  const result = readResult(text) ?? {
+    passed: 0,
+    failures: [],
+    causes: {},
+    skipped: [],
+    leftOut: 0,
+    complete: false,
+  }
   if (timedOut) result.failures.push(`${batch.limitSeconds} s were over, in: ${readText(progress)}`)
   if (!timedOut && !result.complete && result.failures.length === 0) {
     result.failures.push(`no result, ${how}, in: ${readText(progress)}`)
@@ -108,7 +114,7 @@ export function endAll(): void {
   }
 }
 
-function collect(child: ChildProcess): { text(): string, isClosed(): boolean } {
+function collect(child: ChildProcess): { text(): string; isClosed(): boolean } {
   let head = ''
   let tail = ''
   let cut = 0
@@ -149,7 +155,9 @@ let reapedTicks = 0
  * time to its parent's when the child is waited for, which happens just before its exit event.
  */
 function newlyReaped(): number {
-  const fields = readText('/proc/self/stat').replace(/^.*\) /s, '').split(' ')
+  const fields = readText('/proc/self/stat')
+    .replace(/^.*\) /s, '')
+    .split(' ')
   const ticks = Number(fields[13]) + Number(fields[14])
   const more = ticks - reapedTicks
   reapedTicks = ticks
@@ -158,7 +166,7 @@ function newlyReaped(): number {
 
 function readResult(text: string): FileResult | undefined {
   const line = [...text.matchAll(/^#test-result (\{.*\})$/gm)].at(-1)?.[1]
-  return line === undefined ? undefined : JSON.parse(line) as FileResult
+  return line === undefined ? undefined : (JSON.parse(line) as FileResult)
 }
 
 function readText(path: string): string {
@@ -171,7 +179,7 @@ function readText(path: string): string {
 
 /** What is alive in the process group of a file that has ended, after a moment to end by itself. */
 async function leftoversOf(group: number | undefined): Promise<string[]> {
-  for (let left = leftoverSeconds * 1_000 / stepMs; ; left--) {
+  for (let left = (leftoverSeconds * 1_000) / stepMs; ; left--) {
     const members = group === undefined ? [] : groupMembers(group)
     if (members.length === 0 || left <= 0) return members
     await pause(stepMs)

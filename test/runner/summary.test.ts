@@ -1,14 +1,21 @@
 // Tests the few lines about failures at the end of a run.
 
-import type { FileResult } from '../harness.ts'
-import { assert, suite } from '../harness.ts'
+import { assert, suite, type FileResult } from '../harness.ts'
 import { summaryOf } from './summary.ts'
 
 const t = suite('the summary of failures')
 
 const report = (result: Partial<FileResult>, output = ''): Parameters<typeof summaryOf>[0][0] => ({
-  name: 'test/a.test.ts', output, result: {
-    passed: 0, failures: [], causes: {}, skipped: [], leftOut: 0, complete: true, ...result,
+  name: 'test/a.test.ts',
+  output,
+  result: {
+    passed: 0,
+    failures: [],
+    causes: {},
+    skipped: [],
+    leftOut: 0,
+    complete: true,
+    ...result,
   },
 })
 
@@ -17,8 +24,12 @@ t('has the name and the cause of each', () => {
   const failed = report({ failures: ['s › one'], causes: { 's › one': 'Error: no\n\n    at x' } })
   const ended = report({ failures: ['no result'], complete: false }, 'begun\nout of memory\n')
   assert.equal(summaryOf([failed, ended], ['the run was stopped']), [
-    'FAILED test/a.test.ts: s › one', '  Error: no', '      at x',
-    'FAILED test/a.test.ts: no result', '  begun', '  out of memory',
+    'FAILED test/a.test.ts: s › one',
+    '  Error: no',
+    '      at x',
+    'FAILED test/a.test.ts: no result',
+    '  begun',
+    '  out of memory',
     'FAILED the run was stopped',
   ])
 })

@@ -11,15 +11,18 @@ const eachMax = 12
 
 /** @param broken what failed without a test */
 export function summaryOf(
-  reports: readonly Pick<Report, 'name' | 'result' | 'output'>[], broken: readonly string[],
+  reports: readonly Pick<Report, 'name' | 'result' | 'output'>[],
+  broken: readonly string[],
 ): string[] {
   const failures = [
-    ...reports.flatMap(({ name, result, output }) => result.failures.map((failure) => ({
-      head: `${name}: ${failure}`,
-      // What ended without a result may have said why.
-      cause: result.causes[failure] ?? (result.complete ? '' : output),
-      isEnd: result.causes[failure] === undefined,
-    }))),
+    ...reports.flatMap(({ name, result, output }) =>
+      result.failures.map((failure) => ({
+        head: `${name}: ${failure}`,
+        // What ended without a result may have said why.
+        cause: result.causes[failure] ?? (result.complete ? '' : output),
+        isEnd: result.causes[failure] === undefined,
+      })),
+    ),
     ...broken.map((what) => ({ head: what, cause: '', isEnd: false })),
   ]
   if (failures.length === 0) return []

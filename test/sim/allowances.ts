@@ -3,24 +3,26 @@
 // spent what the site's ledger says, to the microcredit.
 
 import type { SiteName } from '../../protocol/base/ids.ts'
-import { draft } from '../../protocol/base/tables.ts'
-import type { View } from '../../protocol/base/tables.ts'
+import { draft, type View } from '../../protocol/base/tables.ts'
 import { documentNow } from '../../protocol/machine/model/current-job.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import type { UsersRules } from '../../protocol/rules/jobs/users/allowance.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import type { UsersRules } from '../../protocol/rules/jobs/users/allowance.ts'
+import { project } from './actors/allowance-draws.ts'
 import { leavesOf } from './checks/accounting.ts'
-import type { Machine } from './site/machine.ts'
 import { demand } from './checks/oracle.ts'
 import { holdSums } from './checks/sums.ts'
-import { project } from './actors/allowance-draws.ts'
+import type { Machine } from './site/machine.ts'
 
 /** `physics`, `physics/ada`, or `/ada`: all that a job's money counts for. */
 function namesFor({ user, project: named }: Pick<JobDocument, 'user' | 'project'>): string[] {
   return named === project ? [`${project}/`, `${project}/${user}`] : [`/${user}`]
 }
 
-interface Sums { held: bigint, spent: bigint }
+interface Sums {
+  held: bigint
+  spent: bigint
+}
 
 function sumsOf(site: SiteName, view: View<CoreTables>): Map<string, Sums> {
   const sums = new Map<string, Sums>()
@@ -33,7 +35,7 @@ function sumsOf(site: SiteName, view: View<CoreTables>): Map<string, Sums> {
   for (const [, { state, job, hold, cap }] of view.entries('homeTranches')) {
     const document = documentNow(view, job)
     if (state.kind === 'settled' || !document || document.allocation !== undefined) continue
-    const paid = hold === '' ? 0n : view.get('ledgerHolds', hold)?.accepted ?? 0n
+    const paid = hold === '' ? 0n : (view.get('ledgerHolds', hold)?.accepted ?? 0n)
     add(document, cap - paid, 0n)
   }
   for (const [, used] of view.entries('usageMonths')) {
@@ -51,16 +53,26 @@ export function checkAllowances({ identity: { site }, people, process }: Machine
   for (const [key, amount] of view.entries('spending')) {
     const [, name = '', when] = /^(.*)\/([^/]+)$/.exec(key) ?? []
     const sum = kept.get(name) ?? { held: 0n, spent: 0n }
-    kept.set(name, when === 'held' ? { ...sum, held: amount }
-      : { ...sum, spent: sum.spent + amount })
+    kept.set(
+      name,
+      when === 'held' ? { ...sum, held: amount } : { ...sum, spent: sum.spent + amount },
+    )
   }
   for (const name of new Set([...sums.keys(), ...kept.keys()])) {
     const [is, was] = [sums, kept].map((all) => all.get(name) ?? { held: 0n, spent: 0n })
-    demand(is!.held === was!.held && is!.spent === was!.spent, 'ALLOW-3', () => `${site}, ${name}: `
-      + `${was!.held} held and ${was!.spent} spent, its records make ${is!.held} and ${is!.spent}`)
+    demand(
+      is!.held === was!.held && is!.spent === was!.spent,
+      'ALLOW-3',
+      () =>
+        `${site}, ${name}: ` +
+        `${was!.held} held and ${was!.spent} spent, its records make ${is!.held} and ${is!.spent}`,
+    )
     const most = mostOf(people, name)
-    demand(most === undefined || is!.held + is!.spent <= most, 'ALLOW-2', () =>
-      `${site}, ${name} has ${most}: ${is!.held} held, ${is!.spent} spent`)
+    demand(
+      most === undefined || is!.held + is!.spent <= most,
+      'ALLOW-2',
+      () => `${site}, ${name} has ${most}: ${is!.held} held, ${is!.spent} spent`,
+    )
   }
 }
 
@@ -74,7 +86,11 @@ function mostOf({ everybody, people, projects }: UsersRules, name: string): bigi
 
 /** At the end of a run: what people have spent elsewhere is what the ledger says. */
 export function checkSpent(machine: Machine): void {
-  const { identity: { site }, people, process } = machine
+  const {
+    identity: { site },
+    people,
+    process,
+  } = machine
   if (!people) return
   let accepted = 0n
   for (const { home, grant, accepted: paid } of holdSums(leavesOf(machine)).values()) {
@@ -89,6 +105,9 @@ export function checkSpent(machine: Machine): void {
   for (const [, used] of view.entries('usageMonths')) {
     if (used.home === site && used.site === site) spent -= used.amount
   }
-  demand(spent === accepted, 'ALLOW-3', () =>
-    `${site}: people have spent ${spent} elsewhere, its ledger has paid ${accepted}`)
+  demand(
+    spent === accepted,
+    'ALLOW-3',
+    () => `${site}: people have spent ${spent} elsewhere, its ledger has paid ${accepted}`,
+  )
 }

@@ -10,9 +10,17 @@ const t = suite('campaigns')
 
 t('a campaign says each seed and counts them', () => {
   const lines: string[] = []
-  const wanted = { first: 1, last: 2, overrides: {
-    kind: 'calm', jobs: 1, sites: 2, length: 1, without: ['grantEveryMs'],
-  } }
+  const wanted = {
+    first: 1,
+    last: 2,
+    overrides: {
+      kind: 'calm',
+      jobs: 1,
+      sites: 2,
+      length: 1,
+      without: ['grantEveryMs'],
+    },
+  }
   const counts = campaign(wanted, (line) => lines.push(line))
   assert.equal([counts.seeds, counts.jobs, counts.failed.length], [2, 2, 0])
   assert.match(lines[1]!, /^seed 2 calm: 2 sites, 1 jobs, 0 crashes, \d+ commits/)
@@ -43,13 +51,20 @@ t('what is left out shifts nothing else of a profile', () => {
 
 t('a failing run is made smaller as long as the same law breaks', () => {
   const said: string[] = []
-  const shrunk = shrink(3, { kind: 'all', jobs: 8, sites: 5 }, {
-    secondsMax: 60,
-    say: (line) => said.push(line),
-    attempt: ({ faults, jobs, sites, name }) => faults.loss > 0 && jobs >= 2 && sites.length >= 3
-      ? { law: 'law 1', lines: jobs * sites.length }
-      : name === 'all' && jobs === 1 ? { law: 'law 2', lines: 1 } : undefined,
-  })
+  const shrunk = shrink(
+    3,
+    { kind: 'all', jobs: 8, sites: 5 },
+    {
+      secondsMax: 60,
+      say: (line) => said.push(line),
+      attempt: ({ faults, jobs, sites, name }) =>
+        faults.loss > 0 && jobs >= 2 && sites.length >= 3
+          ? { law: 'law 1', lines: jobs * sites.length }
+          : name === 'all' && jobs === 1
+            ? { law: 'law 2', lines: 1 }
+            : undefined,
+    },
+  )
   assert.equal(shrunk?.law, 'law 1')
   const { jobs, sites } = profileOf(3, shrunk!.overrides)
   assert.equal([jobs, sites.length], [2, 3])

@@ -1,8 +1,7 @@
 // Many seeds, one after the other, each said with what it came to; at the end the counts. The
 // seeds of a random campaign are said first, so that all of it can be run again.
 
-import type { Overrides } from './profile.ts'
-import { commandFor, profileOf } from './profile.ts'
+import { commandFor, profileOf, type Overrides } from './profile.ts'
 import { run } from './run.ts'
 
 export interface Campaign {
@@ -27,12 +26,19 @@ export interface Counts {
 
 /** Says a line for each seed, and what is wrong with those that fail. */
 export function campaign(
-  { first, last, secondsMax, overrides, trace }: Campaign, say: (line: string) => void,
+  { first, last, secondsMax, overrides, trace }: Campaign,
+  say: (line: string) => void,
 ): Counts {
   const started = performance.now()
   const seconds = (): number => (performance.now() - started) / 1_000
   const counts: Counts = {
-    seeds: 0, failed: [], jobs: 0, crashes: 0, commits: 0, messages: 0, virtualHours: 0,
+    seeds: 0,
+    failed: [],
+    jobs: 0,
+    crashes: 0,
+    commits: 0,
+    messages: 0,
+    virtualHours: 0,
     seconds: 0,
   }
   for (let seed = first; seed <= last; seed++) {
@@ -48,10 +54,12 @@ export function campaign(
       counts.commits += commits
       counts.messages += messages
       counts.virtualHours += virtualMs / 3_600_000
-      say(`seed ${seed} ${profile.name}: ` +
-        `${profile.sites.length} sites, ${world.jobs.size} jobs, ` +
-        `${crashes} crashes, ${commits} commits, ${Math.round(virtualMs / 1_000)} s virtual, ` +
-        `${Math.round(performance.now() - before)} ms, ${hash}`)
+      say(
+        `seed ${seed} ${profile.name}: ` +
+          `${profile.sites.length} sites, ${world.jobs.size} jobs, ` +
+          `${crashes} crashes, ${commits} commits, ${Math.round(virtualMs / 1_000)} s virtual, ` +
+          `${Math.round(performance.now() - before)} ms, ${hash}`,
+      )
     } catch (error) {
       counts.failed.push(seed)
       say(error instanceof Error ? error.message : String(error))

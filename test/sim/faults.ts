@@ -2,12 +2,10 @@
 // schedulers that do not answer, disks that fail. Each kind comes at exponential-like distances,
 // drawn from its own stream.
 
-import type { Machine } from './site/machine.ts'
-import { crash } from './site/machine.ts'
 import type { Network } from './network.ts'
 import type { Profile } from './profile.ts'
-import { random } from './random.ts'
-import type { Random } from './random.ts'
+import { random, type Random } from './random.ts'
+import { crash, type Machine } from './site/machine.ts'
 import { planRestores } from './site/restoring.ts'
 import type { VirtualTime } from './virtual-time.ts'
 
@@ -120,7 +118,8 @@ type Every = (name: string, meanMs: number, act: (chance: Random) => void) => vo
 
 /** Links that are slow or dead in one direction, clocks that are set, sites that are drained. */
 function planSlowerFaults(
-  { time, network, profile, machines, log }: FaultWorld, every: Every,
+  { time, network, profile, machines, log }: FaultWorld,
+  every: Every,
 ): void {
   const { faults } = profile
   const link = (chance: Random): [string, string] | undefined => {
@@ -157,9 +156,7 @@ function planSlowerFaults(
   })
 }
 
-function eachLink(
-  machines: readonly Machine[], act: (left: string, right: string) => void,
-): void {
+function eachLink(machines: readonly Machine[], act: (left: string, right: string) => void): void {
   for (const left of machines) {
     for (const right of machines) {
       if (left !== right) act(left.identity.site, right.identity.site)
@@ -169,21 +166,48 @@ function eachLink(
 
 /** Points at which a crash leaves something half done. */
 const painful: readonly string[] = [
-  'stageTranche', 'submitTranche', 'collectTask', 'takeResult', 'removeTranche', 'cancelTranche',
-  'send statements', 'send documents', 'send reports', 'send acks', 'send answer', 'send announce',
-  'answer', 'layInputs', 'releaseInputs', 'send contract_closed',
-].flatMap((effect) => [`before ${effect}`, `after ${effect}`]).concat([
-  'trancheStaged', 'trancheSubmitted', 'trancheSubmitFailed', 'taskCollected', 'resultTaken',
-  'resultFailed', 'trancheRemoved', 'trancheStagingFailed',
-].map((event) => `result ${event}`))
+  'stageTranche',
+  'submitTranche',
+  'collectTask',
+  'takeResult',
+  'removeTranche',
+  'cancelTranche',
+  'send statements',
+  'send documents',
+  'send reports',
+  'send acks',
+  'send answer',
+  'send announce',
+  'answer',
+  'layInputs',
+  'releaseInputs',
+  'send contract_closed',
+]
+  .flatMap((effect) => [`before ${effect}`, `after ${effect}`])
+  .concat(
+    [
+      'trancheStaged',
+      'trancheSubmitted',
+      'trancheSubmitFailed',
+      'taskCollected',
+      'resultTaken',
+      'resultFailed',
+      'trancheRemoved',
+      'trancheStagingFailed',
+    ].map((event) => `result ${event}`),
+  )
 
 /** Cuts every connection between `side` and the others; returns how to mend them. */
 export function cutBetween(
-  network: Network, machines: readonly Machine[], side: ReadonlySet<Machine>,
+  network: Network,
+  machines: readonly Machine[],
+  side: ReadonlySet<Machine>,
 ): () => void {
-  const pairs = machines.flatMap((left) => machines
-    .filter((right) => side.has(left) && !side.has(right))
-    .map((right): [string, string] => [left.identity.site, right.identity.site]))
+  const pairs = machines.flatMap((left) =>
+    machines
+      .filter((right) => side.has(left) && !side.has(right))
+      .map((right): [string, string] => [left.identity.site, right.identity.site]),
+  )
   for (const [left, right] of pairs) network.cut(left, right)
   return () => {
     for (const [left, right] of pairs) network.mend(left, right)

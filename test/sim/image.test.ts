@@ -11,6 +11,9 @@ t('are done within half a percent of the least time that is possible', () => {
   const run = runImage({ seed: 1, queueAheadPermille: 1_000, taskMs: 600_000 })
   assert.ok(run.ratio <= 1.005, `${run.ratio} of 17 task lengths`)
   assert.ok(run.ratio >= 1, 'nobody is faster than is possible')
-  assert.equal(run.tasks.reduce((sum, count) => sum + count, 0), imageTasks)
+  assert.equal(
+    run.tasks.reduce((sum, count) => sum + count, 0),
+    imageTasks,
+  )
   assert.ok(run.firstStartMs < 10_000)
 })

@@ -36,12 +36,19 @@ export const imageSites = [
 
 export function runImage({ seed, queueAheadPermille, taskMs }: ImageOptions): ImageRun {
   const array: TraceJob = {
-    site: 0, submitMs: 0, cores: 1, runMs: taskMs, tasks: imageTasks,
+    site: 0,
+    submitMs: 0,
+    cores: 1,
+    runMs: taskMs,
+    tasks: imageTasks,
     // People ask for more than they need.
     walltimeSeconds: Math.ceil((2 * taskMs) / 1_000),
   }
-  const workloads = imageSites.map((one, site): Workload =>
-    ({ ...one, fromSeconds: 0, jobs: site === 0 ? [array] : [] }))
+  const workloads = imageSites.map((one, site): Workload => ({
+    ...one,
+    fromSeconds: 0,
+    jobs: site === 0 ? [array] : [],
+  }))
   const { ran, traffic } = runFederation(workloads, { seed, queueAheadPermille })
   if (ran.length !== imageTasks) throw new Error(`${ran.length} runs of ${imageTasks} tasks`)
   const firstStartMs = least(ran.map(({ startMs }) => startMs))
@@ -78,14 +85,17 @@ function most(values: readonly number[]): number {
 
 /** One row for each depth of the queue, as docs/BENCHMARKS.md has them. */
 export function imageTable(
-  depths: readonly number[], options: Omit<ImageOptions, 'queueAheadPermille'>,
+  depths: readonly number[],
+  options: Omit<ImageOptions, 'queueAheadPermille'>,
 ): string[] {
   const rows = depths.map((depth) => {
     const run = runImage({ ...options, queueAheadPermille: depth })
-    return `| ${depth / 1_000} | ${(run.firstStartMs / 1_000).toFixed(1)} s | ` +
+    return (
+      `| ${depth / 1_000} | ${(run.firstStartMs / 1_000).toFixed(1)} s | ` +
       `${(run.makespanMs / options.taskMs).toFixed(3)} | ${run.ratio.toFixed(4)} | ` +
       `${run.tasks.join(' + ')} | ${run.idle.map((rounds) => rounds.toFixed(1)).join(' + ')} | ` +
       `${(run.messages / imageTasks).toFixed(2)} |`
+    )
   })
   return [
     '| queue_ahead | first start after | makespan, task lengths | of the ideal 17 | ' +

@@ -14,14 +14,12 @@
 import { randomInt } from 'node:crypto'
 import { parseArgs } from 'node:util'
 import { limits } from '../../protocol/base/limits.ts'
+import { strategyNames, type StrategyName } from './actors/strategies.ts'
 import { campaign, summed } from './campaign.ts'
 import { imageTable } from './image.ts'
-import type { Overrides } from './profile.ts'
-import { commandFor, kindNames, leavable, lieNames, profileOf } from './profile.ts'
+import { commandFor, kindNames, leavable, lieNames, profileOf, type Overrides } from './profile.ts'
 import { scaleTable } from './scale/table.ts'
 import { shrink } from './shrink.ts'
-import type { StrategyName } from './actors/strategies.ts'
-import { strategyNames } from './actors/strategies.ts'
 import { marketTable } from './swf/market-table.ts'
 import { replayLogs } from './swf/replay.ts'
 
@@ -97,7 +95,7 @@ function strategiesSaid(): StrategyName[] {
   })
 }
 
-function range(): { first: number, last: number } {
+function range(): { first: number; last: number } {
   if (values.minutes !== undefined && values.seed === undefined && values.seeds === undefined) {
     const first = randomInt(1_000, seedMax - 1_000_000)
     return { first, last: first + 1_000_000 }
@@ -113,9 +111,14 @@ const secondsMax = values.minutes === undefined ? undefined : number(values.minu
 
 if (values.image === true) {
   const depths = (values['queue-ahead'] ?? '0,0.1,0.25,0.5,1,8').split(',')
-  for (const line of imageTable(depths.map((depth) => number(depth, 0, 100) * 1_000), {
-    seed: first, taskMs: number(values['task-seconds'] ?? '600', 1, 86_400) * 1_000,
-  })) say(line)
+  for (const line of imageTable(
+    depths.map((depth) => number(depth, 0, 100) * 1_000),
+    {
+      seed: first,
+      taskMs: number(values['task-seconds'] ?? '600', 1, 86_400) * 1_000,
+    },
+  ))
+    say(line)
 } else if (values.swf !== undefined) {
   const windows = {
     paths: [values.swf, ...positionals],
@@ -125,30 +128,44 @@ if (values.image === true) {
     queueAheadPermille: number(values['queue-ahead'] ?? '1', 0, 100) * 1_000,
   }
   if (values.market === true) marketTable(windows, say)
-  else replayLogs({
-    ...windows,
-    seed: first,
-    quick: values.quick === true,
-    strategies: strategiesSaid(),
-    svg: values.svg,
-  }, say)
+  else
+    replayLogs(
+      {
+        ...windows,
+        seed: first,
+        quick: values.quick === true,
+        strategies: strategiesSaid(),
+        svg: values.svg,
+      },
+      say,
+    )
 } else if (values.scale !== undefined) {
-  scaleTable(values.scale.split(',').map((sites) => number(sites, 2, limits.sitesMax)), {
-    seed: first,
-    jobs: number(values.jobs ?? '200', 1, 100_000),
-    busyMs: number(values.seconds ?? '120', 0, 86_400) * 1_000,
-  }, say)
+  scaleTable(
+    values.scale.split(',').map((sites) => number(sites, 2, limits.sitesMax)),
+    {
+      seed: first,
+      jobs: number(values.jobs ?? '200', 1, 100_000),
+      busyMs: number(values.seconds ?? '120', 0, 86_400) * 1_000,
+    },
+    say,
+  )
 } else if (positionals.length > 0) {
   throw new Error(`expected options only, got '${positionals.join(' ')}'; logs come after --swf`)
 } else if (values.shrink === true) {
   const budget = { secondsMax: secondsMax ?? shrinkSecondsDefault, say }
   const shrunk = shrink(first, overrides, budget)
-  say(shrunk ? `${shrunk.law} in ${shrunk.lines} lines, after ${shrunk.tries} tries: ` +
-    `${commandFor(first, shrunk.overrides)} --trace` : `seed ${first} does not fail`)
+  say(
+    shrunk
+      ? `${shrunk.law} in ${shrunk.lines} lines, after ${shrunk.tries} tries: ` +
+          `${commandFor(first, shrunk.overrides)} --trace`
+      : `seed ${first} does not fail`,
+  )
   process.exitCode = shrunk ? 1 : 0
 } else {
   const wanted = {
-    first, last, overrides,
+    first,
+    last,
+    overrides,
     ...(secondsMax !== undefined && { secondsMax }),
     ...(values.trace === true && { trace: say }),
   }

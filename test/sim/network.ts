@@ -105,9 +105,18 @@ export function createNetwork(options: NetworkOptions): Network {
     let pair = pairs.get(key)
     if (!pair) {
       pair = {
-        names, cut: false, session: undefined, sessions: 0, told: [undefined, undefined],
-        arrives: new Map(), trying: false, deaf: new Set(), bytesPerMs: undefined,
-        taken: new Map(), wanted: new Set(), usedMs: 0,
+        names,
+        cut: false,
+        session: undefined,
+        sessions: 0,
+        told: [undefined, undefined],
+        arrives: new Map(),
+        trying: false,
+        deaf: new Set(),
+        bytesPerMs: undefined,
+        taken: new Map(),
+        wanted: new Set(),
+        usedMs: 0,
       }
       pairs.set(key, pair)
     }

@@ -1,10 +1,9 @@
 // What a seed stands for: how many sites, how large, what their users want, what goes wrong. Drawn
 // once, so that it can be printed and overridden.
 
-import { microcredits } from '../../protocol/base/units.ts'
-import type { Microcredits } from '../../protocol/base/units.ts'
-import { random } from './random.ts'
+import { microcredits, type Microcredits } from '../../protocol/base/units.ts'
 import type { Strategy } from './actors/strategies.ts'
+import { random } from './random.ts'
 import type { Outcome, Size } from './site/batch-scheduler.ts'
 
 export interface SiteProfile {
@@ -102,29 +101,64 @@ export interface Profile {
 }
 
 export const noFaults: Faults = {
-  loss: 0, doubled: 0, overtaking: 0, delayMsMax: 40,
-  crashEveryMs: 0, breakEveryMs: 0, partitionEveryMs: 0,
-  outageEveryMs: 0, diskFailureEveryMs: 0, restoreEveryMs: 0, garbageEveryMs: 0,
-  deafEveryMs: 0, slowEveryMs: 0, clockEveryMs: 0, drainEveryMs: 0, rotEveryMs: 0,
-  torn: 0, grantEveryMs: 0, snapshotEveryMs: 0, leaveAfterMs: 0,
-  lost: 0, refused: 0, collectFails: 0,
-  stagingFails: 0, changes: 0,
+  loss: 0,
+  doubled: 0,
+  overtaking: 0,
+  delayMsMax: 40,
+  crashEveryMs: 0,
+  breakEveryMs: 0,
+  partitionEveryMs: 0,
+  outageEveryMs: 0,
+  diskFailureEveryMs: 0,
+  restoreEveryMs: 0,
+  garbageEveryMs: 0,
+  deafEveryMs: 0,
+  slowEveryMs: 0,
+  clockEveryMs: 0,
+  drainEveryMs: 0,
+  rotEveryMs: 0,
+  torn: 0,
+  grantEveryMs: 0,
+  snapshotEveryMs: 0,
+  leaveAfterMs: 0,
+  lost: 0,
+  refused: 0,
+  collectFails: 0,
+  stagingFails: 0,
+  changes: 0,
 }
 
 const kinds: readonly { readonly name: string; readonly faults: Partial<Faults> }[] = [
   { name: 'calm', faults: {} },
-  { name: 'lossy', faults: {
-      loss: 150, doubled: 80, overtaking: 300, delayMsMax: 400, breakEveryMs: 30_000,
-    } },
-  { name: 'crashes', faults: {
-      crashEveryMs: 8_000, diskFailureEveryMs: 120_000, changes: 150, clockEveryMs: 60_000,
+  {
+    name: 'lossy',
+    faults: {
+      loss: 150,
+      doubled: 80,
+      overtaking: 300,
+      delayMsMax: 400,
+      breakEveryMs: 30_000,
+    },
+  },
+  {
+    name: 'crashes',
+    faults: {
+      crashEveryMs: 8_000,
+      diskFailureEveryMs: 120_000,
+      changes: 150,
+      clockEveryMs: 60_000,
       drainEveryMs: 90_000,
-    } },
+    },
+  },
   {
     name: 'partitions',
     faults: {
-      partitionEveryMs: 40_000, breakEveryMs: 30_000, deafEveryMs: 20_000, slowEveryMs: 25_000,
-      loss: 20, delayMsMax: 150,
+      partitionEveryMs: 40_000,
+      breakEveryMs: 30_000,
+      deafEveryMs: 20_000,
+      slowEveryMs: 25_000,
+      loss: 20,
+      delayMsMax: 150,
     },
   },
   {
@@ -134,8 +168,15 @@ const kinds: readonly { readonly name: string; readonly faults: Partial<Faults> 
   {
     name: 'restores',
     faults: {
-      restoreEveryMs: 40_000, rotEveryMs: 90_000, crashEveryMs: 40_000, breakEveryMs: 60_000,
-      partitionEveryMs: 60_000, loss: 30, doubled: 30, overtaking: 100, delayMsMax: 150,
+      restoreEveryMs: 40_000,
+      rotEveryMs: 90_000,
+      crashEveryMs: 40_000,
+      breakEveryMs: 60_000,
+      partitionEveryMs: 60_000,
+      loss: 30,
+      doubled: 30,
+      overtaking: 100,
+      delayMsMax: 150,
     },
   },
   {
@@ -145,12 +186,26 @@ const kinds: readonly { readonly name: string; readonly faults: Partial<Faults> 
   {
     name: 'all',
     faults: {
-      restoreEveryMs: 120_000, rotEveryMs: 240_000,
-      loss: 80, doubled: 60, overtaking: 200, delayMsMax: 300,
-      crashEveryMs: 15_000, breakEveryMs: 30_000, partitionEveryMs: 40_000,
-      outageEveryMs: 60_000, diskFailureEveryMs: 200_000,
-      garbageEveryMs: 4_000, deafEveryMs: 60_000, slowEveryMs: 60_000, clockEveryMs: 90_000,
-      drainEveryMs: 120_000, lost: 60, refused: 30, collectFails: 30, stagingFails: 80,
+      restoreEveryMs: 120_000,
+      rotEveryMs: 240_000,
+      loss: 80,
+      doubled: 60,
+      overtaking: 200,
+      delayMsMax: 300,
+      crashEveryMs: 15_000,
+      breakEveryMs: 30_000,
+      partitionEveryMs: 40_000,
+      outageEveryMs: 60_000,
+      diskFailureEveryMs: 200_000,
+      garbageEveryMs: 4_000,
+      deafEveryMs: 60_000,
+      slowEveryMs: 60_000,
+      clockEveryMs: 90_000,
+      drainEveryMs: 120_000,
+      lost: 60,
+      refused: 30,
+      collectFails: 30,
+      stagingFails: 80,
       changes: 250,
     },
   },
@@ -159,14 +214,35 @@ const kinds: readonly { readonly name: string; readonly faults: Partial<Faults> 
 /** Run only when they are asked for, so that no seed changes its kind. */
 const askedKinds: typeof kinds = [
   // A host that is cut off starts its tasks whenever it can, so links do not part here.
-  { name: 'deadlines', faults: {
-      loss: 30, doubled: 30, overtaking: 100, delayMsMax: 200, lost: 60, collectFails: 30,
-    } },
-  { name: 'allowances', faults: {
-      crashEveryMs: 15_000, diskFailureEveryMs: 60_000, clockEveryMs: 60_000, changes: 250,
-      loss: 50, doubled: 50, overtaking: 100, delayMsMax: 200, breakEveryMs: 30_000, lost: 60,
-      refused: 30, collectFails: 30, stagingFails: 50,
-    } },
+  {
+    name: 'deadlines',
+    faults: {
+      loss: 30,
+      doubled: 30,
+      overtaking: 100,
+      delayMsMax: 200,
+      lost: 60,
+      collectFails: 30,
+    },
+  },
+  {
+    name: 'allowances',
+    faults: {
+      crashEveryMs: 15_000,
+      diskFailureEveryMs: 60_000,
+      clockEveryMs: 60_000,
+      changes: 250,
+      loss: 50,
+      doubled: 50,
+      overtaking: 100,
+      delayMsMax: 200,
+      breakEveryMs: 30_000,
+      lost: 60,
+      refused: 30,
+      collectFails: 30,
+      stagingFails: 50,
+    },
+  },
 ]
 
 export const kindNames: readonly string[] = [...kinds, ...askedKinds].map(({ name }) => name)
@@ -192,17 +268,29 @@ export function commandFor(seed: number, overrides: Overrides = {}): string {
 }
 
 /** What can be left out of a profile. */
-export function leavable(
-  { faults, late, sites, verbs, waitsPermille, linkedToAll, bidderFails }: Profile,
-): string[] {
-  const names = (Object.keys(faults) as (keyof Faults)[])
-    .filter((name) => faults[name] !== noFaults[name])
+export function leavable({
+  faults,
+  late,
+  sites,
+  verbs,
+  waitsPermille,
+  linkedToAll,
+  bidderFails,
+}: Profile): string[] {
+  const names = (Object.keys(faults) as (keyof Faults)[]).filter(
+    (name) => faults[name] !== noFaults[name],
+  )
   const isSkewed = sites.some(({ skewMs }) => skewMs !== 0)
-  const wishes = [...verbs ? ['verbs'] : [], ...waitsPermille ? ['waits'] : []]
+  const wishes = [...(verbs ? ['verbs'] : []), ...(waitsPermille ? ['waits'] : [])]
   const links = linkedToAll === undefined ? [] : ['links']
   const bidder = bidderFails === undefined ? [] : ['bidder']
   return [
-    ...names, ...wishes, ...links, ...bidder, ...late ? ['late'] : [], ...isSkewed ? ['skew'] : [],
+    ...names,
+    ...wishes,
+    ...links,
+    ...bidder,
+    ...(late ? ['late'] : []),
+    ...(isSkewed ? ['skew'] : []),
   ]
 }
 
@@ -236,8 +324,10 @@ export function profileOf(seed: number, overrides: Overrides = {}): Profile {
     command: commandFor(seed, overrides),
     name: kind.name,
     late: late && !without.includes('late'),
-    sites: Array.from({ length: overrides.sites ?? sites }, (_, at) =>
-      ({ ...siteProfile(seed, at), ...without.includes('skew') && { skewMs: 0 } })),
+    sites: Array.from({ length: overrides.sites ?? sites }, (_, at) => ({
+      ...siteProfile(seed, at),
+      ...(without.includes('skew') && { skewMs: 0 }),
+    })),
     jobs: overrides.jobs ?? jobs,
     tasksMax: overrides.tasks ?? tasksMax,
     minutes: overrides.length ?? minutes,
@@ -249,33 +339,46 @@ export function profileOf(seed: number, overrides: Overrides = {}): Profile {
     keepResultsSeconds: 6 * 3_600,
     verbs: without.includes('verbs') ? 0 : wishes.pick([0, 6, 15, 40]),
     waitsPermille: without.includes('waits') ? 0 : wishes.pick([0, 300, 600]),
-    ...liar !== undefined && { liar },
-    ...bidderFails !== undefined && !without.includes('bidder') && { bidderFails },
-    ...isCircle && (overrides.sites ?? sites) > 3 && { linkedToAll: 1 },
+    ...(liar !== undefined && { liar }),
+    ...(bidderFails !== undefined && !without.includes('bidder') && { bidderFails }),
+    ...(isCircle && (overrides.sites ?? sites) > 3 && { linkedToAll: 1 }),
     faults: withoutFaults({ ...noFaults, ...kind.faults, ...sometimes(seed, kind.name) }, without),
   }
-  return kind.name === 'deadlines' ? withDeadlines(profile)
-    : kind.name === 'allowances' ? withAllowances(profile) : profile
+  return kind.name === 'deadlines'
+    ? withDeadlines(profile)
+    : kind.name === 'allowances'
+      ? withAllowances(profile)
+      : profile
 }
 
 /** Small, for many seeds. */
 function withAllowances(profile: Profile): Profile {
   return {
     ...profile,
-    sites: profile.sites.slice(0, 3)
+    sites: profile.sites
+      .slice(0, 3)
       .map((site) => ({ ...site, creditLimit: microcredits(plenty) })),
-    tasksMax: Math.min(profile.tasksMax, 12), minutes: 2, allowances: true,
+    tasksMax: Math.min(profile.tasksMax, 12),
+    minutes: 2,
+    allowances: true,
   }
 }
 
 /** Small, for many seeds; and clocks agree, since deadlines are by the clock of the home. */
 function withDeadlines(profile: Profile): Profile {
-  const { faults: { grantEveryMs: _, snapshotEveryMs: __, torn: ___, ...faults } } = profile
+  const {
+    faults: { grantEveryMs: _, snapshotEveryMs: __, torn: ___, ...faults },
+  } = profile
   return {
     ...profile,
     sites: profile.sites.slice(0, 3).map((site) => ({ ...site, skewMs: 0 })),
-    late: false, jobs: Math.min(profile.jobs, 4), tasksMax: Math.min(profile.tasksMax, 12),
-    minutes: 2, verbs: 0, waitsPermille: 0, deadlines: true,
+    late: false,
+    jobs: Math.min(profile.jobs, 4),
+    tasksMax: Math.min(profile.tasksMax, 12),
+    minutes: 2,
+    verbs: 0,
+    waitsPermille: 0,
+    deadlines: true,
     faults: { ...noFaults, ...faults, grantEveryMs: 0, snapshotEveryMs: 0, torn: 0 },
   }
 }
@@ -285,21 +388,30 @@ function sometimes(seed: number, kind: string): Partial<Faults> {
   const drawn = (name: string, permille: number): boolean =>
     random(seed, `sometimes ${name}`).chance(permille)
   return {
-    ...kind !== 'calm' && { torn: 400 },
-    ...drawn('grants', 300) && { grantEveryMs: 15_000 },
-    ...drawn('snapshots', 250) && { snapshotEveryMs: 12_000 },
-    ...kindsOfLeaving.has(kind) && drawn('leaving', 250) && { leaveAfterMs: 60_000 },
+    ...(kind !== 'calm' && { torn: 400 }),
+    ...(drawn('grants', 300) && { grantEveryMs: 15_000 }),
+    ...(drawn('snapshots', 250) && { snapshotEveryMs: 12_000 }),
+    ...(kindsOfLeaving.has(kind) && drawn('leaving', 250) && { leaveAfterMs: 60_000 }),
   }
 }
 
 /** Where nobody's disk is put back: who is gone closes with nobody. */
 const kindsOfLeaving: ReadonlySet<string> = new Set([
-  'lossy', 'crashes', 'partitions', 'schedulers',
+  'lossy',
+  'crashes',
+  'partitions',
+  'schedulers',
 ])
 
 /** What a lying site does; each is written down in liars.ts. */
 export const lieNames = [
-  'equivocates', 'replays', 'withholds', 'overcharges', 'idles', 'never-pays', 'loses-results',
+  'equivocates',
+  'replays',
+  'withholds',
+  'overcharges',
+  'idles',
+  'never-pays',
+  'loses-results',
   'floods',
 ] as const
 

@@ -1,37 +1,33 @@
 // A whole run: the sites join, the users submit, faults come; then everything is healed, the
 // federation gets a bounded time to come to rest, and the books are checked.
 
-import type { JobId, Sid } from '../../protocol/base/ids.ts'
-import { trancheIdOf } from '../../protocol/base/ids.ts'
+import { trancheIdOf, type JobId, type Sid } from '../../protocol/base/ids.ts'
 import { draft } from '../../protocol/base/tables.ts'
-import type { HoldRecord } from '../../protocol/rules/ledger/tables.ts'
 import { isRecovering } from '../../protocol/machine/links/readiness.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import { checkSpent } from './allowances.ts'
+import type { HoldRecord } from '../../protocol/rules/ledger/tables.ts'
 import { peopleOf } from './actors/allowance-draws.ts'
-import { startArchivists } from './site/archive.ts'
 import { startAuthorities } from './actors/authorities.ts'
-import { checkBooks } from './checks/accounting.ts'
-import { checkReports } from './checks/check-reports.ts'
 import { checkDeadlines, deadlineFor } from './actors/deadlines.ts'
-import { planFaults } from './faults.ts'
 import { startHostility } from './actors/hostile.ts'
-import { checkInvariants } from './checks/invariants.ts'
-import { remaining, startLying } from './actors/liars.ts'
 import { startLeaving } from './actors/leaving.ts'
-import type { Machine } from './site/machine.ts'
-import { selfOf } from './site/machine.ts'
-import { checkSite, demand } from './checks/oracle.ts'
-import type { Profile } from './profile.ts'
-import { commandFor } from './profile.ts'
-import { random } from './random.ts'
+import { remaining, startLying } from './actors/liars.ts'
 import { startOperators } from './actors/operators.ts'
-import { startMachine } from './site/process.ts'
 import { drawJob } from './actors/users.ts'
 import { letGo, startVerbs, withWait } from './actors/verbs.ts'
-import type { WorldOptions } from './world.ts'
+import { checkSpent } from './allowances.ts'
+import { checkBooks } from './checks/accounting.ts'
+import { checkReports } from './checks/check-reports.ts'
+import { checkInvariants } from './checks/invariants.ts'
+import { checkSite, demand } from './checks/oracle.ts'
+import { planFaults } from './faults.ts'
+import { commandFor, type Profile } from './profile.ts'
+import { random } from './random.ts'
+import { startArchivists } from './site/archive.ts'
+import { selfOf, type Machine } from './site/machine.ts'
+import { startMachine } from './site/process.ts'
 import type { World } from './world-state.ts'
-import { createWorld, startEpochMs } from './world.ts'
+import { createWorld, startEpochMs, type WorldOptions } from './world.ts'
 
 /** After the enrolment, before the first fault. */
 export const enrolledMs = 10_000
@@ -71,7 +67,11 @@ export function run(profile: Profile, options: WorldOptions = {}): Run {
     checkBooks(world)
     const left = remaining(world.machines)
     for (const one of left) checkSpent(one)
-    for (const one of left) checkReports(one, world.machines.map(({ identity: { site } }) => site))
+    for (const one of left)
+      checkReports(
+        one,
+        world.machines.map(({ identity: { site } }) => site),
+      )
     checkInvariants(left)
   } catch (error) {
     throw explained(world, error)
@@ -81,8 +81,9 @@ export function run(profile: Profile, options: WorldOptions = {}): Run {
 
 function explained(world: World, error: unknown): Error {
   const { profile } = world
-  const text = error instanceof Error ? error.stack ?? error.message : String(error)
-  const message = `seed ${profile.seed} (${profile.name}, ${profile.sites.length} sites) failed: ` +
+  const text = error instanceof Error ? (error.stack ?? error.message) : String(error)
+  const message =
+    `seed ${profile.seed} (${profile.name}, ${profile.sites.length} sites) failed: ` +
     `${text}\n  the end of its transcript:\n${world.lines.slice(-40).join('\n')}\n` +
     `replay it with: ${profile.command ?? commandFor(profile.seed)} --trace`
   return new Error(message, { cause: error })
@@ -131,8 +132,11 @@ export function rest(world: World): void {
   const restMs = restMinutes * 60_000 * (liar === undefined ? 1 : 3)
   const end = world.time.now() + restMs
   for (let busy = whatIsOpen(world); busy.length > 0; busy = whatIsOpen(world)) {
-    demand(world.time.now() < end, 'laws 1 and 5', () =>
-      `still open after ${restMs / 60_000} healed minutes: ${busy.slice(0, 10).join('; ')}`)
+    demand(
+      world.time.now() < end,
+      'laws 1 and 5',
+      () => `still open after ${restMs / 60_000} healed minutes: ${busy.slice(0, 10).join('; ')}`,
+    )
     world.time.runUntil(world.time.now() + stepMs)
   }
   world.log('everything is at rest')
@@ -156,8 +160,9 @@ const everlasting = new Set(['exchange', 'offer', 'forget', 'invite', 'reconcile
 export function whatIsOpen(world: World): string[] {
   const open: string[] = []
   for (const [id, job] of world.jobs) {
-    const isLiars = world.machines.some(({ identity, lie, isGone }) =>
-      (lie || isGone) && identity.site === job.site)
+    const isLiars = world.machines.some(
+      ({ identity, lie, isGone }) => (lie || isGone) && identity.site === job.site,
+    )
     if (!job.answered && !isLiars) open.push(`${id} was not answered`)
   }
   for (const machine of remaining(world.machines)) open.push(...openAt(world, machine))
@@ -169,7 +174,7 @@ function openAt(world: World, machine: Machine): string[] {
   const tables = machine.process?.loop.tables
   if (!tables || !machine.process?.loop.idle()) return [`${site} does not run idly`]
   const rows = <K extends keyof CoreTables>(table: K): [string, CoreTables[K]][] =>
-    [...tables.get(table) ?? []] as [string, CoreTables[K]][]
+    [...(tables.get(table) ?? [])] as [string, CoreTables[K]][]
   const open: string[] = []
   const left = leftToPeople(world, machine)
   const contracts = new Set<string>()
@@ -199,7 +204,9 @@ function openAt(world: World, machine: Machine): string[] {
     if (!left.has(home)) open.push(`${site}: open bid ${id}`)
   }
   const view = draft<CoreTables>(tables)
-  for (const { identity: { site: other } } of remaining(world.machines)) {
+  for (const {
+    identity: { site: other },
+  } of remaining(world.machines)) {
     if (other === site || !machine.process.endpoint.keeps(other)) continue
     if (!view.get('heardPeers', other)) open.push(`${site} has not heard ${other}`)
     if (isRecovering(view, other)) open.push(`${site} begins anew, and ${other} has not agreed`)
@@ -214,18 +221,23 @@ function openAt(world: World, machine: Machine): string[] {
  */
 function leftToPeople(world: World, machine: Machine): ReadonlySet<string> {
   const { process } = machine
-  const restored = new Set<string>(world.machines.filter(({ restores }) => restores > 0)
-    .map(({ identity }) => identity.site))
+  const restored = new Set<string>(
+    world.machines.filter(({ restores }) => restores > 0).map(({ identity }) => identity.site),
+  )
   const holds = (process?.loop.tables.get('ledgerHolds') ?? new Map()) as Map<Sid, HoldRecord>
-  const people = [...holds.values()].filter(({ home, host, claimedFinal, endedIndex }) =>
-    claimedFinal === 1 && endedIndex === 0 && (restored.has(home) || restored.has(host)))
+  const people = [...holds.values()]
+    .filter(
+      ({ home, host, claimedFinal, endedIndex }) =>
+        claimedFinal === 1 && endedIndex === 0 && (restored.has(home) || restored.has(host)),
+    )
     .map(({ sid }) => trancheIdOf(sid))
   return new Set<string>([...people, ...withLiars(world, machine)])
 }
 
 /** Whatever is open with a liar, or who has left: its name, tranches and contracts. */
 function withLiars(world: World, { process }: Machine): string[] {
-  const liars = world.machines.filter(({ lie, isGone }) => lie || isGone)
+  const liars = world.machines
+    .filter(({ lie, isGone }) => lie || isGone)
     .map(({ identity }) => identity.site)
   const view = draft<CoreTables>(process?.loop.tables ?? new Map())
   const open: string[] = [...liars]

@@ -5,25 +5,38 @@
 import { applyWrites } from '../../protocol/base/tables.ts'
 import { encodeJoinAnswer } from '../../protocol/rules/ledger/membership.ts'
 import { assert, suite } from '../harness.ts'
-import { genesisOf, identityOf, join } from './site/identity.ts'
 import { Layered } from './scale/layered.ts'
 import { measureScale } from './scale/measure.ts'
 import { admitAll, recordsOf } from './scale/members.ts'
 import { tableOf } from './scale/table.ts'
+import { genesisOf, identityOf, join } from './site/identity.ts'
 
 const t = suite('scale')
 const at = 1_750_000_000_000
 
 t('a layered map is a map', () => {
-  const shared = new Map([['a', 1], ['b', 2], ['c', 3]])
+  const shared = new Map([
+    ['a', 1],
+    ['b', 2],
+    ['c', 3],
+  ])
   const map = new Layered(shared, ['b', 'nobody'])
-  assert.equal([...map], [['a', 1], ['c', 3]])
+  assert.equal(
+    [...map],
+    [
+      ['a', 1],
+      ['c', 3],
+    ],
+  )
   map.set('b', 20).set('d', 4).set('a', 10)
   assert.equal([...map.keys()].toSorted(), ['a', 'b', 'c', 'd'])
   assert.equal([map.get('a'), map.get('b'), map.get('c'), map.size], [10, 20, 3, 4])
   assert.equal([map.delete('c'), map.delete('d'), map.delete('e')], [true, true, false])
   assert.equal([map.has('c'), map.has('d'), map.size], [false, false, 2])
-  assert.equal([...map.values()].toSorted((a, b) => a - b), [10, 20])
+  assert.equal(
+    [...map.values()].toSorted((a, b) => a - b),
+    [10, 20],
+  )
   assert.equal(shared.size, 3)
 })
 
@@ -32,8 +45,11 @@ t('members that are made together have the records of those who join', () => {
   const made = admitAll(identities, at)
   const newcomer = identities[2]!
   const told = [...made.tables.get('members')!.values()].map((member) => {
-    const { genesis, policy, addresses } = member as
-      { readonly genesis: string; readonly policy: string; readonly addresses: readonly string[] }
+    const { genesis, policy, addresses } = member as {
+      readonly genesis: string
+      readonly policy: string
+      readonly addresses: readonly string[]
+    }
     return { genesis, policy, addresses, renewals: [] }
   })
   const federation = made.tables.get('federationNote')!.get('own') as string
@@ -46,7 +62,7 @@ t('members that are made together have the records of those who join', () => {
   for (const [table, rows] of joined) {
     if (ordered.includes(table)) continue
     const sorted = (map: Iterable<readonly [string, unknown]>): unknown =>
-      [...map].toSorted(([a], [b]) => a < b ? -1 : 1)
+      [...map].toSorted(([a], [b]) => (a < b ? -1 : 1))
     assert.equal(sorted(records.get(table)!), sorted(rows), table)
   }
   assert.equal([...records.keys()].toSorted(), [...joined.keys()].toSorted())

@@ -5,22 +5,21 @@
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import type { SignedJob } from '../../protocol/rules/jobs/job.ts'
 import { draft } from '../../protocol/base/tables.ts'
 import { formatCredits, microcredits } from '../../protocol/base/units.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
+import type { SignedJob } from '../../protocol/rules/jobs/job.ts'
 import { balanceOf } from '../../protocol/rules/ledger/ledger.ts'
 import { assert, suite } from '../harness.ts'
+import { jobWith } from './actors/users.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { cutBetween } from './faults.ts'
+import { noFaults, type Profile, type SiteProfile } from './profile.ts'
+import { enrolledMs, jobAt, rest } from './run.ts'
 import { crash } from './site/machine.ts'
-import type { Profile, SiteProfile } from './profile.ts'
-import { noFaults } from './profile.ts'
 import { startMachine } from './site/process.ts'
 import { recoverMachine } from './site/restoring.ts'
-import { enrolledMs, jobAt, rest } from './run.ts'
 import { renamed } from './transcript.ts'
-import { jobWith } from './actors/users.ts'
 import type { World } from './world-state.ts'
 import { createWorld, startEpochMs } from './world.ts'
 
@@ -57,8 +56,10 @@ const profile: Profile = {
 }
 
 /** The chatter that goes on without any job. */
-const chatter = new RegExp('tells \\S+ (summary|members|offers|evidence_known|head_wanted|head|' +
-  'heads|cosigned|receipts|receipts_wanted)$')
+const chatter = new RegExp(
+  'tells \\S+ (summary|members|offers|evidence_known|head_wanted|head|' +
+    'heads|cosigned|receipts|receipts_wanted)$',
+)
 
 interface Scene {
   /** Lines of at most 100 characters. */
@@ -80,10 +81,15 @@ function transcript(scene: Scene): string {
   checkBooks(world)
   const walk = world.lines.slice(from).filter((line) => !chatter.test(line))
   return [
-    ...scene.intro, legend, '',
-    ...renamed(walk), '',
-    ...jobs.map(({ id, document }) =>
-      `${document.name}: ${jobAt(world.machines[0]!, id)?.note ?? 'is not known any more'}`),
+    ...scene.intro,
+    legend,
+    '',
+    ...renamed(walk),
+    '',
+    ...jobs.map(
+      ({ id, document }) =>
+        `${document.name}: ${jobAt(world.machines[0]!, id)?.note ?? 'is not known any more'}`,
+    ),
     ...balances(world),
     '',
   ].join('\n')
@@ -92,10 +98,13 @@ function transcript(scene: Scene): string {
 function balances(world: World): string[] {
   return world.machines.flatMap(({ identity, process }) => {
     const view = draft<CoreTables>(process!.loop.tables)
-    return world.machines.map((other) => other.identity.site)
+    return world.machines
+      .map((other) => other.identity.site)
       .filter((other) => balanceOf(view, identity.site, other) > 0n)
-      .map((other) => `${other} owes ${identity.site} ` +
-        formatCredits(balanceOf(view, identity.site, other)))
+      .map(
+        (other) =>
+          `${other} owes ${identity.site} ` + formatCredits(balanceOf(view, identity.site, other)),
+      )
   })
 }
 
@@ -129,11 +138,16 @@ const scenes: { readonly [name: string]: Scene } = {
     play: (world) => [
       submit(world, { name: 'wide', nonce: '01'.repeat(16), cores: 2, start_within_seconds: 20 }),
       submit(world, {
-        name: 'odd', nonce: '02'.repeat(16), requirements: 'cores_total > 1000',
+        name: 'odd',
+        nonce: '02'.repeat(16),
+        requirements: 'cores_total > 1000',
         start_within_seconds: 20,
       }),
       submit(world, {
-        name: 'penniless', nonce: '03'.repeat(16), place: 'remote', start_within_seconds: 20,
+        name: 'penniless',
+        nonce: '03'.repeat(16),
+        place: 'remote',
+        start_within_seconds: 20,
         budget: microcredits(1n),
       }),
       submit(world, { name: 'modest', nonce: '04'.repeat(16), place: 'home' }),
@@ -163,7 +177,8 @@ const scenes: { readonly [name: string]: Scene } = {
       'reports or voids the hold.',
     ],
     profile: {
-      sites: [site(1, 1_000, 1n), site(1, 1_000, 1n), site(1, 1_000, 2n)], leaseSeconds: 20,
+      sites: [site(1, 1_000, 1n), site(1, 1_000, 1n), site(1, 1_000, 2n)],
+      leaseSeconds: 20,
       outcome: { durationMs: 15_000, exitCode: 0, missing: [], lostAfterMs: undefined },
     },
     play: (world) => {

@@ -2,8 +2,7 @@
 // taken away, as long as what is left still fails. Each try is a whole run of its own, because a
 // seed with less in it takes another way.
 
-import type { Overrides, Profile } from './profile.ts'
-import { leavable, profileOf } from './profile.ts'
+import { leavable, profileOf, type Overrides, type Profile } from './profile.ts'
 import { run } from './run.ts'
 
 export interface Shrunk {
@@ -19,8 +18,10 @@ export function lawOf(error: unknown): string {
   const { cause } = error as { readonly cause?: unknown }
   const text = cause instanceof Error ? cause.message : String(cause ?? error)
   const [line = ''] = text.split('\n', 1)
-  return /^(laws? [0-9]( and [0-9])?|[A-Z]+-[0-9]+|calm|I[0-9]+)(?=[:,])/.exec(line)?.[0]
-    ?? line.slice(0, 60)
+  return (
+    /^(laws? [0-9]( and [0-9])?|[A-Z]+-[0-9]+|calm|I[0-9]+)(?=[:,])/.exec(line)?.[0] ??
+    line.slice(0, 60)
+  )
 }
 
 export interface Failure {
@@ -40,8 +41,13 @@ function failureOf(profile: Profile): Failure | undefined {
 
 /** Undefined when the seed does not fail at all. */
 export function shrink(
-  seed: number, overrides: Overrides,
-  { secondsMax, say, attempt = failureOf }: {
+  seed: number,
+  overrides: Overrides,
+  {
+    secondsMax,
+    say,
+    attempt = failureOf,
+  }: {
     readonly secondsMax: number
     readonly say: (line: string) => void
     readonly attempt?: (profile: Profile) => Failure | undefined
@@ -87,10 +93,13 @@ function* smallerThan(profile: Profile, overrides: Overrides): Iterable<Override
 
 /** Half of it, one less. */
 function smaller(count: number, least: number): number[] {
-  return [...new Set([Math.floor(count / 2), count - 1])].filter((fewer) =>
-    fewer >= least && fewer < count)
+  return [...new Set([Math.floor(count / 2), count - 1])].filter(
+    (fewer) => fewer >= least && fewer < count,
+  )
 }
 
 function said(overrides: Overrides): string {
-  return Object.entries(overrides).map(([name, value]) => `--${name} ${String(value)}`).join(' ')
+  return Object.entries(overrides)
+    .map(([name, value]) => `--${name} ${String(value)}`)
+    .join(' ')
 }

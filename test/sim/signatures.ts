@@ -44,7 +44,10 @@ function signOnce(algorithm: null, message: Uint8Array, key: KeyObject): Buffer 
 }
 
 function verifyOnce(
-  algorithm: null, message: Uint8Array, key: KeyObject, signature: Uint8Array,
+  algorithm: null,
+  message: Uint8Array,
+  key: KeyObject,
+  signature: Uint8Array,
 ): boolean {
   const place = placeOf(key, message)
   if (remembered.get(place)?.equals(signature)) return true

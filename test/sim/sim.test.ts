@@ -7,16 +7,14 @@ import type { JobId } from '../../protocol/base/ids.ts'
 import { pack } from '../../protocol/base/record.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import { assert, sampled, suite } from '../harness.ts'
-import { cutBetween } from './faults.ts'
 import { replayEverything } from './actors/hostile.ts'
-import type { Machine } from './site/machine.ts'
-import { crash } from './site/machine.ts'
-import { profileOfFind, readFinds } from './mutants/finds.ts'
-import type { Profile } from './profile.ts'
-import { profileOf } from './profile.ts'
-import { startMachine } from './site/process.ts'
-import { enrolledMs, jobAt, rest, run } from './run.ts'
 import { jobWith } from './actors/users.ts'
+import { cutBetween } from './faults.ts'
+import { profileOfFind, readFinds } from './mutants/finds.ts'
+import { profileOf, type Profile } from './profile.ts'
+import { enrolledMs, jobAt, rest, run } from './run.ts'
+import { crash, type Machine } from './site/machine.ts'
+import { startMachine } from './site/process.ts'
 import type { World } from './world-state.ts'
 import { createWorld, startEpochMs } from './world.ts'
 
@@ -29,7 +27,22 @@ const regressions = [
 ]
 /** Of disks that were put back: each has found a pair that did not come together, or worse. */
 const restored = [
-  ...numbers(1, 40), 45, 46, 56, 65, 66, 68, 69, 75, 86, 91, 134, 178, 185, 367, 951_574_555,
+  ...numbers(1, 40),
+  45,
+  46,
+  56,
+  65,
+  66,
+  68,
+  69,
+  75,
+  86,
+  91,
+  134,
+  178,
+  185,
+  367,
+  951_574_555,
   951_574_573,
 ].map((seed) => profileOf(seed, { kind: 'restores' }))
 
@@ -90,7 +103,9 @@ t('the same seed gives the same transcript to the last byte', () => {
 function calmWorld(change: Partial<Profile> = {}): World {
   const drawn = profileOf(3, { kind: 'calm', sites: 3 })
   const sites = drawn.sites.map((site) => ({
-    ...site, size: { cores: 4, memoryMib: 8_192, walltimeSecondsMax: 3_600 }, skewMs: 0,
+    ...site,
+    size: { cores: 4, memoryMib: 8_192, walltimeSecondsMax: 3_600 },
+    skewMs: 0,
   }))
   const outcome = { durationMs: 20_000, exitCode: 0, missing: [], lostAfterMs: undefined }
   const world = createWorld({ ...drawn, sites, leaseSeconds: 60, outcome, late: false, ...change })
@@ -114,7 +129,7 @@ t('law 6: with every peer gone, jobs at home run to their end', () => {
   for (const machine of machines) cutBetween(network, machines, new Set([machine]))
   passMs(world, 10_000)
   const jobs = machines.map((machine, at) => {
-    const place = at === 0 ? 'home' as const : 'anywhere' as const
+    const place = at === 0 ? ('home' as const) : ('anywhere' as const)
     const signed = jobWith({ nonce: `${at}`.repeat(32), tasks: '1-6', array: 1, place })
     world.submit(machine, signed)
     return signed.id
@@ -138,23 +153,34 @@ t('law 7: every message of a run, said again at its end, changes no record', () 
 /** When a head was last seen says nothing of what it is. */
 function timeless(value: unknown): unknown {
   return typeof value === 'object' && value !== null && 'seenEpochMs' in value && 'root' in value
-    ? { ...value, seenEpochMs: 0 } : value
+    ? { ...value, seenEpochMs: 0 }
+    : value
 }
 
 /** What lies on the disk, without the clockwork. */
 function recordsOf(machine: Machine): string {
   const tables = [...machine.process!.loop.tables]
     .filter(([table]) => !clockwork.has(table))
-    .map(([table, records]): [string, string[]] =>
-      [table, [...records].map(([key, value]) => `${key} ${pack(timeless(value))}`).toSorted()])
+    .map(([table, records]): [string, string[]] => [
+      table,
+      [...records].map(([key, value]) => `${key} ${pack(timeless(value))}`).toSorted(),
+    ])
     .filter(([, records]) => records.length > 0)
-    .toSorted(([a], [b]) => a < b ? -1 : 1)
+    .toSorted(([a], [b]) => (a < b ? -1 : 1))
   return JSON.stringify(tables, undefined, 1)
 }
 
 const clockwork: ReadonlySet<string> = new Set<keyof CoreTables>([
-  'counters', 'timers', 'offers', 'offerState', 'offerSequence', 'links', 'capacity', 'cosigned',
-  'exchanged', 'answeredCalls',
+  'counters',
+  'timers',
+  'offers',
+  'offerState',
+  'offerSequence',
+  'links',
+  'capacity',
+  'cosigned',
+  'exchanged',
+  'answeredCalls',
 ])
 
 t('law 5: a home that never returns is given up by its hosts', () => {
@@ -162,8 +188,11 @@ t('law 5: a home that never returns is given up by its hosts', () => {
   const [home, ...hosts] = world.machines
   world.submit(home!, jobWith({ tasks: '1-8', array: 1, place: 'remote' }))
   passMs(world, 15_000)
-  const hosted = (): number => hosts.reduce((sum, { process }) =>
-    sum + (process!.loop.tables.get('hostTranches')?.size ?? 0), 0)
+  const hosted = (): number =>
+    hosts.reduce(
+      (sum, { process }) => sum + (process!.loop.tables.get('hostTranches')?.size ?? 0),
+      0,
+    )
   assert.ok(hosted() > 0, 'somebody works for it')
   world.downMs = () => 10 ** 9
   crash(home!, 'for good')

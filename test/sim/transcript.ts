@@ -7,18 +7,31 @@ export function summaryOf(message: Message): string {
   switch (message.kind) {
     case 'statements':
       return `statements [${message.notes.map(statement).join(', ')}] have ${message.have}`
-    case 'answer': return bid(message.note)
-    case 'announce': return `announce of ${field(message.note, 'tasks')} tasks`
+    case 'answer':
+      return bid(message.note)
+    case 'announce':
+      return `announce of ${field(message.note, 'tasks')} tasks`
     case 'documents':
       return `documents of ${short(message.tranche)}: tasks ${message.document.tasks}`
-    case 'documents_wanted': return `documents_wanted ${short(message.tranche)}`
-    case 'contract_closed': return `contract_closed ${short(message.contract)}`
-    case 'reports': return `reports ${message.reports.map(({ tranche, phase, tasks }) =>
-      `${short(tranche)} ${phase} [${tasks.map(({ task, state, how }) =>
-        `${task} ${state} ${how}`.trim()).join(', ')}]`).join('; ')}`
-    case 'acks': return `acks ${message.acks.map(({ tranche, directive, taken }) =>
-      `${short(tranche)} ${directive} taken [${taken}]`).join('; ')}`
-    default: return message.kind
+    case 'documents_wanted':
+      return `documents_wanted ${short(message.tranche)}`
+    case 'contract_closed':
+      return `contract_closed ${short(message.contract)}`
+    case 'reports':
+      return `reports ${message.reports
+        .map(
+          ({ tranche, phase, tasks }) =>
+            `${short(tranche)} ${phase} [${tasks
+              .map(({ task, state, how }) => `${task} ${state} ${how}`.trim())
+              .join(', ')}]`,
+        )
+        .join('; ')}`
+    case 'acks':
+      return `acks ${message.acks
+        .map(({ tranche, directive, taken }) => `${short(tranche)} ${directive} taken [${taken}]`)
+        .join('; ')}`
+    default:
+      return message.kind
   }
 }
 
@@ -32,14 +45,16 @@ function statement(note: string): string {
 function bid(note: string): string {
   const reason = field(note, 'reason')
   if (reason !== '') return `a refusal: ${reason}, ${field(note, 'detail')}`
-  return `a bid: ${field(note, 'slots')} slots, ${field(note, 'queue_slots')} in the queue, ` +
+  return (
+    `a bid: ${field(note, 'slots')} slots, ${field(note, 'queue_slots')} in the queue, ` +
     `factor ${field(note, 'factor_permille')}, speed ${field(note, 'speed_permille')}`
+  )
 }
 
 /** A member of the canonical JSON in a note; '' when there is none. */
 function field(note: string, name: string): string {
   const found = new RegExp(`"${name}":("([^"]*)"|[0-9]+)`).exec(note)
-  return found ? found[2] ?? found[1] ?? '' : ''
+  return found ? (found[2] ?? found[1] ?? '') : ''
 }
 
 function short(id: string): string {

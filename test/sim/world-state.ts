@@ -1,14 +1,14 @@
 // The state of a simulated federation, as users and checks see it. world.ts creates it.
 
+import type { LoopEvent } from '../../node/loop/loop.ts'
 import type { JobId, SiteName } from '../../protocol/base/ids.ts'
 import type { Answer } from '../../protocol/machine/model/effects.ts'
 import type { SignedJob } from '../../protocol/rules/jobs/job.ts'
 import type { JobRequest } from '../../protocol/rules/jobs/request.ts'
-import type { Machine } from './site/machine.ts'
 import type { Network } from './network.ts'
 import type { Profile } from './profile.ts'
+import type { Machine } from './site/machine.ts'
 import type { VirtualTime } from './virtual-time.ts'
-import type { LoopEvent } from '../../node/loop/loop.ts'
 
 export interface SubmittedJob {
   readonly site: SiteName
@@ -59,7 +59,9 @@ export interface World {
   readonly lines: string[]
   hash(): string
   counts(): {
-    readonly lines: number; readonly commits: number; readonly crashes: number
+    readonly lines: number
+    readonly commits: number
+    readonly crashes: number
     readonly messages: number
   }
 }

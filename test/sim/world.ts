@@ -2,25 +2,22 @@
 // profile, so the same seed gives the same transcript to the last byte. The phases of a run are in
 // run.ts.
 
-import { checkAllowances } from './allowances.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { microcredits } from '../../protocol/base/units.ts'
 import type { Answer } from '../../protocol/machine/model/effects.ts'
 import { encodeMessage } from '../../protocol/machine/model/messages.ts'
 import type { SignedJob } from '../../protocol/rules/jobs/job.ts'
 import { encodeJoinRequest } from '../../protocol/rules/ledger/membership.ts'
-import { found, genesisOf, join } from './site/identity.ts'
-import { checkLeases } from './checks/lives.ts'
-import type { Machine, Surroundings } from './site/machine.ts'
-import { openMachine } from './site/machine.ts'
-import { createNetwork } from './network.ts'
+import { checkAllowances } from './allowances.ts'
 import { checkIndex } from './checks/check-index.ts'
+import { checkLeases } from './checks/lives.ts'
 import { checkHeard, checkSent, checkSite } from './checks/oracle.ts'
+import { createNetwork } from './network.ts'
+import { noFaults, type Profile } from './profile.ts'
+import { random, spread, type Random } from './random.ts'
+import { found, genesisOf, join } from './site/identity.ts'
+import { openMachine, type Machine, type Surroundings } from './site/machine.ts'
 import { startMachine } from './site/process.ts'
-import type { Profile } from './profile.ts'
-import { noFaults } from './profile.ts'
-import type { Random } from './random.ts'
-import { random, spread } from './random.ts'
 import { virtualTime } from './virtual-time.ts'
 import type { SubmittedJob, World } from './world-state.ts'
 
@@ -70,7 +67,7 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
     time,
     network,
     profile,
-    faults: () => world.healed ? noFaults : faults,
+    faults: () => (world.healed ? noFaults : faults),
     machine: (site) => world.machines.find(({ identity }) => identity.site === site),
     sites: () => world.machines.map(({ identity }) => identity.site),
     point: (machine, what) => world.point(machine, what),
@@ -118,7 +115,8 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
     overheard: [],
     point: () => false,
     healed: false,
-    downMs: () => downs.chance(150) ? downs.between(60_000, 200_000) : downs.between(1_000, 15_000),
+    downMs: () =>
+      downs.chance(150) ? downs.between(60_000, 200_000) : downs.between(1_000, 15_000),
     lines,
     log,
     hash: () => `${(rolling >>> 0).toString(16).padStart(8, '0')} ${lineCount}`,
@@ -142,13 +140,16 @@ export function createWorld(profile: Profile, options: WorldOptions = {}): World
     },
     submit(machine, signed, alter) {
       const job: SubmittedJob = {
-        site: machine.identity.site, signed, answered: false, cancelled: false,
+        site: machine.identity.site,
+        signed,
+        answered: false,
+        cancelled: false,
       }
       world.jobs.set(signed.id, job)
       world.ask(machine, {
         times: 1_000,
         before: () => void machine.spool.inputs.add(signed.id),
-        ask: (request) => ({ kind: 'jobSubmitted', request, job: signed, ...alter && { alter } }),
+        ask: (request) => ({ kind: 'jobSubmitted', request, job: signed, ...(alter && { alter }) }),
         answered(answer) {
           log(`user: ${signed.document.name} (${signed.id}) ${answer.kind}`)
           if (answer.kind === 'submitted') job.answered = true
@@ -223,7 +224,9 @@ function enrol(world: World): void {
 }
 
 function admit(
-  world: World, { newcomer, sponsor }: { newcomer: Machine; sponsor: Machine }, then: () => void,
+  world: World,
+  { newcomer, sponsor }: { newcomer: Machine; sponsor: Machine },
+  then: () => void,
 ): void {
   const { federation } = sponsor
   if (!federation) throw new Error('the sponsor is a member')
@@ -232,28 +235,33 @@ function admit(
   const { addresses } = newcomer.identity
   const expiresEpochMs = startEpochMs + 86_400_000
   const encoded = encodeJoinRequest({ secret, genesis, addresses: [...addresses] })
-  const request = (): void => world.ask(sponsor, {
-    times: 100,
-    ask: (name) => ({ kind: 'joinRequested', request: name, encoded }),
-    answered(answer) {
-      // The sponsor's disk was put back to before the invitation.
-      if (answer.kind === 'refused' && answer.code === 'bad_token') return invite()
-      if (answer.kind === 'refused' && answer.code === 'busy') {
-        return world.time.after(5_000, request)
-      }
-      if (answer.kind !== 'joined') throw new Error(`not admitted: ${JSON.stringify(answer)}`)
-      newcomer.disk.install(join(newcomer.identity, genesis, answer.encoded))
-      newcomer.federation = federation
-      startMachine(newcomer)
-      then()
-    },
-  })
-  const invite = (): void => world.ask(sponsor, {
-    times: 100,
-    ask: (name) => ({
-      kind: 'inviteRequested', request: name, secretHash: sha256Hex(secret), expiresEpochMs,
-    }),
-    answered: request,
-  })
+  const request = (): void =>
+    world.ask(sponsor, {
+      times: 100,
+      ask: (name) => ({ kind: 'joinRequested', request: name, encoded }),
+      answered(answer) {
+        // The sponsor's disk was put back to before the invitation.
+        if (answer.kind === 'refused' && answer.code === 'bad_token') return invite()
+        if (answer.kind === 'refused' && answer.code === 'busy') {
+          return world.time.after(5_000, request)
+        }
+        if (answer.kind !== 'joined') throw new Error(`not admitted: ${JSON.stringify(answer)}`)
+        newcomer.disk.install(join(newcomer.identity, genesis, answer.encoded))
+        newcomer.federation = federation
+        startMachine(newcomer)
+        then()
+      },
+    })
+  const invite = (): void =>
+    world.ask(sponsor, {
+      times: 100,
+      ask: (name) => ({
+        kind: 'inviteRequested',
+        request: name,
+        secretHash: sha256Hex(secret),
+        expiresEpochMs,
+      }),
+      answered: request,
+    })
   invite()
 }

@@ -34,16 +34,27 @@ const minutes = (seconds: number): string => (seconds / 60).toFixed(3)
 export function allCampaigns(root: string): readonly Campaign[] {
   return [
     {
-      name: 'sim', weight: 4, leastSeconds: 0, oneCore: true,
+      name: 'sim',
+      weight: 4,
+      leastSeconds: 0,
+      oneCore: true,
       what: 'the simulator: federations with faults on virtual time',
       run: (seed, seconds) => ({
-        args: ['test/sim/main.ts', '--seeds', `${seed}-${seed + seedsEach - 1}`,
-          '--minutes', minutes(seconds)],
+        args: [
+          'test/sim/main.ts',
+          '--seeds',
+          `${seed}-${seed + seedsEach - 1}`,
+          '--minutes',
+          minutes(seconds),
+        ],
         env: {},
       }),
     },
     {
-      name: 'fuzz', weight: 3, leastSeconds: 0, oneCore: true,
+      name: 'fuzz',
+      weight: 3,
+      leastSeconds: 0,
+      oneCore: true,
       what: 'changed inputs for every reader and every handler',
       run: (seed, seconds) => ({
         args: ['test/fuzz/main.ts', '--seed', String(seed), '--minutes', minutes(seconds)],
@@ -51,31 +62,58 @@ export function allCampaigns(root: string): readonly Campaign[] {
       }),
     },
     properties(root),
-    ofTests('flips', 1, 'exported ledgers with a changed byte', 'test/reliability/flips.test.ts',
-      'random'),
+    ofTests(
+      'flips',
+      1,
+      'exported ledgers with a changed byte',
+      'test/reliability/flips.test.ts',
+      'random',
+    ),
     ofTests('torn-files', 1, 'damaged files of a database', 'test/reliability/torn-files.test.ts'),
     {
-      ...ofTests('recovery', 4, 'real nodes, killed at random moments',
-        'test/e2e/recovery.test.ts', 'random moments', {
+      ...ofTests(
+        'recovery',
+        4,
+        'real nodes, killed at random moments',
+        'test/e2e/recovery.test.ts',
+        'random moments',
+        {
           GRIDNODE_E2E_ROUNDS: String(roundsOfKills),
-        }),
-      leastSeconds: 60, oneCore: false,
+        },
+      ),
+      leastSeconds: 60,
+      oneCore: false,
     },
     {
-      ...ofTests('namespaces', 4, `${killsInNamespaces} kills while lines are cut (needs root)`,
-        'test/e2e/namespaces.test.ts', '', { GRIDNODE_E2E_KILLS: String(killsInNamespaces) }),
-      leastSeconds: 300, oneCore: false,
+      ...ofTests(
+        'namespaces',
+        4,
+        `${killsInNamespaces} kills while lines are cut (needs root)`,
+        'test/e2e/namespaces.test.ts',
+        '',
+        { GRIDNODE_E2E_KILLS: String(killsInNamespaces) },
+      ),
+      leastSeconds: 300,
+      oneCore: false,
     },
   ]
 }
 
 /** The tests of one file whose names contain `words`, with the seed. */
 export function ofTests(
-  name: string, weight: number, what: string, path: string, words = '',
+  name: string,
+  weight: number,
+  what: string,
+  path: string,
+  words = '',
   env: Readonly<Record<string, string>> = {},
 ): Campaign {
   return {
-    name, weight, what, leastSeconds: 0, oneCore: true,
+    name,
+    weight,
+    what,
+    leastSeconds: 0,
+    oneCore: true,
     run: (seed) => ({
       args: [path, ...(words === '' ? [] : [words])],
       env: { GRIDNODE_SEED: String(seed), ...env },
@@ -86,7 +124,8 @@ export function ofTests(
 /** Every file in turn, from one that the seed says; its properties share the time that it has. */
 function properties(root: string): Campaign {
   const files = readdirSync(join(root, 'test'), { recursive: true, encoding: 'utf8' })
-    .filter((path) => path.endsWith('.test.ts')).toSorted()
+    .filter((path) => path.endsWith('.test.ts'))
+    .toSorted()
     .map((path) => {
       const text = readFileSync(join(root, 'test', path), 'utf8')
       const tries = /from '[./]+\/property\.ts'/.test(text) && text.match(/\balways\(/g)
@@ -94,11 +133,14 @@ function properties(root: string): Campaign {
     })
     .filter(({ count }) => count > 0)
   return {
-    name: 'properties', weight: 2, leastSeconds: 0, oneCore: true,
+    name: 'properties',
+    weight: 2,
+    leastSeconds: 0,
+    oneCore: true,
     what: 'all properties, with other cases',
     run: (seed, seconds, turn) => {
       const { path, count } = files[Math.floor(seed / seedsEach) % files.length]!
-      const each = seconds / (files.length - turn % files.length) / count
+      const each = seconds / (files.length - (turn % files.length)) / count
       return {
         args: [path],
         env: { GRIDNODE_SEED: String(seed), GRIDNODE_PROPERTY_SECONDS: each.toFixed(2) },

@@ -5,8 +5,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { buildProgram } from '../runner/build-program.ts'
 import { drawSeed } from '../seed.ts'
-import type { Campaign } from './campaigns.ts'
-import { allCampaigns } from './campaigns.ts'
+import { allCampaigns, type Campaign } from './campaigns.ts'
 import { soak } from './soak.ts'
 
 const root = join(import.meta.dirname, '../..')
@@ -39,7 +38,9 @@ function wantedOf(args: readonly string[], all: readonly Campaign[]): Wanted | '
   const { values } = parseArgs({
     args: [...args],
     options: {
-      minutes: { type: 'string' }, only: { type: 'string' }, seed: { type: 'string' },
+      minutes: { type: 'string' },
+      only: { type: 'string' },
+      seed: { type: 'string' },
       help: { type: 'boolean', short: 'h' },
     },
   })
@@ -47,8 +48,9 @@ function wantedOf(args: readonly string[], all: readonly Campaign[]): Wanted | '
   const names = values.only?.split(',') ?? all.map(({ name }) => name)
   const unknown = names.find((name) => !all.some((one) => one.name === name))
   if (unknown !== undefined) {
-    throw new Error(`no campaign is called '${unknown}'; there are: ${
-      all.map(({ name }) => name).join(', ')}`)
+    throw new Error(
+      `no campaign is called '${unknown}'; there are: ${all.map(({ name }) => name).join(', ')}`,
+    )
   }
   const minutes = numberOf('--minutes', values.minutes, minutesMost) ?? minutesDefault
   if (minutes === 0) throw new Error('--minutes must be more than 0')
@@ -69,14 +71,20 @@ async function main(all: readonly Campaign[], wanted: Wanted): Promise<void> {
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.once(signal, () => stop.abort())
   }
-  const only = campaigns.length < all.length
-    ? ` --only ${campaigns.map(({ name }) => name).join(',')}` : ''
-  console.log(`seed ${seed}; all of it again:\n  ` +
-    `npm run soak -- --minutes ${minutes} --seed ${seed}${only}`)
+  const only =
+    campaigns.length < all.length ? ` --only ${campaigns.map(({ name }) => name).join(',')}` : ''
+  console.log(
+    `seed ${seed}; all of it again:\n  ` +
+      `npm run soak -- --minutes ${minutes} --seed ${seed}${only}`,
+  )
   const cache = join(root, '.cache')
   mkdirSync(cache, { recursive: true })
   const failures = await soak(campaigns, {
-    root, seed, seconds: minutes * 60, say: (line) => console.log(line), signal: stop.signal,
+    root,
+    seed,
+    seconds: minutes * 60,
+    say: (line) => console.log(line),
+    signal: stop.signal,
     env: await buildProgram(root, join(cache, `program-${process.pid}`)),
   })
   if (failures.length > 0) console.log('\nWhat failed, again:')

@@ -4,20 +4,23 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, suite } from '../harness.ts'
-import type { Campaign } from './campaigns.ts'
-import { allCampaigns, ofTests } from './campaigns.ts'
-import type { Failure } from './soak.ts'
-import { commandsOf, soak } from './soak.ts'
+import { allCampaigns, ofTests, type Campaign } from './campaigns.ts'
+import { commandsOf, soak, type Failure } from './soak.ts'
 
 const t = suite('soak')
 const root = join(import.meta.dirname, '../..')
 
 async function soaked(
-  campaigns: readonly Campaign[], seconds: number,
-): Promise<{ readonly failures: readonly Failure[], readonly lines: readonly string[] }> {
+  campaigns: readonly Campaign[],
+  seconds: number,
+): Promise<{ readonly failures: readonly Failure[]; readonly lines: readonly string[] }> {
   const lines: string[] = []
   const failures = await soak(campaigns, {
-    root, seconds, seed: 1, env: {}, say: (line) => lines.push(line),
+    root,
+    seconds,
+    seed: 1,
+    env: {},
+    say: (line) => lines.push(line),
     signal: new AbortController().signal,
   })
   return { failures, lines }
@@ -27,15 +30,20 @@ t('a property that breaks with one of many seeds is named with that seed', async
   const planted = ofTests('planted', 1, '', 'test/harness.ts', 'test/soak/programs/breaks.ts', {
     GRIDNODE_PROPERTY_SECONDS: '300',
   })
-  const { failures: [failure], lines } = await soaked([planted], 0.001)
+  const {
+    failures: [failure],
+    lines,
+  } = await soaked([planted], 0.001)
   assert.ok(failure, lines.join('\n'))
   assert.match(failure.command, /^GRIDNODE_SEED=\d+ node_modules\/\.bin\/node test\/harness\.ts /)
   assert.ok(lines.some((line) => line.includes(failure.command)))
   const again = spawnSync('sh', ['-c', failure.command], { cwd: root, encoding: 'utf8' })
   assert.equal(again.status, 1)
   assert.match(again.stdout, /Property failed after \d tests/)
-  assert.match(readFileSync(join(root, failure.log), 'utf8'),
-    /^seed (\d+); again with:\n {2}GRIDNODE_PROPERTY_SECONDS=300 GRIDNODE_SEED=\1 /)
+  assert.match(
+    readFileSync(join(root, failure.log), 'utf8'),
+    /^seed (\d+); again with:\n {2}GRIDNODE_PROPERTY_SECONDS=300 GRIDNODE_SEED=\1 /,
+  )
 })
 
 t('simulator and fuzzer name the commands, other runs are begun again as they were', () => {
@@ -52,9 +60,13 @@ t('a campaign that needs more than its share is left out, the next has its time'
   const args = ['--eval', '0']
   const run = () => ({ args, env: {} })
   const quick = { what: '', weight: 1, leastSeconds: 0, oneCore: false, run }
-  const { failures, lines } = await soaked([
-    { ...quick, name: 'long', leastSeconds: 60 }, { ...quick, name: 'short' },
-  ], 0.1)
+  const { failures, lines } = await soaked(
+    [
+      { ...quick, name: 'long', leastSeconds: 60 },
+      { ...quick, name: 'short' },
+    ],
+    0.1,
+  )
   assert.equal(failures, [])
   assert.match(lines[0]!, /^long: left out, .*npm run soak -- --only long$/)
   assert.match(lines.at(-1)!, /^short: \d+ runs?, .*0 failed/)

@@ -6,8 +6,7 @@ import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join, relative } from 'node:path'
 import { endGroup } from '../runner/leftovers.ts'
-import type { Campaign, Run } from './campaigns.ts'
-import { seedsEach } from './campaigns.ts'
+import { seedsEach, type Campaign, type Run } from './campaigns.ts'
 
 export interface Options {
   readonly root: string
@@ -35,7 +34,8 @@ const cleanupSeconds = 90
 
 /** Time that one campaign leaves is shared by those after it. */
 export async function soak(
-  campaigns: readonly Campaign[], options: Options,
+  campaigns: readonly Campaign[],
+  options: Options,
 ): Promise<readonly Failure[]> {
   const { say, seconds, signal } = options
   const end = performance.now() + seconds * 1_000
@@ -44,19 +44,23 @@ export async function soak(
     if (signal.aborted) break
     const left = Math.max(0, (end - performance.now()) / 1_000)
     const weights = campaigns.slice(at).reduce((sum, { weight }) => sum + weight, 0)
-    const share = left * campaign.weight / weights
+    const share = (left * campaign.weight) / weights
     if (campaigns.length > 1 && (share < campaign.leastSeconds || share === 0)) {
-      say(`${campaign.name}: left out, it has ${share.toFixed(0)} s and needs `
-        + `${campaign.leastSeconds}; alone: npm run soak -- --only ${campaign.name}`)
+      say(
+        `${campaign.name}: left out, it has ${share.toFixed(0)} s and needs ` +
+          `${campaign.leastSeconds}; alone: npm run soak -- --only ${campaign.name}`,
+      )
       continue
     }
-    failures.push(...await runCampaign(campaign, share, options))
+    failures.push(...(await runCampaign(campaign, share, options)))
   }
   return failures
 }
 
 async function runCampaign(
-  campaign: Campaign, seconds: number, options: Options,
+  campaign: Campaign,
+  seconds: number,
+  options: Options,
 ): Promise<Failure[]> {
   const { name } = campaign
   const { say, signal, seed } = options
@@ -98,7 +102,10 @@ interface Ended {
 }
 
 async function runOnce(
-  run: Run, name: string, seconds: number, { root, env, signal }: Options,
+  run: Run,
+  name: string,
+  seconds: number,
+  { root, env, signal }: Options,
 ): Promise<Ended> {
   const folder = join(root, '.cache/soak')
   mkdirSync(folder, { recursive: true })
@@ -106,7 +113,9 @@ async function runOnce(
   const log = join(folder, `${name}-${process.pid}.txt`)
   const output = openSync(log, 'w')
   const child = spawn(process.execPath, run.args, {
-    cwd: root, detached: true, stdio: ['ignore', output, output],
+    cwd: root,
+    detached: true,
+    stdio: ['ignore', output, output],
     env: { ...process.env, ...env, ...run.env },
   })
   closeSync(output)
@@ -138,8 +147,11 @@ async function runOnce(
 
 /** The commands that the run names itself; where it names none, the one that begins it again. */
 export function commandsOf({ args, env }: Run, output: string): readonly string[] {
-  const own = [...Object.entries(env).map(([name, value]) => `${name}=${value}`),
-    'node_modules/.bin/node', ...args.map(quoted)].join(' ')
+  const own = [
+    ...Object.entries(env).map(([name, value]) => `${name}=${value}`),
+    'node_modules/.bin/node',
+    ...args.map(quoted),
+  ].join(' ')
   // Every run under a seed begins with the command for all of it.
   const said = output.replace(/^seed \d+; again with:\n.*$/m, '')
   const named = [

@@ -1,11 +1,10 @@
 // Part of the suite of drivers: arrays whose short tasks may share jobs of the scheduler. Each task
 // runs once, whichever job runs it, and a command for one task concerns no other.
 
-import { clock } from '../../node/system/clock.ts'
 import type { Driver, Submission } from '../../node/scheduler/driver.ts'
+import { clock } from '../../node/system/clock.ts'
 import { assert, isQuick } from '../harness.ts'
-import type { DriverRig } from './driver-rig.ts'
-import { allEnded, make, never, settled, statuses } from './driver-rig.ts'
+import { allEnded, make, never, settled, statuses, type DriverRig } from './driver-rig.ts'
 
 type Register = (what: string, body: (rig: DriverRig, driver: Driver) => Promise<void>) => void
 
@@ -18,16 +17,16 @@ export function arrayTests(test: Register): void {
     })
     assert.accepted(await driver.submit(submission, never))
     const ended = await allEnded(rig, driver, submission)
-    assert.equal(ended.map(({ how, exitCode }) => [how, exitCode]),
-      taskIndexes.map((index) => ['exited', index % 5]))
+    assert.equal(
+      ended.map(({ how, exitCode }) => [how, exitCode]),
+      taskIndexes.map((index) => ['exited', index % 5]),
+    )
     for (const index of taskIndexes) {
       assert.equal(rig.output(submission, index).stdout, `${index}\n`)
     }
   })
 
-  test('what was cancelled before it began never does, also when it is forgotten', async (
-    rig, driver,
-  ) => {
+  test('what was cancelled before it began never does, also when it is forgotten', async (rig, driver) => {
     if (driver.kind !== 'embedded') return
     const [before, after] = [Array.from({ length: 8 }, (_, index) => index), [0, 1, 2, 3, 4, 5]]
     const neverBegan: [Submission, number][] = []
@@ -36,7 +35,7 @@ export function arrayTests(test: Register): void {
       const next = make(rig, 'echo begun', { taskIndexes: after })
       for (const one of [busy, next]) assert.accepted(await driver.submit(one, never))
       // Supervisors go on with the next while they are taken back.
-      await clock.sleep(5 + round % 12)
+      await clock.sleep(5 + (round % 12))
       await driver.cancel(next.tag, 'all', never)
       const seen = await statuses(driver, next)
       await driver.forget(next.tag)
@@ -46,12 +45,13 @@ export function arrayTests(test: Register): void {
       }
       await allEnded(rig, driver, busy)
     }
-    assert.equal(neverBegan.filter(([one, task]) => rig.output(one, task).stdout !== ''), [])
+    assert.equal(
+      neverBegan.filter(([one, task]) => rig.output(one, task).stdout !== ''),
+      [],
+    )
   })
 
-  test('does to a task of an array what is meant for it, whichever job runs it', async (
-    rig, driver,
-  ) => {
+  test('does to a task of an array what is meant for it, whichever job runs it', async (rig, driver) => {
     if (driver.kind === 'fake') return
     const script = '[ $GRIDNODE_TASK_ID -ge 5 ] || exit 0; echo begun; exec sleep 8000'
     const taskIndexes = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]
@@ -59,19 +59,25 @@ export function arrayTests(test: Register): void {
     const submission = make(rig, script, { taskIndexes, cores })
     const { tag } = submission
     assert.accepted(await driver.submit(submission, never))
-    const running = async (at: Driver): Promise<number[]> => (await statuses(at, submission))
-      .flatMap((status, index) => status?.kind === 'running' ? [index] : [])
+    const running = async (at: Driver): Promise<number[]> =>
+      (await statuses(at, submission)).flatMap((status, index) =>
+        status?.kind === 'running' ? [index] : [],
+      )
     /** Two tasks that have begun what takes long. */
-    const two = (at: Driver): Promise<[number, number]> => settled(rig, async () => {
-      const [first, second, ...more] = (await running(at))
-        .filter((index) => rig.output(submission, index).stdout === 'begun\n')
-      return first !== undefined && second !== undefined && more.length === 0
-        ? [first, second] : undefined
-    })
-    const endOf = (at: Driver, index: number): Promise<unknown> => settled(rig, async () => {
-      const status = (await statuses(at, submission))[index]
-      return status?.kind === 'ended' ? [status.how, status.exitCode > 128] : undefined
-    })
+    const two = (at: Driver): Promise<[number, number]> =>
+      settled(rig, async () => {
+        const [first, second, ...more] = (await running(at)).filter(
+          (index) => rig.output(submission, index).stdout === 'begun\n',
+        )
+        return first !== undefined && second !== undefined && more.length === 0
+          ? [first, second]
+          : undefined
+      })
+    const endOf = (at: Driver, index: number): Promise<unknown> =>
+      settled(rig, async () => {
+        const status = (await statuses(at, submission))[index]
+        return status?.kind === 'ended' ? [status.how, status.exitCode > 128] : undefined
+      })
     const [first, second] = await two(driver)
     await driver.cancel(tag, [first], never)
     assert.equal(await endOf(driver, first), ['cancelled', true])

@@ -5,8 +5,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Driver, Submission } from '../../node/scheduler/driver.ts'
 import { assert } from '../harness.ts'
-import type { DriverRig } from './driver-rig.ts'
-import { allEnded, endedAtWalltime, make, never, settled } from './driver-rig.ts'
+import { allEnded, endedAtWalltime, make, never, settled, type DriverRig } from './driver-rig.ts'
 
 type Register = (what: string, body: (rig: DriverRig, driver: Driver) => Promise<void>) => void
 
@@ -60,15 +59,25 @@ export function graceTests(test: Register): void {
     await settled(rig, async () => areReady(submission))
     await driver.cancel(submission.tag, 'all', never)
     const ended = await allEnded(rig, driver, submission)
-    assert.equal(ended.map((task) => task.how), ['cancelled', 'cancelled'])
+    assert.equal(
+      ended.map((task) => task.how),
+      ['cancelled', 'cancelled'],
+    )
     haveSaved(driver, submission)
   })
 
   test('a program below a script has time to save what it has: walltime', async (rig, driver) => {
     if (driver.kind === 'fake') return
-    const { submission, ended } = await endedAtWalltime(rig, driver,
-      (walltimeSeconds) => prepared(rig, driver, walltimeSeconds), areReady)
-    assert.equal(ended.map((task) => task.how), ['walltime', 'walltime'])
+    const { submission, ended } = await endedAtWalltime(
+      rig,
+      driver,
+      (walltimeSeconds) => prepared(rig, driver, walltimeSeconds),
+      areReady,
+    )
+    assert.equal(
+      ended.map((task) => task.how),
+      ['walltime', 'walltime'],
+    )
     haveSaved(driver, submission)
   })
 }

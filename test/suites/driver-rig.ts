@@ -4,7 +4,11 @@
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type {
-  Driver, EndedTask, Observation, Submission, TaskStatus,
+  Driver,
+  EndedTask,
+  Observation,
+  Submission,
+  TaskStatus,
 } from '../../node/scheduler/driver.ts'
 import { assert, eventually } from '../harness.ts'
 
@@ -47,16 +51,22 @@ export function makeTag(): string {
   return text.padStart(16, '0')
 }
 
-export function make(rig: DriverRig, script: string, options: {
-  readonly taskIndexes?: readonly number[]
-  readonly cores?: number
-  readonly walltimeSeconds?: number
-} = {}): Submission {
+export function make(
+  rig: DriverRig,
+  script: string,
+  options: {
+    readonly taskIndexes?: readonly number[]
+    readonly cores?: number
+    readonly walltimeSeconds?: number
+  } = {},
+): Submission {
   return {
     tag: makeTag(),
     jobName: 'suite of drivers',
-    tasks: (options.taskIndexes ?? [0])
-      .map((taskIndex) => ({ taskIndex, directory: rig.taskDirectory() })),
+    tasks: (options.taskIndexes ?? [0]).map((taskIndex) => ({
+      taskIndex,
+      directory: rig.taskDirectory(),
+    })),
     command: ['sh', '-c', script],
     environment: {},
     resources: {
@@ -108,8 +118,9 @@ export async function statuses(
 ): Promise<(TaskStatus | undefined)[]> {
   const seen = mine(await driver.query(never), submission)
   assert.ok(seen.length <= submission.tasks.length, 'no task is reported twice')
-  return submission.tasks.map(({ taskIndex }) =>
-    seen.find((observation) => observation.taskIndex === taskIndex)?.status)
+  return submission.tasks.map(
+    ({ taskIndex }) => seen.find((observation) => observation.taskIndex === taskIndex)?.status,
+  )
 }
 
 export async function all(

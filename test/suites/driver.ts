@@ -5,13 +5,22 @@
 import { chmodSync, statSync } from 'node:fs'
 import type { Driver } from '../../node/scheduler/driver.ts'
 import { run } from '../../node/scheduler/processes/exec.ts'
-import { assert, suite } from '../harness.ts'
-import type { Context, Suite } from '../harness.ts'
+import { assert, suite, type Context, type Suite } from '../harness.ts'
 import { arrayTests } from './driver-arrays.ts'
 import { graceTests } from './driver-grace.ts'
-import type { DriverRig } from './driver-rig.ts'
 import {
-  all, allEnded, endedAtWalltime, letGo, make, makeTag, mine, never, settled, statuses, untilLetGo,
+  all,
+  allEnded,
+  endedAtWalltime,
+  letGo,
+  make,
+  makeTag,
+  mine,
+  never,
+  settled,
+  statuses,
+  untilLetGo,
+  type DriverRig,
 } from './driver-rig.ts'
 
 /**
@@ -43,7 +52,8 @@ export function driverSuite(
     assert.ok(ended)
     assert.ok(ended.startedEpochMs <= ended.endedEpochMs)
     assert.equal(rig.output(submission, 0), {
-      stdout: 'to the output\n', stderr: 'to the error\n',
+      stdout: 'to the output\n',
+      stderr: 'to the error\n',
     })
   })
 
@@ -65,7 +75,8 @@ export function driverSuite(
   test('tells the processor time of a task', async (rig, driver) => {
     if (!driver.abilities.accounting || driver.kind === 'fake') return
     // Until the kernel has counted 300 ms, in hundredths of a second.
-    const script = 'until [ "$(cut -d " " -f 14 /proc/$$/stat)" -ge 30 ]; do ' +
+    const script =
+      'until [ "$(cut -d " " -f 14 /proc/$$/stat)" -ge 30 ]; do ' +
       'i=0; while [ $i -lt 20000 ]; do i=$((i + 1)); done; done'
     const submission = make(rig, script)
     assert.accepted(await driver.submit(submission, never))
@@ -103,16 +114,25 @@ export function driverSuite(
     const fake = { ...submission, command: ['sh', '-c', 'exit 5'] }
     assert.accepted(await driver.submit(driver.kind === 'fake' ? fake : submission, never))
     const ended = await allEnded(rig, driver, submission)
-    const expected = indexes.map((index) => driver.kind === 'fake' ? 5 : index)
-    assert.equal(ended.map((task) => task.exitCode), expected)
+    const expected = indexes.map((index) => (driver.kind === 'fake' ? 5 : index))
+    assert.equal(
+      ended.map((task) => task.exitCode),
+      expected,
+    )
     assert.equal(new Set(ended.map((task) => task.how)), new Set(['exited']))
   })
 
   test('ends a task at its walltime', async (rig, driver) => {
     const begun = 'echo begun; sleep 8000'
-    const { submission, ended: [ended] } = await endedAtWalltime(rig, driver,
+    const {
+      submission,
+      ended: [ended],
+    } = await endedAtWalltime(
+      rig,
+      driver,
       (walltimeSeconds) => make(rig, begun, { walltimeSeconds }),
-      (one) => rig.output(one, 0).stdout !== '')
+      (one) => rig.output(one, 0).stdout !== '',
+    )
     assert.ok(ended)
     assert.equal(ended.how, 'walltime')
     assert.ok(ended.exitCode > 128)
@@ -135,7 +155,10 @@ export function driverSuite(
     assert.equal((await statuses(driver, submission))[1]?.kind, 'running')
     await driver.cancel(submission.tag, 'all', never)
     const ended = await allEnded(rig, driver, submission)
-    assert.equal(ended.map((task) => task.how), ['cancelled', 'cancelled'])
+    assert.equal(
+      ended.map((task) => task.how),
+      ['cancelled', 'cancelled'],
+    )
     await driver.cancel(submission.tag, 'all', never)
     await driver.cancel('00000000000000ff', 'all', never)
   })
@@ -170,8 +193,14 @@ export function driverSuite(
     })
     await driver.cancel(running.tag, 'all', never)
     const ended = await allEnded(rig, driver, waiting)
-    assert.equal(ended.map((task) => task.how), ['exited', 'cancelled', 'exited', 'cancelled'])
-    assert.equal(ended.map((task) => task.exitCode), [0, -1, 0, -1])
+    assert.equal(
+      ended.map((task) => task.how),
+      ['exited', 'cancelled', 'exited', 'cancelled'],
+    )
+    assert.equal(
+      ended.map((task) => task.exitCode),
+      [0, -1, 0, -1],
+    )
   })
 
   test('submits once however often it is asked, and finds by tag', async (rig, driver) => {
@@ -179,7 +208,7 @@ export function driverSuite(
     assert.equal(await driver.find(submission.tag, never), undefined)
     const answers = [
       await driver.submit(submission, never),
-      ...await Promise.all([driver.submit(submission, never), driver.submit(submission, never)]),
+      ...(await Promise.all([driver.submit(submission, never), driver.submit(submission, never)])),
     ]
     const ids = new Set(answers.map((answer) => assert.accepted(answer).localId))
     assert.equal(ids.size, 1)
@@ -187,7 +216,10 @@ export function driverSuite(
     await allEnded(rig, driver, submission)
     assert.equal(assert.accepted(await driver.submit(submission, never)).localId, [...ids][0])
     const seen = await statuses(driver, submission)
-    assert.equal(seen.map((status) => status?.kind), ['ended'])
+    assert.equal(
+      seen.map((status) => status?.kind),
+      ['ended'],
+    )
     assert.equal(rig.output(submission, 0).stdout, 'once\n')
   })
 
@@ -209,8 +241,12 @@ export function driverSuite(
     }
     await settled(rig, async () => {
       const [first, second] = await statuses(driver, waiting)
-      return second?.kind === 'queued' && second.held === true
-        && first?.kind === 'queued' && first.held !== true
+      return (
+        second?.kind === 'queued' &&
+        second.held === true &&
+        first?.kind === 'queued' &&
+        first.held !== true
+      )
     })
     await driver.cancel(running.tag, 'all', never)
     await settled(rig, async () => (await statuses(driver, waiting))[0]?.kind === 'ended')
@@ -222,7 +258,10 @@ export function driverSuite(
       assert.accepted(await again.control(waiting.tag, 'all', { kind: 'release' }, never))
     }
     const ended = await allEnded(rig, again, waiting)
-    assert.equal(ended.map(({ exitCode }) => exitCode), [0, 0])
+    assert.equal(
+      ended.map(({ exitCode }) => exitCode),
+      [0, 0],
+    )
     await again.stop()
   })
 
@@ -257,9 +296,7 @@ export function driverSuite(
     assert.equal(ended?.how, 'cancelled')
   })
 
-  test('signals the processes of a running task, and refuses in words what cannot be', async (
-    rig, driver,
-  ) => {
+  test('signals the processes of a running task, and refuses in words what cannot be', async (rig, driver) => {
     if (!driver.abilities.signal) return
     const submission = make(rig, 'sleep 8000')
     assert.accepted(await driver.submit(submission, never))
@@ -296,10 +333,13 @@ export function driverSuite(
     const [, second] = submission.tasks
     const entered = await driver.enter(submission.tag, second!.taskIndex, never)
     const { prefix, environment, cwd } = assert.accepted(entered)
-    const script = 'until [ -s mine ]; do sleep 0.1; done; cat mine; echo $GRIDNODE_TASK_ID; ' +
-      'cat; exit 6'
+    const script =
+      'until [ -s mine ]; do sleep 0.1; done; cat mine; echo $GRIDNODE_TASK_ID; ' + 'cat; exit 6'
     const ran = await run([...prefix, 'sh', '-c', script], {
-      env: environment, cwd, input: 'fed\n', timeoutMs: 600_000,
+      env: environment,
+      cwd,
+      input: 'fed\n',
+      timeoutMs: 600_000,
     })
     assert.equal([ran.code, ran.stdout], [6, `here\n${second!.taskIndex}\nfed\n`], ran.stderr)
     await driver.cancel(submission.tag, 'all', never)
@@ -356,9 +396,7 @@ export function driverSuite(
     assert.ok(refusal.words.length > 10, refusal.words)
     assert.equal(await driver.find(large.tag, never), undefined)
     const elsewhere = { ...make(rig, 'true'), queue: 'nosuchqueue' }
-    assert.match(
-      assert.refused(await driver.submit(elsewhere, never), 'queueUnknown').words, /\w+/,
-    )
+    assert.match(assert.refused(await driver.submit(elsewhere, never), 'queueUnknown').words, /\w+/)
     const eternal = make(rig, 'true', { walltimeSeconds: 10 * 366 * 86_400 })
     assert.refused(await driver.submit(eternal, never), 'tooLarge')
     assert.refused(await driver.submit({ ...make(rig, 'true'), command: [] }, never), 'refused')
@@ -406,29 +444,32 @@ export function driverSuite(
   arrayTests(test)
   graceTests(test)
 
-  if (outages) test('fails while the scheduler is away and ends no task', async (rig, driver) => {
-    assert.ok(rig.outage, 'the rig can make an outage')
-    const submission = make(rig, `${untilLetGo(driver)}; exit 6`)
-    assert.accepted(await driver.submit(submission, never))
-    await all(rig, driver, submission, (status) => status.kind === 'running')
-    await rig.outage.begin()
-    // Together, for a real scheduler's commands try for seconds before they give up.
-    await Promise.all([
-      failed(driver.query(never)),
-      failed(driver.capacity(never)),
-      failed(driver.submit(make(rig, 'true'), never)),
-    ])
-    letGo(submission)
-    await rig.outage.end()
-    const [ended] = await allEnded(rig, driver, submission)
-    assert.equal([ended?.how, ended?.exitCode], ['exited', 6])
-  })
+  if (outages)
+    test('fails while the scheduler is away and ends no task', async (rig, driver) => {
+      assert.ok(rig.outage, 'the rig can make an outage')
+      const submission = make(rig, `${untilLetGo(driver)}; exit 6`)
+      assert.accepted(await driver.submit(submission, never))
+      await all(rig, driver, submission, (status) => status.kind === 'running')
+      await rig.outage.begin()
+      // Together, for a real scheduler's commands try for seconds before they give up.
+      await Promise.all([
+        failed(driver.query(never)),
+        failed(driver.capacity(never)),
+        failed(driver.submit(make(rig, 'true'), never)),
+      ])
+      letGo(submission)
+      await rig.outage.end()
+      const [ended] = await allEnded(rig, driver, submission)
+      assert.equal([ended?.how, ended?.exitCode], ['exited', 6])
+    })
 
   test('gives up when the caller does', async (rig, driver) => {
     const gone = AbortSignal.abort(new Error('no longer wanted'))
     for (const call of [
-      () => driver.query(gone), () => driver.submit(make(rig, 'true'), gone),
-      () => driver.capacity(gone), () => driver.find('0123456789abcdef', gone),
+      () => driver.query(gone),
+      () => driver.submit(make(rig, 'true'), gone),
+      () => driver.capacity(gone),
+      () => driver.find('0123456789abcdef', gone),
     ]) {
       const error = await assert.rejects(call, /./)
       assert.equal((error as { code?: string }).code, 'aborted')

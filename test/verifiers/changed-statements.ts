@@ -1,14 +1,11 @@
 // Statements changed at random and signed again, with gridnode's own verdict on each: what other
 // verifiers must say too. Most changes break the form, some do not.
 
-import type { Value } from '../../protocol/base/encoding.ts'
-import { decode } from '../../protocol/base/encoding.ts'
-import { signNote } from '../../protocol/base/note.ts'
-import type { Signer } from '../../protocol/base/note.ts'
+import { decode, type Value } from '../../protocol/base/encoding.ts'
+import { signNote, type Signer } from '../../protocol/base/note.ts'
 import { parseStatement } from '../../protocol/rules/ledger/statement.ts'
 import { ledgerExamples } from '../ledger-examples.ts'
-import { vkeyOf } from '../vectors/ledger/vector-case.ts'
-import type { VectorCase } from '../vectors/ledger/vector-case.ts'
+import { vkeyOf, type VectorCase } from '../vectors/ledger/vector-case.ts'
 import { runVector } from './vector-checks.ts'
 
 type Pick = (below: number) => number
@@ -41,17 +38,72 @@ async function judged(name: string, text: string, signer: Signer): Promise<Vecto
 
 /** What fields may be set to: many are good for one field and bad for the next. */
 const values: readonly string[] = [
-  '0', '1', '2', '-1', '1000', '1001', '1000000', '1000001', '1000000000', '1000000001',
-  '9007199254740991', '9007199254740992', '8640000000000000', '1e3', '1.5', '-0', '01', 'true',
-  'null', '""', '"*"', '"a"', '"A"', '"a.b"', '"a..b"', '"down"', '"offer"', '"agree"', '"close"',
+  '0',
+  '1',
+  '2',
+  '-1',
+  '1000',
+  '1001',
+  '1000000',
+  '1000001',
+  '1000000000',
+  '1000000001',
+  '9007199254740991',
+  '9007199254740992',
+  '8640000000000000',
+  '1e3',
+  '1.5',
+  '-0',
+  '01',
+  'true',
+  'null',
+  '""',
+  '"*"',
+  '"a"',
+  '"A"',
+  '"a.b"',
+  '"a..b"',
+  '"down"',
+  '"offer"',
+  '"agree"',
+  '"close"',
   '"0"',
-  '"00"', '"-1"', '"9223372036854775807"', '"9223372036854775808"', '"99999999999999999999"',
-  `"${'0'.repeat(64)}"`, `"${'f'.repeat(63)}"`, `"${'a'.repeat(63)}"`, `"${'a'.repeat(64)}"`,
-  `"${'é'.repeat(128)}"`, '"\\u0000"', '"\\u001f"', '"\\u001F"', '"\\u000a"', '"\\n"', '"\\/"',
-  '"\\t\\b"', '"\\u007f"', '"\u007f\u0080"', '"\\ud83d\\ude00"', '"\u{1f600}"', '"\u2028"',
-  '"\ufffd"', '"\ufeff"',
-  '"a\\""', '"\\\\"', '[]', '{}', '[[]]', '[{}]', '["a"]', '[1]', '{"site":"a"}',
-  '[{"n":1,"site":"a"}]', '[{"site":"a","n":1}]', '[{"n":0,"site":"a"}]',
+  '"00"',
+  '"-1"',
+  '"9223372036854775807"',
+  '"9223372036854775808"',
+  '"99999999999999999999"',
+  `"${'0'.repeat(64)}"`,
+  `"${'f'.repeat(63)}"`,
+  `"${'a'.repeat(63)}"`,
+  `"${'a'.repeat(64)}"`,
+  `"${'é'.repeat(128)}"`,
+  '"\\u0000"',
+  '"\\u001f"',
+  '"\\u001F"',
+  '"\\u000a"',
+  '"\\n"',
+  '"\\/"',
+  '"\\t\\b"',
+  '"\\u007f"',
+  '"\u007f\u0080"',
+  '"\\ud83d\\ude00"',
+  '"\u{1f600}"',
+  '"\u2028"',
+  '"\ufffd"',
+  '"\ufeff"',
+  '"a\\""',
+  '"\\\\"',
+  '[]',
+  '{}',
+  '[[]]',
+  '[{}]',
+  '["a"]',
+  '[1]',
+  '{"site":"a"}',
+  '[{"n":1,"site":"a"}]',
+  '[{"site":"a","n":1}]',
+  '[{"n":0,"site":"a"}]',
   '[{"issued":1,"received":2,"site":"a"}]',
 ]
 
@@ -59,8 +111,9 @@ const values: readonly string[] = [
 function withValue(body: string, pick: Pick): string {
   const decoded = decode(body, { bytesMax: 16_384 })
   if (!decoded.ok) return body
-  const fields = Object.entries(decoded.value as Readonly<Record<string, Value>>)
-    .map(([name, value]) => `${JSON.stringify(name)}:${JSON.stringify(value)}`)
+  const fields = Object.entries(decoded.value as Readonly<Record<string, Value>>).map(
+    ([name, value]) => `${JSON.stringify(name)}:${JSON.stringify(value)}`,
+  )
   const at = pick(fields.length)
   const [name = ''] = fields[at]?.split(':') ?? []
   const change = pick(12)
@@ -77,10 +130,14 @@ function withBytes(body: string, pick: Pick): string {
   const [before, here, after] = [body.slice(0, at), body.charAt(at), body.slice(at + 1)]
   const others = '0129azAZ._-:*,"[]{}\\/ é\u007f'
   switch (pick(4)) {
-    case 0: return before + after
-    case 1: return before + here + here + after
-    case 2: return before + after.charAt(0) + here + after.slice(1)
-    default: return before + others.charAt(pick(others.length)) + after
+    case 0:
+      return before + after
+    case 1:
+      return before + here + here + after
+    case 2:
+      return before + after.charAt(0) + here + after.slice(1)
+    default:
+      return before + others.charAt(pick(others.length)) + after
   }
 }
 

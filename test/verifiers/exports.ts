@@ -2,15 +2,20 @@
 // exports as they come from the exporter, and copies of them with one thing changed. A verifier is
 // a function from arguments to exit code and lines.
 
-import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { exportLedger } from '../../node/store/ledger-export.ts'
-import { assert } from '../harness.ts'
-import type { Context, Suite } from '../harness.ts'
+import { assert, type Context, type Suite } from '../harness.ts'
 import { ledgerStory } from '../ledger-examples.ts'
 import { readingStore } from '../protocol/rules/ledger/exports.ts'
-import type { TestSite } from '../protocol/rules/ledger/sites.ts'
-import { agreedDeal, credits, federation, start, tell } from '../protocol/rules/ledger/sites.ts'
+import {
+  agreedDeal,
+  credits,
+  federation,
+  start,
+  tell,
+  type TestSite,
+} from '../protocol/rules/ledger/sites.ts'
 import type { VectorFile } from '../vectors/ledger/vector-case.ts'
 import { changedStatements } from './changed-statements.ts'
 import type { Ran } from './go-verifier.ts'
@@ -21,7 +26,8 @@ const longEntries = 620
 
 /** `open` skips where the language is missing. */
 export function verifierSuite(
-  t: Suite, open: (ctx: Context) => Promise<(args: readonly string[]) => Promise<Ran>>,
+  t: Suite,
+  open: (ctx: Context) => Promise<(args: readonly string[]) => Promise<Ran>>,
 ): void {
   let verify: (args: readonly string[]) => Promise<Ran>
   t.before(async (ctx) => {
@@ -46,8 +52,9 @@ export function verifierSuite(
     const path = join(ctx.tmp(), 'changed.json')
     writeFileSync(path, JSON.stringify({ check: 'statement', cases }))
     const { lines } = await verify(['vectors', path])
-    const wrong = lines.filter((line, at) =>
-      verdictIn(line, 'statement') !== `${cases[at]?.name}: ${cases[at]?.expect}`)
+    const wrong = lines.filter(
+      (line, at) => verdictIn(line, 'statement') !== `${cases[at]?.name}: ${cases[at]?.expect}`,
+    )
     assert.equal(wrong, [])
     assert.equal(lines.length, cases.length)
   })
@@ -55,11 +62,14 @@ export function verifierSuite(
   t('verifies exports: all kinds of statements, a second epoch, several tiles', async (ctx) => {
     const { home, directory } = await longExport(ctx)
     const told = ledgerStory().sites
-    const directories = await Promise.all(told.map((site) =>
-      exportTo(site, join(ctx.tmp(), 'log'))))
+    const directories = await Promise.all(
+      told.map((site) => exportTo(site, join(ctx.tmp(), 'log'))),
+    )
     const { code, lines } = await verify(['log', directory, ...directories])
-    assert.equal(lines, [home, ...told].map((site) =>
-      `${site.name}: ${sizeOf(site)} entries, 0 faults`))
+    assert.equal(
+      lines,
+      [home, ...told].map((site) => `${site.name}: ${sizeOf(site)} entries, 0 faults`),
+    )
     assert.equal(code, 0)
   })
 
@@ -72,7 +82,10 @@ export function verifierSuite(
       change(copy)
       const { code, lines } = await verify(['log', copy])
       assert.equal(code, 1, `${name}: ${lines.join('\n')}`)
-      assert.ok(lines.some((line) => said.test(line)), `${name}: ${lines.join('\n')}`)
+      assert.ok(
+        lines.some((line) => said.test(line)),
+        `${name}: ${lines.join('\n')}`,
+      )
       rmSync(copy, { recursive: true })
     }
   })
@@ -99,7 +112,7 @@ async function exportTo(site: TestSite, directory: string): Promise<string> {
   return directory
 }
 
-async function longExport(ctx: Context): Promise<{ home: TestSite, directory: string }> {
+async function longExport(ctx: Context): Promise<{ home: TestSite; directory: string }> {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   agreedDeal(home, host)
   while (sizeOf(home) < longEntries) {
@@ -112,15 +125,22 @@ async function longExport(ctx: Context): Promise<{ home: TestSite, directory: st
 type Tampering = readonly [name: string, change: (directory: string) => void, said: RegExp]
 
 function tamperings(size: number): Tampering[] {
-  const flip = (path: string, at: number) => (directory: string): void => {
-    const bytes = readFileSync(join(directory, path))
-    bytes[at] = (bytes[at] ?? 0) ^ 1
-    writeFileSync(join(directory, path), bytes)
-  }
-  const cut = (path: string) => (directory: string): void => {
-    writeFileSync(join(directory, path), readFileSync(join(directory, path)).subarray(0, -1))
-  }
-  const remove = (path: string) => (directory: string): void => rmSync(join(directory, path))
+  const flip =
+    (path: string, at: number) =>
+    (directory: string): void => {
+      const bytes = readFileSync(join(directory, path))
+      bytes[at] = (bytes[at] ?? 0) ^ 1
+      writeFileSync(join(directory, path), bytes)
+    }
+  const cut =
+    (path: string) =>
+    (directory: string): void => {
+      writeFileSync(join(directory, path), readFileSync(join(directory, path)).subarray(0, -1))
+    }
+  const remove =
+    (path: string) =>
+    (directory: string): void =>
+      rmSync(join(directory, path))
   const [full, tail, above] = ['tile/0/001', `tile/0/002.p/${size - 512}`, 'tile/1/000.p/2']
   const entries = `tile/entries/002.p/${size - 512}`
   return [
@@ -134,29 +154,52 @@ function tamperings(size: number): Tampering[] {
     ['the last entry cut short', cut(entries), /entry 512 \[I1\]/],
     ['a missing tile', remove(above), /log \[I1\]/],
     ['a missing bundle', remove('tile/entries/001'), /entry 256 \[I1\]/],
-    ['the tiles of two places exchanged', (directory) => {
-      cpSync(join(directory, 'tile/0/000'), join(directory, full))
-    }, /entry 256 \[I1\]/],
-    ['the bundles of two places exchanged', (directory) => {
-      cpSync(join(directory, 'tile/entries/000'), join(directory, 'tile/entries/001'))
-    }, /entry 256 \[I/],
-    ['a smaller size', (directory) => {
-      const path = join(directory, 'checkpoint')
-      writeFileSync(path, readFileSync(path, 'utf8').replace(`\n${size}\n`, '\n512\n'))
-    }, /log \[I1\]/],
-    ['a byte of the root', (directory) => {
-      const path = join(directory, 'checkpoint')
-      const lines = readFileSync(path, 'utf8').split('\n')
-      lines[2] = lines[2]?.startsWith('A') ? `B${lines[2].slice(1)}` : `A${lines[2]?.slice(1)}`
-      writeFileSync(path, lines.join('\n'))
-    }, /log \[I1\]/],
-    ['the checkpoint\'s signature', (directory) => {
-      const path = join(directory, 'checkpoint')
-      const note = readFileSync(path, 'utf8')
-      const at = note.length - 30
-      writeFileSync(path, note.slice(0, at) + (note[at] === 'A' ? 'B' : 'A') + note.slice(at + 1))
-    }, /log \[I1\]/],
-    ['an empty checkpoint', (directory) => writeFileSync(join(directory, 'checkpoint'), ''),
-      /log \[I1*\]/],
+    [
+      'the tiles of two places exchanged',
+      (directory) => {
+        cpSync(join(directory, 'tile/0/000'), join(directory, full))
+      },
+      /entry 256 \[I1\]/,
+    ],
+    [
+      'the bundles of two places exchanged',
+      (directory) => {
+        cpSync(join(directory, 'tile/entries/000'), join(directory, 'tile/entries/001'))
+      },
+      /entry 256 \[I/,
+    ],
+    [
+      'a smaller size',
+      (directory) => {
+        const path = join(directory, 'checkpoint')
+        writeFileSync(path, readFileSync(path, 'utf8').replace(`\n${size}\n`, '\n512\n'))
+      },
+      /log \[I1\]/,
+    ],
+    [
+      'a byte of the root',
+      (directory) => {
+        const path = join(directory, 'checkpoint')
+        const lines = readFileSync(path, 'utf8').split('\n')
+        lines[2] = lines[2]?.startsWith('A') ? `B${lines[2].slice(1)}` : `A${lines[2]?.slice(1)}`
+        writeFileSync(path, lines.join('\n'))
+      },
+      /log \[I1\]/,
+    ],
+    [
+      "the checkpoint's signature",
+      (directory) => {
+        const path = join(directory, 'checkpoint')
+        const note = readFileSync(path, 'utf8')
+        const at = note.length - 30
+        writeFileSync(path, note.slice(0, at) + (note[at] === 'A' ? 'B' : 'A') + note.slice(at + 1))
+      },
+      /log \[I1\]/,
+    ],
+    [
+      'an empty checkpoint',
+      (directory) => writeFileSync(join(directory, 'checkpoint'), ''),
+      /log \[I1*\]/,
+    ],
   ]
 }

@@ -2,9 +2,9 @@
 // for each state of its sources, then kept in `.cache`. Its subject is not gridnode's own code, so
 // what it says about a ledger is the word of somebody else.
 
-import { createHash } from 'node:crypto'
 import { execFile } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { createHash } from 'node:crypto'
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 
 export interface Ran {
@@ -57,8 +57,9 @@ export async function buildGoVerifier(): Promise<string> {
 
 /** Verifies one exported ledger; seconds as the verifier itself measures them. */
 export async function timeGoVerifier(
-  program: string, directory: string,
-): Promise<{ readonly entries: number, readonly seconds: number }> {
+  program: string,
+  directory: string,
+): Promise<{ readonly entries: number; readonly seconds: number }> {
   const { code, lines } = await run(program, ['log', '-time', directory])
   const said = lines.join('\n')
   const entries = /: (\d+) entries, 0 faults$/m.exec(said)?.[1]
@@ -73,7 +74,7 @@ export async function timeGoVerifier(
 export function run(
   program: string,
   args: readonly string[],
-  options: { readonly cwd?: string, readonly env?: NodeJS.ProcessEnv } = {},
+  options: { readonly cwd?: string; readonly env?: NodeJS.ProcessEnv } = {},
 ): Promise<Ran> {
   return new Promise((resolve, reject) => {
     const limits = { timeout: timeoutMs, maxBuffer: 1 << 26 }

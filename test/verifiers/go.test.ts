@@ -3,8 +3,8 @@
 // takes 10 s
 
 import { join } from 'node:path'
-import { assert, suite } from '../harness.ts'
 import { exportLedger } from '../../node/store/ledger-export.ts'
+import { assert, suite } from '../harness.ts'
 import { ledgerStory } from '../ledger-examples.ts'
 import { readingStore } from '../protocol/rules/ledger/exports.ts'
 import type { TestSite } from '../protocol/rules/ledger/sites.ts'

@@ -3,8 +3,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
-import { run } from './go-verifier.ts'
-import type { Ran } from './go-verifier.ts'
+import { run, type Ran } from './go-verifier.ts'
 
 const python = '/usr/bin/python3'
 const program = join(import.meta.dirname, 'python/verify.py')

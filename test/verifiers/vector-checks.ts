@@ -1,17 +1,22 @@
 // The checks of test/vectors/ledger by gridnode's own code; the verifiers in Go and Python have the
 // same ones.
 
+import { verifyLogs } from '../../cli/verify/verify.ts'
 import { parseCheckpoint } from '../../protocol/base/checkpoint.ts'
 import { openCosignatures } from '../../protocol/base/cosignature.ts'
 import { fromBase64, fromHex, toHex, verify } from '../../protocol/base/crypto.ts'
-import { verifySealed } from '../../protocol/base/envelope.ts'
 import { fromUtf8 } from '../../protocol/base/encoding.ts'
+import { verifySealed } from '../../protocol/base/envelope.ts'
 import { verifyConsistency, verifyInclusion } from '../../protocol/base/merkle.ts'
-import { keyId, noteAlgorithm, parseNote, verifyNote } from '../../protocol/base/note.ts'
-import type { Verifier } from '../../protocol/base/note.ts'
+import {
+  keyId,
+  noteAlgorithm,
+  parseNote,
+  verifyNote,
+  type Verifier,
+} from '../../protocol/base/note.ts'
 import { parseTlogProof, verifyTlogProof } from '../../protocol/base/tlog-proof.ts'
 import { parseStatement, signerNameOf } from '../../protocol/rules/ledger/statement.ts'
-import { verifyLogs } from '../../cli/verify/verify.ts'
 import { memoryFiles } from '../protocol/rules/ledger/exports.ts'
 import type { VectorCase } from '../vectors/ledger/vector-case.ts'
 
@@ -22,7 +27,8 @@ const bytesMax = 16 * 1_024
 
 /** `valid`, `invalid`, or `differs` when it gives something else, or fails elsewhere. */
 export async function runVector(
-  check: string, one: VectorCase,
+  check: string,
+  one: VectorCase,
 ): Promise<'valid' | 'invalid' | 'differs'> {
   const found = await checks[check]?.(one)
   if (!found) return 'invalid'
@@ -35,7 +41,8 @@ export async function runVector(
 const checks: Readonly<Record<string, Check>> = {
   signature(one) {
     const [key, message, signature] = ['public_key', 'message', 'signature'].map((name) =>
-      hexOf(one[name])) as [Uint8Array, Uint8Array, Uint8Array]
+      hexOf(one[name]),
+    ) as [Uint8Array, Uint8Array, Uint8Array]
     return verify(key, message, signature) ? {} : undefined
   },
   checkpoint(one) {
@@ -92,8 +99,12 @@ const checks: Readonly<Record<string, Check>> = {
   },
   async log(one) {
     const encoded = one['files'] as Readonly<Record<string, string>>
-    const files = new Map(Object.entries(encoded).map(([path, base64]) =>
-      [path, fromBase64(base64) ?? new Uint8Array()]))
+    const files = new Map(
+      Object.entries(encoded).map(([path, base64]) => [
+        path,
+        fromBase64(base64) ?? new Uint8Array(),
+      ]),
+    )
     const { verdict, findings, logs } = await verifyLogs([memoryFiles(one.name, files)])
     const [log] = logs
     if (verdict === 'holds' && log) return { site: log.site, entries: log.entries }

@@ -1,10 +1,10 @@
 // The vectors in test/vectors/ledger are those that the code makes, and gridnode itself finds in
 // each what it expects of others.
 
-import { readFileSync, readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { assert, suite } from '../harness.ts'
 import type { StatementKind } from '../../protocol/rules/ledger/statement.ts'
+import { assert, suite } from '../harness.ts'
 import { ledgerVectors, vectorText } from '../vectors/ledger/generate.ts'
 import type { VectorFile } from '../vectors/ledger/vector-case.ts'
 import { runVector } from './vector-checks.ts'
@@ -14,9 +14,27 @@ const made = ledgerVectors()
 
 /** The compiler knows when one is missing. */
 const kinds: Readonly<Record<StatementKind, true>> = {
-  federation: true, genesis: true, key: true, policy: true, tariff: true, heads: true, digest: true,
-  snapshot: true, evidence: true, grant: true, credit: true, contract: true, hold: true, held: true,
-  declined: true, usage: true, accept: true, void: true, dispute: true, resolve: true, settle: true,
+  federation: true,
+  genesis: true,
+  key: true,
+  policy: true,
+  tariff: true,
+  heads: true,
+  digest: true,
+  snapshot: true,
+  evidence: true,
+  grant: true,
+  credit: true,
+  contract: true,
+  hold: true,
+  held: true,
+  declined: true,
+  usage: true,
+  accept: true,
+  void: true,
+  dispute: true,
+  resolve: true,
+  settle: true,
   reconcile: true,
 }
 

@@ -7,15 +7,14 @@
 
 import type { NodeInfo, PeerRow } from '../../../node/http/api/jobs.ts'
 import type { LedgerNote, PairResponse, ReceiptResponse } from '../../../node/http/api/ledger.ts'
+import { withoutNewer } from '../../../protocol/accounting/verify/live.ts'
+import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Client } from '../../base/client.ts'
 import type { Command, Context } from '../../base/command.ts'
 import { CommandFailure, failure, usageFailure } from '../../base/failure.ts'
 import { jsonText, plural } from '../../base/output.ts'
-import type { LightReport } from '../../verify/light-audit.ts'
-import { lightAudit } from '../../verify/light-audit.ts'
-import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
-import { withoutNewer } from '../../../protocol/accounting/verify/live.ts'
+import { lightAudit, type LightReport } from '../../verify/light-audit.ts'
 import { checkLogs } from './verify.ts'
 
 export const audit: Command = {
@@ -26,7 +25,8 @@ export const audit: Command = {
   options: {
     alone: { kind: 'flag', help: "without this site's own ledger" },
     light: {
-      kind: 'flag', help: 'only what the two have said to each other since they reconciled last',
+      kind: 'flag',
+      help: 'only what the two have said to each other since they reconciled last',
     },
   },
   examples: [
@@ -49,8 +49,10 @@ async function runAudit(context: Context): Promise<number> {
   const peers = await client.get<readonly PeerRow[]>('/v1/peers')
   const members = [own, ...peers.map((peer) => peer.site)]
   if (!members.includes(site)) {
-    throw failure('not_found',
-      `'${site}' is no site of this federation; its sites are: ${members.join(', ')}`)
+    throw failure(
+      'not_found',
+      `'${site}' is no site of this federation; its sites are: ${members.join(', ')}`,
+    )
   }
   if (args.flag('light')) {
     if (site === own) throw usageFailure('--light compares this site with another one')
@@ -61,14 +63,14 @@ async function runAudit(context: Context): Promise<number> {
     context,
     (signal) => Promise.resolve(sites.map((each) => siteFiles(client, each, signal))),
     {
-      adjust: (report) => sites.length > 1 ? withoutNewer(report, (one) => one === own) : report,
+      adjust: (report) => (sites.length > 1 ? withoutNewer(report, (one) => one === own) : report),
     },
   )
 }
 
 async function auditLightly(
   { client, terminal, json }: Context,
-  { own, site }: { readonly own: SiteName, readonly site: SiteName },
+  { own, site }: { readonly own: SiteName; readonly site: SiteName },
 ): Promise<number> {
   const api = client()
   const pair = await api.get<PairResponse>(`/v1/sites/${site}/pair`)
@@ -76,11 +78,14 @@ async function auditLightly(
     pair: { ...pair, own, site },
     own: (from) => api.lines<LedgerNote>('/v1/ledger/notes', { from }),
     files: siteFiles(api, site, AbortSignal.timeout(lightMsMax)),
-    receipt: (sid) => api.get<ReceiptResponse>('/v1/ledger/receipt', { entry: sid })
-      .then(({ proof }) => proof, (error: unknown) => {
-        if (error instanceof CommandFailure && error.code === 'not_found') return undefined
-        throw error
-      }),
+    receipt: (sid) =>
+      api.get<ReceiptResponse>('/v1/ledger/receipt', { entry: sid }).then(
+        ({ proof }) => proof,
+        (error: unknown) => {
+          if (error instanceof CommandFailure && error.code === 'not_found') return undefined
+          throw error
+        },
+      ),
   })
   await terminal.out.write(json ? jsonText(report) : lightText(report))
   return report.verdict === 'holds' ? 0 : report.verdict === 'broken' ? 1 : 2
@@ -88,14 +93,17 @@ async function auditLightly(
 
 function lightText(report: LightReport): string {
   const { site, size, read, compared, underWay, receipts, linked, since, findings } = report
-  const from = since === undefined ? 'from the beginning: the two have never reconciled'
-    : `since the reconciliation at entry ${since} here`
+  const from =
+    since === undefined
+      ? 'from the beginning: the two have never reconciled'
+      : `since the reconciliation at entry ${since} here`
   const lines = [
     `${site}: ${report.verdict}, ${from}`,
-    `  ${plural(compared, 'statement')} in both logs, ${underWay} under way, `
-      + `${plural(receipts, 'receipt')} compared`,
-    `  ${read} of its ${plural(size, 'entry', 'entries')} read; its head `
-      + (linked ? 'continues the one that this site has cosigned'
+    `  ${plural(compared, 'statement')} in both logs, ${underWay} under way, ` +
+      `${plural(receipts, 'receipt')} compared`,
+    `  ${read} of its ${plural(size, 'entry', 'entries')} read; its head ` +
+      (linked
+        ? 'continues the one that this site has cosigned'
         : 'was not compared: this site holds none of it'),
     ...findings.map((finding) => `  ${finding}`),
   ]

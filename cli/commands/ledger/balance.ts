@@ -1,25 +1,27 @@
 // `gridnode balance`: what this site owes and is owed, agreed or not. With the ledgers of several
 // sites also circles of debts that they could settle together.
 
-import type { SiteName } from '../../../protocol/base/ids.ts'
-import { compareBytes } from '../../../protocol/base/ids.ts'
-import { microcredits } from '../../../protocol/base/units.ts'
 import {
-  chargedToAuthority, openAllocationBalances,
+  chargedToAuthority,
+  openAllocationBalances,
 } from '../../../protocol/accounting/allocation-account.ts'
 import type { PairSums } from '../../../protocol/accounting/history.ts'
-import type { Debt, Netting } from '../../../protocol/accounting/netting.ts'
-import { findNetting } from '../../../protocol/accounting/netting.ts'
+import { findNetting, type Debt, type Netting } from '../../../protocol/accounting/netting.ts'
+import { compareBytes, type SiteName } from '../../../protocol/base/ids.ts'
+import { microcredits } from '../../../protocol/base/units.ts'
 import { allocationText } from '../../accounting/allocation-text.ts'
+import { debtAgeText, openDebtAges } from '../../accounting/debt-ages.ts'
 import { billingOption, invoiceTerms } from '../../accounting/invoice-terms.ts'
 import { amountText } from '../../accounting/invoice-text.ts'
-import { debtAgeText, openDebtAges } from '../../accounting/debt-ages.ts'
-import type { Books } from '../../accounting/open-ledgers.ts'
 import {
-  chooseBook, expectMember, openBooks, siteArgument, walkBook,
+  chooseBook,
+  expectMember,
+  openBooks,
+  siteArgument,
+  walkBook,
+  type Books,
 } from '../../accounting/open-ledgers.ts'
-import type { Command, Context } from '../../base/command.ts'
-import { wrap } from '../../base/command.ts'
+import { wrap, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { plural, table } from '../../base/output.ts'
 
@@ -41,7 +43,8 @@ export const balance: Command = {
     ['gridnode balance b.example', 'with one site'],
     ['gridnode balance --netting --from ledgers', 'circles of debts in exported ledgers'],
   ],
-  notes: 'A positive amount is owed to this site, a negative one by it. Payments cover the ' +
+  notes:
+    'A positive amount is owed to this site, a negative one by it. Payments cover the ' +
     "oldest charges first. A month's charges are due billing.payment_term after its end.",
   run: runBalance,
 }
@@ -79,16 +82,21 @@ async function runBalance(context: Context): Promise<number> {
   const rows = balancesOf(book.site, history.sums())
     .filter(({ site }) => other === undefined || site === other)
     .map((row) => ({ ...row, debt: ages.of(row, terms, terminal.nowEpochMs()) }))
-  const allocations = granted.result().filter(({ site }) => other === undefined || site === other)
+  const allocations = granted
+    .result()
+    .filter(({ site }) => other === undefined || site === other)
     .map((row) => ({ ...row, debt: grantedAges.of(row, terms, terminal.nowEpochMs()) }))
   const parts = [
-    rows.length === 0 && allocations.length > 0 ? ''
+    rows.length === 0 && allocations.length > 0
+      ? ''
       : balanceText(context, book.site, rows) + debtAgeText(context, rows),
     allocationText(context, allocations) + debtAgeText(context, allocations),
   ]
-  await terminal.out.write(json
-    ? plainJson({ site: book.site, balances: rows, total: totalOf(rows), allocations })
-    : parts.filter(Boolean).join('\n'))
+  await terminal.out.write(
+    json
+      ? plainJson({ site: book.site, balances: rows, total: totalOf(rows), allocations })
+      : parts.filter(Boolean).join('\n'),
+  )
   return exitCodes.done
 }
 
@@ -112,7 +120,7 @@ interface Balance {
 const nothing: Amounts = { agreed: 0n, claimed: 0n, disputed: 0n, settled: 0n }
 
 function balancesOf(us: SiteName, sums: readonly PairSums[]): Balance[] {
-  const rows = new Map<SiteName, { owedToUs: Amounts, owedByUs: Amounts }>()
+  const rows = new Map<SiteName, { owedToUs: Amounts; owedByUs: Amounts }>()
   for (const { creditor, debtor, accepted, settled, claimed, disputed } of sums) {
     if (creditor === debtor) continue
     const site = creditor === us ? debtor : creditor
@@ -120,8 +128,9 @@ function balancesOf(us: SiteName, sums: readonly PairSums[]): Balance[] {
     const amounts = { agreed: accepted - settled, claimed, disputed, settled }
     rows.set(site, creditor === us ? { ...row, owedToUs: amounts } : { ...row, owedByUs: amounts })
   }
-  return [...rows].toSorted(([a], [b]) => compareBytes(a, b)).map(([site, row]) =>
-    ({ site, net: row.owedToUs.agreed - row.owedByUs.agreed, ...row }))
+  return [...rows]
+    .toSorted(([a], [b]) => compareBytes(a, b))
+    .map(([site, row]) => ({ site, net: row.owedToUs.agreed - row.owedByUs.agreed, ...row }))
 }
 
 function totalOf(rows: readonly Balance[]): Omit<Balance, 'site'> {
@@ -131,11 +140,14 @@ function totalOf(rows: readonly Balance[]): Omit<Balance, 'site'> {
     disputed: left.disputed + right.disputed,
     settled: left.settled + right.settled,
   })
-  return rows.reduce<Omit<Balance, 'site'>>((sum, row) => ({
-    net: sum.net + row.net,
-    owedToUs: add(sum.owedToUs, row.owedToUs),
-    owedByUs: add(sum.owedByUs, row.owedByUs),
-  }), { net: 0n, owedToUs: nothing, owedByUs: nothing })
+  return rows.reduce<Omit<Balance, 'site'>>(
+    (sum, row) => ({
+      net: sum.net + row.net,
+      owedToUs: add(sum.owedToUs, row.owedToUs),
+      owedByUs: add(sum.owedByUs, row.owedByUs),
+    }),
+    { net: 0n, owedToUs: nothing, owedByUs: nothing },
+  )
 }
 
 function balanceText(context: Context, us: SiteName, rows: readonly Balance[]): string {
@@ -147,19 +159,21 @@ function balanceText(context: Context, us: SiteName, rows: readonly Balance[]): 
   ]
   const all = rows.flatMap((row) => cells(row.site, row))
   if (rows.length > 1) all.push(...cells('in all', totalOf(rows)))
-  return table(
-    [
-      { title: `${us} WITH`, shrinkTo: 10 },
-      { title: '' },
-      { title: 'AGREED', align: 'right' },
-      { title: 'CLAIMED', align: 'right' },
-      { title: 'DISPUTED', align: 'right' },
-      { title: 'SETTLED', align: 'right' },
-      { title: 'BALANCE', align: 'right' },
-    ],
-    all,
-    { width: terminal.out.columns(), style },
-  ) + '\nagreed is accepted and not settled; a positive balance is owed to this site\n'
+  return (
+    table(
+      [
+        { title: `${us} WITH`, shrinkTo: 10 },
+        { title: '' },
+        { title: 'AGREED', align: 'right' },
+        { title: 'CLAIMED', align: 'right' },
+        { title: 'DISPUTED', align: 'right' },
+        { title: 'SETTLED', align: 'right' },
+        { title: 'BALANCE', align: 'right' },
+      ],
+      all,
+      { width: terminal.out.columns(), style },
+    ) + '\nagreed is accepted and not settled; a positive balance is owed to this site\n'
+  )
 }
 
 function amountCells({ agreed, claimed, disputed, settled }: Amounts): string[] {
@@ -177,12 +191,14 @@ async function debtsIn(context: Context, { books }: Books): Promise<Debt[]> {
     const rows = balancesOf(book.site, history.sums())
     nets.set(book.site, new Map(rows.map(({ site, net }) => [site, net])))
   }
-  return [...nets].flatMap(([debtor, owed]) => [...owed].flatMap(([creditor, net]): Debt[] => {
-    const here = -net
-    const there = nets.get(creditor)?.get(debtor) ?? 0n
-    const amount = microcredits(here < there ? here : there)
-    return amount > 0n ? [{ debtor, creditor, amount }] : []
-  }))
+  return [...nets].flatMap(([debtor, owed]) =>
+    [...owed].flatMap(([creditor, net]): Debt[] => {
+      const here = -net
+      const there = nets.get(creditor)?.get(debtor) ?? 0n
+      const amount = microcredits(here < there ? here : there)
+      return amount > 0n ? [{ debtor, creditor, amount }] : []
+    }),
+  )
 }
 
 function nettingText(context: Context, netting: Netting, debts: readonly Debt[]): string {
@@ -190,16 +206,25 @@ function nettingText(context: Context, netting: Netting, debts: readonly Debt[])
   if (netting.circles.length === 0) {
     return `no circle among ${plural(debts.length, 'debt')}: nothing to settle together\n`
   }
-  const parts = netting.circles.map(({ sites, amount, reference, settlements }) =>
-    `${style.bold(`${amountText(amount)} cr`)}  ${[...sites, sites[0]].join(' owes ')}\n` +
-    settlements.map(({ debtor, creditor }) =>
-      `  ${debtor}: settle, offer, to ${creditor}: ${amountText(amount)} cr, payer author, ` +
-      `reference "${reference}"\n  ${creditor}: settle, agree\n`).join(''))
-  const caution = 'A proposal: nothing is signed. Each pair is settled by itself, so agree among ' +
+  const parts = netting.circles.map(
+    ({ sites, amount, reference, settlements }) =>
+      `${style.bold(`${amountText(amount)} cr`)}  ${[...sites, sites[0]].join(' owes ')}\n` +
+      settlements
+        .map(
+          ({ debtor, creditor }) =>
+            `  ${debtor}: settle, offer, to ${creditor}: ${amountText(amount)} cr, payer author, ` +
+            `reference "${reference}"\n  ${creditor}: settle, agree\n`,
+        )
+        .join(''),
+  )
+  const caution =
+    'A proposal: nothing is signed. Each pair is settled by itself, so agree among ' +
     'all sites of a circle before the first of them signs; then no balance in all changes.'
-  return `${parts.join('\n')}\n${plural(netting.circles.length, 'circle')}, ` +
+  return (
+    `${parts.join('\n')}\n${plural(netting.circles.length, 'circle')}, ` +
     `${amountText(netting.cleared)} cr of ${plural(debts.length, 'debt')} would go\n` +
     `${wrap(caution, 80).join('\n')}\n`
+  )
 }
 
 function plainJson(value: unknown): string {

@@ -4,14 +4,14 @@
 import { open, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import type { EvidenceDocument, EvidenceRow } from '../../../node/http/api/jobs.ts'
-import type { ProvenLie } from '../../../protocol/rules/ledger/evidence.ts'
-import { checkEvidence, evidenceBytesMax } from '../../../protocol/rules/ledger/evidence.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
-import type { Command, Context } from '../../base/command.ts'
-import { wrap } from '../../base/command.ts'
 import {
-  CommandFailure, exitCodes, failure, messageOf, usageFailure,
-} from '../../base/failure.ts'
+  checkEvidence,
+  evidenceBytesMax,
+  type ProvenLie,
+} from '../../../protocol/rules/ledger/evidence.ts'
+import { wrap, type Command, type Context } from '../../base/command.ts'
+import { CommandFailure, exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
 import { instant, jsonText, printable, table } from '../../base/output.ts'
 import { keysFrom } from '../../verify/known-keys.ts'
 import { findLogs } from '../../verify/log-files.ts'
@@ -50,8 +50,13 @@ async function runEvidence(context: Context): Promise<number> {
 async function list(context: Context, word: string | undefined): Promise<number> {
   const { args, terminal, json } = context
   const all = await context.client().get<readonly EvidenceRow[]>('/v1/evidence')
-  const rows = word === undefined ? all : all.filter(({ id, accused }) =>
-    accused === word || (/^[0-9a-f]{4,64}$/.test(word) && id.startsWith(word)))
+  const rows =
+    word === undefined
+      ? all
+      : all.filter(
+          ({ id, accused }) =>
+            accused === word || (/^[0-9a-f]{4,64}$/.test(word) && id.startsWith(word)),
+        )
   if (word !== undefined && rows.length === 0) {
     throw failure('not_found', `no evidence of '${word}' is known here; see gridnode evidence`)
   }
@@ -67,23 +72,35 @@ function rowsText(context: Context, rows: readonly EvidenceRow[]): string {
   const width = Math.min(terminal.out.columns(), 100)
   const head = table(
     [
-      { title: 'ID' }, { title: 'SITE', shrinkTo: 10 }, { title: 'EPOCH', align: 'right' },
-      { title: 'PROOF' }, { title: 'SINCE' }, { title: 'FOUND BY', shrinkTo: 8 },
+      { title: 'ID' },
+      { title: 'SITE', shrinkTo: 10 },
+      { title: 'EPOCH', align: 'right' },
+      { title: 'PROOF' },
+      { title: 'SINCE' },
+      { title: 'FOUND BY', shrinkTo: 8 },
       { title: 'CREDIT' },
     ],
     rows.map((row) => [
-      row.id.slice(0, 12), row.accused, String(row.epoch), row.kind, instant(row.epochMs),
-      row.from || 'this site', row.frozen ? 'frozen' : 'granted',
+      row.id.slice(0, 12),
+      row.accused,
+      String(row.epoch),
+      row.kind,
+      instant(row.epochMs),
+      row.from || 'this site',
+      row.frozen ? 'frozen' : 'granted',
     ]),
     { width: terminal.out.columns(), style },
   )
   const lines = rows.flatMap((row) =>
-    wrap(printable(`${row.id.slice(0, 12)}: ${row.accused} ${row.what}`), width))
+    wrap(printable(`${row.id.slice(0, 12)}: ${row.accused} ${row.what}`), width),
+  )
   return `${head}${lines.map((line) => `${line}\n`).join('')}`
 }
 
 async function exportDocument(
-  { terminal, json, client }: Context, rows: readonly EvidenceRow[], file: string,
+  { terminal, json, client }: Context,
+  rows: readonly EvidenceRow[],
+  file: string,
 ): Promise<number> {
   const [row, second] = rows
   if (!row || second) {
@@ -94,8 +111,11 @@ async function exportDocument(
   await writeFile(path, answer.document, { flag: 'wx' }).catch((error: unknown) => {
     throw failure('conflict', `${path} cannot be written (${messageOf(error)}); choose another`)
   })
-  await terminal.out.write(json ? jsonText({ id: row.id, file: path })
-    : `${path}\ncheck it with: gridnode evidence check ${shellWord(file)} --ledger DIR\n`)
+  await terminal.out.write(
+    json
+      ? jsonText({ id: row.id, file: path })
+      : `${path}\ncheck it with: gridnode evidence check ${shellWord(file)} --ledger DIR\n`,
+  )
   return exitCodes.done
 }
 
@@ -115,8 +135,10 @@ async function check(context: Context, words: readonly string[]): Promise<number
     const checked = checkEvidence(document, keys)
     if (!checked.ok) {
       const { reason, detail } = checked.refusal
-      throw failure(reason, `${file} proves nothing by the ledgers of ${keys.sites.join(', ')}: ` +
-        detail)
+      throw failure(
+        reason,
+        `${file} proves nothing by the ledgers of ${keys.sites.join(', ')}: ` + detail,
+      )
     }
     await terminal.out.write(json ? jsonText(checked.value) : lieText(context, checked.value))
     return exitCodes.done
@@ -130,8 +152,10 @@ async function check(context: Context, words: readonly string[]): Promise<number
 }
 
 function lieText({ style }: Context, lie: ProvenLie): string {
-  return `${style.bold(lie.accused)} lied in epoch ${lie.epoch}: it ${printable(lie.what)}\n` +
+  return (
+    `${style.bold(lie.accused)} lied in epoch ${lie.epoch}: it ${printable(lie.what)}\n` +
     `  proof ${lie.kind}, document ${lie.doc}\n`
+  )
 }
 
 /** The document's own bytes, without a last newline. */

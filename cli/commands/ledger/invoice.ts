@@ -2,20 +2,25 @@
 // statements.
 
 import { chargedToAuthority } from '../../../protocol/accounting/allocation-account.ts'
-import type { Invoice } from '../../../protocol/accounting/invoice.ts'
-import { openInvoice } from '../../../protocol/accounting/invoice.ts'
-import type { InvoiceHead } from '../../../protocol/accounting/invoice-document.ts'
-import { invoiceCsv, invoiceHead } from '../../../protocol/accounting/invoice-document.ts'
+import {
+  invoiceCsv,
+  invoiceHead,
+  type InvoiceHead,
+} from '../../../protocol/accounting/invoice-document.ts'
+import { openInvoice, type Invoice } from '../../../protocol/accounting/invoice.ts'
 import { factsOfRun, usageRecords } from '../../../protocol/accounting/usage-records.ts'
 import { invoiceHtml } from '../../accounting/invoice-html.ts'
 import { billingOption, invoiceTerms } from '../../accounting/invoice-terms.ts'
 import { invoiceJson, invoiceText } from '../../accounting/invoice-text.ts'
-import type { Book } from '../../accounting/open-ledgers.ts'
 import {
-  chooseBook, expectMember, openBooks, siteArgument, walkBook,
+  chooseBook,
+  expectMember,
+  openBooks,
+  siteArgument,
+  walkBook,
+  type Book,
 } from '../../accounting/open-ledgers.ts'
-import type { NamedPeriod } from '../../accounting/period.ts'
-import { parsePeriod } from '../../accounting/period.ts'
+import { parsePeriod, type NamedPeriod } from '../../accounting/period.ts'
 import type { Command, Context } from '../../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
 
@@ -27,19 +32,25 @@ export const invoice: Command = {
     'the local node, or from exported ledgers, which are verified first.',
   options: {
     period: {
-      kind: 'value', short: 'p', value: 'PERIOD',
+      kind: 'value',
+      short: 'p',
+      value: 'PERIOD',
       help: 'a month (2026-03) or days (2026-03-01..2026-03-14), UTC; default: everything',
     },
     format: {
-      kind: 'value', short: 'f', value: 'FORMAT',
-      help: 'text, json, csv, html (to print), ur (OGF Usage Records 2.0) or apel (EMI CAR, ' +
+      kind: 'value',
+      short: 'f',
+      value: 'FORMAT',
+      help:
+        'text, json, csv, html (to print), ur (OGF Usage Records 2.0) or apel (EMI CAR, ' +
         'for APEL); default text',
     },
     from: { kind: 'list', value: 'DIR', help: 'exported ledgers, or a directory of them' },
     as: { kind: 'value', value: 'SITE', help: 'whose account, when several ledgers are given' },
     billing: billingOption,
     allocations: {
-      kind: 'flag', help: "the work that this site did on SITE's allocations and shared projects",
+      kind: 'flag',
+      help: "the work that this site did on SITE's allocations and shared projects",
     },
   },
   examples: [
@@ -73,7 +84,7 @@ async function runInvoice(context: Context): Promise<number> {
   if (book.site === them) {
     throw usageFailure(`${them} has no account with itself; expected another site`)
   }
-  const account = args.flag('allocations') ? 'allocations' as const : undefined
+  const account = args.flag('allocations') ? ('allocations' as const) : undefined
   const writer = openInvoice({ us: book.site, them, period, ...(account && { account }) })
   let hasAllocationWork = false
   const { history, members } = await walkBook(context, book, (event, known) => {
@@ -85,8 +96,10 @@ async function runInvoice(context: Context): Promise<number> {
   expectMember(them, members, book)
   const written = writer.result(history)
   if (!written.ok) {
-    throw failure('too_many_lines',
-      `more than ${written.refusal.max} items in this period; choose a shorter one`)
+    throw failure(
+      'too_many_lines',
+      `more than ${written.refusal.max} items in this period; choose a shorter one`,
+    )
   }
   const isInvoice = args.value('period') !== undefined && format !== 'ur' && format !== 'apel'
   const head = isInvoice
@@ -94,8 +107,9 @@ async function runInvoice(context: Context): Promise<number> {
     : undefined
   await terminal.out.write(documentOf(context, { format, book, period, head }, written.value))
   if (hasAllocationWork && !account) {
-    await terminal.err.write(`work on allocations of ${them} is invoiced separately: add ` +
-      '--allocations\n')
+    await terminal.err.write(
+      `work on allocations of ${them} is invoiced separately: add ` + '--allocations\n',
+    )
   }
   return exitCodes.done
 }
@@ -114,20 +128,39 @@ function formatOf({ args, json }: Context): Format {
 
 function documentOf(
   { terminal, style }: Context,
-  { format, book, period, head }: {
-    readonly format: Format, readonly book: Book, readonly period: NamedPeriod,
-    readonly head: InvoiceHead | undefined,
+  {
+    format,
+    book,
+    period,
+    head,
+  }: {
+    readonly format: Format
+    readonly book: Book
+    readonly period: NamedPeriod
+    readonly head: InvoiceHead | undefined
   },
   found: Invoice,
 ): string {
   switch (format) {
-    case 'text': return invoiceText(found, period, { width: terminal.out.columns(), style }, head)
-    case 'json': return invoiceJson(found, period, head)
-    case 'csv': return invoiceCsv(found, head)
-    case 'html': return invoiceHtml(found, period, {
-      book: book.name, entries: book.entries, madeEpochMs: terminal.nowEpochMs(),
-    }, head)
+    case 'text':
+      return invoiceText(found, period, { width: terminal.out.columns(), style }, head)
+    case 'json':
+      return invoiceJson(found, period, head)
+    case 'csv':
+      return invoiceCsv(found, head)
+    case 'html':
+      return invoiceHtml(
+        found,
+        period,
+        {
+          book: book.name,
+          entries: book.entries,
+          madeEpochMs: terminal.nowEpochMs(),
+        },
+        head,
+      )
     case 'ur':
-    case 'apel': return usageRecords(found.runs.map(factsOfRun), format)
+    case 'apel':
+      return usageRecords(found.runs.map(factsOfRun), format)
   }
 }

@@ -2,27 +2,37 @@
 // to other sites.
 
 import { resolve } from 'node:path'
-import type { ExportResponse, LedgerEntryRow, LedgerSummary } from '../../../node/http/api/ledger.ts'
+import type {
+  ExportResponse,
+  LedgerEntryRow,
+  LedgerSummary,
+} from '../../../node/http/api/ledger.ts'
 import { compareBytes, parseSiteName } from '../../../protocol/base/ids.ts'
+import { shellWord } from '../../../protocol/base/shell-word.ts'
 import { parseCredits } from '../../../protocol/base/units.ts'
 import { numberOption } from '../../base/arguments.ts'
-import type { Command, Context } from '../../base/command.ts'
-import { wrap } from '../../base/command.ts'
-import { shellWord } from '../../../protocol/base/shell-word.ts'
+import { wrap, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { credits, cut, jsonText, plural, printable, table } from '../../base/output.ts'
-import { digest, documents, prune, snapshot } from './retention.ts'
 import { receipt } from './receipt.ts'
 import { recoverLedger, rootKeyOption, rotateKeys } from './repair.ts'
-import {
-  requestStatement, statementOptions, statementUsage, statementVerbs,
-} from './statements.ts'
+import { digest, documents, prune, snapshot } from './retention.ts'
+import { requestStatement, statementOptions, statementUsage, statementVerbs } from './statements.ts'
 
 export const ledger: Command = {
   usage: [
-    '[options]', 'entries', 'export DIR', 'credit SITE CREDITS|default',
-    'receipt SID|INDEX', 'receipt check FILE --ledger DIR...', 'digest DAY',
-    'documents JOB', 'snapshot', 'prune', 'recover', 'rotate',
+    '[options]',
+    'entries',
+    'export DIR',
+    'credit SITE CREDITS|default',
+    'receipt SID|INDEX',
+    'receipt check FILE --ledger DIR...',
+    'digest DAY',
+    'documents JOB',
+    'snapshot',
+    'prune',
+    'recover',
+    'rotate',
     ...statementUsage,
   ],
   about:
@@ -40,19 +50,25 @@ export const ledger: Command = {
     'beginning of its sid, or a tranche.',
   options: {
     from: {
-      kind: 'value', value: 'N|DIR',
-      help: 'entries: from this index (default: the last ones); recover: an exported ledger, of ' +
+      kind: 'value',
+      value: 'N|DIR',
+      help:
+        'entries: from this index (default: the last ones); recover: an exported ledger, of ' +
         'this site or of a peer, when there is no database any more',
     },
     limit: { kind: 'value', short: 'n', value: 'N', help: 'entries: at most N (default 20)' },
     out: { kind: 'value', value: 'FILE', help: 'receipt, documents: write into FILE' },
     ledger: {
-      kind: 'list', value: 'DIR', help: 'receipt check: exported ledgers that have the keys',
+      kind: 'list',
+      value: 'DIR',
+      help: 'receipt check: exported ledgers that have the keys',
     },
     below: { kind: 'value', value: 'INDEX', help: 'prune: the first entry that is to stay' },
     mirror: { kind: 'list', value: 'DIR', help: 'prune: an export that has the entries (twice)' },
     retention: {
-      kind: 'value', value: 'TIME', help: "prune: nothing younger (default: the config's)",
+      kind: 'value',
+      value: 'TIME',
+      help: "prune: nothing younger (default: the config's)",
     },
     'root-key': { ...rootKeyOption, help: `recover, rotate: ${rootKeyOption.help}` },
     full: { kind: 'flag', help: 'entries: with all they say' },
@@ -88,9 +104,12 @@ async function runLedger(context: Context): Promise<number> {
       return exportLedger(context, expectArguments(words, ['DIR']))
     case 'credit':
       return giveCredit(context, expectArguments(words, ['SITE', 'CREDITS']))
-    case 'receipt': return receipt(context, words)
-    case 'digest': return digest(context, expectArguments(words, ['DAY'])[0]!)
-    case 'documents': return documents(context, expectArguments(words, ['JOB'])[0]!)
+    case 'receipt':
+      return receipt(context, words)
+    case 'digest':
+      return digest(context, expectArguments(words, ['DAY'])[0]!)
+    case 'documents':
+      return documents(context, expectArguments(words, ['JOB'])[0]!)
     case 'snapshot':
       expectArguments(words, [])
       return snapshot(context)
@@ -123,24 +142,33 @@ async function summary(context: Context, _words: readonly string[]): Promise<num
     return exitCodes.done
   }
   const count = plural(answer.entries, 'entry', 'entries')
-  const head = `ledger of ${style.bold(answer.site)}: ${count}\n` +
+  const head =
+    `ledger of ${style.bold(answer.site)}: ${count}\n` +
     `  federation ${answer.federation}\n  root hash  ${answer.rootHash}\n`
   const pairs = answer.pairs.toSorted((a, b) => compareBytes(a.site, b.site))
-  await terminal.out.write(pairs.length === 0 ? head : `${head}\n${table(
-    [
-      { title: 'WITH', shrinkTo: 8 },
-      { title: 'BALANCE', align: 'right' },
-      { title: 'WE HOLD', align: 'right' },
-      { title: 'THEY HOLD', align: 'right' },
-      { title: 'WE CLAIM', align: 'right' },
-      { title: 'THEY CLAIM', align: 'right' },
-    ],
-    pairs.map((pair) => [
-      pair.site, credits(pair.balance), credits(pair.heldByUs), credits(pair.heldByThem),
-      credits(pair.claimedByUs), credits(pair.claimedByThem),
-    ]),
-    { width: terminal.out.columns(), style },
-  )}\na positive balance is owed to this site; 'gridnode peers' has the limits\n`)
+  await terminal.out.write(
+    pairs.length === 0
+      ? head
+      : `${head}\n${table(
+          [
+            { title: 'WITH', shrinkTo: 8 },
+            { title: 'BALANCE', align: 'right' },
+            { title: 'WE HOLD', align: 'right' },
+            { title: 'THEY HOLD', align: 'right' },
+            { title: 'WE CLAIM', align: 'right' },
+            { title: 'THEY CLAIM', align: 'right' },
+          ],
+          pairs.map((pair) => [
+            pair.site,
+            credits(pair.balance),
+            credits(pair.heldByUs),
+            credits(pair.heldByThem),
+            credits(pair.claimedByUs),
+            credits(pair.claimedByThem),
+          ]),
+          { width: terminal.out.columns(), style },
+        )}\na positive balance is owed to this site; 'gridnode peers' has the limits\n`,
+  )
   return exitCodes.done
 }
 
@@ -152,9 +180,9 @@ async function entries(context: Context, _words: readonly string[]): Promise<num
     const { entries: count } = await context.client().get<LedgerSummary>('/v1/ledger')
     from = Math.max(0, count - limit)
   }
-  const rows = await context.client().get<readonly LedgerEntryRow[]>(
-    '/v1/ledger/entries', { from, limit },
-  )
+  const rows = await context
+    .client()
+    .get<readonly LedgerEntryRow[]>('/v1/ledger/entries', { from, limit })
   await terminal.out.write(json ? jsonText(rows) : entriesText(context, rows))
   return exitCodes.done
 }
@@ -174,7 +202,12 @@ function entriesText(context: Context, rows: readonly LedgerEntryRow[]): string 
       { title: 'SAYS', shrinkTo: 10 },
     ],
     rows.map((row) => [
-      String(row.index), row.kind, row.from, row.to, String(row.number), row.sid.slice(0, 12),
+      String(row.index),
+      row.kind,
+      row.from,
+      row.to,
+      String(row.number),
+      row.sid.slice(0, 12),
       bodyText(row.body),
     ]),
     { width: terminal.out.columns(), style },
@@ -195,7 +228,8 @@ function valueText(value: unknown): string {
 
 function fullEntryText(context: Context, row: LedgerEntryRow): string {
   const width = Math.min(context.terminal.out.columns(), 100)
-  const head = `${row.index}  ${context.style.bold(row.kind)} ${row.number}, ` +
+  const head =
+    `${row.index}  ${context.style.bold(row.kind)} ${row.number}, ` +
     `${row.from} to ${row.to || 'all'}\n     ${row.sid}\n`
   const lines = Object.entries(row.body).flatMap(([name, value]) => {
     const text = typeof value === 'string' ? value : JSON.stringify(value)
@@ -208,10 +242,12 @@ async function exportLedger(context: Context, [named]: readonly string[]): Promi
   const { terminal, json } = context
   const directory = resolve(terminal.cwd, named!)
   const answer = await context.client().post<ExportResponse>('/v1/ledger/export', { directory })
-  await terminal.out.write(json
-    ? jsonText(answer)
-    : `${plural(answer.entries, 'entry', 'entries')} written to ${answer.directory}, ` +
-      `root hash\n  ${answer.rootHash}\ncheck them with: gridnode verify ${shellWord(named!)}\n`)
+  await terminal.out.write(
+    json
+      ? jsonText(answer)
+      : `${plural(answer.entries, 'entry', 'entries')} written to ${answer.directory}, ` +
+          `root hash\n  ${answer.rootHash}\ncheck them with: gridnode verify ${shellWord(named!)}\n`,
+  )
   return exitCodes.done
 }
 
@@ -226,8 +262,10 @@ async function giveCredit(context: Context, words: readonly string[]): Promise<n
   if (limit === undefined) throw usageFailure(`expected credits such as 100 or 0.5, got '${text}'`)
   const body = { site, limit: String(limit) }
   const answer = await context.client().post<{ readonly sid: string }>('/v1/credit', body)
-  await terminal.out.write(json
-    ? jsonText(answer)
-    : `${site} may owe this site up to ${credits(String(limit))} cr\n  statement ${answer.sid}\n`)
+  await terminal.out.write(
+    json
+      ? jsonText(answer)
+      : `${site} may owe this site up to ${credits(String(limit))} cr\n  statement ${answer.sid}\n`,
+  )
   return exitCodes.done
 }

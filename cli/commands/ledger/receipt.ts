@@ -4,15 +4,18 @@
 import { open, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import type { ReceiptResponse } from '../../../node/http/api/ledger.ts'
+import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
+import { readHead } from '../../../protocol/accounting/verify/log-head.ts'
+import { openTreeFiles } from '../../../protocol/accounting/verify/tree-files.ts'
+import { parseCheckpoint, type Checkpoint } from '../../../protocol/base/checkpoint.ts'
 import { sameBytes } from '../../../protocol/base/crypto.ts'
-import type { Checkpoint } from '../../../protocol/base/checkpoint.ts'
-import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import {
-  parseTlogProof, proofFileBounds, verifyTlogProof,
+  parseTlogProof,
+  proofFileBounds,
+  verifyTlogProof,
 } from '../../../protocol/base/tlog-proof.ts'
 import { logVerifier } from '../../../protocol/rules/ledger/keys.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
@@ -20,10 +23,7 @@ import type { Context } from '../../base/command.ts'
 import { exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
 import { jsonText } from '../../base/output.ts'
 import { keysFrom } from '../../verify/known-keys.ts'
-import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import { findLogs } from '../../verify/log-files.ts'
-import { readHead } from '../../../protocol/accounting/verify/log-head.ts'
-import { openTreeFiles } from '../../../protocol/accounting/verify/tree-files.ts'
 
 /** The ending of the file beside a receipt with the entry that it proves, as it was signed. */
 const entryEnding = '.entry'
@@ -32,8 +32,9 @@ export async function receipt(context: Context, words: readonly string[]): Promi
   const [word, file, ...more] = words
   if (word === 'check' && file !== undefined && more.length === 0) return check(context, file)
   if (word === undefined || file !== undefined || word === 'check') {
-    throw usageFailure("expected 'ledger receipt SID|INDEX' or "
-      + "'ledger receipt check FILE --ledger DIR'")
+    throw usageFailure(
+      "expected 'ledger receipt SID|INDEX' or " + "'ledger receipt check FILE --ledger DIR'",
+    )
   }
   return show(context, word)
 }
@@ -50,10 +51,11 @@ async function show(context: Context, entry: string): Promise<number> {
     await writeFile(path, answer.proof, { flag: 'wx' }).catch(refused(out))
     await writeFile(`${path}${entryEnding}`, answer.note, { flag: 'wx' }).catch(refused(out))
   }
-  const said = `${answer.kind} ${answer.sid}\n  entry ${answer.index} here, entry `
-    + `${answer.siteIndex} of ${answer.site}\n`
-  const where = out === undefined ? `\n${answer.proof}`
-    : `  written to ${out} and ${out}${entryEnding}\n`
+  const said =
+    `${answer.kind} ${answer.sid}\n  entry ${answer.index} here, entry ` +
+    `${answer.siteIndex} of ${answer.site}\n`
+  const where =
+    out === undefined ? `\n${answer.proof}` : `  written to ${out} and ${out}${entryEnding}\n`
   await terminal.out.write(json ? jsonText(answer) : `${said}${where}`)
   return exitCodes.done
 }
@@ -90,20 +92,26 @@ async function check(context: Context, file: string): Promise<number> {
   const checked = await checkReceipt({ proof, entry }, inputs)
   if (json) {
     const { ok: isProof } = checked
-    await terminal.out.write(jsonText({
-      holds: isProof, ...(isProof ? checked.value : { detail: checked.refusal.detail }),
-    }))
+    await terminal.out.write(
+      jsonText({
+        holds: isProof,
+        ...(isProof ? checked.value : { detail: checked.refusal.detail }),
+      }),
+    )
   } else if (checked.ok) {
     const { kind, sid, site, index, size, compared } = checked.value
-    await terminal.out.write(`${kind} ${sid}\n  stands at entry ${index} of ${site}, under its `
-      + `signed head of ${size} entries\n`
-      + (compared ? '  and that head is one of its ledger\n' : ''))
+    await terminal.out.write(
+      `${kind} ${sid}\n  stands at entry ${index} of ${site}, under its ` +
+        `signed head of ${size} entries\n` +
+        (compared ? '  and that head is one of its ledger\n' : ''),
+    )
   } else await terminal.out.write(`no receipt: ${checked.refusal.detail}\n`)
   return checked.ok ? exitCodes.done : exitCodes.failed
 }
 
 export async function checkReceipt(
-  given: { readonly proof: string, readonly entry: string }, inputs: readonly LogFiles[],
+  given: { readonly proof: string; readonly entry: string },
+  inputs: readonly LogFiles[],
 ): Promise<Outcome<Checked, { readonly detail: string }>> {
   const proof = parseTlogProof(given.proof, proofFileBounds)
   if (!proof.ok) return refuse({ detail: `the file is no tlog-proof: ${proof.refusal.detail}` })
@@ -121,10 +129,16 @@ export async function checkReceipt(
   const { index, checkpoint: head } = proven.value
   const compared = await compare(inputs, head)
   if (compared === 'other') {
-    return refuse({ detail: `the ledger of ${site} has never had the head that the receipt stands `
-      + 'under: the two together prove that it lied' })
+    return refuse({
+      detail:
+        `the ledger of ${site} has never had the head that the receipt stands ` +
+        'under: the two together prove that it lied',
+    })
   }
-  const { statement: { kind }, sid } = said.value
+  const {
+    statement: { kind },
+    sid,
+  } = said.value
   return ok({ kind, sid, site, index, size: head.size, compared: compared === 'same' })
 }
 
@@ -132,7 +146,8 @@ export async function checkReceipt(
  * Compares the receipt's head with an export of the same log, if there is one that is long enough.
  */
 async function compare(
-  inputs: readonly LogFiles[], head: Checkpoint,
+  inputs: readonly LogFiles[],
+  head: Checkpoint,
 ): Promise<'same' | 'other' | 'unknown'> {
   for (const files of inputs) {
     const read = await readHead(files)
@@ -148,8 +163,11 @@ async function compare(
 async function readSmall(path: string, bytesMax: number): Promise<string> {
   const file = await open(path).catch((cause: unknown) => {
     const why = messageOf(cause)
-    throw failure('not_found', `${path} cannot be read: ${why}; a receipt is two files, FILE and `
-      + `FILE${entryEnding}, as 'gridnode ledger receipt --out FILE' writes them`)
+    throw failure(
+      'not_found',
+      `${path} cannot be read: ${why}; a receipt is two files, FILE and ` +
+        `FILE${entryEnding}, as 'gridnode ledger receipt --out FILE' writes them`,
+    )
   })
   try {
     const bytes = Buffer.alloc(bytesMax + 1)

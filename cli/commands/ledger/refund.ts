@@ -25,17 +25,23 @@ export const refund: Command = {
   async run(context) {
     const [job = '', credits, ...more] = context.args.words
     if (!/^[0-9a-f]{4,12}$/.test(job) || more.length > 0) {
-      throw usageFailure("expected 4 to 12 digits of a job's id, and optionally credits, got " +
-        `'${context.args.words.join(' ')}'`)
+      throw usageFailure(
+        "expected 4 to 12 digits of a job's id, and optionally credits, got " +
+          `'${context.args.words.join(' ')}'`,
+      )
     }
-    return adjust(context, '/v1/refunds',
-      { job, ...(credits !== undefined && { amount: amountOf(credits) }) })
+    return adjust(context, '/v1/refunds', {
+      job,
+      ...(credits !== undefined && { amount: amountOf(credits) }),
+    })
   },
 }
 
 export const topup: Command = {
-  usage: ['[options] CREDITS --user USER --reason TEXT',
-    '[options] CREDITS --project PROJECT --reason TEXT'],
+  usage: [
+    '[options] CREDITS --user USER --reason TEXT',
+    '[options] CREDITS --project PROJECT --reason TEXT',
+  ],
   about:
     'Adds CREDITS to the allowance of a user or a project, once. What is unspent expires with ' +
     'the current period. For the administrator.',
@@ -52,7 +58,8 @@ export const topup: Command = {
       throw usageFailure('expected either --user or --project')
     }
     return adjust(context, '/v1/topups', {
-      payer: user === undefined ? 'project' : 'user', name: user ?? project,
+      payer: user === undefined ? 'project' : 'user',
+      name: user ?? project,
       amount: amountOf(args.words.join(' ')),
     })
   },
@@ -67,9 +74,11 @@ function amountOf(text: string): string {
 async function adjust(context: Context, route: string, params: object): Promise<number> {
   const why = context.args.value('reason') ?? ''
   if (why === '') throw usageFailure('expected --reason TEXT')
-  const response = await context.client()
+  const response = await context
+    .client()
     .post<AdjustmentResponse>(route, { ...params, reason: why })
   await context.terminal.out.write(
-    context.json ? jsonText(response) : `${printable(response.detail)}\n`)
+    context.json ? jsonText(response) : `${printable(response.detail)}\n`,
+  )
   return exitCodes.done
 }

@@ -2,8 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import type { Command, Context } from '../../base/command.ts'
-import { wrap } from '../../base/command.ts'
+import { wrap, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { jsonText, plural } from '../../base/output.ts'
 
@@ -12,14 +11,15 @@ interface Recovered {
   readonly epoch: number
   readonly entries: number
   readonly keys: string
-  readonly from?: { readonly site: string, readonly taken: number, readonly entries: number }
+  readonly from?: { readonly site: string; readonly taken: number; readonly entries: number }
   readonly jobsEnded: number
   readonly tranchesEnded: number
   readonly peers: readonly string[]
 }
 
 export const rootKeyOption = {
-  kind: 'value', value: 'FILE',
+  kind: 'value',
+  value: 'FILE',
   help: "the site's root key; '-' reads it from stdin (default: keys/root.key)",
 } as const
 
@@ -50,16 +50,22 @@ async function runRestore(context: Context): Promise<number> {
   if (backup === undefined || more.length > 0) throw usageFailure('expected one backup directory')
   const site = await import('../../../node/site/restore.ts')
   const done = await site.restore({
-    directory, backup: resolve(terminal.cwd, backup), rootKey: rootKeyOf(context),
+    directory,
+    backup: resolve(terminal.cwd, backup),
+    rootKey: rootKeyOf(context),
     replace: args.flag('replace'),
   })
-  return await printRecovered(context, done,
-    done.replaced === undefined ? [] : [`the replaced files are in ${done.replaced}`])
+  return await printRecovered(
+    context,
+    done,
+    done.replaced === undefined ? [] : [`the replaced files are in ${done.replaced}`],
+  )
 }
 
-function rootKeyOf(
-  { args, terminal }: Context,
-): { readonly path: string } | { readonly text: string } | undefined {
+function rootKeyOf({
+  args,
+  terminal,
+}: Context): { readonly path: string } | { readonly text: string } | undefined {
   const path = args.value('root-key')
   if (path === undefined) return undefined
   return path === '-' ? { text: readFileSync(0, 'utf8') } : { path: resolve(terminal.cwd, path) }
@@ -75,14 +81,17 @@ export async function recoverLedger(context: Context): Promise<number> {
   const from = args.value('from')
   const { recover } = await import('../../../node/site/repair.ts')
   const done = await recover({
-    directory, rootKey: rootKeyOf(context),
+    directory,
+    rootKey: rootKeyOf(context),
     ...(from === undefined ? {} : { from: resolve(terminal.cwd, from) }),
   })
   return await printRecovered(context, done, [])
 }
 
 async function printRecovered(
-  context: Context, done: Recovered, notes: readonly string[],
+  context: Context,
+  done: Recovered,
+  notes: readonly string[],
 ): Promise<number> {
   const { json, terminal } = context
   if (json) {
@@ -91,17 +100,21 @@ async function printRecovered(
   }
   const { from: source } = done
   const lines = [
-    `${done.site} is in epoch ${done.epoch} now: new statement, log and witness keys in `
-      + done.keys,
+    `${done.site} is in epoch ${done.epoch} now: new statement, log and witness keys in ` +
+      done.keys,
     source === undefined
       ? `its ledger had ${plural(done.entries, 'entry', 'entries')}, which stay`
-      : `${plural(source.taken, 'entry', 'entries')} of ${source.entries} were taken from the `
-        + `ledger of ${source.site}`,
-    `ended: ${plural(done.jobsEnded, 'open job')} (their owners submit again), `
-      + `${plural(done.tranchesEnded, 'piece')} of work for others`,
-    ...wrap(`what the ledger has lost comes back from the peers once the site runs (${
-      done.peers.join(', ') || 'there are none'}). Until a peer has agreed, nothing is begun with `
-      + "it; 'gridnode peers' shows who has not. One that never comes back stays so.", 80),
+      : `${plural(source.taken, 'entry', 'entries')} of ${source.entries} were taken from the ` +
+        `ledger of ${source.site}`,
+    `ended: ${plural(done.jobsEnded, 'open job')} (their owners submit again), ` +
+      `${plural(done.tranchesEnded, 'piece')} of work for others`,
+    ...wrap(
+      `what the ledger has lost comes back from the peers once the site runs (${
+        done.peers.join(', ') || 'there are none'
+      }). Until a peer has agreed, nothing is begun with ` +
+        "it; 'gridnode peers' shows who has not. One that never comes back stays so.",
+      80,
+    ),
     ...notes,
     backupReminder(context, done.keys),
     `next: ${context.suggest('start')}`,
@@ -114,11 +127,13 @@ export async function rotateKeys(context: Context): Promise<number> {
   const { directory, json, terminal } = context
   const { rotate } = await import('../../../node/site/repair.ts')
   const done = await rotate({ directory, rootKey: rootKeyOf(context) })
-  await terminal.out.write(json
-    ? jsonText(done)
-    : `${done.site} has new statement and witness keys in ${done.keys}. What the old ones signed `
-      + 'stays true;\nwhat they sign from now on counts nowhere, as soon as a peer has been told\n'
-      + `${backupReminder(context, done.keys)}\n`
-      + `next: ${context.suggest('start')}\n`)
+  await terminal.out.write(
+    json
+      ? jsonText(done)
+      : `${done.site} has new statement and witness keys in ${done.keys}. What the old ones signed ` +
+          'stays true;\nwhat they sign from now on counts nowhere, as soon as a peer has been told\n' +
+          `${backupReminder(context, done.keys)}\n` +
+          `next: ${context.suggest('start')}\n`,
+  )
   return exitCodes.done
 }

@@ -2,22 +2,27 @@
 // rules are in protocol/accounting/reputation.ts.
 
 import type { PeerRow } from '../../../node/http/api/jobs.ts'
+import type { History } from '../../../protocol/accounting/history.ts'
+import {
+  outcomesOf,
+  unpaidOutcomes,
+  type HoldOutcome,
+} from '../../../protocol/accounting/hold-outcomes.ts'
+import { openScore, type Reputation } from '../../../protocol/accounting/reputation.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { formatCredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
-import { outcomesOf, unpaidOutcomes } from '../../../protocol/accounting/hold-outcomes.ts'
-import type { HoldOutcome } from '../../../protocol/accounting/hold-outcomes.ts'
-import type { History } from '../../../protocol/accounting/history.ts'
-import type { Reputation } from '../../../protocol/accounting/reputation.ts'
-import { openScore } from '../../../protocol/accounting/reputation.ts'
 import { priorMicrocredits } from '../../../protocol/rules/market/reputation.ts'
-import type { Books } from '../../accounting/open-ledgers.ts'
 import {
-  chooseBook, expectMember, openBooks, siteArgument, walkBook,
+  chooseBook,
+  expectMember,
+  openBooks,
+  siteArgument,
+  walkBook,
+  type Books,
 } from '../../accounting/open-ledgers.ts'
 import { parseDay } from '../../accounting/period.ts'
 import { numberOption } from '../../base/arguments.ts'
-import type { Command, Context } from '../../base/command.ts'
-import { wrap } from '../../base/command.ts'
+import { wrap, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { credits, instant, plural, table } from '../../base/output.ts'
 
@@ -30,7 +35,9 @@ export const reputation: Command = {
   options: {
     from: { kind: 'list', value: 'DIR', help: 'exported ledgers, or a directory of them' },
     as: {
-      kind: 'value', value: 'SITE', help: 'the observer (default: each site whose log was given)',
+      kind: 'value',
+      value: 'SITE',
+      help: 'the observer (default: each site whose log was given)',
     },
     at: { kind: 'value', value: 'DAY', help: 'ages up to the start of this day (default: now)' },
     limit: { kind: 'value', short: 'n', value: 'N', help: 'show at most N entries (default 20)' },
@@ -59,9 +66,11 @@ async function runReputation(context: Context): Promise<number> {
   const shown = numberOption(args, 'limit', { min: 0, max: 9_999 }) ?? 20
   const books = await openBooks(context, [...directories, ...more])
   const scores = await scoreAll(context, books, subject, asOfEpochMs)
-  await terminal.out.write(json
-    ? reputationJson(scores)
-    : scores.map((score) => reputationText(context, score, shown)).join('\n'))
+  await terminal.out.write(
+    json
+      ? reputationJson(scores)
+      : scores.map((score) => reputationText(context, score, shown)).join('\n'),
+  )
   return exitCodes.done
 }
 
@@ -81,35 +90,44 @@ function asOf({ args, terminal }: Context): number {
  * another, so they agree.
  */
 async function scoreAll(
-  context: Context, all: Books, subject: SiteName, asOfEpochMs: number,
+  context: Context,
+  all: Books,
+  subject: SiteName,
+  asOfEpochMs: number,
 ): Promise<Reputation[]> {
   const as = context.args.value('as')
-  const observers = as === undefined
-    ? all.books.filter(({ site }) => site !== subject)
-    : [chooseBook(all, { as, other: undefined })]
+  const observers =
+    as === undefined
+      ? all.books.filter(({ site }) => site !== subject)
+      : [chooseBook(all, { as, other: undefined })]
   if (observers.length === 0) chooseBook(all, { as, other: subject })
   if (as === subject) throw usageFailure(`${subject} does not judge itself; name another with --as`)
   const given = new Set(all.books.map(({ site }) => site))
   const histories = new Map<SiteName, History>()
-  const scores = new Map(observers.map(({ site: observer }) => [observer, openScore({
-    observer,
-    subject,
-    asOfEpochMs,
-    // Needed only at the end, when the observer's own log has been read.
-    credit: (site) => histories.get(observer)?.limit(observer, site) ?? zeroMicrocredits,
-  })]))
+  const scores = new Map(
+    observers.map(({ site: observer }) => [
+      observer,
+      openScore({
+        observer,
+        subject,
+        asOfEpochMs,
+        // Needed only at the end, when the observer's own log has been read.
+        credit: (site) => histories.get(observer)?.limit(observer, site) ?? zeroMicrocredits,
+      }),
+    ]),
+  )
   for (const book of all.books) {
     const { history, members } = await walkBook(context, book, (event) => {
       addOutcomes(outcomesOf(book.site, event))
-      const isOwnProof = event.kind === 'accused' && event.accused === subject
-        && event.said.by === book.site
+      const isOwnProof =
+        event.kind === 'accused' && event.accused === subject && event.said.by === book.site
       if (isOwnProof) scores.get(book.site)?.accuse(event.said)
     })
     addOutcomes(unpaidOutcomes(history))
     histories.set(book.site, history)
     expectMember(subject, members, book)
   }
-  const challenged = all.origin === 'node' && await isChallenged(context, subject)
+  const challenged = all.origin === 'node' && (await isChallenged(context, subject))
   return [...scores.values()].map((score) => score.result({ challenged }))
 
   function addOutcomes(outcomes: readonly HoldOutcome[]): void {
@@ -137,7 +155,8 @@ function reputationText(context: Context, found: Reputation, shown: number): str
   const layout = { width: terminal.out.columns(), style }
   const { total, counterparties, evidence } = found
   const amount = (value: bigint): string => formatCredits(value).replace(' cr', '')
-  const head = `${style.bold(found.subject)} as ${found.observer} sees it, ` +
+  const head =
+    `${style.bold(found.subject)} as ${found.observer} sees it, ` +
     `${instant(found.asOfEpochMs)}\n` +
     `  score   ${style.bold(String(found.scorePermille))} of 1000\n` +
     `  kept    ${amount(total.kept)} cr\n  failed  ${amount(total.failed)} cr\n` +
@@ -150,22 +169,27 @@ function reputationText(context: Context, found: Reputation, shown: number): str
     parts.push(style.red(`proven a liar: entry ${index} of ${found.observer}, ${sid}`) + '\n')
   }
   if (counterparties.length > 0) {
-    parts.push(table(
-      [
-        { title: 'DEALT WITH', shrinkTo: 8 },
-        { title: 'KEPT', align: 'right' },
-        { title: 'FAILED', align: 'right' },
-        { title: 'CREDIT', align: 'right' },
-        { title: 'KEPT COUNTS', align: 'right' },
-        { title: 'FAILED COUNTS', align: 'right' },
-      ],
-      counterparties.map(({ site, weighed, counted, credit }) => [
-        site, amount(weighed.kept), amount(weighed.failed),
-        credit === undefined ? 'itself' : amount(credit), amount(counted.kept),
-        amount(counted.failed),
-      ]),
-      layout,
-    ))
+    parts.push(
+      table(
+        [
+          { title: 'DEALT WITH', shrinkTo: 8 },
+          { title: 'KEPT', align: 'right' },
+          { title: 'FAILED', align: 'right' },
+          { title: 'CREDIT', align: 'right' },
+          { title: 'KEPT COUNTS', align: 'right' },
+          { title: 'FAILED COUNTS', align: 'right' },
+        ],
+        counterparties.map(({ site, weighed, counted, credit }) => [
+          site,
+          amount(weighed.kept),
+          amount(weighed.failed),
+          credit === undefined ? 'itself' : amount(credit),
+          amount(counted.kept),
+          amount(counted.failed),
+        ]),
+        layout,
+      ),
+    )
   }
   if (found.entries.length === 0) {
     parts.push(wrap('No hold of it has ended in what was read.', 80).join('\n') + '\n')
@@ -180,24 +204,31 @@ function entriesText(
 ): string {
   const rows = entries.slice(0, shown)
   const more = entries.length - rows.length + entriesMore
-  return table(
-    [
-      { title: 'LOG OF', shrinkTo: 8 },
-      { title: 'ENTRY', align: 'right' },
-      { title: 'STATEMENT' },
-      { title: 'HOLD' },
-      { title: 'AS' },
-      { title: 'WHAT' },
-      { title: 'VALUE', align: 'right' },
-      { title: 'DAYS', align: 'right' },
-      { title: 'WEIGHS', align: 'right' },
-    ],
-    rows.map((row) => [
-      row.log, String(row.index), row.sid.slice(0, 12), row.hold.slice(0, 12), row.role, row.how,
-      credits(String(row.value)),
-      String(Math.max(0, Math.floor((asOfEpochMs - row.endedEpochMs) / dayMs))),
-      credits(String(row.weight)),
-    ]),
-    layout,
-  ) + (more > 0 ? `and ${plural(more, 'older entry', 'older entries')}\n` : '')
+  return (
+    table(
+      [
+        { title: 'LOG OF', shrinkTo: 8 },
+        { title: 'ENTRY', align: 'right' },
+        { title: 'STATEMENT' },
+        { title: 'HOLD' },
+        { title: 'AS' },
+        { title: 'WHAT' },
+        { title: 'VALUE', align: 'right' },
+        { title: 'DAYS', align: 'right' },
+        { title: 'WEIGHS', align: 'right' },
+      ],
+      rows.map((row) => [
+        row.log,
+        String(row.index),
+        row.sid.slice(0, 12),
+        row.hold.slice(0, 12),
+        row.role,
+        row.how,
+        credits(String(row.value)),
+        String(Math.max(0, Math.floor((asOfEpochMs - row.endedEpochMs) / dayMs))),
+        credits(String(row.weight)),
+      ]),
+      layout,
+    ) + (more > 0 ? `and ${plural(more, 'older entry', 'older entries')}\n` : '')
+  )
 }

@@ -4,22 +4,28 @@
 import { writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import type {
-  DigestResponse, DocumentsResponse, PruneResponse, SnapshotResponse,
+  DigestResponse,
+  DocumentsResponse,
+  PruneResponse,
+  SnapshotResponse,
 } from '../../../node/http/api/ledger.ts'
-import { parseDurationSeconds } from '../../../protocol/base/units.ts'
-import { readDigestRecord } from '../../../protocol/rules/ledger/digest.ts'
-import { formatDocument } from '../../../protocol/rules/audit/documents.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
+import { parseDurationSeconds } from '../../../protocol/base/units.ts'
+import { formatDocument } from '../../../protocol/rules/audit/documents.ts'
+import { readDigestRecord } from '../../../protocol/rules/ledger/digest.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes, failure, messageOf, usageFailure } from '../../base/failure.ts'
-import { jobArgument } from '../../jobs/job-name.ts'
 import { jsonText, plural, table } from '../../base/output.ts'
+import { jobArgument } from '../../jobs/job-name.ts'
 
 export async function snapshot({ client, terminal, json }: Context): Promise<number> {
   const answer = await client().post<SnapshotResponse>('/v1/ledger/snapshot', {})
-  await terminal.out.write(json ? jsonText(answer)
-    : `the state after ${plural(answer.size, 'entry', 'entries')} is\n  ${answer.state}\n`
-      + `  statement ${answer.sid}\n`)
+  await terminal.out.write(
+    json
+      ? jsonText(answer)
+      : `the state after ${plural(answer.size, 'entry', 'entries')} is\n  ${answer.state}\n` +
+          `  statement ${answer.sid}\n`,
+  )
   return exitCodes.done
 }
 
@@ -37,10 +43,13 @@ export async function prune(context: Context): Promise<number> {
     throw usageFailure(`--retention: expected a duration such as 3650d, got '${retention}'`)
   }
   const answer = await context.client().post<PruneResponse>('/v1/ledger/prune', {
-    below: Number(below), mirrors, ...(seconds !== undefined && { retention_seconds: seconds }),
+    below: Number(below),
+    mirrors,
+    ...(seconds !== undefined && { retention_seconds: seconds }),
   })
-  await terminal.out.write(json ? jsonText(answer)
-    : `entries below ${answer.below} are dropped; the mirrors have them\n`)
+  await terminal.out.write(
+    json ? jsonText(answer) : `entries below ${answer.below} are dropped; the mirrors have them\n`,
+  )
   return exitCodes.done
 }
 
@@ -59,24 +68,40 @@ export async function digest(context: Context, word: string): Promise<number> {
     const { job, user, task, cores, core_s, how, exit_code } = read.value
     return [[job, user, String(task), String(cores), String(core_s), `${how} ${exit_code}`]]
   })
-  await terminal.out.write(`${plural(answer.count, 'local task')} on ${dayText(answer.day)}, root\n`
-    + `  ${answer.root}\n  statement ${answer.sid}\n\n${table(
-      [
-        { title: 'JOB' }, { title: 'USER', shrinkTo: 8 }, { title: 'TASK', align: 'right' },
-        { title: 'CORES', align: 'right' }, { title: 'CORE SECONDS', align: 'right' },
-        { title: 'END' },
-      ],
-      rows, { width: terminal.out.columns(), style },
-    )}`)
+  await terminal.out.write(
+    `${plural(answer.count, 'local task')} on ${dayText(answer.day)}, root\n` +
+      `  ${answer.root}\n  statement ${answer.sid}\n\n${table(
+        [
+          { title: 'JOB' },
+          { title: 'USER', shrinkTo: 8 },
+          { title: 'TASK', align: 'right' },
+          { title: 'CORES', align: 'right' },
+          { title: 'CORE SECONDS', align: 'right' },
+          { title: 'END' },
+        ],
+        rows,
+        { width: terminal.out.columns(), style },
+      )}`,
+  )
   return exitCodes.done
 }
 
 function digestLines({ day, count, root, records }: DigestResponse): string[] {
   return records.flatMap(({ record, proof }, index) => {
     const read = readDigestRecord(record)
-    return read.ok ? [formatDocument({
-      kind: 'digest', day, count, index, record: read.value, proof, root: root as Hash,
-    })] : []
+    return read.ok
+      ? [
+          formatDocument({
+            kind: 'digest',
+            day,
+            count,
+            index,
+            record: read.value,
+            proof,
+            root: root as Hash,
+          }),
+        ]
+      : []
   })
 }
 
@@ -100,17 +125,20 @@ export async function documents(context: Context, word: string): Promise<number>
   const out = args.value('out')
   const text = answer.lines.map((line) => `${line}\n`).join('')
   if (out !== undefined) {
-    await writeFile(resolve(terminal.cwd, out), text, { flag: 'wx', mode: 0o600 })
-      .catch((cause: unknown) => {
+    await writeFile(resolve(terminal.cwd, out), text, { flag: 'wx', mode: 0o600 }).catch(
+      (cause: unknown) => {
         const why = messageOf(cause)
         throw failure('exists', `${out} cannot be written: ${why}; name a file that does not exist`)
-      })
+      },
+    )
   }
   if (json) await terminal.out.write(jsonText(answer))
   else if (out === undefined) await terminal.out.write(text)
   else {
-    await terminal.out.write(`${plural(answer.lines.length, 'document')} written to ${out}; `
-      + `whoever gets it can check it with: gridnode verify --documents ${out} DIR\n`)
+    await terminal.out.write(
+      `${plural(answer.lines.length, 'document')} written to ${out}; ` +
+        `whoever gets it can check it with: gridnode verify --documents ${out} DIR\n`,
+    )
   }
   for (const missing of answer.missing) await terminal.err.write(`${missing}\n`)
   return exitCodes.done

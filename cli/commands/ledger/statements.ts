@@ -17,17 +17,19 @@ export const statementOptions: OptionTable = {
   contest: { kind: 'value', value: 'CREDITS', help: 'dispute: this part of the claim' },
   reason: { kind: 'value', value: 'TEXT', help: 'dispute: why, for both ledgers' },
   doc: {
-    kind: 'value', value: 'FILE',
+    kind: 'value',
+    value: 'FILE',
     help: 'dispute: commits to what supports it; keep FILE, its hash is in the ledgers',
   },
   offer: { kind: 'value', value: 'CREDITS', help: 'resolve: proposes to end the hold at this' },
   agree: { kind: 'flag', help: 'resolve, settle: agrees to what the other side has proposed' },
-  clause: { kind: 'flag', help: 'resolve: calls for the contract\'s clause for a silent home' },
-  ruling: { kind: 'value', value: 'FILE', help: 'resolve: brings the arbiter\'s word' },
+  clause: { kind: 'flag', help: "resolve: calls for the contract's clause for a silent home" },
+  ruling: { kind: 'value', value: 'FILE', help: "resolve: brings the arbiter's word" },
   'paid-by': { kind: 'value', value: 'us|them', help: 'settle: who has paid outside' },
   reference: { kind: 'value', value: 'TEXT', help: 'settle, forgive: names the payment, once' },
   allocations: {
-    kind: 'flag', help: 'settle: SITE has paid this site for work on its allocations',
+    kind: 'flag',
+    help: 'settle: SITE has paid this site for work on its allocations',
   },
   forgive: { kind: 'flag', help: 'close: gives up what is claimed and not accepted, too' },
 }
@@ -80,7 +82,10 @@ export const statementVerbs: Readonly<Record<string, Run>> = {
     const day = new Date(context.terminal.nowEpochMs()).toISOString().slice(0, 10)
     const reference = context.args.value('reference') ?? `forgiven ${day}`
     return requestStatement(context, {
-      verb: 'forgive_balance', site: siteArgument(whom), amount: money(amount), reference,
+      verb: 'forgive_balance',
+      site: siteArgument(whom),
+      amount: money(amount),
+      reference,
     })
   },
   rule: (context, words) => {
@@ -106,11 +111,16 @@ function resolveHold(context: Context, words: readonly string[]): Promise<number
   const chosen = [
     offer !== undefined && { verb: 'offer', hold, amount: money(offer) },
     args.flag('agree') && {
-      verb: 'agree', hold, ...(amount !== undefined && { amount: money(amount) }),
+      verb: 'agree',
+      hold,
+      ...(amount !== undefined && { amount: money(amount) }),
     },
     args.flag('clause') && { verb: 'clause', hold },
-    file !== undefined
-      && { verb: 'ruling', hold, note: fileBytes(resolve(terminal.cwd, file)).toString() },
+    file !== undefined && {
+      verb: 'ruling',
+      hold,
+      note: fileBytes(resolve(terminal.cwd, file)).toString(),
+    },
   ].filter((one) => one !== false)
   const [only] = chosen
   if (chosen.length !== 1 || !only || (amount !== undefined && only.verb !== 'agree')) {
@@ -131,7 +141,9 @@ function settle(context: Context, words: readonly string[]): Promise<number> {
       throw usageFailure('--allocations: the host records the payment; expected --paid-by them')
     }
     return requestStatement(context, {
-      verb: 'settle_allocations', site: siteArgument(site), amount: money(amount),
+      verb: 'settle_allocations',
+      site: siteArgument(site),
+      amount: money(amount),
       reference: needed(context, 'reference'),
     })
   }
@@ -141,12 +153,18 @@ function settle(context: Context, words: readonly string[]): Promise<number> {
   }
   const reference = needed(context, 'reference')
   return requestStatement(context, {
-    verb: 'settle', site: siteArgument(site), amount: money(amount), payer, reference,
+    verb: 'settle',
+    site: siteArgument(site),
+    amount: money(amount),
+    payer,
+    reference,
   })
 }
 
 function between(
-  words: readonly string[], names: readonly string[], least = names.length,
+  words: readonly string[],
+  names: readonly string[],
+  least = names.length,
 ): readonly string[] {
   if (words.length >= least && words.length <= names.length) return words
   const got = words.length === 0 ? 'nothing' : words.join(' ')
@@ -187,7 +205,9 @@ function fileBytes(path: string): Buffer {
 
 /** Sends an operator's request, and prints what was done and what is still open. */
 export async function requestStatement(
-  context: Context, body: object, route = '/v1/ledger/word',
+  context: Context,
+  body: object,
+  route = '/v1/ledger/word',
 ): Promise<number> {
   const { terminal, json } = context
   const answer = await context.client().post<SpokenResponse>(route, body)
@@ -231,18 +251,27 @@ function openText(context: Context, rows: readonly OpenRow[]): string {
       { title: 'CLAIMED', align: 'right' },
       { title: 'ACCEPTED', align: 'right' },
       { title: 'AGE', align: 'right' },
-      { title: 'DUE', paint: (text) => text === pastDueText ? style.red(text) : text },
+      { title: 'DUE', paint: (text) => (text === pastDueText ? style.red(text) : text) },
     ],
     rows.map((row) => [
-      row.kind, row.sid.slice(0, 16), row.site, row.role, credits(row.amount),
-      credits(row.claimed), credits(row.accepted), age(row.sinceEpochMs, now), dueText(row, now),
+      row.kind,
+      row.sid.slice(0, 16),
+      row.site,
+      row.role,
+      credits(row.amount),
+      credits(row.claimed),
+      credits(row.accepted),
+      age(row.sinceEpochMs, now),
+      dueText(row, now),
     ]),
     { width: terminal.out.columns(), style },
   )
-  const notes = rows.map((row) => {
-    const todo = row.todo.map((command) => `    gridnode ledger ${command}\n`).join('')
-    return `\n${row.sid.slice(0, 16)}: ${printable(row.detail)}\n${todo}`
-  }).join('')
+  const notes = rows
+    .map((row) => {
+      const todo = row.todo.map((command) => `    gridnode ledger ${command}\n`).join('')
+      return `\n${row.sid.slice(0, 16)}: ${printable(row.detail)}\n${todo}`
+    })
+    .join('')
   return `${text}${late > 0 ? `${plural(late, 'item')} past due\n` : ''}${notes}`
 }
 

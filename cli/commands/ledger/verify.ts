@@ -2,17 +2,20 @@
 // cli/verify/.
 
 import { resolve } from 'node:path'
+import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
+import { reportJson } from '../../../protocol/accounting/verify/report.ts'
+import {
+  verifyExitCode,
+  type Progress,
+  type VerifyReport,
+} from '../../../protocol/accounting/verify/verify.ts'
 import { formatDuration } from '../../../protocol/base/units.ts'
 import type { Command, Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { bar, liveLine } from '../../base/progress.ts'
 import { readDocumentFiles } from '../../verify/document-files.ts'
-import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import { findLogs } from '../../verify/log-files.ts'
 import { reportText } from '../../verify/report-text.ts'
-import type { Progress, VerifyReport } from '../../../protocol/accounting/verify/verify.ts'
-import { reportJson } from '../../../protocol/accounting/verify/report.ts'
-import { verifyExitCode } from '../../../protocol/accounting/verify/verify.ts'
 import { verifyLogs } from '../../verify/verify.ts'
 
 export const verify: Command = {
@@ -22,7 +25,9 @@ export const verify: Command = {
     'of each, and all of them against one another. DIR is a ledger, or holds several.',
   options: {
     documents: {
-      kind: 'list', value: 'FILE', help: 'private documents that open what the ledgers commit to',
+      kind: 'list',
+      value: 'FILE',
+      help: 'private documents that open what the ledgers commit to',
     },
     all: { kind: 'flag', help: 'every fault and open hold, also faults that follow from others' },
   },
@@ -67,12 +72,14 @@ export async function checkLogs(
   const sinceEpochMs = terminal.nowEpochMs()
   try {
     const inputs = await find(stop.signal)
-    const report = adjust(await verifyLogs(inputs, {
-      signal: stop.signal,
-      findingsMax: all ? findingsMaxWithAll : findingsMax,
-      ...(documents.length > 0 && { documents: await readDocumentFiles(documents, stop.signal) }),
-      onProgress: (at) => line.show(progressText(at, terminal.nowEpochMs() - sinceEpochMs)),
-    }))
+    const report = adjust(
+      await verifyLogs(inputs, {
+        signal: stop.signal,
+        findingsMax: all ? findingsMaxWithAll : findingsMax,
+        ...(documents.length > 0 && { documents: await readDocumentFiles(documents, stop.signal) }),
+        onProgress: (at) => line.show(progressText(at, terminal.nowEpochMs() - sinceEpochMs)),
+      }),
+    )
     line.clear()
     await terminal.out.write(json ? reportJson(report) : reportText(context, report, all))
     return verifyExitCode(report)

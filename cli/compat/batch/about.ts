@@ -17,36 +17,50 @@ interface About {
  */
 const abouts: Readonly<Record<Flavor, About>> = {
   slurm: {
-    version: 'slurm 22.05.0-gridnode', versionWords: ['--version', '-V'],
-    helpWords: ['--help', '--usage'], title: 'Slurm 22.05',
+    version: 'slurm 22.05.0-gridnode',
+    versionWords: ['--version', '-V'],
+    helpWords: ['--help', '--usage'],
+    title: 'Slurm 22.05',
   },
   posix: {
-    version: 'pbs_version = PBSPro_20.0-gridnode', versionWords: ['--version'],
-    helpWords: ['--help'], title: 'OpenPBS',
+    version: 'pbs_version = PBSPro_20.0-gridnode',
+    versionWords: ['--version'],
+    helpWords: ['--help'],
+    title: 'OpenPBS',
   },
   torque: {
-    version: 'Version: 6.1.3-gridnode', versionWords: ['--version'],
-    helpWords: ['--help'], title: 'Torque 6.1',
+    version: 'Version: 6.1.3-gridnode',
+    versionWords: ['--version'],
+    helpWords: ['--help'],
+    title: 'Torque 6.1',
   },
   grid_engine: {
-    version: 'SGE 8.1.9-gridnode', versionWords: [],
-    helpWords: ['-help', '--help'], title: 'Grid Engine 8.1.9',
+    version: 'SGE 8.1.9-gridnode',
+    versionWords: [],
+    helpWords: ['-help', '--help'],
+    title: 'Grid Engine 8.1.9',
   },
   lsf: {
-    version: 'IBM Spectrum LSF Standard 10.1.0.12, in the words of gridnode', versionWords: ['-V'],
-    helpWords: ['-h', '--help'], title: 'LSF 10.1',
+    version: 'IBM Spectrum LSF Standard 10.1.0.12, in the words of gridnode',
+    versionWords: ['-V'],
+    helpWords: ['-h', '--help'],
+    title: 'LSF 10.1',
   },
 }
 
 /** Undefined when the command has something else to do. */
 export function aboutText(
-  flavor: Flavor, name: string, args: readonly string[],
+  flavor: Flavor,
+  name: string,
+  args: readonly string[],
 ): string | undefined {
   const [word = '', ...more] = args
   const { version, versionWords, helpWords, title } = abouts[flavor]
   if (more.length > 0) return undefined
   if (versionWords.includes(word)) return `${version}\n`
   if (!helpWords.includes(word)) return undefined
-  return `${version}\nusage: ${name} as in the manual of ${title}; it talks to gridnode.\n` +
+  return (
+    `${version}\nusage: ${name} as in the manual of ${title}; it talks to gridnode.\n` +
     "'gridnode help compat' says what is different.\n"
+  )
 }

@@ -8,17 +8,27 @@
 // A receipt is kept until the job's record lists its task as copied back.
 
 import type { Stats } from 'node:fs'
-import type { FileHandle } from 'node:fs/promises'
 import {
-  access, constants, mkdir, open, readdir, readFile, realpath, rename, rm, stat, writeFile,
+  access,
+  constants,
+  mkdir,
+  open,
+  readdir,
+  readFile,
+  realpath,
+  rename,
+  rm,
+  stat,
+  writeFile,
+  type FileHandle,
 } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { failure } from '../../base/failure.ts'
+import type { Write } from './atomic-write.ts'
 import { isGone } from './file-hashes.ts'
 import type { JobRecord, Records } from './records.ts'
 import { partPrefix } from './share.ts'
-import type { Write } from './atomic-write.ts'
 
 export interface Append {
   readonly record: JobRecord
@@ -41,8 +51,9 @@ export async function appendOutput(records: Records, append: Append, write: Writ
   const { record, task, key } = append
   const receipts = join(records.appendFolder, record.job)
   const receipt = join(receipts, `${task}-${sha256Hex(key)}`)
-  const target = await realpath(append.target)
-    .catch(async () => join(await realpath(dirname(append.target)), basename(append.target)))
+  const target = await realpath(append.target).catch(async () =>
+    join(await realpath(dirname(append.target)), basename(append.target)),
+  )
   // Jobs of different directories may share a log.
   const release = await records.lock(`append ${target}`)
   if (!release) throw failure('busy', `another command is appending to ${target}`)
@@ -53,7 +64,7 @@ export async function appendOutput(records: Records, append: Append, write: Writ
     await removeReceipts(receipts, record.brought)
     await complete(intentFile, target)
     if (await statOf(receipt)) return
-    const spool = join(await spoolFolder(target) ?? records.appendFolder, partPrefix + name)
+    const spool = join((await spoolFolder(target)) ?? records.appendFolder, partPrefix + name)
     await download(spool, write)
     const intent: Intent = { spool, offset: (await statOf(target))?.size ?? 0, receipt }
     await writeFile(`${intentFile}.part`, JSON.stringify(intent))
@@ -73,7 +84,10 @@ async function removeReceipts(folder: string, tasks: readonly number[]): Promise
 /** The target's directory is preferred: a large log may not fit into the home directory's quota. */
 async function spoolFolder(target: string): Promise<string | undefined> {
   if ((await statOf(target))?.isFile() === false) return undefined
-  return access(dirname(target), constants.W_OK).then(() => dirname(target), () => undefined)
+  return access(dirname(target), constants.W_OK).then(
+    () => dirname(target),
+    () => undefined,
+  )
 }
 
 async function download(spool: string, write: Write): Promise<void> {
@@ -89,7 +103,7 @@ async function download(spool: string, write: Write): Promise<void> {
 
 /** Carries out the stored intent, if there is one. It may be repeated from any point. */
 async function complete(intentFile: string, target: string): Promise<void> {
-  if (!await statOf(intentFile)) return
+  if (!(await statOf(intentFile))) return
   const { spool, offset, receipt } = JSON.parse(await readFile(intentFile, 'utf8')) as Intent
   // Without its spool the output is downloaded again by its own job.
   if (await statOf(spool)) {
@@ -113,8 +127,10 @@ async function bytesPresent(source: FileHandle, target: string, offset: number):
   await using file = await open(target)
   const [wanted, found] = [Buffer.alloc(blockBytes), Buffer.alloc(blockBytes)]
   for (let present = 0; ; present += blockBytes) {
-    const length = Math.min((await source.read(wanted, 0, blockBytes, present)).bytesRead,
-      (await file.read(found, 0, blockBytes, offset + present)).bytesRead)
+    const length = Math.min(
+      (await source.read(wanted, 0, blockBytes, present)).bytesRead,
+      (await file.read(found, 0, blockBytes, offset + present)).bytesRead,
+    )
     let same = 0
     while (same < length && wanted[same] === found[same]) same++
     if (same < blockBytes) return present + same

@@ -2,8 +2,17 @@
 //
 // Invariant: a file gets its name only when it is complete, so that no job is sent a half of it.
 
-import type { FileHandle } from 'node:fs/promises'
-import { access, constants, lstat, open, realpath, rename, rm, stat } from 'node:fs/promises'
+import {
+  access,
+  constants,
+  lstat,
+  open,
+  realpath,
+  rename,
+  rm,
+  stat,
+  type FileHandle,
+} from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { partPrefix } from './share.ts'
 
@@ -21,7 +30,7 @@ export async function writeWhole(into: string, mode: number, write: Write): Prom
 
 /** Writes a task's output, which may also go to a pipe, or to a file that others share. */
 export async function writeOutput(target: string, write: Write): Promise<void> {
-  const isThere = await lstat(target).catch(() => undefined) !== undefined
+  const isThere = (await lstat(target).catch(() => undefined)) !== undefined
   // With a link, the file is where the link leads.
   const into = isThere ? await realpath(target).catch(() => undefined) : target
   const mode = into === undefined ? undefined : await replaceableMode(into)

@@ -12,8 +12,7 @@ import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { listAgain } from './late-files.ts'
-import type { Records } from './records.ts'
-import { openRecords } from './records.ts'
+import { openRecords, type Records } from './records.ts'
 import { copyBackOpen } from './rows.ts'
 
 const program = fileURLToPath(new URL('../../main.ts', import.meta.url))
@@ -34,11 +33,20 @@ export function startHelper(context: Context): void {
   if (!helperMayRun(terminal)) return
   if (openRecords(terminal).helperRuns(directory)) return
   const words = [
-    '--disable-warning=ExperimentalWarning', program, 'compat', '--dir', directory, '--as',
-    'own/bring', '--',
+    '--disable-warning=ExperimentalWarning',
+    program,
+    'compat',
+    '--dir',
+    directory,
+    '--as',
+    'own/bring',
+    '--',
   ]
   const child = spawn(process.execPath, words, {
-    detached: true, stdio: 'ignore', cwd: '/', env: { ...terminal.env },
+    detached: true,
+    stdio: 'ignore',
+    cwd: '/',
+    env: { ...terminal.env },
   })
   // Without it, the next command copies the results back.
   child.once('error', () => undefined)
@@ -77,7 +85,9 @@ export async function bring(context: Context): Promise<number> {
 
 /** Runs beside the copying, which may take long. */
 async function listLateFiles(
-  context: Context, records: Records, signal: AbortSignal,
+  context: Context,
+  records: Records,
+  signal: AbortSignal,
 ): Promise<void> {
   while (!signal.aborted) {
     try {

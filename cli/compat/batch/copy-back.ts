@@ -6,20 +6,17 @@
 
 import { appendFile } from 'node:fs/promises'
 import { basename, resolve } from 'node:path'
+import type { BatchRow, ResultTree, TreeListing } from '../../../node/http/api/batch.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { pathFault } from '../../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../../protocol/rules/jobs/results.ts'
 import { overflowText, unreturnedLines } from '../../../protocol/rules/jobs/unreturned-text.ts'
-import type { BatchRow, ResultTree, TreeListing } from '../../../node/http/api/batch.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, failure, messageOf } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
-import type { Merge } from './merge-results.ts'
-import { mergeResults } from './merge-results.ts'
-import type { JobRecord, Records } from './records.ts'
-import { endRecordName } from './records.ts'
-import type { Share } from './share.ts'
-import { shareAt } from './share.ts'
+import { mergeResults, type Merge } from './merge-results.ts'
+import { endRecordName, type JobRecord, type Records } from './records.ts'
+import { shareAt, type Share } from './share.ts'
 import { streamFiles } from './stream-files.ts'
 import { writeStreams } from './write-streams.ts'
 
@@ -31,7 +28,9 @@ const notesMax = 20
  * What cannot be copied now is left to the next command, and the user is told.
  */
 export async function copyBack(
-  context: Context, records: Records, rows: readonly BatchRow[],
+  context: Context,
+  records: Records,
+  rows: readonly BatchRow[],
 ): Promise<void> {
   const byRoot = Map.groupBy(
     rows.flatMap((row) => {
@@ -44,8 +43,9 @@ export async function copyBack(
     const release = await records.lock(root)
     if (!release) continue
     try {
-      const ordered = found.toSorted((a, b) =>
-        (a.row.endedEpochMs ?? 0) - (b.row.endedEpochMs ?? 0))
+      const ordered = found.toSorted(
+        (a, b) => (a.row.endedEpochMs ?? 0) - (b.row.endedEpochMs ?? 0),
+      )
       // Another process may have copied some of them while we waited.
       for (const { row } of ordered) await copyJobBack(context, records, row)
     } finally {
@@ -60,8 +60,12 @@ export function isBack(record: JobRecord | undefined, task: number): boolean {
 }
 
 function hasNews(record: JobRecord, row: BatchRow): boolean {
-  return row.endedEpochMs !== undefined || row.taskRows.some(({ task, state }) =>
-    overStates.includes(state) && !record.brought.includes(task))
+  return (
+    row.endedEpochMs !== undefined ||
+    row.taskRows.some(
+      ({ task, state }) => overStates.includes(state) && !record.brought.includes(task),
+    )
+  )
 }
 
 async function copyJobBack(context: Context, records: Records, row: BatchRow): Promise<void> {
@@ -69,7 +73,8 @@ async function copyJobBack(context: Context, records: Records, row: BatchRow): P
   if (!record || record.whole) return
   const share = shareAt(record.root)
   const sent = records.listing(row.job)
-  const ended = row.taskRows.filter(({ state }) => overStates.includes(state))
+  const ended = row.taskRows
+    .filter(({ state }) => overStates.includes(state))
     .toSorted((a, b) => (a.endedEpochMs ?? 0) - (b.endedEpochMs ?? 0))
   const crowded = new Set<string>()
   try {
@@ -113,21 +118,24 @@ async function bringTask(context: Context, one: Task): Promise<Messages> {
     if (!(error instanceof CommandFailure) || error.code !== 'not_found') throw error
     return { notes: [], conflicts: [] }
   }
-  for (const { path } of [...tree.files, ...tree.links ?? []]) requirePath(path)
+  for (const { path } of [...tree.files, ...(tree.links ?? [])]) requirePath(path)
   for (const path of tree.directories) requirePath(path)
   await writeStreams(context, one, tree)
   const sent = tree.given ?? one.sent
   const { unreturned } = tree
   const notes = [
-    ...unreturned?.overflow ? [overflowText(unreturned.overflow)] : [],
-    ...unreturned ? unreturnedLines(unreturned) : [],
+    ...(unreturned?.overflow ? [overflowText(unreturned.overflow)] : []),
+    ...(unreturned ? unreturnedLines(unreturned) : []),
   ]
   if (sent.links?.length && !tree.links) {
-    notes.push('its host runs an earlier version of gridnode, which keeps neither symbolic links ' +
-      'nor file times')
+    notes.push(
+      'its host runs an earlier version of gridnode, which keeps neither symbolic links ' +
+        'nor file times',
+    )
   }
-  const files = tree.files.filter(({ path }) =>
-    !streamNames.includes(path) && !basename(path).startsWith(endRecordName))
+  const files = tree.files.filter(
+    ({ path }) => !streamNames.includes(path) && !basename(path).startsWith(endRecordName),
+  )
   const merge = { context, share, job: row.job, task, sent, crowded, notes, conflicts: [] }
   await mergeResults(merge, { ...tree, files })
   return merge
@@ -140,14 +148,17 @@ function requirePath(path: string): void {
 
 /** A conflict shows by the file beside the other, so the job's own output stays as it is. */
 async function keepNotes(
-  records: Records, { record, row, task }: Task, { notes, conflicts }: Messages,
+  records: Records,
+  { record, row, task }: Task,
+  { notes, conflicts }: Messages,
 ): Promise<void> {
   if (notes.length + conflicts.length === 0) return
   const name = `job ${decimalOf(row.job)}${row.array ? `, task ${task}` : ''}`
   const textOf = (all: readonly string[]): string => {
     const more = all.length - notesMax
-    return [...all.slice(0, notesMax), ...more > 0 ? [`and ${more} more such files`] : []]
-      .map((note) => `gridnode: ${name}: ${printable(note)}\n`).join('')
+    return [...all.slice(0, notesMax), ...(more > 0 ? [`and ${more} more such files`] : [])]
+      .map((note) => `gridnode: ${name}: ${printable(note)}\n`)
+      .join('')
   }
   records.addNotes(row.job, textOf(notes) + textOf(conflicts))
   const { error } = streamFiles(record, row, task)

@@ -4,9 +4,11 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import {
-  isJobOptionName, joinJobOptions, readJobOption,
+  isJobOptionName,
+  joinJobOptions,
+  readJobOption,
+  type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
 import { usageFailure } from '../../base/failure.ts'
@@ -17,15 +19,34 @@ type Variables = Readonly<Record<string, string | undefined>>
 
 /** The variables of sbatch 22.05 that change a job. The others are only hints. */
 const sbatchVariables: Readonly<Record<string, string>> = {
-  ACCOUNT: 'account', ARRAY_INX: 'array', CLUSTERS: 'clusters', CONSTRAINT: 'constraint',
-  CPUS_PER_GPU: 'cpus-per-gpu', ERROR: 'error', EXPORT: 'export', GPUS: 'gpus',
-  GPUS_PER_NODE: 'gpus-per-node', GPUS_PER_SOCKET: 'gpus-per-socket',
-  GPUS_PER_TASK: 'gpus-per-task', GRES: 'gres', INPUT: 'input', JOB_NAME: 'job-name',
-  MEM_PER_CPU: 'mem-per-cpu', MEM_PER_GPU: 'mem-per-gpu', MEM_PER_NODE: 'mem', OUTPUT: 'output',
-  PARTITION: 'partition', RESERVATION: 'reservation', SIGNAL: 'signal', TIMELIMIT: 'time',
+  ACCOUNT: 'account',
+  ARRAY_INX: 'array',
+  CLUSTERS: 'clusters',
+  CONSTRAINT: 'constraint',
+  CPUS_PER_GPU: 'cpus-per-gpu',
+  ERROR: 'error',
+  EXPORT: 'export',
+  GPUS: 'gpus',
+  GPUS_PER_NODE: 'gpus-per-node',
+  GPUS_PER_SOCKET: 'gpus-per-socket',
+  GPUS_PER_TASK: 'gpus-per-task',
+  GRES: 'gres',
+  INPUT: 'input',
+  JOB_NAME: 'job-name',
+  MEM_PER_CPU: 'mem-per-cpu',
+  MEM_PER_GPU: 'mem-per-gpu',
+  MEM_PER_NODE: 'mem',
+  OUTPUT: 'output',
+  PARTITION: 'partition',
+  RESERVATION: 'reservation',
+  SIGNAL: 'signal',
+  TIMELIMIT: 'time',
 }
 const sbatchFlags: Readonly<Record<string, string>> = {
-  EXCLUSIVE: 'exclusive', NO_REQUEUE: 'no-requeue', OVERCOMMIT: 'overcommit', REQUEUE: 'requeue',
+  EXCLUSIVE: 'exclusive',
+  NO_REQUEUE: 'no-requeue',
+  OVERCOMMIT: 'overcommit',
+  REQUEUE: 'requeue',
   WAIT: 'wait',
 }
 
@@ -37,16 +58,19 @@ export function strongerOptions(dialect: Dialect, env: Variables): string[] {
   }
   if (dialect !== 'slurm') return []
   const said = (name: string): boolean => env[`SBATCH_${name}`] !== undefined
-  const values = Object.entries(sbatchVariables).filter(([name]) => said(name))
+  const values = Object.entries(sbatchVariables)
+    .filter(([name]) => said(name))
     .map(([name, option]) => `--${option}=${env[`SBATCH_${name}`]}`)
-  const flags = Object.entries(sbatchFlags).filter(([name]) => said(name))
+  const flags = Object.entries(sbatchFlags)
+    .filter(([name]) => said(name))
     .map(([, option]) => `--${option}`)
   return [...values, ...flags]
 }
 
 /** Options that count where neither the script nor the command line has them. */
 export function weakerOptions(
-  dialect: Dialect, { env, cwd }: Pick<Terminal, 'env' | 'cwd'>,
+  dialect: Dialect,
+  { env, cwd }: Pick<Terminal, 'env' | 'cwd'>,
 ): string[] {
   if (dialect === 'lsf') {
     const [queue, project] = [env['LSB_DEFAULTQUEUE'], env['LSB_DEFAULTPROJECT']]
@@ -56,7 +80,8 @@ export function weakerOptions(
   const { SGE_ROOT: root, SGE_CELL: cell = 'default', HOME: home } = env
   return [
     ...(root ? [join(root, cell, 'common/sge_request')] : []),
-    ...(home ? [join(home, '.sge_request')] : []), join(cwd, '.sge_request'),
+    ...(home ? [join(home, '.sge_request')] : []),
+    join(cwd, '.sge_request'),
   ].flatMap(requestOptions)
 }
 
@@ -78,8 +103,10 @@ export function defaultOptions(env: Readonly<Record<string, string | undefined>>
     const match = /^--([a-z-]+)(?:=(.*))?$/.exec(words[at]!)
     const name = match?.[1] ?? ''
     if (!isJobOptionName(name) || name === 'in' || name === 'out') {
-      throw usageFailure(`GRIDNODE_BATCH_OPTIONS: expected an option of gridnode submit such as ` +
-        `--walltime=24h, got '${words[at]}'`)
+      throw usageFailure(
+        `GRIDNODE_BATCH_OPTIONS: expected an option of gridnode submit such as ` +
+          `--walltime=24h, got '${words[at]}'`,
+      )
     }
     const read = readJobOption(name, match?.[2] ?? words[++at] ?? '')
     if (!read.ok) throw usageFailure(`GRIDNODE_BATCH_OPTIONS: --${name}: ${read.refusal.detail}`)

@@ -32,7 +32,9 @@ interface Hashed {
 }
 
 export async function hashOf(
-  path: string, stats: BigIntStats, cache: Hashes,
+  path: string,
+  stats: BigIntStats,
+  cache: Hashes,
 ): Promise<Hashed | undefined> {
   const known = cache.get(path, stats)
   if (known) return { hashes: known, stats }
@@ -81,7 +83,8 @@ interface Hashes {
 
 /** Hashes of files that have not changed, by inode, size and both times. */
 export async function openHashes(
-  root: string, terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
+  root: string,
+  terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
 ): Promise<Hashes> {
   const { XDG_CACHE_HOME: caches, HOME: home } = terminal.env
   const folder = join(caches || join(home || homedir(), '.cache'), 'gridnode', 'hashes')
@@ -91,8 +94,9 @@ export async function openHashes(
     `${path}|${ino}|${size}|${mtimeNs}|${ctimeNs}`
   let kept = new Map<string, readonly Hash[]>()
   try {
-    kept = new Map(Object.entries(JSON.parse(await readFile(file, 'utf8')) as
-      Record<string, readonly Hash[]>))
+    kept = new Map(
+      Object.entries(JSON.parse(await readFile(file, 'utf8')) as Record<string, readonly Hash[]>),
+    )
   } catch {
     // There is no cache yet, or it is damaged. All files are read.
   }
@@ -132,8 +136,9 @@ export async function openHashes(
 async function pruneCache(folder: string): Promise<void> {
   const names = await readdir(folder)
   if (names.length < cachedRootsMax) return
-  const aged = await Promise.all(names.map(async (name) =>
-    ({ name, at: (await stat(join(folder, name))).mtimeMs })))
+  const aged = await Promise.all(
+    names.map(async (name) => ({ name, at: (await stat(join(folder, name))).mtimeMs })),
+  )
   aged.sort((a, b) => a.at - b.at)
   for (const { name } of aged.slice(0, names.length / 2)) {
     await rm(join(folder, name), { force: true })

@@ -70,8 +70,10 @@ export function getopt(args: readonly string[], rules: GetoptRules): Parsed {
     if (rules.words) {
       const named = word.slice(1)
       const spec = specs.find(({ name }) => name === named)
-      const begins = spec || !rules.joined ? undefined
-        : specs.find(({ name, takes }) => takes === '=' && named.startsWith(name))
+      const begins =
+        spec || !rules.joined
+          ? undefined
+          : specs.find(({ name, takes }) => takes === '=' && named.startsWith(name))
       if (begins) given.push({ name: begins.name, value: named.slice(begins.name.length) })
       else if (spec) {
         given.push({ name: spec.name, value: spec.takes === '=' ? valueAfter(word) : '' })
@@ -109,13 +111,16 @@ function longOption(specs: readonly Spec[], word: string, rules: GetoptRules): S
 }
 
 function unknown(rules: GetoptRules, shown: string): CommandFailure {
-  return badUsage(rules.command, `option '${shown}' is not known here; ` +
-    "see 'gridnode help compat'")
+  return badUsage(
+    rules.command,
+    `option '${shown}' is not known here; ` + "see 'gridnode help compat'",
+  )
 }
 
 /** Adds the values of variables whose options were not given. */
 export function withVariables(
-  parsed: Parsed, env: Readonly<Record<string, string | undefined>>,
+  parsed: Parsed,
+  env: Readonly<Record<string, string | undefined>>,
   variables: Readonly<Record<string, string>>,
 ): Parsed {
   const more = Object.entries(variables).flatMap(([variable, name]): Given[] => {

@@ -41,13 +41,18 @@ export function readIgnored(root: string): Ignores {
     const above = rulesOf(parentOf(directory))
     const own = above.ignores(`${directory}/`) ? [] : patternsIn(join(root, directory))
     if (own.length === 0) return above
-    return withPatterns(above, own.map((pattern) => movedBelow(directory, pattern)))
+    return withPatterns(
+      above,
+      own.map((pattern) => movedBelow(directory, pattern)),
+    )
   }
   return (path, isDirectory) => {
     if (path === '') return false
     const rules = rulesOf(parentOf(path))
-    return (isDirectory !== true && rules.ignores(path)) ||
+    return (
+      (isDirectory !== true && rules.ignores(path)) ||
       (isDirectory !== false && rules.ignores(`${path}/`))
+    )
   }
 }
 
@@ -56,7 +61,9 @@ function parentOf(path: string): string {
 }
 
 function withPatterns(above: Ignore | undefined, patterns: readonly string[]): Ignore {
-  return ignore({ ignoreCase: false, allowRelativePaths: true }).add(above ?? []).add(patterns)
+  return ignore({ ignoreCase: false, allowRelativePaths: true })
+    .add(above ?? [])
+    .add(patterns)
 }
 
 /** A pattern of a subdirectory's file, rewritten to be relative to the root. */
@@ -80,7 +87,10 @@ function patternsIn(directory: string): readonly string[] {
   if (mistakes.length === 0) return lines.flatMap(({ pattern }) => withLiteralBrackets(pattern))
   const more = mistakes.length - mistakesShown
   throw usageFailure(
-    [...mistakes.slice(0, mistakesShown), ...more > 0 ? [`and ${more} more lines`] : []].join('\n'))
+    [...mistakes.slice(0, mistakesShown), ...(more > 0 ? [`and ${more} more lines`] : [])].join(
+      '\n',
+    ),
+  )
 }
 
 /** The content of the file; '' when there is none. */

@@ -19,7 +19,9 @@ interface Line {
 const patternCharactersMax = 4_096
 const classNames = 'alnum|alpha|blank|cntrl|digit|graph|lower|print|punct|space|upper|xdigit'
 const escapeOrBrackets = new RegExp(
-  String.raw`\\.|\[[!^]?\]?(?:\[:(?:${classNames}):\]|\\.|(?!\[:\w+:\])[^\]\\])*\]`, 'gs')
+  String.raw`\\.|\[[!^]?\]?(?:\[:(?:${classNames}):\]|\\.|(?!\[:\w+:\])[^\]\\])*\]`,
+  'gs',
+)
 
 /** What is wrong with a trimmed line, and how to fix it. Undefined when nothing is. */
 export function mistakeIn(pattern: string, directory: string): string | undefined {
@@ -31,12 +33,21 @@ export function mistakeIn(pattern: string, directory: string): string | undefine
   const line: Line = {
     body,
     plain: body.replaceAll(escapeOrBrackets, (found) =>
-      /^\[[!^]?\]$/.test(found) ? found : '_'.repeat(found.length)),
+      /^\[[!^]?\]$/.test(found) ? found : '_'.repeat(found.length),
+    ),
     directory,
     fixed: (other) => `'${negation}${other}'`,
   }
-  return badCharacter(line) ?? trailingComment(line) ?? quotes(line) ?? braces(line) ??
-    severalPatterns(line) ?? backslash(line) ?? brackets(line) ?? badPath(line)
+  return (
+    badCharacter(line) ??
+    trailingComment(line) ??
+    quotes(line) ??
+    braces(line) ??
+    severalPatterns(line) ??
+    backslash(line) ??
+    brackets(line) ??
+    badPath(line)
+  )
 }
 
 function badCharacter({ body }: Line): string | undefined {
@@ -50,16 +61,20 @@ function badCharacter({ body }: Line): string | undefined {
 function trailingComment({ body, plain, fixed }: Line): string | undefined {
   const at = plain.search(/\s#/)
   if (at >= 0) {
-    return `a comment needs a line of its own; write ${fixed(body.slice(0, at).trimEnd())}, ` +
+    return (
+      `a comment needs a line of its own; write ${fixed(body.slice(0, at).trimEnd())}, ` +
       'or \\# for a # in a name'
+    )
   }
   return body.includes('\t') ? 'the line contains a tab; write one pattern per line' : undefined
 }
 
 function quotes({ body, plain, fixed }: Line): string | undefined {
   if (!/(^|\/)["'`“„‘].*["'`”“’](\/|\*|$)/.test(plain)) return undefined
-  return `quotes would be part of the name, and spaces need none; write ` +
+  return (
+    `quotes would be part of the name, and spaces need none; write ` +
     `${fixed(body.replaceAll(/["'`“„”‘’]/g, ''))}, or a backslash before a quote in a name`
+  )
 }
 
 function braces({ body, plain, fixed }: Line): string | undefined {
@@ -74,15 +89,20 @@ function braces({ body, plain, fixed }: Line): string | undefined {
 
 function severalPatterns({ plain }: Line): string | undefined {
   if (!/\*\.\w+(?:[,;|]?\s|[,;|]\*|[,;]$)/.test(plain)) return undefined
-  return 'this looks like a list; write one pattern per line, or a backslash before a space or ' +
+  return (
+    'this looks like a list; write one pattern per line, or a backslash before a space or ' +
     'comma in a name'
+  )
 }
 
 function backslash({ body, plain, directory, fixed }: Line): string | undefined {
-  const separates = [...body.matchAll(/\\(.)/gs)].some(({ 1: next = '', index }) =>
-    /[\p{L}\p{N}_]/u.test(next) ||
-    (/[.*\\]/.test(next) && /[^/]$/.test(body.slice(0, index)) &&
-      existsSync(`${join(directory, body.slice(0, index))}/`)))
+  const separates = [...body.matchAll(/\\(.)/gs)].some(
+    ({ 1: next = '', index }) =>
+      /[\p{L}\p{N}_]/u.test(next) ||
+      (/[.*\\]/.test(next) &&
+        /[^/]$/.test(body.slice(0, index)) &&
+        existsSync(`${join(directory, body.slice(0, index))}/`)),
+  )
   if (!separates && !plain.endsWith('\\')) return undefined
   return `directories are separated by /, not by \\; write ${fixed(body.replaceAll(/\\+/g, '/'))}`
 }
@@ -90,7 +110,8 @@ function backslash({ body, plain, directory, fixed }: Line): string | undefined 
 function brackets({ body, plain }: Line): string | undefined {
   const unknown = new RegExp(String.raw`\[:(?!(?:${classNames}):)\w+:\]`).exec(body)?.[0]
   if (unknown) return `${unknown} is not a character class; use one such as [:digit:] or [:alpha:]`
-  return plain.includes('[') ? 'a [ is not closed; add the ], or write \\[ for a [ in a name'
+  return plain.includes('[')
+    ? 'a [ is not closed; add the ], or write \\[ for a [ in a name'
     : undefined
 }
 
@@ -109,6 +130,8 @@ function badPath({ body, plain, directory, fixed }: Line): string | undefined {
   if (!names.includes('.') && !names.includes('')) return undefined
   const rest = names.filter((name) => name !== '.' && name !== '').join('/') || '*'
   const [start, end] = [/^\.?\//.test(body) ? '/' : '', body.endsWith('/') ? '/' : '']
-  return `a pattern with ${names.includes('.') ? "'.' as a name" : '//'} matches nothing; ` +
+  return (
+    `a pattern with ${names.includes('.') ? "'.' as a name" : '//'} matches nothing; ` +
     `write ${fixed(start + rest + end)}`
+  )
 }

@@ -10,8 +10,13 @@ export function ignoredNotes(directives: Directives): readonly string[] {
   const { switches, dialect } = directives
   const ignored = directives.ignored.filter(({ overridden }) => !overridden)
   if (dialect === 'slurm' && switches.quiet) return []
-  const notes = ignored.slice(0, notesMax).map(({ line, option, why }) =>
-    (line > 0 ? `line ${line}: ` : '') + (option === 'note' ? why : `${option} is ignored: ${why}`))
+  const notes = ignored
+    .slice(0, notesMax)
+    .map(
+      ({ line, option, why }) =>
+        (line > 0 ? `line ${line}: ` : '') +
+        (option === 'note' ? why : `${option} is ignored: ${why}`),
+    )
   const more = ignored.length - notes.length
   if (more > 0) notes.push(`and ${more} more; 'gridnode explain' lists those of the script`)
   return notes.map((note) => `gridnode: ${printable(note)}\n`)

@@ -3,8 +3,7 @@
 
 import { decimalOf, jobOfDecimal } from '../../../protocol/base/decimal-id.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import type { Ranges } from '../../../protocol/base/ranges.ts'
-import { addRanges, emptyRanges, rangesOf } from '../../../protocol/base/ranges.ts'
+import { addRanges, emptyRanges, rangesOf, type Ranges } from '../../../protocol/base/ranges.ts'
 
 export interface NamedJob {
   readonly job: string
@@ -16,9 +15,11 @@ export interface NamedJob {
  * `12`, `12[]`; with tasks `12_3`, `12_[1-3,7]`, `12[1-9:2]`, `12.3`, `12.1-9:2`. Each may have the
  * server at its end, as in `12.site` or `12[3]@site`.
  */
-const idPattern = new RegExp('^(\\d{1,15})' +
-  '(?:_?\\[([\\d,:%-]*|\\*)\\]|[_.](\\d{1,9}(?:-\\d{1,9}(?::\\d{1,9})?)?))?' +
-  '(?:[.@][A-Za-z]\\S*)?$')
+const idPattern = new RegExp(
+  '^(\\d{1,15})' +
+    '(?:_?\\[([\\d,:%-]*|\\*)\\]|[_.](\\d{1,9}(?:-\\d{1,9}(?::\\d{1,9})?)?))?' +
+    '(?:[.@][A-Za-z]\\S*)?$',
+)
 
 /** The number of digits of the task, behind the id of the array. */
 const taskDigits = 9
@@ -55,8 +56,12 @@ export function readTasks(list: string): Ranges | undefined {
     if (last < first || step === 0) return undefined
     const count = Math.floor((last - first) / step) + 1
     if (step > 1 && count > limits.tasksPerJob) return undefined
-    tasks = addRanges(tasks, step === 1 ? [[first, last]]
-      : rangesOf(Array.from({ length: count }, (_, at) => first + at * step)))
+    tasks = addRanges(
+      tasks,
+      step === 1
+        ? [[first, last]]
+        : rangesOf(Array.from({ length: count }, (_, at) => first + at * step)),
+    )
   }
   return tasks
 }

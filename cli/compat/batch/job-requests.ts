@@ -2,28 +2,39 @@
 
 import { constants } from 'node:os'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
+import {
+  signalNames,
+  type JobChange,
+  type JobRequest,
+} from '../../../protocol/rules/jobs/request.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
-import type { JobChange, JobRequest } from '../../../protocol/rules/jobs/request.ts'
-import { signalNames } from '../../../protocol/rules/jobs/request.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
-import type { Constraint } from '../../jobs/job-home.ts'
-import { askVerb } from '../../jobs/job-home.ts'
-import { beginEpochMs } from '../../submit/start-conditions.ts'
-import { constraintsOf } from '../../submit/constraints.ts'
 import { freshNonce } from '../../base/user-key.ts'
+import { askVerb, type Constraint } from '../../jobs/job-home.ts'
+import { constraintsOf } from '../../submit/constraints.ts'
+import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { badUsage } from './getopt.ts'
-import type { NamedJob } from './job-ids.ts'
-import { readId } from './job-ids.ts'
+import { readId, type NamedJob } from './job-ids.ts'
 
 export async function askJob(
-  context: Context, named: NamedJob, verb: JobRequest['verb'], constraint: Constraint = {},
+  context: Context,
+  named: NamedJob,
+  verb: JobRequest['verb'],
+  constraint: Constraint = {},
 ): Promise<void> {
   const { job, tasks } = named
-  await askVerb(context, { job, site: '' }, {
-    verb, nonce: freshNonce(), isOperator: false, ...constraint,
-    ...(tasks && { tasks: formatRanges(tasks) }),
-  })
+  await askVerb(
+    context,
+    { job, site: '' },
+    {
+      verb,
+      nonce: freshNonce(),
+      isOperator: false,
+      ...constraint,
+      ...(tasks && { tasks: formatRanges(tasks) }),
+    },
+  )
 }
 
 export interface Asks {
@@ -41,7 +52,9 @@ export interface Asks {
 
 /** Sends a request for each id. If one is refused, the others are still sent. */
 export async function askEach(
-  context: Context, ids: readonly string[], asks: Asks,
+  context: Context,
+  ids: readonly string[],
+  asks: Asks,
 ): Promise<number> {
   const { out, err } = context.terminal
   let worst = 0
@@ -75,12 +88,24 @@ function signalNumber(name: string): number | undefined {
 /** The options that can be changed later. Any others are refused by name. */
 export function changeOf(command: string, options: JobOptions, nowEpochMs: number): JobChange {
   const {
-    name, priority, walltimeSeconds, begin, queue, hold: _hold, deadline, startBy, late, ...rest
+    name,
+    priority,
+    walltimeSeconds,
+    begin,
+    queue,
+    hold: _hold,
+    deadline,
+    startBy,
+    late,
+    ...rest
   } = options
   const others = Object.keys(rest)
   if (others.length > 0) {
-    throw badUsage(command, `${others.join(', ')}: of a job that was handed in only its name, ` +
-      'priority, walltime, begin, deadline, queue and hold can be changed')
+    throw badUsage(
+      command,
+      `${others.join(', ')}: of a job that was handed in only its name, ` +
+        'priority, walltime, begin, deadline, queue and hold can be changed',
+    )
   }
   const beginMs = beginEpochMs(begin, nowEpochMs)
   return {
@@ -89,8 +114,13 @@ export function changeOf(command: string, options: JobOptions, nowEpochMs: numbe
     ...(walltimeSeconds !== undefined && { walltime_seconds: walltimeSeconds }),
     ...(beginMs !== undefined && { begin_ms: beginMs }),
     ...(queue !== undefined && { queue }),
-    ...constraintsOf({
-      ...(deadline && { deadline }), ...(startBy && { startBy }), ...(late && { late }),
-    }, nowEpochMs),
+    ...constraintsOf(
+      {
+        ...(deadline && { deadline }),
+        ...(startBy && { startBy }),
+        ...(late && { late }),
+      },
+      nowEpochMs,
+    ),
   }
 }

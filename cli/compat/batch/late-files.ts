@@ -12,8 +12,7 @@ import { askVerb } from '../../jobs/job-home.ts'
 import { packSnapshot } from '../../submit/inputs.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
 import type { LateLook, Records } from './records.ts'
-import type { Listing, Share } from './share.ts'
-import { digestOf, listShare, shareAt } from './share.ts'
+import { digestOf, listShare, shareAt, type Listing, type Share } from './share.ts'
 
 /** How long a program has to write the files of its job. */
 export const lookAfterMs = 1_000
@@ -25,8 +24,10 @@ const noLine = { show: () => undefined, print: () => undefined, clear: () => und
 /** A directory in a record: the content and mode of each file. */
 export function listingOf({ manifest }: Pick<Listing, 'manifest'>) {
   return {
-    files: manifest.files.map((file) =>
-      [file.path, digestOf(file.chunks), file.executable, file.modifiedEpochUs ?? 0] as const),
+    files: manifest.files.map(
+      (file) =>
+        [file.path, digestOf(file.chunks), file.executable, file.modifiedEpochUs ?? 0] as const,
+    ),
     directories: manifest.directories,
     links: manifest.links ?? [],
   }
@@ -38,8 +39,7 @@ export function listingOf({ manifest }: Pick<Listing, 'manifest'>) {
  */
 export async function listAgain(context: Context, records: Records): Promise<number> {
   const looks = records.looks(context.directory)
-  const due = looks.filter(({ epochMs }) =>
-    context.terminal.nowEpochMs() >= epochMs + lookAfterMs)
+  const due = looks.filter(({ epochMs }) => context.terminal.nowEpochMs() >= epochMs + lookAfterMs)
   // Jobs of one directory get the same listing.
   const groups = Map.groupBy(due, ({ root, parts }) => JSON.stringify([root, parts]))
   for (const group of groups.values()) {
@@ -49,7 +49,9 @@ export async function listAgain(context: Context, records: Records): Promise<num
 }
 
 async function lookAt(
-  context: Context, records: Records, looks: readonly LateLook[],
+  context: Context,
+  records: Records,
+  looks: readonly LateLook[],
 ): Promise<void> {
   const { root, parts } = looks[0]!
   const share: Share = { ...shareAt(root), ...(parts && { parts }) }
@@ -69,20 +71,28 @@ async function lookAt(
     if (isChanging && looks.some(({ epochMs }) => isYoung(epochMs))) return
   }
   const left = [...looks]
-  await Promise.all(Array.from({ length: asksAtOnce }, async () => {
-    for (let look = left.shift(); look; look = left.shift()) await begin(look)
-  }))
+  await Promise.all(
+    Array.from({ length: asksAtOnce }, async () => {
+      for (let look = left.shift(); look; look = left.shift()) await begin(look)
+    }),
+  )
 
   async function begin({ job, tree, epochMs, beginEpochMs }: LateLook): Promise<void> {
     const isOther = now !== undefined && now.tree !== '' && now.tree !== tree
     try {
-      await askVerb(context, { job, site: '' }, {
-        verb: 'alter', nonce: freshNonce(), isOperator: false,
-        change: {
-          begin_ms: beginEpochMs,
-          ...(isOther && { inputs: now!.tree, inputs_bytes: now!.bytes }),
+      await askVerb(
+        context,
+        { job, site: '' },
+        {
+          verb: 'alter',
+          nonce: freshNonce(),
+          isOperator: false,
+          change: {
+            begin_ms: beginEpochMs,
+            ...(isOther && { inputs: now!.tree, inputs_bytes: now!.bytes }),
+          },
         },
-      })
+      )
       const record = records.get(job)
       if (isOther && record && !record.whole) records.put(record, listingOf(now!.listing))
     } catch (error) {

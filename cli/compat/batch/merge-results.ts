@@ -7,18 +7,22 @@
 
 import { lstat, mkdir, readlink, rm, rmdir, symlink, utimes } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import type { ResultTree, TreeListing } from '../../../node/http/api/batch.ts'
 import {
-  attributesName, isBelowLink, isLinked, isNewer, linkDestination, utimeOf,
+  attributesName,
+  isBelowLink,
+  isLinked,
+  isNewer,
+  linkDestination,
+  utimeOf,
 } from '../../../protocol/rules/jobs/file-attributes.ts'
 import { besideNames } from '../../../protocol/rules/jobs/inherit.ts'
-import type { ResultTree, TreeListing } from '../../../node/http/api/batch.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
 import { withDirectoriesAbove } from '../../submit/path-warnings.ts'
-import { ignoreName } from './ignore-file.ts'
-import type { Share } from './share.ts'
-import { digestNow } from './share.ts'
 import { writeWhole } from './atomic-write.ts'
+import { ignoreName } from './ignore-file.ts'
+import { digestNow, type Share } from './share.ts'
 
 export interface Merge {
   readonly context: Context
@@ -41,8 +45,12 @@ const pathsNamedMax = 5
 /** @param tree without the standard streams */
 export async function mergeResults(merge: Merge, tree: ResultTree): Promise<void> {
   const { share, job, notes } = merge
-  const sent = new Map(merge.sent.files.map(([path, digest, executable, time]) =>
-    [path, { digest, executable: executable === 1, modifiedEpochUs: time || undefined }]))
+  const sent = new Map(
+    merge.sent.files.map(([path, digest, executable, time]) => [
+      path,
+      { digest, executable: executable === 1, modifiedEpochUs: time || undefined },
+    ]),
+  )
   const links = await mergeLinks(merge, tree)
   const ignored: string[] = []
   const untimed: string[] = []
@@ -62,9 +70,11 @@ export async function mergeResults(merge: Merge, tree: ResultTree): Promise<void
   for (const path of untimed) await utimes(path, now, now)
   if (ignored.length > 0) {
     const more = ignored.length - pathsNamedMax
-    notes.push(`not copied back because of ${ignoreName}: ` +
-      `${ignored.slice(0, pathsNamedMax).join(', ')}${more > 0 ? ` and ${more} more` : ''}; ` +
-      `'gridnode fetch ${job}' gets them`)
+    notes.push(
+      `not copied back because of ${ignoreName}: ` +
+        `${ignored.slice(0, pathsNamedMax).join(', ')}${more > 0 ? ` and ${more} more` : ''}; ` +
+        `'gridnode fetch ${job}' gets them`,
+    )
   }
   const left = withDirectoriesAbove([...tree.files.map(({ path }) => path), ...tree.directories])
   await removeGone(merge, left)
@@ -88,18 +98,27 @@ async function touch({ share }: Merge, file: ResultFile): Promise<void> {
   const target = time === undefined ? undefined : await placeFor(share.root, file.path)
   const status = target === undefined ? undefined : await lstat(target).catch(() => undefined)
   if (!target || !status?.isFile() || status.mtimeMs * 1_000 >= time!) return
-  if (await digestNow(target) === file.digest) await utimes(target, utimeOf(time!), utimeOf(time!))
+  if ((await digestNow(target)) === file.digest)
+    await utimes(target, utimeOf(time!), utimeOf(time!))
 }
 
 /** Returns the path that was written. */
 async function mergeFile(
-  merge: Merge, file: ResultFile, sentDigest: string | undefined,
+  merge: Merge,
+  file: ResultFile,
+  sentDigest: string | undefined,
 ): Promise<string | undefined> {
-  const { share: { root }, job, crowded, notes, conflicts } = merge
+  const {
+    share: { root },
+    job,
+    crowded,
+    notes,
+    conflicts,
+  } = merge
   const direct = await placeFor(root, file.path)
-  const target = direct ?? await placeBesideLink(merge, file.path)
+  const target = direct ?? (await placeBesideLink(merge, file.path))
   const expected = direct === undefined ? undefined : sentDigest
-  const now = target && await digestNow(target)
+  const now = target && (await digestNow(target))
   if (now === file.digest && expected !== file.digest) {
     await touch(merge, file)
     return undefined
@@ -112,13 +131,17 @@ async function mergeFile(
   const path = join(root, file.path)
   if (into === undefined) {
     crowded.add(file.path)
-    notes.push(`more tasks changed ${path} than there are versions beside it; ` +
-      `'gridnode fetch ${job}' has those of all`)
+    notes.push(
+      `more tasks changed ${path} than there are versions beside it; ` +
+        `'gridnode fetch ${job}' has those of all`,
+    )
     return undefined
   }
-  conflicts.push(target === undefined
-    ? `${path} cannot be written, because a file is in its path; the job's is ${into}`
-    : `${path} was changed here while the job changed it too; the job's is ${into}`)
+  conflicts.push(
+    target === undefined
+      ? `${path} cannot be written, because a file is in its path; the job's is ${into}`
+      : `${path} was changed here while the job changed it too; the job's is ${into}`,
+  )
   return fetchInto(merge, file, into)
 }
 
@@ -136,17 +159,19 @@ async function mergeLinks(merge: Merge, tree: ResultTree): Promise<ReadonlySet<s
   const left = new Map(tree.links.map(({ path, target }) => [path, target]))
   const results = withDirectoriesAbove([...tree.files.map(({ path }) => path), ...tree.directories])
   const known = withDirectoriesAbove([
-    ...merge.sent.files.map(([path]) => path), ...merge.sent.directories, ...sent.keys(),
+    ...merge.sent.files.map(([path]) => path),
+    ...merge.sent.directories,
+    ...sent.keys(),
   ])
   for (const [path, target] of sent) {
     const place = left.has(path) ? undefined : await placeFor(share.root, path)
-    if (place && await readlink(place).catch(() => '') === target) await rm(place)
+    if (place && (await readlink(place).catch(() => '')) === target) await rm(place)
   }
   for (const link of tree.links) {
     const { path, target } = link
     if (isBelowLink(path, left)) continue
     const place = await placeFor(share.root, path)
-    if (sent.get(path) === target || await readlink(place ?? '').catch(() => '') === target) {
+    if (sent.get(path) === target || (await readlink(place ?? '').catch(() => '')) === target) {
       placed.add(path)
       continue
     }
@@ -155,9 +180,9 @@ async function mergeLinks(merge: Merge, tree: ResultTree): Promise<ReadonlySet<s
     if (to === undefined || isProtected(share, path)) continue
     const status = place === undefined ? undefined : await lstat(place).catch(() => undefined)
     const isFree = place !== undefined && (!status || (status.isSymbolicLink() && sent.has(path)))
-    const isUnsent = !known.has(to) && await lstat(join(share.root, to)).catch(() => undefined)
-    const isResult = to === '' ||
-      ((results.has(to) || left.has(to)) && !isUnsent && !share.ignores(to))
+    const isUnsent = !known.has(to) && (await lstat(join(share.root, to)).catch(() => undefined))
+    const isResult =
+      to === '' || ((results.has(to) || left.has(to)) && !isUnsent && !share.ignores(to))
     if (isFree && isResult) {
       await mkdir(dirname(place), { recursive: true })
       await rm(place, { force: true })
@@ -165,8 +190,11 @@ async function mergeLinks(merge: Merge, tree: ResultTree): Promise<ReadonlySet<s
       known.add(path)
       placed.add(path)
     } else if (!results.has(path)) {
-      notes.push(`the symbolic link ${path} -> ${target} was not created: ${isFree
-        ? 'it points to something that is not among the results' : 'its name is taken'}`)
+      notes.push(
+        `the symbolic link ${path} -> ${target} was not created: ${
+          isFree ? 'it points to something that is not among the results' : 'its name is taken'
+        }`,
+      )
     }
   }
   return placed
@@ -178,7 +206,7 @@ async function removeGone({ share, sent }: Merge, left: ReadonlySet<string>): Pr
     if (left.has(path) || path === 'stdout' || path === 'stderr') continue
     if (isProtected(share, path)) continue
     const target = await placeFor(share.root, path)
-    if (target === undefined || await digestNow(target) !== digest) continue
+    if (target === undefined || (await digestNow(target)) !== digest) continue
     await rm(target, { force: true })
     await removeEmpty(share.root, dirname(path), left)
   }
@@ -186,7 +214,9 @@ async function removeGone({ share, sent }: Merge, left: ReadonlySet<string>): Pr
 
 /** Removes directories that the task has emptied, too. */
 async function removeEmpty(
-  root: string, directory: string, left: ReadonlySet<string>,
+  root: string,
+  directory: string,
+  left: ReadonlySet<string>,
 ): Promise<void> {
   for (let at = directory; at !== '.' && !left.has(at); at = dirname(at)) {
     try {
@@ -198,7 +228,9 @@ async function removeEmpty(
 }
 
 async function mergeDirectories(
-  { share: { root }, sent }: Merge, tree: ResultTree, left: ReadonlySet<string>,
+  { share: { root }, sent }: Merge,
+  tree: ResultTree,
+  left: ReadonlySet<string>,
 ): Promise<void> {
   const before = new Set(sent.directories)
   for (const path of tree.directories) {
@@ -227,7 +259,8 @@ async function placeFor(root: string, path: string): Promise<string | undefined>
  * link. A host that could write through the link could replace any file there.
  */
 async function placeBesideLink(
-  { share: { root }, job, crowded, notes }: Merge, path: string,
+  { share: { root }, job, crowded, notes }: Merge,
+  path: string,
 ): Promise<string | undefined> {
   const names = path.split('/')
   for (let count = 1; count < names.length; count++) {
@@ -235,8 +268,10 @@ async function placeBesideLink(
     if (!(await lstat(join(root, link)).catch(() => undefined))?.isSymbolicLink()) continue
     const beside = besideNames(link, job)[0]!
     if (!crowded.has(`${link}/`)) {
-      notes.push(`results are not written through the symbolic link ${join(root, link)}; the ` +
-        `job's files for it are in ${join(root, beside)}/`)
+      notes.push(
+        `results are not written through the symbolic link ${join(root, link)}; the ` +
+          `job's files for it are in ${join(root, beside)}/`,
+      )
     }
     crowded.add(`${link}/`)
     return placeFor(root, [beside, ...names.slice(count)].join('/'))
@@ -257,7 +292,9 @@ async function isOther(target: string, digest: string | undefined): Promise<bool
 async function besidePath(merge: Merge, { path, digest }: ResultFile): Promise<string | undefined> {
   const { root } = merge.share
   for (const name of besideNames(path, merge.job)) {
-    const place = await placeFor(root, name) ?? await placeBesideLink(merge, name) ??
+    const place =
+      (await placeFor(root, name)) ??
+      (await placeBesideLink(merge, name)) ??
       join(root, name.replaceAll('/', '_'))
     const now = await digestNow(place)
     if (now === digest || (now === undefined && !(await isOther(place, now)))) return place
@@ -266,7 +303,9 @@ async function besidePath(merge: Merge, { path, digest }: ResultFile): Promise<s
 }
 
 async function fetchInto(
-  { context, job, task }: Merge, file: ResultFile, into: string,
+  { context, job, task }: Merge,
+  file: ResultFile,
+  into: string,
 ): Promise<string> {
   await mkdir(dirname(into), { recursive: true })
   await writeWhole(into, file.executable ? 0o777 : 0o666, async (handle) => {

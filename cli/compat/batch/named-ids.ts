@@ -10,12 +10,14 @@ import { readId } from './job-ids.ts'
  * returned itself.
  */
 export async function namedIds(
-  context: Context, words: readonly string[], state: 'open' | 'all' = 'open',
+  context: Context,
+  words: readonly string[],
+  state: 'open' | 'all' = 'open',
 ): Promise<readonly string[]> {
   const ids: string[] = []
   for (const word of words) {
     const jobs = readId(word) ? [] : await ownJobs(context, word, state)
-    ids.push(...jobs.length > 0 ? jobs.map(({ job }) => decimalOf(job)) : [word])
+    ids.push(...(jobs.length > 0 ? jobs.map(({ job }) => decimalOf(job)) : [word]))
   }
   return [...new Set(ids)]
 }

@@ -25,21 +25,25 @@ const pathWord = /(?<![\w./$}-])(?:\.{1,2}\/|\/)[^\s'"`;|&<>()$*?\\{}=:,#]+/g
  * @param isTooMuch whether a directory is more than one job may take
  */
 export function pathsNamed(
-  script: string, from: string, isTooMuch: (directory: string) => boolean,
+  script: string,
+  from: string,
+  isTooMuch: (directory: string) => boolean,
 ): NamedPaths {
   const words = new Set((script.match(pathWord) ?? []).slice(0, pathsMax))
-  const found = [...words].map((word) => resolve(from, word)).flatMap((path) => {
-    const status = isInside(path, from) || isInside(from, path) ? undefined : statusOf(path)
-    if (!status || systemDirectories.test(path)) return []
-    return { path, status, above: commonOf(from, path) }
-  })
+  const found = [...words]
+    .map((word) => resolve(from, word))
+    .flatMap((path) => {
+      const status = isInside(path, from) || isInside(from, path) ? undefined : statusOf(path)
+      if (!status || systemDirectories.test(path)) return []
+      return { path, status, above: commonOf(from, path) }
+    })
   const software = found.filter(({ path, above }) => isSoftware(path, above))
-  const isFit = (above: string): boolean => isOwn(above) && !isTooMuch(above) &&
-    !software.some(({ path }) => isInside(path, above))
+  const isFit = (above: string): boolean =>
+    isOwn(above) && !isTooMuch(above) && !software.some(({ path }) => isInside(path, above))
   const taken = found.filter((one) => isFit(one.above) && isMine(one.status))
   return {
     // All of them are above the job's directory, so the shortest one contains the others.
-    root: taken.reduce((root, { above }) => above.length < root.length ? above : root, from),
+    root: taken.reduce((root, { above }) => (above.length < root.length ? above : root), from),
     paths: [...new Set(taken.map(({ path }) => path))],
   }
 }

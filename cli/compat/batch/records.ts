@@ -7,14 +7,22 @@
 // copies into a directory.
 
 import {
-  appendFileSync, existsSync, linkSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync,
-  statSync, writeFileSync,
+  appendFileSync,
+  existsSync,
+  linkSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
 } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { TreeListing } from '../../../node/http/api/batch.ts'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Terminal } from '../../base/terminal.ts'
 
 export type Dialect = 'slurm' | 'pbs' | 'torque' | 'lsf' | 'grid_engine'
@@ -97,9 +105,9 @@ const notesBytesMax = 16 * 1024
 
 export function openRecords(terminal: Terminal): Records {
   const folder = stateFolder(terminal)
-  const [openFolder, wholeFolder, sentFolder, lateFolder] =
-    ['open', 'whole', 'sent', 'late'].map((name) => join(folder, name)) as
-      [string, string, string, string]
+  const [openFolder, wholeFolder, sentFolder, lateFolder] = ['open', 'whole', 'sent', 'late'].map(
+    (name) => join(folder, name),
+  ) as [string, string, string, string]
   const notesFolder = join(folder, 'notes')
   const appendFolder = join(folder, 'append')
   for (const one of [openFolder, wholeFolder, sentFolder, lateFolder, notesFolder, appendFolder]) {
@@ -110,8 +118,8 @@ export function openRecords(terminal: Terminal): Records {
       return JSON.parse(readFileSync(path, 'utf8')) as Kind
     } catch (error) {
       // A damaged record must not keep the others from being read.
-      const isNone = error instanceof SyntaxError ||
-        (error as NodeJS.ErrnoException).code === 'ENOENT'
+      const isNone =
+        error instanceof SyntaxError || (error as NodeJS.ErrnoException).code === 'ENOENT'
       if (isNone) return undefined
       throw error
     }
@@ -144,9 +152,10 @@ export function openRecords(terminal: Terminal): Records {
       JSON.parse(gunzipSync(readFileSync(join(sentFolder, job))).toString()) as TreeListing,
     remove,
     lookLater: (look) => write(join(lateFolder, look.job), JSON.stringify(look)),
-    looks: (node) => readdirSync(lateFolder)
-      .flatMap((job) => read<LateLook>(join(lateFolder, job)) ?? [])
-      .filter((look) => look.node === node),
+    looks: (node) =>
+      readdirSync(lateFolder)
+        .flatMap((job) => read<LateLook>(join(lateFolder, job)) ?? [])
+        .filter((look) => look.node === node),
     isLate: (job) => existsSync(join(lateFolder, job)),
     looked: (job) => rmSync(join(lateFolder, job), { force: true }),
     addNotes(job, text) {
@@ -158,17 +167,20 @@ export function openRecords(terminal: Terminal): Records {
     takeNotes(jobs) {
       const wanted = jobs && new Set(jobs)
       const taken = join(folder, `notes-${process.pid}`)
-      return readdirSync(notesFolder).filter((job) => wanted?.has(job) ?? true).map((job) => {
-        try {
-          renameSync(join(notesFolder, job), taken)
-          return readFileSync(taken, 'utf8')
-        } catch {
-          // Another command has printed them.
-          return ''
-        } finally {
-          rmSync(taken, { force: true })
-        }
-      }).join('')
+      return readdirSync(notesFolder)
+        .filter((job) => wanted?.has(job) ?? true)
+        .map((job) => {
+          try {
+            renameSync(join(notesFolder, job), taken)
+            return readFileSync(taken, 'utf8')
+          } catch {
+            // Another command has printed them.
+            return ''
+          } finally {
+            rmSync(taken, { force: true })
+          }
+        })
+        .join('')
     },
     open: () => readdirSync(openFolder).flatMap((job) => read(join(openFolder, job)) ?? []),
     lock: (root) => lock(lockFile('lock', root), terminal, lockWaitMs),
@@ -191,7 +203,9 @@ function prune(folder: string): void {
 }
 
 async function lock(
-  file: string, terminal: Terminal, waitMs: number,
+  file: string,
+  terminal: Terminal,
+  waitMs: number,
 ): Promise<(() => void) | undefined> {
   const until = terminal.nowEpochMs() + waitMs
   for (;;) {

@@ -1,32 +1,46 @@
 // Lists jobs for all batch commands: a line for a job, or for each task of an array that has
 // started. Waiting tasks of an array share a line.
 
-import { decimalOf } from '../../../protocol/base/decimal-id.ts'
-import type { Ranges } from '../../../protocol/base/ranges.ts'
-import {
-  addRanges, commonRanges, emptyRanges, formatRanges, parseRanges, rangesHave, rangesSize,
-  rangesValues,
-} from '../../../protocol/base/ranges.ts'
-import { limits } from '../../../protocol/base/limits.ts'
-import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
-import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { BatchRow } from '../../../node/http/api/batch.ts'
 import type { TaskRow } from '../../../node/http/api/jobs.ts'
+import { decimalOf } from '../../../protocol/base/decimal-id.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import {
+  addRanges,
+  commonRanges,
+  emptyRanges,
+  formatRanges,
+  parseRanges,
+  rangesHave,
+  rangesSize,
+  rangesValues,
+  type Ranges,
+} from '../../../protocol/base/ranges.ts'
+import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
+import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { Context } from '../../base/command.ts'
 import { userName } from '../../base/user-key.ts'
 import { copyBack, isBack } from './copy-back.ts'
-import type { NamedJob } from './job-ids.ts'
-import { readId } from './job-ids.ts'
-import type { JobRecord, Records } from './records.ts'
-import { openRecords } from './records.ts'
+import { readId, type NamedJob } from './job-ids.ts'
+import { openRecords, type JobRecord, type Records } from './records.ts'
 
 /**
  * `parked`: waits for other jobs or for a time. `returning`: it has ended, and its files are not
  * back yet. `walltime`, `memory`: ended at a limit. `lost`: given up, because no site could run it.
  */
 export type LineState =
-  | 'waiting' | 'parked' | 'held' | 'running' | 'suspended' | 'returning' | 'done' | 'failed'
-  | 'cancelled' | 'walltime' | 'memory' | 'lost'
+  | 'waiting'
+  | 'parked'
+  | 'held'
+  | 'running'
+  | 'suspended'
+  | 'returning'
+  | 'done'
+  | 'failed'
+  | 'cancelled'
+  | 'walltime'
+  | 'memory'
+  | 'lost'
 
 export interface Line {
   readonly row: BatchRow
@@ -79,25 +93,37 @@ export async function findLines(context: Context, asked: Asked): Promise<Found> 
   const jobs = named && [...new Set(named.flatMap(({ named: one }) => one?.job ?? []))]
   const pieces = jobs ? pieced(jobs) : [undefined]
   for (const piece of pieces) {
-    rows.push(...await context.client().get<readonly BatchRow[]>('/v1/batch', {
-      ...(piece && { jobs: piece.join(',') }), state: jobs ? 'all' : asked.state, user: asked.user,
-      limit: 10_000,
-    }))
+    rows.push(
+      ...(await context.client().get<readonly BatchRow[]>('/v1/batch', {
+        ...(piece && { jobs: piece.join(',') }),
+        state: jobs ? 'all' : asked.state,
+        user: asked.user,
+        limit: 10_000,
+      })),
+    )
   }
   const alone = jobs !== undefined && !rows.some(({ job }) => followsOpen(records, job))
   await copyBack(context, records, alone ? rows : await withOpen(context, records, rows))
-  const lines = rows.flatMap((row) => linesOf(row, records.get(row.job)))
+  const lines = rows
+    .flatMap((row) => linesOf(row, records.get(row.job)))
     // It is not parked by a wish of its owner.
-    .map((line): Line => line.state === 'parked' && records.isLate(line.row.job)
-      ? { ...line, state: 'waiting', wait: { reason: 'auction' } } : line)
+    .map((line): Line =>
+      line.state === 'parked' && records.isLate(line.row.job)
+        ? { ...line, state: 'waiting', wait: { reason: 'auction' } }
+        : line,
+    )
   // After the lines, so that a job never shows as finished before its messages are printed.
   const notes = records.takeNotes(jobs)
   if (notes !== '') await context.terminal.err.write(notes)
   if (!named) return { lines, unknown: [] }
   const byJob = Map.groupBy(lines, ({ row }) => row.job)
-  const unknown = named.filter(({ named: one }) =>
-    !one || meantOf(byJob.get(one.job) ?? [], [one]).length === 0)
-  const wanted = Map.groupBy(named.flatMap(({ named: one }) => one ?? []), ({ job }) => job)
+  const unknown = named.filter(
+    ({ named: one }) => !one || meantOf(byJob.get(one.job) ?? [], [one]).length === 0,
+  )
+  const wanted = Map.groupBy(
+    named.flatMap(({ named: one }) => one ?? []),
+    ({ job }) => job,
+  )
   return {
     lines: [...byJob].flatMap(([job, own]) => {
       const tasks = wanted.get(job)
@@ -129,8 +155,9 @@ function rangesIn({ waiting }: Line): Ranges {
 /** Whether it waited for jobs whose files are not back. Its own must come after theirs. */
 function followsOpen(records: Records, job: string): boolean {
   // The parent of a `singleton` dependency is stored as ''.
-  return (records.get(job)?.after ?? [])
-    .some((parent) => parent !== '' && records.get(parent)?.whole === false)
+  return (records.get(job)?.after ?? []).some(
+    (parent) => parent !== '' && records.get(parent)?.whole === false,
+  )
 }
 
 /** Copies back the missing files of all jobs. True when there were some. */
@@ -142,16 +169,23 @@ export async function copyBackOpen(context: Context, records: Records): Promise<
 
 /** Adds ended jobs whose files are not back. They are asked for by name. */
 async function withOpen(
-  context: Context, records: Records, rows: readonly BatchRow[],
+  context: Context,
+  records: Records,
+  rows: readonly BatchRow[],
 ): Promise<readonly BatchRow[]> {
   const known = new Set(rows.map(({ job }) => job))
-  const others = records.open()
+  const others = records
+    .open()
     .filter(({ job, node }) => node === context.directory && !known.has(job))
   const found: BatchRow[] = [...rows]
   for (const piece of pieced(others.map(({ job }) => job))) {
-    found.push(...await context.client().get<readonly BatchRow[]>('/v1/batch', {
-      jobs: piece.join(','), state: 'all', limit: idsMax,
-    }))
+    found.push(
+      ...(await context.client().get<readonly BatchRow[]>('/v1/batch', {
+        jobs: piece.join(','),
+        state: 'all',
+        limit: idsMax,
+      })),
+    )
   }
   const all = new Set(found.map(({ job }) => job))
   const longAgo = context.terminal.nowEpochMs() - forgottenMs
@@ -172,12 +206,23 @@ function pieced(jobs: readonly string[]): string[][] {
 function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {
   const base = { row, record, id: decimalOf(row.job) }
   const unplaced = (['waiting', 'parked', 'onHold', 'dropped'] as const).flatMap((kind): Line[] =>
-    (row[kind] ?? '') === '' ? [] : [{
-      ...base, task: undefined, waiting: row.array ? row[kind]! : '',
-      state: unplacedState(row, kind), exitCode: row.state === 'expired' ? 1 : 0, site: '',
-      detail: row.note, startedEpochMs: undefined, endedEpochMs: row.endedEpochMs,
-      ...waitOf(row, unplacedState(row, kind)),
-    }])
+    (row[kind] ?? '') === ''
+      ? []
+      : [
+          {
+            ...base,
+            task: undefined,
+            waiting: row.array ? row[kind]! : '',
+            state: unplacedState(row, kind),
+            exitCode: row.state === 'expired' ? 1 : 0,
+            site: '',
+            detail: row.note,
+            startedEpochMs: undefined,
+            endedEpochMs: row.endedEpochMs,
+            ...waitOf(row, unplacedState(row, kind)),
+          },
+        ],
+  )
   const tasks = row.taskRows.map((task): Line => {
     const state = stateOf(task, isBack(record, task.task))
     const failed = state === 'failed' || state === 'walltime' || state === 'memory'
@@ -204,14 +249,16 @@ function waitOf(row: BatchRow, state: LineState): Pick<Line, 'wait' | 'expectedS
   if (state !== 'waiting' && state !== 'parked') return {}
   // A daemon that was not restarted after an upgrade sends only the note.
   const legacy = legacyWaitReason(row.note)
-  const wait: Wait = state === 'parked'
-    ? row.parkedWait ?? { reason: legacy === 'begin_time' ? legacy : 'dependency' }
-    : row.wait ?? { reason: legacy ?? 'resources' }
+  const wait: Wait =
+    state === 'parked'
+      ? (row.parkedWait ?? { reason: legacy === 'begin_time' ? legacy : 'dependency' })
+      : (row.wait ?? { reason: legacy ?? 'resources' })
   return { wait, expectedStartEpochMs: wait.untilEpochMs }
 }
 
 function unplacedState(
-  row: BatchRow, kind: 'waiting' | 'parked' | 'onHold' | 'dropped',
+  row: BatchRow,
+  kind: 'waiting' | 'parked' | 'onHold' | 'dropped',
 ): LineState {
   if (kind === 'dropped') return 'cancelled'
   if (row.endedEpochMs === undefined) return kind === 'onHold' ? 'held' : kind
@@ -221,9 +268,15 @@ function unplacedState(
 function stateOf(task: TaskRow, back: boolean): LineState {
   const { state } = task
   switch (state) {
-    case 'queued': return 'waiting'
-    case 'held': case 'running': case 'suspended': case 'returning': return state
-    default: break
+    case 'queued':
+      return 'waiting'
+    case 'held':
+    case 'running':
+    case 'suspended':
+    case 'returning':
+      return state
+    default:
+      break
   }
   if (!back) return 'returning'
   if (state === 'done') return 'done'
@@ -236,13 +289,22 @@ export function isPending({ state }: Line): boolean {
   return state === 'waiting' || state === 'parked' || state === 'held'
 }
 
-export const endedStates: ReadonlySet<LineState> =
-  new Set<LineState>(['done', 'failed', 'cancelled', 'walltime', 'memory', 'lost'])
+export const endedStates: ReadonlySet<LineState> = new Set<LineState>([
+  'done',
+  'failed',
+  'cancelled',
+  'walltime',
+  'memory',
+  'lost',
+])
 
 /** A line for each of the tasks that wait together. */
 export function eachTask(lines: readonly Line[]): readonly Line[] {
-  return lines.flatMap((line) => line.waiting === '' ? line
-    : Array.from(rangesValues(rangesIn(line)), (task): Line => ({ ...line, waiting: '', task })))
+  return lines.flatMap((line) =>
+    line.waiting === ''
+      ? line
+      : Array.from(rangesValues(rangesIn(line)), (task): Line => ({ ...line, waiting: '', task })),
+  )
 }
 
 /** Whether it was submitted by the batch commands, or by a user of this name. */
@@ -252,11 +314,17 @@ export function isOwn({ terminal }: Context, { record, row }: Line): boolean {
 
 /** Ids for the lines in `meant`. If other lines of a job are open, the id has the tasks, too. */
 export function idsOfLines(meant: readonly Line[], all: readonly Line[]): readonly string[] {
-  const open = Map.groupBy(all.filter(({ state }) => !endedStates.has(state)), ({ id }) => id)
+  const open = Map.groupBy(
+    all.filter(({ state }) => !endedStates.has(state)),
+    ({ id }) => id,
+  )
   return [...Map.groupBy(meant, ({ id }) => id)].map(([id, lines]) => {
     if (lines.length === (open.get(id)?.length ?? 0)) return id
-    const tasks = lines.reduce<Ranges>((ranges, line) => addRanges(ranges,
-      line.task === undefined ? rangesIn(line) : [[line.task, line.task]]), emptyRanges)
+    const tasks = lines.reduce<Ranges>(
+      (ranges, line) =>
+        addRanges(ranges, line.task === undefined ? rangesIn(line) : [[line.task, line.task]]),
+      emptyRanges,
+    )
     return `${id}[${formatRanges(tasks)}]`
   })
 }

@@ -5,25 +5,26 @@ import { existsSync, statSync } from 'node:fs'
 import { basename, isAbsolute, join, resolve } from 'node:path'
 import { limits } from '../../../protocol/base/limits.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
-import { encodingFault } from '../../../protocol/scripts/encoding-check.ts'
-import type { Directives } from '../../../protocol/scripts/directives.ts'
 import {
-  describeFault, readArguments, readDirectives,
+  describeFault,
+  readArguments,
+  readDirectives,
+  type Directives,
 } from '../../../protocol/scripts/directives.ts'
-import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
-import { overrideJobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { encodingFault } from '../../../protocol/scripts/encoding-check.ts'
+import {
+  overrideJobOptions,
+  type JobOptions,
+} from '../../../protocol/scripts/options/job-options.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
-import type { BoundedRead } from '../../base/bounded-read.ts'
-import { readAtMost } from '../../base/bounded-read.ts'
+import { readAtMost, type BoundedRead } from '../../base/bounded-read.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
 import { withNodeSize } from '../../submit/node-size.ts'
-import type { ScriptText } from '../../submit/script-text.ts'
-import { scriptText } from '../../submit/script-text.ts'
+import { scriptText, type ScriptText } from '../../submit/script-text.ts'
 import { defaultOptions, strongerOptions, weakerOptions } from './defaults.ts'
 import { ignoredNotes } from './ignored-options.ts'
-import type { Dialect, JobRecord } from './records.ts'
-import { emptyDirectory } from './records.ts'
+import { emptyDirectory, type Dialect, type JobRecord } from './records.ts'
 import { sequence } from './stream-files.ts'
 import type { BatchJob } from './submission.ts'
 
@@ -56,42 +57,65 @@ interface Manner {
 
 const manners: Readonly<Record<Dialect, Manner>> = {
   slurm: {
-    command: 'sbatch', shell: undefined, commandLine: false, stdinName: 'sbatch', appends: false,
+    command: 'sbatch',
+    shell: undefined,
+    commandLine: false,
+    stdinName: 'sbatch',
+    appends: false,
     defaultStreams(_, array) {
       const out = array ? 'slurm-%A_%a.out' : 'slurm-%j.out'
       return { out, error: out }
     },
   },
   pbs: {
-    command: 'qsub', shell: '/bin/bash', commandLine: false, stdinName: 'STDIN', appends: false,
+    command: 'qsub',
+    shell: '/bin/bash',
+    commandLine: false,
+    stdinName: 'STDIN',
+    appends: false,
     defaultStreams(name, array) {
       const tail = array ? '.^array_index^' : ''
       return { out: `${name}.o${sequence}${tail}`, error: `${name}.e${sequence}${tail}` }
     },
   },
   torque: {
-    command: 'qsub', shell: '/bin/bash', commandLine: false, stdinName: 'STDIN', appends: false,
+    command: 'qsub',
+    shell: '/bin/bash',
+    commandLine: false,
+    stdinName: 'STDIN',
+    appends: false,
     defaultStreams(name, array) {
       const tail = array ? '-^array_index^' : ''
       return { out: `${name}.o${sequence}${tail}`, error: `${name}.e${sequence}${tail}` }
     },
   },
   grid_engine: {
-    command: 'qsub', shell: '/bin/bash', commandLine: false, stdinName: 'STDIN', appends: true,
+    command: 'qsub',
+    shell: '/bin/bash',
+    commandLine: false,
+    stdinName: 'STDIN',
+    appends: true,
     defaultStreams(_, array) {
       const tail = array ? '.$TASK_ID' : ''
       return { out: `$JOB_NAME.o$JOB_ID${tail}`, error: `$JOB_NAME.e$JOB_ID${tail}` }
     },
   },
   lsf: {
-    command: 'bsub', shell: '/bin/sh', commandLine: true, stdinName: '', appends: false,
+    command: 'bsub',
+    shell: '/bin/sh',
+    commandLine: true,
+    stdinName: '',
+    appends: false,
     defaultStreams: () => ({ out: '', error: '' }),
   },
 }
 
 /** @throws CommandFailure with all faults, in the form of the submitting command */
 export async function readBatchScript(
-  context: Context, dialect: Dialect, args: readonly string[], made?: MadeScript,
+  context: Context,
+  dialect: Dialect,
+  args: readonly string[],
+  made?: MadeScript,
 ): Promise<BatchScript> {
   const { terminal } = context
   const manner = manners[dialect]
@@ -104,8 +128,9 @@ export async function readBatchScript(
   const defaults = weakerOptions(dialect, terminal)
   // Nodes and cores come from the script. Weaker options must not change them.
   const { cores: _cores, ...said } = defaultOptions(terminal.env)
-  const read = await withNodeSize(context, (node) => readDirectives(
-    found.directives, { dialect, args, variables, defaults, said, node }))
+  const read = await withNodeSize(context, (node) =>
+    readDirectives(found.directives, { dialect, args, variables, defaults, said, node }),
+  )
   if (!read.ok) throw refused(manner.command, read.refusal.faults.map(describeFault))
   const options = overrideJobOptions(read.value.options, made?.options ?? {})
   const name = options.name ?? found.name
@@ -212,8 +237,13 @@ function lsfArgument(word: string): string {
 function locate(word: string, cwd: string, path = ''): string {
   const here = resolve(cwd, word)
   if (existsSync(here) || isAbsolute(word) || word.includes('/')) return here
-  return path.split(':').filter((one) => one !== '').map((one) => join(one, word))
-    .find((one) => existsSync(one)) ?? here
+  return (
+    path
+      .split(':')
+      .filter((one) => one !== '')
+      .map((one) => join(one, word))
+      .find((one) => existsSync(one)) ?? here
+  )
 }
 
 function readText(manner: Manner, source: string | number, shown: string): ScriptText {
@@ -260,7 +290,8 @@ function withShell(script: string, asked: string | undefined, otherwise = '/bin/
 }
 
 function streamsOf(
-  manner: Manner, options: JobOptions,
+  manner: Manner,
+  options: JobOptions,
   { name, directory }: { readonly name: string; readonly directory: string },
 ): JobRecord['streams'] {
   const usual = manner.defaultStreams(name, options.array !== undefined)
@@ -272,8 +303,11 @@ function streamsOf(
   }
   const out = placed(options.stdoutPath, usual.out)
   const joined = options.joinStreams ?? false
-  const together = options.stderrPath === undefined &&
-    (joined || usual.error === usual.out || options.stdoutPath !== undefined && usual.error === '')
+  const together =
+    options.stderrPath === undefined &&
+    (joined ||
+      usual.error === usual.out ||
+      (options.stdoutPath !== undefined && usual.error === ''))
   const error = together ? out : placed(options.stderrPath, usual.error)
   const { appendStdout = manner.appends, appendStderr = manner.appends } = options
   const append = { out: appendStdout, error: appendStderr }

@@ -6,8 +6,7 @@
 // links, with copies of what they point to inside for released hosts. Everything else that is left
 // out is reported.
 
-import type { BigIntStats } from 'node:fs'
-import { existsSync, statSync } from 'node:fs'
+import { existsSync, statSync, type BigIntStats } from 'node:fs'
 import { lstat, readdir, realpath, stat } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { dirname, join, relative, resolve, sep } from 'node:path'
@@ -15,22 +14,25 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { formatBytes, parseBytes } from '../../../protocol/base/units.ts'
-import type { ManifestLink } from '../../../protocol/rules/jobs/file-attributes.ts'
-import { epochUsOf, linksMax } from '../../../protocol/rules/jobs/file-attributes.ts'
-import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import { faultTexts, pathFault } from '../../../protocol/rules/jobs/manifest.ts'
+import {
+  epochUsOf,
+  linksMax,
+  type ManifestLink,
+} from '../../../protocol/rules/jobs/file-attributes.ts'
+import {
+  faultTexts,
+  pathFault,
+  type Manifest,
+  type ManifestFile,
+} from '../../../protocol/rules/jobs/manifest.ts'
 import { ownSoftwareFix } from '../../../protocol/scripts/script-warnings.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
-import type { ChunkPlace } from '../../submit/inputs.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import type { FoundLink } from '../../submit/links.ts'
-import { readLink } from '../../submit/links.ts'
-import {
-  isSoftware, systemDirectories, withDirectoriesAbove,
-} from '../../submit/path-warnings.ts'
+import type { ChunkPlace } from '../../submit/inputs.ts'
+import { readLink, type FoundLink } from '../../submit/links.ts'
+import { isSoftware, systemDirectories, withDirectoriesAbove } from '../../submit/path-warnings.ts'
 import { hashOf, isGone, openHashes, readHashes } from './file-hashes.ts'
-import type { Ignores } from './ignore-file.ts'
-import { ignoreName, readIgnored } from './ignore-file.ts'
+import { ignoreName, readIgnored, type Ignores } from './ignore-file.ts'
 import { pathsNamed } from './named-paths.ts'
 
 export interface Share {
@@ -98,8 +100,12 @@ export async function openShare(cwd: string, terminal: Terminal, script = ''): P
 /** Whether a directory is more than one job may take. */
 function isTooMuch(directory: string, { env }: Pick<Terminal, 'env'>): boolean {
   const home = resolve(env['HOME'] || homedir())
-  return directory === '/' || directory === '/tmp' || systemDirectories.test(directory) ||
+  return (
+    directory === '/' ||
+    directory === '/tmp' ||
+    systemDirectories.test(directory) ||
     (directory === home && !existsSync(join(directory, ignoreName)))
+  )
 }
 
 /** The share of a submitted job, only to find out what it leaves out. */
@@ -118,10 +124,15 @@ function marked(from: string): string | undefined {
 
 /** The directory as it is now. */
 export async function listShare(
-  share: Share, terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
+  share: Share,
+  terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
 ): Promise<Listing> {
   const found: Found = {
-    files: new Map(), directories: new Set(), links: new Map(), left: [], bytes: 0,
+    files: new Map(),
+    directories: new Set(),
+    links: new Map(),
+    left: [],
+    bytes: 0,
   }
   await walk(share, share.parts?.[0] ?? '', found)
   for (const part of share.parts?.slice(1) ?? []) await takeNamed(share, part, found)
@@ -160,8 +171,8 @@ function linksOf({ root }: Share, found: Found): readonly ManifestLink[] {
   if (found.links.size === 0) return []
   const sent = withDirectoriesAbove([...found.files.keys(), ...found.directories])
   return [...found.links].flatMap(([path, { place, kind, target, real }]) => {
-    const isCopy = place === 'inside' && sent.has(path) && kind !== 'missing' &&
-      !sent.has(relative(root, real))
+    const isCopy =
+      place === 'inside' && sent.has(path) && kind !== 'missing' && !sent.has(relative(root, real))
     return isCopy ? [] : { path, target }
   })
 }
@@ -245,8 +256,11 @@ async function takeLink(share: Share, path: string, found: Found, isCopy: boolea
   if (place === 'outside' && isSoftware(real, '/')) {
     leave(`it is a link to ${real}, which is software of this site; ${ownSoftwareFix}`)
   } else if (place === 'outside') {
-    leave(`it is a link out of ${share.root}, to ${real}${kind === 'directory'
-      ? '; the job finds an empty directory' : ''}`)
+    leave(
+      `it is a link out of ${share.root}, to ${real}${
+        kind === 'directory' ? '; the job finds an empty directory' : ''
+      }`,
+    )
   }
   if (place === 'outside' && kind === 'directory') found.directories.add(path)
   else if (found.links.size < linksMax) found.links.set(path, link)
@@ -255,7 +269,11 @@ async function takeLink(share: Share, path: string, found: Found, isCopy: boolea
 
 /** Adds a path outside of the job's directory that the script names, unless it is too much. */
 async function takeNamed(share: Share, path: string, found: Found): Promise<void> {
-  const { bytes, files: { size }, directories: { size: directories } } = found
+  const {
+    bytes,
+    files: { size },
+    directories: { size: directories },
+  } = found
   try {
     const status = await stat(join(share.root, path))
     if (share.ignores(path, status.isDirectory())) return

@@ -1,7 +1,7 @@
 // Finds the files for a task's output, from the pattern that the user gave in the scheduler's form.
 
-import { expandPattern } from '../../../protocol/rules/jobs/output-paths.ts'
 import type { BatchRow } from '../../../node/http/api/batch.ts'
+import { expandPattern } from '../../../protocol/rules/jobs/output-paths.ts'
 import type { JobRecord } from './records.ts'
 
 /** The number of a job in a pattern of PBS, without its server and its task. */
@@ -9,7 +9,9 @@ export const sequence = '$GN_ID'
 
 /** The paths; '' for none. They are equal when both streams go to one file. */
 export function streamFiles(
-  record: JobRecord, row: BatchRow, task: number,
+  record: JobRecord,
+  row: BatchRow,
+  task: number,
 ): { readonly out: string; readonly error: string } {
   const { dialect, name } = record
   const site = row.taskRows.find((one) => one.task === task)?.site ?? ''

@@ -5,36 +5,34 @@ import { realpathSync } from 'node:fs'
 import { isAbsolute, join, relative } from 'node:path'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
-import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { jobIdOf, signJob } from '../../../protocol/rules/jobs/job.ts'
+import { jobIdOf, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { withShortId } from '../../../protocol/rules/jobs/short-id.ts'
-import type {
-  DependenciesOption, JobOptions,
+import {
+  overrideJobOptions,
+  type DependenciesOption,
+  type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
-import { overrideJobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
+import { freshNonce, openUser } from '../../base/user-key.ts'
+import { constraintsOf, postJob } from '../../submit/constraints.ts'
 import { packSnapshot, sentPaths } from '../../submit/inputs.ts'
-import { pathWarnings } from '../../submit/path-warnings.ts'
-import { uploadSnapshot } from '../../submit/upload.ts'
 import { jobDocument } from '../../submit/job-request.ts'
-import { beginEpochMs, resolveDependencies } from '../../submit/start-conditions.ts'
+import { pathWarnings } from '../../submit/path-warnings.ts'
 import { preflight, printNotes } from '../../submit/preflight.ts'
 import { carriedScript, inBytes } from '../../submit/script-text.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
+import { beginEpochMs, resolveDependencies } from '../../submit/start-conditions.ts'
+import { uploadSnapshot } from '../../submit/upload.ts'
 import { reportVariables } from '../../submit/variables.ts'
-import { postJob, constraintsOf } from '../../submit/constraints.ts'
-import { freshNonce, openUser } from '../../base/user-key.ts'
 import { helperMayRun, startHelper } from './copy-back-helper.ts'
 import { defaultOptions } from './defaults.ts'
-import { beginAfterMs, listingOf } from './late-files.ts'
-import type { Dialect, JobRecord } from './records.ts'
-import { openRecords } from './records.ts'
 import { readId } from './job-ids.ts'
-import type { LeftBehind } from './share.ts'
-import { listShare, openShare } from './share.ts'
+import { beginAfterMs, listingOf } from './late-files.ts'
+import { openRecords, type Dialect, type JobRecord } from './records.ts'
+import { listShare, openShare, type LeftBehind } from './share.ts'
 import { variableOptions } from './variables.ts'
 
 export interface BatchJob {
@@ -76,7 +74,8 @@ export async function submitBatch(context: Context, batch: BatchJob): Promise<Su
     try {
       return await submitOnce(context, batch)
     } catch (error) {
-      const again = error instanceof CommandFailure &&
+      const again =
+        error instanceof CommandFailure &&
         ['inputs_changed', 'conflict', 'id_taken'].includes(error.code)
       const gone = (error as NodeJS.ErrnoException).code === 'ENOENT'
       if (tries >= triesMax || !(again || gone)) throw error
@@ -126,8 +125,10 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
     ...(!batch.hasNoDirectory && { seenAt: share.root }),
   })
   const { document: drawn, notes } = await preflight(context, draft, options)
-  const document = terminal.env['GRIDNODE_SHORT_IDS'] === 'on'
-    ? withShortId(drawn) ?? await keptLong(context, drawn) : drawn
+  const document =
+    terminal.env['GRIDNODE_SHORT_IDS'] === 'on'
+      ? (withShortId(drawn) ?? (await keptLong(context, drawn)))
+      : drawn
   const { note, sid } = signJob(document, user.signer)
   const record: JobRecord = {
     job: jobIdOf(sid),
@@ -146,8 +147,12 @@ async function submitOnce(context: Context, batch: BatchJob): Promise<Submitted>
   records.put(record, listingOf({ manifest }))
   if (isLate) {
     records.lookLater({
-      job: record.job, node: context.directory, root: share.root,
-      ...(share.parts && { parts: share.parts }), tree: snapshot.treeHash, epochMs: now,
+      job: record.job,
+      node: context.directory,
+      root: share.root,
+      ...(share.parts && { parts: share.parts }),
+      tree: snapshot.treeHash,
+      epochMs: now,
       beginEpochMs: begins,
     })
   }
@@ -185,14 +190,27 @@ async function reportLeftBehind({ terminal }: Context, left: readonly LeftBehind
 
 async function warnOfPaths(
   { terminal }: Context,
-  { batch, options, root, directory, manifest }: {
-    readonly batch: BatchJob; readonly options: JobOptions; readonly manifest: Manifest
-    readonly root: string; readonly directory: string
+  {
+    batch,
+    options,
+    root,
+    directory,
+    manifest,
+  }: {
+    readonly batch: BatchJob
+    readonly options: JobOptions
+    readonly manifest: Manifest
+    readonly root: string
+    readonly directory: string
   },
 ): Promise<void> {
   const sent = sentPaths(manifest)
   const warnings = pathWarnings({
-    script: batch.script, root, directory, env: terminal.env, staysHome: options.place === 'home',
+    script: batch.script,
+    root,
+    directory,
+    env: terminal.env,
+    staysHome: options.place === 'home',
     isSent: (path) => sent(relative(root, path)),
   })
   for (const text of warnings) await terminal.err.write(`gridnode: warning: ${printable(text)}\n`)
@@ -200,20 +218,23 @@ async function warnOfPaths(
 
 /** `12.server` and `12[]` mean job 12. */
 function plainIds(dependencies: DependenciesOption | undefined): DependenciesOption | undefined {
-  return dependencies && {
-    ...dependencies,
-    list: dependencies.list.map((one) => {
-      const named = readId(one.job)
-      return named && named.tasks === undefined ? { ...one, job: named.job } : one
-    }),
-  }
+  return (
+    dependencies && {
+      ...dependencies,
+      list: dependencies.list.map((one) => {
+        const named = readId(one.job)
+        return named && named.tasks === undefined ? { ...one, job: named.job } : one
+      }),
+    }
+  )
 }
 
 /**
  * The paths of the output files in what is sent. A command that waits for the job finds them there.
  */
 function streamOptions(
-  { out, error, join: joins }: BatchJob['streams'], below: string,
+  { out, error, join: joins }: BatchJob['streams'],
+  below: string,
 ): JobOptions {
   const placed = (path: string): string =>
     path === '' || below === '' || isAbsolute(path) ? path : join(below, path)
@@ -221,7 +242,8 @@ function streamOptions(
 }
 
 function placedScript(
-  { script, isUtf8 }: BatchJob, { root, directory }: { root: string; directory: string },
+  { script, isUtf8 }: BatchJob,
+  { root, directory }: { root: string; directory: string },
 ): string {
   if (isUtf8) return startingIn(script, { root, directory })
   const text = startingIn(script, { root: inBytes(root), directory: inBytes(directory) })
@@ -233,7 +255,8 @@ function placedScript(
  * the submitter's directory.
  */
 function startingIn(
-  script: string, { root, directory }: { readonly root: string; readonly directory: string },
+  script: string,
+  { root, directory }: { readonly root: string; readonly directory: string },
 ): string {
   if (root === directory) return script
   const quoted = `'${directory.replaceAll("'", "'\\''")}'`
@@ -242,7 +265,13 @@ function startingIn(
   if (/^#!.*\b(sh|bash|dash|ksh|zsh)\b/.test(first)) return [first, change, ...rest].join('\n')
   const end = `GRIDNODE_END_${script.length}`
   return [
-    '#!/bin/sh', change, 'file=$(mktemp) && chmod 700 "$file" || exit 1',
-    `cat >"$file" <<'${end}'`, script, end, 'exec "$file" "$@"', '',
+    '#!/bin/sh',
+    change,
+    'file=$(mktemp) && chmod 700 "$file" || exit 1',
+    `cat >"$file" <<'${end}'`,
+    script,
+    end,
+    'exec "$file" "$@"',
+    '',
   ].join('\n')
 }

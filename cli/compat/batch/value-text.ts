@@ -3,8 +3,10 @@
 /** Local time, as Slurm prints it. */
 export function slurmInstant(epochMs: number): string {
   const at = new Date(epochMs)
-  return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())}T` +
+  return (
+    `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())}T` +
     `${two(at.getHours())}:${two(at.getMinutes())}:${two(at.getSeconds())}`
+  )
 }
 
 export function two(number: number): string {

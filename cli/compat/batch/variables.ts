@@ -1,7 +1,8 @@
 // The environment options of a job that a batch command submits.
 
 import type {
-  EnvironmentOption, JobOptions,
+  EnvironmentOption,
+  JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import type { Dialect } from './records.ts'
 
@@ -14,12 +15,16 @@ interface Batch {
 }
 
 const whereVariables: Readonly<Record<Dialect, string>> = {
-  slurm: 'SLURM_SUBMIT_DIR', pbs: 'PBS_O_WORKDIR', torque: 'PBS_O_WORKDIR',
-  grid_engine: 'SGE_O_WORKDIR', lsf: 'LS_SUBCWD',
+  slurm: 'SLURM_SUBMIT_DIR',
+  pbs: 'PBS_O_WORKDIR',
+  torque: 'PBS_O_WORKDIR',
+  grid_engine: 'SGE_O_WORKDIR',
+  lsf: 'LS_SUBCWD',
 }
 
 export function variableOptions(
-  batch: Batch, { directory, env }: { readonly directory: string; readonly env: Environment },
+  batch: Batch,
+  { directory, env }: { readonly directory: string; readonly env: Environment },
 ): JobOptions {
   return {
     environment: [
@@ -33,5 +38,6 @@ export function variableOptions(
 
 function resolved(named: readonly EnvironmentOption[], env: Environment): EnvironmentOption[] {
   return named.flatMap(({ name, value = env[name] }) =>
-    (value === undefined ? [] : { name, value }))
+    value === undefined ? [] : { name, value },
+  )
 }

@@ -1,15 +1,16 @@
 // Waits until all tasks of a job have ended and their files are back.
 
 import type { Context } from '../../base/command.ts'
-import { endedStates, findLines } from './rows.ts'
-import type { Line } from './rows.ts'
+import { endedStates, findLines, type Line } from './rows.ts'
 
 const firstMs = 250
 const lastMs = 5_000
 
 /** Returns the largest exit code of its tasks; 1 if one has none and did not end well. */
 export async function waitForJob(
-  context: Context, id: string, onLines: (lines: readonly Line[]) => Promise<void> = async () => {},
+  context: Context,
+  id: string,
+  onLines: (lines: readonly Line[]) => Promise<void> = async () => {},
 ): Promise<number> {
   for (let pauseMs = firstMs; ; pauseMs = Math.min(lastMs, pauseMs * 1.5)) {
     const { lines, unknown } = await findLines(context, { ids: [id], state: 'all' })

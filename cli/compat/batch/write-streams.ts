@@ -6,11 +6,9 @@ import type { BatchRow, ResultTree } from '../../../node/http/api/batch.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
 import { appendOutput } from './append-output.ts'
-import type { JobRecord } from './records.ts'
-import { openRecords } from './records.ts'
+import { writeOutput, type Write } from './atomic-write.ts'
+import { openRecords, type JobRecord } from './records.ts'
 import { streamFiles } from './stream-files.ts'
-import type { Write } from './atomic-write.ts'
-import { writeOutput } from './atomic-write.ts'
 
 export interface EndedTask {
   readonly record: JobRecord
@@ -19,7 +17,9 @@ export interface EndedTask {
 }
 
 export async function writeStreams(
-  context: Context, one: EndedTask, tree: ResultTree,
+  context: Context,
+  one: EndedTask,
+  tree: ResultTree,
 ): Promise<void> {
   const client = context.client()
   const { record, row, task } = one

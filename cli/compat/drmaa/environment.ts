@@ -22,28 +22,34 @@ const submissionNames = /^(USER|LOGNAME|(GRIDNODE|XDG|SBATCH|SGE|LSB|PBS)_.*)$/
 
 /** Reads `NAME=VALUE` entries. Of two with one name the last is taken. */
 export function variablesOf(entries: readonly string[]): Variables {
-  return Object.fromEntries(entries.map((entry) => {
-    const at = entry.indexOf('=')
-    return at < 0 ? [entry, ''] : [entry.slice(0, at), entry.slice(at + 1)]
-  }))
+  return Object.fromEntries(
+    entries.map((entry) => {
+      const at = entry.indexOf('=')
+      return at < 0 ? [entry, ''] : [entry.slice(0, at), entry.slice(at + 1)]
+    }),
+  )
 }
 
 export function jobEnvironment(given: Variables, client: Variables): JobEnvironment {
   const own = Object.entries(client)
   const copied = own.filter(([name]) => Object.hasOwn(given, name))
-  const isCopy = ['HOME', 'PATH'].every((name) => copied.some(([other]) => other === name)) &&
+  const isCopy =
+    ['HOME', 'PATH'].every((name) => copied.some(([other]) => other === name)) &&
     copied.length >= own.length * copiedShareMin
   const named = Object.entries(given).filter(([name, value]) => !isCopy || client[name] !== value)
-  const environment = named.filter(([name, value]) => isPossibleVariable(name, value))
+  const environment = named
+    .filter(([name, value]) => isPossibleVariable(name, value))
     .map(([name, value]) => ({ name, value }))
   return {
     options: {
-      ...(environment.length > 0 && { environment }), ...(isCopy && { wholeEnvironment: true }),
+      ...(environment.length > 0 && { environment }),
+      ...(isCopy && { wholeEnvironment: true }),
     },
     env: isCopy
       ? Object.fromEntries([...own.filter(([name]) => submissionNames.test(name)), ...copied])
       : client,
-    dropped: named.filter(([name, value]) => !isPossibleVariable(name, value))
+    dropped: named
+      .filter(([name, value]) => !isPossibleVariable(name, value))
       .map(([name]) => name),
   }
 }

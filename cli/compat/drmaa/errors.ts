@@ -1,8 +1,19 @@
 // Error numbers of DRMAA 1.0, as far as the session answers them.
 
 export const drmaaErrors = {
-  success: 0, unreachable: 2, argument: 4, badFormat: 13, badValue: 14, tryLater: 16, denied: 17,
-  invalidJob: 18, resume: 19, suspend: 20, hold: 21, release: 22, timeout: 23,
+  success: 0,
+  unreachable: 2,
+  argument: 4,
+  badFormat: 13,
+  badValue: 14,
+  tryLater: 16,
+  denied: 17,
+  invalidJob: 18,
+  resume: 19,
+  suspend: 20,
+  hold: 21,
+  release: 22,
+  timeout: 23,
 } as const
 
 export class DrmaaError extends Error {

@@ -2,17 +2,16 @@
 // standard input, with fields between tabs; the answer is a line that begins with an error number.
 // session.h has the other end.
 
-import { rangesValues } from '../../../protocol/base/ranges.ts'
 import type { NodeInfo } from '../../../node/http/api/jobs.ts'
+import { rangesValues } from '../../../protocol/base/ranges.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
-import { askJob } from '../batch/job-requests.ts'
 import { ignoredNotes } from '../batch/ignored-options.ts'
 import { readId } from '../batch/job-ids.ts'
+import { askJob } from '../batch/job-requests.ts'
 import type { Dialect } from '../batch/records.ts'
-import type { Line, LineState } from '../batch/rows.ts'
-import { eachTask, endedStates, findLines } from '../batch/rows.ts'
+import { eachTask, endedStates, findLines, type Line, type LineState } from '../batch/rows.ts'
 import { readBatchScript } from '../batch/script.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { DrmaaError, drmaaErrors } from './errors.ts'
@@ -36,13 +35,26 @@ const everyJob = 'DRMAA_JOB_IDS_SESSION_ALL'
 const anyJob = 'DRMAA_JOB_IDS_SESSION_ANY'
 
 const states: Readonly<Record<LineState, number>> = {
-  waiting: 0x10, parked: 0x11, held: 0x12, running: 0x20, returning: 0x20, suspended: 0x22,
-  done: 0x30, failed: 0x40, cancelled: 0x40, walltime: 0x40, memory: 0x40, lost: 0x40,
+  waiting: 0x10,
+  parked: 0x11,
+  held: 0x12,
+  running: 0x20,
+  returning: 0x20,
+  suspended: 0x22,
+  done: 0x30,
+  failed: 0x40,
+  cancelled: 0x40,
+  walltime: 0x40,
+  memory: 0x40,
+  lost: 0x40,
 }
 
 const verbs = {
-  suspend: drmaaErrors.suspend, resume: drmaaErrors.resume, hold: drmaaErrors.hold,
-  release: drmaaErrors.release, cancel: drmaaErrors.denied,
+  suspend: drmaaErrors.suspend,
+  resume: drmaaErrors.resume,
+  hold: drmaaErrors.hold,
+  release: drmaaErrors.release,
+  cancel: drmaaErrors.denied,
 } as const
 
 /** @param dialect that of the native specifications */
@@ -73,13 +85,19 @@ interface Question {
 
 async function answered(answer: () => Promise<readonly string[]>): Promise<readonly string[]> {
   try {
-    return [String(drmaaErrors.success), ...await answer()]
+    return [String(drmaaErrors.success), ...(await answer())]
   } catch (error) {
     if (error instanceof DrmaaError) return [String(error.number), error.message]
     if (!(error instanceof CommandFailure)) throw error
     const { unreachable, invalidJob, tryLater, denied } = drmaaErrors
-    const number = error.code === 'unreachable' ? unreachable
-      : error.code === 'not_found' ? invalidJob : error.code === 'busy' ? tryLater : denied
+    const number =
+      error.code === 'unreachable'
+        ? unreachable
+        : error.code === 'not_found'
+          ? invalidJob
+          : error.code === 'busy'
+            ? tryLater
+            : denied
     return [String(number), error.message]
   }
 }
@@ -88,10 +106,14 @@ async function answerTo(context: Context, question: Question): Promise<readonly 
   const { open, over, call, fields } = question
   const [first = '', ...rest] = fields
   switch (call) {
-    case 'hello': return [(await context.client().get<NodeInfo>('/v1/info')).site]
-    case 'run': return run(context, question)
-    case 'ps': return [String(states[stateOf(await tasksOf(context, over, [first]))])]
-    case 'wait': return wait(context, question, first)
+    case 'hello':
+      return [(await context.client().get<NodeInfo>('/v1/info')).site]
+    case 'run':
+      return run(context, question)
+    case 'ps':
+      return [String(states[stateOf(await tasksOf(context, over, [first]))])]
+    case 'wait':
+      return wait(context, question, first)
     case 'synchronize':
       return synchronize(context, question, { isLast: first === 'dispose', ids: rest })
     default:
@@ -103,7 +125,8 @@ async function answerTo(context: Context, question: Question): Promise<readonly 
 }
 
 async function run(
-  context: Context, { dialect, open, reported, fields }: Question,
+  context: Context,
+  { dialect, open, reported, fields }: Question,
 ): Promise<readonly string[]> {
   const [tasks = '', cwd = '/', ...pairs] = fields
   const template = readTemplate({ dialect, tasks, cwd, pairs })
@@ -113,8 +136,13 @@ async function run(
   const { inTaskDirectory, dropped } = template
   const [out, error] = [inTaskDirectory(job.streams.out), inTaskDirectory(job.streams.error)]
   const { id } = await submitBatch(asked, { ...job, streams: { ...job.streams, out, error } })
-  const notes = [...ignoredNotes(directives), ...dropped.map((name) =>
-    `gridnode: drmaa_v_env: '${printable(name)}' cannot be a variable, and is not sent\n`)]
+  const notes = [
+    ...ignoredNotes(directives),
+    ...dropped.map(
+      (name) =>
+        `gridnode: drmaa_v_env: '${printable(name)}' cannot be a variable, and is not sent\n`,
+    ),
+  ]
   for (const note of notes) {
     if (reported.has(note)) continue
     if (reported.size < reportedMax) reported.add(note)
@@ -126,15 +154,14 @@ async function run(
   return ids
 }
 
-async function wait(
-  context: Context, question: Question, id: string,
-): Promise<readonly string[]> {
+async function wait(context: Context, question: Question, id: string): Promise<readonly string[]> {
   const { open, reaped, over } = question
   if (reaped.has(id)) throw new DrmaaError(drmaaErrors.invalidJob, `job ${id} was already reaped`)
   const ids = id === anyJob ? [...open] : [id]
   if (ids.length === 0) throw new DrmaaError(drmaaErrors.invalidJob, 'the session has no jobs')
   const ended = (await tasksOf(context, over, ids)).find(({ lines }) =>
-    lines.every(({ state }) => endedStates.has(state)))
+    lines.every(({ state }) => endedStates.has(state)),
+  )
   if (!ended) throw new DrmaaError(drmaaErrors.timeout, 'it has not ended yet')
   const worst = worstOf(ended.lines)
   const stat = await statOf(context, worst)
@@ -149,7 +176,8 @@ function reap({ open, reaped }: Question, id: string): void {
 }
 
 async function synchronize(
-  context: Context, question: Question,
+  context: Context,
+  question: Question,
   { isLast, ids }: { isLast: boolean; ids: readonly string[] },
 ): Promise<readonly string[]> {
   const { open, over } = question
@@ -163,7 +191,9 @@ async function synchronize(
 }
 
 async function control(
-  context: Context, open: Open, { verb, id }: { verb: keyof typeof verbs; id: string },
+  context: Context,
+  open: Open,
+  { verb, id }: { verb: keyof typeof verbs; id: string },
 ): Promise<readonly string[]> {
   for (const one of id === everyJob ? [...open] : [id]) {
     const named = readId(one)
@@ -187,16 +217,23 @@ interface Found {
 
 /** What each id stands for, asked for in one question. */
 async function tasksOf(
-  context: Context, over: Over, ids: readonly string[],
+  context: Context,
+  over: Over,
+  ids: readonly string[],
 ): Promise<readonly Found[]> {
   const wanted = ids.map((id) => ({ id, named: readId(id) }))
-  const jobs = new Set(wanted.filter(({ named }) => !named || !over.has(named.job))
-    .map(({ id }) => id.replace(/[_.[].*$/, '')))
-  const lines = jobs.size === 0 ? []
-    : eachTask((await findLines(context, { ids: [...jobs], state: 'all' })).lines)
+  const jobs = new Set(
+    wanted
+      .filter(({ named }) => !named || !over.has(named.job))
+      .map(({ id }) => id.replace(/[_.[].*$/, '')),
+  )
+  const lines =
+    jobs.size === 0
+      ? []
+      : eachTask((await findLines(context, { ids: [...jobs], state: 'all' })).lines)
   const byJob = new Map<string, Tasks>(over)
   for (const [job, own] of Map.groupBy(lines, ({ row }) => row.job)) {
-    const tasks = Map.groupBy(own, ({ row, task }) => row.array ? task : undefined)
+    const tasks = Map.groupBy(own, ({ row, task }) => (row.array ? task : undefined))
     byJob.set(job, tasks)
     if (own.every(({ state }) => endedStates.has(state))) over.set(job, tasks)
     if (over.size > overMax) over.delete(over.keys().next().value!)
@@ -204,8 +241,10 @@ async function tasksOf(
   return wanted.map(({ id, named }) => {
     const own = named && byJob.get(named.job)
     const task = named?.tasks?.[0]?.[0]
-    const meant = task === undefined ? [...own?.values() ?? []].flat()
-      : own?.get(task) ?? own?.get(undefined) ?? []
+    const meant =
+      task === undefined
+        ? [...(own?.values() ?? [])].flat()
+        : (own?.get(task) ?? own?.get(undefined) ?? [])
     if (meant.length === 0) throw new DrmaaError(drmaaErrors.invalidJob, `there is no job ${id}`)
     return { id, lines: meant }
   })
@@ -213,8 +252,11 @@ async function tasksOf(
 
 /** The one that tells most of a whole array: what is open stands before what has ended. */
 function worstOf(lines: readonly Line[]): Line {
-  return lines.find(({ state }) => !endedStates.has(state)) ??
-    lines.find(({ state }) => state !== 'done') ?? lines[0]!
+  return (
+    lines.find(({ state }) => !endedStates.has(state)) ??
+    lines.find(({ state }) => state !== 'done') ??
+    lines[0]!
+  )
 }
 
 function stateOf(found: readonly Found[]): LineState {
@@ -232,7 +274,7 @@ function usageOf(line: Line): readonly string[] {
     ['cpu', cpuMs === undefined ? undefined : (cpuMs / 1_000).toFixed(3)],
     ['maxvmem', memoryBytesPeak === undefined ? undefined : String(memoryBytesPeak)],
   ]
-  return values.flatMap(([name, value]) => value === undefined ? [] : `${name}=${value}`)
+  return values.flatMap(([name, value]) => (value === undefined ? [] : `${name}=${value}`))
 }
 
 async function* linesOf({ terminal }: Context): AsyncGenerator<string> {
@@ -243,15 +285,18 @@ async function* linesOf({ terminal }: Context): AsyncGenerator<string> {
   const waiting: string[] = []
   let wake = Promise.withResolvers<void>()
   let isOver = false
-  keyboard.onBytes((bytes) => {
-    const pieces = (text + decoder.decode(bytes, { stream: true })).split('\n')
-    text = pieces.pop()!
-    waiting.push(...pieces)
-    wake.resolve()
-  }, () => {
-    isOver = true
-    wake.resolve()
-  })
+  keyboard.onBytes(
+    (bytes) => {
+      const pieces = (text + decoder.decode(bytes, { stream: true })).split('\n')
+      text = pieces.pop()!
+      waiting.push(...pieces)
+      wake.resolve()
+    },
+    () => {
+      isOver = true
+      wake.resolve()
+    },
+  )
   while (true) {
     for (let line = waiting.shift(); line !== undefined; line = waiting.shift()) yield line
     if (isOver) return
@@ -262,10 +307,13 @@ async function* linesOf({ terminal }: Context): AsyncGenerator<string> {
 
 function decoded(field: string): string {
   return field.replaceAll(/%([0-9A-F]{2})/g, (_, code: string) =>
-    String.fromCharCode(Number.parseInt(code, 16)))
+    String.fromCharCode(Number.parseInt(code, 16)),
+  )
 }
 
 function encoded(field: string): string {
-  return field.replaceAll(/[\u0000-\u001f%]/g, (byte) =>
-    `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`)
+  return field.replaceAll(
+    /[\u0000-\u001f%]/g,
+    (byte) => `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`,
+  )
 }

@@ -38,10 +38,11 @@ export function taskScript(task: TaskCommand): string {
     // The trap runs only if `exec` is not reached or fails.
     `trap 'echo aborted >"$gn_record"' EXIT`,
     ...inputSteps(task),
-    ...subdirectory === '' ? [] : [`cd ${withIndex(`./${subdirectory}`)} || exit`],
+    ...(subdirectory === '' ? [] : [`cd ${withIndex(`./${subdirectory}`)} || exit`]),
     `set -- ${args.map(quoted).join(' ')}`,
-    ...command.includes('/') ? []
-      : [`[ ! -f ${quoted(command)} ] || gn_exec ${quoted(`./${command}`)} "$@"`],
+    ...(command.includes('/')
+      ? []
+      : [`[ ! -f ${quoted(command)} ] || gn_exec ${quoted(`./${command}`)} "$@"`]),
     `gn_exec ${quoted(command)} "$@"`,
   ]
   return `#!${task.hasFunctions ? '/bin/bash -p' : '/bin/sh'}
@@ -103,13 +104,17 @@ function inputSteps({ input, directory, subdirectory, tasks }: TaskCommand): rea
   const opens = `exec <${withIndex(isInside ? relative(directory, path) : path)} || exit`
   if (isInside || !path.includes(indexPlaceholder)) return [opens]
   // Files outside the job's directory are sent only if the script names them.
-  const named = tasks.length > inputsNamedMax ? [aboveIndex(path)]
-    : tasks.map((number) => path.replaceAll(indexPlaceholder, String(number)))
+  const named =
+    tasks.length > inputsNamedMax
+      ? [aboveIndex(path)]
+      : tasks.map((number) => path.replaceAll(indexPlaceholder, String(number)))
   return [`: ${named.map(quoted).join(' ')}`, opens]
 }
 
 function withIndex(path: string): string {
-  return path.split(indexPlaceholder).map((part) => part === '' ? '' : quoted(part))
+  return path
+    .split(indexPlaceholder)
+    .map((part) => (part === '' ? '' : quoted(part)))
     .join('"$GRIDNODE_TASK_ID"')
 }
 

@@ -38,15 +38,19 @@ interface Said {
 
 /** The number of a task in a pattern for its output. */
 const taskPatterns: Readonly<Record<Dialect, string>> = {
-  slurm: '%a', pbs: '^array_index^', torque: '$PBS_ARRAYID', grid_engine: '$TASK_ID', lsf: '%I',
+  slurm: '%a',
+  pbs: '^array_index^',
+  torque: '$PBS_ARRAYID',
+  grid_engine: '$TASK_ID',
+  lsf: '%I',
 }
 
 export function readTemplate({ dialect, tasks, cwd, pairs }: Said): Template {
   const given = Map.groupBy(
-    pairs.flatMap((name, at) => at % 2 === 0 ? [{ name, value: pairs[at + 1] ?? '' }] : []),
-    ({ name }) => name.replace(/^drmaa_/, ''))
-  const all = (name: string): readonly string[] =>
-    given.get(name)?.map(({ value }) => value) ?? []
+    pairs.flatMap((name, at) => (at % 2 === 0 ? [{ name, value: pairs[at + 1] ?? '' }] : [])),
+    ({ name }) => name.replace(/^drmaa_/, ''),
+  )
+  const all = (name: string): readonly string[] => given.get(name)?.map(({ value }) => value) ?? []
   const one = (name: string): string => all(name)[0] ?? ''
   const client = variablesOf(all('env'))
   const { env, dropped, options: variables } = jobEnvironment(variablesOf(all('v_env')), client)
@@ -56,8 +60,8 @@ export function readTemplate({ dialect, tasks, cwd, pairs }: Said): Template {
   // The tasks of a bulk job share one snapshot, which has to contain the directories of them all.
   const directory = aboveIndex(working)
   const subdirectory = relative(directory, working)
-  const path = (name: string): string => homeAs(one(name).replace(/^[^:/]*:/, ''))
-    .replaceAll('$drmaa_wd_ph$', () => working)
+  const path = (name: string): string =>
+    homeAs(one(name).replace(/^[^:/]*:/, '')).replaceAll('$drmaa_wd_ph$', () => working)
   const numbers = tasks === '' ? [] : readTasks(tasks)
   for (const name of tasks === '' ? ['wd', 'input_path'] : []) {
     if (!one(name).includes(indexPlaceholder)) continue
@@ -66,8 +70,11 @@ export function readTemplate({ dialect, tasks, cwd, pairs }: Said): Template {
   const command = one('remote_command')
   if (command === '') throw bad('drmaa_remote_command', 'a command', '')
   if (one('job_category') !== '') {
-    throw bad('drmaa_job_category', 'none, but options in the native specification',
-      one('job_category'))
+    throw bad(
+      'drmaa_job_category',
+      'none, but options in the native specification',
+      one('job_category'),
+    )
   }
   const native = splitWords(one('native_specification'), { comments: false })
   if (!native) {
@@ -83,27 +90,34 @@ export function readTemplate({ dialect, tasks, cwd, pairs }: Said): Template {
     ...(one('join_files') === 'y' && { joinStreams: true }),
     ...variables,
     ...(one('start_time') !== '' && { begin: readInstant('drmaa_start_time', one('start_time')) }),
-    ...(one('deadline_time') !== '' &&
-      { deadline: readInstant('drmaa_deadline_time', one('deadline_time')) }),
+    ...(one('deadline_time') !== '' && {
+      deadline: readInstant('drmaa_deadline_time', one('deadline_time')),
+    }),
     ...(one('wct_hlimit') !== '' && { walltimeSeconds: readDuration(one('wct_hlimit')) }),
     ...(one('block_email') === '1' ? { notify: [] } : readAddresses(all('v_email'))),
     workDirectory: directory,
   }
   const script = taskScript({
-    command: homeAs(command), args: all('v_argv'), directory, subdirectory,
-    input: path('input_path'), tasks: numbers,
+    command: homeAs(command),
+    args: all('v_argv'),
+    directory,
+    subdirectory,
+    input: path('input_path'),
+    tasks: numbers,
     hasFunctions: all('v_env').some((entry) => entry.startsWith('BASH_FUNC_')),
   })
   const inTaskDirectory = (pattern: string): string =>
-    subdirectory === '' || pattern === '' || isAbsolute(pattern) ? pattern
+    subdirectory === '' || pattern === '' || isAbsolute(pattern)
+      ? pattern
       : join(patternOf(dialect, subdirectory), pattern)
   return { native, env, dropped, inTaskDirectory, made: { script, command, options } }
 }
 
 /** Grid Engine's own library passes `$JOB_ID` and the like on to the scheduler, too. */
 function patternOf(dialect: Dialect, path: string): string {
-  return path.split(indexPlaceholder)
-    .map((part) => dialect === 'grid_engine' ? part : literalPattern(part))
+  return path
+    .split(indexPlaceholder)
+    .map((part) => (dialect === 'grid_engine' ? part : literalPattern(part)))
     .join(taskPatterns[dialect])
 }
 
@@ -123,15 +137,19 @@ function readTasks(text: string): readonly number[] {
   const [first = 0, last = 0, step = 0] = text.split(/[-:]/).map(Number)
   const count = Math.floor((last - first) / step) + 1
   if (!(first >= 1 && step >= 1 && count >= 1 && count <= limits.tasksPerJob)) {
-    throw new DrmaaError(drmaaErrors.argument,
-      `expected 1 to ${limits.tasksPerJob} tasks with numbers from 1 on, got ${text}`)
+    throw new DrmaaError(
+      drmaaErrors.argument,
+      `expected 1 to ${limits.tasksPerJob} tasks with numbers from 1 on, got ${text}`,
+    )
   }
   return Array.from({ length: count }, (_, at) => first + at * step)
 }
 
-const instantForm = new RegExp(String.raw`^(?:(?:(?:(\d\d)?(\d\d)/)?(0?[1-9]|1[0-2])/)?` +
-  String.raw`(0?[1-9]|[12]\d|3[01]) +)?([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d|6[01]))?` +
-  String.raw`(?: *([-+])(0?\d|1[0-4]):([0-5]\d))?$`)
+const instantForm = new RegExp(
+  String.raw`^(?:(?:(?:(\d\d)?(\d\d)/)?(0?[1-9]|1[0-2])/)?` +
+    String.raw`(0?[1-9]|[12]\d|3[01]) +)?([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d|6[01]))?` +
+    String.raw`(?: *([-+])(0?\d|1[0-4]):([0-5]\d))?$`,
+)
 
 /** `[[[[CC]YY/]MM/]DD] hh:mm[:ss] [{-|+}UU:uu]`; without an offset it is local time. */
 function readInstant(name: string, text: string): BeginOption {
@@ -145,7 +163,9 @@ function readInstant(name: string, text: string): BeginOption {
     ...(year !== undefined && { year: Number(century + year) }),
     ...(month !== undefined && { month: Number(month) }),
     ...(day !== undefined && { day: Number(day) }),
-    hour: Number(hour), minute: Number(minute), second: Number(second),
+    hour: Number(hour),
+    minute: Number(minute),
+    second: Number(second),
     ...(sign !== undefined && { utcOffsetMinutes: sign === '-' ? -offset : offset }),
   }
 }

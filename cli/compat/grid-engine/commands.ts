@@ -8,15 +8,19 @@ import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { userName } from '../../base/user-key.ts'
-import type { Asks } from '../batch/job-requests.ts'
-import { askEach, changeOf } from '../batch/job-requests.ts'
-import { readBatchScript, refused } from '../batch/script.ts'
-import type { Parsed } from '../batch/getopt.ts'
-import { badUsage, getopt } from '../batch/getopt.ts'
+import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { splitIds, withTasks } from '../batch/job-ids.ts'
+import { askEach, changeOf, type Asks } from '../batch/job-requests.ts'
 import { namedIds } from '../batch/named-ids.ts'
-import type { Line, LineState } from '../batch/rows.ts'
-import { elapsedSeconds, endedStates, findLines, isPending } from '../batch/rows.ts'
+import {
+  elapsedSeconds,
+  endedStates,
+  findLines,
+  isPending,
+  type Line,
+  type LineState,
+} from '../batch/rows.ts'
+import { readBatchScript, refused } from '../batch/script.ts'
 import { streamFiles } from '../batch/stream-files.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { ctime, escaped, slurmInstant, two } from '../batch/value-text.ts'
@@ -36,8 +40,11 @@ export async function qsub(context: Context, args: readonly string[]): Promise<n
   const { array } = directives.options
   const tasks = array === undefined ? '' : `.${stepped(array.tasks)}`
   const kind = array === undefined ? 'job' : 'job-array'
-  await out.write(terse ? `${id}${tasks}\n`
-    : `Your ${kind} ${id}${tasks} ("${job.fallbackName}") has been submitted\n`)
+  await out.write(
+    terse
+      ? `${id}${tasks}\n`
+      : `Your ${kind} ${id}${tasks} ("${job.fallbackName}") has been submitted\n`,
+  )
   if (!directives.switches.wait) return exitCodes.done
   const code = await waitForJob(context, id)
   if (!terse) await out.write(`Job ${id} exited with exit code ${code}.\n`)
@@ -55,13 +62,38 @@ function stepped(tasks: readonly (readonly [number, number])[]): string {
 }
 
 const states: Readonly<Record<LineState, string>> = {
-  waiting: 'qw', parked: 'hqw', held: 'hqw', running: 'r', suspended: 's', returning: 'r',
-  done: 'z', failed: 'z', cancelled: 'z', walltime: 'z', memory: 'z', lost: 'Eqw',
+  waiting: 'qw',
+  parked: 'hqw',
+  held: 'hqw',
+  running: 'r',
+  suspended: 's',
+  returning: 'r',
+  done: 'z',
+  failed: 'z',
+  cancelled: 'z',
+  walltime: 'z',
+  memory: 'z',
+  lost: 'Eqw',
 }
 
 const qstatOptions = [
-  'j - ?', 'u - =', 's - =', 'q - =', 'r -', 'f -', 'ext -', 'g - =', 'xml -', 'pri -', 'urg -',
-  't -', 'ne -', 'l - =', 'pe - =', 'F -', 'help -',
+  'j - ?',
+  'u - =',
+  's - =',
+  'q - =',
+  'r -',
+  'f -',
+  'ext -',
+  'g - =',
+  'xml -',
+  'pri -',
+  'urg -',
+  't -',
+  'ne -',
+  'l - =',
+  'pe - =',
+  'F -',
+  'help -',
 ]
 
 export async function qstat(context: Context, args: readonly string[]): Promise<number> {
@@ -79,8 +111,9 @@ export async function qstat(context: Context, args: readonly string[]): Promise<
   const everybody = users.includes('*')
   const kinds = asked.value('s') ?? 'prs'
   const { lines } = await findLines(context, { state: kinds.includes('z') ? 'all' : 'open' })
-  const shown = lines.filter((line) =>
-    (everybody || users.includes(line.row.user)) && isOfKind(line, kinds))
+  const shown = lines.filter(
+    (line) => (everybody || users.includes(line.row.user)) && isOfKind(line, kinds),
+  )
   if (asked.has('xml')) await context.terminal.out.write(xmlOf(shown))
   else if (shown.length > 0) await context.terminal.out.write(table(shown))
   return exitCodes.done
@@ -96,18 +129,25 @@ function isOfKind({ state }: Line, kinds: string): boolean {
 }
 
 function table(lines: readonly Line[]): string {
-  const head = 'job-ID  prior   name       user         state submit/start at     ' +
+  const head =
+    'job-ID  prior   name       user         state submit/start at     ' +
     'queue                          slots ja-task-ID '
   const rows = lines.map((line) => {
     const { row } = line
     const since = line.startedEpochMs ?? row.submittedEpochMs
     const queue = line.site === '' ? '' : `${queueName}@${line.site}`
-    const task = line.task === undefined ? line.waiting.replace(/^(.+)$/, '$1:1')
-      : String(line.task)
+    const task =
+      line.task === undefined ? line.waiting.replace(/^(.+)$/, '$1:1') : String(line.task)
     return [
-      line.id.padStart(7), (row.priority / 2_048).toFixed(5), word(row.name, 10),
-      word(row.user, 12), states[line.state].padEnd(5), instant(since), queue.padEnd(30),
-      String(row.cores).padStart(5), task,
+      line.id.padStart(7),
+      (row.priority / 2_048).toFixed(5),
+      word(row.name, 10),
+      word(row.user, 12),
+      states[line.state].padEnd(5),
+      instant(since),
+      queue.padEnd(30),
+      String(row.cores).padStart(5),
+      task,
     ].join(' ')
   })
   return `${[head, '-'.repeat(head.length), ...rows].join('\n')}\n`
@@ -122,19 +162,30 @@ function xmlOf(lines: readonly Line[]): string {
     const runs = line.startedEpochMs !== undefined
     const since = slurmInstant(line.startedEpochMs ?? row.submittedEpochMs)
     const tasks = line.task === undefined ? line.waiting : String(line.task)
-    return `    <job_list state="${runs ? 'running' : 'pending'}">\n` +
-      element('JB_job_number', line.id) + element('JAT_prio', (row.priority / 2_048).toFixed(5)) +
-      element('JB_name', row.name) + element('JB_owner', row.user) +
+    return (
+      `    <job_list state="${runs ? 'running' : 'pending'}">\n` +
+      element('JB_job_number', line.id) +
+      element('JAT_prio', (row.priority / 2_048).toFixed(5)) +
+      element('JB_name', row.name) +
+      element('JB_owner', row.user) +
       element('state', states[line.state]) +
       element(runs ? 'JAT_start_time' : 'JB_submission_time', since) +
       element('queue_name', runs ? `${queueName}@${line.site}` : '') +
-      element('slots', String(row.cores)) + (tasks === '' ? '' : element('tasks', tasks)) +
+      element('slots', String(row.cores)) +
+      (tasks === '' ? '' : element('tasks', tasks)) +
       '    </job_list>\n'
+    )
   }
-  const [run, wait] = [true, false].map((runs) => lines
-    .filter(({ startedEpochMs }) => (startedEpochMs !== undefined) === runs).map(job).join(''))
-  return `<?xml version='1.0'?>\n<job_info>\n  <queue_info>\n${run}  </queue_info>\n` +
+  const [run, wait] = [true, false].map((runs) =>
+    lines
+      .filter(({ startedEpochMs }) => (startedEpochMs !== undefined) === runs)
+      .map(job)
+      .join(''),
+  )
+  return (
+    `<?xml version='1.0'?>\n<job_info>\n  <queue_info>\n${run}  </queue_info>\n` +
     `  <job_info>\n${wait}  </job_info>\n</job_info>\n`
+  )
 }
 
 function word(text: string, width: number): string {
@@ -144,14 +195,17 @@ function word(text: string, width: number): string {
 /** `11/20/2026 18:00:00`, local time. */
 function instant(epochMs: number): string {
   const at = new Date(epochMs)
-  return `${two(at.getMonth() + 1)}/${two(at.getDate())}/${at.getFullYear()} ` +
+  return (
+    `${two(at.getMonth() + 1)}/${two(at.getDate())}/${at.getFullYear()} ` +
     at.toTimeString().slice(0, 8)
+  )
 }
 
 /** Shows jobs that have not ended. Ended ones are in qacct. */
 async function showJobs(context: Context, ids: readonly string[]): Promise<number> {
   const { lines } = await findLines(context, {
-    ...(ids.length > 0 && { ids }), state: 'open',
+    ...(ids.length > 0 && { ids }),
+    state: 'open',
   })
   const open = lines.filter(({ state }) => !endedStates.has(state))
   const byJob = Map.groupBy(open, ({ id }) => id)
@@ -177,14 +231,21 @@ async function showJobs(context: Context, ids: readonly string[]): Promise<numbe
       ['stdout_path_list', record?.streams.out ?? ''],
       ['priority', String(row.priority - 1_024)],
       ['env_list', 'TERM=NONE'],
-      ...own.filter(({ startedEpochMs }) => startedEpochMs !== undefined).map((line) =>
-        [`usage    ${line.task ?? 1}`,
-          `wallclock=${elapsedSeconds(line, now)}s`] as const),
-      ...own.filter(isPending).slice(0, 1)
+      ...own
+        .filter(({ startedEpochMs }) => startedEpochMs !== undefined)
+        .map(
+          (line) =>
+            [`usage    ${line.task ?? 1}`, `wallclock=${elapsedSeconds(line, now)}s`] as const,
+        ),
+      ...own
+        .filter(isPending)
+        .slice(0, 1)
         .map(({ detail }) => ['scheduling info', printable(detail)] as const),
     ]
-    await context.terminal.out.write(`${'='.repeat(62)}\n` +
-      facts.map(([name, value]) => `${`${name}:`.padEnd(28)}${value}\n`).join(''))
+    await context.terminal.out.write(
+      `${'='.repeat(62)}\n` +
+        facts.map(([name, value]) => `${`${name}:`.padEnd(28)}${value}\n`).join(''),
+    )
   }
   return exitCodes.done
 }
@@ -197,7 +258,8 @@ export async function qacct(context: Context, args: readonly string[]): Promise<
   }
   const ids = await namedIds(context, [id], 'all')
   const { lines } = await findLines(context, {
-    ids: ids.map((one) => withTasks(one, asked.value('t'))), state: 'all',
+    ids: ids.map((one) => withTasks(one, asked.value('t'))),
+    state: 'all',
   })
   const ended = lines.filter((line) => endedStates.has(line.state))
   if (ended.length === 0) {
@@ -209,41 +271,59 @@ export async function qacct(context: Context, args: readonly string[]): Promise<
 }
 
 const failures: Readonly<Partial<Record<LineState, string>>> = {
-  cancelled: '100 : assumedly after job', memory: '100 : assumedly after job',
+  cancelled: '100 : assumedly after job',
+  memory: '100 : assumedly after job',
   walltime: '37  : qmaster enforced h_rt, h_cpu, or h_vmem limit',
   lost: '26  : opening input/output file',
 }
 
 function account(line: Line): string {
   const { row, record, state } = line
-  const code = state === 'cancelled' || state === 'walltime' || state === 'memory' ? 137
-    : line.exitCode
+  const code =
+    state === 'cancelled' || state === 'walltime' || state === 'memory' ? 137 : line.exitCode
   const seconds = elapsedSeconds(line, line.endedEpochMs ?? 0)
   const files = record && streamFiles(record, row, line.task ?? 0)
   const at = (epochMs: number | undefined): string =>
     epochMs === undefined ? '-/-' : ctime(epochMs)
   const facts: readonly (readonly [string, string])[] = [
-    ['qname', queueName], ['hostname', line.site || 'unknown'], ['group', row.user],
-    ['owner', row.user], ['project', row.project || 'NONE'], ['department', 'defaultdepartment'],
-    ['jobname', row.name], ['jobnumber', line.id],
-    ['taskid', line.task === undefined ? 'undefined' : String(line.task)], ['account', 'sge'],
-    ['priority', String(row.priority - 1_024)], ['cwd', record?.directory ?? row.seenAt],
-    ['submit_cmd', record?.command ?? ''], ['qsub_time', at(row.submittedEpochMs)],
-    ['start_time', at(line.startedEpochMs)], ['end_time', at(line.endedEpochMs)],
-    ['granted_pe', 'NONE'], ['slots', String(row.cores)], ['failed', failures[state] ?? '0'],
-    ['exit_status', String(code)], ['ru_wallclock', String(seconds)],
-    ...(line.memoryBytesPeak === undefined ? []
+    ['qname', queueName],
+    ['hostname', line.site || 'unknown'],
+    ['group', row.user],
+    ['owner', row.user],
+    ['project', row.project || 'NONE'],
+    ['department', 'defaultdepartment'],
+    ['jobname', row.name],
+    ['jobnumber', line.id],
+    ['taskid', line.task === undefined ? 'undefined' : String(line.task)],
+    ['account', 'sge'],
+    ['priority', String(row.priority - 1_024)],
+    ['cwd', record?.directory ?? row.seenAt],
+    ['submit_cmd', record?.command ?? ''],
+    ['qsub_time', at(row.submittedEpochMs)],
+    ['start_time', at(line.startedEpochMs)],
+    ['end_time', at(line.endedEpochMs)],
+    ['granted_pe', 'NONE'],
+    ['slots', String(row.cores)],
+    ['failed', failures[state] ?? '0'],
+    ['exit_status', String(code)],
+    ['ru_wallclock', String(seconds)],
+    ...(line.memoryBytesPeak === undefined
+      ? []
       : [['ru_maxrss', String(Math.ceil(line.memoryBytesPeak / 1_024))] as const]),
     ...(line.cpuMs === undefined ? [] : [['cpu', (line.cpuMs / 1_000).toFixed(3)] as const]),
     ['stdout_path', files?.out ?? ''],
   ]
-  return `${'='.repeat(62)}\n${facts.map(([name, value]) =>
-    `${name.padEnd(13)}${value}\n`).join('')}`
+  return `${'='.repeat(62)}\n${facts
+    .map(([name, value]) => `${name.padEnd(13)}${value}\n`)
+    .join('')}`
 }
 
 function asksOf(command: string, verb: Asks['verb'], done: Asks['done'] & {}): Asks {
   return {
-    command, verb, done, unknownCode: 1,
+    command,
+    verb,
+    done,
+    unknownCode: 1,
     unknown: (text) => `denied: job "${text}" does not exist`,
   }
 }
@@ -251,15 +331,20 @@ function asksOf(command: string, verb: Asks['verb'], done: Asks['done'] & {}): A
 export async function qdel(context: Context, args: readonly string[]): Promise<number> {
   const asked = getopt(args, { command: 'qdel', options: ['f -', ...chooseOptions], words: true })
   const user = userName(context.terminal)
-  return askEach(context, await meantBy(context, 'qdel', asked),
-    asksOf('qdel', 'cancel', (id) => `${user} has registered the job ${id} for deletion`))
+  return askEach(
+    context,
+    await meantBy(context, 'qdel', asked),
+    asksOf('qdel', 'cancel', (id) => `${user} has registered the job ${id} for deletion`),
+  )
 }
 
 const chooseOptions = ['u - =', 't - =']
 
 /** All jobs of a user, or the named jobs or tasks. */
 async function meantBy(
-  context: Context, command: string, asked: Parsed,
+  context: Context,
+  command: string,
+  asked: Parsed,
 ): Promise<readonly string[]> {
   const words = splitIds(asked.operands)
   if (words.length === 0 && !asked.has('u')) {
@@ -269,16 +354,24 @@ async function meantBy(
   const ids = await namedIds(context, words)
   if (users.length === 0) return ids.map((id) => withTasks(id, asked.value('t')))
   const { lines } = await findLines(context, { ...(ids.length > 0 && { ids }), state: 'open' })
-  return [...new Set(lines.filter(({ row }) => users.includes('*') || users.includes(row.user))
-    .map(({ id }) => withTasks(id, asked.value('t'))))]
+  return [
+    ...new Set(
+      lines
+        .filter(({ row }) => users.includes('*') || users.includes(row.user))
+        .map(({ id }) => withTasks(id, asked.value('t'))),
+    ),
+  ]
 }
 
 export function qholdOf(verb: 'hold' | 'release') {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const command = verb === 'hold' ? 'qhold' : 'qrls'
     const asked = getopt(args, { command, options: ['h - =', ...chooseOptions], words: true })
-    return askEach(context, await meantBy(context, command, asked),
-      asksOf(command, verb, (id) => `modified hold of job ${id}`))
+    return askEach(
+      context,
+      await meantBy(context, command, asked),
+      asksOf(command, verb, (id) => `modified hold of job ${id}`),
+    )
   }
 }
 
@@ -286,10 +379,16 @@ export function qholdOf(verb: 'hold' | 'release') {
 export async function qmod(context: Context, args: readonly string[]): Promise<number> {
   const [option = '', ...words] = args
   const verb = { '-sj': 'suspend', '-usj': 'resume', '-rj': 'requeue' }[option] as
-    'suspend' | 'resume' | 'requeue' | undefined
+    | 'suspend'
+    | 'resume'
+    | 'requeue'
+    | undefined
   if (!verb) throw badUsage('qmod', `'${option}' is not done by gridnode; -sj, -usj and -rj are`)
-  return askEach(context, await namedIds(context, splitIds(words)),
-    asksOf('qmod', verb, (id) => `job ${id}: ${verb}`))
+  return askEach(
+    context,
+    await namedIds(context, splitIds(words)),
+    asksOf('qmod', verb, (id) => `job ${id}: ${verb}`),
+  )
 }
 
 export async function qalter(context: Context, args: readonly string[]): Promise<number> {
@@ -305,8 +404,14 @@ export async function qalter(context: Context, args: readonly string[]): Promise
   }
   if (options.hold === undefined) return worst
   const verb = options.hold ? 'hold' : 'release'
-  return Math.max(worst, await askEach(context, ids,
-    asksOf('qalter', verb, (id) => `modified hold of job ${id}`)))
+  return Math.max(
+    worst,
+    await askEach(
+      context,
+      ids,
+      asksOf('qalter', verb, (id) => `modified hold of job ${id}`),
+    ),
+  )
 }
 
 /**
@@ -324,10 +429,15 @@ export async function qconf(context: Context, args: readonly string[]): Promise<
       return exitCodes.done
     case '-sp':
       if (name !== 'smp') throw badUsage('qconf', `parallel environment "${name}" does not exist`)
-      await out.write('pe_name            smp\nslots              999\n' +
-        'allocation_rule    $pe_slots\ncontrol_slaves     FALSE\n')
+      await out.write(
+        'pe_name            smp\nslots              999\n' +
+          'allocation_rule    $pe_slots\ncontrol_slaves     FALSE\n',
+      )
       return exitCodes.done
-    case '-sss': case '-sh': case '-ss': case '-sel': {
+    case '-sss':
+    case '-sh':
+    case '-ss':
+    case '-sel': {
       const { site } = await context.client().get<NodeInfo>('/v1/info')
       const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
       const names = option === '-sel' ? offers.map((row) => row.site) : [site]
@@ -335,14 +445,20 @@ export async function qconf(context: Context, args: readonly string[]): Promise<
       return exitCodes.done
     }
     default:
-      throw badUsage('qconf', `'${option}' is not answered by gridnode; -sql, -spl, -sp, -ss, ` +
-        '-sh, -sel and -sss are')
+      throw badUsage(
+        'qconf',
+        `'${option}' is not answered by gridnode; -sql, -spl, -sp, -ss, ` +
+          '-sh, -sel and -sss are',
+      )
   }
 }
 
 export async function qselect(context: Context, args: readonly string[]): Promise<number> {
-  getopt(args, { command: 'qselect', options: ['q - =', 'l - =', 'pe - =', 's - =', 'U - ='],
-    words: true })
+  getopt(args, {
+    command: 'qselect',
+    options: ['q - =', 'l - =', 'pe - =', 's - =', 'U - ='],
+    words: true,
+  })
   const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
   await context.terminal.out.write(offers.map(({ site }) => `${queueName}@${site}\n`).join(''))
   return exitCodes.done

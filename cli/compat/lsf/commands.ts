@@ -7,17 +7,15 @@ import type { NodeInfo, OfferRow } from '../../../node/http/api/jobs.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
-import type { Asks } from '../batch/job-requests.ts'
-import { askEach, signalOf } from '../batch/job-requests.ts'
-import { readBatchScript } from '../batch/script.ts'
-import type { Parsed } from '../batch/getopt.ts'
-import { badUsage, getopt } from '../batch/getopt.ts'
-import { lsfQueue, lsfStat } from './fields.ts'
-import { isNamed, refuseGroups, unknownCode } from './jobs.ts'
+import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { readId, withTasks } from '../batch/job-ids.ts'
+import { askEach, signalOf, type Asks } from '../batch/job-requests.ts'
 import { findLines } from '../batch/rows.ts'
+import { readBatchScript } from '../batch/script.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { waitForJob } from '../batch/wait.ts'
+import { lsfQueue, lsfStat } from './fields.ts'
+import { isNamed, refuseGroups, unknownCode } from './jobs.ts'
 
 export async function bsub(context: Context, args: readonly string[]): Promise<number> {
   const { job, directives } = await readBatchScript(context, 'lsf', args)
@@ -29,9 +27,11 @@ export async function bsub(context: Context, args: readonly string[]): Promise<n
   const tell = async (text: string): Promise<void> => {
     if (env['BSUB_QUIET'] === undefined) await told.write(text)
   }
-  await tell(queue === undefined
-    ? `Job <${id}> is submitted to default queue <${lsfQueue}>.\n`
-    : `Job <${id}> is submitted to queue <${queue}>.\n`)
+  await tell(
+    queue === undefined
+      ? `Job <${id}> is submitted to default queue <${lsfQueue}>.\n`
+      : `Job <${id}> is submitted to queue <${queue}>.\n`,
+  )
   if (!directives.switches.wait) return exitCodes.done
   await tell('<<Waiting for dispatch ...>>\n')
   let said = false
@@ -54,13 +54,16 @@ async function hintOfScript({ terminal }: Context, word: string | undefined): Pr
   const isProgram = (status.mode & 0o111) !== 0
   if (isProgram && !isScript) return
   const what = isScript ? 'its #BSUB lines are not read' : 'it is not executable'
-  await terminal.err.write(`bsub: ${word} is run as a command, and ${what}; ` +
-    `'bsub < ${word}' hands in a job script\n`)
+  await terminal.err.write(
+    `bsub: ${word} is run as a command, and ${what}; ` + `'bsub < ${word}' hands in a job script\n`,
+  )
 }
 
 function asksOf(command: string, verb: Asks['verb'], does: string): Asks {
   return {
-    command, verb, unknownCode,
+    command,
+    verb,
+    unknownCode,
     unknown: (text) => `Job <${text}>: No matching job found`,
     done: (text) => `Job <${text}> is being ${does}`,
   }
@@ -71,7 +74,9 @@ function asksOf(command: string, verb: Asks['verb'], does: string): Asks {
  * fit.
  */
 async function meantBy(
-  context: Context, command: string, asked: Parsed,
+  context: Context,
+  command: string,
+  asked: Parsed,
 ): Promise<readonly string[]> {
   const named = asked.operands.filter((word) => word !== '0')
   if (named.length > 0) return named
@@ -81,10 +86,13 @@ async function meantBy(
   }
   const [name, tasks] = asked.value('J')?.replace(/\]$/, '').split('[') ?? []
   const { lines } = await findLines(context, { state: 'open' })
-  const fitting = lines.filter((line) =>
-    (asked.has('u') ? asked.value('u') === line.row.user : line.record !== undefined) &&
-    isNamed(line, name) && (!asked.has('m') || line.site === asked.value('m')) &&
-    (!asked.has('q') || (line.row.queue || lsfQueue) === asked.value('q')))
+  const fitting = lines.filter(
+    (line) =>
+      (asked.has('u') ? asked.value('u') === line.row.user : line.record !== undefined) &&
+      isNamed(line, name) &&
+      (!asked.has('m') || line.site === asked.value('m')) &&
+      (!asked.has('q') || (line.row.queue || lsfQueue) === asked.value('q')),
+  )
   const [last] = fitting.toSorted((a, b) => b.row.submittedEpochMs - a.row.submittedEpochMs)
   const meant = asked.operands.length > 0 ? fitting : fitting.filter(({ id }) => id === last?.id)
   return [...new Set(meant.map(({ id }) => withTasks(id, tasks)))]
@@ -94,7 +102,9 @@ const chooseOptions = ['J - =', 'u - =', 'q - =', 'm - =', 'g - =']
 
 export async function bkill(context: Context, args: readonly string[]): Promise<number> {
   const asked = getopt(args, {
-    command: 'bkill', words: true, options: [...chooseOptions, 's - =', 'd -', 'r -', 'b -', 'l -'],
+    command: 'bkill',
+    words: true,
+    options: [...chooseOptions, 's - =', 'd -', 'r -', 'b -', 'l -'],
   })
   const ids = await meantBy(context, 'bkill', asked)
   const name = asked.value('s')?.replace(/^SIG/, '')
@@ -118,8 +128,10 @@ export function bstopOf(stop: boolean) {
       const own = lines.filter(({ row }) => row.job === named?.job)
       const placed = own.some(({ state }) => state === 'running' || state === 'suspended')
       const verb = stop ? (placed ? 'suspend' : 'hold') : placed ? 'resume' : 'release'
-      worst = Math.max(worst, await askEach(context, [id],
-        asksOf(command, verb, stop ? 'stopped' : 'resumed')))
+      worst = Math.max(
+        worst,
+        await askEach(context, [id], asksOf(command, verb, stop ? 'stopped' : 'resumed')),
+      )
     }
     return worst
   }
@@ -127,10 +139,16 @@ export function bstopOf(stop: boolean) {
 
 export async function bparams(context: Context, args: readonly string[]): Promise<number> {
   const asked = getopt(args, { command: 'bparams', words: true, options: ['a -', 'l -'] })
-  const rows = asked.has('a') || asked.has('l') ? [
-    ['DEFAULT_QUEUE', lsfQueue], ['CLEAN_PERIOD', '3600'], ['MAX_JOB_ARRAY_SIZE', '100000'],
-    ['RESOURCE_RESERVE_PER_SLOT', 'N'], ['MBD_SLEEP_TIME', '1 (seconds)'],
-  ].map(([name, value]) => `    ${name} = ${value}`) : [`Default Queues:  ${lsfQueue}`]
+  const rows =
+    asked.has('a') || asked.has('l')
+      ? [
+          ['DEFAULT_QUEUE', lsfQueue],
+          ['CLEAN_PERIOD', '3600'],
+          ['MAX_JOB_ARRAY_SIZE', '100000'],
+          ['RESOURCE_RESERVE_PER_SLOT', 'N'],
+          ['MBD_SLEEP_TIME', '1 (seconds)'],
+        ].map(([name, value]) => `    ${name} = ${value}`)
+      : [`Default Queues:  ${lsfQueue}`]
   await context.terminal.out.write(`${rows.join('\n')}\n`)
   return exitCodes.done
 }
@@ -142,27 +160,36 @@ export async function bqueues(context: Context, args: readonly string[]): Promis
     String(lines.filter((line) => stats.includes(lsfStat(line))).length).padStart(5)
   await context.terminal.out.write(
     'QUEUE_NAME      PRIO STATUS          MAX JL/U JL/P JL/H NJOBS  PEND   RUN  SUSP \n' +
-    `${lsfQueue.padEnd(15)} ${'30'.padStart(3)}  ${'Open:Active'.padEnd(14)}   -    -    -    - ` +
-    `${count('PEND', 'PSUSP', 'RUN', 'USUSP')} ${count('PEND')} ${count('RUN')} ` +
-    `${count('PSUSP', 'USUSP')} \n`)
+      `${lsfQueue.padEnd(15)} ${'30'.padStart(3)}  ${'Open:Active'.padEnd(14)}   -    -    -    - ` +
+      `${count('PEND', 'PSUSP', 'RUN', 'USUSP')} ${count('PEND')} ${count('RUN')} ` +
+      `${count('PSUSP', 'USUSP')} \n`,
+  )
   return exitCodes.done
 }
 
 export async function bhosts(context: Context, args: readonly string[]): Promise<number> {
   const asked = getopt(args, { command: 'bhosts', words: true, options: ['l -', 'w -', 'X -'] })
   const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
-  const rows = offers.filter(({ site }) =>
-    asked.operands.length === 0 || asked.operands.includes(site))
+  const rows = offers.filter(
+    ({ site }) => asked.operands.length === 0 || asked.operands.includes(site),
+  )
   if (rows.length === 0) {
     throw new CommandFailure(unknownCode, 'not_found', `${asked.operands.join(' ')}: Bad host name`)
   }
   const head = 'HOST_NAME          STATUS       JL/U    MAX  NJOBS    RUN  SSUSP  USUSP    RSV \n'
-  await context.terminal.out.write(head + rows.map((row) => {
-    const busy = String(row.coresTotal - row.coresFree).padStart(6)
-    const status = !row.up ? 'unavail' : row.coresFree === 0 ? 'closed_Full' : 'ok'
-    return `${row.site.padEnd(18)} ${status.padEnd(14)} -${String(row.coresTotal).padStart(7)} ` +
-      `${busy} ${busy}      0      0      0\n`
-  }).join(''))
+  await context.terminal.out.write(
+    head +
+      rows
+        .map((row) => {
+          const busy = String(row.coresTotal - row.coresFree).padStart(6)
+          const status = !row.up ? 'unavail' : row.coresFree === 0 ? 'closed_Full' : 'ok'
+          return (
+            `${row.site.padEnd(18)} ${status.padEnd(14)} -${String(row.coresTotal).padStart(7)} ` +
+            `${busy} ${busy}      0      0      0\n`
+          )
+        })
+        .join(''),
+  )
   return exitCodes.done
 }
 
@@ -170,15 +197,23 @@ export async function bhosts(context: Context, args: readonly string[]): Promise
 export async function lshosts(context: Context, args: readonly string[]): Promise<number> {
   const asked = getopt(args, { command: 'lshosts', words: true, options: ['w -', 'l -', 'T -'] })
   const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
-  const rows = offers.filter(({ site }) =>
-    asked.operands.length === 0 || asked.operands.includes(site))
+  const rows = offers.filter(
+    ({ site }) => asked.operands.length === 0 || asked.operands.includes(site),
+  )
   if (rows.length === 0) {
     throw new CommandFailure(unknownCode, 'not_found', `${asked.operands.join(' ')}: Bad host name`)
   }
   const head = 'HOST_NAME      type    model  cpuf ncpus maxmem maxswp server RESOURCES\n'
-  await context.terminal.out.write(head + rows.map((row) =>
-    `${row.site.padEnd(14)} LINUX64 gridnode 1.0 ${String(row.coresTotal).padStart(5)} ` +
-    `${`${row.memoryMibTotal}M`.padStart(6)}      -    Yes ()\n`).join(''))
+  await context.terminal.out.write(
+    head +
+      rows
+        .map(
+          (row) =>
+            `${row.site.padEnd(14)} LINUX64 gridnode 1.0 ${String(row.coresTotal).padStart(5)} ` +
+            `${`${row.memoryMibTotal}M`.padStart(6)}      -    Yes ()\n`,
+        )
+        .join(''),
+  )
   return exitCodes.done
 }
 
@@ -187,6 +222,7 @@ export async function lsid(context: Context): Promise<number> {
   const { site, federationName } = await context.client().get<NodeInfo>('/v1/info')
   await context.terminal.out.write(
     'IBM Spectrum LSF Standard 10.1.0.12, in the words of gridnode\n' +
-    `\nMy cluster name is ${federationName}\nMy master name is ${site}\n`)
+      `\nMy cluster name is ${federationName}\nMy master name is ${site}\n`,
+  )
   return exitCodes.done
 }

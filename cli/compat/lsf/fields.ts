@@ -1,8 +1,7 @@
 // The fields of a job in bjobs, in one table: the name for `-o`, its heading, its width in the
 // default format, and the value.
 
-import type { Line, LineState } from '../batch/rows.ts'
-import { elapsedSeconds } from '../batch/rows.ts'
+import { elapsedSeconds, type Line, type LineState } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'
 import { two } from '../batch/value-text.ts'
 
@@ -21,9 +20,18 @@ export interface LsfView {
 }
 
 const stats: Readonly<Record<LineState, string>> = {
-  waiting: 'PEND', parked: 'PEND', held: 'PSUSP', running: 'RUN', suspended: 'USUSP',
-  returning: 'RUN', done: 'DONE', failed: 'EXIT', cancelled: 'EXIT', walltime: 'EXIT',
-  memory: 'EXIT', lost: 'EXIT',
+  waiting: 'PEND',
+  parked: 'PEND',
+  held: 'PSUSP',
+  running: 'RUN',
+  suspended: 'USUSP',
+  returning: 'RUN',
+  done: 'DONE',
+  failed: 'EXIT',
+  cancelled: 'EXIT',
+  walltime: 'EXIT',
+  memory: 'EXIT',
+  lost: 'EXIT',
 }
 
 export function lsfStat({ state }: Line): string {
@@ -33,20 +41,30 @@ export function lsfStat({ state }: Line): string {
 /** Empty for a job that has not ended, or has ended well. */
 export function lsfExit({ state, exitCode }: Line): string {
   switch (state) {
-    case 'failed': case 'lost': return String(exitCode)
-    case 'cancelled': return '130'
-    case 'walltime': return '140'
-    case 'memory': return '137'
-    default: return ''
+    case 'failed':
+    case 'lost':
+      return String(exitCode)
+    case 'cancelled':
+      return '130'
+    case 'walltime':
+      return '140'
+    case 'memory':
+      return '137'
+    default:
+      return ''
   }
 }
 
 export function lsfReason({ state }: Line): string {
   switch (state) {
-    case 'cancelled': return 'TERM_OWNER: job killed by owner'
-    case 'walltime': return 'TERM_RUNLIMIT: job killed after reaching LSF run time limit'
-    case 'memory': return 'TERM_MEMLIMIT: job killed after reaching LSF memory usage limit'
-    default: return ''
+    case 'cancelled':
+      return 'TERM_OWNER: job killed by owner'
+    case 'walltime':
+      return 'TERM_RUNLIMIT: job killed after reaching LSF run time limit'
+    case 'memory':
+      return 'TERM_MEMLIMIT: job killed after reaching LSF memory usage limit'
+    default:
+      return ''
   }
 }
 
@@ -66,29 +84,46 @@ export const lsfFields: readonly LsfField[] = [
   field('exec_host', 'EXEC_HOST', 11, ({ site }) => site),
   field('first_host', 'FIRST_HOST', 11, ({ site }) => site),
   field('nexec_host', 'NEXEC_HOST', 10, ({ row }) => String(row.nodes)),
-  field('job_name', 'JOB_NAME', 10, ({ row, task }) =>
-    task === undefined ? row.name : `${row.name}[${task}]`, 'name'),
+  field(
+    'job_name',
+    'JOB_NAME',
+    10,
+    ({ row, task }) => (task === undefined ? row.name : `${row.name}[${task}]`),
+    'name',
+  ),
   field('submit_time', 'SUBMIT_TIME', 12, ({ row }) => lsfTime(row.submittedEpochMs)),
   field('start_time', 'START_TIME', 12, ({ startedEpochMs }) => lsfTime(startedEpochMs)),
   field('finish_time', 'FINISH_TIME', 14, ({ endedEpochMs, startedEpochMs, row }) =>
-    endedEpochMs !== undefined ? lsfTime(endedEpochMs)
-      : startedEpochMs === undefined ? ''
-        : `${lsfTime(startedEpochMs + row.walltimeSeconds * 1_000)} L`),
+    endedEpochMs !== undefined
+      ? lsfTime(endedEpochMs)
+      : startedEpochMs === undefined
+        ? ''
+        : `${lsfTime(startedEpochMs + row.walltimeSeconds * 1_000)} L`,
+  ),
   field('time_left', 'TIME_LEFT', 11, (line, { nowEpochMs }) => {
     if (line.startedEpochMs === undefined || line.endedEpochMs !== undefined) return ''
     const left = Math.max(0, line.row.walltimeSeconds - elapsedSeconds(line, nowEpochMs))
     return `${Math.floor(left / 3_600)}:${Math.floor(left / 60) % 60} L`
   }),
-  field('%complete', '%COMPLETE', 11, (line, { nowEpochMs }) => line.startedEpochMs === undefined
-    ? '' : `${(100 * elapsedSeconds(line, nowEpochMs) / line.row.walltimeSeconds).toFixed(2)}% L`),
-  field('run_time', 'RUN_TIME', 15, (line, { nowEpochMs }) =>
-    `${elapsedSeconds(line, nowEpochMs)} second(s)`),
+  field('%complete', '%COMPLETE', 11, (line, { nowEpochMs }) =>
+    line.startedEpochMs === undefined
+      ? ''
+      : `${((100 * elapsedSeconds(line, nowEpochMs)) / line.row.walltimeSeconds).toFixed(2)}% L`,
+  ),
+  field(
+    'run_time',
+    'RUN_TIME',
+    15,
+    (line, { nowEpochMs }) => `${elapsedSeconds(line, nowEpochMs)} second(s)`,
+  ),
   field('cpu_used', 'CPU_USED', 10, ({ cpuMs }) =>
-    cpuMs === undefined ? '' : `${(cpuMs / 1_000).toFixed(1)} second(s)`),
+    cpuMs === undefined ? '' : `${(cpuMs / 1_000).toFixed(1)} second(s)`,
+  ),
   field('exit_code', 'EXIT_CODE', 10, lsfExit),
   field('exit_reason', 'EXIT_REASON', 50, lsfReason),
   field('pend_reason', 'PEND_REASON', 11, ({ state, detail }) =>
-    state === 'waiting' || state === 'parked' || state === 'held' ? detail : ''),
+    state === 'waiting' || state === 'parked' || state === 'held' ? detail : '',
+  ),
   field('job_description', 'JOB_DESCRIPTION', 17, () => ''),
   field('proj_name', 'PROJ_NAME', 11, ({ row }) => row.project || 'default', 'project'),
   field('user_group', 'USER_GROUP', 15, () => ''),
@@ -97,7 +132,8 @@ export const lsfFields: readonly LsfField[] = [
   field('max_req_proc', 'MAX_REQ_PROC', 12, ({ row }) => String(row.cores)),
   field('mem', 'MEM', 15, () => ''),
   field('max_mem', 'MAX_MEM', 15, ({ memoryBytesPeak }) =>
-    memoryBytesPeak === undefined ? '' : `${Math.ceil(memoryBytesPeak / 2 ** 20)} Mbytes`),
+    memoryBytesPeak === undefined ? '' : `${Math.ceil(memoryBytesPeak / 2 ** 20)} Mbytes`,
+  ),
   field('memlimit', 'MEMLIMIT', 10, ({ row }) => `${row.memoryMib} M`),
   field('runtimelimit', 'RUNTIMELIMIT', 15, ({ row }) => `${row.walltimeSeconds / 60} min`),
   field('priority', 'PRIORITY', 10, ({ row }) => String(row.priority)),
@@ -112,7 +148,11 @@ export const lsfFields: readonly LsfField[] = [
 ]
 
 function field(
-  name: string, title: string, width: number, value: LsfField['value'], alias?: string,
+  name: string,
+  title: string,
+  width: number,
+  value: LsfField['value'],
+  alias?: string,
 ): LsfField {
   return { name, title, width, value, ...(alias !== undefined && { alias }) }
 }
@@ -135,6 +175,7 @@ export function lsfTime(epochMs: number | undefined): string {
   if (epochMs === undefined) return ''
   const at = new Date(epochMs)
   const month = at.toDateString().split(' ')[1]
-  return `${month} ${String(at.getDate()).padStart(2)} ${two(at.getHours())}:` +
-    two(at.getMinutes())
+  return (
+    `${month} ${String(at.getDate()).padStart(2)} ${two(at.getHours())}:` + two(at.getMinutes())
+  )
 }

@@ -7,39 +7,76 @@ import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.t
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
-import type { Parsed } from '../batch/getopt.ts'
-import { badUsage, getopt } from '../batch/getopt.ts'
+import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { readTasks } from '../batch/job-ids.ts'
-import type { Line } from '../batch/rows.ts'
-import { eachTask, elapsedSeconds, endedStates, findLines, isPending } from '../batch/rows.ts'
-import { ctime } from '../batch/value-text.ts'
-import type { LsfField, LsfView } from './fields.ts'
 import {
-  findLsfField, lsfExit, lsfFields, lsfId, lsfQueue, lsfReason, lsfStat,
+  eachTask,
+  elapsedSeconds,
+  endedStates,
+  findLines,
+  isPending,
+  type Line,
+} from '../batch/rows.ts'
+import { ctime } from '../batch/value-text.ts'
+import {
+  findLsfField,
+  lsfExit,
+  lsfFields,
+  lsfId,
+  lsfQueue,
+  lsfReason,
+  lsfStat,
+  type LsfField,
+  type LsfView,
 } from './fields.ts'
 
 export const unknownCode = 255
 
 const bjobsOptions = [
-  'json -', 'o - =', 'noheader -', 'w -', 'W -', 'l -', 'a -', 'd -', 'r -', 'p -', 's -', 'u - =',
-  'q - =', 'J - =', 'UF -', 'X -', 'm - =', 'A -', 'P - =', 'G - =', 'x -', 'hms -',
+  'json -',
+  'o - =',
+  'noheader -',
+  'w -',
+  'W -',
+  'l -',
+  'a -',
+  'd -',
+  'r -',
+  'p -',
+  's -',
+  'u - =',
+  'q - =',
+  'J - =',
+  'UF -',
+  'X -',
+  'm - =',
+  'A -',
+  'P - =',
+  'G - =',
+  'x -',
+  'hms -',
 ]
 
 export async function bjobs(context: Context, args: readonly string[]): Promise<number> {
   const asked = getopt(args, {
-    command: 'bjobs', options: bjobsOptions, words: true, joined: true,
+    command: 'bjobs',
+    options: bjobsOptions,
+    words: true,
+    joined: true,
   })
   const { out, err } = context.terminal
   const ids = asked.operands.filter((word) => word !== '0')
   refuseGroups('bjobs', asked)
   const found = await findLines(context, {
-    ...(ids.length > 0 && { ids }), state: asked.has('a') || asked.has('d') ? 'all' : 'open',
+    ...(ids.length > 0 && { ids }),
+    state: asked.has('a') || asked.has('d') ? 'all' : 'open',
   })
   const { unknown } = found
   const lines = asked.has('A') ? found.lines : eachTask(found.lines)
   const owner = asked.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
-  const shown = lines.filter((line) => (owner === 'all' || line.row.user === owner) &&
-    isAsked(line, asked, ids.length > 0))
+  const shown = lines.filter(
+    (line) => (owner === 'all' || line.row.user === owner) && isAsked(line, asked, ids.length > 0),
+  )
   const { site: home } = await context.client().get<NodeInfo>('/v1/info')
   const view: LsfView = { home, nowEpochMs: context.terminal.nowEpochMs() }
   const format = formatAsked(context, asked)
@@ -74,15 +111,19 @@ function isAsked(line: Line, asked: Parsed, named: boolean): boolean {
   const ended = endedStates.has(line.state)
   const stat = lsfStat(line)
   const filters: readonly (readonly [string, boolean])[] = [
-    ['r', stat === 'RUN'], ['p', stat === 'PEND' || stat === 'PSUSP'], ['d', ended],
+    ['r', stat === 'RUN'],
+    ['p', stat === 'PEND' || stat === 'PSUSP'],
+    ['d', ended],
     ['s', stat.endsWith('SUSP')],
   ]
   const chosen = filters.filter(([name]) => asked.has(name))
-  return (chosen.length > 0 ? chosen.some(([, is]) => is) : named || asked.has('a') || !ended) &&
+  return (
+    (chosen.length > 0 ? chosen.some(([, is]) => is) : named || asked.has('a') || !ended) &&
     (!asked.has('q') || (line.row.queue || lsfQueue) === asked.value('q')) &&
     isNamed(line, asked.value('J')) &&
     (!asked.has('m') || line.site === asked.value('m')) &&
     (!asked.has('P') || isSameProject(line.row.project || 'default', asked.value('P')!))
+  )
 }
 
 interface Column {
@@ -103,18 +144,26 @@ interface Format {
  */
 function formatOf(text: string): Format {
   const delimiter = /delimiter=(?:'([^']*)'|"([^"]*)"|(\S+))/.exec(text)
-  const words = text.replace(/delimiter=(?:'[^']*'|"[^"]*"|\S+)/, '').trim().split(/\s+/)
-  const columns = words.filter((word) => word !== '').flatMap((word): Column[] => {
-    const [name = '', size] = word.split(':')
-    const right = size?.startsWith('-') ?? false
-    const width = Number(size?.replace('-', ''))
-    const columnOf = (field: LsfField): Column =>
-      ({ field, right, width: size === undefined ? undefined : width || field.width })
-    if (name === 'all') return lsfFields.map(columnOf)
-    const field = findLsfField(name)
-    if (!field) throw badUsage('bjobs', `"${name}" is not a field name. Job not displayed.`)
-    return [columnOf(field)]
-  })
+  const words = text
+    .replace(/delimiter=(?:'[^']*'|"[^"]*"|\S+)/, '')
+    .trim()
+    .split(/\s+/)
+  const columns = words
+    .filter((word) => word !== '')
+    .flatMap((word): Column[] => {
+      const [name = '', size] = word.split(':')
+      const right = size?.startsWith('-') ?? false
+      const width = Number(size?.replace('-', ''))
+      const columnOf = (field: LsfField): Column => ({
+        field,
+        right,
+        width: size === undefined ? undefined : width || field.width,
+      })
+      if (name === 'all') return lsfFields.map(columnOf)
+      const field = findLsfField(name)
+      if (!field) throw badUsage('bjobs', `"${name}" is not a field name. Job not displayed.`)
+      return [columnOf(field)]
+    })
   return { columns, delimiter: delimiter?.[1] ?? delimiter?.[2] ?? delimiter?.[3] }
 }
 
@@ -129,21 +178,32 @@ function isPlain(asked: Parsed): boolean {
 }
 
 function jsonOf(
-  lines: readonly Line[], unknown: readonly string[],
+  lines: readonly Line[],
+  unknown: readonly string[],
   { format, view }: { readonly format: string | undefined; readonly view: LsfView },
 ): string {
   const { columns } = format === undefined ? usualFormat : formatOf(format)
-  const records = lines.map((line) => Object.fromEntries(columns.map(({ field }) =>
-    [field.title, field.value(line, view)])))
+  const records = lines.map((line) =>
+    Object.fromEntries(columns.map(({ field }) => [field.title, field.value(line, view)])),
+  )
   const missing = unknown.map((id) => ({ JOBID: id, ERROR: `Job <${id}> is not found` }))
   const document = {
-    COMMAND: 'bjobs', JOBS: records.length, RECORDS: [...records, ...missing],
+    COMMAND: 'bjobs',
+    JOBS: records.length,
+    RECORDS: [...records, ...missing],
   }
   return `${JSON.stringify(document, null, 2)}\n`
 }
 
 const usualNames = [
-  'jobid', 'user', 'stat', 'queue', 'from_host', 'exec_host', 'job_name', 'submit_time',
+  'jobid',
+  'user',
+  'stat',
+  'queue',
+  'from_host',
+  'exec_host',
+  'job_name',
+  'submit_time',
 ]
 
 const usualFormat: Format = {
@@ -155,34 +215,47 @@ const usualFormat: Format = {
 }
 
 function tableOf(
-  lines: readonly Line[], asked: Parsed,
+  lines: readonly Line[],
+  asked: Parsed,
   { format: own, view }: { readonly format: string | undefined; readonly view: LsfView },
 ): string {
   const { columns, delimiter } = own === undefined ? usualFormat : formatOf(own)
-  const text = (value: string): string => own !== undefined && value === '' ? '-' : value
+  const text = (value: string): string => (own !== undefined && value === '' ? '-' : value)
   const rows = lines.map((line) => columns.map(({ field }) => text(field.value(line, view))))
   const all = asked.has('noheader') ? rows : [columns.map(({ field }) => field.title), ...rows]
   if (delimiter !== undefined) return all.map((cells) => `${cells.join(delimiter)}\n`).join('')
   const widths = columns.map(({ field, width }, index) => {
     // An id is not cut, because its beginning is another id.
     const whole = width === undefined || !isPlain(asked) || field.name === 'jobid'
-    return whole ? all.reduce((most, cells) => Math.max(most, cells[index]!.length),
-      width ?? field.width) : width
+    return whole
+      ? all.reduce((most, cells) => Math.max(most, cells[index]!.length), width ?? field.width)
+      : width
   })
   const cellOf = (value: string, index: number): string => {
     const [{ field, right }, room] = [columns[index]!, widths[index]!]
     const isCut = value.length > room
     // The end of a name is more useful than its beginning.
-    const cut = !isCut ? value
-      : field.name === 'job_name' ? `*${value.slice(value.length - room + 1)}`
-      : value.slice(0, room)
+    const cut = !isCut
+      ? value
+      : field.name === 'job_name'
+        ? `*${value.slice(value.length - room + 1)}`
+        : value.slice(0, room)
     return right ? cut.padStart(room) : cut.padEnd(room)
   }
   // With -p LSF prints the pending reason below each job.
-  const reasons = new Map(rows.map((cells, at) =>
-    [cells, asked.has('p') && own === undefined && isPending(lines[at]!) ? lines[at]!.detail : '']))
-  return all.map((cells) => `${cells.map(cellOf).join(' ').trimEnd()}\n` +
-    (reasons.get(cells) ? ` ${reasons.get(cells)};\n` : '')).join('')
+  const reasons = new Map(
+    rows.map((cells, at) => [
+      cells,
+      asked.has('p') && own === undefined && isPending(lines[at]!) ? lines[at]!.detail : '',
+    ]),
+  )
+  return all
+    .map(
+      (cells) =>
+        `${cells.map(cellOf).join(' ').trimEnd()}\n` +
+        (reasons.get(cells) ? ` ${reasons.get(cells)};\n` : ''),
+    )
+    .join('')
 }
 
 /** The history of a job in sentences, as LSF prints it. */
@@ -199,35 +272,39 @@ function longText(line: Line, { home }: LsfView): string {
       `Queue <${row.queue || lsfQueue}>, Command <${record?.command ?? row.name}>`,
     `${at(row.submittedEpochMs)}: Submitted from host <${home}>, ` +
       `CWD <${record?.directory ?? row.seenAt}>;`,
-    ...(line.startedEpochMs === undefined ? [] : [
-      `${at(line.startedEpochMs)}: Started ${row.cores} Task(s) on Host(s) <${line.site}>;`,
-    ]),
-    ...(state === 'done' && end !== undefined ? [
-      `${at(end)}: Done successfully. The CPU time used is unknown.`,
-    ] : []),
-    ...(code !== '' && end !== undefined ? [
-      `${at(end)}: Exited with exit code ${code}. The CPU time used is unknown.`,
-      `${at(end)}: Completed <exit>${reason === '' ? '' : `; ${reason}`}.`,
-    ] : []),
-    ...(isPending(line) ? [
-      ' PENDING REASONS:', ` ${line.detail};`,
-    ] : []),
-    '', '',
+    ...(line.startedEpochMs === undefined
+      ? []
+      : [`${at(line.startedEpochMs)}: Started ${row.cores} Task(s) on Host(s) <${line.site}>;`]),
+    ...(state === 'done' && end !== undefined
+      ? [`${at(end)}: Done successfully. The CPU time used is unknown.`]
+      : []),
+    ...(code !== '' && end !== undefined
+      ? [
+          `${at(end)}: Exited with exit code ${code}. The CPU time used is unknown.`,
+          `${at(end)}: Completed <exit>${reason === '' ? '' : `; ${reason}`}.`,
+        ]
+      : []),
+    ...(isPending(line) ? [' PENDING REASONS:', ` ${line.detail};`] : []),
+    '',
+    '',
   ].join('\n')
 }
 
 export async function bhist(context: Context, args: readonly string[]): Promise<number> {
   const asked = getopt(args, {
-    command: 'bhist', words: true,
+    command: 'bhist',
+    words: true,
     options: ['l -', 'a -', 'd -', 'r -', 'p -', 'w -', 'u - =', 'n - =', 'J - =', 'q - ='],
   })
   const ids = asked.operands.filter((word) => word !== '0')
   const { lines: found, unknown } = await findLines(context, {
-    ...(ids.length > 0 && { ids }), state: asked.has('a') || asked.has('d') ? 'all' : 'open',
+    ...(ids.length > 0 && { ids }),
+    state: asked.has('a') || asked.has('d') ? 'all' : 'open',
   })
   const owner = asked.value('u') ?? (ids.length > 0 ? 'all' : userName(context.terminal))
-  const lines = eachTask(found).filter((line) =>
-    (owner === 'all' || line.row.user === owner) && isAsked(line, asked, ids.length > 0))
+  const lines = eachTask(found).filter(
+    (line) => (owner === 'all' || line.row.user === owner) && isAsked(line, asked, ids.length > 0),
+  )
   if (unknown.length > 0) {
     throw new CommandFailure(unknownCode, 'not_found', 'No matching job found')
   }
@@ -241,22 +318,43 @@ export async function bhist(context: Context, args: readonly string[]): Promise<
   const rows = lines.map((line) => {
     const ran = elapsedSeconds(line, now)
     const whole = Math.floor(((line.endedEpochMs ?? now) - line.row.submittedEpochMs) / 1_000)
-    return [lsfId(line).padEnd(7), line.row.user.slice(0, 7).padEnd(7),
-      line.row.name.slice(0, 9).padEnd(9), ...[whole - ran, 0, ran, 0, 0, 0, whole]
-        .map((seconds) => String(Math.max(0, seconds)).padEnd(7))].join(' ').trimEnd()
+    return [
+      lsfId(line).padEnd(7),
+      line.row.user.slice(0, 7).padEnd(7),
+      line.row.name.slice(0, 9).padEnd(9),
+      ...[whole - ran, 0, ran, 0, 0, 0, whole].map((seconds) =>
+        String(Math.max(0, seconds)).padEnd(7),
+      ),
+    ]
+      .join(' ')
+      .trimEnd()
   })
-  await out.write('Summary of time in seconds spent in various states:\n' +
-    'JOBID   USER    JOB_NAME  PEND    PSUSP   RUN     USUSP   SSUSP   UNKWN   TOTAL\n' +
-    rows.map((row) => `${row}\n`).join(''))
+  await out.write(
+    'Summary of time in seconds spent in various states:\n' +
+      'JOBID   USER    JOB_NAME  PEND    PSUSP   RUN     USUSP   SSUSP   UNKWN   TOTAL\n' +
+      rows.map((row) => `${row}\n`).join(''),
+  )
   return exitCodes.done
 }
 
 /** Lists ended jobs. Callers read how each one ended. */
 export async function bacct(context: Context, args: readonly string[]): Promise<number> {
   const asked = getopt(args, {
-    command: 'bacct', words: true, joined: true,
+    command: 'bacct',
+    words: true,
+    joined: true,
     options: [
-      'l -', 'd -', 'e -', 'u - =', 'q - =', 'J - =', 'm - =', 'P - =', 'b -', 'w -', 'x -',
+      'l -',
+      'd -',
+      'e -',
+      'u - =',
+      'q - =',
+      'J - =',
+      'm - =',
+      'P - =',
+      'b -',
+      'w -',
+      'x -',
     ],
   })
   const ids = asked.operands.filter((word) => word !== '0')
@@ -265,11 +363,15 @@ export async function bacct(context: Context, args: readonly string[]): Promise<
   const lines = eachTask(found.lines).filter((line) => {
     const isDone = line.state === 'done'
     const isWanted = asked.has('d') === asked.has('e') || isDone === asked.has('d')
-    return endedStates.has(line.state) && isWanted && isNamed(line, asked.value('J')) &&
+    return (
+      endedStates.has(line.state) &&
+      isWanted &&
+      isNamed(line, asked.value('J')) &&
       (owner === 'all' || line.row.user === owner) &&
       (!asked.has('q') || (line.row.queue || lsfQueue) === asked.value('q')) &&
       (!asked.has('m') || line.site === asked.value('m')) &&
       (!asked.has('P') || isSameProject(line.row.project || 'default', asked.value('P')!))
+    )
   })
   if (lines.length === 0) {
     throw new CommandFailure(unknownCode, 'not_found', 'No matching job found')
@@ -279,13 +381,20 @@ export async function bacct(context: Context, args: readonly string[]): Promise<
   const done = lines.filter(({ state }) => state === 'done').length
   const seconds = lines.reduce((sum, { cpuMs = 0 }) => sum + cpuMs / 1_000, 0)
   const details = asked.has('l')
-    ? lines.map((line) => `${'-'.repeat(78)}\n${longText(line, { home, nowEpochMs: now })
-      .replace('Done successfully.', 'Completed <done>.')}`) : []
+    ? lines.map(
+        (line) =>
+          `${'-'.repeat(78)}\n${longText(line, { home, nowEpochMs: now }).replace(
+            'Done successfully.',
+            'Completed <done>.',
+          )}`,
+      )
+    : []
   await context.terminal.out.write(
     `Accounting information about jobs that are submitted by ${owner}:\n${details.join('')}` +
-    `${'-'.repeat(78)}\nSUMMARY:      ( time unit: second )\n` +
-    ` Total number of done jobs: ${String(done).padStart(7)}      ` +
-    `Total number of exited jobs: ${String(lines.length - done).padStart(5)}\n` +
-    ` Total CPU time consumed: ${seconds.toFixed(1).padStart(9)}\n`)
+      `${'-'.repeat(78)}\nSUMMARY:      ( time unit: second )\n` +
+      ` Total number of done jobs: ${String(done).padStart(7)}      ` +
+      `Total number of exited jobs: ${String(lines.length - done).padStart(5)}\n` +
+      ` Total CPU time consumed: ${seconds.toFixed(1).padStart(9)}\n`,
+  )
   return exitCodes.done
 }

@@ -1,24 +1,29 @@
 // `qdel`, `qhold`, `qrls`, `qsig`, `qmove`, `qrerun`, `qalter` and `qmsg` of the batch standard.
 
-import type { SiteName } from '../../../protocol/base/ids.ts'
-import { parseSiteName } from '../../../protocol/base/ids.ts'
+import { parseSiteName, type SiteName } from '../../../protocol/base/ids.ts'
 import { describeFault, readArguments } from '../../../protocol/scripts/directives.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure } from '../../base/failure.ts'
 import type { Constraint } from '../../jobs/job-home.ts'
-import type { Asks } from '../batch/job-requests.ts'
-import { askEach, changeOf, signalOf } from '../batch/job-requests.ts'
-import { refused } from '../batch/script.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
 import { withTasks } from '../batch/job-ids.ts'
-import type { PbsFlavor } from './fields.ts'
-import { pbsQueue } from './fields.ts'
+import { askEach, changeOf, signalOf, type Asks } from '../batch/job-requests.ts'
+import { refused } from '../batch/script.ts'
 import { unknownJobCode } from './commands.ts'
+import { pbsQueue, type PbsFlavor } from './fields.ts'
 
-function asksOf(command: string, flavor: PbsFlavor, verb: Asks['verb'], constraint?: Constraint): Asks {
+function asksOf(
+  command: string,
+  flavor: PbsFlavor,
+  verb: Asks['verb'],
+  constraint?: Constraint,
+): Asks {
   const error = flavor === 'torque' ? 'Error ' : ''
   return {
-    command, verb, ...(constraint && { wish: constraint }), unknownCode: unknownJobCode,
+    command,
+    verb,
+    ...(constraint && { wish: constraint }),
+    unknownCode: unknownJobCode,
     unknown: (text) => `${command}: Unknown Job Id ${error}${text}`,
   }
 }
@@ -31,7 +36,8 @@ function idsOf(command: string, operands: readonly string[]): readonly string[] 
 export function qdelOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const asked = getopt(args, {
-      command: 'qdel', options: ['wait W =', 'message m =', 'purge p', 'history x', 'array t ='],
+      command: 'qdel',
+      options: ['wait W =', 'message m =', 'purge p', 'history x', 'array t ='],
     })
     const ids = idsOf('qdel', asked.operands).map((id) => withTasks(id, asked.value('array')))
     return askEach(context, ids, asksOf('qdel', flavor, 'cancel'))
@@ -65,8 +71,11 @@ export function qsigOf(flavor: PbsFlavor) {
     if (name === 'suspend' || name === 'resume') {
       return askEach(context, ids, asksOf('qsig', flavor, name))
     }
-    return askEach(context, ids, asksOf('qsig', flavor, 'signal',
-      { signal: signalOf('qsig', name) }))
+    return askEach(
+      context,
+      ids,
+      asksOf('qsig', flavor, 'signal', { signal: signalOf('qsig', name) }),
+    )
   }
 }
 
@@ -80,8 +89,11 @@ export function qmoveOf(flavor: PbsFlavor) {
     if (server !== undefined) {
       const site = parseSiteName(server)
       if (!site) throw badUsage('qmove', `${server} is not the name of a site`)
-      const moved = await askEach(context, ids, asksOf('qmove', flavor, 'move',
-        { sites: [site] as SiteName[] }))
+      const moved = await askEach(
+        context,
+        ids,
+        asksOf('qmove', flavor, 'move', { sites: [site] as SiteName[] }),
+      )
       if (moved !== 0 || queue === '') return moved
     }
     if (queue === pbsQueue) return 0
@@ -92,14 +104,17 @@ export function qmoveOf(flavor: PbsFlavor) {
 export function qrerunOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const asked = getopt(args, { command: 'qrerun', options: ['force f', 'wait W ='] })
-    return askEach(context, idsOf('qrerun', asked.operands),
-      asksOf('qrerun', flavor, 'requeue'))
+    return askEach(context, idsOf('qrerun', asked.operands), asksOf('qrerun', flavor, 'requeue'))
   }
 }
 
 export async function qmsg(): Promise<number> {
-  throw new CommandFailure(1, 'unsupported', 'qmsg: a message cannot be written into the output ' +
-    'of a job that runs elsewhere; nothing was done')
+  throw new CommandFailure(
+    1,
+    'unsupported',
+    'qmsg: a message cannot be written into the output ' +
+      'of a job that runs elsewhere; nothing was done',
+  )
 }
 
 export function qalterOf(flavor: PbsFlavor) {

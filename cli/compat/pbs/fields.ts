@@ -1,8 +1,7 @@
 // The fields of a job in `qstat -f`, in one table: the names of the attributes in OpenPBS and
 // Torque, and their values, in the order in which both print them.
 
-import type { Line, LineState } from '../batch/rows.ts'
-import { elapsedSeconds } from '../batch/rows.ts'
+import { elapsedSeconds, type Line, type LineState } from '../batch/rows.ts'
 import { streamFiles } from '../batch/stream-files.ts'
 import { ctime } from '../batch/value-text.ts'
 
@@ -24,14 +23,34 @@ export interface PbsView {
 }
 
 const letters: Readonly<Record<LineState, string>> = {
-  waiting: 'Q', parked: 'H', held: 'H', running: 'R', suspended: 'S', returning: 'E',
-  done: 'F', failed: 'F', cancelled: 'F', walltime: 'F', memory: 'F', lost: 'F',
+  waiting: 'Q',
+  parked: 'H',
+  held: 'H',
+  running: 'R',
+  suspended: 'S',
+  returning: 'E',
+  done: 'F',
+  failed: 'F',
+  cancelled: 'F',
+  walltime: 'F',
+  memory: 'F',
+  lost: 'F',
 }
 
 /** The order of states, for an array that is shown as one job. */
 const order: readonly LineState[] = [
-  'running', 'returning', 'suspended', 'waiting', 'parked', 'held', 'done', 'failed', 'cancelled',
-  'walltime', 'memory', 'lost',
+  'running',
+  'returning',
+  'suspended',
+  'waiting',
+  'parked',
+  'held',
+  'done',
+  'failed',
+  'cancelled',
+  'walltime',
+  'memory',
+  'lost',
 ]
 
 export function pbsJobs(lines: readonly Line[], subjobs: (line: Line) => boolean): PbsJob[] {
@@ -69,9 +88,15 @@ export function isOver({ line }: PbsJob): boolean {
 
 /** The exit status in PBS: after a signal, 256 and its number; 271 for a deleted job. */
 export function pbsExit({ lines }: PbsJob): number {
-  return Math.max(...lines.map(({ state, exitCode }) =>
-    state === 'cancelled' || state === 'walltime' || state === 'memory' ? 271
-      : state === 'lost' ? 1 : exitCode))
+  return Math.max(
+    ...lines.map(({ state, exitCode }) =>
+      state === 'cancelled' || state === 'walltime' || state === 'memory'
+        ? 271
+        : state === 'lost'
+          ? 1
+          : exitCode,
+    ),
+  )
 }
 
 export function pbsId(job: PbsJob, { server }: PbsView): string {
@@ -91,21 +116,25 @@ const attributes: readonly Attribute[] = [
   both('Job_Name', ({ line }) => line.row.name),
   both('Job_Owner', ({ line }, { server }) => `${line.row.user}@${server}`),
   both('resources_used.cput', ({ line: { cpuMs } }) =>
-    cpuMs === undefined ? undefined : pbsTime(Math.floor(cpuMs / 1_000))),
+    cpuMs === undefined ? undefined : pbsTime(Math.floor(cpuMs / 1_000)),
+  ),
   both('resources_used.mem', ({ line: { memoryBytesPeak } }) =>
-    memoryBytesPeak === undefined ? undefined : `${Math.ceil(memoryBytesPeak / 1_024)}kb`),
+    memoryBytesPeak === undefined ? undefined : `${Math.ceil(memoryBytesPeak / 1_024)}kb`,
+  ),
   both('resources_used.walltime', (job, view) => used(job, view)),
   both('job_state', pbsState),
   both('queue', ({ line }) => line.row.queue || pbsQueue),
   both('server', (_, { server }) => server),
   both('ctime', ({ line }) => ctime(line.row.submittedEpochMs)),
   both('Error_Path', (job, view) => path(job, view, 'error')),
-  both('exec_host', ({ line }) => line.site === '' ? undefined : `${line.site}/0`),
-  both('Hold_Types', ({ line }) => line.state === 'held' ? 'u' : line.state === 'parked' ? 's'
-    : 'n'),
-  both('Join_Path', ({ line }) => line.record?.streams.join ? 'oe' : 'n'),
-  both('mtime', ({ line }) => ctime(line.endedEpochMs ?? line.startedEpochMs ??
-    line.row.submittedEpochMs)),
+  both('exec_host', ({ line }) => (line.site === '' ? undefined : `${line.site}/0`)),
+  both('Hold_Types', ({ line }) =>
+    line.state === 'held' ? 'u' : line.state === 'parked' ? 's' : 'n',
+  ),
+  both('Join_Path', ({ line }) => (line.record?.streams.join ? 'oe' : 'n')),
+  both('mtime', ({ line }) =>
+    ctime(line.endedEpochMs ?? line.startedEpochMs ?? line.row.submittedEpochMs),
+  ),
   both('Output_Path', (job, view) => path(job, view, 'out')),
   both('Priority', ({ line }) => String(line.row.priority - 1_024)),
   both('qtime', ({ line }) => ctime(line.row.submittedEpochMs)),
@@ -120,16 +149,24 @@ const attributes: readonly Attribute[] = [
   },
   both('Resource_List.walltime', ({ line }) => pbsTime(line.row.walltimeSeconds)),
   both('stime', ({ line }) =>
-    line.startedEpochMs === undefined ? undefined : ctime(line.startedEpochMs)),
+    line.startedEpochMs === undefined ? undefined : ctime(line.startedEpochMs),
+  ),
   both('obittime', ({ line }) =>
-    line.endedEpochMs === undefined ? undefined : ctime(line.endedEpochMs)),
+    line.endedEpochMs === undefined ? undefined : ctime(line.endedEpochMs),
+  ),
   both('etime', ({ line }) => ctime(line.row.submittedEpochMs)),
-  both('Variable_List', ({ line }, { server }) =>
-    `PBS_O_WORKDIR=${line.record?.directory ?? line.row.seenAt},PBS_O_HOST=${server}`),
-  both('comment', ({ line }) => line.detail === '' ? undefined : line.detail),
-  { pbs: 'Exit_status', torque: 'exit_status', value: (job) =>
-    isOver(job) ? String(pbsExit(job)) : undefined },
-  both('array', ({ number }) => number.endsWith('[]') ? 'True' : undefined),
+  both(
+    'Variable_List',
+    ({ line }, { server }) =>
+      `PBS_O_WORKDIR=${line.record?.directory ?? line.row.seenAt},PBS_O_HOST=${server}`,
+  ),
+  both('comment', ({ line }) => (line.detail === '' ? undefined : line.detail)),
+  {
+    pbs: 'Exit_status',
+    torque: 'exit_status',
+    value: (job) => (isOver(job) ? String(pbsExit(job)) : undefined),
+  },
+  both('array', ({ number }) => (number.endsWith('[]') ? 'True' : undefined)),
   both('Submit_arguments', ({ line }) => line.record?.command),
 ]
 
@@ -163,6 +200,7 @@ function path({ line }: PbsJob, { server }: PbsView, which: 'out' | 'error'): st
 /** `HH:MM:SS`, with any number of hours. */
 export function pbsTime(seconds: number): string {
   const two = (number: number): string => String(number).padStart(2, '0')
-  return `${two(Math.floor(seconds / 3_600))}:${two(Math.floor(seconds / 60) % 60)}:` +
-    two(seconds % 60)
+  return (
+    `${two(Math.floor(seconds / 3_600))}:${two(Math.floor(seconds / 60) % 60)}:` + two(seconds % 60)
+  )
 }

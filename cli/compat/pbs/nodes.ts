@@ -4,8 +4,7 @@ import type { OfferRow } from '../../../node/http/api/jobs.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
-import type { Line } from '../batch/rows.ts'
-import { findLines } from '../batch/rows.ts'
+import { findLines, type Line } from '../batch/rows.ts'
 import { pbsQueue, pbsTime } from './fields.ts'
 
 /** The number of jobs in each state, for both tables. */
@@ -13,8 +12,13 @@ async function countsOf(context: Context): Promise<{ total: number; all: readonl
   const { lines } = await findLines(context, { state: 'open' })
   const count = (state: Line['state']): number =>
     lines.filter((line) => line.state === state).length
-  const [queued, running, held, waiting, exiting] =
-    [count('waiting'), count('running'), count('held'), count('parked'), count('returning')]
+  const [queued, running, held, waiting, exiting] = [
+    count('waiting'),
+    count('running'),
+    count('held'),
+    count('parked'),
+    count('returning'),
+  ]
   return { total: lines.length, all: [queued, running, held, waiting, 0, exiting] }
 }
 
@@ -27,24 +31,28 @@ function fullCounts(all: readonly number[]): string {
 export async function showServer(context: Context, server: string, full: boolean): Promise<number> {
   const { total, all } = await countsOf(context)
   const cells = [0, total, ...all].map((count) => String(count).padStart(5)).join(' ')
-  await context.terminal.out.write(full
-    ? `Server: ${server}\n    server_state = Active\n    total_jobs = ${total}\n` +
-      `${fullCounts(all)}    default_queue = ${pbsQueue}\n\n`
-    : 'Server             Max   Tot   Que   Run   Hld   Wat   Trn   Ext Status\n' +
-      `${'-'.repeat(16)} ${'----- '.repeat(8)}${'-'.repeat(11)}\n` +
-      `${server.slice(0, 16).padEnd(16)} ${cells} Active\n`)
+  await context.terminal.out.write(
+    full
+      ? `Server: ${server}\n    server_state = Active\n    total_jobs = ${total}\n` +
+          `${fullCounts(all)}    default_queue = ${pbsQueue}\n\n`
+      : 'Server             Max   Tot   Que   Run   Hld   Wat   Trn   Ext Status\n' +
+          `${'-'.repeat(16)} ${'----- '.repeat(8)}${'-'.repeat(11)}\n` +
+          `${server.slice(0, 16).padEnd(16)} ${cells} Active\n`,
+  )
   return exitCodes.done
 }
 
 export async function showQueues(context: Context, full: boolean): Promise<number> {
   const { total, all } = await countsOf(context)
   const cell = (count: number): string => String(count).padStart(5)
-  await context.terminal.out.write(full
-    ? `Queue: ${pbsQueue}\n    queue_type = Execution\n    total_jobs = ${total}\n` +
-      `${fullCounts(all)}    enabled = True\n    started = True\n\n`
-    : 'Queue              Max   Tot Ena Str   Que   Run   Hld   Wat   Trn   Ext Type\n' +
-      `${'-'.repeat(16)} ----- ----- --- --- ${'----- '.repeat(6)}----\n` +
-      `${pbsQueue.padEnd(16)} ${cell(0)} ${cell(total)} yes yes ${all.map(cell).join(' ')} Exec\n`)
+  await context.terminal.out.write(
+    full
+      ? `Queue: ${pbsQueue}\n    queue_type = Execution\n    total_jobs = ${total}\n` +
+          `${fullCounts(all)}    enabled = True\n    started = True\n\n`
+      : 'Queue              Max   Tot Ena Str   Que   Run   Hld   Wat   Trn   Ext Type\n' +
+          `${'-'.repeat(16)} ----- ----- --- --- ${'----- '.repeat(6)}----\n` +
+          `${pbsQueue.padEnd(16)} ${cell(0)} ${cell(total)} yes yes ${all.map(cell).join(' ')} Exec\n`,
+  )
   return exitCodes.done
 }
 
@@ -56,11 +64,13 @@ export async function showLimits(context: Context, server: string): Promise<numb
   const [queued = 0, running = 0, held = 0, waiting = 0] = all
   const wait = queued + held + waiting
   const counts = `${String(running).padStart(5)} ${String(wait).padStart(5)}`
-  await context.terminal.out.write(`\nserver: ${server}\n\n` +
-    'Queue            Memory CPU Time Walltime Node   Run   Que   Lm  State\n' +
-    '---------------- ------ -------- -------- ---- ----- ----- ----  -----\n' +
-    `${pbsQueue.padEnd(16)}   --      --    ${pbsTime(longest).padStart(8)}  --  ${counts}` +
-    `   --   E R\n${' '.repeat(47)}----- -----\n${' '.repeat(47)}${counts}\n`)
+  await context.terminal.out.write(
+    `\nserver: ${server}\n\n` +
+      'Queue            Memory CPU Time Walltime Node   Run   Que   Lm  State\n' +
+      '---------------- ------ -------- -------- ---- ----- ----- ----  -----\n' +
+      `${pbsQueue.padEnd(16)}   --      --    ${pbsTime(longest).padStart(8)}  --  ${counts}` +
+      `   --   E R\n${' '.repeat(47)}----- -----\n${' '.repeat(47)}${counts}\n`,
+  )
   return exitCodes.done
 }
 
@@ -68,13 +78,22 @@ export async function pbsnodes(context: Context, args: readonly string[]): Promi
   const asked = getopt(args, {
     command: 'pbsnodes',
     options: [
-      'all a', 'list l', 'table S', 'jobs j', 'long L', 'json F =', 'delimiter D =', 'host H',
-      'verbose v', 'server s =',
+      'all a',
+      'list l',
+      'table S',
+      'jobs j',
+      'long L',
+      'json F =',
+      'delimiter D =',
+      'host H',
+      'verbose v',
+      'server s =',
     ],
   })
   const offers = await context.client().get<readonly OfferRow[]>('/v1/offers')
   const names = asked.operands
-  const rows = offers.filter(({ site }) => names.length === 0 || names.includes(site))
+  const rows = offers
+    .filter(({ site }) => names.length === 0 || names.includes(site))
     .filter((row) => !asked.has('list') || stateOf(row) === 'down')
   if (rows.length === 0 && !asked.has('list')) {
     throw new CommandFailure(1, 'not_found', `pbsnodes: Unknown node  ${names.join(' ')}`)
@@ -83,25 +102,51 @@ export async function pbsnodes(context: Context, args: readonly string[]): Promi
   if (asked.has('json')) {
     const format = asked.value('json')?.toLowerCase()
     if (format !== 'json') throw badUsage('pbsnodes', `-F: expected json, got '${format}'`)
-    const nodes = Object.fromEntries(rows.map((row) => [row.site, {
-      Mom: row.site, ntype: 'PBS', state: stateOf(row), pcpus: row.coresTotal,
-      resources_available: {
-        host: row.site, mem: `${row.memoryMibTotal}mb`, ncpus: row.coresTotal, vnode: row.site,
-      },
-      resources_assigned: {
-        mem: `${row.memoryMibTotal - row.memoryMibFree}mb`, ncpus: row.coresTotal - row.coresFree,
-      },
-    }]))
-    await out.write(`${JSON.stringify({
-      timestamp: Math.floor(context.terminal.nowEpochMs() / 1_000), pbs_version: '20.0-gridnode',
-      nodes,
-    }, null, 4)}\n`)
+    const nodes = Object.fromEntries(
+      rows.map((row) => [
+        row.site,
+        {
+          Mom: row.site,
+          ntype: 'PBS',
+          state: stateOf(row),
+          pcpus: row.coresTotal,
+          resources_available: {
+            host: row.site,
+            mem: `${row.memoryMibTotal}mb`,
+            ncpus: row.coresTotal,
+            vnode: row.site,
+          },
+          resources_assigned: {
+            mem: `${row.memoryMibTotal - row.memoryMibFree}mb`,
+            ncpus: row.coresTotal - row.coresFree,
+          },
+        },
+      ]),
+    )
+    await out.write(
+      `${JSON.stringify(
+        {
+          timestamp: Math.floor(context.terminal.nowEpochMs() / 1_000),
+          pbs_version: '20.0-gridnode',
+          nodes,
+        },
+        null,
+        4,
+      )}\n`,
+    )
   } else if (asked.has('table')) await out.write(tableOf(rows, asked.has('jobs')))
   else if (asked.has('list')) {
     await out.write(rows.map((row) => `${row.site.padEnd(20)} ${stateOf(row)}\n`).join(''))
   } else {
-    await out.write(rows.map((row) => `${row.site}\n     state = ${stateOf(row)}\n` +
-      `     np = ${row.coresTotal}\n     ntype = cluster\n\n`).join(''))
+    await out.write(
+      rows
+        .map(
+          (row) =>
+            `${row.site}\n     state = ${stateOf(row)}\n` +
+            `     np = ${row.coresTotal}\n     ntype = cluster\n\n`,
+        )
+        .join(''),
+    )
   }
   return exitCodes.done
 }
@@ -120,18 +165,28 @@ function tableOf(rows: readonly OfferRow[], withFree: boolean): string {
       `   jobs\n${[15, 15, 6, 5, 6, 12, 7, 7, 7, 7].map((width) => '-'.repeat(width)).join(' ')}\n`
     : 'vnode           state           OS       hardware host            queue        mem' +
       `     ncpus   nmics   ngpus  comment\n${[15, 15, 8, 8, 15, 10, 8, 7, 7, 7, 9]
-        .map((width) => '-'.repeat(width)).join(' ')}\n`
-  return head + rows.map((row) => {
-    const start = `${row.site.padEnd(15)} ${stateOf(row).padEnd(15)}`
-    if (!withFree) {
-      return `${start} ${'--'.padEnd(8)} ${'--'.padEnd(8)} ${row.site.padEnd(15)} ` +
-        `${'--'.padEnd(10)} ${cell(memory(row.memoryMibTotal), 8)} ` +
-        `${cell(String(row.coresTotal), 7)} ${cell('0', 7)} ${cell('0', 7)} --\n`
-    }
-    const free = `${memory(row.memoryMibFree)}/${memory(row.memoryMibTotal)}`
-    return `${start} ${cell('--', 6)} ${cell('--', 5)} ${cell('--', 6)} ${cell(free, 12)} ` +
-      `${cell(`${row.coresFree}/${row.coresTotal}`, 7)} ${cell('0/0', 7)} ${cell('0/0', 7)} --\n`
-  }).join('')
+        .map((width) => '-'.repeat(width))
+        .join(' ')}\n`
+  return (
+    head +
+    rows
+      .map((row) => {
+        const start = `${row.site.padEnd(15)} ${stateOf(row).padEnd(15)}`
+        if (!withFree) {
+          return (
+            `${start} ${'--'.padEnd(8)} ${'--'.padEnd(8)} ${row.site.padEnd(15)} ` +
+            `${'--'.padEnd(10)} ${cell(memory(row.memoryMibTotal), 8)} ` +
+            `${cell(String(row.coresTotal), 7)} ${cell('0', 7)} ${cell('0', 7)} --\n`
+          )
+        }
+        const free = `${memory(row.memoryMibFree)}/${memory(row.memoryMibTotal)}`
+        return (
+          `${start} ${cell('--', 6)} ${cell('--', 5)} ${cell('--', 6)} ${cell(free, 12)} ` +
+          `${cell(`${row.coresFree}/${row.coresTotal}`, 7)} ${cell('0/0', 7)} ${cell('0/0', 7)} --\n`
+        )
+      })
+      .join('')
+  )
 }
 
 /** Prints what happened to a job, with times. Callers keep that as a record. */
@@ -139,8 +194,18 @@ export async function tracejob(context: Context, args: readonly string[]): Promi
   const asked = getopt(args, {
     command: 'tracejob',
     options: [
-      'days n =', 'quiet q', 'verbose v', 'accounting a', 'server s', 'scheduler l', 'mom m',
-      'width w =', 'path p =', 'filter f =', 'count c =', 'same z',
+      'days n =',
+      'quiet q',
+      'verbose v',
+      'accounting a',
+      'server s',
+      'scheduler l',
+      'mom m',
+      'width w =',
+      'path p =',
+      'filter f =',
+      'count c =',
+      'same z',
     ],
   })
   const [id, ...others] = asked.operands
@@ -152,7 +217,9 @@ export async function tracejob(context: Context, args: readonly string[]): Promi
   const at = (epochMs: number): string => {
     const [, time] = new Date(epochMs).toTimeString().match(/^(\S+)/)!
     return `${new Date(epochMs).toLocaleDateString('en-US', {
-      month: '2-digit', day: '2-digit', year: 'numeric',
+      month: '2-digit',
+      day: '2-digit',
+      year: 'numeric',
     })} ${time}`
   }
   const { row } = lines[0]!
@@ -161,14 +228,21 @@ export async function tracejob(context: Context, args: readonly string[]): Promi
     ...lines.flatMap((line: Line): (readonly [number, string])[] => {
       const which = line.task === undefined ? '' : `[${line.task}] `
       return [
-        ...(line.startedEpochMs === undefined ? []
+        ...(line.startedEpochMs === undefined
+          ? []
           : [[line.startedEpochMs, `S    ${which}Job Run at ${line.site}`] as const]),
-        ...(line.endedEpochMs === undefined ? []
+        ...(line.endedEpochMs === undefined
+          ? []
           : [[line.endedEpochMs, `S    ${which}Exit_status=${line.exitCode}`] as const]),
       ]
     }),
   ]
-  await context.terminal.out.write(`\nJob: ${id}\n\n` + events.toSorted(([a], [b]) => a - b)
-    .map(([epochMs, text]) => `${at(epochMs)}  ${text}\n`).join(''))
+  await context.terminal.out.write(
+    `\nJob: ${id}\n\n` +
+      events
+        .toSorted(([a], [b]) => a - b)
+        .map(([epochMs, text]) => `${at(epochMs)}  ${text}\n`)
+        .join(''),
+  )
   return exitCodes.done
 }

@@ -18,21 +18,35 @@ export function clusterName({ federationName }: NodeInfo): string {
  * scripts from other centres name their own clusters.
  */
 export async function sitesOfClusters(
-  context: Context, command: string, list: string | undefined,
+  context: Context,
+  command: string,
+  list: string | undefined,
 ): Promise<readonly SiteName[] | undefined> {
   // Workflow managers poll with `all`.
   if (list === undefined || list === 'all') return undefined
   const client = context.client()
   const info = await client.get<NodeInfo>('/v1/info')
-  const known = [info.site, ...(await client.get<readonly PeerRow[]>('/v1/peers'))
-    .map(({ site }) => site)]
-  const names = [...new Set(list.toLowerCase().split(',').filter((name) => name !== ''))]
+  const known = [
+    info.site,
+    ...(await client.get<readonly PeerRow[]>('/v1/peers')).map(({ site }) => site),
+  ]
+  const names = [
+    ...new Set(
+      list
+        .toLowerCase()
+        .split(',')
+        .filter((name) => name !== ''),
+    ),
+  ]
   const whole = ['all', '-1', federationCluster, clusterName(info).toLowerCase()]
   const others = names.filter((name) => !known.includes(name))
   const unknown = others.filter((name) => !whole.includes(name))
   if (unknown.length > 0) {
-    await context.terminal.err.write(`${command}: warning: --clusters=${
-      printable(unknown.join(','))} is ignored: no site has that name; sinfo lists the sites\n`)
+    await context.terminal.err.write(
+      `${command}: warning: --clusters=${printable(
+        unknown.join(','),
+      )} is ignored: no site has that name; sinfo lists the sites\n`,
+    )
   }
   const sites = names.filter((name) => known.includes(name)) as SiteName[]
   return sites.length === 0 || others.length > unknown.length ? undefined : sites
@@ -42,7 +56,7 @@ export async function sitesOfClusters(
 export function atSites(lines: readonly Line[], sites: readonly string[] | undefined): Line[] {
   if (!sites) return [...lines]
   return lines.flatMap((line) => {
-    const own = line.site === '' ? line.row.allowedSites ?? [] : [line.site]
+    const own = line.site === '' ? (line.row.allowedSites ?? []) : [line.site]
     const cluster = sites.find((site) => own.includes(site))
     return cluster === undefined ? [] : [{ ...line, cluster }]
   })

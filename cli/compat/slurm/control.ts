@@ -3,86 +3,148 @@
 import { readFileSync } from 'node:fs'
 import { isAbsolute, join } from 'node:path'
 import type { NodeInfo, OfferRow } from '../../../node/http/api/jobs.ts'
+import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { aboutText } from '../batch/about.ts'
-import type { Asks } from '../batch/job-requests.ts'
-import { askEach, signalOf } from '../batch/job-requests.ts'
 import { badUsage, getopt, withVariables } from '../batch/getopt.ts'
 import { splitIds } from '../batch/job-ids.ts'
-import type { Line } from '../batch/rows.ts'
+import { askEach, signalOf, type Asks } from '../batch/job-requests.ts'
 import {
-  elapsedSeconds, endedStates, findLines, idsOfLines, isOwn,
+  elapsedSeconds,
+  endedStates,
+  findLines,
+  idsOfLines,
+  isOwn,
+  type Line,
 } from '../batch/rows.ts'
+import { streamFiles } from '../batch/stream-files.ts'
+import { slurmInstant } from '../batch/value-text.ts'
+import { atSites, clusterName, sitesOfClusters } from './clusters.ts'
 import {
-  eligibleTime, exitCode, partition, partitionDefault, qos, reason, sacctTime, slurmStates, uid,
+  eligibleTime,
+  exitCode,
+  partition,
+  partitionDefault,
+  qos,
+  reason,
+  sacctTime,
+  slurmStates,
+  uid,
 } from './fields.ts'
 import { hostlist, hostnames } from './hostlist.ts'
 import { gres, nodeState, offersOf } from './sinfo.ts'
-import { streamFiles } from '../batch/stream-files.ts'
-import { slurmInstant } from '../batch/value-text.ts'
-import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
-import { atSites, clusterName, sitesOfClusters } from './clusters.ts'
 
 const scancelOptions = [
-  'user u =', 'me -', 'name n =', 'jobname - =', 'state t =', 'partition p =', 'quiet Q',
-  'verbose v', 'full f', 'batch b', 'signal s =', 'interactive i', 'account A =', 'hurry H',
-  'ctld -', 'cron -', 'clusters M =', 'nodelist w =', 'qos q =',
+  'user u =',
+  'me -',
+  'name n =',
+  'jobname - =',
+  'state t =',
+  'partition p =',
+  'quiet Q',
+  'verbose v',
+  'full f',
+  'batch b',
+  'signal s =',
+  'interactive i',
+  'account A =',
+  'hurry H',
+  'ctld -',
+  'cron -',
+  'clusters M =',
+  'nodelist w =',
+  'qos q =',
 ]
 /** These count where no option does. */
 const scancelVariables: Readonly<Record<string, string>> = {
-  SCANCEL_ACCOUNT: 'account', SCANCEL_NAME: 'name', SCANCEL_PARTITION: 'partition',
-  SCANCEL_QOS: 'qos', SCANCEL_STATE: 'state', SCANCEL_USER: 'user',
+  SCANCEL_ACCOUNT: 'account',
+  SCANCEL_NAME: 'name',
+  SCANCEL_PARTITION: 'partition',
+  SCANCEL_QOS: 'qos',
+  SCANCEL_STATE: 'state',
+  SCANCEL_USER: 'user',
 }
 
 export async function scancel(context: Context, args: readonly string[]): Promise<number> {
-  const asked = withVariables(getopt(args, { command: 'scancel', options: scancelOptions }),
-    context.terminal.env, scancelVariables)
+  const asked = withVariables(
+    getopt(args, { command: 'scancel', options: scancelOptions }),
+    context.terminal.env,
+    scancelVariables,
+  )
   const ids = splitIds(asked.operands)
-  const filtered = ['user', 'me', 'name', 'jobname', 'state', 'partition', 'account', 'nodelist',
-    'qos'].some(asked.has)
+  const filtered = [
+    'user',
+    'me',
+    'name',
+    'jobname',
+    'state',
+    'partition',
+    'account',
+    'nodelist',
+    'qos',
+  ].some(asked.has)
   if (ids.length === 0 && !filtered) throw badUsage('scancel', 'No job identification provided')
   const signal = asked.value('signal')?.replace(/^SIG/i, '').toUpperCase()
   const asks: Asks = {
     ...(signal === undefined || signal === 'KILL' || signal === '9'
-      ? { verb: 'cancel' } : { verb: 'signal', wish: { signal: signalOf('scancel', signal) } }),
-    command: 'scancel: error', quiet: asked.has('quiet'), unknownCode: 1,
-    unknown: (text) =>
-      `scancel: error: Kill job error on job id ${text}: Invalid job id specified`,
+      ? { verb: 'cancel' }
+      : { verb: 'signal', wish: { signal: signalOf('scancel', signal) } }),
+    command: 'scancel: error',
+    quiet: asked.has('quiet'),
+    unknownCode: 1,
+    unknown: (text) => `scancel: error: Kill job error on job id ${text}: Invalid job id specified`,
   }
   const sites = await sitesOfClusters(context, 'scancel', asked.value('clusters'))
   // For named jobs nothing is looked up or copied back, so that many can be ended quickly.
   if (!filtered) return askEach(context, ids, asks)
   const { lines } = await findLines(context, {
-    ...(ids.length > 0 && { ids }), state: 'open', user: asked.value('user'),
+    ...(ids.length > 0 && { ids }),
+    state: 'open',
+    user: asked.value('user'),
   })
   const name = asked.value('name') ?? asked.value('jobname')
   const states = asked.value('state')?.toUpperCase().split(',')
   // An id is unique in the federation, so -M narrows only a selection by other options.
   const meant = atSites(lines, ids.length > 0 ? undefined : sites).filter((line) => {
     const { short, long } = slurmStates[line.state]
-    return !endedStates.has(line.state) && (!asked.has('me') || isOwn(context, line)) &&
+    return (
+      !endedStates.has(line.state) &&
+      (!asked.has('me') || isOwn(context, line)) &&
       (name === undefined || line.row.name === name) &&
       (!states || states.includes(short) || states.includes(long)) &&
       (!asked.has('partition') || partition(line) === asked.value('partition')) &&
       (!asked.has('account') || isSameProject(line.row.project, asked.value('account')!)) &&
       (!asked.has('nodelist') || asked.value('nodelist')!.split(',').includes(line.site)) &&
       (!asked.has('qos') || asked.value('qos') === qos)
+    )
   })
   return askEach(context, idsOfLines(meant, lines), asks)
 }
 
 const scontrolVerbs: Readonly<Record<string, Asks['verb']>> = {
-  hold: 'hold', uhold: 'hold', release: 'release', requeue: 'requeue', suspend: 'suspend',
+  hold: 'hold',
+  uhold: 'hold',
+  release: 'release',
+  requeue: 'requeue',
+  suspend: 'suspend',
   resume: 'resume',
 }
 
 export async function scontrol(context: Context, args: readonly string[]): Promise<number> {
   const asked = getopt(args, {
     command: 'scontrol',
-    options: ['oneliner o', 'all a', 'details d', 'quiet Q', 'verbose v', 'hide -', 'future F',
-      'clusters M ='],
+    options: [
+      'oneliner o',
+      'all a',
+      'details d',
+      'quiet Q',
+      'verbose v',
+      'hide -',
+      'future F',
+      'clusters M =',
+    ],
   })
   const [verb = '', entity = '', ...rest] = asked.operands
   // `show job=12` is `show job 12`.
@@ -100,55 +162,87 @@ export async function scontrol(context: Context, args: readonly string[]): Promi
   if (verb === 'show') {
     const blocks = await shown(context, what, names)
     const isPlain = /^host/i.test(what)
-    const text = isPlain ? blocks.map((line) => `${line}\n`).join('') : asked.has('oneliner')
-      ? blocks.map((block) => `${block.replace(/\s*\n\s*/g, ' ').trim()}\n`).join('')
-      : blocks.map((block) => `${block}\n\n`).join('')
+    const text = isPlain
+      ? blocks.map((line) => `${line}\n`).join('')
+      : asked.has('oneliner')
+        ? blocks.map((block) => `${block.replace(/\s*\n\s*/g, ' ').trim()}\n`).join('')
+        : blocks.map((block) => `${block}\n\n`).join('')
     await context.terminal.out.write(text)
     return exitCodes.done
   }
   const does = Object.hasOwn(scontrolVerbs, verb) ? scontrolVerbs[verb] : undefined
   if (does) {
     return askEach(context, splitIds([what, ...names]), {
-      verb: does, command: 'scontrol', unknownCode: 1,
+      verb: does,
+      command: 'scontrol',
+      unknownCode: 1,
       unknown: (text) => `Invalid job id specified for job ${text}`,
     })
   }
-  throw badUsage('scontrol', `'${[verb, what].join(' ').trim()}' is not done by gridnode; ` +
-    `show job, config, partition, node and licenses, ${Object.keys(scontrolVerbs).join(', ')} are`)
+  throw badUsage(
+    'scontrol',
+    `'${[verb, what].join(' ').trim()}' is not done by gridnode; ` +
+      `show job, config, partition, node and licenses, ${Object.keys(scontrolVerbs).join(', ')} are`,
+  )
 }
 
 async function shown(
-  context: Context, what: string, names: readonly string[],
+  context: Context,
+  what: string,
+  names: readonly string[],
 ): Promise<readonly string[]> {
   switch (what.toLowerCase()) {
-    case 'job': case 'jobs': case 'jobid': return showJobs(context, splitIds(names))
-    case 'config': return [await showConfig(context)]
-    case 'partition': case 'partitions': return [await showPartition(context)]
-    case 'node': case 'nodes': return showNodes(context, names)
-    case 'lic': case 'license': case 'licenses': return showLicenses(context, names)
-    case 'hostnames': case 'hostname': {
+    case 'job':
+    case 'jobs':
+    case 'jobid':
+      return showJobs(context, splitIds(names))
+    case 'config':
+      return [await showConfig(context)]
+    case 'partition':
+    case 'partitions':
+      return [await showPartition(context)]
+    case 'node':
+    case 'nodes':
+      return showNodes(context, names)
+    case 'lic':
+    case 'license':
+    case 'licenses':
+      return showLicenses(context, names)
+    case 'hostnames':
+    case 'hostname': {
       const list = names.length > 0 ? names.join(',') : context.terminal.env['SLURM_JOB_NODELIST']
       if (list === undefined) throw badUsage('scontrol', 'host list is empty')
       return hostnames(list)
     }
-    case 'hostlist': return [hostlist(hostnames(hostsSaid(names)))]
+    case 'hostlist':
+      return [hostlist(hostnames(hostsSaid(names)))]
     case 'hostlistsorted':
-      return [hostlist(hostnames(hostsSaid(names)).toSorted((a, b) =>
-        a.localeCompare(b, 'en', { numeric: true })))]
-    default: throw badUsage('scontrol', `invalid entity: ${what}`)
+      return [
+        hostlist(
+          hostnames(hostsSaid(names)).toSorted((a, b) =>
+            a.localeCompare(b, 'en', { numeric: true }),
+          ),
+        ),
+      ]
+    default:
+      throw badUsage('scontrol', `invalid entity: ${what}`)
   }
 }
 
 /** A job runs at one site, so the total is that of the site with the most. Offers have no use. */
 async function showLicenses(
-  context: Context, names: readonly string[],
+  context: Context,
+  names: readonly string[],
 ): Promise<readonly string[]> {
   const offered = (await offersOf(context)).flatMap(({ licences = [] }) => licences)
   if (offered.length === 0) return ['No licenses configured in Slurm.']
   return [...Map.groupBy(offered, ({ name }) => name)]
     .filter(([name]) => names.length === 0 || names.includes(name))
-    .map(([name, all]) => `LicenseName=${printable(name)}\n` +
-      `    Total=${Math.max(...all.map(({ count }) => count))} Remote=no`)
+    .map(
+      ([name, all]) =>
+        `LicenseName=${printable(name)}\n` +
+        `    Total=${Math.max(...all.map(({ count }) => count))} Remote=no`,
+    )
 }
 
 /** Names, or the absolute path of a file with names. */
@@ -159,7 +253,8 @@ function hostsSaid(names: readonly string[]): string {
 
 async function showJobs(context: Context, ids: readonly string[]): Promise<readonly string[]> {
   const { lines, unknown } = await findLines(context, {
-    ...(ids.length > 0 && { ids }), state: 'all',
+    ...(ids.length > 0 && { ids }),
+    state: 'all',
   })
   if (unknown.length > 0) {
     throw new CommandFailure(1, 'not_found', 'slurm_load_jobs error: Invalid job id specified')
@@ -173,8 +268,10 @@ function jobBlock(line: Line, now: number): string {
   const { row, record, id, task } = line
   const instant = (epochMs: number | undefined): string =>
     epochMs === undefined ? 'Unknown' : slurmInstant(epochMs)
-  const files = record && task !== undefined || !row.array
-    ? record && streamFiles(record, row, task ?? 0) : undefined
+  const files =
+    (record && task !== undefined) || !row.array
+      ? record && streamFiles(record, row, task ?? 0)
+      : undefined
   const number = task === undefined ? line.waiting : String(task)
   const array = number === '' ? '' : ` ArrayJobId=${id} ArrayTaskId=${number}`
   const submitted = slurmInstant(row.submittedEpochMs)
@@ -246,19 +343,22 @@ async function showPartition(context: Context): Promise<string> {
 
 async function showNodes(context: Context, names: readonly string[]): Promise<readonly string[]> {
   const wanted = new Set(splitIds(names))
-  const offers = (await offersOf(context))
-    .filter(({ site }) => wanted.size === 0 || wanted.has(site))
+  const offers = (await offersOf(context)).filter(
+    ({ site }) => wanted.size === 0 || wanted.has(site),
+  )
   if (offers.length === 0) {
     throw new CommandFailure(1, 'not_found', `Node ${names.join(',')} not found`)
   }
-  return offers.map((row) => [
-    `NodeName=${row.site} Arch=${row.attributes['architecture'] ?? 'unknown'} ` +
-      `CoresPerSocket=${row.coresTotal}`,
-    `CPUAlloc=${row.coresTotal - row.coresFree} CPUTot=${row.coresTotal} CPULoad=N/A`,
-    `Gres=${gres(row)}`,
-    `RealMemory=${row.memoryMibTotal} AllocMem=${row.memoryMibTotal - row.memoryMibFree} ` +
-      `FreeMem=${row.memoryMibFree} Sockets=1 Boards=1`,
-    `State=${nodeState(row).toUpperCase()} ThreadsPerCore=1 TmpDisk=0 Weight=1 Owner=N/A`,
-    `Partitions=${partitionDefault}`,
-  ].join('\n   '))
+  return offers.map((row) =>
+    [
+      `NodeName=${row.site} Arch=${row.attributes['architecture'] ?? 'unknown'} ` +
+        `CoresPerSocket=${row.coresTotal}`,
+      `CPUAlloc=${row.coresTotal - row.coresFree} CPUTot=${row.coresTotal} CPULoad=N/A`,
+      `Gres=${gres(row)}`,
+      `RealMemory=${row.memoryMibTotal} AllocMem=${row.memoryMibTotal - row.memoryMibFree} ` +
+        `FreeMem=${row.memoryMibFree} Sockets=1 Boards=1`,
+      `State=${nodeState(row).toUpperCase()} ThreadsPerCore=1 TmpDisk=0 Weight=1 Owner=N/A`,
+      `Partitions=${partitionDefault}`,
+    ].join('\n   '),
+  )
 }

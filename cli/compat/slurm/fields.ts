@@ -2,8 +2,7 @@
 // --format`, the name for `squeue --Format` and `sacct --format`, headings, widths, and the value.
 
 import { plainTaskId } from '../batch/job-ids.ts'
-import type { Line, LineState } from '../batch/rows.ts'
-import { elapsedSeconds, isPending } from '../batch/rows.ts'
+import { elapsedSeconds, isPending, type Line, type LineState } from '../batch/rows.ts'
 import { slurmInstant, two } from '../batch/value-text.ts'
 import { federationCluster } from './clusters.ts'
 import { pendingReasons } from './pending-reasons.ts'
@@ -45,7 +44,8 @@ export const slurmStates: Readonly<Record<LineState, StateWords>> = {
 }
 
 /** Fields of sacct that no site reports. */
-const notMeasured = 'AdminComment AssocID AveCPUFreq AveDiskRead AveDiskWrite AvePages ' +
+const notMeasured =
+  'AdminComment AssocID AveCPUFreq AveDiskRead AveDiskWrite AvePages ' +
   'AveVMSize BlockID Constraints ConsumedEnergy ConsumedEnergyRaw Container DBIndex ' +
   'FailedNode Flags Layout MaxDiskRead MaxDiskReadNode MaxDiskReadTask MaxDiskWrite ' +
   'MaxDiskWriteNode MaxDiskWriteTask MaxPages MaxPagesNode MaxPagesTask MaxRSSNode ' +
@@ -54,17 +54,25 @@ const notMeasured = 'AdminComment AssocID AveCPUFreq AveDiskRead AveDiskWrite Av
   'ReqCPUFreqMin ReqNodes ReservationId Reserved ResvCPU ResvCPURAW SubmitLine Suspended ' +
   'SystemComment SystemCPU UserCPU WCKeyID'
 const usages = ['In', 'Out'].flatMap((way) =>
-  ['Ave', 'Max', 'MaxNode', 'MaxTask', 'Min', 'MinNode', 'MinTask', 'Tot']
-    .map((kind) => `TRESUsage${way}${kind}`))
+  ['Ave', 'Max', 'MaxNode', 'MaxTask', 'Min', 'MinNode', 'MinTask', 'Tot'].map(
+    (kind) => `TRESUsage${way}${kind}`,
+  ),
+)
 
 /** Fields of squeue about nodes and processors, which the host chooses. */
 const notChosen: Readonly<Record<string, readonly [name: string, title: string, value: string]>> = {
-  d: ['MinTmpDisk', 'MIN_TMP_DISK', '0'], H: ['Sockets', 'SOCKETS_PER_NODE', '*'],
-  I: ['Cores', 'CORES_PER_SOCKET', '*'], J: ['Threads', 'THREADS_PER_CORE', '*'],
-  n: ['RequiredNodes', 'REQ_NODES', ''], O: ['Contiguous', 'CONTIGUOUS', '0'],
-  s: ['SelectJobInfo', '', ''], w: ['WCKey', 'WCKEY', '(null)'],
-  x: ['ExcNodes', 'EXC_NODES', ''], X: ['CoreSpec', 'CORE_SPEC', 'N/A'],
-  y: ['Nice', 'NICE', '0'], Y: ['SchedNodes', 'SCHEDNODES', '(null)'],
+  d: ['MinTmpDisk', 'MIN_TMP_DISK', '0'],
+  H: ['Sockets', 'SOCKETS_PER_NODE', '*'],
+  I: ['Cores', 'CORES_PER_SOCKET', '*'],
+  J: ['Threads', 'THREADS_PER_CORE', '*'],
+  n: ['RequiredNodes', 'REQ_NODES', ''],
+  O: ['Contiguous', 'CONTIGUOUS', '0'],
+  s: ['SelectJobInfo', '', ''],
+  w: ['WCKey', 'WCKEY', '(null)'],
+  x: ['ExcNodes', 'EXC_NODES', ''],
+  X: ['CoreSpec', 'CORE_SPEC', 'N/A'],
+  y: ['Nice', 'NICE', '0'],
+  Y: ['SchedNodes', 'SCHEDNODES', '(null)'],
   z: ['SCT', 'S:C:T', '*:*:*'],
 }
 
@@ -73,7 +81,8 @@ export const slurmFields: readonly SlurmField[] = [
   { ...field('JobIDRaw', 'A', 'JOBID', 20, plainId), whole: true },
   { ...field('ArrayJobID', 'F', 'ARRAY_JOB_ID', 15, ({ id }) => id), whole: true },
   field('ArrayTaskID', 'K', 'ARRAY_TASK_ID', 12, ({ task, waiting }) =>
-    task === undefined ? waiting || 'N/A' : String(task)),
+    task === undefined ? waiting || 'N/A' : String(task),
+  ),
   field('JobName', 'j', 'NAME', 10, ({ row }) => row.name),
   field('Name', undefined, undefined, 10, ({ row }) => row.name),
   field('User', 'u', 'USER', 9, ({ row }) => row.user),
@@ -83,23 +92,39 @@ export const slurmFields: readonly SlurmField[] = [
   field('QOS', 'q', 'QOS', 10, () => qos),
   {
     ...field('State', 'T', 'STATE', 10, (line) =>
-      line.state === 'cancelled' ? `CANCELLED by ${uid()}`
-        // sacct has no state for a job whose files are being copied back.
-        : line.state === 'returning' ? 'RUNNING' : slurmStates[line.state].long),
+      line.state === 'cancelled'
+        ? `CANCELLED by ${uid()}`
+        : // sacct has no state for a job whose files are being copied back.
+          line.state === 'returning'
+          ? 'RUNNING'
+          : slurmStates[line.state].long,
+    ),
     squeueValue: (line) => slurmStates[line.state].long,
   },
   field('StateCompact', 't', 'ST', 10, (line) => slurmStates[line.state].short),
   field('ExitCode', undefined, undefined, 8, exitCode),
   field('DerivedExitCode', undefined, undefined, 15, exitCode),
-  field('Elapsed', 'M', 'TIME', 10, (line, now) => sacctTime(elapsedSeconds(line, now)),
-    (line, now) => squeueTime(elapsedSeconds(line, now))),
+  field(
+    'Elapsed',
+    'M',
+    'TIME',
+    10,
+    (line, now) => sacctTime(elapsedSeconds(line, now)),
+    (line, now) => squeueTime(elapsedSeconds(line, now)),
+  ),
   field('ElapsedRaw', undefined, undefined, 10, (line, now) => String(elapsedSeconds(line, now))),
-  field('TimeUsed', undefined, undefined, 10, (line, now) =>
-    squeueTime(elapsedSeconds(line, now))),
-  field('Timelimit', 'l', 'TIME_LIMIT', 10, ({ row }) => sacctTime(row.walltimeSeconds),
-    ({ row }) => squeueTime(row.walltimeSeconds)),
+  field('TimeUsed', undefined, undefined, 10, (line, now) => squeueTime(elapsedSeconds(line, now))),
+  field(
+    'Timelimit',
+    'l',
+    'TIME_LIMIT',
+    10,
+    ({ row }) => sacctTime(row.walltimeSeconds),
+    ({ row }) => squeueTime(row.walltimeSeconds),
+  ),
   field('TimeLeft', 'L', 'TIME_LEFT', 10, (line, now) =>
-    squeueTime(Math.max(0, line.row.walltimeSeconds - elapsedSeconds(line, now)))),
+    squeueTime(Math.max(0, line.row.walltimeSeconds - elapsedSeconds(line, now))),
+  ),
   field('Submit', 'V', 'SUBMIT_TIME', 19, ({ row }) => slurmInstant(row.submittedEpochMs)),
   field('SubmitTime', undefined, undefined, 19, ({ row }) => slurmInstant(row.submittedEpochMs)),
   field('Eligible', undefined, undefined, 19, eligibleTime),
@@ -118,8 +143,14 @@ export const slurmFields: readonly SlurmField[] = [
   field('NumNodes', undefined, undefined, 8, ({ row }) => String(row.nodes)),
   field('ReqMem', 'm', 'MIN_MEMORY', 10, ({ row }) => memory(row.memoryMib)),
   field('MinMemory', undefined, undefined, 10, ({ row }) => memory(row.memoryMib)),
-  field('NodeList', 'N', 'NODELIST', 15, ({ site }) => site || 'None assigned',
-    ({ site }) => site),
+  field(
+    'NodeList',
+    'N',
+    'NODELIST',
+    15,
+    ({ site }) => site || 'None assigned',
+    ({ site }) => site,
+  ),
   field('ReasonList', 'R', 'NODELIST(REASON)', 20, nodesOrReason),
   field('Reason', 'r', 'REASON', 22, reason),
   field('Priority', 'Q', 'PRIORITY', 10, ({ row }) => String(row.priority)),
@@ -133,37 +164,61 @@ export const slurmFields: readonly SlurmField[] = [
   field('Group', 'g', 'GROUP', 9, () => ''),
   field('Dependency', 'E', 'DEPENDENCY', 20, () => '(null)'),
   field('TresPerNode', 'b', 'TRES_PER_NODE', 13, ({ row }) =>
-    row.gpus > 0 ? `gres:gpu:${row.gpus}` : 'N/A'),
+    row.gpus > 0 ? `gres:gpu:${row.gpus}` : 'N/A',
+  ),
   field('Licenses', 'W', 'LICENSES', 12, () => '(null)'),
   field('Features', 'f', 'FEATURES', 12, () => '(null)'),
   field('Reservation', 'v', 'RESERVATION', 12, () => '(null)'),
   field('OverSubscribe', 'h', 'OVER_SUBSCRIBE', 14, () => 'OK'),
   field('CPUTimeRAW', undefined, undefined, 10, (line, now) =>
-    String(line.row.cores * elapsedSeconds(line, now))),
+    String(line.row.cores * elapsedSeconds(line, now)),
+  ),
   field('CPUTime', undefined, undefined, 10, (line, now) =>
-    sacctTime(line.row.cores * elapsedSeconds(line, now))),
-  ...['TotalCPU', 'AveCPU'].map((name) => field(name, undefined, undefined, 10, ({ cpuMs }) =>
-    cpuMs === undefined ? '' : processorTime(cpuMs))),
+    sacctTime(line.row.cores * elapsedSeconds(line, now)),
+  ),
+  ...['TotalCPU', 'AveCPU'].map((name) =>
+    field(name, undefined, undefined, 10, ({ cpuMs }) =>
+      cpuMs === undefined ? '' : processorTime(cpuMs),
+    ),
+  ),
   ...['MaxRSS', 'AveRSS'].map((name) =>
     field(name, undefined, undefined, 10, ({ memoryBytesPeak }) =>
-      memoryBytesPeak === undefined ? '' : `${Math.ceil(memoryBytesPeak / 1_024)}K`)),
+      memoryBytesPeak === undefined ? '' : `${Math.ceil(memoryBytesPeak / 1_024)}K`,
+    ),
+  ),
   field('TimelimitRaw', undefined, undefined, 12, ({ row }) =>
-    String(Math.ceil(row.walltimeSeconds / 60))),
-  ...['AllocTRES', 'ReqTRES'].map((name) => field(name, undefined, undefined, 10, ({ row }) =>
-    `billing=${row.cores},cpu=${row.cores},mem=${row.memoryMib}M,node=${row.nodes}`)),
+    String(Math.ceil(row.walltimeSeconds / 60)),
+  ),
+  ...['AllocTRES', 'ReqTRES'].map((name) =>
+    field(
+      name,
+      undefined,
+      undefined,
+      10,
+      ({ row }) => `billing=${row.cores},cpu=${row.cores},mem=${row.memoryMib}M,node=${row.nodes}`,
+    ),
+  ),
   field('BatchHost', 'B', 'EXEC_HOST', 10, ({ site }) => site || 'n/a'),
-  ...[...notMeasured.split(' '), ...usages]
-    .map((name) => field(name, undefined, undefined, 10, () => '')),
+  ...[...notMeasured.split(' '), ...usages].map((name) =>
+    field(name, undefined, undefined, 10, () => ''),
+  ),
   ...Object.entries(notChosen).map(([letter, [name, title, value]]) =>
-    field(name, letter, title, 10, () => value)),
+    field(name, letter, title, 10, () => value),
+  ),
 ]
 
 function field(
-  name: string, letter: string | undefined, squeueTitle: string | undefined, sacctWidth: number,
-  value: SlurmField['value'], squeueValue?: SlurmField['value'],
+  name: string,
+  letter: string | undefined,
+  squeueTitle: string | undefined,
+  sacctWidth: number,
+  value: SlurmField['value'],
+  squeueValue?: SlurmField['value'],
 ): SlurmField {
   return {
-    name, sacctWidth, value,
+    name,
+    sacctWidth,
+    value,
     ...(letter !== undefined && { letter }),
     ...(squeueTitle !== undefined && { squeueTitle }),
     ...(squeueValue && { squeueValue }),
@@ -180,16 +235,35 @@ export function findSacctField(name: string): SlurmField | undefined {
   const exact = findField(name)
   if (exact || name === '') return exact
   const wanted = name.toLowerCase()
-  return slurmFields.filter((one) => !squeueOnly.has(one.name))
-    .toSorted((a, b) => a.name.toLowerCase() < b.name.toLowerCase() ? -1 : 1)
+  return slurmFields
+    .filter((one) => !squeueOnly.has(one.name))
+    .toSorted((a, b) => (a.name.toLowerCase() < b.name.toLowerCase() ? -1 : 1))
     .find((one) => one.name.toLowerCase().startsWith(wanted))
 }
 
 const squeueOnly: ReadonlySet<string> = new Set([
-  'ArrayJobID', 'ArrayTaskID', 'Name', 'UserName', 'StateCompact', 'TimeUsed', 'TimeLeft',
-  'SubmitTime', 'StartTime', 'EndTime', 'NumCPUs', 'MinCPUs', 'NumNodes', 'MinMemory',
-  'ReasonList', 'PriorityFraction', 'Command', 'Dependency', 'TresPerNode', 'Features',
-  'OverSubscribe', 'BatchHost',
+  'ArrayJobID',
+  'ArrayTaskID',
+  'Name',
+  'UserName',
+  'StateCompact',
+  'TimeUsed',
+  'TimeLeft',
+  'SubmitTime',
+  'StartTime',
+  'EndTime',
+  'NumCPUs',
+  'MinCPUs',
+  'NumNodes',
+  'MinMemory',
+  'ReasonList',
+  'PriorityFraction',
+  'Command',
+  'Dependency',
+  'TresPerNode',
+  'Features',
+  'OverSubscribe',
+  'BatchHost',
 ])
 
 export function findLetter(letter: string): SlurmField | undefined {
@@ -264,12 +338,19 @@ function endTime(line: Line): string {
 
 export function reason({ state, wait }: Line): string {
   switch (state) {
-    case 'waiting': case 'parked': return pendingReasons[wait?.reason ?? 'resources']
-    case 'held': return 'JobHeldUser'
-    case 'walltime': return 'TimeLimit'
-    case 'memory': return 'OutOfMemory'
-    case 'failed': return 'NonZeroExitCode'
-    default: return 'None'
+    case 'waiting':
+    case 'parked':
+      return pendingReasons[wait?.reason ?? 'resources']
+    case 'held':
+      return 'JobHeldUser'
+    case 'walltime':
+      return 'TimeLimit'
+    case 'memory':
+      return 'OutOfMemory'
+    case 'failed':
+      return 'NonZeroExitCode'
+    default:
+      return 'None'
   }
 }
 
@@ -284,7 +365,8 @@ export function uid(): number {
 /** `[D-]HH:MM:SS` */
 export function sacctTime(seconds: number): string {
   const days = Math.floor(seconds / 86_400)
-  const clock = `${two(Math.floor(seconds / 3_600) % 24)}:${two(Math.floor(seconds / 60) % 60)}:` +
+  const clock =
+    `${two(Math.floor(seconds / 3_600) % 24)}:${two(Math.floor(seconds / 60) % 60)}:` +
     two(seconds % 60)
   return days > 0 ? `${days}-${clock}` : clock
 }

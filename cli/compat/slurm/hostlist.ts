@@ -29,7 +29,8 @@ function expand(word: string, whole: string): readonly string[] {
       throw badUsage('scontrol', `Invalid hostlist: ${whole}`)
     }
     return Array.from({ length: last - first + 1 }, (_, at) =>
-      String(first + at).padStart(ends[1]!.length, '0'))
+      String(first + at).padStart(ends[1]!.length, '0'),
+    )
   })
   return hosts.flatMap((number) => rest.map((end) => `${before}${number}${end}`))
 }
@@ -41,16 +42,24 @@ export function hostlist(hosts: readonly string[]): string {
     const [, before = host, digits = ''] = /^(.*?)(\d{1,9})$/.exec(host) ?? []
     const [number, width] = [Number(digits), digits.startsWith('0') ? digits.length : 0]
     const last = groups.at(-1)
-    if (!last || digits === '' || last.before !== before || last.width !== width ||
-      last.ends.length === 0) {
+    if (
+      !last ||
+      digits === '' ||
+      last.before !== before ||
+      last.width !== width ||
+      last.ends.length === 0
+    ) {
       groups.push({ before, width, ends: digits === '' ? [] : [[number, number]] })
     } else if (last.ends.at(-1)![1] === number - 1) last.ends.at(-1)![1] = number
     else last.ends.push([number, number])
   }
-  return groups.map(({ before, width, ends }) => {
-    const shown = (number: number): string => String(number).padStart(width, '0')
-    const ranges = ends.map(([first, last]) =>
-      first === last ? shown(first) : `${shown(first)}-${shown(last)}`).join(',')
-    return /[-,]/.test(ranges) ? `${before}[${ranges}]` : `${before}${ranges}`
-  }).join(',')
+  return groups
+    .map(({ before, width, ends }) => {
+      const shown = (number: number): string => String(number).padStart(width, '0')
+      const ranges = ends
+        .map(([first, last]) => (first === last ? shown(first) : `${shown(first)}-${shown(last)}`))
+        .join(',')
+      return /[-,]/.test(ranges) ? `${before}[${ranges}]` : `${before}${ranges}`
+    })
+    .join(',')
 }

@@ -3,17 +3,21 @@
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
-import type { Parsed } from '../batch/getopt.ts'
-import { badUsage, getopt, withVariables } from '../batch/getopt.ts'
+import { badUsage, getopt, withVariables, type Parsed } from '../batch/getopt.ts'
 import { splitIds } from '../batch/job-ids.ts'
-import type { Line } from '../batch/rows.ts'
-import { eachTask, endedStates, findLines, isOwn } from '../batch/rows.ts'
+import { eachTask, endedStates, findLines, isOwn, type Line } from '../batch/rows.ts'
 import { atSites, sitesOfClusters } from './clusters.ts'
-import type { SlurmField } from './fields.ts'
-import {
-  account, findLetter, findSacctField, partition, qos, slurmFields, slurmStates,
-} from './fields.ts'
 import { sacctDocument, squeueDocument } from './documents.ts'
+import {
+  account,
+  findLetter,
+  findSacctField,
+  partition,
+  qos,
+  slurmFields,
+  slurmStates,
+  type SlurmField,
+} from './fields.ts'
 import { findLongName } from './long-names.ts'
 import { instantOf, midnight } from './times.ts'
 
@@ -21,17 +25,49 @@ import { instantOf, midnight } from './times.ts'
 const minJobAgeMs = 300_000
 
 const squeueOptions = [
-  'noheader h', 'format o =', 'Format O =', 'jobs j =', 'user u =', 'me -', 'states t =',
-  'partition p =', 'name n =', 'array r', 'long l', 'account A =', 'sort S =', 'all a', 'steps s ?',
-  'start -', 'hide -', 'verbose v', 'clusters M =', 'local -', 'noconvert -', 'nodelist w =',
-  'qos q =', 'priority P', 'array-unique -', 'iterate i =', 'only-job-state -', 'federation -',
-  'sibling -', 'json -',
+  'noheader h',
+  'format o =',
+  'Format O =',
+  'jobs j =',
+  'user u =',
+  'me -',
+  'states t =',
+  'partition p =',
+  'name n =',
+  'array r',
+  'long l',
+  'account A =',
+  'sort S =',
+  'all a',
+  'steps s ?',
+  'start -',
+  'hide -',
+  'verbose v',
+  'clusters M =',
+  'local -',
+  'noconvert -',
+  'nodelist w =',
+  'qos q =',
+  'priority P',
+  'array-unique -',
+  'iterate i =',
+  'only-job-state -',
+  'federation -',
+  'sibling -',
+  'json -',
 ]
 /** These count where no option does. */
 const squeueVariables: Readonly<Record<string, string>> = {
-  SQUEUE_ACCOUNT: 'account', SQUEUE_ARRAY: 'array', SQUEUE_CLUSTERS: 'clusters',
-  SQUEUE_FORMAT: 'format', SQUEUE_FORMAT2: 'Format', SQUEUE_NAMES: 'name',
-  SQUEUE_PARTITION: 'partition', SQUEUE_QOS: 'qos', SQUEUE_SORT: 'sort', SQUEUE_STATES: 'states',
+  SQUEUE_ACCOUNT: 'account',
+  SQUEUE_ARRAY: 'array',
+  SQUEUE_CLUSTERS: 'clusters',
+  SQUEUE_FORMAT: 'format',
+  SQUEUE_FORMAT2: 'Format',
+  SQUEUE_NAMES: 'name',
+  SQUEUE_PARTITION: 'partition',
+  SQUEUE_QOS: 'qos',
+  SQUEUE_SORT: 'sort',
+  SQUEUE_STATES: 'states',
   SQUEUE_USERS: 'user',
 }
 const squeueFormat = '%.20i %.9P %.8j %.8u %.2t %.10M %.6D %R'
@@ -42,15 +78,19 @@ const squeueRefused = ['steps', 'iterate']
 export async function squeue(context: Context, args: readonly string[]): Promise<number> {
   const typed = getopt(args, { command: 'squeue', options: squeueOptions })
   const hasFormat = ['format', 'Format', 'long', 'start'].some(typed.has)
-  const asked = withVariables(typed, context.terminal.env, hasFormat
-    ? { ...squeueVariables, SQUEUE_FORMAT: '', SQUEUE_FORMAT2: '' } : squeueVariables)
+  const asked = withVariables(
+    typed,
+    context.terminal.env,
+    hasFormat ? { ...squeueVariables, SQUEUE_FORMAT: '', SQUEUE_FORMAT2: '' } : squeueVariables,
+  )
   refuseSome('squeue', asked, squeueRefused)
   const now = context.terminal.nowEpochMs()
   const named = asked.has('jobs') ? splitIds(asked.values('jobs')) : undefined
   const states = statesAsked(asked.value('states') ?? (asked.has('start') ? 'PD' : undefined))
   const sites = await sitesOfClusters(context, 'squeue', asked.value('clusters'))
   const { lines, unknown } = await findLines(context, {
-    ...(named && { ids: named }), state: states === undefined ? 'open' : 'all',
+    ...(named && { ids: named }),
+    state: states === undefined ? 'open' : 'all',
   })
   const young = lines.filter((line) => now - (line.row.endedEpochMs ?? now) <= minJobAgeMs)
   if (named && (unknown.length > 0 || young.length === 0) && named.length === 1) {
@@ -58,30 +98,51 @@ export async function squeue(context: Context, args: readonly string[]): Promise
     throw new CommandFailure(1, 'not_found', message)
   }
   const order = asked.value('sort') ?? (asked.has('start') ? 'S' : undefined)
-  const shown = sortedBy(order, atSites(asked.has('array') ? eachTask(young) : young, sites)
-    .filter((line) => isAsked(line, asked, states, context)), now)
+  const shown = sortedBy(
+    order,
+    atSites(asked.has('array') ? eachTask(young) : young, sites).filter((line) =>
+      isAsked(line, asked, states, context),
+    ),
+    now,
+  )
   if (asked.has('json')) {
     await context.terminal.out.write(squeueDocument(shown, now))
     return exitCodes.done
   }
   const columns = asked.has('Format')
     ? longColumns(asked.value('Format')!)
-    : letterColumns(asked.value('format')
-      ?? (asked.has('start') ? squeueStart : asked.has('long') ? squeueLong : squeueFormat))
+    : letterColumns(
+        asked.value('format') ??
+          (asked.has('start') ? squeueStart : asked.has('long') ? squeueLong : squeueFormat),
+      )
   const instant = instantWriter(context)
-  const table = (cluster: string | undefined, own: readonly Line[]): string => [
-    ...asked.has('noheader') ? [] : [
-      ...cluster === undefined ? [] : [`CLUSTER: ${cluster}`],
-      ...asked.has('long') ? [dateLine(now)] : [],
-      columns.line((field) => field.squeueTitle ?? field.name.toUpperCase()),
-    ],
-    ...own.map((line) => columns.line((field) =>
-      instant((field.squeueValue ?? field.value)(line, now)))),
-  ].map((one) => `${one}\n`).join('')
-  await context.terminal.out.write(sites
-    ? sites.map((site) => table(site, shown.filter(({ cluster }) => cluster === site)))
-      .join(asked.has('noheader') ? '' : '\n')
-    : table(asked.value('clusters'), shown))
+  const table = (cluster: string | undefined, own: readonly Line[]): string =>
+    [
+      ...(asked.has('noheader')
+        ? []
+        : [
+            ...(cluster === undefined ? [] : [`CLUSTER: ${cluster}`]),
+            ...(asked.has('long') ? [dateLine(now)] : []),
+            columns.line((field) => field.squeueTitle ?? field.name.toUpperCase()),
+          ]),
+      ...own.map((line) =>
+        columns.line((field) => instant((field.squeueValue ?? field.value)(line, now))),
+      ),
+    ]
+      .map((one) => `${one}\n`)
+      .join('')
+  await context.terminal.out.write(
+    sites
+      ? sites
+          .map((site) =>
+            table(
+              site,
+              shown.filter(({ cluster }) => cluster === site),
+            ),
+          )
+          .join(asked.has('noheader') ? '' : '\n')
+      : table(asked.value('clusters'), shown),
+  )
   return exitCodes.done
 }
 
@@ -93,8 +154,12 @@ function sortedBy(keys: string | undefined, lines: readonly Line[], now: number)
     if (!field) throw badUsage('squeue', `Invalid sort specification: ${key}`)
     return { field, sign: key.startsWith('-') ? -1 : 1 }
   })
-  const values = new Map(lines.map((line) => [line, order.map(({ field }) =>
-    (field.squeueValue ?? field.value)(line, now))]))
+  const values = new Map(
+    lines.map((line) => [
+      line,
+      order.map(({ field }) => (field.squeueValue ?? field.value)(line, now)),
+    ]),
+  )
   return lines.toSorted((a, b) => {
     for (const [at, { sign }] of order.entries()) {
       const before = values.get(a)![at]!.localeCompare(values.get(b)![at]!, 'en', { numeric: true })
@@ -112,24 +177,39 @@ function refuseSome(command: string, asked: Parsed, names: readonly string[]): v
 /** Undefined: the jobs that have not ended. */
 function statesAsked(text: string | undefined): ReadonlySet<string> | 'all' | undefined {
   if (text === undefined) return undefined
-  const words = text.toUpperCase().split(',').map((word) => word.trim())
+  const words = text
+    .toUpperCase()
+    .split(',')
+    .map((word) => word.trim())
   return words.includes('ALL') ? 'all' : new Set(words)
 }
 
 function isAsked(
-  line: Line, asked: Parsed, states: ReadonlySet<string> | 'all' | undefined, context: Context,
+  line: Line,
+  asked: Parsed,
+  states: ReadonlySet<string> | 'all' | undefined,
+  context: Context,
 ): boolean {
   const among = (name: string, value: string): boolean =>
     !asked.has(name) || asked.values(name).some((text) => text.split(',').includes(value))
-  const ofAccount = [...asked.values('account'), ...asked.values('accounts')]
-    .flatMap((text) => text.toLowerCase().split(','))
+  const ofAccount = [...asked.values('account'), ...asked.values('accounts')].flatMap((text) =>
+    text.toLowerCase().split(','),
+  )
   const { short, long } = slurmStates[line.state]
-  const inState = states === 'all' || (states === undefined
-    ? !endedStates.has(line.state) : states.has(short) || states.has(long))
+  const inState =
+    states === 'all' ||
+    (states === undefined ? !endedStates.has(line.state) : states.has(short) || states.has(long))
   const mine = !asked.has('me') || isOwn(context, line)
-  return inState && mine && among('user', line.row.user) && among('name', line.row.name) &&
-    among('partition', partition(line)) && among('qos', qos) && among('nodelist', line.site) &&
+  return (
+    inState &&
+    mine &&
+    among('user', line.row.user) &&
+    among('name', line.row.name) &&
+    among('partition', partition(line)) &&
+    among('qos', qos) &&
+    among('nodelist', line.site) &&
     (ofAccount.length === 0 || ofAccount.includes(account(line).toLowerCase()))
+  )
 }
 
 interface Columns {
@@ -146,8 +226,8 @@ function letterColumns(format: string): Columns {
     return { field, width: Number(width), right: right === '.' }
   })
   return {
-    line: (cell) => parts.map((part) => 'text' in part ? part.text
-      : fitted(cell(part.field), part)).join(''),
+    line: (cell) =>
+      parts.map((part) => ('text' in part ? part.text : fitted(cell(part.field), part))).join(''),
   }
 }
 
@@ -156,13 +236,16 @@ function letterColumns(format: string): Columns {
  * colon the value is not padded.
  */
 function longColumns(format: string): Columns {
-  const parts = format.split(',').filter((word) => word.trim() !== '').map((word) => {
-    const [, name = '', size] = /^\s*([^:]*)(?::([^]*))?$/.exec(word)!
-    const field = findLongName(name)
-    if (!field) throw badUsage('squeue', `Invalid job format specification: ${name}`)
-    const [, right = '', width = '', end = ''] = /^(\.?)(\d*)([^]*)$/.exec(size ?? '20')!
-    return { field, width: Number(width), right: right === '.', end }
-  })
+  const parts = format
+    .split(',')
+    .filter((word) => word.trim() !== '')
+    .map((word) => {
+      const [, name = '', size] = /^\s*([^:]*)(?::([^]*))?$/.exec(word)!
+      const field = findLongName(name)
+      if (!field) throw badUsage('squeue', `Invalid job format specification: ${name}`)
+      const [, right = '', width = '', end = ''] = /^(\.?)(\d*)([^]*)$/.exec(size ?? '20')!
+      return { field, width: Number(width), right: right === '.', end }
+    })
   return {
     line: (cell) => parts.map((part) => `${fitted(cell(part.field), part)}${part.end}`).join(''),
   }
@@ -187,18 +270,46 @@ function isWhole({ whole }: SlurmField, text: string): boolean {
 }
 
 const sacctOptions = [
-  'noheader n', 'format o =', 'jobs j =', 'parsable p', 'parsable2 P', 'delimiter - =',
-  'starttime S =', 'endtime E =', 'user u =', 'uid - =', 'allusers a', 'allocations X', 'state s =',
-  'name - =', 'brief b', 'long l', 'units - =', 'duplicates D', 'array -', 'partition r =',
-  'truncate T', 'noconvert -', 'completion c', 'clusters M =', 'accounts A =', 'helpformat e',
-  'local-db -', 'wckeys W =', 'allclusters L', 'json -',
+  'noheader n',
+  'format o =',
+  'jobs j =',
+  'parsable p',
+  'parsable2 P',
+  'delimiter - =',
+  'starttime S =',
+  'endtime E =',
+  'user u =',
+  'uid - =',
+  'allusers a',
+  'allocations X',
+  'state s =',
+  'name - =',
+  'brief b',
+  'long l',
+  'units - =',
+  'duplicates D',
+  'array -',
+  'partition r =',
+  'truncate T',
+  'noconvert -',
+  'completion c',
+  'clusters M =',
+  'accounts A =',
+  'helpformat e',
+  'local-db -',
+  'wckeys W =',
+  'allclusters L',
+  'json -',
 ]
 const sacctRefused = ['completion']
 const sacctFormat = 'JobID,JobName,Partition,Account,AllocCPUS,State,ExitCode'
 
 export async function sacct(context: Context, args: readonly string[]): Promise<number> {
-  const asked = withVariables(getopt(args, { command: 'sacct', options: sacctOptions }),
-    context.terminal.env, { SACCT_FORMAT: 'format' })
+  const asked = withVariables(
+    getopt(args, { command: 'sacct', options: sacctOptions }),
+    context.terminal.env,
+    { SACCT_FORMAT: 'format' },
+  )
   refuseSome('sacct', asked, sacctRefused)
   if (asked.has('helpformat')) {
     await context.terminal.out.write(fieldNames())
@@ -211,38 +322,54 @@ export async function sacct(context: Context, args: readonly string[]): Promise<
   const states = statesAsked(asked.value('state'))
   const mine = !named && !asked.has('user') && !asked.has('allusers')
   const { lines } = await findLines(context, {
-    ...(named && { ids: named }), state: 'all', ...(mine && { user: userName(context.terminal) }),
+    ...(named && { ids: named }),
+    state: 'all',
+    ...(mine && { user: userName(context.terminal) }),
   })
   const from = instantOf(asked.value('starttime'), named ? 0 : midnight(now), now)
   const until = instantOf(asked.value('endtime'), Infinity, now)
   const sites = await sitesOfClusters(context, 'sacct', asked.value('clusters'))
-  const shown = atSites(asked.has('array') ? eachTask(lines) : lines, sites).filter((line) =>
-    (line.row.endedEpochMs ?? Infinity) >= from && line.row.submittedEpochMs <= until &&
-    isAsked(line, asked, states ?? 'all', context))
+  const shown = atSites(asked.has('array') ? eachTask(lines) : lines, sites)
+    .filter(
+      (line) =>
+        (line.row.endedEpochMs ?? Infinity) >= from &&
+        line.row.submittedEpochMs <= until &&
+        isAsked(line, asked, states ?? 'all', context),
+    )
     .toSorted((a, b) => a.row.submittedEpochMs - b.row.submittedEpochMs)
-  const format = asked.has('brief') ? 'JobID,State,ExitCode' : asked.value('format') ?? sacctFormat
+  const format = asked.has('brief')
+    ? 'JobID,State,ExitCode'
+    : (asked.value('format') ?? sacctFormat)
   if (asked.has('json')) {
     await context.terminal.out.write(sacctDocument(shown, now))
     return exitCodes.done
   }
-  const columns = format.split(',').filter((word) => word.trim() !== '').map((word) => {
-    const [name = '', width] = word.trim().split('%')
-    const field = findSacctField(name)
-    if (!field) throw badUsage('sacct', `fatal: Invalid field requested: "${name}"`)
-    const wide = width === undefined ? field.sacctWidth ?? 10 : Number(width)
-    return { field, title: field.name, width: wide }
-  })
+  const columns = format
+    .split(',')
+    .filter((word) => word.trim() !== '')
+    .map((word) => {
+      const [name = '', width] = word.trim().split('%')
+      const field = findSacctField(name)
+      if (!field) throw badUsage('sacct', `fatal: Invalid field requested: "${name}"`)
+      const wide = width === undefined ? (field.sacctWidth ?? 10) : Number(width)
+      return { field, title: field.name, width: wide }
+    })
   const parsable = asked.has('parsable2') || asked.has('parsable')
   const between = asked.value('delimiter') ?? '|'
   const tail = asked.has('parsable') && !asked.has('parsable2') ? between : ''
-  const print = (cells: readonly string[]): string => parsable
-    ? `${cells.join(between)}${tail}\n`
-    : `${cells.map((cell, index) => {
-        const { field, width } = columns[index]!
-        const cut = cell.length > Math.abs(width) && !isWhole(field, cell)
-          ? `${cell.slice(0, Math.abs(width) - 1)}+` : cell
-        return width < 0 ? cut.padEnd(-width) : cut.padStart(width)
-      }).join(' ')} \n`
+  const print = (cells: readonly string[]): string =>
+    parsable
+      ? `${cells.join(between)}${tail}\n`
+      : `${cells
+          .map((cell, index) => {
+            const { field, width } = columns[index]!
+            const cut =
+              cell.length > Math.abs(width) && !isWhole(field, cell)
+                ? `${cell.slice(0, Math.abs(width) - 1)}+`
+                : cell
+            return width < 0 ? cut.padEnd(-width) : cut.padStart(width)
+          })
+          .join(' ')} \n`
   let text = ''
   if (!asked.has('noheader')) {
     text += print(columns.map(({ title }) => title))
@@ -259,15 +386,23 @@ export async function sacct(context: Context, args: readonly string[]): Promise<
 /** Prints four names on a line, as callers expect that ask for all of them. */
 function fieldNames(): string {
   const names = slurmFields.map(({ name }) => name).toSorted()
-  const rows = names.flatMap((_, at) => at % 4 === 0 ? [names.slice(at, at + 4)] : [])
-  return rows.map((row) => `${row.map((name) => name.padEnd(19)).join(' ').trimEnd()}\n`).join('')
+  const rows = names.flatMap((_, at) => (at % 4 === 0 ? [names.slice(at, at + 4)] : []))
+  return rows
+    .map(
+      (row) =>
+        `${row
+          .map((name) => name.padEnd(19))
+          .join(' ')
+          .trimEnd()}\n`,
+    )
+    .join('')
 }
 
 /** SLURM_TIME_FORMAT=%s asks for seconds since 1970. Other formats are ignored. */
 function instantWriter({ terminal }: Context): (text: string) => string {
   if (terminal.env['SLURM_TIME_FORMAT'] !== '%s') return (text) => text
   const pattern = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d$/
-  return (text) => pattern.test(text) ? String(new Date(text).getTime() / 1_000) : text
+  return (text) => (pattern.test(text) ? String(new Date(text).getTime() / 1_000) : text)
 }
 
 /** As ctime(3) writes it: `Fri Nov 20 19:50:17 2026`, the day with a blank before it. */

@@ -19,9 +19,10 @@ export async function sbatch(context: Context, args: readonly string[]): Promise
   const options = { ...job.options, ...(sites && { sites }) }
   const { id } = await submitBatch(context, { ...job, options })
   // Among several sites the auction decides later, so the federation stands for them.
-  const cluster = switches.clusters === undefined ? undefined
-    : sites?.length === 1 ? sites[0] : federationCluster
-  const line = switches.parsable ? `${cluster ? `${id};${cluster}` : id}\n`
+  const cluster =
+    switches.clusters === undefined ? undefined : sites?.length === 1 ? sites[0] : federationCluster
+  const line = switches.parsable
+    ? `${cluster ? `${id};${cluster}` : id}\n`
     : `Submitted batch job ${id}${cluster ? ` on cluster ${cluster}` : ''}\n`
   if (!switches.quiet) await out.write(line)
   return switches.wait ? waitForJob(context, id) : exitCodes.done
@@ -29,6 +30,10 @@ export async function sbatch(context: Context, args: readonly string[]): Promise
 
 /** Clients look for this command before they submit. The srun in job scripts is another one. */
 export function srun(): Promise<number> {
-  throw new CommandFailure(1, 'unsupported', 'srun: error: gridnode runs no interactive jobs; ' +
-    'within a script that is handed in with sbatch srun works as usual')
+  throw new CommandFailure(
+    1,
+    'unsupported',
+    'srun: error: gridnode runs no interactive jobs; ' +
+      'within a script that is handed in with sbatch srun works as usual',
+  )
 }

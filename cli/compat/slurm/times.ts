@@ -7,8 +7,13 @@ export function midnight(now: number): number {
 }
 
 const units = { second: 1, minute: 60, hour: 3_600, day: 86_400, week: 604_800 }
-const clocks: Readonly<Record<string, number>> =
-  { today: 0, midnight: 0, noon: 12, fika: 15, teatime: 16 }
+const clocks: Readonly<Record<string, number>> = {
+  today: 0,
+  midnight: 0,
+  noon: 12,
+  fika: 15,
+  teatime: 16,
+}
 const clockText = '(\\d{1,2}):(\\d{2})(?::(\\d{2}))?(?:\\s*([AP]M))?'
 
 /**
@@ -27,23 +32,36 @@ export function instantOf(text: string | undefined, otherwise: number, now: numb
   if (named !== undefined) return new Date(now).setHours(named, 0, 0, 0)
   const today = new Date(now)
   const iso = new RegExp(`^(\\d{4})-(\\d{1,2})-(\\d{1,2})(?:T${clockText})?$`, 'i').exec(word)
-  const us = new RegExp(`^(\\d{2})[/.]?(\\d{2})(?:[/.]?(\\d{2}))?(?:-${clockText})?$`, 'i')
-    .exec(word)
+  const us = new RegExp(`^(\\d{2})[/.]?(\\d{2})(?:[/.]?(\\d{2}))?(?:-${clockText})?$`, 'i').exec(
+    word,
+  )
   const clock = new RegExp(`^${clockText}$`, 'i').exec(word)
-  const [year, month, day, ...time] = iso ? [iso[1], iso[2], iso[3], ...iso.slice(4)]
-    : us ? [us[3] === undefined ? undefined : `20${us[3]}`, us[1], us[2], ...us.slice(4)]
-    : [undefined, undefined, undefined, ...clock?.slice(1) ?? []]
+  const [year, month, day, ...time] = iso
+    ? [iso[1], iso[2], iso[3], ...iso.slice(4)]
+    : us
+      ? [us[3] === undefined ? undefined : `20${us[3]}`, us[1], us[2], ...us.slice(4)]
+      : [undefined, undefined, undefined, ...(clock?.slice(1) ?? [])]
   const [hours = '0', minutes = '0', seconds = '0', half] = time
-  const hour = half === undefined ? Number(hours)
-    : Number(hours) % 12 + (half.toUpperCase() === 'PM' ? 12 : 0)
+  const hour =
+    half === undefined
+      ? Number(hours)
+      : (Number(hours) % 12) + (half.toUpperCase() === 'PM' ? 12 : 0)
   const date = [
-    Number(year ?? today.getFullYear()), Number(month ?? today.getMonth() + 1),
+    Number(year ?? today.getFullYear()),
+    Number(month ?? today.getMonth() + 1),
     Number(day ?? today.getDate()),
   ] as const
   const at = new Date(date[0], date[1] - 1, date[2], hour, Number(minutes), Number(seconds))
-  const isReal = at.getMonth() === date[1] - 1 && at.getDate() === date[2] && hour < 24 &&
-    Number(minutes) < 60 && Number(seconds) < 60
+  const isReal =
+    at.getMonth() === date[1] - 1 &&
+    at.getDate() === date[2] &&
+    hour < 24 &&
+    Number(minutes) < 60 &&
+    Number(seconds) < 60
   if ((iso ?? us ?? clock) && isReal) return at.getTime()
-  throw badUsage('sacct', `Invalid time specification: ${text}; ` +
-    'expected YYYY-MM-DD, YYYY-MM-DDTHH:MM:SS, MM/DD, HH:MM or now-Ndays')
+  throw badUsage(
+    'sacct',
+    `Invalid time specification: ${text}; ` +
+      'expected YYYY-MM-DD, YYYY-MM-DDTHH:MM:SS, MM/DD, HH:MM or now-Ndays',
+  )
 }

@@ -3,56 +3,93 @@
 import { ok } from '../../../protocol/base/outcome.ts'
 import { amount, oneOf, optional, record, text } from '../../../protocol/base/shape.ts'
 import type { OperatorRequest } from '../../../protocol/machine/model/operator-requests.ts'
-import type { InvoiceTerms } from '../../../protocol/rules/jobs/users/billing-rules.ts'
-import { defaultTerms } from '../../../protocol/rules/jobs/users/billing-rules.ts'
+import {
+  defaultTerms,
+  type InvoiceTerms,
+} from '../../../protocol/rules/jobs/users/billing-rules.ts'
 import type { AdjustmentResponse } from '../../http/api/report.ts'
 import { json, noParams } from '../../http/params.ts'
 import type { Reply } from '../../http/refusal.ts'
+import { refusalOf } from '../../loop/refusals.ts'
 import { creditsArg } from '../admin-log.ts'
 import type { Services } from '../services.ts'
-import { refusalOf } from '../../loop/refusals.ts'
 import { endpoint } from './endpoint.ts'
 
 const reason = text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]+$/ })
 
 export const billingEndpoints = [
-  endpoint('GET /v1/billing', { socket: 'user', browser: 'login' }, noParams,
+  endpoint(
+    'GET /v1/billing',
+    { socket: 'user', browser: 'login' },
+    noParams,
     async ({ self }): Reply<InvoiceTerms> => {
       const { creditValue, paymentTermSeconds, addresses, note } = self.billing ?? defaultTerms
       return ok({ creditValue, paymentTermSeconds, addresses, note })
-    }),
+    },
+  ),
 
   /** Without an amount: all that has not been refunded yet. */
-  endpoint('POST /v1/refunds', {
-    socket: 'admin', browser: 'none',
-    // The amount of a full refund is only in the response.
-    log: ({ job, reason }, response) =>
-      ['refund', job, creditsArg(BigInt((response as AdjustmentResponse).amount)), '--reason',
-        reason],
-  }, json(record({
-    job: text({ bytesMax: 12, pattern: /^[0-9a-f]{4,12}$/ }), amount: optional(amount()), reason,
-  })), async (node, { reason: _, ...params }): Reply<AdjustmentResponse> =>
-    adjust(node, { verb: 'refund', ...params })),
+  endpoint(
+    'POST /v1/refunds',
+    {
+      socket: 'admin',
+      browser: 'none',
+      // The amount of a full refund is only in the response.
+      log: ({ job, reason }, response) => [
+        'refund',
+        job,
+        creditsArg(BigInt((response as AdjustmentResponse).amount)),
+        '--reason',
+        reason,
+      ],
+    },
+    json(
+      record({
+        job: text({ bytesMax: 12, pattern: /^[0-9a-f]{4,12}$/ }),
+        amount: optional(amount()),
+        reason,
+      }),
+    ),
+    async (node, { reason: _, ...params }): Reply<AdjustmentResponse> =>
+      adjust(node, { verb: 'refund', ...params }),
+  ),
 
   /** Adds to an allowance for its current period. */
-  endpoint('POST /v1/topups', {
-    socket: 'admin', browser: 'none',
-    log: ({ payer, name, amount, reason }) =>
-      ['topup', creditsArg(amount), `--${payer}`, name, '--reason', reason],
-  }, json(record({
-    payer: oneOf('user', 'project'),
-    name: text({ bytesMax: 64, pattern: /^[A-Za-z0-9._@-]+$/ }),
-    amount: amount(),
-    reason,
-  })), async (node, { reason: _, ...params }): Reply<AdjustmentResponse> =>
-    adjust(node, { verb: 'topup', ...params })),
+  endpoint(
+    'POST /v1/topups',
+    {
+      socket: 'admin',
+      browser: 'none',
+      log: ({ payer, name, amount, reason }) => [
+        'topup',
+        creditsArg(amount),
+        `--${payer}`,
+        name,
+        '--reason',
+        reason,
+      ],
+    },
+    json(
+      record({
+        payer: oneOf('user', 'project'),
+        name: text({ bytesMax: 64, pattern: /^[A-Za-z0-9._@-]+$/ }),
+        amount: amount(),
+        reason,
+      }),
+    ),
+    async (node, { reason: _, ...params }): Reply<AdjustmentResponse> =>
+      adjust(node, { verb: 'topup', ...params }),
+  ),
 ]
 
 async function adjust(
-  { loop, watchers }: Services, asked: OperatorRequest,
+  { loop, watchers }: Services,
+  asked: OperatorRequest,
 ): Reply<AdjustmentResponse> {
   const response = await watchers.ask((request) =>
-    loop.push({ kind: 'operatorRequested', request, asked }))
+    loop.push({ kind: 'operatorRequested', request, asked }),
+  )
   return response.kind === 'spoken'
-    ? ok({ amount: response.amount ?? '0', detail: response.detail }) : refusalOf(response)
+    ? ok({ amount: response.amount ?? '0', detail: response.detail })
+    : refusalOf(response)
 }

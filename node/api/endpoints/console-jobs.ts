@@ -2,14 +2,19 @@
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Hash } from '../../../protocol/base/ids.ts'
-import { parseHash } from '../../../protocol/base/ids.ts'
+import { parseHash, type Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { hash, integer, list, optional, record, text } from '../../../protocol/base/shape.ts'
-import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import {
-  chunksOf, describeStageRefusal, manifestBytesMax, manifestOf, packedSizeOf, packTree,
+  chunksOf,
+  describeStageRefusal,
+  manifestBytesMax,
+  manifestOf,
+  packedSizeOf,
+  packTree,
+  type Manifest,
+  type ManifestFile,
 } from '../../../protocol/rules/jobs/manifest.ts'
 import { isVerb, readRequest, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
@@ -17,21 +22,19 @@ import { readSiteDefaults, siteDefaultsFile } from '../../../protocol/scripts/si
 import type { AgainResponse, DraftResponse, TreeResponse } from '../../http/api/drafts.ts'
 import type { VerbResponse } from '../../http/api/requests.ts'
 import type { Viewer } from '../../http/caller.ts'
-import { json, note, noParams } from '../../http/params.ts'
-import type { Reply } from '../../http/refusal.ts'
-import { refused } from '../../http/refusal.ts'
+import { json, noParams, note } from '../../http/params.ts'
+import { refused, type Reply } from '../../http/refusal.ts'
+import { requestReasons, stagingRefusal } from '../../loop/refusals.ts'
 import { get } from '../../loop/tables.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
 import { clock } from '../../system/clock.ts'
-import { alteredIn, jobAgain } from '../../views/jobs/resubmission.ts'
-import type { Draft } from '../../views/jobs/job-draft.ts'
-import { readDraft } from '../../views/jobs/job-draft.ts'
+import { readDraft, type Draft } from '../../views/jobs/job-draft.ts'
 import { jobsNewestFirst } from '../../views/jobs/job-list.ts'
-import { draftPrices } from '../draft-prices.ts'
-import type { Services } from '../services.ts'
+import { alteredIn, jobAgain } from '../../views/jobs/resubmission.ts'
 import { isOwn } from '../../views/jobs/visibility.ts'
-import { requestReasons, stagingRefusal } from '../../loop/refusals.ts'
+import { draftPrices } from '../draft-prices.ts'
 import { withPreflight } from '../preflight.ts'
+import type { Services } from '../services.ts'
 import { endpoint, ofJob } from './endpoint.ts'
 import { wholeNodeOf } from './site.ts'
 
@@ -40,23 +43,30 @@ const draftShape = record({
   script: text({ bytesMax: limits.scriptBytes }),
   fileName: text({ bytesMax: 128 }),
   args: text({ bytesMax: 65_536 }),
-  options: list(
-    record({ name: text({ bytesMax: 40 }), value: text({ bytesMax: 65_536 }) }), { max: 1_000 },
-  ),
+  options: list(record({ name: text({ bytesMax: 40 }), value: text({ bytesMax: 65_536 }) }), {
+    max: 1_000,
+  }),
   now: record({
-    year: part(9_999), month: part(12), day: part(31), hour: part(23), minute: part(59),
+    year: part(9_999),
+    month: part(12),
+    day: part(31),
+    hour: part(23),
+    minute: part(59),
     second: part(60),
   }),
 })
 
 const treeShape = record({
-  files: list(record({
-    path: text({ bytesMax: 4 * limits.pathBytes }),
-    sizeBytes: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
-    executable: integer({ min: 0, max: 1 }),
-    chunks: list(hash(), { max: manifestBytesMax }),
-    modifiedEpochUs: optional(integer({ min: 1, max: Number.MAX_SAFE_INTEGER })),
-  }), { max: limits.filesPerManifest }),
+  files: list(
+    record({
+      path: text({ bytesMax: 4 * limits.pathBytes }),
+      sizeBytes: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+      executable: integer({ min: 0, max: 1 }),
+      chunks: list(hash(), { max: manifestBytesMax }),
+      modifiedEpochUs: optional(integer({ min: 1, max: Number.MAX_SAFE_INTEGER })),
+    }),
+    { max: limits.filesPerManifest },
+  ),
   directories: list(text({ bytesMax: 4 * limits.pathBytes }), { max: limits.filesPerManifest }),
   /** The inputs of an earlier job, beside and below these. */
   again: optional(hash()),
@@ -64,25 +74,32 @@ const treeShape = record({
 
 export const consoleJobEndpoints = [
   /** Understood as `gridnode submit` would; nothing is handed in. */
-  endpoint('POST /v1/view/draft', { socket: 'none', browser: 'user' },
+  endpoint(
+    'POST /v1/view/draft',
+    { socket: 'none', browser: 'user' },
     json(draftShape, 2 * limits.scriptBytes + 1_048_576),
     async (node, draft, { viewer }): Reply<DraftResponse> => {
       const answer = await drafted(node, draft, viewer)
-      const prices = answer.job && await draftPrices(node, answer.job)
+      const prices = answer.job && (await draftPrices(node, answer.job))
       return ok({ ...answer, ...(prices && { prices }) })
-    }),
+    },
+  ),
 
   /** Makes one tree of files whose chunks are here or come later. */
-  endpoint('POST /v1/view/tree', { socket: 'user', browser: 'user' },
+  endpoint(
+    'POST /v1/view/tree',
+    { socket: 'user', browser: 'user' },
     json(treeShape, manifestBytesMax),
     async ({ chunks }, { files, directories, again }): Reply<TreeResponse> => {
-      const before = again === undefined ? undefined
-        : await loadTree(chunks, again).catch(() => undefined)
+      const before =
+        again === undefined ? undefined : await loadTree(chunks, again).catch(() => undefined)
       if (again !== undefined && !before) {
         return refused('not_found', 'the inputs of that job are no longer here; bring them again')
       }
-      const own = files.map((file): ManifestFile =>
-        ({ ...file, executable: file.executable === 1 ? 1 : 0 }))
+      const own = files.map((file): ManifestFile => ({
+        ...file,
+        executable: file.executable === 1 ? 1 : 0,
+      }))
       const manifest = manifestOf(withEarlier({ files: own, directories }, before?.manifest))
       if (!manifest.ok) return refused('malformed', describeStageRefusal(manifest.refusal))
       const packed = packTree(manifest.value)
@@ -93,10 +110,14 @@ export const consoleJobEndpoints = [
         return stagingRefusal(error)
       }
       return ok({ treeHash: packed.value.treeHash, sizeBytes: packedSizeOf(manifest.value) })
-    }),
+    },
+  ),
 
   /** To hand a job in once more, with changes. */
-  endpoint('GET /v1/view/jobs/:id/again', { socket: 'none', browser: 'user' }, noParams,
+  endpoint(
+    'GET /v1/view/jobs/:id/again',
+    { socket: 'none', browser: 'user' },
+    noParams,
     ofJob(async (node, job, _, { viewer }): Reply<AgainResponse> => {
       const { document } = get(node.tables, 'jobNotes', job.id)!
       const now = { year: 2000, month: 1, day: 1, hour: 0, minute: 0, second: 0 }
@@ -105,16 +126,18 @@ export const consoleJobEndpoints = [
       const changed = get(node.tables, 'jobOrders', job.id)?.changed ?? {}
       const latest = { ...document, ...alteredIn(changed) }
       const inputs = parseHash(latest.inputs)
-      const kept = inputs && await keptInputs(node, inputs)
+      const kept = inputs && (await keptInputs(node, inputs))
       return ok({
         ...jobAgain(latest, scripted.job),
-        ...(kept ? { inputs: kept }
-          : inputs && { inputsGone: { sizeBytes: latest.inputs_bytes } }),
+        ...(kept ? { inputs: kept } : inputs && { inputsGone: { sizeBytes: latest.inputs_bytes } }),
       })
-    })),
+    }),
+  ),
 
   /** What changes a job, signed by the browser's own key. */
-  endpoint('POST /v1/view/jobs/:id/order', { socket: 'none', browser: 'user' },
+  endpoint(
+    'POST /v1/view/jobs/:id/order',
+    { socket: 'none', browser: 'user' },
     note(requestBytesMax),
     ofJob(async ({ self: { site }, requests }, job, asked, { viewer }): Reply<VerbResponse> => {
       const read = readRequest(asked.note, { site, from: site, nowMs: clock.now() })
@@ -125,18 +148,22 @@ export const consoleJobEndpoints = [
       }
       const answer = await requests.ask({ site, note: asked.note, args: {} }, viewer.isAdmin)
       if (!answer.ok) return answer
-      return answer.value.kind === 'value' ? ok(answer.value.value as VerbResponse)
+      return answer.value.kind === 'value'
+        ? ok(answer.value.value as VerbResponse)
         : refused('internal', 'the node gave an answer that does not fit')
-    })),
+    }),
+  ),
 ]
 
 async function drafted(node: Services, draft: Draft, viewer: Viewer): Promise<DraftResponse> {
   const { tables, directory } = node
   const { user, key } = viewer
   const answer = readDraft(draft, {
-    user, key, site: await siteOptions(directory),
+    user,
+    key,
+    site: await siteOptions(directory),
     node: wholeNodeOf(get(tables, 'capacity', 'own')),
-    * ownJobs() {
+    *ownJobs() {
       for (const job of jobsNewestFirst(tables)) {
         if (isOwn(tables, job.id, key)) yield job
       }
@@ -154,7 +181,8 @@ async function siteOptions(directory: string): Promise<JobOptions> {
 
 /** Undefined when some of the files are gone. */
 async function keptInputs(
-  { chunks }: Services, inputs: Hash,
+  { chunks }: Services,
+  inputs: Hash,
 ): Promise<AgainResponse['inputs'] | undefined> {
   const tree = await loadTree(chunks, inputs).catch(() => undefined)
   if (!tree || (await chunks.missing(chunksOf(tree.manifest))).size > 0) return undefined
@@ -166,7 +194,7 @@ async function keptInputs(
 function withEarlier(own: Manifest, earlier: Manifest | undefined): Manifest {
   const paths = new Set(own.files.map(({ path }) => path))
   const kept = earlier?.files.filter(({ path }) => !paths.has(path)) ?? []
-  const directories = new Set([...own.directories, ...earlier?.directories ?? []])
+  const directories = new Set([...own.directories, ...(earlier?.directories ?? [])])
   const links = earlier?.links?.filter(({ path }) => !paths.has(path)) ?? []
   return { files: [...own.files, ...kept], directories: [...directories], links }
 }

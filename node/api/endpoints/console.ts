@@ -1,39 +1,58 @@
 // The endpoints of the local API that exist for the web console.
 
 import { clip } from '../../../protocol/base/clip.ts'
-import { hex, integer, record, text } from '../../../protocol/base/shape.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
+import { hex, integer, record, text } from '../../../protocol/base/shape.ts'
 import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import type {
-  ChangesResponse, DoorResponse, DrainPreview, HistoryResponse, JobValues, JobsPage, LogPart,
-  LoginResponse, MarketResponse, QueuePage, ResultsPage, SessionResponse, TaskMap, TicketResponse,
-  TodayResponse, TradeResponse,
+  ChangesResponse,
+  DoorResponse,
+  DrainPreview,
+  HistoryResponse,
+  JobsPage,
+  JobValues,
+  LoginResponse,
+  LogPart,
+  MarketResponse,
+  QueuePage,
+  ResultsPage,
+  SessionResponse,
+  TaskMap,
+  TicketResponse,
+  TodayResponse,
+  TradeResponse,
 } from '../../http/api/console.ts'
 import { jobStates } from '../../http/api/jobs.ts'
 import { sessionOf } from '../../http/caller.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import {
-  atMost, count, json, note, noParams, oneOf, optional, query, stringParam,
+  atMost,
+  count,
+  json,
+  noParams,
+  note,
+  oneOf,
+  optional,
+  query,
+  stringParam,
 } from '../../http/params.ts'
-import type { Reply } from '../../http/refusal.ts'
-import { refused } from '../../http/refusal.ts'
+import { refused, type Reply } from '../../http/refusal.ts'
+import { stagingRefusal } from '../../loop/refusals.ts'
 import { viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
-import { nextChanges, placeNow } from '../changed-jobs.ts'
 import { choicesOf, choose } from '../../users/preferences.ts'
-import { jobValues, jobsInOrder, jobsPage, logPart } from '../../views/jobs/console-views.ts'
-import { logPartsOf, taskMeant } from '../job-requests.ts'
+import { jobKinds, jobSorts } from '../../views/jobs/cached-lists.ts'
+import { jobsInOrder, jobsPage, jobValues, logPart } from '../../views/jobs/console-views.ts'
+import type { JobFilter } from '../../views/jobs/job-filter.ts'
 import { resultsPage } from '../../views/jobs/job-results.ts'
 import { jobsCsv } from '../../views/jobs/jobs-csv.ts'
+import { taskMap } from '../../views/jobs/task-map.ts'
+import { asSeen, maySee, seesOnlyOwn, type Reader } from '../../views/jobs/visibility.ts'
 import { marketDays, marketSitesMax, marketView } from '../../views/site/market-view.ts'
 import { drainPreview, queuePage } from '../../views/site/queue-view.ts'
-import { stagingRefusal } from '../../loop/refusals.ts'
-import type { JobFilter } from '../../views/jobs/job-filter.ts'
-import { jobKinds, jobSorts } from '../../views/jobs/cached-lists.ts'
-import { taskMap } from '../../views/jobs/task-map.ts'
-import type { Reader } from '../../views/jobs/visibility.ts'
-import { asSeen, maySee, seesOnlyOwn } from '../../views/jobs/visibility.ts'
+import { nextChanges, placeNow } from '../changed-jobs.ts'
+import { logPartsOf, taskMeant } from '../job-requests.ts'
 import { endpoint, ofAllJobs, ofJob, readerOf } from './endpoint.ts'
 
 const waitSecondsMax = 25
@@ -46,14 +65,26 @@ const printable = /^[^\u0000-\u001f\u007f]*$/
 const rowsMax = 100
 const filterBytesMax = 400
 const anyOf = optional(
-  `with at most ${filterBytesMax} bytes, commas between values`, atMost(filterBytesMax))
+  `with at most ${filterBytesMax} bytes, commas between values`,
+  atMost(filterBytesMax),
+)
 const anyState = optional(`as ${jobStates.join(', ')}, or several with commas`, (states) =>
-  states.split(',').every((one) => jobStates.some((state) => state === one)) ? states : undefined)
+  states.split(',').every((one) => jobStates.some((state) => state === one)) ? states : undefined,
+)
 
 /** What is chosen by a field alone, and with `-` before it what is left out. */
 const jobFilter = {
-  'state': anyState, 'site': anyOf, 'queue': anyOf, 'project': anyOf, 'name': anyOf, 'user': anyOf,
-  '-state': anyState, '-site': anyOf, '-queue': anyOf, '-project': anyOf, '-name': anyOf,
+  state: anyState,
+  site: anyOf,
+  queue: anyOf,
+  project: anyOf,
+  name: anyOf,
+  user: anyOf,
+  '-state': anyState,
+  '-site': anyOf,
+  '-queue': anyOf,
+  '-project': anyOf,
+  '-name': anyOf,
   '-user': anyOf,
 } satisfies Readonly<Record<keyof JobFilter, unknown>>
 
@@ -84,149 +115,257 @@ function fromEither(came: string | undefined, name: string): ReturnType<typeof o
 
 export const consoleEndpoints = [
   /** A user lets a browser in, by a signed note (protocol/rules/jobs/users/login.ts). */
-  endpoint('POST /v1/logins', { socket: 'user', browser: 'none' }, note(limits.statementBytes),
+  endpoint(
+    'POST /v1/logins',
+    { socket: 'user', browser: 'none' },
+    note(limits.statementBytes),
     async ({ logins }, asked, { isAdmin }): Reply<LoginResponse> =>
-      logins.begin(asked.note, isAdmin)),
+      logins.begin(asked.note, isAdmin),
+  ),
 
-  endpoint('GET /v1/view/door', { socket: 'user', browser: 'public' }, noParams,
-    async ({ tables, self }): Reply<DoorResponse> => ok({
-      site: self.site,
-      federationName: ledgerHead(viewOf(tables))?.federationName ?? '',
-      nowEpochMs: clock.now(),
-    })),
+  endpoint(
+    'GET /v1/view/door',
+    { socket: 'user', browser: 'public' },
+    noParams,
+    async ({ tables, self }): Reply<DoorResponse> =>
+      ok({
+        site: self.site,
+        federationName: ledgerHead(viewOf(tables))?.federationName ?? '',
+        nowEpochMs: clock.now(),
+      }),
+  ),
 
   /** Signed by the browser's key (protocol/rules/jobs/users/session-text.ts). */
-  endpoint('POST /v1/session', { socket: 'user', browser: 'public' }, json(record({
-    key: hex({ bytes: 32 }),
-    at: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
-    code: text({ bytesMax: 64, pattern: printable }),
-    about: text({ bytesMax: 100, pattern: printable }),
-    signature: hex({ bytes: 64 }),
-  })), async (node, asked): Reply<SessionResponse> => {
-    const opened = await node.logins.open(asked)
-    if (!opened.ok) return opened
-    const session = { ...opened.value, at: placeNow(node) }
-    return ok(session.isAuditor ? session
-      : { ...session, choices: choicesOf(node.directory, session.user) })
-  }),
+  endpoint(
+    'POST /v1/session',
+    { socket: 'user', browser: 'public' },
+    json(
+      record({
+        key: hex({ bytes: 32 }),
+        at: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+        code: text({ bytesMax: 64, pattern: printable }),
+        about: text({ bytesMax: 100, pattern: printable }),
+        signature: hex({ bytes: 64 }),
+      }),
+    ),
+    async (node, asked): Reply<SessionResponse> => {
+      const opened = await node.logins.open(asked)
+      if (!opened.ok) return opened
+      const session = { ...opened.value, at: placeNow(node) }
+      return ok(
+        session.isAuditor
+          ? session
+          : { ...session, choices: choicesOf(node.directory, session.user) },
+      )
+    },
+  ),
 
   /** Keeps how the person wants the console to look; an empty value takes a choice back. */
-  endpoint('POST /v1/view/choices', { socket: 'none', browser: 'user' }, json(record({
-    name: text({ bytesMax: 40, pattern: /^[a-z][a-z0-9 -]*$/ }),
-    value: text({ bytesMax: 400, pattern: printable }),
-  })), async ({ directory }, asked, { viewer }): Reply<undefined> => {
-    const done = choose(directory, viewer.user, asked)
-    return done.ok ? ok(undefined) : refused('too_large', done.refusal)
-  }),
+  endpoint(
+    'POST /v1/view/choices',
+    { socket: 'none', browser: 'user' },
+    json(
+      record({
+        name: text({ bytesMax: 40, pattern: /^[a-z][a-z0-9 -]*$/ }),
+        value: text({ bytesMax: 400, pattern: printable }),
+      }),
+    ),
+    async ({ directory }, asked, { viewer }): Reply<undefined> => {
+      const done = choose(directory, viewer.user, asked)
+      return done.ok ? ok(undefined) : refused('too_large', done.refusal)
+    },
+  ),
 
   /** An address for one download of a result or a log, which a browser saves as it comes. */
-  endpoint('POST /v1/ticket', { socket: 'none', browser: 'login' }, json(record({
-    path: text({ bytesMax: limits.pathBytes * 3 + 100, pattern: forDownload }),
-  })), async ({ logins }, { path }, { viewer }): Reply<TicketResponse> =>
-    logins.ticket(path, viewer)),
+  endpoint(
+    'POST /v1/ticket',
+    { socket: 'none', browser: 'login' },
+    json(
+      record({
+        path: text({ bytesMax: limits.pathBytes * 3 + 100, pattern: forDownload }),
+      }),
+    ),
+    async ({ logins }, { path }, { viewer }): Reply<TicketResponse> => logins.ticket(path, viewer),
+  ),
 
   /** Waits for changes of jobs after `since`. `pages`: how many this browser shows. */
-  endpoint('GET /v1/view/changes', { socket: 'user', browser: 'login' }, query({
-    since: stringParam,
-    wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
-    pages: count({ min: 1, max: 1_000, otherwise: 1 }),
-  }), async (node, { since, wait, pages }, caller): Reply<ChangesResponse> => {
-    const viewer = sessionOf(caller)
-    if (viewer) node.metrics.pages.seen(viewer.key, pages)
-    return ok(await nextChanges(node, { since, viewer, waitSeconds: wait }, caller.signal))
-  }),
+  endpoint(
+    'GET /v1/view/changes',
+    { socket: 'user', browser: 'login' },
+    query({
+      since: stringParam,
+      wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
+      pages: count({ min: 1, max: 1_000, otherwise: 1 }),
+    }),
+    async (node, { since, wait, pages }, caller): Reply<ChangesResponse> => {
+      const viewer = sessionOf(caller)
+      if (viewer) node.metrics.pages.seen(viewer.key, pages)
+      return ok(await nextChanges(node, { since, viewer, waitSeconds: wait }, caller.signal))
+    },
+  ),
 
   /** Of this site when none is named; of the last two days when no time is. */
-  endpoint('GET /v1/view/history', { socket: 'user', browser: 'login' }, query({
-    site: stringParam,
-    from: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: undefined }),
-    until: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: Number.MAX_SAFE_INTEGER }),
-  }), async ({ self, history }, { site = self.site, from, until }): Reply<HistoryResponse> => {
-    const found = await history.read(site, from ?? clock.now() - twoDaysMs, until)
-    return found ? ok(found) : refused('not_found', `nothing is kept of '${clip(site, 64)}' yet`)
-  }),
+  endpoint(
+    'GET /v1/view/history',
+    { socket: 'user', browser: 'login' },
+    query({
+      site: stringParam,
+      from: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: undefined }),
+      until: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: Number.MAX_SAFE_INTEGER }),
+    }),
+    async ({ self, history }, { site = self.site, from, until }): Reply<HistoryResponse> => {
+      const found = await history.read(site, from ?? clock.now() - twoDaysMs, until)
+      return found ? ok(found) : refused('not_found', `nothing is kept of '${clip(site, 64)}' yet`)
+    },
+  ),
 
   /** `sites`: names with commas between them, at most six; this one when none is named. */
-  endpoint('GET /v1/view/market', { socket: 'user', browser: 'admin' },
+  endpoint(
+    'GET /v1/view/market',
+    { socket: 'user', browser: 'admin' },
     query({ sites: stringParam, days: oneOf(marketDays, '2') }),
-    async (node, { sites = node.self.site, days }): Reply<MarketResponse> => ok(await marketView(
-      node, { sites: sites.split(',').slice(0, marketSitesMax), days: Number(days) as 2 | 14 | 90 },
-      clock.now()))),
+    async (node, { sites = node.self.site, days }): Reply<MarketResponse> =>
+      ok(
+        await marketView(
+          node,
+          { sites: sites.split(',').slice(0, marketSitesMax), days: Number(days) as 2 | 14 | 90 },
+          clock.now(),
+        ),
+      ),
+  ),
 
-  endpoint('GET /v1/view/today', { socket: 'user', browser: 'admin' }, noParams,
-    async ({ today }): Reply<TodayResponse> =>
-      ok(await today())),
+  endpoint(
+    'GET /v1/view/today',
+    { socket: 'user', browser: 'admin' },
+    noParams,
+    async ({ today }): Reply<TodayResponse> => ok(await today()),
+  ),
 
   /** Jobs that wait for a place, the next one first. */
-  endpoint('GET /v1/view/queue', { socket: 'user', browser: 'admin' }, noParams,
-    ofAllJobs(async ({ tables, self }): Reply<QueuePage> =>
-      ok(queuePage(tables, self, clock.now())), 'control')),
+  endpoint(
+    'GET /v1/view/queue',
+    { socket: 'user', browser: 'admin' },
+    noParams,
+    ofAllJobs(
+      async ({ tables, self }): Reply<QueuePage> => ok(queuePage(tables, self, clock.now())),
+      'control',
+    ),
+  ),
 
-  endpoint('GET /v1/view/drain', { socket: 'user', browser: 'admin' }, noParams,
-    ofAllJobs(async ({ tables, self }): Reply<DrainPreview> =>
-      ok(drainPreview(tables, self.site)), 'summary')),
+  endpoint(
+    'GET /v1/view/drain',
+    { socket: 'user', browser: 'admin' },
+    noParams,
+    ofAllJobs(
+      async ({ tables, self }): Reply<DrainPreview> => ok(drainPreview(tables, self.site)),
+      'summary',
+    ),
+  ),
 
   /** What each member and this site have paid one another in the last 30 days. */
-  endpoint('GET /v1/view/trade', { socket: 'user', browser: 'auditor' }, noParams,
-    async ({ trade }): Reply<TradeResponse> =>
-      ok(await trade.look(clock.now()))),
+  endpoint(
+    'GET /v1/view/trade',
+    { socket: 'user', browser: 'auditor' },
+    noParams,
+    async ({ trade }): Reply<TradeResponse> => ok(await trade.look(clock.now())),
+  ),
 
-  endpoint('GET /v1/view/jobs', { socket: 'user', browser: 'user' }, query({
-    ...whichJobs,
-    skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
-    limit: count({ min: 1, max: rowsMax, otherwise: 50 }),
-    until: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: undefined }),
-    /** What was answered before: these jobs again, as they are now. */
-    shown: optional(`with at most ${rowsMax} whole ids`, (ids) => {
-      const named = ids.split(',')
-      return named.length <= rowsMax && named.every((one) => /^[0-9a-f]{12}$/.test(one)) ? named
-        : undefined
+  endpoint(
+    'GET /v1/view/jobs',
+    { socket: 'user', browser: 'user' },
+    query({
+      ...whichJobs,
+      skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
+      limit: count({ min: 1, max: rowsMax, otherwise: 50 }),
+      until: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: undefined }),
+      /** What was answered before: these jobs again, as they are now. */
+      shown: optional(`with at most ${rowsMax} whole ids`, (ids) => {
+        const named = ids.split(',')
+        return named.length <= rowsMax && named.every((one) => /^[0-9a-f]{12}$/.test(one))
+          ? named
+          : undefined
+      }),
     }),
-  }), async (node, asked, caller): Reply<JobsPage> => {
-    const { tables } = node
-    const reader = readerOf(node, caller)
-    const { whose, kind, like, sort, skip, limit, until, shown, ...filter } = asked
-    const page = jobsPage(tables, {
-      key: seenBy(whose, reader), kind, like, sort, skip, limit, until, filter,
-      shown: shown?.filter((job) => maySee(tables, job, reader, 'summary')),
-    })
-    return ok({ ...page, rows: page.rows.map((job) => asSeen(tables, reader, job)) })
-  }),
+    async (node, asked, caller): Reply<JobsPage> => {
+      const { tables } = node
+      const reader = readerOf(node, caller)
+      const { whose, kind, like, sort, skip, limit, until, shown, ...filter } = asked
+      const page = jobsPage(tables, {
+        key: seenBy(whose, reader),
+        kind,
+        like,
+        sort,
+        skip,
+        limit,
+        until,
+        filter,
+        shown: shown?.filter((job) => maySee(tables, job, reader, 'summary')),
+      })
+      return ok({ ...page, rows: page.rows.map((job) => asSeen(tables, reader, job)) })
+    },
+  ),
 
   /** All that `/v1/view/jobs` would show on its pages, as CSV. */
-  endpoint('GET /v1/view/jobs/csv', { socket: 'user', browser: 'user' }, query(whichJobs),
+  endpoint(
+    'GET /v1/view/jobs/csv',
+    { socket: 'user', browser: 'user' },
+    query(whichJobs),
     async (node, { whose, kind, like, sort, ...filter }, caller): Reply<FileStream> => {
       const reader = readerOf(node, caller)
       const key = seenBy(whose, reader)
       const jobs = jobsInOrder(node.tables, { key, kind, like, sort, filter })
       return ok({ sizeBytes: undefined, bytes: jobsCsv(node.tables, jobs, reader) })
-    }),
+    },
+  ),
 
-  endpoint('GET /v1/view/jobs/values', { socket: 'user', browser: 'user' }, query({ whose }),
+  endpoint(
+    'GET /v1/view/jobs/values',
+    { socket: 'user', browser: 'user' },
+    query({ whose }),
     async (node, asked, caller): Reply<JobValues> =>
-      ok(jobValues(node.tables, seenBy(asked.whose, readerOf(node, caller))))),
+      ok(jobValues(node.tables, seenBy(asked.whose, readerOf(node, caller)))),
+  ),
 
-  endpoint('GET /v1/view/jobs/:id/map', { socket: 'user', browser: 'user' }, query({
-    fields: count({ min: 1, max: 1_000, otherwise: 240 }),
-  }), ofJob(async ({ tables }, job, { fields }): Reply<TaskMap> =>
-    ok(taskMap(tables, job, fields)), 'summary')),
+  endpoint(
+    'GET /v1/view/jobs/:id/map',
+    { socket: 'user', browser: 'user' },
+    query({
+      fields: count({ min: 1, max: 1_000, otherwise: 240 }),
+    }),
+    ofJob(
+      async ({ tables }, job, { fields }): Reply<TaskMap> => ok(taskMap(tables, job, fields)),
+      'summary',
+    ),
+  ),
 
-  endpoint('GET /v1/view/jobs/:id/results', { socket: 'user', browser: 'user' }, query({
-    from: count({ min: 0, max: limits.taskNumberMax, otherwise: 0 }),
-  }), ofJob(async ({ tables, chunks }, job, { from }): Reply<ResultsPage> =>
-    resultsPage(tables, chunks, job, { from, filesMax }).then(ok, stagingRefusal),
-  'contents')),
+  endpoint(
+    'GET /v1/view/jobs/:id/results',
+    { socket: 'user', browser: 'user' },
+    query({
+      from: count({ min: 0, max: limits.taskNumberMax, otherwise: 0 }),
+    }),
+    ofJob(
+      async ({ tables, chunks }, job, { from }): Reply<ResultsPage> =>
+        resultsPage(tables, chunks, job, { from, filesMax }).then(ok, stagingRefusal),
+      'contents',
+    ),
+  ),
 
   /** At most 256 KiB; waits until the task writes more. `from` -N: the last N bytes at most. */
-  endpoint('GET /v1/view/jobs/:id/log', { socket: 'user', browser: 'user' }, query({
-    task: count({ min: 0, max: limits.taskNumberMax, otherwise: undefined }),
-    stream: oneOf(['stdout', 'stderr'], 'stdout'),
-    from: fromEither,
-    wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
-  }), ofJob(async (node, job, { stream, from, wait, ...asked }, { signal }): Reply<LogPart> => {
-    const task = taskMeant(node.tables, job, asked.task)
-    if (!task.ok) return task
-    const wanted = { job: job.id, task: task.value, stream, offset: from, waitSeconds: wait }
-    return ok(await logPart(logPartsOf(node), wanted, signal))
-  }, 'contents')),
+  endpoint(
+    'GET /v1/view/jobs/:id/log',
+    { socket: 'user', browser: 'user' },
+    query({
+      task: count({ min: 0, max: limits.taskNumberMax, otherwise: undefined }),
+      stream: oneOf(['stdout', 'stderr'], 'stdout'),
+      from: fromEither,
+      wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
+    }),
+    ofJob(async (node, job, { stream, from, wait, ...asked }, { signal }): Reply<LogPart> => {
+      const task = taskMeant(node.tables, job, asked.task)
+      if (!task.ok) return task
+      const wanted = { job: job.id, task: task.value, stream, offset: from, waitSeconds: wait }
+      return ok(await logPart(logPartsOf(node), wanted, signal))
+    }, 'contents'),
+  ),
 ]

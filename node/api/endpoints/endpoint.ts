@@ -1,29 +1,28 @@
 // Makes the entries of the table of endpoints (table.ts).
 
-import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { ok } from '../../../protocol/base/outcome.ts'
+import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { readCaller } from '../../../protocol/rules/jobs/users/caller.ts'
 import type { Caller, SocketCaller } from '../../http/caller.ts'
-import type { Call } from '../../http/endpoint.ts'
-import { endpointsFor } from '../../http/endpoint.ts'
-import type { ApiRefusal, ApiRefused, Reply } from '../../http/refusal.ts'
-import { refused } from '../../http/refusal.ts'
+import { endpointsFor, type Call } from '../../http/endpoint.ts'
+import { refused, type ApiRefusal, type ApiRefused, type Reply } from '../../http/refusal.ts'
 import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
+import { maySee, seesOnlyOwn, type JobPart, type Reader } from '../../views/jobs/visibility.ts'
 import type { Services } from '../services.ts'
-import type { JobPart, Reader } from '../../views/jobs/visibility.ts'
-import { maySee, seesOnlyOwn } from '../../views/jobs/visibility.ts'
 
 export const endpoint = endpointsFor<Services>()
 
 /** Returns the identity that determines which jobs the caller may see [NAME-7]. */
 export function readerOf(node: Services, caller: Caller): Reader {
   switch (caller.via) {
-    case 'socket': return socketReader(node, caller)
-    case 'browser': return caller.viewer
-    case 'anonymous': return { user: '', key: '', isAdmin: false, others: 'none' }
+    case 'socket':
+      return socketReader(node, caller)
+    case 'browser':
+      return caller.viewer
+    case 'anonymous':
+      return { user: '', key: '', isAdmin: false, others: 'none' }
   }
 }
 
@@ -38,15 +37,21 @@ function socketReader({ logins, requests }: Services, { isAdmin, signed }: Socke
 /** Whether the caller may act under any user name without proving its key [NAME-1]. */
 export function isTrusted(caller: Caller): boolean {
   switch (caller.via) {
-    case 'socket': return caller.isAdmin
-    case 'browser': case 'anonymous': return false
+    case 'socket':
+      return caller.isAdmin
+    case 'browser':
+    case 'anonymous':
+      return false
   }
 }
 
 /** Finds the job that `:id` in the path means, and checks that the caller may see `part` of it. */
 export function ofJob<Asked extends { readonly id: string }, Allowed extends Call, T>(
   answer: (
-    node: Services, job: Job, asked: Asked, caller: Allowed & { readonly reader: Reader },
+    node: Services,
+    job: Job,
+    asked: Asked,
+    caller: Allowed & { readonly reader: Reader },
   ) => Reply<T>,
   part: JobPart = 'control',
 ): (node: Services, asked: Asked, caller: Allowed) => Reply<T> {
@@ -54,27 +59,33 @@ export function ofJob<Asked extends { readonly id: string }, Allowed extends Cal
     const reader = readerOf(node, caller)
     const job = jobNamed(node.tables, asked.id, reader, partToFind(caller, part))
     if (!job.ok) return job
-    return whyPrivate(node, job.value, reader, part)
-      ?? answer(node, job.value, asked, { ...caller, reader })
+    return (
+      whyPrivate(node, job.value, reader, part) ??
+      answer(node, job.value, asked, { ...caller, reader })
+    )
   }
 }
 
 /** Returns the part that the caller must be allowed to see, or else the job is "not found". */
 function partToFind(caller: Caller, part: JobPart): JobPart {
   switch (caller.via) {
-    case 'socket': return 'summary'
-    case 'browser': case 'anonymous': return part
+    case 'socket':
+      return 'summary'
+    case 'browser':
+    case 'anonymous':
+      return part
   }
 }
 
 /** Checks that the caller may see `part` of all users' jobs. */
 export function ofAllJobs<Params, T>(
-  handler: (node: Services, params: Params) => Reply<T>, part: 'summary' | 'control',
+  handler: (node: Services, params: Params) => Reply<T>,
+  part: 'summary' | 'control',
 ): (node: Services, params: Params, caller: Caller) => Reply<T> {
   return async (node, params, caller) => {
     const reader = readerOf(node, caller)
     if (part === 'control' && reader !== 'unrestricted' && !reader.isAdmin) {
-      return refused('not_admin', 'only operators see these details of other users\' jobs')
+      return refused('not_admin', "only operators see these details of other users' jobs")
     }
     return seesOnlyOwn(reader)
       ? refused('not_admin', 'at this site only operators see the jobs of other users')
@@ -83,19 +94,29 @@ export function ofAllJobs<Params, T>(
 }
 
 function whyPrivate(
-  { tables, people }: Services, job: Job, reader: Reader, part: JobPart,
+  { tables, people }: Services,
+  job: Job,
+  reader: Reader,
+  part: JobPart,
 ): ApiRefused | undefined {
   if (reader === 'unrestricted' || maySee(tables, job.id, reader, 'control')) return undefined
   // The command proves a new key of the owner, and repeats the request.
   if (job.user === reader.user && !get(tables, 'keys', reader.key)) {
     return people.whyUnproven(reader.key, reader.user)
   }
-  return maySee(tables, job.id, reader, part) ? undefined : refused('not_owner',
-    `job ${job.id} belongs to ${job.user}; only its owner and operators may read its contents`)
+  return maySee(tables, job.id, reader, part)
+    ? undefined
+    : refused(
+        'not_owner',
+        `job ${job.id} belongs to ${job.user}; only its owner and operators may read its contents`,
+      )
 }
 
 function jobNamed(
-  tables: Tables, id: string, reader: Reader, part: JobPart,
+  tables: Tables,
+  id: string,
+  reader: Reader,
+  part: JobPart,
 ): Outcome<Job, ApiRefusal> {
   const exact = get(tables, 'jobs', id)
   if (exact && maySee(tables, id, reader, part)) return ok(exact)

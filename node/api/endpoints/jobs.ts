@@ -10,36 +10,57 @@ import { jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
 import { requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import type { ResultTree } from '../../http/api/batch.ts'
 import { bundleChunksMax, bundledBytesMax, encodeBundle } from '../../http/api/chunk-bundle.ts'
-import type {
-  JobDetail, JobEvent, JobSummary, ResultFile, SubmitResponse, TasksPage, WhyResponse,
-} from '../../http/api/jobs.ts'
-import { jobStates, taskStates } from '../../http/api/jobs.ts'
-import type { AskResponse } from '../../http/api/requests.ts'
-import { askShape } from '../../http/job-request-schema.ts'
-import type { FileStream } from '../../http/endpoint.ts'
-import { wholeFile } from '../../http/endpoint.ts'
-import type { ParamsParser } from '../../http/params.ts'
 import {
-  atMost, count, json, required, note, noParams, oneOf, optional, query, stringParam, booleanParam,
+  jobStates,
+  taskStates,
+  type JobDetail,
+  type JobEvent,
+  type JobSummary,
+  type ResultFile,
+  type SubmitResponse,
+  type TasksPage,
+  type WhyResponse,
+} from '../../http/api/jobs.ts'
+import type { AskResponse } from '../../http/api/requests.ts'
+import { wholeFile, type FileStream } from '../../http/endpoint.ts'
+import { askShape } from '../../http/job-request-schema.ts'
+import {
+  atMost,
+  booleanParam,
+  count,
+  json,
+  noParams,
+  note,
+  oneOf,
+  optional,
+  query,
+  required,
+  stringParam,
+  type ParamsParser,
 } from '../../http/params.ts'
-import type { Reply } from '../../http/refusal.ts'
-import { refused } from '../../http/refusal.ts'
+import { refused, type Reply } from '../../http/refusal.ts'
+import { stagingRefusal } from '../../loop/refusals.ts'
 import { clock } from '../../system/clock.ts'
 import { batchText, resultTree, treeFile } from '../../views/jobs/batch-view.ts'
-import { cancelJob } from '../cancel-job.ts'
+import { paceOf } from '../../views/jobs/completion-estimate.ts'
 import { withFailures } from '../../views/jobs/failures.ts'
 import { listJobs } from '../../views/jobs/job-list.ts'
-import { logPartsOf, taskMeant } from '../job-requests.ts'
 import { resultList, resultNamed } from '../../views/jobs/job-results.ts'
 import { jobEvents, taskLog } from '../../views/jobs/job-streams.ts'
 import { jobDetail, whyAnswer } from '../../views/jobs/job-view.ts'
-import { paceOf } from '../../views/jobs/completion-estimate.ts'
 import { resultDownload, resultsTar } from '../../views/jobs/results-tar.ts'
-import { submit } from '../submission.ts'
 import { taskPage, taskPageMax } from '../../views/jobs/task-page.ts'
-import { stagingRefusal } from '../../loop/refusals.ts'
-import type { Reader } from '../../views/jobs/visibility.ts'
-import { asSeen, maySee, publicDetail, publicTask, publicWhy } from '../../views/jobs/visibility.ts'
+import {
+  asSeen,
+  maySee,
+  publicDetail,
+  publicTask,
+  publicWhy,
+  type Reader,
+} from '../../views/jobs/visibility.ts'
+import { cancelJob } from '../cancel-job.ts'
+import { logPartsOf, taskMeant } from '../job-requests.ts'
+import { submit } from '../submission.ts'
 import { endpoint, isTrusted, ofJob, readerOf } from './endpoint.ts'
 
 const jobsMax = 1_000
@@ -62,7 +83,9 @@ const submission: ParamsParser<{ readonly job: string; readonly alter?: string }
 }
 
 async function* eventsAsSeen(
-  tables: Tables, reader: Reader, events: AsyncIterable<JobEvent>,
+  tables: Tables,
+  reader: Reader,
+  events: AsyncIterable<JobEvent>,
 ): AsyncIterable<JobEvent> {
   for await (const event of events) {
     yield 'summary' in event ? { ...event, summary: asSeen(tables, reader, event.summary) } : event
@@ -71,109 +94,185 @@ async function* eventsAsSeen(
 
 export const jobEndpoints = [
   /** The same job again gives the same answer. */
-  endpoint('POST /v1/jobs', { socket: 'user', browser: 'user' }, submission,
+  endpoint(
+    'POST /v1/jobs',
+    { socket: 'user', browser: 'user' },
+    submission,
     async (node, { job, alter }, caller): Reply<SubmitResponse> =>
-      submit({ ...node, mustProve: !isTrusted(caller) }, job, alter)),
+      submit({ ...node, mustProve: !isTrusted(caller) }, job, alter),
+  ),
 
   /** Newest first. `like`: a name with * and ?; `owner`: a public key; `site`: with tasks there. */
-  endpoint('GET /v1/jobs', { socket: 'user', browser: 'none' }, query({
-    state: oneOf(['open', 'ended', 'all'], 'open'),
-    user: stringParam,
-    limit: count({ min: 1, max: jobsMax, otherwise: 100 }),
-    skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
-    is: oneOf(jobStates, undefined),
-    name: stringParam, like: stringParam, owner: stringParam, site: stringParam, queue: stringParam,
-    project: stringParam,
-  }), async (node, asked, caller): Reply<readonly JobSummary[]> => {
-    const { tables, people } = node
-    const reader = readerOf(node, caller)
-    const jobs = listJobs(tables, asked, ({ id }) => maySee(tables, id, reader, 'summary'))
-    return ok(people.withNearlySpent(jobs).map((job) => asSeen(tables, reader, job)))
-  }),
+  endpoint(
+    'GET /v1/jobs',
+    { socket: 'user', browser: 'none' },
+    query({
+      state: oneOf(['open', 'ended', 'all'], 'open'),
+      user: stringParam,
+      limit: count({ min: 1, max: jobsMax, otherwise: 100 }),
+      skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
+      is: oneOf(jobStates, undefined),
+      name: stringParam,
+      like: stringParam,
+      owner: stringParam,
+      site: stringParam,
+      queue: stringParam,
+      project: stringParam,
+    }),
+    async (node, asked, caller): Reply<readonly JobSummary[]> => {
+      const { tables, people } = node
+      const reader = readerOf(node, caller)
+      const jobs = listJobs(tables, asked, ({ id }) => maySee(tables, id, reader, 'summary'))
+      return ok(people.withNearlySpent(jobs).map((job) => asSeen(tables, reader, job)))
+    },
+  ),
 
-  endpoint('GET /v1/jobs/:id', { socket: 'user', browser: 'user' }, query({
-    tasks: optional('as ranges such as 3-5,9', (ranges) => parseRanges(ranges, { last: task.max })),
-  }), ofJob(async (node, job, { tasks }, { reader }): Reply<JobDetail> => {
-    const { tables, people } = node
-    const detail = asSeen(tables, reader, {
-      ...jobDetail(tables, job, tasks), ...(!tasks && paceOf(tables, job, clock.now())),
-    })
-    if (!maySee(tables, job.id, reader, 'contents')) return ok(publicDetail(detail))
-    const isOwn = maySee(tables, job.id, reader, 'control')
-    return ok(await withFailures(node, { ...detail, ...(isOwn && people.nearlySpentFor(job)) }))
-  }, 'summary')),
+  endpoint(
+    'GET /v1/jobs/:id',
+    { socket: 'user', browser: 'user' },
+    query({
+      tasks: optional('as ranges such as 3-5,9', (ranges) =>
+        parseRanges(ranges, { last: task.max }),
+      ),
+    }),
+    ofJob(async (node, job, { tasks }, { reader }): Reply<JobDetail> => {
+      const { tables, people } = node
+      const detail = asSeen(tables, reader, {
+        ...jobDetail(tables, job, tasks),
+        ...(!tasks && paceOf(tables, job, clock.now())),
+      })
+      if (!maySee(tables, job.id, reader, 'contents')) return ok(publicDetail(detail))
+      const isOwn = maySee(tables, job.id, reader, 'control')
+      return ok(await withFailures(node, { ...detail, ...(isOwn && people.nearlySpentFor(job)) }))
+    }, 'summary'),
+  ),
 
   /** In order of their numbers, from `from` on. A page may have fewer rows, and yet a next one. */
-  endpoint('GET /v1/view/jobs/:id/tasks', { socket: 'user', browser: 'user' }, query({
-    state: oneOf(taskStates, undefined),
-    site: stringParam,
-    from: count({ ...task, otherwise: 0 }),
-    limit: count({ min: 1, max: taskPageMax, otherwise: 50 }),
-  }), ofJob(async ({ tables }, job, asked, { reader }): Reply<TasksPage> => {
-    const page = taskPage(tables, job, asked)
-    return ok(maySee(tables, job.id, reader, 'contents') ? page
-      : { ...page, rows: page.rows.map(publicTask) })
-  }, 'summary')),
+  endpoint(
+    'GET /v1/view/jobs/:id/tasks',
+    { socket: 'user', browser: 'user' },
+    query({
+      state: oneOf(taskStates, undefined),
+      site: stringParam,
+      from: count({ ...task, otherwise: 0 }),
+      limit: count({ min: 1, max: taskPageMax, otherwise: 50 }),
+    }),
+    ofJob(async ({ tables }, job, asked, { reader }): Reply<TasksPage> => {
+      const page = taskPage(tables, job, asked)
+      return ok(
+        maySee(tables, job.id, reader, 'contents')
+          ? page
+          : { ...page, rows: page.rows.map(publicTask) },
+      )
+    }, 'summary'),
+  ),
 
-  endpoint('GET /v1/jobs/:id/why', { socket: 'user', browser: 'user' }, noParams,
+  endpoint(
+    'GET /v1/jobs/:id/why',
+    { socket: 'user', browser: 'user' },
+    noParams,
     ofJob(async ({ tables }, job, _, { reader }): Reply<WhyResponse> => {
       const why = whyAnswer(tables, job)
       return ok(maySee(tables, job.id, reader, 'contents') ? why : publicWhy(why))
-    }, 'summary')),
+    }, 'summary'),
+  ),
 
   /** The note's signature authorizes this request. */
-  endpoint('POST /v1/jobs/:id/cancel', { socket: 'user', browser: 'none' },
+  endpoint(
+    'POST /v1/jobs/:id/cancel',
+    { socket: 'user', browser: 'none' },
     note(limits.statementBytes),
-    ofJob(async (node, job, asked): Reply<JobDetail> => cancelJob(node, job, asked.note),
-      'summary')),
+    ofJob(
+      async (node, job, asked): Reply<JobDetail> => cancelJob(node, job, asked.note),
+      'summary',
+    ),
+  ),
 
   /** What is asked of a job here or at another site. */
-  endpoint('POST /v1/ask', { socket: 'user', browser: 'none' }, json(askShape, 2 * requestBytesMax),
-    async (node, asked, { isAdmin }): Reply<AskResponse> => node.requests.ask(asked, isAdmin)),
+  endpoint(
+    'POST /v1/ask',
+    { socket: 'user', browser: 'none' },
+    json(askShape, 2 * requestBytesMax),
+    async (node, asked, { isAdmin }): Reply<AskResponse> => node.requests.ask(asked, isAdmin),
+  ),
 
   /** Until the job has ended and its results are here. */
-  endpoint('GET /v1/jobs/:id/events', { socket: 'user', browser: 'none' }, noParams,
-    ofJob(async ({ tables, watchers }, job, _, caller): Reply<AsyncIterable<JobEvent>> =>
-      ok(eventsAsSeen(tables, caller.reader, jobEvents(tables, watchers, job.id, caller.signal))),
-    'summary')),
+  endpoint(
+    'GET /v1/jobs/:id/events',
+    { socket: 'user', browser: 'none' },
+    noParams,
+    ofJob(
+      async ({ tables, watchers }, job, _, caller): Reply<AsyncIterable<JobEvent>> =>
+        ok(eventsAsSeen(tables, caller.reader, jobEvents(tables, watchers, job.id, caller.signal))),
+      'summary',
+    ),
+  ),
 
   /** `task` may be left out for a single job; `follow`: until the task has ended. */
-  endpoint('GET /v1/jobs/:id/log', { socket: 'user', browser: 'user' }, query({
-    task: count({ ...task, otherwise: undefined }),
-    stream: oneOf(['stdout', 'stderr'], 'stdout'),
-    follow: booleanParam,
-  }), ofJob(async (node, job, { stream, follow, ...asked }, { signal }): Reply<FileStream> => {
-    const only = taskMeant(node.tables, job, asked.task)
-    if (!only.ok) return only
-    const wanted = { job: job.id, task: only.value, stream, follow }
-    return ok({ sizeBytes: undefined, bytes: taskLog(logPartsOf(node), wanted, signal) })
-  }, 'contents')),
+  endpoint(
+    'GET /v1/jobs/:id/log',
+    { socket: 'user', browser: 'user' },
+    query({
+      task: count({ ...task, otherwise: undefined }),
+      stream: oneOf(['stdout', 'stderr'], 'stdout'),
+      follow: booleanParam,
+    }),
+    ofJob(async (node, job, { stream, follow, ...asked }, { signal }): Reply<FileStream> => {
+      const only = taskMeant(node.tables, job, asked.task)
+      if (!only.ok) return only
+      const wanted = { job: job.id, task: only.value, stream, follow }
+      return ok({ sizeBytes: undefined, bytes: taskLog(logPartsOf(node), wanted, signal) })
+    }, 'contents'),
+  ),
 
   /** `directories`: with promised folders that are empty. */
-  endpoint('GET /v1/jobs/:id/results', { socket: 'user', browser: 'none' },
+  endpoint(
+    'GET /v1/jobs/:id/results',
+    { socket: 'user', browser: 'none' },
     query({ directories: booleanParam }),
     ofJob(async ({ tables, chunks }, job, asked): Reply<readonly ResultFile[]> =>
-      resultList(tables, chunks, job, asked).then(ok, stagingRefusal))),
+      resultList(tables, chunks, job, asked).then(ok, stagingRefusal),
+    ),
+  ),
 
-  endpoint('GET /v1/jobs/:id/results/file', { socket: 'user', browser: 'user' }, query({
-    path: required('with the path of a result as the list of results has it',
-      atMost(limits.pathBytes + 16)),
-  }), ofJob(async ({ tables, chunks }, job, { path }): Reply<FileStream> => {
-    const found = await resultNamed(tables, chunks, job, path)
-    if (!found) return refused('not_found', `job ${job.id} has no result ${path}`)
-    return ok(resultDownload(chunks, found))
-  }, 'contents')),
+  endpoint(
+    'GET /v1/jobs/:id/results/file',
+    { socket: 'user', browser: 'user' },
+    query({
+      path: required(
+        'with the path of a result as the list of results has it',
+        atMost(limits.pathBytes + 16),
+      ),
+    }),
+    ofJob(async ({ tables, chunks }, job, { path }): Reply<FileStream> => {
+      const found = await resultNamed(tables, chunks, job, path)
+      if (!found) return refused('not_found', `job ${job.id} has no result ${path}`)
+      return ok(resultDownload(chunks, found))
+    }, 'contents'),
+  ),
 
   /** All of them as one tar. */
-  endpoint('GET /v1/jobs/:id/results/all', { socket: 'user', browser: 'user' }, noParams,
-    ofJob(async ({ tables, chunks }, job): Reply<FileStream> =>
-      resultsTar(tables, chunks, job).then(ok, stagingRefusal), 'contents')),
+  endpoint(
+    'GET /v1/jobs/:id/results/all',
+    { socket: 'user', browser: 'user' },
+    noParams,
+    ofJob(
+      async ({ tables, chunks }, job): Reply<FileStream> =>
+        resultsTar(tables, chunks, job).then(ok, stagingRefusal),
+      'contents',
+    ),
+  ),
 
   /** Many small ones, as chunk-bundle.ts says, in the order in which they are named. */
-  endpoint('POST /v1/jobs/:id/results/files', { socket: 'user', browser: 'none' },
-    json(record({
-      paths: list(text({ bytesMax: limits.pathBytes + 16 }), { min: 1, max: bundleChunksMax }),
-    }), limits.apiBodyBytes),
+  endpoint(
+    'POST /v1/jobs/:id/results/files',
+    { socket: 'user', browser: 'none' },
+    json(
+      record({
+        paths: list(text({ bytesMax: limits.pathBytes + 16 }), { min: 1, max: bundleChunksMax }),
+      }),
+      limits.apiBodyBytes,
+    ),
     ofJob(async ({ tables, chunks }, job, { paths }): Reply<FileStream> => {
       const hashes: Hash[] = []
       for (const path of paths) {
@@ -187,37 +286,55 @@ export const jobEndpoints = [
       }
       const contents: Uint8Array[] = []
       for (const [place, small] of (await chunks.readSmall(hashes)).entries()) {
-        const bytes = small ?? await chunks.read(hashes[place]!)
+        const bytes = small ?? (await chunks.read(hashes[place]!))
         if (!bytes) return refused('not_found', `${paths[place]} is damaged in the spool`)
         contents.push(bytes)
       }
       return ok(wholeFile(encodeBundle(contents)))
-    })),
+    }),
+  ),
 
   /** For the batch commands: a list of `BatchRow`, without jobs that are not known. */
-  endpoint('GET /v1/batch', { socket: 'user', browser: 'none' }, query({
-    jobs: optional(`with at most ${jobsMax} whole ids, 12 of 0-9 and a-f each`, (ids) => {
-      const named = ids.split(',')
-      const fits = named.length <= jobsMax && named.every((one) => /^[0-9a-f]{12}$/.test(one))
-      return fits ? named : undefined
+  endpoint(
+    'GET /v1/batch',
+    { socket: 'user', browser: 'none' },
+    query({
+      jobs: optional(`with at most ${jobsMax} whole ids, 12 of 0-9 and a-f each`, (ids) => {
+        const named = ids.split(',')
+        const fits = named.length <= jobsMax && named.every((one) => /^[0-9a-f]{12}$/.test(one))
+        return fits ? named : undefined
+      }),
+      state: oneOf(['open', 'all'], 'open'),
+      user: stringParam,
+      limit: count({ min: 1, max: 10_000, otherwise: jobsMax }),
     }),
-    state: oneOf(['open', 'all'], 'open'),
-    user: stringParam,
-    limit: count({ min: 1, max: 10_000, otherwise: jobsMax }),
-  }), async (node, asked, caller): Reply<FileStream> => ok({
-    sizeBytes: undefined, type: 'application/json',
-    bytes: batchText(node.tables, asked, readerOf(node, caller)),
-  })),
+    async (node, asked, caller): Reply<FileStream> =>
+      ok({
+        sizeBytes: undefined,
+        type: 'application/json',
+        bytes: batchText(node.tables, asked, readerOf(node, caller)),
+      }),
+  ),
 
   /** What a task left; `conflict` while it has not ended. */
-  endpoint('GET /v1/jobs/:id/tree', { socket: 'user', browser: 'none' },
+  endpoint(
+    'GET /v1/jobs/:id/tree',
+    { socket: 'user', browser: 'none' },
     query({ task: count({ ...task, otherwise: 0 }) }),
     ofJob(async (node, job, asked): Reply<ResultTree> =>
-      resultTree(node, job.id, asked.task).catch(stagingRefusal))),
+      resultTree(node, job.id, asked.task).catch(stagingRefusal),
+    ),
+  ),
 
-  endpoint('GET /v1/jobs/:id/tree/file', { socket: 'user', browser: 'none' }, query({
-    task: count({ ...task, otherwise: 0 }),
-    path: required('with the path of a file as the tree has it', atMost(limits.pathBytes)),
-  }), ofJob(async (node, job, asked): Reply<FileStream> =>
-    treeFile(node, job.id, asked).catch(stagingRefusal))),
+  endpoint(
+    'GET /v1/jobs/:id/tree/file',
+    { socket: 'user', browser: 'none' },
+    query({
+      task: count({ ...task, otherwise: 0 }),
+      path: required('with the path of a file as the tree has it', atMost(limits.pathBytes)),
+    }),
+    ofJob(async (node, job, asked): Reply<FileStream> =>
+      treeFile(node, job.id, asked).catch(stagingRefusal),
+    ),
+  ),
 ]

@@ -1,11 +1,19 @@
 // What an operator may have the node say on its ledger, as it comes over the API.
 
 import type { Hash } from '../../../protocol/base/ids.ts'
-import type { OperatorRequest } from '../../../protocol/machine/model/operator-requests.ts'
-import type { Shaped } from '../../../protocol/base/shape.ts'
 import {
-  amount, hash, integer, oneOf, optional, record, siteName, text, union,
+  amount,
+  hash,
+  integer,
+  oneOf,
+  optional,
+  record,
+  siteName,
+  text,
+  union,
+  type Shaped,
 } from '../../../protocol/base/shape.ts'
+import type { OperatorRequest } from '../../../protocol/machine/model/operator-requests.ts'
 
 const holdPrefix = text({ bytesMax: 64, pattern: /^[0-9a-f]{4,64}$/ })
 const reference = text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]+$/ })
@@ -36,7 +44,8 @@ const words = {
 export const operatorShape = union('verb', words)
 /** `credit` has an endpoint of its own, too. */
 export const draftShape = union('verb', {
-  ...words, credit: record({ site: siteName(), limit: amount() }),
+  ...words,
+  credit: record({ site: siteName(), limit: amount() }),
 })
 
 export function operatorRequest(asked: Shaped<typeof operatorShape>): OperatorRequest {

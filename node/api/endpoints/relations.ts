@@ -7,53 +7,81 @@ import { userPattern } from '../../../protocol/rules/jobs/users/user-note.ts'
 import type { SpokenResponse } from '../../http/api/ledger.ts'
 import type { BlockRow, ProjectHomesResponse } from '../../http/api/relations.ts'
 import { json, noParams, query, stringParam } from '../../http/params.ts'
-import type { Reply } from '../../http/refusal.ts'
-import { refused } from '../../http/refusal.ts'
+import { refused, type Reply } from '../../http/refusal.ts'
+import { refusalOf } from '../../loop/refusals.ts'
 import { sorted, viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
-import type { Services } from '../services.ts'
 import { projectHomes } from '../../users/project-rows.ts'
-import { refusalOf } from '../../loop/refusals.ts'
+import type { Services } from '../services.ts'
 import { endpoint } from './endpoint.ts'
 
 const guest = { site: siteName(), user: optional(text({ bytesMax: 64, pattern: userPattern })) }
 const reason = text({ bytesMax: 200, pattern: /^[^\u0000-\u001f\u007f]+$/ })
 
 export const relationEndpoints = [
-  endpoint('GET /v1/guests/blocked', { socket: 'admin', browser: 'none' }, noParams,
+  endpoint(
+    'GET /v1/guests/blocked',
+    { socket: 'admin', browser: 'none' },
+    noParams,
     async ({ tables }): Reply<readonly BlockRow[]> =>
-      ok(sorted(tables, 'blocked').map(([, block]) => block))),
+      ok(sorted(tables, 'blocked').map(([, block]) => block)),
+  ),
 
   /** Without `user`: the whole site. */
-  endpoint('POST /v1/guests/block', {
-    socket: 'admin', browser: 'none',
-    log: (params) => ['guests', 'block', guestArg(params), '--reason', params.reason],
-  }, json(record({ ...guest, reason })),
-    async (node, asked): Reply<SpokenResponse> => carryOut(node, { verb: 'block', ...asked })),
+  endpoint(
+    'POST /v1/guests/block',
+    {
+      socket: 'admin',
+      browser: 'none',
+      log: (params) => ['guests', 'block', guestArg(params), '--reason', params.reason],
+    },
+    json(record({ ...guest, reason })),
+    async (node, asked): Reply<SpokenResponse> => carryOut(node, { verb: 'block', ...asked }),
+  ),
 
-  endpoint('POST /v1/guests/unblock', {
-    socket: 'admin', browser: 'none',
-    log: (params) => ['guests', 'unblock', guestArg(params)],
-  }, json(record(guest)),
-    async (node, asked): Reply<SpokenResponse> => carryOut(node, { verb: 'unblock', ...asked })),
+  endpoint(
+    'POST /v1/guests/unblock',
+    {
+      socket: 'admin',
+      browser: 'none',
+      log: (params) => ['guests', 'unblock', guestArg(params)],
+    },
+    json(record(guest)),
+    async (node, asked): Reply<SpokenResponse> => carryOut(node, { verb: 'unblock', ...asked }),
+  ),
 
-  endpoint('POST /v1/federation/retire', {
-    socket: 'admin', browser: 'none',
-    log: ({ site, forgive }) =>
-      ['federation', 'retire', site, ...(forgive === 1 ? ['--forgive'] : [])],
-  },
+  endpoint(
+    'POST /v1/federation/retire',
+    {
+      socket: 'admin',
+      browser: 'none',
+      log: ({ site, forgive }) => [
+        'federation',
+        'retire',
+        site,
+        ...(forgive === 1 ? ['--forgive'] : []),
+      ],
+    },
     json(record({ site: siteName(), forgive: integer({ min: 0, max: 1 }) })),
     async (node, { site, forgive }): Reply<SpokenResponse> =>
-      carryOut(node, { verb: 'retire', site, forgive: forgive === 1 })),
+      carryOut(node, { verb: 'retire', site, forgive: forgive === 1 }),
+  ),
 
-  endpoint('POST /v1/federation/reinstate', {
-    socket: 'admin', browser: 'none',
-    log: ({ site }) => ['federation', 'retire', site, '--undo'],
-  }, json(record({ site: siteName() })),
-    async (node, { site }): Reply<SpokenResponse> => carryOut(node, { verb: 'reinstate', site })),
+  endpoint(
+    'POST /v1/federation/reinstate',
+    {
+      socket: 'admin',
+      browser: 'none',
+      log: ({ site }) => ['federation', 'retire', site, '--undo'],
+    },
+    json(record({ site: siteName() })),
+    async (node, { site }): Reply<SpokenResponse> => carryOut(node, { verb: 'reinstate', site }),
+  ),
 
   /** Without `month`: the present period of the project's allowance. */
-  endpoint('GET /v1/projects/homes', { socket: 'admin', browser: 'none' },
+  endpoint(
+    'GET /v1/projects/homes',
+    { socket: 'admin', browser: 'none' },
     query({ name: stringParam, month: stringParam }),
     async ({ tables, self }, { name = '', month }): Reply<ProjectHomesResponse> => {
       if (month !== undefined && !/^\d{4}-(0[1-9]|1[0-2])$/.test(month)) {
@@ -61,7 +89,8 @@ export const relationEndpoints = [
       }
       const homes = projectHomes({ self, view: viewOf(tables), now: clock.now() }, name, month)
       return homes ? ok(homes) : refused('not_found', `the config has no section [project.${name}]`)
-    }),
+    },
+  ),
 ]
 
 function guestArg({ site, user }: { readonly site: string; readonly user?: string }): string {
@@ -69,10 +98,12 @@ function guestArg({ site, user }: { readonly site: string; readonly user?: strin
 }
 
 async function carryOut(
-  { loop, watchers }: Pick<Services, 'loop' | 'watchers'>, asked: RelationRequest,
+  { loop, watchers }: Pick<Services, 'loop' | 'watchers'>,
+  asked: RelationRequest,
 ): Reply<SpokenResponse> {
   const answer = await watchers.ask((request) =>
-    loop.push({ kind: 'operatorRequested', request, asked }))
+    loop.push({ kind: 'operatorRequested', request, asked }),
+  )
   if (answer.kind !== 'spoken') return refusalOf(answer)
   const { sids, detail, note, left } = answer
   return ok({ sids, detail, note, left })

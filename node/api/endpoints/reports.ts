@@ -1,93 +1,123 @@
 // The endpoints of the local API for what jobs have used and cost: by month, and what a person may
 // still spend.
 
+import {
+  parseSplit,
+  reportGroups,
+  reportOf,
+  reportScopes,
+  restOf,
+  type ReportSums,
+} from '../../../protocol/accounting/report.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { monthOf, parseMonth } from '../../../protocol/base/months.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
-import type { ReportSums } from '../../../protocol/accounting/report.ts'
-import {
-  parseSplit, reportGroups, reportOf, reportScopes, restOf,
-} from '../../../protocol/accounting/report.ts'
 import type { MoneyResponse } from '../../http/api/console.ts'
 import type { ReportResponse, ReportSumsResponse } from '../../http/api/report.ts'
 import type { Caller } from '../../http/caller.ts'
-import { required, noParams, oneOf, query, stringParam } from '../../http/params.ts'
-import type { Reply } from '../../http/refusal.ts'
-import { refused } from '../../http/refusal.ts'
+import { noParams, oneOf, query, required, stringParam } from '../../http/params.ts'
+import { refused, type Reply } from '../../http/refusal.ts'
 import { sorted } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
-import { uncountedCharges } from '../ledger/uncounted-charges.ts'
-import type { Services } from '../services.ts'
-import { heldAndCostliest } from '../../views/site/spending-view.ts'
 import { provenName, seesOnlyOwn } from '../../views/jobs/visibility.ts'
 import { spentDays } from '../../views/site/daily-spending.ts'
+import { heldAndCostliest } from '../../views/site/spending-view.ts'
+import { uncountedCharges } from '../ledger/uncounted-charges.ts'
+import type { Services } from '../services.ts'
 import { endpoint, readerOf } from './endpoint.ts'
 
 const month = required('as a month such as 2026-03', parseMonth)
 
 export const reportEndpoints = [
   /** Both months are included. `by` is a list of columns; home to queue choose exact values. */
-  endpoint('GET /v1/report', { socket: 'user', browser: 'user' }, query({
-    from: month,
-    until: month,
-    scope: oneOf(reportScopes, 'own'),
-    by: required(`as some of ${reportGroups.join()}`, parseSplit),
-    home: stringParam, site: stringParam, user: stringParam, project: stringParam, queue: stringParam,
-  }), async (node, { from, until, scope, by, ...asked }, caller): Reply<ReportResponse> => {
-    const { tables, self } = node
-    const usage = visibleUsage(node, caller)
-    const isAll = usage === 'all'
-    if (!isAll && usage.user === '') {
-      return refused('unproven', 'run gridnode account to prove your key')
-    }
-    if (!isAll && (scope !== 'own' || (asked.user ?? usage.user) !== usage.user)) {
-      return refused('not_admin', 'the report of all is for the administrator: '
-        + 'gridnode open --admin')
-    }
-    const only = isAll ? asked : { ...asked, user: usage.user }
-    const isByJob = by.includes('job')
-    if (isByJob && scope !== 'own') {
-      return refused('malformed', "by job there are only own jobs: other sites' are in "
-        + 'gridnode invoice')
-    }
-    const months = [
-      ...await uncountedCharges(node), ...sorted(tables, 'usageMonths').map(([, record]) => record),
-    ].toSorted((a, b) => compareBytes(a.month, b.month))
-    const kept = isByJob ? sorted(tables, 'jobUsage').map(([, record]) => record) : months
-    const first = months[0]?.month
-    const known = first === undefined ? undefined : { from: first, until: monthOf(clock.now()) }
-    const projects = [...self.people?.projects.keys() ?? []]
-    const question = { us: self.site, scope, from, until, only, known, projects }
-    const made = reportOf(kept, { ...question, by })
-    if (!made.ok) {
-      return refused('too_large', `more than ${made.refusal.max} rows; choose a shorter period, `
-        + (isByJob ? 'one user or one project' : 'or split it by less'))
-    }
-    const { rows, total } = made.value
-    const all = isByJob ? reportOf(months, { ...question, by: [] }) : made
-    const unlisted = all.ok ? restOf(all.value.total, total) : undefined
-    const since = kept[0]?.month
-    return ok({
-      site: self.site,
-      scope,
-      by: made.value.by,
-      rows: rows.map(({ of, ran, ...sums }) => ({ of, ...sumsAnswer(sums), ...(ran && { ran }) })),
-      total: sumsAnswer(total),
-      ...(unlisted && { unlisted: sumsAnswer(unlisted) }),
-      ...(since !== undefined && { since }),
-    })
-  }),
+  endpoint(
+    'GET /v1/report',
+    { socket: 'user', browser: 'user' },
+    query({
+      from: month,
+      until: month,
+      scope: oneOf(reportScopes, 'own'),
+      by: required(`as some of ${reportGroups.join()}`, parseSplit),
+      home: stringParam,
+      site: stringParam,
+      user: stringParam,
+      project: stringParam,
+      queue: stringParam,
+    }),
+    async (node, { from, until, scope, by, ...asked }, caller): Reply<ReportResponse> => {
+      const { tables, self } = node
+      const usage = visibleUsage(node, caller)
+      const isAll = usage === 'all'
+      if (!isAll && usage.user === '') {
+        return refused('unproven', 'run gridnode account to prove your key')
+      }
+      if (!isAll && (scope !== 'own' || (asked.user ?? usage.user) !== usage.user)) {
+        return refused(
+          'not_admin',
+          'the report of all is for the administrator: ' + 'gridnode open --admin',
+        )
+      }
+      const only = isAll ? asked : { ...asked, user: usage.user }
+      const isByJob = by.includes('job')
+      if (isByJob && scope !== 'own') {
+        return refused(
+          'malformed',
+          "by job there are only own jobs: other sites' are in " + 'gridnode invoice',
+        )
+      }
+      const months = [
+        ...(await uncountedCharges(node)),
+        ...sorted(tables, 'usageMonths').map(([, record]) => record),
+      ].toSorted((a, b) => compareBytes(a.month, b.month))
+      const kept = isByJob ? sorted(tables, 'jobUsage').map(([, record]) => record) : months
+      const first = months[0]?.month
+      const known = first === undefined ? undefined : { from: first, until: monthOf(clock.now()) }
+      const projects = [...(self.people?.projects.keys() ?? [])]
+      const question = { us: self.site, scope, from, until, only, known, projects }
+      const made = reportOf(kept, { ...question, by })
+      if (!made.ok) {
+        return refused(
+          'too_large',
+          `more than ${made.refusal.max} rows; choose a shorter period, ` +
+            (isByJob ? 'one user or one project' : 'or split it by less'),
+        )
+      }
+      const { rows, total } = made.value
+      const all = isByJob ? reportOf(months, { ...question, by: [] }) : made
+      const unlisted = all.ok ? restOf(all.value.total, total) : undefined
+      const since = kept[0]?.month
+      return ok({
+        site: self.site,
+        scope,
+        by: made.value.by,
+        rows: rows.map(({ of, ran, ...sums }) => ({
+          of,
+          ...sumsAnswer(sums),
+          ...(ran && { ran }),
+        })),
+        total: sumsAnswer(total),
+        ...(unlisted && { unlisted: sumsAnswer(unlisted) }),
+        ...(since !== undefined && { since }),
+      })
+    },
+  ),
 
   /** Of who has logged the browser in. */
-  endpoint('GET /v1/view/money', { socket: 'none', browser: 'user' }, noParams,
+  endpoint(
+    'GET /v1/view/money',
+    { socket: 'none', browser: 'user' },
+    noParams,
     async ({ tables, people }, _, { viewer }): Reply<MoneyResponse> => {
       const { allowances } = await people.account(viewer.user)
       const { user, key } = viewer
       return ok({
-        user, allowances, ...heldAndCostliest(tables, key),
+        user,
+        allowances,
+        ...heldAndCostliest(tables, key),
         ...spentDays(tables, { user, now: clock.now() }),
       })
-    }),
+    },
+  ),
 ]
 
 /** Returns whose usage the caller may see. `user` is '' if the caller's name is not verified. */
@@ -98,8 +128,10 @@ function visibleUsage(node: Services, caller: Caller): 'all' | { readonly user: 
       const reader = readerOf(node, caller)
       return seesOnlyOwn(reader) ? { user: provenName(node.tables, reader) } : 'all'
     }
-    case 'browser': return caller.viewer.isAdmin ? 'all' : { user: caller.viewer.user }
-    case 'anonymous': return { user: '' }
+    case 'browser':
+      return caller.viewer.isAdmin ? 'all' : { user: caller.viewer.user }
+    case 'anonymous':
+      return { user: '' }
   }
 }
 
@@ -107,7 +139,12 @@ function sumsAnswer(sums: ReportSums): ReportSumsResponse {
   const { tasks, failed, core_s, gib_s, amount, jobs } = sums
   const { cpu_ms, measured_s, gpu_s, waited_s, failed_s } = sums
   return {
-    tasks, failed, coreSeconds: core_s, gibSeconds: gib_s, amount: String(amount), jobs,
+    tasks,
+    failed,
+    coreSeconds: core_s,
+    gibSeconds: gib_s,
+    amount: String(amount),
+    jobs,
     ...(sums.refunded !== undefined && { refunded: String(sums.refunded) }),
     ...(cpu_ms !== undefined && { cpuSeconds: Math.round(cpu_ms / 1_000) }),
     ...(measured_s !== undefined && { measuredSeconds: measured_s }),

@@ -3,8 +3,7 @@
 
 import { clip } from '../../../protocol/base/clip.ts'
 import { sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
-import type { Hash, SiteName } from '../../../protocol/base/ids.ts'
-import { parseSiteName } from '../../../protocol/base/ids.ts'
+import { parseSiteName, type Hash, type SiteName } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { hash, integer, list, record, text } from '../../../protocol/base/shape.ts'
@@ -18,37 +17,47 @@ import { askedAttributes, offerAttributes } from '../../../protocol/rules/market
 import { smallTask } from '../../../protocol/rules/market/prices.ts'
 import type { BidsResponse } from '../../http/api/bids.ts'
 import { bundleBytesMax, decodeBundle } from '../../http/api/chunk-bundle.ts'
-import type { GuestsResponse, GuestsEnded } from '../../http/api/guests.ts'
 import type { ActsPage, PromisesRow } from '../../http/api/console.ts'
+import type { GuestsEnded, GuestsResponse } from '../../http/api/guests.ts'
 import type { HealthResponse } from '../../http/api/health.ts'
 import type { NodeInfo, OfferRow, PeerRow } from '../../http/api/jobs.ts'
 import type { PricesResponse } from '../../http/api/prices.ts'
 import type { BackupResponse, InviteResponse, ReloadResponse } from '../../http/api/site.ts'
-import type { FileStream } from '../../http/endpoint.ts'
-import { wholeFile } from '../../http/endpoint.ts'
-import { bytes, count, json, noParams, oneOf, optional, query, stringParam } from '../../http/params.ts'
-import type { Reply } from '../../http/refusal.ts'
-import { refused } from '../../http/refusal.ts'
+import { wholeFile, type FileStream } from '../../http/endpoint.ts'
+import {
+  bytes,
+  count,
+  json,
+  noParams,
+  oneOf,
+  optional,
+  query,
+  stringParam,
+} from '../../http/params.ts'
+import { refused, type Reply } from '../../http/refusal.ts'
+import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
 import { backUp } from '../../site/backup.ts'
 import { clock } from '../../system/clock.ts'
 import { entropy } from '../../system/entropy.ts'
-import { actSorts, actsPage } from '../admin-log.ts'
-import { bidsAnswer } from '../../views/site/bids-view.ts'
 import { messageOf } from '../../system/failure.ts'
+import { drainedByHand, refusedWork } from '../../views/site/admission-status.ts'
+import { bidsAnswer } from '../../views/site/bids-view.ts'
 import { guestNamed, guestsAnswer } from '../../views/site/guests-view.ts'
 import { pricesAnswer } from '../../views/site/prices-view.ts'
 import { promisesRows } from '../../views/site/reliability.ts'
-import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
-import { drainedByHand, refusedWork } from '../../views/site/admission-status.ts'
 import { offerRow, peerRows } from '../../views/site/site-view.ts'
+import { actSorts, actsPage } from '../admin-log.ts'
 import { endpoint, ofAllJobs } from './endpoint.ts'
 
 /** So many names a refusal lists. */
 const namesTold = 20
 
 export const siteEndpoints = [
-  endpoint('GET /v1/info', { socket: 'user', browser: 'login' }, noParams,
+  endpoint(
+    'GET /v1/info',
+    { socket: 'user', browser: 'login' },
+    noParams,
     async (node): Reply<NodeInfo> => {
       const { tables, self, info, logins } = node
       const held = get(tables, 'quarantine', 'own')
@@ -66,42 +75,66 @@ export const siteEndpoints = [
         ...(held && { quarantine: alarmText(held.peer, held.detail) }),
         ...(drained && { drained }),
       })
-    }),
+    },
+  ),
 
   /** What is wrong here, and what mends it. */
-  endpoint('GET /v1/health', { socket: 'user', browser: 'admin' }, noParams,
-    async ({ health }): Reply<HealthResponse> =>
-      ok(await health.look())),
+  endpoint(
+    'GET /v1/health',
+    { socket: 'user', browser: 'admin' },
+    noParams,
+    async ({ health }): Reply<HealthResponse> => ok(await health.look()),
+  ),
 
   /** In the text format of Prometheus. */
-  endpoint('GET /v1/metrics', { socket: 'user', browser: 'none' }, noParams,
+  endpoint(
+    'GET /v1/metrics',
+    { socket: 'user', browser: 'none' },
+    noParams,
     async ({ metrics }): Reply<FileStream> =>
-      ok(wholeFile(Buffer.from((await metrics.text('')).text)))),
+      ok(wholeFile(Buffer.from((await metrics.text('')).text))),
+  ),
 
   /** Which of these chunks the node lacks. */
-  endpoint('POST /v1/chunks/missing', { socket: 'user', browser: 'user' },
+  endpoint(
+    'POST /v1/chunks/missing',
+    { socket: 'user', browser: 'user' },
     json(record({ hashes: list(hash(), { max: limits.filesPerManifest }) }), limits.apiBodyBytes),
     async ({ chunks }, { hashes }): Reply<{ readonly missing: readonly Hash[] }> => {
       const here = await Promise.all(hashes.map((one) => chunks.has(one)))
       return ok({ missing: hashes.filter((_, index) => !here[index]) })
-    }),
+    },
+  ),
 
   /** Many small ones (chunk-bundle.ts). */
-  endpoint('PUT /v1/chunks', { socket: 'user', browser: 'user' }, bytes(bundleBytesMax),
+  endpoint(
+    'PUT /v1/chunks',
+    { socket: 'user', browser: 'user' },
+    bytes(bundleBytesMax),
     async ({ chunks }, asked): Reply<undefined> => {
       const all = decodeBundle(asked.bytes)
       if (!all) return refused('malformed', 'expected small chunks, each after its length')
-      return Promise.all(all.map((one) => chunks.put(sha256Hex(one), one)))
-        .then(() => ok(undefined), stagingRefusal)
-    }),
+      return Promise.all(all.map((one) => chunks.put(sha256Hex(one), one))).then(
+        () => ok(undefined),
+        stagingRefusal,
+      )
+    },
+  ),
 
   /** Refused with `malformed` unless the bytes have this hash. */
-  endpoint('PUT /v1/chunks/:hash', { socket: 'user', browser: 'user' }, bytes(limits.chunkBytes),
+  endpoint(
+    'PUT /v1/chunks/:hash',
+    { socket: 'user', browser: 'user' },
+    bytes(limits.chunkBytes),
     async ({ chunks }, asked): Reply<undefined> =>
-      chunks.put(asked.hash, asked.bytes).then(() => ok(undefined), stagingRefusal)),
+      chunks.put(asked.hash, asked.bytes).then(() => ok(undefined), stagingRefusal),
+  ),
 
   /** Of all sites, or of those that `where` is true for. */
-  endpoint('GET /v1/offers', { socket: 'user', browser: 'login' }, query({ where: stringParam }),
+  endpoint(
+    'GET /v1/offers',
+    { socket: 'user', browser: 'login' },
+    query({ where: stringParam }),
     async ({ tables, self }, { where }): Reply<readonly OfferRow[]> => {
       const compiled = where === undefined ? undefined : compileRequirement(where)
       if (compiled && !compiled.ok) {
@@ -109,71 +142,117 @@ export const siteEndpoints = [
         return refused('bad_expression', `at character ${position}: ${detail}`)
       }
       const now = clock.now()
-      return ok(sorted(tables, 'offers').flatMap(([, kept]) => {
-        const asked = askedAttributes(kept.offer, { ...smallTask, home: self.site }, now,
-          self.people?.ownWorkPermille)
-        const attributes = { ...offerAttributes(kept.offer), ...asked }
-        const met = compiled?.ok ? compiled.value(attributes) : ok(true)
-        return met.ok && met.value ? [offerRow(tables, self, kept, now)] : []
-      }))
-    }),
+      return ok(
+        sorted(tables, 'offers').flatMap(([, kept]) => {
+          const asked = askedAttributes(
+            kept.offer,
+            { ...smallTask, home: self.site },
+            now,
+            self.people?.ownWorkPermille,
+          )
+          const attributes = { ...offerAttributes(kept.offer), ...asked }
+          const met = compiled?.ok ? compiled.value(attributes) : ok(true)
+          return met.ok && met.value ? [offerRow(tables, self, kept, now)] : []
+        }),
+      )
+    },
+  ),
 
   /** Of this site, unless another one is named. */
-  endpoint('GET /v1/prices', { socket: 'user', browser: 'login' }, query({ site: stringParam }),
+  endpoint(
+    'GET /v1/prices',
+    { socket: 'user', browser: 'login' },
+    query({ site: stringParam }),
     async ({ tables, self }, { site = self.site }): Reply<PricesResponse> => {
       const answer = pricesAnswer(tables, self.site, site, clock.now())
       if (answer) return ok(answer)
       if (site === self.site) {
         return refused('not_found', 'this site makes no offer now: gridnode health says why')
       }
-      const known = sorted(tables, 'offers').slice(0, namesTold).map(([name]) => name)
-      return refused('not_found', `no offer of '${clip(site, 64)}' is known; ` +
-        `known are: ${known.join(', ') || 'none'}`)
-    }),
+      const known = sorted(tables, 'offers')
+        .slice(0, namesTold)
+        .map(([name]) => name)
+      return refused(
+        'not_found',
+        `no offer of '${clip(site, 64)}' is known; ` + `known are: ${known.join(', ') || 'none'}`,
+      )
+    },
+  ),
 
   /** Of all other sites with an offer, by this site's own ledger. */
-  endpoint('GET /v1/view/promises', { socket: 'user', browser: 'login' }, noParams,
+  endpoint(
+    'GET /v1/view/promises',
+    { socket: 'user', browser: 'login' },
+    noParams,
     async ({ tables, self }): Reply<readonly PromisesRow[]> =>
-      ok(promisesRows({ view: viewOf(tables), self, now: clock.now() }))),
+      ok(promisesRows({ view: viewOf(tables), self, now: clock.now() })),
+  ),
 
-  endpoint('GET /v1/peers', { socket: 'user', browser: 'auditor' }, noParams,
+  endpoint(
+    'GET /v1/peers',
+    { socket: 'user', browser: 'auditor' },
+    noParams,
     async ({ tables, self, network }): Reply<readonly PeerRow[]> =>
-      ok(peerRows(tables, self, clock.now(), (site) => network.clockAheadMs(site)).map((row) => {
-        const version = network.versionOf(row.site as SiteName)
-        return version === undefined ? row : { ...row, version }
-      }))),
+      ok(
+        peerRows(tables, self, clock.now(), (site) => network.clockAheadMs(site)).map((row) => {
+          const version = network.versionOf(row.site as SiteName)
+          return version === undefined ? row : { ...row, version }
+        }),
+      ),
+  ),
 
   /** What was done for the whole site; for its administrator, here or in a browser. */
-  endpoint('GET /v1/acts', { socket: 'admin', browser: 'admin' }, query({
-    sort: oneOf(actSorts, 'when'),
-    skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
-    limit: count({ min: 1, max: 1_000, otherwise: 100 }),
-  }), async ({ tables }, asked): Reply<ActsPage> => ok(actsPage(tables, asked))),
+  endpoint(
+    'GET /v1/acts',
+    { socket: 'admin', browser: 'admin' },
+    query({
+      sort: oneOf(actSorts, 'when'),
+      skip: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
+      limit: count({ min: 1, max: 1_000, otherwise: 100 }),
+    }),
+    async ({ tables }, asked): Reply<ActsPage> => ok(actsPage(tables, asked)),
+  ),
 
   /** Sends a test mail through `notify.mail`, under the daemon's account and restrictions. */
-  endpoint('POST /v1/mail/test', {
-    socket: 'admin', browser: 'none',
-    log: ({ to }) => ['health', '--test-mail', to],
-  }, json(record({ to: text({ bytesMax: 254 }) })),
+  endpoint(
+    'POST /v1/mail/test',
+    {
+      socket: 'admin',
+      browser: 'none',
+      log: ({ to }) => ['health', '--test-mail', to],
+    },
+    json(record({ to: text({ bytesMax: 254 }) })),
     async ({ sendTestMail }, { to }): Reply<{ readonly to: string }> =>
-      sendTestMail(to).then(() => ok({ to }), (error) => refused('conflict', messageOf(error)))),
+      sendTestMail(to).then(
+        () => ok({ to }),
+        (error) => refused('conflict', messageOf(error)),
+      ),
+  ),
 
   /** Reads the config again. */
-  endpoint('POST /v1/reload', {
-    socket: 'admin', browser: 'admin',
-    log: () => ['reload'],
-  }, json(record({})),
+  endpoint(
+    'POST /v1/reload',
+    {
+      socket: 'admin',
+      browser: 'admin',
+      log: () => ['reload'],
+    },
+    json(record({})),
     async ({ reload, people }): Reply<ReloadResponse> => {
       const done = reload()
       if (done.ok) await people.recheckMembers()
       return done.ok ? done : refused('malformed', done.refusal.detail)
-    }),
+    },
+  ),
 
   /** Copies the site, all but the root key, into a new directory of the node's machine. */
-  endpoint('POST /v1/backup', {
-    socket: 'admin', browser: 'none',
-    log: ({ directory }) => ['backup', directory],
-  },
+  endpoint(
+    'POST /v1/backup',
+    {
+      socket: 'admin',
+      browser: 'none',
+      log: ({ directory }) => ['backup', directory],
+    },
     json(record({ directory: text({ bytesMax: 4_096, pattern: /^\// }) })),
     async ({ directory, store }, asked): Reply<BackupResponse> => {
       try {
@@ -182,64 +261,100 @@ export const siteEndpoints = [
       } catch (error) {
         return refused('conflict', messageOf(error))
       }
-    }),
+    },
+  ),
 
   /** `drain`: 1 takes the site out of work, 0 gives it back. */
-  endpoint('POST /v1/drain', {
-    socket: 'admin', browser: 'admin',
-    log: ({ drain, reason }) =>
-      drain === 1 ? ['drain', ...(reason === '' ? [] : ['--reason', reason])] : ['undrain'],
-  },
+  endpoint(
+    'POST /v1/drain',
+    {
+      socket: 'admin',
+      browser: 'admin',
+      log: ({ drain, reason }) =>
+        drain === 1 ? ['drain', ...(reason === '' ? [] : ['--reason', reason])] : ['undrain'],
+    },
     json(record({ drain: integer({ min: 0, max: 1 }), reason: text({ bytesMax: 256 }) })),
     async ({ loop, watchers }, { drain, reason }): Reply<{ readonly detail: string }> => {
       const answer = await watchers.ask((request) =>
-        loop.push({ kind: 'drainRequested', request, drain: drain === 1, reason }))
+        loop.push({ kind: 'drainRequested', request, drain: drain === 1, reason }),
+      )
       return answer.kind === 'done' ? ok({ detail: answer.detail }) : refusalOf(answer)
-    }),
+    },
+  ),
 
   /** The last calls of other sites for bids. They name the jobs of others. */
-  endpoint('GET /v1/bids', { socket: 'admin', browser: 'none' }, query({
-    limit: count({ min: 1, max: 1_000, otherwise: 20 }),
-    home: optional('with the name of a site', parseSiteName),
-  }), async ({ tables }, asked): Reply<BidsResponse> => ok(bidsAnswer(tables, asked))),
+  endpoint(
+    'GET /v1/bids',
+    { socket: 'admin', browser: 'none' },
+    query({
+      limit: count({ min: 1, max: 1_000, otherwise: 20 }),
+      home: optional('with the name of a site', parseSiteName),
+    }),
+    async ({ tables }, asked): Reply<BidsResponse> => ok(bidsAnswer(tables, asked)),
+  ),
 
   /** Jobs of other sites that are here, the oldest first. */
-  endpoint('GET /v1/guests', { socket: 'user', browser: 'none' },
+  endpoint(
+    'GET /v1/guests',
+    { socket: 'user', browser: 'none' },
     query({ limit: count({ min: 1, max: 10_000, otherwise: 1_000 }) }),
-    ofAllJobs(async ({ tables, self }, { limit }): Reply<GuestsResponse> =>
-      ok(guestsAnswer(tables, self.site, limit)), 'summary')),
+    ofAllJobs(
+      async ({ tables, self }, { limit }): Reply<GuestsResponse> =>
+        ok(guestsAnswer(tables, self.site, limit)),
+      'summary',
+    ),
+  ),
 
   /** `id`: of the job, or what the scheduler calls it. */
-  endpoint('POST /v1/guests/end', {
-    socket: 'admin', browser: 'none',
-    log: ({ id, reason }) => ['guests', 'end', id, '--reason', reason],
-  }, json(record({
-    id: text({ bytesMax: 64, pattern: /^[\w.:[\]@-]+$/ }),
-    reason: text({ bytesMax: 256, pattern: /\S/ }),
-  })), async ({ tables, self, loop, watchers }, { id, reason }): Reply<GuestsEnded> => {
-    const found = guestNamed(tables, self.site, id)
-    if (!found.ok) return found
-    const { row: { home, owner, job } } = found.value
-    const tranches = found.value.tranches.map((tranche) => tranche.id)
-    const answer = await watchers.ask((request) =>
-      loop.push({ kind: 'guestsEndRequested', request, tranches, reason }))
-    if (answer.kind !== 'done') return refusalOf(answer)
-    return ok({ home, owner, job, tasks: Number(answer.detail) })
-  }),
+  endpoint(
+    'POST /v1/guests/end',
+    {
+      socket: 'admin',
+      browser: 'none',
+      log: ({ id, reason }) => ['guests', 'end', id, '--reason', reason],
+    },
+    json(
+      record({
+        id: text({ bytesMax: 64, pattern: /^[\w.:[\]@-]+$/ }),
+        reason: text({ bytesMax: 256, pattern: /\S/ }),
+      }),
+    ),
+    async ({ tables, self, loop, watchers }, { id, reason }): Reply<GuestsEnded> => {
+      const found = guestNamed(tables, self.site, id)
+      if (!found.ok) return found
+      const {
+        row: { home, owner, job },
+      } = found.value
+      const tranches = found.value.tranches.map((tranche) => tranche.id)
+      const answer = await watchers.ask((request) =>
+        loop.push({ kind: 'guestsEndRequested', request, tranches, reason }),
+      )
+      if (answer.kind !== 'done') return refusalOf(answer)
+      return ok({ home, owner, job, tasks: Number(answer.detail) })
+    },
+  ),
 
   /** A token with which another site joins the federation. */
-  endpoint('POST /v1/invites', {
-    socket: 'admin', browser: 'admin',
-    log: ({ valid_seconds: seconds }) => ['invite', '--valid', formatDuration(seconds)],
-  },
+  endpoint(
+    'POST /v1/invites',
+    {
+      socket: 'admin',
+      browser: 'admin',
+      log: ({ valid_seconds: seconds }) => ['invite', '--valid', formatDuration(seconds)],
+    },
     json(record({ valid_seconds: integer({ min: 60, max: 90 * 86_400 }) })),
     async (node, { valid_seconds: validSeconds }): Reply<InviteResponse> => {
       const { self, loop, tables, watchers, network, networkKey } = node
       const secret = toHex(entropy.randomBytes(secretBytes))
       const expiresEpochMs = clock.now() + validSeconds * 1000
-      const answer = await watchers.ask((request) => loop.push({
-        kind: 'inviteRequested', request, secretHash: sha256Hex(secret), expiresEpochMs,
-      }))
+      const answer = await watchers.ask((request) =>
+        loop.push({
+          kind: 'inviteRequested',
+          request,
+          secretHash: sha256Hex(secret),
+          expiresEpochMs,
+        }),
+      )
       if (answer.kind !== 'done') return refusalOf(answer)
       const token = formatJoinToken({
         federation: self.federation,
@@ -251,7 +366,8 @@ export const siteEndpoints = [
         expires: expiresEpochMs,
       })
       return ok({ token, expiresEpochMs })
-    }),
+    },
+  ),
 ]
 
 /** Undefined while the scheduler does not answer, and where it does not tell. */

@@ -2,20 +2,27 @@
 // JSON keep their meaning, and new ones come beside them.
 
 import { billingEndpoints } from './billing.ts'
-import { consoleEndpoints } from './console.ts'
 import { consoleJobEndpoints } from './console-jobs.ts'
+import { consoleEndpoints } from './console.ts'
 import { jobEndpoints } from './jobs.ts'
 import { ledgerEndpoints } from './ledger.ts'
-import { usersEndpoints } from './users.ts'
 import { quoteEndpoints } from './quotes.ts'
 import { relationEndpoints } from './relations.ts'
 import { reportEndpoints } from './reports.ts'
 import { siteEndpoints } from './site.ts'
 import { templateEndpoints } from './templates.ts'
+import { usersEndpoints } from './users.ts'
 
 export const endpoints = [
-  ...siteEndpoints, ...jobEndpoints, ...quoteEndpoints, ...usersEndpoints, ...ledgerEndpoints,
-  ...reportEndpoints, ...consoleEndpoints, ...consoleJobEndpoints, ...templateEndpoints,
+  ...siteEndpoints,
+  ...jobEndpoints,
+  ...quoteEndpoints,
+  ...usersEndpoints,
+  ...ledgerEndpoints,
+  ...reportEndpoints,
+  ...consoleEndpoints,
+  ...consoleJobEndpoints,
+  ...templateEndpoints,
   ...billingEndpoints,
   ...relationEndpoints,
 ]

@@ -6,11 +6,13 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { list, optional, record, text } from '../../../protocol/base/shape.ts'
 import type { Template, TemplateNames } from '../../http/api/drafts.ts'
 import { sessionOf } from '../../http/caller.ts'
-import { atMost, json, required, noParams, oneOf, query } from '../../http/params.ts'
-import type { Reply } from '../../http/refusal.ts'
-import { refused } from '../../http/refusal.ts'
+import { atMost, json, noParams, oneOf, query, required } from '../../http/params.ts'
+import { refused, type Reply } from '../../http/refusal.ts'
 import {
-  changeTemplates, namesOfTemplates, ownTemplates, siteTemplate,
+  changeTemplates,
+  namesOfTemplates,
+  ownTemplates,
+  siteTemplate,
 } from '../../users/templates.ts'
 import { endpoint } from './endpoint.ts'
 
@@ -18,31 +20,54 @@ const templateShape = record({
   script: text({ bytesMax: limits.scriptBytes }),
   fileName: text({ bytesMax: 128 }),
   args: text({ bytesMax: 65_536 }),
-  options: list(
-    record({ name: text({ bytesMax: 40 }), value: text({ bytesMax: 65_536 }) }), { max: 1_000 },
-  ),
+  options: list(record({ name: text({ bytesMax: 40 }), value: text({ bytesMax: 65_536 }) }), {
+    max: 1_000,
+  }),
 })
 const nameShape = optional(text({ bytesMax: 100, pattern: /^[^\u0000-\u001f\u007f]+$/ }))
 
 export const templateEndpoints = [
-  endpoint('GET /v1/view/templates', { socket: 'user', browser: 'user' }, noParams,
+  endpoint(
+    'GET /v1/view/templates',
+    { socket: 'user', browser: 'user' },
+    noParams,
     async ({ directory }, _, caller): Reply<TemplateNames> =>
-      ok(await namesOfTemplates(directory, sessionOf(caller)?.user ?? ''))),
+      ok(await namesOfTemplates(directory, sessionOf(caller)?.user ?? '')),
+  ),
 
-  endpoint('GET /v1/view/template', { socket: 'user', browser: 'user' }, query({
-    name: required('with the name of a template', atMost(100)), whose: oneOf(['own', 'site'], 'site'),
-  }), async ({ directory }, { name, whose }, caller): Reply<Template> => {
-    const found = whose === 'site' ? await siteTemplate(directory, name)
-      : ownTemplates(directory, sessionOf(caller)?.user ?? '').find((one) => one.name === name)
-    return found ? ok(found) : refused('not_found', `there is no template ${clip(name, 64)}`)
-  }),
+  endpoint(
+    'GET /v1/view/template',
+    { socket: 'user', browser: 'user' },
+    query({
+      name: required('with the name of a template', atMost(100)),
+      whose: oneOf(['own', 'site'], 'site'),
+    }),
+    async ({ directory }, { name, whose }, caller): Reply<Template> => {
+      const found =
+        whose === 'site'
+          ? await siteTemplate(directory, name)
+          : ownTemplates(directory, sessionOf(caller)?.user ?? '').find((one) => one.name === name)
+      return found ? ok(found) : refused('not_found', `there is no template ${clip(name, 64)}`)
+    },
+  ),
 
   /** Saves, renames or removes a template of the person's own. */
-  endpoint('POST /v1/view/templates', { socket: 'none', browser: 'user' }, json(record({
-    was: nameShape, name: nameShape, template: optional(templateShape),
-  }), 2 * limits.scriptBytes), async ({ directory }, change, { viewer }): Reply<TemplateNames> => {
-    const done = changeTemplates(directory, viewer.user, change)
-    return done.ok ? ok(await namesOfTemplates(directory, viewer.user))
-      : refused('too_large', done.refusal)
-  }),
+  endpoint(
+    'POST /v1/view/templates',
+    { socket: 'none', browser: 'user' },
+    json(
+      record({
+        was: nameShape,
+        name: nameShape,
+        template: optional(templateShape),
+      }),
+      2 * limits.scriptBytes,
+    ),
+    async ({ directory }, change, { viewer }): Reply<TemplateNames> => {
+      const done = changeTemplates(directory, viewer.user, change)
+      return done.ok
+        ? ok(await namesOfTemplates(directory, viewer.user))
+        : refused('too_large', done.refusal)
+    },
+  ),
 ]

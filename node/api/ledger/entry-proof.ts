@@ -5,21 +5,23 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { keysAt, logVerifier } from '../../../protocol/rules/ledger/keys.ts'
-import type { Statement } from '../../../protocol/rules/ledger/statement.ts'
-import { parseStatement, signerNameOf } from '../../../protocol/rules/ledger/statement.ts'
-import type { LedgerHead } from '../../../protocol/rules/ledger/tables.ts'
-import { entryKey, openHead } from '../../../protocol/rules/ledger/tables.ts'
+import {
+  parseStatement,
+  signerNameOf,
+  type Statement,
+} from '../../../protocol/rules/ledger/statement.ts'
+import { entryKey, openHead, type LedgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import type { EntryProof, NamedKey, ProvenPlace } from '../../http/api/ledger.ts'
-import type { Reply } from '../../http/refusal.ts'
-import { refused } from '../../http/refusal.ts'
+import { refused, type Reply } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
+import type { Services } from '../services.ts'
 import { receiptOf } from './ledger-maintenance.ts'
 import { ownLogFile } from './site-log.ts'
-import type { Services } from '../services.ts'
 
 export async function entryProof(
-  node: Pick<Services, 'tables' | 'store' | 'self' | 'liveLog'>, index: number,
+  node: Pick<Services, 'tables' | 'store' | 'self' | 'liveLog'>,
+  index: number,
 ): Reply<EntryProof> {
   const { tables, store, liveLog } = node
   const note = await store.get('ledgerEntries', entryKey(index))
@@ -32,12 +34,16 @@ export async function entryProof(
   try {
     // Not before this node knows that its database is the newest.
     const shown = await ownLogFile(liveLog, 'checkpoint')
-    const proof = shown && await liveLog.receipt(index, Buffer.from(shown.bytes).toString())
+    const proof = shown && (await liveLog.receipt(index, Buffer.from(shown.bytes).toString()))
     if (proof === undefined) return refused('not_found', `no signed head has entry ${index} yet`)
     const there = await receiptOf(node, String(index))
     const theirs = there.ok ? placeOf(tables, head, there.value) : undefined
-    return ok({ note: note as string, signer, here: { site: head.site, index, proof, log: own },
-      ...(theirs && { there: theirs }) })
+    return ok({
+      note: note as string,
+      signer,
+      here: { site: head.site, index, proof, log: own },
+      ...(theirs && { there: theirs }),
+    })
   } catch (error) {
     return refused(codeOf(error) === 'EARLY' ? 'busy' : 'conflict', messageOf(error))
   }
@@ -54,7 +60,8 @@ function signerOf(tables: Tables, statement: Statement): NamedKey | undefined {
 }
 
 function logOf(
-  tables: Tables, { federation: fed }: Pick<LedgerHead, 'federation'>,
+  tables: Tables,
+  { federation: fed }: Pick<LedgerHead, 'federation'>,
   { site, epoch }: { readonly site: SiteName; readonly epoch: number },
 ): NamedKey | undefined {
   const member = get(tables, 'ledgerMembers', site)
@@ -64,7 +71,8 @@ function logOf(
 
 /** A receipt names its log by the epoch that its site was in. */
 function placeOf(
-  tables: Tables, head: Pick<LedgerHead, 'federation'>,
+  tables: Tables,
+  head: Pick<LedgerHead, 'federation'>,
   { site, siteIndex: index, proof }: { site: string; siteIndex: number; proof: string },
 ): ProvenPlace | undefined {
   const epoch = Number(/\/e([1-9]\d*)$/m.exec(proof)?.[1])

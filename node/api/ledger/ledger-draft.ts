@@ -4,8 +4,7 @@
 // Invariant: no text with the site's own signature comes from here. Two statements with one number
 // would prove a lie.
 
-import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { ok } from '../../../protocol/base/outcome.ts'
+import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { EventOf } from '../../../protocol/machine/model/events.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
@@ -22,7 +21,9 @@ type Asked =
   | Pick<EventOf<'creditRequested'>, 'kind' | 'site' | 'limit'>
 
 export function draftedWord(
-  { tables, self }: { readonly tables: Tables; readonly self: Self }, asked: Asked, at: number,
+  { tables, self }: { readonly tables: Tables; readonly self: Self },
+  asked: Asked,
+  at: number,
 ): Outcome<DraftedResponse, ApiRefusal> {
   const { statement } = self.signer
   const unsigned = {
@@ -30,9 +31,11 @@ export function draftedWord(
     statement: { ...statement, key: { publicKey: statement.key.publicKey, secretKey: nobodysKey } },
   }
   const { writes, effects } = step({ ...self, signer: unsigned }, tables, {
-    ...asked, request: 'draft', at,
+    ...asked,
+    request: 'draft',
+    at,
   })
-  const answer = effects.flatMap((effect) => effect.kind === 'answer' ? [effect.answer] : [])[0]
+  const answer = effects.flatMap((effect) => (effect.kind === 'answer' ? [effect.answer] : []))[0]
   if (answer?.kind !== 'spoken' && answer?.kind !== 'done') {
     return refusalOf(answer ?? { kind: 'refused', code: 'internal', detail: 'no answer came' })
   }
@@ -40,6 +43,7 @@ export function draftedWord(
     detail: answer.detail,
     left: answer.kind === 'spoken' ? answer.left : [],
     statements: writes.flatMap(({ table, key, value }) =>
-      table === 'ledgerEntries' && typeof value === 'string' ? [entryRow(Number(key), value)] : []),
+      table === 'ledgerEntries' && typeof value === 'string' ? [entryRow(Number(key), value)] : [],
+    ),
   })
 }

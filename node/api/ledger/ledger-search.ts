@@ -32,7 +32,8 @@ interface Asked {
 
 /** The newest first. */
 export async function searchEntries(
-  log: Log, { kind, site, hold, until, limit }: Asked,
+  log: Log,
+  { kind, site, hold, until, limit }: Asked,
 ): Promise<EntriesPage> {
   const size = get(log.tables, 'ledgerHead', 'head')?.frontier.size ?? 0
   const start = Math.min(until ?? size, size)
@@ -52,7 +53,9 @@ export async function searchEntries(
 
 /** Goes from the entry before `until` to older ones while `isFound` is false; gives the last. */
 async function walkBack(
-  log: Log, until: number, isFound: (index: number, note: string) => boolean,
+  log: Log,
+  until: number,
+  isFound: (index: number, note: string) => boolean,
 ): Promise<number> {
   const first = Math.max(firstOf(log), until - entriesMax)
   for (let end = until; end > first; end -= pageEntries) {
@@ -69,7 +72,9 @@ const isKind = (note: string, kind: StatementKind): boolean =>
   note.startsWith(`gridnode/v1/${kind}\n`)
 
 async function notesIn(
-  { store }: Log, from: number, until: number,
+  { store }: Log,
+  from: number,
+  until: number,
 ): Promise<readonly (readonly [number, string])[]> {
   const page: (readonly [number, string])[] = []
   for await (const [key, note] of store.range('ledgerEntries', entryKey(from), entryKey(until))) {
@@ -92,13 +97,25 @@ export async function holdWalk(log: Log, index: number): Promise<readonly Ledger
   const hold = row.kind === 'hold' ? row : await entryOf(log, 'hold', sid, known?.index, index)
   if (!hold) return [row]
   const terms = String(hold.body['contract']) as Sid
-  const offer = await entryOf(log, 'contract', terms,
-    get(log.tables, 'ledgerContracts', terms)?.index, hold.index)
-  return [...offer ? [offer] : [], ...await following(log, (offer ?? hold).index, { sid, terms })]
+  const offer = await entryOf(
+    log,
+    'contract',
+    terms,
+    get(log.tables, 'ledgerContracts', terms)?.index,
+    hold.index,
+  )
+  return [
+    ...(offer ? [offer] : []),
+    ...(await following(log, (offer ?? hold).index, { sid, terms })),
+  ]
 }
 
 async function entryOf(
-  log: Log, kind: StatementKind, sid: Sid, known: number | undefined, before: number,
+  log: Log,
+  kind: StatementKind,
+  sid: Sid,
+  known: number | undefined,
+  before: number,
 ): Promise<LedgerEntryRow | undefined> {
   let found: LedgerEntryRow | undefined
   await walkBack(log, known === undefined ? before : known + 1, (index, note) => {
@@ -111,7 +128,9 @@ async function entryOf(
 
 /** The hold, its contract's agreement, and all that names the hold up to its last word. */
 async function following(
-  log: Log, after: number, { sid, terms }: { readonly sid: Sid; readonly terms: Sid },
+  log: Log,
+  after: number,
+  { sid, terms }: { readonly sid: Sid; readonly terms: Sid },
 ): Promise<readonly LedgerEntryRow[]> {
   const rows: LedgerEntryRow[] = []
   const size = get(log.tables, 'ledgerHead', 'head')?.frontier.size ?? 0
@@ -125,8 +144,8 @@ async function following(
       const isAgreed = kind === 'contract' && body['contract'] === terms
       if (row.sid !== sid && body['hold'] !== sid && !isAgreed) continue
       rows.push(row)
-      const isOver = kind === 'void' || kind === 'declined'
-        || (kind === 'accept' && body['final'] === 1)
+      const isOver =
+        kind === 'void' || kind === 'declined' || (kind === 'accept' && body['final'] === 1)
       if (isOver) return rows
     }
   }

@@ -13,7 +13,10 @@ import { clock } from '../../system/clock.ts'
 import { tarEnd, tarHead, tarPadding } from '../../views/jobs/tar.ts'
 import { ownLogFile } from './site-log.ts'
 
-export async function* ledgerTar({ liveLog, snapshots }: {
+export async function* ledgerTar({
+  liveLog,
+  snapshots,
+}: {
   readonly liveLog: Pick<LiveLog, 'self' | 'file'>
   readonly snapshots: Pick<SnapshotFiles, 'sizes'>
 }): AsyncGenerator<Uint8Array, void, undefined> {
@@ -25,7 +28,10 @@ export async function* ledgerTar({ liveLog, snapshots }: {
   const now = clock.now()
   const paths = [
     prunedName,
-    ...snapshots.sizes().filter((one) => one <= size).map((one) => `${snapshotsName}/${one}`),
+    ...snapshots
+      .sizes()
+      .filter((one) => one <= size)
+      .map((one) => `${snapshotsName}/${one}`),
     ...tilesFor({ from: 0, size }).map(tilePath),
   ]
   yield* entry('checkpoint', head.bytes)

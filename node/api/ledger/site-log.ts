@@ -4,15 +4,13 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { tileWidth } from '../../../protocol/base/tiles.ts'
-import type { FileStream } from '../../http/endpoint.ts'
-import { wholeFile } from '../../http/endpoint.ts'
-import type { ApiReason, Reply } from '../../http/refusal.ts'
-import { refused } from '../../http/refusal.ts'
+import { wholeFile, type FileStream } from '../../http/endpoint.ts'
+import { refused, type ApiReason, type Reply } from '../../http/refusal.ts'
 import type { LiveLog, LogFile } from '../../ledger/live-log.ts'
 import { remoteLog } from '../../ledger/remote-log.ts'
 import type { Network } from '../../net/interface.ts'
 import { clock } from '../../system/clock.ts'
-import { messageOf, codeOf } from '../../system/failure.ts'
+import { codeOf, messageOf } from '../../system/failure.ts'
 
 export interface SiteLogParts {
   readonly self: { readonly site: SiteName }
@@ -26,12 +24,12 @@ const fileBytesMax = tileWidth * (2 + limits.statementBytes)
 /** The reason in the API for each failure; `conflict` when the other site has refused. */
 const reasons: Readonly<Record<string, ApiReason>> = {
   'unknown-site': 'not_found',
-  'busy': 'busy',
-  'EARLY': 'busy',
+  busy: 'busy',
+  EARLY: 'busy',
   'refused:busy': 'busy',
-  'down': 'peer_down',
-  'broken': 'peer_down',
-  'timeout': 'peer_down',
+  down: 'peer_down',
+  broken: 'peer_down',
+  timeout: 'peer_down',
 }
 
 /** Longer than a node that has started keeps its head to itself [DELIVER-8]. */
@@ -40,7 +38,8 @@ const askAgainMs = 250
 
 /** Waits for the head of a node that has just started: a browser asks for a download only once. */
 export async function ownLogFile(
-  liveLog: Pick<LiveLog, 'file'>, path: string,
+  liveLog: Pick<LiveLog, 'file'>,
+  path: string,
 ): Promise<LogFile | undefined> {
   for (let left = earlyMsMax / askAgainMs; ; left--) {
     try {
@@ -55,20 +54,20 @@ export async function ownLogFile(
 /** `path` as tlog-tiles names files: `checkpoint`, `tile/…` or `tile/entries/…`. */
 export async function siteLogFile(
   { self, liveLog, network }: SiteLogParts,
-  asked: { readonly site: SiteName, readonly path: string, readonly signal: AbortSignal },
+  asked: { readonly site: SiteName; readonly path: string; readonly signal: AbortSignal },
 ): Reply<FileStream> {
   const { site, path, signal } = asked
   try {
-    const bytes = site === self.site
-      ? (await ownLogFile(liveLog, path))?.bytes
-      : await remoteLog(network, site, { signal }).read(path, fileBytesMax)
+    const bytes =
+      site === self.site
+        ? (await ownLogFile(liveLog, path))?.bytes
+        : await remoteLog(network, site, { signal }).read(path, fileBytesMax)
     if (!bytes) {
       return refused('not_found', `the log of ${site} has no file ${path}`)
     }
     return ok(wholeFile(bytes))
   } catch (error) {
     if (signal.aborted) throw error
-    return refused(reasons[codeOf(error)] ?? 'conflict',
-      `the log of ${site}: ${messageOf(error)}`)
+    return refused(reasons[codeOf(error)] ?? 'conflict', `the log of ${site}: ${messageOf(error)}`)
   }
 }

@@ -4,10 +4,10 @@
 // Invariant: the ledger and the sums grow in the same step, so their difference is constant and is
 // computed once for each process.
 
-import type { SiteName } from '../../../protocol/base/ids.ts'
-import { monthOf } from '../../../protocol/base/months.ts'
 import { openHistory } from '../../../protocol/accounting/history.ts'
 import type { MonthOfUsage } from '../../../protocol/accounting/report.ts'
+import type { SiteName } from '../../../protocol/base/ids.ts'
+import { monthOf } from '../../../protocol/base/months.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { get, sorted } from '../../loop/tables.ts'
 import type { Services } from '../services.ts'
@@ -19,18 +19,21 @@ const computed = new WeakMap<object, Promise<readonly MonthOfUsage[]>>()
 
 /** The records have an amount, and neither a user nor tasks. */
 export function uncountedCharges(parts: Parts): Promise<readonly MonthOfUsage[]> {
-  const charges = computed.get(parts.store) ?? compute(parts).catch((error: unknown) => {
-    computed.delete(parts.store)
-    throw error
-  })
+  const charges =
+    computed.get(parts.store) ??
+    compute(parts).catch((error: unknown) => {
+      computed.delete(parts.store)
+      throw error
+    })
   computed.set(parts.store, charges)
   return charges
 }
 
 async function compute({ tables, store, self }: Parts): Promise<readonly MonthOfUsage[]> {
-  const months = sorted(tables, 'usageMonths').map(([, record]) => record)
+  const months = sorted(tables, 'usageMonths')
+    .map(([, record]) => record)
     .filter(({ home, site }) => home !== site)
-  const counted = months.reduce((sum, { amount, granted }) => granted ? sum : sum + amount, 0n)
+  const counted = months.reduce((sum, { amount, granted }) => (granted ? sum : sum + amount), 0n)
   const posted = sorted(tables, 'ledgerAccounts').reduce((sum, [, one]) => sum + one.posted, 0n)
   // A replay needs the first entries, which a pruned ledger lacks.
   if (counted === posted || (get(tables, 'pruned', 'own')?.below ?? 0) > 0) return []
@@ -50,9 +53,11 @@ async function compute({ tables, store, self }: Parts): Promise<readonly MonthOf
       add([monthOf(event.said.at), event.hold.home, event.hold.host], event.moved)
     }
   }
-  return [...missing].filter(([, amount]) => amount > 0n).map(([group, amount]) => {
-    const [month = '', home = '', site = ''] = group.split(' ')
-    const unknown = { user: '', project: '', queue: '', tasks: 0, failed: 0, core_s: 0, gib_s: 0 }
-    return { month, home, site, amount, ...unknown }
-  })
+  return [...missing]
+    .filter(([, amount]) => amount > 0n)
+    .map(([group, amount]) => {
+      const [month = '', home = '', site = ''] = group.split(' ')
+      const unknown = { user: '', project: '', queue: '', tasks: 0, failed: 0, core_s: 0, gib_s: 0 }
+      return { month, home, site, amount, ...unknown }
+    })
 }

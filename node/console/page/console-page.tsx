@@ -3,18 +3,17 @@
 import { render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { SessionResponse } from '../../http/api/console.ts'
-import type { Shown } from './shared/html.ts'
 import { Jobs } from './jobs/jobs-page.tsx'
-import { isExact, showColors } from './shared/preferences.ts'
+import { Command } from './shared/components.tsx'
+import { clockText, plain, wordExactly } from './shared/format.ts'
+import type { Shown } from './shared/html.ts'
 import { Keys } from './shared/keys.tsx'
 import { later } from './shared/lazy-page.tsx'
 import { useLoss, watchChanges } from './shared/live.ts'
 import { Menu } from './shared/menu.tsx'
-import { Command } from './shared/components.tsx'
-import type { PageProps, Place } from './shared/route.ts'
-import { usePlace } from './shared/route.ts'
+import { isExact, showColors } from './shared/preferences.ts'
+import { usePlace, type PageProps, type Place } from './shared/route.ts'
 import { doorNow, logIn, Refused, takeCode } from './shared/session.ts'
-import { clockText, plain, wordExactly } from './shared/format.ts'
 
 const JobView = later('JobView', () => import('./jobs/job-page.tsx'))
 const Verify = later('Verify', () => import('./accounting/verify-page.tsx'))

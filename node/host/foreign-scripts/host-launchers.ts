@@ -14,7 +14,8 @@ interface HostScheduler {
 }
 
 /** The options of srun(1) that take no separate value, in Slurm 20.11 to 25.05. */
-const srunFlags = '-[EHIKOQVXZhklsuv]* --bcast --clear-env --compress --consolidate-segments ' +
+const srunFlags =
+  '-[EHIKOQVXZhklsuv]* --bcast --clear-env --compress --consolidate-segments ' +
   '--contiguous --disable-status --exact --exclusive --external-launcher --help --hold ' +
   '--immediate --interactive --kill-on-bad-exit --label --multi-prog --nice --no-allocate ' +
   '--no-kill --oom-kill-step --overcommit --overlap --oversubscribe --preserve-env --propagate ' +
@@ -24,14 +25,16 @@ const srunFlags = '-[EHIKOQVXZhklsuv]* --bcast --clear-env --compress --consolid
 
 const schedulers: readonly HostScheduler[] = [
   {
-    job: 'SLURM_JOB_ID', variables: 'SLURM_[A-Z0-9_]*',
+    job: 'SLURM_JOB_ID',
+    variables: 'SLURM_[A-Z0-9_]*',
     launchers: {
       srun: `gn_flags='${srunFlags}' gn_chdir='-D --chdir' gn_separator=:
 gn_files='-[eio] --error --input --output --task-prolog --task-epilog'`,
     },
   },
   {
-    job: 'PBS_JOBID', variables: 'PBS_[A-Z0-9_]*',
+    job: 'PBS_JOBID',
+    variables: 'PBS_[A-Z0-9_]*',
     launchers: {
       pbsdsh: "gn_flags='-[Eosuv] --version'",
       pbs_tmrsh: "gn_flags='-n --version' gn_hosts=1 gn_remote_shell=1",
@@ -40,7 +43,8 @@ gn_files='-[eio] --error --input --output --task-prolog --task-epilog'`,
     },
   },
   {
-    job: 'LSB_JOBID', variables: 'LSB_[A-Z0-9_]*',
+    job: 'LSB_JOBID',
+    variables: 'LSB_[A-Z0-9_]*',
     launchers: {
       blaunch: `gn_flags='-[Vhn] -use-login-shell -no-shell' gn_hosts=1 gn_remote_shell=1
 gn_host_lists='-u -z'`,
@@ -48,7 +52,8 @@ gn_host_lists='-u -z'`,
     },
   },
   {
-    job: 'SGE_JOB_SPOOL_DIR', variables: 'SGE_[A-Z0-9_]*|JOB_ID|PE|PE_HOSTFILE|QUEUE|TMPDIR',
+    job: 'SGE_JOB_SPOOL_DIR',
+    variables: 'SGE_[A-Z0-9_]*|JOB_ID|PE|PE_HOSTFILE|QUEUE|TMPDIR',
     launchers: {
       qrsh: `gn_flags='-inherit -nostdin -noshell -V -verbose -cwd -notify -help' gn_hosts=1
 gn_remote_shell=1`,
@@ -184,12 +189,16 @@ export const shellChoice = `gn_shell=/bin/sh
  * @param around shell lines that the wrapper of srun runs before and after it restores these
  */
 export function wrapperWords(around: { readonly before: string; readonly after: string }): string {
-  const wraps = schedulers.map(({ job, variables, launchers }) => `if [ -n "$${job}" ]; then
-${Object.entries(launchers).map(([name, syntax]) => {
+  const wraps = schedulers.map(
+    ({ job, variables, launchers }) => `if [ -n "$${job}" ]; then
+${Object.entries(launchers)
+  .map(([name, syntax]) => {
     const { before, after } = name === 'srun' ? around : { before: '', after: '' }
     return `  gn_wrap ${name} '${variables}' '${before}' "${after}\n${syntax}"`
-  }).join('\n')}
-fi`)
+  })
+  .join('\n')}
+fi`,
+  )
   return `${quoting}
 gn_real=\${GRIDNODE_VIEW_OF:-$PWD} gn_wrapped=
 gn_host_path=\${GRIDNODE_HOST_PATH:-$PATH}
@@ -218,7 +227,8 @@ gn_slurm_job=$SLURM_JOB_ID`
 }
 
 /** The variables that identify the job. A step gets the script's values, not the host's. */
-const identity = 'SLURM_(JOB_?ID|JOB_(NAME|USER|ACCOUNT|PARTITION)|CLUSTER_NAME|RESTART_COUNT|' +
+const identity =
+  'SLURM_(JOB_?ID|JOB_(NAME|USER|ACCOUNT|PARTITION)|CLUSTER_NAME|RESTART_COUNT|' +
   '(ARRAY|SUBMIT)_[A-Z_]*)|PBS_(JOBID|JOBNAME|ARRAY[A-Z_]*|O_WORKDIR|NODEFILE)|' +
   'LSB_JOB(ID|INDEX|NAME)|LS_SUBCWD|JOB_(ID|NAME)|SGE_(TASK_[A-Z]*|O_WORKDIR)'
 

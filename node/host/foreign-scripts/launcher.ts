@@ -25,7 +25,8 @@ export interface LauncherWords {
 }
 
 /** The stand-ins' shell variables. If the job exports one, the command gets the job's value. */
-const ownNames = 'task tasks line from to gn mpi nodes file signal code got value each depth ' +
+const ownNames =
+  'task tasks line from to gn mpi nodes file signal code got value each depth ' +
   'here hosts slots word number sets cores'
 
 /** Returns the program without its first line. */

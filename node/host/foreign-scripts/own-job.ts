@@ -22,13 +22,17 @@ export interface OwnJob {
 }
 
 const commandsOf: Readonly<Record<Dialect, OwnCommands>> = {
-  slurm: slurmCommands, pbs: pbsCommands, torque: pbsCommands, lsf: lsfCommands,
+  slurm: slurmCommands,
+  pbs: pbsCommands,
+  torque: pbsCommands,
+  lsf: lsfCommands,
   grid_engine: gridEngineCommands,
 }
 
 const submitCommands = ['sbatch', 'salloc', 'qsub', 'qresub', 'bsub', 'condor_submit']
 
-const noSubmission = 'a gridnode job cannot submit jobs. To continue a long run, requeue the job ' +
+const noSubmission =
+  'a gridnode job cannot submit jobs. To continue a long run, requeue the job ' +
   '(scontrol requeue), or submit a chain beforehand (sbatch --dependency=singleton)'
 
 const common = `fail() { printf '%s: error: %s\\n' "$gn_command" "$1" >&2; exit 1; }
@@ -96,14 +100,22 @@ export function ownJobCommands(own: OwnJob): string {
   const { document, job, task, restarts } = own
   const { names = [], functions = '' } = document.dialect ? commandsOf[document.dialect] : {}
   const facts = {
-    id: decimalOf(job), task: document.array === 1 ? String(task) : '', name: document.name,
-    user: document.user, queue: document.queue ?? 'gridnode', project: document.project ?? '',
-    cores: String(document.cores), memory_mib: String(document.memory_mib),
-    restarts: String(restarts ?? 0), no_requeue: whyNoRequeue(own),
+    id: decimalOf(job),
+    task: document.array === 1 ? String(task) : '',
+    name: document.name,
+    user: document.user,
+    queue: document.queue ?? 'gridnode',
+    project: document.project ?? '',
+    cores: String(document.cores),
+    memory_mib: String(document.memory_mib),
+    restarts: String(restarts ?? 0),
+    no_requeue: whyNoRequeue(own),
   }
   const lines = Object.entries(facts).map(([name, value]) => `gn_${name}=${quote(value)}`)
-  const handlers = [...submitCommands.map((name) => `${name}:submit`),
-    ...names.map((name) => `${name}:${name}`)]
+  const handlers = [
+    ...submitCommands.map((name) => `${name}:submit`),
+    ...names.map((name) => `${name}:${name}`),
+  ]
   return `mkdir -p .gridnode/bin
 gn_started=$(date +%s) gn_scontrol=
 [ -z "$SLURM_JOB_ID" ] || gn_scontrol=$(PATH=\${GRIDNODE_HOST_PATH:-$PATH}; command -v scontrol)
@@ -126,6 +138,7 @@ export GRIDNODE_COMMANDS="$PWD/.gridnode/bin"`
 
 function whyNoRequeue({ document, restarts }: OwnJob): string {
   if (document.rerun === 0) return 'this job was submitted as not rerunnable'
-  return restarts !== undefined && document.inherits === 1 ? ''
+  return restarts !== undefined && document.inherits === 1
+    ? ''
     : 'this job was submitted with an earlier version of gridnode, which cannot requeue it'
 }

@@ -3,11 +3,10 @@
 
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
+import { decodeVariables, type JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
+import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { aprunProgram } from './aprun.ts'
 import { shellChoice, stepWords, wrapperWords } from './host-launchers.ts'
-import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import type { JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
-import { decodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import { jsrunProgram } from './jsrun.ts'
 import { ownJobCommands } from './own-job.ts'
 import { tasksPerNode } from './processes.ts'
@@ -40,7 +39,12 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
   if (dialect === undefined) {
     const launchers = launcherWords(dialect, [], new Set())
     return [
-      '#!/bin/sh', nodesWords, ownJobCommands(facts), ...launchers, stepWords, runScript,
+      '#!/bin/sh',
+      nodesWords,
+      ownJobCommands(facts),
+      ...launchers,
+      stepWords,
+      runScript,
     ].join('\n')
   }
   const { named, inherited } = variablesIn(facts.document)
@@ -48,15 +52,28 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
   const own = variablesOf(facts, dialect).filter(([name]) => !named.has(name))
   const kept = keptOfPbs(facts.document, dialect)
   for (const name of kept) given.add(name)
-  const lines = own.map(([name, value]) =>
-    `${kept.includes(name) ? '[ -n "$PBS_JOBCOOKIE" ] || ' : ''}export ${name}=${value}`)
+  const lines = own.map(
+    ([name, value]) =>
+      `${kept.includes(name) ? '[ -n "$PBS_JOBCOOKIE" ] || ' : ''}export ${name}=${value}`,
+  )
   return [
-    '#!/bin/sh', '# Sets the variables that the script knows, and runs it.',
-    nodesWords, ownJobCommands(facts), ...launcherWords(dialect, own.map(([name]) => name), given),
+    '#!/bin/sh',
+    '# Sets the variables that the script knows, and runs it.',
+    nodesWords,
+    ownJobCommands(facts),
+    ...launcherWords(
+      dialect,
+      own.map(([name]) => name),
+      given,
+    ),
     forgetWords(dialect, given),
-    slotsWords(facts.document), ...lines, stepWords,
-    ...(dialect === 'slurm' ? [] : [slurmNodesWords()]), ...setuidWords(facts.document),
-    ...signalWords(dialect, facts.document), runScript,
+    slotsWords(facts.document),
+    ...lines,
+    stepWords,
+    ...(dialect === 'slurm' ? [] : [slurmNodesWords()]),
+    ...setuidWords(facts.document),
+    ...signalWords(dialect, facts.document),
+    runScript,
   ].join('\n')
 }
 
@@ -83,7 +100,8 @@ function keptOfPbs({ chunks = [] }: JobDocument, dialect: Dialect): readonly str
  * every few seconds whether the script still runs.
  */
 function signalWords(
-  dialect: Dialect, { environment, walltime_seconds: walltime }: JobDocument,
+  dialect: Dialect,
+  { environment, walltime_seconds: walltime }: JobDocument,
 ): string[] {
   const said = environment.find(({ name }) => name === 'GRIDNODE_SIGNAL')?.value ?? ''
   const match = /^(B:)?([A-Z0-9]{1,4})@([0-9]{1,5})$/.exec(said)
@@ -92,7 +110,8 @@ function signalWords(
   // Slurm sends it at once. In Grid Engine it is a warning, and without a trap it ends the script.
   if (dialect === 'grid_engine' && Number(before) >= walltime) return []
   const to = script === undefined ? '$(cat .gridnode/steps)' : '$$'
-  return [`(
+  return [
+    `(
   gn_left=${Math.max(0, walltime - Number(before))}
   while kill -0 $$ && [ "$gn_left" -gt 0 ]; do
     gn_nap=$((gn_left > 10 ? 10 : gn_left))
@@ -100,7 +119,8 @@ function signalWords(
     gn_left=$((gn_left - gn_nap))
   done
   kill -s ${signal} ${to}
-) </dev/null >/dev/null 2>&1 &`]
+) </dev/null >/dev/null 2>&1 &`,
+  ]
 }
 
 /** A value as sh reads it back; the plain ones stand in single quotes. */
@@ -130,18 +150,31 @@ fi
 [ -n "$gn_nodes" ] || gn_nodes=$gn_here`
 
 /** Variables of GE and PBS without a prefix. */
-const plainNames = 'ARC ENVIRONMENT JOB_ID JOB_NAME JOB_SCRIPT NCPUS NHOSTS NQUEUES NSLOTS PE ' +
+const plainNames =
+  'ARC ENVIRONMENT JOB_ID JOB_NAME JOB_SCRIPT NCPUS NHOSTS NQUEUES NSLOTS PE ' +
   'PE_HOSTFILE QUEUE REQUEST RESTARTED TASK_ID LS_SUBCWD LS_JOBPID LS_EXEC_T'
 
 /** Variables by which commands find their scheduler. They are not part of a job. */
 const settings = [
-  'SLURM_CONF', 'PBS_CONF_FILE', 'PBS_EXEC', 'PBS_HOME', 'PBS_SERVER', 'PBS_DEFAULT', 'SGE_ROOT',
-  'SGE_CELL', 'SGE_CLUSTER_NAME', 'SGE_QMASTER_PORT', 'SGE_EXECD_PORT', 'SGE_ARCH',
+  'SLURM_CONF',
+  'PBS_CONF_FILE',
+  'PBS_EXEC',
+  'PBS_HOME',
+  'PBS_SERVER',
+  'PBS_DEFAULT',
+  'SGE_ROOT',
+  'SGE_CELL',
+  'SGE_CLUSTER_NAME',
+  'SGE_QMASTER_PORT',
+  'SGE_EXECD_PORT',
+  'SGE_ARCH',
 ]
 
 /** The launcher that a script of each dialect expects, for hosts that lack it. */
 const standIns: Readonly<Partial<Record<Dialect, readonly [name: string, program: string]>>> = {
-  slurm: ['srun', srunProgram], lsf: ['jsrun', jsrunProgram], pbs: ['aprun', aprunProgram],
+  slurm: ['srun', srunProgram],
+  lsf: ['jsrun', jsrunProgram],
+  pbs: ['aprun', aprunProgram],
   torque: ['aprun', aprunProgram],
 }
 
@@ -150,7 +183,10 @@ const standIns: Readonly<Partial<Record<Dialect, readonly [name: string, program
  * takes the wrong one.
  */
 const askedOtherwise = [
-  'SLURM_MEM_PER_CPU', 'SLURM_MEM_PER_GPU', 'SLURM_CPUS_PER_GPU', 'SLURM_NTASKS_PER_NODE',
+  'SLURM_MEM_PER_CPU',
+  'SLURM_MEM_PER_GPU',
+  'SLURM_CPUS_PER_GPU',
+  'SLURM_NTASKS_PER_NODE',
 ]
 
 /**
@@ -158,7 +194,9 @@ const askedOtherwise = [
  * not among them. The real srun gets none of the variables that are for the script alone.
  */
 function launcherWords(
-  dialect: Dialect | undefined, told: readonly string[], given: ReadonlySet<string>,
+  dialect: Dialect | undefined,
+  told: readonly string[],
+  given: ReadonlySet<string>,
 ): string[] {
   const unset = (names: readonly string[]): string =>
     names.length === 0 ? '' : `unset ${names.join(' ')}`
@@ -167,12 +205,17 @@ function launcherWords(
   const after = dialect === 'slurm' ? unset(askedOtherwise.filter((one) => one !== said)) : ''
   const [name, program] = (dialect && standIns[dialect]) ?? []
   return [
-    shellChoice, wrapperWords({ before, after }),
-    ...(name === undefined ? [] : [`case $gn_wrapped in *' ${name} '*) ;; *)
+    shellChoice,
+    wrapperWords({ before, after }),
+    ...(name === undefined
+      ? []
+      : [
+          `case $gn_wrapped in *' ${name} '*) ;; *)
   { echo "#!$gn_shell"; cat; } >.gridnode/bin/${name} <<'GN_PROGRAM_END'
 ${program}GN_PROGRAM_END
   chmod 700 .gridnode/bin/${name} ;;
-esac`]),
+esac`,
+        ]),
     'PATH=$PWD/.gridnode/bin:$PATH',
   ]
 }
@@ -193,9 +236,13 @@ function setuidWords({ script, seen_at: seenAt }: JobDocument): string[] {
   if (seenAt === undefined) return []
   const [, name] =
     /^[^#\n]*?\b(singularity|apptainer|sudo|fusermount3?|newgrp)\s/m.exec(script) ?? []
-  return name === undefined ? [] : [`[ -z "$GRIDNODE_VIEW_OF" ] ||
+  return name === undefined
+    ? []
+    : [
+        `[ -z "$GRIDNODE_VIEW_OF" ] ||
   echo 'gridnode: setuid programs have no privileges in this job; if ${name} needs them,' \\
-    'submit the script with "gridnode submit"' >&2`]
+    'submit the script with "gridnode submit"' >&2`,
+      ]
 }
 
 /** [VAR-2] Removes the variables of the host's own scheduler. */
@@ -213,10 +260,13 @@ done`
 /** Files of nodes: gn_slots is \`COUNTxSLOTS …\` over the nodes in their order. */
 function slotsWords(document: JobDocument): string {
   const said = document.environment.find(({ name }) => name === 'GRIDNODE_SLOTS')?.value
-  const slots = said !== undefined && /^[0-9]+x[0-9]+( [0-9]+x[0-9]+)*$/.test(said) ? said
-    : document.chunks?.map(({ nodes, cores }) => `${nodes}x${cores}`).join(' ') ??
-      `1x${document.cores}`
-  const expand = 'BEGIN { n = split(slots, part, " "); for (i = 1; i <= n; i++) { ' +
+  const slots =
+    said !== undefined && /^[0-9]+x[0-9]+( [0-9]+x[0-9]+)*$/.test(said)
+      ? said
+      : (document.chunks?.map(({ nodes, cores }) => `${nodes}x${cores}`).join(' ') ??
+        `1x${document.cores}`)
+  const expand =
+    'BEGIN { n = split(slots, part, " "); for (i = 1; i <= n; i++) { ' +
     'split(part[i], x, "x"); for (j = 0; j < x[1]; j++) each[++all] = x[2] } }'
   return `gn_slots='${slots}'
 printf '%s\\n' "$gn_nodes" | awk -v slots="$gn_slots" '${expand}
@@ -228,11 +278,16 @@ gn_all=$(awk '{ sum += $2 } END { print sum }' .gridnode/hosts)`
 /** [VAR-1] The variables of the job's dialect. */
 function variablesOf(facts: TaskFacts, dialect: Dialect): Assigned[] {
   switch (dialect) {
-    case 'slurm': return slurm(facts)
-    case 'pbs': return pbs(facts, 'pbs')
-    case 'torque': return pbs(facts, 'torque')
-    case 'lsf': return lsf(facts)
-    case 'grid_engine': return gridEngine(facts)
+    case 'slurm':
+      return slurm(facts)
+    case 'pbs':
+      return pbs(facts, 'pbs')
+    case 'torque':
+      return pbs(facts, 'torque')
+    case 'lsf':
+      return lsf(facts)
+    case 'grid_engine':
+      return gridEngine(facts)
   }
 }
 
@@ -249,87 +304,133 @@ function slurm({ document, job, tasks, task, home, site, restarts }: TaskFacts):
   const id = decimalOf(job)
   const [chunk] = document.chunks ?? []
   const perNode = chunk?.memory_mib ?? document.memory_mib
-  const array: Assigned[] = document.array === 0 ? [] : [
-    ['SLURM_ARRAY_JOB_ID', id], ['SLURM_ARRAY_TASK_ID', String(task)],
-    ['SLURM_ARRAY_TASK_COUNT', String(arrayOf(tasks).count)],
-    ['SLURM_ARRAY_TASK_MIN', String(arrayOf(tasks).first)],
-    ['SLURM_ARRAY_TASK_MAX', String(arrayOf(tasks).last)],
-    ['SLURM_ARRAY_TASK_STEP', String(arrayOf(tasks).step)],
-  ]
-  const gpus: Assigned[] = document.gpus === undefined ? [] : [
-    ['SLURM_GPUS', String(document.gpus)],
-    ['SLURM_JOB_GPUS', `"\${gn_gpus:-$(seq -s , 0 ${(chunk?.gpus ?? document.gpus) - 1})}"`],
-    ['SLURM_GPUS_ON_NODE', String(chunk?.gpus ?? document.gpus)],
-  ]
+  const array: Assigned[] =
+    document.array === 0
+      ? []
+      : [
+          ['SLURM_ARRAY_JOB_ID', id],
+          ['SLURM_ARRAY_TASK_ID', String(task)],
+          ['SLURM_ARRAY_TASK_COUNT', String(arrayOf(tasks).count)],
+          ['SLURM_ARRAY_TASK_MIN', String(arrayOf(tasks).first)],
+          ['SLURM_ARRAY_TASK_MAX', String(arrayOf(tasks).last)],
+          ['SLURM_ARRAY_TASK_STEP', String(arrayOf(tasks).step)],
+        ]
+  const gpus: Assigned[] =
+    document.gpus === undefined
+      ? []
+      : [
+          ['SLURM_GPUS', String(document.gpus)],
+          ['SLURM_JOB_GPUS', `"\${gn_gpus:-$(seq -s , 0 ${(chunk?.gpus ?? document.gpus) - 1})}"`],
+          ['SLURM_GPUS_ON_NODE', String(chunk?.gpus ?? document.gpus)],
+        ]
   return [
-    ['SLURM_JOB_ID', id], ['SLURM_JOBID', id], ['SLURM_JOB_NAME', quoted(document.name)],
-    ['SLURM_JOB_USER', quoted(document.user)], ['SLURM_CLUSTER_NAME', quoted(site)],
+    ['SLURM_JOB_ID', id],
+    ['SLURM_JOBID', id],
+    ['SLURM_JOB_NAME', quoted(document.name)],
+    ['SLURM_JOB_USER', quoted(document.user)],
+    ['SLURM_CLUSTER_NAME', quoted(site)],
     ['SLURM_JOB_PARTITION', quoted(document.queue ?? 'gridnode')],
     ['SLURM_JOB_ACCOUNT', quoted(document.project ?? '')],
-    ['SLURM_SUBMIT_HOST', quoted(home)], ['SLURM_SUBMIT_DIR', '"$PWD"'],
-    ['SLURM_JOB_NODELIST', joined(commaNames)], ['SLURM_NODELIST', '"$SLURM_JOB_NODELIST"'],
-    ['SLURM_JOB_NUM_NODES', '$gn_count'], ['SLURM_NNODES', '$gn_count'],
-    ['SLURM_JOB_CPUS_PER_NODE', joined(runs)], ['SLURMD_NODENAME', '$gn_here'],
+    ['SLURM_SUBMIT_HOST', quoted(home)],
+    ['SLURM_SUBMIT_DIR', '"$PWD"'],
+    ['SLURM_JOB_NODELIST', joined(commaNames)],
+    ['SLURM_NODELIST', '"$SLURM_JOB_NODELIST"'],
+    ['SLURM_JOB_NUM_NODES', '$gn_count'],
+    ['SLURM_NNODES', '$gn_count'],
+    ['SLURM_JOB_CPUS_PER_NODE', joined(runs)],
+    ['SLURMD_NODENAME', '$gn_here'],
     ['SLURM_CPUS_ON_NODE', String(chunk?.cores ?? document.cores)],
-    ['SLURM_MEM_PER_NODE', String(perNode)], ['SLURM_NODEID', '0'], ['SLURM_PROCID', '0'],
-    ['SLURM_LOCALID', '0'], ['SLURM_NTASKS', '1'], ['SLURM_NPROCS', '"$SLURM_NTASKS"'],
+    ['SLURM_MEM_PER_NODE', String(perNode)],
+    ['SLURM_NODEID', '0'],
+    ['SLURM_PROCID', '0'],
+    ['SLURM_LOCALID', '0'],
+    ['SLURM_NTASKS', '1'],
+    ['SLURM_NPROCS', '"$SLURM_NTASKS"'],
     ['SLURM_TASKS_PER_NODE', `"\${gn_tasks:-${tasksPerNode(document)}}"`],
-    ['SLURM_TASK_PID', '$$'], ['SLURM_JOB_START_TIME', '$gn_started'],
+    ['SLURM_TASK_PID', '$$'],
+    ['SLURM_JOB_START_TIME', '$gn_started'],
     ['SLURM_JOB_END_TIME', '$((gn_started + ${GRIDNODE_WALLTIME_SECONDS:-0}))'],
-    ...(restarts ? [['SLURM_RESTART_COUNT', String(restarts)] as const] : []), ...gpus, ...array,
+    ...(restarts ? [['SLURM_RESTART_COUNT', String(restarts)] as const] : []),
+    ...gpus,
+    ...array,
   ]
 }
 
-function pbs(
-  { document, job, task, home }: TaskFacts, flavor: 'pbs' | 'torque',
-): Assigned[] {
+function pbs({ document, job, task, home }: TaskFacts, flavor: 'pbs' | 'torque'): Assigned[] {
   const id = decimalOf(job)
   const isArray = document.array === 1
   const [chunk] = document.chunks ?? []
   const cores = String(chunk?.cores ?? document.cores)
   const queue = quoted(document.queue ?? 'gridnode')
-  const own: Assigned[] = flavor === 'torque' ? [
-    ...(isArray ? [['PBS_ARRAYID', String(task)] as const] : []),
-    ['PBS_NUM_NODES', '$gn_count'], ['PBS_NUM_PPN', cores], ['PBS_NP', '$gn_all'],
-    ['PBS_VNODENUM', '0'], ['PBS_WALLTIME', String(document.walltime_seconds)],
-  ] : [
-    ...(isArray ? [
-      ['PBS_ARRAY_INDEX', String(task)] as const, ['PBS_ARRAY_ID', quoted(`${id}[]`)] as const,
-      ['PBS_ARRAYID', String(task)] as const,
-    ] : []),
-    ['NCPUS', cores], ['OMP_NUM_THREADS', cores],
-  ]
+  const own: Assigned[] =
+    flavor === 'torque'
+      ? [
+          ...(isArray ? [['PBS_ARRAYID', String(task)] as const] : []),
+          ['PBS_NUM_NODES', '$gn_count'],
+          ['PBS_NUM_PPN', cores],
+          ['PBS_NP', '$gn_all'],
+          ['PBS_VNODENUM', '0'],
+          ['PBS_WALLTIME', String(document.walltime_seconds)],
+        ]
+      : [
+          ...(isArray
+            ? [
+                ['PBS_ARRAY_INDEX', String(task)] as const,
+                ['PBS_ARRAY_ID', quoted(`${id}[]`)] as const,
+                ['PBS_ARRAYID', String(task)] as const,
+              ]
+            : []),
+          ['NCPUS', cores],
+          ['OMP_NUM_THREADS', cores],
+        ]
   return [
     ['PBS_JOBID', quoted(isArray ? `${id}[${task}]` : id)],
-    ['PBS_JOBNAME', quoted(document.name)], ['PBS_ENVIRONMENT', 'PBS_BATCH'],
-    ['PBS_QUEUE', queue], ['PBS_O_QUEUE', queue], ['PBS_O_HOST', quoted(home)],
-    ['PBS_O_WORKDIR', '"$PWD"'], ['PBS_O_LOGNAME', quoted(document.user)],
-    ['PBS_O_HOME', '"$HOME"'], ['PBS_O_PATH', '"$PATH"'], ['PBS_O_SHELL', '"$SHELL"'],
-    ['PBS_O_LANG', '"$LANG"'], ['PBS_O_SYSTEM', '"$(uname -s)"'], ['PBS_JOBDIR', '"$PWD"'],
+    ['PBS_JOBNAME', quoted(document.name)],
+    ['PBS_ENVIRONMENT', 'PBS_BATCH'],
+    ['PBS_QUEUE', queue],
+    ['PBS_O_QUEUE', queue],
+    ['PBS_O_HOST', quoted(home)],
+    ['PBS_O_WORKDIR', '"$PWD"'],
+    ['PBS_O_LOGNAME', quoted(document.user)],
+    ['PBS_O_HOME', '"$HOME"'],
+    ['PBS_O_PATH', '"$PATH"'],
+    ['PBS_O_SHELL', '"$SHELL"'],
+    ['PBS_O_LANG', '"$LANG"'],
+    ['PBS_O_SYSTEM', '"$(uname -s)"'],
+    ['PBS_JOBDIR', '"$PWD"'],
     ['PBS_NODEFILE', nodeFile('{ for (i = 0; i < $2; i++) print $1 }', 'nodes')],
-    ['PBS_TASKNUM', '1'], ['PBS_NODENUM', '0'], ...own, temporary,
+    ['PBS_TASKNUM', '1'],
+    ['PBS_NODENUM', '0'],
+    ...own,
+    temporary,
   ]
 }
 
-const temporary: Assigned =
-  ['TMPDIR', '"$PWD/.gridnode/tmp"; mkdir -p "$TMPDIR"']
+const temporary: Assigned = ['TMPDIR', '"$PWD/.gridnode/tmp"; mkdir -p "$TMPDIR"']
 
 function lsf({ document, job, tasks, task, home, site }: TaskFacts): Assigned[] {
   const id = decimalOf(job)
   const isArray = document.array === 1
   return [
-    ['LSB_JOBID', id], ['LSB_BATCH_JID', quoted(isArray ? `${id}[${task}]` : id)],
+    ['LSB_JOBID', id],
+    ['LSB_BATCH_JID', quoted(isArray ? `${id}[${task}]` : id)],
     ['LSB_JOBINDEX', isArray ? String(task) : '0'],
-    ...(isArray ? [
-      ['LSB_JOBINDEX_STEP', String(arrayOf(tasks).step)] as const,
-      ['LSB_JOBINDEX_END', String(arrayOf(tasks).last)] as const,
-    ] : []),
+    ...(isArray
+      ? [
+          ['LSB_JOBINDEX_STEP', String(arrayOf(tasks).step)] as const,
+          ['LSB_JOBINDEX_END', String(arrayOf(tasks).last)] as const,
+        ]
+      : []),
     ['LSB_JOBNAME', quoted(isArray ? `${document.name}[${task}]` : document.name)],
     ['LSB_QUEUE', quoted(document.queue ?? 'gridnode')],
     ['LSB_PROJECT_NAME', quoted(document.project ?? 'default')],
-    ['LSB_SUB_HOST', quoted(home)], ['LSB_SUB_USER', quoted(document.user)],
-    ['LSB_EXEC_CLUSTER', quoted(site)], ['LS_SUBCWD', '"$PWD"'], ['LS_JOBPID', '$$'],
-    ['LSB_DJOB_NUMPROC', '$gn_all'], ['LSB_MAX_NUM_PROCESSORS', '$gn_all'],
+    ['LSB_SUB_HOST', quoted(home)],
+    ['LSB_SUB_USER', quoted(document.user)],
+    ['LSB_EXEC_CLUSTER', quoted(site)],
+    ['LS_SUBCWD', '"$PWD"'],
+    ['LS_JOBPID', '$$'],
+    ['LSB_DJOB_NUMPROC', '$gn_all'],
+    ['LSB_MAX_NUM_PROCESSORS', '$gn_all'],
     ['LSB_HOSTS', joined(manyNames)],
     ['LSB_MCPU_HOSTS', joined('BEGIN { ORS = "" } { print gap $1 " " $2; gap = " " }')],
     ['LSB_DJOB_HOSTFILE', nodeFile('{ for (i = 0; i < $2; i++) print $1 }', 'nodes')],
@@ -339,22 +440,36 @@ function lsf({ document, job, tasks, task, home, site }: TaskFacts): Assigned[] 
 function gridEngine({ document, job, tasks, task, home, restarts }: TaskFacts): Assigned[] {
   const isArray = document.array === 1
   const { first, last, step } = arrayOf(tasks)
-  const ofArray = (value: number): string => isArray ? String(value) : 'undefined'
+  const ofArray = (value: number): string => (isArray ? String(value) : 'undefined')
   const queue = quoted(document.queue ?? 'gridnode')
   const line = `{ print $1, $2, "${document.queue ?? 'gridnode'}@" $1, "UNDEFINED" }`
   return [
-    ['JOB_ID', decimalOf(job)], ['JOB_NAME', quoted(document.name)],
-    ['REQUEST', quoted(document.name)], ['JOB_SCRIPT', '"$PWD/.gridnode/script"'],
-    ['SGE_TASK_ID', ofArray(task)], ['SGE_TASK_FIRST', ofArray(first)],
-    ['SGE_TASK_LAST', ofArray(last)], ['SGE_TASK_STEPSIZE', ofArray(step)],
-    ['NSLOTS', '$gn_all'], ['NHOSTS', '$gn_count'], ['NQUEUES', '1'], ['QUEUE', queue],
-    ['ENVIRONMENT', 'BATCH'], ['RESTARTED', restarts ? '1' : '0'],
+    ['JOB_ID', decimalOf(job)],
+    ['JOB_NAME', quoted(document.name)],
+    ['REQUEST', quoted(document.name)],
+    ['JOB_SCRIPT', '"$PWD/.gridnode/script"'],
+    ['SGE_TASK_ID', ofArray(task)],
+    ['SGE_TASK_FIRST', ofArray(first)],
+    ['SGE_TASK_LAST', ofArray(last)],
+    ['SGE_TASK_STEPSIZE', ofArray(step)],
+    ['NSLOTS', '$gn_all'],
+    ['NHOSTS', '$gn_count'],
+    ['NQUEUES', '1'],
+    ['QUEUE', queue],
+    ['ENVIRONMENT', 'BATCH'],
+    ['RESTARTED', restarts ? '1' : '0'],
     ...(document.cores > 1 ? [['PE', 'gridnode'] as const] : []),
-    ['PE_HOSTFILE', nodeFile(line, 'pe')], ['SGE_O_WORKDIR', '"$PWD"'],
-    ['SGE_CWD_PATH', '"$PWD"'], ['SGE_O_HOST', quoted(home)],
-    ['SGE_O_LOGNAME', quoted(document.user)], ['SGE_O_HOME', '"$HOME"'],
-    ['SGE_O_PATH', '"$PATH"'], ['SGE_O_SHELL', '"$SHELL"'], ['HOSTNAME', '$gn_here'],
-    temporary, ['TMP', '"$TMPDIR"'],
+    ['PE_HOSTFILE', nodeFile(line, 'pe')],
+    ['SGE_O_WORKDIR', '"$PWD"'],
+    ['SGE_CWD_PATH', '"$PWD"'],
+    ['SGE_O_HOST', quoted(home)],
+    ['SGE_O_LOGNAME', quoted(document.user)],
+    ['SGE_O_HOME', '"$HOME"'],
+    ['SGE_O_PATH', '"$PATH"'],
+    ['SGE_O_SHELL', '"$SHELL"'],
+    ['HOSTNAME', '$gn_here'],
+    temporary,
+    ['TMP', '"$TMPDIR"'],
   ]
 }
 
@@ -364,7 +479,8 @@ function arrayOf(tasks: Ranges): { first: number; last: number; count: number; s
   const last = tasks.at(-1)?.[1] ?? 0
   const count = tasks.reduce((sum, [from, to]) => sum + to - from + 1, 0)
   const gap = tasks.length > 1 ? tasks[1]![0] - tasks[0]![1] : 1
-  const isEven = tasks.every(([from, to], i) =>
-    from === to && (i === 0 || from - tasks[i - 1]![1] === gap))
+  const isEven = tasks.every(
+    ([from, to], i) => from === to && (i === 0 || from - tasks[i - 1]![1] === gap),
+  )
   return { first, last, count, step: isEven ? gap : 1 }
 }

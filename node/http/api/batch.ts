@@ -1,8 +1,8 @@
 // Types of the answers of the local API for the batch commands.
 
-import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { ManifestLink } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
+import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { JobSummary, TaskRow } from './jobs.ts'
 
 /** A job as the batch commands show it. */
@@ -66,7 +66,10 @@ export interface ResultTree {
 export interface TreeListing {
   /** A time of 0 is unknown. */
   readonly files: readonly (readonly [
-    path: string, digest: string, executable: 0 | 1, modifiedEpochUs?: number,
+    path: string,
+    digest: string,
+    executable: 0 | 1,
+    modifiedEpochUs?: number,
   ])[]
   readonly directories: readonly string[]
   readonly links?: readonly ManifestLink[]

@@ -8,11 +8,13 @@ export const bundleBytesMax = 2 * 1024 * 1024
 export const bundleChunksMax = 2_048
 
 export function encodeBundle(chunks: readonly Uint8Array[]): Uint8Array {
-  return Buffer.concat(chunks.flatMap((chunk) => {
-    const head = Buffer.alloc(headBytes)
-    head.writeUInt32BE(chunk.length)
-    return [head, chunk]
-  }))
+  return Buffer.concat(
+    chunks.flatMap((chunk) => {
+      const head = Buffer.alloc(headBytes)
+      head.writeUInt32BE(chunk.length)
+      return [head, chunk]
+    }),
+  )
 }
 
 /** Views into `body`; undefined when it is no such body. */

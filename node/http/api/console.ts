@@ -53,10 +53,15 @@ export interface JobsPage {
 }
 
 /** By what jobs can be chosen: what most have stands first. */
-export type JobValues = Readonly<Record<'site' | 'queue' | 'project', readonly {
-  readonly value: string
-  readonly jobs: number
-}[]>>
+export type JobValues = Readonly<
+  Record<
+    'site' | 'queue' | 'project',
+    readonly {
+      readonly value: string
+      readonly jobs: number
+    }[]
+  >
+>
 
 /** All tasks of a job in at most so many fields as were asked for. */
 export interface TaskMap {

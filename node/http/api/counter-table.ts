@@ -178,14 +178,16 @@ export const counterGroups: readonly CounterGroup[] = [
   },
 ]
 
-export const countersAbout = "'gridnode version --json' has them under node.counters, since the " +
+export const countersAbout =
+  "'gridnode version --json' has them under node.counters, since the " +
   'start of the node.\nIn place of … stands a reason.'
 
 /** All counters, for a terminal. */
 export function countersHelp(): string {
   const groups = counterGroups.map(({ about, counters }) => {
-    const lines = Object.entries(counters).map(([name, counts]) =>
-      `  ${name.padEnd(28)}${counts}\n`)
+    const lines = Object.entries(counters).map(
+      ([name, counts]) => `  ${name.padEnd(28)}${counts}\n`,
+    )
     return `${about}\n\n${lines.join('')}`
   })
   return `Counters\n\n${countersAbout}\n\n${groups.join('\n')}`

@@ -58,7 +58,9 @@ export interface DraftPrices {
   readonly highest: string
   /** Those that cannot, and why; `moreUnfit` others cannot either. */
   readonly unfit: readonly {
-    readonly site: string; readonly reason: string; readonly detail: string
+    readonly site: string
+    readonly reason: string
+    readonly detail: string
   }[]
   readonly moreUnfit: number
 }

@@ -4,10 +4,10 @@
 // sizes bytes. Any non-2xx answer carries an `ApiError`.
 
 import type { TaskReason } from '../../../protocol/rules/jobs/task-reason.ts'
-import type { Obstacle, Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { Unreturned } from '../../../protocol/rules/jobs/unreturned.ts'
-import type { AllowanceRow } from './users.ts'
+import type { Obstacle, Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { PriceRowResponse } from './prices.ts'
+import type { AllowanceRow } from './users.ts'
 
 /** The most rows of tasks in an answer about a job. */
 export const taskRowsMax = 200
@@ -58,7 +58,14 @@ export interface SubmitResponse {
 }
 
 export const jobStates = [
-  'waiting', 'held', 'auctioning', 'active', 'done', 'failed', 'cancelled', 'expired',
+  'waiting',
+  'held',
+  'auctioning',
+  'active',
+  'done',
+  'failed',
+  'cancelled',
+  'expired',
 ] as const
 export type JobStateName = (typeof jobStates)[number]
 
@@ -107,7 +114,14 @@ export interface TaskCounts {
 export interface TaskRow {
   readonly task: number
   readonly state:
-    | 'waiting' | 'held' | 'queued' | 'running' | 'suspended' | 'returning' | 'done' | 'failed'
+    | 'waiting'
+    | 'held'
+    | 'queued'
+    | 'running'
+    | 'suspended'
+    | 'returning'
+    | 'done'
+    | 'failed'
     | 'cancelled'
   readonly site: string
   readonly contract: string
@@ -125,7 +139,15 @@ export interface TaskRow {
 }
 
 export const taskStates = [
-  'waiting', 'held', 'queued', 'running', 'suspended', 'returning', 'done', 'failed', 'cancelled',
+  'waiting',
+  'held',
+  'queued',
+  'running',
+  'suspended',
+  'returning',
+  'done',
+  'failed',
+  'cancelled',
 ] as const satisfies readonly TaskRow['state'][]
 
 export interface TasksPage {
@@ -416,7 +438,8 @@ export interface PeerRow {
   readonly trouble?: string
   /** The code of `trouble`, and its text without the command to run. */
   readonly problem?: {
-    readonly reason: 'link' | 'epoch' | 'claim' | 'clock'; readonly text: string
+    readonly reason: 'link' | 'epoch' | 'claim' | 'clock'
+    readonly text: string
   }
 }
 
@@ -448,7 +471,9 @@ export interface FederationResponse {
   }[]
   /** The newest head of this ledger that each witness has signed. */
   readonly cosigned: readonly {
-    readonly site: string; readonly size: number; readonly seconds: number
+    readonly site: string
+    readonly size: number
+    readonly seconds: number
   }[]
   /** Heads of other ledgers that this site has signed. */
   readonly held: readonly {

@@ -42,7 +42,9 @@ export interface QuoteResponse {
    * that site: about so many microcredits.
    */
   readonly later?: {
-    readonly site: string; readonly epochMs: number; readonly about: string
+    readonly site: string
+    readonly epochMs: number
+    readonly about: string
   }
   /** The job's begin time, if that is later. Prices are then from the price lists, at full load. */
   readonly beginsEpochMs?: number
@@ -52,8 +54,13 @@ export interface QuoteResponse {
 
 export interface PreflightNote {
   readonly code:
-    | 'budget_raised' | 'budget_limited' | 'unknown_project' | 'no_mail' | 'no_notifications'
-    | 'missing_module' | 'foreign_parent'
+    | 'budget_raised'
+    | 'budget_limited'
+    | 'unknown_project'
+    | 'no_mail'
+    | 'no_notifications'
+    | 'missing_module'
+    | 'foreign_parent'
   readonly text: string
 }
 

@@ -15,7 +15,7 @@ export interface ProjectHomeRow {
   readonly granted?: string
   /** Absent: the home has not reported, because it was away or runs an older version. */
   readonly spent?: string
-  readonly users: readonly { readonly user: string, readonly spent: string }[]
+  readonly users: readonly { readonly user: string; readonly spent: string }[]
 }
 
 export interface ProjectHomesResponse {

@@ -43,4 +43,3 @@ export interface VerbResponse {
   readonly detail: string
   readonly job: JobDetail
 }
-

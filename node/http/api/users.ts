@@ -7,7 +7,10 @@ export interface ForgetResponse {
   readonly detail: string
   /** The newest 100 of the user's open jobs, before any were cancelled. */
   readonly openJobs: readonly {
-    readonly job: string; readonly name: string; readonly state: string; readonly project?: string
+    readonly job: string
+    readonly name: string
+    readonly state: string
+    readonly project?: string
   }[]
   readonly openJobsTotal: number
   readonly cancelled: boolean
@@ -67,7 +70,7 @@ export interface AllowanceRow {
   readonly untilEpochMs: number
   readonly beyond: 'stop' | 'slow' | 'warn'
   /** From nine tenths on: of the allowance, or of what a project has for this person. */
-  readonly nearlySpent?: { readonly spent: string, readonly gets: string }
+  readonly nearlySpent?: { readonly spent: string; readonly gets: string }
 }
 
 export interface ProjectRow {
@@ -75,7 +78,7 @@ export interface ProjectRow {
   /** Absent: nothing limits it. */
   readonly allowance?: AllowanceRow
   /** Who has spent how much; '' and '*' are people that are not known any more. */
-  readonly people: readonly { readonly user: string, readonly spent: string }[]
+  readonly people: readonly { readonly user: string; readonly spent: string }[]
 }
 
 export interface AccountResponse {

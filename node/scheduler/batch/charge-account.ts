@@ -4,7 +4,9 @@ import type { Submission } from '../driver.ts'
 
 /** It replaces a configured one, because schedulers differ in which of two options they use. */
 export function withAccount(
-  configured: readonly string[] | undefined, option: string, { chargeAccount }: Submission,
+  configured: readonly string[] | undefined,
+  option: string,
+  { chargeAccount }: Submission,
 ): readonly string[] {
   const args = configured ?? []
   if (chargeAccount === undefined) return args

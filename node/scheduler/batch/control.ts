@@ -2,15 +2,21 @@
 // scripts (job-script.ts): a signal to pass on, a task to run once more.
 
 import {
-  closeSync, constants, fstatSync, ftruncateSync, mkdirSync, openSync, rmSync, writeSync,
+  closeSync,
+  constants,
+  fstatSync,
+  ftruncateSync,
+  mkdirSync,
+  openSync,
+  rmSync,
+  writeSync,
 } from 'node:fs'
 import { dirname } from 'node:path'
-import { ok, refuse } from '../../../protocol/base/outcome.ts'
-import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { requireSuccess } from './shell.ts'
-import type { BatchPhase, BatchRow, BatchShell, SchedulerDialect } from './dialect.ts'
-import type { ControlRefusal, ControlVerb, LocalAccount } from '../driver.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { codeOf } from '../../system/failure.ts'
+import type { ControlRefusal, ControlVerb, LocalAccount } from '../driver.ts'
+import type { BatchPhase, BatchRow, BatchShell, SchedulerDialect } from './dialect.ts'
+import { requireSuccess } from './shell.ts'
 
 export interface JobNote {
   /** The extension of the file beside the task's records. */
@@ -27,10 +33,16 @@ export function controlCan(
     const words = `expected the name of a signal such as USR1, got ${JSON.stringify(verb.name)}`
     return { reason: 'refused', words }
   }
-  const ability = ({
-    hold: 'hold', release: 'hold', suspend: 'suspend', resume: 'suspend', requeue: 'requeue',
-    signal: 'signal',
-  } as const)[verb.kind]
+  const ability = (
+    {
+      hold: 'hold',
+      release: 'hold',
+      suspend: 'suspend',
+      resume: 'suspend',
+      requeue: 'requeue',
+      signal: 'signal',
+    } as const
+  )[verb.kind]
   if (abilities[ability]) return undefined
   return { reason: 'unable', words: `${title} cannot ${verb.kind} a job of ours` }
 }
@@ -72,8 +84,13 @@ export function suiting(
   for (const { position } of tasks) {
     const phase = places.get(position)?.phase
     if (phase !== undefined && suits[verb.kind].includes(phase)) suited.push(position)
-    else if (phase === 'queued' || phase === 'running' || phase === 'held'
-      || phase === 'suspended' || phase === 'stuck') {
+    else if (
+      phase === 'queued' ||
+      phase === 'running' ||
+      phase === 'held' ||
+      phase === 'suspended' ||
+      phase === 'stuck'
+    ) {
       if (isDone[verb.kind].includes(phase)) passed++
       else unsuited ??= phase
     } else passed++

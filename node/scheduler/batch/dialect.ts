@@ -7,12 +7,19 @@
 // ends no task.
 
 import type { Outcome } from '../../../protocol/base/outcome.ts'
-import type { ScriptDialect } from './job-script.ts'
 import type {
-  Abilities, Capacity, ControlRefusal, ControlVerb, DriverKind, LocalAccount, Resources, Submission,
+  Abilities,
+  Capacity,
+  ControlRefusal,
+  ControlVerb,
+  DriverKind,
+  LocalAccount,
+  Resources,
+  Submission,
   SubmitRefusal,
 } from '../driver.ts'
 import type { RunResult } from '../processes/exec.ts'
+import type { ScriptDialect } from './job-script.ts'
 
 /** A command of the scheduler. */
 export interface BatchCommand {
@@ -57,8 +64,16 @@ export interface BatchShell {
  * ended, with any code. `cancelled`: somebody cancelled it. `lost`: its node failed.
  */
 export type BatchPhase =
-  | 'queued' | 'held' | 'stuck' | 'running' | 'suspended'
-  | 'exited' | 'walltime' | 'memory' | 'cancelled' | 'lost'
+  | 'queued'
+  | 'held'
+  | 'stuck'
+  | 'running'
+  | 'suspended'
+  | 'exited'
+  | 'walltime'
+  | 'memory'
+  | 'cancelled'
+  | 'lost'
 
 /** The scheduler's output about a job, a task of an array, or some tasks of an array together. */
 export interface BatchRow {

@@ -8,38 +8,49 @@
 import { mkdirSync, watch } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
-import { ok, refuse } from '../../../protocol/base/outcome.ts'
-import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { followJobs, lockTasks, rowsOfTasks, beginNoFurther } from './job-of-task.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import {
-  controlCan, isSuited, leaveNote, takeNoteBack, noteFor, suiting,
-} from './control.ts'
-import { enterBatchTask } from './enter.ts'
-import { batchTasks, haveBegun, isAlive } from './task-state.ts'
-import type { BatchTask } from './task-state.ts'
-import { accountingPauseMsMin, poll } from './poll.ts'
-import { sharingAnswers, watchRecords } from './query-batching.ts'
-import { handIn } from './submit.ts'
-import { placeRows } from './rows.ts'
-import { batchScript } from './job-script.ts'
-import { fittingQueues, modelHere, queuesOf } from './limits.ts'
-import { batchShell } from './shell.ts'
-import type { ShellConfig } from './shell.ts'
-import type { BatchShell, JobScript, Target, SchedulerDialect } from './dialect.ts'
-import {
-  askRows, endJobs, remember, restored, targetOf, usersOf,
-} from './tranches.ts'
-import type { Note, Scheduler, Session, Tranche } from './tranches.ts'
-import { SchedulerFailure } from '../driver.ts'
-import type {
-  Abilities, Capacity, ControlRefusal, ControlVerb, Driver, DriverKind, Entered, NamedQueue,
-  Observation,
-  Submission, SubmitRefusal,
+  SchedulerFailure,
+  type Abilities,
+  type Capacity,
+  type ControlRefusal,
+  type ControlVerb,
+  type Driver,
+  type DriverKind,
+  type Entered,
+  type NamedQueue,
+  type Observation,
+  type Submission,
+  type SubmitRefusal,
 } from '../driver.ts'
-import { openStarter } from '../processes/starter.ts'
 import { seenAtFault } from '../processes/sandbox.ts'
+import { openStarter } from '../processes/starter.ts'
 import { readStart } from '../processes/task-records.ts'
 import { faultOf, trancheStore } from '../tranche-store.ts'
+import { controlCan, isSuited, leaveNote, noteFor, suiting, takeNoteBack } from './control.ts'
+import type { BatchShell, JobScript, SchedulerDialect, Target } from './dialect.ts'
+import { enterBatchTask } from './enter.ts'
+import { beginNoFurther, followJobs, lockTasks, rowsOfTasks } from './job-of-task.ts'
+import { batchScript } from './job-script.ts'
+import { fittingQueues, modelHere, queuesOf } from './limits.ts'
+import { accountingPauseMsMin, poll } from './poll.ts'
+import { sharingAnswers, watchRecords } from './query-batching.ts'
+import { placeRows } from './rows.ts'
+import { batchShell, type ShellConfig } from './shell.ts'
+import { handIn } from './submit.ts'
+import { batchTasks, haveBegun, isAlive, type BatchTask } from './task-state.ts'
+import {
+  askRows,
+  endJobs,
+  remember,
+  restored,
+  targetOf,
+  usersOf,
+  type Note,
+  type Scheduler,
+  type Session,
+  type Tranche,
+} from './tranches.ts'
 
 export interface BatchConfig extends ShellConfig {
   /** An absolute path. Only this driver uses it. */
@@ -74,7 +85,9 @@ export class BatchDriver implements Driver {
 
   /** @param forQueue the same with this queue as the one where tasks go; absent: there are none */
   constructor(
-    dialect: SchedulerDialect, config: BatchConfig, forQueue?: (queue: string) => SchedulerDialect,
+    dialect: SchedulerDialect,
+    config: BatchConfig,
+    forQueue?: (queue: string) => SchedulerDialect,
   ) {
     if (forQueue) {
       this.lookAt = (queues) => {
@@ -94,9 +107,16 @@ export class BatchDriver implements Driver {
     if (this.#session) return
     const store = trancheStore<Note>(join(this.#config.stateDirectory, 'tranches'))
     const session: Session = {
-      store, tranches: new Map(), submitting: new Map(), sequence: 0, capacity: undefined,
-      hints: undefined, stopping: new AbortController(), accounting: undefined,
-      accountingNotBeforeEpochMs: 0, accountingPauseMs: accountingPauseMsMin,
+      store,
+      tranches: new Map(),
+      submitting: new Map(),
+      sequence: 0,
+      capacity: undefined,
+      hints: undefined,
+      stopping: new AbortController(),
+      accounting: undefined,
+      accountingNotBeforeEpochMs: 0,
+      accountingPauseMs: accountingPauseMsMin,
     }
     for (const stored of store.load()) {
       session.sequence = Math.max(session.sequence, stored.sequence)
@@ -140,8 +160,9 @@ export class BatchDriver implements Driver {
     const { tag } = submission
     const already = session.submitting.get(tag)
     if (already) return await already
-    const submitted = this.#submitOnce(session, submission, signal)
-      .finally(() => session.submitting.delete(tag))
+    const submitted = this.#submitOnce(session, submission, signal).finally(() =>
+      session.submitting.delete(tag),
+    )
     session.submitting.set(tag, submitted)
     return await submitted
   }
@@ -156,7 +177,8 @@ export class BatchDriver implements Driver {
     const found = this.#dialect.find
       ? await this.#dialect.find(this.#shell, { tag, users }, signal)
       : (await askRows(this.#scheduler, session, signal, tag))
-        .map((row) => row.jobId).toSorted(byNumber)
+          .map((row) => row.jobId)
+          .toSorted(byNumber)
     const jobId = found[0] ?? claimedBy(tranche)
     if (tranche && jobId !== undefined) remember(session, tranche, jobId)
     return jobId
@@ -211,10 +233,12 @@ export class BatchDriver implements Driver {
   }
 
   async enter(
-    tag: string, taskIndex: number, signal: AbortSignal,
+    tag: string,
+    taskIndex: number,
+    signal: AbortSignal,
   ): Promise<Outcome<Entered, ControlRefusal>> {
     const tranche = this.#ready(signal).tranches.get(tag)
-    const jobId = tranche && await this.find(tag, signal)
+    const jobId = tranche && (await this.find(tag, signal))
     const task = tranche?.tasks.find((one) => one.taskIndex === taskIndex)
     if (!tranche || jobId === undefined || !task) {
       return refuse({ reason: 'state', words: 'no such task is here' })
@@ -234,7 +258,7 @@ export class BatchDriver implements Driver {
     const refusal = controlCan(this.#dialect, verb)
     if (refusal) return refuse(refusal)
     const tranche = session.tranches.get(tag)
-    const jobId = tranche && await this.find(tag, signal)
+    const jobId = tranche && (await this.find(tag, signal))
     if (!tranche || jobId === undefined) return ok(undefined)
     const wanted = unended(tranche, taskIndexes)
     if (wanted.length === 0) return ok(undefined)
@@ -245,8 +269,9 @@ export class BatchDriver implements Driver {
     if (shared) followJobs(tranche.tasks, places)
     const suited = suiting(verb, wanted, rowsOfTasks(tranche.tasks, places))
     if (!suited.ok) return suited
-    let tasks: readonly BatchTask[] =
-      tranche.tasks.filter(({ position }) => suited.value.includes(position))
+    let tasks: readonly BatchTask[] = tranche.tasks.filter(({ position }) =>
+      suited.value.includes(position),
+    )
     if (verb.kind !== 'hold' && verb.kind !== 'release') await haveBegun(tasks, signal)
     if (shared) tasks = await this.#secure(tranche, tasks, verb, signal)
     if (tasks.length === 0) return ok(undefined)
@@ -254,11 +279,13 @@ export class BatchDriver implements Driver {
     const bases = tasks.map(({ base }) => base)
     const note = noteFor(verb)
     if (note) await leaveNote(this.#shell, bases, note, account, signal)
-    const all = [...places].every(([place, { phase }]) =>
-      !isAlive(phase) || positions.includes(place))
+    const all = [...places].every(
+      ([place, { phase }]) => !isAlive(phase) || positions.includes(place),
+    )
     const target = targetOf(tranche, jobId, all ? 'all' : positions)
-    const allSuited = [...places].every(([place, { phase }]) =>
-      !isSuited(verb, phase) || positions.includes(place))
+    const allSuited = [...places].every(
+      ([place, { phase }]) => !isSuited(verb, phase) || positions.includes(place),
+    )
     const meant: Target = { ...target, ...(allSuited ? { allSuited } : {}) }
     for (const command of this.#dialect.control(verb, meant)) {
       const result = await this.#shell.run({ ...command, account }, signal)
@@ -328,8 +355,12 @@ export class BatchDriver implements Driver {
     const never = await this.#couldNeverRun(session, submission, signal)
     if (never) return refuse(never)
     const tranche: Tranche = known ?? {
-      sequence: ++session.sequence, submission, tasks: batchTasks(submission), jobId: undefined,
-      worklifeSeconds: this.#worklifeOf(session, submission), hasIdleJobs: false,
+      sequence: ++session.sequence,
+      submission,
+      tasks: batchTasks(submission),
+      jobId: undefined,
+      worklifeSeconds: this.#worklifeOf(session, submission),
+      hasIdleJobs: false,
     }
     remember(session, tranche, undefined)
     session.tranches.set(tag, tranche)
@@ -347,9 +378,15 @@ export class BatchDriver implements Driver {
     }
     const environment = this.#dialect.submitEnvironment
     const command = { environment, ...this.#dialect.submit(asked, script), account }
-    const answer = await handIn(this.#scheduler, {
-      command, tasks: tranche.tasks, find: () => this.find(tag, signal),
-    }, signal)
+    const answer = await handIn(
+      this.#scheduler,
+      {
+        command,
+        tasks: tranche.tasks,
+        find: () => this.find(tag, signal),
+      },
+      signal,
+    )
     if (!answer.ok) {
       await this.forget(tag)
       return answer
@@ -365,8 +402,8 @@ export class BatchDriver implements Driver {
     const capacity = capacityFor(submission, session.capacity)
     if (tasks.length === 1 || (resources.chunks ?? []).length > 0) return 0
     const fitting = capacity && fittingQueues(submission, capacity, this.#dialect.queue)
-    const queues = fitting
-      ?? (capacity && queuesOf(submission, capacity, this.#dialect.queue)) ?? []
+    const queues =
+      fitting ?? (capacity && queuesOf(submission, capacity, this.#dialect.queue)) ?? []
     const limits = queues.map((queue) => queue.walltimeSecondsMax)
     // A job that is submitted to several queues has to be within the limits of each.
     const longest = fitting ? Math.min(...limits) : Math.max(0, ...limits)
@@ -375,7 +412,8 @@ export class BatchDriver implements Driver {
   }
 
   async #script(
-    { submission, tasks, worklifeSeconds }: Tranche, signal: AbortSignal,
+    { submission, tasks, worklifeSeconds }: Tranche,
+    signal: AbortSignal,
   ): Promise<JobScript> {
     const text = batchScript(submission, this.#dialect.script, {
       graceSeconds: this.#config.graceSeconds ?? 10,
@@ -393,7 +431,8 @@ export class BatchDriver implements Driver {
 
   #viewFault({ seenAt }: Submission): string | undefined {
     if (seenAt === undefined) return undefined
-    return this.abilities.seenAt ? seenAtFault(seenAt)
+    return this.abilities.seenAt
+      ? seenAtFault(seenAt)
       : 'expected no path to show the directory under: scheduler.bubblewrap is not set'
   }
 
@@ -403,7 +442,7 @@ export class BatchDriver implements Driver {
     submission: Submission,
     signal: AbortSignal,
   ): Promise<SubmitRefusal | undefined> {
-    const seen = session.capacity ?? await this.capacity(signal)
+    const seen = session.capacity ?? (await this.capacity(signal))
     const capacity = capacityFor(submission, seen) ?? seen
     const refusal = this.#dialect.refuse?.(submission, capacity)
     if (refusal) return refusal
@@ -414,12 +453,12 @@ export class BatchDriver implements Driver {
     const words = `expected at most ${most} seconds of walltime, got ${came}; ask for less`
     return { reason: 'tooLarge', words }
   }
-
 }
 
 /** What there is for a submission: that of the queue that it names, if we were told of that. */
 function capacityFor(
-  { queue }: Pick<Submission, 'queue'>, capacity: Capacity | undefined,
+  { queue }: Pick<Submission, 'queue'>,
+  capacity: Capacity | undefined,
 ): Capacity | undefined {
   return capacity?.named?.find(({ name }) => name === queue)?.capacity ?? capacity
 }

@@ -1,22 +1,27 @@
 // Starts a process beside a running task of a batch scheduler, by the scheduler's own command or by
 // the job script. The process has the task's resources and account, and ends with the task.
 
-import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../../protocol/base/outcome.ts'
-import type { BatchTask } from './task-state.ts'
-import type { BatchShell, SchedulerDialect } from './dialect.ts'
-import { requireSuccess } from './shell.ts'
-import { viewArguments } from './view.ts'
-import { visitArguments } from './visit.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { ControlRefusal, Entered, Submission } from '../driver.ts'
 import { accountArguments } from '../processes/switch-account.ts'
 import { renamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
+import type { BatchShell, SchedulerDialect } from './dialect.ts'
+import { requireSuccess } from './shell.ts'
+import type { BatchTask } from './task-state.ts'
+import { viewArguments } from './view.ts'
+import { visitArguments } from './visit.ts'
 
 export async function enterBatchTask(
   { dialect, shell }: { readonly dialect: SchedulerDialect; readonly shell: BatchShell },
-  { submission, task, jobId }: {
-    readonly submission: Submission; readonly task: BatchTask; readonly jobId: string
+  {
+    submission,
+    task,
+    jobId,
+  }: {
+    readonly submission: Submission
+    readonly task: BatchTask
+    readonly jobId: string
   },
   signal: AbortSignal,
 ): Promise<Outcome<Entered, ControlRefusal>> {
@@ -39,7 +44,11 @@ export async function enterBatchTask(
   const own = renamedVariables(taskEnvironment(submission, task.taskIndex))
   return ok({
     prefix: [
-      ...accountArguments(submission.account), shell.path(program), ...args, ...own.prefix, ...view,
+      ...accountArguments(submission.account),
+      shell.path(program),
+      ...args,
+      ...own.prefix,
+      ...view,
     ],
     environment: { ...shell.environment, ...own.variables },
     cwd: '/',

@@ -22,7 +22,8 @@ export function parseIndexes(text: string): number[] | null {
 
 /** `0-3,7` */
 export function formatIndexes(indexes: readonly number[]): string {
-  return ranges(indexes).map(([first, last]) => first === last ? `${first}` : `${first}-${last}`)
+  return ranges(indexes)
+    .map(([first, last]) => (first === last ? `${first}` : `${first}-${last}`))
     .join(',')
 }
 

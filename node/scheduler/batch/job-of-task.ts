@@ -8,14 +8,13 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { leaveNote } from './control.ts'
-import { endByRecord, isAlive } from './task-state.ts'
-import type { BatchTask } from './task-state.ts'
-import { requireSuccess } from './shell.ts'
-import type { BatchRow, BatchShell } from './dialect.ts'
+import { codeOf } from '../../system/failure.ts'
 import type { LocalAccount } from '../driver.ts'
 import { readEnd, readRecord, readStart } from '../processes/task-records.ts'
-import { codeOf } from '../../system/failure.ts'
+import { leaveNote } from './control.ts'
+import type { BatchRow, BatchShell } from './dialect.ts'
+import { requireSuccess } from './shell.ts'
+import { endByRecord, isAlive, type BatchTask } from './task-state.ts'
 
 /** The positions of a tranche, a line each. */
 const indexBytesMax = 64 * 1024
@@ -25,7 +24,8 @@ const indexBytesMax = 64 * 1024
  * in these jobs before.
  */
 export function followJobs(
-  tasks: readonly BatchTask[], places: ReadonlyMap<number, BatchRow>,
+  tasks: readonly BatchTask[],
+  places: ReadonlyMap<number, BatchRow>,
 ): void {
   for (const { position, base, ownJob } of tasks) {
     const phase = places.get(position)?.phase
@@ -37,8 +37,12 @@ export function followJobs(
       const start = next && readStart(next.base)
       // The job writes the line before it makes the start record.
       if (start?.kind === 'absent' || start?.kind === 'torn') break
-      if (next && next.position !== ownJob.latest && start?.kind === 'claimed'
-        && start.jobPosition === position) {
+      if (
+        next &&
+        next.position !== ownJob.latest &&
+        start?.kind === 'claimed' &&
+        start.jobPosition === position
+      ) {
         const before = tasks[ownJob.latest]!
         const record = readEnd(before.base)
         if (!record && runs) break
@@ -57,7 +61,8 @@ export function followJobs(
 
 /** The rows by task instead of by job. */
 export function rowsOfTasks(
-  tasks: readonly BatchTask[], places: ReadonlyMap<number, BatchRow>,
+  tasks: readonly BatchTask[],
+  places: ReadonlyMap<number, BatchRow>,
 ): Map<number, BatchRow> {
   const rows = new Map<number, BatchRow>()
   for (const { position, jobPosition } of tasks) {
@@ -69,13 +74,18 @@ export function rowsOfTasks(
 
 /** Jobs that still wait although their tasks have run elsewhere or ended. */
 export function idleJobs(
-  tasks: readonly BatchTask[], places: ReadonlyMap<number, BatchRow>,
+  tasks: readonly BatchTask[],
+  places: ReadonlyMap<number, BatchRow>,
 ): number[] {
-  return tasks.filter(({ position, jobPosition, status }) => {
-    const phase = places.get(position)?.phase
-    return (phase === 'queued' || phase === 'held')
-      && (jobPosition !== position || status.kind === 'ended')
-  }).map(({ position }) => position)
+  return tasks
+    .filter(({ position, jobPosition, status }) => {
+      const phase = places.get(position)?.phase
+      return (
+        (phase === 'queued' || phase === 'held') &&
+        (jobPosition !== position || status.kind === 'ended')
+      )
+    })
+    .map(({ position }) => position)
 }
 
 /**
@@ -84,7 +94,11 @@ export function idleJobs(
  */
 export async function beginNoFurther(
   shell: BatchShell,
-  { all, tasks, account }: {
+  {
+    all,
+    tasks,
+    account,
+  }: {
     /** All tasks of the tranche. */
     readonly all: readonly BatchTask[]
     readonly tasks: readonly BatchTask[]
@@ -109,7 +123,11 @@ export async function beginNoFurther(
  */
 export async function lockTasks(
   shell: BatchShell,
-  { tasks, state, account }: {
+  {
+    tasks,
+    state,
+    account,
+  }: {
     readonly tasks: readonly BatchTask[]
     readonly state: 'cancelled' | 'held'
     readonly account: LocalAccount | undefined

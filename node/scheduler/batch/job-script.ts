@@ -5,11 +5,11 @@
 // records how the task ended. While its time allows, it then begins another task of the tranche
 // that no job has started.
 
-import { viewArguments } from './view.ts'
-import { dozing, openDoor } from './visit.ts'
 import type { Submission } from '../driver.ts'
 import { quote } from '../processes/quote.ts'
 import { taskEnvironment } from '../tranche-store.ts'
+import { viewArguments } from './view.ts'
+import { dozing, openDoor } from './visit.ts'
 
 // Records of a task, <directory>/.gridnode/<tag> and:
 //   .start   `start JOB POSITION`, the position of the job that runs it
@@ -163,8 +163,12 @@ run() {
   group=$child
   ${shared ? '' : '[ -n "$limit" ] || '}own_group
   ${dialect.signals === 'looked' ? 'echo "$placed $child" >"$job_base.now"' : ''}
-  ${dialect.standsBack ? `keeper=
-  [ -z "$limit" ] || { keep_walltime "$child" </dev/null >/dev/null 2>&1 & keeper=$!; }` : ''}
+  ${
+    dialect.standsBack
+      ? `keeper=
+  [ -z "$limit" ] || { keep_walltime "$child" </dev/null >/dev/null 2>&1 & keeper=$!; }`
+      : ''
+  }
   [ -z "$how" ] || halt
   # A signal may have come before there was a child.
   [ ! -f "$base.signal" ] || pass
@@ -262,15 +266,22 @@ function placing({ tag, tasks }: Submission): string {
   const first = tasks[0]!
   const number = String(first.taskIndex)
   const stem = first.directory.slice(0, first.directory.length - number.length)
-  const isRegular = tasks.every(({ taskIndex, directory }, position) =>
-    taskIndex === first.taskIndex + position && directory === `${stem}${taskIndex}`)
+  const isRegular = tasks.every(
+    ({ taskIndex, directory }, position) =>
+      taskIndex === first.taskIndex + position && directory === `${stem}${taskIndex}`,
+  )
   const root = isRegular ? stem : commonPrefix(tasks.map(({ directory }) => directory))
-  const found = isRegular ? `  [ "$1" -lt ${tasks.length} ] || return
+  const found = isRegular
+    ? `  [ "$1" -lt ${tasks.length} ] || return
   GRIDNODE_TASK_ID=$((${number} + $1))
-  rest=$GRIDNODE_TASK_ID` : `  case $1 in
-${tasks.map(({ taskIndex, directory }, position) =>
-    `  ${position}) GRIDNODE_TASK_ID=${taskIndex} rest=${quote(directory.slice(root.length))} ;;`)
-    .join('\n')}
+  rest=$GRIDNODE_TASK_ID`
+    : `  case $1 in
+${tasks
+  .map(
+    ({ taskIndex, directory }, position) =>
+      `  ${position}) GRIDNODE_TASK_ID=${taskIndex} rest=${quote(directory.slice(root.length))} ;;`,
+  )
+  .join('\n')}
   *) return 1 ;;
   esac`
   return `place() {
@@ -334,8 +345,9 @@ follow() {
 }
 while hint && follow; do
   # What the task before has left running would take from this one.
-  ${shared ? '' : 'if [ -n "$limit" ]; then kill -s KILL -- "-$child"; else'} deliver KILL${shared
-    ? '' : '; fi'}
+  ${shared ? '' : 'if [ -n "$limit" ]; then kill -s KILL -- "-$child"; else'} deliver KILL${
+    shared ? '' : '; fi'
+  }
   child=
   run
 done 2>/dev/null`

@@ -9,7 +9,9 @@ import type { Capacity, QueueCapacity, Submission, SubmitRefusal } from '../driv
  * left out
  */
 export function queuesOf(
-  { queue }: Pick<Submission, 'queue'>, { queues }: Pick<Capacity, 'queues'>, byDefault?: string,
+  { queue }: Pick<Submission, 'queue'>,
+  { queues }: Pick<Capacity, 'queues'>,
+  byDefault?: string,
 ): readonly QueueCapacity[] {
   const names = (queue ?? byDefault)?.split(',')
   return queues.filter(({ name }) => names === undefined || names.includes(name))
@@ -20,7 +22,8 @@ export function queuesOf(
  * of each submission name a queue.
  */
 export function defaultQueue(
-  name: string | undefined, furtherArguments: readonly string[] = [],
+  name: string | undefined,
+  furtherArguments: readonly string[] = [],
 ): string | undefined {
   return furtherArguments.some((word) => word.startsWith('-q')) ? undefined : name
 }
@@ -30,15 +33,20 @@ export function defaultQueue(
  * that is beyond the limits of any of them. Undefined when no more than one is named.
  */
 export function fittingQueues(
-  submission: Submission, capacity: Pick<Capacity, 'queues'>, byDefault?: string,
+  submission: Submission,
+  capacity: Pick<Capacity, 'queues'>,
+  byDefault?: string,
 ): readonly QueueCapacity[] | undefined {
   if (!(submission.queue ?? byDefault)?.includes(',')) return undefined
   const { coresPerTask, memoryBytesPerTask, walltimeSeconds, chunks } = submission.resources
-  const cores = Math.max(...chunks?.map((chunk) => chunk.coresPerNode) ?? [coresPerTask])
-  const memory = Math.max(...chunks?.map((one) => one.memoryBytesPerNode) ?? [memoryBytesPerTask])
-  const fitting = queuesOf(submission, capacity, byDefault).filter((queue) =>
-    queue.walltimeSecondsMax >= walltimeSeconds && queue.coresPerNodeMax >= cores
-    && queue.memoryBytesPerNodeMax >= memory)
+  const cores = Math.max(...(chunks?.map((chunk) => chunk.coresPerNode) ?? [coresPerTask]))
+  const memory = Math.max(...(chunks?.map((one) => one.memoryBytesPerNode) ?? [memoryBytesPerTask]))
+  const fitting = queuesOf(submission, capacity, byDefault).filter(
+    (queue) =>
+      queue.walltimeSecondsMax >= walltimeSeconds &&
+      queue.coresPerNodeMax >= cores &&
+      queue.memoryBytesPerNodeMax >= memory,
+  )
   return fitting.length > 0 ? fitting : undefined
 }
 
@@ -47,7 +55,8 @@ export function fittingQueues(
  * Then the scheduler is not asked for a model, and the site's config says that it has that one.
  */
 export function modelHere(
-  model: string | undefined, known: readonly string[] = [],
+  model: string | undefined,
+  known: readonly string[] = [],
 ): string | undefined {
   return model === undefined ? undefined : matchingGpuModel(model, known)
 }
@@ -65,7 +74,10 @@ export function beyondNodes(
   const { queues } = capacity
   const asked = queuesOf(submission, capacity, queue)
   if (asked.length === 0 && queues.length > 0) {
-    const known = queues.slice(0, 20).map((one) => one.name).join(', ')
+    const known = queues
+      .slice(0, 20)
+      .map((one) => one.name)
+      .join(', ')
     const words = `expected one of the queues ${known}, got ${submission.queue ?? queue}`
     return { reason: 'queueUnknown', words }
   }

@@ -2,15 +2,21 @@
 // the job scripts, and now and then by the accounting.
 
 import { clock } from '../../system/clock.ts'
-import { followJobs, idleJobs, lockTasks } from './job-of-task.ts'
-import { neverRan, updateFromAccounting, updateStatus } from './task-state.ts'
-import type { BatchTask } from './task-state.ts'
-import { placeRows } from './rows.ts'
+import { SchedulerFailure, type Observation } from '../driver.ts'
 import type { BatchRow } from './dialect.ts'
-import { SchedulerFailure } from '../driver.ts'
-import type { Observation } from '../driver.ts'
-import { askRows, endJobs, isUnfinished, remember } from './tranches.ts'
-import type { AccountingResponse, Scheduler, Session, Tranche } from './tranches.ts'
+import { followJobs, idleJobs, lockTasks } from './job-of-task.ts'
+import { placeRows } from './rows.ts'
+import { neverRan, updateFromAccounting, updateStatus, type BatchTask } from './task-state.ts'
+import {
+  askRows,
+  endJobs,
+  isUnfinished,
+  remember,
+  type AccountingResponse,
+  type Scheduler,
+  type Session,
+  type Tranche,
+} from './tranches.ts'
 
 export const accountingPauseMsMin = 2_000
 const accountingPauseMsMax = 60_000
@@ -20,7 +26,9 @@ const accountingWaitMs = 1_000
 const accountingAnswerMsMax = 60_000
 
 export async function poll(
-  scheduler: Scheduler, session: Session, signal: AbortSignal,
+  scheduler: Scheduler,
+  session: Session,
+  signal: AbortSignal,
 ): Promise<readonly Observation[]> {
   const { dialect, shell } = scheduler
   if ([...session.tranches.values()].some(isUnfinished)) {
@@ -47,14 +55,22 @@ export async function poll(
 
 async function updateTranche(
   scheduler: Scheduler,
-  { tranche, jobId, places }: {
+  {
+    tranche,
+    jobId,
+    places,
+  }: {
     readonly tranche: Tranche
     readonly jobId: string
     readonly places: ReadonlyMap<number, BatchRow>
   },
   signal: AbortSignal,
 ): Promise<void> {
-  const { submission: { resources }, tasks, worklifeSeconds } = tranche
+  const {
+    submission: { resources },
+    tasks,
+    worklifeSeconds,
+  } = tranche
   if (worklifeSeconds > 0) followJobs(tasks, places)
   const open = tasks.filter(({ status }) => status.kind !== 'ended')
   const { walltimeSeconds } = resources
@@ -72,9 +88,15 @@ async function updateTranche(
  * tranche.
  */
 async function keepUnstarted(
-  { shell }: Scheduler, tranche: Tranche, checked: readonly BatchTask[], signal: AbortSignal,
+  { shell }: Scheduler,
+  tranche: Tranche,
+  checked: readonly BatchTask[],
+  signal: AbortSignal,
 ): Promise<void> {
-  const { submission: { account }, worklifeSeconds } = tranche
+  const {
+    submission: { account },
+    worklifeSeconds,
+  } = tranche
   const tasks = checked.filter(neverRan)
   if (worklifeSeconds === 0 || tasks.length === 0) return
   const locked = await lockTasks(shell, { tasks, state: 'cancelled', account }, signal)
@@ -87,11 +109,14 @@ async function keepUnstarted(
 
 /** Keeps other jobs from starting a task that an operator has held at the scheduler itself. */
 async function keepHeld(
-  { shell }: Scheduler, { submission: { account } }: Tranche, checked: readonly BatchTask[],
+  { shell }: Scheduler,
+  { submission: { account } }: Tranche,
+  checked: readonly BatchTask[],
   signal: AbortSignal,
 ): Promise<void> {
-  const tasks = checked.filter(({ status, isHeld }) =>
-    status.kind === 'queued' && status.held === true && !isHeld)
+  const tasks = checked.filter(
+    ({ status, isHeld }) => status.kind === 'queued' && status.held === true && !isHeld,
+  )
   await lockTasks(shell, { tasks, state: 'held', account }, signal)
   for (const task of tasks) task.isHeld = true
 }
@@ -129,10 +154,13 @@ async function giveUpStuck(
  * them.
  */
 async function updateMissing(
-  scheduler: Scheduler, session: Session, signal: AbortSignal,
+  scheduler: Scheduler,
+  session: Session,
+  signal: AbortSignal,
 ): Promise<void> {
-  const missing = [...session.tranches.values()].filter((tranche) =>
-    tranche.jobId !== undefined && tranche.tasks.some(isMissing))
+  const missing = [...session.tranches.values()].filter(
+    (tranche) => tranche.jobId !== undefined && tranche.tasks.some(isMissing),
+  )
   if (missing.length === 0) return
   let waitMs = 0
   if (!session.accounting) {
@@ -165,16 +193,21 @@ async function updateMissing(
 }
 
 async function askAccounting(
-  { dialect, shell, user }: Scheduler, { stopping }: Session, missing: readonly Tranche[],
+  { dialect, shell, user }: Scheduler,
+  { stopping }: Session,
+  missing: readonly Tranche[],
 ): Promise<AccountingResponse> {
   const asked = missing.map(({ submission: { tag, account }, tasks, jobId = '' }) => ({
-    tag, jobId, tasks: tasks.length, user: account?.name ?? user,
+    tag,
+    jobId,
+    tasks: tasks.length,
+    user: account?.name ?? user,
     positions: tasks.filter(isMissing).map((task) => task.jobPosition),
   }))
   const askedEpochMs = clock.now()
   const signal = AbortSignal.any([stopping.signal, clock.deadline(accountingAnswerMsMax)])
   try {
-    return { askedEpochMs, rows: await dialect.gone?.(shell, asked, signal) ?? [] }
+    return { askedEpochMs, rows: (await dialect.gone?.(shell, asked, signal)) ?? [] }
   } catch (cause) {
     // The program is not installed, so there is no accounting.
     const isNone = cause instanceof SchedulerFailure && cause.code === 'missing'
@@ -184,7 +217,8 @@ async function askAccounting(
 
 /** Undefined when there is no answer within that time. */
 async function within(
-  waitMs: number, accounting: Promise<AccountingResponse>,
+  waitMs: number,
+  accounting: Promise<AccountingResponse>,
 ): Promise<AccountingResponse | undefined> {
   const late = Promise.withResolvers<undefined>()
   const timer = clock.after(waitMs, () => late.resolve(undefined))

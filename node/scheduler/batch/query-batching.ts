@@ -22,7 +22,8 @@ const hintsPerState = 4
  * watches do not report what a compute node writes to a shared file system.
  */
 export function watchRecords(
-  { tranches, stopping }: Pick<Session, 'tranches' | 'stopping'>, hint: () => void,
+  { tranches, stopping }: Pick<Session, 'tranches' | 'stopping'>,
+  hint: () => void,
 ): void {
   const hinted = new WeakMap<BatchTask, { readonly state: string; readonly times: number }>()
   let turn = 0
@@ -35,12 +36,14 @@ export function watchRecords(
     return true
   }
   const timer = clock.every(checkMs, () => {
-    const tasks = [...tranches.values()].flatMap((one) => one.jobId === undefined ? [] : one.tasks)
+    const tasks = [...tranches.values()].flatMap((one) =>
+      one.jobId === undefined ? [] : one.tasks,
+    )
     turn++
     // Separately, so that a long queue does not delay the ends of running tasks.
     const checked = ['running', 'queued'].flatMap((kind) => {
       const some = tasks.filter(({ status }) => status.kind === kind)
-      const first = turn % Math.max(1, Math.ceil(some.length / tasksPerCheck)) * tasksPerCheck
+      const first = (turn % Math.max(1, Math.ceil(some.length / tasksPerCheck))) * tasksPerCheck
       return some.slice(first, first + tasksPerCheck)
     })
     if (checked.filter(needsHint).length > 0) hint()

@@ -2,13 +2,11 @@
 // failures mean.
 
 import { join } from 'node:path'
-import type { BatchShell } from './dialect.ts'
-import { SchedulerFailure } from '../driver.ts'
-import type { SchedulerFailureCode } from '../driver.ts'
-import { run as runByItself } from '../processes/exec.ts'
-import type { RunResult } from '../processes/exec.ts'
+import { SchedulerFailure, type SchedulerFailureCode } from '../driver.ts'
+import { run as runByItself, type RunResult } from '../processes/exec.ts'
 import { ownEnvironment } from '../processes/own-environment.ts'
 import { accountArguments } from '../processes/switch-account.ts'
+import type { BatchShell } from './dialect.ts'
 
 export interface ShellConfig {
   /** The directory of the commands; the PATH is searched when left out. */
@@ -35,7 +33,8 @@ export function batchShell(
     environment: { ...inherited, ...environment },
     path(program) {
       const { binDirectory } = config
-      return binDirectory === undefined || program.startsWith('/') ? program
+      return binDirectory === undefined || program.startsWith('/')
+        ? program
         : join(binDirectory, program)
     },
     async run(command, signal) {
@@ -61,13 +60,35 @@ export function batchShell(
   return shell
 }
 
-const unreachableText = new RegExp([
-  'unable to contact', 'connection refused', 'timed out', 'connect failure', 'zero bytes',
-  'standby', 'authentication', 'munge', 'unexpected message', 'connection failure', 'resolve',
-  'fetch config', 'host unreachable', 'no route to host', 'temporarily unable', 'cannot connect',
-  "can't connect", 'unable to connect', 'communication failure', 'unable to send message',
-  'not responding', 'failed to connect', 'connection reset', "can't find address",
-].join('|'), 'i')
+const unreachableText = new RegExp(
+  [
+    'unable to contact',
+    'connection refused',
+    'timed out',
+    'connect failure',
+    'zero bytes',
+    'standby',
+    'authentication',
+    'munge',
+    'unexpected message',
+    'connection failure',
+    'resolve',
+    'fetch config',
+    'host unreachable',
+    'no route to host',
+    'temporarily unable',
+    'cannot connect',
+    "can't connect",
+    'unable to connect',
+    'communication failure',
+    'unable to send message',
+    'not responding',
+    'failed to connect',
+    'connection reset',
+    "can't find address",
+  ].join('|'),
+  'i',
+)
 
 /** The kind of failure, by what the command printed. */
 export function failureOf(words: string): SchedulerFailureCode {

@@ -8,10 +8,8 @@
 //   it knows the job                the job was taken
 //   it knows no such job, twice     the job was refused, for the reason that the command gave
 
-import { ok, refuse } from '../../../protocol/base/outcome.ts'
-import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { SchedulerFailure } from '../driver.ts'
-import type { SubmitRefusal } from '../driver.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import { SchedulerFailure, type SubmitRefusal } from '../driver.ts'
 import type { RunResult } from '../processes/exec.ts'
 import type { BatchCommand } from './dialect.ts'
 import { lockTasks } from './job-of-task.ts'
@@ -35,7 +33,9 @@ type Taken = Outcome<{ readonly jobId: string }, SubmitRefusal>
 
 /** @throws SchedulerFailure when it is not known what became of the submission */
 export async function handIn(
-  scheduler: Scheduler, { command, tasks, find }: Asked, signal: AbortSignal,
+  scheduler: Scheduler,
+  { command, tasks, find }: Asked,
+  signal: AbortSignal,
 ): Promise<Taken> {
   for (let tries = 1; ; tries++) {
     const { taken, words, waits } = await tryOnce(scheduler, command, signal)
@@ -52,9 +52,13 @@ export async function handIn(
 
 /** Leaves out `taken` when the output is not clear. Then `words` is what the command printed. */
 async function tryOnce(
-  { dialect, shell }: Scheduler, command: BatchCommand, signal: AbortSignal,
+  { dialect, shell }: Scheduler,
+  command: BatchCommand,
+  signal: AbortSignal,
 ): Promise<{
-  readonly taken?: Taken; readonly words: string; readonly waits?: SubmitRefusal | undefined
+  readonly taken?: Taken
+  readonly words: string
+  readonly waits?: SubmitRefusal | undefined
 }> {
   let result: RunResult
   try {

@@ -9,11 +9,10 @@
 
 import { join } from 'node:path'
 import { clock } from '../../system/clock.ts'
-import { claimedElsewhereCode, noDirectoryCode } from './job-script.ts'
-import type { BatchPhase, BatchRow } from './dialect.ts'
 import type { EndedHow, EndedTask, Submission, TaskStatus } from '../driver.ts'
-import { readEnd, readRecord, readStart } from '../processes/task-records.ts'
-import type { EndRecord } from '../processes/task-records.ts'
+import { readEnd, readRecord, readStart, type EndRecord } from '../processes/task-records.ts'
+import type { BatchPhase, BatchRow } from './dialect.ts'
+import { claimedElsewhereCode, noDirectoryCode } from './job-script.ts'
 
 export interface BatchTask {
   readonly taskIndex: number
@@ -61,29 +60,45 @@ const unheardMsMax = 3_600_000
 
 export function batchTasks(submission: Submission): BatchTask[] {
   return submission.tasks.map(({ taskIndex, directory }, position) => ({
-    taskIndex, position, base: join(directory, '.gridnode', submission.tag),
-    status: { kind: 'queued' }, cancelled: false, stuck: undefined, missingSinceEpochMs: undefined,
-    unknownEpochMs: 0, unheardEpochMs: 0, jobPosition: position, cpuMsBefore: undefined,
+    taskIndex,
+    position,
+    base: join(directory, '.gridnode', submission.tag),
+    status: { kind: 'queued' },
+    cancelled: false,
+    stuck: undefined,
+    missingSinceEpochMs: undefined,
+    unknownEpochMs: 0,
+    unheardEpochMs: 0,
+    jobPosition: position,
+    cpuMsBefore: undefined,
     isHeld: false,
     ownJob: { latest: position, read: 0, isOver: false },
   }))
 }
 
 export function isAlive(phase: BatchPhase): boolean {
-  return phase === 'queued' || phase === 'held' || phase === 'stuck'
-    || phase === 'running' || phase === 'suspended'
+  return (
+    phase === 'queued' ||
+    phase === 'held' ||
+    phase === 'stuck' ||
+    phase === 'running' ||
+    phase === 'suspended'
+  )
 }
 
 /** Updates `task.status` from the scheduler's row and the records. */
 export function updateStatus(
-  task: BatchTask, row: BatchRow | undefined, walltimeSeconds: number,
+  task: BatchTask,
+  row: BatchRow | undefined,
+  walltimeSeconds: number,
 ): void {
   if (task.status.kind === 'ended') return
   if (row && isAlive(row.phase)) {
     task.missingSinceEpochMs = undefined
-    task.status = row.phase === 'running' || row.phase === 'suspended'
-      ? running(task, row.startEpochMs, row.phase === 'suspended')
-      : waiting(row)
+    task.status =
+      row.phase === 'running' || row.phase === 'suspended'
+        ? running(task, row.startEpochMs, row.phase === 'suspended')
+        : waiting(row)
     return
   }
   const ended = isJobKnown(task) && row && endedByRow(task, row)
@@ -131,9 +146,10 @@ function waiting({ phase, startEpochMs, reason }: BatchRow): TaskStatus {
 
 function running(task: BatchTask, startEpochMs: number, suspended: boolean): TaskStatus {
   // Kept from the first poll: the start must not move while a task runs.
-  const startedEpochMs = task.status.kind === 'running'
-    ? task.status.startedEpochMs
-    : startIn(task, startEpochMs) ?? clock.now()
+  const startedEpochMs =
+    task.status.kind === 'running'
+      ? task.status.startedEpochMs
+      : (startIn(task, startEpochMs) ?? clock.now())
   return { kind: 'running', startedEpochMs, ...(suspended ? { suspended } : {}) }
 }
 
@@ -176,8 +192,11 @@ export async function haveBegun(tasks: readonly BatchTask[], signal: AbortSignal
 
 /** Whether it ended without having been started. */
 export function neverRan({ status }: BatchTask): boolean {
-  return status.kind === 'ended' && status.exitCode === -1
-    && status.startedEpochMs === status.endedEpochMs
+  return (
+    status.kind === 'ended' &&
+    status.exitCode === -1 &&
+    status.startedEpochMs === status.endedEpochMs
+  )
 }
 
 /**
@@ -208,7 +227,8 @@ function endOf(task: BatchTask, row: BatchRow): EndedTask | undefined {
   const endedEpochMs = row.endEpochMs || now
   const words = row.reason === '' ? {} : { words: row.reason }
   if (began === undefined && how === 'exited' && exitCode === noDirectoryCode) {
-    const why = 'the task could not enter its directory on the compute node; the administrator ' +
+    const why =
+      'the task could not enter its directory on the compute node; the administrator ' +
       'must check that staging.jobs is mounted there and open to the job account'
     return { ...neverStarted(task, endedEpochMs, {}), how: 'lost', words: why }
   }
@@ -221,8 +241,13 @@ function endOf(task: BatchTask, row: BatchRow): EndedTask | undefined {
   const startedEpochMs = Math.min(started, endedEpochMs)
   const kept = record && record.exitCode > 128 && how !== 'lost' ? record.exitCode : exitCode
   return {
-    kind: 'ended', how, exitCode: kept, startedEpochMs, endedEpochMs,
-    ...measured(task, row, record), ...(how === 'exited' ? {} : words),
+    kind: 'ended',
+    how,
+    exitCode: kept,
+    startedEpochMs,
+    endedEpochMs,
+    ...measured(task, row, record),
+    ...(how === 'exited' ? {} : words),
   }
 }
 
@@ -251,11 +276,14 @@ const aroundMsMax = 10_000
  * which is exact, counts only within the times that the scheduler shows.
  */
 function timesOf(
-  task: BatchTask, row: BatchRow, { startedEpochMs, endedEpochMs }: EndedTask,
+  task: BatchTask,
+  row: BatchRow,
+  { startedEpochMs, endedEpochMs }: EndedTask,
 ): Pick<EndedTask, 'startedEpochMs' | 'endedEpochMs'> {
   const isFirst = task.cpuMsBefore === undefined && row.startEpochMs > 0
   return {
-    startedEpochMs: isFirst ? Math.min(startedEpochMs, row.startEpochMs + aroundMsMax)
+    startedEpochMs: isFirst
+      ? Math.min(startedEpochMs, row.startEpochMs + aroundMsMax)
       : startedEpochMs,
     endedEpochMs: Math.max(endedEpochMs, row.endEpochMs - aroundMsMax),
   }
@@ -267,7 +295,9 @@ function timesOf(
  * the scheduler has only the sum.
  */
 function measured(
-  task: BatchTask, row: BatchRow, record: EndRecord | undefined,
+  task: BatchTask,
+  row: BatchRow,
+  record: EndRecord | undefined,
 ): Partial<EndedTask> {
   if (task.cpuMsBefore !== undefined) return {}
   const known = [row.cpuMs, record?.cpuMs].filter((one) => one !== undefined)
@@ -288,8 +318,12 @@ function endedByRecord(task: BatchTask, record: EndRecord, cancelled: boolean): 
   const killed = exitCode === 143 || exitCode === 137
   const how = cancelled && killed && record.how === 'exited' ? 'cancelled' : record.how
   return {
-    kind: 'ended', how, exitCode, cpuMs,
-    startedEpochMs: epochMs - durationMs, endedEpochMs: epochMs,
+    kind: 'ended',
+    how,
+    exitCode,
+    cpuMs,
+    startedEpochMs: epochMs - durationMs,
+    endedEpochMs: epochMs,
     ...(memoryBytesPeak === undefined ? {} : { memoryBytesPeak }),
   }
 }
@@ -326,16 +360,23 @@ function neverStarted(task: BatchTask, endedEpochMs: number, words: object): End
 
 /** An end by the site's operators counts as lost, unless we had asked for it. */
 function verdict(
-  { phase, exitCode }: BatchRow, { cancelled, stuck }: BatchTask,
+  { phase, exitCode }: BatchRow,
+  { cancelled, stuck }: BatchTask,
 ): { readonly how: EndedHow | undefined; readonly exitCode: number | undefined } {
   switch (phase) {
-    case 'exited': return { how: 'exited', exitCode }
-    case 'walltime': return { how: 'walltime', exitCode: 143 }
-    case 'memory': return { how: 'memory', exitCode: 137 }
-    case 'cancelled': return { how: 'cancelled', exitCode: 143 }
-    case 'lost': return cancelled && stuck === undefined
-      ? { how: 'cancelled', exitCode: 143 }
-      : { how: 'lost', exitCode: -1 }
-    default: return { how: undefined, exitCode }
+    case 'exited':
+      return { how: 'exited', exitCode }
+    case 'walltime':
+      return { how: 'walltime', exitCode: 143 }
+    case 'memory':
+      return { how: 'memory', exitCode: 137 }
+    case 'cancelled':
+      return { how: 'cancelled', exitCode: 143 }
+    case 'lost':
+      return cancelled && stuck === undefined
+        ? { how: 'cancelled', exitCode: 143 }
+        : { how: 'lost', exitCode: -1 }
+    default:
+      return { how: undefined, exitCode }
   }
 }

@@ -3,12 +3,11 @@
 
 import type { FSWatcher } from 'node:fs'
 import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { batchTasks } from './task-state.ts'
-import type { BatchTask } from './task-state.ts'
-import type { BatchRow, BatchShell, KnownJob, Target, SchedulerDialect } from './dialect.ts'
 import type { Capacity, Submission, SubmitRefusal } from '../driver.ts'
 import { usesSudo } from '../processes/switch-account.ts'
 import type { StoredTranche, TrancheStore } from '../tranche-store.ts'
+import type { BatchRow, BatchShell, KnownJob, SchedulerDialect, Target } from './dialect.ts'
+import { batchTasks, type BatchTask } from './task-state.ts'
 
 export interface Scheduler {
   readonly dialect: SchedulerDialect
@@ -73,9 +72,12 @@ export function remember({ store }: Session, tranche: Tranche, jobId: string | u
   const { sequence, submission, tasks, worklifeSeconds } = tranche
   const cancelled = tasks.filter((task) => task.cancelled).map((task) => task.position)
   const stuck = tasks.flatMap(({ position, stuck: words }) =>
-    words === undefined ? [] : [{ position, words }])
+    words === undefined ? [] : [{ position, words }],
+  )
   const note = {
-    jobId, cancelled, ...(stuck.length > 0 && { stuck }),
+    jobId,
+    cancelled,
+    ...(stuck.length > 0 && { stuck }),
     ...(worklifeSeconds > 0 && { worklifeSeconds }),
   }
   store.save({ sequence, submission, note })
@@ -96,7 +98,10 @@ export function usersOf({ user }: Scheduler, session: Session): string[] {
 }
 
 export async function askRows(
-  scheduler: Scheduler, session: Session, signal: AbortSignal, onlyTag?: string,
+  scheduler: Scheduler,
+  session: Session,
+  signal: AbortSignal,
+  onlyTag?: string,
 ): Promise<readonly BatchRow[]> {
   const { dialect, shell } = scheduler
   const jobs: KnownJob[] = []
@@ -110,9 +115,11 @@ export async function askRows(
   const rows = [...dialect.readRows(await shell.run(command, signal))]
   // A scheduler may show jobs only to their owner and to root, as Slurm does with PrivateData.
   const seen = new Set(rows.map(({ tag }) => tag))
-  const unseen = !usesSudo() ? []
-    : (onlyTag === undefined ? jobs.map(({ tag }) => tag) : [onlyTag])
-      .flatMap((tag) => seen.has(tag) ? [] : session.tranches.get(tag)?.submission ?? [])
+  const unseen = !usesSudo()
+    ? []
+    : (onlyTag === undefined ? jobs.map(({ tag }) => tag) : [onlyTag]).flatMap((tag) =>
+        seen.has(tag) ? [] : (session.tranches.get(tag)?.submission ?? []),
+      )
   for (const own of Map.groupBy(unseen, ({ account }) => account?.name).values()) {
     const { account } = own[0]!
     if (!account) continue
@@ -133,7 +140,11 @@ export function targetOf(
 
 export async function endJobs(
   { dialect, shell }: Scheduler,
-  { tranche, jobId, positions }: {
+  {
+    tranche,
+    jobId,
+    positions,
+  }: {
     readonly tranche: Tranche
     readonly jobId: string
     readonly positions: readonly number[] | 'all'

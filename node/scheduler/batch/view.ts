@@ -20,11 +20,13 @@ export function viewArguments(seenAt: string | undefined): readonly string[] {
 const signals = ['HUP', 'INT', 'QUIT', 'USR1', 'USR2', 'ALRM', 'TERM', 'XCPU']
 
 /** Compute nodes may differ from each other, so each tries for itself. */
-const restoring = restoringArguments(signals).map(([program, ...args]) => {
-  const words = `"$gn_tool" ${args.map(quote).join(' ')}`
-  return `if gn_tool=$(command -v ${program}) && ${words} true 2>/dev/null
+const restoring = restoringArguments(signals)
+  .map(([program, ...args]) => {
+    const words = `"$gn_tool" ${args.map(quote).join(' ')}`
+    return `if gn_tool=$(command -v ${program}) && ${words} true 2>/dev/null
 then set -- ${words} "$@"`
-}).join('\nel')
+  })
+  .join('\nel')
 
 /** In a task's directory. If it exists, the task writes a wrapper for srun to `.gridnode/bin`. */
 export const realProgramsName = '.gridnode/real'

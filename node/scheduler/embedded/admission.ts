@@ -1,11 +1,10 @@
 // Checks a submission against the limits and abilities of the embedded executor.
 
 import type { Abilities, Submission, SubmitRefusal } from '../driver.ts'
-import type { TaskQueue } from './queue.ts'
 import { seenAtFault } from '../processes/sandbox.ts'
 import { faultOf } from '../tranche-store.ts'
-import type { EmbeddedConfig } from './config.ts'
-import { queueName } from './config.ts'
+import { queueName, type EmbeddedConfig } from './config.ts'
+import type { TaskQueue } from './queue.ts'
 
 const tasksQueuedMaxDefault = 100_000
 
@@ -16,7 +15,9 @@ interface Executor {
 
 /** Returns why the submission is rejected, or undefined if it is accepted. */
 export function submitRefusal(
-  { config, abilities }: Executor, taskQueue: TaskQueue, submission: Submission,
+  { config, abilities }: Executor,
+  taskQueue: TaskQueue,
+  submission: Submission,
 ): SubmitRefusal | undefined {
   const queue = queueName(config)
   const { coresPerTask, memoryBytesPerTask, walltimeSeconds } = submission.resources
@@ -49,6 +50,7 @@ function missingAbility(abilities: Abilities, { seenAt, account }: Submission): 
     return `expected no other account, got ${account.name}: the node is not root or unsandboxed`
   }
   if (seenAt === undefined) return undefined
-  return abilities.seenAt ? seenAtFault(seenAt)
+  return abilities.seenAt
+    ? seenAtFault(seenAt)
     : 'expected no path to show the directory under: there is no sandbox'
 }

@@ -3,14 +3,12 @@
 // Invariants: a signal reaches every process that a task has started. It does not reach the
 // supervisor or the sandbox, which would die of it. The walltime of a suspended task runs on.
 
-import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { clock } from '../../system/clock.ts'
 import type { ControlRefusal, ControlVerb } from '../driver.ts'
-import type { TaskQueue, Task } from './queue.ts'
-import { hold, release, setSuspended } from './queue.ts'
 import { readProcess, sendSignal } from '../processes/process-table.ts'
 import { commandsOf } from '../processes/task-processes.ts'
+import { hold, release, setSuspended, type Task, type TaskQueue } from './queue.ts'
 
 /** Repeated, because a process may fork while the others are being stopped. */
 const roundsMax = 8
@@ -23,7 +21,9 @@ const startingTries = 250
  * `afterwards`.
  */
 export function control(
-  taskQueue: TaskQueue, tasks: readonly Task[], verb: ControlVerb,
+  taskQueue: TaskQueue,
+  tasks: readonly Task[],
+  verb: ControlVerb,
 ): Outcome<{ afterwards(): Promise<void> }, ControlRefusal> {
   const nothing = { afterwards: () => Promise.resolve() }
   // Includes tasks whose supervisor is only being started. The change waits for it.

@@ -9,42 +9,53 @@
 
 import { mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { clock } from '../../system/clock.ts'
-import type { Timer } from '../../system/clock.ts'
-import { ok, refuse } from '../../../protocol/base/outcome.ts'
-import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { SchedulerFailure } from '../driver.ts'
-import type {
-  Abilities, Capacity, ControlRefusal, ControlVerb, Driver, Entered, Isolation, Observation,
-  Submission, SubmitRefusal,
-} from '../driver.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
+import { clock, type Timer } from '../../system/clock.ts'
 import {
-  addTranche, capacityOf, emptyQueue, enqueue, halted, hold, nextStarts, observations, setEnded,
-  setRunning, setSuspended,
-} from './queue.ts'
-import type { TaskQueue, Task, Tranche } from './queue.ts'
-import { control, applySuspension } from './control.ts'
-import { openIsolation } from './isolation.ts'
-import type { OpenIsolation } from './isolation.ts'
-import { inspect } from './inspect.ts'
-import { groupOf, launch, limitsOf, offerAhead, recall } from './launch.ts'
-import type { Launcher } from './launch.ts'
-import { boundOutput, markCutOutput, sampleRunning } from './sample.ts'
-import { adoptedWatch } from './watch.ts'
-import type { AdoptedWatch } from './watch.ts'
-import { noteHalt } from '../processes/halt.ts'
-import type { HaltReason } from '../processes/halt.ts'
+  SchedulerFailure,
+  type Abilities,
+  type Capacity,
+  type ControlRefusal,
+  type ControlVerb,
+  type Driver,
+  type Entered,
+  type Isolation,
+  type Observation,
+  type Submission,
+  type SubmitRefusal,
+} from '../driver.ts'
+import { noteHalt, type HaltReason } from '../processes/halt.ts'
 import { ownEnvironment } from '../processes/own-environment.ts'
 import { bootId } from '../processes/process-table.ts'
 import { openStarter } from '../processes/starter.ts'
 import { supervisorArgv, supervisorProgram } from '../processes/supervisor.ts'
-import { enterTask } from './enter.ts'
 import { claimCancelled, readStart } from '../processes/task-records.ts'
-import { trancheStore } from '../tranche-store.ts'
-import type { TrancheStore } from '../tranche-store.ts'
+import { trancheStore, type TrancheStore } from '../tranche-store.ts'
 import { submitRefusal } from './admission.ts'
-import type { EmbeddedConfig } from './config.ts'
-import { queueName } from './config.ts'
+import { queueName, type EmbeddedConfig } from './config.ts'
+import { applySuspension, control } from './control.ts'
+import { enterTask } from './enter.ts'
+import { inspect } from './inspect.ts'
+import { openIsolation, type OpenIsolation } from './isolation.ts'
+import { groupOf, launch, limitsOf, offerAhead, recall, type Launcher } from './launch.ts'
+import {
+  addTranche,
+  capacityOf,
+  emptyQueue,
+  enqueue,
+  halted,
+  hold,
+  nextStarts,
+  observations,
+  setEnded,
+  setRunning,
+  setSuspended,
+  type Task,
+  type TaskQueue,
+  type Tranche,
+} from './queue.ts'
+import { boundOutput, markCutOutput, sampleRunning } from './sample.ts'
+import { adoptedWatch, type AdoptedWatch } from './watch.ts'
 
 interface Note {
   readonly forgotten: boolean
@@ -81,10 +92,22 @@ export class EmbeddedDriver implements Driver {
   readonly kind = 'embedded'
   /** `start` adds what the sandbox can do. */
   abilities: Abilities = {
-    arrays: true, hold: true, signal: true, suspend: true, startEstimate: false,
-    accounting: true, memoryEnforced: true, walltimeEnforced: true,
-    requeue: false, reservations: false, gpus: false, licences: false, nodes: false,
-    chunks: false, accounts: false, seenAt: false,
+    arrays: true,
+    hold: true,
+    signal: true,
+    suspend: true,
+    startEstimate: false,
+    accounting: true,
+    memoryEnforced: true,
+    walltimeEnforced: true,
+    requeue: false,
+    reservations: false,
+    gpus: false,
+    licences: false,
+    nodes: false,
+    chunks: false,
+    accounts: false,
+    seenAt: false,
   }
   readonly config: EmbeddedConfig
   readonly #listeners: (() => void)[] = []
@@ -98,15 +121,17 @@ export class EmbeddedDriver implements Driver {
   async start(): Promise<void> {
     if (this.#session) return
     mkdirSync(this.#recordsDirectory, { recursive: true, mode: 0o700 })
-    const { sandbox, groups, prefix } = this.#isolation = await openIsolation(this.config)
+    const { sandbox, groups, prefix } = (this.#isolation = await openIsolation(this.config))
     const sandboxed = sandbox !== undefined
     const accounts = sandboxed && process.getuid?.() === 0
     this.abilities = { ...this.abilities, seenAt: sandboxed, accounts }
     const taskQueue = emptyQueue(this.config.cores, this.config.memoryBytes)
     const environment = ownEnvironment('TMPDIR')
     const supervisors = {
-      argv: supervisorArgv(this.#recordsDirectory), program: supervisorProgram,
-      env: environment, cwd: '/',
+      argv: supervisorArgv(this.#recordsDirectory),
+      program: supervisorProgram,
+      env: environment,
+      cwd: '/',
       ready: Math.min(this.config.cores, supervisorsReadyMax),
     }
     const session: Session = {
@@ -114,14 +139,22 @@ export class EmbeddedDriver implements Driver {
       store: trancheStore<Note>(join(this.config.stateDirectory, 'tranches')),
       watch: adoptedWatch(this.#recordsDirectory, (base) => this.#settleByBase(session, base)),
       launcher: {
-        taskQueue, starter: openStarter({ before: prefix, supervisors }), sandbox, environment,
+        taskQueue,
+        starter: openStarter({ before: prefix, supervisors }),
+        sandbox,
+        environment,
         graceSeconds: this.config.graceSeconds ?? graceSecondsDefault,
-        groups, wrappers: { last: '', count: 0 }, ahead: new Set(),
+        groups,
+        wrappers: { last: '', count: 0 },
+        ahead: new Set(),
         onTaken: () => this.#taken(session),
         onExit: (task) => this.#supervisorExited(session, task),
       },
       boot: bootId(),
-      sequence: 0, sampler: undefined, dispatch: undefined, hint: undefined,
+      sequence: 0,
+      sampler: undefined,
+      dispatch: undefined,
+      hint: undefined,
     }
     this.#session = session
     session.launcher.starter.warm()
@@ -221,9 +254,14 @@ export class EmbeddedDriver implements Driver {
   }
 
   async enter(
-    tag: string, taskIndex: number, signal: AbortSignal,
+    tag: string,
+    taskIndex: number,
+    signal: AbortSignal,
   ): Promise<Outcome<Entered, ControlRefusal>> {
-    const { taskQueue, launcher: { environment } } = this.#ready(signal)
+    const {
+      taskQueue,
+      launcher: { environment },
+    } = this.#ready(signal)
     const task = taskQueue.tranches.get(tag)?.tasks.get(taskIndex)
     if (!task) return refuse({ reason: 'state', words: 'no such task is here' })
     return enterTask(task, environment, this.#isolation?.sandbox, signal)
@@ -264,11 +302,14 @@ export class EmbeddedDriver implements Driver {
     return this.#session
   }
 
-  #add(session: Session, entry: {
-    readonly sequence: number
-    readonly submission: Submission
-    readonly forgotten: boolean
-  }): Tranche {
+  #add(
+    session: Session,
+    entry: {
+      readonly sequence: number
+      readonly submission: Submission
+      readonly forgotten: boolean
+    },
+  ): Tranche {
     const { tag } = entry.submission
     const baseOf = (taskIndex: number): string =>
       join(this.#recordsDirectory, `${tag}.${taskIndex}`)
@@ -288,8 +329,12 @@ export class EmbeddedDriver implements Driver {
         if (note.suspended?.includes(task.taskIndex)) setSuspended(task, true)
       }
       // Some tasks may not have received their suspension.
-      void applySuspension([...tranche.tasks.values()].filter(({ status }) =>
-        status.kind === 'running' && status.suspended), true)
+      void applySuspension(
+        [...tranche.tasks.values()].filter(
+          ({ status }) => status.kind === 'running' && status.suspended,
+        ),
+        true,
+      )
     }
     // Records of tranches whose removal a crash has interrupted.
     for (const name of readdirSync(this.#recordsDirectory)) {
@@ -335,7 +380,12 @@ export class EmbeddedDriver implements Driver {
    * would start the task.
    */
   #eraseForgotten(session: Session, tranche: Tranche): boolean {
-    const { forgotten, unfinished, orders, submission: { tag } } = tranche
+    const {
+      forgotten,
+      unfinished,
+      orders,
+      submission: { tag },
+    } = tranche
     if (this.#session !== session || !forgotten || unfinished > 0 || orders > 0) return false
     session.taskQueue.tranches.delete(tag)
     session.store.remove(tag)
@@ -413,8 +463,11 @@ export class EmbeddedDriver implements Driver {
   #sampleInTurn(session: Session): void {
     const begin = clock.now()
     const processesMax = this.config.limits?.processesMax
-    sampleRunning(session.launcher, { outputBytesMax: this.#outputBytesMax, processesMax },
-      (task) => this.#halt(session, task, 'memory'))
+    sampleRunning(
+      session.launcher,
+      { outputBytesMax: this.#outputBytesMax, processesMax },
+      (task) => this.#halt(session, task, 'memory'),
+    )
     session.sampler = undefined
     if (this.#session !== session || session.taskQueue.running.size === 0) return
     const pauseMs = Math.min(sampleMsMax, (clock.now() - begin) * samplePart)

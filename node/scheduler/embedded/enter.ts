@@ -3,17 +3,16 @@
 // and ends with the task.
 
 import { existsSync, readlinkSync } from 'node:fs'
-import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { clock } from '../../system/clock.ts'
 import type { ControlRefusal, Entered } from '../driver.ts'
-import type { Task } from './queue.ts'
-import { startedBy } from './control.ts'
 import { readDescendants, readProcess } from '../processes/process-table.ts'
-import { accountArguments } from '../processes/switch-account.ts'
 import type { SandboxOptions } from '../processes/sandbox.ts'
+import { accountArguments } from '../processes/switch-account.ts'
 import { renamedForSandbox } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
+import { startedBy } from './control.ts'
+import type { Task } from './queue.ts'
 
 /** How long the start of a sandbox is waited for. */
 const beginningMs = 8_000
@@ -34,10 +33,15 @@ exec("nsenter", "--user=/proc/self/fd/" . int($fd), "--preserve-credentials", @A
 
 /** @param inherited variables that all tasks of this executor inherit */
 export async function enterTask(
-  task: Task, inherited: Readonly<Record<string, string>>, sandbox: SandboxOptions | undefined,
+  task: Task,
+  inherited: Readonly<Record<string, string>>,
+  sandbox: SandboxOptions | undefined,
   signal: AbortSignal,
 ): Promise<Outcome<Entered, ControlRefusal>> {
-  const { directory, tranche: { submission } } = task
+  const {
+    directory,
+    tranche: { submission },
+  } = task
   await startedBy(task)
   if (!runs(task)) return refuse({ reason: 'state', words: 'the task does not run now' })
   const own = taskEnvironment(submission, task.taskIndex)
@@ -48,20 +52,37 @@ export async function enterTask(
     return refuse({ reason: 'state', words: 'the task is just beginning, or ending' })
   }
   const isRoot = process.getuid?.() === 0
-  const drop = submission.account ? accountArguments(submission.account)
-    // As root, all capabilities are dropped before the command starts.
-    : ['setpriv', '--no-new-privs', '--inh-caps=-all', ...(isRoot ? ['--bounding-set=-all'] : []),
-        '--']
+  const drop = submission.account
+    ? accountArguments(submission.account)
+    : // As root, all capabilities are dropped before the command starts.
+      [
+        'setpriv',
+        '--no-new-privs',
+        '--inh-caps=-all',
+        ...(isRoot ? ['--bounding-set=-all'] : []),
+        '--',
+      ]
   const { variables, prefix } = renamedForSandbox(own)
-  const goThere = ['sh', '-c', 'cd "$1" && shift && exec "$@"', 'gridnode-enter',
-    submission.seenAt ?? directory]
+  const goThere = [
+    'sh',
+    '-c',
+    'cd "$1" && shift && exec "$@"',
+    'gridnode-enter',
+    submission.seenAt ?? directory,
+  ]
   return ok({
     prefix: [
       ...(isRoot ? ['nsenter'] : ['perl', '-e', enterOwner, String(inside)]),
-      `--target=${inside}`, '--mount', '--pid', '--ipc', ...(sandbox.network ? [] : ['--net']),
+      `--target=${inside}`,
+      '--mount',
+      '--pid',
+      '--ipc',
+      ...(sandbox.network ? [] : ['--net']),
       '--',
       ...(isRoot ? [] : ['nsenter', '--target=1', '--user', '--preserve-credentials', '--']),
-      ...drop, ...goThere, ...prefix,
+      ...drop,
+      ...goThere,
+      ...prefix,
     ],
     environment: { ...inherited, ...variables, HOME: '/tmp', TMPDIR: '/tmp' },
     cwd: '/',

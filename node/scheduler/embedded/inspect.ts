@@ -9,8 +9,13 @@
 import type { EndedTask } from '../driver.ts'
 import { isAlive, killSession } from '../processes/process-table.ts'
 import { findClaimer } from '../processes/supervisor.ts'
-import { readEnd, readStart, recordLost } from '../processes/task-records.ts'
-import type { EndRecord, StartRecord } from '../processes/task-records.ts'
+import {
+  readEnd,
+  readStart,
+  recordLost,
+  type EndRecord,
+  type StartRecord,
+} from '../processes/task-records.ts'
 
 export type Found =
   | { readonly kind: 'absent' }
@@ -63,12 +68,21 @@ function endedTask(start: StartRecord, end: EndRecord): EndedTask {
   const startedEpochMs = epochMs - durationMs
   const before = start.kind === 'started' ? start.cpuMsBefore : 0
   return {
-    kind: 'ended', how, exitCode, startedEpochMs, endedEpochMs: epochMs, cpuMs: cpuMs - before,
+    kind: 'ended',
+    how,
+    exitCode,
+    startedEpochMs,
+    endedEpochMs: epochMs,
+    cpuMs: cpuMs - before,
   }
 }
 
 function neverStarted(epochMs: number): EndedTask {
   return {
-    kind: 'ended', how: 'cancelled', exitCode: -1, startedEpochMs: epochMs, endedEpochMs: epochMs,
+    kind: 'ended',
+    how: 'cancelled',
+    exitCode: -1,
+    startedEpochMs: epochMs,
+    endedEpochMs: epochMs,
   }
 }

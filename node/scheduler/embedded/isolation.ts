@@ -11,10 +11,8 @@
 import { readFileSync, statfsSync } from 'node:fs'
 import type { Isolation } from '../driver.ts'
 import { run } from '../processes/exec.ts'
-import type { MemoryGroups } from '../processes/memory-groups.ts'
-import { openMemoryGroups } from '../processes/memory-groups.ts'
-import type { SandboxOptions } from '../processes/sandbox.ts'
-import { openSandbox } from '../processes/sandbox.ts'
+import { openMemoryGroups, type MemoryGroups } from '../processes/memory-groups.ts'
+import { openSandbox, type SandboxOptions } from '../processes/sandbox.ts'
 
 export interface TaskLimits {
   /** Processes and threads at once. */
@@ -59,7 +57,7 @@ export async function openIsolation(config: IsolationConfig): Promise<OpenIsolat
   const files = lowered(own, 'nofile', limits.openFilesMax)
   const size = lowered(own, 'fsize', limits.fileBytesMax ?? halfOfDisk(stateDirectory))
   const all = [processes, files, size].flatMap(({ options }) => options)
-  if (!await works(limitArguments(all))) return { sandbox, groups, prefix: [], report }
+  if (!(await works(limitArguments(all)))) return { sandbox, groups, prefix: [], report }
   const isRoot = process.getuid?.() === 0
   const processesMax = Math.min(limits.processesMax, processes.most)
   const inside = sandbox !== undefined && !isRoot ? processes.options : []
@@ -68,7 +66,8 @@ export async function openIsolation(config: IsolationConfig): Promise<OpenIsolat
     sandbox: sandbox && { ...sandbox, before: limitArguments(inside) },
     prefix: limitArguments(all.filter((option) => !inside.includes(option))),
     report: {
-      ...report, openFilesMax: files.most,
+      ...report,
+      openFilesMax: files.most,
       ...(size.most < Infinity && { fileBytesMax: size.most }),
       ...((isCounted || !isRoot) && { processesMax }),
     },
@@ -102,7 +101,9 @@ const rows = { nofile: 'Max open files', fsize: 'Max file size', nproc: 'Max pro
  * @param own `/proc/self/limits`
  */
 export function lowered(
-  own: string, name: keyof typeof rows, wanted: number,
+  own: string,
+  name: keyof typeof rows,
+  wanted: number,
 ): { options: string[]; most: number } {
   const [, soft = 'unlimited', hard = 'unlimited'] =
     new RegExp(`^${rows[name]} +(\\w+) +(\\w+) `, 'm').exec(own) ?? []

@@ -8,18 +8,20 @@
 import { accessSync, constants, mkdirSync, statSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join } from 'node:path'
 import { clock } from '../../system/clock.ts'
-import { setRunning } from './queue.ts'
-import type { TaskQueue, Task } from './queue.ts'
 import type { Limits } from '../processes/halt.ts'
 import type { MemoryGroups } from '../processes/memory-groups.ts'
 import { quote } from '../processes/quote.ts'
-import { sandboxArguments, streamArguments, temporaryName } from '../processes/sandbox.ts'
-import type { SandboxOptions } from '../processes/sandbox.ts'
+import {
+  sandboxArguments,
+  streamArguments,
+  temporaryName,
+  type SandboxOptions,
+} from '../processes/sandbox.ts'
 import type { Starter } from '../processes/starter.ts'
-import { firstTask, nextTask } from '../processes/supervisor.ts'
-import type { SupervisedTask } from '../processes/supervisor.ts'
+import { firstTask, nextTask, type SupervisedTask } from '../processes/supervisor.ts'
 import { renamedForSandbox } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
+import { setRunning, type Task, type TaskQueue } from './queue.ts'
 
 export interface Launcher {
   readonly taskQueue: TaskQueue
@@ -58,8 +60,8 @@ export function launch(launcher: Launcher, task: Task): void {
     groups: launcher.groups,
     variables,
     wrapper,
-    command: wrapper === ''
-      ? asPath(command, own['PATH'] ?? launcher.environment['PATH']) : command,
+    command:
+      wrapper === '' ? asPath(command, own['PATH'] ?? launcher.environment['PATH']) : command,
   } as const
   task.tranche.orders++
   starter.start({
@@ -180,8 +182,8 @@ function wrapperOf({ sandbox }: Launcher, { tranche: { submission }, directory }
  * are the same, one supervisor can start both.
  */
 function shellText(argv: readonly string[], directory: string): string {
-  const quoted = (text: string): string => text.split(dirname(directory)).map(quote)
-    .join('"${directory%/*}"')
+  const quoted = (text: string): string =>
+    text.split(dirname(directory)).map(quote).join('"${directory%/*}"')
   return argv.map((word) => word.split(directory).map(quoted).join('"$directory"')).join(' ')
 }
 
@@ -206,7 +208,10 @@ function noVariable(command: readonly string[]): readonly string[] {
  */
 function asPath([program = '', ...rest]: readonly string[], path = ''): readonly string[] {
   if (program.includes('/')) return [program, ...rest]
-  const found = path.split(':').filter(isAbsolute).map((directory) => join(directory, program))
+  const found = path
+    .split(':')
+    .filter(isAbsolute)
+    .map((directory) => join(directory, program))
     .find(isProgram)
   return found === undefined ? ['/usr/bin/env', '--', program, ...rest] : [found, ...rest]
 }

@@ -2,9 +2,9 @@
 // No I/O: the driver keeps it equal to the records on disk.
 
 import { isDeepStrictEqual } from 'node:util'
-import { startable } from './backfill.ts'
 import type { Capacity, Observation, Submission, TaskStatus } from '../driver.ts'
 import type { Handle } from '../processes/starter.ts'
+import { startable } from './backfill.ts'
 
 export interface Task {
   readonly tranche: Tranche
@@ -56,32 +56,55 @@ export interface TaskQueue {
 
 export function emptyQueue(coresTotal: number, memoryBytesTotal: number): TaskQueue {
   return {
-    coresTotal, memoryBytesTotal, coresFree: coresTotal, memoryBytesFree: memoryBytesTotal,
-    tasksQueued: 0, tranches: new Map(), running: new Set(), waiting: new Set(),
+    coresTotal,
+    memoryBytesTotal,
+    coresFree: coresTotal,
+    memoryBytesFree: memoryBytesTotal,
+    tasksQueued: 0,
+    tranches: new Map(),
+    running: new Set(),
+    waiting: new Set(),
     last: undefined,
   }
 }
 
 /** Adds a tranche whose tasks are neither queued nor running yet. */
-export function addTranche(taskQueue: TaskQueue, entry: {
-  readonly sequence: number
-  readonly submission: Submission
-  readonly forgotten: boolean
-  readonly baseOf: (taskIndex: number) => string
-}): Tranche {
+export function addTranche(
+  taskQueue: TaskQueue,
+  entry: {
+    readonly sequence: number
+    readonly submission: Submission
+    readonly forgotten: boolean
+    readonly baseOf: (taskIndex: number) => string
+  },
+): Tranche {
   const { sequence, submission, forgotten } = entry
   const tasks = new Map<number, Task>()
   const unfinished = submission.tasks.length
   const { last } = taskQueue
   const pool = last && areAlike(last.submission, submission) ? last.pool : submission.tag
-  const tranche: Tranche =
-    { sequence, submission, pool, tasks, queued: new Set(), forgotten, unfinished, orders: 0 }
+  const tranche: Tranche = {
+    sequence,
+    submission,
+    pool,
+    tasks,
+    queued: new Set(),
+    forgotten,
+    unfinished,
+    orders: 0,
+  }
   taskQueue.last = tranche
   for (const { taskIndex, directory } of submission.tasks) {
     tasks.set(taskIndex, {
-      tranche, taskIndex, directory, base: entry.baseOf(taskIndex),
-      status: { kind: 'queued' }, pid: undefined, handle: undefined,
-      memoryBytesPeak: undefined, cut: new Set(),
+      tranche,
+      taskIndex,
+      directory,
+      base: entry.baseOf(taskIndex),
+      status: { kind: 'queued' },
+      pid: undefined,
+      handle: undefined,
+      memoryBytesPeak: undefined,
+      cut: new Set(),
     })
   }
   taskQueue.tranches.set(submission.tag, tranche)
@@ -89,8 +112,13 @@ export function addTranche(taskQueue: TaskQueue, entry: {
 }
 
 function areAlike(a: Submission, b: Submission): boolean {
-  const parts = ({ command, environment, resources, account, seenAt }: Submission): unknown =>
-    [command, environment, resources, account, seenAt]
+  const parts = ({ command, environment, resources, account, seenAt }: Submission): unknown => [
+    command,
+    environment,
+    resources,
+    account,
+    seenAt,
+  ]
   return isDeepStrictEqual(parts(a), parts(b))
 }
 
@@ -110,13 +138,18 @@ export function enqueue(taskQueue: TaskQueue, task: Task): void {
 
 /** Sorts by order of submission, with jobs of other sites last. */
 function inTurn(a: Tranche, b: Tranche): number {
-  return Number(a.submission.guest ?? false) - Number(b.submission.guest ?? false)
-    || a.sequence - b.sequence
+  return (
+    Number(a.submission.guest ?? false) - Number(b.submission.guest ?? false) ||
+    a.sequence - b.sequence
+  )
 }
 
 /** `pid` is undefined until the starter has reported it. */
 export function setRunning(
-  taskQueue: TaskQueue, task: Task, pid: number | undefined, startedEpochMs: number,
+  taskQueue: TaskQueue,
+  task: Task,
+  pid: number | undefined,
+  startedEpochMs: number,
 ): void {
   const { coresPerTask, memoryBytesPerTask } = task.tranche.submission.resources
   leave(taskQueue, task)
@@ -148,7 +181,8 @@ export function release(taskQueue: TaskQueue, task: Task): void {
 export function setSuspended(task: Task, isSuspended: boolean): void {
   if (task.status.kind !== 'running') return
   const { startedEpochMs } = task.status
-  task.status = isSuspended ? { kind: 'running', startedEpochMs, suspended: true }
+  task.status = isSuspended
+    ? { kind: 'running', startedEpochMs, suspended: true }
     : { kind: 'running', startedEpochMs }
 }
 
@@ -159,9 +193,11 @@ export function halted({ tasks }: Tranche): {
 } {
   const all = [...tasks.values()]
   return {
-    held: all.filter(({ status }) => status.kind === 'queued' && status.held)
+    held: all
+      .filter(({ status }) => status.kind === 'queued' && status.held)
       .map(({ taskIndex }) => taskIndex),
-    suspended: all.filter(({ status }) => status.kind === 'running' && status.suspended)
+    suspended: all
+      .filter(({ status }) => status.kind === 'running' && status.suspended)
       .map(({ taskIndex }) => taskIndex),
   }
 }
@@ -186,8 +222,12 @@ export function nextStarts(taskQueue: TaskQueue, nowEpochMs: number, graceSecond
   for (const tranche of taskQueue.waiting) {
     if (queue.push(tranche) === 100) break
   }
-  const needOf = ({ submission: { resources } }: Tranche): {
-    cores: number; memoryBytes: number; walltimeMs: number
+  const needOf = ({
+    submission: { resources },
+  }: Tranche): {
+    cores: number
+    memoryBytes: number
+    walltimeMs: number
   } => ({
     cores: resources.coresPerTask,
     memoryBytes: resources.memoryBytesPerTask,
@@ -196,11 +236,12 @@ export function nextStarts(taskQueue: TaskQueue, nowEpochMs: number, graceSecond
   const counts = startable({
     free: { cores: taskQueue.coresFree, memoryBytes: taskQueue.memoryBytesFree },
     queue: queue.map((tranche) => ({ ...needOf(tranche), count: tranche.queued.size })),
-    running: () => [...taskQueue.running].map((task) => {
-      const need = needOf(task.tranche)
-      const started = task.status.kind === 'running' ? task.status.startedEpochMs : nowEpochMs
-      return { ...need, endsEpochMs: started + need.walltimeMs }
-    }),
+    running: () =>
+      [...taskQueue.running].map((task) => {
+        const need = needOf(task.tranche)
+        const started = task.status.kind === 'running' ? task.status.startedEpochMs : nowEpochMs
+        return { ...need, endsEpochMs: started + need.walltimeMs }
+      }),
     nowEpochMs,
   })
   return queue.flatMap((tranche, i) => take(tranche.queued, counts[i] ?? 0))
@@ -218,7 +259,9 @@ export function observations(taskQueue: TaskQueue): Observation[] {
 }
 
 export function capacityOf(
-  taskQueue: TaskQueue, queue: string, walltimeSecondsMax: number,
+  taskQueue: TaskQueue,
+  queue: string,
+  walltimeSecondsMax: number,
 ): Capacity {
   const coresFree = Math.max(0, taskQueue.coresFree)
   return {
@@ -228,10 +271,16 @@ export function capacityOf(
     memoryBytesFree: Math.max(0, taskQueue.memoryBytesFree),
     tasksQueued: taskQueue.tasksQueued,
     tasksRunning: taskQueue.running.size,
-    queues: [{
-      name: queue, coresTotal: taskQueue.coresTotal, coresFree, walltimeSecondsMax,
-      memoryBytesPerNodeMax: taskQueue.memoryBytesTotal, coresPerNodeMax: taskQueue.coresTotal,
-    }],
+    queues: [
+      {
+        name: queue,
+        coresTotal: taskQueue.coresTotal,
+        coresFree,
+        walltimeSecondsMax,
+        memoryBytesPerNodeMax: taskQueue.memoryBytesTotal,
+        coresPerNodeMax: taskQueue.coresTotal,
+      },
+    ],
   }
 }
 

@@ -3,13 +3,19 @@
 // (ulimit -v) would be exact but wrong: many runtimes reserve far more than they use.
 
 import {
-  closeSync, constants, existsSync, fstatSync, ftruncateSync, lstatSync, openSync, writeSync,
+  closeSync,
+  constants,
+  existsSync,
+  fstatSync,
+  ftruncateSync,
+  lstatSync,
+  openSync,
+  writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import type { Task } from './queue.ts'
-import { groupOf } from './launch.ts'
-import type { Launcher } from './launch.ts'
 import { proportionalBytes, readSessions, sinceLastChild } from '../processes/process-table.ts'
+import { groupOf, type Launcher } from './launch.ts'
+import type { Task } from './queue.ts'
 
 export interface SampledTask {
   /** The id of the session, which is its supervisor's process id. */
@@ -34,10 +40,18 @@ export function sampleRunning(
     if (seen === 'killed') halt(task)
     return seen === undefined && task.pid !== undefined
   })
-  const sampled = sampleMemory(new Map(known.map((task) => [task, {
-    session: task.pid ?? 0,
-    memoryBytesMax: task.tranche.submission.resources.memoryBytesPerTask,
-  }])), limits.processesMax)
+  const sampled = sampleMemory(
+    new Map(
+      known.map((task) => [
+        task,
+        {
+          session: task.pid ?? 0,
+          memoryBytesMax: task.tranche.submission.resources.memoryBytesPerTask,
+        },
+      ]),
+    ),
+    limits.processesMax,
+  )
   for (const task of running) boundOutput(task.directory, limits.outputBytesMax, task.cut)
   for (const [task, { bytes, exceeded }] of sampled) {
     // The processes may already be those of the supervisor's next task.
@@ -53,7 +67,8 @@ export function sampleRunning(
  * sooner than their pages do.
  */
 export function sampleMemory<Key>(
-  tasks: ReadonlyMap<Key, SampledTask>, processesMax = Infinity,
+  tasks: ReadonlyMap<Key, SampledTask>,
+  processesMax = Infinity,
 ): Map<Key, Sampled> {
   const sessions = readSessions(new Set([...tasks.values()].map((task) => task.session)))
   const sampled = new Map<Key, Sampled>()

@@ -2,11 +2,9 @@
 // children. Watches the directory of their records, and also checks each process now and then,
 // because the watch may miss something.
 
-import { watch } from 'node:fs'
-import type { FSWatcher } from 'node:fs'
+import { watch, type FSWatcher } from 'node:fs'
 import { join } from 'node:path'
-import { clock } from '../../system/clock.ts'
-import type { Timer } from '../../system/clock.ts'
+import { clock, type Timer } from '../../system/clock.ts'
 
 export interface AdoptedWatch {
   add(base: string): void

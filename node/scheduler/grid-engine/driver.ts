@@ -2,24 +2,34 @@
 // for tasks that qstat no longer shows, qdel, qhold, qrls, qmod. Written against 8.1.9 (Son of Grid
 // Engine).
 
-import { withAccount } from '../batch/charge-account.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
-import { BatchDriver } from '../batch/driver.ts'
-import type { BatchConfig } from '../batch/driver.ts'
-import { beyondNodes } from '../batch/limits.ts'
-import { jobNameOf, ownerText } from '../batch/job-script.ts'
+import { withAccount } from '../batch/charge-account.ts'
+import type { BatchCommand, SchedulerDialect, Target } from '../batch/dialect.ts'
+import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
 import { formatIndexes } from '../batch/indexes.ts'
-import type { ScriptDialect } from '../batch/job-script.ts'
+import { jobNameOf, ownerText, type ScriptDialect } from '../batch/job-script.ts'
+import { beyondNodes } from '../batch/limits.ts'
 import { failed, unreadable } from '../batch/shell.ts'
-import type { BatchCommand, Target, SchedulerDialect } from '../batch/dialect.ts'
-import { SchedulerFailure } from '../driver.ts'
-import type { Abilities, Capacity, ControlVerb, Submission, SubmitRefusal } from '../driver.ts'
-import type { RunResult } from '../processes/exec.ts'
 import {
-  isUnreachable, parseAccounting, parseJobs, parseQueues, parseReasons, parseSubmitted,
-  queueResources, refusalOf,
-} from './output.ts'
+  SchedulerFailure,
+  type Abilities,
+  type Capacity,
+  type ControlVerb,
+  type Submission,
+  type SubmitRefusal,
+} from '../driver.ts'
+import type { RunResult } from '../processes/exec.ts'
 import { parseGpus } from './gpus.ts'
+import {
+  isUnreachable,
+  parseAccounting,
+  parseJobs,
+  parseQueues,
+  parseReasons,
+  parseSubmitted,
+  queueResources,
+  refusalOf,
+} from './output.ts'
 
 export interface GridEngineConfig extends BatchConfig {
   /** SGE_ROOT and SGE_CELL; the commands' own defaults when left out. */
@@ -63,9 +73,11 @@ const gridEngineScript: ScriptDialect = {
   ],
   // qdel kills and qmod stops only the process group of the script, unless the site has set
   // ENABLE_ADDGRP_KILL.
-  signals: 'looked', reaches: 'group',
+  signals: 'looked',
+  reaches: 'group',
   // 99 requeues a job, 100 puts it into an error state (sge_shepherd(8)).
-  requeueCode: 99, reservedCodes: [99, 100],
+  requeueCode: 99,
+  reservedCodes: [99, 100],
 }
 
 const graceSecondsDefault = 10
@@ -87,7 +99,9 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
   // Grid Engine gives no grace time at its own limit, so that limit comes after ours.
   const afterSeconds = (config.graceSeconds ?? graceSecondsDefault) + marginSeconds
   return {
-    kind: 'grid-engine', title: 'Grid Engine', queue: config.queue,
+    kind: 'grid-engine',
+    title: 'Grid Engine',
+    queue: config.queue,
     abilities: abilitiesOf(config),
     environment: { ...submitEnvironment, LC_ALL: 'C', TZ: 'UTC0' },
     submitEnvironment,
@@ -103,8 +117,8 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
       if (refusal) return refuse(refusal)
       throw failure('qsub', result)
     },
-    refuse: (submission, capacity) => tooLarge(submission, config)
-      ?? beyondNodes(submission, capacity, config.queue),
+    refuse: (submission, capacity) =>
+      tooLarge(submission, config) ?? beyondNodes(submission, capacity, config.queue),
     query: ({ users }) => ({ argv: ['qstat', '-xml', '-s', 'prs', '-u', users.join(',')] }),
     readRows: (result) => demand('qstat', result, parseJobs),
     async gone(shell, _missing, signal) {
@@ -130,20 +144,30 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
       if (/is already|modified hold/.test(words)) return undefined
       if (/does not exist/.test(words)) return undefined
       // qmod ends with 0 even when it could do nothing.
-      if (result.code !== 0 || /denied|not restartable|can not be applied|no permission/i
-        .test(words)) return { reason: 'refused', words }
+      if (
+        result.code !== 0 ||
+        /denied|not restartable|can not be applied|no permission/i.test(words)
+      )
+        return { reason: 'refused', words }
       return undefined
     },
     async capacity(shell, signal) {
       const { gpuComplex: name } = config
-      const shown = name === undefined ? ['-F', queueResources]
-        : ['-r', '-F', `${queueResources},${name}`]
+      const shown =
+        name === undefined ? ['-F', queueResources] : ['-r', '-F', `${queueResources},${name}`]
       const argv = ['qstat', '-f', ...shown, '-u', '*', '-xml']
       const result = await shell.run({ argv }, signal)
       const seen = demand('qstat', result, (text) => parseQueues(text, config.queue))
-      const gpus = name !== undefined && parseGpus(result.stdout, {
-        name, isPerJob: config.perJobComplexes?.includes(name) ?? false,
-      }, config.queue)
+      const gpus =
+        name !== undefined &&
+        parseGpus(
+          result.stdout,
+          {
+            name,
+            isPerJob: config.perJobComplexes?.includes(name) ?? false,
+          },
+          config.queue,
+        )
       return offered({ ...seen, ...gpus }, config, afterSeconds)
     },
   }
@@ -151,11 +175,22 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
 
 function abilitiesOf(config: GridEngineConfig): Abilities {
   return {
-    arrays: true, hold: true, signal: true, suspend: true, startEstimate: false,
-    accounting: true, memoryEnforced: config.memoryEnforced ?? false, walltimeEnforced: true,
-    requeue: true, reservations: false, gpus: config.gpuComplex !== undefined,
-    licences: (config.licenceComplexes ?? []).length > 0, nodes: false, chunks: false,
-    accounts: true, seenAt: false,
+    arrays: true,
+    hold: true,
+    signal: true,
+    suspend: true,
+    startEstimate: false,
+    accounting: true,
+    memoryEnforced: config.memoryEnforced ?? false,
+    walltimeEnforced: true,
+    requeue: true,
+    reservations: false,
+    gpus: config.gpuComplex !== undefined,
+    licences: (config.licenceComplexes ?? []).length > 0,
+    nodes: false,
+    chunks: false,
+    accounts: true,
+    seenAt: false,
   }
 }
 
@@ -177,14 +212,31 @@ function submitArguments(
   const asked = requests(submission, config, afterSeconds)
   const { parallelEnvironment } = config
   return [
-    '-terse', '-N', jobNameOf(tag), '-S', '/bin/sh', '-b', 'n',
+    '-terse',
+    '-N',
+    jobNameOf(tag),
+    '-S',
+    '/bin/sh',
+    '-b',
+    'n',
     // No directives: the script contains a user's command.
-    '-C', '',
-    '-o', '/dev/null', '-e', '/dev/null', '-wd', '/', '-m', 'n',
-    '-w', asked.some(([name]) => loadValues.includes(name)) ? 'n' : 'e',
+    '-C',
+    '',
+    '-o',
+    '/dev/null',
+    '-e',
+    '/dev/null',
+    '-wd',
+    '/',
+    '-m',
+    'n',
+    '-w',
+    asked.some(([name]) => loadValues.includes(name)) ? 'n' : 'e',
     // If Grid Engine started a task again by itself, it would run twice under one contract.
-    '-r', 'n',
-    '-l', asked.map(([name, value]) => `${name}=${value}`).join(','),
+    '-r',
+    'n',
+    '-l',
+    asked.map(([name, value]) => `${name}=${value}`).join(','),
     ...(cores > 1 && parallelEnvironment !== undefined
       ? ['-pe', parallelEnvironment, String(cores), '-R', 'y']
       : []),
@@ -219,10 +271,7 @@ function requests(
 }
 
 /** Why a submission is refused here: Grid Engine would misread the request, or ignore it. */
-function tooLarge(
-  { resources }: Submission,
-  config: GridEngineConfig,
-): SubmitRefusal | undefined {
+function tooLarge({ resources }: Submission, config: GridEngineConfig): SubmitRefusal | undefined {
   const { coresPerTask, gpusPerTask = 0, licences = [], chunks } = resources
   const no = (words: string): SubmitRefusal => ({ reason: 'tooLarge', words })
   if (coresPerTask > 1 && config.parallelEnvironment === undefined) {
@@ -237,15 +286,19 @@ function tooLarge(
     const { gpuComplex } = config
     if (gpuComplex === undefined) return no('no complex is configured for graphics processors')
     if (odd(gpuComplex, gpusPerTask)) {
-      return no(`${gpuComplex} is counted by the slot: ${gpusPerTask} for ${coresPerTask} cores`
-        + ' cannot be asked for; ask for a multiple of the cores')
+      return no(
+        `${gpuComplex} is counted by the slot: ${gpusPerTask} for ${coresPerTask} cores` +
+          ' cannot be asked for; ask for a multiple of the cores',
+      )
     }
   }
   for (const { name, count } of licences) {
     if (!(config.licenceComplexes ?? []).includes(name)) return no(`no licence ${name} is counted`)
     if (odd(name, count)) {
-      return no(`${name} is counted by the slot: ${count} for ${coresPerTask} cores cannot be`
-        + ' asked for; ask for a multiple of the cores')
+      return no(
+        `${name} is counted by the slot: ${count} for ${coresPerTask} cores cannot be` +
+          ' asked for; ask for a multiple of the cores',
+      )
     }
   }
   return undefined
@@ -266,19 +319,25 @@ function offered(seen: Capacity, config: GridEngineConfig, afterSeconds: number)
 /** `12`, or `12.1-3 12.7`. Array tasks count from 1. */
 function namesOf({ jobId, tasks, positions }: Target): string[] {
   if (positions === 'all' || tasks === 1) return [jobId]
-  return formatIndexes(positions.map((position) => position + 1)).split(',')
+  return formatIndexes(positions.map((position) => position + 1))
+    .split(',')
     .map((range) => `${jobId}.${range}`)
 }
 
 function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
   const names = namesOf(target)
   switch (verb.kind) {
-    case 'hold': return [{ argv: ['qhold', ...names] }]
-    case 'release': return [{ argv: ['qrls', ...names] }]
-    case 'suspend': return [{ argv: ['qmod', '-sj', ...names] }]
-    case 'resume': return [{ argv: ['qmod', '-usj', ...names] }]
+    case 'hold':
+      return [{ argv: ['qhold', ...names] }]
+    case 'release':
+      return [{ argv: ['qrls', ...names] }]
+    case 'suspend':
+      return [{ argv: ['qmod', '-sj', ...names] }]
+    case 'resume':
+      return [{ argv: ['qmod', '-usj', ...names] }]
     // The job script does both: see batch/job-script.ts.
-    default: return []
+    default:
+      return []
   }
 }
 

@@ -12,7 +12,9 @@ export interface GpuComplex {
 
 /** @param only comma-separated queues; all queues if undefined */
 export function parseGpus(
-  text: string, complex: GpuComplex, only?: string,
+  text: string,
+  complex: GpuComplex,
+  only?: string,
 ): { readonly gpusTotal: number; readonly gpusFree: number } {
   const wanted = only?.split(',')
   /** By the owner of the consumable: the cluster, a host or a queue instance. */
@@ -27,10 +29,15 @@ export function parseGpus(
     // The first letter of the type is the level that limits the value: global, host or queue.
     const level = /type="([ghq])/.exec(left.attributes)?.[1]
     const owner = level === 'g' ? '' : level === 'q' ? instance : host
-    const requested = blocks(queue, 'job_list').map((job) =>
-      (elementNamed(job, 'hard_request', complex.name)?.value ?? 0)
-      * (complex.isPerJob ? 1 : Number(field(job, 'slots')) || 1))
-    used.set(owner, requested.reduce((sum, one) => sum + one, used.get(owner) ?? 0))
+    const requested = blocks(queue, 'job_list').map(
+      (job) =>
+        (elementNamed(job, 'hard_request', complex.name)?.value ?? 0) *
+        (complex.isPerJob ? 1 : Number(field(job, 'slots')) || 1),
+    )
+    used.set(
+      owner,
+      requested.reduce((sum, one) => sum + one, used.get(owner) ?? 0),
+    )
     const isUsable = !/[cdDEosSu]/.test(field(head, 'state') ?? '')
     if (isUsable && wanted?.includes(name) !== false) free.set(owner, left.value)
   }
@@ -43,7 +50,9 @@ export function parseGpus(
 }
 
 function elementNamed(
-  block: string, element: string, name: string,
+  block: string,
+  element: string,
+  name: string,
 ): { readonly attributes: string; readonly value: number } | undefined {
   const start = block.indexOf(`<${element} name="${name}"`)
   const found = start < 0 ? null : /^([^>]*)>(-?\d{1,9}(?:\.\d+)?)</.exec(block.slice(start))

@@ -3,14 +3,13 @@
 //
 // The commands run with TZ=UTC0, because they print times in the caller's zone without naming it.
 
-import { tagOfName } from '../batch/job-script.ts'
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
-import type { Capacity, QueueCapacity, SubmitRefusal } from '../driver.ts'
-import { commonNode } from '../driver.ts'
-import { largestNodes } from '../largest.ts'
-import { failureOf } from '../batch/shell.ts'
 import { parseIndexes } from '../batch/indexes.ts'
+import { tagOfName } from '../batch/job-script.ts'
 import { queueReasons } from '../batch/queue-reasons.ts'
+import { failureOf } from '../batch/shell.ts'
+import { commonNode, type Capacity, type QueueCapacity, type SubmitRefusal } from '../driver.ts'
+import { largestNodes } from '../largest.ts'
 
 /** `-F` of qstat(1) for `parseQueues`. */
 export const queueResources = 'h_rt,mem_total,mem_free'
@@ -29,7 +28,12 @@ export function parseJobs(text: string): BatchRow[] | undefined {
     if (!/^\d{1,15}$/.test(jobId) || phase === undefined || indexes === null) return undefined
     const started = field(block, 'JAT_start_time')
     rows.push({
-      tag, jobId, phase, reason: '', endEpochMs: 0, exitCode: undefined,
+      tag,
+      jobId,
+      phase,
+      reason: '',
+      endEpochMs: 0,
+      exitCode: undefined,
       // Array tasks count from 1.
       positions: indexes?.map((index) => index - 1),
       startEpochMs: started === undefined ? 0 : parseTime(started),
@@ -60,8 +64,12 @@ export function parseSubmitted(text: string): string | undefined {
 export function parseAccounting(text: string): BatchRow[] {
   const rows: BatchRow[] = []
   for (const part of text.split(/^=+$/m)) {
-    const values = new Map([...part.matchAll(/^(\w+) +(.*)$/gm)]
-      .map(([, name = '', value = '']) => [name, value.trim()]))
+    const values = new Map(
+      [...part.matchAll(/^(\w+) +(.*)$/gm)].map(([, name = '', value = '']) => [
+        name,
+        value.trim(),
+      ]),
+    )
     const tag = tagOfName(values.get('jobname') ?? '')
     const jobId = values.get('jobnumber') ?? ''
     if (tag === undefined || !/^\d{1,15}$/.test(jobId)) continue
@@ -77,8 +85,12 @@ export function parseAccounting(text: string): BatchRow[] {
     const phase = phaseOfEnd(failed, exitCode)
     const overMemory = phase === 'walltime' && isOverMemory(values, endEpochMs - startEpochMs)
     rows.push({
-      tag, jobId, positions: index === undefined ? undefined : [Number(index) - 1],
-      exitCode: exitCode & 0xff, startEpochMs, endEpochMs,
+      tag,
+      jobId,
+      positions: index === undefined ? undefined : [Number(index) - 1],
+      exitCode: exitCode & 0xff,
+      startEpochMs,
+      endEpochMs,
       ...(overMemory ? { phase: 'memory', reason: '' } : { phase, reason: words }),
       cpuMs: Math.round(Math.min(Number.parseFloat(values.get('cpu') ?? '') || 0, 1e12) * 1_000),
       ...(memoryBytesPeak === undefined ? {} : { memoryBytesPeak }),
@@ -107,8 +119,12 @@ function isOverMemory(values: ReadonlyMap<string, string>, lastedMs: number): bo
     new RegExp(`[ ,]${name}=([^ ,]+)`).exec(values.get('category') ?? '')?.[1] ?? ''
   const limit = parseSize(asked('h_vmem'))
   const peak = parseSize(values.get('maxvmem') ?? '')
-  return limit !== undefined && peak !== undefined && peak >= limit
-    && lastedMs < Number(asked('h_rt')) * 1_000
+  return (
+    limit !== undefined &&
+    peak !== undefined &&
+    peak >= limit &&
+    lastedMs < Number(asked('h_rt')) * 1_000
+  )
 }
 
 /**
@@ -189,43 +205,60 @@ export function parseQueues(text: string, only?: string): Capacity | undefined {
     const used = count(field(block, 'slots_used'))
     const reserved = count(field(block, 'slots_resv') ?? '0')
     const walltimeSecondsMax = parseLimit(resource(block, 'h_rt') ?? 'INFINITY')
-    if (name === '' || slots === undefined || used === undefined || reserved === undefined
-      || walltimeSecondsMax === undefined) return undefined
+    if (
+      name === '' ||
+      slots === undefined ||
+      used === undefined ||
+      reserved === undefined ||
+      walltimeSecondsMax === undefined
+    )
+      return undefined
     // a: a load alarm, takes no jobs now. c, d, D, E, o, s, S, u: takes none for a while.
     const state = field(block, 'state') ?? ''
     const total = /[cdDEosSu]/.test(state) ? 0 : slots
     all.set(name, all.get(name) === true || total > 0)
     if (wanted?.includes(name) === false) continue
     const free = total === 0 || /[aAC]/.test(state) ? 0 : Math.max(0, total - used - reserved)
-    const memoryBytes = total === 0 ? 0 : parseSize(resource(block, 'mem_total') ?? '') ?? 0
+    const memoryBytes = total === 0 ? 0 : (parseSize(resource(block, 'mem_total') ?? '') ?? 0)
     const seen = hosts.get(host) ?? { cores: 0, used: 0, memoryBytes, memoryBytesFree: 0 }
     seen.cores = Math.max(seen.cores, total)
     seen.memoryBytes = Math.max(seen.memoryBytes, memoryBytes)
     seen.used += total - free
-    seen.memoryBytesFree = total === 0 ? 0 : parseSize(resource(block, 'mem_free') ?? '') ?? 0
+    seen.memoryBytesFree = total === 0 ? 0 : (parseSize(resource(block, 'mem_free') ?? '') ?? 0)
     hosts.set(host, seen)
     const queue = queues.get(name) ?? {
-      name, coresTotal: 0, coresFree: 0, walltimeSecondsMax,
-      memoryBytesPerNodeMax: 0, coresPerNodeMax: 0, nodes: [],
+      name,
+      coresTotal: 0,
+      coresFree: 0,
+      walltimeSecondsMax,
+      memoryBytesPerNodeMax: 0,
+      coresPerNodeMax: 0,
+      nodes: [],
     }
     queue.coresTotal += total
     queue.coresFree += free
     queue.walltimeSecondsMax = Math.max(queue.walltimeSecondsMax, walltimeSecondsMax)
     queue.memoryBytesPerNodeMax = Math.max(queue.memoryBytesPerNodeMax, memoryBytes)
     queue.coresPerNodeMax = Math.max(queue.coresPerNodeMax, total)
-    queue.nodes = largestNodes([...queue.nodes ?? [], { cores: total, memoryBytes }])
+    queue.nodes = largestNodes([...(queue.nodes ?? []), { cores: total, memoryBytes }])
     queues.set(name, queue)
   }
-  const reasons = queueReasons('Grid Engine', only, [...all].map(([name, usable]) =>
-    ({ name, usable })))
+  const reasons = queueReasons(
+    'Grid Engine',
+    only,
+    [...all].map(([name, usable]) => ({ name, usable })),
+  )
   return {
-    ...totals([...hosts.values()]), ...parseCounts(text), queues: [...queues.values()],
+    ...totals([...hosts.values()]),
+    ...parseCounts(text),
+    queues: [...queues.values()],
     ...(reasons.length > 0 && { reasons }),
   }
 }
 
-function totals(hosts: readonly HostSeen[]): Omit<Capacity, 'queues' | 'tasksQueued'
-  | 'tasksRunning'> {
+function totals(
+  hosts: readonly HostSeen[],
+): Omit<Capacity, 'queues' | 'tasksQueued' | 'tasksRunning'> {
   const sum = (of: (host: HostSeen) => number): number =>
     hosts.reduce((total, host) => total + of(host), 0)
   return {
@@ -244,7 +277,7 @@ function parseCounts(text: string): { tasksQueued: number; tasksRunning: number 
   for (const block of blocks(text, 'job_list')) {
     const phase = phaseOf(field(block, 'state') ?? '')
     const tasks = field(block, 'tasks')
-    const many = tasks === undefined ? 1 : parseIndexes(tasks)?.length ?? 1
+    const many = tasks === undefined ? 1 : (parseIndexes(tasks)?.length ?? 1)
     if (phase === 'running' || phase === 'suspended') tasksRunning += many
     else if (phase === 'queued' || phase === 'held') tasksQueued += many
   }
@@ -253,7 +286,10 @@ function parseCounts(text: string): { tasksQueued: number; tasksRunning: number 
 
 /** Why qsub refuses; undefined when the job may not have reached the scheduler. */
 export function refusalOf(said: string): SubmitRefusal | undefined {
-  const words = said.trim().replace(/^Unable to run job: /m, '').replace(/\s*Exiting\.\s*$/, '')
+  const words = said
+    .trim()
+    .replace(/^Unable to run job: /m, '')
+    .replace(/\s*Exiting\.\s*$/, '')
     .replaceAll(/\s*\n\s*/g, '; ')
   if (isUnreachable(said)) return undefined
   if (!/unable to run job|denied|rejected|unknown|qsub: |error: /i.test(said)) return undefined
@@ -268,8 +304,10 @@ export function refusalOf(said: string): SubmitRefusal | undefined {
 }
 
 export function isUnreachable(said: string): boolean {
-  return failureOf(said) === 'unreachable'
-    || /commlib|qmaster|gdi request|got send error|got read error|timeout/i.test(said)
+  return (
+    failureOf(said) === 'unreachable' ||
+    /commlib|qmaster|gdi request|got send error|got read error|timeout/i.test(said)
+  )
 }
 
 /** Whether the end element is there, so that nothing was cut off. */
@@ -278,7 +316,9 @@ function isWhole(text: string): boolean {
 }
 
 export function blocks(text: string, element: string): string[] {
-  return text.split(new RegExp(`<${element}(?: [^>]*)?>`)).slice(1)
+  return text
+    .split(new RegExp(`<${element}(?: [^>]*)?>`))
+    .slice(1)
     .map((part) => part.slice(0, Math.max(0, part.indexOf(`</${element}>`))))
 }
 
@@ -295,8 +335,13 @@ function resource(block: string, name: string): string | undefined {
 }
 
 function plain(text: string): string {
-  return text.trim().replaceAll('&lt;', '<').replaceAll('&gt;', '>').replaceAll('&quot;', '"')
-    .replaceAll('&apos;', "'").replaceAll('&amp;', '&')
+  return text
+    .trim()
+    .replaceAll('&lt;', '<')
+    .replaceAll('&gt;', '>')
+    .replaceAll('&quot;', '"')
+    .replaceAll('&apos;', "'")
+    .replaceAll('&amp;', '&')
 }
 
 function count(text: string | undefined): number | undefined {

@@ -7,19 +7,25 @@
 // where the query finds them. After that condor_history is asked.
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
-import { BatchDriver } from '../batch/driver.ts'
-import type { BatchConfig } from '../batch/driver.ts'
-import { beyondNodes } from '../batch/limits.ts'
+import type { BatchCommand, JobScript, SchedulerDialect, Target } from '../batch/dialect.ts'
+import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
 import { commentOf, jobNameOf } from '../batch/job-script.ts'
-import { requireSuccess, failed, unreadable } from '../batch/shell.ts'
-import type { BatchCommand, JobScript, Target, SchedulerDialect } from '../batch/dialect.ts'
-import { SchedulerFailure } from '../driver.ts'
-import type { Abilities, ControlVerb, Submission } from '../driver.ts'
-import {
-  jobAttributes, parseCapacity, parseJobs, parseSettings, parseSubmitted, refusalOf,
-  slotAttributes, startsAttribute, suspendedAttribute, tagAttribute,
-} from './output.ts'
+import { beyondNodes } from '../batch/limits.ts'
+import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
+import { SchedulerFailure, type Abilities, type ControlVerb, type Submission } from '../driver.ts'
 import { ownEnvironment } from '../processes/own-environment.ts'
+import {
+  jobAttributes,
+  parseCapacity,
+  parseJobs,
+  parseSettings,
+  parseSubmitted,
+  refusalOf,
+  slotAttributes,
+  startsAttribute,
+  suspendedAttribute,
+  tagAttribute,
+} from './output.ts'
 
 export interface HtcondorConfig extends BatchConfig {
   /** CONDOR_CONFIG; HTCondor's own default when left out. */
@@ -53,16 +59,22 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
   const queue = config.queue ?? 'condor'
   const environment = environmentOf(config)
   return {
-    kind: 'htcondor', title: 'HTCondor', queue,
+    kind: 'htcondor',
+    title: 'HTCondor',
+    queue,
     abilities: abilitiesOf(config),
     environment: { ...environment, LC_ALL: 'C' },
     submitEnvironment: environment,
     script: {
-      identity: ['position=$1', 'job=$2'], signals: 'looked', reaches: 'all', standsBack: true,
+      identity: ['position=$1', 'job=$2'],
+      signals: 'looked',
+      reaches: 'all',
+      standsBack: true,
     },
     scriptFile: true,
     submit: (submission, script) => ({
-      argv: ['condor_submit', '-terse'], input: submitFile(submission, script, config),
+      argv: ['condor_submit', '-terse'],
+      input: submitFile(submission, script, config),
     }),
     readSubmitted(result) {
       const jobId = parseSubmitted(result.stdout)
@@ -76,8 +88,13 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
     refuse: (submission, capacity) => beyondNodes(submission, capacity, queue),
     query: ({ users, onlyTag }) => ({
       argv: [
-        'condor_q', '-allusers', '-constraint', constraintOf(users, onlyTag),
-        '-attributes', jobAttributes, '-json',
+        'condor_q',
+        '-allusers',
+        '-constraint',
+        constraintOf(users, onlyTag),
+        '-attributes',
+        jobAttributes,
+        '-json',
       ],
     }),
     readRows(result) {
@@ -90,7 +107,7 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
       const clusters = [...new Set(missing.map(({ jobId }) => jobId))]
       const argv = ['condor_history', ...clusters, '-attributes', jobAttributes, '-json']
       const result = await shell.run({ argv }, signal)
-      return result.code === 0 ? parseJobs(result.stdout) ?? [] : []
+      return result.code === 0 ? (parseJobs(result.stdout) ?? []) : []
     },
     cancel: (target) => [{ argv: ['condor_rm', ...operands(target)] }],
     readCancelled(result) {
@@ -108,14 +125,17 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
     async capacity(shell, signal) {
       // The collector shows a schedd that is gone for another quarter of an hour.
       await shell.ask(
-        ['condor_q', '-allusers', '-limit', '1', '-attributes', 'ClusterId', '-json'], signal,
+        ['condor_q', '-allusers', '-limit', '1', '-attributes', 'ClusterId', '-json'],
+        signal,
       )
       const slots = await shell.ask(
-        ['condor_status', '-attributes', slotAttributes, '-json'], signal,
+        ['condor_status', '-attributes', slotAttributes, '-json'],
+        signal,
       )
-      const schedds = await shell.ask([
-        'condor_status', '-schedd', '-attributes', 'Name,TotalIdleJobs,TotalRunningJobs', '-json',
-      ], signal)
+      const schedds = await shell.ask(
+        ['condor_status', '-schedd', '-attributes', 'Name,TotalIdleJobs,TotalRunningJobs', '-json'],
+        signal,
+      )
       const capacity = parseCapacity(slots, schedds, queue)
       if (!capacity) throw unreadable('condor_status', slots)
       const names = config.licences ?? []
@@ -142,17 +162,30 @@ function environmentOf({ confPath }: HtcondorConfig): Record<string, string> {
 
 function abilitiesOf(config: HtcondorConfig): Abilities {
   return {
-    arrays: true, hold: true, signal: true, suspend: true, startEstimate: false,
-    accounting: true, memoryEnforced: config.memoryEnforced ?? false, walltimeEnforced: true,
-    requeue: true, reservations: false, gpus: config.gpus ?? false,
+    arrays: true,
+    hold: true,
+    signal: true,
+    suspend: true,
+    startEstimate: false,
+    accounting: true,
+    memoryEnforced: config.memoryEnforced ?? false,
+    walltimeEnforced: true,
+    requeue: true,
+    reservations: false,
+    gpus: config.gpus ?? false,
     licences: (config.licences ?? []).length > 0,
     // Only the parallel universe has several machines for a job, and few pools offer it.
-    nodes: false, chunks: false, accounts: true, seenAt: false,
+    nodes: false,
+    chunks: false,
+    accounts: true,
+    seenAt: false,
   }
 }
 
 export function submitFile(
-  submission: Submission, script: JobScript, config: HtcondorConfig,
+  submission: Submission,
+  script: JobScript,
+  config: HtcondorConfig,
 ): string {
   const { tag, tasks, resources } = submission
   const limit = resources.walltimeSeconds + slackSeconds
@@ -160,44 +193,52 @@ export function submitFile(
   const licenses = (resources.licences ?? []).map(({ name, count }) => `${name}:${count}`)
   const gpus = resources.gpusPerTask ?? 0
   return [
-    'universe = vanilla', 'executable = /bin/sh', 'transfer_executable = false',
+    'universe = vanilla',
+    'executable = /bin/sh',
+    'transfer_executable = false',
     `arguments = "${argument(script.path)} $(Process) $(Cluster)"`,
     // No files are moved, so only machines that share the file system are asked for.
-    'initialdir = /', 'should_transfer_files = NO',
-    'output = /dev/null', 'error = /dev/null', 'notification = never',
+    'initialdir = /',
+    'should_transfer_files = NO',
+    'output = /dev/null',
+    'error = /dev/null',
+    'notification = never',
     // Jobs get the environment of this command. The engine gives it only the inherited variables.
     // They are listed by name, because pools may forbid `getenv = true` (SUBMIT_ALLOW_GETENV).
     `getenv = ${inheritedNames(submission, config).join(',')}`,
     // condor_q shows it in place of the program.
     `description = ${commentOf(submission)}`,
-    `+${tagAttribute} = "${tag}"`, `+JobBatchName = "${jobNameOf(tag)}"`, `+${startsAttribute} = 1`,
+    `+${tagAttribute} = "${tag}"`,
+    `+JobBatchName = "${jobNameOf(tag)}"`,
+    `+${startsAttribute} = 1`,
     `request_cpus = ${resources.coresPerTask}`,
     ...(memoryMebibytes > 0 ? [`request_memory = ${memoryMebibytes}`] : []),
     ...(gpus > 0 ? [`request_gpus = ${gpus}`] : []),
     ...(licenses.length > 0 ? [`concurrency_limits = ${licenses.join(',')}`] : []),
     // After a task has started, no other machine is searched for. A task that waits again is lost.
     `requirements = NumJobStarts =?= undefined || NumJobStarts < ${startsAttribute}`,
-    'periodic_remove = '
-      + '(JobStatus == 2'
-      + ` && time() - JobCurrentStartDate - CumulativeSuspensionTime > ${limit})`
-      + ` || (JobStatus == 1 && NumJobStarts =!= undefined && NumJobStarts >= ${startsAttribute})`
-      + ' || (JobStatus == 5 && (HoldReasonCode =?= 34'
-      + ' || (HoldReasonCode =?= 21 && HoldReasonSubCode =?= 102)))',
-    'leave_in_queue = (JobStatus == 3 || JobStatus == 4)'
-      + ` && time() - EnteredCurrentStatus < ${keepSeconds}`,
+    'periodic_remove = ' +
+      '(JobStatus == 2' +
+      ` && time() - JobCurrentStartDate - CumulativeSuspensionTime > ${limit})` +
+      ` || (JobStatus == 1 && NumJobStarts =!= undefined && NumJobStarts >= ${startsAttribute})` +
+      ' || (JobStatus == 5 && (HoldReasonCode =?= 34' +
+      ' || (HoldReasonCode =?= 21 && HoldReasonSubCode =?= 102)))',
+    'leave_in_queue = (JobStatus == 3 || JobStatus == 4)' +
+      ` && time() - EnteredCurrentStatus < ${keepSeconds}`,
     ...(submission.guest ? ['priority = -100'] : []),
     ...(config.extraLines ?? []),
     ...(submission.chargeAccount ? [`accounting_group = ${submission.chargeAccount}`] : []),
-    `queue ${tasks.length}`, '',
+    `queue ${tasks.length}`,
+    '',
   ].join('\n')
 }
 
 /** A node that systemd starts as root has no USER of its own, and still sets that of an account. */
 function inheritedNames({ account }: Submission, config: HtcondorConfig): string[] {
   const whose = account ? ['HOME', 'USER', 'LOGNAME', 'SHELL'] : []
-  return [...new Set([
-    ...Object.keys(ownEnvironment()), ...whose, ...Object.keys(environmentOf(config)),
-  ])]
+  return [
+    ...new Set([...Object.keys(ownEnvironment()), ...whose, ...Object.keys(environmentOf(config))]),
+  ]
 }
 
 /** One argument of `arguments`: quoted for HTCondor's syntax, with macros disabled. */
@@ -207,9 +248,8 @@ function argument(word: string): string {
 }
 
 function constraintOf(users: readonly string[], onlyTag: string | undefined): string {
-  const which = onlyTag === undefined
-    ? `${tagAttribute} =!= undefined`
-    : `${tagAttribute} == "${onlyTag}"`
+  const which =
+    onlyTag === undefined ? `${tagAttribute} =!= undefined` : `${tagAttribute} == "${onlyTag}"`
   const owners = users.map((user) => `Owner == "${user.replaceAll(/["\\]/g, '')}"`)
   return `${which} && (${owners.join(' || ')})`
 }
@@ -230,18 +270,24 @@ function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
   const ids = operands(target)
   const command = (program: string): BatchCommand[] => [{ argv: [program, ...ids] }]
   switch (verb.kind) {
-    case 'hold': return command('condor_hold')
-    case 'release': return command('condor_release')
-    case 'suspend': return [
-      ...ids.map((id) => ({ argv: ['condor_qedit', id, suspendedAttribute, 'true'] })),
-      ...command('condor_suspend'),
-    ]
-    case 'resume': return command('condor_continue')
+    case 'hold':
+      return command('condor_hold')
+    case 'release':
+      return command('condor_release')
+    case 'suspend':
+      return [
+        ...ids.map((id) => ({ argv: ['condor_qedit', id, suspendedAttribute, 'true'] })),
+        ...command('condor_suspend'),
+      ]
+    case 'resume':
+      return command('condor_continue')
     // The permission to start again comes first. Otherwise the job's own policy would remove it.
-    case 'requeue': return [
-      ...ids.map((id) => ({ argv: ['condor_qedit', id, startsAttribute, '1000000'] })),
-      ...command('condor_vacate_job'),
-    ]
-    case 'signal': return []
+    case 'requeue':
+      return [
+        ...ids.map((id) => ({ argv: ['condor_qedit', id, startsAttribute, '1000000'] })),
+        ...command('condor_vacate_job'),
+      ]
+    case 'signal':
+      return []
   }
 }

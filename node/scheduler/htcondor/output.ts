@@ -2,10 +2,9 @@
 // tested with output in the form that its manual and sources show (test/fixtures/htcondor).
 
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
-import type { Capacity, QueueCapacity, SubmitRefusal } from '../driver.ts'
-import { commonNode } from '../driver.ts'
-import { largestNodes } from '../largest.ts'
 import { requireSuccess, unreadable } from '../batch/shell.ts'
+import { commonNode, type Capacity, type QueueCapacity, type SubmitRefusal } from '../driver.ts'
+import { largestNodes } from '../largest.ts'
 import type { RunResult } from '../processes/exec.ts'
 
 export type Ad = Readonly<Record<string, unknown>>
@@ -19,11 +18,31 @@ export const suspendedAttribute = 'GridnodeSuspended'
 
 /** `-attributes` of condor_q and condor_history. */
 export const jobAttributes = [
-  'ClusterId', 'ProcId', 'JobStatus', 'LastJobStatus', tagAttribute, 'EnteredCurrentStatus',
-  'JobCurrentStartDate', 'CompletionDate', 'ExitBySignal', 'ExitCode', 'ExitSignal', 'RemoteHost',
-  'RemoveReason', 'HoldReason', 'HoldReasonCode', 'HoldReasonSubCode', 'LastHoldReasonCode',
-  'LastHoldReasonSubCode', 'LastHoldReason', 'RemoteUserCpu', 'RemoteSysCpu', 'ResidentSetSize',
-  'CumulativeSuspensionTime', 'CommittedSuspensionTime', suspendedAttribute,
+  'ClusterId',
+  'ProcId',
+  'JobStatus',
+  'LastJobStatus',
+  tagAttribute,
+  'EnteredCurrentStatus',
+  'JobCurrentStartDate',
+  'CompletionDate',
+  'ExitBySignal',
+  'ExitCode',
+  'ExitSignal',
+  'RemoteHost',
+  'RemoveReason',
+  'HoldReason',
+  'HoldReasonCode',
+  'HoldReasonSubCode',
+  'LastHoldReasonCode',
+  'LastHoldReasonSubCode',
+  'LastHoldReason',
+  'RemoteUserCpu',
+  'RemoteSysCpu',
+  'ResidentSetSize',
+  'CumulativeSuspensionTime',
+  'CommittedSuspensionTime',
+  suspendedAttribute,
 ].join(',')
 
 export const slotAttributes =
@@ -66,7 +85,10 @@ export function parseJobs(text: string): BatchRow[] | undefined {
     const phase = phaseOf(ad)
     if (cluster < 1 || phase === undefined) return undefined
     rows.push({
-      tag, jobId: String(cluster), positions: [numberAt(ad, 'ProcId')], phase,
+      tag,
+      jobId: String(cluster),
+      positions: [numberAt(ad, 'ProcId')],
+      phase,
       ...measures(ad, phase),
     })
   }
@@ -74,14 +96,18 @@ export function parseJobs(text: string): BatchRow[] | undefined {
 }
 
 function measures(
-  ad: Ad, phase: BatchPhase,
+  ad: Ad,
+  phase: BatchPhase,
 ): Omit<BatchRow, 'tag' | 'jobId' | 'positions' | 'phase'> {
   const ended = !['queued', 'held', 'stuck', 'running', 'suspended'].includes(phase)
   const cpuMs = Math.round((numberAt(ad, 'RemoteUserCpu') + numberAt(ad, 'RemoteSysCpu')) * 1_000)
   const memoryBytes = numberAt(ad, 'ResidentSetSize') * 1024
-  const code = ad['ExitBySignal'] === true
-    ? 128 + numberAt(ad, 'ExitSignal')
-    : typeof ad['ExitCode'] === 'number' ? ad['ExitCode'] & 0xff : undefined
+  const code =
+    ad['ExitBySignal'] === true
+      ? 128 + numberAt(ad, 'ExitSignal')
+      : typeof ad['ExitCode'] === 'number'
+        ? ad['ExitCode'] & 0xff
+        : undefined
   const changed = numberAt(ad, 'CompletionDate') || numberAt(ad, 'EnteredCurrentStatus')
   return {
     startEpochMs: numberAt(ad, 'JobCurrentStartDate') * 1_000,
@@ -113,7 +139,13 @@ function suspendedSeconds(ad: Ad): number {
 
 /** JobStatus, in the manual's appendix of job status codes. */
 const statuses = {
-  idle: 1, running: 2, removed: 3, completed: 4, held: 5, transferring: 6, suspended: 7,
+  idle: 1,
+  running: 2,
+  removed: 3,
+  completed: 4,
+  held: 5,
+  transferring: 6,
+  suspended: 7,
 } as const
 
 /** HoldReasonCode: by condor_hold, submitted so, waiting for its input. */
@@ -130,17 +162,23 @@ function isOverMemory(ad: Ad, which: '' | 'Last' = ''): boolean {
 
 function phaseOf(ad: Ad): BatchPhase | undefined {
   switch (ad['JobStatus']) {
-    case statuses.idle: return 'queued'
-    case statuses.running: case statuses.transferring: return 'running'
-    case statuses.suspended: return 'suspended'
-    case statuses.completed: return 'exited'
+    case statuses.idle:
+      return 'queued'
+    case statuses.running:
+    case statuses.transferring:
+      return 'running'
+    case statuses.suspended:
+      return 'suspended'
+    case statuses.completed:
+      return 'exited'
     case statuses.held:
       if (waitsWhile.includes(numberAt(ad, 'HoldReasonCode'))) return 'held'
       return isOverMemory(ad) ? 'memory' : 'stuck'
     case statuses.removed:
       // While a machine is named, its processes are still being ended.
       return textAt(ad, 'RemoteHost') === '' ? whyRemoved(ad) : 'running'
-    default: return undefined
+    default:
+      return undefined
   }
 }
 
@@ -154,11 +192,16 @@ function whyRemoved(ad: Ad): BatchPhase {
   if (ad['LastJobStatus'] === statuses.completed) return 'exited'
   if (!isByPolicy(ad)) return 'cancelled'
   switch (ad['LastJobStatus']) {
-    case statuses.running: case statuses.suspended: case statuses.transferring: return 'walltime'
+    case statuses.running:
+    case statuses.suspended:
+    case statuses.transferring:
+      return 'walltime'
     case statuses.held:
       return isOverMemory(ad) || isOverMemory(ad, 'Last') ? 'memory' : 'cancelled'
-    case statuses.idle: return 'lost'
-    default: return 'cancelled'
+    case statuses.idle:
+      return 'lost'
+    default:
+      return 'cancelled'
   }
 }
 
@@ -176,7 +219,9 @@ const endless = 366 * 86_400
  * slot shows what is left of it. The slots that were made of it are part of its total.
  */
 export function parseCapacity(
-  slotText: string, scheddText: string, queueName: string,
+  slotText: string,
+  scheddText: string,
+  queueName: string,
 ): Capacity | undefined {
   const slots = parseAds(slotText)
   const schedds = parseAds(scheddText)
@@ -201,20 +246,29 @@ export function parseCapacity(
     const machine = textAt(slot, 'Machine')
     const known = machines.get(machine) ?? { cores: 0, memory: 0 }
     machines.set(machine, {
-      cores: Math.max(known.cores, cores), memory: Math.max(known.memory, memory),
+      cores: Math.max(known.cores, cores),
+      memory: Math.max(known.memory, memory),
     })
   }
   const most = [...machines.values()]
   const nodes = most.map(({ cores, memory }) => ({ cores, memoryBytes: memory }))
   const queue: QueueCapacity = {
-    name: queueName, coresTotal, coresFree, walltimeSecondsMax: endless,
+    name: queueName,
+    coresTotal,
+    coresFree,
+    walltimeSecondsMax: endless,
     memoryBytesPerNodeMax: Math.max(0, ...most.map(({ memory }) => memory)),
     coresPerNodeMax: Math.max(0, ...most.map(({ cores }) => cores)),
     nodes: largestNodes(nodes),
   }
   return {
-    coresTotal, coresFree, memoryBytesTotal: memoryTotal, memoryBytesFree: memoryFree,
-    nodesTotal: machines.size, gpusTotal, gpusFree,
+    coresTotal,
+    coresFree,
+    memoryBytesTotal: memoryTotal,
+    memoryBytesFree: memoryFree,
+    nodesTotal: machines.size,
+    gpusTotal,
+    gpusFree,
     ...commonNode(nodes),
     tasksQueued: schedds.reduce((sum, ad) => sum + numberAt(ad, 'TotalIdleJobs'), 0),
     tasksRunning: schedds.reduce((sum, ad) => sum + numberAt(ad, 'TotalRunningJobs'), 0),
@@ -227,7 +281,8 @@ export function parseCapacity(
  * without a value has `Not defined` there.
  */
 export function parseSettings(
-  names: readonly string[], result: RunResult,
+  names: readonly string[],
+  result: RunResult,
 ): ReadonlyMap<string, number> {
   const lines = requireSuccess('condor_config_val', result).trim().split('\n')
   if (lines.length !== names.length) throw unreadable('condor_config_val', result.stdout)

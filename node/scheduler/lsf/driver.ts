@@ -5,26 +5,46 @@
 // LSF counts run limits in minutes, and array indexes from 1. A job script is a file that is run by
 // its path. In a script on standard input, bsub would read every line that begins with #BSUB.
 
-import { withAccount } from '../batch/charge-account.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
-import { BatchDriver } from '../batch/driver.ts'
-import type { BatchConfig } from '../batch/driver.ts'
-import { beyondNodes, defaultQueue } from '../batch/limits.ts'
-import { commentOf, jobNameOf } from '../batch/job-script.ts'
+import { withAccount } from '../batch/charge-account.ts'
+import type {
+  BatchCommand,
+  BatchShell,
+  JobScript,
+  SchedulerDialect,
+  Target,
+} from '../batch/dialect.ts'
+import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
 import { formatIndexes } from '../batch/indexes.ts'
+import { commentOf, jobNameOf } from '../batch/job-script.ts'
+import { beyondNodes, defaultQueue } from '../batch/limits.ts'
 import { queueReasons } from '../batch/queue-reasons.ts'
 import { failed, unreadable } from '../batch/shell.ts'
-import type {
-  BatchCommand, BatchShell, JobScript, Target, SchedulerDialect,
-} from '../batch/dialect.ts'
-import { commonNode, SchedulerFailure } from '../driver.ts'
-import type { Abilities, ControlRefusal, ControlVerb, Submission } from '../driver.ts'
-import type { RunResult } from '../processes/exec.ts'
 import {
-  hostFields, hostGpuFields, isAway, jobFields, parseAccounting, parseHosts, parseJobs, parseMemory,
-  parseQueues, parseShared, parseSubmitted, queueCapacity, refusalOf,
-} from './output.ts'
+  commonNode,
+  SchedulerFailure,
+  type Abilities,
+  type ControlRefusal,
+  type ControlVerb,
+  type Submission,
+} from '../driver.ts'
+import type { RunResult } from '../processes/exec.ts'
 import { quote } from '../processes/quote.ts'
+import {
+  hostFields,
+  hostGpuFields,
+  isAway,
+  jobFields,
+  parseAccounting,
+  parseHosts,
+  parseJobs,
+  parseMemory,
+  parseQueues,
+  parseShared,
+  parseSubmitted,
+  queueCapacity,
+  refusalOf,
+} from './output.ts'
 
 export interface LsfConfig extends BatchConfig {
   /** The directory of lsf.conf (LSF_ENVDIR); LSF's own default when left out. */
@@ -55,18 +75,23 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
   const submitEnvironment: Record<string, string> =
     confDirectory === undefined ? {} : { LSF_ENVDIR: confDirectory }
   return {
-    kind: 'lsf', title: 'LSF', queue: config.queue,
+    kind: 'lsf',
+    title: 'LSF',
+    queue: config.queue,
     abilities: abilitiesOf(config),
     // Without a number of tries, the commands wait for ever for a daemon that is down.
     environment: { ...submitEnvironment, LC_ALL: 'C', TZ: 'UTC', LSB_NTRIES: '1' },
     submitEnvironment: { ...submitEnvironment, LSB_NTRIES: '1' },
     script: {
       identity: [
-        'position=$((${LSB_JOBINDEX:-0} > 0 ? LSB_JOBINDEX - 1 : 0))', 'job=$LSB_JOBID',
+        'position=$((${LSB_JOBINDEX:-0} > 0 ? LSB_JOBINDEX - 1 : 0))',
+        'job=$LSB_JOBID',
         // This variable is for bsub, not for the task.
         'unset LSB_NTRIES',
       ],
-      signals: 'looked', reaches: 'all', standsBack: true,
+      signals: 'looked',
+      reaches: 'all',
+      standsBack: true,
     },
     scriptFile: true,
     submit: (submission, script) => ({
@@ -76,8 +101,15 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
     refuse: (submission, capacity) => beyondNodes(submission, capacity, config.queue),
     query: ({ users, onlyTag }) => ({
       argv: [
-        'bjobs', '-a', '-u', users.length === 1 ? users[0] ?? 'all' : 'all',
-        '-J', onlyTag === undefined ? 'gn-*' : jobNameOf(onlyTag), '-o', jobFields, '-json',
+        'bjobs',
+        '-a',
+        '-u',
+        users.length === 1 ? (users[0] ?? 'all') : 'all',
+        '-J',
+        onlyTag === undefined ? 'gn-*' : jobNameOf(onlyTag),
+        '-o',
+        jobFields,
+        '-json',
       ],
     }),
     readRows(result) {
@@ -113,14 +145,14 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
       if (!queues) throw unreadable('bqueues', queueText)
       const memory = parseMemory(await shell.ask(['lshosts', '-w'], signal))
       const names = config.licences ?? []
-      const shared = names.length === 0 ? new Map<string, number>()
-        : await sharedResources(shell, signal)
+      const shared =
+        names.length === 0 ? new Map<string, number>() : await sharedResources(shell, signal)
       const missing = names.filter((name) => !shared.has(name))
       const byDefault = queues.filter(({ isDefault }) => isDefault).map(({ name }) => name)
-      const wanted = config.queue
-        ?? defaultQueue(byDefault.join(',') || undefined, config.extraArguments)
+      const wanted =
+        config.queue ?? defaultQueue(byDefault.join(',') || undefined, config.extraArguments)
       const usable = hosts.filter((host) => host.usable)
-      const sum = (of: (host: typeof usable[number]) => number): number =>
+      const sum = (of: (host: (typeof usable)[number]) => number): number =>
         usable.reduce((total, host) => total + of(host), 0)
       const reasons = queueReasons('LSF', wanted, queues)
       if (missing.length > 0) {
@@ -133,21 +165,27 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
         memoryBytesTotal: sum(({ name }) => memory.get(name) ?? 0),
         // Only lsload has the memory in use, and only for the moment. So the share of idle slots is
         // used instead.
-        memoryBytesFree: sum(({ name, cores, coresBusy }) => Math.floor(
-          (memory.get(name) ?? 0) * Math.max(0, cores - coresBusy) / Math.max(1, cores),
-        )),
+        memoryBytesFree: sum(({ name, cores, coresBusy }) =>
+          Math.floor(
+            ((memory.get(name) ?? 0) * Math.max(0, cores - coresBusy)) / Math.max(1, cores),
+          ),
+        ),
         nodesTotal: usable.length,
         ...(config.gpus === true && {
           gpusTotal: sum(({ gpus }) => gpus),
           gpusFree: sum(({ gpus, gpusBusy }) => Math.max(0, gpus - gpusBusy)),
         }),
-        ...commonNode(usable.map(({ name, cores }) =>
-          ({ cores, memoryBytes: memory.get(name) ?? 0 }))),
+        ...commonNode(
+          usable.map(({ name, cores }) => ({ cores, memoryBytes: memory.get(name) ?? 0 })),
+        ),
         licences: names.map((name) => ({ name, count: shared.get(name) ?? 0 })),
         tasksQueued: queues.reduce((total, queue) => total + queue.slotsWaiting, 0),
         tasksRunning: queues.reduce((total, queue) => total + queue.slotsRunning, 0),
-        queues: queues.filter(({ usable: open, name }) =>
-          open && (wanted === undefined || wanted.split(',').includes(name)))
+        queues: queues
+          .filter(
+            ({ usable: open, name }) =>
+              open && (wanted === undefined || wanted.split(',').includes(name)),
+          )
           .map((queue) => queueCapacity(queue, hosts, memory)),
       }
     },
@@ -159,7 +197,8 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
  * where there are none.
  */
 async function sharedResources(
-  shell: BatchShell, signal: AbortSignal,
+  shell: BatchShell,
+  signal: AbortSignal,
 ): Promise<ReadonlyMap<string, number>> {
   const result = await shell.run({ argv: ['bhosts', '-s'] }, signal)
   if (result.code !== 0 && isAway(result.stderr)) throw failure('bhosts', result)
@@ -170,41 +209,67 @@ const nothing = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 1 }
 
 function abilitiesOf(config: LsfConfig): Abilities {
   return {
-    arrays: true, hold: true, signal: true, suspend: true, startEstimate: false,
-    accounting: true, memoryEnforced: config.memoryEnforced ?? false, walltimeEnforced: true,
-    requeue: true, reservations: true, gpus: config.gpus ?? false,
-    licences: (config.licences ?? []).length > 0, nodes: true, chunks: true,
-    accounts: true, seenAt: false,
+    arrays: true,
+    hold: true,
+    signal: true,
+    suspend: true,
+    startEstimate: false,
+    accounting: true,
+    memoryEnforced: config.memoryEnforced ?? false,
+    walltimeEnforced: true,
+    requeue: true,
+    reservations: true,
+    gpus: config.gpus ?? false,
+    licences: (config.licences ?? []).length > 0,
+    nodes: true,
+    chunks: true,
+    accounts: true,
+    seenAt: false,
   }
 }
 
 export function submitArguments(
-  submission: Submission, script: JobScript, config: LsfConfig,
+  submission: Submission,
+  script: JobScript,
+  config: LsfConfig,
 ): string[] {
   const { tag, tasks, resources } = submission
   const queue = submission.queue ?? config.queue
   const name = jobNameOf(tag)
   return [
-    '-J', tasks.length > 1 ? `${name}[1-${tasks.length}]` : name,
-    '-Jd', commentOf(submission),
-    '-o', '/dev/null', '-i', '/dev/null', '-cwd', '/',
+    '-J',
+    tasks.length > 1 ? `${name}[1-${tasks.length}]` : name,
+    '-Jd',
+    commentOf(submission),
+    '-o',
+    '/dev/null',
+    '-i',
+    '/dev/null',
+    '-cwd',
+    '/',
     // If LSF started a task again by itself, it would run twice under one contract.
     '-rn',
     ...needs(resources, config),
-    '-W', String(Math.ceil(resources.walltimeSeconds / 60)),
+    '-W',
+    String(Math.ceil(resources.walltimeSeconds / 60)),
     // Here several queues are separated by blanks.
     ...(queue === undefined ? [] : ['-q', queue.replaceAll(',', ' ')]),
     ...withAccount(config.extraArguments, '-P', submission),
     // LSF joins the arguments and gives them to a shell.
-    '/bin/sh', quote(script.path),
+    '/bin/sh',
+    quote(script.path),
   ]
 }
 
 function needs(resources: Submission['resources'], config: LsfConfig): string[] {
-  const chunks = resources.chunks ?? [{
-    nodes: 1, coresPerNode: resources.coresPerTask,
-    memoryBytesPerNode: resources.memoryBytesPerTask, gpusPerNode: resources.gpusPerTask ?? 0,
-  }]
+  const chunks = resources.chunks ?? [
+    {
+      nodes: 1,
+      coresPerNode: resources.coresPerTask,
+      memoryBytesPerNode: resources.memoryBytesPerTask,
+      gpusPerNode: resources.gpusPerTask ?? 0,
+    },
+  ]
   const slots = chunks.reduce((sum, chunk) => sum + chunk.nodes * chunk.coresPerNode, 0)
   const memoryOf = (bytes: number, cores: number): number =>
     Math.ceil(bytes / mebibyte / (config.memoryPerSlot ? cores : 1))
@@ -217,11 +282,13 @@ function needs(resources: Submission['resources'], config: LsfConfig): string[] 
   const most = Math.max(...chunks.map(({ memoryBytesPerNode }) => memoryBytesPerNode))
   const gpus = Math.max(...chunks.map(({ gpusPerNode }) => gpusPerNode))
   return [
-    '-n', String(slots), '-R', parts.join('+'),
+    '-n',
+    String(slots),
+    '-R',
+    parts.join('+'),
     ...(most > 0 ? ['-M', `${Math.ceil(most / mebibyte)}MB`] : []),
     ...(gpus > 0 ? ['-gpu', `num=${gpus}`] : []),
-    ...(resources.licences ?? [])
-      .flatMap(({ name, count }) => ['-R', `rusage[${name}=${count}]`]),
+    ...(resources.licences ?? []).flatMap(({ name, count }) => ['-R', `rusage[${name}=${count}]`]),
   ]
 }
 
@@ -249,8 +316,10 @@ function operands({ jobId, tasks, positions }: Target): string[] {
 /** Whether a command complained only of jobs that have ended. */
 function isOver(stderr: string): boolean {
   const lines = stderr.split('\n').filter((line) => line.trim() !== '')
-  return lines.length > 0
-    && lines.every((line) => /already finished|no matching job|is not found/i.test(line))
+  return (
+    lines.length > 0 &&
+    lines.every((line) => /already finished|no matching job|is not found/i.test(line))
+  )
 }
 
 function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
@@ -260,10 +329,16 @@ function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
   const all = Array.from({ length: tasks }, (_, position) => position)
   const named = operands({ ...target, positions: positions === 'all' ? all : positions })
   switch (verb.kind) {
-    case 'hold': case 'suspend': return [{ argv: ['bstop', ...named] }]
-    case 'release': case 'resume': return [{ argv: ['bresume', ...named] }]
-    case 'requeue': return [{ argv: ['brequeue', ...named] }]
-    case 'signal': return []
+    case 'hold':
+    case 'suspend':
+      return [{ argv: ['bstop', ...named] }]
+    case 'release':
+    case 'resume':
+      return [{ argv: ['bresume', ...named] }]
+    case 'requeue':
+      return [{ argv: ['brequeue', ...named] }]
+    case 'signal':
+      return []
   }
 }
 

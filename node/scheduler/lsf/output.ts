@@ -10,7 +10,14 @@ import { largestNodes } from '../largest.ts'
 
 /** `-o` of bjobs. */
 export const jobFields = [
-  'jobid', 'jobindex', 'stat', 'job_name', 'exit_code', 'exit_reason', 'cpu_used', 'max_mem',
+  'jobid',
+  'jobindex',
+  'stat',
+  'job_name',
+  'exit_code',
+  'exit_reason',
+  'cpu_used',
+  'max_mem',
   'pend_reason',
 ].join(' ')
 
@@ -37,8 +44,9 @@ export function parseRecords(text: string): LsfRecord[] | undefined {
   const found: LsfRecord[] = []
   for (const record of records as unknown[]) {
     if (typeof record !== 'object' || record === null) return undefined
-    found.push(Object.fromEntries(Object.entries(record).map(([name, value]) =>
-      [name, String(value)])))
+    found.push(
+      Object.fromEntries(Object.entries(record).map(([name, value]) => [name, String(value)])),
+    )
   }
   return found
 }
@@ -57,15 +65,21 @@ export function parseJobs(text: string): BatchRow[] | undefined {
     const phase = phaseOf(record)
     if (!id?.[1] || !Number.isSafeInteger(index) || phase === undefined) return undefined
     rows.push({
-      tag, jobId: id[1], positions: index === 0 ? undefined : [index - 1], phase,
-      startEpochMs: 0, endEpochMs: 0, ...measures(record, phase),
+      tag,
+      jobId: id[1],
+      positions: index === 0 ? undefined : [index - 1],
+      phase,
+      startEpochMs: 0,
+      endEpochMs: 0,
+      ...measures(record, phase),
     })
   }
   return rows
 }
 
 function measures(
-  record: LsfRecord, phase: BatchPhase,
+  record: LsfRecord,
+  phase: BatchPhase,
 ): Pick<BatchRow, 'exitCode' | 'reason' | 'cpuMs' | 'memoryBytesPeak'> {
   const state = record['STAT']
   const ended = state === 'DONE' || state === 'EXIT'
@@ -84,14 +98,26 @@ function measures(
 /** JOB STATUS of bjobs(1). */
 function phaseOf(record: LsfRecord): BatchPhase | undefined {
   switch (record['STAT']) {
-    case 'PEND': case 'WAIT': case 'PROV': return 'queued'
-    case 'PSUSP': return 'held'
+    case 'PEND':
+    case 'WAIT':
+    case 'PROV':
+      return 'queued'
+    case 'PSUSP':
+      return 'held'
     // UNKWN and ZOMBI: its host does not answer. The job may well run.
-    case 'RUN': case 'UNKWN': case 'ZOMBI': return 'running'
-    case 'USUSP': case 'SSUSP': return 'suspended'
-    case 'DONE': return 'exited'
-    case 'EXIT': return endOf(record['EXIT_REASON'] ?? '', record['EXIT_CODE'] ?? '')
-    default: return undefined
+    case 'RUN':
+    case 'UNKWN':
+    case 'ZOMBI':
+      return 'running'
+    case 'USUSP':
+    case 'SSUSP':
+      return 'suspended'
+    case 'DONE':
+      return 'exited'
+    case 'EXIT':
+      return endOf(record['EXIT_REASON'] ?? '', record['EXIT_CODE'] ?? '')
+    default:
+      return undefined
   }
 }
 
@@ -106,11 +132,20 @@ export function endOf(reason: string, exitCode: string): BatchPhase {
     case undefined:
       // It was killed while it waited: there is no reason and no code.
       return exitCode === '' ? 'cancelled' : 'exited'
-    case 'TERM_RUNLIMIT': return 'walltime'
-    case 'TERM_MEMLIMIT': return 'memory'
-    case 'TERM_UNKNOWN': case 'TERM_EXTERNAL_SIGNAL': case 'TERM_OTHER': return 'exited'
-    case 'TERM_OWNER': case 'TERM_FORCE_OWNER': case 'TERM_BUCKET_KILL': return 'cancelled'
-    default: return 'lost'
+    case 'TERM_RUNLIMIT':
+      return 'walltime'
+    case 'TERM_MEMLIMIT':
+      return 'memory'
+    case 'TERM_UNKNOWN':
+    case 'TERM_EXTERNAL_SIGNAL':
+    case 'TERM_OTHER':
+      return 'exited'
+    case 'TERM_OWNER':
+    case 'TERM_FORCE_OWNER':
+    case 'TERM_BUCKET_KILL':
+      return 'cancelled'
+    default:
+      return 'lost'
   }
 }
 
@@ -124,7 +159,11 @@ export function parseSeconds(text: string): number {
 }
 
 const units: Readonly<Record<string, number>> = {
-  '': 1, k: 2 ** 10, m: 2 ** 20, g: 2 ** 30, t: 2 ** 40,
+  '': 1,
+  k: 2 ** 10,
+  m: 2 ** 20,
+  g: 2 ** 30,
+  t: 2 ** 40,
 }
 
 /** `3 Mbytes`, `5.2 Gbytes`, `64G`, `2048M`; 0 when it is none. */
@@ -153,8 +192,14 @@ export function parseAccounting(text: string): BatchRow[] {
     const began = /: (?:\[\d+\] )?(?:dispatched|started) /i.test(block)
     const phase = end[1] === 'done' ? 'exited' : endOf(reason, began ? '1' : '')
     rows.push({
-      tag, jobId: id[1], positions: id[2] === undefined ? undefined : [Number(id[2]) - 1], phase,
-      startEpochMs: 0, endEpochMs: 0, exitCode: end[1] === 'done' ? 0 : undefined, reason,
+      tag,
+      jobId: id[1],
+      positions: id[2] === undefined ? undefined : [Number(id[2]) - 1],
+      phase,
+      startEpochMs: 0,
+      endEpochMs: 0,
+      exitCode: end[1] === 'done' ? 0 : undefined,
+      reason,
     })
   }
   return rows
@@ -232,33 +277,51 @@ export function parseQueues(text: string): LsfQueue[] | undefined {
     const limits = part.slice(Math.max(0, part.indexOf('MAXIMUM LIMITS:')))
     const minutes = /^ *RUNLIMIT[^\n]*\n *([\d.]+) min/m.exec(limits)?.[1]
     return {
-      name: lines[0]?.trim() ?? '', usable: value('STATUS').startsWith('Open:Active'),
+      name: lines[0]?.trim() ?? '',
+      usable: value('STATUS').startsWith('Open:Active'),
       isDefault: /This is (the default queue|one of the default queues)\.$/m.test(part),
       walltimeSecondsMax: minutes === undefined ? endless : Math.floor(Number(minutes) * 60),
-      slotsWaiting: Number(value('PEND')) || 0, slotsRunning: Number(value('RUN')) || 0,
+      slotsWaiting: Number(value('PEND')) || 0,
+      slotsRunning: Number(value('RUN')) || 0,
     }
   })
 }
 
 export function queueCapacity(
-  queue: LsfQueue, hosts: readonly LsfHost[], memory: ReadonlyMap<string, number>,
+  queue: LsfQueue,
+  hosts: readonly LsfHost[],
+  memory: ReadonlyMap<string, number>,
 ): QueueCapacity {
   const usable = hosts.filter((host) => host.usable)
   return {
-    name: queue.name, walltimeSecondsMax: queue.walltimeSecondsMax,
+    name: queue.name,
+    walltimeSecondsMax: queue.walltimeSecondsMax,
     coresTotal: usable.reduce((sum, host) => sum + host.cores, 0),
     coresFree: usable.reduce((sum, host) => sum + Math.max(0, host.cores - host.coresBusy), 0),
     memoryBytesPerNodeMax: Math.max(0, ...usable.map((host) => memory.get(host.name) ?? 0)),
     coresPerNodeMax: Math.max(0, ...usable.map((host) => host.cores)),
-    nodes: largestNodes(usable.map(({ name, cores }) =>
-      ({ cores, memoryBytes: memory.get(name) ?? 0 }))),
+    nodes: largestNodes(
+      usable.map(({ name, cores }) => ({ cores, memoryBytes: memory.get(name) ?? 0 })),
+    ),
   }
 }
 
-const away = new RegExp([
-  'lsf is down', 'lim is down', 'not responding', 'cannot connect', 'connection refused',
-  'please wait', 'library call', 'timed? ?out', 'internal error', 'communication', 'try later',
-].join('|'), 'i')
+const away = new RegExp(
+  [
+    'lsf is down',
+    'lim is down',
+    'not responding',
+    'cannot connect',
+    'connection refused',
+    'please wait',
+    'library call',
+    'timed? ?out',
+    'internal error',
+    'communication',
+    'try later',
+  ].join('|'),
+  'i',
+)
 
 /** Whether the message means that LSF was down, or that it is not known what it did. */
 export function isAway(words: string): boolean {

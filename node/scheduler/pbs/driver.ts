@@ -6,26 +6,48 @@
 // Ended jobs are in the query only where the server keeps history (job_history_enable). Elsewhere
 // the records of the job scripts are used.
 
-import { withAccount } from '../batch/charge-account.ts'
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
-import { BatchDriver } from '../batch/driver.ts'
-import type { BatchConfig } from '../batch/driver.ts'
-import { beyondNodes, defaultQueue } from '../batch/limits.ts'
-import { jobNameOf, ownerText } from '../batch/job-script.ts'
+import { withAccount } from '../batch/charge-account.ts'
+import type {
+  BatchCommand,
+  BatchRow,
+  BatchShell,
+  KnownJob,
+  SchedulerDialect,
+  Target,
+} from '../batch/dialect.ts'
+import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
 import { formatIndexes } from '../batch/indexes.ts'
+import { jobNameOf, ownerText } from '../batch/job-script.ts'
+import { beyondNodes, defaultQueue } from '../batch/limits.ts'
 import { queueReasons } from '../batch/queue-reasons.ts'
 import { failed, unreadable } from '../batch/shell.ts'
-import type {
-  BatchCommand, BatchRow, BatchShell, KnownJob, Target, SchedulerDialect,
-} from '../batch/dialect.ts'
-import { commonNode, SchedulerFailure } from '../driver.ts'
-import type { Abilities, Capacity, ControlRefusal, ControlVerb, Submission } from '../driver.ts'
+import {
+  commonNode,
+  SchedulerFailure,
+  type Abilities,
+  type Capacity,
+  type ControlRefusal,
+  type ControlVerb,
+  type Submission,
+} from '../driver.ts'
 import type { RunResult } from '../processes/exec.ts'
 import {
-  parseId, parsePbsJson, pbsNodes, pbsQueues, pbsRefusal, pbsRows, queueCapacity, resourceAt,
-  runningQueues, textAt,
+  parseId,
+  parsePbsJson,
+  pbsNodes,
+  pbsQueues,
+  pbsRefusal,
+  pbsRows,
+  queueCapacity,
+  resourceAt,
+  runningQueues,
+  textAt,
+  type Attributes,
+  type PbsJob,
+  type PbsNode,
+  type PbsQueue,
 } from './output.ts'
-import type { Attributes, PbsJob, PbsNode, PbsQueue } from './output.ts'
 
 export interface PbsConfig extends BatchConfig {
   /** The server's name; that of `pbs.conf` when left out. */
@@ -59,14 +81,19 @@ export function pbsDialect(config: PbsConfig): SchedulerDialect {
   // for them, qstat shows no job at all.
   let history = false
   return {
-    ...pbsCommon(config), kind: 'pbs', title: 'PBS',
+    ...pbsCommon(config),
+    kind: 'pbs',
+    title: 'PBS',
     abilities: { ...pbsAbilities(config), chunks: true },
     script: {
       identity: ['position=${PBS_ARRAY_INDEX:-0}', 'job=${PBS_JOBID%%[!0-9]*}'],
-      signals: 'looked', reaches: 'all', standsBack: true,
+      signals: 'looked',
+      reaches: 'all',
+      standsBack: true,
     },
     submit: (submission, script) => ({
-      argv: ['qsub', ...submitArguments(submission, config)], input: script.text,
+      argv: ['qsub', ...submitArguments(submission, config)],
+      input: script.text,
     }),
     query: ({ jobs }) => ({
       argv: ['qstat', ...(history ? ['-x'] : []), ...statusWords, ...jobs.map(idOf)],
@@ -89,14 +116,19 @@ export function pbsDialect(config: PbsConfig): SchedulerDialect {
       const count = (name: string): string | undefined =>
         resourceAt(attributes, 'resources_available', name)
       const names = config.licences ?? []
-      const queue = config.queue
-        ?? defaultQueue(textAt(attributes, 'default_queue'), config.extraArguments)
+      const queue =
+        config.queue ?? defaultQueue(textAt(attributes, 'default_queue'), config.extraArguments)
       const seen = pbsCapacity(pbsNodes(nodes), pbsQueues(queues), queue)
       const missing = names.filter((name) => count(name) === undefined)
-      const reasons = [...seen.reasons ?? [], ...missing.length === 0 ? []
-        : [`PBS's server has no resource ${missing.join(', ')}: these licences count 0`]]
+      const reasons = [
+        ...(seen.reasons ?? []),
+        ...(missing.length === 0
+          ? []
+          : [`PBS's server has no resource ${missing.join(', ')}: these licences count 0`]),
+      ]
       return {
-        ...seen, licences: names.map((name) => ({ name, count: Number(count(name) ?? 0) })),
+        ...seen,
+        licences: names.map((name) => ({ name, count: Number(count(name) ?? 0) })),
         ...(reasons.length > 0 && { reasons }),
       }
     },
@@ -107,14 +139,22 @@ export function pbsDialect(config: PbsConfig): SchedulerDialect {
 const statusWords = ['-t', '-E', '-f', '-F', 'json']
 
 /** The parts that OpenPBS and Torque share. */
-export function pbsCommon(config: PbsConfig): Pick<
+export function pbsCommon(
+  config: PbsConfig,
+): Pick<
   SchedulerDialect,
-  'environment' | 'submitEnvironment' | 'queue' | 'readSubmitted' | 'find' | 'readCancelled'
-  | 'control' | 'readControlled' | 'refuse'
+  | 'environment'
+  | 'submitEnvironment'
+  | 'queue'
+  | 'readSubmitted'
+  | 'find'
+  | 'readCancelled'
+  | 'control'
+  | 'readControlled'
+  | 'refuse'
 > {
-  const submitEnvironment: Record<string, string> = config.server === undefined
-    ? {}
-    : { PBS_SERVER: config.server, PBS_DEFAULT: config.server }
+  const submitEnvironment: Record<string, string> =
+    config.server === undefined ? {} : { PBS_SERVER: config.server, PBS_DEFAULT: config.server }
   return {
     queue: config.queue,
     environment: { ...submitEnvironment, LC_ALL: 'C', TZ: 'UTC' },
@@ -150,31 +190,56 @@ export function pbsCommon(config: PbsConfig): Pick<
 export function pbsAbilities(config: PbsConfig): Abilities {
   const operator = config.operator ?? false
   return {
-    arrays: true, hold: true, signal: true, suspend: operator, startEstimate: false,
-    accounting: true, memoryEnforced: config.memoryEnforced ?? false, walltimeEnforced: true,
-    requeue: operator, reservations: true, gpus: config.gpus ?? false,
-    licences: (config.licences ?? []).length > 0, nodes: true, chunks: false,
-    accounts: true, seenAt: false,
+    arrays: true,
+    hold: true,
+    signal: true,
+    suspend: operator,
+    startEstimate: false,
+    accounting: true,
+    memoryEnforced: config.memoryEnforced ?? false,
+    walltimeEnforced: true,
+    requeue: operator,
+    reservations: true,
+    gpus: config.gpus ?? false,
+    licences: (config.licences ?? []).length > 0,
+    nodes: true,
+    chunks: false,
+    accounts: true,
+    seenAt: false,
   }
 }
 
 export function submitArguments(submission: Submission, config: PbsConfig): string[] {
   const { tag, tasks, resources, environment } = submission
   const queue = submission.queue ?? config.queue
-  const licenses = (resources.licences ?? [])
-    .flatMap(({ name, count }) => ['-l', `${name}=${count}`])
+  const licenses = (resources.licences ?? []).flatMap(({ name, count }) => [
+    '-l',
+    `${name}=${count}`,
+  ])
   const select = selectOf(resources, environment['GRIDNODE_SLOTS'])
   return [
-    '-N', jobNameOf(tag), '-S', '/bin/sh', '-o', '/dev/null', '-e', '/dev/null', '-m', 'n',
+    '-N',
+    jobNameOf(tag),
+    '-S',
+    '/bin/sh',
+    '-o',
+    '/dev/null',
+    '-e',
+    '/dev/null',
+    '-m',
+    'n',
     // Jobs get the environment of this command. The engine gives it only the inherited variables.
     '-V',
     ...ownerArguments(submission),
     // If PBS started a task again by itself, it would run twice. But PBS insists on `-r y` for
     // arrays, and an operator's qrerun needs it. Then the start record prevents a second run.
-    '-r', tasks.length > 1 || config.operator ? 'y' : 'n',
-    '-l', `select=${select}`,
+    '-r',
+    tasks.length > 1 || config.operator ? 'y' : 'n',
+    '-l',
+    `select=${select}`,
     ...(select.includes('+') || !select.startsWith('1:') ? ['-l', 'place=scatter'] : []),
-    '-l', `walltime=${resources.walltimeSeconds}`,
+    '-l',
+    `walltime=${resources.walltimeSeconds}`,
     ...licenses,
     ...(queue === undefined ? [] : ['-q', queue]),
     ...(submission.guest ? ['-p', '-100'] : []),
@@ -198,19 +263,28 @@ export function ownerArguments({ owner }: Submission): string[] {
  */
 function selectOf(resources: Submission['resources'], listed = ''): string {
   const places = listed.split(' ').map((part) => part.split('x').map(Number))
-  const chunks = resources.chunks ?? [{
-    nodes: 1, coresPerNode: resources.coresPerTask,
-    memoryBytesPerNode: resources.memoryBytesPerTask, gpusPerNode: resources.gpusPerTask ?? 0,
-  }]
-  const isListed = places.length === chunks.length
-    && places.every(([nodes], at) => nodes === chunks[at]!.nodes)
+  const chunks = resources.chunks ?? [
+    {
+      nodes: 1,
+      coresPerNode: resources.coresPerTask,
+      memoryBytesPerNode: resources.memoryBytesPerTask,
+      gpusPerNode: resources.gpusPerTask ?? 0,
+    },
+  ]
+  const isListed =
+    places.length === chunks.length && places.every(([nodes], at) => nodes === chunks[at]!.nodes)
   const isOne = chunks.length === 1 && chunks[0]!.nodes === 1
-  return chunks.map(({ nodes, coresPerNode, memoryBytesPerNode, gpusPerNode }, at) => [
-    String(nodes), `ncpus=${coresPerNode}`,
-    ...(memoryBytesPerNode > 0 ? [`mem=${Math.ceil(memoryBytesPerNode / mebibyte)}mb`] : []),
-    ...(gpusPerNode > 0 ? [`ngpus=${gpusPerNode}`] : []),
-    ...(isOne ? [] : [`mpiprocs=${isListed ? places[at]![1] : coresPerNode}`]),
-  ].join(':')).join('+')
+  return chunks
+    .map(({ nodes, coresPerNode, memoryBytesPerNode, gpusPerNode }, at) =>
+      [
+        String(nodes),
+        `ncpus=${coresPerNode}`,
+        ...(memoryBytesPerNode > 0 ? [`mem=${Math.ceil(memoryBytesPerNode / mebibyte)}mb`] : []),
+        ...(gpusPerNode > 0 ? [`ngpus=${gpusPerNode}`] : []),
+        ...(isOne ? [] : [`mpiprocs=${isListed ? places[at]![1] : coresPerNode}`]),
+      ].join(':'),
+    )
+    .join('+')
 }
 
 export function idOf({ jobId, tasks }: KnownJob): string {
@@ -221,7 +295,9 @@ export function idOf({ jobId, tasks }: KnownJob): string {
 function operands(target: Target): string[] {
   const { jobId, tasks, positions } = target
   if (positions === 'all' || tasks === 1) return [idOf(target)]
-  return formatIndexes(positions).split(',').map((range) => `${jobId}[${range}]`)
+  return formatIndexes(positions)
+    .split(',')
+    .map((range) => `${jobId}[${range}]`)
 }
 
 function readRows(result: RunResult): BatchRow[] {
@@ -247,12 +323,18 @@ function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
   // subjobs.
   const held = target.allSuited ? [idOf(target)] : operands(target)
   switch (verb.kind) {
-    case 'hold': return [{ argv: ['qhold', '-h', 'u', ...held] }]
-    case 'release': return [{ argv: ['qrls', '-h', 'u', ...held] }]
-    case 'suspend': return [{ argv: ['qsig', '-s', 'suspend', ...operands(target)] }]
-    case 'resume': return [{ argv: ['qsig', '-s', 'resume', ...operands(target)] }]
-    case 'requeue': return [{ argv: ['qrerun', ...operands(target)] }]
-    case 'signal': return []
+    case 'hold':
+      return [{ argv: ['qhold', '-h', 'u', ...held] }]
+    case 'release':
+      return [{ argv: ['qrls', '-h', 'u', ...held] }]
+    case 'suspend':
+      return [{ argv: ['qsig', '-s', 'suspend', ...operands(target)] }]
+    case 'resume':
+      return [{ argv: ['qsig', '-s', 'resume', ...operands(target)] }]
+    case 'requeue':
+      return [{ argv: ['qrerun', ...operands(target)] }]
+    case 'signal':
+      return []
   }
 }
 
@@ -269,7 +351,10 @@ function controlled({ kind }: ControlVerb, result: RunResult): ControlRefusal | 
 }
 
 async function section(
-  shell: BatchShell, argv: readonly string[], name: string, signal: AbortSignal,
+  shell: BatchShell,
+  argv: readonly string[],
+  name: string,
+  signal: AbortSignal,
 ): Promise<PbsJob[]> {
   const text = await shell.ask(argv, signal)
   const found = parsePbsJson(text, name)
@@ -279,7 +364,9 @@ async function section(
 
 /** `only` leaves out all other queues. */
 export function pbsCapacity(
-  nodes: readonly PbsNode[], queues: readonly PbsQueue[], only: string | undefined,
+  nodes: readonly PbsNode[],
+  queues: readonly PbsQueue[],
+  only: string | undefined,
 ): Capacity {
   const usable = nodes.filter((node) => node.usable)
   const sum = (of: (node: PbsNode) => number): number =>
@@ -302,8 +389,10 @@ export function pbsCapacity(
     gpusFree: sum((node) => Math.max(0, node.gpus - node.gpusBusy)),
     tasksQueued: queues.reduce((total, queue) => total + queue.queued, 0),
     tasksRunning: new Set(nodes.flatMap((node) => node.jobs)).size,
-    queues: queues.filter((queue) => queue.usable && !queue.isBehind
-      && (only === undefined || queue.name === only))
+    queues: queues
+      .filter(
+        (queue) => queue.usable && !queue.isBehind && (only === undefined || queue.name === only),
+      )
       .map((queue) => queueCapacity(queue, nodes, queues)),
   }
 }

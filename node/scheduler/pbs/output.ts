@@ -3,8 +3,8 @@
 //
 // The commands run with TZ=UTC and LC_ALL=C, because qstat prints times of day without a zone.
 
-import { tagOfName } from '../batch/job-script.ts'
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
+import { tagOfName } from '../batch/job-script.ts'
 import type { QueueCapacity, SubmitRefusal } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
 
@@ -54,8 +54,11 @@ function mendedJson(text: string): string {
     if (value === undefined || parsed(`"${value}"`) !== undefined) return line
     return `${before}${JSON.stringify(value)}${comma}`
   })
-  return lines.join('\n').replaceAll(/"(?:[^"\\]|\\.)*"|[^\s"{}[\]:,]+/g, (word) =>
-    word.startsWith('"') || parsed(word) !== undefined ? word : JSON.stringify(word))
+  return lines
+    .join('\n')
+    .replaceAll(/"(?:[^"\\]|\\.)*"|[^\s"{}[\]:,]+/g, (word) =>
+      word.startsWith('"') || parsed(word) !== undefined ? word : JSON.stringify(word),
+    )
 }
 
 function flat(record: Record<string, unknown>): Map<string, string> {
@@ -109,14 +112,19 @@ export function pbsRows(jobs: readonly PbsJob[]): BatchRow[] | undefined {
     const state = textAt(attributes, 'job_state')
     if (!named || state === undefined) return undefined
     const whole = named.array && named.index === undefined
-    const phase = whole ? arrayPhase(state)
-      : named.array && !isOwn(state, attributes) ? 'none' : phaseOf(state, attributes)
+    const phase = whole
+      ? arrayPhase(state)
+      : named.array && !isOwn(state, attributes)
+        ? 'none'
+        : phaseOf(state, attributes)
     if (phase === undefined) return undefined
     // The array is over, or has moved to another server. Its subjobs have the states.
     if (phase === 'none') continue
     const positions = whole
       ? parseIndexes(textAt(attributes, 'array_indices_remaining') ?? '-')
-      : named.index === undefined ? undefined : [named.index]
+      : named.index === undefined
+        ? undefined
+        : [named.index]
     if (positions === null) return undefined
     if (positions?.length === 0) continue
     rows.push({ tag, jobId: named.number, positions, phase, ...measures(attributes, phase) })
@@ -125,7 +133,8 @@ export function pbsRows(jobs: readonly PbsJob[]): BatchRow[] | undefined {
 }
 
 function measures(
-  attributes: Attributes, phase: BatchPhase,
+  attributes: Attributes,
+  phase: BatchPhase,
 ): Omit<BatchRow, 'tag' | 'jobId' | 'positions' | 'phase'> {
   const cpuSeconds = parseSeconds(resourceAt(attributes, 'resources_used', 'cput') ?? '') ?? 0
   const memoryBytes = parseBytes(resourceAt(attributes, 'resources_used', 'mem') ?? '') ?? 0
@@ -136,8 +145,9 @@ function measures(
     // For a waiting subjob this would be the start of its array.
     startEpochMs: waits ? 0 : parseDate(textAt(attributes, 'stime')),
     endEpochMs: ended
-      ? parseDate(textAt(attributes, 'obittime')) || historyMs(attributes)
-        || parseDate(textAt(attributes, 'mtime'))
+      ? parseDate(textAt(attributes, 'obittime')) ||
+        historyMs(attributes) ||
+        parseDate(textAt(attributes, 'mtime'))
       : 0,
     exitCode: status === undefined ? undefined : exitOf(Number(status)).exitCode,
     reason: textAt(attributes, 'comment') ?? '',
@@ -153,23 +163,44 @@ function historyMs(attributes: Attributes): number {
 
 function arrayPhase(state: string): BatchPhase | 'none' | undefined {
   switch (state) {
-    case 'Q': case 'B': case 'T': case 'W': return 'queued'
-    case 'H': return 'held'
-    case 'F': case 'M': case 'E': return 'none'
-    default: return undefined
+    case 'Q':
+    case 'B':
+    case 'T':
+    case 'W':
+      return 'queued'
+    case 'H':
+      return 'held'
+    case 'F':
+    case 'M':
+    case 'E':
+      return 'none'
+    default:
+      return undefined
   }
 }
 
 /** The letters of job_state in pbs_job_attributes(7B). */
 function phaseOf(state: string, attributes: Attributes): BatchPhase | 'none' | undefined {
   switch (state) {
-    case 'Q': case 'T': case 'W': return 'queued'
-    case 'H': return 'held'
-    case 'R': case 'E': return 'running'
-    case 'S': case 'U': return 'suspended'
-    case 'M': return 'none'
-    case 'F': case 'X': return endOf(attributes)
-    default: return undefined
+    case 'Q':
+    case 'T':
+    case 'W':
+      return 'queued'
+    case 'H':
+      return 'held'
+    case 'R':
+    case 'E':
+      return 'running'
+    case 'S':
+    case 'U':
+      return 'suspended'
+    case 'M':
+      return 'none'
+    case 'F':
+    case 'X':
+      return endOf(attributes)
+    default:
+      return undefined
   }
 }
 
@@ -201,9 +232,10 @@ function endOf(attributes: Attributes): BatchPhase {
  * Exit_status: 0 to 255 is the script's own code, from 256 on a signal, below 0 a reason of the
  * server (JOB_EXEC_… in job.h of OpenPBS).
  */
-export function exitOf(
-  status: number,
-): { readonly phase: BatchPhase; readonly exitCode: number | undefined } {
+export function exitOf(status: number): {
+  readonly phase: BatchPhase
+  readonly exitCode: number | undefined
+} {
   if (status >= 256) return { phase: 'exited', exitCode: 128 + ((status - 256) & 0x7f) }
   if (status >= 0) return { phase: 'exited', exitCode: status }
   if (status === -29) return { phase: 'walltime', exitCode: undefined }
@@ -247,7 +279,12 @@ export function parseSeconds(text: string): number | undefined {
 }
 
 const units: Readonly<Record<string, number>> = {
-  '': 1, k: 2 ** 10, m: 2 ** 20, g: 2 ** 30, t: 2 ** 40, p: 2 ** 50,
+  '': 1,
+  k: 2 ** 10,
+  m: 2 ** 20,
+  g: 2 ** 30,
+  t: 2 ** 40,
+  p: 2 ** 50,
 }
 
 /** `3084kb`, `64mb`, `1024`; a PBS word (`w`) has eight bytes. */
@@ -318,8 +355,10 @@ export function pbsQueues(queues: readonly PbsJob[]): PbsQueue[] {
       Number(new RegExp(`${name}:(\\d+)`).exec(counts)?.[1] ?? 0)
     const isRoute = /^r/i.test(textAt(attributes, 'queue_type') ?? 'Execution')
     // A queue of another server has that server's name after an @.
-    const routes = (textAt(attributes, 'route_destinations') ?? '').split(',')
-      .map((name) => name.trim()).filter((name) => name !== '')
+    const routes = (textAt(attributes, 'route_destinations') ?? '')
+      .split(',')
+      .map((name) => name.trim())
+      .filter((name) => name !== '')
     return {
       name: id,
       usable: isTrue('enabled') && isTrue('started'),
@@ -336,7 +375,9 @@ const routesMax = 8
 
 /** The queues that run jobs of this one: itself, or those behind a routing queue. */
 export function runningQueues(
-  queue: PbsQueue, queues: readonly PbsQueue[], steps = routesMax,
+  queue: PbsQueue,
+  queues: readonly PbsQueue[],
+  steps = routesMax,
 ): readonly PbsQueue[] {
   if (queue.routes === undefined) return [queue]
   if (steps === 0) return []
@@ -351,23 +392,33 @@ export function runningQueues(
  * belong to no queue.
  */
 export function queueCapacity(
-  queue: PbsQueue, nodes: readonly PbsNode[], queues: readonly PbsQueue[] = [],
+  queue: PbsQueue,
+  nodes: readonly PbsNode[],
+  queues: readonly PbsQueue[] = [],
 ): QueueCapacity {
   const running = runningQueues(queue, queues)
   const names = running.map(({ name }) => name)
-  const own = running.length === 0 ? [] : nodes.filter((node) => node.usable
-    && (node.queue === undefined || names.includes(node.queue)))
+  const own =
+    running.length === 0
+      ? []
+      : nodes.filter(
+          (node) => node.usable && (node.queue === undefined || names.includes(node.queue)),
+        )
   const limit = (of: (one: PbsQueue) => number): number =>
     Math.min(of(queue), Math.max(0, ...running.map(of)))
   const most = (of: (node: PbsNode) => number): number => Math.max(0, ...own.map(of))
   const sum = (of: (node: PbsNode) => number): number =>
     own.reduce((total, node) => total + of(node), 0)
   return {
-    name: queue.name, walltimeSecondsMax: limit((one) => one.walltimeSecondsMax),
+    name: queue.name,
+    walltimeSecondsMax: limit((one) => one.walltimeSecondsMax),
     coresTotal: sum((node) => node.cores),
     coresFree: sum((node) => Math.max(0, node.cores - node.coresBusy)),
     memoryBytesPerNodeMax: most((node) => node.memoryBytes),
-    coresPerNodeMax: Math.min(limit((one) => one.coresMax), most((node) => node.cores)),
+    coresPerNodeMax: Math.min(
+      limit((one) => one.coresMax),
+      most((node) => node.cores),
+    ),
     nodes: largestNodes(own),
   }
 }
@@ -376,12 +427,24 @@ export function queueCapacity(
  * Beginnings of lines in which qsub itself reports that the server was down, or that its answer was
  * lost. Sites have refusals of their own, so these texts do not count elsewhere in a line.
  */
-const away = new RegExp(`^(submit error \\()?(${[
-  'cannot connect to', 'unable to communicate', 'connection refused', 'connection timed out',
-  'communication failure', 'protocol error', '(premature )?end of file', 'no free connections',
-  'request not allowed: server shutting down', 'system error', 'socket_connect',
-  'could not contact', 'time(d )?out',
-].join('|')})`, 'im')
+const away = new RegExp(
+  `^(submit error \\()?(${[
+    'cannot connect to',
+    'unable to communicate',
+    'connection refused',
+    'connection timed out',
+    'communication failure',
+    'protocol error',
+    '(premature )?end of file',
+    'no free connections',
+    'request not allowed: server shutting down',
+    'system error',
+    'socket_connect',
+    'could not contact',
+    'time(d )?out',
+  ].join('|')})`,
+  'im',
+)
 
 /** Why qsub refuses; undefined when the server may not have received the job. */
 export function pbsRefusal(stderr: string): SubmitRefusal | undefined {

@@ -3,9 +3,8 @@
 //
 // Its XML has no attributes, and one level of nesting within a job. Times are seconds since 1970.
 
-import { parseBytes, parseId, parseSeconds } from './output.ts'
-import type { PbsJob, PbsNode } from './output.ts'
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
+import { parseBytes, parseId, parseSeconds, type PbsJob, type PbsNode } from './output.ts'
 
 /** The text of each `<name>` directly in `<Data>`; undefined for any other document. */
 export function parseData(text: string, name: string): string[] | undefined {
@@ -78,12 +77,21 @@ function codeOf(status: number): number | undefined {
 
 function phaseOf(job: string): BatchPhase | undefined {
   switch (valueAt(job, 'job_state')) {
-    case 'Q': case 'T': case 'W': return 'queued'
-    case 'H': return 'held'
-    case 'R': case 'E': return 'running'
-    case 'S': return 'suspended'
-    case 'C': return endOf(valueAt(job, 'exit_status'), valueAt(job, 'start_time') !== undefined)
-    default: return undefined
+    case 'Q':
+    case 'T':
+    case 'W':
+      return 'queued'
+    case 'H':
+      return 'held'
+    case 'R':
+    case 'E':
+      return 'running'
+    case 'S':
+      return 'suspended'
+    case 'C':
+      return endOf(valueAt(job, 'exit_status'), valueAt(job, 'start_time') !== undefined)
+    default:
+      return undefined
   }
 }
 
@@ -105,9 +113,12 @@ export function torqueNodes(text: string): PbsNode[] | undefined {
   const nodes = parseData(text, 'Node')
   return nodes?.map((node) => {
     const states = (valueAt(node, 'state') ?? '').split(',')
-    const status = new Map((valueAt(node, 'status') ?? '').split(',')
-      .map((part) => part.split('=') as [string, string]))
-    const jobs = (valueAt(node, 'jobs') ?? '').split(',').map((job) => job.trim())
+    const status = new Map(
+      (valueAt(node, 'status') ?? '').split(',').map((part) => part.split('=') as [string, string]),
+    )
+    const jobs = (valueAt(node, 'jobs') ?? '')
+      .split(',')
+      .map((job) => job.trim())
       .filter((job) => job !== '')
     const memoryBytes = parseBytes(status.get('physmem') ?? '0') ?? 0
     // These two include swap.
@@ -118,7 +129,8 @@ export function torqueNodes(text: string): PbsNode[] | undefined {
       usable: states.every((state) => /^(free|job-exclusive|job-sharing|busy)$/.test(state)),
       cores: Number(valueAt(node, 'np') ?? 0),
       coresBusy: jobs.reduce((sum, job) => sum + slots(job), 0),
-      memoryBytes, memoryBytesBusy: Math.min(memoryBytes, Math.max(0, total - available)),
+      memoryBytes,
+      memoryBytesBusy: Math.min(memoryBytes, Math.max(0, total - available)),
       queue: undefined,
       gpus: Number(valueAt(node, 'gpus') ?? 0),
       gpusBusy: valueAt(node, 'gpu_status')?.match(/gpu_state=(?!Unallocated)/g)?.length ?? 0,
@@ -138,18 +150,21 @@ function slots(job: string): number {
 
 /** The text of `qstat -Qf`: `Queue: NAME`, then `name = value` lines. */
 export function torqueQueues(text: string): PbsJob[] {
-  return text.split(/^Queue: /m).slice(1).map((part) => {
-    const [id = '', ...lines] = part.split('\n')
-    const attributes = new Map<string, string | Map<string, string>>()
-    const limits = new Map<string, string>()
-    for (const line of lines) {
-      const match = /^ {4}([\w.]+) = (.*)$/.exec(line)
-      if (!match?.[1] || match[2] === undefined) continue
-      const limit = /^resources_max\.(\w+)$/.exec(match[1])?.[1]
-      if (limit === undefined) attributes.set(match[1], match[2])
-      else limits.set(limit, match[2])
-    }
-    attributes.set('resources_max', limits)
-    return { id: id.trim(), attributes }
-  })
+  return text
+    .split(/^Queue: /m)
+    .slice(1)
+    .map((part) => {
+      const [id = '', ...lines] = part.split('\n')
+      const attributes = new Map<string, string | Map<string, string>>()
+      const limits = new Map<string, string>()
+      for (const line of lines) {
+        const match = /^ {4}([\w.]+) = (.*)$/.exec(line)
+        if (!match?.[1] || match[2] === undefined) continue
+        const limit = /^resources_max\.(\w+)$/.exec(match[1])?.[1]
+        if (limit === undefined) attributes.set(match[1], match[2])
+        else limits.set(limit, match[2])
+      }
+      attributes.set('resources_max', limits)
+      return { id: id.trim(), attributes }
+    })
 }

@@ -3,18 +3,24 @@
 // shares with OpenPBS is in driver.ts. Ended jobs stay in qstat for keep_completed; after that the
 // records of the job scripts are used.
 
-import { withAccount } from '../batch/charge-account.ts'
 import { dirname, join } from 'node:path'
+import { withAccount } from '../batch/charge-account.ts'
+import type { BatchCommand, JobScript, SchedulerDialect, Target } from '../batch/dialect.ts'
 import { BatchDriver } from '../batch/driver.ts'
-import { jobNameOf } from '../batch/job-script.ts'
 import { formatIndexes } from '../batch/indexes.ts'
+import { jobNameOf } from '../batch/job-script.ts'
 import { defaultQueue } from '../batch/limits.ts'
 import { requireSuccess, unreadable } from '../batch/shell.ts'
-import type { BatchCommand, JobScript, Target, SchedulerDialect } from '../batch/dialect.ts'
 import type { Chunk, ControlVerb, Submission } from '../driver.ts'
+import {
+  idOf,
+  ownerArguments,
+  pbsAbilities,
+  pbsCapacity,
+  pbsCommon,
+  type PbsConfig,
+} from './driver.ts'
 import { pbsQueues } from './output.ts'
-import { idOf, ownerArguments, pbsAbilities, pbsCapacity, pbsCommon } from './driver.ts'
-import type { PbsConfig } from './driver.ts'
 import { torqueNodes, torqueQueues, torqueRows } from './torque-output.ts'
 
 export function torqueDriver(config: PbsConfig): BatchDriver {
@@ -33,9 +39,10 @@ const unknownJobCode = 15_001 & 255
  * at once, before it has ended its task and written the record. So the shell waits first, and then
  * ends by that signal, by which Torque knows a cancelled job.
  */
-const patientShell = '& trap told=1 TERM; wait $!; code=$?; '
-  + 'while kill -0 $!; do wait $!; done 2>/dev/null; '
-  + '[ -z "$told" ] || { trap - TERM; kill $$; }; exit $code'
+const patientShell =
+  '& trap told=1 TERM; wait $!; code=$?; ' +
+  'while kill -0 $!; do wait $!; done 2>/dev/null; ' +
+  '[ -z "$told" ] || { trap - TERM; kill $$; }; exit $code'
 
 export function torqueDialect(config: PbsConfig): SchedulerDialect {
   const { find: _byName, ...common } = pbsCommon(config)
@@ -44,20 +51,22 @@ export function torqueDialect(config: PbsConfig): SchedulerDialect {
   // once, if the server allows it, as `capacity` saw it last.
   let asksForAll = false
   return {
-    ...common, kind: 'torque', title: 'Torque',
+    ...common,
+    kind: 'torque',
+    title: 'Torque',
     // Licences belong to the external scheduler, and each of those asks for them in its own way.
     abilities: { ...pbsAbilities(config), chunks: true, licences: false, reservations: false },
     script: {
       identity: ['position=${PBS_ARRAYID:-0}', 'job=${PBS_JOBID%%[!0-9]*}'],
-      signals: 'looked', reaches: 'all',
+      signals: 'looked',
+      reaches: 'all',
     },
     // The job's own output goes to the directory of this file, so it must exist.
     scriptFile: true,
     submit: (submission, script) => ({
       argv: [
-        'qsub', ...(asksForAll && submission.tasks.length > 1
-          ? ['-i', `${submission.tasks.length}`]
-          : []),
+        'qsub',
+        ...(asksForAll && submission.tasks.length > 1 ? ['-i', `${submission.tasks.length}`] : []),
         ...submitArguments(submission, script, config),
       ],
       input: script.text,
@@ -77,9 +86,10 @@ export function torqueDialect(config: PbsConfig): SchedulerDialect {
     control: controlCommands,
     // For a job that the server no longer knows, qhold and qrls print nothing and set only their
     // exit code.
-    readControlled: (verb, result) => result.code === unknownJobCode && result.stderr.trim() === ''
-      ? undefined
-      : common.readControlled(verb, result),
+    readControlled: (verb, result) =>
+      result.code === unknownJobCode && result.stderr.trim() === ''
+        ? undefined
+        : common.readControlled(verb, result),
     async capacity(shell, signal) {
       const text = await shell.ask(['pbsnodes', '-x'], signal)
       const nodes = torqueNodes(text)
@@ -102,28 +112,49 @@ export function takesIdleLimit(server: string): boolean {
 }
 
 export function submitArguments(
-  submission: Submission, script: JobScript, config: PbsConfig,
+  submission: Submission,
+  script: JobScript,
+  config: PbsConfig,
 ): string[] {
   const { tag, tasks, resources } = submission
   const queue = submission.queue ?? config.queue
-  const chunks: readonly Chunk[] = resources.chunks ?? [{
-    nodes: 1, coresPerNode: resources.coresPerTask,
-    memoryBytesPerNode: resources.memoryBytesPerTask, gpusPerNode: resources.gpusPerTask ?? 0,
-  }]
-  const bytes = chunks.reduce((sum, { nodes, memoryBytesPerNode }) =>
-    sum + nodes * memoryBytesPerNode, 0)
+  const chunks: readonly Chunk[] = resources.chunks ?? [
+    {
+      nodes: 1,
+      coresPerNode: resources.coresPerTask,
+      memoryBytesPerNode: resources.memoryBytesPerTask,
+      gpusPerNode: resources.gpusPerTask ?? 0,
+    },
+  ]
+  const bytes = chunks.reduce(
+    (sum, { nodes, memoryBytesPerNode }) => sum + nodes * memoryBytesPerNode,
+    0,
+  )
   return [
-    '-N', jobNameOf(tag), '-S', '/bin/sh', '-F', patientShell,
-    '-j', 'oe', '-o', outputPath(tasks.length, script), '-m', 'n',
+    '-N',
+    jobNameOf(tag),
+    '-S',
+    '/bin/sh',
+    '-F',
+    patientShell,
+    '-j',
+    'oe',
+    '-o',
+    outputPath(tasks.length, script),
+    '-m',
+    'n',
     // Jobs get the environment of this command. The engine gives it only the inherited variables.
     '-V',
     ...ownerArguments(submission),
     // If Torque started a task again by itself, it would run twice. An operator's qrerun needs `-r
     // y`.
-    '-r', config.operator ? 'y' : 'n',
-    '-l', `nodes=${chunks.map(nodesOf).join('+')}`,
+    '-r',
+    config.operator ? 'y' : 'n',
+    '-l',
+    `nodes=${chunks.map(nodesOf).join('+')}`,
     ...(bytes > 0 ? ['-l', `mem=${Math.ceil(bytes / mebibyte)}mb`] : []),
-    '-l', `walltime=${resources.walltimeSeconds}`,
+    '-l',
+    `walltime=${resources.walltimeSeconds}`,
     ...(queue === undefined ? [] : ['-q', queue]),
     ...(submission.guest ? ['-p', '-100'] : []),
     ...(tasks.length > 1 ? ['-t', `0-${tasks.length - 1}`] : []),
@@ -153,12 +184,18 @@ function chosen(target: Target): string[] {
 
 function controlCommands(verb: ControlVerb, target: Target): BatchCommand[] {
   switch (verb.kind) {
-    case 'hold': return [{ argv: ['qhold', '-h', 'u', ...chosen(target)] }]
-    case 'release': return [{ argv: ['qrls', '-h', 'u', ...chosen(target)] }]
-    case 'suspend': return [{ argv: ['qsig', '-s', 'suspend', ...subjobs(target)] }]
-    case 'resume': return [{ argv: ['qsig', '-s', 'resume', ...subjobs(target)] }]
-    case 'requeue': return [{ argv: ['qrerun', ...subjobs(target)] }]
-    case 'signal': return []
+    case 'hold':
+      return [{ argv: ['qhold', '-h', 'u', ...chosen(target)] }]
+    case 'release':
+      return [{ argv: ['qrls', '-h', 'u', ...chosen(target)] }]
+    case 'suspend':
+      return [{ argv: ['qsig', '-s', 'suspend', ...subjobs(target)] }]
+    case 'resume':
+      return [{ argv: ['qsig', '-s', 'resume', ...subjobs(target)] }]
+    case 'requeue':
+      return [{ argv: ['qrerun', ...subjobs(target)] }]
+    case 'signal':
+      return []
   }
 }
 

@@ -11,8 +11,7 @@
 
 import { readFileSync } from 'node:fs'
 import { sendSignal } from './process-table.ts'
-import type { Member } from './task-processes.ts'
-import { membersOf } from './task-processes.ts'
+import { membersOf, type Member } from './task-processes.ts'
 
 export interface Choice {
   readonly ask: readonly number[]
@@ -23,8 +22,19 @@ export interface Choice {
 }
 
 /** Even a shell with a trap waits for the command that it runs. */
-const shells: ReadonlySet<string> =
-  new Set(['ash', 'bash', 'busybox', 'csh', 'dash', 'ksh', 'ksh93', 'mksh', 'sh', 'tcsh', 'zsh'])
+const shells: ReadonlySet<string> = new Set([
+  'ash',
+  'bash',
+  'busybox',
+  'csh',
+  'dash',
+  'ksh',
+  'ksh93',
+  'mksh',
+  'sh',
+  'tcsh',
+  'zsh',
+])
 /**
  * A signal can get lost while a process replaces its program. After this time it is asked again.
  */
@@ -52,9 +62,7 @@ export function chooseToAsk(members: readonly Member[]): Choice {
   const stop: number[] = []
   const leave: number[] = []
   for (const { pid, parent } of members) {
-    const around = known.has(parent)
-      ? (saving.get(parent) ?? 0) - Number(savers.has(parent))
-      : all
+    const around = known.has(parent) ? (saving.get(parent) ?? 0) - Number(savers.has(parent)) : all
     if (savers.has(pid) || around === 0) ask.push(pid)
     else if ((saving.get(pid) ?? 0) > 0) stop.push(pid)
     else leave.push(pid)

@@ -5,8 +5,7 @@
 // limit and an output limit. A run that passes a limit is ended with its whole process group before
 // the promise settles.
 
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { constants } from 'node:os'
 import { clock } from '../../system/clock.ts'
 import { SchedulerFailure } from '../driver.ts'

@@ -8,8 +8,7 @@
 // how the task ended. A second halt of the same task changes nothing.
 
 import { existsSync, renameSync, writeFileSync } from 'node:fs'
-import { clock } from '../../system/clock.ts'
-import type { Timer } from '../../system/clock.ts'
+import { clock, type Timer } from '../../system/clock.ts'
 import type { EndedHow } from '../driver.ts'
 import { openEndRequest } from './end-request.ts'
 import { isAlive, sendSignal } from './process-table.ts'
@@ -63,7 +62,8 @@ export function resume(limits: Limits): void {
 
 /** Resolves when the task has ended, or when an earlier call is ending it. */
 export async function halt(
-  { base, graceMs }: Pick<Limits, 'base' | 'graceMs'>, reason: HaltReason,
+  { base, graceMs }: Pick<Limits, 'base' | 'graceMs'>,
+  reason: HaltReason,
 ): Promise<void> {
   const beganMs = clock.monotonicMs()
   const killMs = beganMs + (reason === 'memory' ? 0 : graceMs)

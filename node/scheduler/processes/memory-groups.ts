@@ -10,11 +10,11 @@
 // earlier node are removed at the start. A task of another account cannot leave its group, because
 // it may not write there.
 
-import { mkdirSync, readFileSync, readdirSync, rmdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 import { clock } from '../../system/clock.ts'
-import { sendSignal } from './process-table.ts'
 import { codeOf } from '../../system/failure.ts'
+import { sendSignal } from './process-table.ts'
 
 export interface MemoryGroups {
   /** The directory of the tasks' groups, which have the names of their records. */
@@ -50,7 +50,9 @@ interface Version {
 
 const versions: Readonly<Record<'one' | 'two', Version>> = {
   one: {
-    limit: 'memory.limit_in_bytes', peak: 'memory.max_usage_in_bytes', events: 'memory.oom_control',
+    limit: 'memory.limit_in_bytes',
+    peak: 'memory.max_usage_in_bytes',
+    events: 'memory.oom_control',
   },
   two: { limit: 'memory.max', peak: 'memory.peak', events: 'memory.events' },
 }
@@ -100,7 +102,8 @@ function findTree(): { directory: string; version: Version } | undefined {
     for (const mount of mounts) {
       const [, , , root = '', point = ''] = mount.split(' ')
       const [, type, , options = ''] = /- (\S+) (\S+) (\S+)$/.exec(mount) ?? []
-      const fits = isTwo ? type === 'cgroup2'
+      const fits = isTwo
+        ? type === 'cgroup2'
         : type === 'cgroup' && options.split(',').includes('memory')
       const way = relative(root, dirname(path))
       if (!fits || way.startsWith('..')) continue
@@ -111,7 +114,9 @@ function findTree(): { directory: string; version: Version } | undefined {
 }
 
 function memoryGroups(
-  directory: string, { limit, peak, events }: Version, processesMax: number | undefined,
+  directory: string,
+  { limit, peak, events }: Version,
+  processesMax: number | undefined,
 ): MemoryGroups {
   const read = (name: string, file: string): string | undefined => {
     try {
@@ -131,7 +136,9 @@ function memoryGroups(
     }
   }
   return {
-    directory, events, countsProcesses: processesMax !== undefined,
+    directory,
+    events,
+    countsProcesses: processesMax !== undefined,
     add(name, memoryBytes) {
       const path = join(directory, name)
       try {

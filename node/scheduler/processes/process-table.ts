@@ -1,7 +1,7 @@
 // Reads the processes of this machine from Linux' /proc (proc(5)). A process is identified by its
 // id and its start time in clock ticks after boot, so that a reused id is never taken for it.
 
-import { readFileSync, readdirSync, statSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
 
 export interface ProcessInfo {
   readonly pid: number
@@ -61,8 +61,13 @@ export function readDescendants(root: number): number[] {
   const all = processIds().flatMap((pid) => readProcess(pid) ?? [])
   const children = Map.groupBy(all, ({ parent }) => parent)
   // A process that has lost its parent still has its session.
-  const left = [root, ...sinceLastChild(root, all.filter(({ session }) => session === root))
-    .map(({ pid }) => pid)]
+  const left = [
+    root,
+    ...sinceLastChild(
+      root,
+      all.filter(({ session }) => session === root),
+    ).map(({ pid }) => pid),
+  ]
   const found = new Set<number>()
   for (let pid = left.pop(); pid !== undefined; pid = left.pop()) {
     if (found.has(pid)) continue
@@ -140,5 +145,7 @@ export function bootId(): string {
 }
 
 function processIds(): number[] {
-  return readdirSync('/proc').filter((name) => /^[0-9]+$/.test(name)).map(Number)
+  return readdirSync('/proc')
+    .filter((name) => /^[0-9]+$/.test(name))
+    .map(Number)
 }

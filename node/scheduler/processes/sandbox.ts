@@ -13,12 +13,11 @@
 
 import { accessSync, constants, existsSync, lstatSync, readdirSync, readlinkSync } from 'node:fs'
 import { dirname, join, normalize, relative, sep } from 'node:path'
-import type { LocalAccount } from '../driver.ts'
-import { SchedulerFailure } from '../driver.ts'
+import { messageOf } from '../../system/failure.ts'
+import { SchedulerFailure, type LocalAccount } from '../driver.ts'
 import { run } from './exec.ts'
 import { ignoringArguments, nothingRestores, restoringArguments } from './signal-shield.ts'
 import { accountArguments } from './switch-account.ts'
-import { messageOf } from '../../system/failure.ts'
 
 export interface SandboxOptions {
   /** Directories that are hidden from a task, such as the node's own. */
@@ -48,22 +47,53 @@ const hiddenAlways = ['/home', '/root', '/var/tmp']
  * service manager would start anything for it. The sockets for host names stay.
  */
 const hiddenFromRoot = '/run'
-const shownToRoot = ['stub-resolv.conf', 'resolv.conf'].map((name) =>
-  `/run/systemd/resolve/${name}`).concat('/run/NetworkManager/resolv.conf', '/run/resolvconf')
+const shownToRoot = ['stub-resolv.conf', 'resolv.conf']
+  .map((name) => `/run/systemd/resolve/${name}`)
+  .concat('/run/NetworkManager/resolv.conf', '/run/resolvconf')
 /** No task runs in these. The sandbox has its own content there. */
 const systemDirectories = [
-  '/bin', '/boot', '/dev', '/etc', '/lib', '/lib32', '/lib64', '/libx32', '/proc', '/run', '/sbin',
-  '/sys', '/usr',
+  '/bin',
+  '/boot',
+  '/dev',
+  '/etc',
+  '/lib',
+  '/lib32',
+  '/lib64',
+  '/libx32',
+  '/proc',
+  '/run',
+  '/sbin',
+  '/sys',
+  '/usr',
 ]
 /** The view `system` also has the usual roots of installed software. */
 const systemView = [
-  ...systemDirectories, '/opt', '/app', '/apps', '/appl', '/sw', '/soft', '/software', '/spack',
-  '/cvmfs', '/nix', '/gnu', '/snap',
+  ...systemDirectories,
+  '/opt',
+  '/app',
+  '/apps',
+  '/appl',
+  '/sw',
+  '/soft',
+  '/software',
+  '/spack',
+  '/cvmfs',
+  '/nix',
+  '/gnu',
+  '/snap',
 ]
 /** What programs read of /var: user lookups, font and TeX caches, package databases. */
 const systemState = [
-  'lib/sss/pipes', 'lib/sss/mc', 'lib/alternatives', 'lib/dpkg',
-  'lib/rpm', 'lib/texmf', 'lib/ghc', 'lib/gems', 'lib/ca-certificates', 'cache/fontconfig',
+  'lib/sss/pipes',
+  'lib/sss/mc',
+  'lib/alternatives',
+  'lib/dpkg',
+  'lib/rpm',
+  'lib/texmf',
+  'lib/ghc',
+  'lib/gems',
+  'lib/ca-certificates',
+  'cache/fontconfig',
 ].map((path) => `/var/${path}`)
 /** So many entries are shown where a directory is replaced by a copy with one more entry. */
 const entriesMax = 1_024
@@ -85,15 +115,17 @@ export interface OpenedSandbox {
  * @throws SchedulerFailure `missing`: it does not work
  */
 export async function openSandbox(
-  wanted: { readonly kind: 'auto' | 'bubblewrap' } & SandboxOptions | undefined,
+  wanted: ({ readonly kind: 'auto' | 'bubblewrap' } & SandboxOptions) | undefined,
 ): Promise<OpenedSandbox> {
   if (!wanted) return {}
-  const isInstalled = await faultOf(['sh', '-c', 'command -v bwrap']) === undefined
+  const isInstalled = (await faultOf(['sh', '-c', 'command -v bwrap'])) === undefined
   const opened = isInstalled ? await probe(wanted) : {}
   if (opened.sandbox || wanted.kind === 'auto') return opened
-  throw new SchedulerFailure('missing',
+  throw new SchedulerFailure(
+    'missing',
     `the sandbox does not work: ${opened.fault ?? 'bwrap is not in the PATH'}; ` +
-    'install bubblewrap, or set scheduler.sandbox = "none"')
+      'install bubblewrap, or set scheduler.sandbox = "none"',
+  )
 }
 
 /** Runs a command in the sandbox with the options that a task gets. */
@@ -102,7 +134,7 @@ async function probe(options: SandboxOptions): Promise<OpenedSandbox> {
   const fault = await faultOf([...empty, 'true'])
   if (fault !== undefined) return { fault }
   for (const restore of restoringArguments(shielded)) {
-    const works = await faultOf([...empty, ...restore, 'true']) === undefined
+    const works = (await faultOf([...empty, ...restore, 'true'])) === undefined
     if (works) return { sandbox: { ...options, restore } }
   }
   return { fault: nothingRestores }
@@ -135,16 +167,24 @@ export const firstProcess = 'gridnode-first'
  * the task would be lost with it. Messages of the shell about a signal are dropped.
  */
 const firstWords = [
-  '--as-pid-1', '--', 'sh', '-c',
-  'trap : INT; exec 3>&2 2>/dev/null; (exec "$@" 2>&3 3>&-); exit $?', firstProcess,
+  '--as-pid-1',
+  '--',
+  'sh',
+  '-c',
+  'trap : INT; exec 3>&2 2>/dev/null; (exec "$@" 2>&3 3>&-); exit $?',
+  firstProcess,
 ]
 
 /** The arguments before a task's command. */
 export function sandboxArguments(options: SandboxOptions, task: Sandboxed): string[] {
   const keep = task.account ? ['--cap-add', 'CAP_SETUID', '--cap-add', 'CAP_SETGID'] : []
   return [
-    ...bubblewrapArguments(options, task), ...keep, ...firstWords,
-    ...accountArguments(task.account), ...(options.before ?? []), ...(options.restore ?? []),
+    ...bubblewrapArguments(options, task),
+    ...keep,
+    ...firstWords,
+    ...accountArguments(task.account),
+    ...(options.before ?? []),
+    ...(options.restore ?? []),
   ]
 }
 
@@ -165,38 +205,63 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
   const fromRoot = isRoot ? [hiddenFromRoot] : []
   const isSystem = options.view === 'system'
   // Links at the top, such as /home to /usr/home, reveal nothing by themselves.
-  const foreign = !isSystem ? [] : readdirSync('/', { withFileTypes: true })
-    .filter((entry) => entry.isDirectory()).map(({ name }) => `/${name}`)
-    .filter((path) => path !== '/tmp' && !systemView.includes(path))
-  const all = [...new Set([
-    ...hiddenAlways, ...fromRoot, ...foreign, ...options.hide, ...(options.hideNow?.() ?? []),
-  ])].filter((path) => existsSync(path))
+  const foreign = !isSystem
+    ? []
+    : readdirSync('/', { withFileTypes: true })
+        .filter((entry) => entry.isDirectory())
+        .map(({ name }) => `/${name}`)
+        .filter((path) => path !== '/tmp' && !systemView.includes(path))
+  const all = [
+    ...new Set([
+      ...hiddenAlways,
+      ...fromRoot,
+      ...foreign,
+      ...options.hide,
+      ...(options.hideNow?.() ?? []),
+    ]),
+  ].filter((path) => existsSync(path))
   const shown = [...(isSystem ? systemState : []), ...options.show]
   // What `show` reveals may contain the data directory or a backup.
-  const covered = all.filter((path) => !foreign.includes(path) && !hiddenAlways.includes(path) &&
-    shown.some((one) => isBelow(path, one)))
+  const covered = all.filter(
+    (path) =>
+      !foreign.includes(path) &&
+      !hiddenAlways.includes(path) &&
+      shown.some((one) => isBelow(path, one)),
+  )
   const hidden = all.filter((path) => !['/tmp', ...all].some((other) => isBelow(path, other)))
-  const places = directory === undefined ? []
-    : [directory, ...(seenAt === undefined ? [] : [normalize(seenAt)])]
+  const places =
+    directory === undefined ? [] : [directory, ...(seenAt === undefined ? [] : [normalize(seenAt)])]
   const empty = ['/tmp', ...hidden]
   const closed = [...hidden, ...places].flatMap((path) =>
-    empty.some((one) => isBelow(path, one)) ? [] : closedOnWay(path) ?? [])
+    empty.some((one) => isBelow(path, one)) ? [] : (closedOnWay(path) ?? []),
+  )
   const missing = places.flatMap((path) => baseToRebuild(path, empty) ?? [])
   const rebuilt = [...new Set([...closed, ...missing])].sort((a, b) => a.length - b.length)
   const roots = ['/', ...empty, ...rebuilt, ...covered]
   return [
-    ...ignoringArguments(shielded), 'bwrap',
-    '--die-with-parent', '--unshare-pid', '--unshare-ipc', '--cap-drop', 'ALL',
+    ...ignoringArguments(shielded),
+    'bwrap',
+    '--die-with-parent',
+    '--unshare-pid',
+    '--unshare-ipc',
+    '--cap-drop',
+    'ALL',
     ...(options.network ? [] : ['--unshare-net']),
-    ...entriesOf('/', ['dev', 'proc', 'tmp']), '--dev', '/dev', '--proc', '/proc',
+    ...entriesOf('/', ['dev', 'proc', 'tmp']),
+    '--dev',
+    '/dev',
+    '--proc',
+    '/proc',
     // Before the hidden paths, because it would show them.
     ...rebuilt.flatMap((path) => ['--tmpfs', path, ...entriesOf(path)]),
     ...hidden.flatMap((path) => ['--tmpfs', path]),
     ...(foreign.includes('/var') ? ['--dir', '/var/tmp', '--symlink', '/run', '/var/run'] : []),
     ...readable(isRoot ? shownToRoot : []),
-    ...shown.filter((path) => !inTmp(path) && existsSync(path))
+    ...shown
+      .filter((path) => !inTmp(path) && existsSync(path))
       .flatMap((path) => [...wayTo(path, roots), ...readable([path])]),
-    ...(directory === undefined ? ['--tmpfs', '/tmp']
+    ...(directory === undefined
+      ? ['--tmpfs', '/tmp']
       : ['--bind', join(directory, temporaryName), '/tmp']),
     // After the task's own /tmp, which would cover them.
     ...readable(options.show.filter(inTmp)),
@@ -204,7 +269,12 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     ...readable(shown.filter((one) => covered.some((path) => isBelow(one, path)))),
     ...places.flatMap((path) => [...wayTo(path, roots), '--bind', directory!, path]),
     ...(directory === undefined || task.account ? [] : ['--chdir', seenAt ?? directory]),
-    '--setenv', 'HOME', '/tmp', '--setenv', 'TMPDIR', '/tmp',
+    '--setenv',
+    'HOME',
+    '/tmp',
+    '--setenv',
+    'TMPDIR',
+    '/tmp',
   ]
 }
 

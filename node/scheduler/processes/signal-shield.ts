@@ -29,8 +29,14 @@ export function restoringArguments(signals: readonly string[]): string[][] {
   const names = signals.join(',')
   return [
     ['env', `--default-signal=${names}`],
-    ...['/usr/libexec/platform-python', '/usr/bin/python3']
-      .map((python) => [python, '-I', '-S', '-c', restoring, names]),
+    ...['/usr/libexec/platform-python', '/usr/bin/python3'].map((python) => [
+      python,
+      '-I',
+      '-S',
+      '-c',
+      restoring,
+      names,
+    ]),
   ]
 }
 

@@ -9,10 +9,8 @@
 // before it, a command at its time limit at the latest. Without the node no new work is given out,
 // and when no command and no supervisor runs any more, this process ends.
 
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
-import { clock } from '../../system/clock.ts'
-import type { Timer } from '../../system/clock.ts'
+import { spawn, type ChildProcess } from 'node:child_process'
+import { clock, type Timer } from '../../system/clock.ts'
 import { SchedulerFailure } from '../driver.ts'
 import { exitCode, run } from './exec.ts'
 import { halt, keepWalltime, resume } from './halt.ts'
@@ -50,14 +48,22 @@ function obey(order: StartOrder): void {
     case 'prepare':
       supervisors = order
       return fillSoon()
-    case 'start': return start(order)
-    case 'run': return void answer(order)
-    case 'abort': return running.get(order.id)?.abort()
-    case 'offer': return offer(order)
-    case 'withdraw': return withdraw(order.id)
-    case 'keep': return resume(order)
-    case 'halt': return void halt(order, order.reason)
-    default: return order satisfies never
+    case 'start':
+      return start(order)
+    case 'run':
+      return void answer(order)
+    case 'abort':
+      return running.get(order.id)?.abort()
+    case 'offer':
+      return offer(order)
+    case 'withdraw':
+      return withdraw(order.id)
+    case 'keep':
+      return resume(order)
+    case 'halt':
+      return void halt(order, order.reason)
+    default:
+      return order satisfies never
   }
 }
 
@@ -93,8 +99,7 @@ function openSupervisor(): Supervisor | undefined {
   const go = (work: Work | undefined): void => {
     busy += (work ? 1 : 0) - (current ? 1 : 0)
     current?.timer.stop()
-    current = work &&
-      { work, sinceMs: clock.monotonicMs(), timer: keepWalltime(work.limits) }
+    current = work && { work, sinceMs: clock.monotonicMs(), timer: keepWalltime(work.limits) }
     if (!work) return
     child.stdin?.write(work.input)
     // The task before may have stopped it.
@@ -112,7 +117,13 @@ function openSupervisor(): Supervisor | undefined {
   child.on('exit', (code, signal) => {
     if (ready.delete(supervisor)) fillSoon(endedMs)
     if (current) {
-      const { work: { id, limits: { base } }, sinceMs } = current
+      const {
+        work: {
+          id,
+          limits: { base },
+        },
+        sinceMs,
+      } = current
       const durationMs = clock.monotonicMs() - sinceMs
       if (signal !== null) recordKilled(base, pid, { exitCode: exitCode(code, signal), durationMs })
       tell({ id, kind: 'ended', code, signal })
@@ -138,7 +149,10 @@ function spawnDetached({ argv, env, cwd }: Order<'prepare'>): ChildProcess | und
   const [program = '', ...rest] = argv
   try {
     const child = spawn(program, rest, {
-      detached: true, stdio: ['pipe', 'pipe', 'ignore'], env, cwd,
+      detached: true,
+      stdio: ['pipe', 'pipe', 'ignore'],
+      env,
+      cwd,
     })
     child.on('error', () => {})
     return child

@@ -3,13 +3,10 @@
 //
 // Invariant: a caller that waits for an answer always gets one, also when that process fails.
 
-import { fork } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { fork, type ChildProcess } from 'node:child_process'
 import { clock } from '../../system/clock.ts'
-import { SchedulerFailure } from '../driver.ts'
-import type { SchedulerFailureCode } from '../driver.ts'
-import { exitCode, outputBytesMaxDefault, signalGroup } from './exec.ts'
-import type { run, RunResult } from './exec.ts'
+import { SchedulerFailure, type SchedulerFailureCode } from '../driver.ts'
+import { exitCode, outputBytesMaxDefault, signalGroup, type run, type RunResult } from './exec.ts'
 import type { HaltReason, Limits } from './halt.ts'
 import { ownEnvironment } from './own-environment.ts'
 
@@ -22,7 +19,9 @@ export type StartOrder =
   | { readonly id: number; readonly kind: 'withdraw' }
   | ({ readonly id: number; readonly kind: 'keep' } & Limits)
   | ({
-      readonly id: number; readonly kind: 'halt'; readonly reason: HaltReason
+      readonly id: number
+      readonly kind: 'halt'
+      readonly reason: HaltReason
     } & Pick<Limits, 'base' | 'graceMs'>)
   | ({ readonly id: number; readonly kind: 'run' } & Start & RunLimits)
   /** Ends a run. */
@@ -135,12 +134,13 @@ const starterSlackMs = 10_000
  *
  * @param before arguments before its own command, such as limits for all that it starts
  */
-export function openStarter(
-  { before = [], supervisors }: {
-    readonly before?: readonly string[]
-    readonly supervisors?: Supervisors
-  } = {},
-): Starter {
+export function openStarter({
+  before = [],
+  supervisors,
+}: {
+  readonly before?: readonly string[]
+  readonly supervisors?: Supervisors
+} = {}): Starter {
   const pending = new Map<number, Asked>()
   let child: ChildProcess | undefined
   let last = 0
@@ -155,7 +155,11 @@ export function openStarter(
     const [execPath, ...args] = before
     const execArgv = execPath === undefined ? [] : [...args, process.execPath]
     const opened = fork(new URL('./starter-process.ts', import.meta.url), [], {
-      detached: true, stdio: ['ignore', 'ignore', 'ignore', 'ipc'], cwd: '/', execPath, execArgv,
+      detached: true,
+      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+      cwd: '/',
+      execPath,
+      execArgv,
       // Without the cache it needs half a second longer, and as much processor time.
       env: ownEnvironment('NODE_COMPILE_CACHE'),
     })
@@ -183,7 +187,7 @@ export function openStarter(
   }
   const send = (order: StartOrder): void => {
     try {
-      tell(child ??= open(), order)
+      tell((child ??= open()), order)
     } catch (cause) {
       queueMicrotask(() => fail(order, cause))
     }
@@ -263,7 +267,8 @@ function starterGone(words: string, cause?: unknown): SchedulerFailure {
 
 /** `known`: whether it will run; `over`: no further report will come. */
 function startAsked(
-  watched: Watched, { known, over }: { known: () => void; over: () => void },
+  watched: Watched,
+  { known, over }: { known: () => void; over: () => void },
 ): Asked {
   const end = (code: number | undefined): void => {
     known()

@@ -11,8 +11,7 @@
 // Durations come from /proc/uptime and times of day from the records' modification times. So a
 // changed clock cannot lengthen a task, and no process is needed to read the time.
 
-import { findByOpenFile } from './process-table.ts'
-import type { ProcessInfo } from './process-table.ts'
+import { findByOpenFile, type ProcessInfo } from './process-table.ts'
 import { quote } from './quote.ts'
 
 // It reads its program and its orders as one script: dash reads a script in blocks, but read(1)
@@ -105,18 +104,24 @@ export function firstTask(settings: Settings, task: SupervisedTask): string {
   // The names of the tranche and the task come separately, so that no variable of the job can
   // replace them.
   const { GRIDNODE_TRANCHE: _tag, GRIDNODE_TASK_ID: _task, ...variables } = settings.variables
-  const assigned = Object.entries(variables).filter(([name]) => !isOfShells(name))
+  const assigned = Object.entries(variables)
+    .filter(([name]) => !isOfShells(name))
     .map(([name, value]) => `${name}=${quote(value)}`)
   const argv = [
-    'GRIDNODE_TRANCHE=$tag GRIDNODE_TASK_ID=$task', ...assigned, '$1', wrapper,
+    'GRIDNODE_TRANCHE=$tag GRIDNODE_TASK_ID=$task',
+    ...assigned,
+    '$1',
+    wrapper,
     ...[...byEnv(variables), ...command].map(quote),
   ]
-  return assignments({
-    out: streams === '' ? '/dev/null' : `${streams}/stdout`,
-    error: streams === '' ? '/dev/null' : `${streams}/stderr`,
-    groups: groups?.directory ?? '',
-    events: groups?.events ?? '',
-  }) + `command_of_task() { ${argv.join(' ')}; }\n${nextTask(task)}`
+  return (
+    assignments({
+      out: streams === '' ? '/dev/null' : `${streams}/stdout`,
+      error: streams === '' ? '/dev/null' : `${streams}/stderr`,
+      groups: groups?.directory ?? '',
+      events: groups?.events ?? '',
+    }) + `command_of_task() { ${argv.join(' ')}; }\n${nextTask(task)}`
+  )
 }
 
 /** The order for a further task with the same settings. */
@@ -125,7 +130,9 @@ export function nextTask({ tag, taskIndex, directory }: SupervisedTask): string 
 }
 
 function assignments(variables: Readonly<Record<string, string>>): string {
-  return Object.entries(variables).map(([name, value]) => `${name}=${quote(value)}\n`).join('')
+  return Object.entries(variables)
+    .map(([name, value]) => `${name}=${quote(value)}\n`)
+    .join('')
 }
 
 /** Variables that some shells do not let anybody set, or only to numbers. env(1) sets them. */

@@ -33,10 +33,17 @@ export function usesSudo(): boolean {
 export function accountArguments(account: LocalAccount | undefined): string[] {
   if (!account) return []
   const { uid, gid, groups, home } = account
-  return usesSudo() ? sudoArguments(uid, home) : [
-    'setpriv', `--reuid=${uid}`, `--regid=${gid}`, `--groups=${groups.join(',')}`,
-    '--inh-caps=-all', '--no-new-privs', '--',
-  ]
+  return usesSudo()
+    ? sudoArguments(uid, home)
+    : [
+        'setpriv',
+        `--reuid=${uid}`,
+        `--regid=${gid}`,
+        `--groups=${groups.join(',')}`,
+        '--inh-caps=-all',
+        '--no-new-privs',
+        '--',
+      ]
 }
 
 export function sudoArguments(uid: number, home = '/'): string[] {

@@ -4,7 +4,7 @@
 // Invariant: every process that is found belongs to this task. The supervisor begins another task
 // only after it has written the end record. So that record is looked for last.
 
-import { existsSync, openSync, readFileSync, readSync, readlinkSync } from 'node:fs'
+import { existsSync, openSync, readFileSync, readlinkSync, readSync } from 'node:fs'
 import { basename } from 'node:path'
 import { readDescendants, readProcess, readSessions, sendSignal } from './process-table.ts'
 import { firstProcess } from './sandbox.ts'
@@ -33,8 +33,9 @@ export function processesOf(supervisor: number, base: string): number[] {
 
 /** The processes that the task itself has started, without the programs around its command. */
 export function commandsOf(supervisor: number, base: string): number[] {
-  const found = readDescendants(supervisor)
-    .filter((pid) => !between.has(programOf(pid)) && !isFirst(pid))
+  const found = readDescendants(supervisor).filter(
+    (pid) => !between.has(programOf(pid)) && !isFirst(pid),
+  )
   return existsSync(`${base}.end`) ? [] : found
 }
 
@@ -97,7 +98,7 @@ export function openSweeper(): Sweeper {
   const sessionOf = (pid: number): number => {
     const known = sessions.get(pid)
     if (known !== undefined) return known
-    const session = existsSync(`/proc/${pid}`) ? readProcess(pid)?.session ?? 0 : 0
+    const session = existsSync(`/proc/${pid}`) ? (readProcess(pid)?.session ?? 0) : 0
     if (session !== 0 || pid <= settled) sessions.set(pid, session)
     return session
   }

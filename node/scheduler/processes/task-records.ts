@@ -3,10 +3,10 @@
 // that no longer can.
 
 import { closeSync, constants, fstatSync, openSync, readSync, writeFileSync } from 'node:fs'
+import { codeOf } from '../../system/failure.ts'
 import type { EndedHow } from '../driver.ts'
 import { peakOfTask } from './memory-groups.ts'
 import { readSessions } from './process-table.ts'
-import { codeOf } from '../../system/failure.ts'
 
 export type StartRecord =
   | { readonly kind: 'absent' }
@@ -46,7 +46,11 @@ export function readStart(base: string): StartRecord {
   const match = /^start (\d+) (\d+) ([0-9a-f-]+)\n/.exec(text)
   if (!match) return { kind: 'torn', epochMs }
   return {
-    kind: 'started', pid: Number(match[1]), born: Number(match[2]), boot: match[3] ?? '', epochMs,
+    kind: 'started',
+    pid: Number(match[1]),
+    born: Number(match[2]),
+    boot: match[3] ?? '',
+    epochMs,
     cpuMsBefore: parseTimes(text.split('\n')[2] ?? ''),
   }
 }
@@ -83,8 +87,9 @@ export function readEnd(base: string): EndRecord | undefined {
 export function parseEnd(text: string, epochMs: number): EndRecord | undefined {
   const lines = text.split('\n')
   if (lines.at(-1) !== '' || lines.at(-2) !== 'done') return undefined
-  const match = /^end (exited|walltime|memory|cancelled|lost) (-1|\d{1,3}) (\d{1,12})$/
-    .exec(lines[0] ?? '')
+  const match = /^end (exited|walltime|memory|cancelled|lost) (-1|\d{1,3}) (\d{1,12})$/.exec(
+    lines[0] ?? '',
+  )
   const exitCode = Number(match?.[2])
   if (!match || exitCode > 255) return undefined
   const [, peak, files] = /^peak (\d{1,15}) (\d{1,15})$/.exec(lines[3] ?? '') ?? []
@@ -110,7 +115,9 @@ export function recordLost(base: string): void {
  * killed.
  */
 export function recordKilled(
-  base: string, pid: number, { exitCode, durationMs }: { exitCode: number; durationMs: number },
+  base: string,
+  pid: number,
+  { exitCode, durationMs }: { exitCode: number; durationMs: number },
 ): void {
   const start = readStart(base)
   if (start.kind !== 'started' || start.pid !== pid || readEnd(base)) return
@@ -148,7 +155,8 @@ const recordBytesMax = 4_096
  * writer or a link to an endless device. So only a small plain file counts as a record.
  */
 export function readRecord(
-  path: string, bytesMax = recordBytesMax,
+  path: string,
+  bytesMax = recordBytesMax,
 ): { text: string; epochMs: number } | undefined {
   const { O_NOCTTY, O_NOFOLLOW, O_NONBLOCK, O_RDONLY } = constants
   let handle: number
@@ -175,5 +183,11 @@ export function readRecord(
  * or a directory that the task has closed to us. A task may close its own directory, and other
  * tasks must not suffer from it.
  */
-const absent: ReadonlySet<string> =
-  new Set(['ENOENT', 'ELOOP', 'ENXIO', 'ENOTDIR', 'EACCES', 'EPERM'])
+const absent: ReadonlySet<string> = new Set([
+  'ENOENT',
+  'ELOOP',
+  'ENXIO',
+  'ENOTDIR',
+  'EACCES',
+  'EPERM',
+])

@@ -27,8 +27,9 @@ exec env "$@"`
 export function renamedVariables(environment: Readonly<Record<string, string>>): RenamedVariables {
   const own = Object.entries(environment)
   return {
-    variables: Object.fromEntries(own.map(([name, value], n) =>
-      [`${prefix}${n}`, `${name}=${value}`])),
+    variables: Object.fromEntries(
+      own.map(([name, value], n) => [`${prefix}${n}`, `${name}=${value}`]),
+    ),
     prefix: ['sh', '-c', script, 'gridnode-variables', String(own.length)],
   }
 }
@@ -39,7 +40,11 @@ export function renamedVariables(environment: Readonly<Record<string, string>>):
  */
 export function renamedForSandbox(environment: Readonly<Record<string, string>>): RenamedVariables {
   const {
-    HOME: _home, TMPDIR: _temporary, GRIDNODE_TRANCHE = '', GRIDNODE_TASK_ID = '', ...own
+    HOME: _home,
+    TMPDIR: _temporary,
+    GRIDNODE_TRANCHE = '',
+    GRIDNODE_TASK_ID = '',
+    ...own
   } = environment
   const { variables, prefix } = renamedVariables(own)
   return { variables: { ...variables, GRIDNODE_TRANCHE, GRIDNODE_TASK_ID }, prefix }

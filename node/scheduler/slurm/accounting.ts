@@ -5,17 +5,25 @@
 // command asks for all tasks, whenever they ran.
 
 import { open } from 'node:fs/promises'
-import { tagOfName } from '../batch/job-script.ts'
 import type { BatchRow, BatchShell, MissingJob } from '../batch/dialect.ts'
+import { parseIndexes } from '../batch/indexes.ts'
+import { tagOfName } from '../batch/job-script.ts'
 import { SchedulerFailure } from '../driver.ts'
 import {
-  killOf, parseCompletions, parseExit, parseSeconds, phaseOf, reasonOf, startOf,
+  killOf,
+  parseCompletions,
+  parseExit,
+  parseSeconds,
+  phaseOf,
+  reasonOf,
+  startOf,
 } from './output.ts'
-import { parseIndexes } from '../batch/indexes.ts'
 
 /** @throws SchedulerFailure when there is an accounting and it does not answer */
 export async function askAccounting(
-  shell: BatchShell, missing: readonly MissingJob[], signal: AbortSignal,
+  shell: BatchShell,
+  missing: readonly MissingJob[],
+  signal: AbortSignal,
 ): Promise<readonly BatchRow[]> {
   const tags = new Set(missing.map(({ tag }) => tag))
   const settings = await shell.ask(['scontrol', 'show', 'config'], signal)
@@ -38,8 +46,13 @@ const accountingFields = 'JobID,State,ExitCode,Submit,Start,End,TotalCPU,MaxRSS,
  */
 export function accountingArguments(jobs: readonly Pick<MissingJob, 'jobId'>[]): string[] {
   return [
-    '--allusers', '--duplicates', '--noheader', '--parsable', '--noconvert',
-    `--format=${accountingFields}`, ...jobs.map(({ jobId }) => `--jobs=${jobId}`),
+    '--allusers',
+    '--duplicates',
+    '--noheader',
+    '--parsable',
+    '--noconvert',
+    `--format=${accountingFields}`,
+    ...jobs.map(({ jobId }) => `--jobs=${jobId}`),
   ]
 }
 
@@ -73,20 +86,35 @@ export function parseAccounting(text: string, tags: ReadonlySet<string>): BatchR
     // The script runs in the first component of a heterogeneous job.
     if (Number(component) > 0) continue
     const cpuMs = parseCpuMs(cpu)
-    current = { id, submittedSeconds: parseSeconds(submitted), row: {
-      tag, jobId, positions, phase, reason: reasonOf(state), exitCode: parseExit(exit),
-      startEpochMs: parseSeconds(start) * 1_000, endEpochMs: parseSeconds(end) * 1_000,
-      // 0 means unknown: nothing gathers it, or a step has left no record.
-      ...(cpuMs === 0 ? {} : { cpuMs }), ...startOf(phase, parseExit(exit), nodes),
-      ...killOf(phase, exit),
-    } }
+    current = {
+      id,
+      submittedSeconds: parseSeconds(submitted),
+      row: {
+        tag,
+        jobId,
+        positions,
+        phase,
+        reason: reasonOf(state),
+        exitCode: parseExit(exit),
+        startEpochMs: parseSeconds(start) * 1_000,
+        endEpochMs: parseSeconds(end) * 1_000,
+        // 0 means unknown: nothing gathers it, or a step has left no record.
+        ...(cpuMs === 0 ? {} : { cpuMs }),
+        ...startOf(phase, parseExit(exit), nodes),
+        ...killOf(phase, exit),
+      },
+    }
     told.push(current)
   }
-  const latest = new Map(told.toSorted((a, b) => a.submittedSeconds - b.submittedSeconds)
-    .map(({ id, row }) => [`${row.tag} ${id}`, row]))
+  const latest = new Map(
+    told
+      .toSorted((a, b) => a.submittedSeconds - b.submittedSeconds)
+      .map(({ id, row }) => [`${row.tag} ${id}`, row]),
+  )
   // Tasks that waited together may have rows of their own by now. The last row counts.
-  return [...latest.values()].toSorted((a, b) =>
-    Number(b.positions?.length ?? 1) - Number(a.positions?.length ?? 1))
+  return [...latest.values()].toSorted(
+    (a, b) => Number(b.positions?.length ?? 1) - Number(a.positions?.length ?? 1),
+  )
 }
 
 /** `[days-[hours:]]minutes:seconds.milliseconds` */

@@ -5,16 +5,26 @@
 
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { parseIndexes } from '../batch/indexes.ts'
-import type { Capacity, NodeCapacity, QueueCapacity } from '../driver.ts'
-import { commonNode } from '../driver.ts'
+import { commonNode, type Capacity, type NodeCapacity, type QueueCapacity } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
 import { parseTime, phaseOf } from './output.ts'
 
 /** `-O` of sinfo(1). */
 export const nodeFields = [
-  'NodeList', 'Partition', 'StateLong', 'CPUsState', 'Memory', 'AllocMem', 'Time', 'Gres',
-  'GresUsed', 'Available', 'MaxCPUsPerNode',
-].map((field) => `${field}:|`).join(',')
+  'NodeList',
+  'Partition',
+  'StateLong',
+  'CPUsState',
+  'Memory',
+  'AllocMem',
+  'Time',
+  'Gres',
+  'GresUsed',
+  'Available',
+  'MaxCPUsPerNode',
+]
+  .map((field) => `${field}:|`)
+  .join(',')
 
 export interface NodesSeen {
   readonly coresTotal: number
@@ -77,17 +87,23 @@ export function parseNodes(text: string, only?: string): NodesSeen | undefined {
   const byDefault = all.find((row) => row.isDefault)?.partition
   const names = only?.split(',') ?? (byDefault === undefined ? [] : [byDefault])
   const rows = all.filter(({ partition }) => names.includes(partition))
-  const nodes = [...new Map(rows.toSorted((a, b) => Number(a.usable) - Number(b.usable))
-    .map((row) => [row.node, row])).values()].filter(({ usable }) => usable)
+  const nodes = [
+    ...new Map(
+      rows.toSorted((a, b) => Number(a.usable) - Number(b.usable)).map((row) => [row.node, row]),
+    ).values(),
+  ].filter(({ usable }) => usable)
   const sum = (pick: (row: NodeRow) => number): number =>
     nodes.reduce((total, row) => total + pick(row), 0)
   return {
-    coresTotal: sum((row) => row.cores), coresFree: sum((row) => row.coresFree),
+    coresTotal: sum((row) => row.cores),
+    coresFree: sum((row) => row.coresFree),
     memoryBytesTotal: sum((row) => row.memoryBytes),
     memoryBytesFree: sum((row) => row.memoryBytesFree),
-    gpusTotal: sum((row) => row.gpus), gpusFree: sum((row) => row.gpusFree),
+    gpusTotal: sum((row) => row.gpus),
+    gpusFree: sum((row) => row.gpusFree),
     gpuModels: [...new Set(nodes.flatMap((row) => row.gpuModels))].toSorted(compareBytes),
-    nodesTotal: nodes.length, ...commonNode(nodes),
+    nodesTotal: nodes.length,
+    ...commonNode(nodes),
     queues: [...Map.groupBy(rows, (row) => row.partition)].map(([name, own]) => queueOf(name, own)),
     reasons: reasonsOf(all, only, names),
   }
@@ -108,12 +124,20 @@ function parseNode(line: string): NodeRow | undefined {
   if (memoryBytes === undefined || allocatedBytes === undefined) return undefined
   const total = usable ? Number(cores[4]) : 0
   return {
-    node, state, usable, available: isUp ? 'up' : available,
-    partition: partition.replace(/\*$/, ''), isDefault: partition.endsWith('*'),
-    cores: total, coresFree: usable ? Number(cores[2]) : 0,
+    node,
+    state,
+    usable,
+    available: isUp ? 'up' : available,
+    partition: partition.replace(/\*$/, ''),
+    isDefault: partition.endsWith('*'),
+    cores: total,
+    coresFree: usable ? Number(cores[2]) : 0,
     coresPerTaskMax: /^\d{1,9}$/.test(most) ? Math.min(total, Number(most)) : total,
-    memoryBytes, memoryBytesFree: Math.max(0, memoryBytes - allocatedBytes), walltimeSecondsMax,
-    gpus: usable ? gpusOf(gres) : 0, gpuModels: usable ? gpuModelsOf(gres) : [],
+    memoryBytes,
+    memoryBytesFree: Math.max(0, memoryBytes - allocatedBytes),
+    walltimeSecondsMax,
+    gpus: usable ? gpusOf(gres) : 0,
+    gpuModels: usable ? gpuModelsOf(gres) : [],
     gpusFree: usable ? Math.max(0, gpusOf(gres) - gpusOf(gresUsed)) : 0,
   }
 }
@@ -123,12 +147,15 @@ function queueOf(name: string, rows: readonly NodeRow[]): QueueCapacity {
   const sum = (pick: (row: NodeRow) => number): number =>
     rows.reduce((total, row) => total + pick(row), 0)
   return {
-    name, coresTotal: sum((row) => row.cores), coresFree: sum((row) => row.coresFree),
+    name,
+    coresTotal: sum((row) => row.cores),
+    coresFree: sum((row) => row.coresFree),
     walltimeSecondsMax: most((row) => row.walltimeSecondsMax),
     memoryBytesPerNodeMax: most((row) => row.memoryBytes),
     coresPerNodeMax: most((row) => row.coresPerTaskMax),
-    nodes: largestNodes(rows.map(({ coresPerTaskMax: cores, memoryBytes }) =>
-      ({ cores, memoryBytes }))),
+    nodes: largestNodes(
+      rows.map(({ coresPerTaskMax: cores, memoryBytes }) => ({ cores, memoryBytes })),
+    ),
   }
 }
 
@@ -137,20 +164,23 @@ const listedMax = 8
 
 /** Why our partitions offer nothing; empty when each offers something. */
 function reasonsOf(
-  all: readonly NodeRow[], only: string | undefined, names: readonly string[],
+  all: readonly NodeRow[],
+  only: string | undefined,
+  names: readonly string[],
 ): string[] {
   // Sorted, because Slurm's own order changes.
-  const order = all.toSorted((a, b) => Number(b.isDefault) - Number(a.isDefault)
-    || compareBytes(a.partition, b.partition))
+  const order = all.toSorted(
+    (a, b) => Number(b.isDefault) - Number(a.isDefault) || compareBytes(a.partition, b.partition),
+  )
   const known = [...new Set(order.map((row) => row.partition))]
-  const has = known.length === 0 ? 'it shows no partition that has nodes'
-    : `it has ${listed(known)}`
+  const has =
+    known.length === 0 ? 'it shows no partition that has nodes' : `it has ${listed(known)}`
   const missing = names.filter((name) => !known.includes(name))
   if (only === undefined && names.length === 0) {
     return [`Slurm has no default partition, and the configuration names none; ${has}`]
   }
-  const reasons = missing.length === 0 ? []
-    : [`Slurm has no partition ${missing.join(', ')}; ${has}`]
+  const reasons =
+    missing.length === 0 ? [] : [`Slurm has no partition ${missing.join(', ')}; ${has}`]
   for (const name of names) {
     const rows = all.filter((row) => row.partition === name)
     const [first] = rows
@@ -186,7 +216,7 @@ export function gpusOf(gres: string): number {
 }
 
 function gpuModelsOf(gres: string): string[] {
-  return gpuEntries(gres).flatMap(({ model, count }) => count > 0 ? model ?? [] : [])
+  return gpuEntries(gres).flatMap(({ model, count }) => (count > 0 ? (model ?? []) : []))
 }
 
 /** Reads `gpu[:type][:no_consume][:count]`. Slurm prints a missing type as `(null)`. */
@@ -220,7 +250,7 @@ export function parseCounts(text: string): { readonly queued: number; readonly r
     const [index = '', state = ''] = line.split('|')
     const phase = phaseOf(state)
     if (phase === 'queued' || phase === 'held') {
-      queued += index === 'N/A' ? 1 : parseIndexes(index)?.length ?? 1
+      queued += index === 'N/A' ? 1 : (parseIndexes(index)?.length ?? 1)
     } else if (phase === 'running') running++
   }
   return { queued, running }

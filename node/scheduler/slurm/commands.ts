@@ -1,10 +1,9 @@
 // Makes the argument lists of Slurm's commands. Pure.
 
 import { unreachable } from '../../../protocol/base/assert.ts'
-import { commentOf, jobNameOf } from '../batch/job-script.ts'
-import { formatIndexes } from '../batch/indexes.ts'
-import type { ScriptDialect } from '../batch/job-script.ts'
 import type { BatchCommand, BatchRow, QueryAsk, Target } from '../batch/dialect.ts'
+import { formatIndexes } from '../batch/indexes.ts'
+import { commentOf, jobNameOf, type ScriptDialect } from '../batch/job-script.ts'
 import type { Chunk, ControlVerb, Resources, Submission } from '../driver.ts'
 import { nodeFields } from './capacity.ts'
 import { jobFields } from './output.ts'
@@ -24,7 +23,10 @@ export function submitArguments(submission: Submission, options: SubmitOptions):
     '--parsable',
     `--job-name=${jobNameOf(tag)}`,
     `--comment=${commentOf(submission)}`,
-    '--output=/dev/null', '--error=/dev/null', '--input=/dev/null', '--chdir=/',
+    '--output=/dev/null',
+    '--error=/dev/null',
+    '--input=/dev/null',
+    '--chdir=/',
     // If Slurm started a task again by itself, it would run twice under one contract.
     '--no-requeue',
     // With a list of names, Slurm would load the user's login environment, which takes a second.
@@ -48,10 +50,14 @@ export function submitArguments(submission: Submission, options: SubmitOptions):
 function chunksOf(resources: Resources): readonly Chunk[] {
   if (resources.chunks && resources.chunks.length > 0) return resources.chunks
   const { coresPerTask, memoryBytesPerTask, gpusPerTask = 0 } = resources
-  return [{
-    nodes: 1, coresPerNode: coresPerTask, memoryBytesPerNode: memoryBytesPerTask,
-    gpusPerNode: gpusPerTask,
-  }]
+  return [
+    {
+      nodes: 1,
+      coresPerNode: coresPerTask,
+      memoryBytesPerNode: memoryBytesPerTask,
+      gpusPerNode: gpusPerTask,
+    },
+  ]
 }
 
 function componentsOf(resources: Resources): string[][] {
@@ -62,7 +68,8 @@ function componentsOf(resources: Resources): string[][] {
     return [[...processArguments(processes, chunks), ...sizeArguments(largestOf(chunks), gpuModel)]]
   }
   return chunks.map((chunk) => [
-    `--nodes=${chunk.nodes}`, `--ntasks=${chunk.nodes}`,
+    `--nodes=${chunk.nodes}`,
+    `--ntasks=${chunk.nodes}`,
     ...(chunk.nodes > 1 ? ['--ntasks-per-node=1'] : []),
     `--cpus-per-task=${chunk.coresPerNode}`,
     ...sizeArguments(chunk, gpuModel),
@@ -74,13 +81,15 @@ function componentsOf(resources: Resources): string[][] {
  * One core for each process is left out, because srun would then give a step no more than that.
  */
 function processArguments(
-  { count, coresEach }: NonNullable<Resources['processes']>, chunks: readonly Chunk[],
+  { count, coresEach }: NonNullable<Resources['processes']>,
+  chunks: readonly Chunk[],
 ): string[] {
   const nodes = chunks.reduce((sum, chunk) => sum + chunk.nodes, 0)
   const perNode = Math.ceil(count / nodes)
   const { coresPerNode } = largestOf(chunks)
   return [
-    `--nodes=${nodes}`, `--ntasks=${count}`,
+    `--nodes=${nodes}`,
+    `--ntasks=${count}`,
     // If the last node has fewer, Slurm would count as many there as on the others.
     ...(nodes > 1 && count % nodes === 0 ? [`--ntasks-per-node=${perNode}`] : []),
     ...(coresEach > 1 ? [`--cpus-per-task=${coresEach}`] : []),
@@ -91,7 +100,8 @@ function processArguments(
 function largestOf(chunks: readonly Chunk[]): Chunk {
   const most = (pick: (chunk: Chunk) => number): number => Math.max(...chunks.map(pick))
   return {
-    nodes: 1, coresPerNode: most((chunk) => chunk.coresPerNode),
+    nodes: 1,
+    coresPerNode: most((chunk) => chunk.coresPerNode),
     memoryBytesPerNode: most((chunk) => chunk.memoryBytesPerNode),
     gpusPerNode: most((chunk) => chunk.gpusPerNode),
   }
@@ -137,18 +147,25 @@ export function controlCommands(verb: ControlVerb, target: Target): BatchCommand
   const name = cancelArguments(target.jobId, target.positions).join()
   const scontrol = (...words: string[]): BatchCommand => ({ argv: ['scontrol', ...words] })
   switch (verb.kind) {
-    case 'hold': return [scontrol('uhold', name)]
-    case 'release': return [scontrol('release', name)]
-    case 'suspend': return [{ argv: ['scancel', '--full', '--signal=STOP', name] }]
-    case 'resume': return [{ argv: ['scancel', '--full', '--signal=CONT', name] }]
-    case 'signal': return [{ argv: ['scancel', '--batch', '--signal=USR1', name] }]
+    case 'hold':
+      return [scontrol('uhold', name)]
+    case 'release':
+      return [scontrol('release', name)]
+    case 'suspend':
+      return [{ argv: ['scancel', '--full', '--signal=STOP', name] }]
+    case 'resume':
+      return [{ argv: ['scancel', '--full', '--signal=CONT', name] }]
+    case 'signal':
+      return [{ argv: ['scancel', '--batch', '--signal=USR1', name] }]
     // Jobs are submitted with `--no-requeue`, so a requeue is allowed for this one time.
-    case 'requeue': return [
-      scontrol('update', `jobid=${name}`, 'requeue=1'),
-      scontrol('requeue', name),
-      scontrol('update', `jobid=${name}`, 'requeue=0'),
-    ]
-    default: return unreachable(verb)
+    case 'requeue':
+      return [
+        scontrol('update', `jobid=${name}`, 'requeue=1'),
+        scontrol('requeue', name),
+        scontrol('update', `jobid=${name}`, 'requeue=0'),
+      ]
+    default:
+      return unreachable(verb)
   }
 }
 
@@ -163,14 +180,17 @@ const farMs = 10_000
  * the first run, its nodes would take the new run for the old one ("already killed, do not
  * launch").
  */
-export function startAgainArguments(
-  rows: readonly BatchRow[], nowEpochMs: number,
-): string[][] {
-  return rows.filter(({ phase, reason, startEpochMs }) => phase === 'queued'
-    && reason === 'BeginTime' && startEpochMs > nowEpochMs + farMs)
+export function startAgainArguments(rows: readonly BatchRow[], nowEpochMs: number): string[][] {
+  return rows
+    .filter(
+      ({ phase, reason, startEpochMs }) =>
+        phase === 'queued' && reason === 'BeginTime' && startEpochMs > nowEpochMs + farMs,
+    )
     .slice(0, startAgainMax)
     .map(({ jobId, positions }) => [
-      'update', `jobid=${cancelArguments(jobId, positions ?? 'all').join()}`, 'starttime=now+3',
+      'update',
+      `jobid=${cancelArguments(jobId, positions ?? 'all').join()}`,
+      'starttime=now+3',
     ])
 }
 

@@ -3,18 +3,22 @@
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { clock } from '../../system/clock.ts'
-import { BatchDriver } from '../batch/driver.ts'
-import type { BatchConfig } from '../batch/driver.ts'
-import { requireSuccess, failed, unreadable } from '../batch/shell.ts'
 import type { BatchRow, SchedulerDialect } from '../batch/dialect.ts'
-import { SchedulerFailure } from '../driver.ts'
-import type { Abilities } from '../driver.ts'
+import { BatchDriver, type BatchConfig } from '../batch/driver.ts'
+import { failed, requireSuccess, unreadable } from '../batch/shell.ts'
+import { SchedulerFailure, type Abilities } from '../driver.ts'
 import { askAccounting } from './accounting.ts'
-import {
-  cancelArguments, controlCommands, countsArguments, nodesArguments, queryArguments, slurmScript,
-  startAgainArguments, submitArguments,
-} from './commands.ts'
 import { parseCounts, parseLicenses, parseNodes } from './capacity.ts'
+import {
+  cancelArguments,
+  controlCommands,
+  countsArguments,
+  nodesArguments,
+  queryArguments,
+  slurmScript,
+  startAgainArguments,
+  submitArguments,
+} from './commands.ts'
 import { parseJobs, parseSubmitted, refusalOf } from './output.ts'
 
 export interface SlurmConfig extends BatchConfig {
@@ -47,10 +51,15 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
   const extraArguments = config.extraArguments ?? []
   const partition = partitionIn(extraArguments) ?? config.partition
   return {
-    kind: 'slurm', title: 'Slurm', queue: partition,
+    kind: 'slurm',
+    title: 'Slurm',
+    queue: partition,
     abilities: abilitiesOf(config),
     environment: {
-      ...submitEnvironment, LC_ALL: 'C', SLURM_TIME_FORMAT: '%s', SLURM_BITSTR_LEN: '0',
+      ...submitEnvironment,
+      LC_ALL: 'C',
+      SLURM_TIME_FORMAT: '%s',
+      SLURM_BITSTR_LEN: '0',
     },
     submitEnvironment,
     script: slurmScript,
@@ -96,8 +105,15 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
       const named = position === undefined ? jobId : `${jobId}_${position}`
       const own = await shell.ask(['squeue', '--all', '-h', '-j', named, '-o', '%A'], signal)
       return [
-        'srun', `--jobid=${own.trim()}`, '--overlap', '--nodes=1', '--ntasks=1', '--quiet',
-        '--kill-on-bad-exit=0', `--chdir=${directory}`, '--',
+        'srun',
+        `--jobid=${own.trim()}`,
+        '--overlap',
+        '--nodes=1',
+        '--ntasks=1',
+        '--quiet',
+        '--kill-on-bad-exit=0',
+        `--chdir=${directory}`,
+        '--',
       ]
     },
     readControlled({ kind }, result) {
@@ -111,12 +127,13 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
     },
     refuse({ tasks, resources: { chunks = [] } }) {
       if (tasks.length === 1 || chunks.length < 2) return undefined
-      const words = 'expected nodes of one kind for an array, got several: Slurm has no arrays of'
-        + ' heterogeneous jobs; submit the tasks one by one'
+      const words =
+        'expected nodes of one kind for an array, got several: Slurm has no arrays of' +
+        ' heterogeneous jobs; submit the tasks one by one'
       return { reason: 'tooLarge', words }
     },
-    mend: (rows) => startAgainArguments(rows, clock.now())
-      .map((words) => ({ argv: ['scontrol', ...words] })),
+    mend: (rows) =>
+      startAgainArguments(rows, clock.now()).map((words) => ({ argv: ['scontrol', ...words] })),
     async capacity(shell, signal) {
       const [text, counts, licenses] = await Promise.all([
         shell.ask(['sinfo', ...nodesArguments()], signal),
@@ -127,7 +144,10 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
       if (!nodes) throw unreadable('sinfo', text)
       const { queued, running } = parseCounts(counts)
       return {
-        ...nodes, tasksQueued: queued, tasksRunning: running, licences: parseLicenses(licenses),
+        ...nodes,
+        tasksQueued: queued,
+        tasksRunning: running,
+        licences: parseLicenses(licenses),
       }
     },
   }
@@ -137,16 +157,29 @@ export function slurmDialect(config: SlurmConfig): SchedulerDialect {
 function partitionIn(words: readonly string[]): string | undefined {
   const at = words.findLastIndex((word) => /^(--partition(=|$)|-p)/.test(word))
   const word = words[at]
-  return word === '-p' || word === '--partition' ? words[at + 1]
+  return word === '-p' || word === '--partition'
+    ? words[at + 1]
     : word?.replace(/^(--partition=|-p=?)/, '')
 }
 
 function abilitiesOf(config: SlurmConfig): Abilities {
   return {
-    arrays: true, hold: true, signal: true, suspend: true, startEstimate: true,
-    accounting: true, memoryEnforced: config.memoryEnforced ?? false, walltimeEnforced: true,
-    requeue: true, reservations: true, gpus: true, licences: true, nodes: true, chunks: true,
-    accounts: true, seenAt: false,
+    arrays: true,
+    hold: true,
+    signal: true,
+    suspend: true,
+    startEstimate: true,
+    accounting: true,
+    memoryEnforced: config.memoryEnforced ?? false,
+    walltimeEnforced: true,
+    requeue: true,
+    reservations: true,
+    gpus: true,
+    licences: true,
+    nodes: true,
+    chunks: true,
+    accounts: true,
+    seenAt: false,
   }
 }
 

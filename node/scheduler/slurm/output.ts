@@ -4,17 +4,28 @@
 // (lists of array indexes are not cut off) and LC_ALL=C. Fields end with `|`, which none of these
 // fields can contain.
 
+import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import { parseIndexes } from '../batch/indexes.ts'
 import { tagOfName } from '../batch/job-script.ts'
 import { isAlive } from '../batch/task-state.ts'
-import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import type { SubmitRefusal } from '../driver.ts'
 
 /** `-O` of squeue(1). */
 export const jobFields = [
-  'ArrayJobID', 'ArrayTaskID', 'State', 'Name', 'StartTime', 'EndTime', 'exit_code', 'Reason',
-  'PriorityLong', 'NodeList', 'TimeUsed',
-].map((field) => `${field}:|`).join(',')
+  'ArrayJobID',
+  'ArrayTaskID',
+  'State',
+  'Name',
+  'StartTime',
+  'EndTime',
+  'exit_code',
+  'Reason',
+  'PriorityLong',
+  'NodeList',
+  'TimeUsed',
+]
+  .map((field) => `${field}:|`)
+  .join(',')
 
 /** The rows of our jobs. Undefined when a line cannot be read, because then nothing is certain. */
 export function parseJobs(text: string): BatchRow[] | undefined {
@@ -34,10 +45,16 @@ export function parseJobs(text: string): BatchRow[] | undefined {
     const lasted = parseSeconds(end) - parseSeconds(start)
     const stoodBack = isAlive(phase) ? 0 : lasted - (parseTime(used) ?? lasted)
     rows.push({
-      jobId, positions, phase, tag, reason: reasonOf(state, reason),
-      startEpochMs: parseSeconds(start) * 1_000, endEpochMs: parseSeconds(end) * 1_000,
+      jobId,
+      positions,
+      phase,
+      tag,
+      reason: reasonOf(state, reason),
+      startEpochMs: parseSeconds(start) * 1_000,
+      endEpochMs: parseSeconds(end) * 1_000,
       ...(stoodBack > 0 && { suspendedMs: stoodBack * 1_000 }),
-      exitCode: parseExit(exit ?? ''), ...startOf(phase, parseExit(exit ?? ''), nodes),
+      exitCode: parseExit(exit ?? ''),
+      ...startOf(phase, parseExit(exit ?? ''), nodes),
       ...killOf(phase, exit ?? ''),
     })
   }
@@ -46,14 +63,16 @@ export function parseJobs(text: string): BatchRow[] | undefined {
 
 /** Reasons for which Slurm itself ends jobs. */
 const causes: Readonly<Record<string, string>> = {
-  PREEMPTED: "a job of the site took the task's place", DEADLINE: 'it had reached its deadline',
-  NODE_FAIL: 'its node failed', BOOT_FAIL: 'its node did not start',
+  PREEMPTED: "a job of the site took the task's place",
+  DEADLINE: 'it had reached its deadline',
+  NODE_FAIL: 'its node failed',
+  BOOT_FAIL: 'its node did not start',
 }
 
 /** Slurm's reason or ours. sacct names the user who cancelled a job: `CANCELLED by 0`. */
 export function reasonOf(state: string, reason = 'None'): string {
   if (reason !== 'None') return reason
-  return causes[state.trim()] ?? (/^CANCELLED by \d+/.exec(state.trim())?.[0] ?? '')
+  return causes[state.trim()] ?? /^CANCELLED by \d+/.exec(state.trim())?.[0] ?? ''
 }
 
 /**
@@ -62,7 +81,9 @@ export function reasonOf(state: string, reason = 'None'): string {
  * @param nodes the field NodeList of squeue, sacct or the log of completed jobs
  */
 export function startOf(
-  phase: BatchPhase, exitCode: number, nodes: string,
+  phase: BatchPhase,
+  exitCode: number,
+  nodes: string,
 ): Pick<BatchRow, 'startFailed'> {
   const had = !/^(|\(null\)|None assigned)$/.test(nodes.trim())
   return phase === 'cancelled' && exitCode === 0 && had ? { startFailed: true } : {}
@@ -81,23 +102,43 @@ const heldBySlurm = /^(launch failed|user env retrieval failed|JobHoldMaxRequeue
  */
 export function phaseOf(state: string, reason = '', priority = ''): BatchPhase | undefined {
   switch (state.trim().split(/[ +]/)[0]) {
-    case 'PENDING': case 'REQUEUED': case 'REQUEUE_FED': case 'REQUEUE_HOLD': case 'RESV_DEL_HOLD':
+    case 'PENDING':
+    case 'REQUEUED':
+    case 'REQUEUE_FED':
+    case 'REQUEUE_HOLD':
+    case 'RESV_DEL_HOLD':
     case 'SPECIAL_EXIT':
       if (priority !== '0' && !/^JobHeld(User|Admin)$/.test(reason)) return 'queued'
       return heldBySlurm.test(reason) ? 'stuck' : 'held'
     // COMPLETING jobs still have processes, or Slurm does not know yet that they have none.
-    case 'RUNNING': case 'CONFIGURING': case 'COMPLETING': case 'SIGNALING': case 'RESIZING':
+    case 'RUNNING':
+    case 'CONFIGURING':
+    case 'COMPLETING':
+    case 'SIGNALING':
+    case 'RESIZING':
     case 'STAGE_OUT':
       return 'running'
-    case 'SUSPENDED': case 'STOPPED': return 'suspended'
-    case 'COMPLETED': case 'FAILED': return 'exited'
-    case 'TIMEOUT': return 'walltime'
-    case 'OUT_OF_MEMORY': return 'memory'
-    case 'CANCELLED': return 'cancelled'
+    case 'SUSPENDED':
+    case 'STOPPED':
+      return 'suspended'
+    case 'COMPLETED':
+    case 'FAILED':
+      return 'exited'
+    case 'TIMEOUT':
+      return 'walltime'
+    case 'OUT_OF_MEMORY':
+      return 'memory'
+    case 'CANCELLED':
+      return 'cancelled'
     // The site has ended these for reasons of its own. Slurm may not requeue a job of ours.
-    case 'PREEMPTED': case 'DEADLINE': case 'NODE_FAIL': case 'BOOT_FAIL': case 'REVOKED':
+    case 'PREEMPTED':
+    case 'DEADLINE':
+    case 'NODE_FAIL':
+    case 'BOOT_FAIL':
+    case 'REVOKED':
       return 'lost'
-    default: return undefined
+    default:
+      return undefined
   }
 }
 
@@ -148,32 +189,48 @@ export function parseCompletions(text: string, tags: ReadonlySet<string>): Batch
     const exit = / ExitCode=(\S+)/.exec(line)?.[1] ?? ''
     const exitCode = parseExit(exit)
     rows.push({
-      tag, phase,
+      tag,
+      phase,
       jobId: / ArrayJobId=(\d+)/.exec(line)?.[1] ?? /^JobId=(\d+)/.exec(line)?.[1] ?? '',
       positions: index === undefined ? undefined : [Number(index)],
       // The log has times of day without a zone.
-      startEpochMs: 0, endEpochMs: 0, reason: '',
-      exitCode, ...startOf(phase, exitCode, / NodeList=(\S*)/.exec(line)?.[1] ?? ''),
+      startEpochMs: 0,
+      endEpochMs: 0,
+      reason: '',
+      exitCode,
+      ...startOf(phase, exitCode, / NodeList=(\S*)/.exec(line)?.[1] ?? ''),
       ...killOf(phase, exit),
     })
   }
   return rows
 }
 
-const noAccount = "the job's user has no such account here: let an administrator add him"
-  + ' (sacctmgr add user NAME account=ACCOUNT), or name another in scheduler.arguments'
-  + ' (--account=ACCOUNT)'
+const noAccount =
+  "the job's user has no such account here: let an administrator add him" +
+  ' (sacctmgr add user NAME account=ACCOUNT), or name another in scheduler.arguments' +
+  ' (--account=ACCOUNT)'
 
 /**
  * Slurm's own messages (slurm_errno.c) for a controller that did not answer, where sbatch prints
  * nothing else. A site's own refusal may contain any word.
  */
-const noAnswer = new RegExp(`^(Batch job submission failed: )?(${[
-  'Unable to contact slurm controller', 'Socket timed out', 'Zero Bytes were transmitted',
-  'Unexpected message received', 'Communication [a-z]+ failure', 'Message (send|receive) failure',
-  'Slurm backup controller in standby', 'Controller is in standby', 'Protocol authentication error',
-  "Can't find an address", 'Unable to establish', 'Could not establish',
-].join('|')})`, 'im')
+const noAnswer = new RegExp(
+  `^(Batch job submission failed: )?(${[
+    'Unable to contact slurm controller',
+    'Socket timed out',
+    'Zero Bytes were transmitted',
+    'Unexpected message received',
+    'Communication [a-z]+ failure',
+    'Message (send|receive) failure',
+    'Slurm backup controller in standby',
+    'Controller is in standby',
+    'Protocol authentication error',
+    "Can't find an address",
+    'Unable to establish',
+    'Could not establish',
+  ].join('|')})`,
+  'im',
+)
 
 /**
  * The meaning of refusals; the first that fits counts. Any other means that the site is set up
@@ -181,20 +238,51 @@ const noAnswer = new RegExp(`^(Batch job submission failed: )?(${[
  */
 const refusals: readonly (readonly [reason: SubmitRefusal['reason'], says: RegExp])[] = [
   // Limits of the moment: the number of queued jobs, by user, by account or in all.
-  ['full', new RegExp([
-    '(Max|Grp)SubmitJob', 'queue full', 'temporarily', 'create job record', 'Rate limit exceeded',
-    'submissions disabled', '\\(inactive or drain\\)', 'Partition in DOWN state',
-  ].join('|'), 'i')],
-  ['queueUnknown', new RegExp([
-    'invalid partition', 'No partition specified', 'not permitted to use this partition',
-  ].join('|'), 'i')],
+  [
+    'full',
+    new RegExp(
+      [
+        '(Max|Grp)SubmitJob',
+        'queue full',
+        'temporarily',
+        'create job record',
+        'Rate limit exceeded',
+        'submissions disabled',
+        '\\(inactive or drain\\)',
+        'Partition in DOWN state',
+      ].join('|'),
+      'i',
+    ),
+  ],
+  [
+    'queueUnknown',
+    new RegExp(
+      ['invalid partition', 'No partition specified', 'not permitted to use this partition'].join(
+        '|',
+      ),
+      'i',
+    ),
+  ],
   // Limits of a job's size; the first is the name of a limit: QOSMaxWallDurationPerJobLimit.
-  ['tooLarge', new RegExp([
-    '\\b(Assoc|QOS)\\w+Limit\\b', 'configuration (is )?not available', 'More processors',
-    'time limit is invalid', 'Memory (specification|required)', 'array specification',
-    '(Node|CPU|Task) count specification', 'generic resource', 'license specification',
-    'Trackable RESource', 'GRES',
-  ].join('|'), 'i')],
+  [
+    'tooLarge',
+    new RegExp(
+      [
+        '\\b(Assoc|QOS)\\w+Limit\\b',
+        'configuration (is )?not available',
+        'More processors',
+        'time limit is invalid',
+        'Memory (specification|required)',
+        'array specification',
+        '(Node|CPU|Task) count specification',
+        'generic resource',
+        'license specification',
+        'Trackable RESource',
+        'GRES',
+      ].join('|'),
+      'i',
+    ),
+  ],
   // Without the name of a limit it may be any. Most sites limit the number of queued jobs.
   ['full', /violates accounting\/QOS policy/i],
 ]

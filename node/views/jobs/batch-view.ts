@@ -4,13 +4,15 @@
 // Invariant: of a host's tree only the promised outputs are shown, as in job-results.ts.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import type { JobId } from '../../../protocol/base/ids.ts'
-import { parseHash } from '../../../protocol/base/ids.ts'
-import type { Outcome } from '../../../protocol/base/outcome.ts'
+import { parseHash, type JobId } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import {
-  commonRanges, formatRanges, parseRanges, rangesOf, subtractRanges,
+  commonRanges,
+  formatRanges,
+  parseRanges,
+  rangesOf,
+  subtractRanges,
 } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { firstInputs } from '../../../protocol/machine/home/inherited-inputs.ts'
@@ -22,16 +24,15 @@ import { ownersResults } from '../../../protocol/rules/jobs/results.ts'
 import type { BatchRow, ResultTree, TreeListing } from '../../http/api/batch.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import type { ApiRefusal } from '../../http/refusal.ts'
+import { get, viewOf } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
-import type { Reader } from './visibility.ts'
-import { asSeen, maySee, publicTask } from './visibility.ts'
+import { clock } from '../../system/clock.ts'
+import { firstJobs } from './job-list.ts'
 import { byHomeClock } from './job-results.ts'
 import { fileBytes } from './job-streams.ts'
-import { firstJobs } from './job-list.ts'
 import { jobSummary, parkedWait, taskRow, tasksOf } from './job-view.ts'
-import { get, viewOf } from '../../loop/tables.ts'
-import { clock } from '../../system/clock.ts'
+import { asSeen, maySee, publicTask, type Reader } from './visibility.ts'
 
 export interface BatchQuery {
   /** Whole ids; undefined = all. */
@@ -46,20 +47,29 @@ const rowsAtOnce = 200
 
 /** An array of `BatchRow`, as JSON: the jobs that are known, the newest first. */
 export async function* batchText(
-  tables: Tables, query: BatchQuery, reader: Reader,
+  tables: Tables,
+  query: BatchQuery,
+  reader: Reader,
 ): AsyncIterable<Uint8Array> {
   const wanted = query.jobs && new Set<string>(query.jobs)
-  const jobs = firstJobs(tables, 0, query.limit, (job) => (wanted?.has(job.id) ?? true) &&
-    (query.state === 'all' || job.state.kind !== 'ended') &&
-    (query.user === undefined || job.user === query.user) &&
-    maySee(tables, job.id, reader, 'summary'))
+  const jobs = firstJobs(
+    tables,
+    0,
+    query.limit,
+    (job) =>
+      (wanted?.has(job.id) ?? true) &&
+      (query.state === 'all' || job.state.kind !== 'ended') &&
+      (query.user === undefined || job.user === query.user) &&
+      maySee(tables, job.id, reader, 'summary'),
+  )
   let [texts, before, rows]: [string[], string, number] = [[], '[', 0]
   for (const { id } of jobs) {
     // It may have been forgotten since.
     const job = get(tables, 'jobs', id)
     if (!job) continue
     const whole = asSeen(tables, reader, batchRow(tables, job, tasksOf(tables, id)))
-    const row = maySee(tables, id, reader, 'contents') ? whole
+    const row = maySee(tables, id, reader, 'contents')
+      ? whole
       : { ...whole, seenAt: '', taskRows: whole.taskRows.map(publicTask) }
     texts.push(before, JSON.stringify(row))
     before = ',\n'
@@ -78,8 +88,10 @@ function batchRow(tables: Tables, job: Job, tasks: readonly HomeTask[]): BatchRo
   const all = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
   const unplaced = subtractRanges(all, rangesOf(placed.map(({ task }) => task)))
   const orders = get(tables, 'jobOrders', job.id)
-  const dropped = job.state.kind === 'ended' ? commonRanges(unplaced, orders?.dropped ?? [])
-    : subtractRanges(subtractRanges(unplaced, job.waiting), job.parked)
+  const dropped =
+    job.state.kind === 'ended'
+      ? commonRanges(unplaced, orders?.dropped ?? [])
+      : subtractRanges(subtractRanges(unplaced, job.waiting), job.parked)
   const left = subtractRanges(unplaced, dropped)
   const onHold = commonRanges(left, orders?.held ?? [])
   const parked = subtractRanges(commonRanges(left, job.parked), onHold)
@@ -132,7 +144,9 @@ export interface TreeParts {
 
 /** @throws CHUNK_MISSING, TREE_REFUSED */
 export async function resultTree(
-  parts: TreeParts, job: JobId, number: number,
+  parts: TreeParts,
+  job: JobId,
+  number: number,
 ): Promise<Outcome<ResultTree, ApiRefusal>> {
   const tree = await promisedTree(parts, job, number)
   if (!tree.ok) return tree
@@ -158,14 +172,19 @@ export async function resultTree(
 }
 
 async function givenTree(
-  { tables, chunks }: TreeParts, task: HomeTask,
+  { tables, chunks }: TreeParts,
+  task: HomeTask,
 ): Promise<TreeListing | undefined> {
   const tree = firstInputs(viewOf(tables), task)
   if (!tree) return undefined
   const { files, directories, links = [] } = (await loadTree(chunks, tree)).manifest
   return {
-    files: files.map((file) =>
-      [file.path, digestOf(file), file.executable, file.modifiedEpochUs ?? 0]),
+    files: files.map((file) => [
+      file.path,
+      digestOf(file),
+      file.executable,
+      file.modifiedEpochUs ?? 0,
+    ]),
     directories,
     links,
   }
@@ -173,7 +192,9 @@ async function givenTree(
 
 /** @throws CHUNK_MISSING, TREE_REFUSED */
 export async function treeFile(
-  parts: TreeParts, job: JobId, { task, path }: { readonly task: number; readonly path: string },
+  parts: TreeParts,
+  job: JobId,
+  { task, path }: { readonly task: number; readonly path: string },
 ): Promise<Outcome<FileStream, ApiRefusal>> {
   const tree = await promisedTree(parts, job, task)
   if (!tree.ok) return tree
@@ -183,7 +204,9 @@ export async function treeFile(
 }
 
 async function promisedTree(
-  { tables, chunks }: TreeParts, job: JobId, number: number,
+  { tables, chunks }: TreeParts,
+  job: JobId,
+  number: number,
 ): Promise<Outcome<Manifest, ApiRefusal>> {
   const task = get(tables, 'homeTasks', taskKey(job, number))
   const { document } = get(tables, 'jobNotes', job)!

@@ -25,7 +25,7 @@ const orders: Readonly<Record<string, Order>> = {
   name: (a, b) => compareBytes(a.name, b.name),
   user: (a, b) => compareBytes(a.user, b.user),
   tasks: (a, b) => b.total - a.total,
-  cost: (a, b) => a.spent === b.spent ? 0 : a.spent < b.spent ? 1 : -1,
+  cost: (a, b) => (a.spent === b.spent ? 0 : a.spent < b.spent ? 1 : -1),
   age: (a, b) => b.submittedEpochMs - a.submittedEpochMs,
 }
 export const jobSorts = Object.keys(orders).flatMap((name) => [name, `-${name}`])
@@ -36,11 +36,13 @@ export interface JobsMeant {
   /** With * and ?, or a part of the name. */
   readonly like?: string | undefined
   /** By state, site and the like. */
-  readonly filter?: {
-    /** Tells it from others. */
-    readonly text: string
-    readonly fits: (job: Job) => boolean
-  } | undefined
+  readonly filter?:
+    | {
+        /** Tells it from others. */
+        readonly text: string
+        readonly fits: (job: Job) => boolean
+      }
+    | undefined
   /** Undefined: the newest first. */
   readonly sort?: string | undefined
 }
@@ -75,8 +77,9 @@ export function openKeptLists(tables: Tables): KeptLists {
     const known = ownersKnown.get(key)
     if (known) return known
     const view = viewOf(tables)
-    const owners = new Set([key, ...tables.get('keys')?.keys() ?? []]
-      .filter((owner) => speaksFor(view, key, owner)))
+    const owners = new Set(
+      [key, ...(tables.get('keys')?.keys() ?? [])].filter((owner) => speaksFor(view, key, owner)),
+    )
     ownersKnown.set(key, owners)
     return owners
   }
@@ -127,7 +130,10 @@ export function openKeptLists(tables: Tables): KeptLists {
         const byKind = Map.groupBy(all.filter(isMeant).sort(order), kindOf)
         const of = (kind: JobKind): Job[] => byKind.get(kind) ?? []
         const jobs = {
-          open: of('open'), failed: of('failed'), done: of('done'), cancelled: of('cancelled'),
+          open: of('open'),
+          failed: of('failed'),
+          done: of('done'),
+          cancelled: of('cancelled'),
         }
         kept = { at: 0, jobs }
       }
@@ -158,7 +164,8 @@ function kindOf({ state }: Job): JobKind {
 function orderOf(sort = ''): Order {
   const order = orders[sort.replace('-', '')]
   if (!order) return newestFirst
-  return sort.startsWith('-') ? (a, b) => order(b, a) || newestFirst(a, b)
+  return sort.startsWith('-')
+    ? (a, b) => order(b, a) || newestFirst(a, b)
     : (a, b) => order(a, b) || newestFirst(a, b)
 }
 
@@ -175,7 +182,8 @@ function placeOf(list: readonly Job[], job: Job, order: Order): number {
 
 /** The jobs of some kinds together, one after the other in their order. */
 export function* inOrder(
-  lists: readonly (readonly Job[])[], sort: string | undefined,
+  lists: readonly (readonly Job[])[],
+  sort: string | undefined,
 ): Iterable<Job> {
   const order = orderOf(sort)
   const places = lists.map(() => 0)

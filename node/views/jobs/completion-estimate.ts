@@ -5,8 +5,7 @@
 // read, spread over all.
 
 import type { JobId } from '../../../protocol/base/ids.ts'
-import type { Ranges } from '../../../protocol/base/ranges.ts'
-import { rangesSize } from '../../../protocol/base/ranges.ts'
+import { rangesSize, type Ranges } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
@@ -26,7 +25,9 @@ export interface Run {
 }
 
 export function paceOf(
-  tables: Tables, job: Job, nowEpochMs: number,
+  tables: Tables,
+  job: Job,
+  nowEpochMs: number,
 ): Pick<JobDetail, 'endsAboutEpochMs' | 'costsAbout'> {
   const { id, total, done, failed, cancelled, spent } = job
   const over = done + failed
@@ -34,7 +35,7 @@ export function paceOf(
   if (job.state.kind !== 'open' || over < endedMin || left === 0) return {}
   return {
     ...endOf(tables, id, { left: left / Math.max(1, total / readMax), nowMs: nowEpochMs }),
-    ...(spent > 0n && { costsAbout: String(spent * BigInt(over + left) / BigInt(over)) }),
+    ...(spent > 0n && { costsAbout: String((spent * BigInt(over + left)) / BigInt(over)) }),
   }
 }
 
@@ -49,7 +50,9 @@ const toldMax = 256
 const goodMs = 10_000
 
 function endOf(
-  tables: Tables, id: JobId, { left, nowMs }: { readonly left: number; readonly nowMs: number },
+  tables: Tables,
+  id: JobId,
+  { left, nowMs }: { readonly left: number; readonly nowMs: number },
 ): Told['end'] {
   const lately = told.get(tables) ?? new Map<JobId, Told>()
   told.set(tables, lately)
@@ -74,10 +77,12 @@ function aboutTime(nowEpochMs: number, leftMs: number): number {
  * @param runs of all tasks, or of every n-th; `left` is then the n-th part, too
  */
 export function timeLeft(
-  runs: readonly Run[], { left, nowMs }: { readonly left: number; readonly nowMs: number },
+  runs: readonly Run[],
+  { left, nowMs }: { readonly left: number; readonly nowMs: number },
 ): number | undefined {
   const ends = runs.flatMap(({ endedMs }) => endedMs ?? []).toSorted((a, b) => b - a)
-  const running = runs.filter(({ endedMs }) => endedMs === undefined)
+  const running = runs
+    .filter(({ endedMs }) => endedMs === undefined)
     .map(({ startedMs }) => Math.max(0, nowMs - startedMs))
   if (ends.length < endedMin) return undefined
   const half = ends[Math.floor(ends.length / 2)]!
@@ -85,14 +90,19 @@ export function timeLeft(
   const each = later.reduce((sum, one) => sum + one.endedMs! - one.startedMs, 0) / later.length
   // Long tasks that began together end together, too.
   const fromMs = Math.min(nowMs - 2 * each, ends[Math.min(endsMeant, ends.length) - 1]!)
-  const ranMs = runs.reduce((sum, { startedMs, endedMs = nowMs }) =>
-    sum + Math.max(0, Math.min(endedMs, nowMs) - Math.max(startedMs, fromMs)), 0)
+  const ranMs = runs.reduce(
+    (sum, { startedMs, endedMs = nowMs }) =>
+      sum + Math.max(0, Math.min(endedMs, nowMs) - Math.max(startedMs, fromMs)),
+    0,
+  )
   const atOnce = ranMs / (nowMs - fromMs)
   if (!(atOnce > 0)) return undefined
   const begunMs = running.reduce((sum, ms) => sum + Math.min(ms, each), 0)
   // The last one begins when the first slot is free.
-  const lastMs = left > running.length ? 2 * each - Math.min(each, Math.max(0, ...running))
-    : each - Math.min(each, ...running)
+  const lastMs =
+    left > running.length
+      ? 2 * each - Math.min(each, Math.max(0, ...running))
+      : each - Math.min(each, ...running)
   return Math.max((left * each - begunMs) / atOnce, lastMs)
 }
 
@@ -103,7 +113,8 @@ function runsOf(tables: Tables, id: JobId): readonly Run[] {
     if (startedMs === 0) return []
     if (state === 'running') return halt === undefined ? [{ startedMs }] : []
     return endedMs >= startedMs && (state === 'done' || state === 'returning')
-      ? [{ startedMs, endedMs }] : []
+      ? [{ startedMs, endedMs }]
+      : []
   })
 }
 

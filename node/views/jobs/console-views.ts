@@ -6,18 +6,21 @@ import { compareBytes } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { JobValues, JobsPage, LogPart } from '../../http/api/console.ts'
+import type { JobsPage, JobValues, LogPart } from '../../http/api/console.ts'
 import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
-import type { FilterField, JobFilter } from './job-filter.ts'
-import { filterOf, valuesOf } from './job-filter.ts'
-import type { LogAsked, LogParts } from './job-streams.ts'
-import { taskLog } from './job-streams.ts'
+import {
+  inOrder,
+  openKeptLists,
+  type JobKind,
+  type JobsMeant,
+  type KeptLists,
+} from './cached-lists.ts'
+import { filterOf, valuesOf, type FilterField, type JobFilter } from './job-filter.ts'
+import { taskLog, type LogAsked, type LogParts } from './job-streams.ts'
 import { jobSummary } from './job-view.ts'
-import type { JobKind, JobsMeant, KeptLists } from './cached-lists.ts'
-import { inOrder, openKeptLists } from './cached-lists.ts'
-import { overviewOf } from './overview.ts'
 import { lastOffset } from './log-tail.ts'
+import { overviewOf } from './overview.ts'
 
 const pieceBytesMax = 256 * 1024
 
@@ -28,7 +31,8 @@ export interface JobsAsked extends Omit<JobsMeant, 'filter'> {
 
 /** The counts are of all kinds that are meant, whatever kind is asked for. */
 export function jobsPage(
-  tables: Tables, asked: JobsAsked & {
+  tables: Tables,
+  asked: JobsAsked & {
     readonly skip: number
     readonly limit: number
     /** Later jobs are counted, and in no row. */
@@ -51,11 +55,15 @@ export function jobsPage(
   const jobs = shown?.flatMap((id) => get(tables, 'jobs', id) ?? []) ?? found
   const { open, failed, done, cancelled } = all
   return {
-    rows: jobs.map((job) => jobSummary(tables, job)), more,
+    rows: jobs.map((job) => jobSummary(tables, job)),
+    more,
     newer: lists.reduce((sum, list) => sum + newerThan(until, list, sort), 0),
     ...(String(jobs.map(({ id }) => id)) !== String(found.map(({ id }) => id)) && { isOld: true }),
     counts: {
-      open: open.length, failed: failed.length, done: done.length, cancelled: cancelled.length,
+      open: open.length,
+      failed: failed.length,
+      done: done.length,
+      cancelled: cancelled.length,
     },
   }
 }
@@ -81,8 +89,10 @@ export function jobValues(tables: Tables, key: string | undefined): JobValues {
     for (const value of jobs.flatMap((job) => valuesOf(tables, job, field))) {
       if (value !== '') counts.set(value, (counts.get(value) ?? 0) + 1)
     }
-    return [...counts].map(([value, count]) => ({ value, jobs: count }))
-      .sort((a, b) => b.jobs - a.jobs || compareBytes(a.value, b.value)).slice(0, valuesMax)
+    return [...counts]
+      .map(([value, count]) => ({ value, jobs: count }))
+      .sort((a, b) => b.jobs - a.jobs || compareBytes(a.value, b.value))
+      .slice(0, valuesMax)
   }
   return { site: choices('site'), queue: choices('queue'), project: choices('project') }
 }
@@ -116,13 +126,16 @@ export async function logPart(
 ): Promise<LogPart> {
   const task = () => get(parts.tables, 'homeTasks', taskKey(asked.job, asked.task))
   const { state = 'waiting', tranche = '' } = task() ?? {}
-  const isOver = state === 'done' || state === 'failed' || state === 'cancelled'
-    || get(parts.tables, 'jobs', asked.job)?.state.kind === 'ended'
+  const isOver =
+    state === 'done' ||
+    state === 'failed' ||
+    state === 'cancelled' ||
+    get(parts.tables, 'jobs', asked.job)?.state.kind === 'ended'
   const follow = asked.waitSeconds > 0 && !isOver
   const until = AbortSignal.any([signal, clock.deadline(asked.waitSeconds * 1_000 + 10_000)])
   const soon = AbortSignal.any([signal, clock.deadline(asked.waitSeconds * 1_000)])
-  const offset = asked.offset < 0 ? await lastOffset(parts, asked, -asked.offset, until)
-    : asked.offset
+  const offset =
+    asked.offset < 0 ? await lastOffset(parts, asked, -asked.offset, until) : asked.offset
   const wanted = { ...asked, offset, follow }
   for await (const bytes of taskLog(parts, wanted, follow ? soon : until)) {
     if (bytes.length === 0) continue

@@ -2,13 +2,11 @@
 // result quotes logs, so only callers that may read the job's logs may receive it.
 
 import { clip } from '../../../protocol/base/clip.ts'
-import type { JobId } from '../../../protocol/base/ids.ts'
+import { parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { formatRanges, rangesOf } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { Hash } from '../../../protocol/base/ids.ts'
-import { parseHash } from '../../../protocol/base/ids.ts'
 import type { FailureGroup, JobDetail, LogTail, TaskRow } from '../../http/api/jobs.ts'
 import { get } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
@@ -29,7 +27,8 @@ const cache = new Map<Hash, LogTail | undefined>()
 
 /** Adds `failures` for the failed tasks among the job's rows, the largest group first. */
 export async function withFailures<Detail extends JobDetail>(
-  { tables, chunks }: { readonly tables: Tables; readonly chunks: ChunkStore }, detail: Detail,
+  { tables, chunks }: { readonly tables: Tables; readonly chunks: ChunkStore },
+  detail: Detail,
 ): Promise<Detail> {
   const groups = new Map<string, { rows: TaskRow[]; tail: LogTail | undefined }>()
   const budget = { bytes: readBytesMax }
@@ -37,7 +36,7 @@ export async function withFailures<Detail extends JobDetail>(
     const task = get(tables, 'homeTasks', taskKey(detail.job as JobId, row.task))
     const tree = parseHash(task?.report?.tree ?? '')
     // A damaged spool must not hide the job's status; `logs` reports the damage.
-    const tail = tree && await cachedTail(chunks, tree, budget).catch(() => undefined)
+    const tail = tree && (await cachedTail(chunks, tree, budget).catch(() => undefined))
     // The last line of a task that was killed is arbitrary, and that of stdout is rarely an error.
     const line = row.reason === 'exit_code' && tail?.stream === 'stderr' ? tail.lines.at(-1) : ''
     const key = JSON.stringify([row.reason, row.detail, line])
@@ -46,16 +45,22 @@ export async function withFailures<Detail extends JobDetail>(
     else groups.set(key, { rows: [row], tail })
   }
   if (groups.size === 0) return detail
-  const failures = [...groups.values()].toSorted((a, b) => b.rows.length - a.rows.length)
-    .slice(0, groupsMax).map(({ rows, tail }): FailureGroup => ({
-      tasks: formatRanges(rangesOf(rows.map(({ task }) => task))), count: rows.length,
-      first: rows[0]!, ...(tail && { tail }),
+  const failures = [...groups.values()]
+    .toSorted((a, b) => b.rows.length - a.rows.length)
+    .slice(0, groupsMax)
+    .map(({ rows, tail }): FailureGroup => ({
+      tasks: formatRanges(rangesOf(rows.map(({ task }) => task))),
+      count: rows.length,
+      first: rows[0]!,
+      ...(tail && { tail }),
     }))
   return { ...detail, failures }
 }
 
 async function cachedTail(
-  store: ChunkStore, tree: Hash, budget: { bytes: number },
+  store: ChunkStore,
+  tree: Hash,
+  budget: { bytes: number },
 ): Promise<LogTail | undefined> {
   if (cache.has(tree) || budget.bytes <= 0) return cache.get(tree)
   const { files } = (await loadTree(store, tree)).manifest
@@ -79,8 +84,11 @@ async function cachedTail(
 
 /** The last lines that are not blank, without colours and without overwritten progress bars. */
 export function lastLinesOf(text: string): string[] {
-  return text.replace(/\u001b\[[0-9;]*[mK]/g, '').split('\n')
+  return text
+    .replace(/\u001b\[[0-9;]*[mK]/g, '')
+    .split('\n')
     .map((line) => line.trimEnd().split('\r').at(-1)!.replaceAll('\t', '  '))
-    .filter((line) => line !== '').slice(-linesMax)
-    .map((line) => Buffer.byteLength(line) > lineBytesMax ? `${clip(line, lineBytesMax)}…` : line)
+    .filter((line) => line !== '')
+    .slice(-linesMax)
+    .map((line) => (Buffer.byteLength(line) > lineBytesMax ? `${clip(line, lineBytesMax)}…` : line))
 }

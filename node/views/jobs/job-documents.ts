@@ -1,16 +1,14 @@
 // Collects the private documents of a job at this site, as lines of a file with which an auditor
 // can check the commitments in the ledger (protocol/rules/audit/documents.ts).
 
-import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import { formatDocument } from '../../../protocol/rules/audit/documents.ts'
-import type { PrivateDocument } from '../../../protocol/rules/audit/documents.ts'
+import { formatDocument, type PrivateDocument } from '../../../protocol/rules/audit/documents.ts'
 import { trancheDocument } from '../../../protocol/rules/market/contract.ts'
 import type { DocumentsResponse } from '../../http/api/ledger.ts'
 import type { ApiRefusal } from '../../http/refusal.ts'
-import type { Store } from '../../store/level.ts'
 import { get, sorted } from '../../loop/tables.ts'
+import type { Store } from '../../store/level.ts'
 
 interface Found {
   readonly lines: Set<string>
@@ -19,14 +17,18 @@ interface Found {
 
 /** `name` is a job's id or the beginning of one. */
 export async function jobDocuments(
-  tables: Tables, store: Pick<Store, 'get'>, name: string,
+  tables: Tables,
+  store: Pick<Store, 'get'>,
+  name: string,
 ): Promise<Outcome<DocumentsResponse, ApiRefusal>> {
   const kept = sorted(tables, 'documentsKept').map(([key]) => key)
-  const ids = new Set<string>([
-    ...tables.get('jobs')?.keys() ?? [],
-    ...sorted(tables, 'hostJobs').map(([, { job }]) => job),
-    ...kept.map((key) => key.split('/')[0] ?? ''),
-  ].filter((id) => id.startsWith(name)))
+  const ids = new Set<string>(
+    [
+      ...(tables.get('jobs')?.keys() ?? []),
+      ...sorted(tables, 'hostJobs').map(([, { job }]) => job),
+      ...kept.map((key) => key.split('/')[0] ?? ''),
+    ].filter((id) => id.startsWith(name)),
+  )
   if (ids.size > 1) {
     const detail = `${ids.size} jobs begin with ${name}; add digits`
     return refuse({ reason: 'ambiguous', detail })
@@ -40,7 +42,7 @@ export async function jobDocuments(
   atHome(tables, job, found)
   atHost(tables, job, found)
   for (const key of kept.filter((one) => one.startsWith(`${job}/`))) {
-    const lines = await store.get('documentLines', key) as readonly string[] | undefined
+    const lines = (await store.get('documentLines', key)) as readonly string[] | undefined
     for (const line of lines ?? []) found.lines.add(line)
   }
   return ok({ lines: [...found.lines], missing: found.missing })
@@ -53,11 +55,14 @@ function add({ lines }: Found, document: PrivateDocument): void {
 function atHome(tables: Tables, job: string, found: Found): void {
   const note = get(tables, 'jobNotes', job)
   if (!note) return
-  const contracts = sorted(tables, 'homeContracts').map(([, contract]) => contract)
+  const contracts = sorted(tables, 'homeContracts')
+    .map(([, contract]) => contract)
     .filter((contract) => contract.job === job && contract.sid !== '')
   if (contracts.length === 0) {
-    found.missing.push(`no other site ran any of job ${job}: the ledger commits to its tasks by ` +
-      'their day alone (gridnode ledger digest DAY)')
+    found.missing.push(
+      `no other site ran any of job ${job}: the ledger commits to its tasks by ` +
+        'their day alone (gridnode ledger digest DAY)',
+    )
     return
   }
   add(found, { kind: 'job', note: note.note })
@@ -67,7 +72,8 @@ function atHome(tables: Tables, job: string, found: Found): void {
     if (entry?.kind === 'bid') add(found, { kind: 'bid', note: entry.note })
     else found.missing.push(`the bid of ${contract.host} for contract ${contract.id} is gone`)
     found.missing.push(
-      `what was metered under contract ${contract.id} is ${contract.host}'s to show`)
+      `what was metered under contract ${contract.id} is ${contract.host}'s to show`,
+    )
   }
   for (const [, tranche] of sorted(tables, 'homeTranches')) {
     if (tranche.job !== job || tranche.hold === '') continue

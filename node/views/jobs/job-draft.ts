@@ -4,32 +4,46 @@
 import { jobOfDecimal } from '../../../protocol/base/decimal-id.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { likeName } from '../../../protocol/base/name-pattern.ts'
-import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
-import type {
-  DirectiveFault, Directives, NodeSize,
+import {
+  describeFault,
+  readDirectives,
+  type DirectiveFault,
+  type Directives,
+  type NodeSize,
 } from '../../../protocol/scripts/directives.ts'
-import { describeFault, readDirectives } from '../../../protocol/scripts/directives.ts'
 import { explainRows } from '../../../protocol/scripts/explain-rows.ts'
 import { interpreterOf, withInterpreter } from '../../../protocol/scripts/interpreter.ts'
-import type { ResolvedDependencies } from '../../../protocol/scripts/job-document.ts'
-import { jobDocument, timelessConstraints } from '../../../protocol/scripts/job-document.ts'
-import type { LocalTime } from '../../../protocol/scripts/options/begin-time.ts'
-import { nextTime } from '../../../protocol/scripts/options/begin-time.ts'
-import type { BeginOption, JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import {
-  joinJobOptions, overrideJobOptions,
+  jobDocument,
+  timelessConstraints,
+  type ResolvedDependencies,
+} from '../../../protocol/scripts/job-document.ts'
+import { nextTime, type LocalTime } from '../../../protocol/scripts/options/begin-time.ts'
+import {
+  joinJobOptions,
+  overrideJobOptions,
+  type BeginOption,
+  type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import { readOwnOption } from '../../../protocol/scripts/options/native-options.ts'
 import type { OpenFault } from '../../../protocol/scripts/options/reading.ts'
 import { splitWords } from '../../../protocol/scripts/options/script-lines.ts'
 import {
-  commandLines, namedEnvironmentWarnings, siteDirectoryWarnings, submissionWarnings,
+  commandLines,
+  namedEnvironmentWarnings,
+  siteDirectoryWarnings,
+  submissionWarnings,
 } from '../../../protocol/scripts/script-warnings.ts'
 import { asksOf, wrongAnswers } from '../../../protocol/scripts/site-templates.ts'
-import type { DraftResponse, DraftFault, DraftJob, LocalTime as LocalMoment } from '../../http/api/drafts.ts'
+import type {
+  DraftFault,
+  DraftJob,
+  DraftResponse,
+  LocalTime as LocalMoment,
+} from '../../http/api/drafts.ts'
 
 export interface Draft {
   readonly script: string
@@ -66,38 +80,56 @@ export function readDraft(draft: Draft, around: Around): DraftResponse {
   const options = { site: around.site, commandLine: said, merged }
   const interpreter = interpreterOf(draft.script, directives)
   const rows = explainRows({ directives, options, fallbackName: draft.fileName, interpreter })
-  const notes = directives.ignored.map(({ line, option, why }) =>
-    ({ line, words: option === 'note' ? why : `${option} is ignored: ${why}` }))
+  const notes = directives.ignored.map(({ line, option, why }) => ({
+    line,
+    words: option === 'note' ? why : `${option} is ignored: ${why}`,
+  }))
   const lines = commandLines(draft.script)
-  const warnings = [siteDirectoryWarnings, namedEnvironmentWarnings, submissionWarnings]
-    .flatMap((check) => check(lines))
+  const warnings = [siteDirectoryWarnings, namedEnvironmentWarnings, submissionWarnings].flatMap(
+    (check) => check(lines),
+  )
   for (const { line, text } of warnings) notes.push({ line, words: text })
   const { dialect } = directives
   const shown = {
-    rows, wrong, notes, inputs: merged.inputs ?? [], asks, ...(dialect && { dialect }),
+    rows,
+    wrong,
+    notes,
+    inputs: merged.inputs ?? [],
+    asks,
+    ...(dialect && { dialect }),
   }
   if (faults.length > 0 || Object.keys(wrong).length > 0) return { ...shown, faults }
   const job = jobOf(draft, around, { directives, merged })
-  return job.ok ? { ...shown, faults, job: job.value }
+  return job.ok
+    ? { ...shown, faults, job: job.value }
     : { ...shown, faults: [{ line: 0, words: job.refusal }] }
 }
 
 /** Options by their keys, as far as they count over a line of a script. */
 const optionOf: Readonly<Partial<Record<keyof JobOptions, string>>> = {
-  name: 'name', queue: 'queue', project: 'project', cores: 'cores', gpus: 'gpus',
-  memoryMib: 'memory', walltimeSeconds: 'walltime', requirements: 'require', sites: 'sites',
+  name: 'name',
+  queue: 'queue',
+  project: 'project',
+  cores: 'cores',
+  gpus: 'gpus',
+  memoryMib: 'memory',
+  walltimeSeconds: 'walltime',
+  requirements: 'require',
+  sites: 'sites',
 }
 
 function draftFault(fault: DirectiveFault & Partial<OpenFault>): DraftFault {
   const answers = (fault.unless ?? []).flatMap((key) => optionOf[key] ?? [])
   return {
-    line: fault.line, words: describeFault({ ...fault, line: 0 }),
+    line: fault.line,
+    words: describeFault({ ...fault, line: 0 }),
     ...(answers.length > 0 && { answers }),
   }
 }
 
 function readOptions({ options }: Draft): {
-  readonly said: JobOptions; readonly wrong: Readonly<Record<string, string>>
+  readonly said: JobOptions
+  readonly wrong: Readonly<Record<string, string>>
 } {
   const found: JobOptions[] = []
   const wrong: Record<string, string> = {}
@@ -111,7 +143,8 @@ function readOptions({ options }: Draft): {
 }
 
 function jobOf(
-  draft: Draft, around: Around,
+  draft: Draft,
+  around: Around,
   { directives, merged }: { readonly directives: Directives; readonly merged: JobOptions },
 ): Outcome<DraftJob, string> {
   const own = splitWords(directives.switches.scriptArguments ?? '', { comments: false })
@@ -124,10 +157,18 @@ function jobOf(
   const constraints = timelessConstraints(merged)
   if (!constraints.ok) return refuse(constraints.refusal.detail)
   const document = jobDocument({
-    options: merged, fallbackName: draft.fileName, args: [...own, ...typed], after: after.value,
-    script: withInterpreter(draft.script, directives), inputs: { treeHash: '', sizeBytes: 0 },
-    user: { name: around.user, publicKeyHex: around.key }, nonce: '00'.repeat(16), env: {},
-    dialect: directives.dialect, seenAt: seenAt.value, returnsChanges: true,
+    options: merged,
+    fallbackName: draft.fileName,
+    args: [...own, ...typed],
+    after: after.value,
+    script: withInterpreter(draft.script, directives),
+    inputs: { treeHash: '', sizeBytes: 0 },
+    user: { name: around.user, publicKeyHex: around.key },
+    nonce: '00'.repeat(16),
+    env: {},
+    dialect: directives.dialect,
+    seenAt: seenAt.value,
+    returnsChanges: true,
   })
   if (!document.ok) return refuse(document.refusal.detail)
   const time = (time: BeginOption | undefined): LocalMoment | undefined =>
@@ -137,7 +178,8 @@ function jobOf(
     document: unshape(document.value) as DraftJob['document'],
     wishes: unshape(constraints.value) as DraftJob['wishes'],
     moments: {
-      ...(begin && { begin_ms: begin }), ...(deadline && { deadline_ms: deadline }),
+      ...(begin && { begin_ms: begin }),
+      ...(deadline && { deadline_ms: deadline }),
       ...(startBy && { start_by_ms: startBy }),
     },
   })
@@ -153,13 +195,16 @@ function timeOf(time: BeginOption, now: LocalTime): LocalMoment {
 function directorySeen(asked: string | undefined): Outcome<string | undefined, string> {
   if (asked === undefined || /^(\.|\$\{?PWD\}?)\/?$/.test(asked)) return ok(undefined)
   if (asked.startsWith('/')) return ok(asked)
-  return refuse(`the working directory ${asked} is not honoured: a task starts in a directory of `
-    + 'its own; bring files along, and change the directory in the script')
+  return refuse(
+    `the working directory ${asked} is not honoured: a task starts in a directory of ` +
+      'its own; bring files along, and change the directory in the script',
+  )
 }
 
 /** By id, decimal id or name; of a name the newest job. */
 function parentsOf(
-  { dependencies }: JobOptions, { ownJobs }: Around,
+  { dependencies }: JobOptions,
+  { ownJobs }: Around,
 ): Outcome<ResolvedDependencies, string> {
   const found: ResolvedDependencies[number][] = []
   for (const { kind, job: word, delaySeconds } of dependencies?.list ?? []) {

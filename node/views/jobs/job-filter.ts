@@ -24,30 +24,46 @@ export type JobFilter = {
 /** A job that has no queue, project or site has '' there, which `?*` does not fit. */
 export function valuesOf(tables: Tables, job: Job, field: FilterField): readonly string[] {
   switch (field) {
-    case 'state': return [stateName(tables, job)]
+    case 'state':
+      return [stateName(tables, job)]
     case 'site': {
       const sites = sitesOf(tables, job)
       return sites.length === 0 ? [''] : sites
     }
-    case 'queue': return [documentNow(viewOf(tables), job.id)?.queue ?? '']
-    case 'project': return [projectKey(documentNow(viewOf(tables), job.id)?.project ?? '')]
+    case 'queue':
+      return [documentNow(viewOf(tables), job.id)?.queue ?? '']
+    case 'project':
+      return [projectKey(documentNow(viewOf(tables), job.id)?.project ?? '')]
     case 'name':
-    case 'user': return [job[field]]
+    case 'user':
+      return [job[field]]
   }
 }
 
 export function filterOf(
-  tables: Tables, filter: JobFilter,
+  tables: Tables,
+  filter: JobFilter,
 ): { readonly text: string; readonly fits: (job: Job) => boolean } {
-  const rules = filterFields.flatMap((field) => [false, true].flatMap((isNot) => {
-    const said = filter[isNot ? `-${field}` as const : field]
-    if (said === undefined) return []
-    return [{ field, isNot, patterns: (field === 'project' ? projectKey(said) : said).split(',') }]
-  }))
+  const rules = filterFields.flatMap((field) =>
+    [false, true].flatMap((isNot) => {
+      const said = filter[isNot ? (`-${field}` as const) : field]
+      if (said === undefined) return []
+      return [
+        { field, isNot, patterns: (field === 'project' ? projectKey(said) : said).split(',') },
+      ]
+    }),
+  )
   return {
     text: JSON.stringify(rules),
-    fits: (job) => rules.every(({ field, isNot, patterns }) =>
-      isNot !== valuesOf(tables, job, field).some((value) => patterns.some((pattern) =>
-        field === 'site' ? likeSite(pattern, value) : likeName(pattern, value)))),
+    fits: (job) =>
+      rules.every(
+        ({ field, isNot, patterns }) =>
+          isNot !==
+          valuesOf(tables, job, field).some((value) =>
+            patterns.some((pattern) =>
+              field === 'site' ? likeSite(pattern, value) : likeName(pattern, value),
+            ),
+          ),
+      ),
   }
 }

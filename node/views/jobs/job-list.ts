@@ -32,18 +32,29 @@ export interface JobsQuery {
 }
 
 export function listJobs(
-  tables: Tables, query: JobsQuery, isVisible: (job: Job) => boolean = () => true,
+  tables: Tables,
+  query: JobsQuery,
+  isVisible: (job: Job) => boolean = () => true,
 ): JobSummary[] {
   const { skip = 0, limit, is, site } = query
-  return firstJobs(tables, skip, limit, (job) => isMeant(tables, job, query) && isVisible(job) &&
-    (is === undefined || stateName(tables, job) === is) &&
-    (site === undefined || sitesOf(tables, job).some((one) => likeSite(site, one))))
-    .map((job) => jobSummary(tables, job))
+  return firstJobs(
+    tables,
+    skip,
+    limit,
+    (job) =>
+      isMeant(tables, job, query) &&
+      isVisible(job) &&
+      (is === undefined || stateName(tables, job) === is) &&
+      (site === undefined || sitesOf(tables, job).some((one) => likeSite(site, one))),
+  ).map((job) => jobSummary(tables, job))
 }
 
 /** Newest first, of the same moment by id; it looks no further than the last that is wanted. */
 export function firstJobs(
-  tables: Tables, skip: number, limit: number, isWanted: (job: Job) => boolean,
+  tables: Tables,
+  skip: number,
+  limit: number,
+  isWanted: (job: Job) => boolean,
 ): Job[] {
   const found: Job[] = []
   let left = skip
@@ -64,8 +75,10 @@ export function* jobsNewestFirst(tables: Tables): Iterable<Job> {
 function newestFirst(tables: Tables): Iterable<JobId> {
   const index = overviewOf(tables)
   if (index) return index.newestFirst()
-  return sorted(tables, 'jobs').map(([, job]) => job)
-    .sort((a, b) => b.submittedEpochMs - a.submittedEpochMs).map(({ id }) => id)
+  return sorted(tables, 'jobs')
+    .map(([, job]) => job)
+    .sort((a, b) => b.submittedEpochMs - a.submittedEpochMs)
+    .map(({ id }) => id)
 }
 
 function isMeant(tables: Tables, job: Job, query: JobsQuery): boolean {
@@ -76,7 +89,9 @@ function isMeant(tables: Tables, job: Job, query: JobsQuery): boolean {
   if (like !== undefined && !likeName(like, job.name)) return false
   if (owner === undefined && queue === undefined && project === undefined) return true
   const document = documentNow(viewOf(tables), job.id)
-  return (owner === undefined || document?.key === owner) &&
+  return (
+    (owner === undefined || document?.key === owner) &&
     (queue === undefined || likeName(queue, document?.queue ?? '')) &&
     (project === undefined || likeName(projectKey(project), projectKey(document?.project ?? '')))
+  )
 }

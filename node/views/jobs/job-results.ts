@@ -3,25 +3,27 @@
 // Invariant: the owner gets only the promised outputs and the standard streams, whatever a host has
 // put into the tree. So no result becomes somebody's .profile.
 
-import type { Tables } from '../../../protocol/base/tables.ts'
-import type { Hash } from '../../../protocol/base/ids.ts'
-import { parseHash } from '../../../protocol/base/ids.ts'
+import { parseHash, type Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import {
-  commonRanges, parseRanges, rangesValues, subtractRanges,
+  commonRanges,
+  parseRanges,
+  rangesValues,
+  subtractRanges,
 } from '../../../protocol/base/ranges.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { withTimesUpTo } from '../../../protocol/rules/jobs/file-attributes.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { returnsChangedFiles } from '../../../protocol/rules/jobs/output-names.ts'
 import { ownersResults } from '../../../protocol/rules/jobs/results.ts'
 import type { ResultsPage } from '../../http/api/console.ts'
 import type { ResultFile } from '../../http/api/jobs.ts'
+import { get } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { loadTree } from '../../staging/stored-tree.ts'
-import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { tasksOf } from './job-view.ts'
 
@@ -40,7 +42,10 @@ const looksAtOnce = 5_000
  * @throws CHUNK_MISSING, TREE_REFUSED
  */
 export async function resultList(
-  tables: Tables, store: ChunkStore, job: Job, asked: { readonly directories: boolean },
+  tables: Tables,
+  store: ChunkStore,
+  job: Job,
+  asked: { readonly directories: boolean },
 ): Promise<readonly ResultFile[]> {
   const { document } = get(tables, 'jobNotes', job.id)!
   const [files, directories]: [ResultFile[], ResultFile[]] = [[], []]
@@ -58,7 +63,9 @@ export async function resultList(
 
 /** As many as a page shows, from a task on. */
 export async function resultsPage(
-  tables: Tables, store: ChunkStore, job: Job,
+  tables: Tables,
+  store: ChunkStore,
+  job: Job,
   { from, filesMax }: { readonly from: number; readonly filesMax: number },
 ): Promise<ResultsPage> {
   const { document } = get(tables, 'jobNotes', job.id)!
@@ -86,14 +93,20 @@ export async function resultsPage(
 }
 
 function filesOf(
-  { array }: JobDocument, job: Job, task: HomeTask, { files }: TaskResults,
+  { array }: JobDocument,
+  job: Job,
+  task: HomeTask,
+  { files }: TaskResults,
 ): readonly ResultFile[] {
   const prefix = array === 1 ? `${task.task}/` : ''
-  return byHomeClock([...files.values()], job, task)
-    .map(({ path, sizeBytes, executable, modifiedEpochUs }) => ({
-      path: prefix + path, sizeBytes, executable: executable === 1,
+  return byHomeClock([...files.values()], job, task).map(
+    ({ path, sizeBytes, executable, modifiedEpochUs }) => ({
+      path: prefix + path,
+      sizeBytes,
+      executable: executable === 1,
       ...(modifiedEpochUs !== undefined && { modifiedEpochUs }),
-    }))
+    }),
+  )
 }
 
 /**
@@ -101,35 +114,47 @@ function filesOf(
  * the job's inputs and none is in the future.
  */
 export function byHomeClock(
-  files: readonly ManifestFile[], { submittedEpochMs }: Job, { report }: HomeTask,
+  files: readonly ManifestFile[],
+  { submittedEpochMs }: Job,
+  { report }: HomeTask,
 ): readonly ManifestFile[] {
   const startedUs = (report?.started_ms ?? 0) * 1_000
   const behindUs = startedUs === 0 ? 0 : submittedEpochMs * 1_000 - startedUs
-  const shifted = behindUs <= 0 ? files : files.map((file) => {
-    const { modifiedEpochUs: time = 0 } = file
-    return time < startedUs ? file : { ...file, modifiedEpochUs: time + behindUs }
-  })
+  const shifted =
+    behindUs <= 0
+      ? files
+      : files.map((file) => {
+          const { modifiedEpochUs: time = 0 } = file
+          return time < startedUs ? file : { ...file, modifiedEpochUs: time + behindUs }
+        })
   return withTimesUpTo(shifted, clock.now() * 1_000)
 }
 
 /** One file of `resultList`, without reading the trees of other tasks. */
 export async function resultNamed(
-  tables: Tables, store: ChunkStore, job: Job, path: string,
+  tables: Tables,
+  store: ChunkStore,
+  job: Job,
+  path: string,
 ): Promise<ManifestFile | undefined> {
   const { document } = get(tables, 'jobNotes', job.id)!
-  const [, number, rest] = document.array === 1 ? /^([0-9]+)\/(.*)$/s.exec(path) ?? []
-    : ['', undefined, path]
+  const [, number, rest] =
+    document.array === 1 ? (/^([0-9]+)\/(.*)$/s.exec(path) ?? []) : ['', undefined, path]
   if (rest === undefined) return undefined
-  const task = number === undefined ? tasksOf(tables, job.id)[0]
-    : get(tables, 'homeTasks', taskKey(job.id, Number(number)))
+  const task =
+    number === undefined
+      ? tasksOf(tables, job.id)[0]
+      : get(tables, 'homeTasks', taskKey(job.id, Number(number)))
   return task && (await leftBy(store, document, task))?.files.get(rest)
 }
 
 async function leftBy(
-  store: ChunkStore, document: JobDocument, task: HomeTask,
+  store: ChunkStore,
+  document: JobDocument,
+  task: HomeTask,
 ): Promise<TaskResults | undefined> {
   const tree = isOver(task) ? parseHash(task.report?.tree ?? '') : undefined
-  return tree && await promisedOf(store, document, tree)
+  return tree && (await promisedOf(store, document, tree))
 }
 
 function isOver({ state }: HomeTask): boolean {
@@ -146,7 +171,9 @@ const lately = new WeakMap<ChunkStore, Lately>()
 const latelyFiles = 200_000
 
 async function promisedOf(
-  store: ChunkStore, document: JobDocument, tree: Hash,
+  store: ChunkStore,
+  document: JobDocument,
+  tree: Hash,
 ): Promise<TaskResults> {
   const known = lately.get(store) ?? { trees: new Map<string, TaskResults>(), files: 0 }
   lately.set(store, known)
@@ -155,10 +182,14 @@ async function promisedOf(
   const found = known.trees.get(key)
   if (found) return found
   const sent = inputs && (await loadTree(store, inputs)).manifest
-  const { files: kept, directories } =
-    ownersResults(document, (await loadTree(store, tree)).manifest, sent)
+  const { files: kept, directories } = ownersResults(
+    document,
+    (await loadTree(store, tree)).manifest,
+    sent,
+  )
   const results = {
-    files: new Map(kept.map((file) => [file.path, file])), emptyDirectories: directories,
+    files: new Map(kept.map((file) => [file.path, file])),
+    emptyDirectories: directories,
   }
   if (known.trees.has(key)) return results
   known.trees.set(key, results)

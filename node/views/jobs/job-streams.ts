@@ -1,29 +1,31 @@
 // Streams the events of a job while somebody watches it, and the output of a task: live from its
 // host, or from the results.
 
-import { decode, encode } from '../../../protocol/base/encoding.ts'
 import { fromBase64 } from '../../../protocol/base/crypto.ts'
+import { decode, encode } from '../../../protocol/base/encoding.ts'
+import { parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import type { Hash, JobId } from '../../../protocol/base/ids.ts'
-import { parseHash } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import { clock } from '../../system/clock.ts'
 import type { JobEvent } from '../../http/api/jobs.ts'
-import type { ChunkStore } from '../../staging/chunk-store.ts'
-import { loadTree } from '../../staging/stored-tree.ts'
-import { jobSummary } from './job-view.ts'
 import { get } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
+import type { ChunkStore } from '../../staging/chunk-store.ts'
+import { loadTree } from '../../staging/stored-tree.ts'
+import { clock } from '../../system/clock.ts'
+import { jobSummary } from './job-view.ts'
 
 const transferGapMs = 100
 const queueMax = 1_000
 
 /** Sends changes of state at once, transfers at a readable pace, and then one `end`. */
 export async function* jobEvents(
-  tables: Tables, watchers: Watchers, id: JobId, signal: AbortSignal,
+  tables: Tables,
+  watchers: Watchers,
+  id: JobId,
+  signal: AbortSignal,
 ): AsyncGenerator<JobEvent, void, undefined> {
   const queue: JobEvent[] = []
   let wake: (() => void) | undefined
@@ -108,7 +110,9 @@ const followMs = 250
 
 /** A task's output from its beginning; with `follow` until the task has ended. */
 export async function* taskLog(
-  parts: LogParts, asked: LogAsked, signal: AbortSignal,
+  parts: LogParts,
+  asked: LogAsked,
+  signal: AbortSignal,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   let offset = asked.offset ?? 0
   let tranche = ''
@@ -125,8 +129,10 @@ export async function* taskLog(
       if (tranche !== '') offset = 0
       tranche = task.tranche
     }
-    const peeked = task && task.state !== 'waiting'
-      ? await peek(parts, task, { stream: asked.stream, offset }, signal) : undefined
+    const peeked =
+      task && task.state !== 'waiting'
+        ? await peek(parts, task, { stream: asked.stream, offset }, signal)
+        : undefined
     if (peeked && peeked.length > 0) {
       offset += peeked.length
       yield peeked
@@ -156,12 +162,15 @@ export async function peek(
 ): Promise<Uint8Array | undefined> {
   const request = encode({ tranche: task.tranche, task: task.task, stream, offset })
   try {
-    const answer = task.host === parts.site
-      ? await parts.peekLocal(task, request) : await parts.peekRemote(task, request, signal)
+    const answer =
+      task.host === parts.site
+        ? await parts.peekLocal(task, request)
+        : await parts.peekRemote(task, request, signal)
     const value = decode(answer, { bytesMax: 1024 * 1024 })
     const said = value.ok ? (value.value as { kind?: unknown; bytes?: unknown }) : {}
     return said.kind === 'peeked' && typeof said.bytes === 'string'
-      ? fromBase64(said.bytes) : undefined
+      ? fromBase64(said.bytes)
+      : undefined
   } catch {
     // The host cannot be reached now, so a follower waits as if the job printed nothing.
     return undefined
@@ -169,14 +178,18 @@ export async function peek(
 }
 
 async function* fromResults(
-  store: ChunkStore, task: HomeTask, { stream, offset }: { stream: string; offset: number },
+  store: ChunkStore,
+  task: HomeTask,
+  { stream, offset }: { stream: string; offset: number },
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const file = await resultFile(store, task, stream)
   if (file) yield* fileBytes(store, file, offset)
 }
 
 export async function resultFile(
-  store: ChunkStore, task: HomeTask, name: string,
+  store: ChunkStore,
+  task: HomeTask,
+  name: string,
 ): Promise<ManifestFile | undefined> {
   const tree = parseHash(task.report?.tree ?? '')
   return tree && (await loadTree(store, tree)).manifest.files.find(({ path }) => path === name)
@@ -184,7 +197,9 @@ export async function resultFile(
 
 /** A file's bytes from `offset` on. */
 export async function* fileBytes(
-  store: ChunkStore, file: ManifestFile, offset = 0,
+  store: ChunkStore,
+  file: ManifestFile,
+  offset = 0,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   // [STAGE-6] All chunks but the last have one size.
   const first = Math.floor(offset / limits.chunkBytes)

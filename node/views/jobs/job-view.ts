@@ -2,30 +2,46 @@
 
 import type { JobId, SiteName } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import type { Ranges } from '../../../protocol/base/ranges.ts'
 import {
-  commonRanges, formatRanges, parseRanges, rangesSize, rangesValues, subtractRanges,
+  commonRanges,
+  formatRanges,
+  parseRanges,
+  rangesSize,
+  rangesValues,
+  subtractRanges,
+  type Ranges,
 } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import type {
-  Auction, AuctionEntry, HomeContract, HomeTask, Job,
-} from '../../../protocol/machine/model/home-records.ts'
-import type { Heard, JobOrders } from '../../../protocol/machine/model/control-records.ts'
 import { roundsKept } from '../../../protocol/machine/home/auction.ts'
-import type { WishedJob } from '../../../protocol/machine/model/current-job.ts'
-import { documentNow } from '../../../protocol/machine/model/current-job.ts'
+import type { Heard, JobOrders } from '../../../protocol/machine/model/control-records.ts'
+import { documentNow, type WishedJob } from '../../../protocol/machine/model/current-job.ts'
+import type {
+  Auction,
+  AuctionEntry,
+  HomeContract,
+  HomeTask,
+  Job,
+} from '../../../protocol/machine/model/home-records.ts'
 import { auctionKey, taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
-import { namedRowsMax, taskRowsMax } from '../../http/api/jobs.ts'
-import type {
-  AskedRow, ContractRow, JobDetail, JobStateName, JobSummary, TaskRow, UsedRow, WhyResponse, WhyRow,
+import {
+  namedRowsMax,
+  taskRowsMax,
+  type AskedRow,
+  type ContractRow,
+  type JobDetail,
+  type JobStateName,
+  type JobSummary,
+  type TaskRow,
+  type UsedRow,
+  type WhyResponse,
+  type WhyRow,
 } from '../../http/api/jobs.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { otherPolicies } from './other-policies.ts'
-import type { JobCounts, Used } from './overview.ts'
-import { countTasks, overviewOf, usedBy } from './overview.ts'
+import { countTasks, overviewOf, usedBy, type JobCounts, type Used } from './overview.ts'
 
 /** A job's task records, in order of their numbers; all, or those of `only`. */
 export function tasksOf(tables: Tables, id: JobId, only?: Ranges): HomeTask[] {
@@ -82,19 +98,32 @@ export function jobSummary(tables: Tables, job: Job): JobSummary {
   const { queue, project, begin_ms = 0 } = documentNow(viewOf(tables), job.id) ?? {}
   const ended = job.state.kind === 'ended' ? { endedEpochMs: job.state.epochMs } : {}
   const words = orders?.words ?? ''
-  const parkedFor = orders && rangesSize(job.parked) > 0
-    && parkedWait(orders).reason === 'begin_time' ? `${words} at ${instantText(begin_ms)}` : words
+  const parkedFor =
+    orders && rangesSize(job.parked) > 0 && parkedWait(orders).reason === 'begin_time'
+      ? `${words} at ${instantText(begin_ms)}`
+      : words
   const placing = waitsFor(tables, job)
-  const wait = job.state.kind !== 'open' ? undefined : rangesSize(job.waiting) > 0 ? placing.wait
-    : orders && rangesSize(job.parked) > 0 ? parkedWait(orders)
-    : job.wait?.reason === 'witnesses' && running === 0 ? job.wait : undefined
+  const wait =
+    job.state.kind !== 'open'
+      ? undefined
+      : rangesSize(job.waiting) > 0
+        ? placing.wait
+        : orders && rangesSize(job.parked) > 0
+          ? parkedWait(orders)
+          : job.wait?.reason === 'witnesses' && running === 0
+            ? job.wait
+            : undefined
   return {
     job: job.id,
     name: job.name,
     user: job.user,
     state: stateName(tables, job),
     note: noteOf(job.note === words ? { ...job, note: parkedFor } : job, {
-      ...now, failed, waitsFor: placing.text, parkedFor, missed: orders?.missed,
+      ...now,
+      failed,
+      waitsFor: placing.text,
+      parkedFor,
+      missed: orders?.missed,
     }),
     ...(noteRepeatsCounts(job, orders) && { noteRepeatsCounts: true }),
     ...(wait && { wait }),
@@ -145,8 +174,11 @@ export function stateName(tables: Tables, job: Job): JobStateName {
 /** Whether the owner holds back all waiting tasks. */
 export function isAllHeld(tables: Tables, job: Job): boolean {
   const held = get(tables, 'jobOrders', job.id)?.held ?? []
-  return rangesSize(job.parked) > 0 && rangesSize(subtractRanges(job.parked, held)) === 0
-    && rangesSize(job.waiting) === 0
+  return (
+    rangesSize(job.parked) > 0 &&
+    rangesSize(subtractRanges(job.parked, held)) === 0 &&
+    rangesSize(job.waiting) === 0
+  )
 }
 
 export function parkedWait({ wait, words }: JobOrders): Wait {
@@ -157,14 +189,20 @@ export function parkedWait({ wait, words }: JobOrders): Wait {
 function waitsFor(tables: Tables, job: Job): { readonly wait: Wait; readonly text: string } {
   const document = documentNow(viewOf(tables), job.id)
   const most = document?.tasks_at_once ?? 0
-  const begun = job.total - job.done - job.failed - job.cancelled - rangesSize(job.waiting)
-    - rangesSize(job.parked)
+  const begun =
+    job.total -
+    job.done -
+    job.failed -
+    job.cancelled -
+    rangesSize(job.waiting) -
+    rangesSize(job.parked)
   if (most > 0 && begun >= most) {
     return { wait: { reason: 'task_limit' }, text: `others of the job, at most ${most} at once` }
   }
   const budget = document?.budget ?? 0n
   const left = budget - job.spent - job.reserved
-  const caps = contractsOf(tables, job).filter((contract) => contract.open)
+  const caps = contractsOf(tables, job)
+    .filter((contract) => contract.open)
     .map((contract) => contract.taskCap)
   const tooExpensive = caps.length > 0 && caps.every((cap) => cap > left)
   if (tooExpensive) return { wait: { reason: 'budget' }, text: 'budget that running tasks hold' }
@@ -213,8 +251,9 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
   const held = formatRanges(orders?.held ?? [])
   const asked = orders?.heard.filter(({ withJob }) => !withJob) ?? []
   // The rows of a large array are read in many parts, but its usage only once.
-  const used = only ? undefined
-    : overviewOf(tables)?.usedOf(job.id) ?? usedBy(tasksOf(tables, job.id))
+  const used = only
+    ? undefined
+    : (overviewOf(tables)?.usedOf(job.id) ?? usedBy(tasksOf(tables, job.id)))
   return {
     ...jobSummary(tables, job),
     script: only ? '' : document.script,
@@ -231,7 +270,8 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
     ...(document.start_by_ms && { startByEpochMs: document.start_by_ms }),
     ...(document.sites_max && { sitesMax: document.sites_max }),
     ...ceilingsOf(document),
-    taskRows: only ? rowsOf(tasksOf(tables, job.id, only), namedRowsMax)
+    taskRows: only
+      ? rowsOf(tasksOf(tables, job.id, only), namedRowsMax)
       : rowsOf(firstTasks(tables, job.id), taskRowsMax),
     contracts: contractsOf(tables, job).map((contract) => contractRow(tables, contract)),
     ...(document.dialect !== undefined && { streams: streamsOf(document, document.dialect) }),
@@ -263,22 +303,29 @@ function givenBack({ refusedBy = [] }: Job): Pick<JobDetail, 'givenBack'> {
 function rowsOf(tasks: readonly HomeTask[], max: number): TaskRow[] {
   const rank = ({ state }: TaskRow): number =>
     state === 'failed' ? 0 : state === 'done' || state === 'cancelled' ? 2 : 1
-  return tasks.filter(({ state }) => state !== 'waiting').map(taskRow)
+  return tasks
+    .filter(({ state }) => state !== 'waiting')
+    .map(taskRow)
     .toSorted((a, b) => rank(a) - rank(b) || a.task - b.task)
     .slice(0, max)
     .toSorted((a, b) => a.task - b.task)
 }
 
 function streamsOf(
-  { streams, array }: JobDocument, dialect: NonNullable<JobDocument['dialect']>,
+  { streams, array }: JobDocument,
+  dialect: NonNullable<JobDocument['dialect']>,
 ): NonNullable<JobDetail['streams']> {
   const { out = '', error = '', join = 0 } = streams ?? {}
   return { dialect, array: array === 1, out, error, join: join === 1 }
 }
 
 function askedRow({ told, withJob: _, ...heard }: Heard): AskedRow {
-  const sites = told.map(({ host: site, tasks: of, state, words }) =>
-    ({ site, tasks: of, state, words }))
+  const sites = told.map(({ host: site, tasks: of, state, words }) => ({
+    site,
+    tasks: of,
+    state,
+    words,
+  }))
   return { ...heard, sites }
 }
 
@@ -336,15 +383,20 @@ function contractRow(tables: Tables, contract: HomeContract): ContractRow {
     claimed: String(claimed),
     accepted: String(contract.accepted),
     ...(leaseUntilEpochMs > 0 && { leaseUntilEpochMs }),
-    state: trouble ? 'claim in doubt: gridnode ledger open'
-      : contract.tranches.length > 0 ? 'working' : contract.open ? 'open' : 'settled',
+    state: trouble
+      ? 'claim in doubt: gridnode ledger open'
+      : contract.tranches.length > 0
+        ? 'working'
+        : contract.open
+          ? 'open'
+          : 'settled',
   }
 }
 
 export function whyAnswer(tables: Tables, job: Job): WhyResponse {
   const newest = Array.from({ length: roundsKept }, (_, back) => job.round - back).reverse()
-  const rounds = [...new Set([1, ...newest.filter((round) => round > 0)])].flatMap((round) =>
-    get(tables, 'auctions', auctionKey(job.id, round)) ?? [])
+  const rounds = [...new Set([1, ...newest.filter((round) => round > 0)])]
+    .flatMap((round) => get(tables, 'auctions', auctionKey(job.id, round)) ?? [])
     .map((auction) => whyRound(tables, job, auction))
   const { note, wait } = jobSummary(tables, job)
   return { job: job.id, note, ...(wait && { wait }), ...givenBack(job), rounds }
@@ -355,8 +407,10 @@ function whyRound(tables: Tables, job: Job, auction: Auction): WhyResponse['roun
   // An owner's own ranking counts before every policy.
   const others = rank === undefined ? otherPolicies(auction, policy) : []
   const rows = Object.entries(auction.entries).map(([site, entry]) => whyRow(site, entry))
-  const unnamed = Object.entries(auction.unnamed ?? {})
-    .map(([reason, sites]) => ({ reason, sites }))
+  const unnamed = Object.entries(auction.unnamed ?? {}).map(([reason, sites]) => ({
+    reason,
+    sites,
+  }))
   rows.sort((a, b) => (a.rank ?? 1e9) - (b.rank ?? 1e9) || (a.site < b.site ? -1 : 1))
   return {
     round: auction.round,
@@ -371,13 +425,17 @@ function whyRound(tables: Tables, job: Job, auction: Auction): WhyResponse['roun
 
 export function whyRow(site: string, entry: AuctionEntry): WhyRow {
   switch (entry.kind) {
-    case 'asked': return { site, verdict: 'silent', detail: 'asked; has not answered yet' }
+    case 'asked':
+      return { site, verdict: 'silent', detail: 'asked; has not answered yet' }
     case 'silent':
       return { site, verdict: 'silent', detail: 'asked; did not answer within the window' }
-    case 'late': return { site, verdict: 'late', detail: 'answered after the window had closed' }
+    case 'late':
+      return { site, verdict: 'late', detail: 'answered after the window had closed' }
     case 'withdrew':
       return {
-        site, verdict: 'refused', reason: 'withdrew',
+        site,
+        verdict: 'refused',
+        reason: 'withdrew',
         detail: `won, then ${entry.reason.replaceAll('_', ' ')}`,
       }
     case 'unfit': {

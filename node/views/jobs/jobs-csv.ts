@@ -1,29 +1,45 @@
 // A list of jobs as CSV, with exact sums and whole dates, a piece at a time.
 
-import { formatCredits } from '../../../protocol/base/units.ts'
+import { csvRows, csvText, type Cell } from '../../../protocol/accounting/csv.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import type { Cell } from '../../../protocol/accounting/csv.ts'
-import { csvRows, csvText } from '../../../protocol/accounting/csv.ts'
+import { formatCredits } from '../../../protocol/base/units.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { JobSummary } from '../../http/api/jobs.ts'
 import { jobSummary } from './job-view.ts'
-import type { Reader } from './visibility.ts'
-import { asSeen } from './visibility.ts'
+import { asSeen, type Reader } from './visibility.ts'
 
 // Released columns keep their titles and positions, so the zone has a column of its own.
 const header = [
-  'job', 'name', 'user', 'state', 'note', 'submitted', 'ended', 'tasks', 'done', 'failed',
-  'cancelled', 'spent_credits', 'held_credits', 'sites', 'queue', 'project', 'time_zone',
+  'job',
+  'name',
+  'user',
+  'state',
+  'note',
+  'submitted',
+  'ended',
+  'tasks',
+  'done',
+  'failed',
+  'cancelled',
+  'spent_credits',
+  'held_credits',
+  'sites',
+  'queue',
+  'project',
+  'time_zone',
 ]
 const rowsAtOnce = 500
 
 export async function* jobsCsv(
-  tables: Tables, jobs: readonly Job[], reader: Reader,
+  tables: Tables,
+  jobs: readonly Job[],
+  reader: Reader,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   // By its mark a spreadsheet knows UTF-8.
   yield Buffer.from(`\ufeff${csvText(header, [])}`)
   for (let at = 0; at < jobs.length; at += rowsAtOnce) {
-    const some = jobs.slice(at, at + rowsAtOnce)
+    const some = jobs
+      .slice(at, at + rowsAtOnce)
       .map((job) => cellsOf(asSeen(tables, reader, jobSummary(tables, job))))
     yield Buffer.from(csvRows(some))
   }
@@ -31,15 +47,29 @@ export async function* jobsCsv(
 
 function cellsOf({ tasks, ...job }: JobSummary): readonly Cell[] {
   return [
-    job.job, job.name, job.user, job.state, job.note, dateText(job.submittedEpochMs),
+    job.job,
+    job.name,
+    job.user,
+    job.state,
+    job.note,
+    dateText(job.submittedEpochMs),
     job.endedEpochMs === undefined ? '' : dateText(job.endedEpochMs),
-    tasks.total, tasks.done, tasks.failed, tasks.cancelled, credits(job.spent), credits(job.held),
-    job.sites.join(' '), job.queue ?? '', job.project ?? '', 'UTC',
+    tasks.total,
+    tasks.done,
+    tasks.failed,
+    tasks.cancelled,
+    credits(job.spent),
+    credits(job.held),
+    job.sites.join(' '),
+    job.queue ?? '',
+    job.project ?? '',
+    'UTC',
   ]
 }
 
-const credits = (amount: string): Cell =>
-  ({ decimal: formatCredits(BigInt(amount)).replace(' cr', '') })
+const credits = (amount: string): Cell => ({
+  decimal: formatCredits(BigInt(amount)).replace(' cr', ''),
+})
 
 /** `2026-11-20 14:05:09`, UTC. */
 function dateText(epochMs: number): string {

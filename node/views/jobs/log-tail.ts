@@ -2,18 +2,19 @@
 // no size, so the end of a running task's output is searched for: a question for each doubling and
 // halving, instead of all that was written before.
 
-import { get } from '../../loop/tables.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { LogAsked, LogParts } from './job-streams.ts'
-import { isHere, peek, resultFile } from './job-streams.ts'
+import { get } from '../../loop/tables.ts'
+import { isHere, peek, resultFile, type LogAsked, type LogParts } from './job-streams.ts'
 
 /** Nearer than this the end is not looked for. */
 const stepBytes = 256 * 1024
 
 /** @param last so many bytes at most are left from there on; 0 when the host does not answer */
 export async function lastOffset(
-  parts: LogParts, { job, task: number, stream }: Omit<LogAsked, 'follow' | 'offset'>,
-  last: number, signal: AbortSignal,
+  parts: LogParts,
+  { job, task: number, stream }: Omit<LogAsked, 'follow' | 'offset'>,
+  last: number,
+  signal: AbortSignal,
 ): Promise<number> {
   const task = get(parts.tables, 'homeTasks', taskKey(job, number))
   if (!task || task.state === 'waiting') return 0
@@ -29,11 +30,12 @@ export async function lastOffset(
 }
 
 export async function beginOfLast(
-  isWritten: (offset: number) => Promise<boolean>, last: number,
+  isWritten: (offset: number) => Promise<boolean>,
+  last: number,
 ): Promise<number> {
   let [written, beyond] = [0, last]
-  while (beyond < Number.MAX_SAFE_INTEGER / 2 && await isWritten(beyond)) {
-    [written, beyond] = [beyond, beyond * 2]
+  while (beyond < Number.MAX_SAFE_INTEGER / 2 && (await isWritten(beyond))) {
+    ;[written, beyond] = [beyond, beyond * 2]
   }
   if (written === 0) return 0
   while (beyond - written > stepBytes) {

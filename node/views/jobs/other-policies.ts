@@ -3,8 +3,7 @@
 import type { Microcredits } from '../../../protocol/base/units.ts'
 import type { Auction } from '../../../protocol/machine/model/home-records.ts'
 import type { Policy } from '../../../protocol/rules/jobs/job.ts'
-import { allot, rankBids } from '../../../protocol/rules/market/award.ts'
-import type { RankedBid } from '../../../protocol/rules/market/award.ts'
+import { allot, rankBids, type RankedBid } from '../../../protocol/rules/market/award.ts'
 
 const policies: readonly Policy[] = ['balanced', 'cheapest', 'soonest']
 
@@ -15,7 +14,8 @@ export interface OtherPolicy {
 
 /** Without those by which the same sites would have got as much. */
 export function otherPolicies(
-  { entries }: Pick<Auction, 'entries'>, policy: Policy,
+  { entries }: Pick<Auction, 'entries'>,
+  policy: Policy,
 ): readonly OtherPolicy[] {
   const bids: RankedBid[] = []
   let tasks = 0
@@ -25,11 +25,18 @@ export function otherPolicies(
     bids.push({ ...entry, rank: 0n, affordable: Infinity })
   }
   // What a round has given is known, and was within the budget.
-  const by = (one: Policy) => allot(rankBids(one, bids), tasks, 10n ** 18n as Microcredits)
-    .map(({ host: site, tasks: count }) => ({ site, tasks: count }))
+  const by = (one: Policy) =>
+    allot(rankBids(one, bids), tasks, (10n ** 18n) as Microcredits).map(
+      ({ host: site, tasks: count }) => ({ site, tasks: count }),
+    )
   const text = (sites: OtherPolicy['sites']): string =>
-    sites.map(({ site, tasks: count }) => `${site} ${count}`).toSorted().join()
+    sites
+      .map(({ site, tasks: count }) => `${site} ${count}`)
+      .toSorted()
+      .join()
   const own = text(by(policy))
-  return policies.filter((one) => one !== policy).map((one) => ({ policy: one, sites: by(one) }))
+  return policies
+    .filter((one) => one !== policy)
+    .map((one) => ({ policy: one, sites: by(one) }))
     .filter(({ sites }) => text(sites) !== own)
 }

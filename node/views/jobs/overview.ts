@@ -9,8 +9,7 @@ import type { Tables, Write } from '../../../protocol/base/tables.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { get } from '../../loop/tables.ts'
-import type { KeptLists } from './cached-lists.ts'
-import { openKeptLists } from './cached-lists.ts'
+import { openKeptLists, type KeptLists } from './cached-lists.ts'
 
 export type TaskState = HomeTask['state']
 export type TaskCounts = Readonly<Record<TaskState, number>>
@@ -70,7 +69,13 @@ export function overviewOf(tables: Tables): Overview | undefined {
 }
 
 const noTasks = (): Record<TaskState, number> => ({
-  queued: 0, running: 0, returning: 0, done: 0, failed: 0, cancelled: 0, waiting: 0,
+  queued: 0,
+  running: 0,
+  returning: 0,
+  done: 0,
+  failed: 0,
+  cancelled: 0,
+  waiting: 0,
 })
 
 function activeState({ state, report }: HomeTask): ActiveState | undefined {
@@ -101,8 +106,13 @@ function withTask(used: Used, { report }: HomeTask, by: 1 | -1): Used {
 
 /** What a task has used stays the same while its results come back. */
 function isSameUse(old: HomeTask['report'], now: HomeTask['report']): boolean {
-  return old === now || (old?.cpu_ms === now?.cpu_ms && old?.memory_kib === now?.memory_kib &&
-    old?.started_ms === now?.started_ms && old?.ended_ms === now?.ended_ms)
+  return (
+    old === now ||
+    (old?.cpu_ms === now?.cpu_ms &&
+      old?.memory_kib === now?.memory_kib &&
+      old?.started_ms === now?.started_ms &&
+      old?.ended_ms === now?.ended_ms)
+  )
 }
 
 export function isTelling({ state }: HomeTask): boolean {
@@ -127,10 +137,16 @@ export function openOverview(tables: Tables, own: string): Overview {
   const entryOf = (job: JobId): Entry => {
     let entry = entries.get(job)
     if (!entry) {
-      entries.set(job, (entry = {
-        records: 0, states: noTasks(), firstFailed: undefined, telling: new Set(),
-        used: nothingUsed,
-      }))
+      entries.set(
+        job,
+        (entry = {
+          records: 0,
+          states: noTasks(),
+          firstFailed: undefined,
+          telling: new Set(),
+          used: nothingUsed,
+        }),
+      )
     }
     return entry
   }
@@ -199,8 +215,9 @@ export function openOverview(tables: Tables, own: string): Overview {
 
   /** Seldom: where the largest one has gone. */
   const tasksOf = (job: JobId): HomeTask[] =>
-    [...(tables.get('homeTasks') ?? new Map<string, unknown>()).values() as Iterable<HomeTask>]
-      .filter((task) => task.job === job)
+    [
+      ...((tables.get('homeTasks') ?? new Map<string, unknown>()).values() as Iterable<HomeTask>),
+    ].filter((task) => task.job === job)
 
   const firstFailed = (job: JobId, entry: Entry): HomeTask | undefined => {
     if (entry.firstFailed === undefined) return undefined
@@ -220,7 +237,8 @@ export function openOverview(tables: Tables, own: string): Overview {
     writing,
     countsOf(job) {
       const entry = entries.get(job)
-      return entry ? { states: entry.states, failed: firstFailed(job, entry) }
+      return entry
+        ? { states: entry.states, failed: firstFailed(job, entry) }
         : { states: noTasks(), failed: undefined }
     },
     tellingOf: (job) => entries.get(job)?.telling ?? new Set(),
@@ -241,13 +259,15 @@ export function openOverview(tables: Tables, own: string): Overview {
 
 /** The index of a job in the order from the oldest to the newest. */
 function placeOf(
-  order: readonly Pick<Job, 'id' | 'submittedEpochMs'>[], job: Pick<Job, 'id' | 'submittedEpochMs'>,
+  order: readonly Pick<Job, 'id' | 'submittedEpochMs'>[],
+  job: Pick<Job, 'id' | 'submittedEpochMs'>,
 ): number {
   let [low, high] = [0, order.length]
   while (low < high) {
     const middle = (low + high) >>> 1
     const one = order[middle]!
-    const isBefore = one.submittedEpochMs < job.submittedEpochMs ||
+    const isBefore =
+      one.submittedEpochMs < job.submittedEpochMs ||
       (one.submittedEpochMs === job.submittedEpochMs && one.id > job.id)
     if (isBefore) low = middle + 1
     else high = middle

@@ -9,20 +9,22 @@ import type { FileStream } from '../../http/endpoint.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { resultList, resultNamed } from './job-results.ts'
 import { fileBytes } from './job-streams.ts'
-import type { TarEntry } from './tar.ts'
-import { tarEnd, tarHead, tarPadding } from './tar.ts'
+import { tarEnd, tarHead, tarPadding, type TarEntry } from './tar.ts'
 
 /** @throws CHUNK_MISSING, TREE_REFUSED */
 export async function resultsTar(tables: Tables, store: ChunkStore, job: Job): Promise<FileStream> {
   const entries = await resultList(tables, store, job, { directories: true })
   // It unpacks into the folder that `gridnode fetch` makes.
   const placed = (entry: TarEntry): TarEntry => ({
-    ...entry, path: `${job.id}/${entry.path}${entry.directory ? '/' : ''}`,
+    ...entry,
+    path: `${job.id}/${entry.path}${entry.directory ? '/' : ''}`,
   })
   const head = (entry: ResultFile): Uint8Array =>
     tarHead(placed(entry), (entry.modifiedEpochUs ?? job.submittedEpochMs * 1_000) / 1_000)
-  const sizeBytes = entries.reduce((sum, entry) =>
-    sum + head(entry).length + entry.sizeBytes + tarPadding(entry.sizeBytes).length, tarEnd.length)
+  const sizeBytes = entries.reduce(
+    (sum, entry) => sum + head(entry).length + entry.sizeBytes + tarPadding(entry.sizeBytes).length,
+    tarEnd.length,
+  )
   async function* from(offset: number): AsyncGenerator<Uint8Array, void, undefined> {
     let skip = offset
     const skipped = (length: number): number => {
@@ -34,7 +36,7 @@ export async function resultsTar(tables: Tables, store: ChunkStore, job: Job): P
     for (const entry of entries) {
       yield rest(head(entry))
       const start = skipped(entry.sizeBytes)
-      const file = start < entry.sizeBytes && await resultNamed(tables, store, job, entry.path)
+      const file = start < entry.sizeBytes && (await resultNamed(tables, store, job, entry.path))
       if (file) yield* fileBytes(store, file, start)
       yield rest(tarPadding(entry.sizeBytes))
     }

@@ -23,17 +23,20 @@ export function tarHead(entry: TarEntry, epochMs: number): Uint8Array {
   const records = Buffer.from(record('path', path) + record('size', String(sizeBytes)))
   return Buffer.concat([
     header({ ...own, name: 'pax', sizeBytes: records.length, type: 'x' }),
-    records, tarPadding(records.length),
+    records,
+    tarPadding(records.length),
     header({
-      ...own, name: path.replaceAll(/[^\x20-\x7e]/g, '_').slice(-100), type: entry.directory ? '5'
-        : '0', sizeBytes: Math.min(sizeBytes, plainSizeMax),
+      ...own,
+      name: path.replaceAll(/[^\x20-\x7e]/g, '_').slice(-100),
+      type: entry.directory ? '5' : '0',
+      sizeBytes: Math.min(sizeBytes, plainSizeMax),
     }),
   ])
 }
 
 /** Zeros up to the next block. */
 export function tarPadding(sizeBytes: number): Uint8Array {
-  return new Uint8Array((block - sizeBytes % block) % block)
+  return new Uint8Array((block - (sizeBytes % block)) % block)
 }
 
 export const tarEnd = new Uint8Array(2 * block)
@@ -53,9 +56,7 @@ interface Header extends Omit<TarEntry, 'path'> {
   readonly type: string
 }
 
-function header(
-  { name, sizeBytes, executable, directory, seconds, type }: Header,
-): Uint8Array {
+function header({ name, sizeBytes, executable, directory, seconds, type }: Header): Uint8Array {
   const bytes = Buffer.alloc(block)
   const octal = (value: number, at: number, digits: number): void =>
     void bytes.write(value.toString(8).padStart(digits, '0'), at, 'latin1')
@@ -68,7 +69,11 @@ function header(
   bytes.write('        ', 148, 'latin1')
   bytes.write(type, 156, 'latin1')
   bytes.write('ustar\u000000', 257, 'latin1')
-  octal(bytes.reduce((sum, byte) => sum + byte, 0), 148, 6)
+  octal(
+    bytes.reduce((sum, byte) => sum + byte, 0),
+    148,
+    6,
+  )
   bytes[154] = 0
   return bytes
 }

@@ -2,8 +2,13 @@
 // shows. It costs as much as what has failed or is on its way, not as much as the job has tasks.
 
 import { limits } from '../../../protocol/base/limits.ts'
-import type { Ranges } from '../../../protocol/base/ranges.ts'
-import { addRanges, formatRanges, parseRanges, rangesHave } from '../../../protocol/base/ranges.ts'
+import {
+  addRanges,
+  formatRanges,
+  parseRanges,
+  rangesHave,
+  type Ranges,
+} from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
@@ -12,9 +17,7 @@ import { get } from '../../loop/tables.ts'
 import { overviewOf } from './overview.ts'
 
 /** The worst first. */
-const states = [
-  'failed', 'cancelled', 'running', 'returning', 'queued', 'waiting', 'done',
-] as const
+const states = ['failed', 'cancelled', 'running', 'returning', 'queued', 'waiting', 'done'] as const
 const rankOf = (state: HomeTask['state']): number => states.indexOf(state)
 
 export function taskMap(tables: Tables, job: Job, fieldsMax: number): TaskMap {
@@ -41,15 +44,25 @@ export function taskMap(tables: Tables, job: Job, fieldsMax: number): TaskMap {
   if (job.cancelled > 0) noteCancelled(tables, job, { fields, worst, unplaced })
   return {
     tasksEach,
-    fields: fields.map((ranges, field) =>
-      ({ tasks: formatRanges(ranges), state: states[worst[field]!]! })),
+    fields: fields.map((ranges, field) => ({
+      tasks: formatRanges(ranges),
+      state: states[worst[field]!]!,
+    })),
   }
 }
 
 /** No index has them. Most often all that is left of a job was cancelled at once. */
 function noteCancelled(
-  tables: Tables, { id }: Job, { fields, worst, unplaced }: {
-    readonly fields: readonly Ranges[]; readonly worst: number[]; readonly unplaced: Ranges
+  tables: Tables,
+  { id }: Job,
+  {
+    fields,
+    worst,
+    unplaced,
+  }: {
+    readonly fields: readonly Ranges[]
+    readonly worst: number[]
+    readonly unplaced: Ranges
   },
 ): void {
   const cancelled = rankOf('cancelled')

@@ -15,12 +15,16 @@ import { overviewOf } from './overview.ts'
 export const taskPageMax = 200
 const lookedAtMax = 20_000
 
-export function taskPage(tables: Tables, { id }: Job, asked: {
-  readonly state: TaskRow['state'] | undefined
-  readonly site: string | undefined
-  readonly from: number
-  readonly limit: number
-}): TasksPage {
+export function taskPage(
+  tables: Tables,
+  { id }: Job,
+  asked: {
+    readonly state: TaskRow['state'] | undefined
+    readonly site: string | undefined
+    readonly from: number
+    readonly limit: number
+  },
+): TasksPage {
   const rows: TaskRow[] = []
   let left = lookedAtMax
   for (const number of numbersFrom(tables, id, asked)) {
@@ -36,13 +40,16 @@ export function taskPage(tables: Tables, { id }: Job, asked: {
 
 /** Few tasks have failed or are at their hosts, and the index knows them. */
 function numbersFrom(
-  tables: Tables, id: JobId,
+  tables: Tables,
+  id: JobId,
   { state, from }: { readonly state: TaskRow['state'] | undefined; readonly from: number },
 ): Iterable<number> {
   const index = overviewOf(tables)
   const isTold = state !== undefined && !['waiting', 'done', 'cancelled'].includes(state)
   if (index && isTold) {
-    return Uint32Array.from(index.tellingOf(id)).sort().filter((number) => number >= from)
+    return Uint32Array.from(index.tellingOf(id))
+      .sort()
+      .filter((number) => number >= from)
   }
   return rangesValues(commonRanges(numbersOf(tables, id), [[from, limits.taskNumberMax]]))
 }

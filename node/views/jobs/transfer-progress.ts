@@ -6,7 +6,10 @@ import { get } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
 import { paced } from './job-streams.ts'
 
-export function progressOf(loop: Loop, watchers: Watchers): {
+export function progressOf(
+  loop: Loop,
+  watchers: Watchers,
+): {
   onServed(contract: string, bytes: number): void
   onProgress: HomeParts['onProgress']
 } {
@@ -15,8 +18,10 @@ export function progressOf(loop: Loop, watchers: Watchers): {
   return {
     onServed(contract, bytes) {
       const record = get(loop.tables, 'homeContracts', contract)
-      const bytesTotal = record && (get(loop.tables, 'inherited', record.job)?.inputs?.bytes
-        ?? get(loop.tables, 'jobNotes', record.job)?.document.inputs_bytes)
+      const bytesTotal =
+        record &&
+        (get(loop.tables, 'inherited', record.job)?.inputs?.bytes ??
+          get(loop.tables, 'jobNotes', record.job)?.document.inputs_bytes)
       if (!record || !bytesTotal) return
       const bytesDone = Math.min(bytesTotal, (served.get(contract) ?? 0) + bytes)
       served.set(contract, bytesDone)

@@ -38,7 +38,8 @@ export function provenName(tables: Tables, { key }: UserReader): string {
 
 export function maySee(tables: Tables, job: string, reader: Reader, part: JobPart): boolean {
   if (reader === 'unrestricted' || reader.isAdmin || isOwn(tables, job, reader.key)) return true
-  return part === 'summary' ? reader.others !== 'none'
+  return part === 'summary'
+    ? reader.others !== 'none'
     : part === 'contents' && reader.others === 'all'
 }
 
@@ -63,7 +64,11 @@ export function publicTask({ detail: _, ...row }: TaskRow): TaskRow {
 export function publicDetail(detail: JobDetail): JobDetail {
   const { streams: _, unreturned: _files, asked: _asked, givenBack: _back, ...rest } = detail
   return {
-    ...rest, script: '', outputs: [], requirements: '', taskRows: detail.taskRows.map(publicTask),
+    ...rest,
+    script: '',
+    outputs: [],
+    requirements: '',
+    taskRows: detail.taskRows.map(publicTask),
     isSummary: true,
   }
 }
@@ -71,8 +76,11 @@ export function publicDetail(detail: JobDetail): JobDetail {
 export function publicWhy({ givenBack: _, ...why }: WhyResponse): WhyResponse {
   const rounds = why.rounds.map((round) => ({
     ...round,
-    rows: round.rows.map(({ detail, ...row }) => detail === undefined ? row
-      : { ...row, detail: (row.reason ?? row.verdict).replaceAll('_', ' ') }),
+    rows: round.rows.map(({ detail, ...row }) =>
+      detail === undefined
+        ? row
+        : { ...row, detail: (row.reason ?? row.verdict).replaceAll('_', ' ') },
+    ),
   }))
   return { ...why, note: publicNote(why), rounds }
 }

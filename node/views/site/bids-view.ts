@@ -6,14 +6,15 @@ import type { BidsResponse, CallRow } from '../../http/api/bids.ts'
 import { viewOf } from '../../loop/tables.ts'
 
 export function bidsAnswer(
-  tables: Tables, { limit, home }: { readonly limit: number; readonly home: string | undefined },
+  tables: Tables,
+  { limit, home }: { readonly limit: number; readonly home: string | undefined },
 ): BidsResponse {
-  const calls = [...viewOf(tables).entries('answeredCalls')].map(([, call]) => call)
+  const calls = [...viewOf(tables).entries('answeredCalls')]
+    .map(([, call]) => call)
     .filter((call) => home === undefined || call.home === home)
     .toSorted((a, b) => b.epochMs - a.epochMs)
   const count = (...kinds: readonly CallOutcome['kind'][]): number =>
-    calls.reduce((sum, { outcome, times }) =>
-      kinds.includes(outcome.kind) ? sum + times : sum, 0)
+    calls.reduce((sum, { outcome, times }) => (kinds.includes(outcome.kind) ? sum + times : sum), 0)
   const oldest = calls.at(-1)
   return {
     calls: calls.slice(0, limit).map(rowOf),

@@ -1,8 +1,8 @@
 // What the jobs of a person have cost, day by day, and how much of it was for tasks that failed.
 
+import { lostOf } from '../../../protocol/accounting/failed-task-cost.ts'
 import { monthStart } from '../../../protocol/base/months.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import { lostOf } from '../../../protocol/accounting/failed-task-cost.ts'
 import type { JobUsage } from '../../../protocol/machine/model/log-records.ts'
 import type { LostRow, MoneyResponse } from '../../http/api/console.ts'
 import { get } from '../../loop/tables.ts'
@@ -16,7 +16,8 @@ const jobsShown = 5
 type Row = { -readonly [name in keyof LostRow]: LostRow[name] } & { money: bigint; of: bigint }
 
 export function spentDays(
-  tables: Tables, { user, now }: { readonly user: string; readonly now: number },
+  tables: Tables,
+  { user, now }: { readonly user: string; readonly now: number },
 ): Pick<MoneyResponse, 'days' | 'lost' | 'lostBy'> {
   const today = Math.floor(now / dayMs)
   const days = Array.from({ length: daysShown }, () => 0n)
@@ -32,7 +33,14 @@ export function spentDays(
     const part = lostOf({ tasks, failed, coreSeconds: core_s, failedSeconds: failed_s, amount })
     lost += part
     const row = jobs.get(job) ?? {
-      job, name, tasks: 0, failed: 0, spent: '', lost: '', money: 0n, of: 0n,
+      job,
+      name,
+      tasks: 0,
+      failed: 0,
+      spent: '',
+      lost: '',
+      money: 0n,
+      of: 0n,
     }
     jobs.set(job, row)
     row.tasks += tasks
@@ -40,8 +48,10 @@ export function spentDays(
     row.money += part
     row.of += amount
   }
-  const most = [...jobs.values()].filter(({ money }) => money > 0n)
-    .toSorted((a, b) => Number(b.money - a.money)).slice(0, jobsShown)
+  const most = [...jobs.values()]
+    .filter(({ money }) => money > 0n)
+    .toSorted((a, b) => Number(b.money - a.money))
+    .slice(0, jobsShown)
   return {
     days: days.map((amount, index) => ({
       day: new Date((today - daysShown + 1 + index) * dayMs).toISOString().slice(0, 10),
@@ -53,7 +63,9 @@ export function spentDays(
       const cause = known && overviewOf(tables)?.countsOf(known.id).failed?.detail
       return {
         ...(cause !== undefined && { cause }),
-        ...row, spent: String(of), lost: String(money),
+        ...row,
+        spent: String(of),
+        lost: String(money),
         ...(known && { note: jobSummary(tables, known).note }),
       }
     }),

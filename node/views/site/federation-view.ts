@@ -1,11 +1,9 @@
 // Shows the federation as this site knows it: policy, allocations, and cosignatures of this site's
 // log.
 
-import type { SiteName } from '../../../protocol/base/ids.ts'
-import { compareBytes } from '../../../protocol/base/ids.ts'
+import { compareBytes, type SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import type { GrantRecord } from '../../../protocol/rules/ledger/tables.ts'
-import { freeOf, openHead } from '../../../protocol/rules/ledger/tables.ts'
+import { freeOf, openHead, type GrantRecord } from '../../../protocol/rules/ledger/tables.ts'
 import type { FederationResponse } from '../../http/api/jobs.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
@@ -28,19 +26,25 @@ export function federationView(tables: Tables, self: SiteName): FederationRespon
     const newest = known.toSorted((a, b) => b.size - a.size)[0]
     return newest ? [{ site, size: newest.size, seconds: newest.seconds }] : []
   })
-  const held = [...view.entries('heads')].map(([origin, { site, size, seenEpochMs }]) =>
-    ({ site, origin, size, seenEpochMs }))
+  const held = [...view.entries('heads')].map(([origin, { site, size, seenEpochMs }]) => ({
+    site,
+    origin,
+    size,
+    seenEpochMs,
+  }))
   return {
     federation,
     name: federationName,
     founder,
     entries: frontier.size,
-    ...(policy && { policy: {
-      version: policy.version,
-      witnesses: policy.witnesses,
-      quorum: policy.quorum,
-      authorities: policy.authorities,
-    } }),
+    ...(policy && {
+      policy: {
+        version: policy.version,
+        witnesses: policy.witnesses,
+        quorum: policy.quorum,
+        authorities: policy.authorities,
+      },
+    }),
     grants: grants.toSorted((a, b) => compareBytes(a.name, b.name) || compareBytes(a.sid, b.sid)),
     cosigned: cosigned.toSorted((a, b) => compareBytes(a.site, b.site)),
     held: held.toSorted((a, b) => compareBytes(a.origin, b.origin)),
@@ -48,7 +52,8 @@ export function federationView(tables: Tables, self: SiteName): FederationRespon
 }
 
 function sumsOf(
-  grant: GrantRecord, used: Pick<GrantRecord, 'held' | 'spent'> | undefined,
+  grant: GrantRecord,
+  used: Pick<GrantRecord, 'held' | 'spent'> | undefined,
 ): Pick<FederationResponse['grants'][number], 'held' | 'spent' | 'free'> {
   if (!used) return {}
   const { held, spent } = used

@@ -1,8 +1,7 @@
 // Jobs of other sites that run here: whose they are, and which of them an id means.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
-import type { Outcome } from '../../../protocol/base/outcome.ts'
-import { ok, refuse } from '../../../protocol/base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { HostPhase, HostTranche } from '../../../protocol/machine/model/host-records.ts'
 import type { GuestRow, GuestsResponse } from '../../http/api/guests.ts'
@@ -19,7 +18,8 @@ export interface Guest {
 }
 
 function guestsHere(tables: Tables, own: SiteName): Guest[] {
-  const open = [...viewOf(tables).entries('hostTranches')].map(([, tranche]) => tranche)
+  const open = [...viewOf(tables).entries('hostTranches')]
+    .map(([, tranche]) => tranche)
     .filter(({ home, phase, open }) => home !== own && open > 0 && !overPhases.has(phase))
   return [...Map.groupBy(open, ({ contract }) => contract)]
     .flatMap(([, tranches]) => guestOf(tables, tranches) ?? [])
@@ -69,15 +69,15 @@ export function guestsAnswer(tables: Tables, own: SiteName, limit: number): Gues
  * The guest that `id` names: by the scheduler's id, by the name `gn-…` that the scheduler shows, or
  * by the first digits of the job's id.
  */
-export function guestNamed(
-  tables: Tables, own: SiteName, id: string,
-): Outcome<Guest, ApiRefusal> {
+export function guestNamed(tables: Tables, own: SiteName, id: string): Outcome<Guest, ApiRefusal> {
   const all = guestsHere(tables, own)
   const tag = id.replace(/^gn-/, '')
-  const exact = all.filter(({ row, tranches }) =>
-    row.job === id || row.localIds.includes(id) || tranches.some((one) => one.id === tag))
-  const found = exact.length > 0 ? exact
-    : all.filter(({ row }) => id.length >= 4 && row.job.startsWith(id))
+  const exact = all.filter(
+    ({ row, tranches }) =>
+      row.job === id || row.localIds.includes(id) || tranches.some((one) => one.id === tag),
+  )
+  const found =
+    exact.length > 0 ? exact : all.filter(({ row }) => id.length >= 4 && row.job.startsWith(id))
   const jobs = new Set(found.map(({ row }) => `${row.job} of ${row.home}`))
   if (jobs.size > 1) {
     const named = [...jobs].slice(0, 5).join(', ')

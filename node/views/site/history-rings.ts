@@ -15,7 +15,8 @@ export type Numbers = readonly [number, number, number]
 const minuteMs = 60_000
 /** The first has the values as they were, the second those of each hour. */
 export const rings = [
-  { stepMs: 5 * minuteMs, places: 576, at: 0 }, { stepMs: 60 * minuteMs, places: 2_160, at: 576 },
+  { stepMs: 5 * minuteMs, places: 576, at: 0 },
+  { stepMs: 60 * minuteMs, places: 2_160, at: 576 },
 ] as const
 export type Ring = (typeof rings)[number]
 
@@ -35,10 +36,13 @@ export function ringSince(fromEpochMs: number, now: number): Ring {
 }
 
 const placeOf = (row: number, ring: Ring, slot: number): number =>
-  row * rowBytes + nameBytes + (ring.at + slot % ring.places) * pointBytes
+  row * rowBytes + nameBytes + (ring.at + (slot % ring.places)) * pointBytes
 
 export async function writePoint(
-  file: FileHandle, row: number, ring: Ring, { epochMs, numbers }: RingPoint,
+  file: FileHandle,
+  row: number,
+  ring: Ring,
+  { epochMs, numbers }: RingPoint,
 ): Promise<void> {
   const slot = slotOf(ring, epochMs)
   const bytes = Buffer.alloc(pointBytes)
@@ -50,7 +54,10 @@ export async function writePoint(
 
 /** Of the moment that `epochMs` belongs to; undefined: nothing is known of it yet. */
 export async function readPoint(
-  file: FileHandle, row: number, ring: Ring, epochMs: number,
+  file: FileHandle,
+  row: number,
+  ring: Ring,
+  epochMs: number,
 ): Promise<Numbers | undefined> {
   const slot = slotOf(ring, epochMs)
   const bytes = Buffer.alloc(pointBytes)
@@ -60,7 +67,10 @@ export async function readPoint(
 
 /** Oldest first. What is from an earlier round of the ring, or was never written, is left out. */
 export async function readRing(
-  file: FileHandle, row: number, ring: Ring, at: number,
+  file: FileHandle,
+  row: number,
+  ring: Ring,
+  at: number,
 ): Promise<RingPoint[]> {
   const bytes = Buffer.alloc(ring.places * pointBytes)
   await file.read(bytes, 0, bytes.length, placeOf(row, ring, 0))
@@ -76,6 +86,8 @@ export async function readRing(
 
 function numbersAt(bytes: Buffer, place: number): Numbers {
   return [
-    bytes.readUInt32BE(place + 4), bytes.readUInt32BE(place + 8), bytes.readUInt32BE(place + 12),
+    bytes.readUInt32BE(place + 4),
+    bytes.readUInt32BE(place + 8),
+    bytes.readUInt32BE(place + 12),
   ]
 }

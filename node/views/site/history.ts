@@ -6,18 +6,25 @@
 // two more for this one. Without the file a site works as well.
 
 import { constants } from 'node:fs'
-import type { FileHandle } from 'node:fs/promises'
-import { open } from 'node:fs/promises'
-import type { Tables } from '../../../protocol/base/tables.ts'
+import { open, type FileHandle } from 'node:fs/promises'
 import type { SiteName } from '../../../protocol/base/ids.ts'
-import type { HistoryResponse, HistoryPoint, OwnPoint } from '../../http/api/console.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
+import type { HistoryPoint, HistoryResponse, OwnPoint } from '../../http/api/console.ts'
 import { sorted } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
-import type { Numbers, RingPoint } from './history-rings.ts'
 import {
-  nameBytes, readPoint, readRing, rings, ringSince, rowBytes, slotOf, writePoint,
+  nameBytes,
+  readPoint,
+  readRing,
+  rings,
+  ringSince,
+  rowBytes,
+  slotOf,
+  writePoint,
+  type Numbers,
+  type RingPoint,
 } from './history-rings.ts'
 import { askedCoreHour } from './prices-view.ts'
 
@@ -40,7 +47,11 @@ export interface History {
   /** Of this site, up to now. */
   readOwn(fromEpochMs: number): Promise<readonly OwnPoint[]>
   /** Undefined: nothing is known of this site. */
-  read(site: string, fromEpochMs: number, untilEpochMs: number): Promise<HistoryResponse | undefined>
+  read(
+    site: string,
+    fromEpochMs: number,
+    untilEpochMs: number,
+  ): Promise<HistoryResponse | undefined>
   stop(): Promise<void>
 }
 
@@ -54,8 +65,8 @@ const firstMs = 15_000
 export function historySamples(tables: Tables, own: SiteName, epochMs: number): HistorySample[] {
   const all = sorted(tables, 'offers').map(([site, { offer }]) => ({
     site,
-    loadPermille: offer.cores_total === 0 ? 0
-      : Math.round((1 - offer.cores_free / offer.cores_total) * 1_000),
+    loadPermille:
+      offer.cores_total === 0 ? 0 : Math.round((1 - offer.cores_free / offer.cores_total) * 1_000),
     coresFree: offer.cores_free,
     coreHour: BigInt(askedCoreHour(offer, own, epochMs)),
   }))
@@ -81,66 +92,77 @@ export function openHistory(parts: {
     return next
   }
 
-  const opened = () => (opening ??= openRows(path).catch((error: unknown) => {
-    opening = undefined
-    throw error
-  }))
+  const opened = () =>
+    (opening ??= openRows(path).catch((error: unknown) => {
+      opening = undefined
+      throw error
+    }))
 
   const takeOwn = async (file: FileHandle): Promise<void> => {
     const sample = parts.own?.()
     if (sample) await keepOwn(file, sample, now())
   }
 
-  const take = (): Promise<void> => inTurn(async () => {
-    const { file, rows } = await opened()
-    const at = now()
-    await takeOwn(file)
-    const samples = parts.sample()
-    const known = new Set(samples.map(({ site }) => site))
-    let isFull = false
-    for (const sample of samples) {
-      let row = rows.get(sample.site)
-      if (row === undefined && !isFull) {
-        row = await freeRow(file, rows, known, at)
-        if (row !== undefined) await nameRow(file, rows, row, sample.site)
-        isFull = row === undefined
+  const take = (): Promise<void> =>
+    inTurn(async () => {
+      const { file, rows } = await opened()
+      const at = now()
+      await takeOwn(file)
+      const samples = parts.sample()
+      const known = new Set(samples.map(({ site }) => site))
+      let isFull = false
+      for (const sample of samples) {
+        let row = rows.get(sample.site)
+        if (row === undefined && !isFull) {
+          row = await freeRow(file, rows, known, at)
+          if (row !== undefined) await nameRow(file, rows, row, sample.site)
+          isFull = row === undefined
+        }
+        if (row !== undefined) await keep(file, row, sample, at)
       }
-      if (row !== undefined) await keep(file, row, sample, at)
-    }
-    isTold = false
-  }).catch((error: unknown) => {
-    if (!isTold) logger.warn('the history of loads and prices is not kept', {
-      error: messageOf(error),
+      isTold = false
+    }).catch((error: unknown) => {
+      if (!isTold)
+        logger.warn('the history of loads and prices is not kept', {
+          error: messageOf(error),
+        })
+      isTold = true
     })
-    isTold = true
-  })
 
   const first = clock.after(firstMs, () => void take())
   const timer = clock.every(rings[0].stepMs, () => void take())
   return {
     take,
-    read: (site, fromEpochMs, untilEpochMs) => inTurn(async () => {
-      const { file, rows } = await opened()
-      const row = rows.get(site)
-      if (row === undefined) return undefined
-      const ring = ringSince(fromEpochMs, now())
-      const points = await readRing(file, row, ring, now())
-      return {
-        site, stepSeconds: ring.stepMs / 1_000,
-        points: points.map(pointOf)
-          .filter(({ epochMs }) => epochMs >= fromEpochMs && epochMs <= untilEpochMs),
-      }
-    }),
-    readOwn: (fromEpochMs) => inTurn(async () => {
-      const { file } = await opened()
-      await takeOwn(file)
-      const ring = ringSince(fromEpochMs, now())
-      const [first, second] = await Promise.all(ownRows.map((row) =>
-        readRing(file, row, ring, now())))
-      const work = new Map(second!.map(({ epochMs, numbers }) => [epochMs, numbers]))
-      return first!.filter(({ epochMs }) => epochMs >= fromEpochMs).map(({ epochMs, numbers }) =>
-        ownPointOf(epochMs, numbers, work.get(epochMs) ?? [0, 0, 0]))
-    }),
+    read: (site, fromEpochMs, untilEpochMs) =>
+      inTurn(async () => {
+        const { file, rows } = await opened()
+        const row = rows.get(site)
+        if (row === undefined) return undefined
+        const ring = ringSince(fromEpochMs, now())
+        const points = await readRing(file, row, ring, now())
+        return {
+          site,
+          stepSeconds: ring.stepMs / 1_000,
+          points: points
+            .map(pointOf)
+            .filter(({ epochMs }) => epochMs >= fromEpochMs && epochMs <= untilEpochMs),
+        }
+      }),
+    readOwn: (fromEpochMs) =>
+      inTurn(async () => {
+        const { file } = await opened()
+        await takeOwn(file)
+        const ring = ringSince(fromEpochMs, now())
+        const [first, second] = await Promise.all(
+          ownRows.map((row) => readRing(file, row, ring, now())),
+        )
+        const work = new Map(second!.map(({ epochMs, numbers }) => [epochMs, numbers]))
+        return first!
+          .filter(({ epochMs }) => epochMs >= fromEpochMs)
+          .map(({ epochMs, numbers }) =>
+            ownPointOf(epochMs, numbers, work.get(epochMs) ?? [0, 0, 0]),
+          )
+      }),
     async stop() {
       first.stop()
       timer.stop()
@@ -170,7 +192,10 @@ async function openRows(path: string): Promise<{ file: FileHandle; rows: Map<str
  * more. Undefined: all rows are taken.
  */
 async function freeRow(
-  file: FileHandle, rows: Map<string, number>, known: ReadonlySet<string>, at: number,
+  file: FileHandle,
+  rows: Map<string, number>,
+  known: ReadonlySet<string>,
+  at: number,
 ): Promise<number | undefined> {
   const taken = new Set(rows.values())
   for (let row = 0; row < rowsMax; row++) if (!taken.has(row)) return row
@@ -182,7 +207,10 @@ async function freeRow(
 
 /** Gives the row to a site, without what was in it. */
 async function nameRow(
-  file: FileHandle, rows: Map<string, number>, row: number, site: string,
+  file: FileHandle,
+  rows: Map<string, number>,
+  row: number,
+  site: string,
 ): Promise<void> {
   const empty = Buffer.alloc(rowBytes)
   empty.write(site, 'latin1')
@@ -197,23 +225,31 @@ function pointOf({ epochMs, numbers }: RingPoint): HistoryPoint {
 }
 
 async function keep(
-  file: FileHandle, row: number, sample: HistorySample, epochMs: number,
+  file: FileHandle,
+  row: number,
+  sample: HistorySample,
+  epochMs: number,
 ): Promise<void> {
   const [fine, coarse] = rings
   const { loadPermille, coresFree, coreHour } = sample
   await writePoint(file, row, fine, {
-    epochMs, numbers: [loadPermille, coresFree, Number(coreHour)],
+    epochMs,
+    numbers: [loadPermille, coresFree, Number(coreHour)],
   })
   const hour = slotOf(coarse, epochMs)
-  const ofHour = (await readRing(file, row, fine, epochMs))
-    .filter((point) => slotOf(coarse, point.epochMs) === hour)
-  const mean = (at: 0 | 1 | 2): number => Math.round(
-    ofHour.reduce((sum, { numbers }) => sum + numbers[at], 0) / Math.max(1, ofHour.length))
+  const ofHour = (await readRing(file, row, fine, epochMs)).filter(
+    (point) => slotOf(coarse, point.epochMs) === hour,
+  )
+  const mean = (at: 0 | 1 | 2): number =>
+    Math.round(
+      ofHour.reduce((sum, { numbers }) => sum + numbers[at], 0) / Math.max(1, ofHour.length),
+    )
   await writePoint(file, row, coarse, { epochMs, numbers: [mean(0), mean(1), mean(2)] })
 }
 
 function ownPointOf(
-  epochMs: number, [tasksWaiting, callsWon, callsLost]: Numbers,
+  epochMs: number,
+  [tasksWaiting, callsWon, callsLost]: Numbers,
   [tasksOwn, tasksOfOthers, tasksLost]: Numbers,
 ): OwnPoint {
   return { epochMs, tasksWaiting, callsWon, callsLost, tasksOwn, tasksOfOthers, tasksLost }
@@ -224,14 +260,16 @@ async function keepOwn(file: FileHandle, sample: OwnSample, epochMs: number): Pr
   const { tasksWaiting, callsWon, callsLost, tasksOwn, tasksOfOthers, tasksLost } = sample
   for (const ring of rings) {
     const [first, second] = [
-      await readPoint(file, ownRows[0], ring, epochMs) ?? [0, 0, 0],
-      await readPoint(file, ownRows[1], ring, epochMs) ?? [0, 0, 0],
+      (await readPoint(file, ownRows[0], ring, epochMs)) ?? [0, 0, 0],
+      (await readPoint(file, ownRows[1], ring, epochMs)) ?? [0, 0, 0],
     ]
-    await writePoint(file, ownRows[0], ring, { epochMs, numbers: [
-      Math.max(first[0], tasksWaiting), first[1] + callsWon, first[2] + callsLost,
-    ] })
-    await writePoint(file, ownRows[1], ring, { epochMs, numbers: [
-      second[0] + tasksOwn, second[1] + tasksOfOthers, second[2] + tasksLost,
-    ] })
+    await writePoint(file, ownRows[0], ring, {
+      epochMs,
+      numbers: [Math.max(first[0], tasksWaiting), first[1] + callsWon, first[2] + callsLost],
+    })
+    await writePoint(file, ownRows[1], ring, {
+      epochMs,
+      numbers: [second[0] + tasksOwn, second[1] + tasksOfOthers, second[2] + tasksLost],
+    })
   }
 }

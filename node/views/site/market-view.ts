@@ -24,15 +24,22 @@ interface Log {
 
 export async function marketView(
   { history, ...log }: Log & { readonly history: Pick<History, 'read' | 'readOwn'> },
-  { sites, days }: {
-    readonly sites: readonly string[]; readonly days: keyof typeof marketStepsMs
+  {
+    sites,
+    days,
+  }: {
+    readonly sites: readonly string[]
+    readonly days: keyof typeof marketStepsMs
   },
   now: number,
 ): Promise<MarketResponse> {
   const [stepMs, fromMs] = [marketStepsMs[days], now - days * dayMs]
-  const found = await Promise.all(sites.map(async (site) => ({
-    site, points: thinned((await history.read(site, fromMs, now))?.points ?? [], stepMs),
-  })))
+  const found = await Promise.all(
+    sites.map(async (site) => ({
+      site,
+      points: thinned((await history.read(site, fromMs, now))?.points ?? [], stepMs),
+    })),
+  )
   return {
     stepSeconds: stepMs / 1_000,
     sites: found,
@@ -72,18 +79,22 @@ function summedUp(points: readonly OwnPoint[], stepMs: number): OwnPoint[] {
 }
 
 function inSteps<Point extends { readonly epochMs: number }>(
-  points: readonly Point[], stepMs: number,
+  points: readonly Point[],
+  stepMs: number,
 ): readonly (readonly [number, readonly Point[]])[] {
-  return [...Map.groupBy(points, ({ epochMs }) => epochMs - epochMs % stepMs)]
+  return [...Map.groupBy(points, ({ epochMs }) => epochMs - (epochMs % stepMs))]
 }
 
 /** One of each site and step: the rows of a price list are said together. */
 async function tariffsSaid(
-  { tables, store }: Log, sites: ReadonlySet<string>,
+  { tables, store }: Log,
+  sites: ReadonlySet<string>,
   { fromMs, stepMs }: { readonly fromMs: number; readonly stepMs: number },
 ): Promise<readonly TariffRow[]> {
-  const newest = sorted(tables, 'ledgerTariffs').map(([, tariff]) => tariff)
-    .filter(({ site }) => sites.has(site)).toSorted((a, b) => b.index - a.index)
+  const newest = sorted(tables, 'ledgerTariffs')
+    .map(([, tariff]) => tariff)
+    .filter(({ site }) => sites.has(site))
+    .toSorted((a, b) => b.index - a.index)
     .slice(0, tariffsMax)
   const found = new Map<string, TariffRow>()
   for (const { site, index } of newest) {

@@ -1,11 +1,10 @@
 // Lists what is open in the ledger and waits for an answer: claims, disputes, proposals and
 // payments. Each has its age, whether it is overdue, and what this site's operator can do.
 
-import type { SiteName } from '../../../protocol/base/ids.ts'
-import { trancheIdOf } from '../../../protocol/base/ids.ts'
+import { trancheIdOf, type SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import type { HoldRecord, Proposal } from '../../../protocol/rules/ledger/tables.ts'
 import { chargeFor, clauseMax } from '../../../protocol/rules/ledger/holds.ts'
+import type { HoldRecord, Proposal } from '../../../protocol/rules/ledger/tables.ts'
 import type { OpenRow } from '../../http/api/ledger.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
 
@@ -20,14 +19,16 @@ interface Seen {
 
 export function openRows(tables: Tables, own: SiteName, now: number): OpenRow[] {
   const seen = { tables, own, now }
-  const holds = sorted(tables, 'ledgerHolds').map(([, hold]) => hold)
+  const holds = sorted(tables, 'ledgerHolds')
+    .map(([, hold]) => hold)
     .filter(({ home, host, endedIndex }) => endedIndex === 0 && (home === own || host === own))
     .map((hold) => holdRow(seen, hold))
   const proposals = sorted(tables, 'ledgerProposals')
     .filter(([, { kind }]) => kind !== 'reconcile')
     .map(([sid, proposal]) => proposalRow(seen, sid, proposal))
-  return [...holds, ...proposals]
-    .toSorted((a, b) => Number(b.pastDue) - Number(a.pastDue) || a.sinceEpochMs - b.sinceEpochMs)
+  return [...holds, ...proposals].toSorted(
+    (a, b) => Number(b.pastDue) - Number(a.pastDue) || a.sinceEpochMs - b.sinceEpochMs,
+  )
 }
 
 function holdRow(seen: Seen, hold: HoldRecord): OpenRow {
@@ -38,8 +39,11 @@ function holdRow(seen: Seen, hold: HoldRecord): OpenRow {
   const isFollowed = get(tables, isHome ? 'homeTranches' : 'hostTranches', trancheIdOf(hold.sid))
   const ours = isHome ? get(tables, 'homeTranches', trancheIdOf(hold.sid)) : undefined
   const sinceEpochMs = isFinal ? hold.claimedEpochMs : hold.askedEpochMs
-  const dueEpochMs = isFinal ? hold.claimedEpochMs + accept_s * 1000
-    : hold.state === 'asked' ? hold.validUntilEpochMs : undefined
+  const dueEpochMs = isFinal
+    ? hold.claimedEpochMs + accept_s * 1000
+    : hold.state === 'asked'
+      ? hold.validUntilEpochMs
+      : undefined
   return {
     kind: hold.disputed !== '' ? 'dispute' : hold.claims.length > 0 ? 'claim' : 'hold',
     sid: hold.sid,
@@ -69,8 +73,10 @@ function detailOf({ state, disputed, claims, claimedFinal }: HoldRecord): string
 function todoFor({ tables, own, now }: Seen, hold: HoldRecord): string[] {
   const id = hold.sid.slice(0, 16)
   const isHome = hold.home === own
-  const offers = sorted(tables, 'ledgerProposals').some(([, proposal]) =>
-    proposal.kind === 'resolve' && proposal.hold === hold.sid && proposal.from !== own)
+  const offers = sorted(tables, 'ledgerProposals').some(
+    ([, proposal]) =>
+      proposal.kind === 'resolve' && proposal.hold === hold.sid && proposal.from !== own,
+  )
   const todo: string[] = offers ? [`resolve ${id} --agree`] : []
   if (hold.claimedFinal === 0) return todo
   if (isHome) todo.push(`accept ${id}`)

@@ -2,19 +2,24 @@
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import type { Microcredits } from '../../../protocol/base/units.ts'
-import { mulDivDown } from '../../../protocol/base/units.ts'
+import { mulDivDown, type Microcredits } from '../../../protocol/base/units.ts'
 import { offsetAt } from '../../../protocol/rules/jobs/hours.ts'
-import type { ClusterOffer } from '../../../protocol/rules/market/offer.ts'
-import { askedPrice, pricesOf } from '../../../protocol/rules/market/offer.ts'
-import type { PriceList, PriceRow } from '../../../protocol/rules/market/prices.ts'
-import { smallTask, zoneOf } from '../../../protocol/rules/market/prices.ts'
+import { askedPrice, pricesOf, type ClusterOffer } from '../../../protocol/rules/market/offer.ts'
+import {
+  smallTask,
+  zoneOf,
+  type PriceList,
+  type PriceRow,
+} from '../../../protocol/rules/market/prices.ts'
 import type { PriceRowResponse, PricesResponse } from '../../http/api/prices.ts'
 import { get } from '../../loop/tables.ts'
 
 /** Undefined while no offer of the site is known. */
 export function pricesAnswer(
-  tables: Tables, own: SiteName, site: string, epochMs: number,
+  tables: Tables,
+  own: SiteName,
+  site: string,
+  epochMs: number,
 ): PricesResponse | undefined {
   const offer = get(tables, 'offers', site)?.offer
   if (!offer) return undefined
@@ -39,7 +44,8 @@ export function pricesAnswer(
 }
 
 function zoneAnswer(
-  list: PriceList, epochMs: number,
+  list: PriceList,
+  epochMs: number,
 ): Pick<PricesResponse, 'offsetMinutes' | 'timeZone' | 'offsetChanges'> {
   const { time_zone: timeZone, offset_changes: changes } = list
   return {
@@ -51,13 +57,17 @@ function zoneAnswer(
 
 /** A released site does not say who set its factor, but the load never lowers a price. */
 function isByProgram(offer: ClusterOffer, factorPermille: number): boolean {
-  return factorPermille < 1_000
-    || (offer.factor_by_program === 1 && factorPermille === offer.factor_permille)
+  return (
+    factorPermille < 1_000 ||
+    (offer.factor_by_program === 1 && factorPermille === offer.factor_permille)
+  )
 }
 
-function guestsAnswer(
-  { from_ms, until_ms, cores }: NonNullable<ClusterOffer['guests']>,
-): NonNullable<PricesResponse['guests']> {
+function guestsAnswer({
+  from_ms,
+  until_ms,
+  cores,
+}: NonNullable<ClusterOffer['guests']>): NonNullable<PricesResponse['guests']> {
   return {
     fromEpochMs: from_ms,
     ...(until_ms !== undefined && { untilEpochMs: until_ms }),
@@ -72,7 +82,9 @@ export function askedCoreHour(offer: ClusterOffer, own: SiteName, epochMs: numbe
 }
 
 function askedOf(
-  offer: ClusterOffer, own: SiteName, epochMs: number,
+  offer: ClusterOffer,
+  own: SiteName,
+  epochMs: number,
 ): ReturnType<typeof askedPrice> {
   return askedPrice(offer, { ...smallTask, home: offer.site === own ? '' : own }, epochMs)
 }
@@ -87,8 +99,11 @@ export function priceRows(offer: ClusterOffer): PriceRowResponse[] {
 
 function rowAnswer(row: PriceRow): PriceRowResponse {
   const sizes = {
-    memoryMibMin: row.memory_mib_min, memoryMibMax: row.memory_mib_max, coresMin: row.cores_min,
-    coresMax: row.cores_max, walltimeSecondsMax: row.walltime_seconds_max,
+    memoryMibMin: row.memory_mib_min,
+    memoryMibMax: row.memory_mib_max,
+    coresMin: row.cores_min,
+    coresMax: row.cores_max,
+    walltimeSecondsMax: row.walltime_seconds_max,
   }
   const told = Object.entries(sizes).filter(([, size]) => size !== undefined)
   return {

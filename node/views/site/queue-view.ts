@@ -3,8 +3,7 @@
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
-import type { Tables } from '../../../protocol/base/tables.ts'
-import { draft } from '../../../protocol/base/tables.ts'
+import { draft, type Tables } from '../../../protocol/base/tables.ts'
 import { hasWaiting, inOrder, standings } from '../../../protocol/machine/home/users/queues.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
@@ -31,7 +30,11 @@ export function queuePage(tables: Tables, self: Pick<Self, 'queues'>, now: numbe
       const queue = documentNow(view, job.id)?.queue ?? self.queues?.byDefault
       const { name, user, note } = jobSummary(tables, job)
       return {
-        job: job.id, name, user, note, tasks: rangesSize(job.waiting),
+        job: job.id,
+        name,
+        user,
+        note,
+        tasks: rangesSize(job.waiting),
         ...(queue !== undefined && { queue, ...opening(self.queues, queue, now) }),
         ...(parts && { points: pointsOf(parts), parts }),
       }
@@ -40,7 +43,9 @@ export function queuePage(tables: Tables, self: Pick<Self, 'queues'>, now: numbe
 }
 
 function opening(
-  rules: Self['queues'], queue: string, now: number,
+  rules: Self['queues'],
+  queue: string,
+  now: number,
 ): Pick<QueueRow, 'opensEpochMs'> {
   const hours = rules && queueOf(rules, { queue })?.hours
   const opensEpochMs = hours ? opensAt(hours, now, rules) : now
@@ -48,9 +53,10 @@ function opening(
 }
 
 /** Tasks without a place, and the job of them that was handed in first. */
-export function waitingNow(
-  tables: Tables,
-): { readonly tasks: number; readonly sinceEpochMs: number | undefined } {
+export function waitingNow(tables: Tables): {
+  readonly tasks: number
+  readonly sinceEpochMs: number | undefined
+} {
   let [tasks, sinceEpochMs]: [number, number | undefined] = [0, undefined]
   for (const { waiting, submittedEpochMs } of jobsWaiting(tables)) {
     tasks += rangesSize(waiting)

@@ -1,21 +1,20 @@
 // Shows the federation and the ledger to people: offers, peers, balances, entries.
 
+import { toHex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { root } from '../../../protocol/base/merkle.ts'
-import { toHex } from '../../../protocol/base/crypto.ts'
+import { unshape } from '../../../protocol/base/shape.ts'
 import type { Tables, View } from '../../../protocol/base/tables.ts'
+import { formatCredits, formatDuration } from '../../../protocol/base/units.ts'
 import { isFrozen } from '../../../protocol/machine/ledger/evidence.ts'
-import type { Knowing } from '../../../protocol/machine/links/reach.ts'
-import { isThere } from '../../../protocol/machine/links/reach.ts'
+import { isThere, type Knowing } from '../../../protocol/machine/links/reach.ts'
 import { awaitsOurClose, isRecovering } from '../../../protocol/machine/links/readiness.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { account, ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import { chargeFor } from '../../../protocol/rules/ledger/holds.ts'
 import { balanceOf, creditLimit, lastIssued } from '../../../protocol/rules/ledger/ledger.ts'
-import type { KeptOffer } from '../../../protocol/rules/market/offer.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
-import { unshape } from '../../../protocol/base/shape.ts'
-import { formatCredits, formatDuration } from '../../../protocol/base/units.ts'
+import { account, ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
+import type { KeptOffer } from '../../../protocol/rules/market/offer.ts'
 import type { EvidenceRow, OfferRow, PeerRow } from '../../http/api/jobs.ts'
 import type { LedgerEntryRow, LedgerSummary } from '../../http/api/ledger.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
@@ -23,7 +22,10 @@ import { clockOffsets } from './clock-offsets.ts'
 import { askedCoreHour, priceRows } from './prices-view.ts'
 
 export function offerRow(
-  tables: Tables, self: Knowing['self'], kept: KeptOffer, now: number,
+  tables: Tables,
+  self: Knowing['self'],
+  kept: KeptOffer,
+  now: number,
 ): OfferRow {
   const view = viewOf(tables)
   const { offer } = kept
@@ -48,12 +50,17 @@ export function offerRow(
     memoryMibPerTaskMax: offer.memory_mib_per_task_max,
     ...(offer.results_mib_max !== undefined && { resultsMibMax: offer.results_mib_max }),
     walltimeSecondsMax: offer.walltime_seconds_max,
-    ...(offer.guests && offer.guests.from_ms > now && {
-      guestsFromEpochMs: offer.guests.from_ms,
+    ...(offer.guests &&
+      offer.guests.from_ms > now && {
+        guestsFromEpochMs: offer.guests.from_ms,
+      }),
+    ...(offer.largest && {
+      largest: offer.largest.map((one) => ({
+        cores: one.cores,
+        memoryMib: one.memory_mib,
+        walltimeSeconds: one.walltime_seconds,
+      })),
     }),
-    ...(offer.largest && { largest: offer.largest.map((one) => ({
-      cores: one.cores, memoryMib: one.memory_mib, walltimeSeconds: one.walltime_seconds,
-    })) }),
     speedPermille: offer.speed_permille,
     rateTask: String(offer.rate_task),
     rateCoreHour: String(offer.rate_core_hour),
@@ -61,7 +68,8 @@ export function offerRow(
     factorPermille: offer.factor_permille,
     askedCoreHour: askedCoreHour(offer, self.site, now),
     ...(offer.prices && {
-      rateGpuHour: String(offer.prices.rows.at(-1)!.gpu_hour), prices: priceRows(offer),
+      rateGpuHour: String(offer.prices.rows.at(-1)!.gpu_hour),
+      prices: priceRows(offer),
     }),
     scheduler: offer.scheduler,
     attributes,
@@ -73,59 +81,70 @@ export function offerRow(
 
 export function evidenceRows(tables: Tables): EvidenceRow[] {
   const view = viewOf(tables)
-  return sorted(tables, 'evidence').map(([, kept]): EvidenceRow => {
-    const { doc: id, accused, epoch, proof: kind, what, from, epochMs, sid } = kept
-    const frozen = isFrozen(view, accused)
-    return { id, accused, epoch, kind, what, from, epochMs, sid, frozen }
-  }).sort((a, b) => a.epochMs - b.epochMs)
+  return sorted(tables, 'evidence')
+    .map(([, kept]): EvidenceRow => {
+      const { doc: id, accused, epoch, proof: kind, what, from, epochMs, sid } = kept
+      const frozen = isFrozen(view, accused)
+      return { id, accused, epoch, kind, what, from, epochMs, sid, frozen }
+    })
+    .sort((a, b) => a.epochMs - b.epochMs)
 }
 
 /** @param clockAheadMs of a site from which no offer tells it: too far off, all are out of date */
 export function peerRows(
-  tables: Tables, self: Knowing['self'], now: number,
+  tables: Tables,
+  self: Knowing['self'],
+  now: number,
   clockAheadMs: (site: SiteName) => number = () => 0,
 ): PeerRow[] {
   const view = viewOf(tables)
   const own = self.site
   const claims = claimTroubles(tables)
   const clocks = new Map(clockOffsets(tables, own).map((one) => [one.site, one.aheadMs]))
-  const challenged = new Set(sorted(tables, 'challenges').flatMap(([, { site, overdue }]) =>
-    overdue ? [site] : []))
-  return sorted(tables, 'members').filter(([site]) => site !== own).map(([name, member]) => {
-    const site = name as SiteName
-    const kept = get(tables, 'offers', site)
-    const problem = problemOf('link', get(tables, 'troubles', site)?.detail)
-      ?? problemOf('epoch', whyNoWorkWith(view, site)) ?? problemOf('claim', claims.get(site))
-      ?? problemOf('clock', clockTrouble(clocks.get(site) ?? -clockAheadMs(site)))
-    const acked = get(tables, 'delivery', site)?.acked ?? 0
-    const isThereNow = isThere({ view, self, now }, site)
-    const departed = view.get('departed', site)?.kind
-    const isClosed = departed !== undefined
-      || (!isThereNow && view.get('ledgerCredits', `${own}>${site}`)?.limit === 0n)
-    return {
-      site,
-      state: get(tables, 'links', site) ? 'up' : isThereNow ? 'idle' : 'down',
-      addresses: member.addresses,
-      admittedBy: get(tables, 'ledgerAdmissions', site)?.sponsor ?? '',
-      ...(kept && { offerAgeSeconds: Math.floor((now - kept.receivedEpochMs) / 1000) }),
-      creditGiven: String(creditLimit(view, own, site)),
-      creditReceived: String(creditLimit(view, site, own)),
-      balance: String(balanceOf(view, own, site)),
-      undelivered: lastIssued(view, own, site) - acked,
-      ...(challenged.has(site) && { challenged: true as const }),
-      ...(isFrozen(view, site) && { frozen: true as const }),
-      ...(departed === 'retired' && { retired: true as const }),
-      ...(isClosed && { closed: true as const }),
-      ...(problem && {
-        trouble: problem.reason === 'claim' ? `${problem.text}; ${claimCommand}` : problem.text,
-        problem,
-      }),
-    }
-  })
+  const challenged = new Set(
+    sorted(tables, 'challenges').flatMap(([, { site, overdue }]) => (overdue ? [site] : [])),
+  )
+  return sorted(tables, 'members')
+    .filter(([site]) => site !== own)
+    .map(([name, member]) => {
+      const site = name as SiteName
+      const kept = get(tables, 'offers', site)
+      const problem =
+        problemOf('link', get(tables, 'troubles', site)?.detail) ??
+        problemOf('epoch', whyNoWorkWith(view, site)) ??
+        problemOf('claim', claims.get(site)) ??
+        problemOf('clock', clockTrouble(clocks.get(site) ?? -clockAheadMs(site)))
+      const acked = get(tables, 'delivery', site)?.acked ?? 0
+      const isThereNow = isThere({ view, self, now }, site)
+      const departed = view.get('departed', site)?.kind
+      const isClosed =
+        departed !== undefined ||
+        (!isThereNow && view.get('ledgerCredits', `${own}>${site}`)?.limit === 0n)
+      return {
+        site,
+        state: get(tables, 'links', site) ? 'up' : isThereNow ? 'idle' : 'down',
+        addresses: member.addresses,
+        admittedBy: get(tables, 'ledgerAdmissions', site)?.sponsor ?? '',
+        ...(kept && { offerAgeSeconds: Math.floor((now - kept.receivedEpochMs) / 1000) }),
+        creditGiven: String(creditLimit(view, own, site)),
+        creditReceived: String(creditLimit(view, site, own)),
+        balance: String(balanceOf(view, own, site)),
+        undelivered: lastIssued(view, own, site) - acked,
+        ...(challenged.has(site) && { challenged: true as const }),
+        ...(isFrozen(view, site) && { frozen: true as const }),
+        ...(departed === 'retired' && { retired: true as const }),
+        ...(isClosed && { closed: true as const }),
+        ...(problem && {
+          trouble: problem.reason === 'claim' ? `${problem.text}; ${claimCommand}` : problem.text,
+          problem,
+        }),
+      }
+    })
 }
 
 function problemOf(
-  reason: NonNullable<PeerRow['problem']>['reason'], text: string | undefined,
+  reason: NonNullable<PeerRow['problem']>['reason'],
+  text: string | undefined,
 ): PeerRow['problem'] {
   return text === undefined ? undefined : { reason, text }
 }
@@ -135,8 +154,10 @@ const clockOffMsMax = 5_000
 function clockTrouble(oursAheadMs: number): string | undefined {
   if (Math.abs(oursAheadMs) <= clockOffMsMax) return undefined
   const seconds = Math.round(Math.abs(oursAheadMs) / 1_000)
-  return `its clock is ${formatDuration(seconds)} ${oursAheadMs > 0 ? 'behind' : 'ahead of'} ` +
+  return (
+    `its clock is ${formatDuration(seconds)} ${oursAheadMs > 0 ? 'behind' : 'ahead of'} ` +
     'the clock of this site: mend the one that is wrong'
+  )
 }
 
 /**
@@ -145,11 +166,14 @@ function clockTrouble(oursAheadMs: number): string | undefined {
 function whyNoWorkWith(view: View<CoreTables>, site: SiteName): string | undefined {
   if (view.get('departed', site)) return undefined
   if (isRecovering(view, site)) {
-    return 'our ledger has begun a new epoch: nothing is begun with this site until it has given '
-      + 'back what it holds of ours and closed the old one'
+    return (
+      'our ledger has begun a new epoch: nothing is begun with this site until it has given ' +
+      'back what it holds of ours and closed the old one'
+    )
   }
   return awaitsOurClose(view, site)
-    ? 'its ledger begins a new epoch: nothing is begun with it until both ledgers agree' : undefined
+    ? 'its ledger begins a new epoch: nothing is begun with it until both ledgers agree'
+    : undefined
 }
 
 /** Shows the claims that wait for a response. */
@@ -163,8 +187,11 @@ function claimTroubles(tables: Tables): Map<SiteName, string> {
     if (trouble === '' || state.kind === 'settled') continue
     const hold = sid === '' ? undefined : view.get('ledgerHolds', sid)
     // Of tasks that still run more is reported than `reported` has.
-    const words = hold?.claimedFinal !== 1 ? trouble : `it claims ${formatCredits(hold.asks)}, but`
-      + ` has reported work for ${formatCredits(chargeFor(view, hold, reported))}`
+    const words =
+      hold?.claimedFinal !== 1
+        ? trouble
+        : `it claims ${formatCredits(hold.asks)}, but` +
+          ` has reported work for ${formatCredits(chargeFor(view, hold, reported))}`
     troubles.set(host, words)
   }
   return troubles
@@ -173,20 +200,22 @@ function claimTroubles(tables: Tables): Map<SiteName, string> {
 export function ledgerSummary(tables: Tables, own: SiteName): LedgerSummary {
   const view = viewOf(tables)
   const head = ledgerHead(view)
-  const pairs = sorted(tables, 'members').filter(([site]) => site !== own).map(([name]) => {
-    const site = name as SiteName
-    const [ours, theirs] = [account(view, own, site), account(view, site, own)]
-    return {
-      site,
-      balance: String(balanceOf(view, own, site)),
-      weOweLimit: String(creditLimit(view, site, own)),
-      theyOweLimit: String(creditLimit(view, own, site)),
-      heldByUs: String(ours.held),
-      heldByThem: String(theirs.held),
-      claimedByThem: String(theirs.claimed),
-      claimedByUs: String(ours.claimed),
-    }
-  })
+  const pairs = sorted(tables, 'members')
+    .filter(([site]) => site !== own)
+    .map(([name]) => {
+      const site = name as SiteName
+      const [ours, theirs] = [account(view, own, site), account(view, site, own)]
+      return {
+        site,
+        balance: String(balanceOf(view, own, site)),
+        weOweLimit: String(creditLimit(view, site, own)),
+        theyOweLimit: String(creditLimit(view, own, site)),
+        heldByUs: String(ours.held),
+        heldByThem: String(theirs.held),
+        claimedByThem: String(theirs.claimed),
+        claimedByUs: String(ours.claimed),
+      }
+    })
   return {
     site: own,
     federation: head?.federation ?? '',
@@ -203,15 +232,17 @@ export function entryRow(index: number, note: string): LedgerEntryRow {
   }
   const { statement, sid } = parsed.value
   const { kind, ...body } = statement
-  const placed = statement.kind === 'federation'
-    ? { from: statement.founder as string, to: '*', number: 0 }
-    : { from: statement.from as string, to: statement.to as string, number: statement.n }
+  const placed =
+    statement.kind === 'federation'
+      ? { from: statement.founder as string, to: '*', number: 0 }
+      : { from: statement.from as string, to: statement.to as string, number: statement.n }
   return { index, sid, kind, ...placed, body: unshape(body) as Record<string, unknown> }
 }
 
 /** After `ledger recover`: members that have not yet given back what this ledger lacks. */
 export function sitesToAsk(tables: Tables, self: SiteName): SiteName[] {
-  return sorted(tables, 'members').map(([name]) => name as SiteName)
+  return sorted(tables, 'members')
+    .map(([name]) => name as SiteName)
     .filter((name) => name !== self && isRecovering(viewOf(tables), name))
     .filter((name) => !get(tables, 'departed', name))
 }

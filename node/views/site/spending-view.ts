@@ -1,7 +1,6 @@
 // What the jobs of a person hold now, and which were dearest.
 
-import type { Tables } from '../../../protocol/base/tables.ts'
-import { draft } from '../../../protocol/base/tables.ts'
+import { draft, type Tables } from '../../../protocol/base/tables.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
@@ -15,7 +14,8 @@ const holdsMoney = ({ reserved }: Job): boolean => reserved > 0n
 
 /** @param key of the person */
 export function heldAndCostliest(
-  tables: Tables, key: string,
+  tables: Tables,
+  key: string,
 ): Pick<MoneyResponse, 'held' | 'dearest'> {
   const held = new Map<string, bigint>()
   const view = draft<CoreTables>(tables)
@@ -24,8 +24,11 @@ export function heldAndCostliest(
     const project = documentNow(view, id)?.project ?? ''
     held.set(project, (held.get(project) ?? 0n) + reserved)
   }
-  const costliest = jobsInOrder(tables, { kind: undefined, key, sort: 'cost' }, costliestMax)
-    .filter(({ spent }) => spent > 0n)
+  const costliest = jobsInOrder(
+    tables,
+    { kind: undefined, key, sort: 'cost' },
+    costliestMax,
+  ).filter(({ spent }) => spent > 0n)
   return {
     held: [...held].map(([project, amount]) => ({ project, amount: String(amount) })),
     dearest: costliest.map((job) => jobSummary(tables, job)),

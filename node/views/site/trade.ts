@@ -29,8 +29,14 @@ export interface Trade {
 
 type Sums = Readonly<Pick<TradeRow, 'site'>> & { earned: bigint; spent: bigint }
 
-export function openTrade({ tables, store, own }: {
-  readonly tables: Tables; readonly store: Pick<Store, 'get' | 'range'>; readonly own: SiteName
+export function openTrade({
+  tables,
+  store,
+  own,
+}: {
+  readonly tables: Tables
+  readonly store: Pick<Store, 'get' | 'range'>
+  readonly own: SiteName
 }): Trade {
   const days = new Map<number, Map<SiteName, Sums>>()
   const inParts = new Map<Sid, bigint>()
@@ -49,7 +55,7 @@ export function openTrade({ tables, store, own }: {
     let [from, until] = [low, high]
     while (from < until) {
       const middle = Math.floor((from + until) / 2)
-      if (await timeOf(middle) < epochMs) from = middle + 1
+      if ((await timeOf(middle)) < epochMs) from = middle + 1
       else until = middle
     }
     return from
@@ -109,21 +115,28 @@ export function openTrade({ tables, store, own }: {
     await readOn(now)
     await learnSince()
     const first = Math.floor(now / dayMs) - daysShown + 1
-    const all = new Map<string, Sums>(sorted(tables, 'members').flatMap(([site]) =>
-      site === own ? [] : [[site, { site, earned: 0n, spent: 0n }]]))
+    const all = new Map<string, Sums>(
+      sorted(tables, 'members').flatMap(([site]) =>
+        site === own ? [] : [[site, { site, earned: 0n, spent: 0n }]],
+      ),
+    )
     for (const [day, sites] of days) {
       if (day < first) days.delete(day)
-      else for (const [site, { earned, spent }] of sites) {
-        const sums = all.get(site)
-        if (sums) all.set(site, { site, earned: sums.earned + earned, spent: sums.spent + spent })
-      }
+      else
+        for (const [site, { earned, spent }] of sites) {
+          const sums = all.get(site)
+          if (sums) all.set(site, { site, earned: sums.earned + earned, spent: sums.spent + spent })
+        }
     }
     return {
       fromEpochMs: first * dayMs,
       rows: [...all.values()].map(({ site, earned, spent }): TradeRow => {
         const sinceEpochMs = since.get(site)
         return {
-          site, earned: String(earned), spent: String(spent), ...(sinceEpochMs && { sinceEpochMs }),
+          site,
+          earned: String(earned),
+          spent: String(spent),
+          ...(sinceEpochMs && { sinceEpochMs }),
         }
       }),
     }
@@ -131,7 +144,7 @@ export function openTrade({ tables, store, own }: {
 
   const today = async (now: number): ReturnType<Trade['today']> => {
     await readOn(now)
-    const sums = [...days.get(Math.floor(now / dayMs))?.values() ?? []]
+    const sums = [...(days.get(Math.floor(now / dayMs))?.values() ?? [])]
     return {
       earned: sums.reduce((all, { earned }) => all + earned, 0n),
       spent: sums.reduce((all, { spent }) => all + spent, 0n),

@@ -6,28 +6,31 @@ import type { LogFiles } from './log-files.ts'
 
 export type Bundle =
   | {
-    readonly kind: 'entries'
-    /** The index of the first entry. */
-    readonly index: number
-    /** The bytes of the whole bundle. The entries are parts of them. */
-    readonly bytes: Uint8Array
-    readonly entries: readonly Uint8Array[]
-  }
+      readonly kind: 'entries'
+      /** The index of the first entry. */
+      readonly index: number
+      /** The bytes of the whole bundle. The entries are parts of them. */
+      readonly bytes: Uint8Array
+      readonly entries: readonly Uint8Array[]
+    }
   /** The entries from `index` on cannot be read. */
-  | { readonly kind: 'unreadable', readonly index: number, readonly detail: string }
+  | { readonly kind: 'unreadable'; readonly index: number; readonly detail: string }
 
 const bundleBytesMax = tileWidth * (2 + limits.statementBytes)
 
 /** The entries of a log of `size`, up to the first bundle that cannot be read. */
 export async function* bundlesOf(
-  files: LogFiles, size: number, from = 0,
+  files: LogFiles,
+  size: number,
+  from = 0,
 ): AsyncGenerator<Bundle, undefined> {
   let next = from < size ? readBundle(files, size, from) : undefined
   for (let index = from; next; index += tileWidth) {
     const bundle = await next
-    next = index + tileWidth < size && bundle.kind === 'entries'
-      ? readBundle(files, size, index + tileWidth)
-      : undefined
+    next =
+      index + tileWidth < size && bundle.kind === 'entries'
+        ? readBundle(files, size, index + tileWidth)
+        : undefined
     // A caller that stops early does not wait for it.
     next?.catch(() => undefined)
     yield bundle

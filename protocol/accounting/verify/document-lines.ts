@@ -4,8 +4,7 @@
 // Invariant: the length of a line is bounded.
 
 import { fromUtf8 } from '../../base/encoding.ts'
-import type { ReadDocument } from '../../rules/audit/documents.ts'
-import { documentBytesMax, readDocument } from '../../rules/audit/documents.ts'
+import { documentBytesMax, readDocument, type ReadDocument } from '../../rules/audit/documents.ts'
 
 export interface DocumentLine {
   /** From 1 on. */
@@ -27,7 +26,7 @@ export async function* documentLines(
     if (text === '') continue
     const read = text === undefined ? undefined : readDocument(text)
     const detail = bytes ? 'it is not UTF-8' : `it is longer than ${documentBytesMax} bytes`
-    yield { number, text: text ?? '', read: read?.ok ? read.value : read?.refusal ?? { detail } }
+    yield { number, text: text ?? '', read: read?.ok ? read.value : (read?.refusal ?? { detail }) }
   }
 }
 

@@ -4,8 +4,7 @@
 // The log of a later epoch continues the earlier one up to its genesis. Heads of the earlier epoch
 // beyond that point were lost in a restore. They are reported, but are no fault.
 
-import { sameBytes } from '../../base/crypto.ts'
-import { fromHex } from '../../base/crypto.ts'
+import { fromHex, sameBytes } from '../../base/crypto.ts'
 import type { Finding, LogSummary } from '../../rules/audit/replay.ts'
 import { logOrigin } from '../../rules/ledger/statement.ts'
 import type { LogFiles } from './log-files.ts'
@@ -20,7 +19,7 @@ export interface KnownHead {
    * The source of the head: entry `index` in another site's log; undefined: the log's own
    * signature.
    */
-  readonly by: { readonly log: LogSummary, readonly index: number } | undefined
+  readonly by: { readonly log: LogSummary; readonly index: number } | undefined
 }
 
 export interface AuditedLog {
@@ -37,10 +36,15 @@ export interface HeadsReport {
 
 /** `logs` has each site's newest export, `heads` those of all given exports. */
 export async function checkKnownHeads(
-  logs: readonly AuditedLog[], heads: readonly LogHead[], signal?: AbortSignal,
+  logs: readonly AuditedLog[],
+  heads: readonly LogHead[],
+  signal?: AbortSignal,
 ): Promise<HeadsReport> {
   const known: KnownHead[] = heads.map(({ checkpoint }) => ({
-    origin: checkpoint.origin, size: checkpoint.size, root: checkpoint.rootHash, by: undefined,
+    origin: checkpoint.origin,
+    size: checkpoint.size,
+    root: checkpoint.rootHash,
+    by: undefined,
   }))
   for (const { summary: log } of logs) {
     for (const { origin, size, root, index } of log.headsSaid) {
@@ -85,8 +89,8 @@ function beyond({ origin, size, by }: KnownHead, log: LogSummary): string {
   const whose = by ? `${by.log.site} has seen` : 'there is an export with'
   return origin === logOrigin(log.site, log.federation, log.epoch)
     ? `${whose} a newer head of ${log.site}, of ${size} entries: export that ledger again`
-    : `${whose} a head of ${origin} of ${size} entries; what went beyond the next epoch's genesis `
-      + 'was lost in a restore'
+    : `${whose} a head of ${origin} of ${size} entries; what went beyond the next epoch's genesis ` +
+        'was lost in a restore'
 }
 
 function fork({ origin, size, by }: KnownHead, log: LogSummary): Finding {
@@ -94,7 +98,8 @@ function fork({ origin, size, by }: KnownHead, log: LogSummary): Finding {
     const detail = `another signed checkpoint of ${size} entries has another root: a fork`
     return { site: log.site, index: undefined, rule: 'I9', detail }
   }
-  const detail = `names a head of ${origin} of ${size} entries that this log has never had: one of `
-    + 'the two sites is wrong, and the signed checkpoint shows which'
+  const detail =
+    `names a head of ${origin} of ${size} entries that this log has never had: one of ` +
+    'the two sites is wrong, and the signed checkpoint shows which'
   return { site: by.log.site, index: by.index, rule: 'I9', detail }
 }

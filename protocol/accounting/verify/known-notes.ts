@@ -8,7 +8,9 @@ import type { Sid } from '../../base/ids.ts'
 
 export interface KnownNotes {
   fingerprint(of: {
-    readonly publicKey: Uint8Array, readonly sid: Sid, readonly signature: Uint8Array
+    readonly publicKey: Uint8Array
+    readonly sid: Sid
+    readonly signature: Uint8Array
   }): Uint8Array
   has(fingerprint: Uint8Array): boolean
   add(fingerprint: Uint8Array): void

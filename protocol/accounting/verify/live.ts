@@ -10,7 +10,8 @@ const isLack = ({ index, rule }: Finding): boolean => index === undefined && rul
 
 /** Leaves out what the logs of such sites lack, because their heads are the older ones. */
 export function withoutNewer(
-  report: VerifyReport, isOlder: (site: string) => boolean,
+  report: VerifyReport,
+  isOlder: (site: string) => boolean,
 ): VerifyReport {
   const findings = report.findings.filter((one) => !isLack(one) || !isOlder(one.site))
   const left = report.findings.length - findings.length
@@ -18,8 +19,9 @@ export function withoutNewer(
   const clean = findings.length + report.findingsMore === 0 && report.verdict === 'broken'
   const verdict = clean ? (report.unusable.length > 0 ? 'unusable' : 'holds') : report.verdict
   const comparisons = left === 1 ? '1 comparison' : `${left} comparisons`
-  const note = `${comparisons} left out: the other ledger was read a moment later and has newer `
-    + 'statements of this site'
+  const note =
+    `${comparisons} left out: the other ledger was read a moment later and has newer ` +
+    'statements of this site'
   return { ...report, verdict, findings, notes: [...report.notes, note] }
 }
 
@@ -28,7 +30,8 @@ export function withoutNewer(
  * again, after all others: what it then lacks it hides.
  */
 export async function verifyLive(
-  sites: readonly string[], verify: (sites: readonly string[]) => Promise<VerifyReport>,
+  sites: readonly string[],
+  verify: (sites: readonly string[]) => Promise<VerifyReport>,
 ): Promise<VerifyReport> {
   const first = await verify(sites)
   const lacking = new Set<string>(first.findings.filter(isLack).map(({ site }) => site))

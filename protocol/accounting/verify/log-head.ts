@@ -1,12 +1,9 @@
 // Reads the signed head of an exported ledger, as far as possible before its entries are known.
 
-import type { Checkpoint } from '../../base/checkpoint.ts'
-import { parseCheckpoint } from '../../base/checkpoint.ts'
+import { parseCheckpoint, type Checkpoint } from '../../base/checkpoint.ts'
 import { fromUtf8 } from '../../base/encoding.ts'
-import type { SiteName } from '../../base/ids.ts'
-import { parseSiteName } from '../../base/ids.ts'
-import type { OpenNote } from '../../base/note.ts'
-import { headBounds, parseNote } from '../../base/note.ts'
+import { parseSiteName, type SiteName } from '../../base/ids.ts'
+import { headBounds, parseNote, type OpenNote } from '../../base/note.ts'
 import type { LogFiles } from './log-files.ts'
 
 export interface LogHead {
@@ -16,19 +13,21 @@ export interface LogHead {
 }
 
 export type HeadResult =
-  | { readonly kind: 'head', readonly head: LogHead }
+  | { readonly kind: 'head'; readonly head: LogHead }
   /** It is a ledger, but its head is wrong. */
-  | { readonly kind: 'broken', readonly detail: string }
+  | { readonly kind: 'broken'; readonly detail: string }
   /** It is not a ledger. */
-  | { readonly kind: 'unusable', readonly detail: string }
+  | { readonly kind: 'unusable'; readonly detail: string }
 
 const originPattern = /^([^/]+)\/gridnode\/[0-9a-f]{16}\/e[1-9][0-9]*$/
 
 export async function readHead(files: LogFiles): Promise<HeadResult> {
   const bytes = await files.read('checkpoint', headBounds.bytesMax)
   if (!bytes) {
-    const detail = files.absence ?? 'there is no file `checkpoint`; expected a directory written '
-      + 'by `gridnode ledger export DIR`'
+    const detail =
+      files.absence ??
+      'there is no file `checkpoint`; expected a directory written ' +
+        'by `gridnode ledger export DIR`'
     return { kind: 'unusable', detail }
   }
   // A byte order mark counts as a change, like any other byte.

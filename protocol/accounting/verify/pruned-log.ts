@@ -11,27 +11,26 @@ import type { SiteName } from '../../base/ids.ts'
 import { leafHash, nodeHash } from '../../base/merkle.ts'
 import { decodeTile, tilePath, tileWidth } from '../../base/tiles.ts'
 import { readLeaf } from '../../rules/audit/replay.ts'
+import { loadLedger, type LoadedLedger } from '../../rules/ledger/snapshot.ts'
 import type { LedgerHead } from '../../rules/ledger/tables.ts'
-import type { LoadedLedger } from '../../rules/ledger/snapshot.ts'
-import { loadLedger } from '../../rules/ledger/snapshot.ts'
 import { bundlesOf } from './bundles.ts'
 import type { LogFiles } from './log-files.ts'
 import { openTreeFiles } from './tree-files.ts'
 
 export type LogStart =
   /** Nothing was dropped, or there is no snapshot to begin with. */
-  | { readonly kind: 'first', readonly index: 0, readonly bundle: 0 }
+  | { readonly kind: 'first'; readonly index: 0; readonly bundle: 0 }
   | {
-    readonly kind: 'snapshot'
-    /** The first entry that is replayed. */
-    readonly index: number
-    /** The first bundle that is there. */
-    readonly bundle: number
-    readonly book: LoadedLedger
-    /** For each level of tiles: the tile in which the snapshot ends, up to its end. */
-    readonly open: readonly OpenTile[]
-    readonly faults: readonly StartFault[]
-  }
+      readonly kind: 'snapshot'
+      /** The first entry that is replayed. */
+      readonly index: number
+      /** The first bundle that is there. */
+      readonly bundle: number
+      readonly book: LoadedLedger
+      /** For each level of tiles: the tile in which the snapshot ends, up to its end. */
+      readonly open: readonly OpenTile[]
+      readonly faults: readonly StartFault[]
+    }
 
 export interface OpenTile {
   readonly index: number
@@ -50,7 +49,10 @@ const whole: LogStart = { kind: 'first', index: 0, bundle: 0 }
 
 /** Finds where the replay of a log of `size` can begin. */
 export async function findStart(
-  files: LogFiles, site: SiteName, size: number, signal?: AbortSignal,
+  files: LogFiles,
+  site: SiteName,
+  size: number,
+  signal?: AbortSignal,
 ): Promise<LogStart> {
   const bundle = await firstBundle(files, size)
   if (bundle === undefined || bundle === 0) return whole
@@ -72,11 +74,11 @@ export async function findStart(
 async function firstBundle(files: LogFiles, size: number): Promise<number | undefined> {
   const has = async (index: number): Promise<boolean> => {
     const width = Math.min(tileWidth, size - index * tileWidth)
-    return await files.read(tilePath({ level: 'entries', index, width }), 0) !== undefined
+    return (await files.read(tilePath({ level: 'entries', index, width }), 0)) !== undefined
   }
   let [low, high] = [0, Math.ceil(size / tileWidth) - 1]
   if (await has(0)) return 0
-  if (!await has(high)) return undefined
+  if (!(await has(high))) return undefined
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2)
     if (await has(middle)) high = middle
@@ -87,15 +89,30 @@ async function firstBundle(files: LogFiles, size: number): Promise<number | unde
 
 function isSnapshotAt(entry: Uint8Array, site: SiteName, index: number): boolean {
   const read = readLeaf(entry)
-  return !('reason' in read) && read.statement.kind === 'snapshot'
-    && read.statement.from === site && read.statement.size === index
+  return (
+    !('reason' in read) &&
+    read.statement.kind === 'snapshot' &&
+    read.statement.from === site &&
+    read.statement.size === index
+  )
 }
 
 async function snapshotStart(
   files: LogFiles,
-  { bytes, site, size, index, bundle, signal }: {
-    readonly bytes: Uint8Array, readonly site: SiteName, readonly size: number,
-    readonly index: number, readonly bundle: number, readonly signal: AbortSignal | undefined,
+  {
+    bytes,
+    site,
+    size,
+    index,
+    bundle,
+    signal,
+  }: {
+    readonly bytes: Uint8Array
+    readonly site: SiteName
+    readonly size: number
+    readonly index: number
+    readonly bundle: number
+    readonly signal: AbortSignal | undefined
   },
 ): Promise<LogStart> {
   const faults: StartFault[] = []
@@ -116,8 +133,9 @@ async function snapshotStart(
   const { faults: below, open } = await checkBelow(files, { size, index, signal })
   for (const detail of below) fault('I1', undefined, detail)
   const frontier = await openTreeFiles(files, size).frontierAt(index)
-  const same = frontier?.peaks.length === head.frontier.peaks.length
-    && frontier.peaks.every((hash, at) => sameBytes(hash, head.frontier.peaks[at] ?? hash))
+  const same =
+    frontier?.peaks.length === head.frontier.peaks.length &&
+    frontier.peaks.every((hash, at) => sameBytes(hash, head.frontier.peaks[at] ?? hash))
   if (!same) fault('I10', index, `the tree of ${path} is not that of the hash tiles`)
   for await (const read of bundlesOf(files, size, bundle)) {
     if (read.kind === 'unreadable' || read.index >= index) break
@@ -136,10 +154,16 @@ const emptyBook: LoadedLedger = { state: '' as LoadedLedger['state'], records: [
 /** Compares every full tile below entry `index` with the hash above it. */
 async function checkBelow(
   files: LogFiles,
-  { size, index, signal }: {
-    readonly size: number, readonly index: number, readonly signal: AbortSignal | undefined,
+  {
+    size,
+    index,
+    signal,
+  }: {
+    readonly size: number
+    readonly index: number
+    readonly signal: AbortSignal | undefined
   },
-): Promise<{ readonly faults: string[], readonly open: OpenTile[] }> {
+): Promise<{ readonly faults: string[]; readonly open: OpenTile[] }> {
   const faults: string[] = []
   const open: OpenTile[] = []
   for (let [level, nodes] = [0, index]; nodes > 0; level++, nodes = Math.floor(nodes / tileWidth)) {
@@ -166,8 +190,14 @@ async function checkBelow(
 
 async function readTile(
   files: LogFiles,
-  { level, index, size }: {
-    readonly level: number, readonly index: number, readonly size: number,
+  {
+    level,
+    index,
+    size,
+  }: {
+    readonly level: number
+    readonly index: number
+    readonly size: number
   },
 ): Promise<readonly Uint8Array[] | undefined> {
   const nodes = Math.floor(size / tileWidth ** level)
@@ -181,7 +211,8 @@ function rootOf(tile: readonly Uint8Array[]): Uint8Array {
   let row = tile
   while (row.length > 1) {
     const below = row
-    row = below.filter((_, at) => at % 2 === 0)
+    row = below
+      .filter((_, at) => at % 2 === 0)
       .map((left, at) => nodeHash(left, below[2 * at + 1] as Uint8Array))
   }
   return row[0] as Uint8Array

@@ -21,8 +21,8 @@ export function firstCauses({ findings }: Pick<VerifyReport, 'findings'>): reado
   }
   return shown.map((finding) => ({
     finding,
-    following: finding.index === undefined ? 0
-      : followers.get(`${finding.path} ${finding.index}`) ?? 0,
+    following:
+      finding.index === undefined ? 0 : (followers.get(`${finding.path} ${finding.index}`) ?? 0),
   }))
 }
 

@@ -40,7 +40,8 @@ export function signedIn({ bytes, parts, signatures, keys }: SignatureBatch): Si
 /** 1 for each valid signature, 0 for any other. */
 export function checkBatch(batch: SignatureBatch): Uint8Array {
   return Uint8Array.from(signedIn(batch), ({ publicKey, message, signature }) =>
-    verify(publicKey, message, signature) ? 1 : 0)
+    verify(publicKey, message, signature) ? 1 : 0,
+  )
 }
 
 export interface SignaturePool {

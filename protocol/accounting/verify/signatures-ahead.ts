@@ -10,18 +10,18 @@ import { fromHex, sameBytes } from '../../base/crypto.ts'
 import type { Sealed } from '../../base/envelope.ts'
 import type { SiteName } from '../../base/ids.ts'
 import { keyId } from '../../base/note.ts'
-import type { ReadLeaf } from '../../rules/audit/replay.ts'
-import { readLeaf } from '../../rules/audit/replay.ts'
-import type { LedgerTables } from '../../rules/ledger/tables.ts'
-import type { SignatureCheck } from '../../rules/ledger/entry.ts'
-import { checkNow } from '../../rules/ledger/entry.ts'
+import { readLeaf, type ReadLeaf } from '../../rules/audit/replay.ts'
+import { checkNow, type SignatureCheck } from '../../rules/ledger/entry.ts'
 import type { LoadedLedger } from '../../rules/ledger/snapshot.ts'
-import type { Statement } from '../../rules/ledger/statement.ts'
-import { rootSignerName, statementSignerName } from '../../rules/ledger/statement.ts'
+import {
+  rootSignerName,
+  statementSignerName,
+  type Statement,
+} from '../../rules/ledger/statement.ts'
+import type { LedgerTables } from '../../rules/ledger/tables.ts'
 import type { Bundle } from './bundles.ts'
 import type { KnownNotes } from './known-notes.ts'
-import { partsPerSignature, signatureBytes } from './signature-batch.ts'
-import type { SignaturePool } from './signature-batch.ts'
+import { partsPerSignature, signatureBytes, type SignaturePool } from './signature-batch.ts'
 
 export interface ReadEntry {
   readonly bytes: Uint8Array
@@ -81,7 +81,8 @@ export function openSignaturesAhead(pool: SignaturePool, known?: KnownNotes): Si
 /** Adds the keys that this statement names for later ones. */
 function learnKeys(statement: Statement, guess: (name: string, key: string) => void): void {
   switch (statement.kind) {
-    case 'federation': return guess(rootSignerName(statement.founder), statement.root)
+    case 'federation':
+      return guess(rootSignerName(statement.founder), statement.root)
     case 'genesis':
       guess(rootSignerName(statement.from), statement.root)
       return guess(statementSignerName(statement.from, statement.e), statement.keys.statement)
@@ -98,7 +99,9 @@ interface OpenBatch {
 }
 
 function openBatch(
-  bytes: Uint8Array, entriesMax: number, known: KnownNotes | undefined,
+  bytes: Uint8Array,
+  entriesMax: number,
+  known: KnownNotes | undefined,
 ): OpenBatch {
   const parts = new Int32Array(entriesMax * partsPerSignature)
   const signatures = new Uint8Array(entriesMax * signatureBytes)
@@ -108,10 +111,12 @@ function openBatch(
   let verdicts: Uint8Array = new Uint8Array()
   return {
     add(entry, sealed, { publicKey, keyId: id }) {
-      const answer = (verdict: () => boolean): SignatureCheck => (asked, verifier) =>
-        verifier.name === sealed.signerName && sameBytes(verifier.publicKey, publicKey)
-          ? verdict()
-          : checkNow(asked, verifier)
+      const answer =
+        (verdict: () => boolean): SignatureCheck =>
+        (asked, verifier) =>
+          verifier.name === sealed.signerName && sameBytes(verifier.publicKey, publicKey)
+            ? verdict()
+            : checkNow(asked, verifier)
       const signed = sealed.open.signatures[0]
       if (signed?.keyId !== id || signed.signature.length !== signatureBytes) return checkNow
       if (known) {

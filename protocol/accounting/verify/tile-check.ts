@@ -25,7 +25,7 @@ const hashBytes = 32
 /** `open`: for each level the tile in which the next nodes begin, as far as it is known. */
 export function openTileCheck(
   files: LogFiles,
-  open: readonly { readonly index: number, readonly hashes: readonly Uint8Array[] }[] = [],
+  open: readonly { readonly index: number; readonly hashes: readonly Uint8Array[] }[] = [],
 ): TileCheck {
   const levels = open.map(({ index, hashes }) => ({ index, hashes: [...hashes] }))
   return {
@@ -42,7 +42,9 @@ export function openTileCheck(
       for (const [level, tile] of levels.entries()) {
         const width = tile.hashes.length
         if (width === 0 || (width < tileWidth && !end)) continue
-        faults.push(...await compareTile(files, { level, index: tile.index, hashes: tile.hashes }))
+        faults.push(
+          ...(await compareTile(files, { level, index: tile.index, hashes: tile.hashes })),
+        )
         levels[level] = { index: tile.index + 1, hashes: [] }
       }
       return faults
@@ -52,8 +54,14 @@ export function openTileCheck(
 
 async function compareTile(
   files: LogFiles,
-  { level, index, hashes }: {
-    readonly level: number, readonly index: number, readonly hashes: readonly Uint8Array[]
+  {
+    level,
+    index,
+    hashes,
+  }: {
+    readonly level: number
+    readonly index: number
+    readonly hashes: readonly Uint8Array[]
   },
 ): Promise<TileFault[]> {
   const width = hashes.length

@@ -1,8 +1,7 @@
 // Computes the frontier and the root of an exported log at any size, from its hash tiles alone,
 // without reading entries. The tiles are not trusted here: the signed root proves them elsewhere.
 
-import { nodeHash, frontierAt, root } from '../../base/merkle.ts'
-import type { Frontier, NodeAt } from '../../base/merkle.ts'
+import { frontierAt, nodeHash, root, type Frontier, type NodeAt } from '../../base/merkle.ts'
 import { decodeTile, tilePath, tileWidth } from '../../base/tiles.ts'
 import type { LogFiles } from './log-files.ts'
 
@@ -15,7 +14,8 @@ export interface TreeFiles {
    * is called twice, first with zeros, and must ask for the same nodes both times.
    */
   withNodes<T>(
-    work: (nodeAt: NodeAt) => T, known?: ReadonlyMap<string, Uint8Array>,
+    work: (nodeAt: NodeAt) => T,
+    known?: ReadonlyMap<string, Uint8Array>,
   ): Promise<T | undefined>
 }
 
@@ -31,7 +31,8 @@ const tilesCachedMax = 64
 export function openTreeFiles(files: LogFiles, logSize: number): TreeFiles {
   const cached = new Map<string, readonly Uint8Array[] | undefined>()
   const tileOf = async (
-    level: number, index: number,
+    level: number,
+    index: number,
   ): Promise<readonly Uint8Array[] | undefined> => {
     const nodes = Math.floor(logSize / tileWidth ** level)
     const width = Math.min(tileWidth, nodes - index * tileWidth)
@@ -53,13 +54,14 @@ export function openTreeFiles(files: LogFiles, logSize: number): TreeFiles {
     if (row?.length !== count) return undefined
     while (row.length > 1) {
       const below: readonly Uint8Array[] = row
-      row = below.filter((_, at) => at % 2 === 0)
+      row = below
+        .filter((_, at) => at % 2 === 0)
         .map((left, at) => nodeHash(left, below[2 * at + 1] as Uint8Array))
     }
     return row[0]
   }
   const frontier = async (size: number): Promise<Frontier | undefined> => {
-    const wanted: { level: number, index: number }[] = []
+    const wanted: { level: number; index: number }[] = []
     frontierAt(size, (level, index) => {
       wanted.push({ level, index })
       return new Uint8Array()
@@ -81,7 +83,7 @@ export function openTreeFiles(files: LogFiles, logSize: number): TreeFiles {
       })
       const nodes = new Map<string, Uint8Array>()
       for (const [name, [level, index]] of wanted) {
-        const hash = known.get(name) ?? await nodeOf(level, index)
+        const hash = known.get(name) ?? (await nodeOf(level, index))
         if (!hash) return undefined
         nodes.set(name, hash)
       }

@@ -5,19 +5,23 @@
 // Invariant: memory holds a few bundles of entries and the accounts, whatever the size of the log.
 
 import { fromHex, sameBytes, toHex } from '../../base/crypto.ts'
+import type { Sid, SiteName } from '../../base/ids.ts'
 import { verifyNote } from '../../base/note.ts'
 import { tileWidth } from '../../base/tiles.ts'
-import type { Sid, SiteName } from '../../base/ids.ts'
 import type { Documents } from '../../rules/audit/documents.ts'
-import type { Finding, Invariant, LogSummary, Replay } from '../../rules/audit/replay.ts'
-import type { Records } from '../../rules/audit/replay-tables.ts'
-import { openReplay } from '../../rules/audit/replay.ts'
 import type { Lookup } from '../../rules/audit/pairs.ts'
-import { directionKey } from '../../rules/ledger/tables.ts'
+import type { Records } from '../../rules/audit/replay-tables.ts'
+import {
+  openReplay,
+  type Finding,
+  type Invariant,
+  type LogSummary,
+  type Replay,
+} from '../../rules/audit/replay.ts'
 import { checkNow } from '../../rules/ledger/entry.ts'
 import { logOrigin, parseStatement } from '../../rules/ledger/statement.ts'
-import type { Bundle } from './bundles.ts'
-import { bundlesOf } from './bundles.ts'
+import { directionKey } from '../../rules/ledger/tables.ts'
+import { bundlesOf, type Bundle } from './bundles.ts'
 import type { LogFiles } from './log-files.ts'
 import type { LogHead } from './log-head.ts'
 import { findStart } from './pruned-log.ts'
@@ -57,7 +61,9 @@ export interface LogOptions {
 const defaultFindingsMax = 1_000
 
 export async function verifyLog(
-  files: LogFiles, head: LogHead, options: LogOptions,
+  files: LogFiles,
+  head: LogHead,
+  options: LogOptions,
 ): Promise<LogResult> {
   const { site, checkpoint } = head
   const { findingsMax = defaultFindingsMax } = options
@@ -94,13 +100,16 @@ export async function verifyLog(
   try {
     let entry: ReadEntry | undefined
     let done = start.bundle
-    const replay = openReplay(site, (sealed, verifier) =>
-      (entry?.check ?? checkNow)(sealed, verifier), {
-      onNode: (node) => tiles.node(node),
-      ...(spill && { recordsOf: spill.recordsOf.bind(spill) }),
-      ...(options.documents && { documents: options.documents }),
-      ...(start.kind === 'snapshot' && { from: start.book }),
-    })
+    const replay = openReplay(
+      site,
+      (sealed, verifier) => (entry?.check ?? checkNow)(sealed, verifier),
+      {
+        onNode: (node) => tiles.node(node),
+        ...(spill && { recordsOf: spill.recordsOf.bind(spill) }),
+        ...(options.documents && { documents: options.documents }),
+        ...(start.kind === 'snapshot' && { from: start.book }),
+      },
+    )
     for await (const bundle of readAhead(files, checkpoint.size, start.bundle, options)) {
       if (!('entries' in bundle)) {
         fault('I1', bundle.index, bundle.detail)
@@ -127,7 +136,10 @@ type ReadBundle =
 
 /** The bundles in order, while the signatures of the next ones are being checked. */
 async function* readAhead(
-  files: LogFiles, size: number, from: number, { signatures, bundlesAhead, signal }: LogOptions,
+  files: LogFiles,
+  size: number,
+  from: number,
+  { signatures, bundlesAhead, signal }: LogOptions,
 ): AsyncGenerator<ReadBundle, undefined> {
   const ahead: Promise<ReadBundle>[] = []
   for await (const bundle of bundlesOf(files, size, from)) {
@@ -152,19 +164,29 @@ type Fault = (rule: Invariant, index: number | undefined, detail: string) => voi
  * name.
  */
 function checkHead(
-  head: LogHead, replay: Replay, summary: LogSummary | undefined, fault: Fault,
+  head: LogHead,
+  replay: Replay,
+  summary: LogSummary | undefined,
+  fault: Fault,
 ): void {
   const { checkpoint, note } = head
   const { size, root } = replay.head()
   if (size === checkpoint.size && !sameBytes(root, checkpoint.rootHash)) {
-    fault('I1', undefined, `the root of its entries is ${toHex(root)}, the checkpoint says `
-      + toHex(checkpoint.rootHash))
+    fault(
+      'I1',
+      undefined,
+      `the root of its entries is ${toHex(root)}, the checkpoint says ` +
+        toHex(checkpoint.rootHash),
+    )
   }
   if (!summary) return
   const origin = logOrigin(summary.site, summary.federation, summary.epoch)
   if (origin !== checkpoint.origin) {
-    fault('I1', undefined, `its entries are those of ${origin}, its checkpoint names `
-      + checkpoint.origin)
+    fault(
+      'I1',
+      undefined,
+      `its entries are those of ${origin}, its checkpoint names ` + checkpoint.origin,
+    )
   }
   const publicKey = fromHex(summary.logKey) ?? new Uint8Array()
   if (!verifyNote(note, { name: origin, publicKey })) {

@@ -4,24 +4,26 @@
 
 import { damagedCosignatures } from '../../base/cosignature.ts'
 import { toHex } from '../../base/crypto.ts'
-import type { Sid, SiteName } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
+import { compareBytes, type Sid, type SiteName } from '../../base/ids.ts'
 import type { Documents } from '../../rules/audit/documents.ts'
+import { crossCheck, lookupsFor, reportPairs, type PairReport } from '../../rules/audit/pairs.ts'
 import type { Finding, LogSummary } from '../../rules/audit/replay.ts'
-import type { PairReport } from '../../rules/audit/pairs.ts'
-import { crossCheck, lookupsFor, reportPairs } from '../../rules/audit/pairs.ts'
 import { witnessVerifiersOf } from '../../rules/ledger/keys.ts'
 import type { GrantRecord, HoldRecord } from '../../rules/ledger/tables.ts'
-import { openKnownNotes } from './known-notes.ts'
 import { checkKnownHeads } from './known-heads.ts'
+import { openKnownNotes } from './known-notes.ts'
 import type { LogFiles } from './log-files.ts'
-import type { LogHead } from './log-head.ts'
-import { readHead } from './log-head.ts'
-import type { SignaturePool } from './signature-batch.ts'
-import { openPlainPool } from './signature-batch.ts'
+import { readHead, type LogHead } from './log-head.ts'
+import { openPlainPool, type SignaturePool } from './signature-batch.ts'
 import { openSignaturesAhead } from './signatures-ahead.ts'
-import type { LogResult, Spill } from './verify-log.ts'
-import { headFinding, lookupKey, sidsIn, verifyLog } from './verify-log.ts'
+import {
+  headFinding,
+  lookupKey,
+  sidsIn,
+  verifyLog,
+  type LogResult,
+  type Spill,
+} from './verify-log.ts'
 
 export type Verdict = 'holds' | 'broken' | 'unusable'
 
@@ -66,8 +68,8 @@ export interface VerifyReport {
   /** Signed heads, and heads noted by other sites, that were compared with the trees. */
   readonly headsCompared: number
   /** The given private documents, and the commitments that they opened. */
-  readonly documents: { readonly given: number, readonly opened: number }
-  readonly unusable: readonly { readonly path: string, readonly detail: string }[]
+  readonly documents: { readonly given: number; readonly opened: number }
+  readonly unusable: readonly { readonly path: string; readonly detail: string }[]
   /** What could not be checked, and why. These are no faults. */
   readonly notes: readonly string[]
 }
@@ -106,10 +108,11 @@ export function verifyExitCode({ verdict }: Pick<VerifyReport, 'verdict'>): 0 | 
 }
 
 export async function verifyLogs(
-  inputs: readonly LogFiles[], options: VerifyOptions = {},
+  inputs: readonly LogFiles[],
+  options: VerifyOptions = {},
 ): Promise<VerifyReport> {
   const findings: ReportedFinding[] = []
-  const unusable: { path: string, detail: string }[] = []
+  const unusable: { path: string; detail: string }[] = []
   const logs: OpenLog[] = []
   for (const files of inputs) {
     const result = await readHead(files)
@@ -122,23 +125,33 @@ export async function verifyLogs(
     findings.push(...result.findings.map((one) => ({ path: result.files.name, ...one })))
   }
   const newest = newestOfEach(results)
-  const heads = await checkKnownHeads(newest, logs.map(({ head }) => head), options.signal)
-  const found = [...heads.findings, ...await crossFindings(newest)]
+  const heads = await checkKnownHeads(
+    newest,
+    logs.map(({ head }) => head),
+    options.signal,
+  )
+  const found = [...heads.findings, ...(await crossFindings(newest))]
   findings.push(...found.map((finding) => placed(finding, newest, results)))
-  const opened = new Set(results.flatMap(({ summary }) => [...summary?.opened ?? []]))
-  findings.push(...options.documents?.findings(opened) ?? [])
+  const opened = new Set(results.flatMap(({ summary }) => [...(summary?.opened ?? [])]))
+  findings.push(...(options.documents?.findings(opened) ?? []))
   const summaries = newest.map(({ summary }) => summary)
   const pairs = reportPairs(summaries)
   const asOfEpochMs = Math.max(0, ...summaries.map(({ newestEpochMs }) => newestEpochMs))
   const both = pairs.filter(({ seen }) => seen === 'both')
   return {
-    verdict: findings.length > 0 ? 'broken' : unusable.length > 0 || results.length === 0
-      ? 'unusable' : 'holds',
+    verdict:
+      findings.length > 0
+        ? 'broken'
+        : unusable.length > 0 || results.length === 0
+          ? 'unusable'
+          : 'holds',
     federation: summaries[0]?.federationName ?? '',
     logs: results.map(reportLog),
     pairs,
-    completeUntilEpochMs: both.length === 0
-      ? 0 : Math.min(...both.map(({ completeUntilEpochMs }) => completeUntilEpochMs)),
+    completeUntilEpochMs:
+      both.length === 0
+        ? 0
+        : Math.min(...both.map(({ completeUntilEpochMs }) => completeUntilEpochMs)),
     asOfEpochMs,
     openHolds: openHolds(summaries, asOfEpochMs),
     grants: grantsIn(summaries),
@@ -160,7 +173,12 @@ interface OpenLog {
 async function verifyEach(
   logs: readonly OpenLog[],
   {
-    signal, onProgress, openPool = openPlainPool, openSpill, findingsMax, documents,
+    signal,
+    onProgress,
+    openPool = openPlainPool,
+    openSpill,
+    findingsMax,
+    documents,
   }: VerifyOptions,
 ): Promise<LogResult[]> {
   const of = logs.reduce((sum, { head }) => sum + head.checkpoint.size, 0)
@@ -170,15 +188,17 @@ async function verifyEach(
     const results: LogResult[] = []
     let before = 0
     for (const { files, head } of logs) {
-      results.push(await verifyLog(files, head, {
-        signatures,
-        bundlesAhead: 2 * pool.threads + 1,
-        onProgress: (done) => onProgress?.({ path: files.name, entries: before + done, of }),
-        ...(openSpill && { openSpill }),
-        ...(findingsMax !== undefined && { findingsMax }),
-        ...(documents && { documents: documents.documents }),
-        ...(signal && { signal }),
-      }))
+      results.push(
+        await verifyLog(files, head, {
+          signatures,
+          bundlesAhead: 2 * pool.threads + 1,
+          onProgress: (done) => onProgress?.({ path: files.name, entries: before + done, of }),
+          ...(openSpill && { openSpill }),
+          ...(findingsMax !== undefined && { findingsMax }),
+          ...(documents && { documents: documents.documents }),
+          ...(signal && { signal }),
+        }),
+      )
       before += head.checkpoint.size
     }
     return results
@@ -196,8 +216,10 @@ function newestOfEach(results: readonly LogResult[]): Summarised[] {
     const { summary } = result
     if (!summary) continue
     const other = newest.get(summary.site)?.summary
-    const isNewer = !other || summary.epoch > other.epoch
-      || (summary.epoch === other.epoch && summary.size > other.size)
+    const isNewer =
+      !other ||
+      summary.epoch > other.epoch ||
+      (summary.epoch === other.epoch && summary.size > other.size)
     if (isNewer) newest.set(summary.site, { ...result, summary })
   }
   return [...newest.values()].toSorted((a, b) => compareBytes(a.summary.site, b.summary.site))
@@ -219,7 +241,9 @@ async function crossFindings(logs: readonly Summarised[]): Promise<Finding[]> {
  * follow.
  */
 function placed(
-  finding: Finding, logs: readonly Summarised[], results: readonly LogResult[],
+  finding: Finding,
+  logs: readonly Summarised[],
+  results: readonly LogResult[],
 ): ReportedFinding {
   const path = logs.find(({ summary }) => summary.site === finding.site)?.files.name ?? ''
   const own = results.find(({ files }) => files.name === path)
@@ -254,8 +278,9 @@ function openHolds(logs: readonly LogSummary[], asOfEpochMs: number): OpenHold[]
       })
     }
   }
-  return [...open.values()].toSorted((a, b) =>
-    a.askedEpochMs - b.askedEpochMs || compareBytes(a.sid, b.sid))
+  return [...open.values()].toSorted(
+    (a, b) => a.askedEpochMs - b.askedEpochMs || compareBytes(a.sid, b.sid),
+  )
 }
 
 /** Each allocation as its grantee's log has it, else as the log that shows most of it. */
@@ -275,33 +300,52 @@ function grantsIn(logs: readonly LogSummary[]): GrantRecord[] {
 
 /** A damaged cosignature proves nothing, and no fault of the log: anybody can add a line. */
 function cosignatureNotes(
-  results: readonly LogResult[], summaries: readonly LogSummary[],
+  results: readonly LogResult[],
+  summaries: readonly LogSummary[],
 ): string[] {
-  const witnesses = new Map(summaries.flatMap(({ members }) => [...members]
-    .flatMap(([site, member]) => witnessVerifiersOf(site, member)))
-    .map((one) => [`${one.name} ${toHex(one.publicKey)}`, one]))
+  const witnesses = new Map(
+    summaries
+      .flatMap(({ members }) =>
+        [...members].flatMap(([site, member]) => witnessVerifiersOf(site, member)),
+      )
+      .map((one) => [`${one.name} ${toHex(one.publicKey)}`, one]),
+  )
   return results.flatMap(({ head: { note, site } }) =>
-    damagedCosignatures(note, [...witnesses.values()]).map((name) =>
-      `the cosignature of ${name} under the head of ${site} is damaged: it counts for nothing`))
+    damagedCosignatures(note, [...witnesses.values()]).map(
+      (name) =>
+        `the cosignature of ${name} under the head of ${site} is damaged: it counts for nothing`,
+    ),
+  )
 }
 
 function notesOn(logs: readonly LogSummary[]): string[] {
   const given = new Set(logs.map(({ site }) => site))
-  const absent = new Set(logs.flatMap(({ members }) => [...members.keys()])
-    .filter((site) => !given.has(site)))
-  const pruned = logs.filter(({ from }) => from > 0).map(({ site, from }) =>
-    `the ledger of ${site} verifies from entry ${from} on: what came before is the snapshot there, `
-      + 'by its author\'s word, under a tree that is whole')
-  const notes = [...absent].toSorted(compareBytes).map((site) =>
-    `the ledger of ${site} was not given: what it should mirror is taken from the other side alone`)
+  const absent = new Set(
+    logs.flatMap(({ members }) => [...members.keys()]).filter((site) => !given.has(site)),
+  )
+  const pruned = logs
+    .filter(({ from }) => from > 0)
+    .map(
+      ({ site, from }) =>
+        `the ledger of ${site} verifies from entry ${from} on: what came before is the snapshot there, ` +
+        "by its author's word, under a tree that is whole",
+    )
+  const notes = [...absent]
+    .toSorted(compareBytes)
+    .map(
+      (site) =>
+        `the ledger of ${site} was not given: what it should mirror is taken from the other side alone`,
+    )
   const told = new Set<string>()
   for (const { creditor, debtor, underWay } of reportPairs(logs)) {
     const pair = [creditor, debtor].toSorted(compareBytes).join(' and ')
     if (underWay === 0 || told.has(pair)) continue
     told.add(pair)
     const statements = underWay === 1 ? '1 statement' : `${underWay} statements`
-    notes.push(`${statements} between ${pair} in one of the two ledgers only: `
-      + 'issued and not yet received when they were exported')
+    notes.push(
+      `${statements} between ${pair} in one of the two ledgers only: ` +
+        'issued and not yet received when they were exported',
+    )
   }
   return [...pruned, ...notes]
 }

@@ -1,27 +1,27 @@
 // Spreads the federation's policy and the allocations that its authorities grant. Peers compare one
 // hash of all these statements, and send what the other lacks.
 
-import type { Hash, SiteName } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
 import { sha256Hex } from '../../base/crypto.ts'
+import { compareBytes, type Hash, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { View } from '../../base/tables.ts'
-import { openHead, publicKey } from '../../rules/ledger/tables.ts'
 import { isMember, isOwnStatement, issueStatement, logPublic } from '../../rules/ledger/ledger.ts'
-import type {
-  FederationPolicy, GrantFields, ParsedStatement,
+import {
+  everybody,
+  parseStatement,
+  type FederationPolicy,
+  type GrantFields,
+  type ParsedStatement,
 } from '../../rules/ledger/statement.ts'
-import { everybody, parseStatement } from '../../rules/ledger/statement.ts'
+import { openHead, publicKey } from '../../rules/ledger/tables.ts'
 import { isRetired } from '../ledger/credit-limits.ts'
 import { onStatementRefused } from '../ledger/evidence-search.ts'
+import { quarantine } from '../links/quarantine.ts'
+import { whyNoPublicStatements, type NotReady } from '../links/readiness.ts'
 import type { EventOf } from '../model/events.ts'
 import type { MessageOf } from '../model/messages.ts'
-import { quarantine } from '../links/quarantine.ts'
-import type { NotReady } from '../links/readiness.ts'
-import { whyNoPublicStatements } from '../links/readiness.ts'
 import type { CoreTables } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { answer, count, send } from '../model/turn.ts'
+import { answer, count, send, type Turn } from '../model/turn.ts'
 
 /** One hash over all policies and allocations, for peers to compare. */
 export function charterDigest(view: View<CoreTables>): Hash {
@@ -31,7 +31,8 @@ export function charterDigest(view: View<CoreTables>): Hash {
 
 export function sendCharter(turn: Turn, to: SiteName): void {
   const notes = [...turn.view.entries('charter')]
-    .toSorted(([, a], [, b]) => a.order - b.order).map(([, { note }]) => note)
+    .toSorted(([, a], [, b]) => a.order - b.order)
+    .map(([, { note }]) => note)
   for (let at = 0; at < notes.length; at += limits.statementsPerMessage) {
     send(turn, to, { kind: 'charter', notes: notes.slice(at, at + limits.statementsPerMessage) })
   }
@@ -47,8 +48,9 @@ export function onCharter(turn: Turn, from: SiteName, message: MessageOf<'charte
       const detail = `it has shown a ${statement.kind} of ours that our ledger lacks`
       return quarantine(turn, from, detail)
     }
-    const isCharter = statement.kind === 'grant'
-      || (statement.kind === 'policy' && statement.about === 'federation')
+    const isCharter =
+      statement.kind === 'grant' ||
+      (statement.kind === 'policy' && statement.about === 'federation')
     const logged = isCharter ? logPublic(turn.view, turn.self.site, note) : undefined
     if (logged && !logged.ok) onStatementRefused(turn, note, logged.refusal)
     if (!logged?.ok) count(turn, 'charter_refused')
@@ -57,9 +59,7 @@ export function onCharter(turn: Turn, from: SiteName, message: MessageOf<'charte
 }
 
 /** [RECOVER-1] Whether it is a statement of ours, of this epoch, that our log lacks. */
-function isLost(
-  { view, self }: Turn, note: string, { statement, sid }: ParsedStatement,
-): boolean {
+function isLost({ view, self }: Turn, note: string, { statement, sid }: ParsedStatement): boolean {
   if (statement.kind === 'federation' || statement.from !== self.site) return false
   if (statement.e < openHead(view).epoch) return false
   const known = view.get('ledgerPublics', publicKey(self.site, statement.e, statement.n))
@@ -73,13 +73,15 @@ function keep({ view }: Turn, sid: string, note: string): void {
 /** The founder's operator sets the terms of the federation. */
 export function onPolicyRequested(turn: Turn, event: EventOf<'policyRequested'>): void {
   const { view } = turn
-  const unauthenticated = [...event.policy.witnesses, ...event.policy.authorities]
-    .find((site) => !isMember(view, site))
+  const unauthenticated = [...event.policy.witnesses, ...event.policy.authorities].find(
+    (site) => !isMember(view, site),
+  )
   if (unauthenticated !== undefined) {
     return refused(turn, event.request, 'not_member', `${unauthenticated} is not a member`)
   }
-  const retired = [...event.policy.witnesses, ...event.policy.authorities]
-    .find((site) => isRetired(view, site))
+  const retired = [...event.policy.witnesses, ...event.policy.authorities].find((site) =>
+    isRetired(view, site),
+  )
   if (retired !== undefined) {
     return refused(turn, event.request, 'not_member', `${retired} is retired`)
   }
@@ -102,7 +104,8 @@ export function onGrantRequested(turn: Turn, event: EventOf<'grantRequested'>): 
 function issue(
   turn: Turn,
   request: string,
-  said: ({ readonly kind: 'policy' } & FederationPolicy)
+  said:
+    | ({ readonly kind: 'policy' } & FederationPolicy)
     | ({ readonly kind: 'grant' } & GrantFields),
 ): void {
   const { view, self, now } = turn

@@ -7,10 +7,10 @@ import { limits } from '../../base/limits.ts'
 import type { View } from '../../base/tables.ts'
 import { readAnnouncement } from '../../rules/market/announce.ts'
 import { considerOffer } from '../../rules/market/offer.ts'
-import type { EventOf } from '../model/events.ts'
-import { offerContext } from './offers.ts'
 import { verifierOf } from '../links/directory.ts'
+import type { EventOf } from '../model/events.ts'
 import type { CoreTables, Self } from '../model/tables.ts'
+import { offerContext } from './offers.ts'
 
 export type GossipTopic = 'offers' | 'announcements'
 
@@ -43,10 +43,14 @@ function judgeOffer(view: View<CoreTables>, self: Self, heard: Heard): GossipJud
     return { verdict: 'accept', event: { kind: 'offerHeard', kept } }
   }
   switch (considered.refusal.reason) {
-    case 'not_newer': case 'expired': return { verdict: 'ignore' }
+    case 'not_newer':
+    case 'expired':
+      return { verdict: 'ignore' }
     // The admission of a new site may not have reached us yet.
-    case 'wrong_author': return { verdict: 'ignore' }
-    default: return notUnderstood(view, self, heard)
+    case 'wrong_author':
+      return { verdict: 'ignore' }
+    default:
+      return notUnderstood(view, self, heard)
   }
 }
 
@@ -55,13 +59,16 @@ function judgeCall(view: View<CoreTables>, self: Self, heard: Heard): GossipJudg
   const verifier = verifierOf(view, from)
   if (!verifier) return { verdict: 'ignore' }
   const read = readAnnouncement(note, { federation: self.federation, from, verifier })
-  return read.ok ? { verdict: 'accept', event: { kind: 'callHeard', from, note } }
+  return read.ok
+    ? { verdict: 'accept', event: { kind: 'callHeard', from, note } }
     : notUnderstood(view, self, heard)
 }
 
 /** A site of a later version may write notes that we cannot read. That is nobody's fault. */
 function notUnderstood(
-  view: View<CoreTables>, self: Self, { topic, from, note }: Heard,
+  view: View<CoreTables>,
+  self: Self,
+  { topic, from, note }: Heard,
 ): GossipJudgement {
   const [kind, author] = topic === 'offers' ? ['offer', 'site'] : ['announce', 'home']
   const verifier = verifierOf(view, from)
@@ -69,7 +76,9 @@ function notUnderstood(
   if (!sealed.ok || !verifier || sealed.value.kind !== kind) return { verdict: 'reject' }
   const { body } = sealed.value
   const members = (typeof body === 'object' ? body : {}) as Readonly<Record<string, unknown>>
-  const isTheirs = members['fed'] === self.federation && members[author] === from
-    && verifySealed(sealed.value, verifier)
+  const isTheirs =
+    members['fed'] === self.federation &&
+    members[author] === from &&
+    verifySealed(sealed.value, verifier)
   return { verdict: isTheirs ? 'ignore' : 'reject' }
 }

@@ -4,42 +4,64 @@
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { tentative } from '../../base/tables.ts'
-import type { LedgerTables } from '../../rules/ledger/ledger.ts'
-import { openHead, publicKey } from '../../rules/ledger/tables.ts'
 import {
-  admitMember, isMember, isOwnStatement, issueStatement, logPublic,
+  admitMember,
+  isMember,
+  isOwnStatement,
+  issueStatement,
+  logPublic,
+  type LedgerTables,
 } from '../../rules/ledger/ledger.ts'
-import type { JoinRequest } from '../../rules/ledger/membership.ts'
 import {
-  encodeJoinAnswer, readAddresses, readJoinRequest, secretHashOf,
+  encodeJoinAnswer,
+  readAddresses,
+  readJoinRequest,
+  secretHashOf,
+  type JoinRequest,
 } from '../../rules/ledger/membership.ts'
 import { parseStatement } from '../../rules/ledger/statement.ts'
-import { charterDigest, sendCharter } from './charter.ts'
+import { openHead, publicKey } from '../../rules/ledger/tables.ts'
 import { isRetired, noteSources } from '../ledger/credit-limits.ts'
 import { askCounter, grantCredit, onPeerUp as deliverOnUp } from '../ledger/delivery.ts'
-import type { Answer } from '../model/effects.ts'
-import {
-  hasUnissuedEvidence, issueEvidenceAbout, onPeerDown as forgetShown, sendEvidenceKnown,
-} from '../ledger/evidence.ts'
-import type { EventOf } from '../model/events.ts'
 import { onOldStatement } from '../ledger/evidence-search.ts'
+import {
+  hasUnissuedEvidence,
+  issueEvidenceAbout,
+  onPeerDown as forgetShown,
+  sendEvidenceKnown,
+} from '../ledger/evidence.ts'
 import { visitWitness } from '../ledger/head-visits.ts'
 import { askHead, isChallenged, passHeads } from '../ledger/heads.ts'
-import type { MessageOf } from '../model/messages.ts'
-import type { Page } from '../links/directory.ts'
 import {
-  answerSummary, enterRoster, everySite, membersDigest, namesOn, nextUp, offerSummary, openRoster,
-  pageOf, rosterOf,
+  answerSummary,
+  enterRoster,
+  everySite,
+  membersDigest,
+  namesOn,
+  nextUp,
+  offerSummary,
+  openRoster,
+  pageOf,
+  rosterOf,
+  type Page,
 } from '../links/directory.ts'
-import { forgetOffers } from './offers.ts'
 import { isQuarantined, quarantine } from '../links/quarantine.ts'
 import {
-  isMesh, isNear, onPeerDown as keepReached, onPeerUp as noteReached, reachOpen, seekClosers,
+  isMesh,
+  isNear,
+  onPeerDown as keepReached,
+  onPeerUp as noteReached,
+  reachOpen,
+  seekClosers,
 } from '../links/reach.ts'
 import { whyNoPublicStatements, whyNoUrgentStatements } from '../links/readiness.ts'
+import type { Answer } from '../model/effects.ts'
+import type { EventOf } from '../model/events.ts'
+import type { MessageOf } from '../model/messages.ts'
 import type { MemberRecord } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { answer, change, count, send, setTimer } from '../model/turn.ts'
+import { answer, change, count, send, setTimer, type Turn } from '../model/turn.ts'
+import { charterDigest, sendCharter } from './charter.ts'
+import { forgetOffers } from './offers.ts'
 
 const exchangeMs = 15_000
 /** A message with more members is for a site that catches up, and is not passed on. */
@@ -204,8 +226,8 @@ function renew(turn: Turn, from: SiteName, told: Told): void {
     const one = parseStatement(note)
     if (!member || !one.ok) return count(turn, 'member_refused')
     const { statement } = one.value
-    const isRenewal = (statement.kind === 'genesis' || statement.kind === 'key')
-      && statement.from === said.from
+    const isRenewal =
+      (statement.kind === 'genesis' || statement.kind === 'key') && statement.from === said.from
     if (!isRenewal) return count(turn, 'member_refused')
     const known = view.get('ledgerPublics', publicKey(said.from, statement.e, statement.n))
     // The root key has signed two different statements with one number.
@@ -213,8 +235,12 @@ function renew(turn: Turn, from: SiteName, told: Told): void {
     if (known) continue
     if (said.from === self.site && statement.e >= openHead(view).epoch) {
       if (!isOwnStatement(view, self.site, note)) return count(turn, 'member_refused')
-      return quarantine(turn, from, `it has shown a ${statement.kind} of ours of epoch `
-        + `${statement.e} that our ledger lacks`)
+      return quarantine(
+        turn,
+        from,
+        `it has shown a ${statement.kind} of ours of epoch ` +
+          `${statement.e} that our ledger lacks`,
+      )
     }
     const logged = logPublic(view, self.site, note)
     if (!logged.ok) return count(turn, 'member_refused')
@@ -264,7 +290,8 @@ export function onInviteExpiry(turn: Turn, secretHash: string): void {
 
 export function onJoinRequested(turn: Turn, event: EventOf<'joinRequested'>): void {
   const read = readJoinRequest(event.encoded)
-  const joined: Answer = read.ok ? admit(turn, read.value)
+  const joined: Answer = read.ok
+    ? admit(turn, read.value)
     : { kind: 'refused', code: 'malformed', detail: read.refusal.detail }
   if (joined.kind === 'refused') count(turn, `join_${joined.code}`)
   answer(turn, event.request, joined)
@@ -383,16 +410,18 @@ export function onCreditRequested(turn: Turn, event: EventOf<'creditRequested'>)
     return answer(turn, event.request, { kind: 'refused', code: 'not_member', detail })
   }
   if (hasUnissuedEvidence(turn, event.site) && whyNoPublicStatements(turn)) {
-    const detail = `what is known of ${event.site} has to be said before, and this node has just `
-      + 'started; try again in a moment'
+    const detail =
+      `what is known of ${event.site} has to be said before, and this node has just ` +
+      'started; try again in a moment'
     return answer(turn, event.request, { kind: 'refused', code: 'not_now', detail })
   }
   issueEvidenceAbout(turn, event.site)
   const silent = grantCredit(turn, event.site, event.limit)
   if (silent) {
-    const detail = silent.reason === 'not_heard'
-      ? `${event.site} was not heard since this node has started; try again when it is up`
-      : `nothing can be said to ${event.site} now: ${silent.reason}`
+    const detail =
+      silent.reason === 'not_heard'
+        ? `${event.site} was not heard since this node has started; try again when it is up`
+        : `nothing can be said to ${event.site} now: ${silent.reason}`
     answer(turn, event.request, { kind: 'refused', code: 'not_now', detail })
     return
   }

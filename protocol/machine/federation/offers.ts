@@ -7,28 +7,34 @@ import { exceedsBytes } from '../../base/encoding.ts'
 import { limits } from '../../base/limits.ts'
 import { unshape } from '../../base/shape.ts'
 import type { View } from '../../base/tables.ts'
-import type { LargestTask } from '../../rules/jobs/needs.ts'
-import { largestMax } from '../../rules/jobs/needs.ts'
+import { largestMax, type LargestTask } from '../../rules/jobs/needs.ts'
 import { readAddresses } from '../../rules/ledger/membership.ts'
-import type {
-  ClusterOffer, KeptOffer, OfferContext, OfferRefusal,
-} from '../../rules/market/offer.ts'
-import { considerOffer, sealOffer } from '../../rules/market/offer.ts'
 import { guestSpan, guestWalltime } from '../../rules/market/guests.ts'
+import {
+  considerOffer,
+  sealOffer,
+  type ClusterOffer,
+  type KeptOffer,
+  type OfferContext,
+  type OfferRefusal,
+} from '../../rules/market/offer.ts'
 import { offeredList, priceEnds, smallTask } from '../../rules/market/prices.ts'
-import type { Page } from '../links/directory.ts'
-import { namesOn, rosterOf, verifierOf } from '../links/directory.ts'
+import { askForOffer, offeredFactor, programFactor } from '../host/bidder.ts'
+import { committed, coresLeft, gpusLeft, isDraining, memoryLeft } from '../host/capacity.ts'
+import { postedPrices, pricesNow, publicPrices } from '../host/prices.ts'
+import { namesOn, rosterOf, verifierOf, type Page } from '../links/directory.ts'
 import { isQuarantined } from '../links/quarantine.ts'
-import type {
-  CapacityRecord, CoreTables, OwnFigures, Pace, QueueFigures, Self,
-} from '../model/tables.ts'
 import { isMesh } from '../links/reach.ts'
 import { whyUnisolated } from '../model/isolation.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, setTimer } from '../model/turn.ts'
-import { committed, coresLeft, gpusLeft, isDraining, memoryLeft } from '../host/capacity.ts'
-import { askForOffer, offeredFactor, programFactor } from '../host/bidder.ts'
-import { postedPrices, pricesNow, publicPrices } from '../host/prices.ts'
+import type {
+  CapacityRecord,
+  CoreTables,
+  OwnFigures,
+  Pace,
+  QueueFigures,
+  Self,
+} from '../model/tables.ts'
+import { change, count, setTimer, type Turn } from '../model/turn.ts'
 
 /** [DIRECTORY-3] The least time between two offers of a site, at least and for each member. */
 const offerGapMs = 500
@@ -38,9 +44,7 @@ const heartbeatMsMax = 3_600_000
 /** So many heartbeats may be lost before the offer expires. */
 const heartbeatsValid = 4
 
-export function offerContext(
-  view: View<CoreTables>, self: Self, nowEpochMs: number,
-): OfferContext {
+export function offerContext(view: View<CoreTables>, self: Self, nowEpochMs: number): OfferContext {
   return {
     federation: self.federation,
     verifierOf: (site) => verifierOf(view, site),
@@ -115,8 +119,10 @@ function paceOf({ view, self }: Turn): Pace {
   return {
     gapMs: Math.max(offerGapMs, members * offerGapMsPerMember),
     heartbeatMs,
-    validSeconds: heartbeatMs > configured
-      ? Math.max(validSeconds, Math.ceil(heartbeatsValid * heartbeatMs / 1_000)) : validSeconds,
+    validSeconds:
+      heartbeatMs > configured
+        ? Math.max(validSeconds, Math.ceil((heartbeatsValid * heartbeatMs) / 1_000))
+        : validSeconds,
   }
 }
 
@@ -184,26 +190,34 @@ function withQueues(own: OwnFigures, { queues = [] }: CapacityRecord): OwnFigure
   return {
     cores_total: most(own.cores_total, (queue) => queue.coresTotal),
     cores_free: own.cores_free,
-    cores_per_task_max: own.cores_per_task_max === 0 ? 0
-      : most(own.cores_per_task_max, (queue) => queue.coresPerTaskMax),
-    memory_mib_per_task_max:
-      most(own.memory_mib_per_task_max, (queue) => queue.memoryMibPerTaskMax),
+    cores_per_task_max:
+      own.cores_per_task_max === 0
+        ? 0
+        : most(own.cores_per_task_max, (queue) => queue.coresPerTaskMax),
+    memory_mib_per_task_max: most(
+      own.memory_mib_per_task_max,
+      (queue) => queue.memoryMibPerTaskMax,
+    ),
     walltime_seconds_max: most(own.walltime_seconds_max, (queue) => queue.walltimeSecondsMax),
   }
 }
 
 /** [GUEST-4] The same for jobs of other sites, in words that older ones know, too. */
 function figuresFor(
-  turn: Turn, capacity: CapacityRecord,
+  turn: Turn,
+  capacity: CapacityRecord,
 ): OwnFigures & Pick<ClusterOffer, 'guests'> {
   const own = withQueues(ownFigures(turn, capacity), capacity)
-  const { self: { guests: rules }, now } = turn
+  const {
+    self: { guests: rules },
+    now,
+  } = turn
   if (!rules) return own
   const { seconds } = guestWalltime(rules, own.walltime_seconds_max, now)
   const { fromEpochMs: from_ms, untilEpochMs: until_ms } = guestSpan(rules, now)
   const { cores } = rules
-  const left = cores === 0 ? Infinity
-    : cores - committed(turn, ({ home }) => home !== turn.self.site).cores
+  const left =
+    cores === 0 ? Infinity : cores - committed(turn, ({ home }) => home !== turn.self.site).cores
   return {
     ...own,
     // Homes that wait for a core try again when there are more.
@@ -231,27 +245,42 @@ function keepOwnFigures(turn: Turn): boolean {
 function largestOf(own: CapacityRecord): Pick<ClusterOffer, 'largest'> {
   const { largest, queues = [] } = own
   if (queues.length === 0) return largest ? { largest } : {}
-  const all = [own, ...queues].flatMap((one) => one.largest ?? [{
-    cores: one.coresPerTaskMax, memory_mib: one.memoryMibPerTaskMax,
-    walltime_seconds: one.walltimeSecondsMax,
-  }])
-  const leading = all.filter((one, at) => Math.min(...Object.values(one)) > 0
-    && !all.some((other, place) => isWithin(one, other) && (place < at || !isWithin(other, one))))
+  const all = [own, ...queues].flatMap(
+    (one) =>
+      one.largest ?? [
+        {
+          cores: one.coresPerTaskMax,
+          memory_mib: one.memoryMibPerTaskMax,
+          walltime_seconds: one.walltimeSecondsMax,
+        },
+      ],
+  )
+  const leading = all.filter(
+    (one, at) =>
+      Math.min(...Object.values(one)) > 0 &&
+      !all.some((other, place) => isWithin(one, other) && (place < at || !isWithin(other, one))),
+  )
   return leading.length > 1 ? { largest: leading.slice(0, largestMax) } : {}
 }
 
 function isWithin(one: LargestTask, other: LargestTask): boolean {
-  return one.cores <= other.cores && one.memory_mib <= other.memory_mib
-    && one.walltime_seconds <= other.walltime_seconds
+  return (
+    one.cores <= other.cores &&
+    one.memory_mib <= other.memory_mib &&
+    one.walltime_seconds <= other.walltime_seconds
+  )
 }
 
 function attributesOf(turn: Turn, { more }: CapacityRecord): ClusterOffer['attributes'] {
   // The figures stay as they are, so that homes of all versions ask and receive the reason.
-  const closed = whyUnisolated(turn, 'guest') === undefined ? []
-    : [{ name: 'no_guests', value: 'neither job accounts nor a sandbox' }]
+  const closed =
+    whyUnisolated(turn, 'guest') === undefined
+      ? []
+      : [{ name: 'no_guests', value: 'neither job accounts nor a sandbox' }]
   const said = [...closed, ...(more?.attributes ?? []), ...turn.self.attributes]
   return [...new Map(said.map((one) => [one.name, one])).values()].map(({ name, value }) =>
-    typeof value === 'string' ? { kind: 'text', name, value } : { kind: 'number', name, value })
+    typeof value === 'string' ? { kind: 'text', name, value } : { kind: 'number', name, value },
+  )
 }
 
 /**

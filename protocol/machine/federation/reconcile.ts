@@ -1,21 +1,23 @@
 // Reconciles two ledgers: when two sites have nothing under way, they state that their books are
 // the same. Ended holds can then leave memory.
 
-import type { Sid, SiteName } from '../../base/ids.ts'
-import { compareBytes, trancheIdOf } from '../../base/ids.ts'
-import { directionKey } from '../../rules/ledger/tables.ts'
+import { compareBytes, trancheIdOf, type Sid, type SiteName } from '../../base/ids.ts'
 import { agrees, directionOf, pairState } from '../../rules/ledger/pairs.ts'
 import type { StatementOf } from '../../rules/ledger/statement.ts'
-import { issue } from '../ledger/delivery.ts'
+import { directionKey } from '../../rules/ledger/tables.ts'
 import { keepOutcomes } from '../home/claims.ts'
 import { endUnusedHold } from '../host/claims.ts'
+import { issue } from '../ledger/delivery.ts'
 import {
-  checkQuietAgain, positionOf, quietMs, reconcileRecord, scheduleReconcile,
+  checkQuietAgain,
+  positionOf,
+  quietMs,
+  reconcileRecord,
+  scheduleReconcile,
 } from '../ledger/quiet.ts'
 import { reach } from '../links/reach.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
-import type { Turn } from '../model/turn.ts'
-import { count, isUp, setTimer } from '../model/turn.ts'
+import { count, isUp, setTimer, type Turn } from '../model/turn.ts'
 
 const atLeastMs = 3_600_000
 /** With more ended holds than these the pair waits neither for the hour nor for quiet. */
@@ -83,7 +85,10 @@ export function onOffer(turn: Turn, from: SiteName, sid: Sid): void {
 }
 
 export function onReconciled(
-  turn: Turn, from: SiteName, sid: Sid, { side }: StatementOf<'reconcile'>,
+  turn: Turn,
+  from: SiteName,
+  sid: Sid,
+  { side }: StatementOf<'reconcile'>,
 ): void {
   if (side === 'offer') onOffer(turn, from, sid)
   if (side === 'agree') agreed(turn, from)
@@ -117,8 +122,9 @@ function answerLeft(turn: Turn, peer: SiteName): void {
   for (const [, hold] of Array.from(view.entries('ledgerHolds'))) {
     if (hold.host !== self.site || hold.home !== peer || hold.endedIndex > 0) continue
     const tranche = view.get('hostTranches', trancheIdOf(hold.sid))
-    const isFollowed = (tranche?.hold === hold.sid && tranche.phase !== 'settled')
-      || view.get('holdChecks', hold.sid) !== undefined
+    const isFollowed =
+      (tranche?.hold === hold.sid && tranche.phase !== 'settled') ||
+      view.get('holdChecks', hold.sid) !== undefined
     if (!isFollowed && endUnusedHold(turn, hold.sid, 'nothing stands behind it')) {
       count(turn, 'holds_left_answered')
     }

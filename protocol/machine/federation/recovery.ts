@@ -1,30 +1,38 @@
 // Restores the ledger of a site whose database was lost or is old, from the logs of its peers. When
 // both logs agree again, the peer closes the old sequence and a new one begins.
 
-import type { SiteName } from '../../base/ids.ts'
-import { trancheIdOf } from '../../base/ids.ts'
+import { trancheIdOf, type SiteName } from '../../base/ids.ts'
 import type { Outcome } from '../../base/outcome.ts'
-import { everybody, parseStatement } from '../../rules/ledger/statement.ts'
-import type { PairStatement } from '../../rules/ledger/statement.ts'
-import type { LedgerRefusal, Logged, Received } from '../../rules/ledger/ledger.ts'
 import {
-  directionOf, isOwnStatement, logPublic, restoreStatement,
+  directionOf,
+  isOwnStatement,
+  logPublic,
+  restoreStatement,
+  type LedgerRefusal,
+  type Logged,
+  type Received,
 } from '../../rules/ledger/ledger.ts'
-import { openHead } from '../../rules/ledger/tables.ts'
 import { describeLedgerRefusal } from '../../rules/ledger/refusal.ts'
-import type { CopyState } from '../ledger/delivery.ts'
-import {
-  acknowledge, askCounter, grantCredit, issue, issueUnchecked, onStatements, takeStatement,
-} from '../ledger/delivery.ts'
-import { countingMoney } from '../ledger/usage-months.ts'
+import { everybody, parseStatement, type PairStatement } from '../../rules/ledger/statement.ts'
+import { openHead } from '../../rules/ledger/tables.ts'
 import { acceptIfDue } from '../home/claims.ts'
 import { claimIfDue, endUnusedHold } from '../host/claims.ts'
-import type { MessageOf } from '../model/messages.ts'
-import { sendOwnMember } from './members.ts'
+import {
+  acknowledge,
+  askCounter,
+  grantCredit,
+  issue,
+  issueUnchecked,
+  onStatements,
+  takeStatement,
+  type CopyState,
+} from '../ledger/delivery.ts'
+import { countingMoney } from '../ledger/usage-months.ts'
 import { isQuarantined, quarantine } from '../links/quarantine.ts'
 import { isRecovering, noteHeard } from '../links/readiness.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, isUp, send, setTimer } from '../model/turn.ts'
+import type { MessageOf } from '../model/messages.ts'
+import { change, count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
+import { sendOwnMember } from './members.ts'
 
 const askAgainMs = 3_000
 /** So many tariffs of one site are taken from the logs of others. */
@@ -34,7 +42,10 @@ type OnLogged = (logged: Logged<PairStatement>) => void
 
 /** Takes a peer's statements and its counter, which shows whether the two logs agree. */
 export function onPeerStatements(
-  turn: Turn, from: SiteName, message: MessageOf<'statements'>, react: OnLogged,
+  turn: Turn,
+  from: SiteName,
+  message: MessageOf<'statements'>,
+  react: OnLogged,
 ): void {
   const before = turn.view.get('heardPeers', from)
   onStanding(turn, from, onStatements(turn, from, message, react))
@@ -68,15 +79,24 @@ export function continueRecovery(turn: Turn, peer: SiteName): void {
   const [ours, theirs] = [directionOf(view, self.site, peer), directionOf(view, peer, self.site)]
   if (!history.isRead) {
     return send(turn, peer, {
-      kind: 'history_wanted', issued_e: ours.e, issued: ours.n, received_e: theirs.e,
-      received: theirs.n, cursor: history.cursor,
+      kind: 'history_wanted',
+      issued_e: ours.e,
+      issued: ours.n,
+      received_e: theirs.e,
+      received: theirs.n,
+      cursor: history.cursor,
     })
   }
   // The peer closes only for an epoch whose genesis it knows.
   sendOwnMember(turn, peer)
   send(turn, peer, {
-    kind: 'close_wanted', epoch: openHead(view).epoch, ends: ours.e, issued: ours.n,
-    last: ours.sid, have: theirs.n, have_e: theirs.e,
+    kind: 'close_wanted',
+    epoch: openHead(view).epoch,
+    ends: ours.e,
+    issued: ours.n,
+    last: ours.sid,
+    have: theirs.n,
+    have_e: theirs.e,
   })
 }
 
@@ -89,7 +109,9 @@ export function onRetry(turn: Turn, peer: SiteName): void {
 
 /** The shell reads the answer from our log, which is not in memory. */
 export function onHistoryWanted(
-  turn: Turn, from: SiteName, message: MessageOf<'history_wanted'>,
+  turn: Turn,
+  from: SiteName,
+  message: MessageOf<'history_wanted'>,
 ): void {
   const { issued_e, issued, received_e, received, cursor } = message
   turn.effects.push({
@@ -102,7 +124,10 @@ export function onHistoryWanted(
 }
 
 export function onHistory(
-  turn: Turn, from: SiteName, message: MessageOf<'history'>, react: OnLogged,
+  turn: Turn,
+  from: SiteName,
+  message: MessageOf<'history'>,
+  react: OnLogged,
 ): void {
   const { view } = turn
   if (isQuarantined(turn)) return
@@ -122,8 +147,9 @@ export function onHistory(
   if (!isRecovering(view, from)) return beginSequence(turn, from)
   if (hasMoved || isRead) return continueRecovery(turn, from)
   if (message.pruned === 1) {
-    const detail = 'its ledger no longer has what ours lacks: its first entries were dropped; '
-      + 'stop the node and begin from an export that has them: gridnode ledger recover --from DIR'
+    const detail =
+      'its ledger no longer has what ours lacks: its first entries were dropped; ' +
+      'stop the node and begin from an export that has them: gridnode ledger recover --from DIR'
     view.put('troubles', from, { detail, epochMs: turn.now })
   }
   if (!refusal) return
@@ -149,7 +175,9 @@ function isNeeded({ view, self }: Turn, note: string): boolean {
 
 /** [RECOVER-2] Returns why the next statement was refused, if one was. */
 function restoreStatements(
-  turn: Turn, peer: SiteName, { issued, issued_end, received }: MessageOf<'history'>,
+  turn: Turn,
+  peer: SiteName,
+  { issued, issued_end, received }: MessageOf<'history'>,
 ): LedgerRefusal | undefined {
   let [own, theirs] = [0, 0]
   for (;;) {
@@ -187,8 +215,12 @@ function isProof(turn: Turn, from: SiteName, issued: readonly string[]): boolean
     if (statement.from !== self.site || statement.to !== from) continue
     if (statement.e < epoch || (statement.e === last.e && statement.n <= last.n)) continue
     if (!isOwnStatement(view, self.site, note)) continue
-    quarantine(turn, from, `it has shown statement ${statement.n} of epoch ${statement.e} of ours `
-      + `under our own signature, and our ledger ends at ${last.n} of epoch ${last.e}`)
+    quarantine(
+      turn,
+      from,
+      `it has shown statement ${statement.n} of epoch ${statement.e} of ours ` +
+        `under our own signature, and our ledger ends at ${last.n} of epoch ${last.e}`,
+    )
     return true
   }
   return false
@@ -196,7 +228,10 @@ function isProof(turn: Turn, from: SiteName, issued: readonly string[]): boolean
 
 /** None of our statements is lost. Statements of the peer that we had acknowledged may be. */
 function onOthers(
-  turn: Turn, from: SiteName, message: MessageOf<'history'>, react: OnLogged,
+  turn: Turn,
+  from: SiteName,
+  message: MessageOf<'history'>,
+  react: OnLogged,
 ): void {
   const { view } = turn
   if (view.get('histories', from)) view.remove('histories', from)
@@ -208,7 +243,9 @@ function onOthers(
 
 /** [RECOVER-3] A peer has begun an epoch: closes its old sequence, if both logs agree on it. */
 export function onCloseWanted(
-  turn: Turn, from: SiteName, message: MessageOf<'close_wanted'>,
+  turn: Turn,
+  from: SiteName,
+  message: MessageOf<'close_wanted'>,
 ): void {
   const { view, self } = turn
   const { epoch, ends, issued, last } = message
@@ -221,8 +258,15 @@ export function onCloseWanted(
   if (theirs.e >= epoch || view.get('ledgerMembers', from)?.epoch !== epoch) return
   const isSame = theirs.e === ends && theirs.n === issued && theirs.sid === last
   const close = {
-    kind: 'reconcile', to: from, side: 'close', epoch, ends: theirs.e, received: theirs.n,
-    last: theirs.sid, issued: ours.n, own: ours.sid,
+    kind: 'reconcile',
+    to: from,
+    side: 'close',
+    epoch,
+    ends: theirs.e,
+    received: theirs.n,
+    last: theirs.sid,
+    issued: ours.n,
+    own: ours.sid,
   } as const
   if (!isSame) return
   if (!isRecovering(view, from)) {

@@ -3,23 +3,30 @@
 // meanwhile. Invariant: nothing here issues a statement to a peer. What is open between two ledgers
 // stays open until the peers were heard (recovery.ts).
 
-import type { JobId, SiteName } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok } from '../../base/outcome.ts'
+import { compareBytes, type JobId, type SiteName } from '../../base/ids.ts'
+import type { Signer } from '../../base/note.ts'
+import { ok, type Outcome } from '../../base/outcome.ts'
 import { emptyRanges, rangesSize } from '../../base/ranges.ts'
 import type { View } from '../../base/tables.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
-import type { Signer } from '../../base/note.ts'
-import { openHead, publicKey } from '../../rules/ledger/tables.ts'
-import type { LedgerRefusal } from '../../rules/ledger/ledger.ts'
 import {
-  changeKeys, directionOf, logPublic, openEpoch, sealGenesis, sealKeys,
+  changeKeys,
+  directionOf,
+  logPublic,
+  openEpoch,
+  sealGenesis,
+  sealKeys,
+  type LedgerRefusal,
 } from '../../rules/ledger/ledger.ts'
-import type { EpochClose, LastNumber, SiteKeys } from '../../rules/ledger/statement.ts'
-import { everybody, parseStatement } from '../../rules/ledger/statement.ts'
-import type { CoreTables } from '../model/tables.ts'
-import { taskKey } from '../model/tables.ts'
+import {
+  everybody,
+  parseStatement,
+  type EpochClose,
+  type LastNumber,
+  type SiteKeys,
+} from '../../rules/ledger/statement.ts'
+import { openHead, publicKey } from '../../rules/ledger/tables.ts'
+import { taskKey, type CoreTables } from '../model/tables.ts'
 
 /** More would not fit into a statement. Those left out are only not mentioned. */
 const closesMax = 96
@@ -28,15 +35,20 @@ type Sealed = Outcome<{ readonly note: string }, LedgerRefusal>
 
 /** The genesis of the next epoch, signed by the root key, with our counters for all peers. */
 export function sealEpoch(
-  view: View<CoreTables>, root: Signer, said: { readonly keys: SiteKeys; readonly at: number },
+  view: View<CoreTables>,
+  root: Signer,
+  said: { readonly keys: SiteKeys; readonly at: number },
 ): Sealed {
   const { site, epoch, federation } = openHead(view)
   const genesis = view.get('ledgerMembers', site)!.genesis
-  const closes = peersOf(view).map((peer): EpochClose => ({
-    site: peer,
-    issued: directionOf(view, site, peer).n,
-    received: directionOf(view, peer, site).n,
-  })).filter(({ issued, received }) => issued + received > 0).slice(0, closesMax)
+  const closes = peersOf(view)
+    .map((peer): EpochClose => ({
+      site: peer,
+      issued: directionOf(view, site, peer).n,
+      received: directionOf(view, peer, site).n,
+    }))
+    .filter(({ issued, received }) => issued + received > 0)
+    .slice(0, closesMax)
   // If the clock was set back, the times of the sequence must still not fall.
   const at = Math.max(said.at, directionOf(view, site, everybody).at)
   const after = { epoch, genesis, closes }
@@ -59,8 +71,10 @@ export function sealRotation(
 
 function peersOf(view: View<CoreTables>): SiteName[] {
   const { site } = openHead(view)
-  return [...view.entries('members')].map(([name]) => name as SiteName)
-    .filter((name) => name !== site).sort(compareBytes)
+  return [...view.entries('members')]
+    .map(([name]) => name as SiteName)
+    .filter((name) => name !== site)
+    .sort(compareBytes)
 }
 
 /**
@@ -68,7 +82,8 @@ function peersOf(view: View<CoreTables>): SiteName[] {
  * A known one changes nothing.
  */
 export function takeRenewal(
-  view: View<CoreTables>, note: string,
+  view: View<CoreTables>,
+  note: string,
 ): Outcome<{ readonly epoch: number }, LedgerRefusal> {
   const { site, epoch } = openHead(view)
   const parsed = parseStatement(note)
@@ -79,8 +94,11 @@ export function takeRenewal(
     const known = view.get('ledgerPublics', publicKey(site, statement.e, statement.n))
     if (known?.sid === parsed.value.sid) return ok({ epoch: statement.e })
   }
-  const logged = !isKey ? openEpoch(view, site, note)
-    : statement.e < epoch ? logPublic(view, site, note) : changeKeys(view, site, note)
+  const logged = !isKey
+    ? openEpoch(view, site, note)
+    : statement.e < epoch
+      ? logPublic(view, site, note)
+      : changeKeys(view, site, note)
   if (!logged.ok) return logged
   const own = view.get('members', site)
   if (own) view.put('members', site, { ...own, renewals: [...own.renewals, note] })
@@ -94,7 +112,8 @@ export interface Ended {
 
 /** Ends all work in this database, and deletes records that are no longer true. */
 export function endWork(
-  view: View<CoreTables>, { now, keepResultsMs }: { now: number; keepResultsMs: number },
+  view: View<CoreTables>,
+  { now, keepResultsMs }: { now: number; keepResultsMs: number },
 ): Ended {
   const jobs = endJobs(view, { now, keepResultsMs })
   endChecks(view)
@@ -107,20 +126,35 @@ export function endWork(
 }
 
 const lost = [
-  'homeContracts', 'homeTranches', 'auctions', 'auctionKeys', 'openBids', 'troubles', 'quarantine',
-  'proofsOwed', 'holdChecks', 'exposed', 'reconciles', 'trancheOrders', 'hostOrders', 'children',
-  'pulsesHeard', 'pulsesAnswered',
+  'homeContracts',
+  'homeTranches',
+  'auctions',
+  'auctionKeys',
+  'openBids',
+  'troubles',
+  'quarantine',
+  'proofsOwed',
+  'holdChecks',
+  'exposed',
+  'reconciles',
+  'trancheOrders',
+  'hostOrders',
+  'children',
+  'pulsesHeard',
+  'pulsesAnswered',
 ] as const
 
-function clear(view: View<CoreTables>, table: typeof lost[number]): void {
+function clear(view: View<CoreTables>, table: (typeof lost)[number]): void {
   for (const [key] of Array.from(view.entries(table))) view.remove(table, key)
 }
 
-const restored = 'the site was put back to an earlier state while this job was under way; results '
-  + 'that had arrived are kept: submit the rest again'
+const restored =
+  'the site was put back to an earlier state while this job was under way; results ' +
+  'that had arrived are kept: submit the rest again'
 
 function endJobs(
-  view: View<CoreTables>, { now, keepResultsMs }: { now: number; keepResultsMs: number },
+  view: View<CoreTables>,
+  { now, keepResultsMs }: { now: number; keepResultsMs: number },
 ): number {
   let count = 0
   for (const [id, job] of Array.from(view.entries('jobs'))) {
@@ -149,7 +183,8 @@ function endJobs(
 
 /** Fails the placed tasks that are not over. Tasks that were never placed have no record. */
 function failTasks(
-  view: View<CoreTables>, job: JobId,
+  view: View<CoreTables>,
+  job: JobId,
 ): { readonly before: number; readonly now: number } {
   let [before, now] = [0, 0]
   for (const [, task] of Array.from(view.entries('homeTasks'))) {

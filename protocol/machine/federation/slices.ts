@@ -4,15 +4,14 @@
 // got until then is in its books, so together they never are more than the project gets.
 
 import { monthAfter, monthOf } from '../../base/months.ts'
-import { allowanceFor } from '../home/users/allowances.ts'
-import { slicesOf } from '../home/users/allocations.ts'
-import type { EventOf } from '../model/events.ts'
-import type { Turn } from '../model/turn.ts'
-import { answer } from '../model/turn.ts'
-import { nextSlice } from '../../rules/jobs/users/slices.ts'
 import { projectKey } from '../../rules/jobs/users/project-name.ts'
-import { onGrantRequested } from './charter.ts'
+import { nextSlice } from '../../rules/jobs/users/slices.ts'
+import { slicesOf } from '../home/users/allocations.ts'
+import { allowanceFor } from '../home/users/allowances.ts'
 import { isOfPresentEpoch } from '../links/epoch-start.ts'
+import type { EventOf } from '../model/events.ts'
+import { answer, type Turn } from '../model/turn.ts'
+import { onGrantRequested } from './charter.ts'
 
 const monthsKept = 120
 
@@ -22,17 +21,28 @@ export function onSliceRequested(turn: Turn, event: EventOf<'sliceRequested'>): 
   const { request, project, grantee, wanted } = event
   const rules = self.people?.projects.get(project)
   const own = allowanceFor(turn, { user: '', project })
-  const slice = rules?.allowance && own && nextSlice({ ...rules, allowance: own.payer.allowance }, {
-    // A restored home may be unable to spend its last slice, so it need not wait an hour.
-    slices: slicesOf(view, { authority: self.site, project })
-      .filter((one) => one.grantee !== grantee || isOfPresentEpoch(view, one)),
-    used: own.standing.spent + own.standing.held,
-    grantee, wanted, nowMs: now,
-  })
+  const slice =
+    rules?.allowance &&
+    own &&
+    nextSlice(
+      { ...rules, allowance: own.payer.allowance },
+      {
+        // A restored home may be unable to spend its last slice, so it need not wait an hour.
+        slices: slicesOf(view, { authority: self.site, project }).filter(
+          (one) => one.grantee !== grantee || isOfPresentEpoch(view, one),
+        ),
+        used: own.standing.spent + own.standing.held,
+        grantee,
+        wanted,
+        nowMs: now,
+      },
+    )
   if (!slice) return answer(turn, request, { kind: 'done', detail: '' })
   const { amount, untilEpochMs: until } = slice
   onGrantRequested(turn, {
-    kind: 'grantRequested', at: event.at, request,
+    kind: 'grantRequested',
+    at: event.at,
+    request,
     grant: { grantee, name: projectKey(project), amount, starts: now, until },
   })
 }
@@ -40,7 +50,8 @@ export function onSliceRequested(turn: Turn, event: EventOf<'sliceRequested'>): 
 /** [SLICE-5] Stores a home's report, as far as it concerns allocations that this site gave it. */
 export function onUsageReported(turn: Turn, { home, usage }: EventOf<'usageReported'>): void {
   const { view, self, now } = turn
-  const given = [...view.entries('ledgerGrants')].map(([, grant]) => grant)
+  const given = [...view.entries('ledgerGrants')]
+    .map(([, grant]) => grant)
     .filter(({ authority, grantee }) => authority === self.site && grantee === home)
   const sids = new Set(given.map(({ sid }) => sid))
   const names = new Set(given.map(({ name }) => name))

@@ -2,22 +2,20 @@
 // the tasks that wait at home.
 
 import type { JobId } from '../../base/ids.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { rangesSize, subtractRanges } from '../../base/ranges.ts'
 import { formatCredits } from '../../base/units.ts'
 import type { JobChange } from '../../rules/jobs/request.ts'
 import { compileRequirement } from '../../rules/jobs/requirements.ts'
+import { documentNow } from '../model/current-job.ts'
+import type { Job } from '../model/home-records.ts'
+import { setTimer, type Turn } from '../model/turn.ts'
+import { wrongConstraints } from './constraints.ts'
+import { tooLate } from './deadlines.ts'
+import { inheritAgain } from './inherited-inputs.ts'
 import { changeJob, closeContract, documentOf, openContracts, unplaced } from './records.ts'
 import { countQueues, queueRefusal } from './users/queues.ts'
-import { inheritAgain } from './inherited-inputs.ts'
-import { tooLate } from './deadlines.ts'
-import type { Job } from '../model/home-records.ts'
 import { registerWithParents, wakeLine, wrongWait } from './waiting.ts'
-import { wrongConstraints } from './constraints.ts'
-import { documentNow } from '../model/current-job.ts'
-import type { Turn } from '../model/turn.ts'
-import { setTimer } from '../model/turn.ts'
 
 interface Refused {
   readonly reason: 'state' | 'malformed'
@@ -26,7 +24,9 @@ interface Refused {
 
 /** [VERB-3] [VERB-4] Contracts that were made for the old terms get no more tasks. */
 export function alter(
-  turn: Turn, job: Job, constraint: JobChange,
+  turn: Turn,
+  job: Job,
+  constraint: JobChange,
 ): Outcome<{ readonly detail: string; readonly told: [] }, Refused> {
   const names = [...new Set(Object.keys(constraint).map(wordOf))]
   const wrong = wrongConstraint(turn, job, constraint)
@@ -37,8 +37,11 @@ export function alter(
   const before = documentOf(turn, job.id)
   const orders = view.get('jobOrders', job.id)!
   const changed = { ...orders.changed, ...constraint }
-  const waitsAgain = constraint.after !== undefined || constraint.begin_ms !== undefined
-    || constraint.after_any !== undefined || constraint.inputs !== undefined
+  const waitsAgain =
+    constraint.after !== undefined ||
+    constraint.begin_ms !== undefined ||
+    constraint.after_any !== undefined ||
+    constraint.inputs !== undefined
   const ready = waitsAgain ? subtractRanges(orders.ready, unplaced(job)) : orders.ready
   const avoid = constraint.sites === undefined ? orders.avoid : []
   // Under other terms a site may do in time what none could do before.
@@ -50,9 +53,13 @@ export function alter(
   registerWithParents(turn, job.id, documentOf(turn, job.id))
   if (constraint.name !== undefined) wakeLine(turn, before)
   if (constraint.queue !== undefined) countQueues(turn)
-  const isOther = constraint.walltime_seconds !== undefined || constraint.requirements !== undefined
-    || constraint.sites !== undefined || constraint.inputs !== undefined || constraint.at_most !== undefined
-    || constraint.sites_max !== undefined
+  const isOther =
+    constraint.walltime_seconds !== undefined ||
+    constraint.requirements !== undefined ||
+    constraint.sites !== undefined ||
+    constraint.inputs !== undefined ||
+    constraint.at_most !== undefined ||
+    constraint.sites_max !== undefined
   if (isOther) for (const contract of openContracts(turn, job)) closeContract(turn, contract)
   const waits = rangesSize(unplaced(job)) > 0
   if (waits) setTimer(turn, `round/${job.id}`, turn.now)
@@ -70,8 +77,12 @@ function wordOf(key: string): string {
 function wrongConstraint(turn: Turn, job: Job, constraint: JobChange): Refused | undefined {
   const committed = job.spent + job.reserved
   if (constraint.budget !== undefined && constraint.budget < committed) {
-    return { reason: 'state', detail: `the budget cannot be ${formatCredits(constraint.budget)}: ` +
-      `${formatCredits(committed)} are spent or held already` }
+    return {
+      reason: 'state',
+      detail:
+        `the budget cannot be ${formatCredits(constraint.budget)}: ` +
+        `${formatCredits(committed)} are spent or held already`,
+    }
   }
   if ((constraint.inputs === undefined) !== (constraint.inputs_bytes === undefined)) {
     return { reason: 'malformed', detail: 'inputs and inputs_bytes are altered together' }
@@ -80,8 +91,12 @@ function wrongConstraint(turn: Turn, job: Job, constraint: JobChange): Refused |
     ['walltime_seconds', 'requirements', 'sites', 'after', 'begin_ms', 'inputs'] as const
   ).some((name) => constraint[name] !== undefined)
   if (forWaiting && rangesSize(unplaced(job)) === 0) {
-    return { reason: 'state', detail: `every task of job ${job.id} is placed already, and keeps ` +
-      'what its host was awarded it for; gridnode requeue places it again' }
+    return {
+      reason: 'state',
+      detail:
+        `every task of job ${job.id} is placed already, and keeps ` +
+        'what its host was awarded it for; gridnode requeue places it again',
+    }
   }
   if (constraint.requirements !== undefined && constraint.requirements !== '') {
     const compiled = compileRequirement(constraint.requirements)
@@ -91,20 +106,28 @@ function wrongConstraint(turn: Turn, job: Job, constraint: JobChange): Refused |
     }
   }
   const { queue } = constraint
-  const unfit = queue === undefined ? undefined
-    : queueRefusal(turn, { ...documentOf(turn, job.id), ...constraint, queue }, job.total)
+  const unfit =
+    queue === undefined
+      ? undefined
+      : queueRefusal(turn, { ...documentOf(turn, job.id), ...constraint, queue }, job.total)
   if (unfit) return { reason: 'state', detail: unfit.detail }
-  const isTimed = constraint.deadline_ms !== undefined || constraint.start_by_ms !== undefined
-    || constraint.walltime_seconds !== undefined
-  const late = isTimed && rangesSize(unplaced(job)) > 0
-    ? tooLate(turn, { ...documentOf(turn, job.id), ...constraint }) : undefined
+  const isTimed =
+    constraint.deadline_ms !== undefined ||
+    constraint.start_by_ms !== undefined ||
+    constraint.walltime_seconds !== undefined
+  const late =
+    isTimed && rangesSize(unplaced(job)) > 0
+      ? tooLate(turn, { ...documentOf(turn, job.id), ...constraint })
+      : undefined
   if (late !== undefined) return { reason: 'state', detail: late }
   const unfitConstraint = wrongConstraints(turn, constraint)
   if (unfitConstraint !== undefined) return { reason: 'malformed', detail: unfitConstraint }
   const { tasks } = documentOf(turn, job.id)
   const after = constraint.after ?? []
   const wait = wrongWait(turn, {
-    tasks, after, ...(constraint.begin_ms !== undefined && { begin_ms: constraint.begin_ms }),
+    tasks,
+    after,
+    ...(constraint.begin_ms !== undefined && { begin_ms: constraint.begin_ms }),
   })
   if (wait !== undefined) return { reason: 'malformed', detail: wait }
   const circle = after.find((one) => one.job !== '' && waitsFor(turn, one.job as JobId, job.id))

@@ -3,43 +3,43 @@
 // answered. Its record is kept for `gridnode why`.
 
 import { sha256Hex } from '../../base/crypto.ts'
-import type { JobId, SiteName } from '../../base/ids.ts'
-import { contractIdOf } from '../../base/ids.ts'
+import { contractIdOf, type JobId, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { rangesSize } from '../../base/ranges.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { zeroMicrocredits } from '../../base/units.ts'
-import type { RankedBid } from '../../rules/market/award.ts'
-import { allot, rankBids } from '../../rules/market/award.ts'
+import { zeroMicrocredits, type Microcredits } from '../../base/units.ts'
+import { configuredName } from '../../rules/jobs/users/project-name.ts'
+import { allot, rankBids, type RankedBid } from '../../rules/market/award.ts'
 import { readBidAnswer } from '../../rules/market/bid.ts'
 import { termsFor } from '../../rules/market/contract.ts'
-import { configuredName } from '../../rules/jobs/users/project-name.ts'
 import { issue, outboxFull } from '../ledger/delivery.ts'
 import { isFrozen } from '../ledger/evidence.ts'
-import {
-  atOnceLeft, budgetLeft, changeJob, documentOf, openContracts, payableAt,
-} from './records.ts'
-import { whyNoAllowance } from './users/allowances.ts'
+import { verifierOf } from '../links/directory.ts'
+import { reach } from '../links/reach.ts'
+import type { Auction, AuctionEntry, HomeContract, Job } from '../model/home-records.ts'
+import type { MessageOf } from '../model/messages.ts'
+import { auctionKey } from '../model/tables.ts'
+import { change, count, send, sendBehind, setTimer, type Turn } from '../model/turn.ts'
+import { auctionRequestFor } from './auction-request.ts'
+import { inTimeFirst, withinConstraints } from './constraints.ts'
 import { whyIdle } from './idle-round.ts'
+import { followsPlan, wantsPlan, wholePlan } from './job-plan.ts'
 import { bidEntry } from './prices/bid-entry.ts'
 import { ownPrice } from './prices/local-price.ts'
 import { cheapestTask, offersUnpaid } from './prices/unfunded-task.ts'
 import { giveUpQuotes, onQuoteAnswer, sendWaitingQuotes } from './quotes.ts'
-import type { Entries } from './shortlist.ts'
+import {
+  atOnceLeft,
+  budgetLeft,
+  changeJob,
+  documentOf,
+  openContracts,
+  payableAt,
+} from './records.ts'
 import { withoutRefusers } from './refusals.ts'
-import { callFor, isRuledOut, rankOf, shortlist } from './shortlist.ts'
-import { auctionRequestFor } from './auction-request.ts'
+import { callFor, isRuledOut, rankOf, shortlist, type Entries } from './shortlist.ts'
 import { hasAllSites, ofFewSites } from './site-limit.ts'
-import type { Auction, AuctionEntry, HomeContract, Job } from '../model/home-records.ts'
 import { commitTasks } from './tranches.ts'
-import { inTimeFirst, withinConstraints } from './constraints.ts'
-import { followsPlan, wantsPlan, wholePlan } from './job-plan.ts'
-import type { MessageOf } from '../model/messages.ts'
-import { verifierOf } from '../links/directory.ts'
-import { reach } from '../links/reach.ts'
-import { auctionKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, send, sendBehind, setTimer } from '../model/turn.ts'
+import { whyNoAllowance } from './users/allowances.ts'
 
 /** How many rounds are kept: the first, and the newest three. */
 export const roundsKept = 4
@@ -50,8 +50,11 @@ export function openAuction(turn: Turn, id: JobId): void {
   const round = job.round + 1
   const auctionRequest = auctionRequestFor(turn, job)
   const { asked, entries, unnamed } = shortlist(turn, auctionRequest)
-  if ((asked.length === 0 && openContracts(turn, job).length > 0) || followsPlan(turn, job)
-    || hasAllSites(turn, job)) {
+  if (
+    (asked.length === 0 && openContracts(turn, job).length > 0) ||
+    followsPlan(turn, job) ||
+    hasAllSites(turn, job)
+  ) {
     // Nobody new can be asked, and open contracts take the work as fast as they can.
     changeJob(turn, id, { idleRounds: job.idleRounds + 1, wait: { reason: 'resources' } })
     return void turn.toPlace.add(id)
@@ -73,7 +76,7 @@ export function openAuction(turn: Turn, id: JobId): void {
   turn.view.put('auctionKeys', auction.id, auctionKey(id, round))
   const sites = asked.length === 1 ? '1 site' : `${asked.length} sites`
   // A retry keeps the reason of the round before, so that the reason does not flicker.
-  const wait = (job.idleRounds > 0 && job.wait) || { reason: 'auction' } as const
+  const wait = (job.idleRounds > 0 && job.wait) || ({ reason: 'auction' } as const)
   changeJob(turn, id, { round, note: `auction ${round}: ${sites} asked`, wait })
   if (asked.length === 0) return closeAuction(turn, auction.id)
   setTimer(turn, `window/${auction.id}`, auction.closesEpochMs)
@@ -111,10 +114,15 @@ function extendWindow(turn: Turn, key: string): void {
 
 /** Whether links to sites that were asked are still being made; for one more window at most. */
 function waitsForLinks(
-  { view, self, now }: Turn, { id, openedEpochMs, entries }: Auction,
+  { view, self, now }: Turn,
+  { id, openedEpochMs, entries }: Auction,
 ): boolean {
-  return now < openedEpochMs + 2 * self.market.windowMs && Object.entries(entries)
-    .some(([site, { kind }]) => kind === 'asked' && view.get('callsWaiting', site)?.includes(id))
+  return (
+    now < openedEpochMs + 2 * self.market.windowMs &&
+    Object.entries(entries).some(
+      ([site, { kind }]) => kind === 'asked' && view.get('callsWaiting', site)?.includes(id),
+    )
+  )
 }
 
 /** A site cannot be linked to: its waiting calls are dropped. */
@@ -128,8 +136,9 @@ export function giveUpCalls(turn: Turn, site: SiteName): void {
 }
 
 function takeWaiting(
-  { view }: Turn, site: SiteName,
-): { readonly key: string, readonly auction: Auction }[] {
+  { view }: Turn,
+  site: SiteName,
+): { readonly key: string; readonly auction: Auction }[] {
   const waiting = view.get('callsWaiting', site)
   if (!waiting) return []
   view.remove('callsWaiting', site)
@@ -153,8 +162,8 @@ function dropOldRound(turn: Turn, job: Job): void {
 export function onAnswer(turn: Turn, from: SiteName, message: MessageOf<'answer'>): void {
   const { view, self } = turn
   const verifier = verifierOf(view, from)
-  const read = verifier &&
-    readBidAnswer(message.note, { federation: self.federation, from, verifier })
+  const read =
+    verifier && readBidAnswer(message.note, { federation: self.federation, from, verifier })
   if (!read?.ok) return count(turn, 'answer_malformed')
   const said = read.value
   const quote = view.get('quotes', said.auction)
@@ -188,8 +197,8 @@ export function onAnswer(turn: Turn, from: SiteName, message: MessageOf<'answer'
 function closeIfAnswered(turn: Turn, key: string, id: string): void {
   const now = turn.view.get('auctions', key)
   // Nobody knows which sites have received a call by gossip, so its window is waited out.
-  const answered = now && !now.gossiped &&
-    Object.values(now.entries).every((entry) => entry.kind !== 'asked')
+  const answered =
+    now && !now.gossiped && Object.values(now.entries).every((entry) => entry.kind !== 'asked')
   if (answered) closeAuction(turn, id)
 }
 
@@ -236,8 +245,12 @@ export function closeAuction(turn: Turn, id: string): void {
   const working = openContracts(turn, job).length > 0 && awarded === 0
   if (job.state.kind === 'open') {
     const progress = unpaid === undefined ? {} : { lastProgressEpochMs: turn.now }
-    const why = awarded > 0 ? { note: `${awarded} of its tasks awarded in round ${auction.round}` }
-      : working ? {} : whyIdle(turn, job, open, unpaid)
+    const why =
+      awarded > 0
+        ? { note: `${awarded} of its tasks awarded in round ${auction.round}` }
+        : working
+          ? {}
+          : whyIdle(turn, job, open, unpaid)
     changeJob(turn, job.id, { idleRounds, ...progress, ...why })
   }
   turn.toPlace.add(job.id)
@@ -254,14 +267,17 @@ function callByGossip(turn: Turn, key: string, auction: Auction): boolean {
   if (documentOf(turn, job.id).place === 'home') return false
   const others = [...view.entries('offers')].some(([site]) => site !== self.site)
   const standings = Object.values(auction.entries).map((entry) => entry.kind)
-  const unanswered = standings.includes('asked') &&
-    standings.every((kind) => kind === 'asked' || kind === 'unfit')
+  const unanswered =
+    standings.includes('asked') && standings.every((kind) => kind === 'asked' || kind === 'unfit')
   const alone = !others && !standings.includes('bid')
   if (!(alone || unanswered) || [...view.entries('links')].length === 0) return false
   const closesEpochMs = now + self.market.windowMs
   change(turn, 'auctions', key, { gossiped: true, closesEpochMs })
   setTimer(turn, `window/${auction.id}`, closesEpochMs)
-  turn.effects.push({ kind: 'publishCall', note: callFor(turn, auctionRequestFor(turn, job), auction) })
+  turn.effects.push({
+    kind: 'publishCall',
+    note: callFor(turn, auctionRequestFor(turn, job), auction),
+  })
   return true
 }
 
@@ -294,22 +310,25 @@ export function whyUnpaid(turn: Turn, job: Job): string | undefined {
   const { entries, unnamed = {} } = auction
   const project = configuredName(turn.self.people, documentOf(turn, job.id).project) ?? ''
   const { of } = turn.self.people?.projects.get(project) ?? {}
-  const lacksCredit = 'credit' in unnamed || Object.values(entries).some((entry) =>
-    entry.kind === 'unfit' && entry.reason === 'credit')
+  const lacksCredit =
+    'credit' in unnamed ||
+    Object.values(entries).some((entry) => entry.kind === 'unfit' && entry.reason === 'credit')
   if (of !== undefined && lacksCredit) {
     const most = turn.view.get('projects', project)?.most
     // The whole project never gets so much.
-    const isTooMuch = most !== undefined
-      && cheapestTask(turn, job.id, offersUnpaid(turn, job)) > most
+    const isTooMuch =
+      most !== undefined && cheapestTask(turn, job.id, offersUnpaid(turn, job)) > most
     return isTooMuch ? undefined : `it waits for ${of} to give its project more`
   }
   const caps = Object.values(entries).flatMap((entry) =>
-    entry.kind === 'bid' && entry.taskCap > 0n ? [entry.taskCap] : [])
-  const isTooExpensive = 'budget' in unnamed || Object.values(entries).some((entry) =>
-    entry.kind === 'unfit' && entry.reason === 'budget')
+    entry.kind === 'bid' && entry.taskCap > 0n ? [entry.taskCap] : [],
+  )
+  const isTooExpensive =
+    'budget' in unnamed ||
+    Object.values(entries).some((entry) => entry.kind === 'unfit' && entry.reason === 'budget')
   if (caps.length === 0 && !isTooExpensive) return undefined
   const [first, ...others] = caps
-  const least = others.reduce((one, other) => other < one! ? other : one, first)
+  const least = others.reduce((one, other) => (other < one! ? other : one), first)
   return whyNoAllowance(turn, job, least)
 }
 
@@ -331,7 +350,8 @@ function award(turn: Turn, key: string, job: Job): number {
   const document = documentOf(turn, job.id)
   const all = inTimeFirst(turn, document, rankBids(document.policy, able))
   const tasks = Math.min(rangesSize(job.waiting), atOnceLeft(turn, job))
-  const plan = wantsPlan(turn, job) ? wholePlan(turn, job, turn.view.get('auctions', key)!.entries)
+  const plan = wantsPlan(turn, job)
+    ? wholePlan(turn, job, turn.view.get('auctions', key)!.entries)
     : undefined
   const ranked = plan ? all : ofFewSites(turn, job, all)
   const shares = plan ?? allot(ranked, tasks, budgetLeft(turn, job))
@@ -340,8 +360,8 @@ function award(turn: Turn, key: string, job: Job): number {
   ranked.forEach((entry, at) => {
     const { host } = entry.bid
     const wanted = allotments.get(host) ?? 0
-    const contract = wanted > 0
-      ? openContractWith(turn, job.id, entry, plan && { planned: wanted }) : undefined
+    const contract =
+      wanted > 0 ? openContractWith(turn, job.id, entry, plan && { planned: wanted }) : undefined
     const room = plan ? entry.bid.slots || entry.bid.queue_slots : wanted
     const awarded = contract ? commitTasks(turn, contract.id, Math.min(wanted, room)) : 0
     placed += awarded
@@ -350,7 +370,9 @@ function award(turn: Turn, key: string, job: Job): number {
     const { leftOut: _, ...bid } = old
     setEntry(turn, key, host, { ...bid, rank: at + 1, awarded })
   })
-  for (const { bid: { host } } of all.filter((one) => !ranked.includes(one))) {
+  for (const {
+    bid: { host },
+  } of all.filter((one) => !ranked.includes(one))) {
     const old = turn.view.get('auctions', key)!.entries[host]
     const detail = `the job is at no more than ${document.sites_max} at a time`
     const leftOut = { reason: 'too_many_sites', detail } as const
@@ -360,7 +382,9 @@ function award(turn: Turn, key: string, job: Job): number {
 }
 
 function affordableTasks(
-  turn: Turn, id: JobId, { host, taskCap }: { host: SiteName; taskCap: Microcredits },
+  turn: Turn,
+  id: JobId,
+  { host, taskCap }: { host: SiteName; taskCap: Microcredits },
 ): number {
   if (host === turn.self.site || taskCap === 0n) return limits.tasksPerJob
   const tasks = payableAt(turn, id, host) / taskCap
@@ -369,7 +393,10 @@ function affordableTasks(
 
 /** Our side of the contract is issued before the award. A home that is its own host issues none. */
 function openContractWith(
-  turn: Turn, id: JobId, { bid, note, taskCap }: RankedBid, plan?: Pick<HomeContract, 'planned'>,
+  turn: Turn,
+  id: JobId,
+  { bid, note, taskCap }: RankedBid,
+  plan?: Pick<HomeContract, 'planned'>,
 ): HomeContract | undefined {
   const { view, self } = turn
   const job = view.get('jobs', id)!

@@ -1,27 +1,34 @@
 // Checks the claims of hosts against their own reports, and accepts what the reports bear out.
 
-import type { Sid, SiteName, TrancheId } from '../../base/ids.ts'
-import { trancheIdOf } from '../../base/ids.ts'
+import { trancheIdOf, type Sid, type SiteName, type TrancheId } from '../../base/ids.ts'
 import {
-  addRanges, rangesHave, rangesSize, rangesValues, subtractRanges,
+  addRanges,
+  rangesHave,
+  rangesSize,
+  rangesValues,
+  subtractRanges,
 } from '../../base/ranges.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { zeroMicrocredits } from '../../base/units.ts'
-import type { HoldRecord, OpenClaim } from '../../rules/ledger/tables.ts'
+import { zeroMicrocredits, type Microcredits } from '../../base/units.ts'
+import {
+  addUsage,
+  chargeable,
+  isWithin,
+  leastUsage,
+  mostUsage,
+  usageSoFar,
+  type TaskReport,
+  type UsageTotal,
+} from '../../rules/jobs/run.ts'
 import { chargeFor } from '../../rules/ledger/holds.ts'
 import { directionOf } from '../../rules/ledger/pairs.ts'
-import type { TaskReport, UsageTotal } from '../../rules/jobs/run.ts'
-import {
-  addUsage, chargeable, isWithin, leastUsage, mostUsage, usageSoFar,
-} from '../../rules/jobs/run.ts'
+import type { HoldRecord, OpenClaim } from '../../rules/ledger/tables.ts'
 import { issue } from '../ledger/delivery.ts'
-import { isOver } from './records.ts'
 import type { HomeTranche } from '../model/home-records.ts'
-import { freeReservation } from './tranches.ts'
 import type { Report } from '../model/messages.ts'
 import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, setTimer } from '../model/turn.ts'
+import { change, count, setTimer, type Turn } from '../model/turn.ts'
+import { isOver } from './records.ts'
+import { freeReservation } from './tranches.ts'
 
 /** Adds up the usage of ended tasks, each by the first report of its end. */
 export function noteUsage(turn: Turn, id: TrancheId, report: Report): void {
@@ -81,7 +88,12 @@ function acceptInterim(turn: Turn, tranche: HomeTranche, { hold, claim }: Claime
   const amount = isCarried ? claim.amount : worth
   if (amount <= hold.accepted) return
   const issued = issue(turn, {
-    kind: 'accept', to: tranche.host, hold: hold.sid, usage: claim.sid, amount, final: 0,
+    kind: 'accept',
+    to: tranche.host,
+    hold: hold.sid,
+    usage: claim.sid,
+    amount,
+    final: 0,
   })
   if (!issued.ok) return count(turn, `accept_refused_${issued.refusal.reason}`)
   count(turn, 'interim_accepted')
@@ -101,12 +113,15 @@ function reportedSoFar(turn: Turn, tranche: HomeTranche, hold: HoldRecord): Usag
     if (known?.tranche !== tranche.id || known.state !== 'running' || !known.report) continue
     running.push(known.report)
   }
-  return addUsage(tranche.reported, usageSoFar(running, {
-    atMs: directionOf(view, tranche.host, self.site).at,
-    cores: terms.cores,
-    memoryMib: terms.memory_mib,
-    walltimeSeconds: terms.walltime_s,
-  }))
+  return addUsage(
+    tranche.reported,
+    usageSoFar(running, {
+      atMs: directionOf(view, tranche.host, self.site).at,
+      cores: terms.cores,
+      memoryMib: terms.memory_mib,
+      walltimeSeconds: terms.walltime_s,
+    }),
+  )
 }
 
 /** [TRANCHE-3] [TRANCHE-9] What was disputed is left to the operators. */
@@ -149,8 +164,9 @@ export function freeIfEnded(turn: Turn, id: TrancheId): void {
   if (!tranche || tranche.hold === '') return
   const end = endOf(turn, tranche)
   // The tranche must not be over while its host still has to answer or to send results.
-  const isWaiting = tranche.state.kind === 'awarded'
-    || (tranche.state.kind === 'live' && !hasAllResults(turn, tranche))
+  const isWaiting =
+    tranche.state.kind === 'awarded' ||
+    (tranche.state.kind === 'live' && !hasAllResults(turn, tranche))
   if (!end || isWaiting) return
   noteTrouble(turn, tranche, '')
   setTimer(turn, `clause/${id}`, undefined)
@@ -191,8 +207,9 @@ export function acceptDueOf(turn: Turn, host: SiteName): void {
 /** A sentence for both operators: the claim is more than was reported. */
 function excessText({ id }: HomeTranche, used: UsageTotal, most: UsageTotal): string {
   const words = (of: UsageTotal): string =>
-    Object.entries({ 'task': of.tasks, 'core-second': of.core_s, 'GiB-second': of.gib_s })
-      .map(([unit, amount]) => `${amount} ${unit}${amount === 1 ? '' : 's'}`).join(', ')
+    Object.entries({ task: of.tasks, 'core-second': of.core_s, 'GiB-second': of.gib_s })
+      .map(([unit, amount]) => `${amount} ${unit}${amount === 1 ? '' : 's'}`)
+      .join(', ')
   return `it claims ${words(used)}, but has reported ${words(most)} (tranche ${id})`
 }
 

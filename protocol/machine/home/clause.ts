@@ -1,12 +1,10 @@
 // Answers a host that calls for the contract's clause, because the home has not answered its final
 // claim.
 
-import type { Sid, SiteName, TrancheId } from '../../base/ids.ts'
-import { trancheIdOf } from '../../base/ids.ts'
+import { trancheIdOf, type Sid, type SiteName, type TrancheId } from '../../base/ids.ts'
 import { issue } from '../ledger/delivery.ts'
+import { count, setTimer, type Turn } from '../model/turn.ts'
 import { freeIfEnded, hasAllResults } from './claims.ts'
-import type { Turn } from '../model/turn.ts'
-import { count, setTimer } from '../model/turn.ts'
 
 const againMs = 60_000
 
@@ -34,7 +32,11 @@ export function answerClause(turn: Turn, id: TrancheId): void {
   }
   const amount = hold.clause < hold.asks ? hold.clause : hold.asks
   const issued = issue(turn, {
-    kind: 'accept', to: tranche.host, hold: hold.sid, usage: claim.sid, amount,
+    kind: 'accept',
+    to: tranche.host,
+    hold: hold.sid,
+    usage: claim.sid,
+    amount,
     final: amount === claim.amount ? 1 : 0,
   })
   if (!issued.ok) return setTimer(turn, `clause/${id}`, now + againMs)

@@ -3,22 +3,27 @@
 
 import type { JobId } from '../../base/ids.ts'
 import { timeText } from '../../base/iso-time.ts'
-import type { JobChange } from '../../rules/jobs/request.ts'
 import { constraintFields } from '../../rules/jobs/constraints.ts'
+import type { JobChange } from '../../rules/jobs/request.ts'
 import type { RankedBid } from '../../rules/market/award.ts'
 import type { Bid } from '../../rules/market/bid.ts'
-import { askedBy, tooExpensive } from '../../rules/market/price-limits.ts'
-import type { TimedRoom, Times } from '../../rules/market/deadlines.ts'
-import { roomInTime, runMs, timesOf } from '../../rules/market/deadlines.ts'
+import {
+  roomInTime,
+  runMs,
+  timesOf,
+  type TimedRoom,
+  type Times,
+} from '../../rules/market/deadlines.ts'
 import { pricesOf } from '../../rules/market/offer.ts'
+import { askedBy, tooExpensive } from '../../rules/market/price-limits.ts'
 import { pricedTask, rowFor } from '../../rules/market/prices.ts'
 import { noMemberText } from '../links/directory.ts'
+import { noOrders } from '../model/control-records.ts'
 import type { WishedJob } from '../model/current-job.ts'
 import type { EventOf } from '../model/events.ts'
-import { noOrders } from '../model/control-records.ts'
 import type { Turn } from '../model/turn.ts'
-import type { BidEntry } from './prices/bid-entry.ts'
 import { strictTimes } from './deadlines.ts'
+import type { BidEntry } from './prices/bid-entry.ts'
 import { documentOf } from './records.ts'
 import type { Entries } from './shortlist.ts'
 
@@ -52,25 +57,44 @@ export function takeConstraints(turn: Turn, { job, alter, usual }: EventOf<'jobS
   const changed = { ...usual, ...alter?.change }
   if (!alter && Object.keys(changed).length === 0) return
   turn.view.put('jobOrders', job.id, {
-    ...noOrders, ready: job.tasks, changed,
-    heard: !alter ? [] : [{
-      nonce: alter.nonce, verb: 'alter', tasks: '', epochMs: turn.now, detail: '', told: [],
-      withJob: true,
-    }],
+    ...noOrders,
+    ready: job.tasks,
+    changed,
+    heard: !alter
+      ? []
+      : [
+          {
+            nonce: alter.nonce,
+            verb: 'alter',
+            tasks: '',
+            epochMs: turn.now,
+            detail: '',
+            told: [],
+            withJob: true,
+          },
+        ],
   })
 }
 
 /** The bid with the slots that the wishes of the job allow now, or why it gets no task. */
 export function withinConstraints(
-  turn: Turn, id: JobId, entry: BidEntry,
+  turn: Turn,
+  id: JobId,
+  entry: BidEntry,
 ): Pick<BidEntry, 'bid' | 'leftOut'> {
   return withinTerms(turn, { document: documentOf(turn, id), times: strictTimes(turn, id) }, entry)
 }
 
 export function withinTerms(
-  turn: Turn, { document, times }: {
-    readonly document: WishedJob; readonly times: Times | undefined
-  }, { bid }: BidEntry,
+  turn: Turn,
+  {
+    document,
+    times,
+  }: {
+    readonly document: WishedJob
+    readonly times: Times | undefined
+  },
+  { bid }: BidEntry,
 ): Pick<BidEntry, 'bid' | 'leftOut'> {
   const expensive = whyTooExpensive(turn, document, bid)
   if (expensive !== undefined) return { bid, leftOut: { reason: 'too_dear', detail: expensive } }
@@ -79,21 +103,25 @@ export function withinTerms(
   if (slots + queueSlots > 0) return { bid: { ...bid, slots, queue_slots: queueSlots } }
   const startMs = turn.now + (bid.slots > 0 ? 0 : bid.queue_seconds * 1_000)
   const doneMs = startMs + runMs(times.walltimeSeconds, bid.speed_permille)
-  const detail = startMs > times.startMs ? `starts by ${timeText(startMs)}`
-    : `done by ${timeText(doneMs)}`
+  const detail =
+    startMs > times.startMs ? `starts by ${timeText(startMs)}` : `done by ${timeText(doneMs)}`
   return { bid, leftOut: { reason: 'too_late', detail } }
 }
 
 function roomOf(bid: Bid): TimedRoom {
   return {
-    slots: bid.slots, queueSlots: bid.queue_slots, queueSeconds: bid.queue_seconds,
+    slots: bid.slots,
+    queueSlots: bid.queue_slots,
+    queueSeconds: bid.queue_seconds,
     speedPermille: bid.speed_permille,
   }
 }
 
 /** [AWARD-6] Where late tasks run all the same, sites that can make it come first. */
 export function inTimeFirst(
-  turn: Turn, document: WishedJob, ranked: readonly RankedBid[],
+  turn: Turn,
+  document: WishedJob,
+  ranked: readonly RankedBid[],
 ): readonly RankedBid[] {
   const times = document.late === 'finish' ? timesOf(document) : undefined
   if (!times) return ranked
@@ -121,8 +149,13 @@ export function whyTooExpensive(turn: Turn, document: WishedJob, bid: Bid): stri
 export function nearestLeftOut(entries: Readonly<Entries>): string | undefined {
   const left = Object.entries(entries).flatMap(([site, entry]) =>
     entry.kind === 'bid' && entry.leftOut && entry.leftOut.reason !== 'too_many_sites'
-      ? [{ ...entry, ...entry.leftOut, site }] : [])
-  const [first] = left.toSorted((a, b) => a.reason === 'too_dear' && b.reason === 'too_dear'
-    ? Number(a.taskCap - b.taskCap) : a.completionSeconds - b.completionSeconds)
+      ? [{ ...entry, ...entry.leftOut, site }]
+      : [],
+  )
+  const [first] = left.toSorted((a, b) =>
+    a.reason === 'too_dear' && b.reason === 'too_dear'
+      ? Number(a.taskCap - b.taskCap)
+      : a.completionSeconds - b.completionSeconds,
+  )
   return first && `${first.site}: ${first.detail}`
 }

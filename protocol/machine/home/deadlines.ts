@@ -5,31 +5,36 @@
 // when the host has reported it as held: one that has started meanwhile runs on.
 
 import { clip } from '../../base/clip.ts'
-import type { JobId, SiteName } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
+import { compareBytes, type JobId, type SiteName } from '../../base/ids.ts'
 import { timeText } from '../../base/iso-time.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import {
-  addRanges, emptyRanges, rangesOf, rangesSize, rangesValues, subtractRanges,
-} from '../../base/ranges.ts'
 import { limits } from '../../base/limits.ts'
+import {
+  addRanges,
+  emptyRanges,
+  rangesOf,
+  rangesSize,
+  rangesValues,
+  subtractRanges,
+  type Ranges,
+} from '../../base/ranges.ts'
 import { formatDuration } from '../../base/units.ts'
 import { lackOf, needsOf } from '../../rules/jobs/needs.ts'
 import { compileRequirement } from '../../rules/jobs/requirements.ts'
-import type { Times } from '../../rules/market/deadlines.ts'
 import {
-  latestStart, reserveMs, runMs, tasksInTime, timesOf,
+  latestStart,
+  reserveMs,
+  runMs,
+  tasksInTime,
+  timesOf,
+  type Times,
 } from '../../rules/market/deadlines.ts'
 import { offerHoldings } from '../../rules/market/offer.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import type { WishedJob } from '../model/current-job.ts'
 import type { HomeContract, HomeTranche, Job } from '../model/home-records.ts'
 import { auctionKey, taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { setTimer } from '../model/turn.ts'
-import {
-  closeContract, documentOf, dropWaiting, openContracts, unplaced,
-} from './records.ts'
+import { setTimer, type Turn } from '../model/turn.ts'
+import { closeContract, documentOf, dropWaiting, openContracts, unplaced } from './records.ts'
 import { attributesOf } from './shortlist.ts'
 import { order, roomFor, tranchesWith } from './task-control.ts'
 
@@ -67,8 +72,10 @@ function fastestFor(turn: Turn, document: WishedJob): Fastest | undefined {
   let found: Fastest | undefined
   for (const [, { offer, expiresEpochMs }] of turn.view.entries('offers')) {
     const { site, speed_permille: speedPermille } = offer
-    const isBetter = !found || speedPermille > found.speedPermille
-      || (speedPermille === found.speedPermille && compareBytes(site, found.site) < 0)
+    const isBetter =
+      !found ||
+      speedPermille > found.speedPermille ||
+      (speedPermille === found.speedPermille && compareBytes(site, found.site) < 0)
     if (!isBetter || expiresEpochMs <= turn.now || isFrozen(turn.view, site)) continue
     const own = site === turn.self.site
     if ((place === 'home' && !own) || (place === 'remote' && own)) continue
@@ -76,7 +83,8 @@ function fastestFor(turn: Turn, document: WishedJob): Fastest | undefined {
     if (walltime > offer.walltime_seconds_max) continue
     if (!lackOf({ cores, memory_mib, needs }, offerHoldings(offer)).ok) continue
     const met = compiled?.ok
-      ? compiled.value(attributesOf(turn, document, offer, requirements)) : undefined
+      ? compiled.value(attributesOf(turn, document, offer, requirements))
+      : undefined
     if (met && !(met.ok && met.value)) continue
     found = { site, speedPermille }
   }
@@ -107,10 +115,12 @@ export function tooLate(turn: Turn, document: WishedJob): string | undefined {
   const isSure = speed !== undefined && !mayBeFaster(turn)
   if (!isSure || from <= latestStart(times, speed)) return undefined
   const left = Math.max(0, Math.floor((times.endMs - from) / 1_000))
-  const minutes = left > 600 ? left - left % 60 : left
-  return `a task may take ${formatDuration(times.walltimeSeconds)}, the fastest site needs ` +
+  const minutes = left > 600 ? left - (left % 60) : left
+  return (
+    `a task may take ${formatDuration(times.walltimeSeconds)}, the fastest site needs ` +
     `${runText(times, speed)} for that, and ${timeText(times.endMs)} is in ` +
     `${formatDuration(minutes)}: ask for less --walltime, or --late finish`
+  )
 }
 
 /** At the end of a step, for each job that was marked. Its timer marks it, too. */
@@ -151,12 +161,19 @@ function lastChance(turn: Turn, job: Job, times: Times): number {
 }
 
 function missedText(
-  turn: Turn, { id, round }: Job, { times, fastest }: {
-    readonly times: Times; readonly fastest: Fastest | undefined
+  turn: Turn,
+  { id, round }: Job,
+  {
+    times,
+    fastest,
+  }: {
+    readonly times: Times
+    readonly fastest: Fastest | undefined
   },
 ): string {
   const isStart = turn.now > times.startMs
-  const what = isStart ? `cannot start by ${timeText(times.startMs)}`
+  const what = isStart
+    ? `cannot start by ${timeText(times.startMs)}`
     : `cannot be done by ${timeText(times.endMs)}`
   const latestMs = isStart ? times.startMs : times.endMs - reserveMs
   let soonest: { readonly site: string; readonly lateMs: number } | undefined
@@ -175,8 +192,10 @@ function missedText(
   const { site, speedPermille } = fastest
   // More time is of no use where something else, such as the budget, kept the job from the site.
   const entry = auction?.entries[site]
-  if ((entry?.kind === 'unfit' && entry.reason !== 'not_shortlisted')
-    || (entry?.kind === 'refused' && entry.reason !== 'busy')) {
+  if (
+    (entry?.kind === 'unfit' && entry.reason !== 'not_shortlisted') ||
+    (entry?.kind === 'refused' && entry.reason !== 'busy')
+  ) {
     return clip(`${what}: ${site}, the fastest, could not take it: ${entry.detail}`, 400)
   }
   const run = runText(times, speedPermille)
@@ -244,12 +263,17 @@ function takeRecalled(turn: Turn, job: Job): number {
   }
   const waits = rangesSize(left) > 0
   turn.view.put('jobOrders', job.id, {
-    ...orders, again, ...(waits && { recalled: { ...recalled, tasks: left } }),
+    ...orders,
+    again,
+    ...(waits && { recalled: { ...recalled, tasks: left } }),
   })
   return waits ? Math.max(until, turn.now + againMs) : Infinity
 }
 
 function heldIn(turn: Turn, { job }: HomeTranche, tasks: Ranges): Ranges {
-  return rangesOf([...rangesValues(tasks)].filter((task) =>
-    turn.view.get('homeTasks', taskKey(job, task))?.report?.halt === 'held'))
+  return rangesOf(
+    [...rangesValues(tasks)].filter(
+      (task) => turn.view.get('homeTasks', taskKey(job, task))?.report?.halt === 'held',
+    ),
+  )
 }

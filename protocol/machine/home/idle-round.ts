@@ -4,29 +4,55 @@ import type { Wait, WaitReason } from '../../rules/jobs/wait-reason.ts'
 import { siteCountsText } from '../../rules/market/site-counts.ts'
 import type { Auction, AuctionEntry, Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
+import { nearestLeftOut } from './constraints.ts'
+import { noPlanNote, wantsPlan } from './job-plan.ts'
 import { obstacleOf } from './obstacle.ts'
 import { budgetLeft, payableAt } from './records.ts'
-import { noPlanNote, wantsPlan } from './job-plan.ts'
-import { nearestLeftOut } from './constraints.ts'
 
 /** The first that any site gave is the job's reason: that site is the nearest to running it. */
 const reasonsOfSites: readonly (readonly [WaitReason, readonly string[]])[] = [
-  ['resources', [
-    'bid', 'busy', 'too_many_bids', 'spool', 'not_shortlisted', 'gave_back', 'withdrew',
-    'too_many_sites',
-  ]],
-  ['too_late', ['too_late']], ['too_dear', ['too_dear']], ['budget', ['budget']],
+  [
+    'resources',
+    [
+      'bid',
+      'busy',
+      'too_many_bids',
+      'spool',
+      'not_shortlisted',
+      'gave_back',
+      'withdrew',
+      'too_many_sites',
+    ],
+  ],
+  ['too_late', ['too_late']],
+  ['too_dear', ['too_dear']],
+  ['budget', ['budget']],
   ['credit', ['credit']],
-  ['site_unavailable', [
-    'draining', 'unreachable', 'scheduler_unknown', 'silent', 'late', 'frozen',
-  ]],
-  ...(['requirements', 'walltime', 'licences', 'gpus', 'nodes', 'memory', 'cores', 'ability',
-    'account'] as const).map((reason) => [reason, [reason]] as const),
+  [
+    'site_unavailable',
+    ['draining', 'unreachable', 'scheduler_unknown', 'silent', 'late', 'frozen'],
+  ],
+  ...(
+    [
+      'requirements',
+      'walltime',
+      'licences',
+      'gpus',
+      'nodes',
+      'memory',
+      'cores',
+      'ability',
+      'account',
+    ] as const
+  ).map((reason) => [reason, [reason]] as const),
 ]
 
 /** @param unpaid why the allowance covers no task now, if that is so */
 export function whyIdle(
-  turn: Turn, job: Job, auction: Auction, unpaid: string | undefined,
+  turn: Turn,
+  job: Job,
+  auction: Auction,
+  unpaid: string | undefined,
 ): { readonly note: string; readonly wait: Wait } {
   if (unpaid !== undefined) return { note: unpaid, wait: { reason: 'allowance' } }
   const counts = new Map<string, number>(Object.entries(auction.unnamed ?? {}))
@@ -55,7 +81,11 @@ export function whyIdle(
 function reasonOf(turn: Turn, job: Job, entry: AuctionEntry): string {
   if (entry.kind === 'unfit' || entry.kind === 'refused') return entry.reason
   if (entry.kind !== 'bid') return entry.kind
-  const { leftOut, taskCap, bid: { host } } = entry
+  const {
+    leftOut,
+    taskCap,
+    bid: { host },
+  } = entry
   if (leftOut) return leftOut.reason
   if (taskCap > budgetLeft(turn, job)) return 'budget'
   return host !== turn.self.site && taskCap > payableAt(turn, job.id, host) ? 'credit' : 'bid'

@@ -2,20 +2,24 @@
 // parents' files with the inputs sent (rules/jobs/inherit.ts) before it places a task. Each tranche
 // gets the newest merged tree.
 
-import type { Hash, JobId, SiteName } from '../../base/ids.ts'
-import { compareBytes, parseHash } from '../../base/ids.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import { addRanges, emptyRanges, rangesHave, rangesOf, rangesValues } from '../../base/ranges.ts'
+import { compareBytes, parseHash, type Hash, type JobId, type SiteName } from '../../base/ids.ts'
+import {
+  addRanges,
+  emptyRanges,
+  rangesHave,
+  rangesOf,
+  rangesValues,
+  type Ranges,
+} from '../../base/ranges.ts'
 import type { View } from '../../base/tables.ts'
-import type { InputTree } from '../../rules/market/contract.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
-import type { EventOf } from '../model/events.ts'
-import { closeContract, documentOf, isOver, openContracts, tasksOf } from './records.ts'
+import type { InputTree } from '../../rules/market/contract.ts'
 import { documentNow } from '../model/current-job.ts'
+import type { EventOf } from '../model/events.ts'
 import type { HomeTask, Job } from '../model/home-records.ts'
-import type { CoreTables, InheritedInputs } from '../model/tables.ts'
-import { taskKey } from '../model/tables.ts'
+import { taskKey, type CoreTables, type InheritedInputs } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
+import { closeContract, documentOf, isOver, openContracts, tasksOf } from './records.ts'
 
 /** The trees that one task was given and has left; '' for none. */
 export interface Left {
@@ -81,7 +85,8 @@ export function noteInputs(turn: Turn, event: EventOf<'inputsLaid'>, waits: bool
 
 /** @returns failed attempts so far; undefined when these inputs are not wanted any more */
 export function noteFailure(
-  turn: Turn, { job, wish }: EventOf<'inputsNotLaid'>,
+  turn: Turn,
+  { job, wish }: EventOf<'inputsNotLaid'>,
 ): number | undefined {
   const known = turn.view.get('inherited', job) ?? nothingYet
   if (known.wish !== wish) return undefined
@@ -110,12 +115,20 @@ export function newlyLeft(view: Reads, id: JobId): readonly Left[] {
       const given = firstInputs(view, task) ?? signed
       found.push({
         left: { job: parent.id, task: number, site: task.host, sent, given, left },
-        jobMs, taskMs: task.report?.ended_ms ?? 0,
+        jobMs,
+        taskMs: task.report?.ended_ms ?? 0,
       })
     }
   }
-  return found.toSorted((a, b) => a.jobMs - b.jobMs || a.taskMs - b.taskMs ||
-    compareBytes(a.left.job, b.left.job) || a.left.task - b.left.task).map(({ left }) => left)
+  return found
+    .toSorted(
+      (a, b) =>
+        a.jobMs - b.jobMs ||
+        a.taskMs - b.taskMs ||
+        compareBytes(a.left.job, b.left.job) ||
+        a.left.task - b.left.task,
+    )
+    .map(({ left }) => left)
 }
 
 /** The inputs of a task's first run; undefined: those that the signed job names. */
@@ -141,7 +154,8 @@ export function inputTrees(view: Reads, id: JobId): ReadonlySet<Hash> {
 
 /** Adds these tasks to `from`. */
 export function withLeft(
-  from: InheritedInputs['from'], left: readonly Left[],
+  from: InheritedInputs['from'],
+  left: readonly Left[],
 ): InheritedInputs['from'] {
   const all = new Map(from.map(({ job, tasks }) => [job, tasks]))
   for (const [job, more] of Map.groupBy(left, ({ job: of }) => of)) {
@@ -159,8 +173,11 @@ function parentsOf(view: Reads, job: Job, document: JobDocument): Job[] {
     if (kind !== 'singleton') continue
     const { submittedEpochMs: sinceMs } = job
     for (const [, other] of view.entries('jobs')) {
-      const isEarlier = other.name === document.name && other.submittedEpochMs < sinceMs &&
-        other.state.kind === 'ended' && other.state.epochMs >= sinceMs
+      const isEarlier =
+        other.name === document.name &&
+        other.submittedEpochMs < sinceMs &&
+        other.state.kind === 'ended' &&
+        other.state.epochMs >= sinceMs
       if (!isEarlier || documentNow(view, other.id)?.key !== document.key) continue
       parents.set(other.id, other)
     }
@@ -172,6 +189,8 @@ function parentsOf(view: Reads, job: Job, document: JobDocument): Job[] {
 export function isSameOwner(view: Reads, parent: Job, { user, key }: JobDocument): boolean {
   const parentKey = view.get('jobNotes', parent.id)?.document.key ?? ''
   // The name of a forgotten user may belong to a new user.
-  return parentKey === key
-    || (parent.user === user && view.get('keys', parentKey)?.state !== 'forgotten')
+  return (
+    parentKey === key ||
+    (parent.user === user && view.get('keys', parentKey)?.state !== 'forgotten')
+  )
 }

@@ -4,8 +4,14 @@
 
 import { rangesSize } from '../../base/ranges.ts'
 import { formatCredits, formatDuration, microcredits, microcreditsMax } from '../../base/units.ts'
-import type { Plan, PlannedSite, Share } from '../../rules/market/plans.ts'
-import { bestPlan, plansFor, roomInPlan } from '../../rules/market/plans.ts'
+import {
+  bestPlan,
+  plansFor,
+  roomInPlan,
+  type Plan,
+  type PlannedSite,
+  type Share,
+} from '../../rules/market/plans.ts'
 import type { HomeContract, Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { planBids, planConstraint } from './planning.ts'
@@ -23,7 +29,10 @@ export function wholePlan(turn: Turn, job: Job, entries: Readonly<Entries>): rea
 }
 
 function plansOf(
-  turn: Turn, job: Job, entries: Readonly<Entries>, { isBound = true } = {},
+  turn: Turn,
+  job: Job,
+  entries: Readonly<Entries>,
+  { isBound = true } = {},
 ): Plan[] {
   const document = documentOf(turn, job.id)
   // The owner has chosen already: no rank counts.
@@ -48,18 +57,22 @@ export function noPlanNote(turn: Turn, job: Job, entries: Readonly<Entries>): st
   const tasks = size === 1 ? 'its task' : `its ${size} tasks`
   if (!soonest) return `the sites that bid cannot take ${tasks} together`
   const { cost, doneSeconds } = soonest
-  return `no plan for ${tasks} is as cheap and as soon as it was; the soonest costs at most ` +
+  return (
+    `no plan for ${tasks} is as cheap and as soon as it was; the soonest costs at most ` +
     `${formatCredits(cost)} and takes ${formatDuration(doneSeconds)}`
+  )
 }
 
 function plannedSites(contracts: readonly HomeContract[]): PlannedSite[] {
   return contracts.flatMap(({ taskCap, planned, committed }) =>
-    planned === undefined ? [] : [{ taskCap, planned, given: committed }])
+    planned === undefined ? [] : [{ taskCap, planned, given: committed }],
+  )
 }
 
 /** How many more tasks the plan allows a host; without a plan there is no bound. */
 export function leftInPlan(turn: Turn, job: Job, contract: HomeContract): number {
-  return contract.planned === undefined ? Infinity
+  return contract.planned === undefined
+    ? Infinity
     : roomInPlan(plannedSites(openContracts(turn, job)), contract)
 }
 

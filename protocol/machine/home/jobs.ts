@@ -4,20 +4,19 @@ import type { JobId } from '../../base/ids.ts'
 import { emptyRanges, rangesSize, rangesValues } from '../../base/ranges.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
 import type { EventOf } from '../model/events.ts'
-import { openAuction } from './auction.ts'
-import { seeToTimes, tooLate } from './deadlines.ts'
-import { changeJob, documentOf, dropWaiting, tasksOf } from './records.ts'
-import { grantNamed } from './users/allocations.ts'
-import { obstacleOf, overAllowance } from './obstacle.ts'
-import { forgetAt, waitsForQueue } from './placing.ts'
-import { countJob, hasWaiting, queueRefusal } from './users/queues.ts'
 import type { Job } from '../model/home-records.ts'
 import { auctionKey, taskKey } from '../model/tables.ts'
-import { stopTranches } from './tranches.ts'
-import { beginWaiting, isWaitedFor, submittedAt, wrongWait } from './waiting.ts'
+import { answer, setTimer, type Turn } from '../model/turn.ts'
+import { openAuction } from './auction.ts'
 import { takeConstraints, wrongWithJob } from './constraints.ts'
-import type { Turn } from '../model/turn.ts'
-import { answer, setTimer } from '../model/turn.ts'
+import { seeToTimes, tooLate } from './deadlines.ts'
+import { obstacleOf, overAllowance } from './obstacle.ts'
+import { forgetAt, waitsForQueue } from './placing.ts'
+import { changeJob, documentOf, dropWaiting, tasksOf } from './records.ts'
+import { stopTranches } from './tranches.ts'
+import { grantNamed } from './users/allocations.ts'
+import { countJob, hasWaiting, queueRefusal } from './users/queues.ts'
+import { beginWaiting, isWaitedFor, submittedAt, wrongWait } from './waiting.ts'
 
 /** [JOB-6] The same signed note again is the same job, and gets the same answer. */
 export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void {
@@ -39,8 +38,8 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   const { document, note } = signed
   const { allocation } = document
   if (allocation !== undefined && !grantNamed(turn, allocation)) {
-    const detail = `this site has no allocation ${allocation} that runs now; ` +
-      'see gridnode federation'
+    const detail =
+      `this site has no allocation ${allocation} that runs now; ` + 'see gridnode federation'
     return answer(turn, request, { kind: 'refused', code: 'no_allocation', detail })
   }
   const wait = wrongWait(turn, document)
@@ -133,8 +132,9 @@ export function onForget(turn: Turn, id: JobId): void {
   const { view } = turn
   const job = view.get('jobs', id)
   if (job?.state.kind !== 'ended') return
-  const unsettled = job.contracts.some((contract) =>
-    (view.get('homeContracts', contract)?.tranches.length ?? 0) > 0)
+  const unsettled = job.contracts.some(
+    (contract) => (view.get('homeContracts', contract)?.tranches.length ?? 0) > 0,
+  )
   if (unsettled || isWaitedFor(turn, id)) return setTimer(turn, `forget/${id}`, forgetAt(turn))
   for (const task of rangesValues(tasksOf(documentOf(turn, id)))) {
     const key = taskKey(id, task)

@@ -3,14 +3,12 @@
 
 import type { SiteName, TrancheId } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
-import type { Leased } from '../../rules/market/heartbeat.ts'
-import { leasedDigest } from '../../rules/market/heartbeat.ts'
-import { standsStill } from './stall-timeout.ts'
+import { leasedDigest, type Leased } from '../../rules/market/heartbeat.ts'
 import type { HomeTranche } from '../model/home-records.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, send, setTimer } from '../model/turn.ts'
+import { change, send, setTimer, type Turn } from '../model/turn.ts'
+import { standsStill } from './stall-timeout.ts'
 
 /** When the lease of a tranche ends; 0 when it has none. */
 export function leaseUntil(view: View<CoreTables>, { id, host, state }: HomeTranche): number {
@@ -35,9 +33,12 @@ function leasedAt(turn: Turn, host: SiteName): Leased[] {
     const tranche = at === host ? view.get('homeTranches', id) : undefined
     if (tranche?.state.kind !== 'live') continue
     if (standsStill(turn, tranche)) excludeFromHeartbeats(turn, tranche)
-    else all.push({
-      id: tranche.id, directive: tranche.stop ? 'stop' : 'go', taken: tranche.taken,
-    })
+    else
+      all.push({
+        id: tranche.id,
+        directive: tranche.stop ? 'stop' : 'go',
+        taken: tranche.taken,
+      })
   }
   return all
 }

@@ -3,13 +3,16 @@
 
 import { clip } from '../../base/clip.ts'
 import { formatCredits } from '../../base/units.ts'
-import { allocationNamed, slicedProject } from '../../rules/jobs/users/allowance.ts'
 import { offeredGpuModels, requiredGpuModel, withGpuModel } from '../../rules/jobs/gpu-model.ts'
 import { lackOf, misfitOf, needsOf } from '../../rules/jobs/needs.ts'
-import type { Requirement } from '../../rules/jobs/requirements.ts'
-import { compileRequirement } from '../../rules/jobs/requirements.ts'
-import type { Shortfall, SizeReason } from '../../rules/jobs/shortfall.ts'
-import { shortfallOf, sizeObstacle } from '../../rules/jobs/shortfall.ts'
+import { compileRequirement, type Requirement } from '../../rules/jobs/requirements.ts'
+import {
+  shortfallOf,
+  sizeObstacle,
+  type Shortfall,
+  type SizeReason,
+} from '../../rules/jobs/shortfall.ts'
+import { allocationNamed, slicedProject } from '../../rules/jobs/users/allowance.ts'
 import type { Obstacle, ObstacleReason } from '../../rules/jobs/wait-reason.ts'
 import { balanceOf, creditLimit } from '../../rules/ledger/ledger.ts'
 import type { Candidate } from '../../rules/market/announce.ts'
@@ -18,9 +21,9 @@ import { isFrozen } from '../ledger/evidence.ts'
 import type { WishedJob } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
-import { allowanceObstacle, wholeAllowance } from './users/allowances.ts'
 import { documentOf, grantFor } from './records.ts'
 import { candidateOf } from './shortlist.ts'
+import { allowanceObstacle, wholeAllowance } from './users/allowances.ts'
 
 /** Why one site cannot run the job. Of two with the same reason, the larger `merit` is nearer. */
 interface Miss {
@@ -33,8 +36,19 @@ interface Miss {
 
 /** The later its reason is in this list, the nearer a site comes to running the job. */
 const nearness: readonly ObstacleReason[] = [
-  'account', 'ability', 'gpu_model', 'requirements', 'licences', 'gpus', 'nodes', 'cores', 'memory',
-  'walltime', 'credit', 'allowance', 'budget',
+  'account',
+  'ability',
+  'gpu_model',
+  'requirements',
+  'licences',
+  'gpus',
+  'nodes',
+  'cores',
+  'memory',
+  'walltime',
+  'credit',
+  'allowance',
+  'budget',
 ]
 
 /** Attributes that change with a site's load: a requirement on them may be met later. */
@@ -46,10 +60,12 @@ export function obstacleOf(turn: Turn, job: Job): Obstacle | undefined {
   const document = documentOf(turn, job.id)
   const avoid: readonly string[] = view.get('jobOrders', job.id)?.avoid ?? []
   const members = new Set<string>([self.site, ...[...view.entries('members')].map(([one]) => one)])
-  const allowed = [...members].filter((site) => isAllowed(turn, document, site)
-    && !avoid.includes(site))
+  const allowed = [...members].filter(
+    (site) => isAllowed(turn, document, site) && !avoid.includes(site),
+  )
   if (allowed.length === 0) return noSiteAllowed(members.size)
-  const requirement = volatile.test(document.requirements) ? undefined
+  const requirement = volatile.test(document.requirements)
+    ? undefined
     : compiled(document.requirements)
   const misses: Miss[] = []
   const unknown: string[] = []
@@ -58,8 +74,10 @@ export function obstacleOf(turn: Turn, job: Job): Obstacle | undefined {
     if (!kept || kept.expiresEpochMs <= now || kept.offer.cores_total === 0) unknown.push(site)
     else if (!isFrozen(view, kept.offer.site)) {
       const candidate = candidateOf(turn, document, kept)
-      const miss = unsuitable(document, requirement, candidate) ?? tooSmall(document, candidate)
-        ?? unaffordable(turn, job, candidate)
+      const miss =
+        unsuitable(document, requirement, candidate) ??
+        tooSmall(document, candidate) ??
+        unaffordable(turn, job, candidate)
       if (!miss) return undefined
       misses.push(miss)
     }
@@ -68,10 +86,18 @@ export function obstacleOf(turn: Turn, job: Job): Obstacle | undefined {
   const [nearest] = misses.toSorted((a, b) => rank(b) - rank(a) || Number(b.merit - a.merit))
   if (!nearest) return undefined
   const alike = misses.filter(({ reason }) => reason === nearest.reason)
-  const obstacle = nearest.explain(alike.length < misses.length ? 'otherwise suitable site'
-    : allowed.length < members.size ? 'allowed site' : 'site', alike)
-  const rest = unknown.length === 0 ? '' : ` (no current offer from ${
-    unknown.length === 1 ? unknown[0] : `${unknown.length} sites`})`
+  const obstacle = nearest.explain(
+    alike.length < misses.length
+      ? 'otherwise suitable site'
+      : allowed.length < members.size
+        ? 'allowed site'
+        : 'site',
+    alike,
+  )
+  const rest =
+    unknown.length === 0
+      ? ''
+      : ` (no current offer from ${unknown.length === 1 ? unknown[0] : `${unknown.length} sites`})`
   return { ...obstacle, detail: clip(obstacle.detail, 300) + rest }
 }
 
@@ -83,7 +109,8 @@ export function overAllowance(turn: Turn, document: WishedJob): string | undefin
   const { view, self, now } = turn
   const most = wholeAllowance(turn, document)
   if (most === undefined) return undefined
-  const requirement = volatile.test(document.requirements) ? undefined
+  const requirement = volatile.test(document.requirements)
+    ? undefined
     : compiled(document.requirements)
   let least: bigint | undefined
   for (const site of new Set([self.site, ...[...view.entries('members')].map(([one]) => one)])) {
@@ -102,13 +129,15 @@ export function overAllowance(turn: Turn, document: WishedJob): string | undefin
 }
 
 function isAllowed({ self }: Turn, { sites, place }: WishedJob, site: string): boolean {
-  return (sites.length === 0 || sites.some((one) => one === site))
-    && place !== (site === self.site ? 'remote' : 'home')
+  return (
+    (sites.length === 0 || sites.some((one) => one === site)) &&
+    place !== (site === self.site ? 'remote' : 'home')
+  )
 }
 
 function noSiteAllowed(members: number): Obstacle {
-  const detail = members === 1 ? 'excludes this site, and the federation has no other'
-    : 'excludes every site'
+  const detail =
+    members === 1 ? 'excludes this site, and the federation has no other' : 'excludes every site'
   return { reason: 'placement', detail, advice: 'change --place or --sites' }
 }
 
@@ -124,14 +153,21 @@ function isMet(requirement: Requirement | undefined, { attributes }: Candidate):
 
 /** What a smaller request would not fix. */
 function unsuitable(
-  document: WishedJob, requirement: Requirement | undefined, candidate: Candidate,
+  document: WishedJob,
+  requirement: Requirement | undefined,
+  candidate: Candidate,
 ): Miss | undefined {
-  const miss = (reason: ObstacleReason, explain: Miss['explain']): Miss =>
-    ({ reason, merit: 0n, candidate, explain })
+  const miss = (reason: ObstacleReason, explain: Miss['explain']): Miss => ({
+    reason,
+    merit: 0n,
+    candidate,
+    explain,
+  })
   if (!candidate.mayGo) {
     return miss('account', () => ({
-      reason: 'account', detail: `may not leave this site under its export rules for ${
-        document.user}`, advice: 'allow it to run at this site, or ask your administrator',
+      reason: 'account',
+      detail: `may not leave this site under its export rules for ${document.user}`,
+      advice: 'allow it to run at this site, or ask your administrator',
     }))
   }
   const site = offerHoldings(candidate.offer)
@@ -140,7 +176,8 @@ function unsuitable(
   if (missing === 'gpus' || missing === 'nodes') {
     const sizes = { ...site, gpusTotal: 0, nodesTotal: 1, walltimeSecondsMax: 0 }
     return miss('ability', (sites) =>
-      sizeObstacle(shortfallOf(missing, document, sizes), document, sites))
+      sizeObstacle(shortfallOf(missing, document, sizes), document, sites),
+    )
   }
   const needs = { abilities, gpus: 0, licences: [] }
   const able = lackOf({ cores: 0, memory_mib: 0, needs }, site)
@@ -148,9 +185,12 @@ function unsuitable(
     return miss('ability', (sites) => ({
       reason: 'ability',
       detail: `needs a feature that no ${sites} has (${candidate.offer.site}: ${
-        able.refusal.detail})`,
-      advice: missing === 'seen_at' ? 'use gridnode submit, or ask for bubblewrap at the site'
-        : 'remove that request',
+        able.refusal.detail
+      })`,
+      advice:
+        missing === 'seen_at'
+          ? 'use gridnode submit, or ask for bubblewrap at the site'
+          : 'remove that request',
     }))
   }
   if (isMet(requirement, candidate)) return undefined
@@ -159,18 +199,23 @@ function unsuitable(
     return miss('gpu_model', (sites, alike) => modelObstacle(model, sites, alike))
   }
   return miss('requirements', (sites) => ({
-    reason: 'requirements', detail: `requires what no ${sites} has: ${document.requirements}`,
+    reason: 'requirements',
+    detail: `requires what no ${sites} has: ${document.requirements}`,
     advice: 'change the requirement; gridnode offers SITE shows what a site has',
   }))
 }
 
 function modelObstacle(model: string, site: string, alike: readonly Miss[]): Obstacle {
-  const models = [...new Set(alike.flatMap(({ candidate }) =>
-    offeredGpuModels(candidate.attributes)))].slice(0, 8)
-  const known = models.length === 0 ? `no ${site} publishes a GPU model`
-    : `the available models are ${models.join(', ')}`
+  const models = [
+    ...new Set(alike.flatMap(({ candidate }) => offeredGpuModels(candidate.attributes))),
+  ].slice(0, 8)
+  const known =
+    models.length === 0
+      ? `no ${site} publishes a GPU model`
+      : `the available models are ${models.join(', ')}`
   return {
-    reason: 'gpu_model', detail: `needs GPU model ${model}; ${known}`,
+    reason: 'gpu_model',
+    detail: `needs GPU model ${model}; ${known}`,
     advice: `request ${models.length === 0 ? '' : 'one of these, or '}GPUs without a model`,
   }
 }
@@ -195,9 +240,12 @@ function tooSmall(document: WishedJob, candidate: Candidate): Miss | undefined {
     const { reason, detail } = lack.refusal
     if (reason !== 'ability' && reason !== 'licences') return sized(reason)
     return {
-      reason, merit: 0n, candidate,
+      reason,
+      merit: 0n,
+      candidate,
       explain: (sites) => ({
-        reason, detail: `needs more licences than any ${sites} has (${offer.site}: ${detail})`,
+        reason,
+        detail: `needs more licences than any ${sites} has (${offer.site}: ${detail})`,
         advice: 'request fewer licences',
       }),
     }
@@ -210,22 +258,35 @@ function tooSmall(document: WishedJob, candidate: Candidate): Miss | undefined {
 /** Credit holds of running tasks count as available, because most of a hold is usually released. */
 function unaffordable(turn: Turn, job: Job, candidate: Candidate): Miss | undefined {
   const document = documentOf(turn, job.id)
-  const { taskCap, offer: { site } } = candidate
-  const miss = (obstacle: Obstacle): Miss =>
-    ({ reason: obstacle.reason, merit: -taskCap, candidate, explain: () => obstacle })
+  const {
+    taskCap,
+    offer: { site },
+  } = candidate
+  const miss = (obstacle: Obstacle): Miss => ({
+    reason: obstacle.reason,
+    merit: -taskCap,
+    candidate,
+    explain: () => obstacle,
+  })
   const needs = `needs up to ${formatCredits(taskCap)} for one task at ${site}`
   const less = 'request less walltime or fewer cores'
   const payable = payableAt(turn, document, candidate)
   if (payable !== undefined && payable < taskCap) {
     const allocation = allocationNamed(turn.self.people, document)
     const has = formatCredits(payable > 0n ? payable : 0n)
-    return miss(allocation === undefined ? {
-      reason: 'credit', detail: `${needs}, where this site has ${has} of credit`,
-      advice: `${less}, or ask your administrator to obtain more credit from ${site}`,
-    } : {
-      reason: 'allowance', detail: `${needs}; ${allocation} has ${has}`,
-      advice: `${less}, or ask your administrator for a larger allocation`,
-    })
+    return miss(
+      allocation === undefined
+        ? {
+            reason: 'credit',
+            detail: `${needs}, where this site has ${has} of credit`,
+            advice: `${less}, or ask your administrator to obtain more credit from ${site}`,
+          }
+        : {
+            reason: 'allowance',
+            detail: `${needs}; ${allocation} has ${has}`,
+            advice: `${less}, or ask your administrator for a larger allocation`,
+          },
+    )
   }
   const budget = document.budget - job.spent
   if (taskCap <= budget) {
@@ -242,7 +303,9 @@ function unaffordable(turn: Turn, job: Job, candidate: Candidate): Miss | undefi
 
 /** The most that the job could pay a host. Undefined: there is no limit, or it is not known yet. */
 function payableAt(
-  turn: Turn, document: WishedJob, { offer: { site }, creditLeft, apart }: Candidate,
+  turn: Turn,
+  document: WishedJob,
+  { offer: { site }, creditLeft, apart }: Candidate,
 ): bigint | undefined {
   const { view, self } = turn
   if (creditLeft === undefined || apart !== undefined) return undefined

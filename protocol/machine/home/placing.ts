@@ -7,20 +7,25 @@ import type { JobId, SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { rangesSize } from '../../base/ranges.ts'
 import { tasksPerPlace, tasksToCommit } from '../../rules/market/contract.ts'
-import { openAuction, whyUnpaid } from './auction.ts'
-import {
-  atOnceLeft, changeJob, closeContract, documentOf, dropWaiting, openContracts, runningAuction,
-} from './records.ts'
-import { goesBeforeSlow } from './users/allowances.ts'
-import { seeToTimes } from './deadlines.ts'
-import { firstOf, goesFirst, hasWaiting, queueRoom } from './users/queues.ts'
 import type { HomeContract, Job } from '../model/home-records.ts'
+import { setTimer, type Turn } from '../model/turn.ts'
+import { openAuction, whyUnpaid } from './auction.ts'
+import { seeToTimes } from './deadlines.ts'
+import { leavePlan, leftInPlan, whyNotWhole } from './job-plan.ts'
+import {
+  atOnceLeft,
+  changeJob,
+  closeContract,
+  documentOf,
+  dropWaiting,
+  openContracts,
+  runningAuction,
+} from './records.ts'
 import { isBrief, sharedOut } from './sharing.ts'
 import { commitTasks } from './tranches.ts'
+import { goesBeforeSlow } from './users/allowances.ts'
+import { firstOf, goesFirst, hasWaiting, queueRoom } from './users/queues.ts'
 import { updateWaiting, wakeChildren } from './waiting.ts'
-import { leavePlan, leftInPlan, whyNotWhole } from './job-plan.ts'
-import type { Turn } from '../model/turn.ts'
-import { setTimer } from '../model/turn.ts'
 
 /** Does all that for the jobs that were marked. */
 export function placeMarked(turn: Turn): void {
@@ -45,15 +50,16 @@ function refill(turn: Turn, id: JobId): void {
   const slotsOf = (contract: HomeContract): number => contract.slots + contract.queueSlots
   const all = contracts.reduce((sum, contract) => sum + slotsOf(contract), 0)
   const brief = isBrief(turn, job)
-  const room = (contract: HomeContract, waiting: number): number => tasksToCommit({
-    waiting,
-    outstanding: contract.outstanding,
-    room: contract,
-    slotsElsewhere: all - slotsOf(contract),
-    brief,
-    // Tasks that follow brief ones may take long, and could have run elsewhere.
-    perPlace: tasksPerPlace(contract.ran, contracts.length > 1 ? 3 : limits.tasksPerPlace),
-  })
+  const room = (contract: HomeContract, waiting: number): number =>
+    tasksToCommit({
+      waiting,
+      outstanding: contract.outstanding,
+      room: contract,
+      slotsElsewhere: all - slotsOf(contract),
+      brief,
+      // Tasks that follow brief ones may take long, and could have run elsewhere.
+      perPlace: tasksPerPlace(contract.ran, contracts.length > 1 ? 3 : limits.tasksPerPlace),
+    })
   // The common case: most reports free no slot.
   if (contracts.every((contract) => room(contract, rangesSize(job.waiting)) === 0)) return
   for (const { contract, share } of sharedOut(turn, job, contracts)) {
@@ -109,11 +115,14 @@ export function onRoundDue(turn: Turn, id: JobId): void {
   const over = job.done + job.failed + job.cancelled
   const stuck = over + rangesSize(job.waiting) === job.total
   // [ALLOW-5] To wait for money uses up no patience.
-  const isPatient = turn.now - job.lastProgressEpochMs < patience
-    || whyUnpaid(turn, job) !== undefined
+  const isPatient =
+    turn.now - job.lastProgressEpochMs < patience || whyUnpaid(turn, job) !== undefined
   if (stuck && !isPatient) {
-    return expire(turn, job, `nothing could be placed for ${patience / 1_000} s; ` +
-      `the last round: ${job.note}`)
+    return expire(
+      turn,
+      job,
+      `nothing could be placed for ${patience / 1_000} s; ` + `the last round: ${job.note}`,
+    )
   }
   if (openContracts(turn, job).length > 0) {
     // Credit or slots may have come free since an open contract was last looked at.
@@ -132,16 +141,20 @@ export function onRoundDue(turn: Turn, id: JobId): void {
  */
 export function waitsForQueue(turn: Turn, job: Job): boolean {
   const room = queueRoom(turn, job)
-  const before = room.tasks > 0
-    ? goesBeforeSlow(turn, job, (other) => atOnceLeft(turn, other) > 0) : undefined
+  const before =
+    room.tasks > 0 ? goesBeforeSlow(turn, job, (other) => atOnceLeft(turn, other) > 0) : undefined
   const first = before ?? (room.tasks > 0 ? goesFirst(turn, job) : undefined)
   if (room.tasks > 0 && !first) return false
   const { roundRetryMsMin, roundRetryMsMax } = turn.self.market
-  const note = before ? `job ${before.id} goes first: the allowance of this one is spent`
-    : first ? `job ${first.id} of the same queue goes first` : room.why
-  const wait = first ? { reason: 'priority', jobs: [first.id] } as const : room.wait
+  const note = before
+    ? `job ${before.id} goes first: the allowance of this one is spent`
+    : first
+      ? `job ${first.id} of the same queue goes first`
+      : room.why
+  const wait = first ? ({ reason: 'priority', jobs: [first.id] } as const) : room.wait
   changeJob(turn, job.id, {
-    lastProgressEpochMs: turn.now, ...(wait && { wait }),
+    lastProgressEpochMs: turn.now,
+    ...(wait && { wait }),
     ...(openContracts(turn, job).length === 0 && { note }),
   })
   const until = wait?.untilEpochMs ?? turn.now + (first ? roundRetryMsMin : roundRetryMsMax)
@@ -161,8 +174,19 @@ function endIfOver(turn: Turn, id: JobId): void {
   if (!job || job.state.kind === 'ended') return
   if (job.done + job.failed + job.cancelled < job.total) return
   const isLate = (turn.view.get('jobOrders', id)?.missed?.tasks ?? 0) > 0
-  end(turn, job, job.state.kind === 'cancelling' ? 'cancelled' : job.failed > 0 ? 'failed'
-    : isLate ? 'expired' : job.cancelled > 0 ? 'cancelled' : 'done')
+  end(
+    turn,
+    job,
+    job.state.kind === 'cancelling'
+      ? 'cancelled'
+      : job.failed > 0
+        ? 'failed'
+        : isLate
+          ? 'expired'
+          : job.cancelled > 0
+            ? 'cancelled'
+            : 'done',
+  )
 }
 
 function end(turn: Turn, job: Job, how: 'done' | 'failed' | 'cancelled' | 'expired'): void {

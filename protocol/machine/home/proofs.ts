@@ -3,22 +3,20 @@
 // witnesses has cosigned. Jobs on the home's own credit need none of this.
 
 import { withSignatureLines } from '../../base/cosignature.ts'
-import type { Sid, SiteName } from '../../base/ids.ts'
-import { trancheIdOf } from '../../base/ids.ts'
+import { trancheIdOf, type Sid, type SiteName } from '../../base/ids.ts'
 import { cosignaturesNeeded } from '../../rules/ledger/quorum.ts'
 import { policyOf } from '../../rules/ledger/tables.ts'
 import { reach } from '../links/reach.ts'
 import { whyNoPublicStatements } from '../links/readiness.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Cosigned } from '../model/trust-records.ts'
-import type { Turn } from '../model/turn.ts'
-import { setTimer } from '../model/turn.ts'
+import { setTimer, type Turn } from '../model/turn.ts'
 import { changeJob } from './records.ts'
 
 const proveAgainMs = 3_000
 
 /** [GRANT-1] The hold is in our log: the host now needs a proof of it. */
-export function oweProof(turn: Turn, hold: { readonly sid: Sid, readonly host: SiteName }): void {
+export function oweProof(turn: Turn, hold: { readonly sid: Sid; readonly host: SiteName }): void {
   const index = turn.view.get('ledgerHolds', hold.sid)?.index
   if (index === undefined) return
   turn.view.put('proofsOwed', hold.sid, { host: hold.host, index })
@@ -32,8 +30,9 @@ export function oweProof(turn: Turn, hold: { readonly sid: Sid, readonly host: S
 export function onProofDue(turn: Turn, hold: Sid): void {
   const { view } = turn
   if (!view.get('proofsOwed', hold)) return
-  const waits = view.get('ledgerHolds', hold)?.state === 'asked'
-    && view.get('homeTranches', trancheIdOf(hold))?.state.kind === 'awarded'
+  const waits =
+    view.get('ledgerHolds', hold)?.state === 'asked' &&
+    view.get('homeTranches', trancheIdOf(hold))?.state.kind === 'awarded'
   if (!waits) return view.remove('proofsOwed', hold)
   tellWaiting(turn, hold)
   return seekProof(turn, hold)
@@ -45,11 +44,16 @@ function tellWaiting(turn: Turn, hold: Sid): void {
   const { job = '' } = view.get('homeTranches', trancheIdOf(hold)) ?? {}
   const policy = policyOf(view)
   const { index = 0 } = view.get('proofsOwed', hold) ?? {}
-  const signed = Math.max(0, ...[...view.entries('ownHeads')]
-    .map(([, { size }]) => size > index ? linesFor(turn, size).length : 0))
+  const signed = Math.max(
+    0,
+    ...[...view.entries('ownHeads')].map(([, { size }]) =>
+      size > index ? linesFor(turn, size).length : 0,
+    ),
+  )
   const away = policy.witnesses.filter((site) => site !== self.site && !view.get('links', site))
-  const note = `waits for witnesses: ${signed} of ${cosignaturesNeeded(policy, self.site)} have `
-    + `signed${away.length === 0 ? '' : `; away: ${away.join(', ')}`}`
+  const note =
+    `waits for witnesses: ${signed} of ${cosignaturesNeeded(policy, self.site)} have ` +
+    `signed${away.length === 0 ? '' : `; away: ${away.join(', ')}`}`
   if (job === '' || view.get('jobs', job)?.note === note) return
   changeJob(turn, job, { note, wait: { reason: 'witnesses' } })
 }
@@ -102,15 +106,20 @@ function prove(turn: Turn, hold: Sid): boolean {
   const whole = best && withSignatureLines(best.note, best.lines)
   if (!whole?.ok) return false
   turn.effects.push({
-    kind: 'proveHold', to: owed.host, hold, index: owed.index, note: whole.value,
+    kind: 'proveHold',
+    to: owed.host,
+    hold,
+    index: owed.index,
+    note: whole.value,
   })
   return true
 }
 
 /** The cosignatures of the policy's witnesses under our head of that size. */
 function linesFor({ view }: Turn, size: number): readonly string[] {
-  return policyOf(view).witnesses.flatMap((site) => (view.get('cosigned', site) ?? [])
-    .filter((one) => one.size === size).map(({ line }) => line))
+  return policyOf(view).witnesses.flatMap((site) =>
+    (view.get('cosigned', site) ?? []).filter((one) => one.size === size).map(({ line }) => line),
+  )
 }
 
 function newest(cosigned: readonly Cosigned[] | undefined): Cosigned | undefined {

@@ -8,37 +8,40 @@ import { sha256Hex } from '../../base/crypto.ts'
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { parseRanges, rangesSize } from '../../base/ranges.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { microcredits, microcreditsMax } from '../../base/units.ts'
+import { microcredits, microcreditsMax, type Microcredits } from '../../base/units.ts'
 import { opensAt } from '../../rules/jobs/hours.ts'
 import { queueOf } from '../../rules/jobs/queue.ts'
 import { allot, rankBids } from '../../rules/market/award.ts'
-import { timesOf } from '../../rules/market/deadlines.ts'
 import type { BidResponse } from '../../rules/market/bid.ts'
-import type { Plan, PlanBid } from '../../rules/market/plans.ts'
-import { planOfAward, plansFor, plansToShow, tasksAtMost } from '../../rules/market/plans.ts'
+import { timesOf } from '../../rules/market/deadlines.ts'
+import {
+  planOfAward,
+  plansFor,
+  plansToShow,
+  tasksAtMost,
+  type Plan,
+  type PlanBid,
+} from '../../rules/market/plans.ts'
 import { reach } from '../links/reach.ts'
 import type { WishedJob } from '../model/current-job.ts'
 import type { EventOf } from '../model/events.ts'
 import type { AuctionEntry } from '../model/home-records.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { Quote, Quoted } from '../model/quote-records.ts'
-import type { Turn } from '../model/turn.ts'
-import { answer, count, send, sendBehind, setTimer } from '../model/turn.ts'
-import { bidEntry } from './prices/bid-entry.ts'
-import { planBids, planConstraint } from './planning.ts'
-import { queueRefusal } from './users/queues.ts'
-import { grantFor } from './records.ts'
-import { withinAllowance } from './users/allowances.ts'
-import { cheaperLater } from './prices/cheaper-later.ts'
-import { capAtBegin, entryAtBegin } from './prices/price-at-start.ts'
-import type { BidEntry } from './prices/bid-entry.ts'
-import { ownTaskCap } from './prices/local-price.ts'
-import { callFor, shortlist } from './shortlist.ts'
+import { answer, count, send, sendBehind, setTimer, type Turn } from '../model/turn.ts'
 import type { AuctionRequest } from './auction-request.ts'
+import { withinTerms } from './constraints.ts'
+import { planBids, planConstraint } from './planning.ts'
+import { bidEntry, type BidEntry } from './prices/bid-entry.ts'
+import { cheaperLater } from './prices/cheaper-later.ts'
+import { ownTaskCap } from './prices/local-price.ts'
+import { capAtBegin, entryAtBegin } from './prices/price-at-start.ts'
 import { taskCapOf } from './prices/task-cap.ts'
 import { usualSeconds } from './prices/typical-runtime.ts'
-import { withinTerms } from './constraints.ts'
+import { grantFor } from './records.ts'
+import { callFor, shortlist } from './shortlist.ts'
+import { withinAllowance } from './users/allowances.ts'
+import { queueRefusal } from './users/queues.ts'
 
 export const quotesOpenMax = 100
 /** So many plans of one quote are kept to be taken. */
@@ -53,11 +56,17 @@ export function onQuoteRequested(turn: Turn, event: EventOf<'quoteRequested'>): 
   if (wrong) return answer(turn, request, { kind: 'refused', ...wrong })
   const id = sha256Hex('gridnode/v1/quote\n', `${now} ${request}`).slice(0, 16)
   const auctionRequest: AuctionRequest = {
-    document, tasks, inputsBytes: document.inputs_bytes, lot: id,
+    document,
+    tasks,
+    inputsBytes: document.inputs_bytes,
+    lot: id,
     // The present price says nothing about a later begin. The plans apply the budget.
-    budgetLeft: (document.begin_ms ?? 0) > now ? microcredits(microcreditsMax)
-      : withinAllowance(turn, document, document.budget),
-    taken: [], avoid: [],
+    budgetLeft:
+      (document.begin_ms ?? 0) > now
+        ? microcredits(microcreditsMax)
+        : withinAllowance(turn, document, document.budget),
+    taken: [],
+    avoid: [],
   }
   const { asked, entries, unnamed } = shortlist(turn, auctionRequest)
   const call = asked.length === 0 ? '' : callFor(turn, auctionRequest, { id, entries })
@@ -68,25 +77,28 @@ export function onQuoteRequested(turn: Turn, event: EventOf<'quoteRequested'>): 
   setTimer(turn, `quote/${id}`, now + self.market.windowMs)
   for (const site of asked) {
     if (reach(turn, site)) send(turn, site, { kind: 'announce', note: call })
-    else view.put('callsWaiting', site, [...view.get('callsWaiting', site) ?? [], id])
+    else view.put('callsWaiting', site, [...(view.get('callsWaiting', site) ?? []), id])
   }
 }
 
 function whyNoQuote(
-  turn: Turn, document: WishedJob, tasks: number,
+  turn: Turn,
+  document: WishedJob,
+  tasks: number,
 ): { code: string; detail: string } | undefined {
   if ([...turn.view.entries('quotes')].length >= quotesOpenMax) {
     return { code: 'busy', detail: `${quotesOpenMax} quotes are under way here; try again soon` }
   }
   const { allocation } = document
   if (allocation !== undefined && !grantFor(turn, document)) {
-    const detail = `this site has no allocation ${allocation} that runs now; ` +
-      'see gridnode federation'
+    const detail =
+      `this site has no allocation ${allocation} that runs now; ` + 'see gridnode federation'
     return { code: 'no_allocation', detail }
   }
   const queue = queueRefusal(turn, document, tasks)
   // Whoever has as many jobs open as may be can still look at prices.
-  return queue && queue.reason !== 'queue_full' ? { code: queue.reason, detail: queue.detail }
+  return queue && queue.reason !== 'queue_full'
+    ? { code: queue.reason, detail: queue.detail }
     : undefined
 }
 
@@ -111,7 +123,10 @@ function waitingFor({ view }: Turn, site: SiteName): Quote[] {
 }
 
 export function onQuoteAnswer(
-  turn: Turn, quote: Quote, said: BidResponse, message: MessageOf<'answer'>,
+  turn: Turn,
+  quote: Quote,
+  said: BidResponse,
+  message: MessageOf<'answer'>,
 ): void {
   const { host } = said
   if (quote.entries[host]?.kind !== 'asked') return count(turn, 'answer_unasked')
@@ -135,8 +150,9 @@ export function closeQuote(turn: Turn, id: string): void {
   const { view, self, now } = turn
   const quote = view.get('quotes', id)
   if (!quote) return
-  const waits = Object.entries(quote.entries).some(([site, { kind }]) =>
-    kind === 'asked' && view.get('callsWaiting', site)?.includes(id))
+  const waits = Object.entries(quote.entries).some(
+    ([site, { kind }]) => kind === 'asked' && view.get('callsWaiting', site)?.includes(id),
+  )
   if (waits && now < quote.openedEpochMs + 2 * self.market.windowMs) {
     return setTimer(turn, `quote/${id}`, now + self.market.windowMs)
   }
@@ -145,9 +161,12 @@ export function closeQuote(turn: Turn, id: string): void {
   const { document } = quote
   const entries: Record<string, AuctionEntry> = {}
   for (const [site, entry] of Object.entries(quote.entries)) {
-    entries[site] = entry.kind === 'asked' ? { kind: 'silent' }
-      : entry.kind === 'bid' ? quotedBid(turn, document, entry)
-      : entry
+    entries[site] =
+      entry.kind === 'asked'
+        ? { kind: 'silent' }
+        : entry.kind === 'bid'
+          ? quotedBid(turn, document, entry)
+          : entry
     if (entry.kind === 'bid') send(turn, site as SiteName, { kind: 'auction_closed', auction: id })
   }
   answer(turn, quote.request, { kind: 'quoted', ...quotedOf(turn, { ...quote, entries }) })
@@ -179,7 +198,10 @@ function quotedOf(present: Turn, { document, tasks, entries, unnamed }: Quote): 
   const constraint = planConstraint(turn, document, { tasks, budget })
   const all = plansFor(able, constraint)
   const { policy, tasks_at_once: atOnce } = document
-  const ranked = rankBids(policy, able.map((bid) => ({ ...bid, note: '' })))
+  const ranked = rankBids(
+    policy,
+    able.map((bid) => ({ ...bid, note: '' })),
+  )
   const awarded = allot(ranked, Math.min(tasks, atOnce || tasks), constraint.budget)
   const { plans, shown, best } = plansToShow(all, planOfAward(policy, all, awarded))
   const usual = usualCaps(present, document, able)
@@ -189,13 +211,23 @@ function quotedOf(present: Turn, { document, tasks, entries, unnamed }: Quote): 
   })
   const takes = Object.fromEntries(able.map((one) => [one.bid.host, tasksAtMost(one)]))
   const queue = closedQueue(turn, document)
-  const sites = Object.entries(entries).filter(([, { kind }]) => kind !== 'unfit')
+  const sites = Object.entries(entries)
+    .filter(([, { kind }]) => kind !== 'unfit')
     .map(([site]) => site as SiteName)
-  const later = !atBegin && all[0]
-    && cheaperLater(turn, document, { tasks, cost: all[0].cost, sites })
+  const later =
+    !atBegin && all[0] && cheaperLater(turn, document, { tasks, cost: all[0].cost, sites })
   return {
-    tasks, budget: constraint.budget, plans: kept, shown, all: all.length, best, takes, entries,
-    ...(unnamed && { unnamed }), ...(queue && { queue }), ...(later && { later }),
+    tasks,
+    budget: constraint.budget,
+    plans: kept,
+    shown,
+    all: all.length,
+    best,
+    takes,
+    entries,
+    ...(unnamed && { unnamed }),
+    ...(queue && { queue }),
+    ...(later && { later }),
     ...(atBegin && { beginsEpochMs: atBegin.now }),
   }
 }
@@ -209,24 +241,34 @@ function closedQueue({ self, now }: Turn, document: WishedJob): Quoted['queue'] 
 
 /** What a task costs at each bidder if it runs as long as earlier ones did. */
 function usualCaps(
-  turn: Turn, document: WishedJob, bids: readonly PlanBid[],
+  turn: Turn,
+  document: WishedJob,
+  bids: readonly PlanBid[],
 ): ReadonlyMap<SiteName, bigint> | undefined {
   const seconds = usualSeconds(turn, document)
   if (seconds === undefined) return undefined
   const atBegin = turnAtBegin(turn, document)
-  return new Map(bids.map(({ bid, taskCap }) => {
-    const ran = Math.ceil((seconds * 1_000) / bid.speed_permille)
-    const tariff = turn.view.get('ledgerTariffs', bid.tariff)!
-    const walltime = Math.min(ran, document.walltime_seconds)
-    const usual = { ...document, walltime_seconds: walltime }
-    if (atBegin) return [bid.host, capAtBegin(atBegin, usual, bid.host) ?? taskCap]
-    return [bid.host, taskCap === 0n ? 0n
-      : bid.host === turn.self.site ? ownTaskCap(turn, usual)
-      : taskCapOf(usual, tariff, bid.factor_permille)]
-  }))
+  return new Map(
+    bids.map(({ bid, taskCap }) => {
+      const ran = Math.ceil((seconds * 1_000) / bid.speed_permille)
+      const tariff = turn.view.get('ledgerTariffs', bid.tariff)!
+      const walltime = Math.min(ran, document.walltime_seconds)
+      const usual = { ...document, walltime_seconds: walltime }
+      if (atBegin) return [bid.host, capAtBegin(atBegin, usual, bid.host) ?? taskCap]
+      return [
+        bid.host,
+        taskCap === 0n
+          ? 0n
+          : bid.host === turn.self.site
+            ? ownTaskCap(turn, usual)
+            : taskCapOf(usual, tariff, bid.factor_permille),
+      ]
+    }),
+  )
 }
 
 function costBy({ shares }: Plan, caps: ReadonlyMap<SiteName, bigint>): Microcredits {
-  return microcredits(shares.reduce((sum, { host, tasks }) =>
-    sum + (caps.get(host) ?? 0n) * BigInt(tasks), 0n))
+  return microcredits(
+    shares.reduce((sum, { host, tasks }) => sum + (caps.get(host) ?? 0n) * BigInt(tasks), 0n),
+  )
 }

@@ -1,35 +1,35 @@
 // Reads and changes the home's records of jobs, contracts and tasks, for all files of this folder.
 // No placement is decided here.
 
-import type { JobId, SiteName } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
+import { compareBytes, type JobId, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import type { Ranges } from '../../base/ranges.ts'
 import {
-  addRanges, commonRanges, emptyRanges, parseRanges, rangesHave, rangesSize, rangesValues,
+  addRanges,
+  commonRanges,
+  emptyRanges,
+  parseRanges,
+  rangesHave,
+  rangesSize,
+  rangesValues,
   subtractRanges,
+  type Ranges,
 } from '../../base/ranges.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { clampMicrocredits, zeroMicrocredits } from '../../base/units.ts'
-import { allocationNamed } from '../../rules/jobs/users/allowance.ts'
+import { clampMicrocredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
-import type { TaskReport } from '../../rules/jobs/run.ts'
-import { hasCheckpoint, unstartedTask } from '../../rules/jobs/run.ts'
-import type { GrantRecord } from '../../rules/ledger/tables.ts'
+import { hasCheckpoint, unstartedTask, type TaskReport } from '../../rules/jobs/run.ts'
+import { allocationNamed } from '../../rules/jobs/users/allowance.ts'
 import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
-import { withinAllowance } from './users/allowances.ts'
+import { account, freeOf, type GrantRecord } from '../../rules/ledger/tables.ts'
+import type { JobOrders } from '../model/control-records.ts'
+import { documentNow, splitPlaceable, type WishedJob } from '../model/current-job.ts'
+import type { HomeContract, HomeTask, Job, ReportedUsage } from '../model/home-records.ts'
+import { auctionKey, taskKey } from '../model/tables.ts'
+import { change, sendBehind, type Turn } from '../model/turn.ts'
 import { grantNamed, restOfAllocations, withoutResting } from './users/allocations.ts'
-import { account, freeOf } from '../../rules/ledger/tables.ts'
 import { noteAllowance } from './users/allowance-notices.ts'
+import { withinAllowance } from './users/allowances.ts'
 import { noteJobChange } from './users/notices.ts'
 import { countJob, queueRoom } from './users/queues.ts'
-import type { WishedJob } from '../model/current-job.ts'
-import { documentNow, splitPlaceable } from '../model/current-job.ts'
-import type { HomeContract, HomeTask, Job, ReportedUsage } from '../model/home-records.ts'
-import type { JobOrders } from '../model/control-records.ts'
-import { auctionKey, taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, sendBehind } from '../model/turn.ts'
 
 /** What this site may still owe a host, with unanswered holds subtracted. */
 export function creditLeft(turn: Turn, host: SiteName): Microcredits {
@@ -99,12 +99,14 @@ export function budgetLeft(turn: Turn, job: Job): Microcredits {
 
 /** Contracts of a job that still take tasks, sorted by host. */
 export function openContracts(turn: Turn, job: Job): HomeContract[] {
-  return job.contracts
-    .map((id) => turn.view.get('homeContracts', id))
-    .filter((contract): contract is HomeContract => contract?.open === true)
-    // The end of the step closes contracts with accused sites.
-    .filter((contract) => !turn.accused.has(contract.host))
-    .sort((a, b) => compareBytes(a.host, b.host))
+  return (
+    job.contracts
+      .map((id) => turn.view.get('homeContracts', id))
+      .filter((contract): contract is HomeContract => contract?.open === true)
+      // The end of the step closes contracts with accused sites.
+      .filter((contract) => !turn.accused.has(contract.host))
+      .sort((a, b) => compareBytes(a.host, b.host))
+  )
 }
 
 /** How many more tasks may run at once, by the job's own limit and those of its queue. */
@@ -147,7 +149,11 @@ export function dropWaiting(turn: Turn, job: Job, detail: string, tasks = unplac
  * job is over.
  */
 export function placeAgain(
-  turn: Turn, id: JobId, tasks: Ranges, detail: string, { isAttempt = true } = {},
+  turn: Turn,
+  id: JobId,
+  tasks: Ranges,
+  detail: string,
+  { isAttempt = true } = {},
 ): void {
   const again: [number, number][] = []
   let [failed, cancelled] = [0, 0]
@@ -161,15 +167,24 @@ export function placeAgain(
     const isAsked = isTakenBack(orders, task)
     const attempts = Math.max(0, known.attempts - (isAsked || !isAttempt ? 1 : 0))
     const isDropped = orders !== undefined && rangesHave(orders.dropped, task)
-    const over = job.state.kind !== 'open' || isDropped ? 'cancelled'
-      : attempts >= limits.taskAttempts || mayNotRunAgain(turn, known) ? 'failed' : 'waiting'
+    const over =
+      job.state.kind !== 'open' || isDropped
+        ? 'cancelled'
+        : attempts >= limits.taskAttempts || mayNotRunAgain(turn, known)
+          ? 'failed'
+          : 'waiting'
     if (over === 'waiting') again.push([task, task])
     else if (over === 'failed') failed++
     else cancelled++
-    const why: Pick<HomeTask, 'reason' | 'detail'> = over !== 'failed' ? { detail }
-      : mayNotRunAgain(turn, known)
-        ? { reason: 'not_rerunnable', detail: `it has run, and may not be run again: ${detail}` }
-        : { reason: 'attempts_exhausted', detail: `gave up after ${attempts} attempts: ${detail}` }
+    const why: Pick<HomeTask, 'reason' | 'detail'> =
+      over !== 'failed'
+        ? { detail }
+        : mayNotRunAgain(turn, known)
+          ? { reason: 'not_rerunnable', detail: `it has run, and may not be run again: ${detail}` }
+          : {
+              reason: 'attempts_exhausted',
+              detail: `gave up after ${attempts} attempts: ${detail}`,
+            }
     const left = { ...withoutTree(known), attempts }
     turn.view.put('homeTasks', taskKey(id, task), { ...left, state: over, ...why })
   }
@@ -188,8 +203,12 @@ export function placeAgain(
 
 /** Whether the home has asked for it: a host may give back what it was to hold [CONTROL-6]. */
 export function isTakenBack(orders: JobOrders | undefined, task: number): boolean {
-  return orders !== undefined && [orders.again, orders.held, orders.recalled?.tasks ?? []]
-    .some((tasks) => rangesHave(tasks, task))
+  return (
+    orders !== undefined &&
+    [orders.again, orders.held, orders.recalled?.tasks ?? []].some((tasks) =>
+      rangesHave(tasks, task),
+    )
+  )
 }
 
 /** [JOB-10] Whether a task has started whose job must not start tasks twice. */

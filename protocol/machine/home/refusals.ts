@@ -5,17 +5,20 @@ import { clip } from '../../base/clip.ts'
 import type { SiteName } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import { refusalMeaning } from '../../rules/jobs/run.ts'
-import { changeJob, closeContract, openContracts, placeAgain } from './records.ts'
 import type { HomeTranche, Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
+import { changeJob, closeContract, openContracts, placeAgain } from './records.ts'
 
 const leftOutMs = 10 * 60_000
 const sitesMax = 64
 
 /** [ANNOUNCE-18] Leaves out hosts that returned tasks lately, if the job has any other host. */
 export function withoutRefusers<T>(
-  turn: Turn, job: Job, all: readonly T[], siteOf: (one: T) => SiteName,
+  turn: Turn,
+  job: Job,
+  all: readonly T[],
+  siteOf: (one: T) => SiteName,
 ): readonly T[] {
   const others = all.filter((one) => !gaveBack(turn, job, siteOf(one)))
   return others.length > 0 || openContracts(turn, job).length > 0 ? others : all
@@ -31,7 +34,10 @@ function gaveBack({ now }: Turn, { refusedBy = [] }: Job, host: SiteName): boole
  * bid.
  */
 export function placeRefused(
-  turn: Turn, tranche: HomeTranche, tasks: Ranges, detail: string,
+  turn: Turn,
+  tranche: HomeTranche,
+  tasks: Ranges,
+  detail: string,
 ): void {
   const { view } = turn
   const { host, job: id } = tranche
@@ -62,7 +68,8 @@ export function noteGivenBack(turn: Turn, job: Job, host: SiteName, words: strin
 function othersBid(turn: Turn, job: Job, { contract: id, host }: HomeTranche): boolean {
   const named = turn.view.get('homeContracts', id)?.auction
   const key = named === undefined ? undefined : turn.view.get('auctionKeys', named)
-  const entries = key === undefined ? {} : turn.view.get('auctions', key)?.entries ?? {}
-  return Object.entries(entries).some(([site, { kind }]) =>
-    kind === 'bid' && site !== host && !gaveBack(turn, job, site as SiteName))
+  const entries = key === undefined ? {} : (turn.view.get('auctions', key)?.entries ?? {})
+  return Object.entries(entries).some(
+    ([site, { kind }]) => kind === 'bid' && site !== host && !gaveBack(turn, job, site as SiteName),
+  )
 }

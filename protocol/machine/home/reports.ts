@@ -1,36 +1,47 @@
 // Handles what a host says about a tranche: `held`, `declined`, `void` and reports of tasks. Also
 // handles its silence, when the lease runs out.
 
-import type { JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
-import { trancheIdOf } from '../../base/ids.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import { rangesHave, rangesValues } from '../../base/ranges.ts'
+import { trancheIdOf, type JobId, type Sid, type SiteName, type TrancheId } from '../../base/ids.ts'
+import { rangesHave, rangesValues, type Ranges } from '../../base/ranges.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
-import type { TaskReport } from '../../rules/jobs/run.ts'
-import { nothingRan, verdictOf } from '../../rules/jobs/run.ts'
-import { awardNext, tellLosers } from './auction.ts'
-import {
-  changeJob, closeContract, isCheckpoint, isOver, isTakenBack, placeAgain, withoutTree,
-} from './records.ts'
-import { acceptIfDue, noteUsage } from './claims.ts'
-import { noteJobStart } from './users/notices.ts'
-import { movedBy, standsStill } from './stall-timeout.ts'
-import { leaseUntil } from './leases.ts'
+import { nothingRan, verdictOf, type TaskReport } from '../../rules/jobs/run.ts'
 import type { HomeTask, HomeTranche } from '../model/home-records.ts'
+import type { Ack, MessageOf, Report } from '../model/messages.ts'
+import { taskKey } from '../model/tables.ts'
+import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
+import { awardNext, tellLosers } from './auction.ts'
+import { acceptIfDue, noteUsage } from './claims.ts'
+import { leaseUntil } from './leases.ts'
 import { endOwnTranche } from './local-work.ts'
+import {
+  changeJob,
+  closeContract,
+  isCheckpoint,
+  isOver,
+  isTakenBack,
+  placeAgain,
+  withoutTree,
+} from './records.ts'
 import { noteGivenBack, placeRefused } from './refusals.ts'
 import { askResult, finish, freeIfLocalDone } from './results.ts'
 import { noteRan } from './sharing.ts'
+import { movedBy, standsStill } from './stall-timeout.ts'
 import { freeReservation, removeOpenTasks, renew, takeBackTasks } from './tranches.ts'
-import type { Ack, MessageOf, Report } from '../model/messages.ts'
-import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, send, setTimer } from '../model/turn.ts'
+import { noteJobStart } from './users/notices.ts'
 
 /** Reasons that have a counter of their own. Any other text of a host counts as `other`. */
 const declineReasons: ReadonlySet<string> = new Set([
-  'bid_expired', 'contract_closed', 'draining', 'no_room', 'credit', 'amount', 'id_taken',
-  'exposure', 'frozen', 'unanswered', 'closed',
+  'bid_expired',
+  'contract_closed',
+  'draining',
+  'no_room',
+  'credit',
+  'amount',
+  'id_taken',
+  'exposure',
+  'frozen',
+  'unanswered',
+  'closed',
 ])
 
 /** The host has taken the hold: its lease begins, and our acknowledgement lets it start. */
@@ -60,8 +71,12 @@ function tellLosersWhenHeld(turn: Turn, { contract: id, job: jobId }: HomeTranch
   const job = turn.view.get('jobs', jobId)
   const contract = turn.view.get('homeContracts', id)
   const pending = job?.contracts.some((other) =>
-    turn.view.get('homeContracts', other)?.tranches.some((tranche) =>
-      turn.view.get('homeTranches', tranche)?.state.kind === 'awarded'))
+    turn.view
+      .get('homeContracts', other)
+      ?.tranches.some(
+        (tranche) => turn.view.get('homeTranches', tranche)?.state.kind === 'awarded',
+      ),
+  )
   const key = contract && turn.view.get('auctionKeys', contract.auction)
   if (!pending && key !== undefined) tellLosers(turn, key)
 }
@@ -188,7 +203,10 @@ function unknownTranche(turn: Turn, to: SiteName, { tranche, revision }: Report)
 }
 
 function onTaskReport(
-  turn: Turn, tranche: HomeTranche, report: TaskReport, isNewest: boolean,
+  turn: Turn,
+  tranche: HomeTranche,
+  report: TaskReport,
+  isNewest: boolean,
 ): void {
   if (!rangesHave(tranche.tasks, report.task)) return count(turn, 'report_foreign_task')
   const key = taskKey(tranche.job, report.task)

@@ -4,8 +4,12 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { clampMicrocredits, microcredits, zeroMicrocredits } from '../../base/units.ts'
+import {
+  clampMicrocredits,
+  microcredits,
+  zeroMicrocredits,
+  type Microcredits,
+} from '../../base/units.ts'
 import { holdWeightMax, scoreOf, weighByAge } from '../../rules/market/reputation.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import type { CoreTables } from '../model/tables.ts'
@@ -41,11 +45,19 @@ export function noDealings({ view }: Pick<Reader, 'view'>, site: SiteName): Deal
 
 /** What came of all that hosts have done for this home; of `only` one of them, if it is named. */
 export function dealings(
-  { view, self, now }: Reader, only?: SiteName,
+  { view, self, now }: Reader,
+  only?: SiteName,
 ): ReadonlyMap<SiteName, Dealings> {
-  const sums = new Map<SiteName, {
-    kept: bigint; failed: bigint; tasks: number; accepted: bigint; refused: bigint
-  }>()
+  const sums = new Map<
+    SiteName,
+    {
+      kept: bigint
+      failed: bigint
+      tasks: number
+      accepted: bigint
+      refused: bigint
+    }
+  >()
   for (const [, hold] of view.entries('ledgerHolds')) {
     const { home, host, state, claimed, accepted } = hold
     if (home !== self.site || host === home || state !== 'done') continue
@@ -60,11 +72,19 @@ export function dealings(
     sum.accepted += accepted
     sum.refused += refused
   }
-  return new Map([...sums].map(([host, { kept, failed, tasks, accepted, refused }]) => [host, {
-    standing: isFrozen(view, host) ? 0
-      : scoreOf({ kept: microcredits(kept), failed: microcredits(failed) }),
-    tasks, accepted: clampMicrocredits(accepted), refused: clampMicrocredits(refused),
-  }]))
+  return new Map(
+    [...sums].map(([host, { kept, failed, tasks, accepted, refused }]) => [
+      host,
+      {
+        standing: isFrozen(view, host)
+          ? 0
+          : scoreOf({ kept: microcredits(kept), failed: microcredits(failed) }),
+        tasks,
+        accepted: clampMicrocredits(accepted),
+        refused: clampMicrocredits(refused),
+      },
+    ]),
+  )
 }
 
 function bounded(value: bigint): bigint {

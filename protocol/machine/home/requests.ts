@@ -3,28 +3,43 @@
 // (task-control.ts).
 
 import { limits } from '../../base/limits.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { Ranges } from '../../base/ranges.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import {
-  addRanges, commonRanges, formatRanges, parseRanges, rangesSize, subtractRanges,
+  addRanges,
+  commonRanges,
+  formatRanges,
+  parseRanges,
+  rangesSize,
+  subtractRanges,
+  type Ranges,
 } from '../../base/ranges.ts'
-import type { JobRequest, Verb } from '../../rules/jobs/request.ts'
-import { isVerb } from '../../rules/jobs/request.ts'
+import { isVerb, type JobRequest, type Verb } from '../../rules/jobs/request.ts'
 import { noMemberText } from '../links/directory.ts'
-import type { EventOf } from '../model/events.ts'
-import { alter } from './alter.ts'
 import {
-  changeJob, closeContract, documentOf, dropWaiting, openContracts, tasksOf, unplaced,
+  heardMax,
+  noOrders,
+  toldMax,
+  type HostVerb,
+  type JobOrders,
+  type Order,
+  type Told,
+} from '../model/control-records.ts'
+import type { EventOf } from '../model/events.ts'
+import type { Job } from '../model/home-records.ts'
+import { answer, change, type Turn } from '../model/turn.ts'
+import { alter } from './alter.ts'
+import { cancelJob } from './jobs.ts'
+import {
+  changeJob,
+  closeContract,
+  documentOf,
+  dropWaiting,
+  openContracts,
+  tasksOf,
+  unplaced,
 } from './records.ts'
 import { order, roomFor, tranchesWith } from './task-control.ts'
-import { cancelJob } from './jobs.ts'
-import type { Job } from '../model/home-records.ts'
 import { updateWaiting } from './waiting.ts'
-import type { HostVerb, JobOrders, Order, Told } from '../model/control-records.ts'
-import { heardMax, noOrders, toldMax } from '../model/control-records.ts'
-import type { Turn } from '../model/turn.ts'
-import { answer, change } from '../model/turn.ts'
 
 export interface Done {
   readonly detail: string
@@ -64,13 +79,15 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
     if (verb === 'cancel') return answer(turn, caller, { kind: 'done', detail: how })
     return refused('state', `job ${job.id} ${how}: nothing of it can be changed any more`)
   }
-  const named = asked.tasks === undefined ? undefined
-    : parseRanges(asked.tasks, { last: limits.taskNumberMax })
+  const named =
+    asked.tasks === undefined ? undefined : parseRanges(asked.tasks, { last: limits.taskNumberMax })
   const all = tasksOf(documentOf(turn, job.id))
   const tasks = named ? commonRanges(all, named) : all
   if (asked.tasks !== undefined && (!named || rangesSize(tasks) < rangesSize(named))) {
-    return refused('not_found', `job ${job.id} has the tasks ${formatRanges(all)}, not all of ` +
-      `${asked.tasks}`)
+    return refused(
+      'not_found',
+      `job ${job.id} has the tasks ${formatRanges(all)}, not all of ` + `${asked.tasks}`,
+    )
   }
   // From its first request on a job has a record. Before, none of its tasks was parked.
   if (!before) view.put('jobOrders', job.id, { ...noOrders, ready: all })
@@ -81,7 +98,11 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
   }
   const { detail, told } = done.value
   const heard = {
-    nonce: asked.nonce, verb, tasks: named ? formatRanges(named) : '', epochMs: now, detail,
+    nonce: asked.nonce,
+    verb,
+    tasks: named ? formatRanges(named) : '',
+    epochMs: now,
+    detail,
     told: told.slice(0, toldMax),
     ...(event.operator !== undefined && { operator: event.operator }),
   }
@@ -96,19 +117,26 @@ export function onVerbRequested(turn: Turn, event: EventOf<'verbRequested'>): vo
 
 function act(turn: Turn, verb: Verb, asked: Asked): Answered {
   switch (verb) {
-    case 'hold': return hold(turn, asked)
-    case 'release': return release(turn, asked)
+    case 'hold':
+      return hold(turn, asked)
+    case 'release':
+      return release(turn, asked)
     case 'suspend':
-    case 'resume': return running(turn, asked, { verb })
+    case 'resume':
+      return running(turn, asked, { verb })
     case 'signal': {
       const signal = asked.request.signal
       if (signal === undefined) return no('malformed', 'signal: expected the name of a signal')
       return running(turn, asked, { verb, signal })
     }
-    case 'requeue': return requeue(turn, asked, asked.tasks)
-    case 'move': return move(turn, asked)
-    case 'cancel': return cancel(turn, asked)
-    case 'alter': return alter(turn, asked.job, asked.request.change ?? {})
+    case 'requeue':
+      return requeue(turn, asked, asked.tasks)
+    case 'move':
+      return move(turn, asked)
+    case 'cancel':
+      return cancel(turn, asked)
+    case 'alter':
+      return alter(turn, asked.job, asked.request.change ?? {})
   }
 }
 
@@ -123,7 +151,10 @@ interface Constraint {
 
 /** Orders all hosts that have these tasks in one of these states. */
 function tell(
-  turn: Turn, { job, tasks }: Pick<Asked, 'job' | 'tasks'>, states: readonly string[], constraint: Constraint,
+  turn: Turn,
+  { job, tasks }: Pick<Asked, 'job' | 'tasks'>,
+  states: readonly string[],
+  constraint: Constraint,
 ): Outcome<readonly Told[], VerbRefusal> {
   const at = tranchesWith(turn, job, tasks, states)
   const full = roomFor(turn, at)
@@ -135,7 +166,7 @@ function tell(
 }
 
 function toldText(told: readonly Told[]): string {
-  const hosts = [...new Set(told.map(({ host }) => host))].sort((a, b) => a < b ? -1 : 1)
+  const hosts = [...new Set(told.map(({ host }) => host))].sort((a, b) => (a < b ? -1 : 1))
   return hosts.length === 0 ? '' : `; told ${hosts.join(', ')}`
 }
 
@@ -148,13 +179,14 @@ function hold(turn: Turn, { job, tasks }: Asked): Answered {
   const here = rangesSize(commonRanges(unplaced(job), tasks))
   const rest = rangesSize(tasks) - here - toldSize(told.value)
   const others = rest === 0 ? '' : `; ${rest} of them not waiting now`
-  return ok({ detail: `held: ${sizeOf(tasks)}${others}${toldText(told.value)}`,
-    told: told.value })
+  return ok({ detail: `held: ${sizeOf(tasks)}${others}${toldText(told.value)}`, told: told.value })
 }
 
 function toldSize(told: readonly Told[]): number {
-  return told.reduce((sum, { tasks }) =>
-    sum + rangesSize(parseRanges(tasks, { last: limits.taskNumberMax }) ?? []), 0)
+  return told.reduce(
+    (sum, { tasks }) => sum + rangesSize(parseRanges(tasks, { last: limits.taskNumberMax }) ?? []),
+    0,
+  )
 }
 
 function sizeOf(tasks: Ranges): string {
@@ -164,8 +196,9 @@ function sizeOf(tasks: Ranges): string {
 
 function release(turn: Turn, { job, tasks }: Asked): Answered {
   const { held } = turn.view.get('jobOrders', job.id)!
-  const told = tell(turn, { job, tasks: commonRanges(held, tasks) }, ['queued'],
-    { verb: 'release' })
+  const told = tell(turn, { job, tasks: commonRanges(held, tasks) }, ['queued'], {
+    verb: 'release',
+  })
   if (!told.ok) return told
   change(turn, 'jobOrders', job.id, { held: subtractRanges(held, tasks) })
   const size = sizeOf(commonRanges(held, tasks))
@@ -176,12 +209,19 @@ function running(turn: Turn, { job, tasks }: Asked, constraint: Constraint): Ans
   const told = tell(turn, { job, tasks }, ['running'], constraint)
   if (!told.ok) return told
   if (told.value.length === 0) {
-    return no('state', `${constraint.verb}: none of these tasks of job ${job.id} runs now; ` +
-      `see gridnode status ${job.id}`)
+    return no(
+      'state',
+      `${constraint.verb}: none of these tasks of job ${job.id} runs now; ` +
+        `see gridnode status ${job.id}`,
+    )
   }
   const size = toldSize(told.value)
-  const done = constraint.verb === 'signal' ? `sent ${constraint.signal}`
-    : constraint.verb === 'suspend' ? 'suspended' : 'resumed'
+  const done =
+    constraint.verb === 'signal'
+      ? `sent ${constraint.signal}`
+      : constraint.verb === 'suspend'
+        ? 'suspended'
+        : 'resumed'
   const detail = `${done}: ${size === 1 ? '1 task' : `${size} tasks`}${toldText(told.value)}`
   return ok({ detail, told: told.value })
 }
@@ -191,18 +231,24 @@ function requeue(turn: Turn, { job }: Pick<Asked, 'job'>, tasks: Ranges): Answer
   const states = ['queued', 'running']
   const starts = tranchesWith(turn, job, tasks, ['running'])
   if (documentOf(turn, job.id).rerun === 0 && starts.length > 0) {
-    return no('state', `job ${job.id} was handed in as one whose tasks are not started again; ` +
-      'cancel it, or let it run')
+    return no(
+      'state',
+      `job ${job.id} was handed in as one whose tasks are not started again; ` +
+        'cancel it, or let it run',
+    )
   }
   const told = tell(turn, { job, tasks }, states, { verb: 'requeue' })
   if (!told.ok) return told
   if (told.value.length === 0) {
-    return no('state', `no host has any of these tasks of job ${job.id}; ` +
-      `see gridnode status ${job.id}`)
+    return no(
+      'state',
+      `no host has any of these tasks of job ${job.id}; ` + `see gridnode status ${job.id}`,
+    )
   }
-  const again = told.value.reduce<Ranges>((sum, one) =>
-    addRanges(sum, parseRanges(one.tasks, { last: limits.taskNumberMax }) ?? []),
-  turn.view.get('jobOrders', job.id)!.again)
+  const again = told.value.reduce<Ranges>(
+    (sum, one) => addRanges(sum, parseRanges(one.tasks, { last: limits.taskNumberMax }) ?? []),
+    turn.view.get('jobOrders', job.id)!.again,
+  )
   change(turn, 'jobOrders', job.id, { again })
   return ok({ detail: `placed again${toldText(told.value)}`, told: told.value })
 }
@@ -219,8 +265,11 @@ function move(turn: Turn, { job, tasks, request }: Asked): Answered {
     }
   }
   if (to.length === 0 && at.length === 0) {
-    return no('state', `no host has any of these tasks of job ${job.id}: there is nothing to ` +
-      'move; name the sites that it may go to')
+    return no(
+      'state',
+      `no host has any of these tasks of job ${job.id}: there is nothing to ` +
+        'move; name the sites that it may go to',
+    )
   }
   const leaves = at.filter(({ tranche }) => to.length === 0 || !to.includes(tranche.host))
   const away = leaves.reduce<Ranges>((sum, one) => addRanges(sum, one.tasks), [])
@@ -235,15 +284,20 @@ function move(turn: Turn, { job, tasks, request }: Asked): Answered {
 }
 
 function ruleOut(
-  turn: Turn, job: Job, to: NonNullable<JobRequest['sites']>, before: JobOrders['avoid'],
+  turn: Turn,
+  job: Job,
+  to: NonNullable<JobRequest['sites']>,
+  before: JobOrders['avoid'],
 ): void {
   const { changed } = turn.view.get('jobOrders', job.id)!
   const contracts = openContracts(turn, job)
   if (to.length > 0) {
     change(turn, 'jobOrders', job.id, { changed: { ...changed, sites: to }, avoid: [] })
   } else {
-    const hosts = tranchesWith(turn, job, tasksOf(documentOf(turn, job.id)), ['queued', 'running'])
-      .map(({ tranche }) => tranche.host)
+    const hosts = tranchesWith(turn, job, tasksOf(documentOf(turn, job.id)), [
+      'queued',
+      'running',
+    ]).map(({ tranche }) => tranche.host)
     change(turn, 'jobOrders', job.id, { avoid: [...new Set([...before, ...hosts])].slice(-64) })
   }
   const { avoid } = turn.view.get('jobOrders', job.id)!

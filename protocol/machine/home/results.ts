@@ -1,23 +1,21 @@
 // Fetches the results of ended tasks from their hosts, with growing pauses between failed attempts.
 
 import { clip } from '../../base/clip.ts'
-import type { TrancheId } from '../../base/ids.ts'
-import { parseHash } from '../../base/ids.ts'
+import { parseHash, type TrancheId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { addRanges } from '../../base/ranges.ts'
 import { verdictOf } from '../../rules/jobs/run.ts'
-import { noteTimeout } from './users/notices.ts'
-import type { EventOf } from '../model/events.ts'
-import { changeJob, documentOf, placeAgain, withoutTree } from './records.ts'
-import { firstInputs } from './inherited-inputs.ts'
-import { noteUsed } from './users/queues.ts'
-import { acceptIfDue, hasAllResults } from './claims.ts'
-import type { HomeTask } from '../model/home-records.ts'
-import { endOwnTranche } from './local-work.ts'
 import { countOwnTask } from '../ledger/usage-months.ts'
+import type { EventOf } from '../model/events.ts'
+import type { HomeTask } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, isUp, setTimer } from '../model/turn.ts'
+import { change, count, isUp, setTimer, type Turn } from '../model/turn.ts'
+import { acceptIfDue, hasAllResults } from './claims.ts'
+import { firstInputs } from './inherited-inputs.ts'
+import { endOwnTranche } from './local-work.ts'
+import { changeJob, documentOf, placeAgain, withoutTree } from './records.ts'
+import { noteTimeout } from './users/notices.ts'
+import { noteUsed } from './users/queues.ts'
 
 const resultTriesMax = 12
 const resultRetryMsMin = 1_000
@@ -31,8 +29,8 @@ export function askResult(turn: Turn, { job, task, tranche, host, report }: Home
 /** Ends a task, once its results are here or when there are none. */
 export function finish(turn: Turn, task: HomeTask, verdict = verdictOf(task.report!)): void {
   if (verdict.kind === 'again') return restart(turn, task)
-  const why = verdict.kind === 'failed' ? { reason: verdict.reason, detail: verdict.detail }
-    : { detail: '' }
+  const why =
+    verdict.kind === 'failed' ? { reason: verdict.reason, detail: verdict.detail } : { detail: '' }
   const key = taskKey(task.job, task.task)
   turn.view.put('homeTasks', key, { ...task, state: verdict.kind, ...why })
   closeRun(turn, task)
@@ -54,7 +52,10 @@ function restart(turn: Turn, task: HomeTask): void {
   const restarts = (task.checkpoint?.restarts ?? 0) + 1
   const first = firstInputs(turn.view, task)
   const checkpoint = {
-    tree, bytes: task.report.tree_bytes, restarts, ...(first && { firstInputs: first }),
+    tree,
+    bytes: task.report.tree_bytes,
+    restarts,
+    ...(first && { firstInputs: first }),
   }
   if (restarts > limits.taskRestarts) {
     const detail = `requeued more than ${limits.taskRestarts} times`
@@ -116,7 +117,9 @@ export function onResultFailed(turn: Turn, event: EventOf<'resultFailed'>): void
   if (tries >= resultTriesMax && event.here === true) {
     // The home itself cannot keep them, so another host would not help.
     return finish(turn, withoutTree(known), {
-      kind: 'failed', reason: 'results_not_stored', detail: `results not kept: ${detail}`,
+      kind: 'failed',
+      reason: 'results_not_stored',
+      detail: `results not kept: ${detail}`,
     })
   }
   if (tries >= resultTriesMax || !isOpen) return giveUpResult(turn, { ...known, detail })

@@ -1,22 +1,19 @@
 // Shares a job's waiting tasks out among its hosts, by how long tasks take at each host.
 
-import type { ContractId } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
+import { compareBytes, type ContractId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { rangesSize, rangesValues } from '../../base/ranges.ts'
-import type { Lanes } from '../../rules/market/late-binding.ts'
-import { lanesOf, sharesOf } from '../../rules/market/late-binding.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
+import { lanesOf, sharesOf, type Lanes } from '../../rules/market/late-binding.ts'
 import { outboxFull } from '../ledger/delivery.ts'
-import { atOnceLeft, documentOf } from './records.ts'
-import type { HomeContract, Job } from '../model/home-records.ts'
-import { affordable } from './tranches.ts'
-import { leftInPlan } from './job-plan.ts'
 import { reach } from '../links/reach.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
+import type { HomeContract, Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change } from '../model/turn.ts'
+import { change, type Turn } from '../model/turn.ts'
+import { leftInPlan } from './job-plan.ts'
+import { atOnceLeft, documentOf } from './records.ts'
+import { affordable } from './tranches.ts'
 
 /** So many tasks are looked at one by one. Any further ones count as waiting at the host. */
 const lookedAtMax = 2_000
@@ -40,9 +37,7 @@ export interface Shared {
 }
 
 /** [AWARD-5] The contracts that can be given tasks now, the best first by the job's policy. */
-export function sharedOut(
-  turn: Turn, job: Job, contracts: readonly HomeContract[],
-): Shared[] {
+export function sharedOut(turn: Turn, job: Job, contracts: readonly HomeContract[]): Shared[] {
   const { policy } = documentOf(turn, job.id)
   const able = contracts.filter((contract) => canTake(turn, contract, job))
   const paces = new Map(able.map((one) => [one.id, paceOf(turn, job, one)]))
@@ -59,7 +54,10 @@ export function sharedOut(
   able.sort((a, b) => byPolicy(a, b) || compareBytes(a.host, b.host))
   const waiting = Math.min(rangesSize(job.waiting), atOnceLeft(turn, job))
   if (policy === 'cheapest') return able.map((contract) => ({ contract, share: waiting }))
-  const shares = sharesOf(waiting, able.map((one) => lanesOfContract(turn, one, pace(one))))
+  const shares = sharesOf(
+    waiting,
+    able.map((one) => lanesOfContract(turn, one, pace(one))),
+  )
   return able.map((contract, at) => ({ contract, share: shares[at]! }))
 }
 
@@ -94,7 +92,9 @@ function ranSoFar(turn: Turn, job: Job): { tasks: bigint; referenceMs: bigint } 
  * core.
  */
 export function paceOf(
-  turn: Turn, job: Job, { ran, speedPermille }: Pick<HomeContract, 'ran' | 'speedPermille'>,
+  turn: Turn,
+  job: Job,
+  { ran, speedPermille }: Pick<HomeContract, 'ran' | 'speedPermille'>,
 ): number {
   if (ran.tasks > 0) return Math.max(1, Math.floor(ran.ms / ran.tasks))
   const { tasks, referenceMs } = ranSoFar(turn, job)

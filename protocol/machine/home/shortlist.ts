@@ -4,57 +4,70 @@
 import { sha256Hex } from '../../base/crypto.ts'
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { zeroMicrocredits } from '../../base/units.ts'
-import type { Candidate, Unfit, UnfitReason } from '../../rules/market/announce.ts'
-import { compareCandidates, sealAnnouncement, unfit } from '../../rules/market/announce.ts'
-import { mayGo } from '../../rules/jobs/users/account-map.ts'
-import { formatCredits } from '../../base/units.ts'
-import { allowanceFor } from './users/allowances.ts'
-import { allocationNamed } from '../../rules/jobs/users/allowance.ts'
+import { formatCredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import { needsOf } from '../../rules/jobs/needs.ts'
-import type { ClusterOffer, KeptOffer } from '../../rules/market/offer.ts'
-import { askedAttributes, askedPrice, offerAttributes } from '../../rules/market/offer.ts'
+import { compileRank, compileRequirement, type Attributes } from '../../rules/jobs/requirements.ts'
+import { mayGo } from '../../rules/jobs/users/account-map.ts'
+import { allocationNamed } from '../../rules/jobs/users/allowance.ts'
+import {
+  compareCandidates,
+  sealAnnouncement,
+  unfit,
+  type Candidate,
+  type Unfit,
+  type UnfitReason,
+} from '../../rules/market/announce.ts'
+import {
+  askedAttributes,
+  askedPrice,
+  offerAttributes,
+  type ClusterOffer,
+  type KeptOffer,
+} from '../../rules/market/offer.ts'
 import { pricedTask } from '../../rules/market/prices.ts'
-import type { Attributes } from '../../rules/jobs/requirements.ts'
-import { compileRank, compileRequirement } from '../../rules/jobs/requirements.ts'
 import { isFrozen } from '../ledger/evidence.ts'
-import { grantFor, openContracts, payableFor } from './records.ts'
-import type { Auction, AuctionEntry, Unnamed } from '../model/home-records.ts'
-import { withoutRefusers } from './refusals.ts'
 import { isThere } from '../links/reach.ts'
-import type { Turn } from '../model/turn.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
-import { restOfAllocations } from './users/allocations.ts'
-import { ownTaskCap } from './prices/local-price.ts'
+import type { Auction, AuctionEntry, Unnamed } from '../model/home-records.ts'
+import type { Turn } from '../model/turn.ts'
 import type { AuctionRequest } from './auction-request.ts'
-import { standingOf } from './reputation.ts'
+import { ownTaskCap } from './prices/local-price.ts'
 import { taskCapOf } from './prices/task-cap.ts'
+import { grantFor, openContracts, payableFor } from './records.ts'
+import { withoutRefusers } from './refusals.ts'
+import { standingOf } from './reputation.ts'
+import { restOfAllocations } from './users/allocations.ts'
+import { allowanceFor } from './users/allowances.ts'
 
 export type Entries = Record<string, AuctionEntry>
 
 export function callFor(
-  turn: Turn, { document, tasks, inputsBytes }: AuctionRequest, auction: Pick<Auction, 'id' | 'entries'>,
+  turn: Turn,
+  { document, tasks, inputsBytes }: AuctionRequest,
+  auction: Pick<Auction, 'id' | 'entries'>,
 ): string {
   const grant = grantFor(turn, document)?.sid
   const needs = needsOf(document)
-  return sealAnnouncement({
-    fed: turn.self.federation,
-    auction: auction.id,
-    home: turn.self.site,
-    tasks,
-    cores: document.cores,
-    memory_mib: document.memory_mib,
-    walltime_seconds: document.walltime_seconds,
-    inputs_bytes: inputsBytes,
-    ...(needs && { needs }),
-    ...(asksAccounts(turn, auction) && {
-      owner: { user: document.user, project: document.project ?? '' },
-    }),
-    ...(grant !== undefined && { grant }),
-    window_ms: turn.self.market.windowMs,
-  }, turn.self.signer.statement)
+  return sealAnnouncement(
+    {
+      fed: turn.self.federation,
+      auction: auction.id,
+      home: turn.self.site,
+      tasks,
+      cores: document.cores,
+      memory_mib: document.memory_mib,
+      walltime_seconds: document.walltime_seconds,
+      inputs_bytes: inputsBytes,
+      ...(needs && { needs }),
+      ...(asksAccounts(turn, auction) && {
+        owner: { user: document.user, project: document.project ?? '' },
+      }),
+      ...(grant !== undefined && { grant }),
+      window_ms: turn.self.market.windowMs,
+    },
+    turn.self.signer.statement,
+  )
 }
 
 export interface Shortlist {
@@ -81,14 +94,20 @@ export function shortlist(turn: Turn, auctionRequest: AuctionRequest): Shortlist
   }
   const most = turn.self.market.shortlistSites
   // If nobody else can be asked, or nobody else has answered, those that returned tasks are asked.
-  const able = !job || (job.idleRounds > 0 && openContracts(turn, job).length === 0) ? fit
-    : withoutRefusers(turn, job, fit, ({ offer }) => offer.site)
+  const able =
+    !job || (job.idleRounds > 0 && openContracts(turn, job).length === 0)
+      ? fit
+      : withoutRefusers(turn, job, fit, ({ offer }) => offer.site)
   for (const { offer } of fit.filter((one) => !able.includes(one))) {
     const detail = 'it gave tasks of this job back; others are asked first'
     leaveOut(offer.site, { reason: 'gave_back', detail })
   }
-  const ranked = able.length <= most ? able.toSorted(compareCandidates)
-    : able.map((one) => ({ ...one, lot: lotOf(auctionRequest, one.offer.site) })).sort(compareCandidates)
+  const ranked =
+    able.length <= most
+      ? able.toSorted(compareCandidates)
+      : able
+          .map((one) => ({ ...one, lot: lotOf(auctionRequest, one.offer.site) }))
+          .sort(compareCandidates)
   for (const { offer } of ranked.slice(most)) {
     const detail = `the ${most} most promising sites were asked`
     leaveOut(offer.site, { reason: 'not_shortlisted', detail })
@@ -106,8 +125,8 @@ type Judged = { readonly site: SiteName } & (
 /** Every site whose offer counts now: what is known of it, or why it cannot win the job. */
 export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Judged> {
   const { document, budgetLeft, avoid } = auctionRequest
-  const compiled = document.requirements === '' ? undefined
-    : compileRequirement(document.requirements)
+  const compiled =
+    document.requirements === '' ? undefined : compileRequirement(document.requirements)
   const requirement = compiled?.ok ? compiled.value : undefined
   const taken = new Set(auctionRequest.taken)
   for (const [, kept] of turn.view.entries('offers')) {
@@ -123,9 +142,10 @@ export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Ju
       continue
     }
     const candidate = candidateOf(turn, document, kept)
-    const why = compiled && !compiled.ok
-      ? { reason: 'requirements' as const, detail: compiled.refusal.detail }
-      : unfit(document, requirement, budgetLeft, candidate)
+    const why =
+      compiled && !compiled.ok
+        ? { reason: 'requirements' as const, detail: compiled.refusal.detail }
+        : unfit(document, requirement, budgetLeft, candidate)
     yield why ? { site, why: namingAllowance(turn, auctionRequest, why) } : { site, candidate }
   }
 }
@@ -134,7 +154,8 @@ export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Ju
 function namingAllowance(turn: Turn, { document, budgetLeft }: AuctionRequest, why: Unfit): Unfit {
   const found = why.reason === 'budget' ? allowanceFor(turn, document) : undefined
   if (found?.standing.left !== budgetLeft) return why
-  const detail = `one task may cost more than the ${formatCredits(budgetLeft)} left of the ` +
+  const detail =
+    `one task may cost more than the ${formatCredits(budgetLeft)} left of the ` +
     `allowance of ${found.payer.name}`
   return { ...why, detail }
 }
@@ -146,12 +167,14 @@ function lotOf({ lot }: AuctionRequest, site: SiteName): string {
 
 /** Whether the job itself rules a site out, as far as its offer is known here. */
 export function isRuledOut(
-  turn: Turn, { document, budgetLeft }: AuctionRequest, site: SiteName,
+  turn: Turn,
+  { document, budgetLeft }: AuctionRequest,
+  site: SiteName,
 ): boolean {
   const kept = turn.view.get('offers', site)
   if (!kept) return false
-  const compiled = document.requirements === '' ? undefined
-    : compileRequirement(document.requirements)
+  const compiled =
+    document.requirements === '' ? undefined : compileRequirement(document.requirements)
   if (compiled && !compiled.ok) return true
   const why = unfit(document, compiled?.value, budgetLeft, candidateOf(turn, document, kept))
   return why !== undefined && ruledOutByJob.has(why.reason)
@@ -159,13 +182,20 @@ export function isRuledOut(
 
 /** What the job asks for. Other reasons may have changed since the offer that we know. */
 const ruledOutByJob: ReadonlySet<UnfitReason> = new Set([
-  'placement', 'cores', 'memory', 'walltime', 'requirements', 'budget',
+  'placement',
+  'cores',
+  'memory',
+  'walltime',
+  'requirements',
+  'budget',
 ])
 
 /** Whether a site that is asked runs tasks under accounts of their owners. */
 function asksAccounts(turn: Turn, { entries }: Pick<Auction, 'entries'>): boolean {
-  return Object.entries(entries).some(([site, { kind }]) => kind === 'asked' &&
-    turn.view.get('offers', site)?.offer.abilities?.includes('accounts'))
+  return Object.entries(entries).some(
+    ([site, { kind }]) =>
+      kind === 'asked' && turn.view.get('offers', site)?.offer.abilities?.includes('accounts'),
+  )
 }
 
 /** The last place, for sites that do not publish what the expression needs. */
@@ -183,13 +213,20 @@ export function rankOf(turn: Turn, document: JobDocument, offer: ClusterOffer): 
 
 /** What an expression can read of a site; what costs time only if it is named. */
 export function attributesOf(
-  turn: Turn, document: JobDocument, offer: ClusterOffer, text: string,
+  turn: Turn,
+  document: JobDocument,
+  offer: ClusterOffer,
+  text: string,
 ): Attributes {
   return {
     ...offerAttributes(offer),
-    ...(text.includes('price_')
-      && askedAttributes(offer, pricedTask(turn.self.site, document), turn.now,
-        turn.self.people?.ownWorkPermille)),
+    ...(text.includes('price_') &&
+      askedAttributes(
+        offer,
+        pricedTask(turn.self.site, document),
+        turn.now,
+        turn.self.people?.ownWorkPermille,
+      )),
     ...(text.includes('reputation') && { reputation_permille: standingOf(turn, offer.site) }),
   }
 }
@@ -203,14 +240,23 @@ export function candidateOf(turn: Turn, document: JobDocument, kept: KeptOffer):
     offer,
     own,
     up: isThere(turn, offer.site),
-    apart: whyNoWorkWith(turn, offer.site)
-      ?? (isGranted ? restOfAllocations(turn, grantFor(turn, document)) : undefined),
+    apart:
+      whyNoWorkWith(turn, offer.site) ??
+      (isGranted ? restOfAllocations(turn, grantFor(turn, document)) : undefined),
     rank: rankOf(turn, document, offer),
     attributes: attributesOf(turn, document, offer, document.requirements),
-    mayGo: own || mayGo(turn.self.accounts, {
-      user: document.user, project: document.project ?? '',
-    }, offer.site),
-    taskCap: own ? ownTaskCap(turn, document)
+    mayGo:
+      own ||
+      mayGo(
+        turn.self.accounts,
+        {
+          user: document.user,
+          project: document.project ?? '',
+        },
+        offer.site,
+      ),
+    taskCap: own
+      ? ownTaskCap(turn, document)
       : taskCapOf(document, price.rates, price.factorPermille),
     creditLeft: own ? undefined : creditAt(turn, document, offer),
   }
@@ -218,11 +264,14 @@ export function candidateOf(turn: Turn, document: JobDocument, kept: KeptOffer):
 
 /** [ANNOUNCE-16] A site that was not heard yet gives us the credit that its offer names. */
 function creditAt(
-  turn: Turn, document: JobDocument, { site, credit = zeroMicrocredits }: ClusterOffer,
+  turn: Turn,
+  document: JobDocument,
+  { site, credit = zeroMicrocredits }: ClusterOffer,
 ): Microcredits {
   const { view, self } = turn
-  const isUnauthenticated = !view.get('heardPeers', site)
-    && view.get('ledgerCredits', `${site}>${self.site}`) === undefined
-    && allocationNamed(self.people, document) === undefined
+  const isUnauthenticated =
+    !view.get('heardPeers', site) &&
+    view.get('ledgerCredits', `${site}>${self.site}`) === undefined &&
+    allocationNamed(self.people, document) === undefined
   return isUnauthenticated ? credit : payableFor(turn, document, site)
 }

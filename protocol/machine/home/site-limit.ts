@@ -1,7 +1,7 @@
 // Keeps a job at few sites: counts where it is, and chooses the bidders that may join.
 
-import { limits } from '../../base/limits.ts'
 import type { SiteName } from '../../base/ids.ts'
+import { limits } from '../../base/limits.ts'
 import { rangesSize } from '../../base/ranges.ts'
 import type { RankedBid } from '../../rules/market/award.ts'
 import { bestPlan, plansFor } from '../../rules/market/plans.ts'
@@ -12,10 +12,12 @@ import { budgetLeft, documentOf, openContracts } from './records.ts'
 
 /** Sites that take its tasks, or have some that have not ended. */
 function sitesOf(turn: Turn, job: Job): ReadonlySet<SiteName> {
-  return new Set(job.contracts.flatMap((id) => {
-    const contract = turn.view.get('homeContracts', id)
-    return contract && (contract.open || contract.outstanding > 0) ? [contract.host] : []
-  }))
+  return new Set(
+    job.contracts.flatMap((id) => {
+      const contract = turn.view.get('homeContracts', id)
+      return contract && (contract.open || contract.outstanding > 0) ? [contract.host] : []
+    }),
+  )
 }
 
 /** Whether no further site may join, and those where the job is still take tasks. */
@@ -29,7 +31,9 @@ export function hasAllSites(turn: Turn, job: Job): boolean {
  * waiting tasks with as many further sites as are allowed.
  */
 export function ofFewSites(
-  turn: Turn, job: Job, ranked: readonly RankedBid[],
+  turn: Turn,
+  job: Job,
+  ranked: readonly RankedBid[],
 ): readonly RankedBid[] {
   const document = documentOf(turn, job.id)
   const { sites_max: most = 0, policy } = document
@@ -42,13 +46,15 @@ export function ofFewSites(
   const left = Math.max(0, most - here.size)
   if (unauthenticated.length <= left) return ranked
   const constraint = planConstraint(turn, document, {
-    tasks: rangesSize(job.waiting), budget: budgetLeft(turn, job),
+    tasks: rangesSize(job.waiting),
+    budget: budgetLeft(turn, job),
   })
   // A call by gossip may bring hundreds of bids.
   const best = others.slice(0, limits.shortlistSites)
   const plans = left === 0 ? [] : plansFor(best, { ...constraint, sitesMax: left })
   // No plan for all tasks: the best sites do what they can.
-  const joining = bestPlan(policy, plans)?.shares.map(({ host }) => host)
-    ?? others.slice(0, left).map(({ bid }) => bid.host)
+  const joining =
+    bestPlan(policy, plans)?.shares.map(({ host }) => host) ??
+    others.slice(0, left).map(({ bid }) => bid.host)
   return ranked.filter(({ bid }) => here.has(bid.host) || joining.includes(bid.host))
 }

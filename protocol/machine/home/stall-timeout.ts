@@ -13,11 +13,13 @@ const stopMs = 900_000
 
 /** When a task of the tranche last started or ended, this report included. */
 export function movedBy(turn: Turn, tranche: HomeTranche, report: Report): number {
-  const moves = tranche.state.kind === 'awarded' || report.tasks.some(({ task, state }) => {
-    if (!rangesHave(tranche.open, task)) return false
-    const known = turn.view.get('homeTasks', taskKey(tranche.job, task))
-    return state === 'ended' || (known?.state === 'queued' && state !== 'queued')
-  })
+  const moves =
+    tranche.state.kind === 'awarded' ||
+    report.tasks.some(({ task, state }) => {
+      if (!rangesHave(tranche.open, task)) return false
+      const known = turn.view.get('homeTasks', taskKey(tranche.job, task))
+      return state === 'ended' || (known?.state === 'queued' && state !== 'queued')
+    })
   return moves ? turn.now : tranche.movedEpochMs
 }
 

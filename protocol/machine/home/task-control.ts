@@ -3,22 +3,35 @@
 
 import type { JobId, SiteName, TrancheId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import { commonRanges, formatRanges, parseRanges, rangesSize } from '../../base/ranges.ts'
-import { changeJob } from './records.ts'
+import {
+  commonRanges,
+  formatRanges,
+  parseRanges,
+  rangesSize,
+  type Ranges,
+} from '../../base/ranges.ts'
+import {
+  ordersOpenMax,
+  toldMax,
+  type HostVerb,
+  type JobOrders,
+  type Order,
+  type Told,
+} from '../model/control-records.ts'
 import type { HomeTranche, Job } from '../model/home-records.ts'
-import type { HostVerb, JobOrders, Order, Told } from '../model/control-records.ts'
-import { ordersOpenMax, toldMax } from '../model/control-records.ts'
 import type { MessageOf } from '../model/messages.ts'
 import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, send, setTimer } from '../model/turn.ts'
+import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
+import { changeJob } from './records.ts'
 
 const againMs = 5_000
 
 /** Tranches of a job with open tasks among these and in these states, and those tasks. */
 export function tranchesWith(
-  turn: Turn, job: Job, tasks: Ranges, states: readonly string[],
+  turn: Turn,
+  job: Job,
+  tasks: Ranges,
+  states: readonly string[],
 ): { readonly tranche: HomeTranche; readonly tasks: Ranges }[] {
   const found: { tranche: HomeTranche; tasks: Ranges }[] = []
   for (const id of job.contracts) {
@@ -34,7 +47,10 @@ export function tranchesWith(
 }
 
 function inState(
-  turn: Turn, { id, job }: HomeTranche, tasks: Ranges, states: readonly string[],
+  turn: Turn,
+  { id, job }: HomeTranche,
+  tasks: Ranges,
+  states: readonly string[],
 ): Ranges {
   const found: [number, number][] = []
   for (const [first, last] of tasks) {
@@ -51,17 +67,27 @@ function inState(
 
 /** A host that has too many unanswered orders to take one more; undefined: there is none. */
 export function roomFor(
-  turn: Turn, at: readonly { readonly tranche: HomeTranche }[],
+  turn: Turn,
+  at: readonly { readonly tranche: HomeTranche }[],
 ): SiteName | undefined {
-  return at.find(({ tranche: { id } }) =>
-    (turn.view.get('trancheOrders', id)?.open.length ?? 0) >= ordersOpenMax)?.tranche.host
+  return at.find(
+    ({ tranche: { id } }) =>
+      (turn.view.get('trancheOrders', id)?.open.length ?? 0) >= ordersOpenMax,
+  )?.tranche.host
 }
 
 /** [CONTROL-1] The next number of the tranche's orders, without gaps. */
 export function order(
-  turn: Turn, tranche: HomeTranche,
-  { verb, signal = '', tasks }: {
-    readonly verb: HostVerb; readonly signal?: Order['signal']; readonly tasks: Ranges
+  turn: Turn,
+  tranche: HomeTranche,
+  {
+    verb,
+    signal = '',
+    tasks,
+  }: {
+    readonly verb: HostVerb
+    readonly signal?: Order['signal']
+    readonly tasks: Ranges
   },
 ): Told {
   const { view } = turn
@@ -79,8 +105,8 @@ export function tellOrders(turn: Turn, id: TrancheId): void {
   const orders = turn.view.get('trancheOrders', id)
   if (!orders) return
   const kind = tranche?.state.kind
-  const isOver = !tranche || kind === 'lapsed' || kind === 'settled'
-    || rangesSize(tranche.open) === 0
+  const isOver =
+    !tranche || kind === 'lapsed' || kind === 'settled' || rangesSize(tranche.open) === 0
   if (isOver) return dropOrders(turn, id)
   send(turn, tranche.host, { kind: 'control', tranche: id, orders: orders.open })
   setTimer(turn, `control/${id}`, turn.now + againMs)
@@ -98,7 +124,9 @@ function dropOrders(turn: Turn, id: TrancheId): void {
 }
 
 export function onControlled(
-  turn: Turn, from: SiteName, { tranche: id, through, refused }: MessageOf<'controlled'>,
+  turn: Turn,
+  from: SiteName,
+  { tranche: id, through, refused }: MessageOf<'controlled'>,
 ): void {
   const tranche = turn.view.get('homeTranches', id)
   const orders = turn.view.get('trancheOrders', id)
@@ -130,27 +158,34 @@ function startAgain(turn: Turn, { id, job }: HomeTranche, through: number): void
 
 /** The host refused the requeue, so the end of these tasks will be their own. */
 function forgetAgain(
-  turn: Turn, { job }: HomeTranche, open: readonly Order[], number: number,
+  turn: Turn,
+  { job }: HomeTranche,
+  open: readonly Order[],
+  number: number,
 ): void {
   const orders = turn.view.get('jobOrders', job)
   const tasks = open.find(({ n }) => n === number)?.tasks ?? ''
   const ranges = parseRanges(tasks, { last: limits.taskNumberMax }) ?? []
   if (!orders) return
-  const again = orders.again.filter(([first, last]) =>
-    rangesSize(commonRanges([[first, last]], ranges)) === 0)
+  const again = orders.again.filter(
+    ([first, last]) => rangesSize(commonRanges([[first, last]], ranges)) === 0,
+  )
   change(turn, 'jobOrders', job, { again })
 }
 
 function noteTold(
-  turn: Turn, job: JobId, told: Pick<Told, 'tranche' | 'n' | 'state' | 'words'>,
+  turn: Turn,
+  job: JobId,
+  told: Pick<Told, 'tranche' | 'n' | 'state' | 'words'>,
 ): void {
   const orders = turn.view.get('jobOrders', job)
   if (!orders) return
   const { tranche, n, state, words } = told
   const heard: JobOrders['heard'] = orders.heard.map((one) => ({
     ...one,
-    told: one.told.slice(0, toldMax).map((old) =>
-      old.tranche === tranche && old.n === n ? { ...old, state, words } : old),
+    told: one.told
+      .slice(0, toldMax)
+      .map((old) => (old.tranche === tranche && old.n === n ? { ...old, state, words } : old)),
   }))
   change(turn, 'jobOrders', job, { heard })
   changeJob(turn, job, {})

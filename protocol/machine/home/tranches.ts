@@ -2,33 +2,53 @@
 // with a lease. When a tranche is over, frees what it had reserved.
 
 import { sha256Hex } from '../../base/crypto.ts'
-import type { ContractId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
-import { trancheIdOf } from '../../base/ids.ts'
-import { limits } from '../../base/limits.ts'
-import type { Ranges } from '../../base/ranges.ts'
 import {
-  emptyRanges, formatRanges, rangesSize, rangesValues, subtractRanges, takeRanges,
+  trancheIdOf,
+  type ContractId,
+  type Sid,
+  type SiteName,
+  type TrancheId,
+} from '../../base/ids.ts'
+import { limits } from '../../base/limits.ts'
+import {
+  emptyRanges,
+  formatRanges,
+  rangesSize,
+  rangesValues,
+  subtractRanges,
+  takeRanges,
+  type Ranges,
 } from '../../base/ranges.ts'
 import { clampMicrocredits } from '../../base/units.ts'
-import { trancheCommitment, trancheDocument } from '../../rules/market/contract.ts'
 import { noUsage } from '../../rules/jobs/run.ts'
+import { trancheCommitment, trancheDocument } from '../../rules/market/contract.ts'
 import { issue, outboxFull } from '../ledger/delivery.ts'
 import { noteHeld } from '../ledger/spending.ts'
-import {
-  allocationOf, budgetLeft, changeJob, documentOf, nothingReported, payableAt, placeAgain,
-} from './records.ts'
-import { oweProof } from './proofs.ts'
+import { whyNoWorkWith } from '../links/readiness.ts'
+import type {
+  Checkpoint,
+  HomeContract,
+  HomeTask,
+  HomeTranche,
+  Job,
+  SettledHow,
+} from '../model/home-records.ts'
+import type { Ack } from '../model/messages.ts'
+import { taskKey } from '../model/tables.ts'
+import { change, count, isUp, send, sendBehind, setTimer, type Turn } from '../model/turn.ts'
 import { leftInTime, lookInTime } from './deadlines.ts'
 import { inheritedInputs } from './inherited-inputs.ts'
 import { leaseUntil, renewWithHeartbeats } from './leases.ts'
-import type {
-  Checkpoint, HomeContract, HomeTask, HomeTranche, Job, SettledHow,
-} from '../model/home-records.ts'
-import type { Ack } from '../model/messages.ts'
-import { whyNoWorkWith } from '../links/readiness.ts'
-import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, isUp, send, sendBehind, setTimer } from '../model/turn.ts'
+import { oweProof } from './proofs.ts'
+import {
+  allocationOf,
+  budgetLeft,
+  changeJob,
+  documentOf,
+  nothingReported,
+  payableAt,
+  placeAgain,
+} from './records.ts'
 
 const startGraceSeconds = 30
 const holdValidMs = 3_600_000
@@ -48,7 +68,9 @@ export function commitTasks(turn: Turn, id: ContractId, wanted: number): number 
 
 /** [RUN-12] A task with a checkpoint has inputs of its own, and therefore a tranche of its own. */
 function nextTranche(
-  turn: Turn, job: Job, sizeMax: number,
+  turn: Turn,
+  job: Job,
+  sizeMax: number,
 ): { readonly size: number; readonly checkpoint?: Checkpoint } {
   let size = 0
   for (const task of rangesValues(takeRanges(job.waiting, sizeMax).taken)) {
@@ -73,7 +95,8 @@ function commitTranche(turn: Turn, id: ContractId, wanted: number): number {
   const turns = `${id} ${contract.committed} ${formatRanges(tasks)}`
   const { nonce } = documentOf(turn, job.id)
   const salt = sha256Hex('gridnode/v1/salt\n', `${nonce} ${turns}`).slice(0, 32)
-  const inputs = checkpoint ? { tree: checkpoint.tree, bytes: checkpoint.bytes }
+  const inputs = checkpoint
+    ? { tree: checkpoint.tree, bytes: checkpoint.bytes }
     : inheritedInputs(turn, job.id)
   const given = { salt, tasks, ...(inputs && { inputs }) }
   let hold: Sid | '' = ''
@@ -135,8 +158,8 @@ function commitTranche(turn: Turn, id: ContractId, wanted: number): number {
 
 export function affordable(turn: Turn, contract: HomeContract, job: Job): number {
   if (contract.taskCap === 0n) return limits.tasksPerTranche
-  const credit = contract.sid === '' ? budgetLeft(turn, job)
-    : payableAt(turn, job.id, contract.host)
+  const credit =
+    contract.sid === '' ? budgetLeft(turn, job) : payableAt(turn, job.id, contract.host)
   const budget = budgetLeft(turn, job)
   const least = credit < budget ? credit : budget
   const tasks = least / contract.taskCap
@@ -168,7 +191,12 @@ function sendDocuments(turn: Turn, id: TrancheId): void {
   const document = trancheDocument(tranche)
   const { contract, restarts = 0 } = tranche
   sendBehind(turn, tranche.host, {
-    kind: 'documents', contract, tranche: id, job: notes.note, document, restarts,
+    kind: 'documents',
+    contract,
+    tranche: id,
+    job: notes.note,
+    document,
+    restarts,
   })
 }
 
@@ -207,7 +235,10 @@ export function renew(turn: Turn, tranche: HomeTranche): void {
 
 /** Takes tasks from a tranche and places them again. */
 export function takeBackTasks(
-  turn: Turn, tranche: HomeTranche, tasks: Ranges, detail: string,
+  turn: Turn,
+  tranche: HomeTranche,
+  tasks: Ranges,
+  detail: string,
 ): void {
   if (rangesSize(tasks) === 0) return
   removeOpenTasks(turn, tranche.id, tasks)
@@ -228,7 +259,10 @@ export function removeOpenTasks(turn: Turn, id: TrancheId, tasks: Ranges): void 
 
 /** The hold has ended: the part of the reservation that was not spent is free again. */
 export function freeReservation(
-  turn: Turn, tranche: HomeTranche, how: SettledHow, paid: bigint,
+  turn: Turn,
+  tranche: HomeTranche,
+  how: SettledHow,
+  paid: bigint,
 ): void {
   const { view } = turn
   const now = view.get('homeTranches', tranche.id) ?? tranche

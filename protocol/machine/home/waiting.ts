@@ -4,24 +4,27 @@
 
 import { clip } from '../../base/clip.ts'
 import type { JobId } from '../../base/ids.ts'
-import {
-  addRanges, commonRanges, emptyRanges, parseRanges, rangesSize, rangesValues, subtractRanges,
-} from '../../base/ranges.ts'
 import { limits } from '../../base/limits.ts'
-import type { Parent, WaitState } from '../../rules/jobs/dependency.ts'
-import { waitStateOf } from '../../rules/jobs/dependency.ts'
+import {
+  addRanges,
+  commonRanges,
+  emptyRanges,
+  parseRanges,
+  rangesSize,
+  rangesValues,
+  subtractRanges,
+} from '../../base/ranges.ts'
+import { waitStateOf, type Parent, type WaitState } from '../../rules/jobs/dependency.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
-import type { EventOf } from '../model/events.ts'
-import { changeJob, documentOf, dropWaiting, isOver, unplaced } from './records.ts'
-import { askInputs, inherits, noteFailure, noteInputs } from './inherited-inputs.ts'
-import type { Job } from '../model/home-records.ts'
-import type { JobOrders } from '../model/control-records.ts'
-import { noOrders } from '../model/control-records.ts'
+import { noOrders, type JobOrders } from '../model/control-records.ts'
 import { documentNow, splitPlaceable } from '../model/current-job.ts'
+import type { EventOf } from '../model/events.ts'
+import type { Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, setTimer } from '../model/turn.ts'
+import { change, count, setTimer, type Turn } from '../model/turn.ts'
+import { askInputs, inherits, noteFailure, noteInputs } from './inherited-inputs.ts'
+import { changeJob, documentOf, dropWaiting, isOver, unplaced } from './records.ts'
 
 export const waitMsMax = 366 * 86_400_000
 const layingTriesMax = 10
@@ -30,7 +33,8 @@ const layingTriesMax = 10
  * [JOB-12] Why a job cannot wait for what it names; undefined: it can. Nothing waits in a circle.
  */
 export function wrongWait(
-  turn: Turn, document: Pick<JobDocument, 'after' | 'begin_ms' | 'tasks'>,
+  turn: Turn,
+  document: Pick<JobDocument, 'after' | 'begin_ms' | 'tasks'>,
 ): string | undefined {
   if ((document.begin_ms ?? 0) > turn.now + waitMsMax) {
     return 'a job begins within a year of its submission; choose an earlier time'
@@ -40,8 +44,10 @@ export function wrongWait(
     const parent = turn.view.get('jobs', job)
     const notes = turn.view.get('jobNotes', job)
     if (!parent || !notes) {
-      return `${kind}: no job ${job || '(none named)'} is known at this site; ` +
+      return (
+        `${kind}: no job ${job || '(none named)'} is known at this site; ` +
         'a job waits for jobs of the same site that are still remembered'
+      )
     }
     if (kind !== 'aftercorr') continue
     const rest = subtractRanges(tasksIn(document), tasksIn(notes.document))
@@ -60,8 +66,8 @@ function tasksIn({ tasks }: Pick<JobDocument, 'tasks'>) {
 export function beginWaiting(turn: Turn, id: JobId): void {
   const document = documentOf(turn, id)
   registerWithParents(turn, id, document)
-  const waits = document.hold === 1 || (document.after?.length ?? 0) > 0
-    || (document.begin_ms ?? 0) > turn.now
+  const waits =
+    document.hold === 1 || (document.after?.length ?? 0) > 0 || (document.begin_ms ?? 0) > turn.now
   const job = turn.view.get('jobs', id)
   if (!waits || !job) return
   const held = document.hold === 1 ? job.waiting : emptyRanges
@@ -108,23 +114,31 @@ export function updateWaiting(turn: Turn, id: JobId): void {
   const waits = rangesSize(parked) > 0
   const sinceEpochMs = !waits ? 0 : before.sinceEpochMs > 0 ? before.sinceEpochMs : now
   // The reason why tasks were ended stays readable.
-  const words = waitText({ ...before, ready }, standing)
-    || (inheriting ? 'its inputs are put together with what the jobs before it left' : '')
-    || (left.cancelled > 0 ? before.words : '')
-  const wait: Wait = standing.wait
-    ?? { reason: inheriting && rangesSize(before.held) === 0 ? 'inputs' : 'held' }
+  const words =
+    waitText({ ...before, ready }, standing) ||
+    (inheriting ? 'its inputs are put together with what the jobs before it left' : '') ||
+    (left.cancelled > 0 ? before.words : '')
+  const wait: Wait = standing.wait ?? {
+    reason: inheriting && rangesSize(before.held) === 0 ? 'inputs' : 'held',
+  }
   const orders = { ...before, ready, sinceEpochMs, words, wait }
-  const same = rangesSize(ready) === rangesSize(before.ready) && words === before.words
-    && sinceEpochMs === before.sinceEpochMs && (!waits || (wait.reason === before.wait?.reason
-      && wait.untilEpochMs === before.wait.untilEpochMs))
+  const same =
+    rangesSize(ready) === rangesSize(before.ready) &&
+    words === before.words &&
+    sinceEpochMs === before.sinceEpochMs &&
+    (!waits ||
+      (wait.reason === before.wait?.reason && wait.untilEpochMs === before.wait.untilEpochMs))
   if (!same) view.put('jobOrders', id, orders)
   const isSame = !isFreed && rangesSize(left.waiting) === rangesSize(free)
   const says = rangesSize(free) === 0 && rangesSize(parked) === left.total && words !== ''
   if (!isSame || (says && left.note !== words)) {
     changeJob(turn, id, {
-      waiting: free, parked,
+      waiting: free,
+      parked,
       ...(isFreed && {
-        lastProgressEpochMs: now, eligibleEpochMs: now, note: 'waiting for an auction',
+        lastProgressEpochMs: now,
+        eligibleEpochMs: now,
+        note: 'waiting for an auction',
         wait: { reason: 'auction' },
       }),
       ...(says && { note: words }),
@@ -183,7 +197,9 @@ export function onInputsNotLaid(turn: Turn, event: EventOf<'inputsNotLaid'>): vo
 }
 
 function waitStateNow(
-  turn: Turn, job: Job, pending: Job['waiting'],
+  turn: Turn,
+  job: Job,
+  pending: Job['waiting'],
 ): WaitState & { readonly wait?: Wait } {
   if (rangesSize(pending) === 0) {
     return { ready: emptyRanges, dead: emptyRanges, untilMs: undefined, words: '' }
@@ -191,15 +207,20 @@ function waitStateNow(
   const document = documentOf(turn, job.id)
   const earlier = earlierOf(turn, job, document)
   const standing = waitStateOf(pending, document, {
-    nowMs: turn.now, parent: (parent) => parentOf(turn, parent as JobId), earlier,
+    nowMs: turn.now,
+    parent: (parent) => parentOf(turn, parent as JobId),
+    earlier,
   })
-  const wait = standing.jobs && { reason: 'dependency', jobs: standing.jobs } as const
+  const wait = standing.jobs && ({ reason: 'dependency', jobs: standing.jobs } as const)
   const beginMs = document.begin_ms ?? 0
   if (beginMs <= turn.now) return { ...standing, ...(wait && { wait }) }
   const untilMs = Math.min(beginMs, standing.untilMs ?? beginMs)
   return {
     // The time itself is added where the text is shown.
-    ...standing, ready: emptyRanges, untilMs, words: standing.words || 'for its begin',
+    ...standing,
+    ready: emptyRanges,
+    untilMs,
+    words: standing.words || 'for its begin',
     wait: wait ?? { reason: 'begin_time', untilEpochMs: beginMs },
   }
 }
@@ -247,8 +268,8 @@ export function submittedAt(turn: Turn, { name, key }: JobDocument): number {
   let at = turn.now
   // Nearly always none: they were submitted in the same millisecond, or the clock was set back.
   for (const [id, age] of turn.view.upTo('jobs', -at, newestFirst)) {
-    const isOfLine = turn.view.get('jobs', id)?.name === name
-      && documentNow(turn.view, id)?.key === key
+    const isOfLine =
+      turn.view.get('jobs', id)?.name === name && documentNow(turn.view, id)?.key === key
     if (isOfLine) at = Math.max(at, 1 - age)
   }
   return at
@@ -282,7 +303,8 @@ export function wakeLine(turn: Turn, document: Pick<JobDocument, 'key' | 'name'>
   const line = lineOf(document)
   const known = turn.view.get('children', line)
   if (!known) return
-  const open = known.jobs.flatMap((child) => turn.view.get('jobs', child) ?? [])
+  const open = known.jobs
+    .flatMap((child) => turn.view.get('jobs', child) ?? [])
     .filter(({ state }) => state.kind !== 'ended')
     .sort((a, b) => a.submittedEpochMs - b.submittedEpochMs)
   if (open.length === 0) return turn.view.remove('children', line)
@@ -311,10 +333,11 @@ function noteBegun(turn: Turn, id: JobId): void {
 /** [JOB-12] Whether an open job waits for this one. Forgets those that do not wait any more. */
 export function isWaitedFor(turn: Turn, id: JobId): boolean {
   const children = turn.view.get('children', id)
-  const waits = children?.jobs.some((child) => {
-    const job = turn.view.get('jobs', child)
-    return job?.state.kind === 'open' && rangesSize(job.parked) > 0
-  }) ?? false
+  const waits =
+    children?.jobs.some((child) => {
+      const job = turn.view.get('jobs', child)
+      return job?.state.kind === 'open' && rangesSize(job.parked) > 0
+    }) ?? false
   if (children && !waits) turn.view.remove('children', id)
   return waits
 }

@@ -8,15 +8,15 @@ import { walltimeNoticeKinds, walltimePercentOf } from '../../rules/jobs/constra
 import { documentNow } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { setTimer } from '../model/turn.ts'
+import { setTimer, type Turn } from '../model/turn.ts'
 import { isDue, noteOnce } from './users/owner-notice.ts'
 
 /** Reports the shares that were reached, and sets the timer for the next one. */
 export function checkWalltime(turn: Turn, id: JobId): void {
   // The full walltime is reported when the host kills a task, not by this site's clock.
-  const kinds = walltimeNoticeKinds.filter((kind) =>
-    walltimePercentOf(kind) < 100 && isDue(turn, kind, id))
+  const kinds = walltimeNoticeKinds.filter(
+    (kind) => walltimePercentOf(kind) < 100 && isDue(turn, kind, id),
+  )
   const job = turn.view.get('jobs', id)
   const since = job && kinds.length > 0 ? earliestStart(turn, job) : Infinity
   if (since === Infinity) return

@@ -3,10 +3,8 @@
 // owner at a time.
 
 import type { SiteName } from '../../base/ids.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { Owner } from '../../rules/jobs/users/account-map.ts'
-import { accountFor } from '../../rules/jobs/users/account-map.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
+import { accountFor, type Owner } from '../../rules/jobs/users/account-map.ts'
 import type { ChosenAccount } from '../../rules/market/contract.ts'
 import { whyUnisolated } from '../model/isolation.ts'
 import type { Turn } from '../model/turn.ts'
@@ -15,7 +13,9 @@ type NoAccount = { readonly reason: 'account'; readonly detail: string }
 
 /** [ACCOUNT-1] Undefined where everything runs under the node's own account. */
 export function accountOf(
-  turn: Turn, home: SiteName, named: Omit<Owner, 'home'> | undefined,
+  turn: Turn,
+  home: SiteName,
+  named: Omit<Owner, 'home'> | undefined,
 ): Outcome<ChosenAccount | undefined, NoAccount> {
   const rules = turn.self.accounts
   const unsafe = whyUnisolated(turn, home === turn.self.site ? 'own' : 'guest')

@@ -22,8 +22,9 @@ export function owedByAuthority(
 
 /** How much more this host accepts on an allocation, and why. Undefined: it sets no limit. */
 export function authorityRoom(
-  turn: Turn, grant: Sid,
-): { readonly left: bigint, readonly detail: string } | undefined {
+  turn: Turn,
+  grant: Sid,
+): { readonly left: bigint; readonly detail: string } | undefined {
   const { view, self } = turn
   const authority = view.get('ledgerGrants', grant)?.authority
   const limit = authority === undefined ? undefined : limitOf(turn, authority)
@@ -33,7 +34,8 @@ export function authorityRoom(
   }
   const used = owedByAuthority(turn, authority) + heldFor(turn, authority)
   const [most, open] = [limit, used].map((amount) => formatCredits(clampMicrocredits(amount)))
-  const detail = `${self.site} accepts allocations of ${authority} up to ${most}, of which ` +
+  const detail =
+    `${self.site} accepts allocations of ${authority} up to ${most}, of which ` +
     `${open} are held or unpaid`
   return { left: limit > used ? limit - used : 0n, detail }
 }

@@ -4,32 +4,38 @@
 
 import { openCosignatures, quorumTime } from '../../base/cosignature.ts'
 import { fromHex, toHex } from '../../base/crypto.ts'
-import type { ContractId, Sid, SiteName } from '../../base/ids.ts'
-import { compareBytes, contractIdOf } from '../../base/ids.ts'
+import {
+  compareBytes,
+  contractIdOf,
+  type ContractId,
+  type Sid,
+  type SiteName,
+} from '../../base/ids.ts'
 import type { Verifier } from '../../base/note.ts'
-import { parseTlogProof, verifyTlogProof } from '../../base/tlog-proof.ts'
 import type { View } from '../../base/tables.ts'
-import type { Logged } from '../../rules/ledger/ledger.ts'
+import { parseTlogProof, verifyTlogProof } from '../../base/tlog-proof.ts'
 import { logVerifier } from '../../rules/ledger/keys.ts'
+import type { Logged } from '../../rules/ledger/ledger.ts'
 import { cosignaturesNeeded } from '../../rules/ledger/quorum.ts'
-import type { PairStatement, StatementOf } from '../../rules/ledger/statement.ts'
-import { parseStatement, witnessSignerName } from '../../rules/ledger/statement.ts'
-import type { EventOf } from '../model/events.ts'
+import {
+  parseStatement,
+  witnessSignerName,
+  type PairStatement,
+  type StatementOf,
+} from '../../rules/ledger/statement.ts'
 import { openHead, policyOf } from '../../rules/ledger/tables.ts'
 import { isOfPresentEpoch } from '../links/epoch-start.ts'
-import { answerHold, closeIfOver, decline } from './contracts.ts'
+import type { EventOf } from '../model/events.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, setTimer } from '../model/turn.ts'
+import { change, count, setTimer, type Turn } from '../model/turn.ts'
+import { answerHold, closeIfOver, decline } from './contracts.ts'
 
 /** The home waits no longer for the answer to its award. */
 const proofMsMax = 60_000
 
 /** Answers a hold at once, unless an allocation pays for it: then the hold waits for its proof. */
-export function onHold(
-  turn: Turn, logged: Logged<PairStatement>, hold: StatementOf<'hold'>,
-): void {
+export function onHold(turn: Turn, logged: Logged<PairStatement>, hold: StatementOf<'hold'>): void {
   const contract = contractIdOf(hold.contract)
   if (hold.grant === '' || !turn.view.get('hostContracts', contract)) {
     return answerHold(turn, logged, hold)
@@ -54,10 +60,13 @@ export function onHoldProof(turn: Turn, from: SiteName, message: MessageOf<'hold
   const { witnesses } = policy
   const parsed = parseTlogProof(message.proof)
   const log = logVerifier(member, from, { fed: openHead(view).federation, epoch: member.epoch })
-  const proven = parsed.ok && log
-    ? verifyTlogProof(parsed.value, { leaf: Buffer.from(check.note), log }) : undefined
+  const proven =
+    parsed.ok && log
+      ? verifyTlogProof(parsed.value, { leaf: Buffer.from(check.note), log })
+      : undefined
   if (!proven?.ok) return count(turn, 'hold_proof_refused')
-  const verifiers = witnesses.filter((site) => site !== from)
+  const verifiers = witnesses
+    .filter((site) => site !== from)
     .map((site) => currentWitness(view, site))
     .filter((one): one is Verifier => one !== undefined)
   const cosigned = openCosignatures(proven.value.note, verifiers)
@@ -69,13 +78,22 @@ export function onHoldProof(turn: Turn, from: SiteName, message: MessageOf<'hold
   //   it have closed the sequence of before.
   const grant = view.get('ledgerGrants', view.get('ledgerHolds', message.hold)?.grant ?? '')
   const isComplete = member.epoch === 1 || (grant !== undefined && isOfPresentEpoch(view, grant))
-  const closedBy = isComplete ? [] : [...view.entries('ledgerMembers')]
-    .map(([site]) => site as SiteName).filter((site) => site !== from).sort(compareBytes)
+  const closedBy = isComplete
+    ? []
+    : [...view.entries('ledgerMembers')]
+        .map(([site]) => site as SiteName)
+        .filter((site) => site !== from)
+        .sort(compareBytes)
   const { size, rootHash } = proven.value.checkpoint
   change(turn, 'holdChecks', message.hold, { size })
   turn.effects.push({
-    kind: 'replayPayer', home: from, hold: message.hold, size, root: toHex(rootHash),
-    epoch: member.epoch, closedBy,
+    kind: 'replayPayer',
+    home: from,
+    hold: message.hold,
+    size,
+    root: toHex(rootHash),
+    epoch: member.epoch,
+    closedBy,
   })
 }
 
@@ -83,7 +101,8 @@ function currentWitness(view: View<CoreTables>, site: SiteName): Verifier | unde
   const member = view.get('ledgerMembers', site)
   const publicKey = member && fromHex(member.keys.witness)
   return member && publicKey
-    ? { name: witnessSignerName(site, member.epoch), publicKey } : undefined
+    ? { name: witnessSignerName(site, member.epoch), publicKey }
+    : undefined
 }
 
 /** [GRANT-2] Second half: the home's log was replayed, and covers the hold or does not. */
@@ -98,7 +117,9 @@ export function onPayerReplayed(turn: Turn, event: EventOf<'payerReplayed'>): vo
 }
 
 function answerChecked(
-  turn: Turn, event: EventOf<'payerReplayed'>, check: CoreTables['holdChecks'],
+  turn: Turn,
+  event: EventOf<'payerReplayed'>,
+  check: CoreTables['holdChecks'],
 ): void {
   const parsed = parseStatement(check.note)
   const statement = parsed.ok ? parsed.value.statement : undefined

@@ -2,20 +2,18 @@
 // its deadline; bids.ts goes on from there. After a crash nobody asks again: the home's window ends
 // by itself.
 
+import { zeroMicrocredits } from '../../base/units.ts'
+import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
 import type { BidRoom } from '../../rules/market/bid.ts'
-import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
-import { zeroMicrocredits } from '../../base/units.ts'
 import { smallTask } from '../../rules/market/prices.ts'
 import type { BidderResponse } from '../model/events.ts'
 import type { OpenQuestion } from '../model/host-records.ts'
 import { openBidKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { setTimer } from '../model/turn.ts'
+import { setTimer, type Turn } from '../model/turn.ts'
 import { capacityIn, coresLeft } from './capacity.ts'
 import { payerStandingOf } from './payment-history.ts'
-import type { AskedPrice } from './prices.ts'
-import { askedFor, loadFactor } from './prices.ts'
+import { askedFor, loadFactor, type AskedPrice } from './prices.ts'
 
 /** [BIDDER-4] Of one home, a part of them: no member can keep the program from the others. */
 const questionsMax = 100
@@ -29,7 +27,9 @@ export function answerMsFor({ window_ms }: Announcement): number {
 
 /** False when too many questions are open. */
 export function askBidder(
-  turn: Turn, call: Announcement, known: { readonly room: BidRoom; readonly price: AskedPrice },
+  turn: Turn,
+  call: Announcement,
+  known: { readonly room: BidRoom; readonly price: AskedPrice },
 ): boolean {
   const { view, self, now } = turn
   const { home } = call
@@ -85,9 +85,18 @@ export function askForOffer(turn: Turn): void {
   if (known && now < known.askedEpochMs + offerAskedMs) return
   view.put('offerFactor', 'own', { ...known, askedEpochMs: now })
   const about = {
-    home: '', tasks: 1, cores: 1, memoryMib: 1_024, gpus: 0, walltimeSeconds: 3_600,
-    slots: coresLeft(turn) > 0 ? 1 : 0, ...siteNow(turn, askedFor(turn, smallTask)),
-    owes: zeroMicrocredits, mayOwe: zeroMicrocredits, reputation: 500, answerMs: answerMsMax,
+    home: '',
+    tasks: 1,
+    cores: 1,
+    memoryMib: 1_024,
+    gpus: 0,
+    walltimeSeconds: 3_600,
+    slots: coresLeft(turn) > 0 ? 1 : 0,
+    ...siteNow(turn, askedFor(turn, smallTask)),
+    owes: zeroMicrocredits,
+    mayOwe: zeroMicrocredits,
+    reputation: 500,
+    answerMs: answerMsMax,
   } as const
   turn.effects.push({ kind: 'askBidder', question: offerQuestion, about })
 }
@@ -99,7 +108,8 @@ export function onOfferPriced({ view }: Turn, answer: BidderResponse): void {
   if (!known) return
   const { askedEpochMs } = known
   view.put('offerFactor', 'own', {
-    askedEpochMs, ...(factorPermille !== undefined && { factorPermille }),
+    askedEpochMs,
+    ...(factorPermille !== undefined && { factorPermille }),
   })
 }
 

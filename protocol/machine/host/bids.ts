@@ -4,41 +4,49 @@
 import { sha256Hex } from '../../base/crypto.ts'
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { formatCredits, formatPermille } from '../../base/units.ts'
-import type { Announcement } from '../../rules/market/announce.ts'
-import { readAnnouncement } from '../../rules/market/announce.ts'
-import type { BidResponse, BidRefusalReason, BidRoom, HostState } from '../../rules/market/bid.ts'
-import { considerAnnouncement, sealBidAnswer } from '../../rules/market/bid.ts'
+import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
+import { freeOf, policyOf } from '../../rules/ledger/tables.ts'
+import { capFor } from '../../rules/ledger/tariff.ts'
+import { readAnnouncement, type Announcement } from '../../rules/market/announce.ts'
+import {
+  considerAnnouncement,
+  sealBidAnswer,
+  type BidRefusalReason,
+  type BidResponse,
+  type BidRoom,
+  type HostState,
+} from '../../rules/market/bid.ts'
 import type { ChosenAccount } from '../../rules/market/contract.ts'
 import type { PricedTask } from '../../rules/market/prices.ts'
-import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
-import { capFor } from '../../rules/ledger/tariff.ts'
 import { isFrozen } from '../ledger/evidence.ts'
-import { accountOf } from './accounts.ts'
-import { authorityRoom } from './allocation-limits.ts'
-import { whyBlocked } from './blocks.ts'
-import { noteCall, noteOutcome } from './recent-calls.ts'
-import { answerMsFor, askBidder, closeQuestion } from './bidder.ts'
-import {
-  capacityIn, committed, gpusLeft, holdingsOf, inQueue, isDraining, leftByOthers,
-} from './capacity.ts'
-import { exposedTo } from './exposure.ts'
-import { stateForGuest } from './guest-capacity.ts'
-import type { AskedPrice } from './prices.ts'
-import { askedFor, loadFactor, noPrices, postAsked } from './prices.ts'
-import { queueSeconds } from './queue.ts'
-import { tasksLeft } from './refusals.ts'
+import { verifierOf } from '../links/directory.ts'
+import { whyNoWorkWith } from '../links/readiness.ts'
 import type { BidderResponse, EventOf } from '../model/events.ts'
 import type { AnsweredCall } from '../model/host-records.ts'
 import type { MessageOf } from '../model/messages.ts'
-import { verifierOf } from '../links/directory.ts'
-import { whyNoWorkWith } from '../links/readiness.ts'
 import { openBidKey } from '../model/tables.ts'
-import { freeOf, policyOf } from '../../rules/ledger/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { count, isUp, send, setTimer } from '../model/turn.ts'
+import { count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
+import { accountOf } from './accounts.ts'
+import { authorityRoom } from './allocation-limits.ts'
+import { answerMsFor, askBidder, closeQuestion } from './bidder.ts'
+import { whyBlocked } from './blocks.ts'
+import {
+  capacityIn,
+  committed,
+  gpusLeft,
+  holdingsOf,
+  inQueue,
+  isDraining,
+  leftByOthers,
+} from './capacity.ts'
+import { exposedTo } from './exposure.ts'
+import { stateForGuest } from './guest-capacity.ts'
+import { askedFor, loadFactor, noPrices, postAsked, type AskedPrice } from './prices.ts'
+import { queueSeconds } from './queue.ts'
+import { noteCall, noteOutcome } from './recent-calls.ts'
+import { tasksLeft } from './refusals.ts'
 
 export function onAnnounce(turn: Turn, from: SiteName, message: MessageOf<'announce'>): void {
   const verifier = verifierOf(turn.view, from)
@@ -74,7 +82,9 @@ interface Considered {
 
 /** Whether the call can be taken at this price, or by the list and the load; how much of it. */
 function consider(
-  turn: Turn, call: Announcement, { row: chosen, factorPermille: said }: SaidPrice = {},
+  turn: Turn,
+  call: Announcement,
+  { row: chosen, factorPermille: said }: SaidPrice = {},
 ): Outcome<Considered, { reason: BidRefusalReason; detail: string }> {
   const apart = whyNoWorkWith(turn, call.home)
   if (apart !== undefined) return refuse({ reason: 'draining', detail: apart })
@@ -92,18 +102,23 @@ function consider(
   const state = hostStateFor(turn, call, { price, factorPermille })
   const standing = state && stateForGuest(turn, call, state)
   const noAccount = account.ok ? {} : { noAccount: account.refusal.detail }
-  const room = standing ? considerAnnouncement(call, { ...standing, ...noAccount })
+  const room = standing
+    ? considerAnnouncement(call, { ...standing, ...noAccount })
     : refuse(noScheduler)
   if (!room.ok) return room
   return ok({
-    price, factorPermille, chosen, room: room.value,
+    price,
+    factorPermille,
+    chosen,
+    room: room.value,
     account: account.ok ? account.value : undefined,
   })
 }
 
 /** [BIDDER-3] Much may have changed while the program was thinking, so the rules come again. */
 export function onBidderAnswered(
-  turn: Turn, { question, answer }: Pick<EventOf<'bidderAnswered'>, 'question' | 'answer'>,
+  turn: Turn,
+  { question, answer }: Pick<EventOf<'bidderAnswered'>, 'question' | 'answer'>,
 ): void {
   const call = closeQuestion(turn, question)?.call
   if (!call || !isUp(turn, call.home)) return undefined
@@ -126,7 +141,9 @@ type SaidPrice = Pick<Extract<BidderResponse, { kind: 'price' }>, 'factorPermill
 
 /** [BIDDER-1] Why the price does not count. */
 function unfitPrice(
-  turn: Turn, call: Announcement, { factorPermille = 0, row }: SaidPrice,
+  turn: Turn,
+  call: Announcement,
+  { factorPermille = 0, row }: SaidPrice,
 ): string | undefined {
   const price = askedFor(turn, taskOf(call), row)
   if (row !== undefined && price.row.name !== row) return `there is no row "${row}" of prices`
@@ -143,7 +160,10 @@ export function onBidderLate(turn: Turn, question: string): void {
 
 /** [BIDDER-2] The config decides. */
 function bidWithoutProgram(
-  turn: Turn, call: Announcement, known: Considered, trouble: string,
+  turn: Turn,
+  call: Announcement,
+  known: Considered,
+  trouble: string,
 ): void {
   count(turn, 'bidder_failed')
   const decided = { by: 'nobody', trouble } as const
@@ -154,7 +174,9 @@ function bidWithoutProgram(
 }
 
 function bid(
-  turn: Turn, call: Announcement, { price, factorPermille, chosen, room, account }: Considered,
+  turn: Turn,
+  call: Announcement,
+  { price, factorPermille, chosen, room, account }: Considered,
   decided: Pick<AnsweredCall, 'by' | 'trouble'>,
 ): void {
   const { self, now } = turn
@@ -198,15 +220,21 @@ function bid(
   count(turn, 'bids_made')
   const task = capFor(rates, factorPermille, { tasks: 1, cores, memoryMib, walltimeSeconds })
   noteCall(turn, call, {
-    ...decided, row: price.row.name, asked: { factorPermille, task }, outcome: { kind: 'open' },
+    ...decided,
+    row: price.row.name,
+    asked: { factorPermille, task },
+    outcome: { kind: 'open' },
   })
   answerCall(turn, call.home, note, tariff.value)
 }
 
 function taskOf(call: Announcement): PricedTask & { readonly home: SiteName } {
   return {
-    home: call.home, cores: call.cores, memoryMib: call.memory_mib,
-    walltimeSeconds: call.walltime_seconds, gpus: call.needs?.gpus ?? 0,
+    home: call.home,
+    cores: call.cores,
+    memoryMib: call.memory_mib,
+    walltimeSeconds: call.walltime_seconds,
+    gpus: call.needs?.gpus ?? 0,
   }
 }
 
@@ -216,15 +244,19 @@ function answerCall(turn: Turn, to: SiteName, note: string, tariff: Sid): void {
 }
 
 const noScheduler = {
-  reason: 'scheduler_unknown', detail: 'the local scheduler does not answer',
+  reason: 'scheduler_unknown',
+  detail: 'the local scheduler does not answer',
 } as const
 
 const noAnswer = {
-  reason: 'busy', detail: "the site's own program for prices did not answer",
+  reason: 'busy',
+  detail: "the site's own program for prices did not answer",
 } as const
 
 function refuseCall(
-  turn: Turn, call: Announcement, refusal: { reason: BidRefusalReason; detail: string },
+  turn: Turn,
+  call: Announcement,
+  refusal: { reason: BidRefusalReason; detail: string },
   decided: Pick<AnsweredCall, 'by' | 'trouble' | 'row'>,
 ): void {
   const { self } = turn
@@ -237,7 +269,8 @@ function refuseCall(
 }
 
 function hostStateFor(
-  turn: Turn, call: Announcement,
+  turn: Turn,
+  call: Announcement,
   { price, factorPermille }: Pick<Considered, 'price' | 'factorPermille'>,
 ): HostState | undefined {
   const { self } = turn
@@ -250,11 +283,12 @@ function hostStateFor(
   const cap = capFor(price.rates, factorPermille, { ...taskOf(call), tasks: 1 })
   const bids = bidsTo(turn, home)
   const frozen = isFrozen(turn.view, home)
-    ? `there is proof that ${home} lied: gridnode evidence` : undefined
+    ? `there is proof that ${home} lied: gridnode evidence`
+    : undefined
   const exposed = frozen ?? exposedTo(turn, home)
   const paid = payable(turn, home, call)
-  const room = call.grant === undefined || home === self.site ? undefined
-    : authorityRoom(turn, call.grant)
+  const room =
+    call.grant === undefined || home === self.site ? undefined : authorityRoom(turn, call.grant)
   const limited = room && room.left < paid ? room : undefined
   const left = (limited?.left ?? paid) - bids.worth
   return {
@@ -272,11 +306,14 @@ function hostStateFor(
     draining: isDraining(turn),
     tasksTaken: tasksLeft(turn),
     spoolBytesFree: capacity.spoolBytesFree,
-    tasksAffordable: home === self.site ? limits.tasksPerJob
-      : exposed === undefined ? affordable(left, cap) : 0,
-    creditDetail: exposed ?? `one task may cost ${formatCredits(cap)}, ` + (limited?.detail
-      ?? `${home} may ${call.grant === undefined ? 'owe' : 'pay'} us ` +
-        `${formatCredits(left > 0n ? left : 0n)} more`),
+    tasksAffordable:
+      home === self.site ? limits.tasksPerJob : exposed === undefined ? affordable(left, cap) : 0,
+    creditDetail:
+      exposed ??
+      `one task may cost ${formatCredits(cap)}, ` +
+        (limited?.detail ??
+          `${home} may ${call.grant === undefined ? 'owe' : 'pay'} us ` +
+            `${formatCredits(left > 0n ? left : 0n)} more`),
     secondsUntilStart: queueSeconds(turn, call, { queue }),
   }
 }

@@ -10,9 +10,12 @@ export function blockKey({ site, user }: Pick<Block, 'site' | 'user'>): string {
 
 /** The message for the job's owner; undefined if the job may run. Without `user`: of the site. */
 export function whyBlocked(
-  { view, self }: Turn, site: SiteName, user?: string,
+  { view, self }: Turn,
+  site: SiteName,
+  user?: string,
 ): string | undefined {
-  const block = view.get('blocked', site)
-    ?? (user === undefined ? undefined : view.get('blocked', blockKey({ site, user })))
+  const block =
+    view.get('blocked', site) ??
+    (user === undefined ? undefined : view.get('blocked', blockKey({ site, user })))
   return block && `${self.site} has blocked ${blockKey(block)}: ${block.reason}`
 }

@@ -5,11 +5,11 @@
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { Holdings } from '../../rules/jobs/needs.ts'
-import { placesOf, takesRoom } from './records.ts'
 import type { HostContract } from '../model/host-records.ts'
 import type { CapacityRecord } from '../model/tables.ts'
-import { whyNoWorkTaken } from './refusals.ts'
 import type { Turn } from '../model/turn.ts'
+import { placesOf, takesRoom } from './records.ts'
+import { whyNoWorkTaken } from './refusals.ts'
 
 export interface Committed {
   readonly cores: number
@@ -32,7 +32,8 @@ export function inQueue(queue?: string): Counts {
 
 /** The newest figures of such a queue, or without a name of the site. */
 export function capacityIn(
-  { view }: Pick<Turn, 'view'>, queue?: string,
+  { view }: Pick<Turn, 'view'>,
+  queue?: string,
 ): CapacityRecord | undefined {
   const capacity = view.get('capacity', 'own')
   if (queue === undefined || !capacity) return capacity
@@ -41,7 +42,9 @@ export function capacityIn(
   const { gpusTotal, gpusFree, nodesTotal, largest } = figures
   const { largest: _, more, ...rest } = capacity
   return {
-    ...rest, ...figures, ...(largest && { largest }),
+    ...rest,
+    ...figures,
+    ...(largest && { largest }),
     ...(more && { more: { ...more, gpusTotal, gpusFree, nodesTotal } }),
   }
 }
@@ -107,9 +110,13 @@ export function leftByOthers(turn: Turn, queue?: string): Load {
 export function holdingsOf(capacity: CapacityRecord): Holdings {
   const { coresTotal, coresPerTaskMax, memoryMibPerTaskMax, largest, more } = capacity
   return {
-    coresTotal, coresPerTaskMax, memoryMibPerTaskMax,
-    abilities: more?.abilities ?? [], nodesTotal: more?.nodesTotal ?? 1,
-    gpusTotal: more?.gpusTotal ?? 0, licences: more?.licences ?? [],
+    coresTotal,
+    coresPerTaskMax,
+    memoryMibPerTaskMax,
+    abilities: more?.abilities ?? [],
+    nodesTotal: more?.nodesTotal ?? 1,
+    gpusTotal: more?.gpusTotal ?? 0,
+    licences: more?.licences ?? [],
     ...(largest && { largest }),
   }
 }
@@ -137,8 +144,11 @@ export function gpusLeft(turn: Turn, queue?: string): number {
 
 /** By the config, by an operator, or because the scheduler refuses all work. */
 export function isDraining(turn: Turn): boolean {
-  return turn.self.draining || turn.view.get('drained', 'own') !== undefined
-    || whyNoWorkTaken(turn) !== undefined
+  return (
+    turn.self.draining ||
+    turn.view.get('drained', 'own') !== undefined ||
+    whyNoWorkTaken(turn) !== undefined
+  )
 }
 
 /** Bounds the scripts that one home has us keep: a short task may come with a long script. */

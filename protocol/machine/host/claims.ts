@@ -3,24 +3,28 @@
 
 import { clip } from '../../base/clip.ts'
 import { sha256Hex } from '../../base/crypto.ts'
-import type { Hash, Sid, SiteName, TrancheId } from '../../base/ids.ts'
-import { trancheIdOf } from '../../base/ids.ts'
+import { trancheIdOf, type Hash, type Sid, type SiteName, type TrancheId } from '../../base/ids.ts'
 import { rangesHave, rangesValues, subtractRanges } from '../../base/ranges.ts'
-import type { HoldRecord } from '../../rules/ledger/tables.ts'
+import {
+  chargeable,
+  meterCommitment,
+  mostUsage,
+  nothingRan,
+  type TaskReport,
+  type UsageTotal,
+} from '../../rules/jobs/run.ts'
 import { chargeFor } from '../../rules/ledger/holds.ts'
-import type { TaskReport, UsageTotal } from '../../rules/jobs/run.ts'
-import { chargeable, meterCommitment, mostUsage, nothingRan } from '../../rules/jobs/run.ts'
+import type { HoldRecord } from '../../rules/ledger/tables.ts'
 import { issue } from '../ledger/delivery.ts'
-import { leaseLives, reportOfTask, resultsTaken } from './records.ts'
-import { closeIfOver } from './contracts.ts'
-import { forgetOrders } from './task-control.ts'
-import { watchClaim } from './clause.ts'
-import type { HostTranche } from '../model/host-records.ts'
-import { keepDocuments } from '../ledger/retained-documents.ts'
 import { noteFinalUsage } from '../ledger/notices.ts'
+import { keepDocuments } from '../ledger/retained-documents.ts'
+import type { HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, setTimer } from '../model/turn.ts'
+import { change, count, setTimer, type Turn } from '../model/turn.ts'
+import { watchClaim } from './clause.ts'
+import { closeIfOver } from './contracts.ts'
+import { leaseLives, reportOfTask, resultsTaken } from './records.ts'
+import { forgetOrders } from './task-control.ts'
 
 /** `issue`, or `issueUnchecked` for a peer that an operator has given up. */
 type Issue = typeof issue
@@ -44,8 +48,8 @@ export function claimIfDue(turn: Turn, id: TrancheId): void {
     return
   }
   // [CONTRACT-4] Only under a live lease, or when the home has ended it.
-  const mayClaim = leaseLives(turn, tranche) || tranche.directive === 'stop' ||
-    tranche.directive === 'lapsed'
+  const mayClaim =
+    leaseLives(turn, tranche) || tranche.directive === 'stop' || tranche.directive === 'lapsed'
   if (mayClaim) claim(turn, tranche, tranche.hold)
 }
 
@@ -61,8 +65,9 @@ function claim(turn: Turn, tranche: HostTranche, hold: Sid): void {
     const issued = voidHold(turn, tranche, hold, why || nothingRan)
     return issued ? finishTranche(turn, tranche) : claimLater(turn, tranche)
   }
-  const issued = record.claimedFinal === 1
-    || claimFinally(turn, tranche, { record, ran, meter: meterCommitment(tranche.salt, tasks) })
+  const issued =
+    record.claimedFinal === 1 ||
+    claimFinally(turn, tranche, { record, ran, meter: meterCommitment(tranche.salt, tasks) })
   if (!issued) return claimLater(turn, tranche)
   keepDocuments(turn, tranche, tasks)
   setTimer(turn, `claim/${tranche.id}`, undefined)
@@ -87,7 +92,12 @@ function claimLater(turn: Turn, { id }: HostTranche): void {
 function claimFinally(
   turn: Turn,
   { home }: { readonly home: SiteName },
-  { record, ran, meter, issueBy = issue }: {
+  {
+    record,
+    ran,
+    meter,
+    issueBy = issue,
+  }: {
     readonly record: HoldRecord
     readonly ran: UsageTotal
     readonly meter: Hash
@@ -98,7 +108,13 @@ function claimFinally(
   const usage = mostUsage(ran, record.used)
   const amount = chargeFor(view, record, usage)
   const issued = issueBy(turn, {
-    kind: 'usage', to: home, hold: record.sid, amount, final: 1, ...usage, meter,
+    kind: 'usage',
+    to: home,
+    hold: record.sid,
+    amount,
+    final: 1,
+    ...usage,
+    meter,
   })
   if (!issued.ok) {
     count(turn, `usage_refused_${issued.refusal.reason}`)
@@ -110,7 +126,11 @@ function claimFinally(
   const asks = earned > record.accepted ? earned : record.accepted
   if (asks < amount) {
     const gift = issueBy(turn, {
-      kind: 'resolve', to: home, side: 'forgive', hold: record.sid, amount: asks,
+      kind: 'resolve',
+      to: home,
+      side: 'forgive',
+      hold: record.sid,
+      amount: asks,
     })
     if (!gift.ok) count(turn, `resolve_refused_${gift.refusal.reason}`)
   }
@@ -131,7 +151,10 @@ function tasksToClaim(turn: Turn, tranche: HostTranche): TaskReport[] {
 
 /** False when no statement can be issued to the home now. */
 function voidHold(
-  turn: Turn, { home }: { readonly home: SiteName }, hold: Sid, reason: string,
+  turn: Turn,
+  { home }: { readonly home: SiteName },
+  hold: Sid,
+  reason: string,
   issueBy: Issue = issue,
 ): boolean {
   const issued = issueBy(turn, { kind: 'void', to: home, hold, reason: clip(reason, 200) })
@@ -219,7 +242,10 @@ export function onKeepEnded(turn: Turn, id: TrancheId): void {
 
 /** Ends a tranche whose home is gone, and leaves its hold in a state that both sites can end. */
 export function abandon(
-  turn: Turn, tranche: HostTranche, reason: string, issueBy: Issue = issue,
+  turn: Turn,
+  tranche: HostTranche,
+  reason: string,
+  issueBy: Issue = issue,
 ): void {
   count(turn, 'tranches_abandoned')
   const runs = tranche.phase === 'submitting' || tranche.phase === 'running'
@@ -233,7 +259,10 @@ export function abandon(
  * makes the last claim final. True when a statement was issued.
  */
 export function endUnusedHold(
-  turn: Turn, sid: Sid, reason: string, issueBy: Issue = issue,
+  turn: Turn,
+  sid: Sid,
+  reason: string,
+  issueBy: Issue = issue,
 ): boolean {
   const hold = turn.view.get('ledgerHolds', sid)
   if (!hold || hold.host !== turn.self.site || hold.endedIndex > 0) return false

@@ -7,8 +7,7 @@ import { clauseDue } from '../../rules/ledger/clause.ts'
 import { clauseMax } from '../../rules/ledger/holds.ts'
 import { policyOf } from '../../rules/ledger/tables.ts'
 import { issue } from '../ledger/delivery.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count } from '../model/turn.ts'
+import { change, count, type Turn } from '../model/turn.ts'
 
 /** So many claims are watched at once. For any further ones the operator calls for the clause. */
 const watchedMax = 10_000
@@ -31,7 +30,9 @@ export function noteTimes(turn: Turn): void {
 }
 
 function noteTime(
-  turn: Turn, witness: SiteName, { size, seconds }: { size: number; seconds: number },
+  turn: Turn,
+  witness: SiteName,
+  { size, seconds }: { size: number; seconds: number },
 ): void {
   const { view } = turn
   const { witnesses } = policyOf(view)
@@ -68,7 +69,13 @@ function callIfDue(turn: Turn, sid: Sid): void {
   const amount = most < hold.asks ? most : hold.asks
   if (amount <= hold.accepted) return view.remove('clauseWatch', sid)
   const issued = issue(turn, {
-    kind: 'resolve', to: hold.home, side: 'clause', hold: sid, usage: claim.sid, amount, proof: '',
+    kind: 'resolve',
+    to: hold.home,
+    side: 'clause',
+    hold: sid,
+    usage: claim.sid,
+    amount,
+    proof: '',
   })
   // What cannot be issued now is issued when the next witness has cosigned.
   if (!issued.ok) return count(turn, `clause_refused_${issued.refusal.reason}`)

@@ -1,30 +1,28 @@
 // Agrees to contracts as they were bid, takes holds as far as slots and credit allow, and closes
 // contracts when their home or their reservation ends them.
 
-import type { Sid, SiteName } from '../../base/ids.ts'
-import { contractIdOf, trancheIdOf } from '../../base/ids.ts'
+import { contractIdOf, trancheIdOf, type Sid, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { emptyRanges } from '../../base/ranges.ts'
-import { disagreement, tasksCommittedMax } from '../../rules/market/contract.ts'
 import type { Logged } from '../../rules/ledger/ledger.ts'
 import type { ContractOffer, PairStatement, StatementOf } from '../../rules/ledger/statement.ts'
 import { capFor } from '../../rules/ledger/tariff.ts'
+import { disagreement, tasksCommittedMax } from '../../rules/market/contract.ts'
+import { isRetired } from '../ledger/credit-limits.ts'
 import { issue } from '../ledger/delivery.ts'
 import { isFrozen } from '../ledger/evidence.ts'
-import { isRetired } from '../ledger/credit-limits.ts'
+import type { HostContract, HostTranche } from '../model/host-records.ts'
+import { openBidKey } from '../model/tables.ts'
+import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { authorityRoom } from './allocation-limits.ts'
-import { whyBlocked } from './blocks.ts'
-import { noteOutcome, noteTasks } from './recent-calls.ts'
 import { onAuctionClosed } from './bids.ts'
-import { forgetContract, placesOf } from './records.ts'
+import { whyBlocked } from './blocks.ts'
 import { coresLeft, isDraining, memoryLeft } from './capacity.ts'
 import { exposedTo } from './exposure.ts'
 import { whyNoHold } from './guest-capacity.ts'
 import { isPriceOver } from './prices.ts'
-import type { HostContract, HostTranche } from '../model/host-records.ts'
-import { openBidKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, setTimer } from '../model/turn.ts'
+import { noteOutcome, noteTasks } from './recent-calls.ts'
+import { forgetContract, placesOf } from './records.ts'
 
 /** A tranche that has not begun is given up after this time, even if the lease is longer. */
 const unbegunSecondsMax = 600
@@ -33,7 +31,9 @@ const isThere = (): boolean => true
 
 /** Agrees to terms that are those of an open bid. Otherwise the holds that follow are declined. */
 export function onContractOffer(
-  turn: Turn, logged: Logged<PairStatement>, terms: ContractOffer,
+  turn: Turn,
+  logged: Logged<PairStatement>,
+  terms: ContractOffer,
 ): void {
   const home = logged.statement.from
   const mine = turn.view.get('openBids', openBidKey(home, terms.auction))
@@ -42,7 +42,10 @@ export function onContractOffer(
   const full = turn.view.howMany('hostContracts', isThere) >= limits.contractsOpenPerHost
   if (why !== undefined || !mine || known || full) return count(turn, 'contract_not_agreed')
   const agreed = issue(turn, {
-    kind: 'contract', to: home, side: 'agree', contract: logged.sid,
+    kind: 'contract',
+    to: home,
+    side: 'agree',
+    contract: logged.sid,
   })
   if (!agreed.ok) return count(turn, `contract_not_agreed_${agreed.refusal.reason}`)
   noteOutcome(turn, mine, { kind: 'won', tasks: 0 })
@@ -75,7 +78,12 @@ export function openContract(
 ): HostContract {
   const reservedUntilEpochMs = turn.now + turn.self.market.bidValidSeconds * 1000
   const contract: HostContract = {
-    ...terms, kept: terms.slots, outstanding: 0, running: 0, tranches: 0, reservedUntilEpochMs,
+    ...terms,
+    kept: terms.slots,
+    outstanding: 0,
+    running: 0,
+    tranches: 0,
+    reservedUntilEpochMs,
     open: true,
   }
   turn.view.put('hostContracts', contract.id, contract)
@@ -85,7 +93,9 @@ export function openContract(
 
 /** Takes a hold when the contract has room for its tasks, and the home may owe their price. */
 export function answerHold(
-  turn: Turn, logged: Logged<PairStatement>, hold: StatementOf<'hold'>,
+  turn: Turn,
+  logged: Logged<PairStatement>,
+  hold: StatementOf<'hold'>,
 ): void {
   const contract = turn.view.get('hostContracts', contractIdOf(hold.contract))
   const taken = turn.view.get('hostTranches', trancheIdOf(logged.sid))
@@ -101,7 +111,9 @@ export function answerHold(
 }
 
 function noRoom(
-  turn: Turn, contract: HostContract | undefined, hold: StatementOf<'hold'>,
+  turn: Turn,
+  contract: HostContract | undefined,
+  hold: StatementOf<'hold'>,
 ): string | undefined {
   if (!contract || contract.home !== hold.from || contract.sid !== hold.contract) {
     return 'bid_expired'
@@ -125,8 +137,10 @@ function noRoom(
   if (places > most) return 'no_room'
   // Slots that the contract did not use are free for others. To use them again, there must be room.
   const beyond = places - (most - contract.slots + contract.kept)
-  const over = beyond > 0 && (beyond * contract.cores > coresLeft(turn, contract.queue) ||
-    beyond * contract.memoryMib > memoryLeft(turn, contract.queue))
+  const over =
+    beyond > 0 &&
+    (beyond * contract.cores > coresLeft(turn, contract.queue) ||
+      beyond * contract.memoryMib > memoryLeft(turn, contract.queue))
   return over ? 'no_room' : undefined
 }
 
@@ -184,9 +198,7 @@ export function takeTranche(
 }
 
 /** [CONTRACT-6] The home sends no more tasks. */
-export function onContractClosed(
-  turn: Turn, from: SiteName, id: HostContract['id'],
-): void {
+export function onContractClosed(turn: Turn, from: SiteName, id: HostContract['id']): void {
   const contract = turn.view.get('hostContracts', id)
   if (contract?.home !== from) return
   if (awaitsProof(turn, id)) change(turn, 'hostContracts', id, { closing: true })

@@ -1,10 +1,9 @@
 // Remembers which jobs of other sites this host's administrator has ended. For a day, the host
 // starts nothing more of them.
 
-import { whyBlocked } from './blocks.ts'
 import type { HostTranche } from '../model/host-records.ts'
-import type { Turn } from '../model/turn.ts'
-import { setTimer } from '../model/turn.ts'
+import { setTimer, type Turn } from '../model/turn.ts'
+import { whyBlocked } from './blocks.ts'
 
 const keptOutMs = 24 * 3_600_000
 

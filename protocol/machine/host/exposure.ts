@@ -1,12 +1,10 @@
 // Bounds the loss to a home that takes work and does not accept the claims for it.
 
-import type { Sid, SiteName } from '../../base/ids.ts'
-import { trancheIdOf } from '../../base/ids.ts'
+import { trancheIdOf, type Sid, type SiteName } from '../../base/ids.ts'
 import { formatCredits, microcredits } from '../../base/units.ts'
 import type { ContractRecord, HoldRecord } from '../../rules/ledger/tables.ts'
+import { count, type Turn } from '../model/turn.ts'
 import { resultsTaken } from './records.ts'
-import type { Turn } from '../model/turn.ts'
-import { count } from '../model/turn.ts'
 
 /** [EXPOSURE-1] One sentence with the sums, if too much is open; it is kept for later bids. */
 export function checkExposure(turn: Turn, contract: Sid): string | undefined {
@@ -45,19 +43,22 @@ function exposedUnder(turn: Turn, sid: Sid): string | undefined {
   }
   const { exposure_permille: permille } = contract.terms
   if (unaccepted * 1_000n <= amount * BigInt(permille)) return undefined
-  return `${formatCredits(microcredits(unaccepted))} are claimed and not accepted of ` +
+  return (
+    `${formatCredits(microcredits(unaccepted))} are claimed and not accepted of ` +
     `${formatCredits(microcredits(amount))} held under contract ${sid.slice(0, 16)}, more than ` +
     `the agreed ${permille} in a thousand`
+  )
 }
 
 /** The tranches of a contract claim at different times, so each claim has a step of its own. */
 function open(
-  { now }: Turn, { terms }: ContractRecord,
+  { now }: Turn,
+  { terms }: ContractRecord,
   { claims, claimed, claimedFinal, claimedEpochMs, asks, accepted }: HoldRecord,
 ): bigint {
   if (claimedFinal === 1) return asks - accepted
   const isAnswerDue = now >= claimedEpochMs + terms.interim_s * 1000
-  const due = isAnswerDue ? claimed : claims.at(-2)?.amount ?? accepted
+  const due = isAnswerDue ? claimed : (claims.at(-2)?.amount ?? accepted)
   return due > accepted ? due - accepted : 0n
 }
 

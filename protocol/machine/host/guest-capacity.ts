@@ -4,16 +4,14 @@
 // [GUEST-3] A tranche waits here, staged, until the cores for one of its tasks are free. The daemon
 //   then submits its tasks as far as the cores allow (node/host/guest-cores.ts).
 
-import type { SiteName, TrancheId } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
+import { compareBytes, type SiteName, type TrancheId } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
 import type { HostState } from '../../rules/market/bid.ts'
 import { guestStartBy, whyNoGuest } from '../../rules/market/guests.ts'
 import type { HostContract, HostTranche } from '../model/host-records.ts'
 import type { CoreTables } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, setTimer } from '../model/turn.ts'
+import { change, setTimer, type Turn } from '../model/turn.ts'
 import { committed } from './capacity.ts'
 import { contractStartBy, priceStartBy } from './prices.ts'
 import { queueSeconds } from './queue.ts'
@@ -30,10 +28,16 @@ export function stateForGuest(turn: Turn, call: Announcement, state: HostState):
   if (call.home === self.site) return state
   const walltimeSeconds = call.walltime_seconds
   const outOfHours = rules && whyNoGuest(rules, walltimeSeconds, now)
-  const startBy = earliest(rules && guestStartBy(rules, walltimeSeconds, now), priceStartBy(turn, {
-    home: call.home, cores: call.cores, memoryMib: call.memory_mib, walltimeSeconds,
-    gpus: call.needs?.gpus ?? 0,
-  }))
+  const startBy = earliest(
+    rules && guestStartBy(rules, walltimeSeconds, now),
+    priceStartBy(turn, {
+      home: call.home,
+      cores: call.cores,
+      memoryMib: call.memory_mib,
+      walltimeSeconds,
+      gpus: call.needs?.gpus ?? 0,
+    }),
+  )
   const timed: HostState = {
     ...state,
     ...(outOfHours !== undefined && { outOfHours }),
@@ -49,13 +53,16 @@ export function stateForGuest(turn: Turn, call: Announcement, state: HostState):
     coresFree: Math.min(state.coresFree, left + state.coresReserved),
     tasksTaken: Math.min(state.tasksTaken ?? most, most),
     secondsUntilStart: Math.max(
-      state.secondsUntilStart, queueSeconds(turn, call, { guestCores: rules.cores })),
+      state.secondsUntilStart,
+      queueSeconds(turn, call, { guestCores: rules.cores }),
+    ),
   }
 }
 
 /** Why such a hold is declined; undefined: guests may run its tasks now. */
 export function whyNoHold(
-  { self, now }: Turn, { home, cores, walltimeSeconds }: HostContract,
+  { self, now }: Turn,
+  { home, cores, walltimeSeconds }: HostContract,
 ): string | undefined {
   const { guests } = self
   if (!guests || home === self.site) return undefined
@@ -86,12 +93,13 @@ export function whyTooLate(turn: Turn, tranche: HostTranche): string | undefined
   if (!contract || tranche.home === self.site) return undefined
   const why = self.guests && whyNoGuest(self.guests, contract.walltimeSeconds, now)
   if (why !== undefined) return `${self.site} takes ${why}`
-  return contractStartBy(turn, contract) !== 0 ? undefined
+  return contractStartBy(turn, contract) !== 0
+    ? undefined
     : `it could no longer end within the hours of its price at ${self.site}`
 }
 
 function earliest(one: number | undefined, other: number | undefined): number | undefined {
-  return one === undefined || other === undefined ? one ?? other : Math.min(one, other)
+  return one === undefined || other === undefined ? (one ?? other) : Math.min(one, other)
 }
 
 /** Hands a staged tranche to the scheduler, or has it wait until guests may have more cores. */
@@ -107,9 +115,12 @@ export function submitOrWait(turn: Turn, { id, home }: HostTranche): void {
  */
 export function submitStaged(turn: Turn): void {
   const { view, self } = turn
-  const tranches = [...view.entries('hostTranches')].map(([, tranche]) => tranche)
-    .filter((one) => one.home !== self.site
-      && (isAtScheduler(one) || (one.phase === 'staging' && one.isStaged)))
+  const tranches = [...view.entries('hostTranches')]
+    .map(([, tranche]) => tranche)
+    .filter(
+      (one) =>
+        one.home !== self.site && (isAtScheduler(one) || (one.phase === 'staging' && one.isStaged)),
+    )
     .sort((a, b) => a.takenEpochMs - b.takenEpochMs || compareBytes(a.id, b.id))
   const most = self.guests?.cores || Infinity
   let used = tranches.filter(isAtScheduler).reduce((sum, one) => sum + coresOf(turn, one), 0)
@@ -141,7 +152,8 @@ export function taskCoresOf({ view }: Reader, { contract }: HostTranche): number
 
 /** The cores of the unfinished tasks of each guest tranche that the scheduler has taken. */
 export function submittedGuestCores(
-  view: Reader['view'], site: SiteName,
+  view: Reader['view'],
+  site: SiteName,
 ): readonly (readonly [TrancheId, number])[] {
   return [...view.entries('hostTranches')]
     .filter(([, { home, phase }]) => home !== site && phase === 'running')

@@ -3,13 +3,17 @@
 
 import { clip } from '../../base/clip.ts'
 import type { TrancheId } from '../../base/ids.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import { addRanges, emptyRanges, rangesSize, rangesValues } from '../../base/ranges.ts'
+import { addRanges, emptyRanges, rangesSize, rangesValues, type Ranges } from '../../base/ranges.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, setTimer } from '../model/turn.ts'
-import { isAtScheduler, submitStaged, taskCoresOf, watchHours, whyTooLate } from './guest-capacity.ts'
+import { change, count, setTimer, type Turn } from '../model/turn.ts'
+import {
+  isAtScheduler,
+  submitStaged,
+  taskCoresOf,
+  watchHours,
+  whyTooLate,
+} from './guest-capacity.ts'
 import { finishUnstarted } from './tranches.ts'
 
 const againMs = 30_000

@@ -3,17 +3,17 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import { leasedDigest } from '../../rules/market/heartbeat.ts'
-import { heartbeatMs, reportMsMax } from './records.ts'
 import type { HostTranche } from '../model/host-records.ts'
-import { proceed } from './tranches.ts'
 import type { MessageOf } from '../model/messages.ts'
-import type { Turn } from '../model/turn.ts'
-import { isUp, send, setTimer } from '../model/turn.ts'
+import { isUp, send, setTimer, type Turn } from '../model/turn.ts'
+import { heartbeatMs, reportMsMax } from './records.ts'
+import { proceed } from './tranches.ts'
 
 /** [PULSE-1] Every quarter of the lease, and every 15 s until it is answered. */
 export function onHeartbeatDue(turn: Turn, home: SiteName): void {
   const leased = tranchesOf(turn, home).flatMap(({ id, directive, taken }) =>
-    directive === 'go' || directive === 'stop' ? [{ id, directive, taken }] : [])
+    directive === 'go' || directive === 'stop' ? [{ id, directive, taken }] : [],
+  )
   // When the home is back it is sent everything at once.
   if (leased.length === 0 || !isUp(turn, home)) return
   send(turn, home, { kind: 'pulse', at: turn.now, leased: leasedDigest(leased) })
@@ -21,8 +21,10 @@ export function onHeartbeatDue(turn: Turn, home: SiteName): void {
 }
 
 function nextMs(turn: Turn, home: SiteName): number {
-  return tranchesOf(turn, home).reduce((least, { contract }) =>
-    Math.min(least, heartbeatMs(turn, contract)), Number.MAX_SAFE_INTEGER)
+  return tranchesOf(turn, home).reduce(
+    (least, { contract }) => Math.min(least, heartbeatMs(turn, contract)),
+    Number.MAX_SAFE_INTEGER,
+  )
 }
 
 function tranchesOf(turn: Turn, home: SiteName): HostTranche[] {
@@ -34,7 +36,9 @@ function isUnsettled({ phase }: HostTranche): boolean {
 }
 
 export function onHeartbeatHeard(
-  turn: Turn, from: SiteName, { at, lease_seconds }: MessageOf<'pulse_heard'>,
+  turn: Turn,
+  from: SiteName,
+  { at, lease_seconds }: MessageOf<'pulse_heard'>,
 ): void {
   const { view, now } = turn
   const theirs = tranchesOf(turn, from)

@@ -1,18 +1,16 @@
 // Claims in steps for tranches that still run, so that a home that never pays is found out early.
 
-import type { TrancheId } from '../../base/ids.ts'
 import { clip } from '../../base/clip.ts'
+import type { TrancheId } from '../../base/ids.ts'
 import { rangesValues } from '../../base/ranges.ts'
+import { meterCommitment, mostUsage, usageSoFar, type TaskReport } from '../../rules/jobs/run.ts'
 import { chargeFor } from '../../rules/ledger/holds.ts'
-import type { TaskReport } from '../../rules/jobs/run.ts'
-import { meterCommitment, mostUsage, usageSoFar } from '../../rules/jobs/run.ts'
 import { issue } from '../ledger/delivery.ts'
-import { leaseLives, reportOfTask, retryMsMin } from './records.ts'
-import { checkExposure } from './exposure.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, setTimer } from '../model/turn.ts'
+import { change, count, setTimer, type Turn } from '../model/turn.ts'
+import { checkExposure } from './exposure.ts'
+import { leaseLives, reportOfTask, retryMsMin } from './records.ts'
 
 /** Longer than the time between two polls of the scheduler. */
 const unseenMs = 5_000
@@ -63,16 +61,25 @@ function claimSoFar(turn: Turn, tranche: HostTranche): void {
     if (!known) continue
     // A running task counts from when we first saw it run: that is never too much.
     const unseen = known.state === 'running' ? unseenMs : 0
-    const started_ms = known.state === 'ended' ? known.started_ms
-      : known.seenEpochMs === 0 ? 0 : Math.max(known.started_ms, known.seenEpochMs) + unseen
+    const started_ms =
+      known.state === 'ended'
+        ? known.started_ms
+        : known.seenEpochMs === 0
+          ? 0
+          : Math.max(known.started_ms, known.seenEpochMs) + unseen
     reports.push({ ...reportOfTask(known), started_ms })
   }
-    // A task may be lost after it was claimed for, and claims do not fall [CLAIM-5].
+  // A task may be lost after it was claimed for, and claims do not fall [CLAIM-5].
   const usage = mostUsage(usageSoFar(reports, { ...contract, atMs: turn.now }), hold.used)
   const amount = chargeFor(view, hold, usage)
   if (amount <= hold.claimed) return
   const issued = issue(turn, {
-    kind: 'usage', to: tranche.home, hold: hold.sid, amount, final: 0, ...usage,
+    kind: 'usage',
+    to: tranche.home,
+    hold: hold.sid,
+    amount,
+    final: 0,
+    ...usage,
     meter: meterCommitment(tranche.salt, reports),
   })
   if (issued.ok) count(turn, 'interim_claims')

@@ -3,8 +3,8 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import { microcredits } from '../../base/units.ts'
-import { holdWeightMax, scoreOf, weighByAge } from '../../rules/market/reputation.ts'
 import type { HoldRecord } from '../../rules/ledger/tables.ts'
+import { holdWeightMax, scoreOf, weighByAge } from '../../rules/market/reputation.ts'
 import type { Turn } from '../model/turn.ts'
 
 /**

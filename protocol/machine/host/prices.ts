@@ -5,18 +5,27 @@
 // have this site say is bounded [PRICE-3].
 
 import type { Sid, SiteName } from '../../base/ids.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { formatDuration, zeroMicrocredits } from '../../base/units.ts'
 import { issueStatement } from '../../rules/ledger/ledger.ts'
 import type { TariffFields } from '../../rules/ledger/statement.ts'
 import type { KnownTariff } from '../../rules/ledger/tables.ts'
 import type { BidRefusalReason } from '../../rules/market/bid.ts'
-import type {
-  HostPriceRow, HostPrices, PricedTask, PriceList, PriceRow,
-} from '../../rules/market/prices.ts'
 import {
-  fits, isRowOpen, loadFactorOf, offeredList, otherwiseName, priceEnds, ratesFor, rowFor, smallTask,
+  fits,
+  isRowOpen,
+  loadFactorOf,
+  offeredList,
+  otherwiseName,
+  priceEnds,
+  ratesFor,
+  rowFor,
+  smallTask,
+  type HostPriceRow,
+  type HostPrices,
+  type PricedTask,
+  type PriceList,
+  type PriceRow,
 } from '../../rules/market/prices.ts'
 import { whyNoUrgentStatements } from '../links/readiness.ts'
 import type { HostContract } from '../model/host-records.ts'
@@ -34,16 +43,19 @@ export interface AskedPrice {
 }
 
 /** The rows of the config, then its tariff for all else. */
-export function priceListOf(
-  { prices, tariff }: { readonly prices?: HostPrices | undefined } & Pick<Self, 'tariff'>,
-): HostPrices {
+export function priceListOf({
+  prices,
+  tariff,
+}: { readonly prices?: HostPrices | undefined } & Pick<Self, 'tariff'>): HostPrices {
   const otherwise: HostPriceRow = {
     name: otherwiseName,
-    task: tariff.task, core_hour: tariff.coreHour, gib_hour: tariff.gibHour,
+    task: tariff.task,
+    core_hour: tariff.coreHour,
+    gib_hour: tariff.gibHour,
     gpu_hour: tariff.gpuHour ?? zeroMicrocredits,
     factor_permille_max: tariff.loadFactorMaxPermille,
   }
-  return { offset_minutes: 0, ...prices, rows: [...prices?.rows ?? [], otherwise] }
+  return { offset_minutes: 0, ...prices, rows: [...(prices?.rows ?? []), otherwise] }
 }
 
 /**
@@ -55,11 +67,19 @@ export function pricesNow({ self, view }: Pick<Turn, 'self' | 'view'>): HostPric
   const rows = list.rows.flatMap((row): readonly HostPriceRow[] => {
     if (row.queue === undefined) return [row]
     const queue = capacityIn({ view }, row.queue)
-    return queue ? [{
-      ...row, memory_mib_max: queue.memoryMibPerTaskMax, cores_max: queue.coresPerTaskMax,
-      walltime_seconds_max:
-        Math.min(row.walltime_seconds_max ?? Infinity, queue.walltimeSecondsMax),
-    }] : []
+    return queue
+      ? [
+          {
+            ...row,
+            memory_mib_max: queue.memoryMibPerTaskMax,
+            cores_max: queue.coresPerTaskMax,
+            walltime_seconds_max: Math.min(
+              row.walltime_seconds_max ?? Infinity,
+              queue.walltimeSecondsMax,
+            ),
+          },
+        ]
+      : []
   })
   return { ...list, rows }
 }
@@ -77,14 +97,16 @@ export function publicPrices(turn: Pick<Turn, 'self' | 'view' | 'now'>): PriceLi
  * `chosen` is the name of the row that counts instead of the first that matches.
  */
 export function askedFor(
-  turn: Pick<Turn, 'self' | 'view' | 'now'>, task: PricedTask, chosen?: string,
+  turn: Pick<Turn, 'self' | 'view' | 'now'>,
+  task: PricedTask,
+  chosen?: string,
 ): AskedPrice {
   const { self, view, now } = turn
   const list = pricesNow(turn)
   const otherwise = list.rows.at(-1)!
   const isOwn = task.home === self.site
   const named = list.rows.find(({ name }) => name === chosen)
-  const row = isOwn ? otherwise : named ?? rowFor(list, task, now)
+  const row = isOwn ? otherwise : (named ?? rowFor(list, task, now))
   const rates = tariffOf(self, row, isOwn ? smallTask : task)
   const sid = view.get('tariffsByRates', keyOf(rates))
   if (sid !== undefined) return { row, rates, sid }
@@ -96,7 +118,8 @@ export function askedFor(
 
 function tariffOf({ tariff }: Self, row: PriceRow, task: PricedTask): TariffRates {
   return {
-    ...ratesFor(row, task), speed_permille: tariff.speedPermille,
+    ...ratesFor(row, task),
+    speed_permille: tariff.speedPermille,
     factor_permille_max: row.factor_permille_max,
   }
 }
@@ -107,9 +130,7 @@ function keyOf(rates: TariffRates): string {
 }
 
 /** The tariff that counts now for a small task of a site that no row names. */
-export function postedPrices(
-  turn: Pick<Turn, 'self' | 'view' | 'now'>,
-): KnownTariff | undefined {
+export function postedPrices(turn: Pick<Turn, 'self' | 'view' | 'now'>): KnownTariff | undefined {
   const { sid } = askedFor(turn, smallTask)
   return sid && turn.view.get('ledgerTariffs', sid)
 }
@@ -155,8 +176,9 @@ export function contractStartBy(turn: Turn, contract: HostContract): number | un
   const task = { ...contract, gpus: contract.gpus ?? 0 }
   if (keyOf(askedFor(turn, task).rates) === keyOf(agreed)) return priceStartBy(turn, task)
   const { rows } = pricesNow(turn)
-  const agreedRows = rows.filter((row) =>
-    fits(row, task) && keyOf(tariffOf(self, row, task)) === keyOf(agreed))
+  const agreedRows = rows.filter(
+    (row) => fits(row, task) && keyOf(tariffOf(self, row, task)) === keyOf(agreed),
+  )
   return agreedRows.length > 0 && agreedRows.every((row) => row.whole_walltime) ? 0 : undefined
 }
 
@@ -196,8 +218,15 @@ export function postPrices(turn: Turn): boolean {
 function post({ view, self, now }: Turn, rates: TariffRates): Sid | undefined {
   const { task, core_hour, gib_hour, speed_permille, factor_permille_max } = rates
   const issued = issueStatement(view, self.signer, {
-    kind: 'tariff', to: '*', at: now, task, core_hour, gib_hour, speed_permille,
-    factor_permille_max, rounding: 'down',
+    kind: 'tariff',
+    to: '*',
+    at: now,
+    task,
+    core_hour,
+    gib_hour,
+    speed_permille,
+    factor_permille_max,
+    rounding: 'down',
   })
   if (!issued.ok) return undefined
   const { sid, note } = issued.value
@@ -216,15 +245,22 @@ type Refusal = { readonly reason: BidRefusalReason; readonly detail: string }
 
 /** [PRICE-3] Says the rates for a size of task with graphics processors that is new here. */
 export function postAsked(
-  turn: Turn, { home, cores, gpus }: PricedTask & { readonly home: SiteName }, rates: TariffRates,
+  turn: Turn,
+  { home, cores, gpus }: PricedTask & { readonly home: SiteName },
+  rates: TariffRates,
 ): Outcome<Sid, Refusal> {
   const { view, now } = turn
   if (whyNoUrgentStatements(turn)) return refuse(noPrices)
-  const recent = (view.get('tariffsAsked', 'own') ?? [])
-    .filter(({ epochMs }) => epochMs + hourMs > now)
+  const recent = (view.get('tariffsAsked', 'own') ?? []).filter(
+    ({ epochMs }) => epochMs + hourMs > now,
+  )
   const ofHome = recent.filter((one) => one.home === home)
-  const full = ofHome.length >= tariffsAskedMax.home ? ofHome
-    : recent.length >= tariffsAskedMax.all ? recent : []
+  const full =
+    ofHome.length >= tariffsAskedMax.home
+      ? ofHome
+      : recent.length >= tariffsAskedMax.all
+        ? recent
+        : []
   const detail = `the price of ${gpus} GPUs with ${cores} cores is not posted yet`
   if (full.length > 0) {
     const seconds = Math.ceil((full[0]!.epochMs + hourMs - now) / 1_000)
@@ -240,5 +276,6 @@ export function postAsked(
 }
 
 export const noPrices = {
-  reason: 'draining', detail: 'its prices are not on its ledger yet',
+  reason: 'draining',
+  detail: 'its prices are not on its ledger yet',
 } as const

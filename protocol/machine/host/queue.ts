@@ -5,14 +5,12 @@
 import { compareBytes } from '../../base/ids.ts'
 import { rangesSize, rangesValues } from '../../base/ranges.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
-import type { HostQueue, TaskNeed } from '../../rules/market/queue-wait.ts'
-import { secondsUntilStart } from '../../rules/market/queue-wait.ts'
-import type { Counts } from './capacity.ts'
-import { capacityIn, inQueue, leftByOthers } from './capacity.ts'
-import { takesRoom } from './records.ts'
+import { secondsUntilStart, type HostQueue, type TaskNeed } from '../../rules/market/queue-wait.ts'
 import type { HostContract, HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
+import { capacityIn, inQueue, leftByOthers, type Counts } from './capacity.ts'
+import { takesRoom } from './records.ts'
 
 type Running = HostQueue['running'][number]
 type Waiting = HostQueue['waiting'][number]
@@ -29,13 +27,15 @@ interface Place {
 
 /** Seconds until a task as in the call would start at the latest, if it were taken now. */
 export function queueSeconds(
-  turn: Turn, call: Announcement, { queue, guestCores }: Place = {},
+  turn: Turn,
+  call: Announcement,
+  { queue, guestCores }: Place = {},
 ): number {
   const { view } = turn
   const { cores, memory_mib: memoryMib, walltime_seconds: walltimeSeconds } = call
   const isGuest = call.home !== turn.self.site
-  const counts: Counts = guestCores === undefined ? inQueue(queue)
-    : ({ home }) => home !== turn.self.site
+  const counts: Counts =
+    guestCores === undefined ? inQueue(queue) : ({ home }) => home !== turn.self.site
   const running = kept(turn, counts)
   const waiting: Waiting[] = []
   let lookedAt = 0
@@ -59,7 +59,9 @@ export function queueSeconds(
   }
   const coresTotal = guestCores ?? capacityIn(turn, queue)?.coresTotal ?? 0
   return secondsUntilStart(
-    { free, running, waiting, coresTotal }, { cores, memoryMib, walltimeSeconds })
+    { free, running, waiting, coresTotal },
+    { cores, memoryMib, walltimeSeconds },
+  )
 }
 
 function hasOpenTasks({ open }: HostTranche): boolean {
@@ -69,8 +71,9 @@ function hasOpenTasks({ open }: HostTranche): boolean {
 function openTranches({ view, self }: Turn): HostTranche[] {
   const open = view.those('hostTranches', hasOpenTasks)
   const guest = ({ home }: HostTranche): number => Number(home !== self.site)
-  return open.sort((a, b) =>
-    guest(a) - guest(b) || a.takenEpochMs - b.takenEpochMs || compareBytes(a.id, b.id))
+  return open.sort(
+    (a, b) => guest(a) - guest(b) || a.takenEpochMs - b.takenEpochMs || compareBytes(a.id, b.id),
+  )
 }
 
 function runningOf({ view, now }: Turn, tranche: HostTranche, contract: HostContract): Running[] {

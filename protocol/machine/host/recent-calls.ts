@@ -14,7 +14,8 @@ export const callsKept = 1_000
  * round for the same, so its refusals in a row are one record.
  */
 export function noteCall(
-  turn: Turn, call: Announcement,
+  turn: Turn,
+  call: Announcement,
   answered: Pick<AnsweredCall, 'by' | 'row' | 'asked' | 'trouble' | 'outcome'>,
 ): void {
   const { view, now, self } = turn
@@ -41,7 +42,8 @@ export function noteCall(
 
 /** The oldest call if there is no room for another one, and the newest of this home. */
 function endsOf(
-  { view }: Turn, home: SiteName,
+  { view }: Turn,
+  home: SiteName,
 ): readonly [oldest: string | undefined, last: string | undefined] {
   let [count, oldest, oldestEpochMs] = [0, '', Infinity]
   let [last, lastEpochMs]: [string | undefined, number] = [undefined, -1]
@@ -56,15 +58,23 @@ function endsOf(
 function isRefusedAgain(known: AnsweredCall, next: AnsweredCall): boolean {
   const { outcome: before } = known
   const { outcome: now } = next
-  return before.kind === 'refused' && now.kind === 'refused' && before.reason === now.reason
-    && known.by === next.by && known.tasks === next.tasks && known.cores === next.cores
-    && known.memoryMib === next.memoryMib && known.gpus === next.gpus
-    && known.walltimeSeconds === next.walltimeSeconds
+  return (
+    before.kind === 'refused' &&
+    now.kind === 'refused' &&
+    before.reason === now.reason &&
+    known.by === next.by &&
+    known.tasks === next.tasks &&
+    known.cores === next.cores &&
+    known.memoryMib === next.memoryMib &&
+    known.gpus === next.gpus &&
+    known.walltimeSeconds === next.walltimeSeconds
+  )
 }
 
 /** What came of an open bid; only the first word counts. */
 export function noteOutcome(
-  { view }: Turn, { home, auction }: { readonly home: SiteName; readonly auction: string },
+  { view }: Turn,
+  { home, auction }: { readonly home: SiteName; readonly auction: string },
   outcome: CallOutcome,
 ): void {
   const key = openBidKey(home, auction)

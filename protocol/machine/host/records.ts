@@ -4,13 +4,12 @@
 import type { ContractId, TrancheId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { rangesValues, subtractRanges } from '../../base/ranges.ts'
-import { tasksPerPlace } from '../../rules/market/contract.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
+import { tasksPerPlace } from '../../rules/market/contract.ts'
 import type { HostContract, HostTask, HostTranche } from '../model/host-records.ts'
 import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, setTimer } from '../model/turn.ts'
+import { change, setTimer, type Turn } from '../model/turn.ts'
 
 export const retryMsMin = 2_000
 /** An unanswered report is sent again at least this often. */
@@ -30,28 +29,29 @@ export function reportOfTask(task: HostTask): TaskReport {
 
 /** [RUN-12] Whether a requeued task returns its directory to the home for its next run. */
 export function keepsCheckpoints(
-  tranche: Pick<HostTranche, 'restarts'>, job: Pick<JobDocument, 'inherits' | 'rerun'> | undefined,
+  tranche: Pick<HostTranche, 'restarts'>,
+  job: Pick<JobDocument, 'inherits' | 'rerun'> | undefined,
 ): boolean {
   return tranche.restarts !== undefined && job?.inherits === 1 && job.rerun !== 0
 }
 
 export function leaseLives(turn: Turn, tranche: HostTranche): boolean {
   const together = turn.view.get('pulsesAnswered', tranche.home)?.leaseUntilEpochMs ?? 0
-  return tranche.directive === 'go'
-    && turn.now < Math.max(tranche.leaseUntilEpochMs, together)
+  return tranche.directive === 'go' && turn.now < Math.max(tranche.leaseUntilEpochMs, together)
 }
 
 /** Changes a tranche and its revision, and reports it. */
-export function changeTranche(
-  turn: Turn, id: TrancheId, fields: Partial<HostTranche> = {},
-): void {
+export function changeTranche(turn: Turn, id: TrancheId, fields: Partial<HostTranche> = {}): void {
   const revision = (turn.view.get('hostTranches', id)?.revision ?? 0) + 1
   change(turn, 'hostTranches', id, { ...fields, revision })
   turn.toReport.add(id)
 }
 
 export function endTask(
-  turn: Turn, tranche: TrancheId, task: number, fields: Partial<TaskReport>,
+  turn: Turn,
+  tranche: TrancheId,
+  task: number,
+  fields: Partial<TaskReport>,
 ): void {
   const known = turn.view.get('hostTasks', taskKey(tranche, task))
   const revision = (turn.view.get('hostTranches', tranche)?.revision ?? 0) + 1
@@ -68,9 +68,7 @@ export function resultsTaken(turn: Turn, tranche: HostTranche): boolean {
   return true
 }
 
-export function releaseSlots(
-  turn: Turn, id: HostContract['id'], ended: number, ran: number,
-): void {
+export function releaseSlots(turn: Turn, id: HostContract['id'], ended: number, ran: number): void {
   const contract = turn.view.get('hostContracts', id)
   if (!contract) return
   change(turn, 'hostContracts', id, {

@@ -10,8 +10,7 @@ import type { View } from '../../base/tables.ts'
 import { refusalMeaning } from '../../rules/jobs/run.ts'
 import type { SubmitRefusals } from '../model/host-records.ts'
 import type { CoreTables } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { count } from '../model/turn.ts'
+import { count, type Turn } from '../model/turn.ts'
 
 const timesMax = 3
 const restMsMin = 5 * 60_000
@@ -21,8 +20,12 @@ const fewMs = 10 * 60_000
 const noneMs = 60_000
 
 const none: SubmitRefusals = {
-  times: 0, sinceEpochMs: 0, words: '', restUntilEpochMs: 0,
-  tasksMax: limits.tasksPerJob, fewUntilEpochMs: 0,
+  times: 0,
+  sinceEpochMs: 0,
+  words: '',
+  restUntilEpochMs: 0,
+  tasksMax: limits.tasksPerJob,
+  fewUntilEpochMs: 0,
 }
 
 /** @param tasks the size of the refused tranche, whose tasks no longer count as submitted */
@@ -37,7 +40,11 @@ export function noteRefused(turn: Turn, words: string, tasks: number): void {
     const restUntilEpochMs = times < timesMax ? 0 : now + rest
     const sinceEpochMs = known.times === 0 ? now : known.sinceEpochMs
     view.put('submitRefusals', 'own', {
-      ...known, times, sinceEpochMs, words: clip(words, 300), restUntilEpochMs,
+      ...known,
+      times,
+      sinceEpochMs,
+      words: clip(words, 300),
+      restUntilEpochMs,
     })
   } else if (meaning === 'later') {
     const others = tasksHere(turn)
@@ -57,9 +64,13 @@ export function noteTaken({ view }: Turn): void {
 }
 
 /** [RUN-10] Why the site takes no work, although no operator has drained it. */
-export function whyNoWorkTaken(
-  { view, now }: { readonly view: Pick<View<CoreTables>, 'get'>; readonly now: number },
-): { readonly sinceEpochMs: number; readonly reason: string } | undefined {
+export function whyNoWorkTaken({
+  view,
+  now,
+}: {
+  readonly view: Pick<View<CoreTables>, 'get'>
+  readonly now: number
+}): { readonly sinceEpochMs: number; readonly reason: string } | undefined {
   const known = view.get('submitRefusals', 'own')
   if (!known || known.restUntilEpochMs <= now) return undefined
   const { times, sinceEpochMs, words } = known

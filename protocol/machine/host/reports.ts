@@ -5,12 +5,11 @@ import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { rangesValues } from '../../base/ranges.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
-import { heartbeatMs, reportMsMax, reportOfTask, retryMsMin } from './records.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import type { Report } from '../model/messages.ts'
 import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { isUp, send, setTimer } from '../model/turn.ts'
+import { isUp, send, setTimer, type Turn } from '../model/turn.ts'
+import { heartbeatMs, reportMsMax, reportOfTask, retryMsMin } from './records.ts'
 
 /** The revision of a task that has not changed since it was taken. */
 const firstRevision = 1
@@ -26,8 +25,12 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
     const { unreturned } = known
     tasks.push({ ...reportOfTask(known), ...(unreturned && { unreturned }) })
   }
-  const phase = tranche.phase === 'submitting' ? 'running'
-    : tranche.phase === 'claimed' || tranche.phase === 'settled' ? 'settling' : tranche.phase
+  const phase =
+    tranche.phase === 'submitting'
+      ? 'running'
+      : tranche.phase === 'claimed' || tranche.phase === 'settled'
+        ? 'settling'
+        : tranche.phase
   return { tranche: tranche.id, revision: tranche.revision, phase, tasks }
 }
 
@@ -37,8 +40,10 @@ export function reportMarked(turn: Turn): void {
   for (const id of turn.toReport) {
     const tranche = turn.view.get('hostTranches', id)
     if (!tranche || tranche.phase === 'settled') continue
-    const againMs = tranche.directive === 'none' ? retryMsMin
-      : Math.min(reportMsMax, heartbeatMs(turn, tranche.contract))
+    const againMs =
+      tranche.directive === 'none'
+        ? retryMsMin
+        : Math.min(reportMsMax, heartbeatMs(turn, tranche.contract))
     setTimer(turn, `report/${id}`, turn.now + againMs)
     if (!isUp(turn, tranche.home)) continue
     const sent = stampReport(turn, tranche)

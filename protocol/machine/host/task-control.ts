@@ -4,26 +4,37 @@
 import { clip } from '../../base/clip.ts'
 import type { SiteName, TrancheId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import { addRanges, emptyRanges, parseRanges, subtractRanges } from '../../base/ranges.ts'
+import {
+  addRanges,
+  emptyRanges,
+  parseRanges,
+  subtractRanges,
+  type Ranges,
+} from '../../base/ranges.ts'
+import { ordersOpenMax, type HostOrders } from '../model/control-records.ts'
 import type { EventOf } from '../model/events.ts'
-import { retryMsMin } from './records.ts'
 import type { HostTranche } from '../model/host-records.ts'
-import type { HostOrders } from '../model/control-records.ts'
-import { ordersOpenMax } from '../model/control-records.ts'
 import type { MessageOf } from '../model/messages.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, send, setTimer } from '../model/turn.ts'
+import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
+import { retryMsMin } from './records.ts'
 
 const retryMsMax = 60_000
 
 const noneYet: HostOrders = {
-  last: 0, through: 0, open: [], begun: false, tries: 0, refused: [], requeued: emptyRanges,
+  last: 0,
+  through: 0,
+  open: [],
+  begun: false,
+  tries: 0,
+  refused: [],
+  requeued: emptyRanges,
 }
 
 /** [CONTROL-1] */
 export function onControl(
-  turn: Turn, from: SiteName, { tranche: id, orders }: MessageOf<'control'>,
+  turn: Turn,
+  from: SiteName,
+  { tranche: id, orders }: MessageOf<'control'>,
 ): void {
   const tranche = turn.view.get('hostTranches', id)
   // The hold may not have arrived yet. For a tranche that is over the home drops its orders itself.
@@ -74,8 +85,10 @@ export function onOrderDone(turn: Turn, event: EventOf<'orderDone'>): void {
   const orders = turn.view.get('hostOrders', id)
   const tranche = turn.view.get('hostTranches', id)
   if (!orders || !tranche || !orders.begun || orders.open[0]?.n !== n) return
-  const refused = words === '' ? orders.refused
-    : [...orders.refused, { n, words: clip(words, 500) }].slice(-ordersOpenMax)
+  const refused =
+    words === ''
+      ? orders.refused
+      : [...orders.refused, { n, words: clip(words, 500) }].slice(-ordersOpenMax)
   const open = orders.open.slice(1)
   change(turn, 'hostOrders', id, { refused, open, through: n, begun: false, tries: 0 })
   setTimer(turn, `order/${id}`, undefined)

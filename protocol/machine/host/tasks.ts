@@ -3,23 +3,24 @@
 
 import { clip } from '../../base/clip.ts'
 import type { TrancheId } from '../../base/ids.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import { rangesHave, rangesValues, subtractRanges } from '../../base/ranges.ts'
+import { rangesHave, rangesValues, subtractRanges, type Ranges } from '../../base/ranges.ts'
 import { divUp } from '../../base/units.ts'
-import type { TaskReport } from '../../rules/jobs/run.ts'
-import { meteredUsage } from '../../rules/jobs/run.ts'
+import { meteredUsage, type TaskReport } from '../../rules/jobs/run.ts'
 import { overflowText } from '../../rules/jobs/unreturned-text.ts'
-import type { EventOf, ObservedTask } from '../model/events.ts'
-import {
-  changeTranche, keepsCheckpoints, noteRanHere, releaseSlots, reportOfTask,
-} from './records.ts'
-import { claimIfDue } from './claims.ts'
-import { requeuedIn } from './task-control.ts'
 import { gatherLocal } from '../ledger/daily.ts'
 import { countGuestTask } from '../ledger/usage-months.ts'
+import type { EventOf, ObservedTask } from '../model/events.ts'
 import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, setTimer } from '../model/turn.ts'
+import { change, count, setTimer, type Turn } from '../model/turn.ts'
+import { claimIfDue } from './claims.ts'
+import {
+  changeTranche,
+  keepsCheckpoints,
+  noteRanHere,
+  releaseSlots,
+  reportOfTask,
+} from './records.ts'
+import { requeuedIn } from './task-control.ts'
 
 /** So many missing outputs of a task are named. */
 const missingMax = 8
@@ -57,7 +58,12 @@ function observe(turn: Turn, seen: ObservedTask): void {
     const started_ms = seen.status.startedEpochMs
     const seenEpochMs = turn.now
     view.put('hostTasks', key, {
-      ...task, ...halt, state: 'running', started_ms, revision, seenEpochMs,
+      ...task,
+      ...halt,
+      state: 'running',
+      started_ms,
+      revision,
+      seenEpochMs,
     })
     releaseSlots(turn, tranche.contract, 0, -1)
     return changeTranche(turn, tranche.id)
@@ -66,16 +72,23 @@ function observe(turn: Turn, seen: ObservedTask): void {
   // [RUN-6] A task that this site has stopped was not cancelled by its user.
   const notice = tranche.notice || (before === 'queued' ? tranche.givenBack : undefined)
   const noticed = notice !== undefined && notice !== '' && seen.status.how === 'cancelled'
-  const isAgain = seen.status.how === 'cancelled' && tranche.directive === 'go'
-    && rangesHave(requeuedIn(turn, tranche.id), seen.task)
+  const isAgain =
+    seen.status.how === 'cancelled' &&
+    tranche.directive === 'go' &&
+    rangesHave(requeuedIn(turn, tranche.id), seen.task)
   const how = noticed ? 'stopped' : isAgain ? 'requeued' : seen.status.how
   const ran = endedEpochMs > startedEpochMs || how === 'exited'
   const contract = view.get('hostContracts', tranche.contract)
-  const meter = contract && ran
-    ? meteredUsage({ ...contract, startedMs: startedEpochMs, endedMs: endedEpochMs })
-    : { core_s: 0, gib_s: 0 }
-  const collect = ran && how !== 'lost' && how !== 'stopped' && (how !== 'requeued' ||
-    keepsCheckpoints(tranche, view.get('hostJobs', tranche.contract)?.document))
+  const meter =
+    contract && ran
+      ? meteredUsage({ ...contract, startedMs: startedEpochMs, endedMs: endedEpochMs })
+      : { core_s: 0, gib_s: 0 }
+  const collect =
+    ran &&
+    how !== 'lost' &&
+    how !== 'stopped' &&
+    (how !== 'requeued' ||
+      keepsCheckpoints(tranche, view.get('hostJobs', tranche.contract)?.document))
   view.put('hostTasks', key, {
     ...task,
     ...meter,
@@ -104,9 +117,13 @@ function isTheSites(how: TaskReport['how']): boolean {
   return how === 'stopped' || how === 'lost'
 }
 
-function measured(
-  { cpuMs, memoryBytesPeak }: { readonly cpuMs?: number; readonly memoryBytesPeak?: number },
-): Pick<TaskReport, 'cpu_ms' | 'memory_kib'> {
+function measured({
+  cpuMs,
+  memoryBytesPeak,
+}: {
+  readonly cpuMs?: number
+  readonly memoryBytesPeak?: number
+}): Pick<TaskReport, 'cpu_ms' | 'memory_kib'> {
   return {
     ...(isCount(cpuMs) && { cpu_ms: cpuMs }),
     ...(isCount(memoryBytesPeak) && { memory_kib: divUp(memoryBytesPeak, 1_024) }),
@@ -122,8 +139,9 @@ function isCount(value: number | undefined): value is number {
  * Nobody could release that task.
  */
 function cancelLost(turn: Turn, { tranche }: ObservedTask): void {
-  const isAsked = turn.effects.some((effect) =>
-    effect.kind === 'cancelTranche' && effect.tranche === tranche)
+  const isAsked = turn.effects.some(
+    (effect) => effect.kind === 'cancelTranche' && effect.tranche === tranche,
+  )
   if (!isAsked) turn.effects.push({ kind: 'cancelTranche', tranche })
 }
 
@@ -133,7 +151,11 @@ export function onTaskCollected(turn: Turn, event: EventOf<'taskCollected'>): vo
   const names = unreturned?.overflow ? [overflowText(unreturned.overflow)] : event.missing
   const missing = names.slice(0, missingMax).map((name) => clip(name, missingBytesMax))
   collected(turn, event, {
-    tree, tree_bytes, missing, ...(unreturned && { unreturned }), ...(how && { how }),
+    tree,
+    tree_bytes,
+    missing,
+    ...(unreturned && { unreturned }),
+    ...(how && { how }),
   })
 }
 

@@ -8,34 +8,41 @@ import { unreachable } from '../../base/assert.ts'
 import { clip } from '../../base/clip.ts'
 import type { SiteName, TrancheId } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import { parseRanges, rangesSize, rangesValues, subtractRanges } from '../../base/ranges.ts'
-import { trancheTasks } from '../../rules/market/contract.ts'
-import type { JobDocument } from '../../rules/jobs/job.ts'
-import { readJob } from '../../rules/jobs/job.ts'
-import type { TaskReport } from '../../rules/jobs/run.ts'
-import { unstartedTask } from '../../rules/jobs/run.ts'
-import type { EventOf } from '../model/events.ts'
-import { onAuctionClosed } from './bids.ts'
-import { accountOf, isOwners } from './accounts.ts'
 import {
-  changeTranche, endTask, leaseLives, heartbeatMs, releaseSlots, retryMsMin,
-} from './records.ts'
+  parseRanges,
+  rangesSize,
+  rangesValues,
+  subtractRanges,
+  type Ranges,
+} from '../../base/ranges.ts'
+import { readJob, type JobDocument } from '../../rules/jobs/job.ts'
+import { unstartedTask, type TaskReport } from '../../rules/jobs/run.ts'
+import { trancheTasks } from '../../rules/market/contract.ts'
+import { documentNow } from '../model/current-job.ts'
+import type { EventOf } from '../model/events.ts'
+import type { HostContract, HostTask, HostTranche } from '../model/host-records.ts'
+import type { Ack, MessageOf } from '../model/messages.ts'
+import { taskKey } from '../model/tables.ts'
+import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
+import { accountOf, isOwners } from './accounts.ts'
+import { onAuctionClosed } from './bids.ts'
 import { jobFits } from './capacity.ts'
 import { askRemoval, claimIfDue, finishIfAccepted } from './claims.ts'
 import { openContract, takeTranche } from './contracts.ts'
-import { doOrders, heldBack, resumeOrders } from './task-control.ts'
-import { submitOrWait, watchHours, whyTooLate } from './guest-capacity.ts'
 import { keptOut } from './excluded-jobs.ts'
+import { submitOrWait, watchHours, whyTooLate } from './guest-capacity.ts'
 import { startMeter } from './meter.ts'
-import type { HostContract, HostTask, HostTranche } from '../model/host-records.ts'
+import {
+  changeTranche,
+  endTask,
+  heartbeatMs,
+  leaseLives,
+  releaseSlots,
+  retryMsMin,
+} from './records.ts'
 import { noteRefused, noteTaken } from './refusals.ts'
+import { doOrders, heldBack, resumeOrders } from './task-control.ts'
 import { checkEnd } from './tasks.ts'
-import { documentNow } from '../model/current-job.ts'
-import type { Ack, MessageOf } from '../model/messages.ts'
-import { taskKey } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, send, setTimer } from '../model/turn.ts'
 
 const retryMsMax = 60_000
 const stagingTriesMax = 10
@@ -45,8 +52,8 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
   const { view } = turn
   // Looked up first, because checking a long note takes time that no stranger should cost us.
   const awaited = view.get('hostTranches', message.tranche)
-  const isAwaited = awaited?.home === from && awaited.phase === 'waiting'
-    && rangesSize(awaited.tasks) === 0
+  const isAwaited =
+    awaited?.home === from && awaited.phase === 'waiting' && rangesSize(awaited.tasks) === 0
   if (from !== turn.self.site && !isAwaited) return
   const job = readJob(message.job)
   if (!job.ok) return count(turn, 'documents_malformed')
@@ -59,8 +66,8 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
   const wrong = promised !== undefined && promised.terms.job !== job.value.sid
   if (wrong || !isAsBid(contract, job.value.document)) return count(turn, 'documents_wrong_job')
   const { doc, tasks: size } = tranche.committed
-  const tasks = doc === '' ? ownTasks(message)
-    : trancheTasks(message.document, { doc, tasks: size })
+  const tasks =
+    doc === '' ? ownTasks(message) : trancheTasks(message.document, { doc, tasks: size })
   if (!tasks) return count(turn, 'documents_wrong_tranche')
   const { salt, inputs } = message.document
   // [INHERIT-5] Only with the owner's signature may others add to the inputs.
@@ -73,13 +80,20 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
   }
   for (const task of rangesValues(tasks)) {
     const fresh: HostTask = {
-      ...unstartedTask, task, tranche: tranche.id, revision: 1, seenEpochMs: 0,
+      ...unstartedTask,
+      task,
+      tranche: tranche.id,
+      revision: 1,
+      seenEpochMs: 0,
     }
     view.put('hostTasks', taskKey(tranche.id, task), fresh)
   }
   const { restarts } = message
   changeTranche(turn, tranche.id, {
-    tasks, salt, ...(inputs && { inputs }), ...(restarts !== undefined && { restarts }),
+    tasks,
+    salt,
+    ...(inputs && { inputs }),
+    ...(restarts !== undefined && { restarts }),
   })
   const ended = keptOut(turn, tranche)
   if (ended === undefined) return proceed(turn, tranche.id)
@@ -88,8 +102,12 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
 
 /** Whether the job is as it was bid for: no larger, and of the owner whose account was chosen. */
 function isAsBid(contract: HostContract, job: JobDocument): boolean {
-  return contract.cores === job.cores && contract.memoryMib === job.memory_mib &&
-    (contract.gpus ?? 0) === (job.gpus ?? 0) && isOwners(contract.account, job)
+  return (
+    contract.cores === job.cores &&
+    contract.memoryMib === job.memory_mib &&
+    (contract.gpus ?? 0) === (job.gpus ?? 0) &&
+    isOwners(contract.account, job)
+  )
 }
 
 function ownTasks(message: MessageOf<'documents'>): Ranges | undefined {
@@ -107,20 +125,22 @@ function takeOwn(turn: Turn, message: MessageOf<'documents'>): void {
   const account = accountOf(turn, self.site, { user: job.user, project: job.project ?? '' })
   if (!account.ok) return count(turn, 'contract_not_agreed')
   onAuctionClosed(turn, self.site, home.auction)
-  const contract = view.get('hostContracts', message.contract) ?? openContract(turn, {
-    home: self.site,
-    sid: '',
-    id: message.contract,
-    cores: job.cores,
-    memoryMib: job.memory_mib,
-    walltimeSeconds: job.walltime_seconds,
-    leaseSeconds: self.market.leaseSeconds,
-    slots: home.slots,
-    queueSlots: home.queueSlots,
-    tasksMax: limits.tasksPerJob,
-    ...(job.gpus !== undefined && { gpus: job.gpus }),
-    ...(account.value && { account: account.value }),
-  })
+  const contract =
+    view.get('hostContracts', message.contract) ??
+    openContract(turn, {
+      home: self.site,
+      sid: '',
+      id: message.contract,
+      cores: job.cores,
+      memoryMib: job.memory_mib,
+      walltimeSeconds: job.walltime_seconds,
+      leaseSeconds: self.market.leaseSeconds,
+      slots: home.slots,
+      queueSlots: home.queueSlots,
+      tasksMax: limits.tasksPerJob,
+      ...(job.gpus !== undefined && { gpus: job.gpus }),
+      ...(account.value && { account: account.value }),
+    })
   const tasks = rangesSize(ownTasks(message) ?? [])
   takeTranche(turn, contract, { hold: '', id: message.tranche, committed: { doc: '', tasks } })
 }
@@ -136,13 +156,18 @@ export function onAck(turn: Turn, from: SiteName, ack: Ack): void {
   const directive = stricter(tranche.directive, directiveOfAck(turn, tranche, ack))
   // The lease counts from the oldest report that this may answer: it is never too long.
   const answered = tranche.sentEpochMs > 0 && ack.revision >= tranche.sentRevision
-  const leaseUntilEpochMs = directive === 'go' && answered
-    ? Math.max(tranche.leaseUntilEpochMs, tranche.sentEpochMs + ack.lease_seconds * 1000)
-    : tranche.leaseUntilEpochMs
+  const leaseUntilEpochMs =
+    directive === 'go' && answered
+      ? Math.max(tranche.leaseUntilEpochMs, tranche.sentEpochMs + ack.lease_seconds * 1000)
+      : tranche.leaseUntilEpochMs
   const ackedRevision = Math.max(tranche.ackedRevision, Math.min(ack.revision, tranche.revision))
   const sentEpochMs = answered ? 0 : tranche.sentEpochMs
   const heard = {
-    ...tranche, directive, leaseUntilEpochMs, ackedRevision, sentEpochMs,
+    ...tranche,
+    directive,
+    leaseUntilEpochMs,
+    ackedRevision,
+    sentEpochMs,
     taken: mergeTaken(tranche, taken),
   }
   view.put('hostTranches', tranche.id, heard)
@@ -184,9 +209,7 @@ function scheduleGiveUp(turn: Turn, id: TrancheId): void {
  * The home's lease lasts longer than ours, so it cannot have lapsed while ours lives. A home that
  * says so nevertheless, to pay for less, has stopped the tranche.
  */
-function directiveOfAck(
-  turn: Turn, tranche: HostTranche, { directive }: Ack,
-): Ack['directive'] {
+function directiveOfAck(turn: Turn, tranche: HostTranche, { directive }: Ack): Ack['directive'] {
   const early = directive === 'lapsed' && tranche.hold !== '' && leaseLives(turn, tranche)
   return early ? 'stop' : directive
 }
@@ -194,7 +217,8 @@ function directiveOfAck(
 const strictness = { none: 0, go: 1, stop: 2, lapsed: 3 } as const
 
 function stricter(
-  known: HostTranche['directive'], said: Ack['directive'],
+  known: HostTranche['directive'],
+  said: Ack['directive'],
 ): HostTranche['directive'] {
   return strictness[said] > strictness[known] ? said : known
 }
@@ -223,19 +247,23 @@ function wantDocuments(turn: Turn, tranche: HostTranche): void {
 
 function stopTranche(turn: Turn, tranche: HostTranche): void {
   switch (tranche.phase) {
-    case 'staging': return finishUnstarted(turn, tranche)
+    case 'staging':
+      return finishUnstarted(turn, tranche)
     case 'submitting':
     case 'running':
       turn.effects.push({ kind: 'cancelTranche', tranche: tranche.id })
       setTimer(turn, `stop/${tranche.id}`, turn.now + retryMsMin)
       return undefined
-    default: return undefined
+    default:
+      return undefined
   }
 }
 
 /** Ends a tranche that the scheduler never had. */
 export function finishUnstarted(
-  turn: Turn, tranche: HostTranche, detail = '',
+  turn: Turn,
+  tranche: HostTranche,
+  detail = '',
   how: TaskReport['how'] = detail === '' ? 'cancelled' : 'refused',
 ): void {
   for (const task of rangesValues(tranche.tasks)) {
@@ -328,8 +356,10 @@ export function onSubmitFailed(turn: Turn, event: EventOf<'trancheSubmitFailed'>
 export function resumeTranche(turn: Turn, tranche: HostTranche): void {
   const { id } = tranche
   switch (tranche.phase) {
-    case 'waiting': return proceed(turn, id)
-    case 'staging': return void turn.effects.push({ kind: 'stageTranche', tranche: id })
+    case 'waiting':
+      return proceed(turn, id)
+    case 'staging':
+      return void turn.effects.push({ kind: 'stageTranche', tranche: id })
     case 'submitting':
       // Its tasks may have ended before the scheduler's answer arrived.
       turn.effects.push({ kind: 'submitTranche', tranche: id })
@@ -337,12 +367,15 @@ export function resumeTranche(turn: Turn, tranche: HostTranche): void {
     case 'running':
       resumeOrders(turn, id)
       return resumeTasks(turn, tranche)
-    case 'settling': return claimIfDue(turn, id)
-    case 'claimed': return undefined
+    case 'settling':
+      return claimIfDue(turn, id)
+    case 'claimed':
+      return undefined
     case 'settled':
       if (tranche.open > 0) turn.effects.push({ kind: 'cancelTranche', tranche: id })
       return askRemoval(turn, tranche)
-    default: return unreachable(tranche.phase)
+    default:
+      return unreachable(tranche.phase)
   }
 }
 

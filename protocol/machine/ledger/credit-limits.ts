@@ -2,8 +2,7 @@
 // ledger does not record whether a limit came from the config or from an operator.
 
 import type { SiteName } from '../../base/ids.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { zeroMicrocredits } from '../../base/units.ts'
+import { zeroMicrocredits, type Microcredits } from '../../base/units.ts'
 import type { CoreTables } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 
@@ -19,11 +18,13 @@ export function configuredLimit({ self }: Turn, site: SiteName): Microcredits {
 
 /** A line of the config overrides an operator's limit, which overrides the default. */
 export function wantedLimit(
-  turn: Turn, site: SiteName,
-): { readonly limit: Microcredits, readonly source: Source } {
+  turn: Turn,
+  site: SiteName,
+): { readonly limit: Microcredits; readonly source: Source } {
   if (isRetired(turn.view, site)) return { limit: zeroMicrocredits, source: 'config' }
   const stays = !turn.self.credit.limits.has(site) && sourceOf(turn, site) === 'operator'
-  return stays ? { limit: grantedTo(turn, site) ?? zeroMicrocredits, source: 'operator' }
+  return stays
+    ? { limit: grantedTo(turn, site) ?? zeroMicrocredits, source: 'operator' }
     : { limit: configuredLimit(turn, site), source: 'config' }
 }
 

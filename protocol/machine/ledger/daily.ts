@@ -3,26 +3,22 @@
 // asks.
 
 import { sha256Hex, toHex } from '../../base/crypto.ts'
-import type { Hash, Sid, SiteName } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
+import { compareBytes, type Hash, type Sid, type SiteName } from '../../base/ids.ts'
 import { append, emptyFrontier, root } from '../../base/merkle.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
+import type { TaskReport } from '../../rules/jobs/run.ts'
 import { dayMs, dayOf, digestSalt, formatDigestRecord } from '../../rules/ledger/digest.ts'
-import { openHead, pairKey } from '../../rules/ledger/tables.ts'
 import { issueStatement } from '../../rules/ledger/ledger.ts'
 import { ledgerText, stateOf } from '../../rules/ledger/snapshot.ts'
-import type { TaskReport } from '../../rules/jobs/run.ts'
 import { everybody, headsMax } from '../../rules/ledger/statement.ts'
+import { openHead, pairKey } from '../../rules/ledger/tables.ts'
+import { whyNoPublicStatements } from '../links/readiness.ts'
 import type { EventOf } from '../model/events.ts'
 import type { HostTranche } from '../model/host-records.ts'
-import { dayKey, digestKey, snapshotKey } from '../model/log-records.ts'
-import type { IssuedSnapshot } from '../model/log-records.ts'
+import { dayKey, digestKey, snapshotKey, type IssuedSnapshot } from '../model/log-records.ts'
+import { answer, count, setTimer, type Turn } from '../model/turn.ts'
 import { forgetDocuments } from './retained-documents.ts'
-import { whyNoPublicStatements } from '../links/readiness.ts'
 import { forgetUsage } from './usage-months.ts'
-import type { Turn } from '../model/turn.ts'
-import { answer, count, setTimer } from '../model/turn.ts'
 
 const soonMs = 60_000
 const headStatementsMax = 4
@@ -96,12 +92,17 @@ export function gatherLocal(turn: Turn, tranche: HostTranche, task: TaskReport):
 
 function issueDigests(turn: Turn): void {
   const { view, self, now } = turn
-  const over = [...view.entries('digestDay')].map(([, one]) => one)
-    .filter(({ day }) => day < dayOf(now)).toSorted((a, b) => a.day - b.day)
+  const over = [...view.entries('digestDay')]
+    .map(([, one]) => one)
+    .filter(({ day }) => day < dayOf(now))
+    .toSorted((a, b) => a.day - b.day)
   for (const { day, frontier } of over) {
     const said = { day, count: frontier.size, root: toHex(root(frontier)) as Hash }
     const issued = issueStatement(view, self.signer, {
-      kind: 'digest', to: everybody, at: now, ...said,
+      kind: 'digest',
+      to: everybody,
+      at: now,
+      ...said,
     })
     if (!issued.ok) return count(turn, `digest_refused_${issued.refusal.reason}`)
     view.remove('digestDay', dayKey(day))
@@ -132,15 +133,19 @@ function issueHeads(turn: Turn): void {
   const { view, self, now } = turn
   const today = dayOf(now)
   if (view.get('daysSaid', 'heads') === today) return
-  const all = [...view.entries('heads')].map(([, { origin, size, root: hash }]) =>
-    ({ origin, size, root: hash })).toSorted((a, b) => compareBytes(a.origin, b.origin))
+  const all = [...view.entries('heads')]
+    .map(([, { origin, size, root: hash }]) => ({ origin, size, root: hash }))
+    .toSorted((a, b) => compareBytes(a.origin, b.origin))
   if (all.length === 0) return
   const room = headStatementsMax * headsMax
   const first = all.length > room ? (today * room) % all.length : 0
   const turned = [...all.slice(first), ...all.slice(0, first)].slice(0, room)
   for (let at = 0; at < turned.length; at += headsMax) {
     const issued = issueStatement(view, self.signer, {
-      kind: 'heads', to: everybody, at: now, heads: turned.slice(at, at + headsMax),
+      kind: 'heads',
+      to: everybody,
+      at: now,
+      heads: turned.slice(at, at + headsMax),
     })
     if (!issued.ok) return count(turn, `heads_refused_${issued.refusal.reason}`)
   }
@@ -169,7 +174,11 @@ function issueSnapshot(turn: Turn): Outcome<Snapshot, NotIssued> {
   const text = ledgerText(view)
   const state = stateOf(text.slice(0, -1).split('\n'))
   const issued = issueStatement(view, self.signer, {
-    kind: 'snapshot', to: everybody, at: now, size, state,
+    kind: 'snapshot',
+    to: everybody,
+    at: now,
+    size,
+    state,
   })
   if (!issued.ok) {
     return refuse({ reason: issued.refusal.reason, detail: `refused: ${issued.refusal.reason}` })
@@ -183,17 +192,25 @@ function issueSnapshot(turn: Turn): Outcome<Snapshot, NotIssued> {
 }
 
 function newestSnapshot({ view }: Turn): IssuedSnapshot | undefined {
-  return [...view.entries('snapshots')].map(([, one]) => one)
+  return [...view.entries('snapshots')]
+    .map(([, one]) => one)
     .toSorted((a, b) => b.index - a.index)[0]
 }
 
 export function onSnapshotRequested(turn: Turn, { request }: EventOf<'snapshotRequested'>): void {
   const issued = issueSnapshot(turn)
-  answer(turn, request, issued.ok
-    ? {
-        kind: 'snapshot', sid: issued.value.sid, size: issued.value.size, state: issued.value.state,
-      }
-    : { kind: 'refused', code: issued.refusal.reason, detail: issued.refusal.detail })
+  answer(
+    turn,
+    request,
+    issued.ok
+      ? {
+          kind: 'snapshot',
+          sid: issued.value.sid,
+          size: issued.value.size,
+          state: issued.value.state,
+        }
+      : { kind: 'refused', code: issued.refusal.reason, detail: issued.refusal.detail },
+  )
 }
 
 /** The shell has checked what it alone can see: the mirrors, and the age of the entries. */
@@ -215,8 +232,14 @@ export function onPruneRequested(turn: Turn, event: EventOf<'pruneRequested'>): 
 /** [DAY-2] Why these entries may not be dropped; undefined: they may. */
 function pruneObstacle(
   { view, self }: Turn,
-  { below, snapshot, sites }: {
-    readonly below: number, readonly snapshot: number, readonly sites: readonly SiteName[]
+  {
+    below,
+    snapshot,
+    sites,
+  }: {
+    readonly below: number
+    readonly snapshot: number
+    readonly sites: readonly SiteName[]
   },
 ): string | undefined {
   const said = view.get('snapshots', snapshotKey(snapshot))
@@ -226,8 +249,10 @@ function pruneObstacle(
   for (const site of sites) {
     const agreed = view.get('ledgerReconciled', pairKey(self.site, site))
     if (agreed && agreed.index >= below) continue
-    return `entries below ${below} have statements between this site and ${site}, and the two have `
-      + `${agreed ? `reconciled last at entry ${agreed.index}` : 'never reconciled'}`
+    return (
+      `entries below ${below} have statements between this site and ${site}, and the two have ` +
+      `${agreed ? `reconciled last at entry ${agreed.index}` : 'never reconciled'}`
+    )
   }
   return undefined
 }

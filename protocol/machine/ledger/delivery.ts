@@ -4,28 +4,28 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { refuse } from '../../base/outcome.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { zeroMicrocredits } from '../../base/units.ts'
-import type { LedgerRefusal, Logged } from '../../rules/ledger/ledger.ts'
+import { refuse, type Outcome } from '../../base/outcome.ts'
+import { zeroMicrocredits, type Microcredits } from '../../base/units.ts'
 import {
-  directionOf, issueStatement, lastIssued, receiveStatement,
+  directionOf,
+  issueStatement,
+  lastIssued,
+  receiveStatement,
+  type LedgerRefusal,
+  type Logged,
 } from '../../rules/ledger/ledger.ts'
 import type { PairStatement, StatementInput } from '../../rules/ledger/statement.ts'
-import { noteSource, wantedLimit } from './credit-limits.ts'
-import { isFrozen } from './evidence.ts'
-import { onOldStatement, onStatementRefused } from './evidence-search.ts'
+import { reach } from '../links/reach.ts'
+import { isRecovering, noteHeard, whyNoStatementsTo, type NotReady } from '../links/readiness.ts'
 import type { MessageOf } from '../model/messages.ts'
+import { outboxKey } from '../model/tables.ts'
+import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
+import { noteSource, wantedLimit } from './credit-limits.ts'
+import { onOldStatement, onStatementRefused } from './evidence-search.ts'
+import { isFrozen } from './evidence.ts'
 import { scheduleReconcile } from './quiet.ts'
 import { wantReceipt } from './receipts.ts'
 import { countingMoney } from './usage-months.ts'
-import { reach } from '../links/reach.ts'
-import type { NotReady } from '../links/readiness.ts'
-import { isRecovering, noteHeard, whyNoStatementsTo } from '../links/readiness.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, send, setTimer } from '../model/turn.ts'
-import { outboxKey } from '../model/tables.ts'
 
 const retryMs = 3_000
 /** A peer that acknowledges nothing is sent these again and again, and no more. */
@@ -38,7 +38,8 @@ type Unstamped<T> = T extends unknown ? Omit<T, 'at'> : never
 
 /** Issues a statement to one peer: logs it now and delivers it from now on [DELIVER-5]. */
 export function issue(
-  turn: Turn, input: Unstamped<PairInput>,
+  turn: Turn,
+  input: Unstamped<PairInput>,
 ): Outcome<Logged, LedgerRefusal | NotReady> {
   const silent = whyNoStatementsTo(turn, input.to)
   if (!silent) return issueUnchecked(turn, input)
@@ -49,11 +50,13 @@ export function issue(
 
 /** As `issue`, where the peer need not be heard: what it holds of our statements is known. */
 export function issueUnchecked(
-  turn: Turn, input: Unstamped<PairInput>,
+  turn: Turn,
+  input: Unstamped<PairInput>,
 ): Outcome<Logged, LedgerRefusal> {
   const { view, self } = turn
   const issued = countingMoney(turn, (watched) =>
-    issueStatement(watched, self.signer, { ...input, at: turn.now } as StatementInput))
+    issueStatement(watched, self.signer, { ...input, at: turn.now } as StatementInput),
+  )
   if (!issued.ok) return issued
   view.put('outbox', outboxKey(input.to, lastIssued(view, self.site, input.to)), issued.value.note)
   turn.toDeliver.add(input.to)
@@ -84,7 +87,10 @@ type OnLogged = (logged: Logged<PairStatement>) => void
  * holds more of our statements than we do, its own have to wait: they may answer some that we lack.
  */
 export function onStatements(
-  turn: Turn, from: SiteName, message: MessageOf<'statements'>, react: OnLogged,
+  turn: Turn,
+  from: SiteName,
+  message: MessageOf<'statements'>,
+  react: OnLogged,
 ): CopyState {
   const isClosed = hasClosed(turn, from, message)
   const standing = acknowledge(turn, from, message)
@@ -101,15 +107,20 @@ export function onStatements(
  * have issued none to it. The whole old sequence has been read.
  */
 function hasClosed({ view, self }: Turn, peer: SiteName, { have, have_e }: Counter): boolean {
-  return have === 0 && have_e === self.signer.epoch && isRecovering(view, peer)
-    && view.get('histories', peer)?.isRead === true
+  return (
+    have === 0 &&
+    have_e === self.signer.epoch &&
+    isRecovering(view, peer) &&
+    view.get('histories', peer)?.isRead === true
+  )
 }
 
 /** False when it was refused. Then those after it would be refused, too. */
 export function takeStatement(turn: Turn, from: SiteName, note: string, react: OnLogged): boolean {
   const { view, self } = turn
   const received = countingMoney(turn, (watched) =>
-    receiveStatement(watched, self.site, from, note))
+    receiveStatement(watched, self.site, from, note),
+  )
   if (!received.ok) {
     onStatementRefused(turn, note, received.refusal)
     return noteTrouble(turn, from, received.refusal)
@@ -140,9 +151,7 @@ function noteTrouble(turn: Turn, from: SiteName, refusal: LedgerRefusal): boolea
 type Counter = Pick<MessageOf<'statements'>, 'have' | 'have_e'>
 
 /** Takes the counter of a peer: how many of our statements it holds. */
-export function acknowledge(
-  turn: Turn, peer: SiteName, { have, have_e: e }: Counter,
-): CopyState {
+export function acknowledge(turn: Turn, peer: SiteName, { have, have_e: e }: Counter): CopyState {
   const { view, self } = turn
   const last = directionOf(view, self.site, peer)
   const up = view.get('links', peer)
@@ -165,7 +174,9 @@ export function acknowledge(
 
 /** The peer's counter is known on this connection, so statements are delivered from now on. */
 function startDelivery(
-  turn: Turn, peer: SiteName, { have, last }: { readonly have: number, readonly last: number },
+  turn: Turn,
+  peer: SiteName,
+  { have, last }: { readonly have: number; readonly last: number },
 ): void {
   const { view } = turn
   if (!view.get('heardPeers', peer)) noteHeard(turn, peer)
@@ -179,7 +190,9 @@ function startDelivery(
 }
 
 function noteAhead(
-  turn: Turn, peer: SiteName, { e, have }: { readonly e: number, readonly have: number },
+  turn: Turn,
+  peer: SiteName,
+  { e, have }: { readonly e: number; readonly have: number },
 ): CopyState {
   const { view, self } = turn
   const link = view.get('links', peer)
@@ -187,9 +200,10 @@ function noteAhead(
   if (view.get('heardPeers', peer)) view.remove('heardPeers', peer)
   const last = directionOf(view, self.site, peer)
   count(turn, 'ledger_behind_peer')
-  const detail = `it says that it holds ${have} statements of ours of epoch ${e}, our ledger has `
-    + `${last.n} of epoch ${last.e}: if this database is older than what the peer has seen, it is `
-    + 'asked for; nothing more is said to it until then'
+  const detail =
+    `it says that it holds ${have} statements of ours of epoch ${e}, our ledger has ` +
+    `${last.n} of epoch ${last.e}: if this database is older than what the peer has seen, it is ` +
+    'asked for; nothing more is said to it until then'
   view.put('troubles', peer, { detail, epochMs: turn.now })
   return 'ahead'
 }
@@ -259,15 +273,17 @@ function resendFromLog(turn: Turn, peer: SiteName, acked: number): void {
  * Grants a member the credit that the administrator configured, where it differs from the log.
  */
 export function grantCredit(
-  turn: Turn, site: SiteName, force?: Microcredits,
+  turn: Turn,
+  site: SiteName,
+  force?: Microcredits,
 ): LedgerRefusal | NotReady | undefined {
   const { view, self } = turn
   if (site === self.site) return undefined
   const granted = view.get('ledgerCredits', `${self.site}>${site}`)
   // Only an operator gives credit to a proven liar, and may give it the same as before.
   if (force === undefined && isFrozen(turn.view, site)) return undefined
-  const { limit, source } = force === undefined ? wantedLimit(turn, site)
-    : { limit: force, source: 'operator' as const }
+  const { limit, source } =
+    force === undefined ? wantedLimit(turn, site) : { limit: force, source: 'operator' as const }
   const isGranted = (granted?.limit ?? zeroMicrocredits) === limit && !isFrozen(turn.view, site)
   if (isGranted) {
     noteSource(turn, site, source)

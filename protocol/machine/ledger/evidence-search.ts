@@ -2,15 +2,18 @@
 // the proof may be in our own log. Its entries are not in memory, so they are read and come back as
 // an event.
 
-import type { EvidenceKind } from '../../rules/ledger/statement.ts'
 import type { LedgerRefusal } from '../../rules/ledger/ledger.ts'
+import {
+  parseStatement,
+  type EvidenceKind,
+  type PlacedStatement,
+  type StatementOf,
+} from '../../rules/ledger/statement.ts'
 import { numberKey } from '../../rules/ledger/tables.ts'
-import type { PlacedStatement, StatementOf } from '../../rules/ledger/statement.ts'
-import { parseStatement } from '../../rules/ledger/statement.ts'
 import type { EntryName } from '../model/effects.ts'
 import type { EventOf } from '../model/events.ts'
-import { accuse, evidenceKey } from './evidence.ts'
 import type { Turn } from '../model/turn.ts'
+import { accuse, evidenceKey } from './evidence.ts'
 
 /** [EVIDENCE-5] A statement of another site was refused. */
 export function onStatementRefused(turn: Turn, note: string, refusal: LedgerRefusal): void {
@@ -18,12 +21,15 @@ export function onStatementRefused(turn: Turn, note: string, refusal: LedgerRefu
   const statement = placed(turn, note)
   if (!statement) return undefined
   switch (refusal.reason) {
-    case 'fork': return compareNumber(turn, note, statement)
+    case 'fork':
+      return compareNumber(turn, note, statement)
     case 'wrong_amount':
     case 'too_much':
       return statement.kind === 'usage' ? searchPrice(turn, note, statement) : undefined
-    case 'fell': return statement.kind === 'usage' ? searchClaim(turn, note, statement) : undefined
-    default: return undefined
+    case 'fell':
+      return statement.kind === 'usage' ? searchClaim(turn, note, statement) : undefined
+    default:
+      return undefined
   }
 }
 
@@ -51,7 +57,12 @@ function searchPrice(turn: Turn, note: string, statement: StatementOf<'usage'>):
   const contract = hold && view.get('ledgerContracts', hold.contract)
   const tariff = contract && view.get('ledgerTariffs', contract.terms.tariff)
   if (!tariff) return
-  search(turn, 'overcharge', note, [hold, contract, tariff].map(({ index }) => ({ index })))
+  search(
+    turn,
+    'overcharge',
+    note,
+    [hold, contract, tariff].map(({ index }) => ({ index })),
+  )
 }
 
 /** The sums of the newest claim must not fall. It is kept until the hold ends. */
@@ -64,22 +75,29 @@ function searchClaim(turn: Turn, note: string, statement: StatementOf<'usage'>):
 
 type Searched = Extract<EvidenceKind, 'double_number' | 'overcharge' | 'fell'>
 
-function search(
-  turn: Turn, proof: Searched, note: string, entries: readonly EntryName[],
-): void {
+function search(turn: Turn, proof: Searched, note: string, entries: readonly EntryName[]): void {
   turn.effects.push({ kind: 'readEntries', search: { proof, note }, entries })
 }
 
 export function onEntriesRead(turn: Turn, event: EventOf<'entriesRead'>): void {
-  const { search: { proof, note }, notes } = event
+  const {
+    search: { proof, note },
+    notes,
+  } = event
   const [first = '', second = '', third = ''] = notes
   if (notes.some((one) => one === '') || first === note) return
   switch (proof) {
-    case 'double_number': return accuse(turn, { kind: proof, first, second: note })
-    case 'fell': return accuse(turn, { kind: proof, first, second: note })
+    case 'double_number':
+      return accuse(turn, { kind: proof, first, second: note })
+    case 'fell':
+      return accuse(turn, { kind: proof, first, second: note })
     case 'overcharge':
       return accuse(turn, {
-        kind: proof, usage: note, hold: first, contract: second, tariff: third,
+        kind: proof,
+        usage: note,
+        hold: first,
+        contract: second,
+        tariff: third,
       })
   }
 }

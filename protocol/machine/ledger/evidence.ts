@@ -1,21 +1,24 @@
 // Keeps proofs that a site lied: checks them, issues one statement about each, sends them to all
 // peers, and stops credit for that site. Running work goes on, and debts stay.
 
-import { encodeEvidence, checkEvidence, evidenceContext } from '../../rules/ledger/evidence.ts'
-import type { Evidence, EvidenceRefusal } from '../../rules/ledger/evidence.ts'
-import type { SiteName } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
+import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { View } from '../../base/tables.ts'
+import {
+  checkEvidence,
+  encodeEvidence,
+  evidenceContext,
+  type Evidence,
+  type EvidenceRefusal,
+} from '../../rules/ledger/evidence.ts'
 import { issueStatement } from '../../rules/ledger/ledger.ts'
 import { everybody } from '../../rules/ledger/statement.ts'
-import type { Included } from '../model/effects.ts'
-import type { MessageOf } from '../model/messages.ts'
 import { isQuarantined } from '../links/quarantine.ts'
 import { whyNoPublicStatements } from '../links/readiness.ts'
+import type { Included } from '../model/effects.ts'
+import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, isUp, send, setTimer } from '../model/turn.ts'
+import { change, count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
 
 /** For how many epochs of one site a proof is kept. More would change nothing. */
 export const evidencePerSite = 8
@@ -32,8 +35,9 @@ export function evidenceKey(accused: SiteName, epoch: number): string {
 /** Whether this site has seen a proof that `site` lied, and has given it no credit since. */
 export function isFrozen(view: View<CoreTables>, site: SiteName): boolean {
   if (view.get('ledgerFrozen', site)) return true
-  return [...view.entries('evidence')].some(([, { accused, sid }]) =>
-    accused === site && sid === '')
+  return [...view.entries('evidence')].some(
+    ([, { accused, sid }]) => accused === site && sid === '',
+  )
 }
 
 /** Keeps a proof that this node has found itself, if it proves something. */
@@ -69,7 +73,9 @@ export function sendEvidenceKnown(turn: Turn, to: SiteName): void {
 }
 
 export function onEvidenceKnown(
-  turn: Turn, from: SiteName, message: MessageOf<'evidence_known'>,
+  turn: Turn,
+  from: SiteName,
+  message: MessageOf<'evidence_known'>,
 ): void {
   const theirs = new Set(message.known.map(({ accused, epoch }) => evidenceKey(accused, epoch)))
   const lacking = sortedKeys(turn).filter((key) => !theirs.has(key) && isDue(turn, from, key))
@@ -128,7 +134,15 @@ function take(turn: Turn, document: string, from: SiteName | ''): EvidenceRefusa
   }
   count(turn, accused === self.site ? 'evidence_against_us' : 'evidence_kept')
   view.put('evidence', key, {
-    accused, epoch, proof, doc, what, document, from, sid: '', epochMs: now,
+    accused,
+    epoch,
+    proof,
+    doc,
+    what,
+    document,
+    from,
+    sid: '',
+    epochMs: now,
   })
   if (accused !== self.site) setTimer(turn, `evidence/${key}`, now + issueAfterMs)
   turn.accused.add(accused)
@@ -139,8 +153,10 @@ function take(turn: Turn, document: string, from: SiteName | ''): EvidenceRefusa
 
 function isFull({ view }: Turn, accused: SiteName): boolean {
   const kept = [...view.entries('evidence')].map(([, one]) => one)
-  return kept.length >= limits.evidenceKept
-    || kept.filter((one) => one.accused === accused).length >= evidencePerSite
+  return (
+    kept.length >= limits.evidenceKept ||
+    kept.filter((one) => one.accused === accused).length >= evidencePerSite
+  )
 }
 
 /** [LEDGER-14] This statement is what stops the credit, here and for an auditor. */
@@ -151,7 +167,13 @@ function issueEvidence(turn: Turn, key: string): void {
   if (!kept || kept.sid !== '' || kept.accused === self.site || isQuarantined(turn)) return
   const { accused, epoch, proof, doc } = kept
   const issued = issueStatement(view, self.signer, {
-    kind: 'evidence', to: everybody, at: now, accused, epoch, proof, doc,
+    kind: 'evidence',
+    to: everybody,
+    at: now,
+    accused,
+    epoch,
+    proof,
+    doc,
   })
   if (!issued.ok) return count(turn, `evidence_not_said_${issued.refusal.reason}`)
   change(turn, 'evidence', key, { sid: issued.value.sid })

@@ -1,12 +1,11 @@
 // Shows heads of far logs to the neighbours of their sites, where not all members are linked. So a
 // log that shows its neighbours and its customers different entries is found out.
 
-import type { SiteName } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
+import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { rosterOf } from '../links/directory.ts'
-import { askHead, originOf, passHeads } from './heads.ts'
 import { isMesh, isNear, reach } from '../links/reach.ts'
 import type { Turn } from '../model/turn.ts'
+import { askHead, originOf, passHeads } from './heads.ts'
 
 /** One visit in so many exchanges, of which there is one in 15 s. */
 const visitEvery = 20
@@ -16,13 +15,16 @@ const askAgainMs = 3_600_000
 export function visitWitness(turn: Turn, round: number): void {
   if (isMesh(turn) || round % visitEvery !== 0) return
   const { view, self } = turn
-  const far = [...view.entries('heads')].map(([, { site }]) => site)
-    .filter((site) => !isNear(turn, site)).sort(compareBytes)
+  const far = [...view.entries('heads')]
+    .map(([, { site }]) => site)
+    .filter((site) => !isNear(turn, site))
+    .sort(compareBytes)
   const visit = round / visitEvery
   const of = far[visit % far.length]
   if (of === undefined) return
-  const witnesses = rosterOf(view).filter((site) =>
-    site !== of && site !== self.site && isNear(turn, site, of))
+  const witnesses = rosterOf(view).filter(
+    (site) => site !== of && site !== self.site && isNear(turn, site, of),
+  )
   const witness = witnesses[Math.floor(visit / far.length) % witnesses.length]
   // A site that is not linked is shown them when it is.
   if (witness !== undefined && reach(turn, witness)) passHeads(turn, witness)

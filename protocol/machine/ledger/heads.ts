@@ -2,31 +2,26 @@
 // it continues the stored one, stores it, and only then cosigns it. Witnesses show one another
 // their heads. So a log that shows different sites different entries is found out.
 
+import { formatCheckpoint, parseCheckpoint, type Checkpoint } from '../../base/checkpoint.ts'
 import { cosign, openCosignatures } from '../../base/cosignature.ts'
-import type { Checkpoint } from '../../base/checkpoint.ts'
-import { formatCheckpoint, parseCheckpoint } from '../../base/checkpoint.ts'
 import { fromHex, toHex } from '../../base/crypto.ts'
-import type { Hash, SiteName } from '../../base/ids.ts'
-import { compareBytes, parseSiteName } from '../../base/ids.ts'
+import { compareBytes, parseSiteName, type Hash, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { emptyFrontier, root as rootOf, verifyConsistency } from '../../base/merkle.ts'
-import type { OpenNote, Verifier } from '../../base/note.ts'
-import { parseNote, verifyNote } from '../../base/note.ts'
+import { parseNote, verifyNote, type OpenNote, type Verifier } from '../../base/note.ts'
 import type { View } from '../../base/tables.ts'
-import { openHead } from '../../rules/ledger/tables.ts'
 import { logVerifier, witnessVerifiersOf } from '../../rules/ledger/keys.ts'
 import { logOrigin } from '../../rules/ledger/statement.ts'
-import type { EventOf } from '../model/events.ts'
-import { noteHeads } from './evidence.ts'
-import type { MessageOf } from '../model/messages.ts'
-import { headNoteBytesMax } from '../model/messages.ts'
+import { openHead } from '../../rules/ledger/tables.ts'
 import { isQuarantined, quarantine } from '../links/quarantine.ts'
 import { isNear, reach } from '../links/reach.ts'
 import { whyNoPublicStatements } from '../links/readiness.ts'
+import type { EventOf } from '../model/events.ts'
+import { headNoteBytesMax, type MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
 import type { Cosigned, HeldHead } from '../model/trust-records.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, count, send, setTimer } from '../model/turn.ts'
+import { change, count, send, setTimer, type Turn } from '../model/turn.ts'
+import { noteHeads } from './evidence.ts'
 
 const cosignedPerWitness = 4
 /** A log that is up may leave two of its heads unproven for so long before that is shown. */
@@ -57,18 +52,20 @@ export function originOf({ view, self }: Turn, peer: SiteName): string | undefin
 }
 
 /** A witness asks for our head. If it holds more of our log than we do, our database is old. */
-export function onHeadWanted(
-  turn: Turn, from: SiteName, message: MessageOf<'head_wanted'>,
-): void {
+export function onHeadWanted(turn: Turn, from: SiteName, message: MessageOf<'head_wanted'>): void {
   const { site, frontier } = openHead(turn.view)
-  const roots: { size: number, root: string }[] = []
+  const roots: { size: number; root: string }[] = []
   const sizes = [message.known, message.also].map((note) => {
     const held = note === '' ? undefined : openedHead(turn.view, note)
     if (held?.site !== site || held.checkpoint.origin !== originOf(turn, site)) return 0
     roots.push({ size: held.checkpoint.size, root: toHex(held.checkpoint.rootHash) })
     if (held.checkpoint.size > frontier.size) {
-      quarantine(turn, from, `it holds a signed head of ours with ${held.checkpoint.size} entries, `
-        + `our ledger has ${frontier.size}`)
+      quarantine(
+        turn,
+        from,
+        `it holds a signed head of ours with ${held.checkpoint.size} entries, ` +
+          `our ledger has ${frontier.size}`,
+      )
     }
     return held.checkpoint.size
   })
@@ -88,8 +85,11 @@ export function showHeadsOwed(turn: Turn): void {
 
 /** Our key has signed a head that is not in our log: the log has grown differently since. */
 export function onHeadDenied(turn: Turn, { from, size }: EventOf<'headDenied'>): void {
-  quarantine(turn, from, `it holds a signed head of ours with ${size} entries that are not those `
-    + 'of our ledger')
+  quarantine(
+    turn,
+    from,
+    `it holds a signed head of ours with ${size} entries that are not those ` + 'of our ledger',
+  )
 }
 
 /** [HEAD-1] Stores and cosigns a head that its log has signed and that continues the stored one. */
@@ -134,7 +134,7 @@ export function onHead(turn: Turn, from: SiteName, message: MessageOf<'head'>): 
 function isFork(
   turn: Turn,
   known: Pick<HeldHead, 'size' | 'root' | 'note'>,
-  shown: { readonly note: string, readonly checkpoint: Checkpoint },
+  shown: { readonly note: string; readonly checkpoint: Checkpoint },
 ): boolean {
   const { checkpoint } = shown
   if (checkpoint.size !== known.size || toHex(checkpoint.rootHash) === known.root) return false
@@ -146,7 +146,7 @@ function isFork(
 /** Checks that the head also continues the one that another site was shown. */
 function link(
   turn: Turn,
-  { origin, checkpoint }: { readonly origin: string, readonly checkpoint: Checkpoint },
+  { origin, checkpoint }: { readonly origin: string; readonly checkpoint: Checkpoint },
   { also, also_proof }: MessageOf<'head'>,
 ): void {
   const challenge = turn.view.get('challenges', origin)
@@ -175,7 +175,10 @@ export function onCosigned(turn: Turn, from: SiteName, message: MessageOf<'cosig
   if (!cosigned) return count(turn, 'cosignature_refused')
   const before = view.get('cosigned', from) ?? []
   const fresh: Cosigned = {
-    size: message.size, root: message.root, seconds: cosigned.seconds, line: message.line,
+    size: message.size,
+    root: message.root,
+    seconds: cosigned.seconds,
+    line: message.line,
   }
   const others = before.filter(({ size }) => size !== fresh.size)
   view.put('cosigned', from, [...others, fresh].slice(-cosignedPerWitness))
@@ -193,12 +196,14 @@ export function witnessVerifiers(view: View<CoreTables>, site: SiteName): Verifi
  */
 export function passHeads(turn: Turn, to: SiteName): void {
   // Only neighbours of a log hold its head, and can compare it.
-  const all = [...turn.view.entries('heads')].map(([, head]) => head)
+  const all = [...turn.view.entries('heads')]
+    .map(([, head]) => head)
     .filter(({ site }) => site !== to && isNear(turn, site, to))
     .toSorted((a, b) => compareBytes(a.origin, b.origin))
   if (all.length === 0) return
-  const first = Math.floor(turn.now / 15_000) * limits.headsPerExchange % all.length
-  const notes = [...all.slice(first), ...all.slice(0, first)].slice(0, limits.headsPerExchange)
+  const first = (Math.floor(turn.now / 15_000) * limits.headsPerExchange) % all.length
+  const notes = [...all.slice(first), ...all.slice(0, first)]
+    .slice(0, limits.headsPerExchange)
     .map(({ note }) => note)
   send(turn, to, { kind: 'heads', notes })
 }
@@ -229,7 +234,9 @@ export function onHeads(turn: Turn, from: SiteName, message: MessageOf<'heads'>)
 
 /** [HEAD-3] Compares a signed head with the stored one. True when the log has to prove a link. */
 export function compareHead(
-  turn: Turn, site: SiteName, shown: { readonly note: string, readonly checkpoint: Checkpoint },
+  turn: Turn,
+  site: SiteName,
+  shown: { readonly note: string; readonly checkpoint: Checkpoint },
 ): boolean {
   const { view, now } = turn
   const { origin, size, rootHash } = shown.checkpoint
@@ -241,7 +248,12 @@ export function compareHead(
   if (origin !== originOf(turn, site)) return false
   if (known?.size === size || asked || !known || origin !== originOf(turn, site)) return false
   view.put('challenges', origin, {
-    site, size, root: toHex(rootHash) as Hash, note: shown.note, sinceEpochMs: now, overdue: false,
+    site,
+    size,
+    root: toHex(rootHash) as Hash,
+    note: shown.note,
+    sinceEpochMs: now,
+    overdue: false,
   })
   setTimer(turn, `challenge/${origin}`, now + challengeMs)
   return true
@@ -260,8 +272,11 @@ export function onChallengeDue(turn: Turn, origin: string): void {
 function onOwnHead(turn: Turn, from: SiteName, { origin, size }: Checkpoint): void {
   const { frontier } = openHead(turn.view)
   if (origin !== originOf(turn, turn.self.site) || size <= frontier.size) return
-  quarantine(turn, from, `it holds a signed head of ours with ${size} entries, our ledger has `
-    + `${frontier.size}`)
+  quarantine(
+    turn,
+    from,
+    `it holds a signed head of ours with ${size} entries, our ledger has ` + `${frontier.size}`,
+  )
 }
 
 interface OpenedHead {
@@ -287,7 +302,7 @@ export function openedHead(view: View<CoreTables>, note: string): OpenedHead | u
 function verifierFor(
   view: View<CoreTables>,
   site: SiteName,
-  { open, epoch }: { readonly open: OpenNote, readonly epoch: number },
+  { open, epoch }: { readonly open: OpenNote; readonly epoch: number },
 ): Verifier | undefined {
   const member = view.get('ledgerMembers', site)
   const fed = openHead(view).federation

@@ -3,12 +3,11 @@
 // this generator yields the keys to read and is given their values. Invariant: an answer has at
 // most `statementsPerMessage` of each kind, and says whether more follow.
 
-import type { SiteName } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
+import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { View } from '../../base/tables.ts'
-import { entryKey, numberKey, openHead } from '../../rules/ledger/tables.ts'
 import { directionOf } from '../../rules/ledger/pairs.ts'
+import { entryKey, numberKey, openHead } from '../../rules/ledger/tables.ts'
 import type { Effect } from '../model/effects.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
@@ -24,7 +23,8 @@ export type Reading<T> = Generator<Wanted, T, unknown>
 
 /** Yields the keys to read in the log; undefined stands for a missing entry. */
 export function* historyFor(
-  view: View<CoreTables>, { to, issued, received, cursor }: Asked,
+  view: View<CoreTables>,
+  { to, issued, received, cursor }: Asked,
 ): Reading<MessageOf<'history'>> {
   const { site } = openHead(view)
   const own = issued ? yield* sequenceAfter(view, to, site, issued) : untold

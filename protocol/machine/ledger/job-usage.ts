@@ -4,11 +4,9 @@
 // Invariant: while none was dropped, the records of a group's jobs add up to what usage-months.ts
 // has for that group. Both grow in the same step, by the same amounts.
 
-import type { JobId } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
+import { compareBytes, type JobId } from '../../base/ids.ts'
 import { clampMicrocredits } from '../../base/units.ts'
-import type { RunTimes } from '../../rules/jobs/run.ts'
-import { addDetails, addUsage, joinTimes } from '../../rules/jobs/run.ts'
+import { addDetails, addUsage, joinTimes, type RunTimes } from '../../rules/jobs/run.ts'
 import type { UsageGroup, UsageMonth } from '../model/log-records.ts'
 import type { Turn } from '../model/turn.ts'
 
@@ -27,8 +25,10 @@ export interface CountedJob {
 
 /** `key`: that of the group, which begins with its month. */
 export function addToJob(
-  { view }: Pick<Turn, 'view'>, { id, ran }: CountedJob,
-  { key, group }: { readonly key: string, readonly group: UsageGroup }, more: UsageSums,
+  { view }: Pick<Turn, 'view'>,
+  { id, ran }: CountedJob,
+  { key, group }: { readonly key: string; readonly group: UsageGroup },
+  more: UsageSums,
 ): void {
   const job = view.get('jobs', id)
   const known = view.get('jobUsage', `${key}/${id}`)
@@ -36,7 +36,11 @@ export function addToJob(
   const sums = known ? grown(known, more) : more
   const times = joinTimes(known?.ran, ran)
   view.put('jobUsage', `${key}/${id}`, {
-    ...group, ...sums, job: id as JobId, name: job.name, ...(times && { ran: times }),
+    ...group,
+    ...sums,
+    job: id as JobId,
+    name: job.name,
+    ...(times && { ran: times }),
   })
 }
 
@@ -54,7 +58,9 @@ export function grown(known: UsageSums, more: UsageSums): UsageSums {
 
 /** At the end of a day. `oldest`: the first month that is kept at all. */
 export function forgetJobUsage(
-  { view }: Pick<Turn, 'view'>, oldest: string, kept = recordsKept,
+  { view }: Pick<Turn, 'view'>,
+  oldest: string,
+  kept = recordsKept,
 ): void {
   const keys = Array.from(view.entries('jobUsage'), ([key]) => key).sort(compareBytes)
   const over = keys.length - kept

@@ -1,15 +1,13 @@
 // Keeps what people and programs outside are to be told, until the shell says that it was taken, or
 // given up.
 
-import type { Sid } from '../../base/ids.ts'
-import { trancheIdOf } from '../../base/ids.ts'
+import { trancheIdOf, type Sid } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { UsageTotal } from '../../rules/jobs/run.ts'
 import type { HoldRecord } from '../../rules/ledger/tables.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Notice } from '../model/notice-records.ts'
-import type { Turn } from '../model/turn.ts'
-import { count } from '../model/turn.ts'
+import { count, type Turn } from '../model/turn.ts'
 
 export const noticesMax = 10_000
 const everyNotice = (): boolean => true
@@ -24,17 +22,25 @@ export function keepNotice(turn: Turn, key: string, notice: Notice): void {
 
 /** Notes the final usage of a hold, if somebody here keeps accounts. */
 export function noteFinalUsage(
-  turn: Turn, hold: HoldRecord,
-  claim: { readonly sid: Sid, readonly used: UsageTotal, readonly amount: Microcredits },
+  turn: Turn,
+  hold: HoldRecord,
+  claim: { readonly sid: Sid; readonly used: UsageTotal; readonly amount: Microcredits },
 ): void {
   const { view, self, now } = turn
   const terms = view.get('ledgerContracts', hold.contract)?.terms
   if (self.usageRecords !== true || !terms) return
   const tranche = view.get('hostTranches', trancheIdOf(hold.sid))
   keepNotice(turn, `usage/${claim.sid}`, {
-    kind: 'usage', epochMs: now, usage: claim.sid, hold: hold.sid, home: hold.home,
-    job: terms.job, cores: terms.cores, heldEpochMs: tranche?.takenEpochMs ?? hold.askedEpochMs,
-    used: claim.used, amount: claim.amount,
+    kind: 'usage',
+    epochMs: now,
+    usage: claim.sid,
+    hold: hold.sid,
+    home: hold.home,
+    job: terms.job,
+    cores: terms.cores,
+    heldEpochMs: tranche?.takenEpochMs ?? hold.askedEpochMs,
+    used: claim.used,
+    amount: claim.amount,
     ...(tranche && { failed: tranche.failed ?? 0 }),
     ...(self.billing?.usageFormat === 'apel' && { format: 'apel' }),
   })

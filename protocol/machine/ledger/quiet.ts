@@ -4,8 +4,7 @@
 import type { SiteName } from '../../base/ids.ts'
 import { lastIssued, nextExpected } from '../../rules/ledger/ledger.ts'
 import type { ReconcileRecord } from '../model/trust-records.ts'
-import type { Turn } from '../model/turn.ts'
-import { setTimer } from '../model/turn.ts'
+import { setTimer, type Turn } from '../model/turn.ts'
 
 export const quietMs = 30_000
 
@@ -18,9 +17,17 @@ export function positionOf({ view, self }: Turn, peer: SiteName) {
 }
 
 export function reconcileRecord(turn: Turn, peer: SiteName): ReconcileRecord {
-  return turn.view.get('reconciles', peer) ?? {
-    epochMs: 0, issued: 0, received: 0, tries: 0, offeredEpochMs: 0, seenIssued: 0, seenReceived: 0,
-  }
+  return (
+    turn.view.get('reconciles', peer) ?? {
+      epochMs: 0,
+      issued: 0,
+      received: 0,
+      tries: 0,
+      offeredEpochMs: 0,
+      seenIssued: 0,
+      seenReceived: 0,
+    }
+  )
 }
 
 /** A statement was issued between us and the peer: looks after a while whether it is quiet. */

@@ -9,17 +9,14 @@ import { formatNote } from '../../base/note.ts'
 import { parseTlogProof } from '../../base/tlog-proof.ts'
 import type { Logged } from '../../rules/ledger/ledger.ts'
 import type { PairStatement } from '../../rules/ledger/statement.ts'
-import { holdHead } from './head-visits.ts'
-import { askHead, compareHead, openedHead } from './heads.ts'
-import type { ReceiptNumber } from '../model/log-records.ts'
-import { placeKey, receiptKey } from '../model/log-records.ts'
-import type { MessageOf } from '../model/messages.ts'
-import { receiptNumbersMax } from '../model/messages.ts'
 import { isQuarantined } from '../links/quarantine.ts'
 import { reach } from '../links/reach.ts'
 import { publicFrom, whyNoPublicStatements } from '../links/readiness.ts'
-import type { Turn } from '../model/turn.ts'
-import { count, isUp, send, setTimer } from '../model/turn.ts'
+import { placeKey, receiptKey, type ReceiptNumber } from '../model/log-records.ts'
+import { receiptNumbersMax, type MessageOf } from '../model/messages.ts'
+import { count, isUp, send, setTimer, type Turn } from '../model/turn.ts'
+import { holdHead } from './head-visits.ts'
+import { askHead, compareHead, openedHead } from './heads.ts'
 
 /** For so long the statements of one peer are gathered, to be proven under one head. */
 const groupMs = 2_000
@@ -40,13 +37,17 @@ export function needsReceipt(statement: PairStatement): boolean {
     case 'accept':
     case 'dispute':
     case 'resolve':
-    case 'settle': return true
-    case 'usage': return statement.final === 1
-    case 'reconcile': return statement.side === 'agree'
+    case 'settle':
+      return true
+    case 'usage':
+      return statement.final === 1
+    case 'reconcile':
+      return statement.side === 'agree'
     case 'credit':
     case 'contract':
     case 'declined':
-    case 'void': return false
+    case 'void':
+      return false
   }
 }
 
@@ -59,7 +60,9 @@ export function wantReceipt(turn: Turn, { statement, sid, note }: Logged<PairSta
   if (wanted >= wantedMax) return count(turn, 'receipts_not_wanted')
   view.put('receiptsMissing', to, wanted + 1)
   view.put('receiptsWanted', receiptKey(to, { e, n }), {
-    sid, leaf: toHex(leafHash(Buffer.from(note))), saidEpochMs: now,
+    sid,
+    leaf: toHex(leafHash(Buffer.from(note))),
+    saidEpochMs: now,
   })
   if (view.get('timers', `wanted/${to}`) === undefined) setTimer(turn, `wanted/${to}`, now + askMs)
 }
@@ -95,7 +98,9 @@ export function onReceiptsDue(turn: Turn, peer: SiteName): void {
 }
 
 export function onReceiptsWanted(
-  turn: Turn, from: SiteName, { numbers }: MessageOf<'receipts_wanted'>,
+  turn: Turn,
+  from: SiteName,
+  { numbers }: MessageOf<'receipts_wanted'>,
 ): void {
   if (numbers.length > 0) owe(turn, from, numbers)
 }
@@ -108,7 +113,10 @@ export function onWantedDue(turn: Turn, peer: SiteName): void {
   const left: (ReceiptNumber & { readonly saidEpochMs: number })[] = []
   for (const [key, { saidEpochMs }] of Array.from(view.entries('receiptsWanted'))) {
     if (!key.startsWith(`${peer}/`)) continue
-    const [e = 0, n = 0] = key.slice(peer.length + 1).split('/').map(Number)
+    const [e = 0, n = 0] = key
+      .slice(peer.length + 1)
+      .split('/')
+      .map(Number)
     if (now - saidEpochMs < patienceMs) left.push({ e, n, saidEpochMs })
     else {
       forgetWanted(turn, peer, { e, n })
@@ -118,9 +126,11 @@ export function onWantedDue(turn: Turn, peer: SiteName): void {
   if (left.length === 0) return
   const young = left.map(({ saidEpochMs }) => saidEpochMs + askMs).filter((due) => due > now)
   setTimer(turn, `wanted/${peer}`, Math.min(now + askAgainMs, ...young))
-  const numbers = left.filter(({ saidEpochMs }) => now - saidEpochMs >= askMs)
+  const numbers = left
+    .filter(({ saidEpochMs }) => now - saidEpochMs >= askMs)
     .toSorted((a, b) => a.e - b.e || a.n - b.n)
-    .slice(0, receiptNumbersMax).map(({ e, n }) => ({ e, n }))
+    .slice(0, receiptNumbersMax)
+    .map(({ e, n }) => ({ e, n }))
   if (numbers.length > 0 && reach(turn, peer)) {
     send(turn, peer, { kind: 'receipts_wanted', numbers })
   }
@@ -144,13 +154,16 @@ export function onReceipts(turn: Turn, from: SiteName, { proofs }: MessageOf<'re
     const proof = parseTlogProof(text)
     const note = proof.ok ? formatNote(proof.value.note) : ''
     const head = openedHead(view, note)
-    const isProven = proof.ok && head?.site === from && verifyInclusion({
-      leafHash: fromHex(wanted.leaf) ?? new Uint8Array(),
-      index: proof.value.index,
-      size: head.checkpoint.size,
-      root: head.checkpoint.rootHash,
-      proof: proof.value.hashes,
-    })
+    const isProven =
+      proof.ok &&
+      head?.site === from &&
+      verifyInclusion({
+        leafHash: fromHex(wanted.leaf) ?? new Uint8Array(),
+        index: proof.value.index,
+        size: head.checkpoint.size,
+        root: head.checkpoint.rootHash,
+        proof: proof.value.hashes,
+      })
     if (!isProven) {
       count(turn, 'receipts_refused')
       continue

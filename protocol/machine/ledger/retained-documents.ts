@@ -2,20 +2,21 @@
 // can be explained. Invariant: their number is bounded.
 
 import { formatDocument } from '../../rules/audit/documents.ts'
-import { trancheDocument } from '../../rules/market/contract.ts'
-import { dayMs } from '../../rules/ledger/digest.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
+import { dayMs } from '../../rules/ledger/digest.ts'
+import { trancheDocument } from '../../rules/market/contract.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import { documentsKey } from '../model/log-records.ts'
-import type { Turn } from '../model/turn.ts'
-import { count } from '../model/turn.ts'
+import { count, type Turn } from '../model/turn.ts'
 
 export const documentDaysKept = 90
 const keptMax = 100_000
 
 /** Called with each final claim. */
 export function keepDocuments(
-  turn: Turn, tranche: HostTranche, reports: readonly TaskReport[],
+  turn: Turn,
+  tranche: HostTranche,
+  reports: readonly TaskReport[],
 ): void {
   const { view, now } = turn
   const job = view.get('hostJobs', tranche.contract)?.job

@@ -4,13 +4,16 @@
 // Invariant: `spending` is what the open tranches and the months of usage add up to. It changes
 // with them, and is counted again after a start and when the rules change.
 
-import type { JobId, SiteName, Sid } from '../../base/ids.ts'
-import { trancheIdOf } from '../../base/ids.ts'
+import { trancheIdOf, type JobId, type Sid, type SiteName } from '../../base/ids.ts'
 import { monthAfter, monthOf } from '../../base/months.ts'
 import { clampMicrocredits, zeroMicrocredits } from '../../base/units.ts'
-import type { Payer, Spending } from '../../rules/jobs/users/allowance.ts'
 import {
-  longestPeriodMonths, monthsOfPeriod, payerOf, slicedProject,
+  longestPeriodMonths,
+  monthsOfPeriod,
+  payerOf,
+  slicedProject,
+  type Payer,
+  type Spending,
 } from '../../rules/jobs/users/allowance.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { HomeTranche } from '../model/home-records.ts'
@@ -84,7 +87,7 @@ export function countSpending(turn: Turn): void {
 
 /** What of a tranche's cap was not accepted yet. */
 export function heldFor({ view }: Turn, { cap, hold, ended }: HomeTranche): bigint {
-  const accepted = hold === '' ? 0n : view.get('ledgerHolds', hold)?.accepted ?? ended?.paid ?? 0n
+  const accepted = hold === '' ? 0n : (view.get('ledgerHolds', hold)?.accepted ?? ended?.paid ?? 0n)
   return accepted < cap ? cap - accepted : 0n
 }
 
@@ -96,7 +99,9 @@ export function noteHeld(turn: Turn, { job }: HomeTranche, amount: bigint): void
 
 /** [ALLOW-3] The ledger has moved an amount for a hold of ours. */
 export function noteSpent(
-  turn: Books, { sid, home }: { readonly sid: Sid, readonly home: SiteName }, month: string,
+  turn: Books,
+  { sid, home }: { readonly sid: Sid; readonly home: SiteName },
+  month: string,
   amount: bigint,
 ): void {
   if (home !== turn.self.site || !turn.self.people) return
@@ -116,7 +121,9 @@ export function noteOwnSpent(turn: Turn, job: JobId, month: string, amount: bigi
 }
 
 export function spendingAt(
-  { view, now }: SpendingReader, { allowance }: Payer, key: string,
+  { view, now }: SpendingReader,
+  { allowance }: Payer,
+  key: string,
 ): Spending {
   const of = (when: string): bigint => view.get('spending', `${key}/${when}`) ?? 0n
   const months = monthsOfPeriod(allowance.period, now)

@@ -4,29 +4,41 @@
 // Invariant: an amount is counted when the ledger moves it, in the month of the statement that does
 // so. The sums are therefore those of the invoices, whatever crashes.
 
-import { encode } from '../../base/encoding.ts'
 import { sha256Hex } from '../../base/crypto.ts'
-import type { ContractId, JobId, SiteName, TrancheId } from '../../base/ids.ts'
-import { trancheIdOf } from '../../base/ids.ts'
+import { encode } from '../../base/encoding.ts'
+import {
+  trancheIdOf,
+  type ContractId,
+  type JobId,
+  type SiteName,
+  type TrancheId,
+} from '../../base/ids.ts'
 import { monthAfter, monthOf } from '../../base/months.ts'
 import type { Outcome } from '../../base/outcome.ts'
 import type { View } from '../../base/tables.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { clampMicrocredits, zeroMicrocredits } from '../../base/units.ts'
-import { allocationNamed, longestPeriodMonths, slicedProject } from '../../rules/jobs/users/allowance.ts'
-import type { TaskReport, UsageDetails } from '../../rules/jobs/run.ts'
-import { addDetails, chargeable, noUsage, verdictOf } from '../../rules/jobs/run.ts'
+import { clampMicrocredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
+import {
+  addDetails,
+  chargeable,
+  noUsage,
+  verdictOf,
+  type TaskReport,
+  type UsageDetails,
+} from '../../rules/jobs/run.ts'
+import {
+  allocationNamed,
+  longestPeriodMonths,
+  slicedProject,
+} from '../../rules/jobs/users/allowance.ts'
 import type { LedgerRefusal } from '../../rules/ledger/ledger.ts'
 import type { Direction, HoldRecord } from '../../rules/ledger/tables.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { HostTranche } from '../model/host-records.ts'
 import type { JobUsage, UsageGroup } from '../model/log-records.ts'
 import type { CoreTables } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import type { CountedJob, UsageSums } from './job-usage.ts'
-import { addToJob, forgetJobUsage, grown } from './job-usage.ts'
+import { change, count, type Turn } from '../model/turn.ts'
+import { addToJob, forgetJobUsage, grown, type CountedJob, type UsageSums } from './job-usage.ts'
 import { noteOwnSpent, noteSpent } from './spending.ts'
-import { change, count } from '../model/turn.ts'
 
 const monthsKept = 120
 /**
@@ -48,10 +60,11 @@ interface Books {
 
 /** Logs a statement by `log`, and counts the amounts that it moves. */
 export function countingMoney<Logged>(
-  books: Books, log: (view: View<CoreTables>) => Outcome<Logged, LedgerRefusal>,
+  books: Books,
+  log: (view: View<CoreTables>) => Outcome<Logged, LedgerRefusal>,
 ): Outcome<Logged, LedgerRefusal> {
   const { view, self } = books
-  const moves: { readonly hold: HoldRecord, readonly amount: bigint }[] = []
+  const moves: { readonly hold: HoldRecord; readonly amount: bigint }[] = []
   let saidEpochMs = 0
   const logged = log({
     ...view,
@@ -67,13 +80,22 @@ export function countingMoney<Logged>(
     },
   })
   if (!logged.ok) return logged
-  for (const { hold: { sid, home, host, grant }, amount } of moves) {
+  for (const {
+    hold: { sid, home, host, grant },
+    amount,
+  } of moves) {
     const job = view.get('homeTranches', trancheIdOf(sid))?.job
-    const who = home === self.site && job !== undefined ? ownerOf(books, job)
-      : { ...nobody, ...(grant !== '' && { granted: 1 as const }) }
+    const who =
+      home === self.site && job !== undefined
+        ? ownerOf(books, job)
+        : { ...nobody, ...(grant !== '' && { granted: 1 as const }) }
     const group = { month: monthOf(saidEpochMs), home, site: host, ...who }
-    add(books, group, { ...nothing, amount: clampMicrocredits(amount) },
-      job === undefined ? undefined : { id: job })
+    add(
+      books,
+      group,
+      { ...nothing, amount: clampMicrocredits(amount) },
+      job === undefined ? undefined : { id: job },
+    )
     noteSpent(books, { sid, home }, group.month, amount)
   }
   return logged
@@ -81,7 +103,9 @@ export function countingMoney<Logged>(
 
 /** Counts a task of our user that has ended, at whatever site. */
 export function countOwnTask(
-  turn: Turn, task: { readonly job: string, readonly host: SiteName }, report: TaskReport,
+  turn: Turn,
+  task: { readonly job: string; readonly host: SiteName },
+  report: TaskReport,
 ): void {
   const { site: home } = turn.self
   const job = turn.view.get('jobs', task.job as JobId)
@@ -111,7 +135,8 @@ export function countOwnWork(turn: Turn, job: JobId, amount: Microcredits): void
 
 /** [ALLOW-8] Records a refund in a record of `jobUsage` and in the sums of its group. */
 export function countRefund(
-  turn: Turn, { key, record }: { readonly key: string, readonly record: JobUsage },
+  turn: Turn,
+  { key, record }: { readonly key: string; readonly record: JobUsage },
   refunded: Microcredits,
 ): void {
   const { month, home, site, user, project, queue } = record
@@ -126,7 +151,10 @@ export function countGuestTask(
   { id, home, contract }: Pick<HostTranche, 'home' | 'contract'> & { readonly id?: TrancheId },
   report: TaskReport,
 ): void {
-  const { self: { site }, view } = turn
+  const {
+    self: { site },
+    view,
+  } = turn
   if (home === site || chargeable([report]).tasks === 0) return
   const { counted, gpus = 0 } = view.get('hostContracts', contract) ?? {}
   const isFirst = counted === undefined
@@ -183,8 +211,11 @@ function ownerOf({ view, self }: Books, job: string): Who {
   const isGranted = allocationNamed(self.people, document) !== undefined
   const sliced = slicedProject(self.people, document)
   return {
-    user, project: sliced ?? project, queue,
-    ...(isGranted && { granted: 1 as const }), ...(sliced !== undefined && { slice: 1 as const }),
+    user,
+    project: sliced ?? project,
+    queue,
+    ...(isGranted && { granted: 1 as const }),
+    ...(sliced !== undefined && { slice: 1 as const }),
   }
 }
 
@@ -194,7 +225,14 @@ function secondsFrom(startMs: number, endMs: number): number {
 
 /** False: it has not run. */
 function countTask(
-  turn: Turn, group: Omit<UsageGroup, 'month'>, report: TaskReport, { isNew, job, details }: {
+  turn: Turn,
+  group: Omit<UsageGroup, 'month'>,
+  report: TaskReport,
+  {
+    isNew,
+    job,
+    details,
+  }: {
     readonly isNew: boolean
     readonly job?: CountedJob
     readonly details: UsageDetails
@@ -239,9 +277,7 @@ function put({ view }: Books, group: UsageGroup, more: UsageSums): void {
   view.put('usageMonths', key, { ...group, ...grown(known, more) })
 }
 
-function keyFor(
-  { month, home, site, user, project, queue, granted, slice }: UsageGroup,
-): string {
+function keyFor({ month, home, site, user, project, queue, granted, slice }: UsageGroup): string {
   const paid = slice ? ['slice'] : granted ? ['granted'] : []
   const group = [home, site, user, project, queue, ...paid]
   return `${month}/${sha256Hex(encode(group)).slice(0, 32)}`

@@ -5,8 +5,7 @@
 // Invariant: the pages together cover all names that there are or may be.
 
 import { fromHex, sha256Hex } from '../../base/crypto.ts'
-import type { Hash, SiteName } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
+import { compareBytes, type Hash, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { nearest } from '../../base/nearest.ts'
 import type { Verifier } from '../../base/note.ts'
@@ -14,8 +13,7 @@ import type { View } from '../../base/tables.ts'
 import { statementSignerName } from '../../rules/ledger/statement.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { send } from '../model/turn.ts'
+import { send, type Turn } from '../model/turn.ts'
 
 /** Sites after `after`, up to and with `until`, by name; '' stands for no bound. */
 export type Page = Pick<MessageOf<'summary'>, 'after' | 'until'>
@@ -69,7 +67,9 @@ export function namesOn(view: View<CoreTables>, { after, until }: Page): readonl
 
 /** The first member after `site`, in a circle, that is linked and that `fits`. */
 export function nextUp(
-  view: View<CoreTables>, site: string, fits: (name: SiteName) => boolean,
+  view: View<CoreTables>,
+  site: string,
+  fits: (name: SiteName) => boolean,
 ): SiteName | undefined {
   const names = rosterOf(view)
   const first = placeBehind(names, site)
@@ -94,7 +94,8 @@ export function pageOf(view: View<CoreTables>, number: number): Page {
 
 /** The sequence numbers of the offers that we hold, sorted by site. */
 export function offerSummary(
-  view: View<CoreTables>, page: Page,
+  view: View<CoreTables>,
+  page: Page,
 ): { site: SiteName; sequence: number }[] {
   return namesOn(view, page).flatMap((site) => {
     const kept = view.get('offers', site)
@@ -125,17 +126,23 @@ export function answerSummary(turn: Turn, to: SiteName, message: MessageOf<'summ
 
 /** One hash over the members on a page, with their keys. */
 export function membersDigest(view: View<CoreTables>, page: Page): Hash {
-  return sha256Hex(namesOn(view, page).map((site) => {
-    const member = view.get('ledgerMembers', site)
-    return `${site} ${member?.genesis} ${member?.keys.statement}`
-  }).join('\n'))
+  return sha256Hex(
+    namesOn(view, page)
+      .map((site) => {
+        const member = view.get('ledgerMembers', site)
+        return `${site} ${member?.genesis} ${member?.keys.statement}`
+      })
+      .join('\n'),
+  )
 }
 
 /** The message for a name that is no member, with the member that may be meant. */
 export function noMemberText(view: View<CoreTables>, site: string): string {
   const near = nearest(site, rosterOf(view))
-  return `${site} is not a site of this federation; ` +
+  return (
+    `${site} is not a site of this federation; ` +
     (near === undefined ? 'see gridnode peers' : `did you mean ${near}?`)
+  )
 }
 
 /** The key with which a member signs offers, calls, bids and statements. */

@@ -9,7 +9,8 @@ import type { Turn } from '../model/turn.ts'
 type Reader = Pick<Turn['view'], 'get' | 'entries'>
 
 export function isOfPresentEpoch(
-  view: Reader, { grantee, startsEpochMs }: Pick<GrantRecord, 'grantee' | 'startsEpochMs'>,
+  view: Reader,
+  { grantee, startsEpochMs }: Pick<GrantRecord, 'grantee' | 'startsEpochMs'>,
 ): boolean {
   const epoch = view.get('ledgerMembers', grantee)?.epoch ?? 1
   return epoch === 1 || startsEpochMs > epochStart(view, grantee, epoch)

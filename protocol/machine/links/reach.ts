@@ -5,13 +5,11 @@ import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { View } from '../../base/tables.ts'
 import { lastIssued } from '../../rules/ledger/ledger.ts'
-import { areNeighbors, neighborsOf } from './neighbors.ts'
-import type { Page } from './directory.ts'
-import { namesOn, placeOf, rosterOf } from './directory.ts'
-import { isRecovering } from './readiness.ts'
 import type { CoreTables, Self } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { isUp } from '../model/turn.ts'
+import { isUp, type Turn } from '../model/turn.ts'
+import { namesOn, placeOf, rosterOf, type Page } from './directory.ts'
+import { areNeighbors, neighborsOf } from './neighbors.ts'
+import { isRecovering } from './readiness.ts'
 
 const awayMsMin = 15_000
 const awayMsMax = 600_000
@@ -34,8 +32,10 @@ export function isMesh({ view, self: { linkedToAll = limits.linkedToAll } }: Kno
 /** [LINK-1] Whether two members are neighbours. Without `other`: whether `site` is ours. */
 export function isNear(knowing: Knowing, site: SiteName, other = knowing.self.site): boolean {
   const { view } = knowing
-  return isMesh(knowing)
-    || areNeighbors(placeOf(view, site), placeOf(view, other), rosterOf(view).length)
+  return (
+    isMesh(knowing) ||
+    areNeighbors(placeOf(view, site), placeOf(view, other), rosterOf(view).length)
+  )
 }
 
 /** All sites that this one stays linked to, sorted by name. */
@@ -100,8 +100,9 @@ export function wasMissed({ view, now }: Turn, site: SiteName): boolean {
  */
 export function seekClosers(turn: Turn, page: Page): void {
   if (isMesh(turn)) return
-  const left = namesOn(turn.view, page).filter((site) =>
-    isRecovering(turn.view, site) && !isUp(turn, site) && isThere(turn, site))
+  const left = namesOn(turn.view, page).filter(
+    (site) => isRecovering(turn.view, site) && !isUp(turn, site) && isThere(turn, site),
+  )
   for (const site of left.slice(0, auctionRequestAtOnce)) reach(turn, site)
 }
 

@@ -4,17 +4,14 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
-import { openHead } from '../../rules/ledger/tables.ts'
 import { directionOf } from '../../rules/ledger/ledger.ts'
-import { isQuarantined } from './quarantine.ts'
+import { openHead } from '../../rules/ledger/tables.ts'
 import type { CoreTables } from '../model/tables.ts'
-import type { Turn } from '../model/turn.ts'
-import { change, setTimer } from '../model/turn.ts'
+import { change, setTimer, type Turn } from '../model/turn.ts'
+import { isQuarantined } from './quarantine.ts'
 
 /** Why no statement can be issued now. It can be tried again later. */
-export type NotReady =
-  | { readonly reason: 'quarantine' }
-  | { readonly reason: 'not_heard' }
+export type NotReady = { readonly reason: 'quarantine' } | { readonly reason: 'not_heard' }
 
 /** [DELIVER-5] */
 export function whyNoStatementsTo(turn: Turn, peer: SiteName): NotReady | undefined {
@@ -35,13 +32,14 @@ export type Time = Pick<Turn, 'now'> & { readonly view: View<CoreTables> }
  */
 export function noteStart(turn: Turn): void {
   const { view, self, now } = turn
-  const others = [...view.entries('ledgerMembers')].map(([peer]) => peer as SiteName)
+  const others = [...view.entries('ledgerMembers')]
+    .map(([peer]) => peer as SiteName)
     .filter((peer) => peer !== self.site)
   const isStrange = (peer: SiteName): boolean =>
     directionOf(view, self.site, peer).n === 0 && directionOf(view, peer, self.site).n === 0
   const hasShown = [...view.entries('cosigned')].length + [...view.entries('heads')].length > 0
-  const isNew = others.length === 0
-    || (openHead(view).epoch === 1 && !hasShown && others.every(isStrange))
+  const isNew =
+    others.length === 0 || (openHead(view).epoch === 1 && !hasShown && others.every(isStrange))
   view.put('begun', 'own', { epochMs: now, isNew, heardEpochMs: 0 })
   if (!isNew) setTimer(turn, 'speak/own', now + aloneMs)
 }
@@ -68,7 +66,8 @@ export function whyNoPublicStatements(turn: Time): NotReady | undefined {
   const { view, now } = turn
   if (isQuarantined(turn)) return { reason: 'quarantine' }
   const { isNew = false, heardEpochMs = 0 } = view.get('begun', 'own') ?? {}
-  return isNew || (heardEpochMs > 0 && now >= heardEpochMs + sureMs) ? undefined
+  return isNew || (heardEpochMs > 0 && now >= heardEpochMs + sureMs)
+    ? undefined
     : { reason: 'not_heard' }
 }
 
@@ -103,6 +102,7 @@ export function whyNoWorkWith(turn: Turn, peer: SiteName): string | undefined {
   if (isRecovering(view, peer)) return 'our ledger begins anew, and the site has not agreed yet'
   if (awaitsOurClose(view, peer)) return 'its ledger begins anew'
   // A site that is not linked tells its counter as soon as there is a link.
-  return view.get('heardPeers', peer) || !view.get('links', peer) ? undefined
+  return view.get('heardPeers', peer) || !view.get('links', peer)
+    ? undefined
     : 'it has not said how far its ledger goes'
 }

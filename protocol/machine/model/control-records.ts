@@ -6,11 +6,10 @@
 // parked tasks.
 
 import type { JobId, SiteName, TrancheId } from '../../base/ids.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import { emptyRanges } from '../../base/ranges.ts'
+import { emptyRanges, type Ranges } from '../../base/ranges.ts'
+import type { NoticeKind } from '../../rules/jobs/constraints.ts'
 import type { JobChange, JobRequest, Verb } from '../../rules/jobs/request.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
-import type { NoticeKind } from '../../rules/jobs/constraints.ts'
 
 export interface JobOrders {
   /** Tasks that wait for no job and no time any more. They stay here unless the job is altered. */
@@ -63,8 +62,7 @@ export interface Told {
   readonly words: string
 }
 
-export type HostVerb =
-  | 'hold' | 'release' | 'suspend' | 'resume' | 'signal' | 'requeue' | 'cancel'
+export type HostVerb = 'hold' | 'release' | 'suspend' | 'resume' | 'signal' | 'requeue' | 'cancel'
 
 export interface Order {
   readonly n: number
@@ -118,7 +116,13 @@ export const toldMax = 256
 export const ordersOpenMax = 32
 
 export const noOrders: JobOrders = {
-  ready: emptyRanges, held: emptyRanges, again: emptyRanges, dropped: emptyRanges, changed: {},
-  avoid: [], sinceEpochMs: 0, words: '', heard: [],
+  ready: emptyRanges,
+  held: emptyRanges,
+  again: emptyRanges,
+  dropped: emptyRanges,
+  changed: {},
+  avoid: [],
+  sinceEpochMs: 0,
+  words: '',
+  heard: [],
 }
-

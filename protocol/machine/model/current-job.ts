@@ -1,10 +1,9 @@
 // A job as it is now: the signed document with the changes that its owner has asked for since.
 
-import type { Ranges } from '../../base/ranges.ts'
-import { commonRanges, emptyRanges, subtractRanges } from '../../base/ranges.ts'
+import { commonRanges, emptyRanges, subtractRanges, type Ranges } from '../../base/ranges.ts'
 import type { View } from '../../base/tables.ts'
-import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { Constraints } from '../../rules/jobs/constraints.ts'
+import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { JobOrders } from './control-records.ts'
 import type { CoreTables } from './tables.ts'
 
@@ -13,7 +12,8 @@ export type WishedJob = JobDocument & Constraints
 
 /** The job's document, changed as its owner has asked since. */
 export function documentNow(
-  view: Pick<View<CoreTables>, 'get'>, job: string,
+  view: Pick<View<CoreTables>, 'get'>,
+  job: string,
 ): WishedJob | undefined {
   const signed = view.get('jobNotes', job)?.document
   const changed = view.get('jobOrders', job)?.changed
@@ -27,7 +27,8 @@ export function documentNow(
 
 /** Splits tasks that no host has into those that may be placed and those that must wait. */
 export function splitPlaceable(
-  orders: JobOrders | undefined, tasks: Ranges,
+  orders: JobOrders | undefined,
+  tasks: Ranges,
 ): { readonly free: Ranges; readonly parked: Ranges } {
   if (!orders) return { free: tasks, parked: emptyRanges }
   const free = subtractRanges(commonRanges(tasks, orders.ready), orders.held)

@@ -5,11 +5,11 @@
 import type { ContractId, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
+import type { Obstacle } from '../../rules/jobs/wait-reason.ts'
 import type { ReceiptNumber } from './log-records.ts'
 import type { Message } from './messages.ts'
 import type { OperatorResponse } from './operator-requests.ts'
 import type { Estimated, Quoted } from './quote-records.ts'
-import type { Obstacle } from '../../rules/jobs/wait-reason.ts'
 
 /** An entry of our own log, by its index or by the number of its statement. */
 export type EntryName = { readonly index: number } | { readonly number: string }
@@ -182,11 +182,15 @@ export type Effect =
 /** The answer to a caller of the local API, or to a site that joins. */
 export type Answer =
   | {
-      readonly kind: 'submitted'; readonly job: JobId; readonly already: boolean
+      readonly kind: 'submitted'
+      readonly job: JobId
+      readonly already: boolean
       readonly obstacle?: Obstacle
     }
   | {
-      readonly kind: 'snapshot'; readonly sid: string; readonly size: number
+      readonly kind: 'snapshot'
+      readonly sid: string
+      readonly size: number
       readonly state: string
     }
   | { readonly kind: 'done'; readonly detail: string }

@@ -5,21 +5,21 @@
 import type { Hash, JobId, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
-import type { InputTree } from '../../rules/market/contract.ts'
+import type { NoticeConstraints } from '../../rules/jobs/constraints.ts'
 import type { Past } from '../../rules/jobs/inherit.ts'
 import type { SignedJob } from '../../rules/jobs/job.ts'
-import type { Unreturned } from '../../rules/jobs/unreturned.ts'
-import type { NoticeConstraints } from '../../rules/jobs/constraints.ts'
 import type { JobRequest } from '../../rules/jobs/request.ts'
-import type { KeptOffer } from '../../rules/market/offer.ts'
+import type { Unreturned } from '../../rules/jobs/unreturned.ts'
 import type { FederationPolicy, GrantFields } from '../../rules/ledger/statement.ts'
+import type { InputTree } from '../../rules/market/contract.ts'
+import type { KeptOffer } from '../../rules/market/offer.ts'
 import type { WishedJob } from './current-job.ts'
 import type { EvidenceSearch, Included } from './effects.ts'
 import type { Message } from './messages.ts'
 import type { OperatorRequest } from './operator-requests.ts'
-import type { HeardProject, KnownKey } from './user-records.ts'
 import type { UsageReport } from './relation-records.ts'
 import type { CapacityRecord, InheritedInputs } from './tables.ts'
+import type { HeardProject, KnownKey } from './user-records.ts'
 
 /** The terms of the federation that the founder's operator sets. */
 export type PolicyConstraint = Omit<FederationPolicy, 'about' | 'version'>
@@ -157,7 +157,11 @@ export type Event = { readonly at: number } & (
       readonly secretHash: Hash
       readonly expiresEpochMs: number
     }
-  | { readonly kind: 'policyRequested'; readonly request: string; readonly policy: PolicyConstraint }
+  | {
+      readonly kind: 'policyRequested'
+      readonly request: string
+      readonly policy: PolicyConstraint
+    }
   | { readonly kind: 'grantRequested'; readonly request: string; readonly grant: GrantFields }
   /** A home asks for more of a project's allowance. */
   | {

@@ -3,13 +3,13 @@
 import type { ContractId, Hash, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
-import type { UnfitReason } from '../../rules/market/announce.ts'
-import type { Bid, BidRefusalReason } from '../../rules/market/bid.ts'
-import type { InputTree } from '../../rules/market/contract.ts'
-import type { Rates } from '../../rules/ledger/tariff.ts'
 import type { TaskReport, UsageTotal } from '../../rules/jobs/run.ts'
 import type { TaskReason } from '../../rules/jobs/task-reason.ts'
 import type { Wait } from '../../rules/jobs/wait-reason.ts'
+import type { Rates } from '../../rules/ledger/tariff.ts'
+import type { UnfitReason } from '../../rules/market/announce.ts'
+import type { Bid, BidRefusalReason } from '../../rules/market/bid.ts'
+import type { InputTree } from '../../rules/market/contract.ts'
 
 export interface Job {
   readonly id: JobId

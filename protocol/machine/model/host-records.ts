@@ -3,9 +3,9 @@
 import type { ContractId, Hash, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
+import type { TaskReport } from '../../rules/jobs/run.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
 import type { ChosenAccount, InputTree, Ran } from '../../rules/market/contract.ts'
-import type { TaskReport } from '../../rules/jobs/run.ts'
 
 export interface HostContract {
   readonly id: ContractId

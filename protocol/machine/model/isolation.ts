@@ -5,13 +5,16 @@ import type { Turn } from './turn.ts'
 
 /** [ACCOUNT-1] Undefined if tasks are isolated, or the config accepts that they are not. */
 export function whyUnisolated(
-  { self: { accounts }, view }: Pick<Turn, 'self' | 'view'>, job: 'own' | 'guest',
+  { self: { accounts }, view }: Pick<Turn, 'self' | 'view'>,
+  job: 'own' | 'guest',
 ): string | undefined {
   const allowed = accounts?.unisolated ?? 'all'
   if (allowed === 'all' || (allowed === 'own' && job === 'own')) return undefined
   if (accounts && accounts.map.length > 0) return undefined
   const attributes = view.get('capacity', 'own')?.more?.attributes ?? []
   if (attributes.some(({ name, value }) => name === 'sandbox' && value !== 'none')) return undefined
-  return `the site takes no ${job === 'own' ? '' : 'guest '}jobs: it has neither job accounts ` +
+  return (
+    `the site takes no ${job === 'own' ? '' : 'guest '}jobs: it has neither job accounts ` +
     'nor a sandbox, and accounts.shared is false'
+  )
 }

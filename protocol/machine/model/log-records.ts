@@ -130,8 +130,12 @@ export interface LogTables {
   documentLines: readonly string[]
 }
 
-export const coldLogTables =
-  ['receipts', 'receiptPlaces', 'digestRecords', 'documentLines'] as const
+export const coldLogTables = [
+  'receipts',
+  'receiptPlaces',
+  'digestRecords',
+  'documentLines',
+] as const
 export const volatileLogTables = ['receiptsOwed'] as const
 
 /** Sorts by peer, then epoch, then number. */

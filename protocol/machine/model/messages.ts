@@ -3,23 +3,34 @@
 // parties can check them. A message may be lost, doubled or late. So every handler accepts every
 // message at any time, and everything that waits for an answer has a retry.
 
-import { ordersOpenMax } from './control-records.ts'
-import type { Malformed } from '../../base/encoding.ts'
-import { decode, encode } from '../../base/encoding.ts'
+import { decode, encode, type Malformed } from '../../base/encoding.ts'
 import { limits } from '../../base/limits.ts'
 import type { Outcome } from '../../base/outcome.ts'
-import type { Shaped } from '../../base/shape.ts'
 import {
-  contractId, hash, hex, integer, list, oneOf, openRecord, optional, shaped, siteName, text,
-  trancheId, union, unshape,
+  contractId,
+  hash,
+  hex,
+  integer,
+  list,
+  oneOf,
+  openRecord,
+  optional,
+  shaped,
+  siteName,
+  text,
+  trancheId,
+  union,
+  unshape,
+  type Shaped,
 } from '../../base/shape.ts'
 import { tlogProofBytesMax } from '../../base/tlog-proof.ts'
-import { trancheDocumentShape } from '../../rules/market/contract.ts'
-import { evidenceBytesMax } from '../../rules/ledger/evidence.ts'
 import { jobNoteBytesMax } from '../../rules/jobs/job.ts'
-import { renewalsMax } from '../../rules/ledger/membership.ts'
 import { signalNames } from '../../rules/jobs/request.ts'
 import { sentReportShape } from '../../rules/jobs/run.ts'
+import { evidenceBytesMax } from '../../rules/ledger/evidence.ts'
+import { renewalsMax } from '../../rules/ledger/membership.ts'
+import { trancheDocumentShape } from '../../rules/market/contract.ts'
+import { ordersOpenMax } from './control-records.ts'
 
 const note = text({ bytesMax: limits.statementBytes })
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })

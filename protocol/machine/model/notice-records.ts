@@ -3,10 +3,10 @@
 
 import type { JobId, Sid, SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
-import type { NearlySpent } from '../../rules/jobs/users/allowance.ts'
+import type { NoticeKind } from '../../rules/jobs/constraints.ts'
 import type { UsageTotal } from '../../rules/jobs/run.ts'
 import type { TaskReason } from '../../rules/jobs/task-reason.ts'
-import type { NoticeKind } from '../../rules/jobs/constraints.ts'
+import type { NearlySpent } from '../../rules/jobs/users/allowance.ts'
 
 /** A job as it was then. */
 export interface JobNotice {
@@ -29,10 +29,12 @@ export interface JobNotice {
   readonly detail: string
   /** With `fail` and `end`: the failed task with the lowest number. */
   readonly failure?: {
-    readonly task: number; readonly reason?: TaskReason; readonly detail: string
+    readonly task: number
+    readonly reason?: TaskReason
+    readonly detail: string
   }
   /** With `budget`: not the job's own is nearly spent, but this; `name`: of a person or project. */
-  readonly allowance?: NearlySpent & { readonly name: string, readonly until: string }
+  readonly allowance?: NearlySpent & { readonly name: string; readonly until: string }
 }
 
 /** The final usage of a tranche that ran here for another site. */

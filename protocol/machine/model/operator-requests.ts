@@ -60,4 +60,3 @@ export interface OperatorResponse {
   /** The microcredits of a refund or a top-up, as a decimal string. */
   readonly amount?: string
 }
-

@@ -3,8 +3,8 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
-import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { Constraints } from '../../rules/jobs/constraints.ts'
+import type { JobDocument } from '../../rules/jobs/job.ts'
 import type { Unfit } from '../../rules/market/announce.ts'
 import type { Plan } from '../../rules/market/plans.ts'
 import type { Auction } from './home-records.ts'
@@ -38,7 +38,9 @@ export interface Quoted extends Pick<Auction, 'entries' | 'unnamed'> {
   readonly best: number
   /** A later moment at which a site's price list has it much cheaper. */
   readonly later?: {
-    readonly site: SiteName; readonly epochMs: number; readonly cost: Microcredits
+    readonly site: SiteName
+    readonly epochMs: number
+    readonly cost: Microcredits
   }
   /** The job's begin time, if that is later: the times of the plans count from it. */
   readonly beginsEpochMs?: number

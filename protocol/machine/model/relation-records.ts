@@ -18,14 +18,14 @@ export interface AllocationUsage {
   readonly held: Microcredits
   readonly spent: Microcredits
   /** The part of `held` at hosts that have left, which the grantee cannot release. */
-  readonly stranded: readonly { readonly host: SiteName, readonly amount: Microcredits }[]
+  readonly stranded: readonly { readonly host: SiteName; readonly amount: Microcredits }[]
 }
 
 /** What the users of one home spent of a project's slices in one month, according to that home. */
 export interface ProjectUsage {
   readonly project: string
   readonly month: string
-  readonly users: readonly { readonly user: string, readonly spent: Microcredits }[]
+  readonly users: readonly { readonly user: string; readonly spent: Microcredits }[]
 }
 
 export interface UsageReport {

@@ -5,34 +5,40 @@
 // ever.
 
 import type { FederationId, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
-import type { Ranges } from '../../base/ranges.ts'
 import type { Signer } from '../../base/note.ts'
+import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
+import type { Past } from '../../rules/jobs/inherit.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
-import type { LedgerSigner, LedgerTables } from '../../rules/ledger/ledger.ts'
-import { coldLedgerTables } from '../../rules/ledger/ledger.ts'
-import type { AccountRules } from '../../rules/jobs/users/account-map.ts'
+import type { Ability, LargestTask, License } from '../../rules/jobs/needs.ts'
 import type { QueueRules, QueueUse, Used } from '../../rules/jobs/queue.ts'
+import type { AccountRules } from '../../rules/jobs/users/account-map.ts'
 import type { UsersRules } from '../../rules/jobs/users/allowance.ts'
 import type { BillingRules } from '../../rules/jobs/users/billing-rules.ts'
+import {
+  coldLedgerTables,
+  type LedgerSigner,
+  type LedgerTables,
+} from '../../rules/ledger/ledger.ts'
 import type { InputTree, OpenBid } from '../../rules/market/contract.ts'
-import type { Ability, LargestTask, License } from '../../rules/jobs/needs.ts'
 import type { GuestRules } from '../../rules/market/guests.ts'
 import type { ClusterOffer, KeptOffer } from '../../rules/market/offer.ts'
 import type { HostPrices } from '../../rules/market/prices.ts'
+import type { OrderTables } from './control-records.ts'
 import type { Auction, HomeContract, HomeTask, HomeTranche, Job } from './home-records.ts'
 import type {
-  AnsweredCall, HostContract, HostTask, HostTranche, OpenQuestion, SubmitRefusals,
+  AnsweredCall,
+  HostContract,
+  HostTask,
+  HostTranche,
+  OpenQuestion,
+  SubmitRefusals,
 } from './host-records.ts'
-import type { UsersTables } from './user-records.ts'
-import type { Quote } from './quote-records.ts'
-import type { TrustTables } from './trust-records.ts'
-import { volatileTrustTables } from './trust-records.ts'
-import type { LogTables } from './log-records.ts'
+import { coldLogTables, volatileLogTables, type LogTables } from './log-records.ts'
 import type { NoticeTables } from './notice-records.ts'
-import type { OrderTables } from './control-records.ts'
-import { coldLogTables, volatileLogTables } from './log-records.ts'
-import type { Past } from '../../rules/jobs/inherit.ts'
+import type { Quote } from './quote-records.ts'
+import { volatileTrustTables, type TrustTables } from './trust-records.ts'
+import type { UsersTables } from './user-records.ts'
 
 /** The identity and the config of this node; constant between a start and the next. */
 export interface Self {
@@ -131,11 +137,20 @@ export interface CapacityMore {
   readonly attributes: Self['attributes']
 }
 
-export interface QueueFigures extends Pick<
-  CapacityRecord,
-  'coresTotal' | 'coresFree' | 'memoryMibTotal' | 'memoryMibFree' | 'coresPerTaskMax'
-  | 'memoryMibPerTaskMax' | 'walltimeSecondsMax' | 'largest'
->, Pick<CapacityMore, 'nodesTotal' | 'gpusTotal' | 'gpusFree'> {
+export interface QueueFigures
+  extends
+    Pick<
+      CapacityRecord,
+      | 'coresTotal'
+      | 'coresFree'
+      | 'memoryMibTotal'
+      | 'memoryMibFree'
+      | 'coresPerTaskMax'
+      | 'memoryMibPerTaskMax'
+      | 'walltimeSecondsMax'
+      | 'largest'
+    >,
+    Pick<CapacityMore, 'nodesTotal' | 'gpusTotal' | 'gpusFree'> {
   readonly name: string
 }
 
@@ -275,7 +290,10 @@ export interface CoreTables
 
 export type OwnFigures = Pick<
   ClusterOffer,
-  'cores_total' | 'cores_free' | 'cores_per_task_max' | 'memory_mib_per_task_max'
+  | 'cores_total'
+  | 'cores_free'
+  | 'cores_per_task_max'
+  | 'memory_mib_per_task_max'
   | 'walltime_seconds_max'
 >
 
@@ -298,15 +316,34 @@ export interface InheritedInputs {
   readonly tries: number
 }
 
-export const coldTables: ReadonlySet<string> =
-  new Set([...coldLedgerTables, ...coldLogTables])
+export const coldTables: ReadonlySet<string> = new Set([...coldLedgerTables, ...coldLogTables])
 export const volatileTables: ReadonlySet<string> = new Set<keyof CoreTables>([
-  'links', 'offers', 'capacity', 'offerState', 'addresses', 'counters', 'heardPeers', 'histories',
-  'queueUse', 'spending',
-  'roster', 'exchanged', 'liveTranches', 'unreached', 'callsWaiting', 'begun',
-  'ownFigures', 'answeredCalls', 'openQuestions', 'offerFactor', 'quotes',
-  'submitRefusals', 'tariffsByRates', 'tariffsAsked',
-  ...volatileLogTables, ...volatileTrustTables,
+  'links',
+  'offers',
+  'capacity',
+  'offerState',
+  'addresses',
+  'counters',
+  'heardPeers',
+  'histories',
+  'queueUse',
+  'spending',
+  'roster',
+  'exchanged',
+  'liveTranches',
+  'unreached',
+  'callsWaiting',
+  'begun',
+  'ownFigures',
+  'answeredCalls',
+  'openQuestions',
+  'offerFactor',
+  'quotes',
+  'submitRefusals',
+  'tariffsByRates',
+  'tariffsAsked',
+  ...volatileLogTables,
+  ...volatileTrustTables,
 ])
 
 const taskDigits = 9

@@ -123,5 +123,7 @@ export interface TrustTables extends RelationTables {
 }
 
 export const volatileTrustTables: readonly (keyof TrustTables)[] = [
-  'evidenceSent', 'headsOwed', 'ownHeads',
+  'evidenceSent',
+  'headsOwed',
+  'ownHeads',
 ]

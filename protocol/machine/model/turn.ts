@@ -4,9 +4,8 @@
 // Invariant: statements, reports and acks are only marked here. The end of the step sends them in
 // groups. Messages that refer to statements of the step are sent after those.
 
-import type { JobId, SiteName, TrancheId } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
 import { smallest } from '../../base/earliest.ts'
+import { compareBytes, type JobId, type SiteName, type TrancheId } from '../../base/ids.ts'
 import type { Draft, Tables } from '../../base/tables.ts'
 import type { Answer, Effect } from './effects.ts'
 import type { Message } from './messages.ts'
@@ -42,7 +41,9 @@ export interface Turn {
  * them in their queues, too.
  */
 export function change<K extends Exclude<keyof CoreTables, 'jobs'>>(
-  { view }: Pick<Turn, 'view'>, table: K, key: string,
+  { view }: Pick<Turn, 'view'>,
+  table: K,
+  key: string,
   fields: CoreTables[K] extends object ? Partial<CoreTables[K]> : never,
 ): void {
   const newest = view.get(table, key)
@@ -84,6 +85,8 @@ export function wakeAt(tables: Tables): number | undefined {
 
 /** Deadlines that have passed, the earliest first, ties by name. */
 export function dueTimers(view: Draft<CoreTables>, now: number): string[] {
-  return view.upTo('timers', now)
-    .sort((a, b) => a[1] - b[1] || compareBytes(a[0], b[0])).map(([name]) => name)
+  return view
+    .upTo('timers', now)
+    .sort((a, b) => a[1] - b[1] || compareBytes(a[0], b[0]))
+    .map(([name]) => name)
 }

@@ -43,7 +43,7 @@ export interface HeardProject {
   /** Of this site. */
   readonly people: readonly string[]
   /** The most for one person in a period; absent: no limit. */
-  readonly each?: { readonly amount: Microcredits, readonly period: Period }
+  readonly each?: { readonly amount: Microcredits; readonly period: Period }
   /** What it gets in a period, all together; absent: not told. */
   readonly most?: Microcredits
   /** Its allowance is spent, and its jobs go behind all others. */

@@ -12,9 +12,12 @@ export function onActed({ view, now }: Turn, { who, what, entry }: EventOf<'acte
   let number = 0
   while (view.get('acts', `${time}/${number}`)) number++
   view.put('acts', `${time}/${number}`, {
-    epochMs: now, who, what, ...(entry !== undefined && { entry }),
+    epochMs: now,
+    who,
+    what,
+    ...(entry !== undefined && { entry }),
   })
-  const all = [...view.entries('acts')].toSorted(([a], [b]) => a < b ? -1 : 1)
+  const all = [...view.entries('acts')].toSorted(([a], [b]) => (a < b ? -1 : 1))
   for (const [at, [key, { epochMs }]] of all.entries()) {
     if (now - epochMs > keptMs || all.length - at > actsMax) view.remove('acts', key)
   }

@@ -1,22 +1,18 @@
 // Carries out an operator's requests about one hold: accept, dispute, propose, agree, forgive.
 // Invariant: an operator can issue nothing that the ledger's rules would refuse to a machine.
 
-import type { Sid } from '../../base/ids.ts'
-import { trancheIdOf } from '../../base/ids.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok } from '../../base/outcome.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { formatCredits, microcredits } from '../../base/units.ts'
-import type { HoldRecord, OpenClaim } from '../../rules/ledger/tables.ts'
+import { trancheIdOf, type Sid } from '../../base/ids.ts'
+import { ok, type Outcome } from '../../base/outcome.ts'
+import { formatCredits, microcredits, type Microcredits } from '../../base/units.ts'
 import { clauseMax } from '../../rules/ledger/holds.ts'
 import { readRuling } from '../../rules/ledger/ruling.ts'
-import { issue } from '../ledger/delivery.ts'
+import type { HoldRecord, OpenClaim } from '../../rules/ledger/tables.ts'
 import { freeIfEnded, hasAllResults } from '../home/claims.ts'
 import { finishResolvedOf } from '../host/claims.ts'
+import { issue } from '../ledger/delivery.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
-import type { Answered } from './responses.ts'
-import { answered, answerFromLedger, conflict, notFound } from './responses.ts'
 import type { Turn } from '../model/turn.ts'
+import { answered, answerFromLedger, conflict, notFound, type Answered } from './responses.ts'
 
 type RequestOf<V> = Extract<OperatorRequest, { readonly verb: V }>
 type Found = Outcome<HoldRecord, { readonly code: string; readonly detail: string }>
@@ -51,14 +47,20 @@ function findFinal(turn: Turn, prefix: string, as: 'home' | 'host' | 'either'): 
   const hold = found.value
   const { site } = turn.self
   if (as !== 'either' && hold[as] !== site) {
-    return refused('conflict', `hold ${short(hold.sid)} is for ${hold[as]} to speak about: it is ` +
-      `its ${as}, this site its ${as === 'home' ? 'host' : 'home'}`)
+    return refused(
+      'conflict',
+      `hold ${short(hold.sid)} is for ${hold[as]} to speak about: it is ` +
+        `its ${as}, this site its ${as === 'home' ? 'host' : 'home'}`,
+    )
   }
   const claim = hold.claims.find(({ final }) => final === 1)
   if (!claim) {
-    return refused('conflict', hold.endedIndex > 0
-      ? `hold ${short(hold.sid)} has ended: ${hold.state}`
-      : `${hold.host} has not made its final claim on hold ${short(hold.sid)} yet`)
+    return refused(
+      'conflict',
+      hold.endedIndex > 0
+        ? `hold ${short(hold.sid)} has ended: ${hold.state}`
+        : `${hold.host} has not made its final claim on hold ${short(hold.sid)} yet`,
+    )
   }
   return ok({ hold, claim, other: hold.home === site ? hold.host : hold.home })
 }
@@ -67,8 +69,10 @@ function findFinal(turn: Turn, prefix: string, as: 'home' | 'host' | 'either'): 
 function tooEarly(turn: Turn, hold: HoldRecord): Answered | undefined {
   const tranche = turn.view.get('homeTranches', trancheIdOf(hold.sid))
   if (tranche?.state.kind !== 'live' || hasAllResults(turn, tranche)) return undefined
-  return conflict('results of it are still on their way; say it when they are here, or when the ' +
-    'lease has ended')
+  return conflict(
+    'results of it are still on their way; say it when they are here, or when the ' +
+      'lease has ended',
+  )
 }
 
 /** Updates the tranche behind the hold after the statement. */
@@ -106,7 +110,12 @@ export function accept(turn: Turn, { hold: prefix, amount }: RequestOf<'accept'>
   }
   const final = claim.final === 1 && wanted === claim.amount ? 1 : 0
   const issued = issue(turn, {
-    kind: 'accept', to: hold.host, hold: hold.sid, usage: claim.sid, amount: wanted, final,
+    kind: 'accept',
+    to: hold.host,
+    hold: hold.sid,
+    usage: claim.sid,
+    amount: wanted,
+    final,
   })
   return after(turn, hold, answerFromLedger(issued, hold.host, `accepted ${formatCredits(wanted)}`))
 }
@@ -120,16 +129,23 @@ export function dispute(turn: Turn, asked: RequestOf<'dispute'>): Answered {
   if (early) return early
   const most = microcredits(claim.amount - hold.accepted)
   if (asked.contested === 0n || asked.contested > most) {
-    return conflict(`${formatCredits(claim.amount)} are claimed and ` +
-      `${formatCredits(hold.accepted)} accepted: contest more than nothing, at most ` +
-      formatCredits(most))
+    return conflict(
+      `${formatCredits(claim.amount)} are claimed and ` +
+        `${formatCredits(hold.accepted)} accepted: contest more than nothing, at most ` +
+        formatCredits(most),
+    )
   }
   const rest = microcredits(claim.amount - asked.contested)
   const detail = `contested ${formatCredits(asked.contested)}, accepted ${formatCredits(rest)}`
   if (hold.disputed === asked.reason && hold.accepted === rest) return answered(`${detail} already`)
   const issued = issue(turn, {
-    kind: 'dispute', to: hold.host, hold: hold.sid, usage: claim.sid, contested: asked.contested,
-    reason: asked.reason, doc: asked.doc,
+    kind: 'dispute',
+    to: hold.host,
+    hold: hold.sid,
+    usage: claim.sid,
+    contested: asked.contested,
+    reason: asked.reason,
+    doc: asked.doc,
   })
   return after(turn, hold, answerFromLedger(issued, hold.host, detail))
 }
@@ -140,13 +156,18 @@ export function offer(turn: Turn, { hold: prefix, amount }: RequestOf<'offer'>):
   const { hold, other } = found.value
   if (hold.endedIndex > 0) return conflict(`hold ${short(hold.sid)} is ${hold.state}`)
   if (amount < hold.accepted || amount > hold.asks) {
-    return conflict(`${formatCredits(hold.accepted)} are accepted and ` +
-      `${formatCredits(hold.asks)} asked for: offer something between`)
+    return conflict(
+      `${formatCredits(hold.accepted)} are accepted and ` +
+        `${formatCredits(hold.asks)} asked for: offer something between`,
+    )
   }
   const detail = `proposed to ${other} to end it at ${formatCredits(amount)}`
   for (const [sid, proposal] of turn.view.entries('ledgerProposals')) {
-    const same = proposal.kind === 'resolve' && proposal.hold === hold.sid
-      && proposal.from === turn.self.site && proposal.amount === amount
+    const same =
+      proposal.kind === 'resolve' &&
+      proposal.hold === hold.sid &&
+      proposal.from === turn.self.site &&
+      proposal.amount === amount
     if (same) return answered(`${detail} already: ${short(sid)} waits`)
   }
   const issued = issue(turn, { kind: 'resolve', to: other, side: 'offer', hold: hold.sid, amount })
@@ -168,8 +189,9 @@ export function agree(turn: Turn, { hold: prefix, amount }: RequestOf<'agree'>):
     return notFound(`${other} has proposed nothing about hold ${short(hold.sid)}`)
   }
   if (amount !== undefined && amount !== newest.amount) {
-    return conflict(`${other} has proposed ${formatCredits(newest.amount)}, not ` +
-      formatCredits(amount))
+    return conflict(
+      `${other} has proposed ${formatCredits(newest.amount)}, not ` + formatCredits(amount),
+    )
   }
   const issued = issue(turn, { kind: 'resolve', to: other, side: 'agree', resolve: newest.sid })
   const detail = `agreed: it ends at ${formatCredits(newest.amount)}`
@@ -193,12 +215,18 @@ export function clause(turn: Turn, { hold: prefix }: RequestOf<'clause'>): Answe
   const amount = most < hold.asks ? most : hold.asks
   const detail = `called for the clause: ${formatCredits(amount)} of ${formatCredits(claim.amount)}`
   if (hold.accepted >= amount) {
-    return conflict(`${formatCredits(hold.accepted)} are accepted, the clause gives ` +
-      formatCredits(amount))
+    return conflict(
+      `${formatCredits(hold.accepted)} are accepted, the clause gives ` + formatCredits(amount),
+    )
   }
   if (hold.clause >= amount) return answered(`${detail}, already`)
   const issued = issue(turn, {
-    kind: 'resolve', to: hold.home, side: 'clause', hold: hold.sid, usage: claim.sid, amount,
+    kind: 'resolve',
+    to: hold.home,
+    side: 'clause',
+    hold: hold.sid,
+    usage: claim.sid,
+    amount,
     proof: '',
   })
   return answerFromLedger(issued, hold.home, detail)
@@ -213,7 +241,12 @@ export function ruling(turn: Turn, { hold: prefix, note }: RequestOf<'ruling'>):
   if (hold.endedIndex > 0) return answered(`hold ${short(hold.sid)} is ${hold.state} already`)
   const { amount } = read.value.ruling
   const issued = issue(turn, {
-    kind: 'resolve', to: other, side: 'ruling', hold: hold.sid, amount, note,
+    kind: 'resolve',
+    to: other,
+    side: 'ruling',
+    hold: hold.sid,
+    amount,
+    note,
   })
   const detail = `ruled: it ends at ${formatCredits(amount)}`
   return after(turn, hold, answerFromLedger(issued, other, detail))
@@ -221,22 +254,29 @@ export function ruling(turn: Turn, { hold: prefix, note }: RequestOf<'ruling'>):
 
 /** Asks for `amount` less than was claimed. The same request again changes nothing. */
 export function forgive(
-  turn: Turn, { hold: prefix, amount }: RequestOf<'forgive_claim'>,
+  turn: Turn,
+  { hold: prefix, amount }: RequestOf<'forgive_claim'>,
 ): Answered {
   const found = findFinal(turn, prefix, 'host')
   if (!found.ok) return found
   const { hold } = found.value
   const most = microcredits(hold.claimed - hold.accepted)
   if (amount === 0n || amount > most) {
-    return conflict(`${formatCredits(hold.claimed)} are claimed and ` +
-      `${formatCredits(hold.accepted)} accepted: forgive more than nothing, at most ` +
-      formatCredits(most))
+    return conflict(
+      `${formatCredits(hold.claimed)} are claimed and ` +
+        `${formatCredits(hold.accepted)} accepted: forgive more than nothing, at most ` +
+        formatCredits(most),
+    )
   }
   const asks = microcredits(hold.claimed - amount)
   const detail = `of ${formatCredits(hold.claimed)} this site asks for ${formatCredits(asks)}`
   if (hold.endedIndex > 0 || hold.asks <= asks) return answered(`${detail} or less already`)
   const issued = issue(turn, {
-    kind: 'resolve', to: hold.home, side: 'forgive', hold: hold.sid, amount: asks,
+    kind: 'resolve',
+    to: hold.home,
+    side: 'forgive',
+    hold: hold.sid,
+    amount: asks,
   })
   return after(turn, hold, answerFromLedger(issued, hold.home, detail))
 }

@@ -4,23 +4,21 @@
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { ok, refuse } from '../../base/outcome.ts'
 import { formatCredits, microcredits, zeroMicrocredits } from '../../base/units.ts'
-import type { HoldRecord } from '../../rules/ledger/tables.ts'
-import { openHead } from '../../rules/ledger/tables.ts'
+import { paymentReference } from '../../rules/ledger/allocation-payment.ts'
 import { balanceOf, creditLimit, exposure, isMember } from '../../rules/ledger/ledger.ts'
 import { readRuling, sealRuling } from '../../rules/ledger/ruling.ts'
-import { paymentReference } from '../../rules/ledger/allocation-payment.ts'
+import { openHead, type HoldRecord } from '../../rules/ledger/tables.ts'
+import { giveUpHost } from '../home/reports.ts'
 import { owedByAuthority } from '../host/allocation-limits.ts'
+import { abandon, endUnusedHold } from '../host/claims.ts'
 import { noteSource } from '../ledger/credit-limits.ts'
 import { issue, issueUnchecked } from '../ledger/delivery.ts'
-import { giveUpHost } from '../home/reports.ts'
-import { abandon, endUnusedHold } from '../host/claims.ts'
-import type { OperatorRequest } from '../model/operator-requests.ts'
-import type { Answered } from './responses.ts'
-import { answered, answerFromLedger, conflict, notFound } from './responses.ts'
 import { isQuarantined } from '../links/quarantine.ts'
 import { isNear, reach, wasMissed } from '../links/reach.ts'
+import type { OperatorRequest } from '../model/operator-requests.ts'
 import type { PaymentRecord } from '../model/trust-records.ts'
 import type { Turn } from '../model/turn.ts'
+import { answered, answerFromLedger, conflict, notFound, type Answered } from './responses.ts'
 
 type RequestOf<V> = Extract<OperatorRequest, { readonly verb: V }>
 
@@ -37,20 +35,23 @@ function paymentKey(site: SiteName, reference: string): string {
 
 /** A reference names one payment with a site. The same payment again changes nothing. */
 function knownPayment(
-  turn: Turn, site: SiteName, reference: string, said: Omit<PaymentRecord, 'sid'>,
+  turn: Turn,
+  site: SiteName,
+  reference: string,
+  said: Omit<PaymentRecord, 'sid'>,
 ): Answered | undefined {
   const known = turn.view.get('payments', paymentKey(site, reference))
   if (!known) return undefined
-  const same = known.kind === said.kind && known.amount === said.amount
-    && known.payer === said.payer
+  const same =
+    known.kind === said.kind && known.amount === said.amount && known.payer === said.payer
   if (same) return answered(`said already, by statement ${known.sid.slice(0, 16)}`)
-  return conflict(`the reference '${reference}' stands for ${formatCredits(known.amount)}; give ` +
-    'this one another with --reference')
+  return conflict(
+    `the reference '${reference}' stands for ${formatCredits(known.amount)}; give ` +
+      'this one another with --reference',
+  )
 }
 
-function keepPayment(
-  turn: Turn, key: string, { sid, ...said }: PaymentRecord,
-): void {
+function keepPayment(turn: Turn, key: string, { sid, ...said }: PaymentRecord): void {
   const { view } = turn
   let size = 0
   for (const _ of view.entries('payments')) size++
@@ -61,14 +62,19 @@ function keepPayment(
 
 /** If more is paid than owed, the payee owes the rest, and the payer's limit for it applies. */
 function overpaid(
-  { view }: Turn, payer: SiteName, payee: SiteName, amount: bigint,
+  { view }: Turn,
+  payer: SiteName,
+  payee: SiteName,
+  amount: bigint,
 ): Answered | undefined {
   const owed = exposure(view, payer, payee) + amount
   const limit = creditLimit(view, payer, payee)
   if (owed <= 0n || owed <= limit) return undefined
-  return conflict(`with that ${payee} would owe ${payer} ` +
-    `${formatCredits(microcredits(owed))}, and may owe it ${formatCredits(limit)}: pay what is ` +
-    'owed, or raise the limit first')
+  return conflict(
+    `with that ${payee} would owe ${payer} ` +
+      `${formatCredits(microcredits(owed))}, and may owe it ${formatCredits(limit)}: pay what is ` +
+      'owed, or raise the limit first',
+  )
 }
 
 export function settle(turn: Turn, asked: RequestOf<'settle'>): Answered {
@@ -82,23 +88,32 @@ export function settle(turn: Turn, asked: RequestOf<'settle'>): Answered {
   const over = overpaid(turn, from, to, amount)
   if (over) return over
   const issued = issue(turn, {
-    kind: 'settle', to: site, side: 'offer', amount,
-    payer: payer === 'us' ? 'author' : 'addressee', reference,
+    kind: 'settle',
+    to: site,
+    side: 'offer',
+    amount,
+    payer: payer === 'us' ? 'author' : 'addressee',
+    reference,
   })
   if (issued.ok) {
     const { sid } = issued.value
     keepPayment(turn, paymentKey(site, reference), { kind: 'offer', sid, amount, payer })
   }
   const who = payer === 'us' ? 'this site has' : `${site} has`
-  return answerFromLedger(issued, site, `said that ${who} paid ${formatCredits(amount)}; it ` +
-    `counts when ${site} agrees`)
+  return answerFromLedger(
+    issued,
+    site,
+    `said that ${who} paid ${formatCredits(amount)}; it ` + `counts when ${site} agrees`,
+  )
 }
 
 export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>): Answered {
   const { view, self } = turn
   const found = [...view.entries('ledgerProposals')].flatMap(([sid, proposal]) =>
     proposal.kind === 'settle' && proposal.to === self.site && sid.startsWith(prefix)
-      ? [{ ...proposal, sid: sid as Sid }] : [])
+      ? [{ ...proposal, sid: sid as Sid }]
+      : [],
+  )
   const [only] = found
   if (found.length > 1) {
     return refuse({ code: 'ambiguous', detail: `${found.length} begin with ${prefix}; add digits` })
@@ -118,12 +133,16 @@ export function agree(turn: Turn, { settle: prefix }: RequestOf<'settle_agree'>)
     const key = paymentKey(only.from, `=${only.sid}`)
     keepPayment(turn, key, { kind: 'agree', sid, amount: only.amount, payer })
   }
-  return answerFromLedger(issued, only.from, `agreed: ${only.debtor} has paid ` +
-    `${formatCredits(only.amount)}, ${only.reference}`)
+  return answerFromLedger(
+    issued,
+    only.from,
+    `agreed: ${only.debtor} has paid ` + `${formatCredits(only.amount)}, ${only.reference}`,
+  )
 }
 
 export function forgive(
-  turn: Turn, { site, amount, reference }: RequestOf<'forgive_balance'>,
+  turn: Turn,
+  { site, amount, reference }: RequestOf<'forgive_balance'>,
 ): Answered {
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
@@ -132,8 +151,10 @@ export function forgive(
   if (known) return known
   const owed = balanceOf(turn.view, turn.self.site, site)
   if (amount === 0n || amount > owed) {
-    return conflict(`${site} owes ${formatCredits(microcredits(owed > 0n ? owed : 0n))}: forgive ` +
-      'more than nothing and no more than that')
+    return conflict(
+      `${site} owes ${formatCredits(microcredits(owed > 0n ? owed : 0n))}: forgive ` +
+        'more than nothing and no more than that',
+    )
   }
   const issued = issue(turn, { kind: 'settle', to: site, side: 'forgive', amount, reference })
   if (issued.ok) keepPayment(turn, paymentKey(site, reference), { ...said, sid: issued.value.sid })
@@ -143,7 +164,8 @@ export function forgive(
 
 /** [GRANT-6] The host's receipt needs no agreement: it only lowers its own claim. */
 export function settleAllocations(
-  turn: Turn, { site, amount, reference }: RequestOf<'settle_allocations'>,
+  turn: Turn,
+  { site, amount, reference }: RequestOf<'settle_allocations'>,
 ): Answered {
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
@@ -154,16 +176,25 @@ export function settleAllocations(
   if (known) return known
   const owed = microcredits(owedByAuthority(turn, site))
   if (amount === 0n || amount > owed) {
-    return conflict(`${site} owes ${formatCredits(owed)} for work on its allocations: expected ` +
-      'an amount above 0 and at most that')
+    return conflict(
+      `${site} owes ${formatCredits(owed)} for work on its allocations: expected ` +
+        'an amount above 0 and at most that',
+    )
   }
   const issued = issue(turn, {
-    kind: 'settle', to: site, side: 'forgive', amount: zeroMicrocredits,
+    kind: 'settle',
+    to: site,
+    side: 'forgive',
+    amount: zeroMicrocredits,
     reference: paymentReference({ amount, reference }),
   })
   if (issued.ok) keepPayment(turn, paymentKey(site, name), { ...said, sid: issued.value.sid })
-  return answerFromLedger(issued, site, `recorded that ${site} has paid ${formatCredits(amount)} ` +
-    `of ${formatCredits(owed)} for work on its allocations`)
+  return answerFromLedger(
+    issued,
+    site,
+    `recorded that ${site} has paid ${formatCredits(amount)} ` +
+      `of ${formatCredits(owed)} for work on its allocations`,
+  )
 }
 
 /** A signed text for the two sites. This site's ledger gets no entry. */
@@ -173,8 +204,10 @@ export function rule(turn: Turn, { hold, amount }: RequestOf<'rule'>): Answered 
   const known = view.get('rulings', hold)
   if (known && known.amount !== amount) {
     const at = readRuling(known.note)
-    return conflict(`this site has ruled ${formatCredits(known.amount)} for this hold already` +
-      (at.ok ? `, at ${at.value.ruling.at} (epoch ms)` : ''))
+    return conflict(
+      `this site has ruled ${formatCredits(known.amount)} for this hold already` +
+        (at.ok ? `, at ${at.value.ruling.at} (epoch ms)` : ''),
+    )
   }
   const { federation: fed } = openHead(view)
   const note = known?.note ?? sealRuling({ fed, hold, amount, at: now }, self.signer.statement)
@@ -190,12 +223,16 @@ export function close(turn: Turn, { site, forgive: gift }: RequestOf<'close'>): 
   if (unknown) return unknown
   if (isQuarantined(turn)) return conflict('this site is in quarantine: gridnode ledger recover')
   if (reach(turn, site)) {
-    return conflict(`${site} is connected; close is for a site that will not come back. For one ` +
-      `that is here: gridnode ledger credit ${site} 0`)
+    return conflict(
+      `${site} is connected; close is for a site that will not come back. For one ` +
+        `that is here: gridnode ledger credit ${site} 0`,
+    )
   }
   if (!isNear(turn, site) && !wasMissed(turn, site)) {
-    return conflict(`there was no need of a link to ${site} lately, so it may be there. It is ` +
-      'looked for now; say it again in a minute')
+    return conflict(
+      `there was no need of a link to ${site} lately, so it may be there. It is ` +
+        'looked for now; say it again in a minute',
+    )
   }
   const before = new Set(openHolds(turn, site).map(({ sid }) => sid))
   const sids: Sid[] = []
@@ -218,14 +255,20 @@ export function close(turn: Turn, { site, forgive: gift }: RequestOf<'close'>): 
   }
   const open = openHolds(turn, site)
   const ended = before.size - open.length
-  const detail = `closed with ${site}: ${ended} holds ended, ${tasks} tranches of ours there ` +
+  const detail =
+    `closed with ${site}: ${ended} holds ended, ${tasks} tranches of ours there ` +
     'given up, its credit here is 0'
-  return ok({ sids, detail, note: '', left: [...open.map((hold) => whyOpen(turn, hold)),
-    ...balanceLeft(turn, site)] })
+  return ok({
+    sids,
+    detail,
+    note: '',
+    left: [...open.map((hold) => whyOpen(turn, hold)), ...balanceLeft(turn, site)],
+  })
 }
 
 function openHolds(turn: Turn, site: SiteName): HoldRecord[] {
-  return [...turn.view.entries('ledgerHolds')].map(([, hold]) => hold)
+  return [...turn.view.entries('ledgerHolds')]
+    .map(([, hold]) => hold)
     .filter(({ home, host, endedIndex }) => endedIndex === 0 && (home === site || host === site))
 }
 
@@ -233,7 +276,11 @@ function forgiveAll(turn: Turn, site: SiteName, sids: Sid[]): void {
   for (const hold of openHolds(turn, site)) {
     if (hold.home !== site || hold.claimedFinal === 0) continue
     const issued = issueUnchecked(turn, {
-      kind: 'resolve', to: site, side: 'forgive', hold: hold.sid, amount: hold.accepted,
+      kind: 'resolve',
+      to: site,
+      side: 'forgive',
+      hold: hold.sid,
+      amount: hold.accepted,
     })
     if (issued.ok) sids.push(issued.value.sid)
   }
@@ -243,24 +290,32 @@ function whyOpen({ self, view }: Turn, hold: HoldRecord): string {
   const name = `hold ${hold.sid.slice(0, 16)}`
   const grant = hold.grant === '' ? undefined : view.get('ledgerGrants', hold.grant)
   if (hold.home === self.site && grant) {
-    return `${name} of this site there keeps ${formatCredits(hold.amount - hold.accepted)} of ` +
+    return (
+      `${name} of this site there keeps ${formatCredits(hold.amount - hold.accepted)} of ` +
       `the allocation ${grant.name}: a project gets that back when ${grant.authority} also ` +
       `closes with ${hold.host}`
+    )
   }
   if (hold.home === self.site) {
-    return `${name} of this site there, ${formatCredits(hold.amount)}: only ${hold.host} can ` +
+    return (
+      `${name} of this site there, ${formatCredits(hold.amount)}: only ${hold.host} can ` +
       'give it up; it keeps nothing of a budget here'
+    )
   }
   const open = microcredits(hold.claimed - hold.accepted)
-  return `${name} of ${hold.home} here, ${formatCredits(open)} claimed and not accepted: ` +
+  return (
+    `${name} of ${hold.home} here, ${formatCredits(open)} claimed and not accepted: ` +
     '--forgive gives it up'
+  )
 }
 
 function balanceLeft({ view, self }: Turn, site: SiteName): string[] {
   const owed = balanceOf(view, self.site, site)
   if (owed === 0n) return []
   const amount = formatCredits(microcredits(owed > 0n ? owed : -owed))
-  return [owed > 0n
-    ? `${site} owes ${amount}: gridnode ledger forgive ${site} gives it up`
-    : `this site owes ${site} ${amount}, for whoever is its heir`]
+  return [
+    owed > 0n
+      ? `${site} owes ${amount}: gridnode ledger forgive ${site} gives it up`
+      : `this site owes ${site} ${amount}, for whoever is its heir`,
+  ]
 }

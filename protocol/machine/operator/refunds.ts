@@ -6,15 +6,14 @@ import { monthOf } from '../../base/months.ts'
 import { ok } from '../../base/outcome.ts'
 import { clampMicrocredits, formatCredits } from '../../base/units.ts'
 import { monthsOfPeriod, payerOf } from '../../rules/jobs/users/allowance.ts'
-import { topupKey } from '../home/users/allowances.ts'
 import { roundsSoon } from '../home/placing.ts'
+import { topupKey } from '../home/users/allowances.ts'
 import { countSpending } from '../ledger/spending.ts'
 import { countRefund } from '../ledger/usage-months.ts'
 import type { JobUsage } from '../model/log-records.ts'
 import type { OperatorRequest } from '../model/operator-requests.ts'
 import type { Turn } from '../model/turn.ts'
-import type { Answered } from './responses.ts'
-import { conflict, notFound } from './responses.ts'
+import { conflict, notFound, type Answered } from './responses.ts'
 
 type Request<Verb> = Extract<OperatorRequest, { readonly verb: Verb }>
 
@@ -22,7 +21,8 @@ type Request<Verb> = Extract<OperatorRequest, { readonly verb: Verb }>
 export function refund(turn: Turn, request: Request<'refund'>): Answered {
   const { job: prefix, amount: requested } = request
   const { view, self, now } = turn
-  const records = [...view.entries('jobUsage')].filter(([, { job }]) => job.startsWith(prefix))
+  const records = [...view.entries('jobUsage')]
+    .filter(([, { job }]) => job.startsWith(prefix))
     .toSorted(([a], [b]) => compareBytes(b, a))
   const newest = records[0]?.[1]
   if (!newest) return notFound(`no job ${prefix} has been charged; see gridnode report --by job`)
@@ -37,8 +37,10 @@ export function refund(turn: Turn, request: Request<'refund'>): Answered {
   const amount = requested ?? refundable
   if (refundable === 0n) return conflict(`job ${id} has no charge left to refund`)
   if (amount <= 0n || amount > refundable) {
-    return conflict(`expected more than 0 and at most ${formatCredits(refundable)} for job ${id}, `
-      + `got ${formatCredits(amount)}`)
+    return conflict(
+      `expected more than 0 and at most ${formatCredits(refundable)} for job ${id}, ` +
+        `got ${formatCredits(amount)}`,
+    )
   }
   // Nothing below can fail.
   const payer = payerOf(self.people, { user, project })
@@ -56,10 +58,12 @@ export function refund(turn: Turn, request: Request<'refund'>): Answered {
   if (job) view.put('jobs', id, { ...job, refunded })
   countSpending(turn)
   roundsSoon(turn)
-  const effect = !payer ? 'no allowance applies to it'
-    : restored === amount ? `${payer.name} can spend it again`
-    : `${formatCredits(amount - restored)} of it belongs to a period that has ended; `
-      + `gridnode topup adds to the current allowance of ${payer.name}`
+  const effect = !payer
+    ? 'no allowance applies to it'
+    : restored === amount
+      ? `${payer.name} can spend it again`
+      : `${formatCredits(amount - restored)} of it belongs to a period that has ended; ` +
+        `gridnode topup adds to the current allowance of ${payer.name}`
   return done(amount, `refunded ${formatCredits(amount)} for job ${id} of ${user}; ${effect}`)
 }
 
@@ -76,8 +80,11 @@ export function topup(turn: Turn, { payer: kind, name, amount }: Request<'topup'
   const key = topupKey(payer, monthOf(now))
   view.put('topups', key, clampMicrocredits((view.get('topups', key) ?? 0n) + amount))
   roundsSoon(turn)
-  return done(amount, `added ${formatCredits(amount)} to the allowance of ${payer.name} until the `
-    + `end of ${monthsOfPeriod(payer.allowance.period, now).at(-1)!}`)
+  return done(
+    amount,
+    `added ${formatCredits(amount)} to the allowance of ${payer.name} until the ` +
+      `end of ${monthsOfPeriod(payer.allowance.period, now).at(-1)!}`,
+  )
 }
 
 function unrefunded({ amount, refunded }: JobUsage): bigint {

@@ -11,9 +11,8 @@ import { isFrozen } from '../ledger/evidence.ts'
 import { reach } from '../links/reach.ts'
 import type { RelationRequest } from '../model/relation-records.ts'
 import type { Turn } from '../model/turn.ts'
-import type { Answered } from './responses.ts'
-import { answered, conflict, notFound } from './responses.ts'
 import { close, unknownSite } from './pairs.ts'
+import { answered, conflict, notFound, type Answered } from './responses.ts'
 
 type RequestOf<V> = Extract<RelationRequest, { readonly verb: V }>
 
@@ -25,19 +24,23 @@ export function retire(turn: Turn, { site, forgive }: RequestOf<'retire'>): Answ
   const unknown = unknownSite(turn, site)
   if (unknown) return unknown
   if (reach(turn, site)) {
-    return conflict(`${site} is connected; retire it after its node has stopped. To refuse its ` +
-      `jobs now: gridnode guests block ${site} --reason TEXT`)
+    return conflict(
+      `${site} is connected; retire it after its node has stopped. To refuse its ` +
+        `jobs now: gridnode guests block ${site} --reason TEXT`,
+    )
   }
   const closed = close(turn, { verb: 'close', site, forgive })
   if (!closed.ok) return closed
   view.put('departed', site, { ...view.get('departed', site)!, kind: 'retired' })
   const { witnesses = [], authorities = [] } = view.get('ledgerPolicy', 'federation') ?? {}
   const named = [...witnesses, ...authorities].includes(site)
-    ? [`the policy names ${site}: the founder removes it with gridnode federation policy`] : []
+    ? [`the policy names ${site}: the founder removes it with gridnode federation policy`]
+    : []
   return ok({
-    ...closed.value, left: [...closed.value.left, ...named],
-    detail: `${site} is retired at this site; every member does this for itself; ` +
-      closed.value.detail,
+    ...closed.value,
+    left: [...closed.value.left, ...named],
+    detail:
+      `${site} is retired at this site; every member does this for itself; ` + closed.value.detail,
   })
 }
 
@@ -90,6 +93,8 @@ export function creditByConfig(turn: Turn, { site }: RequestOf<'credit_default'>
   }
   noteSource(turn, site, 'config')
   const later = grantCredit(turn, site) ? ', as soon as it is connected' : ''
-  return answered(`${site} gets the credit limit of the config, ` +
-    `${formatCredits(configuredLimit(turn, site))}${later}`)
+  return answered(
+    `${site} gets the credit limit of the config, ` +
+      `${formatCredits(configuredLimit(turn, site))}${later}`,
+  )
 }

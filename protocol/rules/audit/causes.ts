@@ -4,10 +4,9 @@
 // a consequence may be shown as a fault of its own.
 
 import { compareBytes } from '../../base/ids.ts'
-import { directionKey, pairKey } from '../ledger/tables.ts'
 import type { LedgerRefusal } from '../ledger/refusal.ts'
-import type { Statement } from '../ledger/statement.ts'
-import { everybody } from '../ledger/statement.ts'
+import { everybody, type Statement } from '../ledger/statement.ts'
+import { directionKey, pairKey } from '../ledger/tables.ts'
 
 export interface Causes {
   /** The entry that caused this fault; undefined when it has no earlier cause. */
@@ -17,8 +16,8 @@ export interface Causes {
    * the bytes that its author signed.
    */
   missed(
-    entry: { readonly sid: string, readonly statement: Statement } | undefined,
-    at: { readonly index: number, readonly cause: number | undefined, readonly isItself: boolean },
+    entry: { readonly sid: string; readonly statement: Statement } | undefined,
+    at: { readonly index: number; readonly cause: number | undefined; readonly isItself: boolean },
   ): void
 }
 
@@ -74,8 +73,10 @@ function suspects(statement: Exclude<Statement, { kind: 'federation' }>, refusal
   switch (refusal.reason) {
     case 'gap':
     case 'wrong_prev':
-    case 'wrong_epoch': return [directionKey(from, to)]
-    case 'unknown_reference': return [refusal.sid, ...holdOf(statement)]
+    case 'wrong_epoch':
+      return [directionKey(from, to)]
+    case 'unknown_reference':
+      return [refusal.sid, ...holdOf(statement)]
     case 'wrong_state':
     case 'fell':
     case 'too_much':
@@ -85,10 +86,17 @@ function suspects(statement: Exclude<Statement, { kind: 'federation' }>, refusal
       return pairs && to !== everybody ? [pairKey(from, to), ...about] : about
     }
     case 'over_limit':
-    case 'over_grant': return to === everybody ? [] : [pairKey(from, to)]
-    case 'not_member': return [directionKey(compareBytes(refusal.site, from) === 0
-      ? from : to === everybody ? from : to, everybody)]
-    default: return []
+    case 'over_grant':
+      return to === everybody ? [] : [pairKey(from, to)]
+    case 'not_member':
+      return [
+        directionKey(
+          compareBytes(refusal.site, from) === 0 ? from : to === everybody ? from : to,
+          everybody,
+        ),
+      ]
+    default:
+      return []
   }
 }
 

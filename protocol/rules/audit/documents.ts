@@ -10,25 +10,34 @@
 // also be what the statement says openly. Memory is that of the documents, not of the log.
 
 import { fromHex, sha256Hex } from '../../base/crypto.ts'
-import { decode, encode } from '../../base/encoding.ts'
-import type { Malformed } from '../../base/encoding.ts'
+import { decode, encode, type Malformed } from '../../base/encoding.ts'
 import type { Hash } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { leafHash, verifyInclusion } from '../../base/merkle.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { Shaped } from '../../base/shape.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import {
-  hash as hashShape, hex, integer, list, record, shaped, text, union, unshape,
+  hash as hashShape,
+  hex,
+  integer,
+  list,
+  record,
+  shaped,
+  text,
+  union,
+  unshape,
+  type Shaped,
 } from '../../base/shape.ts'
-import type { DigestRecord } from '../ledger/digest.ts'
-import { digestRecordShape, formatDigestRecord } from '../ledger/digest.ts'
-import { trancheCommitment, trancheDocumentShape, trancheTasks } from '../market/contract.ts'
-import type { JobDocument } from '../jobs/job.ts'
-import { jobNoteBytesMax, readJob } from '../jobs/job.ts'
-import type { TaskReport, UsageTotal } from '../jobs/run.ts'
-import { chargeable, meterCommitment, taskReportShape } from '../jobs/run.ts'
+import { jobNoteBytesMax, readJob, type JobDocument } from '../jobs/job.ts'
+import {
+  chargeable,
+  meterCommitment,
+  taskReportShape,
+  type TaskReport,
+  type UsageTotal,
+} from '../jobs/run.ts'
+import { digestRecordShape, formatDigestRecord, type DigestRecord } from '../ledger/digest.ts'
 import type { ContractOffer, HoldFields, Statement, UsageFields } from '../ledger/statement.ts'
+import { trancheCommitment, trancheDocumentShape, trancheTasks } from '../market/contract.ts'
 
 const bidNoteBytesMax = 64 * 1024
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
@@ -84,8 +93,9 @@ function readKind(document: PrivateDocument): Outcome<ReadDocument, Malformed> {
       if (!job.ok) return refuse({ reason: 'malformed', detail: `the job: ${job.refusal.detail}` })
       const terms = job.value.document
       return ok({
-        kind: 'job', hash: job.value.sid, mismatch: (said) => isOffer(said)
-          ? jobMismatch(said, terms) : undefined,
+        kind: 'job',
+        hash: job.value.sid,
+        mismatch: (said) => (isOffer(said) ? jobMismatch(said, terms) : undefined),
       })
     }
     case 'bid':
@@ -96,9 +106,10 @@ function readKind(document: PrivateDocument): Outcome<ReadDocument, Malformed> {
       return ok({
         kind,
         hash: trancheCommitment(tranche),
-        mismatch: (said) => said.kind === 'hold' && !trancheTasks(tranche, said)
-          ? `the hold is for ${said.tasks} tasks, the document lists ${tasks.slice(0, 80)}`
-          : undefined,
+        mismatch: (said) =>
+          said.kind === 'hold' && !trancheTasks(tranche, said)
+            ? `the hold is for ${said.tasks} tasks, the document lists ${tasks.slice(0, 80)}`
+            : undefined,
       })
     }
     case 'meter': {
@@ -106,25 +117,31 @@ function readKind(document: PrivateDocument): Outcome<ReadDocument, Malformed> {
       return ok({
         kind: 'meter',
         hash: meterCommitment(salt, reports),
-        mismatch: (said, before) => said.kind === 'usage'
-          ? meterMismatch(said, reports, before) : undefined,
+        mismatch: (said, before) =>
+          said.kind === 'usage' ? meterMismatch(said, reports, before) : undefined,
       })
     }
-    case 'digest': return readDigest(document)
+    case 'digest':
+      return readDigest(document)
   }
 }
 
 /** One record of a day's local work, with its path to the day's root. */
-function readDigest(
-  { day, count: of, index, record: one, proof, root }: {
-    readonly day: number
-    readonly count: number
-    readonly index: number
-    readonly record: DigestRecord
-    readonly proof: readonly string[]
-    readonly root: Hash
-  },
-): Outcome<ReadDocument, Malformed> {
+function readDigest({
+  day,
+  count: of,
+  index,
+  record: one,
+  proof,
+  root,
+}: {
+  readonly day: number
+  readonly count: number
+  readonly index: number
+  readonly record: DigestRecord
+  readonly proof: readonly string[]
+  readonly root: Hash
+}): Outcome<ReadDocument, Malformed> {
   const isIn = verifyInclusion({
     leafHash: leafHash(Buffer.from(formatDigestRecord(one))),
     index,
@@ -139,15 +156,16 @@ function readDigest(
   return ok({
     kind: 'digest',
     hash: root,
-    mismatch: (said) => said.kind === 'digest' && (said.day !== day || said.count !== of)
-      ? `it is of day ${day} with ${of} records, the digest of day ${said.day} with ${said.count}`
-      : undefined,
+    mismatch: (said) =>
+      said.kind === 'digest' && (said.day !== day || said.count !== of)
+        ? `it is of day ${day} with ${of} records, the digest of day ${said.day} with ${said.count}`
+        : undefined,
   })
 }
 
 function isOffer(
   statement: Statement,
-): statement is Extract<Statement, { side: 'offer', kind: 'contract' }> {
+): statement is Extract<Statement, { side: 'offer'; kind: 'contract' }> {
   return statement.kind === 'contract' && statement.side === 'offer'
 }
 
@@ -165,7 +183,9 @@ function jobMismatch(terms: ContractOffer, job: JobDocument): string | undefined
  * Once every task has ended, a claim is no more than the reports say, or than was claimed before.
  */
 function meterMismatch(
-  said: UsageFields, reports: readonly TaskReport[], before: UsageTotal | undefined,
+  said: UsageFields,
+  reports: readonly TaskReport[],
+  before: UsageTotal | undefined,
 ): string | undefined {
   if (reports.some(({ state, started_ms }) => state !== 'ended' && started_ms > 0)) return undefined
   const sum = chargeable(reports)
@@ -215,10 +235,19 @@ export function openDocuments(all: readonly ReadDocument[]): Documents {
 function commitmentsOf(statement: Statement): (readonly [ReadDocument['kind'], Hash])[] {
   switch (statement.kind) {
     case 'contract':
-      return statement.side === 'offer' ? [['job', statement.job], ['bid', statement.bid]] : []
-    case 'hold': return [['tranche', (statement satisfies HoldFields).doc]]
-    case 'usage': return [['meter', statement.meter]]
-    case 'digest': return [['digest', statement.root]]
-    default: return []
+      return statement.side === 'offer'
+        ? [
+            ['job', statement.job],
+            ['bid', statement.bid],
+          ]
+        : []
+    case 'hold':
+      return [['tranche', (statement satisfies HoldFields).doc]]
+    case 'usage':
+      return [['meter', statement.meter]]
+    case 'digest':
+      return [['digest', statement.root]]
+    default:
+      return []
   }
 }

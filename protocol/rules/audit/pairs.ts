@@ -2,13 +2,11 @@
 // with the same statements must have the same accounts, and what two sites owe each other follows.
 // Invariant: a statement that one log has and the other does not have yet is no fault.
 
-import { compareBytes } from '../../base/ids.ts'
-import type { Sid, SiteName } from '../../base/ids.ts'
+import { compareBytes, type Sid, type SiteName } from '../../base/ids.ts'
 import { formatCredits, zeroMicrocredits } from '../../base/units.ts'
-import type { Finding, LogSummary } from './replay.ts'
 import { netOf } from '../ledger/accounts.ts'
-import type { Account, Direction, HoldRecord } from '../ledger/tables.ts'
-import { directionKey } from '../ledger/tables.ts'
+import { directionKey, type Account, type Direction, type HoldRecord } from '../ledger/tables.ts'
+import type { Finding, LogSummary } from './replay.ts'
 
 /** A statement of one sequence, to be looked up in the log of `site`. */
 export interface Lookup {
@@ -65,14 +63,16 @@ export function lookupsFor(logs: readonly LogSummary[]): Lookup[] {
  * are not spent twice (I7). `sidAt` answers `lookupsFor`.
  */
 export function crossCheck(
-  logs: readonly LogSummary[], sidAt: (lookup: Lookup) => Sid | undefined,
+  logs: readonly LogSummary[],
+  sidAt: (lookup: Lookup) => Sid | undefined,
 ): Finding[] {
   const findings: Finding[] = []
   for (const log of logs) {
     const { federation } = logs[0] ?? log
     if (log.federation === federation) continue
-    const detail = `its federation is ${log.federation.slice(0, 16)}, that of `
-      + `${logs[0]?.site ?? ''} is ${federation.slice(0, 16)}`
+    const detail =
+      `its federation is ${log.federation.slice(0, 16)}, that of ` +
+      `${logs[0]?.site ?? ''} is ${federation.slice(0, 16)}`
     findings.push({ site: log.site, index: undefined, rule: 'I9', detail })
   }
   for (const pair of mirrored(logs)) findings.push(...checkSequence(pair, sidAt))
@@ -89,8 +89,15 @@ interface Mirrored {
 
 /** All sequences between two sites whose logs are both there. */
 function mirrored(logs: readonly LogSummary[]): Mirrored[] {
-  return logs.flatMap((author) => logs.filter((other) => other !== author).map((receiver) =>
-    ({ direction: directionKey(author.site, receiver.site), author, receiver })))
+  return logs.flatMap((author) =>
+    logs
+      .filter((other) => other !== author)
+      .map((receiver) => ({
+        direction: directionKey(author.site, receiver.site),
+        author,
+        receiver,
+      })),
+  )
 }
 
 const nothingSaid: Direction = { e: 1, n: 0, sid: '', at: 0 }
@@ -101,36 +108,40 @@ function lastOf(log: LogSummary, direction: string): Direction {
 
 /** Below zero when `left` comes earlier in the sequence. */
 function comparePlaces(
-  left: Pick<Direction, 'e' | 'n'>, right: Pick<Direction, 'e' | 'n'>,
+  left: Pick<Direction, 'e' | 'n'>,
+  right: Pick<Direction, 'e' | 'n'>,
 ): number {
   return left.e - right.e || left.n - right.n
 }
 
 function checkSequence(
-  { direction, author, receiver }: Mirrored, sidAt: (lookup: Lookup) => Sid | undefined,
+  { direction, author, receiver }: Mirrored,
+  sidAt: (lookup: Lookup) => Sid | undefined,
 ): Finding[] {
   const findings: Finding[] = []
   const [issued, received] = [lastOf(author, direction), lastOf(receiver, direction)]
   const order = comparePlaces(issued, received)
   const earlier = order < 0 ? issued : received
-  const at = (log: LogSummary, last: Direction) => last === earlier || order === 0
-    ? last.sid
-    : sidAt({ site: log.site, direction, e: earlier.e, n: earlier.n })
+  const at = (log: LogSummary, last: Direction) =>
+    last === earlier || order === 0
+      ? last.sid
+      : sidAt({ site: log.site, direction, e: earlier.e, n: earlier.n })
   const [said, heard] = [at(author, issued), at(receiver, received)]
   // The entries before a snapshot were not read, those after it were.
-  const isUnread = (said === undefined && author.from > 0)
-    || (heard === undefined && receiver.from > 0)
+  const isUnread =
+    (said === undefined && author.from > 0) || (heard === undefined && receiver.from > 0)
   if (earlier.n > 0 && !isUnread && said !== heard) {
-    const detail = `statement ${earlier.n} to ${receiver.site} is another one in the log of the `
-      + 'latter'
+    const detail =
+      `statement ${earlier.n} to ${receiver.site} is another one in the log of the ` + 'latter'
     findings.push({ site: author.site, index: undefined, rule: 'I2', detail })
   }
   // The receiver has closed this sequence, and its author does not know yet.
   if (order < 0 && received.n > 0) {
     const epoch = received.e === issued.e ? '' : ` in epoch ${received.e}`
-    const detail = `${receiver.site} holds ${received.n} statements of it${epoch}, its own log has `
-      + `only ${received.e === issued.e ? issued.n : 0}: export it again, newer; if they are still `
-      + 'missing it hides them'
+    const detail =
+      `${receiver.site} holds ${received.n} statements of it${epoch}, its own log has ` +
+      `only ${received.e === issued.e ? issued.n : 0}: export it again, newer; if they are still ` +
+      'missing it hides them'
     findings.push({ site: author.site, index: undefined, rule: 'I3', detail })
   }
   return findings
@@ -141,8 +152,11 @@ function checkPublics(log: LogSummary, logs: readonly LogSummary[]): Finding[] {
   const findings: Finding[] = []
   for (const author of logs) {
     if (author === log) continue
-    const own = new Map(author.publics.filter(({ site }) => site === author.site)
-      .map(({ e, n, sid }) => [`${e}/${n}`, sid]))
+    const own = new Map(
+      author.publics
+        .filter(({ site }) => site === author.site)
+        .map(({ e, n, sid }) => [`${e}/${n}`, sid]),
+    )
     for (const { site, e, n, sid } of log.publics) {
       if (site !== author.site || own.get(`${e}/${n}`) === sid) continue
       const hidden = !own.has(`${e}/${n}`)
@@ -164,8 +178,9 @@ function checkAccounts(logs: readonly LogSummary[]): Finding[] {
     const there = accountIn(creditor, creditor, debtor)
     for (const field of ['posted', 'settled', 'claimed', 'held', 'asked'] as const) {
       if (here[field] === there[field]) continue
-      const detail = `${field} at ${creditor.site}: ${here[field]} microcredits, in the log of `
-        + `${creditor.site} ${there[field]}`
+      const detail =
+        `${field} at ${creditor.site}: ${here[field]} microcredits, in the log of ` +
+        `${creditor.site} ${there[field]}`
       findings.push({ site: debtor.site, index: undefined, rule: 'I4', detail })
     }
   }
@@ -178,10 +193,14 @@ const none = zeroMicrocredits
 const nothingOwed: Sums = { posted: none, settled: none, claimed: none, held: none, asked: none }
 
 function accountIn(
-  log: LogSummary, creditor: { readonly site: SiteName }, debtor: { readonly site: SiteName },
+  log: LogSummary,
+  creditor: { readonly site: SiteName },
+  debtor: { readonly site: SiteName },
 ): Sums {
-  return log.accounts.find((one) => one.creditor === creditor.site && one.debtor === debtor.site)
-    ?? nothingOwed
+  return (
+    log.accounts.find((one) => one.creditor === creditor.site && one.debtor === debtor.site) ??
+    nothingOwed
+  )
 }
 
 /**
@@ -197,8 +216,9 @@ function checkGrants(logs: readonly LogSummary[]): Finding[] {
       used += seen ? seen.held + seen.spent : 0n
     }
     if (used <= amount) continue
-    const detail = `the allocation ${name} is of ${formatCredits(amount)}, the logs of its hosts `
-      + `have ${formatCredits(used)} of it in use`
+    const detail =
+      `the allocation ${name} is of ${formatCredits(amount)}, the logs of its hosts ` +
+      `have ${formatCredits(used)} of it in use`
     findings.push({ site: grantee, index: undefined, rule: 'I7', detail })
   }
   return findings
@@ -210,7 +230,7 @@ function checkGrants(logs: readonly LogSummary[]): Finding[] {
  */
 export function unclosed(
   { site, directions }: LogSummary,
-  { epoch, sites }: { readonly epoch: number, readonly sites: readonly SiteName[] },
+  { epoch, sites }: { readonly epoch: number; readonly sites: readonly SiteName[] },
 ): SiteName | undefined {
   return sites.find((one) => (directions.get(directionKey(site, one))?.e ?? 1) < epoch)
 }
@@ -218,13 +238,17 @@ export function unclosed(
 /** How many statements are in only one of the two logs, both ways. */
 function underWay(left: LogSummary, right: LogSummary): number {
   let missing = 0
-  for (const [from, to] of [[left, right], [right, left]] as const) {
+  for (const [from, to] of [
+    [left, right],
+    [right, left],
+  ] as const) {
     const direction = directionKey(from.site, to.site)
     const [issued, received] = [lastOf(from, direction), lastOf(to, direction)]
     // Perhaps only one of the two knows of a new epoch yet.
-    missing += issued.e === received.e
-      ? Math.abs(issued.n - received.n)
-      : Math.max(1, (issued.e > received.e ? issued : received).n)
+    missing +=
+      issued.e === received.e
+        ? Math.abs(issued.n - received.n)
+        : Math.max(1, (issued.e > received.e ? issued : received).n)
   }
   return missing
 }
@@ -236,7 +260,12 @@ function underWay(left: LogSummary, right: LogSummary): number {
  * the two directions counts.
  */
 function completeUntil(left: LogSummary, right: LogSummary): number {
-  const ends = ([[left, right], [right, left]] as const).map(([from, to]) => {
+  const ends = (
+    [
+      [left, right],
+      [right, left],
+    ] as const
+  ).map(([from, to]) => {
     const direction = directionKey(from.site, to.site)
     const [issued, received] = [lastOf(from, direction), lastOf(to, direction)]
     return comparePlaces(issued, received) > 0 ? received.at : from.saidUntilEpochMs
@@ -247,7 +276,7 @@ function completeUntil(left: LogSummary, right: LogSummary): number {
 /** All accounts and credits that any log knows, sorted by the two names. Agreed sums are net. */
 export function reportPairs(logs: readonly LogSummary[]): PairReport[] {
   const bySite = new Map(logs.map((log) => [log.site, log]))
-  const known = new Map<string, { readonly creditor: SiteName, readonly debtor: SiteName }>()
+  const known = new Map<string, { readonly creditor: SiteName; readonly debtor: SiteName }>()
   for (const { accounts, limits } of logs) {
     for (const { creditor, debtor } of accounts) {
       if (creditor !== debtor) known.set(directionKey(creditor, debtor), { creditor, debtor })
@@ -265,16 +294,18 @@ export function reportPairs(logs: readonly LogSummary[]): PairReport[] {
     const [to, from] = [{ site: creditor }, { site: debtor }]
     const net = netOf(accountIn(accepted, to, from), accountIn(accepted, from, to))
     const { claimed, held, asked, settled } = accountIn(claiming, to, from)
-    const holds = claiming.openHolds.filter((hold) =>
-      hold.host === creditor && hold.home === debtor && hold.grant === '')
+    const holds = claiming.openHolds.filter(
+      (hold) => hold.host === creditor && hold.home === debtor && hold.grant === '',
+    )
     return {
       creditor,
       debtor,
       agreed: net > 0n ? net : 0n,
       claimed,
       disputed: sumOf(holds, ({ disputed, claimed: all, accepted: paid }) =>
-        disputed === '' ? 0n : all - paid),
-      byClause: sumOf(holds, ({ clause, accepted: paid }) => clause > paid ? clause - paid : 0n),
+        disputed === '' ? 0n : all - paid,
+      ),
+      byClause: sumOf(holds, ({ clause, accepted: paid }) => (clause > paid ? clause - paid : 0n)),
       settled,
       held,
       asked,
@@ -284,8 +315,9 @@ export function reportPairs(logs: readonly LogSummary[]): PairReport[] {
       completeUntilEpochMs: lender && borrower ? completeUntil(lender, borrower) : 0,
     }
   })
-  return reports.toSorted((a, b) =>
-    compareBytes(a.creditor, b.creditor) || compareBytes(a.debtor, b.debtor))
+  return reports.toSorted(
+    (a, b) => compareBytes(a.creditor, b.creditor) || compareBytes(a.debtor, b.debtor),
+  )
 }
 
 function sumOf(holds: readonly HoldRecord[], part: (hold: HoldRecord) => bigint): bigint {

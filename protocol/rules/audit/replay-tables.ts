@@ -4,10 +4,14 @@
 import type { Hash, SiteName } from '../../base/ids.ts'
 import type { TreeNode } from '../../base/merkle.ts'
 import type { View } from '../../base/tables.ts'
-import type { ContractRecord, HoldRecord, LedgerTables } from '../ledger/tables.ts'
-import { coldLedgerTables, pairKey } from '../ledger/tables.ts'
-import type { LoadedLedger } from '../ledger/snapshot.ts'
-import { ledgerState } from '../ledger/snapshot.ts'
+import { ledgerState, type LoadedLedger } from '../ledger/snapshot.ts'
+import {
+  coldLedgerTables,
+  pairKey,
+  type ContractRecord,
+  type HoldRecord,
+  type LedgerTables,
+} from '../ledger/tables.ts'
 
 /** The records of one table, such as a Map. */
 export interface Records {
@@ -27,9 +31,7 @@ export interface TableOptions {
    * Where a table keeps its records; a Map by default. `isDead` marks records that later entries
    * may still name, but that count in no sum. They need not stay in memory.
    */
-  readonly recordsOf?: (
-    table: string, isDead: ((value: unknown) => boolean) | undefined,
-  ) => Records
+  readonly recordsOf?: (table: string, isDead: ((value: unknown) => boolean) | undefined) => Records
   /** A snapshot to replay from, instead of from the first entry. */
   readonly from?: LoadedLedger
 }
@@ -40,7 +42,7 @@ export interface ReplayTables {
    * After a reconciliation: forgets holds of the pair that had ended before the entry `before`, and
    * older contracts without any other hold.
    */
-  forgetBefore(pair: { readonly from: SiteName, readonly to: SiteName }, before: Forgotten): void
+  forgetBefore(pair: { readonly from: SiteName; readonly to: SiteName }, before: Forgotten): void
   /** The state that a snapshot of this ledger would have. */
   state(): Hash
 }
@@ -51,14 +53,16 @@ interface Forgotten {
 }
 
 /** Opens ledger tables that store neither the entries nor the Merkle tree. */
-export function openReplayTables(
-  { onNode, recordsOf = () => new Map(), from }: TableOptions,
-): ReplayTables {
+export function openReplayTables({
+  onNode,
+  recordsOf = () => new Map(),
+  from,
+}: TableOptions): ReplayTables {
   const tables = new Map<string, Records>()
   const forgotten = new Map<string, Forgotten>()
   const table = (name: string): Records => {
     let records = tables.get(name)
-    if (!records) tables.set(name, records = recordsOf(name, isDeadIn[name]))
+    if (!records) tables.set(name, (records = recordsOf(name, isDeadIn[name])))
     return records
   }
   // The rules remove forgotten records one by one, but they do not see the dead ones.
@@ -67,8 +71,11 @@ export function openReplayTables(
   const view: View<LedgerTables> = {
     get(name, key) {
       const value = tables.get(name)?.get(key)
-      const isGone = name === 'ledgerHolds' && forgotten.size > 0 && value !== undefined
-        && isForgotten(value as HoldRecord)
+      const isGone =
+        name === 'ledgerHolds' &&
+        forgotten.size > 0 &&
+        value !== undefined &&
+        isForgotten(value as HoldRecord)
       return (isGone ? undefined : value) as never
     },
     put(name, key, value) {
@@ -97,12 +104,18 @@ export function openReplayTables(
       const holds = Array.from(allOf('ledgerHolds')) as [string, HoldRecord][]
       const kept = holds.filter(([, hold]) => !isForgotten(hold))
       const used = new Set(kept.map(([, { contract }]) => contract))
-      const contracts = (Array.from(allOf('ledgerContracts')) as [string, ContractRecord][])
-        .filter(([, { sid, home, host, offeredEpochMs }]) => used.has(sid)
-          || offeredEpochMs >= (forgotten.get(pairKey(home, host))?.contractsEpochMs ?? 0))
+      const contracts = (Array.from(allOf('ledgerContracts')) as [string, ContractRecord][]).filter(
+        ([, { sid, home, host, offeredEpochMs }]) =>
+          used.has(sid) ||
+          offeredEpochMs >= (forgotten.get(pairKey(home, host))?.contractsEpochMs ?? 0),
+      )
       return ledgerState({
-        entries: (name) => (name === 'ledgerHolds' ? kept : name === 'ledgerContracts'
-          ? contracts : table(name).entries()) as never,
+        entries: (name) =>
+          (name === 'ledgerHolds'
+            ? kept
+            : name === 'ledgerContracts'
+              ? contracts
+              : table(name).entries()) as never,
       })
     },
   }

@@ -5,29 +5,58 @@
 
 import { unreachable } from '../../base/assert.ts'
 import { fromUtf8 } from '../../base/encoding.ts'
-import { compareBytes } from '../../base/ids.ts'
-import type { FederationId, Hash, Sid, SiteName } from '../../base/ids.ts'
+import {
+  compareBytes,
+  type FederationId,
+  type Hash,
+  type Sid,
+  type SiteName,
+} from '../../base/ids.ts'
 import { emptyFrontier, root } from '../../base/merkle.ts'
 import type { View } from '../../base/tables.ts'
+import { logFederation, logPlaced, type SignatureCheck } from '../ledger/entry.ts'
+import { contractsForgotten } from '../ledger/pairs.ts'
+import { describeLedgerRefusal, type LedgerRefusal } from '../ledger/refusal.ts'
+import {
+  everybody,
+  parseStatement,
+  type ParsedStatement,
+  type PlacedStatement,
+  type Statement,
+  type Usage,
+} from '../ledger/statement.ts'
+import {
+  appendLeaf,
+  directionKey,
+  ledgerHead,
+  openHead,
+  putHead,
+  type Account,
+  type Direction,
+  type GrantRecord,
+  type HoldRecord,
+  type LedgerTables,
+  type MemberKeys,
+} from '../ledger/tables.ts'
 import { openCauses } from './causes.ts'
 import type { Documents } from './documents.ts'
-import type {
-  Account, Direction, GrantRecord, HoldRecord, LedgerTables, MemberKeys,
-} from '../ledger/tables.ts'
-import { appendLeaf, directionKey, ledgerHead, openHead, putHead } from '../ledger/tables.ts'
-import type { SignatureCheck } from '../ledger/entry.ts'
-import { logFederation, logPlaced } from '../ledger/entry.ts'
-import { contractsForgotten } from '../ledger/pairs.ts'
-import type { LedgerRefusal } from '../ledger/refusal.ts'
-import { describeLedgerRefusal } from '../ledger/refusal.ts'
-import type { ParsedStatement, PlacedStatement, Statement, Usage } from '../ledger/statement.ts'
-import { everybody, parseStatement } from '../ledger/statement.ts'
-import type { ReplayTables, TableOptions } from './replay-tables.ts'
-import { isEnded, openReplayTables } from './replay-tables.ts'
+import { isEnded, openReplayTables, type ReplayTables, type TableOptions } from './replay-tables.ts'
 
 /** The invariants of docs/LEDGER.md that a checker asserts. */
 export type Invariant =
-  | 'I1' | 'I2' | 'I3' | 'I4' | 'I5' | 'I6' | 'I7' | 'I8' | 'I9' | 'I10' | 'I11' | 'I12' | 'I13'
+  | 'I1'
+  | 'I2'
+  | 'I3'
+  | 'I4'
+  | 'I5'
+  | 'I6'
+  | 'I7'
+  | 'I8'
+  | 'I9'
+  | 'I10'
+  | 'I11'
+  | 'I12'
+  | 'I13'
 
 /** A fault. `index` is that of the entry; undefined when it concerns the whole log. */
 export interface Finding {
@@ -100,7 +129,7 @@ export interface Replay {
   /** As `leaf`, for a leaf that `readLeaf` has read already. */
   take(bytes: Uint8Array, read: ReadLeaf): Finding[]
   /** The number of leaves so far, and the root over them. */
-  head(): { readonly size: number, readonly root: Uint8Array }
+  head(): { readonly size: number; readonly root: Uint8Array }
   /** Undefined when the log did not begin with the two entries that open one. */
   summary(): LogSummary | undefined
 }
@@ -112,7 +141,9 @@ export interface ReplayOptions extends TableOptions {
 
 /** Replays the log of `self`. */
 export function openReplay(
-  self: SiteName, check: SignatureCheck, options: ReplayOptions = {},
+  self: SiteName,
+  check: SignatureCheck,
+  options: ReplayOptions = {},
 ): Replay {
   const tables = openReplayTables(options)
   const { view } = tables
@@ -129,12 +160,17 @@ export function openReplay(
   const take = (bytes: Uint8Array, read: ReadLeaf): Finding[] => {
     const index = ledgerHead(view)?.frontier.size ?? 0
     const parsed = 'reason' in read ? undefined : read
-    const before = options.documents && parsed?.statement.kind === 'usage'
-      ? view.get('ledgerHolds', parsed.statement.hold)?.used : undefined
+    const before =
+      options.documents && parsed?.statement.kind === 'usage'
+        ? view.get('ledgerHolds', parsed.statement.hold)?.used
+        : undefined
     const state = parsed && isSnapshotOf(self, parsed.statement, view) ? tables.state() : undefined
-    const refusals = 'reason' in read ? [read] : index === 0
-      ? first(view, self, read, check)
-      : later(tables, self, read, { check, index })
+    const refusals =
+      'reason' in read
+        ? [read]
+        : index === 0
+          ? first(view, self, read, check)
+          : later(tables, self, read, { check, index })
     if ((ledgerHead(view)?.frontier.size ?? 0) === index) refuseLeaf(view, self, bytes)
     if (parsed) seen.entry(parsed.statement, { index, isSound: refusals.length === 0 })
     const findings = refusals.map((refusal): Finding => {
@@ -147,8 +183,11 @@ export function openReplay(
       const isItself = parsed !== undefined && refusals[0]?.reason !== 'bad_signature'
       causes.missed(parsed, { index, cause: findings[0]?.cause, isItself })
     } else if (parsed) findings.push(...openAll(parsed.statement, index, before))
-    if (parsed?.statement.kind === 'snapshot' && state !== undefined
-      && parsed.statement.state !== state) {
+    if (
+      parsed?.statement.kind === 'snapshot' &&
+      state !== undefined &&
+      parsed.statement.state !== state
+    ) {
       const detail = `its state is ${parsed.statement.state}, the entries before it give ${state}`
       findings.push({ site: self, index, rule: 'I10', detail })
     }
@@ -168,15 +207,20 @@ export function openReplay(
 /** Whether the statement is a snapshot by the log's own author of all entries before it. */
 function isSnapshotOf(self: SiteName, statement: Statement, view: View<LedgerTables>): boolean {
   const head = ledgerHead(view)
-  return statement.kind === 'snapshot' && statement.from === self && head !== undefined
-    && statement.e === head.epoch && statement.size === head.frontier.size
+  return (
+    statement.kind === 'snapshot' &&
+    statement.from === self &&
+    head !== undefined &&
+    statement.e === head.epoch &&
+    statement.size === head.frontier.size
+  )
 }
 
 type Seen = Pick<LogSummary, 'headsSaid' | 'epochsFrom' | 'newestEpochMs' | 'saidUntilEpochMs'>
 
 /** Collects what statements tell without changing the accounts. */
 function openSeen(self: SiteName): {
-  entry(statement: Statement, at: { readonly index: number, readonly isSound: boolean }): void
+  entry(statement: Statement, at: { readonly index: number; readonly isSound: boolean }): void
   summary(): Seen
 } {
   const epochsFrom = new Map<number, number>()
@@ -194,7 +238,10 @@ function openSeen(self: SiteName): {
       if (headsSaid.length > 2 * headsSaidMax) headsSaid = headsSaid.slice(-headsSaidMax)
     },
     summary: () => ({
-      headsSaid: headsSaid.slice(-headsSaidMax), epochsFrom, newestEpochMs, saidUntilEpochMs,
+      headsSaid: headsSaid.slice(-headsSaidMax),
+      epochsFrom,
+      newestEpochMs,
+      saidUntilEpochMs,
     }),
   }
 }
@@ -211,7 +258,10 @@ export function readLeaf(bytes: Uint8Array): ReadLeaf {
 }
 
 function first(
-  view: View<LedgerTables>, self: SiteName, parsed: ParsedStatement, check: SignatureCheck,
+  view: View<LedgerTables>,
+  self: SiteName,
+  parsed: ParsedStatement,
+  check: SignatureCheck,
 ): LedgerRefusal[] {
   const logged = logFederation(view, self, parsed, check)
   return logged.ok ? [] : [logged.refusal]
@@ -221,7 +271,7 @@ function later(
   { view, forgetBefore }: ReplayTables,
   self: SiteName,
   parsed: ParsedStatement,
-  { check, index }: { readonly check: SignatureCheck, readonly index: number },
+  { check, index }: { readonly check: SignatureCheck; readonly index: number },
 ): LedgerRefusal[] {
   const { statement, sid } = parsed
   const opens = statement.kind === 'genesis' && statement.from === self && statement.e === 1
@@ -229,13 +279,16 @@ function later(
     const detail = `entry 1, and no other, is the first genesis of ${self}`
     return [{ reason: 'misdirected', detail }]
   }
-  const agreed = statement.kind === 'reconcile' && statement.side === 'agree'
-    ? view.get('ledgerProposals', statement.reconcile) : undefined
+  const agreed =
+    statement.kind === 'reconcile' && statement.side === 'agree'
+      ? view.get('ledgerProposals', statement.reconcile)
+      : undefined
   const logged = logPlaced(view, parsed, check)
   if (logged.ok) {
     if (agreed?.kind === 'reconcile') {
       forgetBefore(agreed, {
-        index: agreed.index, contractsEpochMs: contractsForgotten(agreed.atEpochMs, statement.at),
+        index: agreed.index,
+        contractsEpochMs: contractsForgotten(agreed.atEpochMs, statement.at),
       })
     }
     if (logged.value.kind === 'logged') return []
@@ -262,7 +315,10 @@ function later(
 
 /** Continues a sequence after an entry that was refused. */
 function resume(
-  view: View<LedgerTables>, self: SiteName, { from, to }: PlacedStatement, at: Direction,
+  view: View<LedgerTables>,
+  self: SiteName,
+  { from, to }: PlacedStatement,
+  at: Direction,
 ): void {
   if (to !== everybody || from === self) view.put('ledgerDirections', directionKey(from, to), at)
 }
@@ -273,9 +329,16 @@ function isOutOfSequence({ reason }: LedgerRefusal): boolean {
 
 /** Whether only the content was refused: signature and number were in order. */
 function isAuthentic({ reason }: LedgerRefusal): boolean {
-  return reason === 'unknown_reference' || reason === 'wrong_state' || reason === 'fell'
-    || reason === 'too_much' || reason === 'over_limit' || reason === 'over_grant'
-    || reason === 'frozen' || reason === 'wrong_amount'
+  return (
+    reason === 'unknown_reference' ||
+    reason === 'wrong_state' ||
+    reason === 'fell' ||
+    reason === 'too_much' ||
+    reason === 'over_limit' ||
+    reason === 'over_grant' ||
+    reason === 'frozen' ||
+    reason === 'wrong_amount'
+  )
 }
 
 /** A refused leaf is in the tree, too. */
@@ -297,31 +360,42 @@ const unopened = {
 function invariantOf(refusal: LedgerRefusal): Invariant {
   switch (refusal.reason) {
     case 'malformed':
-    case 'unknown_kind': return 'I11'
+    case 'unknown_kind':
+      return 'I11'
     case 'misdirected':
     case 'wrong_federation':
     case 'not_member':
     case 'wrong_epoch':
     case 'bad_key':
-    case 'bad_signature': return 'I1'
+    case 'bad_signature':
+      return 'I1'
     case 'gap':
     case 'fork':
-    case 'wrong_prev': return 'I2'
-    case 'time_fell': return 'I8'
+    case 'wrong_prev':
+      return 'I2'
+    case 'time_fell':
+      return 'I8'
     case 'unknown_reference':
     case 'wrong_state':
     case 'fell':
-    case 'too_much': return 'I5'
+    case 'too_much':
+      return 'I5'
     case 'frozen':
-    case 'over_limit': return 'I6'
-    case 'over_grant': return 'I7'
-    case 'wrong_amount': return 'I12'
-    default: return unreachable(refusal)
+    case 'over_limit':
+      return 'I6'
+    case 'over_grant':
+      return 'I7'
+    case 'wrong_amount':
+      return 'I12'
+    default:
+      return unreachable(refusal)
   }
 }
 
 function summarise(
-  view: View<LedgerTables>, self: SiteName, seen: Seen & Pick<LogSummary, 'opened' | 'from'>,
+  view: View<LedgerTables>,
+  self: SiteName,
+  seen: Seen & Pick<LogSummary, 'opened' | 'from'>,
 ): LogSummary | undefined {
   const own = view.get('ledgerMembers', self)
   if (!own) return undefined
@@ -344,7 +418,8 @@ function summarise(
     publics: publics.toSorted((a, b) => compareBytes(a.site, b.site) || a.e - b.e || a.n - b.n),
     accounts: [...view.entries('ledgerAccounts')].map(([, account]) => account),
     limits: new Map([...view.entries('ledgerCredits')].map(([key, { limit }]) => [key, limit])),
-    openHolds: [...view.entries('ledgerHolds')].map(([, hold]) => hold)
+    openHolds: [...view.entries('ledgerHolds')]
+      .map(([, hold]) => hold)
       .filter((hold) => !isEnded(hold))
       .toSorted((a, b) => a.index - b.index),
     grants: [...view.entries('ledgerGrants')].map(([, grant]) => grant),

@@ -2,8 +2,16 @@
 // much, at how many sites. Wishes stand in a signed `alter` that only the home reads. So they never
 // travel to a host, and hosts of every version take part.
 
-import type { Shaped } from '../../base/shape.ts'
-import { amount, integer, list, oneOf, optional, record, text } from '../../base/shape.ts'
+import {
+  amount,
+  integer,
+  list,
+  oneOf,
+  optional,
+  record,
+  text,
+  type Shaped,
+} from '../../base/shape.ts'
 import { formatCredits } from '../../base/units.ts'
 
 /** The most that a bid may ask, in microcredits, by what is paid for; absent: no ceiling. */
@@ -16,15 +24,21 @@ export const ceilingsShape = record({
 export type Ceilings = Shaped<typeof ceilingsShape>
 
 const priced = {
-  task: 'a task', core_hour: 'a core-hour', gib_hour: 'a GiB-hour', gpu_hour: 'a GPU-hour',
+  task: 'a task',
+  core_hour: 'a core-hour',
+  gib_hour: 'a GiB-hour',
+  gpu_hour: 'a GPU-hour',
 } as const
 
 /** `2.00 a core-hour, 15.00 a GPU-hour`, from microcredits. */
-export function ceilingsText(
-  ceilings: { readonly [name in keyof typeof priced]?: string | bigint },
-): string {
-  return Object.entries(ceilings).map(([name, most]) =>
-    `${formatCredits(BigInt(most)).replace(' cr', '')} ${priced[name as keyof typeof priced]}`)
+export function ceilingsText(ceilings: {
+  readonly [name in keyof typeof priced]?: string | bigint
+}): string {
+  return Object.entries(ceilings)
+    .map(
+      ([name, most]) =>
+        `${formatCredits(BigInt(most)).replace(' cr', '')} ${priced[name as keyof typeof priced]}`,
+    )
     .join(', ')
 }
 
@@ -39,8 +53,12 @@ const time = () => integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
  */
 export const noticeKinds = ['end', 'fail', 'budget', 'start', 'stuck'] as const
 /** A task has used this percentage of its walltime. In ascending order; not included in `all`. */
-export const walltimeNoticeKinds: readonly WalltimeNoticeKind[] =
-  ['walltime-50', 'walltime-80', 'walltime-90', 'walltime-100']
+export const walltimeNoticeKinds: readonly WalltimeNoticeKind[] = [
+  'walltime-50',
+  'walltime-80',
+  'walltime-90',
+  'walltime-100',
+]
 export type WalltimeNoticeKind = `walltime-${number}`
 export type NoticeKind = (typeof noticeKinds)[number] | WalltimeNoticeKind
 export const everyNoticeKind: readonly NoticeKind[] = [...noticeKinds, ...walltimeNoticeKinds]

@@ -1,9 +1,15 @@
 // Decides which tasks of a job still wait for other jobs of the same home. What counts is what the
 // home knows of those jobs, wherever they ran.
 
-import type { Ranges } from '../../base/ranges.ts'
 import {
-  addRanges, commonRanges, emptyRanges, rangesOf, rangesSize, rangesValues, subtractRanges,
+  addRanges,
+  commonRanges,
+  emptyRanges,
+  rangesOf,
+  rangesSize,
+  rangesValues,
+  subtractRanges,
+  type Ranges,
 } from '../../base/ranges.ts'
 import { formatDuration } from '../../base/units.ts'
 import type { JobDocument } from './job.ts'
@@ -46,7 +52,8 @@ export interface WaitState {
 
 /** [JOB-9] Combines the dependencies: all must be fulfilled, or one of them. */
 export function waitStateOf(
-  tasks: Ranges, { after = [], after_any: anyOne = 0 }: Pick<JobDocument, 'after' | 'after_any'>,
+  tasks: Ranges,
+  { after = [], after_any: anyOne = 0 }: Pick<JobDocument, 'after' | 'after_any'>,
   family: KnownJobs,
 ): WaitState {
   if (after.length === 0) return { ready: tasks, dead: emptyRanges, untilMs: undefined, words: '' }
@@ -99,14 +106,16 @@ function standingOfOne(tasks: Ranges, dependency: Dependency, family: KnownJobs)
       const since = parent.begunEpochMs > 0 ? parent.begunEpochMs : end?.epochMs
       return since === undefined ? waits(`for job ${job} to begin`) : from(since)
     }
-    case 'afterany': return end ? from(end.epochMs) : waits(`for job ${job} to end`)
+    case 'afterany':
+      return end ? from(end.epochMs) : waits(`for job ${job} to end`)
     case 'afterok':
       if (!end) return waits(`for job ${job} to be done`)
       return end.how === 'done' ? from(end.epochMs) : bad!
     case 'afternotok':
       if (!end) return waits(`for job ${job} to fail`)
       return end.how === 'done' ? bad! : from(end.epochMs)
-    case 'aftercorr': return byTask(tasks, job, parent)
+    case 'aftercorr':
+      return byTask(tasks, job, parent)
   }
 }
 
@@ -117,8 +126,9 @@ function byTask(tasks: Ranges, job: string, parent: Parent): WaitState {
     if (state === 'done') ready.push(task)
     else if (state === 'over' || parent.end) dead.push(task)
   }
-  const words = dead.length > 0
-    ? `aftercorr job ${job} can never be: its task ${dead[0]!} was not done`
-    : `for the same task of job ${job} to be done`
+  const words =
+    dead.length > 0
+      ? `aftercorr job ${job} can never be: its task ${dead[0]!} was not done`
+      : `for the same task of job ${job} to be done`
   return { ready: rangesOf(ready), dead: rangesOf(dead), untilMs: undefined, words }
 }

@@ -36,10 +36,13 @@ export const attributesShape = openRecord({
   files: hash(),
   kind: literal(attributesKind),
   /** Symbolic links. Files at or below a link's path are copies for sites that ignore links. */
-  links: list(openRecord({
-    path: text({ bytesMax: limits.pathBytes }),
-    target: text({ bytesMax: limits.pathBytes, pattern: /^[^\u0000]+$/ }),
-  }), { max: linksMax }),
+  links: list(
+    openRecord({
+      path: text({ bytesMax: limits.pathBytes }),
+      target: text({ bytesMax: limits.pathBytes, pattern: /^[^\u0000]+$/ }),
+    }),
+    { max: linksMax },
+  ),
   /** For each other file in order: microseconds since 1970, or 0 if the time is unknown. */
   modified_us: list(integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), {
     max: limits.filesPerManifest,
@@ -48,21 +51,25 @@ export const attributesShape = openRecord({
 
 /** The content of the attributes file; undefined when there is nothing to store. */
 export function encodeAttributes(
-  files: readonly TimedFile[], links: readonly ManifestLink[],
+  files: readonly TimedFile[],
+  links: readonly ManifestLink[],
 ): Uint8Array | undefined {
   const modified_us = files.map(({ modifiedEpochUs = 0 }) => modifiedEpochUs)
   if (links.length === 0 && modified_us.every((time) => time === 0)) return undefined
-  return new TextEncoder().encode(encode({
-    files: hashOfFiles(files),
-    kind: attributesKind,
-    links: links.map(({ path, target }) => ({ path, target })),
-    modified_us,
-  }))
+  return new TextEncoder().encode(
+    encode({
+      files: hashOfFiles(files),
+      kind: attributesKind,
+      links: links.map(({ path, target }) => ({ path, target })),
+      modified_us,
+    }),
+  )
 }
 
 /** Undefined when the content is malformed or was written for other files. */
 export function decodeAttributes(
-  bytes: Uint8Array, files: readonly TimedFile[],
+  bytes: Uint8Array,
+  files: readonly TimedFile[],
 ): { readonly times: readonly number[]; readonly links: readonly ManifestLink[] } | undefined {
   const value = decode(new TextDecoder().decode(bytes), { bytesMax: attributesBytesMax })
   const read = value.ok ? shaped(attributesShape, value.value) : value
@@ -93,7 +100,8 @@ export function isNewer(
  * sites differ, and make(1) misjudges a file from the future.
  */
 export function withTimesUpTo<File extends { readonly modifiedEpochUs?: number }>(
-  files: readonly File[], latestEpochUs: number,
+  files: readonly File[],
+  latestEpochUs: number,
 ): readonly File[] {
   if (files.every(({ modifiedEpochUs = 0 }) => modifiedEpochUs <= latestEpochUs)) return files
   const times = new Set(files.flatMap(({ modifiedEpochUs }) => modifiedEpochUs ?? []))
@@ -135,7 +143,7 @@ export function linkDestination({ path, target }: ManifestLink): string | undefi
     if (name !== '..') {
       names.push(name)
       hasDescended = true
-    // After a name that may itself be a link, '..' can lead anywhere.
+      // After a name that may itself be a link, '..' can lead anywhere.
     } else if (hasDescended || names.pop() === undefined) return undefined
   }
   return names.join('/')

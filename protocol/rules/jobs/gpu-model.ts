@@ -25,15 +25,24 @@ export function requiredGpuModel(requirement: string): string | undefined {
 /** The name in `known` for a model, ignoring case: the same one, or else one with it as a part. */
 export function matchingGpuModel(model: string, known: readonly string[]): string | undefined {
   const name = model.toLowerCase()
-  return known.find((one) => one.toLowerCase() === name)
-    ?? known.find((one) => one.toLowerCase().split(/[ _.-]/).includes(name))
+  return (
+    known.find((one) => one.toLowerCase() === name) ??
+    known.find((one) =>
+      one
+        .toLowerCase()
+        .split(/[ _.-]/)
+        .includes(name),
+    )
+  )
 }
 
 /** The attributes that publish these models, as many as fit. */
 export function gpuModelAttributes(models: readonly string[]): Attribute[] {
   const list = models.join(',')
-  const value = list.length <= valueBytesMax ? list
-    : list.slice(0, Math.max(0, list.lastIndexOf(',', valueBytesMax)))
+  const value =
+    list.length <= valueBytesMax
+      ? list
+      : list.slice(0, Math.max(0, list.lastIndexOf(',', valueBytesMax)))
   if (value === '') return []
   return [{ name: models.length === 1 ? 'gpu_model' : 'gpu_models', value }]
 }
@@ -41,8 +50,10 @@ export function gpuModelAttributes(models: readonly string[]): Attribute[] {
 /** The models in a site's attributes: those of its scheduler, and the one of its config. */
 export function offeredGpuModels(attributes: Readonly<Record<string, unknown>>): string[] {
   const { gpu_model: one, gpu_models: several } = attributes
-  return [...new Set([
-    ...typeof several === 'string' ? several.split(',') : [],
-    ...typeof one === 'string' ? [one] : [],
-  ])]
+  return [
+    ...new Set([
+      ...(typeof several === 'string' ? several.split(',') : []),
+      ...(typeof one === 'string' ? [one] : []),
+    ]),
+  ]
 }

@@ -4,8 +4,7 @@
 // Invariant: hours are open exactly when the local clock shows a time within them. A night is
 // therefore an hour shorter or longer when the offset changes during it.
 
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 
 /** A part of the week, in minutes from Monday 00:00; `until` may be in the next week. */
 export interface Span {
@@ -35,7 +34,8 @@ const days = ['mon', 'tue', 'wed', 'thu', 'fri', 'sat', 'sun']
 
 /** The offset at that time, and when it next changes; `Infinity`: never. */
 export function offsetAt(
-  zone: Zone, atMs: number,
+  zone: Zone,
+  atMs: number,
 ): { readonly minutes: number; readonly untilMs: number } {
   let minutes = zone.offsetMinutes
   for (const change of zone.offsetChanges ?? []) {
@@ -47,7 +47,8 @@ export function offsetAt(
 
 /** The local day and time of day, as `sat` and `14:05`. */
 export function weekTime(
-  atMs: number, zone: Zone,
+  atMs: number,
+  zone: Zone,
 ): { readonly day: string; readonly time: string } {
   const minute = minuteOfWeek(atMs, offsetAt(zone, atMs).minutes)
   return { day: days[Math.floor(minute / dayMinutes)]!, time: clockText(minute % dayMinutes) }
@@ -78,15 +79,18 @@ export function closesAt(hours: readonly Span[], nowMs: number, zone: Zone): num
 
 /** The longest time for which the hours stay open at a fixed offset; `Infinity`: always. */
 export function longestOpenMs(hours: readonly Span[]): number {
-  return Math.max(0, ...hours.map(({ from }) => {
-    const opens = (firstMonday + from) * minuteMs
-    return (closesAtOffset(hours, opens, 0) ?? Infinity) - opens
-  }))
+  return Math.max(
+    0,
+    ...hours.map(({ from }) => {
+      const opens = (firstMonday + from) * minuteMs
+      return (closesAtOffset(hours, opens, 0) ?? Infinity) - opens
+    }),
+  )
 }
 
 function minuteOfWeek(nowMs: number, offsetMinutes: number): number {
   const minute = Math.floor(nowMs / minuteMs) + offsetMinutes
-  return ((minute - firstMonday) % weekMinutes + weekMinutes) % weekMinutes
+  return (((minute - firstMonday) % weekMinutes) + weekMinutes) % weekMinutes
 }
 
 function opensAtOffset(hours: readonly Span[], nowMs: number, offsetMinutes: number): number {
@@ -104,7 +108,9 @@ function opensAtOffset(hours: readonly Span[], nowMs: number, offsetMinutes: num
 }
 
 function closesAtOffset(
-  hours: readonly Span[], nowMs: number, offsetMinutes: number,
+  hours: readonly Span[],
+  nowMs: number,
+  offsetMinutes: number,
 ): number | undefined {
   if (hours.length === 0) return undefined
   if (opensAtOffset(hours, nowMs, offsetMinutes) > nowMs) return nowMs
@@ -160,7 +166,8 @@ export function parseHoursParts(text: string): Parsed<readonly HoursPart[]> {
     if (!chosen) return bad
     parts.push({
       text: `${range ?? ''} ${times}`.trim(),
-      spans: chosen.map((day) => day * dayMinutes)
+      spans: chosen
+        .map((day) => day * dayMinutes)
         .map((at) => ({ from: at + from, until: at + end })),
     })
   }
@@ -172,7 +179,7 @@ function daysOf(range: string): readonly number[] | undefined {
   const ends = range.split('-').map((name) => days.indexOf(name))
   const [first = -1, last = first] = ends
   if (ends.length > 2 || first < 0 || last < 0) return undefined
-  return Array.from({ length: (last - first + 7) % 7 + 1 }, (_, at) => (first + at) % 7)
+  return Array.from({ length: ((last - first + 7) % 7) + 1 }, (_, at) => (first + at) % 7)
 }
 
 function clockText(minutes: number): string {

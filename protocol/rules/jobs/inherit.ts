@@ -5,14 +5,10 @@
 import { sha256Hex } from '../../base/crypto.ts'
 import { decimalOf } from '../../base/decimal-id.ts'
 import type { JobId } from '../../base/ids.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok } from '../../base/outcome.ts'
-import type { ManifestLink } from './file-attributes.ts'
-import { isNewer } from './file-attributes.ts'
-import type { Manifest, ManifestFile, StageRefusal } from './manifest.ts'
-import { manifestOf } from './manifest.ts'
-import type { OutputPattern } from './output-patterns.ts'
-import { matchOutputs } from './output-patterns.ts'
+import { ok, type Outcome } from '../../base/outcome.ts'
+import { isNewer, type ManifestLink } from './file-attributes.ts'
+import { manifestOf, type Manifest, type ManifestFile, type StageRefusal } from './manifest.ts'
+import { matchOutputs, type OutputPattern } from './output-patterns.ts'
 import { hasSameContent } from './results.ts'
 
 /** Earlier versions of the files of a merged tree, except those that the owner sent. */
@@ -95,7 +91,7 @@ export function openInheritance(): Inheritance {
         const first = sent.get(path)?.version ?? absent
         const older = past.get(path)
         if (version === before && version === first && !older) return noteTouched(file, given)
-        const all = new Set([...older ?? [], first, before])
+        const all = new Set([...(older ?? []), first, before])
         all.delete(version)
         add(path, { job, file, version, past: all })
       }
@@ -105,7 +101,8 @@ export function openInheritance(): Inheritance {
         kept.add(file.path)
         note(file.path, file)
       }
-      const missing = legacy.given.files.map(({ path }) => path)
+      const missing = legacy.given.files
+        .map(({ path }) => path)
         .filter((path) => !kept.has(path) && !streams.has(path))
       // [INHERIT-1] A missing file that no pattern covers was not collected, and so was not
       //   deleted.
@@ -127,9 +124,14 @@ export function openInheritance(): Inheritance {
         const later = touched.get(file.path)
         return later && hasSameContent(later, file) && isNewer(later, file) ? later : file
       })
-      return layOver({ ...sent, files, links: changedLinks(sent, links) }, {
-        changes, beside, directories,
-      })
+      return layOver(
+        { ...sent, files, links: changedLinks(sent, links) },
+        {
+          changes,
+          beside,
+          directories,
+        },
+      )
     },
   }
 }
@@ -148,8 +150,12 @@ function versionOf(file: ManifestFile | undefined): string {
 
 /** The newer of two changes, with both histories; undefined when neither knew the other. */
 function newerOf(first: Change, second: Change): Change | undefined {
-  const newer = second.past.has(first.version) || second.version === first.version ? second
-    : first.past.has(second.version) ? first : undefined
+  const newer =
+    second.past.has(first.version) || second.version === first.version
+      ? second
+      : first.past.has(second.version)
+        ? first
+        : undefined
   if (!newer) return undefined
   const past = new Set([...first.past, ...second.past])
   past.delete(newer.version)
@@ -175,12 +181,13 @@ function noteLinks({ sent, given, left, outputs }: LeftFiles, changes: LinkChang
 
 function changedLinks({ links = [] }: Manifest, changes: LinkChanges): readonly ManifestLink[] {
   const all = new Map([...links.map(({ path, target }) => [path, target] as const), ...changes])
-  return [...all].flatMap(([path, target]) => target === undefined ? [] : { path, target })
+  return [...all].flatMap(([path, target]) => (target === undefined ? [] : { path, target }))
 }
 
 /** Notes only empty directories. */
 function noteDirectories(
-  { given, left }: LeftFiles, { made, gone }: { made: Set<string>; gone: Set<string> },
+  { given, left }: LeftFiles,
+  { made, gone }: { made: Set<string>; gone: Set<string> },
 ): void {
   if (given.directories.length === 0 && left.directories.length === 0) return
   const [before, after] = [new Set(given.directories), new Set(left.directories)]
@@ -191,12 +198,16 @@ function noteDirectories(
 /** Names for the versions that `job` left beside a file, in the order of their use [INHERIT-2]. */
 export function besideNames(path: string, job: JobId | string): string[] {
   const name = `${path}.gridnode-${decimalOf(job)}`
-  return Array.from({ length: besideMax }, (_, at) => at === 0 ? name : `${name}-${at + 1}`)
+  return Array.from({ length: besideMax }, (_, at) => (at === 0 ? name : `${name}-${at + 1}`))
 }
 
 function layOver(
   sent: Manifest,
-  { changes, beside, directories }: {
+  {
+    changes,
+    beside,
+    directories,
+  }: {
     readonly changes: ReadonlyMap<string, Change>
     readonly beside: readonly { readonly path: string; readonly change: Change }[]
     readonly directories: ReadonlySet<string>
@@ -241,7 +252,7 @@ function layOver(
     const both = `${change.job} ${path}`
     if (crowded.has(both)) continue
     const place = besideNames(path, change.job)
-      .map((name) => isFree(name) ? name : name.replaceAll('/', '_'))
+      .map((name) => (isFree(name) ? name : name.replaceAll('/', '_')))
       .find((name) => [absent, change.version].includes(versionOf(files.get(name))))
     if (place === undefined) crowded.add(both)
     else put({ ...change.file!, path: place })

@@ -31,8 +31,11 @@ export function isPlainName(name: string): boolean {
 
 /** Whether a process can get this variable. Linux limits one to 128 KiB. */
 export function isPossibleVariable(name: string, value: string): boolean {
-  return /^[^-=\s\0][^=\s\0]{0,255}$/.test(name) && !value.includes('\0') &&
+  return (
+    /^[^-=\s\0][^=\s\0]{0,255}$/.test(name) &&
+    !value.includes('\0') &&
     !exceedsBytes(value, 130_000)
+  )
 }
 
 export function encodeVariables({ named, inherited }: JobVariables): Entries {
@@ -44,8 +47,13 @@ export function encodeVariables({ named, inherited }: JobVariables): Entries {
     else more.push([name, value])
   }
   // In ASCII, a part may end anywhere and has one byte for each character.
-  const text = more.length === 0 ? '' : JSON.stringify(more).replaceAll(/[\u007f-\uffff]/g,
-    (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
+  const text =
+    more.length === 0
+      ? ''
+      : JSON.stringify(more).replaceAll(
+          /[\u007f-\uffff]/g,
+          (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
+        )
   for (let part = 0; part * partLength < text.length; part++) {
     const value = text.slice(part * partLength, (part + 1) * partLength)
     plain.push({ name: `${moreEntry}${part}`, value })
@@ -77,9 +85,15 @@ export function decodeVariables(
 function unpacked(text: string): [string, string][] {
   try {
     const pairs: unknown = text === '' ? [] : JSON.parse(text)
-    return !Array.isArray(pairs) ? [] : pairs.filter((pair: unknown): pair is [string, string] =>
-      Array.isArray(pair) && typeof pair[0] === 'string' && typeof pair[1] === 'string' &&
-      isPossibleVariable(pair[0], pair[1]))
+    return !Array.isArray(pairs)
+      ? []
+      : pairs.filter(
+          (pair: unknown): pair is [string, string] =>
+            Array.isArray(pair) &&
+            typeof pair[0] === 'string' &&
+            typeof pair[1] === 'string' &&
+            isPossibleVariable(pair[0], pair[1]),
+        )
   } catch {
     return []
   }
@@ -89,18 +103,23 @@ function unpacked(text: string): [string, string][] {
  * Version 0.2.0 and older do not mark names. They list the submitter's variables before the named
  * ones, of which a batch command's first is the submission directory. Undefined: all are named.
  */
-function namedInOldDocument(
-  { environment, dialect, script }: Parameters<typeof decodeVariables>[0],
-): string[] | undefined {
+function namedInOldDocument({
+  environment,
+  dialect,
+  script,
+}: Parameters<typeof decodeVariables>[0]): string[] | undefined {
   if (dialect === undefined) return undefined
   const names = environment.map(({ name }) => name)
   const where = names.findIndex((name) =>
-    /^(SLURM_SUBMIT_DIR|(PBS|SGE)_O_WORKDIR|LS_SUBCWD)$/.test(name))
-  const isWhole = where >= 0
-    || /^#(SBATCH\b.*--export\b.*\ball\b|(PBS|\$).*\s-V\b|BSUB\b.*-env\b.*\ball\b)/im.test(script)
+    /^(SLURM_SUBMIT_DIR|(PBS|SGE)_O_WORKDIR|LS_SUBCWD)$/.test(name),
+  )
+  const isWhole =
+    where >= 0 ||
+    /^#(SBATCH\b.*--export\b.*\ball\b|(PBS|\$).*\s-V\b|BSUB\b.*-env\b.*\ball\b)/im.test(script)
   if (!isWhole) return undefined
-  return names.filter((name, at) =>
-    (where >= 0 && at >= where) || /^(SLURM|PBS|LSB|SGE|GRIDNODE)_/.test(name))
+  return names.filter(
+    (name, at) => (where >= 0 && at >= where) || /^(SLURM|PBS|LSB|SGE|GRIDNODE)_/.test(name),
+  )
 }
 
 /** Variables of a session, a machine or a scheduler. They never pass from a shell to a task. */
@@ -112,6 +131,8 @@ export function isSchedulerVariable(name: string): boolean {
   return /^((SLURMD?|SBATCH|PBS|LSB|SGE)_.*|LS_(SUBCWD|JOBPID|EXEC_T|EXECCWD))$/.test(name)
 }
 
-const sessionNames = new RegExp('^(_|PWD|OLDPWD|SHLVL|HOME|USER|LOGNAME|SHELL|MAIL|TERM|TMPDIR|' +
-  'TMP|TEMP|HOSTNAME|DISPLAY|XAUTHORITY|LS_COLORS|BASHOPTS|SHELLOPTS|PPID|UID|EUID|' +
-  'NODE_(DISABLE_)?COMPILE_CACHE|(SSH|XDG|DBUS|GPG|SUDO|GRIDNODE|GNOME|KDE|WAYLAND)_.*)$')
+const sessionNames = new RegExp(
+  '^(_|PWD|OLDPWD|SHLVL|HOME|USER|LOGNAME|SHELL|MAIL|TERM|TMPDIR|' +
+    'TMP|TEMP|HOSTNAME|DISPLAY|XAUTHORITY|LS_COLORS|BASHOPTS|SHELLOPTS|PPID|UID|EUID|' +
+    'NODE_(DISABLE_)?COMPILE_CACHE|(SSH|XDG|DBUS|GPG|SUDO|GRIDNODE|GNOME|KDE|WAYLAND)_.*)$',
+)

@@ -5,24 +5,32 @@
 // Refusals in order of precedence: too_large [JOB-2], malformed [JOB-1], bad_signature [JOB-3],
 // bad_tasks [JOB-4], bad_environment [JOB-5], bad_chunks [NEED-7].
 
+import { fromHex } from '../../base/crypto.ts'
 import { exceedsBytes } from '../../base/encoding.ts'
 import { parseSealed, seal, verifySealed } from '../../base/envelope.ts'
-import { fromHex } from '../../base/crypto.ts'
 import type { JobId, Sid } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { Signer } from '../../base/note.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import { parseRanges, rangesSize } from '../../base/ranges.ts'
-import type { Shaped } from '../../base/shape.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
+import { parseRanges, rangesSize, type Ranges } from '../../base/ranges.ts'
 import {
-  amount, hex, integer, list, oneOf, optional, record, shaped, siteName, text, unshape,
+  amount,
+  hex,
+  integer,
+  list,
+  oneOf,
+  optional,
+  record,
+  shaped,
+  siteName,
+  text,
+  unshape,
+  type Shaped,
 } from '../../base/shape.ts'
 import { formatBytes } from '../../base/units.ts'
-import { projectPattern } from './users/account-map.ts'
-import { chunkFault, chunkShape, licenseShape } from './needs.ts'
 import { grantNamePattern } from '../ledger/statement.ts'
+import { chunkFault, chunkShape, licenseShape } from './needs.ts'
+import { projectPattern } from './users/account-map.ts'
 
 const name = text({ bytesMax: 128, pattern: /^[^\u0000-\u001f\u007f]{1,128}$/ })
 
@@ -113,11 +121,13 @@ export const jobDocumentShape = record({
    * Where to put the standard output and error, as patterns of the dialect; '' = the default.
    * `join` 1: both in `out`.
    */
-  streams: optional(record({
-    out: text({ bytesMax: limits.pathBytes }),
-    error: text({ bytesMax: limits.pathBytes }),
-    join: integer({ min: 0, max: 1 }),
-  })),
+  streams: optional(
+    record({
+      out: text({ bytesMax: limits.pathBytes }),
+      error: text({ bytesMax: limits.pathBytes }),
+      join: integer({ min: 0, max: 1 }),
+    }),
+  ),
   /** The absolute path under which a task sees its directory: that of the submission. */
   seen_at: optional(text({ bytesMax: limits.pathBytes, pattern: /^\/[^\u0000]*$/ })),
 })
@@ -136,7 +146,11 @@ export interface SignedJob {
 
 export interface JobRefusal {
   readonly reason:
-    | 'malformed' | 'too_large' | 'bad_signature' | 'bad_tasks' | 'bad_environment'
+    | 'malformed'
+    | 'too_large'
+    | 'bad_signature'
+    | 'bad_tasks'
+    | 'bad_environment'
     | 'bad_chunks'
   readonly detail: string
 }
@@ -161,7 +175,8 @@ export function jobIdOf(sid: Sid): JobId {
 /** Checks the note of a job. Code that gets the result need not check it again. */
 export function readJob(note: string): Outcome<SignedJob, JobRefusal> {
   if (exceedsBytes(note, jobNoteBytesMax)) {
-    const detail = `a job takes at most ${formatBytes(jobNoteBytesMax)} with its script, ` +
+    const detail =
+      `a job takes at most ${formatBytes(jobNoteBytesMax)} with its script, ` +
       'arguments and environment; bring data as input files'
     return refuse({ reason: 'too_large', detail })
   }

@@ -21,8 +21,10 @@ const waitMessages: readonly (readonly [RegExp, WaitReason])[] = [
   [/^\d+ running, .*\b\d+ waiting for others of the job, at most \d+ at once/, 'task_limit'],
   [/^\d+ running, .*\b\d+ waiting for budget that running tasks hold/, 'budget'],
   [/^(\d+ running, .* not yet: )?(held, and )?waits for its begin( at |$)/, 'begin_time'],
-  [/^(\d+ running, .* not yet: )?(held, and )?waits for (job|the same task of job|.+ after job) /,
-    'dependency'],
+  [
+    /^(\d+ running, .* not yet: )?(held, and )?waits for (job|the same task of job|.+ after job) /,
+    'dependency',
+  ],
   [/^held: its owner may release it$/, 'held'],
   [/^its inputs are put together with what the jobs before it left$/, 'inputs'],
   [/^waiting for (its first|an) auction$|^auction \d+: \d+ sites? asked$/, 'auction'],
@@ -43,17 +45,21 @@ export function legacyWaitReason(note: string): WaitReason | undefined {
 }
 
 /** Returns whether a job's note only repeats its task counts. Older daemons send no such flag. */
-export function isCountsNote(
-  job: { readonly note: string; readonly noteRepeatsCounts?: true },
-): boolean {
-  return job.noteRepeatsCounts
-    ?? /^\d+ of \d+ tasks? done(, \d+ (failed|cancelled))*$/.test(job.note)
+export function isCountsNote(job: {
+  readonly note: string
+  readonly noteRepeatsCounts?: true
+}): boolean {
+  return (
+    job.noteRepeatsCounts ?? /^\d+ of \d+ tasks? done(, \d+ (failed|cancelled))*$/.test(job.note)
+  )
 }
 
 /** Why a task failed, from its record or its row in the API. Undefined if it has not failed. */
-export function taskReasonOf(
-  task: { readonly state: string; readonly reason?: TaskReason; readonly detail?: string },
-): TaskReason | undefined {
+export function taskReasonOf(task: {
+  readonly state: string
+  readonly reason?: TaskReason
+  readonly detail?: string
+}): TaskReason | undefined {
   if (task.state !== 'failed') return undefined
   return task.reason ?? taskMessages.find(([pattern]) => pattern.test(task.detail ?? ''))?.[1]
 }

@@ -6,14 +6,18 @@ import { sha256Hex } from '../../base/crypto.ts'
 import { decode, encode, exceedsBytes } from '../../base/encoding.ts'
 import type { Hash } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { hash, integer, list, literal, record, shaped, text } from '../../base/shape.ts'
 import { divUp } from '../../base/units.ts'
-import type { ManifestLink } from './file-attributes.ts'
 import {
-  attributesBytesMax, attributesName, decodeAttributes, encodeAttributes, isBelowLink, isLinked,
+  attributesBytesMax,
+  attributesName,
+  decodeAttributes,
+  encodeAttributes,
+  isBelowLink,
+  isLinked,
   linksMax,
+  type ManifestLink,
 } from './file-attributes.ts'
 
 export interface ManifestFile {
@@ -40,27 +44,36 @@ export interface TreeRoot {
 }
 
 export type PathFault =
-  | 'empty' | 'too_long' | 'absolute' | 'empty_name' | 'dot' | 'dot_dot' | 'name_too_long'
-  | 'backslash' | 'control' | 'ill_formed' | 'reserved'
+  | 'empty'
+  | 'too_long'
+  | 'absolute'
+  | 'empty_name'
+  | 'dot'
+  | 'dot_dot'
+  | 'name_too_long'
+  | 'backslash'
+  | 'control'
+  | 'ill_formed'
+  | 'reserved'
 
 /** Reasons in order of precedence. */
 export type StageRefusal =
   | { readonly reason: 'malformed'; readonly detail: string }
   | {
-    readonly reason: 'too_many'
-    readonly what: string
-    readonly count: number
-    readonly countMax: number
-  }
+      readonly reason: 'too_many'
+      readonly what: string
+      readonly count: number
+      readonly countMax: number
+    }
   | { readonly reason: 'bad_path'; readonly path: string; readonly fault: PathFault }
   | { readonly reason: 'unsorted'; readonly path: string; readonly before: string }
   | { readonly reason: 'path_conflict'; readonly path: string; readonly above: string }
   | {
-    readonly reason: 'size_mismatch'
-    readonly path: string
-    readonly sizeBytes: number
-    readonly chunks: number
-  }
+      readonly reason: 'size_mismatch'
+      readonly path: string
+      readonly sizeBytes: number
+      readonly chunks: number
+    }
   | { readonly reason: 'chunk_conflict'; readonly path: string; readonly hash: Hash }
 
 /** [STAGE-1] The largest text of a manifest. */
@@ -194,29 +207,40 @@ export interface PackedTree {
 export function packTree(manifest: Manifest): Outcome<PackedTree, StageRefusal> {
   const attributes = attributesOf(manifest)
   const attributePieces = attributes ? piecesOf(attributes) : []
-  const files = !attributes ? manifest.files : [...manifest.files, {
-    path: attributesName, executable: 0, sizeBytes: attributes.length,
-    chunks: attributePieces.map((piece) => piece.hash),
-  }].toSorted(byPath)
-  const bytes = new TextEncoder().encode(encode({
-    directories: manifest.directories,
-    files: files.map((file) => ({
-      chunks: file.chunks,
-      executable: file.executable,
-      path: file.path,
-      size_bytes: file.sizeBytes,
-    })),
-    kind: manifestKind,
-  }))
+  const files = !attributes
+    ? manifest.files
+    : [
+        ...manifest.files,
+        {
+          path: attributesName,
+          executable: 0,
+          sizeBytes: attributes.length,
+          chunks: attributePieces.map((piece) => piece.hash),
+        },
+      ].toSorted(byPath)
+  const bytes = new TextEncoder().encode(
+    encode({
+      directories: manifest.directories,
+      files: files.map((file) => ({
+        chunks: file.chunks,
+        executable: file.executable,
+        path: file.path,
+        size_bytes: file.sizeBytes,
+      })),
+      kind: manifestKind,
+    }),
+  )
   if (bytes.length > manifestBytesMax) {
     return tooMany('bytes of manifest', bytes.length, manifestBytesMax)
   }
   const pieces = piecesOf(bytes)
-  const root = new TextEncoder().encode(encode({
-    chunks: pieces.map((piece) => piece.hash),
-    kind: rootKind,
-    size_bytes: bytes.length,
-  }))
+  const root = new TextEncoder().encode(
+    encode({
+      chunks: pieces.map((piece) => piece.hash),
+      kind: rootKind,
+      size_bytes: bytes.length,
+    }),
+  )
   const treeHash = sha256Hex(root)
   return ok({ treeHash, chunks: [...attributePieces, ...pieces, { hash: treeHash, bytes: root }] })
 }
@@ -232,8 +256,9 @@ function piecesOf(bytes: Uint8Array): PackedTree['chunks'] {
 
 /** The attributes file in the result of `unpackManifest`. */
 export function attributesFileOf({ files }: Manifest): ManifestFile | undefined {
-  return files.find(({ path, sizeBytes }) =>
-    path === attributesName && sizeBytes <= attributesBytesMax)
+  return files.find(
+    ({ path, sizeBytes }) => path === attributesName && sizeBytes <= attributesBytesMax,
+  )
 }
 
 /** Replaces the attributes file by the times and links that it holds, if they are valid. */
@@ -244,7 +269,7 @@ export function applyAttributes(unpacked: Manifest, content: Uint8Array): Manife
   if (!attributes || checkLinks(attributes.links)) return { files, directories }
   const { times, links } = attributes
   return {
-    files: files.map((file, at) => times[at] ? { ...file, modifiedEpochUs: times[at] } : file),
+    files: files.map((file, at) => (times[at] ? { ...file, modifiedEpochUs: times[at] } : file)),
     directories,
     ...(links.length > 0 && { links }),
   }
@@ -310,10 +335,10 @@ const controlCharacter = /[\u0000-\u001f\u007f-\u009f]/
 export const faultTexts: Readonly<Record<PathFault, string>> = {
   empty: 'is empty',
   too_long: `is longer than ${limits.pathBytes} bytes`,
-  absolute: 'is absolute; give it relative to the job\'s directory',
-  empty_name: 'has an empty component (\'//\' or a trailing \'/\')',
-  dot: 'has a \'.\' component; leave it out',
-  dot_dot: 'has a \'..\' component and could leave the job\'s directory',
+  absolute: "is absolute; give it relative to the job's directory",
+  empty_name: "has an empty component ('//' or a trailing '/')",
+  dot: "has a '.' component; leave it out",
+  dot_dot: "has a '..' component and could leave the job's directory",
   name_too_long: `has a name longer than ${nameBytesMax} bytes`,
   backslash: 'has a backslash',
   control: 'has a control character (such as a newline or a tab)',
@@ -329,7 +354,12 @@ function checkManifest(manifest: Manifest): Outcome<Manifest, StageRefusal> {
   if (count > limits.filesPerManifest) {
     return tooMany('files and directories', count, limits.filesPerManifest)
   }
-  const refusal = checkPaths(files.map((file) => file.path), directories) ?? checkChunks(files) ??
+  const refusal =
+    checkPaths(
+      files.map((file) => file.path),
+      directories,
+    ) ??
+    checkChunks(files) ??
     checkLinks(links)
   return refusal ? refuse(refusal) : ok(manifest)
 }
@@ -356,7 +386,8 @@ function checkOrder(paths: readonly string[]): StageRefusal | undefined {
 }
 
 function checkPaths(
-  files: readonly string[], directories: readonly string[],
+  files: readonly string[],
+  directories: readonly string[],
 ): StageRefusal | undefined {
   const refusal = checkOrder(files) ?? checkOrder(directories)
   if (refusal) return refusal

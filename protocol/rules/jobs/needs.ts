@@ -6,17 +6,17 @@
 // [NEED-4], gpus [NEED-5], licences [NEED-6]. What no task can have together [NEED-8] comes after
 // the walltime.
 
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { Shaped } from '../../base/shape.ts'
-import { integer, list, oneOf, optional, record, text } from '../../base/shape.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
+import { integer, list, oneOf, optional, record, text, type Shaped } from '../../base/shape.ts'
 import { formatBytes, formatDuration } from '../../base/units.ts'
 
 /** Abilities of a scheduler, as it is set up at a site. */
 export const abilityNames = [
   /** Tasks may take several nodes of one kind, or of several kinds. */
-  'nodes', 'chunks',
-  'gpus', 'licences',
+  'nodes',
+  'chunks',
+  'gpus',
+  'licences',
   /** A task sees its directory under another path. */
   'seen_at',
   /** Tasks run under accounts of their owners, by the site's map. */
@@ -85,8 +85,10 @@ export function chunkFault(job: Asking): string | undefined {
     gpus += chunk.nodes * chunk.gpus
   }
   const same = cores === job.cores && memoryMib === job.memory_mib && gpus === (job.gpus ?? 0)
-  return same ? undefined : `the chunks are ${cores} cores, ${memoryMib} MiB and ${gpus} ` +
-    `graphics processors, the job says ${job.cores}, ${job.memory_mib} and ${job.gpus ?? 0}`
+  return same
+    ? undefined
+    : `the chunks are ${cores} cores, ${memoryMib} MiB and ${gpus} ` +
+        `graphics processors, the job says ${job.cores}, ${job.memory_mib} and ${job.gpus ?? 0}`
 }
 
 /** What one task can have together. */
@@ -189,7 +191,8 @@ export function misfitOf(
     }
     const most = Math.max(...nodes.map((one) => one.walltime_seconds))
     if (task.walltime_seconds > most) {
-      const detail = `a task wants ${formatDuration(task.walltime_seconds)}, ` +
+      const detail =
+        `a task wants ${formatDuration(task.walltime_seconds)}, ` +
         `one with ${both} may run for ${formatDuration(most)}`
       return refuse({ reason: 'walltime', detail })
     }

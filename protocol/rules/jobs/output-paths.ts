@@ -36,7 +36,9 @@ export interface TaskPlace {
 
 /** @param isDirectory whether a relative path is an existing directory */
 export function streamPaths(
-  facts: StreamFacts, place: TaskPlace, isDirectory: (path: string) => boolean = () => false,
+  facts: StreamFacts,
+  place: TaskPlace,
+  isDirectory: (path: string) => boolean = () => false,
 ): StreamPaths {
   const names = defaults(facts)
   const settle = (pattern: string, name: string): string | undefined => {
@@ -72,11 +74,14 @@ function defaults({ dialect, array }: StreamFacts): { out: string; error: string
       const out = array ? 'slurm-%A_%a.out' : 'slurm-%j.out'
       return { out, error: out }
     }
-    case 'pbs': return named('$PBS_JOBNAME', 'ID', array ? '.^array_index^' : '')
-    case 'torque': return named('$PBS_JOBNAME', 'ID', array ? '-$PBS_ARRAYID' : '')
-    case 'grid_engine': return named('$JOB_NAME', 'ID', array ? '.$TASK_ID' : '')
-    case 'lsf': return array ? { out: '%I/stdout', error: '%I/stderr' }
-      : { out: 'stdout', error: 'stderr' }
+    case 'pbs':
+      return named('$PBS_JOBNAME', 'ID', array ? '.^array_index^' : '')
+    case 'torque':
+      return named('$PBS_JOBNAME', 'ID', array ? '-$PBS_ARRAYID' : '')
+    case 'grid_engine':
+      return named('$JOB_NAME', 'ID', array ? '.$TASK_ID' : '')
+    case 'lsf':
+      return array ? { out: '%I/stdout', error: '%I/stderr' } : { out: 'stdout', error: 'stderr' }
   }
 }
 
@@ -90,33 +95,48 @@ export function literalPattern(text: string): string {
 }
 
 /** Replaces the variables in a pattern of the dialect. */
-export function expandPattern(
-  facts: Facts, place: TaskPlace, pattern: string,
-): string {
-  return expandDialect(facts, place, pattern).replaceAll(/\$GN_X(24|25|5c|5e)/g,
-    (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)))
+export function expandPattern(facts: Facts, place: TaskPlace, pattern: string): string {
+  return expandDialect(facts, place, pattern).replaceAll(
+    /\$GN_X(24|25|5c|5e)/g,
+    (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)),
+  )
 }
 
 function expandDialect(facts: Facts, place: TaskPlace, pattern: string): string {
   switch (facts.dialect) {
-    case 'slurm': return expandSlurm(facts, place, pattern)
-    case 'lsf': return pattern.replaceAll('%J', decimalOf(facts.job))
-      .replaceAll('%I', facts.array ? String(place.task) : '0')
-    default: return expandVariables(facts, place, pattern)
+    case 'slurm':
+      return expandSlurm(facts, place, pattern)
+    case 'lsf':
+      return pattern
+        .replaceAll('%J', decimalOf(facts.job))
+        .replaceAll('%I', facts.array ? String(place.task) : '0')
+    default:
+      return expandVariables(facts, place, pattern)
   }
 }
 
 /** Slurm: `%j` and the like, with a width as in `%4a`. A backslash turns this off. */
 function expandSlurm(
-  { job, name, user, array }: Facts, { task, site }: TaskPlace, pattern: string,
+  { job, name, user, array }: Facts,
+  { task, site }: TaskPlace,
+  pattern: string,
 ): string {
   if (pattern.includes('\\')) return pattern.replaceAll('\\', '')
   const id = decimalOf(job)
   // In Slurm each task of an array has a job id of its own, so a name with only `%j` differs.
   const own = array && !/%[0-9]{0,2}a/.test(pattern) ? `${id}_${task}` : id
   const values: ReadonlyMap<string, string> = new Map([
-    ['%', '%'], ['j', own], ['J', own], ['A', id], ['a', array ? String(task) : '4294967294'],
-    ['x', name], ['u', user], ['N', site], ['n', '0'], ['s', 'batch'], ['t', '0'],
+    ['%', '%'],
+    ['j', own],
+    ['J', own],
+    ['A', id],
+    ['a', array ? String(task) : '4294967294'],
+    ['x', name],
+    ['u', user],
+    ['N', site],
+    ['n', '0'],
+    ['s', 'batch'],
+    ['t', '0'],
   ])
   return pattern.replace(/%([0-9]{0,2})(.)/g, (whole, width: string, letter: string) => {
     const value = values.get(letter)
@@ -127,24 +147,40 @@ function expandSlurm(
 
 /** PBS and Grid Engine: `$NAME`, `${NAME}` and `^array_index^`. */
 function expandVariables(
-  { job, name, user, array, dialect }: Facts, { task, site }: TaskPlace, pattern: string,
+  { job, name, user, array, dialect }: Facts,
+  { task, site }: TaskPlace,
+  pattern: string,
 ): string {
   const id = decimalOf(job)
   const number = String(task)
   const values: ReadonlyMap<string, string> = new Map([
-    ['GN_ID', id], ['HOSTNAME', site], ['HOME', '~'], ['USER', user], ['LOGNAME', user],
-    ...(dialect === 'grid_engine' ? [
-      ['JOB_ID', id], ['JOB_NAME', name], ['TASK_ID', array ? number : 'undefined'],
-      ['SGE_TASK_ID', array ? number : 'undefined'],
-    ] as const : [
-      ['PBS_JOBID', array ? `${id}[${number}]` : id], ['PBS_JOBNAME', name],
-      ['PBS_ARRAYID', number], ['PBS_ARRAY_INDEX', number],
-    ] as const),
+    ['GN_ID', id],
+    ['HOSTNAME', site],
+    ['HOME', '~'],
+    ['USER', user],
+    ['LOGNAME', user],
+    ...(dialect === 'grid_engine'
+      ? ([
+          ['JOB_ID', id],
+          ['JOB_NAME', name],
+          ['TASK_ID', array ? number : 'undefined'],
+          ['SGE_TASK_ID', array ? number : 'undefined'],
+        ] as const)
+      : ([
+          ['PBS_JOBID', array ? `${id}[${number}]` : id],
+          ['PBS_JOBNAME', name],
+          ['PBS_ARRAYID', number],
+          ['PBS_ARRAY_INDEX', number],
+        ] as const)),
   ])
   const names = [...values.keys()].toSorted((a, b) => b.length - a.length || (a < b ? -1 : 1))
   const plain = new RegExp(`\\$(?:\\{([A-Z_]+)\\}|(${names.join('|')}))`, 'g')
-  return pattern.replaceAll('^array_index^', number).replace(plain,
-    (whole, braced?: string, bare?: string) => values.get(braced ?? bare ?? '') ?? whole)
+  return pattern
+    .replaceAll('^array_index^', number)
+    .replace(
+      plain,
+      (whole, braced?: string, bare?: string) => values.get(braced ?? bare ?? '') ?? whole,
+    )
 }
 
 /**

@@ -2,10 +2,8 @@
 // leave out directories in which nothing can match. It never backtracks over names, so its work is
 // bounded.
 
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { StageRefusal } from './manifest.ts'
-import { pathFault } from './manifest.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
+import { pathFault, type StageRefusal } from './manifest.ts'
 
 export const outputPatternsMax = 256
 export const outputPatternBytesMax = 16 * 1024
@@ -55,7 +53,9 @@ export function matchAtRoot(patterns: readonly OutputPattern[]): MatchState {
 
 /** The state one name further down: at most |name| × |pattern| steps a pattern. */
 export function enterName(
-  patterns: readonly OutputPattern[], standing: MatchState, name: string,
+  patterns: readonly OutputPattern[],
+  standing: MatchState,
+  name: string,
 ): MatchState {
   return patterns.map(({ names }, index) => {
     const next: number[] = []
@@ -76,7 +76,9 @@ export function isHopeless(standing: MatchState): boolean {
 
 /** Indices of the patterns that match here. */
 export function takenBy(
-  patterns: readonly OutputPattern[], standing: MatchState, kind: 'file' | 'directory',
+  patterns: readonly OutputPattern[],
+  standing: MatchState,
+  kind: 'file' | 'directory',
 ): number[] {
   const taken: number[] = []
   patterns.forEach(({ names, directoryOnly }, index) => {
@@ -92,13 +94,15 @@ export function matchOutputs(
   tree: { readonly files: readonly string[]; readonly directories: readonly string[] },
 ): { files: string[]; directories: string[]; missing: string[] } {
   const used = new Set<number>()
-  const taken = (kind: 'file' | 'directory') => (path: string): boolean => {
-    let standing = matchAtRoot(patterns)
-    for (const name of path.split('/')) standing = enterName(patterns, standing, name)
-    const by = takenBy(patterns, standing, kind)
-    for (const index of by) used.add(index)
-    return by.length > 0
-  }
+  const taken =
+    (kind: 'file' | 'directory') =>
+    (path: string): boolean => {
+      let standing = matchAtRoot(patterns)
+      for (const name of path.split('/')) standing = enterName(patterns, standing, name)
+      const by = takenBy(patterns, standing, kind)
+      for (const index of by) used.add(index)
+      return by.length > 0
+    }
   const files = tree.files.filter(taken('file'))
   const directories = tree.directories.filter(taken('directory'))
   const missing = patterns.filter((_, index) => !used.has(index)).map((pattern) => pattern.text)

@@ -4,11 +4,9 @@
 // Refusals at submission, in order of precedence: queue_unknown [QUEUE-1], queue_access [QUEUE-2],
 // queue_size [QUEUE-3], queue_full [QUEUE-4].
 
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
+import { opensAt, type Span, type Zone } from './hours.ts'
 import { matchesProject } from './users/account-map.ts'
-import type { Span, Zone } from './hours.ts'
-import { opensAt } from './hours.ts'
 import type { Wait } from './wait-reason.ts'
 
 export interface QueueRule {
@@ -69,7 +67,8 @@ export interface QueueRefusal {
 }
 
 export function queueOf(
-  rules: QueueRules, { queue }: { readonly queue?: string | undefined },
+  rules: QueueRules,
+  { queue }: { readonly queue?: string | undefined },
 ): QueueRule | undefined {
   const name = queue ?? rules.byDefault
   return rules.queues.find((one) => one.name === name)
@@ -86,12 +85,15 @@ export function admitted(
   const queue = queueOf(rules, job)
   if (!queue) {
     const names = rules.queues.map(({ name }) => name).join(', ')
-    return no('queue_unknown', `this site has no queue ${job.queue ?? rules.byDefault}; ` +
-      `it has ${names}`)
+    return no(
+      'queue_unknown',
+      `this site has no queue ${job.queue ?? rules.byDefault}; ` + `it has ${names}`,
+    )
   }
   if (!mayUse(queue, job)) return no('queue_access', `${job.user} may not use queue ${queue.name}`)
   const asked: readonly (readonly [string, number, number])[] = [
-    ['tasks', size.tasks, queue.tasksPerJob], ['cores a task', job.cores, queue.coresPerTask],
+    ['tasks', size.tasks, queue.tasksPerJob],
+    ['cores a task', job.cores, queue.coresPerTask],
     ['seconds', job.walltime_seconds, queue.walltimeSeconds],
   ]
   for (const [what, came, most] of asked) {
@@ -112,8 +114,12 @@ function mayUse(queue: QueueRule, { user, project = '' }: QueueAsk): boolean {
   for (const entry of queue.access) {
     const denies = entry.startsWith('-')
     const who = denies ? entry.slice(1) : entry
-    const is = who === '*' || who === user || (project !== '' && who.startsWith('project:') &&
-      matchesProject(who.slice('project:'.length), project))
+    const is =
+      who === '*' ||
+      who === user ||
+      (project !== '' &&
+        who.startsWith('project:') &&
+        matchesProject(who.slice('project:'.length), project))
     if (is) return !denies
   }
   return false
@@ -142,8 +148,10 @@ export function roomIn(
   const own = queue.tasksPerUser === 0 ? most : queue.tasksPerUser - use.own.tasks
   const tasks = Math.max(0, Math.min(most, left, own))
   if (tasks > 0) return { tasks, why: '' }
-  const why = left <= 0 ? `queue ${queue.name} has ${use.all.tasks} tasks under way, its most`
-    : `${use.user} has ${use.own.tasks} tasks of queue ${queue.name} under way, a user's most`
+  const why =
+    left <= 0
+      ? `queue ${queue.name} has ${use.all.tasks} tasks under way, its most`
+      : `${use.user} has ${use.own.tasks} tasks of queue ${queue.name} under way, a user's most`
   return { tasks: 0, why, wait: { reason: left <= 0 ? 'queue_limit' : 'queue_user_limit' } }
 }
 
@@ -177,7 +185,10 @@ export interface PointParts {
 
 /** [QUEUE-6] */
 export function pointParts(
-  rules: QueueRules, queue: QueueRule, job: Ranking, nowMs: number,
+  rules: QueueRules,
+  queue: QueueRule,
+  job: Ranking,
+  nowMs: number,
 ): PointParts {
   const waitedMs = Math.max(0, Math.min(ageHoursMax * hourMs, nowMs - job.submittedEpochMs))
   return {

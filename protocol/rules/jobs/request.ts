@@ -7,18 +7,35 @@ import { parseSealed, seal, verifySealed } from '../../base/envelope.ts'
 import type { SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { Signer } from '../../base/note.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { Shaped } from '../../base/shape.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import {
-  amount, hex, integer, list, oneOf, optional, record, shaped, siteName, text, unshape,
+  amount,
+  hex,
+  integer,
+  list,
+  oneOf,
+  optional,
+  record,
+  shaped,
+  siteName,
+  text,
+  unshape,
+  type Shaped,
 } from '../../base/shape.ts'
-import { afterShape, userSignerName } from './job.ts'
 import { constraintFields } from './constraints.ts'
+import { afterShape, userSignerName } from './job.ts'
 
 /** Verbs that change a job, and then those that only read. */
 export const verbs = [
-  'hold', 'release', 'alter', 'signal', 'suspend', 'resume', 'requeue', 'move', 'cancel',
+  'hold',
+  'release',
+  'alter',
+  'signal',
+  'suspend',
+  'resume',
+  'requeue',
+  'move',
+  'cancel',
 ] as const
 export const looks = ['locate', 'list', 'status', 'why', 'logs', 'fetch', 'peek', 'exec'] as const
 /** Of the user's own keys at the home [NAME-3], not of a job. */
@@ -26,8 +43,24 @@ export const userVerbs = ['account', 'claim'] as const
 
 /** Signals, without SIG. */
 export const signalNames = [
-  'HUP', 'INT', 'QUIT', 'USR1', 'USR2', 'ALRM', 'TERM', 'KILL', 'CONT', 'STOP', 'TSTP', 'WINCH',
-  'PWR', 'XCPU', 'XFSZ', 'PIPE', 'URG', 'ABRT',
+  'HUP',
+  'INT',
+  'QUIT',
+  'USR1',
+  'USR2',
+  'ALRM',
+  'TERM',
+  'KILL',
+  'CONT',
+  'STOP',
+  'TSTP',
+  'WINCH',
+  'PWR',
+  'XCPU',
+  'XFSZ',
+  'PIPE',
+  'URG',
+  'ABRT',
 ] as const
 
 export const changeShape = record({
@@ -93,19 +126,24 @@ export const requestShape = record({
   change: optional(changeShape),
   exec: optional(execShape),
   /** With `account`: a key to take back, by its beginning, or one to add. */
-  keys: optional(record({
-    remove: optional(text({ bytesMax: 64, pattern: /^[0-9a-f]{4,64}$/ })),
-    add: optional(text({ bytesMax: 8_192 })),
-  })),
+  keys: optional(
+    record({
+      remove: optional(text({ bytesMax: 64, pattern: /^[0-9a-f]{4,64}$/ })),
+      add: optional(text({ bytesMax: 8_192 })),
+    }),
+  ),
   /** With `claim`: a note that says whose the key is, and an SSH key's signature of it. */
-  claim: optional(record({
-    person: text({ bytesMax: 4_096 }), signature: text({ bytesMax: 16_384 }),
-  })),
+  claim: optional(
+    record({
+      person: text({ bytesMax: 4_096 }),
+      signature: text({ bytesMax: 16_384 }),
+    }),
+  ),
   /** 1: asked as an operator of the home, not as the owner. */
   operator: optional(integer({ min: 0, max: 1 })),
 })
 export type JobRequest = Shaped<typeof requestShape>
-export type Verb = typeof verbs[number]
+export type Verb = (typeof verbs)[number]
 
 export const requestAgeMsMax = 10 * 60_000
 export const requestBytesMax = 128 * 1024
@@ -121,7 +159,8 @@ export function signRequest(request: JobRequest, signer: Signer): string {
 
 /** [ASK-4] The owner's own request, which a host needs before it lets anybody into a task. */
 export function readExec(
-  note: string, owner: { readonly key: string; readonly home: SiteName; readonly nowMs: number },
+  note: string,
+  owner: { readonly key: string; readonly home: SiteName; readonly nowMs: number },
 ): Outcome<JobRequest & { readonly exec: Exec }, RequestRefusal> {
   const signed = readSigned(note)
   if (!signed.ok) return signed
@@ -137,8 +176,14 @@ export function readExec(
 /** [ASK-1] Checks everything but the owner of the job. `from` is the site that has sent it. */
 export function readRequest(
   note: string,
-  { site, from, nowMs }: {
-    readonly site: SiteName; readonly from: SiteName; readonly nowMs: number
+  {
+    site,
+    from,
+    nowMs,
+  }: {
+    readonly site: SiteName
+    readonly from: SiteName
+    readonly nowMs: number
   },
 ): Outcome<JobRequest, RequestRefusal> {
   const signed = readSigned(note)
@@ -146,7 +191,8 @@ export function readRequest(
   const request = signed.value
   const isHere = request.home === site || (request.home === '' && request.verb === 'locate')
   if (!isHere || request.via !== from) {
-    const detail = `it is for ${request.home || 'any site'} by ${request.via}, and came to ` +
+    const detail =
+      `it is for ${request.home || 'any site'} by ${request.via}, and came to ` +
       `${site} from ${from}`
     return refuse({ reason: 'not_here', detail })
   }
@@ -171,7 +217,8 @@ function readSigned(note: string): Outcome<JobRequest, RequestRefusal> {
 
 function tooOld({ at }: JobRequest, nowMs: number): RequestRefusal | undefined {
   if (Math.abs(nowMs - at) <= requestAgeMsMax) return undefined
-  const detail = `it was signed at ${at}, our clock says ${nowMs}: at most 10 minutes may lie ` +
+  const detail =
+    `it was signed at ${at}, our clock says ${nowMs}: at most 10 minutes may lie ` +
     'between; ask again, and look at the clocks'
   return { reason: 'too_old', detail }
 }

@@ -13,8 +13,7 @@ import { Environment } from '@marcbachmann/cel-js'
 import { serialize } from '@marcbachmann/cel-js/serialize'
 import { exceedsBytes } from '../../base/encoding.ts'
 import { nearest } from '../../base/nearest.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { matchingGpuModel, offeredGpuModels, requiredGpuModel } from './gpu-model.ts'
 import { compareVersions } from './version-order.ts'
 
@@ -79,7 +78,8 @@ export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
   file_mib_max: { kind: 'integer', help: 'the largest file, in MiB' },
   connectivity_out: { kind: 'text', help: 'if tasks reach the network: "true", "false"' },
   reputation_permille: {
-    kind: 'integer', help: 'how it kept its word to us; 500: a stranger',
+    kind: 'integer',
+    help: 'how it kept its word to us; 500: a stranger',
   },
   product_name: glueSynonym('text', 'scheduler'),
   total_logical_cpus: glueSynonym('integer', 'cores_total'),
@@ -95,15 +95,17 @@ export const requirementAttributes: Readonly<Record<string, AttributeKind>> = {
 }
 
 /** Names of the GLUE 2 information model (GFD.147) that differ from ours. */
-const synonyms: readonly (readonly [glue: string, own: string])[] =
-  Object.entries(requirementAttributes).flatMap(([name, { synonymOf }]) =>
-    synonymOf === undefined ? [] : [[name, synonymOf] as const])
+const synonyms: readonly (readonly [glue: string, own: string])[] = Object.entries(
+  requirementAttributes,
+).flatMap(([name, { synonymOf }]) => (synonymOf === undefined ? [] : [[name, synonymOf] as const]))
 
 /** Values that GLUE 2 has for its names, and those of the own names. */
 const glueValues: Readonly<Record<string, ReadonlyMap<unknown, string>>> = {
   platform: new Map([['amd64', 'x86_64']]),
   product_name: new Map([
-    ['condor', 'htcondor'], ['fork', 'embedded'], ['openpbs', 'pbs'],
+    ['condor', 'htcondor'],
+    ['fork', 'embedded'],
+    ['openpbs', 'pbs'],
     ['sungridengine', 'grid-engine'],
   ]),
 }
@@ -143,7 +145,10 @@ const celLimits = {
 }
 
 const celTypes = {
-  integer: 'int', text: 'string', texts: 'map<string, string>', integers: 'map<string, int>',
+  integer: 'int',
+  text: 'string',
+  texts: 'map<string, string>',
+  integers: 'map<string, int>',
   list: 'list<string>',
 } as const
 
@@ -154,11 +159,14 @@ const environment = makeEnvironment(celLimits)
  */
 const evaluator = makeEnvironment({ ...celLimits, maxAstNodes: 5_000, maxDepth: 500 })
   .registerFunction('ordered(int, int): int', (a: bigint, b: bigint) =>
-    a < b ? -1n : a > b ? 1n : 0n)
+    a < b ? -1n : a > b ? 1n : 0n,
+  )
   .registerFunction('ordered(string, string): int', (a: string, b: string) =>
-    BigInt(Math.sign(compareVersions(a, b))))
+    BigInt(Math.sign(compareVersions(a, b))),
+  )
   .registerFunction('ordered(bool, bool): int', (a: boolean, b: boolean) =>
-    BigInt(Number(a) - Number(b)))
+    BigInt(Number(a) - Number(b)),
+  )
 
 function makeEnvironment(limits: typeof celLimits): Environment {
   const made = new Environment({ limits })
@@ -203,7 +211,8 @@ interface Compiled {
 }
 
 function compile(
-  text: string, wanted: { readonly type: 'bool' | 'int'; readonly words: string },
+  text: string,
+  wanted: { readonly type: 'bool' | 'int'; readonly words: string },
 ): Outcome<Compiled, RequirementRefusal> {
   if (exceedsBytes(text, requirementBytesMax)) {
     const detail = `expected at most ${requirementBytesMax} bytes`
@@ -253,14 +262,22 @@ function compile(
 function written(tree: Tree): string {
   const args = tree.args as readonly Tree[]
   switch (tree.op) {
-    case 'value': return writtenValue(tree)
-    case 'id': return String(tree.args)
-    case '!_': return `(!${written(tree.args as Tree)})`
-    case '-_': return `(-${written(tree.args as Tree)})`
-    case '?:': return `(${written(args[0]!)} ? ${written(args[1]!)} : ${written(args[2]!)})`
-    case 'list': return `[${args.map(written).join(', ')}]`
-    case '[]': return `${written(args[0]!)}[${written(args[1]!)}]`
-    case '.': return `${written(args[0]!)}.${(tree.args as [Tree, string])[1]}`
+    case 'value':
+      return writtenValue(tree)
+    case 'id':
+      return String(tree.args)
+    case '!_':
+      return `(!${written(tree.args as Tree)})`
+    case '-_':
+      return `(-${written(tree.args as Tree)})`
+    case '?:':
+      return `(${written(args[0]!)} ? ${written(args[1]!)} : ${written(args[2]!)})`
+    case 'list':
+      return `[${args.map(written).join(', ')}]`
+    case '[]':
+      return `${written(args[0]!)}[${written(args[1]!)}]`
+    case '.':
+      return `${written(args[0]!)}.${(tree.args as [Tree, string])[1]}`
     case 'call': {
       const [name, given] = tree.args as [string, readonly Tree[]]
       return `${name}(${given.map(written).join(', ')})`
@@ -269,7 +286,8 @@ function written(tree: Tree): string {
       const [name, receiver, given] = tree.args as [string, Tree, readonly Tree[]]
       return `${written(receiver)}.${name}(${given.map(written).join(', ')})`
     }
-    default: return `(${written(args[0]!)} ${tree.op} ${written(args[1]!)})`
+    default:
+      return `(${written(args[0]!)} ${tree.op} ${written(args[1]!)})`
   }
 }
 
@@ -278,8 +296,8 @@ function writtenValue(tree: Tree): string {
   const halves = /\\\\|\\u(d[89ab][0-9a-f]{2})\\u(d[c-f][0-9a-f]{2})/gi
   return serialize(tree as never).replace(halves, (all, high?: string, low?: string) => {
     if (high === undefined || low === undefined) return all
-    const code = 0x1_0000 + ((Number.parseInt(high, 16) & 0x3ff) << 10)
-      + (Number.parseInt(low, 16) & 0x3ff)
+    const code =
+      0x1_0000 + ((Number.parseInt(high, 16) & 0x3ff) << 10) + (Number.parseInt(low, 16) & 0x3ff)
     return `\\U${code.toString(16).padStart(8, '0')}`
   })
 }
@@ -301,7 +319,7 @@ function ordered(tree: Tree): Tree {
 function withOwnValues({ op, args }: Tree): unknown {
   if (op !== '==' && op !== '!=' && op !== 'in') return args
   const operands = args as readonly Tree[]
-  const names = operands.flatMap((one) => one.op === 'id' ? [one.args as string] : [])
+  const names = operands.flatMap((one) => (one.op === 'id' ? [one.args as string] : []))
   const name = names.find((one) => Object.hasOwn(glueValues, one))
   const values = name === undefined ? undefined : glueValues[name]
   if (!values) return args
@@ -334,7 +352,9 @@ function contextOf(attributes: Attributes): Record<string, unknown> {
     if (kind === 'integers' && typeof value === 'object' && !Array.isArray(value)) {
       const numbers = Object.entries<unknown>(value).flatMap(([key, count]) =>
         typeof count === 'number' && Number.isSafeInteger(count)
-          ? [[key, BigInt(count)] as const] : [])
+          ? [[key, BigInt(count)] as const]
+          : [],
+      )
       context[name] = new Map(numbers)
     }
   }
@@ -349,8 +369,10 @@ export function valuesNamed(text: string, attributes: Attributes): string {
   const own = new Map(synonyms)
   const told: string[] = []
   for (const name of new Set(text.match(/[a-z][a-z0-9_]*/g))) {
-    const value = name === 'gpu_model' ? offeredGpuModels(attributes).join(' or ') || undefined
-      : attributes[own.get(name) ?? name]
+    const value =
+      name === 'gpu_model'
+        ? offeredGpuModels(attributes).join(' or ') || undefined
+        : attributes[own.get(name) ?? name]
     const plain = typeof value === 'string' || typeof value === 'number'
     if (plain && Object.hasOwn(requirementAttributes, name)) told.push(`${name} = ${value}`)
   }
@@ -365,16 +387,40 @@ interface Tree {
 }
 
 const operators = new Set([
-  'value', 'id', '!_', '-_', '==', '!=', '<', '<=', '>', '>=', '+', '-', '*', '/', '%',
-  'in', '&&', '||', '?:', 'list', '[]', '.', 'call', 'rcall',
+  'value',
+  'id',
+  '!_',
+  '-_',
+  '==',
+  '!=',
+  '<',
+  '<=',
+  '>',
+  '>=',
+  '+',
+  '-',
+  '*',
+  '/',
+  '%',
+  'in',
+  '&&',
+  '||',
+  '?:',
+  'list',
+  '[]',
+  '.',
+  'call',
+  'rcall',
 ])
 const functions = new Set(['size', 'has', 'startsWith', 'endsWith', 'contains'])
 const functionsText = 'size, has, startsWith, endsWith and contains'
 
 /** The first operator, function or constant that is not allowed, in the order of the text. */
 function findForbidden(tree: Tree): { position: number; detail: string } | undefined {
-  const at = (detail: string): { position: number; detail: string } =>
-    ({ position: tree.start, detail })
+  const at = (detail: string): { position: number; detail: string } => ({
+    position: tree.start,
+    detail,
+  })
   if (!operators.has(tree.op)) return at(`'${tree.op}' cannot be used here`)
   if (tree.op === 'value') {
     const kind = typeof tree.args
@@ -405,7 +451,12 @@ function isTree(value: unknown): value is Tree {
 }
 
 function described(error: unknown, text: string): { position: number; detail: string } {
-  const { summary, message = '', range, code } = error as {
+  const {
+    summary,
+    message = '',
+    range,
+    code,
+  } = error as {
     summary?: string
     message?: string
     range?: { start: number }

@@ -13,7 +13,9 @@ export function hasSameContent(left: ManifestFile, right: ManifestFile): boolean
 
 /** @param inputs of a job that returns changed files: what its owner sent */
 export function ownersResults(
-  document: Pick<JobDocument, 'outputs'>, tree: Manifest, inputs?: Manifest,
+  document: Pick<JobDocument, 'outputs'>,
+  tree: Manifest,
+  inputs?: Manifest,
 ): Manifest {
   const parsed = parseOutputPatterns(document.outputs)
   const patterns = parsed.ok ? parsed.value : []

@@ -5,9 +5,16 @@ import { sha256Hex } from '../../base/crypto.ts'
 import { encode } from '../../base/encoding.ts'
 import type { Hash } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import type { Shaped } from '../../base/shape.ts'
 import {
-  integer, list, oneOf, openRecord, optional, record, text, unshape,
+  integer,
+  list,
+  oneOf,
+  openRecord,
+  optional,
+  record,
+  text,
+  unshape,
+  type Shaped,
 } from '../../base/shape.ts'
 import { mulDivDown } from '../../base/units.ts'
 import type { TaskReason } from './task-reason.ts'
@@ -23,8 +30,17 @@ const reportFields = {
    * How the task ended; '' before that. refused: it never started; stopped: by the host itself;
    * requeued: its owner has it placed again.
    */
-  how: oneOf('', 'exited', 'walltime', 'memory', 'cancelled', 'lost', 'refused', 'stopped',
-    'requeued'),
+  how: oneOf(
+    '',
+    'exited',
+    'walltime',
+    'memory',
+    'cancelled',
+    'lost',
+    'refused',
+    'stopped',
+    'requeued',
+  ),
   exit_code: integer({ min: -1, max: 255 }),
   detail: text({ bytesMax: 512 }),
   started_ms: count,
@@ -66,7 +82,10 @@ export const nothingRan = 'nothing was run'
 
 /** A refusal is `CODE: scheduler message`. Released sites match these codes and the colon. */
 const refusalWords = {
-  tooLarge: 'never', full: 'later', queueUnknown: 'site', refused: 'site',
+  tooLarge: 'never',
+  full: 'later',
+  queueUnknown: 'site',
+  refused: 'site',
 } as const
 
 /**
@@ -75,13 +94,23 @@ const refusalWords = {
  */
 export function refusalMeaning(detail: string): 'never' | 'later' | 'site' | undefined {
   const word = detail.split(':', 1)[0]!
-  return Object.hasOwn(refusalWords, word) ? refusalWords[word as keyof typeof refusalWords]
+  return Object.hasOwn(refusalWords, word)
+    ? refusalWords[word as keyof typeof refusalWords]
     : undefined
 }
 
 export const unstartedTask: Omit<TaskReport, 'task'> = {
-  state: 'queued', how: '', exit_code: -1, detail: '', started_ms: 0, ended_ms: 0, core_s: 0,
-  gib_s: 0, tree: '', tree_bytes: 0, missing: [],
+  state: 'queued',
+  how: '',
+  exit_code: -1,
+  detail: '',
+  started_ms: 0,
+  ended_ms: 0,
+  core_s: 0,
+  gib_s: 0,
+  tree: '',
+  tree_bytes: 0,
+  missing: [],
 }
 
 export type Verdict =
@@ -101,15 +130,23 @@ export function verdictOf(report: TaskReport): Verdict {
     return { kind: 'failed', reason: 'results_too_large', detail: overflowText(overflow) }
   }
   switch (report.how) {
-    case 'lost': return { kind: 'again', detail: report.detail || 'the site lost the task' }
-    case 'refused': return { kind: 'again', detail: report.detail || 'the site could not start it' }
-    case 'stopped': return { kind: 'again', detail: report.detail || 'the site stopped it' }
-    case 'requeued': return { kind: 'again', detail: 'its owner had it placed again' }
-    case 'cancelled': return { kind: 'cancelled' }
-    case 'walltime': return { kind: 'failed', reason: 'walltime', detail: 'killed at its walltime' }
+    case 'lost':
+      return { kind: 'again', detail: report.detail || 'the site lost the task' }
+    case 'refused':
+      return { kind: 'again', detail: report.detail || 'the site could not start it' }
+    case 'stopped':
+      return { kind: 'again', detail: report.detail || 'the site stopped it' }
+    case 'requeued':
+      return { kind: 'again', detail: 'its owner had it placed again' }
+    case 'cancelled':
+      return { kind: 'cancelled' }
+    case 'walltime':
+      return { kind: 'failed', reason: 'walltime', detail: 'killed at its walltime' }
     case 'memory':
       return {
-        kind: 'failed', reason: 'memory', detail: 'killed for using more memory than it asked for',
+        kind: 'failed',
+        reason: 'memory',
+        detail: 'killed for using more memory than it asked for',
       }
     default:
       if (report.tree === '') return { kind: 'again', detail: 'nothing came of its output' }
@@ -165,18 +202,23 @@ export interface UsageDetails {
 const details = ['cpu_ms', 'measured_s', 'gpu_s', 'waited_s', 'failed_s'] as const
 
 export function addDetails(known: UsageDetails, more: UsageDetails): UsageDetails {
-  return Object.fromEntries(details.flatMap((name) => {
-    const sum = (known[name] ?? 0) + (more[name] ?? 0)
-    return sum > 0 ? [[name, sum]] : []
-  }))
+  return Object.fromEntries(
+    details.flatMap((name) => {
+      const sum = (known[name] ?? 0) + (more[name] ?? 0)
+      return sum > 0 ? [[name, sum]] : []
+    }),
+  )
 }
 
 /** [RUN-4] What a host may claim: tasks that ran, each once, and none that it lost or refused. */
 export function chargeable(reports: Iterable<TaskReport>): UsageTotal {
   let [tasks, core_s, gib_s] = [0, 0, 0]
   for (const report of reports) {
-    const ran = report.state === 'ended' && report.started_ms > 0 &&
-      report.how !== 'lost' && report.how !== 'refused'
+    const ran =
+      report.state === 'ended' &&
+      report.started_ms > 0 &&
+      report.how !== 'lost' &&
+      report.how !== 'refused'
     if (!ran) continue
     tasks += 1
     core_s += report.core_s
@@ -197,7 +239,8 @@ export interface TaskSize {
  * the time since their start, at most the walltime. `atMs` is the host's own date.
  */
 export function usageSoFar(
-  reports: Iterable<TaskReport>, { atMs, ...size }: TaskSize & { readonly atMs: number },
+  reports: Iterable<TaskReport>,
+  { atMs, ...size }: TaskSize & { readonly atMs: number },
 ): UsageTotal {
   let sum = noUsage
   for (const report of reports) {
@@ -205,14 +248,19 @@ export function usageSoFar(
       sum = addUsage(sum, chargeable([report]))
       continue
     }
-    const started = report.started_ms > 0
-      && (report.state === 'running' || report.state === 'collecting')
+    const started =
+      report.started_ms > 0 && (report.state === 'running' || report.state === 'collecting')
     if (!started) continue
     const seenMs = report.ended_ms > 0 ? Math.min(report.ended_ms, atMs) : atMs
     const endedMs = Math.min(seenMs, report.started_ms + size.walltimeSeconds * 1000)
-    sum = addUsage(sum, { tasks: 1, ...meteredUsage({
-      ...size, startedMs: report.started_ms, endedMs,
-    }) })
+    sum = addUsage(sum, {
+      tasks: 1,
+      ...meteredUsage({
+        ...size,
+        startedMs: report.started_ms,
+        endedMs,
+      }),
+    })
   }
   return sum
 }
@@ -242,7 +290,8 @@ export interface RunTimes {
 
 /** Undefined: nothing is known of either. */
 export function joinTimes(
-  left: RunTimes | undefined, right: RunTimes | undefined,
+  left: RunTimes | undefined,
+  right: RunTimes | undefined,
 ): RunTimes | undefined {
   if (!left || !right) return left ?? right
   return {

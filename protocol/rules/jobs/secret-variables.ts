@@ -2,22 +2,31 @@
 // the forms of well-known credentials. Such a variable reaches a task only if the user names it.
 
 /** Words that mean a secret wherever they are in a name. */
-const secretWord = new RegExp('(^|_)(SECRETS?|CREDENTIALS?|CREDS)(_|$)|PASS(WORD|WD|PHRASE)|' +
-  '(API|ACCESS|SECRET|PRIVATE)_?KEY(_|$)')
+const secretWord = new RegExp(
+  '(^|_)(SECRETS?|CREDENTIALS?|CREDS)(_|$)|PASS(WORD|WD|PHRASE)|' +
+    '(API|ACCESS|SECRET|PRIVATE)_?KEY(_|$)',
+)
 /** Words that mean a secret at the end of a name. */
 const secretEnd = /(TOKEN|SECRET|(^|_)(KEY|PASS|PWD|PAT|AUTH|JWT|COOKIE))(_?[0-9]+|_(ID|RO|RW))?$/
 /** The keys of data and the tokens of language models. */
-const harmless = new RegExp('(^|_)(SORT|GROUP|JOIN|MERGE|INDEX|PRIMARY|FOREIGN|PARTITION|CACHE|' +
-  'BATCH|LABEL|SAMPLE|COLUMN|DATA|INPUT|OUTPUT|TARGET|TEXT|METRIC|CONFIG|ID|EOS|BOS|PAD|UNK|' +
-  'SEP|CLS|MASK|STOP|START|END|PER|MAX|MIN|NUM|FIRST|SECOND|LAST|TWO)_(KEY|TOKEN|PASS)(_ID)?$')
+const harmless = new RegExp(
+  '(^|_)(SORT|GROUP|JOIN|MERGE|INDEX|PRIMARY|FOREIGN|PARTITION|CACHE|' +
+    'BATCH|LABEL|SAMPLE|COLUMN|DATA|INPUT|OUTPUT|TARGET|TEXT|METRIC|CONFIG|ID|EOS|BOS|PAD|UNK|' +
+    'SEP|CLS|MASK|STOP|START|END|PER|MAX|MIN|NUM|FIRST|SECOND|LAST|TWO)_(KEY|TOKEN|PASS)(_ID)?$',
+)
 /** The name is that of a place or a switch, not of the secret itself. */
 const pointer = /_(FILE|PATH|DIR|HELPER|LENGTH)$/
 
-const secretValue = new RegExp([
-  '-----BEGIN [A-Z ]*PRIVATE KEY-----', '://[^/\\s:@]*:[^/\\s@]+@',
-  '^(gh[opsur]_|github_pat_|glpat-|hf_|sk-|xox[abps]-|pypi-)[\\w-]{20}', '^A[KS]IA[A-Z0-9]{16}$',
-  '^eyJ[\\w-]+\\.eyJ', '^Bearer \\S{16}',
-].join('|'))
+const secretValue = new RegExp(
+  [
+    '-----BEGIN [A-Z ]*PRIVATE KEY-----',
+    '://[^/\\s:@]*:[^/\\s@]+@',
+    '^(gh[opsur]_|github_pat_|glpat-|hf_|sk-|xox[abps]-|pypi-)[\\w-]{20}',
+    '^A[KS]IA[A-Z0-9]{16}$',
+    '^eyJ[\\w-]+\\.eyJ',
+    '^Bearer \\S{16}',
+  ].join('|'),
+)
 
 export function looksSecret(name: string, value: string): boolean {
   if (secretValue.test(value)) return true

@@ -19,26 +19,44 @@ export interface Shortfall {
 type Task = Asking & { readonly walltime_seconds: number }
 
 export function shortfallOf(
-  reason: SizeReason, task: Task, site: Holdings & { readonly walltimeSecondsMax: number },
+  reason: SizeReason,
+  task: Task,
+  site: Holdings & { readonly walltimeSecondsMax: number },
 ): Shortfall {
   const pieces = task.chunks ?? [{ ...task, nodes: 1 }]
   const cores = Math.max(...pieces.map((piece) => piece.cores))
   const memory = Math.max(...pieces.map((piece) => piece.memory_mib))
   const nodes = (site.largest ?? []).filter((node) => node.cores >= cores)
-  const of = (needs: number, most: number, isPerNode = false): Shortfall =>
-    ({ reason, needs, most, isPerNode })
+  const of = (needs: number, most: number, isPerNode = false): Shortfall => ({
+    reason,
+    needs,
+    most,
+    isPerNode,
+  })
   switch (reason) {
     case 'cores':
       return cores > site.coresPerTaskMax
         ? of(cores, site.coresPerTaskMax, site.coresPerTaskMax < site.coresTotal)
         : of(task.cores, site.coresTotal)
     case 'memory':
-      return of(memory, largestOf(nodes.map((node) => node.memory_mib), site.memoryMibPerTaskMax),
-        site.nodesTotal > 1)
-    case 'gpus': return of(task.gpus ?? 0, site.gpusTotal)
-    case 'nodes': return of(pieces.reduce((sum, piece) => sum + piece.nodes, 0), site.nodesTotal)
+      return of(
+        memory,
+        largestOf(
+          nodes.map((node) => node.memory_mib),
+          site.memoryMibPerTaskMax,
+        ),
+        site.nodesTotal > 1,
+      )
+    case 'gpus':
+      return of(task.gpus ?? 0, site.gpusTotal)
+    case 'nodes':
+      return of(
+        pieces.reduce((sum, piece) => sum + piece.nodes, 0),
+        site.nodesTotal,
+      )
     case 'walltime': {
-      const limits = nodes.filter((node) => node.memory_mib >= memory)
+      const limits = nodes
+        .filter((node) => node.memory_mib >= memory)
         .map((node) => node.walltime_seconds)
       return of(task.walltime_seconds, largestOf(limits, site.walltimeSecondsMax))
     }
@@ -51,17 +69,22 @@ function largestOf(values: readonly number[], bound: number): number {
 
 /** @param site `site`, or a qualified form such as `allowed site` */
 export function sizeObstacle(
-  { reason, needs, most, isPerNode }: Shortfall, task: Task, site: string,
+  { reason, needs, most, isPerNode }: Shortfall,
+  task: Task,
+  site: string,
 ): Obstacle {
   const [wanted, has] = [needs, most].map((amount) => amountText(reason, amount))
   const figure = reason === 'memory' ? formatBytes(most * 2 ** 20) : most
-  const detail = reason === 'walltime' ? `needs ${wanted}; the longest limit of any ${site} is ${
-      formatDuration(most)}`
-    : most === 0 ? `needs ${wanted}; no ${site} has any`
-    : isPerNode ? `needs ${wanted} on one node; the largest node of any ${site} has ${figure}`
-    : `needs ${wanted}; the largest ${site} has ${figure}`
-  const advice = most === 0 ? 'remove that request'
-    : `request at most ${has}${isPerNode ? ' per node' : ''}`
+  const detail =
+    reason === 'walltime'
+      ? `needs ${wanted}; the longest limit of any ${site} is ${formatDuration(most)}`
+      : most === 0
+        ? `needs ${wanted}; no ${site} has any`
+        : isPerNode
+          ? `needs ${wanted} on one node; the largest node of any ${site} has ${figure}`
+          : `needs ${wanted}; the largest ${site} has ${figure}`
+  const advice =
+    most === 0 ? 'remove that request' : `request at most ${has}${isPerNode ? ' per node' : ''}`
   const isSingleNode = (task.chunks ?? []).reduce((sum, { nodes }) => sum + nodes, 0) <= 1
   return { reason, detail, advice, ...(most > 0 && isSingleNode && { most }) }
 }
@@ -69,10 +92,15 @@ export function sizeObstacle(
 export function amountText(reason: SizeReason, amount: number): string {
   const counted = (unit: string): string => `${amount} ${unit}${amount === 1 ? '' : 's'}`
   switch (reason) {
-    case 'cores': return counted('core')
-    case 'memory': return `${formatBytes(amount * 2 ** 20)} of memory`
-    case 'gpus': return counted('GPU')
-    case 'nodes': return counted('node')
-    case 'walltime': return `${formatDuration(amount)} of walltime`
+    case 'cores':
+      return counted('core')
+    case 'memory':
+      return `${formatBytes(amount * 2 ** 20)} of memory`
+    case 'gpus':
+      return counted('GPU')
+    case 'nodes':
+      return counted('node')
+    case 'walltime':
+      return `${formatDuration(amount)} of walltime`
   }
 }

@@ -5,7 +5,8 @@ export const taskReasons = [
   /** The script exited with a code other than 0. */
   'exit_code',
   /** The host killed it at its time limit or its memory limit. */
-  'walltime', 'memory',
+  'walltime',
+  'memory',
   /** The script succeeded, but did not create a declared output. */
   'missing_output',
   /** The results exceed a limit of the host. */
@@ -26,7 +27,8 @@ export type TaskReason = (typeof taskReasons)[number]
 
 /** Shells reserve these two codes. */
 const exitCodeMeanings: Readonly<Record<number, string>> = {
-  126: 'command not executable', 127: 'command not found',
+  126: 'command not executable',
+  127: 'command not found',
 }
 
 /** `exit code 3`, `exit code 127 (command not found)` */
@@ -40,6 +42,6 @@ export function exitCodeAdvice(code: number | undefined): string | undefined {
   if (code === 126) return 'check its execute permission, its #! line and its architecture'
   return code === 127
     ? 'the site lacks the program or its interpreter; load its module, send it with --in, or ' +
-      'select a site with --require'
+        'select a site with --require'
     : undefined
 }

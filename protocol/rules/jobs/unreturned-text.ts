@@ -37,7 +37,11 @@ export function unreturnedLines({ count: all, files }: Unreturned): readonly str
 }
 
 /** The same for a whole job: the files of its first incomplete task, and the number of others. */
-export function unreturnedWarnings({ unreturned, tasks, tasksIncomplete = 1 }: {
+export function unreturnedWarnings({
+  unreturned,
+  tasks,
+  tasksIncomplete = 1,
+}: {
   readonly unreturned?: Unreturned & { readonly task: number }
   readonly tasks: { readonly total: number }
   readonly tasksIncomplete?: number
@@ -46,6 +50,7 @@ export function unreturnedWarnings({ unreturned, tasks, tasksIncomplete = 1 }: {
   const prefix = tasks.total > 1 ? `task ${unreturned.task}: ` : ''
   const lines = unreturnedLines(unreturned).map((line) => prefix + line)
   const more = tasksIncomplete - 1
-  return more > 0 ? [...lines, `files of ${more} more ${more === 1 ? 'task' : 'tasks'} as well`]
+  return more > 0
+    ? [...lines, `files of ${more} more ${more === 1 ? 'task' : 'tasks'} as well`]
     : lines
 }

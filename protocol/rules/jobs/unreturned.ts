@@ -1,11 +1,17 @@
 // Describes the files of a task that its host could not return, for the report to the home.
 
 import { clip } from '../../base/clip.ts'
-import type { Shaped } from '../../base/shape.ts'
-import { integer, list, openRecord, optional, text } from '../../base/shape.ts'
+import { integer, list, openRecord, optional, text, type Shaped } from '../../base/shape.ts'
 
 export type UnreturnedReason =
-  | 'name' | 'link' | 'special' | 'unreadable' | 'changed' | 'stream_name' | 'unmatched' | 'limit'
+  | 'name'
+  | 'link'
+  | 'special'
+  | 'unreadable'
+  | 'changed'
+  | 'stream_name'
+  | 'unmatched'
+  | 'limit'
 
 /** A report has up to 1,000 tasks and must fit into one message. */
 const filesNamedMax = 4
@@ -16,13 +22,22 @@ export const unreturnedShape = openRecord({
   /** The number of files that were not returned. */
   count,
   /** The first of them, each with a reason code. Later versions may add codes. */
-  files: list(openRecord({
-    path: text({ bytesMax: pathBytesMax }), reason: text({ bytesMax: 32 }),
-  }), { max: filesNamedMax }),
+  files: list(
+    openRecord({
+      path: text({ bytesMax: pathBytesMax }),
+      reason: text({ bytesMax: 32 }),
+    }),
+    { max: filesNamedMax },
+  ),
   /** The results exceed a limit of the host, so the task has failed. */
-  overflow: optional(openRecord({
-    bytes: count, bytes_max: count, files: count, files_max: count,
-  })),
+  overflow: optional(
+    openRecord({
+      bytes: count,
+      bytes_max: count,
+      files: count,
+      files_max: count,
+    }),
+  ),
 })
 
 export type Unreturned = Shaped<typeof unreturnedShape>
@@ -34,7 +49,8 @@ export function unreturnedOf(
   { count: all = files.length, overflow }: { count?: number; overflow?: Overflow | undefined },
 ): Unreturned | undefined {
   if (all === 0 && !overflow) return undefined
-  const named = files.slice(0, filesNamedMax)
+  const named = files
+    .slice(0, filesNamedMax)
     .map(({ path, reason }) => ({ path: clip(path.toWellFormed(), pathBytesMax), reason }))
   return { count: all, files: named, ...(overflow && { overflow }) }
 }

@@ -3,15 +3,25 @@
 
 /** What a task requests and no site has. */
 export type ResourceReason =
-  | 'cores' | 'memory' | 'gpus' | 'nodes' | 'licences' | 'walltime' | 'ability' | 'requirements'
+  | 'cores'
+  | 'memory'
+  | 'gpus'
+  | 'nodes'
+  | 'licences'
+  | 'walltime'
+  | 'ability'
+  | 'requirements'
   | 'gpu_model'
 
 export type ObstacleReason =
   | ResourceReason
   /** The job's own options, or the home's export rules, exclude the sites. */
-  | 'placement' | 'account'
+  | 'placement'
+  | 'account'
   /** The job's budget, the home's credit at the host, or the user's or project's allowance. */
-  | 'budget' | 'credit' | 'allowance'
+  | 'budget'
+  | 'credit'
+  | 'allowance'
 
 export type WaitReason =
   | ObstacleReason
@@ -22,13 +32,21 @@ export type WaitReason =
   /** Suitable sites are down or drained, or no offer is known. */
   | 'site_unavailable'
   /** The bids exceed `--at-most`, or miss `--deadline` or `--start-by`. */
-  | 'too_dear' | 'too_late'
+  | 'too_dear'
+  | 'too_late'
   /** The job is parked at its home. `inputs`: results of earlier jobs are being merged. */
-  | 'held' | 'dependency' | 'begin_time' | 'inputs'
+  | 'held'
+  | 'dependency'
+  | 'begin_time'
+  | 'inputs'
   /** The job's own limit on concurrent tasks. */
   | 'task_limit'
   /** The home's queue. `priority`: another job goes first. */
-  | 'queue_limit' | 'queue_user_limit' | 'queue_closed' | 'queue_removed' | 'priority'
+  | 'queue_limit'
+  | 'queue_user_limit'
+  | 'queue_closed'
+  | 'queue_removed'
+  | 'priority'
   /** The credit hold lacks the signatures of witnesses. */
   | 'witnesses'
 

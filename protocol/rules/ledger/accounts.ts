@@ -4,18 +4,19 @@
 // sums of what is asked, held and claimed can fall.
 
 import type { Sid, SiteName } from '../../base/ids.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import type { View } from '../../base/tables.ts'
-import type { Microcredits } from '../../base/units.ts'
 import {
-  clampMicrocredits, microcredits, microcreditsMax, zeroMicrocredits,
+  clampMicrocredits,
+  microcredits,
+  microcreditsMax,
+  zeroMicrocredits,
+  type Microcredits,
 } from '../../base/units.ts'
 import { allocationPaymentOf } from './allocation-payment.ts'
-import type { Account, LedgerTables, Proposal } from './tables.ts'
-import { account, directionKey } from './tables.ts'
 import type { LedgerRefusal } from './refusal.ts'
 import type { StatementOf } from './statement.ts'
+import { account, directionKey, type Account, type LedgerTables, type Proposal } from './tables.ts'
 
 /** The place of a statement in the log that is written. */
 export interface Entry {
@@ -30,16 +31,16 @@ export const done: Done = ok(undefined)
 
 /** The balance plus all open holds; below zero when the creditor owes the debtor more. */
 export function exposure(
-  view: View<LedgerTables>, creditor: SiteName, debtor: SiteName,
+  view: View<LedgerTables>,
+  creditor: SiteName,
+  debtor: SiteName,
 ): Microcredits {
   const [owed, back] = [account(view, creditor, debtor), account(view, debtor, creditor)]
   return clampMicrocredits(unboundedNet(owed, back) + owed.held)
 }
 
 /** What `other` owes `site`, net; negative when `site` owes. */
-export function balanceOf(
-  view: View<LedgerTables>, site: SiteName, other: SiteName,
-): Microcredits {
+export function balanceOf(view: View<LedgerTables>, site: SiteName, other: SiteName): Microcredits {
   return netOf(account(view, site, other), account(view, other, site))
 }
 
@@ -52,12 +53,14 @@ type Sums = Pick<Account, 'posted' | 'settled'>
 
 /** Of four sums below 2^63, so its absolute value is below 2^64. */
 function unboundedNet(owed: Sums, back: Sums): bigint {
-  return (owed.posted - owed.settled) - (back.posted - back.settled)
+  return owed.posted - owed.settled - (back.posted - back.settled)
 }
 
 /** The credit limit that `creditor` grants `debtor`; 0 until it was granted. */
 export function creditLimit(
-  view: View<LedgerTables>, creditor: SiteName, debtor: SiteName,
+  view: View<LedgerTables>,
+  creditor: SiteName,
+  debtor: SiteName,
 ): Microcredits {
   return view.get('ledgerCredits', directionKey(creditor, debtor))?.limit ?? zeroMicrocredits
 }
@@ -66,7 +69,9 @@ export function creditLimit(
  * New credit for a site that was proven to have lied ends the freeze: the author has decided so.
  */
 export function grantCredit(
-  view: View<LedgerTables>, statement: StatementOf<'credit'>, { self }: Entry,
+  view: View<LedgerTables>,
+  statement: StatementOf<'credit'>,
+  { self }: Entry,
 ): Done {
   view.put('ledgerCredits', directionKey(statement.from, statement.to), { limit: statement.limit })
   if (statement.from === self && view.get('ledgerFrozen', statement.to)) {
@@ -80,12 +85,16 @@ export function grantCredit(
  * the two sites arrive.
  */
 export function settlePair(
-  view: View<LedgerTables>, statement: StatementOf<'settle'>, entry: Entry,
+  view: View<LedgerTables>,
+  statement: StatementOf<'settle'>,
+  entry: Entry,
 ): Done {
   switch (statement.side) {
     case 'offer': {
-      const [debtor, creditor] = statement.payer === 'author'
-        ? [statement.from, statement.to] : [statement.to, statement.from]
+      const [debtor, creditor] =
+        statement.payer === 'author'
+          ? [statement.from, statement.to]
+          : [statement.to, statement.from]
       return propose(view, entry, statement.n, {
         kind: 'settle',
         from: statement.from,
@@ -124,7 +133,9 @@ interface Settling {
 
 /** No site issues a payment beyond the bound. If two cross there, they count up to the bound. */
 function addSettled(
-  view: View<LedgerTables>, { creditor, debtor, amount }: Settling, own: boolean,
+  view: View<LedgerTables>,
+  { creditor, debtor, amount }: Settling,
+  own: boolean,
 ): Done {
   const books = account(view, creditor, debtor)
   const room = microcreditsMax - books.settled
@@ -143,10 +154,15 @@ export const ownProposalsMax = 1_024
  * because the addressee may have agreed before the newer one arrived.
  */
 export function propose(
-  view: View<LedgerTables>, { sid, self }: Entry, n: number, proposal: ProposalInput,
+  view: View<LedgerTables>,
+  { sid, self }: Entry,
+  n: number,
+  proposal: ProposalInput,
 ): Done {
-  const mine = [...view.entries('ledgerProposals')].filter(([, { kind, from, to }]) =>
-    kind === proposal.kind && from === proposal.from && to === proposal.to)
+  const mine = [...view.entries('ledgerProposals')].filter(
+    ([, { kind, from, to }]) =>
+      kind === proposal.kind && from === proposal.from && to === proposal.to,
+  )
   // Only the newest reconciliation can be agreed to, so older ones need not be kept.
   const keepsAll = proposal.from === self && proposal.kind !== 'reconcile'
   if (keepsAll && mine.length >= ownProposalsMax) {
@@ -159,13 +175,13 @@ export function propose(
   return done
 }
 
-type ProposalInput = Proposal extends infer P ? P extends Proposal ? Omit<P, 'n'> : never : never
+type ProposalInput = Proposal extends infer P ? (P extends Proposal ? Omit<P, 'n'> : never) : never
 
 /** The other site's proposal that a statement agrees to. */
 export function proposalFor(
   view: View<LedgerTables>,
   sid: Sid,
-  said: { readonly from: SiteName, readonly to: SiteName },
+  said: { readonly from: SiteName; readonly to: SiteName },
 ): Proposal | undefined {
   const proposal = view.get('ledgerProposals', sid)
   return proposal?.from === said.to && proposal.to === said.from ? proposal : undefined

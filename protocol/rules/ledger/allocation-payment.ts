@@ -4,8 +4,7 @@
 // is therefore a `settle` `forgive` of amount 0, and its reference holds the amount. Every verifier
 // accepts it, both logs have it, and a restore brings it back.
 
-import type { Microcredits } from '../../base/units.ts'
-import { microcredits, microcreditsMax } from '../../base/units.ts'
+import { microcredits, microcreditsMax, type Microcredits } from '../../base/units.ts'
 
 export interface AllocationPayment {
   readonly amount: Microcredits

@@ -6,11 +6,18 @@
 // number, so nobody can choose it later. The day is that on which the node saw the end.
 
 import { sha256Hex } from '../../base/crypto.ts'
-import type { Malformed } from '../../base/encoding.ts'
-import { decode, encode } from '../../base/encoding.ts'
+import { decode, encode, type Malformed } from '../../base/encoding.ts'
 import type { Outcome } from '../../base/outcome.ts'
-import type { Shaped } from '../../base/shape.ts'
-import { hex, integer, jobId, record, shaped, text, unshape } from '../../base/shape.ts'
+import {
+  hex,
+  integer,
+  jobId,
+  record,
+  shaped,
+  text,
+  unshape,
+  type Shaped,
+} from '../../base/shape.ts'
 
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 const recordBytesMax = 4_096

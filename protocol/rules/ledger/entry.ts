@@ -4,25 +4,37 @@
 // have no gaps. Those of other sites' public statements may have gaps, but never two statements
 // with one number.
 
+import { verifySealed, type Sealed } from '../../base/envelope.ts'
 import type { Sid, SiteName } from '../../base/ids.ts'
-import type { Sealed } from '../../base/envelope.ts'
-import { verifySealed } from '../../base/envelope.ts'
 import { emptyFrontier } from '../../base/merkle.ts'
 import type { Verifier } from '../../base/note.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import type { View } from '../../base/tables.ts'
-import type { Direction, LedgerTables, MemberKeys, RetiredKeys } from './tables.ts'
-import {
-  appendEntry, directionKey, ledgerHead, numberKey, openHead, publicKey, putHead,
-} from './tables.ts'
 import { checkKeys, erasOf, keyOf, keysAt, withKeys } from './keys.ts'
+import { renewalsMax } from './membership.ts'
 import { directionOf } from './pairs.ts'
 import { carryOut } from './publics.ts'
 import type { LedgerRefusal } from './refusal.ts'
-import { renewalsMax } from './membership.ts'
-import type { ParsedStatement, PlacedStatement, StatementOf } from './statement.ts'
-import { everybody, signerNameOf } from './statement.ts'
+import {
+  everybody,
+  signerNameOf,
+  type ParsedStatement,
+  type PlacedStatement,
+  type StatementOf,
+} from './statement.ts'
+import {
+  appendEntry,
+  directionKey,
+  ledgerHead,
+  numberKey,
+  openHead,
+  publicKey,
+  putHead,
+  type Direction,
+  type LedgerTables,
+  type MemberKeys,
+  type RetiredKeys,
+} from './tables.ts'
 
 /** Checks a signature. The audit replaces it, to check many at once. */
 export type SignatureCheck = (sealed: Sealed, verifier: Verifier) => boolean
@@ -30,15 +42,18 @@ export type SignatureCheck = (sealed: Sealed, verifier: Verifier) => boolean
 export const checkNow: SignatureCheck = verifySealed
 
 export type LoggedEntry =
-  | { readonly kind: 'logged', readonly index: number }
+  | { readonly kind: 'logged'; readonly index: number }
   /** Nothing was written. `compared`: the bytes are known to be the same. */
-  | { readonly kind: 'duplicate', readonly compared: boolean }
+  | { readonly kind: 'duplicate'; readonly compared: boolean }
 
 const firstEpoch = 1
 
 /** Writes entry 0, which names the federation and opens the log of `self`. */
 export function logFederation(
-  view: View<LedgerTables>, self: SiteName, parsed: ParsedStatement, check: SignatureCheck,
+  view: View<LedgerTables>,
+  self: SiteName,
+  parsed: ParsedStatement,
+  check: SignatureCheck,
 ): Outcome<{ readonly index: number }, LedgerRefusal> {
   const { statement, sealed, sid, note } = parsed
   if (ledgerHead(view)) return refuse({ reason: 'wrong_state', detail: 'the log is open already' })
@@ -60,14 +75,20 @@ export function logFederation(
     frontier: emptyFrontier,
   })
   view.put('ledgerAdmissions', founder, {
-    site: founder, root, genesis: '', sponsor: founder, policy: '',
+    site: founder,
+    root,
+    genesis: '',
+    sponsor: founder,
+    policy: '',
   })
   return ok({ index: appendEntry(view, { note, number: 'federation' }) })
 }
 
 /** Writes any entry after the first. */
 export function logPlaced(
-  view: View<LedgerTables>, parsed: ParsedStatement, check: SignatureCheck,
+  view: View<LedgerTables>,
+  parsed: ParsedStatement,
+  check: SignatureCheck,
 ): Outcome<LoggedEntry, LedgerRefusal> {
   const head = openHead(view)
   const { statement, sid, note } = parsed
@@ -125,8 +146,10 @@ export function isAuthentic(view: View<LedgerTables>, parsed: ParsedStatement): 
  * Whether a site is a member: a chain of admissions leads to the founder, and its genesis is here.
  */
 export function isMember(view: View<LedgerTables>, site: SiteName): boolean {
-  return view.get('ledgerAdmissions', site) !== undefined
-    && view.get('ledgerMembers', site) !== undefined
+  return (
+    view.get('ledgerAdmissions', site) !== undefined &&
+    view.get('ledgerMembers', site) !== undefined
+  )
 }
 
 function authenticate(
@@ -180,8 +203,11 @@ function authenticateGenesis(
     if (statement.previous !== '' || statement.closes.length > 0) {
       return wrongState('the first epoch closes nothing')
     }
-    if (admission && (admission.root !== statement.root
-      || (admission.genesis !== '' && admission.genesis !== parsed.sid))) {
+    if (
+      admission &&
+      (admission.root !== statement.root ||
+        (admission.genesis !== '' && admission.genesis !== parsed.sid))
+    ) {
       return wrongState(`${statement.from} was admitted with another genesis`)
     }
     if (statement.from === founder && statement.root !== founderRoot) {
@@ -200,7 +226,8 @@ function authenticateGenesis(
 
 /** Why the genesis of a later epoch does not follow the newest known one; undefined: it does. */
 function successor(
-  member: MemberKeys | undefined, said: StatementOf<'genesis'>,
+  member: MemberKeys | undefined,
+  said: StatementOf<'genesis'>,
 ): LedgerRefusal | undefined {
   if (!member || said.e !== member.epoch + 1) {
     return { reason: 'wrong_epoch', expected: (member?.epoch ?? 0) + 1, found: said.e }
@@ -213,7 +240,8 @@ function successor(
   const used = new Set(known.flatMap(({ log, statement }) => [log, statement]))
   const again = [said.keys.log, said.keys.statement].some((key) => used.has(key))
   return again
-    ? { reason: 'bad_key', detail: 'a new epoch has new log and statement keys' } : undefined
+    ? { reason: 'bad_key', detail: 'a new epoch has new log and statement keys' }
+    : undefined
 }
 
 /** Bounds what all sites have to keep of one site, however many keys its root key signs. */
@@ -248,7 +276,10 @@ function authenticateKey(
 }
 
 function signed(
-  sealed: Sealed, name: string, publicKey: Uint8Array, check: SignatureCheck,
+  sealed: Sealed,
+  name: string,
+  publicKey: Uint8Array,
+  check: SignatureCheck,
 ): boolean {
   return sealed.signerName === name && check(sealed, { name, publicKey })
 }
@@ -257,7 +288,8 @@ function enroll(view: View<LedgerTables>, statement: StatementOf<'genesis'>, sid
   const { from: site, e: epoch, root, keys } = statement
   const before = view.get('ledgerMembers', site)
   const retired: readonly RetiredKeys[] = before
-    ? [...before.retired, { epoch: before.epoch, keys: before.keys, endedBy: 0, last: [] }] : []
+    ? [...before.retired, { epoch: before.epoch, keys: before.keys, endedBy: 0, last: [] }]
+    : []
   view.put('ledgerMembers', site, { genesis: sid, epoch, root, keys, retired })
   const head = openHead(view)
   if (site === head.site) putHead(view, { ...head, epoch })
@@ -273,7 +305,9 @@ type Position = 'next' | 'same' | 'older'
 
 /** [LEDGER-4] Sequences between this site and another: no gaps, and each names the one before. */
 function placeInSequence(
-  view: View<LedgerTables>, statement: PlacedStatement, sid: Sid,
+  view: View<LedgerTables>,
+  statement: PlacedStatement,
+  sid: Sid,
 ): Outcome<Position, LedgerRefusal> {
   const { e, n, prev, at } = statement
   const last = lastBefore(view, statement)
@@ -300,9 +334,12 @@ function lastBefore(view: View<LedgerTables>, statement: PlacedStatement): Direc
   if (e <= last.e || n !== 1) return last
   const fresh: Direction = { e, n: 0, sid: '', at: last.at }
   if (statement.kind === 'genesis') return fresh
-  const opens = statement.kind === 'reconcile' && statement.side === 'close'
-    && statement.issued === last.n && statement.own === last.sid
-    && (view.get('ledgerMembers', from)?.epoch ?? 1) >= e
+  const opens =
+    statement.kind === 'reconcile' &&
+    statement.side === 'close' &&
+    statement.issued === last.n &&
+    statement.own === last.sid &&
+    (view.get('ledgerMembers', from)?.epoch ?? 1) >= e
   return opens ? fresh : last
 }
 
@@ -311,7 +348,9 @@ function lastBefore(view: View<LedgerTables>, statement: PlacedStatement): Direc
  * neighbours.
  */
 function placeAmongPublics(
-  view: View<LedgerTables>, statement: PlacedStatement, sid: Sid,
+  view: View<LedgerTables>,
+  statement: PlacedStatement,
+  sid: Sid,
 ): Outcome<Position, LedgerRefusal> {
   const { from, e, n, prev } = statement
   const known = view.get('ledgerPublics', publicKey(from, e, n))
@@ -331,13 +370,14 @@ function placeAmongPublics(
   return ok('next')
 }
 
-function misdirected(detail: string): { readonly ok: false, readonly refusal: LedgerRefusal } {
+function misdirected(detail: string): { readonly ok: false; readonly refusal: LedgerRefusal } {
   return refuse({ reason: 'misdirected', detail })
 }
 
-function badSignature(
-  { statement, sealed }: ParsedStatement,
-): { readonly ok: false, readonly refusal: LedgerRefusal } {
+function badSignature({ statement, sealed }: ParsedStatement): {
+  readonly ok: false
+  readonly refusal: LedgerRefusal
+} {
   const expected = signerNameOf(statement)
   return refuse({ reason: 'bad_signature', signer: sealed.signerName, expected })
 }

@@ -2,30 +2,29 @@
 // and needs nothing else. The node that finds it, its peers and an auditor all use the one function
 // here.
 
-import type { Checkpoint } from '../../base/checkpoint.ts'
-import { parseCheckpoint } from '../../base/checkpoint.ts'
+import { parseCheckpoint, type Checkpoint } from '../../base/checkpoint.ts'
 import { fromHex, sameBytes, sha256Hex } from '../../base/crypto.ts'
-import type { Malformed } from '../../base/encoding.ts'
-import { decode, encode } from '../../base/encoding.ts'
+import { decode, encode, type Malformed } from '../../base/encoding.ts'
 import { verifySealed } from '../../base/envelope.ts'
-import type { FederationId, Hash, SiteName } from '../../base/ids.ts'
-import { parseSiteName } from '../../base/ids.ts'
+import { parseSiteName, type FederationId, type Hash, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import type { OpenNote, Verifier } from '../../base/note.ts'
-import { formatNote, parseNote, verifyNote } from '../../base/note.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { Shaped } from '../../base/shape.ts'
-import { record, shaped, text, union, unshape } from '../../base/shape.ts'
+import { formatNote, parseNote, verifyNote, type OpenNote, type Verifier } from '../../base/note.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
+import { record, shaped, text, union, unshape, type Shaped } from '../../base/shape.ts'
 import type { View } from '../../base/tables.ts'
 import { parseTlogProof, tlogProofBytesMax, verifyTlogProof } from '../../base/tlog-proof.ts'
-import type { LedgerTables, MemberKeys } from './tables.ts'
-import { openHead } from './tables.ts'
 import { keysAt, logVerifier, withKeys } from './keys.ts'
-import type { EvidenceKind, PlacedStatement, StatementOf } from './statement.ts'
 import {
-  everybody, isStatementKind, parseStatement, signerNameOf, statementSignerName,
+  everybody,
+  isStatementKind,
+  parseStatement,
+  signerNameOf,
+  statementSignerName,
+  type EvidenceKind,
+  type PlacedStatement,
+  type StatementOf,
 } from './statement.ts'
+import { openHead, type LedgerTables, type MemberKeys } from './tables.ts'
 import { price } from './tariff.ts'
 
 /** The largest proof: four notes, each with its quotation marks escaped, and the names. */
@@ -79,14 +78,14 @@ export interface ProvenLie {
 export type EvidenceRefusal =
   | Malformed
   /** The site's admission or the genesis of that epoch is not here, and may still arrive. */
-  | { readonly reason: 'unknown_site', readonly detail: string }
-  | { readonly reason: 'other_federation', readonly detail: string }
+  | { readonly reason: 'unknown_site'; readonly detail: string }
+  | { readonly reason: 'other_federation'; readonly detail: string }
   /** It is not signed with the key that is valid at that place. */
-  | { readonly reason: 'bad_signature', readonly detail: string }
+  | { readonly reason: 'bad_signature'; readonly detail: string }
   /** All is genuine, and nothing contradicts anything else. */
-  | { readonly reason: 'proves_nothing', readonly detail: string }
+  | { readonly reason: 'proves_nothing'; readonly detail: string }
 
-type Refused = { readonly ok: false, readonly refusal: EvidenceRefusal }
+type Refused = { readonly ok: false; readonly refusal: EvidenceRefusal }
 type Checked<T> = Outcome<T, EvidenceRefusal>
 type Lie = Omit<ProvenLie, 'kind' | 'doc'>
 
@@ -117,17 +116,24 @@ export function checkEvidence(document: string, context: EvidenceContext): Check
 
 function lieIn(evidence: Evidence, context: EvidenceContext): Checked<Lie> {
   switch (evidence.kind) {
-    case 'fork_head': return forkedHead(evidence, context)
-    case 'fork_leaf': return forkedLeaf(evidence, context)
-    case 'double_number': return doubleNumber(evidence, context)
-    case 'malformed': return malformedText(evidence, context)
-    case 'overcharge': return overcharge(evidence, context)
-    case 'fell': return fallingUsage(evidence, context)
+    case 'fork_head':
+      return forkedHead(evidence, context)
+    case 'fork_leaf':
+      return forkedLeaf(evidence, context)
+    case 'double_number':
+      return doubleNumber(evidence, context)
+    case 'malformed':
+      return malformedText(evidence, context)
+    case 'overcharge':
+      return overcharge(evidence, context)
+    case 'fell':
+      return fallingUsage(evidence, context)
   }
 }
 
 function forkedHead(
-  { first, second }: EvidenceOf<'fork_head'>, context: EvidenceContext,
+  { first, second }: EvidenceOf<'fork_head'>,
+  context: EvidenceContext,
 ): Checked<Lie> {
   const one = openedHead(first, context)
   if (!one.ok) return one
@@ -142,7 +148,8 @@ function forkedHead(
 }
 
 function forkedLeaf(
-  { first, second }: EvidenceOf<'fork_leaf'>, context: EvidenceContext,
+  { first, second }: EvidenceOf<'fork_leaf'>,
+  context: EvidenceContext,
 ): Checked<Lie> {
   const one = openedReceipt(first, context)
   if (!one.ok) return one
@@ -182,8 +189,9 @@ function logOf(origin: string, context: EvidenceContext): Checked<NamedLog> {
 }
 
 function openedHead(
-  signed: string, context: EvidenceContext,
-): Checked<{ readonly log: NamedLog, readonly checkpoint: Checkpoint }> {
+  signed: string,
+  context: EvidenceContext,
+): Checked<{ readonly log: NamedLog; readonly checkpoint: Checkpoint }> {
   const open = parseNote(signed, { bytesMax: headBytesMax })
   if (!open.ok) return open
   const checkpoint = parseCheckpoint(open.value.text)
@@ -196,8 +204,9 @@ function openedHead(
 }
 
 function openedReceipt(
-  { leaf, proof: receipt }: Shaped<typeof included>, context: EvidenceContext,
-): Checked<{ readonly log: NamedLog, readonly index: number }> {
+  { leaf, proof: receipt }: Shaped<typeof included>,
+  context: EvidenceContext,
+): Checked<{ readonly log: NamedLog; readonly index: number }> {
   const proof = parseTlogProof(receipt)
   if (!proof.ok) return proof
   const checkpoint = parseCheckpoint(proof.value.note.text)
@@ -218,13 +227,18 @@ interface OpenedStatement {
 
 /** [EVIDENCE-1] A statement with a valid signature. `member` replaces its author's known keys. */
 function opened(
-  signed: string, context: EvidenceContext, member?: MemberKeys,
+  signed: string,
+  context: EvidenceContext,
+  member?: MemberKeys,
 ): Checked<OpenedStatement> {
   const parsed = parseStatement(signed)
   if (!parsed.ok) {
     const { refusal } = parsed
-    return refuse(refusal.reason === 'malformed' ? refusal
-      : { reason: 'malformed', detail: `a statement of unknown kind ${refusal.kind}` })
+    return refuse(
+      refusal.reason === 'malformed'
+        ? refusal
+        : { reason: 'malformed', detail: `a statement of unknown kind ${refusal.kind}` },
+    )
   }
   const { statement, sid, sealed } = parsed.value
   if (statement.kind === 'federation') return nothing('a federation statement has no number')
@@ -234,8 +248,9 @@ function opened(
   const key = keys && keyFor(keys, statement)
   if (!key) return unknownSite(from, statement.e)
   const name = signerNameOf(statement)
-  const isSigned = sealed.signerName === name
-    && verifySealed(sealed, { name, publicKey: fromHex(key) ?? new Uint8Array() })
+  const isSigned =
+    sealed.signerName === name &&
+    verifySealed(sealed, { name, publicKey: fromHex(key) ?? new Uint8Array() })
   return isSigned ? ok({ statement, sid }) : unsigned(name)
 }
 
@@ -245,7 +260,8 @@ function keyFor(member: MemberKeys, statement: PlacedStatement): string | undefi
 }
 
 function doubleNumber(
-  { first, second }: EvidenceOf<'double_number'>, context: EvidenceContext,
+  { first, second }: EvidenceOf<'double_number'>,
+  context: EvidenceContext,
 ): Checked<Lie> {
   const one = opened(first, context)
   if (!one.ok) return one
@@ -275,12 +291,14 @@ function doubleNumber(
 
 /** The author's keys after `statement`; undefined when it is known already. */
 function revokedBy(
-  statement: StatementOf<'key'>, context: EvidenceContext,
+  statement: StatementOf<'key'>,
+  context: EvidenceContext,
 ): MemberKeys | undefined {
   const member = context.keysOf(statement.from)
   if (!member || member.epoch !== statement.e) return undefined
-  const isKnown = member.retired.some(({ epoch, endedBy }) =>
-    epoch === statement.e && endedBy === statement.n)
+  const isKnown = member.retired.some(
+    ({ epoch, endedBy }) => epoch === statement.e && endedBy === statement.n,
+  )
   return isKnown ? undefined : withKeys(member, statement)
 }
 
@@ -288,7 +306,8 @@ function revokedBy(
  * Only the text and its one valid signature count, because anybody can change what is around them.
  */
 function malformedText(
-  { note: signed }: EvidenceOf<'malformed'>, context: EvidenceContext,
+  { note: signed }: EvidenceOf<'malformed'>,
+  context: EvidenceContext,
 ): Checked<Lie> {
   const open = parseNote(signed, { bytesMax: limits.statementBytes })
   if (!open.ok) return open
@@ -312,7 +331,10 @@ function isRootSigned(kind: string): boolean {
 }
 
 /** The site whose valid statement key has signed a text without a number. */
-function authorOf(open: OpenNote, context: EvidenceContext): Checked<{
+function authorOf(
+  open: OpenNote,
+  context: EvidenceContext,
+): Checked<{
   readonly site: SiteName
   readonly epoch: number
   readonly signature: OpenNote['signatures'][number]
@@ -348,13 +370,19 @@ function overcharge(evidence: EvidenceOf<'overcharge'>, context: EvidenceContext
   const tariff = openedAs('tariff', evidence.tariff, context)
   if (!tariff.ok) return tariff
   const [said, asked, terms, rates] = [
-    usage.value.said, hold.value.said, contract.value.said, tariff.value.said,
+    usage.value.said,
+    hold.value.said,
+    contract.value.said,
+    tariff.value.said,
   ]
   if (terms.side !== 'offer') return nothing('the contract is not an offer')
   const { from: host, to: home } = said
-  const belongs = said.hold === hold.value.sid && asked.contract === contract.value.sid
-    && terms.tariff === tariff.value.sid && rates.from === host
-    && [asked, terms].every(({ from, to }) => from === home && to === host)
+  const belongs =
+    said.hold === hold.value.sid &&
+    asked.contract === contract.value.sid &&
+    terms.tariff === tariff.value.sid &&
+    rates.from === host &&
+    [asked, terms].every(({ from, to }) => from === home && to === host)
   if (!belongs) return nothing('usage, hold, contract and tariff do not belong together')
   const claim = { accused: host, epoch: said.e }
   if (said.tasks > asked.tasks) {
@@ -369,7 +397,8 @@ function overcharge(evidence: EvidenceOf<'overcharge'>, context: EvidenceContext
 }
 
 function fallingUsage(
-  { first, second }: EvidenceOf<'fell'>, context: EvidenceContext,
+  { first, second }: EvidenceOf<'fell'>,
+  context: EvidenceContext,
 ): Checked<Lie> {
   const one = openedAs('usage', first, context)
   if (!one.ok) return one
@@ -389,8 +418,10 @@ function fallingUsage(
 }
 
 function openedAs<K extends 'usage' | 'hold' | 'contract' | 'tariff'>(
-  kind: K, signed: string, context: EvidenceContext,
-): Checked<{ readonly said: StatementOf<K>, readonly sid: Hash }> {
+  kind: K,
+  signed: string,
+  context: EvidenceContext,
+): Checked<{ readonly said: StatementOf<K>; readonly sid: Hash }> {
   const statement = opened(signed, context)
   if (!statement.ok) return statement
   const { statement: said, sid } = statement.value

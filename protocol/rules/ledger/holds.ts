@@ -8,20 +8,37 @@ import { verifySealed } from '../../base/envelope.ts'
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { refuse } from '../../base/outcome.ts'
 import type { View } from '../../base/tables.ts'
-import type { Microcredits } from '../../base/units.ts'
 import {
-  clampMicrocredits, microcredits, microcreditsMax, zeroMicrocredits,
+  clampMicrocredits,
+  microcredits,
+  microcreditsMax,
+  zeroMicrocredits,
+  type Microcredits,
 } from '../../base/units.ts'
-import type { Done, Entry } from './accounts.ts'
 import {
-  creditLimit, done, exposure, fell, post, proposalFor, propose, tooMuch, unknownReference,
+  creditLimit,
+  done,
+  exposure,
+  fell,
+  post,
+  proposalFor,
+  propose,
+  tooMuch,
+  unknownReference,
   wrongState,
+  type Done,
+  type Entry,
 } from './accounts.ts'
-import type { GrantRecord, HoldRecord, LedgerTables } from './tables.ts'
-import { account, openHead } from './tables.ts'
 import { erasOf, statementVerifiers } from './keys.ts'
 import { readRuling } from './ruling.ts'
 import type { StatementOf } from './statement.ts'
+import {
+  account,
+  openHead,
+  type GrantRecord,
+  type HoldRecord,
+  type LedgerTables,
+} from './tables.ts'
 import { price } from './tariff.ts'
 
 /** So many claims of one hold may wait for the home. A host with more must wait. */
@@ -43,7 +60,13 @@ export function offerContract(
   }
   const { kind: _kind, e: _e, fed: _fed, from, to, n: _n, prev: _prev, at, ...terms } = statement
   view.put('ledgerContracts', sid, {
-    sid, home: from, host: to, terms, agreed: '', offeredEpochMs: at, index,
+    sid,
+    home: from,
+    host: to,
+    terms,
+    agreed: '',
+    offeredEpochMs: at,
+    index,
   })
   return done
 }
@@ -67,7 +90,9 @@ export function agreeContract(
 }
 
 export function askHold(
-  view: View<LedgerTables>, statement: StatementOf<'hold'>, { sid, index, self }: Entry,
+  view: View<LedgerTables>,
+  statement: StatementOf<'hold'>,
+  { sid, index, self }: Entry,
 ): Done {
   const { from: home, to: host } = statement
   const contract = view.get('ledgerContracts', statement.contract)
@@ -138,14 +163,16 @@ function mayBeRaised(view: View<LedgerTables>, home: SiteName, grant: Sid): bigi
   for (const [, hold] of view.entries('ledgerHolds')) {
     if (hold.grant !== grant || hold.state !== 'done') continue
     const arbiter = view.get('ledgerContracts', hold.contract)?.terms.arbiter ?? ''
-    const most = arbiter === '' ? proposed.get(hold.sid) ?? 0n : hold.claimed
+    const most = arbiter === '' ? (proposed.get(hold.sid) ?? 0n) : hold.claimed
     if (most > hold.accepted) sum += most - hold.accepted
   }
   return sum
 }
 
 export function answerHold(
-  view: View<LedgerTables>, statement: StatementOf<'held' | 'declined'>, { self, index }: Entry,
+  view: View<LedgerTables>,
+  statement: StatementOf<'held' | 'declined'>,
+  { self, index }: Entry,
 ): Done {
   const { from: host, to: home } = statement
   const hold = holdBetween(view, statement.hold, { home, host })
@@ -176,7 +203,9 @@ export function answerHold(
 }
 
 export function claimUsage(
-  view: View<LedgerTables>, statement: StatementOf<'usage'>, entry: Entry,
+  view: View<LedgerTables>,
+  statement: StatementOf<'usage'>,
+  entry: Entry,
 ): Done {
   const { from: host, to: home } = statement
   const hold = holdBetween(view, statement.hold, { home, host })
@@ -218,7 +247,7 @@ export function claimUsage(
 export function chargeFor(
   view: View<LedgerTables>,
   hold: HoldRecord,
-  usage: { readonly tasks: number, readonly core_s: number, readonly gib_s: number },
+  usage: { readonly tasks: number; readonly core_s: number; readonly gib_s: number },
 ): Microcredits {
   const contract = view.get('ledgerContracts', hold.contract)
   const tariff = contract && view.get('ledgerTariffs', contract.terms.tariff)
@@ -228,7 +257,9 @@ export function chargeFor(
 }
 
 export function acceptUsage(
-  view: View<LedgerTables>, statement: StatementOf<'accept'>, entry: Entry,
+  view: View<LedgerTables>,
+  statement: StatementOf<'accept'>,
+  entry: Entry,
 ): Done {
   const { from: home, to: host } = statement
   const hold = holdBetween(view, statement.hold, { home, host })
@@ -265,13 +296,14 @@ function mayBeAccepted({ state, claimedFinal }: HoldRecord, own: boolean): boole
 function approach(
   view: View<LedgerTables>,
   hold: HoldRecord,
-  word: { readonly accepted?: bigint, readonly asks?: bigint, readonly disputed?: string },
+  word: { readonly accepted?: bigint; readonly asks?: bigint; readonly disputed?: string },
   { index }: Entry,
 ): void {
   const before = view.get('ledgerHolds', hold.sid) ?? hold
   const accepted = microcredits(largest(before.accepted, word.accepted ?? 0n))
-  const asks = microcredits(word.asks !== undefined && word.asks < hold.asks
-    ? word.asks : hold.asks)
+  const asks = microcredits(
+    word.asks !== undefined && word.asks < hold.asks ? word.asks : hold.asks,
+  )
   const isOver = hold.claimedFinal === 1 && accepted >= asks
   view.put('ledgerHolds', hold.sid, {
     ...hold,
@@ -279,7 +311,7 @@ function approach(
     asks,
     state: isOver ? 'done' : 'held',
     endedIndex: isOver && before.state !== 'done' ? index : before.endedIndex,
-    disputed: isOver ? '' : word.disputed ?? hold.disputed,
+    disputed: isOver ? '' : (word.disputed ?? hold.disputed),
   })
   const moved = accepted - before.accepted
   // From the moment the numbers meet, the rest of the hold and of the claim is free.
@@ -291,14 +323,18 @@ function approach(
   if (grant) useGrant(view, grant, { held: heldNow - heldBefore, spent: moved })
   else {
     post(view, account(view, hold.host, hold.home), {
-      posted: moved, held: heldNow - heldBefore, claimed: claimedNow - claimedBefore,
+      posted: moved,
+      held: heldNow - heldBefore,
+      claimed: claimedNow - claimedBefore,
     })
   }
 }
 
 /** The same statement accepts the part that the home does not contest. */
 export function disputeUsage(
-  view: View<LedgerTables>, statement: StatementOf<'dispute'>, entry: Entry,
+  view: View<LedgerTables>,
+  statement: StatementOf<'dispute'>,
+  entry: Entry,
 ): Done {
   const { from: home, to: host } = statement
   const hold = holdBetween(view, statement.hold, { home, host })
@@ -314,7 +350,9 @@ export function disputeUsage(
 }
 
 export function resolveHold(
-  view: View<LedgerTables>, statement: StatementOf<'resolve'>, entry: Entry,
+  view: View<LedgerTables>,
+  statement: StatementOf<'resolve'>,
+  entry: Entry,
 ): Done {
   if (statement.side === 'agree') {
     const proposal = proposalFor(view, statement.resolve, statement)
@@ -329,8 +367,11 @@ export function resolveHold(
     return done
   }
   const hold = view.get('ledgerHolds', statement.hold)
-  const parties = hold && (hold.home === statement.from ? hold.host === statement.to
-    : hold.host === statement.from && hold.home === statement.to)
+  const parties =
+    hold &&
+    (hold.home === statement.from
+      ? hold.host === statement.to
+      : hold.host === statement.from && hold.home === statement.to)
   if (!hold || !parties) {
     return unknownReference(`hold of ${statement.from} and ${statement.to}`, statement.hold)
   }
@@ -340,15 +381,21 @@ export function resolveHold(
   switch (statement.side) {
     case 'offer':
       return propose(view, entry, statement.n, {
-        kind: 'resolve', from: statement.from, to: statement.to, hold: hold.sid,
-        amount: statement.amount, atEpochMs: statement.at,
+        kind: 'resolve',
+        from: statement.from,
+        to: statement.to,
+        hold: hold.sid,
+        amount: statement.amount,
+        atEpochMs: statement.at,
       })
     case 'forgive':
       if (statement.from !== hold.host) return wrongState('only the host can ask for less')
       approach(view, hold, { asks: statement.amount }, entry)
       return done
-    case 'ruling': return ruled(view, hold, statement, entry)
-    case 'clause': return clauseDue(view, hold, statement)
+    case 'ruling':
+      return ruled(view, hold, statement, entry)
+    case 'clause':
+      return clauseDue(view, hold, statement)
   }
 }
 
@@ -356,20 +403,28 @@ type Resolve<Side> = Extract<StatementOf<'resolve'>, { readonly side: Side }>
 
 /** The arbiter's ruling ends the hold, whichever of the two sites logs it. */
 function ruled(
-  view: View<LedgerTables>, hold: HoldRecord, said: Resolve<'ruling'>, entry: Entry,
+  view: View<LedgerTables>,
+  hold: HoldRecord,
+  said: Resolve<'ruling'>,
+  entry: Entry,
 ): Done {
   const arbiter = view.get('ledgerContracts', hold.contract)?.terms.arbiter ?? ''
   if (arbiter === '') return wrongState('the contract names no arbiter')
   const read = readRuling(said.note)
   if (!read.ok) return read
   const { ruling, sealed } = read.value
-  const same = ruling.fed === openHead(view).federation && ruling.hold === hold.sid
-    && ruling.amount === said.amount
+  const same =
+    ruling.fed === openHead(view).federation &&
+    ruling.hold === hold.sid &&
+    ruling.amount === said.amount
   if (!same) return wrongState('the ruling is about something else')
   const member = view.get('ledgerMembers', arbiter)
   const epochs = member ? new Set(erasOf(member).map(({ epoch }) => epoch)) : new Set<number>()
-  const isSigned = [...epochs].some((epoch) => statementVerifiers(view, arbiter, epoch)
-    .some((verifier) => sealed.signerName === verifier.name && verifySealed(sealed, verifier)))
+  const isSigned = [...epochs].some((epoch) =>
+    statementVerifiers(view, arbiter, epoch).some(
+      (verifier) => sealed.signerName === verifier.name && verifySealed(sealed, verifier),
+    ),
+  )
   if (!isSigned) {
     return refuse({ reason: 'bad_signature', signer: sealed.signerName, expected: arbiter })
   }
@@ -378,9 +433,7 @@ function ruled(
 }
 
 /** [LEDGER-12] At most the agreed part of the hold. Only an `accept` of the home moves money. */
-function clauseDue(
-  view: View<LedgerTables>, hold: HoldRecord, said: Resolve<'clause'>,
-): Done {
+function clauseDue(view: View<LedgerTables>, hold: HoldRecord, said: Resolve<'clause'>): Done {
   if (said.from !== hold.host) return wrongState('only the host can call for the clause')
   const claim = hold.claims.find(({ sid, final }) => sid === said.usage && final === 1)
   if (!claim) return unknownReference('final usage', said.usage)
@@ -399,7 +452,9 @@ export function clauseMax(view: View<LedgerTables>, hold: HoldRecord): Microcred
 }
 
 export function voidHold(
-  view: View<LedgerTables>, statement: StatementOf<'void'>, { index }: Entry,
+  view: View<LedgerTables>,
+  statement: StatementOf<'void'>,
+  { index }: Entry,
 ): Done {
   const { from: host, to: home } = statement
   const hold = holdBetween(view, statement.hold, { home, host })
@@ -416,7 +471,7 @@ export function voidHold(
 function holdBetween(
   view: View<LedgerTables>,
   sid: Sid,
-  sites: { readonly home: SiteName, readonly host: SiteName },
+  sites: { readonly home: SiteName; readonly host: SiteName },
 ): HoldRecord | undefined {
   const hold = view.get('ledgerHolds', sid)
   return hold?.home === sites.home && hold.host === sites.host ? hold : undefined
@@ -428,7 +483,9 @@ function grantOf(view: View<LedgerTables>, { grant }: HoldRecord): GrantRecord |
 
 /** Books on an allocation what a hold uses of it, as far as this log knows. */
 function useGrant(
-  view: View<LedgerTables>, { sid }: GrantRecord, change: { held?: bigint, spent?: bigint },
+  view: View<LedgerTables>,
+  { sid }: GrantRecord,
+  change: { held?: bigint; spent?: bigint },
 ): void {
   const grant = view.get('ledgerGrants', sid)
   if (!grant) return

@@ -3,16 +3,20 @@
 // replaced key signs nothing new, and its earlier signatures stay valid.
 
 import { checkPublicKey, fromHex } from '../../base/crypto.ts'
-import type { SiteName } from '../../base/ids.ts'
+import type { FederationId, SiteName } from '../../base/ids.ts'
 import type { Verifier } from '../../base/note.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import type { View } from '../../base/tables.ts'
-import type { LedgerTables, MemberKeys, RetiredKeys } from './tables.ts'
 import type { LedgerRefusal } from './refusal.ts'
-import type { SiteKeys, StatementOf } from './statement.ts'
-import { everybody, logOrigin, statementSignerName, witnessSignerName } from './statement.ts'
-import type { FederationId } from '../../base/ids.ts'
+import {
+  everybody,
+  logOrigin,
+  statementSignerName,
+  witnessSignerName,
+  type SiteKeys,
+  type StatementOf,
+} from './statement.ts'
+import type { LedgerTables, MemberKeys, RetiredKeys } from './tables.ts'
 
 /** The place of a statement, as far as it decides about keys. */
 export interface KeyPlace {
@@ -42,8 +46,9 @@ export function withKeys(member: MemberKeys, said: StatementOf<'key'>): MemberKe
   const { statement, witness, last } = said
   const ended = (keys: SiteKeys): RetiredKeys => ({ epoch: said.e, keys, endedBy: said.n, last })
   const after = (keys: SiteKeys): SiteKeys => ({ ...keys, statement, witness })
-  const at = member.retired.findIndex(({ epoch, endedBy }) =>
-    epoch === said.e && (endedBy === 0 || endedBy > said.n))
+  const at = member.retired.findIndex(
+    ({ epoch, endedBy }) => epoch === said.e && (endedBy === 0 || endedBy > said.n),
+  )
   const era = member.retired[at]
   if (!era) {
     const retired = [...member.retired, ended(member.keys)]
@@ -55,18 +60,23 @@ export function withKeys(member: MemberKeys, said: StatementOf<'key'>): MemberKe
 
 /** All statement keys of `site` in `epoch`, the newest first: for texts without a number. */
 export function statementVerifiers(
-  view: View<LedgerTables>, site: SiteName, epoch: number,
+  view: View<LedgerTables>,
+  site: SiteName,
+  epoch: number,
 ): Verifier[] {
   const member = view.get('ledgerMembers', site)
   if (!member) return []
   const name = statementSignerName(site, epoch)
-  return erasOf(member).filter((era) => era.epoch === epoch)
+  return erasOf(member)
+    .filter((era) => era.epoch === epoch)
     .map(({ keys }) => ({ name, publicKey: bytesOf(keys.statement) }))
 }
 
 /** The key that signs the checkpoints of `site` in `epoch`. */
 export function logVerifier(
-  member: MemberKeys, site: SiteName, at: { readonly fed: FederationId, readonly epoch: number },
+  member: MemberKeys,
+  site: SiteName,
+  at: { readonly fed: FederationId; readonly epoch: number },
 ): Verifier | undefined {
   const era = erasOf(member).find(({ epoch }) => epoch === at.epoch)
   if (!era) return undefined
@@ -74,16 +84,16 @@ export function logVerifier(
 }
 
 /** All keys that a site has had, the newest first. */
-export function erasOf(
-  member: MemberKeys,
-): { readonly epoch: number, readonly keys: SiteKeys }[] {
+export function erasOf(member: MemberKeys): { readonly epoch: number; readonly keys: SiteKeys }[] {
   return [{ epoch: member.epoch, keys: member.keys }, ...member.retired.toReversed()]
 }
 
 /** The keys with which a site has cosigned, the newest first. */
 export function witnessVerifiersOf(site: SiteName, member: MemberKeys): Verifier[] {
-  return erasOf(member).map(({ epoch, keys }) =>
-    ({ name: witnessSignerName(site, epoch), publicKey: bytesOf(keys.witness) }))
+  return erasOf(member).map(({ epoch, keys }) => ({
+    name: witnessSignerName(site, epoch),
+    publicKey: bytesOf(keys.witness),
+  }))
 }
 
 /** Each key is canonical and of prime order, and no two are the same: a key has one purpose. */

@@ -7,22 +7,36 @@ import { assert } from '../../base/assert.ts'
 import { toHex } from '../../base/crypto.ts'
 import type { FederationId, Sid, SiteName } from '../../base/ids.ts'
 import type { Signer } from '../../base/note.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { View } from '../../base/tables.ts'
-import { tentative } from '../../base/tables.ts'
-import type { LedgerTables } from './tables.ts'
-import { openHead } from './tables.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
+import { tentative, type View } from '../../base/tables.ts'
 import {
-  checkNow, isAuthentic, logFederation, logPlaced, type LoggedEntry, type SignatureCheck,
+  checkNow,
+  isAuthentic,
+  logFederation,
+  logPlaced,
+  type LoggedEntry,
+  type SignatureCheck,
 } from './entry.ts'
 import { directionOf } from './pairs.ts'
 import type { LedgerRefusal } from './refusal.ts'
-import type {
-  Addressee, EpochClose, FederationStatement, GenesisStatement, KeyStatement, LastNumber,
-  PairStatement, ParsedStatement, PublicStatement, SiteKeys, Statement, StatementInput,
+import {
+  everybody,
+  parseStatement,
+  sealStatement,
+  type Addressee,
+  type EpochClose,
+  type FederationStatement,
+  type GenesisStatement,
+  type KeyStatement,
+  type LastNumber,
+  type PairStatement,
+  type ParsedStatement,
+  type PublicStatement,
+  type SiteKeys,
+  type Statement,
+  type StatementInput,
 } from './statement.ts'
-import { everybody, parseStatement, sealStatement } from './statement.ts'
+import { openHead, type LedgerTables } from './tables.ts'
 
 export { balanceOf, creditLimit, exposure } from './accounts.ts'
 export { directionOf } from './pairs.ts'
@@ -52,24 +66,27 @@ export type Received =
    * compare the bytes.
    */
   | {
-    readonly kind: 'duplicate'
-    readonly sid: Sid
-    readonly n: number
-    readonly compared: boolean
-  }
+      readonly kind: 'duplicate'
+      readonly sid: Sid
+      readonly n: number
+      readonly compared: boolean
+    }
 
 export interface OpenedLedger {
   readonly federation: FederationId
   readonly genesis: Sid
 }
 
-type Sealed<Id> = Outcome<{ readonly note: string, readonly sid: Id }, LedgerRefusal>
+type Sealed<Id> = Outcome<{ readonly note: string; readonly sid: Id }, LedgerRefusal>
 
 /** Signs the federation's statement, for the founder. Its sid is the federation's id. */
 export function sealFederation(
   root: Signer,
   said: {
-    readonly name: string, readonly founder: SiteName, readonly nonce: string, readonly at: number
+    readonly name: string
+    readonly founder: SiteName
+    readonly nonce: string
+    readonly at: number
   },
 ): Sealed<FederationId> {
   return sealed({ kind: 'federation', ...said, root: toHex(root.key.publicKey) }, root)
@@ -84,31 +101,36 @@ export function sealGenesis(
     readonly keys: SiteKeys
     readonly at: number
     readonly after?: {
-      readonly epoch: number, readonly genesis: Sid, readonly closes: readonly EpochClose[]
+      readonly epoch: number
+      readonly genesis: Sid
+      readonly closes: readonly EpochClose[]
     }
   },
 ): Sealed<Sid> {
-  return sealed({
-    kind: 'genesis',
-    e: (said.after?.epoch ?? 0) + 1,
-    fed: said.fed,
-    from: said.site,
-    to: everybody,
-    n: 1,
-    prev: '',
-    at: said.at,
-    root: toHex(root.key.publicKey),
-    keys: said.keys,
-    previous: said.after?.genesis ?? '',
-    closes: said.after?.closes ?? [],
-  }, root)
+  return sealed(
+    {
+      kind: 'genesis',
+      e: (said.after?.epoch ?? 0) + 1,
+      fed: said.fed,
+      from: said.site,
+      to: everybody,
+      n: 1,
+      prev: '',
+      at: said.at,
+      root: toHex(root.key.publicKey),
+      keys: said.keys,
+      previous: said.after?.genesis ?? '',
+      closes: said.after?.closes ?? [],
+    },
+    root,
+  )
 }
 
 /** Writes entry 0 (federation) and entry 1 (own genesis) of `self`'s log; refused if it is open. */
 export function openLedger(
   view: View<LedgerTables>,
   self: SiteName,
-  notes: { readonly federation: string, readonly genesis: string },
+  notes: { readonly federation: string; readonly genesis: string },
 ): Outcome<OpenedLedger, LedgerRefusal> {
   const federation = parseStatement(notes.federation)
   if (!federation.ok) return federation
@@ -134,8 +156,8 @@ export function openLedger(
 export function admitMember(
   view: View<LedgerTables>,
   self: SiteName,
-  notes: { readonly policy?: string, readonly genesis: string },
-): Outcome<{ readonly site: SiteName, readonly logged: readonly Logged[] }, LedgerRefusal> {
+  notes: { readonly policy?: string; readonly genesis: string },
+): Outcome<{ readonly site: SiteName; readonly logged: readonly Logged[] }, LedgerRefusal> {
   assert(openHead(view).site === self, 'a site writes its own log only')
   const genesis = parseStatement(notes.genesis)
   if (!genesis.ok) return genesis
@@ -168,9 +190,12 @@ export function admitMember(
  * earlier epoch.
  */
 export function logPublic(
-  view: View<LedgerTables>, self: SiteName, note: string,
+  view: View<LedgerTables>,
+  self: SiteName,
+  note: string,
 ): Outcome<
-  { readonly sid: Sid, readonly duplicate: boolean, readonly statement: ToEverybody }, LedgerRefusal
+  { readonly sid: Sid; readonly duplicate: boolean; readonly statement: ToEverybody },
+  LedgerRefusal
 > {
   const { site, epoch } = openHead(view)
   assert(site === self, 'a site writes its own log only')
@@ -178,9 +203,10 @@ export function logPublic(
   if (!parsed.ok) return parsed
   const { statement, sid } = parsed.value
   // A first genesis arrives with its admission, and own statements of this epoch are issued.
-  const isOther = isToEverybody(statement)
-    && !(statement.from === self && statement.e >= epoch)
-    && !(statement.kind === 'genesis' && statement.e === 1)
+  const isOther =
+    isToEverybody(statement) &&
+    !(statement.from === self && statement.e >= epoch) &&
+    !(statement.kind === 'genesis' && statement.e === 1)
   if (!isOther) {
     return misdirected(`expected a public statement of another site, got ${statement.kind}`)
   }
@@ -190,7 +216,9 @@ export function logPublic(
 
 /** Begins the next epoch of `self`'s own log, with a genesis that its root key signed. */
 export function openEpoch(
-  view: View<LedgerTables>, self: SiteName, note: string,
+  view: View<LedgerTables>,
+  self: SiteName,
+  note: string,
 ): Outcome<Logged<GenesisStatement>, LedgerRefusal> {
   const { site, epoch } = openHead(view)
   assert(site === self, 'a site writes its own log only')
@@ -199,7 +227,9 @@ export function openEpoch(
 
 /** Replaces `self`'s own statement and witness keys, by a statement that its root key signed. */
 export function changeKeys(
-  view: View<LedgerTables>, self: SiteName, note: string,
+  view: View<LedgerTables>,
+  self: SiteName,
+  note: string,
 ): Outcome<Logged<KeyStatement>, LedgerRefusal> {
   const { site, epoch } = openHead(view)
   assert(site === self, 'a site writes its own log only')
@@ -207,14 +237,21 @@ export function changeKeys(
 }
 
 function logOwn<K extends 'genesis' | 'key'>(
-  view: View<LedgerTables>, note: string, kind: K, epoch: number,
+  view: View<LedgerTables>,
+  note: string,
+  kind: K,
+  epoch: number,
 ): Outcome<Logged<Extract<Statement, { readonly kind: K }>>, LedgerRefusal> {
   const { site } = openHead(view)
   const parsed = parseStatement(note)
   if (!parsed.ok) return parsed
   const { statement } = parsed.value
-  if (!isToEverybody(statement) || statement.kind !== kind || statement.from !== site
-    || statement.e !== epoch) {
+  if (
+    !isToEverybody(statement) ||
+    statement.kind !== kind ||
+    statement.from !== site ||
+    statement.e !== epoch
+  ) {
     return misdirected(`expected a ${kind} of ${site} in epoch ${epoch}, got ${statement.kind}`)
   }
   const entry = logPlaced(view, parsed.value, checkNow)
@@ -237,22 +274,27 @@ export function sealKeys(
 ): Sealed<Sid> {
   const { site, epoch, federation } = openHead(view)
   const last = directionOf(view, site, everybody)
-  return sealed({
-    kind: 'key',
-    ...said,
-    e: epoch,
-    fed: federation,
-    from: site,
-    to: everybody,
-    n: last.n + 1,
-    prev: last.sid,
-    at: Math.max(said.at, last.at),
-  }, root)
+  return sealed(
+    {
+      kind: 'key',
+      ...said,
+      e: epoch,
+      fed: federation,
+      from: site,
+      to: everybody,
+      n: last.n + 1,
+      prev: last.sid,
+      at: Math.max(said.at, last.at),
+    },
+    root,
+  )
 }
 
 /** Issues a statement: numbers and signs it, checks it as a receiver would, and appends it. */
 export function issueStatement(
-  view: View<LedgerTables>, signer: LedgerSigner, input: StatementInput,
+  view: View<LedgerTables>,
+  signer: LedgerSigner,
+  input: StatementInput,
 ): Outcome<Logged<PublicStatement | PairStatement>, LedgerRefusal> {
   const { site, epoch, federation } = openHead(view)
   assert(signer.site === site && signer.epoch === epoch, 'a site writes its own log only')
@@ -263,16 +305,19 @@ export function issueStatement(
   if (last.e !== epoch && !opens) {
     return refuse({ reason: 'wrong_epoch', expected: last.e, found: epoch })
   }
-  const parsed = sealStatement({
-    ...input,
-    e: epoch,
-    fed: federation,
-    from: site,
-    n: opens ? 1 : last.n + 1,
-    prev: opens ? '' : last.sid,
-    // If the clock was set back, the times of an honest site must still not fall.
-    at: Math.max(input.at, last.at),
-  }, signer.statement)
+  const parsed = sealStatement(
+    {
+      ...input,
+      e: epoch,
+      fed: federation,
+      from: site,
+      n: opens ? 1 : last.n + 1,
+      prev: opens ? '' : last.sid,
+      // If the clock was set back, the times of an honest site must still not fall.
+      at: Math.max(input.at, last.at),
+    },
+    signer.statement,
+  )
   if (!parsed.ok) return parsed
   const entry = logPlaced(view, parsed.value, signedByUs)
   if (!entry.ok) return entry
@@ -284,14 +329,21 @@ export function issueStatement(
 
 /** Logs a statement of `from` to `self`. A `gap` refusal has the number to ask for. */
 export function receiveStatement(
-  view: View<LedgerTables>, self: SiteName, from: SiteName, note: string,
+  view: View<LedgerTables>,
+  self: SiteName,
+  from: SiteName,
+  note: string,
 ): Outcome<Received, LedgerRefusal> {
   assert(openHead(view).site === self, 'a site writes its own log only')
   const parsed = parseStatement(note)
   if (!parsed.ok) return parsed
   const { statement, sid } = parsed.value
-  if (!isBetweenSites(statement) || statement.from !== from || statement.to !== self
-    || from === self) {
+  if (
+    !isBetweenSites(statement) ||
+    statement.from !== from ||
+    statement.to !== self ||
+    from === self
+  ) {
     return misdirected(`expected a statement of ${from} to ${self}, got ${statement.kind}`)
   }
   const entry = logPlaced(view, parsed.value, checkNow)
@@ -307,15 +359,20 @@ export function receiveStatement(
  * copy of the database lacks.
  */
 export function restoreStatement(
-  view: View<LedgerTables>, self: SiteName, peer: SiteName, note: string,
+  view: View<LedgerTables>,
+  self: SiteName,
+  peer: SiteName,
+  note: string,
 ): Outcome<Received, LedgerRefusal> {
   assert(openHead(view).site === self, 'a site writes its own log only')
   const parsed = parseStatement(note)
   if (!parsed.ok) return parsed
   const { statement, sid } = parsed.value
-  const isOurs = isBetweenSites(statement) && peer !== self
-    && ((statement.from === peer && statement.to === self)
-      || (statement.from === self && statement.to === peer))
+  const isOurs =
+    isBetweenSites(statement) &&
+    peer !== self &&
+    ((statement.from === peer && statement.to === self) ||
+      (statement.from === self && statement.to === peer))
   if (!isOurs) return misdirected(`expected a statement between ${peer} and ${self}`)
   const entry = logPlaced(view, parsed.value, checkNow)
   if (!entry.ok) return entry
@@ -367,12 +424,13 @@ function isBetweenSites(statement: Statement): statement is PairStatement {
 }
 
 function sealed(
-  statement: FederationStatement | GenesisStatement | KeyStatement, root: Signer,
+  statement: FederationStatement | GenesisStatement | KeyStatement,
+  root: Signer,
 ): Sealed<Sid> {
   const parsed = sealStatement(statement, root)
   return parsed.ok ? ok({ note: parsed.value.note, sid: parsed.value.sid }) : parsed
 }
 
-function misdirected(detail: string): { readonly ok: false, readonly refusal: LedgerRefusal } {
+function misdirected(detail: string): { readonly ok: false; readonly refusal: LedgerRefusal } {
   return refuse({ reason: 'misdirected', detail })
 }

@@ -3,14 +3,29 @@
 // answer from the founder on, statement by statement [MEMBER-3].
 
 import { fromBase64, sha256Hex, toBase64 } from '../../base/crypto.ts'
-import type { Malformed } from '../../base/encoding.ts'
-import { decode, encode, fromUtf8, malformed, notJson } from '../../base/encoding.ts'
+import {
+  decode,
+  encode,
+  fromUtf8,
+  malformed,
+  notJson,
+  type Malformed,
+} from '../../base/encoding.ts'
 import type { Hash } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { Outcome } from '../../base/outcome.ts'
-import type { Shape, Shaped } from '../../base/shape.ts'
 import {
-  hash, hex, integer, list, record, shaped, siteName, text, unshape,
+  hash,
+  hex,
+  integer,
+  list,
+  record,
+  shaped,
+  siteName,
+  text,
+  unshape,
+  type Shape,
+  type Shaped,
 } from '../../base/shape.ts'
 
 export const joinTokenPrefix = 'gridnode-join-v1.'
@@ -24,7 +39,8 @@ export const renewalsMax = 128
 const note = text({ bytesMax: limits.statementBytes })
 /** Multiaddrs without `/p2p`, such as `/ip4/192.0.2.7/tcp/7700`. */
 const address = text({
-  bytesMax: 256, pattern: /^\/(ip4|ip6|dns|dns4|dns6)\/[^/\s]+\/tcp\/[0-9]{1,5}$/,
+  bytesMax: 256,
+  pattern: /^\/(ip4|ip6|dns|dns4|dns6)\/[^/\s]+\/tcp\/[0-9]{1,5}$/,
 })
 const addresses = list(address, { max: addressesMax })
 const epochMs = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })

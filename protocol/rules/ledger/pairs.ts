@@ -3,24 +3,34 @@
 // may issue statements again. Invariant: two logs with the same statements of a pair have the same
 // `pairState`.
 
-import { encode } from '../../base/encoding.ts'
-import type { Value } from '../../base/encoding.ts'
 import { sha256Hex } from '../../base/crypto.ts'
-import { compareBytes } from '../../base/ids.ts'
-import type { Hash, Sid, SiteName } from '../../base/ids.ts'
+import { encode, type Value } from '../../base/encoding.ts'
+import { compareBytes, type Hash, type Sid, type SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
-import type { Done, Entry } from './accounts.ts'
-import { done, proposalFor, propose, unknownReference, wrongState } from './accounts.ts'
-import type { Direction, LedgerTables, Proposal } from './tables.ts'
-import { account, directionKey, openHead, pairKey } from './tables.ts'
+import {
+  done,
+  proposalFor,
+  propose,
+  unknownReference,
+  wrongState,
+  type Done,
+  type Entry,
+} from './accounts.ts'
 import { contractLifeMs } from './holds.ts'
 import type { StatementOf } from './statement.ts'
+import {
+  account,
+  directionKey,
+  openHead,
+  pairKey,
+  type Direction,
+  type LedgerTables,
+  type Proposal,
+} from './tables.ts'
 
 /** The newest statement of a sequence; number 0 of epoch 1 before the first. */
-export function directionOf(
-  view: View<LedgerTables>, from: SiteName, to: string,
-): Direction {
+export function directionOf(view: View<LedgerTables>, from: SiteName, to: string): Direction {
   return view.get('ledgerDirections', directionKey(from, to)) ?? { e: 1, n: 0, sid: '', at: 0 }
 }
 
@@ -34,7 +44,7 @@ export function pairState(
   view: View<LedgerTables>,
   left: SiteName,
   right: SiteName,
-  as: { readonly direction: string, readonly counted: Counted },
+  as: { readonly direction: string; readonly counted: Counted },
 ): Hash {
   const [one, two] = compareBytes(left, right) < 0 ? [left, right] : [right, left]
   const sequence = (from: SiteName, to: SiteName): Value => {
@@ -48,36 +58,56 @@ export function pairState(
     return [posted, asked, held, claimed, settled, limit ?? zeroMicrocredits].map(String)
   }
   const holds = openHolds(view, one, two).map((hold): Value => [
-    hold.sid, hold.state, String(hold.claimed), hold.claimedFinal, String(hold.accepted),
-    String(hold.asks), String(hold.clause),
+    hold.sid,
+    hold.state,
+    String(hold.claimed),
+    hold.claimedFinal,
+    String(hold.accepted),
+    String(hold.asks),
+    String(hold.clause),
   ])
-  return sha256Hex('gridnode/v1/pair\n', encode([
-    one, two, sequence(one, two), sequence(two, one), books(one, two), books(two, one), holds,
-  ]))
+  return sha256Hex(
+    'gridnode/v1/pair\n',
+    encode([
+      one,
+      two,
+      sequence(one, two),
+      sequence(two, one),
+      books(one, two),
+      books(two, one),
+      holds,
+    ]),
+  )
 }
 
 function openHolds(view: View<LedgerTables>, one: SiteName, two: SiteName) {
-  return [...view.entries('ledgerHolds')].map(([, hold]) => hold)
-    .filter(({ home, host, endedIndex }) => endedIndex === 0
-      && ((home === one && host === two) || (home === two && host === one)))
+  return [...view.entries('ledgerHolds')]
+    .map(([, hold]) => hold)
+    .filter(
+      ({ home, host, endedIndex }) =>
+        endedIndex === 0 && ((home === one && host === two) || (home === two && host === one)),
+    )
     .toSorted((a, b) => compareBytes(a.sid, b.sid))
 }
 
 export function reconcilePair(
-  view: View<LedgerTables>, statement: StatementOf<'reconcile'>, entry: Entry,
+  view: View<LedgerTables>,
+  statement: StatementOf<'reconcile'>,
+  entry: Entry,
 ): Done {
   switch (statement.side) {
-    case 'offer': return offer(view, statement, entry)
-    case 'agree': return agree(view, statement, entry)
-    case 'close': return close(view, statement)
+    case 'offer':
+      return offer(view, statement, entry)
+    case 'agree':
+      return agree(view, statement, entry)
+    case 'close':
+      return close(view, statement)
   }
 }
 
 type Reconcile<Side> = Extract<StatementOf<'reconcile'>, { readonly side: Side }>
 
-function offer(
-  view: View<LedgerTables>, said: Reconcile<'offer'>, entry: Entry,
-): Done {
+function offer(view: View<LedgerTables>, said: Reconcile<'offer'>, entry: Entry): Done {
   const { from, to } = said
   const { index, self } = entry
   // Only the author's own log must agree with the offer, unless it restores an old one.
@@ -89,14 +119,22 @@ function offer(
     if (!same) return wrongState('the offer is not what this log says of the pair')
   }
   return propose(view, entry, said.n, {
-    kind: 'reconcile', from, to, e: said.e, prev: said.prev, state: said.state, index,
+    kind: 'reconcile',
+    from,
+    to,
+    e: said.e,
+    prev: said.prev,
+    state: said.state,
+    index,
     atEpochMs: said.at,
   })
 }
 
 /** Both logs had the same state, and nothing was under way. So what had ended may be forgotten. */
 function agree(
-  view: View<LedgerTables>, said: Reconcile<'agree'>, { sid, index, self }: Entry,
+  view: View<LedgerTables>,
+  said: Reconcile<'agree'>,
+  { sid, index, self }: Entry,
 ): Done {
   const proposal = proposalFor(view, said.reconcile, said)
   const isNew = said.from === self && said.e === openHead(view).epoch
@@ -109,7 +147,10 @@ function agree(
   }
   const key = pairKey(said.from, said.to)
   view.put('ledgerReconciled', key, {
-    sid, index, state: proposal.state, atEpochMs: proposal.atEpochMs,
+    sid,
+    index,
+    state: proposal.state,
+    atEpochMs: proposal.atEpochMs,
   })
   for (const [other, { kind, from, to, n }] of Array.from(view.entries('ledgerProposals'))) {
     const older = from === proposal.from && to === proposal.to && n <= proposal.n
@@ -132,11 +173,13 @@ export function agrees(
 }
 
 function forget(
-  view: View<LedgerTables>, proposal: Extract<Proposal, { kind: 'reconcile' }>, at: number,
+  view: View<LedgerTables>,
+  proposal: Extract<Proposal, { kind: 'reconcile' }>,
+  at: number,
 ): void {
   const { from, to, index, atEpochMs } = proposal
   const used = new Set<Sid>()
-  const isOurs = ({ home, host }: { readonly home: SiteName, readonly host: SiteName }): boolean =>
+  const isOurs = ({ home, host }: { readonly home: SiteName; readonly host: SiteName }): boolean =>
     (home === from && host === to) || (home === to && host === from)
   for (const [sid, one] of Array.from(view.entries('ledgerProposals'))) {
     const hold = one.kind === 'resolve' ? view.get('ledgerHolds', one.hold) : undefined
@@ -173,11 +216,16 @@ function close(view: View<LedgerTables>, said: Reconcile<'close'>): Done {
     return wrongState(`${to} has not opened epoch ${said.epoch}`)
   }
   if (said.ends !== last.e || said.received !== last.n || said.last !== last.sid) {
-    return wrongState(`${to} has issued up to ${last.n} of epoch ${last.e}, the other holds `
-      + `${said.received} of epoch ${said.ends}`)
+    return wrongState(
+      `${to} has issued up to ${last.n} of epoch ${last.e}, the other holds ` +
+        `${said.received} of epoch ${said.ends}`,
+    )
   }
   view.put('ledgerDirections', directionKey(to, from), {
-    e: said.epoch, n: 0, sid: '', at: last.at,
+    e: said.epoch,
+    n: 0,
+    sid: '',
+    at: last.at,
   })
   return done
 }

@@ -7,7 +7,7 @@ import type { SiteName } from '../../base/ids.ts'
  * why that is safe.
  */
 export function cosignaturesNeeded(
-  { witnesses, quorum }: { readonly witnesses: readonly SiteName[], readonly quorum: number },
+  { witnesses, quorum }: { readonly witnesses: readonly SiteName[]; readonly quorum: number },
   payer: SiteName,
 ): number {
   return witnesses.includes(payer) ? Math.max(1, quorum - 1) : quorum

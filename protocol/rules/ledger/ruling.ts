@@ -1,14 +1,11 @@
 // Signs and reads an arbiter's ruling: how much a disputed hold is worth. The ruling is in no
 // sequence. Either of the two sites logs it, and it counts once.
 
-import type { Malformed } from '../../base/encoding.ts'
-import { malformed } from '../../base/encoding.ts'
-import type { Sealed } from '../../base/envelope.ts'
-import { parseSealed, seal } from '../../base/envelope.ts'
+import { malformed, type Malformed } from '../../base/encoding.ts'
+import { parseSealed, seal, type Sealed } from '../../base/envelope.ts'
 import type { FederationId, Sid } from '../../base/ids.ts'
 import type { Signer } from '../../base/note.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok } from '../../base/outcome.ts'
+import { ok, type Outcome } from '../../base/outcome.ts'
 import { amount, hash, integer, record, shaped, unshape } from '../../base/shape.ts'
 import type { Microcredits } from '../../base/units.ts'
 import { rulingBytesMax } from './statement.ts'
@@ -16,7 +13,10 @@ import { rulingBytesMax } from './statement.ts'
 const kind = 'ruling'
 
 const rulingShape = record({
-  fed: hash(), hold: hash(), amount: amount(), at: integer({ min: 0, max: 8_640_000_000_000_000 }),
+  fed: hash(),
+  hold: hash(),
+  amount: amount(),
+  at: integer({ min: 0, max: 8_640_000_000_000_000 }),
 })
 
 export interface Ruling {
@@ -35,7 +35,7 @@ export function sealRuling(ruling: Ruling, arbiter: Signer): string {
 /** Checks only the syntax. The ledger checks the signature. */
 export function readRuling(
   note: string,
-): Outcome<{ readonly ruling: Ruling, readonly sealed: Sealed }, Malformed> {
+): Outcome<{ readonly ruling: Ruling; readonly sealed: Sealed }, Malformed> {
   const parsed = parseSealed(note, { bytesMax: rulingBytesMax })
   if (!parsed.ok) return parsed
   if (parsed.value.kind !== kind) return malformed(`expected a ruling, got ${parsed.value.kind}`)

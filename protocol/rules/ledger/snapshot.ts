@@ -11,25 +11,38 @@
 
 import { assert } from '../../base/assert.ts'
 import { fromHex, toHex } from '../../base/crypto.ts'
-import type { Malformed, Value } from '../../base/encoding.ts'
-import { decode, encode, malformed } from '../../base/encoding.ts'
-import type { FederationId, Hash, Sid, SiteName } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
-import { append, emptyFrontier, root } from '../../base/merkle.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok } from '../../base/outcome.ts'
-import type { Shape } from '../../base/shape.ts'
+import { decode, encode, malformed, type Malformed, type Value } from '../../base/encoding.ts'
 import {
-  amount, hash, hex, integer, list, literal, oneOf, record, shaped, siteName, text, union, unshape,
+  compareBytes,
+  type FederationId,
+  type Hash,
+  type Sid,
+  type SiteName,
+} from '../../base/ids.ts'
+import { append, emptyFrontier, root } from '../../base/merkle.ts'
+import { ok, type Outcome } from '../../base/outcome.ts'
+import {
+  amount,
+  hash,
+  hex,
+  integer,
+  list,
+  literal,
+  oneOf,
+  record,
+  shaped,
+  siteName,
+  text,
+  union,
+  unshape,
+  type Shape,
 } from '../../base/shape.ts'
 import type { View } from '../../base/tables.ts'
-import type { LedgerTables } from './tables.ts'
 import { listedSitesMax } from './statement.ts'
+import type { LedgerTables } from './tables.ts'
 
 type Cold = 'ledgerEntries' | 'ledgerNodes' | 'ledgerNumbers'
-export type SnapshotTable = Exclude<
-  keyof LedgerTables, Cold | 'ledgerAllocationsPaid'
->
+export type SnapshotTable = Exclude<keyof LedgerTables, Cold | 'ledgerAllocationsPaid'>
 
 /** What is in a shape, for the reference of the formats. */
 interface Described {
@@ -89,24 +102,26 @@ function recordOf<T>(fields: Fields<T>): Codec<T> {
   }
 }
 
-type Kinds<T extends { readonly kind: string }> =
-  { readonly [K in T['kind']]: Codec<Extract<T, { readonly kind: K }>> }
+type Kinds<T extends { readonly kind: string }> = {
+  readonly [K in T['kind']]: Codec<Extract<T, { readonly kind: K }>>
+}
 
 function kindsOf<T extends { readonly kind: string }>(kinds: Kinds<T>): Codec<T> {
   const codecOf = (kind: unknown): Codec<T> | undefined =>
-    Object.hasOwn(kinds, String(kind)) ? kinds[kind as T['kind']] as unknown as Codec<T> : undefined
+    Object.hasOwn(kinds, String(kind))
+      ? (kinds[kind as T['kind']] as unknown as Codec<T>)
+      : undefined
   const nothing = record({})
-  const any = union('kind',
-    Object.fromEntries(Object.keys(kinds).map((kind) => [kind, nothing])))
+  const any = union('kind', Object.fromEntries(Object.keys(kinds).map((kind) => [kind, nothing])))
   const all = Object.entries(kinds) as [string, Codec<unknown>][]
   return {
     shape: {
       variants: Object.fromEntries(all.map(([kind, { shape }]) => [kind, shape])),
       decode(value, path) {
-        const kind = typeof value === 'object' && value !== null && 'kind' in value
-          ? value.kind : undefined
+        const kind =
+          typeof value === 'object' && value !== null && 'kind' in value ? value.kind : undefined
         const codec = codecOf(kind)
-        return codec ? codec.shape.decode(value, path) : any.decode(value, path) as never
+        return codec ? codec.shape.decode(value, path) : (any.decode(value, path) as never)
       },
     },
     write(value) {
@@ -130,11 +145,18 @@ const words = plain(text({ bytesMax: 4_096 }))
 
 const usage = { tasks: number, core_s: number, gib_s: number }
 const siteKeys = recordOf<LedgerTables['ledgerMembers']['keys']>({
-  log: key, statement: key, witness: key, network: key,
+  log: key,
+  statement: key,
+  witness: key,
+  network: key,
 })
 const tariff = {
-  task: money, core_hour: money, gib_hour: money, speed_permille: number,
-  factor_permille_max: number, rounding: plain(literal('down')),
+  task: money,
+  core_hour: money,
+  gib_hour: money,
+  speed_permille: number,
+  factor_permille_max: number,
+  rounding: plain(literal('down')),
 }
 const sums = { posted: money, asked: money, held: money, claimed: money, settled: money }
 
@@ -151,7 +173,10 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
     frontier: recordOf({ size: number, peaks: listOf(bytes32, 53) }),
   }),
   ledgerDirections: recordOf<LedgerTables['ledgerDirections']>({
-    e: number, n: number, sid: sidOrNothing, at: number,
+    e: number,
+    n: number,
+    sid: sidOrNothing,
+    at: number,
   }),
   ledgerPublics: recordOf<LedgerTables['ledgerPublics']>({ sid, prev: sidOrNothing }),
   ledgerMembers: recordOf<LedgerTables['ledgerMembers']>({
@@ -159,20 +184,29 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
     epoch: number,
     root: key,
     keys: siteKeys,
-    retired: listOf(recordOf({
-      epoch: number,
-      keys: siteKeys,
-      endedBy: number,
-      last: listOf(recordOf({ site, n: number }), listedSitesMax),
-    }), retiredMax),
+    retired: listOf(
+      recordOf({
+        epoch: number,
+        keys: siteKeys,
+        endedBy: number,
+        last: listOf(recordOf({ site, n: number }), listedSitesMax),
+      }),
+      retiredMax,
+    ),
   }),
   ledgerAdmissions: recordOf<LedgerTables['ledgerAdmissions']>({
-    site, root: key, genesis: sidOrNothing, sponsor: site, policy: sidOrNothing,
+    site,
+    root: key,
+    genesis: sidOrNothing,
+    sponsor: site,
+    policy: sidOrNothing,
   }),
   ledgerTariffs: recordOf<LedgerTables['ledgerTariffs']>({ site, sid, index: number, ...tariff }),
   ledgerCredits: recordOf<LedgerTables['ledgerCredits']>({ limit: money }),
   ledgerAccounts: recordOf<LedgerTables['ledgerAccounts']>({
-    creditor: site, debtor: site, ...sums,
+    creditor: site,
+    debtor: site,
+    ...sums,
   }),
   ledgerContracts: recordOf<LedgerTables['ledgerContracts']>({
     sid,
@@ -225,21 +259,47 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
   }),
   ledgerProposals: kindsOf<LedgerTables['ledgerProposals']>({
     resolve: recordOf<ProposalOf<'resolve'>>({
-      kind: plain(literal('resolve')), n: number, from: site, to: site, hold: sid, amount: money,
+      kind: plain(literal('resolve')),
+      n: number,
+      from: site,
+      to: site,
+      hold: sid,
+      amount: money,
       atEpochMs: number,
     }),
     settle: recordOf<ProposalOf<'settle'>>({
-      kind: plain(literal('settle')), n: number, from: site, to: site, creditor: site, debtor: site,
-      amount: money, reference: words, atEpochMs: number,
+      kind: plain(literal('settle')),
+      n: number,
+      from: site,
+      to: site,
+      creditor: site,
+      debtor: site,
+      amount: money,
+      reference: words,
+      atEpochMs: number,
     }),
     reconcile: recordOf<ProposalOf<'reconcile'>>({
-      kind: plain(literal('reconcile')), n: number, from: site, to: site, e: number,
-      prev: sidOrNothing, state: hashed, index: number, atEpochMs: number,
+      kind: plain(literal('reconcile')),
+      n: number,
+      from: site,
+      to: site,
+      e: number,
+      prev: sidOrNothing,
+      state: hashed,
+      index: number,
+      atEpochMs: number,
     }),
   }),
   ledgerGrants: recordOf<LedgerTables['ledgerGrants']>({
-    sid, authority: site, grantee: site, name: words, amount: money, startsEpochMs: number,
-    untilEpochMs: number, held: money, spent: money,
+    sid,
+    authority: site,
+    grantee: site,
+    name: words,
+    amount: money,
+    startsEpochMs: number,
+    untilEpochMs: number,
+    held: money,
+    spent: money,
   }),
   ledgerPolicy: recordOf<LedgerTables['ledgerPolicy']>({
     sid,
@@ -249,7 +309,10 @@ const codecs: { readonly [T in SnapshotTable]: Codec<LedgerTables[T]> } = {
     authorities: listOf(site, 64),
   }),
   ledgerReconciled: recordOf<LedgerTables['ledgerReconciled']>({
-    sid, index: number, state: hashed, atEpochMs: number,
+    sid,
+    index: number,
+    state: hashed,
+    atEpochMs: number,
   }),
   ledgerFrozen: recordOf<LedgerTables['ledgerFrozen']>({ epoch: number, sid }),
 }
@@ -259,13 +322,15 @@ function nameOf(table: SnapshotTable): string {
   return table.slice('ledger'.length).toLowerCase()
 }
 
-const tables = (Object.keys(codecs) as SnapshotTable[])
-  .toSorted((a, b) => compareBytes(nameOf(a), nameOf(b)))
+const tables = (Object.keys(codecs) as SnapshotTable[]).toSorted((a, b) =>
+  compareBytes(nameOf(a), nameOf(b)),
+)
 const byName = new Map(tables.map((table) => [nameOf(table), table]))
 
 /** The shape of each table's records, by its name in the lines. */
-export const bookShapes: ReadonlyMap<string, Described> =
-  new Map(tables.map((table) => [nameOf(table), codecs[table].shape]))
+export const bookShapes: ReadonlyMap<string, Described> = new Map(
+  tables.map((table) => [nameOf(table), codecs[table].shape]),
+)
 
 /** The lines of the text, without newlines. */
 export function* ledgerLines(
@@ -276,7 +341,8 @@ export function* ledgerLines(
 }
 
 function* linesOf<T extends SnapshotTable>(
-  view: Pick<View<LedgerTables>, 'entries'>, table: T,
+  view: Pick<View<LedgerTables>, 'entries'>,
+  table: T,
 ): Generator<string, undefined> {
   const { write } = codecs[table]
   const records = Array.from(view.entries(table)).sort(([a], [b]) => compareBytes(a, b))
@@ -336,9 +402,13 @@ export function loadLedger(whole: string): Outcome<LoadedLedger, Malformed> {
   return ok({ state: stateOf(lines), records })
 }
 
-const lineShape: Shape<readonly unknown[]> = list({ decode: (value: unknown) => value }, {
-  min: 3, max: 3,
-})
+const lineShape: Shape<readonly unknown[]> = list(
+  { decode: (value: unknown) => value },
+  {
+    min: 3,
+    max: 3,
+  },
+)
 
 function readLine(line: string): Outcome<LoadedRecord, Malformed> {
   const value = decode(line, { bytesMax: lineBytesMax })

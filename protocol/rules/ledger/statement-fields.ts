@@ -97,7 +97,7 @@ export interface TariffFields {
 
 /** Heads of other logs that the author has checked, as a proof that they existed by then. */
 export interface HeadsFields {
-  readonly heads: readonly { readonly origin: string, readonly size: number, readonly root: Hash }[]
+  readonly heads: readonly { readonly origin: string; readonly size: number; readonly root: Hash }[]
 }
 
 /** The root over a day's salted records of local tasks. Each can be shown later by itself. */
@@ -125,9 +125,14 @@ export interface EvidenceFields {
 }
 
 export const evidenceKinds = [
-  'fork_head', 'fork_leaf', 'double_number', 'malformed', 'overcharge', 'fell',
+  'fork_head',
+  'fork_leaf',
+  'double_number',
+  'malformed',
+  'overcharge',
+  'fell',
 ] as const
-export type EvidenceKind = typeof evidenceKinds[number]
+export type EvidenceKind = (typeof evidenceKinds)[number]
 
 /** An allocation: the grantee may spend this amount with holds that name it. */
 export interface GrantFields {
@@ -283,7 +288,11 @@ export interface ResolveClause {
 }
 
 export type ResolveFields =
-  ResolveOffer | ResolveAgree | ResolveForgive | ResolveRuling | ResolveClause
+  | ResolveOffer
+  | ResolveAgree
+  | ResolveForgive
+  | ResolveRuling
+  | ResolveClause
 
 /** States that `amount` was paid outside, or balanced. `payer` is the author or the addressee. */
 export interface SettleOffer {

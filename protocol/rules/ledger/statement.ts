@@ -4,26 +4,56 @@
 // `federation` has a number in a sequence of its author without gaps: one sequence for each
 // addressee, and one for all (`to` is '*').
 
-import type { FederationId, Sid, SiteName } from '../../base/ids.ts'
 import type { KeyPair } from '../../base/crypto.ts'
 import type { Malformed } from '../../base/encoding.ts'
-import type { Sealed } from '../../base/envelope.ts'
-import { parseSealed, seal } from '../../base/envelope.ts'
+import { parseSealed, seal, type Sealed } from '../../base/envelope.ts'
+import type { FederationId, Sid, SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { Signer } from '../../base/note.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { Shape } from '../../base/shape.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import {
-  amount, hash, hex, integer, list, literal, oneOf, record, shaped, siteName, text, union, unshape,
+  amount,
+  hash,
+  hex,
+  integer,
+  list,
+  literal,
+  oneOf,
+  record,
+  shaped,
+  siteName,
+  text,
+  union,
+  unshape,
+  type Shape,
 } from '../../base/shape.ts'
-import type {
-  AcceptFields, ContractAgree, ContractOffer, CreditFields, DeclinedFields, DigestFields,
-  DisputeFields, EvidenceFields, FederationFields, GenesisFields, GrantFields, HeadsFields,
-  HeldFields, HoldFields, KeyFields, PolicyFields, ReconcileFields, ResolveFields, SettleFields,
-  SnapshotFields, TariffFields, UsageFields, VoidFields,
+import {
+  everybody,
+  evidenceKinds,
+  type AcceptFields,
+  type ContractAgree,
+  type ContractOffer,
+  type CreditFields,
+  type DeclinedFields,
+  type DigestFields,
+  type DisputeFields,
+  type EvidenceFields,
+  type FederationFields,
+  type GenesisFields,
+  type GrantFields,
+  type HeadsFields,
+  type HeldFields,
+  type HoldFields,
+  type KeyFields,
+  type PolicyFields,
+  type ReconcileFields,
+  type ResolveFields,
+  type SettleFields,
+  type SnapshotFields,
+  type TariffFields,
+  type UsageFields,
+  type VoidFields,
 } from './statement-fields.ts'
-import { everybody, evidenceKinds } from './statement-fields.ts'
 
 export type * from './statement-fields.ts'
 export { everybody, evidenceKinds }
@@ -65,18 +95,21 @@ export interface Place {
   readonly at: number
 }
 
-export type FederationStatement =
-  { readonly kind: 'federation', readonly at: number } & FederationFields
-export type GenesisStatement =
-  { readonly kind: 'genesis', readonly to: typeof everybody } & Place & GenesisFields
+export type FederationStatement = {
+  readonly kind: 'federation'
+  readonly at: number
+} & FederationFields
+export type GenesisStatement = { readonly kind: 'genesis'; readonly to: typeof everybody } & Place &
+  GenesisFields
 /** New keys, signed by the root key. */
-export type KeyStatement =
-  { readonly kind: 'key', readonly to: typeof everybody } & Place & KeyFields
-export type PublicStatement = { [K in keyof PublicFields]:
-  { readonly kind: K, readonly to: typeof everybody } & Place & PublicFields[K]
+export type KeyStatement = { readonly kind: 'key'; readonly to: typeof everybody } & Place &
+  KeyFields
+export type PublicStatement = {
+  [K in keyof PublicFields]: { readonly kind: K; readonly to: typeof everybody } & Place &
+    PublicFields[K]
 }[keyof PublicFields]
-export type PairStatement = { [K in keyof PairFields]:
-  { readonly kind: K, readonly to: SiteName } & Place & PairFields[K]
+export type PairStatement = {
+  [K in keyof PairFields]: { readonly kind: K; readonly to: SiteName } & Place & PairFields[K]
 }[keyof PairFields]
 export type PlacedStatement = GenesisStatement | KeyStatement | PublicStatement | PairStatement
 export type Statement = FederationStatement | PlacedStatement
@@ -85,12 +118,20 @@ export type StatementOf<K extends StatementKind> = Extract<Statement, { readonly
 
 /** A statement before the ledger gives it its place. `at` in epoch ms. */
 export type StatementInput =
-  | { [K in keyof PublicFields]:
-    { readonly kind: K, readonly to: typeof everybody, readonly at: number } & PublicFields[K]
-  }[keyof PublicFields]
-  | { [K in keyof PairFields]:
-    { readonly kind: K, readonly to: SiteName, readonly at: number } & PairFields[K]
-  }[keyof PairFields]
+  | {
+      [K in keyof PublicFields]: {
+        readonly kind: K
+        readonly to: typeof everybody
+        readonly at: number
+      } & PublicFields[K]
+    }[keyof PublicFields]
+  | {
+      [K in keyof PairFields]: {
+        readonly kind: K
+        readonly to: SiteName
+        readonly at: number
+      } & PairFields[K]
+    }[keyof PairFields]
 
 /** A statement with its bytes. Its syntax was checked, its signature was not. */
 export interface ParsedStatement {
@@ -101,7 +142,8 @@ export interface ParsedStatement {
 }
 
 export type StatementRefusal =
-  Malformed | { readonly reason: 'unknown_kind', readonly kind: string }
+  | Malformed
+  | { readonly reason: 'unknown_kind'; readonly kind: string }
 
 const epochMsMax = 8_640_000_000_000_000
 const secondsMax = 1_000_000_000
@@ -121,7 +163,8 @@ export const reasonBytesMax = 256
 export const auctionPattern = /^[0-9a-z][0-9a-z.:-]{0,63}$/
 
 const siteOrNobody = text({
-  bytesMax: 63, pattern: /^$|^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/,
+  bytesMax: 63,
+  pattern: /^$|^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/,
 }) as Shape<SiteName | ''>
 const sidOrNothing = text({ bytesMax: 64, pattern: /^([0-9a-f]{64})?$/ }) as Shape<Sid | ''>
 const flag = integer({ min: 0, max: 1 }) as Shape<0 | 1>
@@ -170,7 +213,11 @@ const bodies: Bodies = {
   }),
   policy: union('about', {
     admit: record({
-      ...toAll, about: literal('admit'), admit: siteName(), root: key, genesis: hash(),
+      ...toAll,
+      about: literal('admit'),
+      admit: siteName(),
+      root: key,
+      genesis: hash(),
     }),
     federation: record({
       ...toAll,
@@ -190,7 +237,11 @@ const bodies: Bodies = {
   digest: record({ ...toAll, day: tally, count: tally, root: hash() }),
   snapshot: record({ ...toAll, size: count, state: hash() }),
   evidence: record({
-    ...toAll, accused: siteName(), epoch: count, proof: oneOf(...evidenceKinds), doc: hash(),
+    ...toAll,
+    accused: siteName(),
+    epoch: count,
+    proof: oneOf(...evidenceKinds),
+    doc: hash(),
   }),
   grant: record({
     ...toAll,
@@ -256,7 +307,12 @@ const bodies: Bodies = {
   accept: record({ ...toOne, hold: hash(), usage: hash(), amount: amount(), final: flag }),
   void: record({ ...toOne, hold: hash(), reason }),
   dispute: record({
-    ...toOne, hold: hash(), usage: hash(), contested: amount(), reason, doc: sidOrNothing,
+    ...toOne,
+    hold: hash(),
+    usage: hash(),
+    contested: amount(),
+    reason,
+    doc: sidOrNothing,
   }),
   resolve: union('side', {
     offer: record({ ...toOne, side: literal('offer'), hold: hash(), amount: amount() }),
@@ -291,7 +347,11 @@ const bodies: Bodies = {
   }),
   reconcile: union('side', {
     offer: record({
-      ...toOne, side: literal('offer'), issued: tally, received: tally, state: hash(),
+      ...toOne,
+      side: literal('offer'),
+      issued: tally,
+      received: tally,
+      state: hash(),
     }),
     agree: record({ ...toOne, side: literal('agree'), reconcile: hash() }),
     close: record({
@@ -338,10 +398,13 @@ export function rootSigner(site: SiteName, key: KeyPair): Signer {
 /** The one name that may have signed `statement`. */
 export function signerNameOf(statement: Statement): string {
   switch (statement.kind) {
-    case 'federation': return rootSignerName(statement.founder)
+    case 'federation':
+      return rootSignerName(statement.founder)
     case 'genesis':
-    case 'key': return rootSignerName(statement.from)
-    default: return statementSignerName(statement.from, statement.e)
+    case 'key':
+      return rootSignerName(statement.from)
+    default:
+      return statementSignerName(statement.from, statement.e)
   }
 }
 
@@ -359,7 +422,8 @@ export function parseStatement(note: string): Outcome<ParsedStatement, Statement
 
 /** Signs a statement that has its place. Refused if other sites would refuse its syntax. */
 export function sealStatement(
-  statement: Statement, signer: Signer,
+  statement: Statement,
+  signer: Signer,
 ): Outcome<ParsedStatement, StatementRefusal> {
   const { kind, ...body } = statement
   return parseStatement(seal(kind, unshape(body), signer).note)

@@ -2,17 +2,26 @@
 // accounts. Invariants: the rules write the tables in `coldLedgerTables` and never read them. An
 // entry, its tree nodes, its index and the new head are written together. A refusal writes nothing.
 
-import type { FederationId, Hash, Sid, SiteName } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
-import type { Frontier } from '../../base/merkle.ts'
-import { append, root } from '../../base/merkle.ts'
-import { formatCheckpoint } from '../../base/checkpoint.ts'
 import { assert } from '../../base/assert.ts'
+import { formatCheckpoint } from '../../base/checkpoint.ts'
+import {
+  compareBytes,
+  type FederationId,
+  type Hash,
+  type Sid,
+  type SiteName,
+} from '../../base/ids.ts'
+import { append, root, type Frontier } from '../../base/merkle.ts'
 import type { View } from '../../base/tables.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { microcredits, zeroMicrocredits } from '../../base/units.ts'
-import type { ContractOffer, LastNumber, SiteKeys, TariffFields, Usage } from './statement.ts'
-import { logOrigin } from './statement.ts'
+import { microcredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
+import {
+  logOrigin,
+  type ContractOffer,
+  type LastNumber,
+  type SiteKeys,
+  type TariffFields,
+  type Usage,
+} from './statement.ts'
 
 /** The log of one site in one epoch, up to its newest entry. */
 export interface LedgerHead {
@@ -138,34 +147,34 @@ export interface HoldRecord {
  * A proposal that waits for the other site. `n` is its number in its sequence, the time its
  * author's.
  */
-export type Proposal = { readonly n: number, readonly atEpochMs: number } & (
+export type Proposal = { readonly n: number; readonly atEpochMs: number } & (
   | {
-    readonly kind: 'resolve'
-    readonly from: SiteName
-    readonly to: SiteName
-    readonly hold: Sid
-    readonly amount: Microcredits
-  }
+      readonly kind: 'resolve'
+      readonly from: SiteName
+      readonly to: SiteName
+      readonly hold: Sid
+      readonly amount: Microcredits
+    }
   | {
-    readonly kind: 'settle'
-    readonly from: SiteName
-    readonly to: SiteName
-    readonly creditor: SiteName
-    readonly debtor: SiteName
-    readonly amount: Microcredits
-    readonly reference: string
-  }
+      readonly kind: 'settle'
+      readonly from: SiteName
+      readonly to: SiteName
+      readonly creditor: SiteName
+      readonly debtor: SiteName
+      readonly amount: Microcredits
+      readonly reference: string
+    }
   | {
-    readonly kind: 'reconcile'
-    readonly from: SiteName
-    readonly to: SiteName
-    /** The author's newest statement before the offer. */
-    readonly e: number
-    readonly prev: Sid | ''
-    readonly state: Hash
-    /** Index in this log. After the agreement, what had ended before it may be forgotten. */
-    readonly index: number
-  }
+      readonly kind: 'reconcile'
+      readonly from: SiteName
+      readonly to: SiteName
+      /** The author's newest statement before the offer. */
+      readonly e: number
+      readonly prev: Sid | ''
+      readonly state: Hash
+      /** Index in this log. After the agreement, what had ended before it may be forgotten. */
+      readonly index: number
+    }
 )
 
 /** An allocation, and what this log knows of its use. Only the grantee's log knows all of it. */
@@ -224,7 +233,7 @@ export interface LedgerTables {
    */
   ledgerDirections: Direction
   /** key publicKey: public statements of all sites; those of others may have gaps */
-  ledgerPublics: { readonly sid: Sid, readonly prev: Sid | '' }
+  ledgerPublics: { readonly sid: Sid; readonly prev: Sid | '' }
   /** key site */
   ledgerMembers: MemberKeys
   /** key site */
@@ -248,7 +257,7 @@ export interface LedgerTables {
   /** key pairKey */
   ledgerReconciled: Reconciled
   /** key site: the author of this log has seen a proof that it lied, and gave it no credit since */
-  ledgerFrozen: { readonly epoch: number, readonly sid: Sid }
+  ledgerFrozen: { readonly epoch: number; readonly sid: Sid }
   /** key authority: what it has paid this site for work on its allocations; not in the book */
   ledgerAllocationsPaid: Microcredits
   /** COLD, key entryKey(index): the leaf, a signed note */
@@ -260,8 +269,11 @@ export interface LedgerTables {
 }
 
 /** Tables that are too large for memory: the rules write them and never read them. */
-export const coldLedgerTables: ReadonlySet<string> =
-  new Set<keyof LedgerTables>(['ledgerEntries', 'ledgerNodes', 'ledgerNumbers'])
+export const coldLedgerTables: ReadonlySet<string> = new Set<keyof LedgerTables>([
+  'ledgerEntries',
+  'ledgerNodes',
+  'ledgerNumbers',
+])
 
 const headKey = 'head'
 const indexDigits = 12
@@ -285,7 +297,9 @@ export function publicKey(site: SiteName, e: number, n: number): string {
 
 /** The key of any statement. Two statements with one key prove a lie. */
 export function numberKey(
-  from: SiteName, to: string, at: { readonly e: number, readonly n: number },
+  from: SiteName,
+  to: string,
+  at: { readonly e: number; readonly n: number },
 ): string {
   return `${directionKey(from, to)}#${at.e}/${entryKey(at.n)}`
 }
@@ -314,7 +328,8 @@ export function putHead(view: View<LedgerTables>, head: LedgerHead): void {
 
 /** Appends an entry, and stores its index under its number. Returns the index. */
 export function appendEntry(
-  view: View<LedgerTables>, entry: { readonly note: string, readonly number: string },
+  view: View<LedgerTables>,
+  entry: { readonly note: string; readonly number: string },
 ): number {
   const index = openHead(view).frontier.size
   view.put('ledgerEntries', entryKey(index), entry.note)
@@ -331,18 +346,18 @@ export function appendLeaf(view: View<LedgerTables>, leaf: Uint8Array): void {
   putHead(view, { ...head, frontier })
 }
 
-export function account(
-  view: View<LedgerTables>, creditor: SiteName, debtor: SiteName,
-): Account {
-  return view.get('ledgerAccounts', directionKey(creditor, debtor)) ?? {
-    creditor,
-    debtor,
-    posted: zeroMicrocredits,
-    asked: zeroMicrocredits,
-    held: zeroMicrocredits,
-    claimed: zeroMicrocredits,
-    settled: zeroMicrocredits,
-  }
+export function account(view: View<LedgerTables>, creditor: SiteName, debtor: SiteName): Account {
+  return (
+    view.get('ledgerAccounts', directionKey(creditor, debtor)) ?? {
+      creditor,
+      debtor,
+      posted: zeroMicrocredits,
+      asked: zeroMicrocredits,
+      held: zeroMicrocredits,
+      claimed: zeroMicrocredits,
+      settled: zeroMicrocredits,
+    }
+  )
 }
 
 /** The text that the log key signs for the newest head. */

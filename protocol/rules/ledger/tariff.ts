@@ -2,8 +2,13 @@
 // is rounded down, so the payer gains the fraction, and a cap is rounded up. The price of any usage
 // within a cap's resources is at most that cap.
 
-import type { Microcredits } from '../../base/units.ts'
-import { microcredits, microcreditsMax, mulDivDown, mulDivUp } from '../../base/units.ts'
+import {
+  microcredits,
+  microcreditsMax,
+  mulDivDown,
+  mulDivUp,
+  type Microcredits,
+} from '../../base/units.ts'
 import type { TariffFields, Usage } from './statement.ts'
 
 export type Rates = Pick<TariffFields, 'task' | 'core_hour' | 'gib_hour'>
@@ -22,9 +27,10 @@ const permille = 1_000n
 
 /** The price of a usage: (rates × usage) × factor, rounded down once; at most 2^63 - 1. */
 export function price(rates: Rates, factorPermille: number, usage: Usage): Microcredits {
-  const hourly = rates.task * BigInt(usage.tasks) * secondsPerHour
-    + rates.core_hour * BigInt(usage.core_s)
-    + rates.gib_hour * BigInt(usage.gib_s)
+  const hourly =
+    rates.task * BigInt(usage.tasks) * secondsPerHour +
+    rates.core_hour * BigInt(usage.core_s) +
+    rates.gib_hour * BigInt(usage.gib_s)
   return bounded(mulDivDown(hourly, BigInt(factorPermille), secondsPerHour * permille))
 }
 
@@ -32,9 +38,10 @@ export function price(rates: Rates, factorPermille: number, usage: Usage): Micro
 export function capFor(rates: Rates, factorPermille: number, resources: Resources): Microcredits {
   const tasks = BigInt(resources.tasks)
   const walltime = BigInt(resources.walltimeSeconds)
-  const hourly = rates.task * tasks * secondsPerHour * mibPerGib
-    + rates.core_hour * tasks * BigInt(resources.cores) * walltime * mibPerGib
-    + rates.gib_hour * tasks * BigInt(resources.memoryMib) * walltime
+  const hourly =
+    rates.task * tasks * secondsPerHour * mibPerGib +
+    rates.core_hour * tasks * BigInt(resources.cores) * walltime * mibPerGib +
+    rates.gib_hour * tasks * BigInt(resources.memoryMib) * walltime
   const divisor = secondsPerHour * mibPerGib * permille
   return bounded(mulDivUp(hourly, BigInt(factorPermille), divisor))
 }

@@ -7,27 +7,29 @@
 // [ANNOUNCE-6], credit [ANNOUNCE-7], budget [ANNOUNCE-8], not_shortlisted [ANNOUNCE-9].
 
 import { parseSealed, seal, verifySealed } from '../../base/envelope.ts'
-import { compareBytes } from '../../base/ids.ts'
-import type { FederationId, SiteName } from '../../base/ids.ts'
+import { compareBytes, type FederationId, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { Signer, Verifier } from '../../base/note.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { Shaped } from '../../base/shape.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import {
-  hash, hex, integer, optional, record, shaped, siteName, text, unshape,
+  hash,
+  hex,
+  integer,
+  optional,
+  record,
+  shaped,
+  siteName,
+  text,
+  unshape,
+  type Shaped,
 } from '../../base/shape.ts'
-import { formatCredits, formatDuration } from '../../base/units.ts'
-import type { Microcredits } from '../../base/units.ts'
-import type { JobDocument } from '../jobs/job.ts'
-import type { Lack } from '../jobs/needs.ts'
-import { lackOf, misfitOf, needsOf, needsShape } from '../jobs/needs.ts'
+import { formatCredits, formatDuration, type Microcredits } from '../../base/units.ts'
 import { weekTime } from '../jobs/hours.ts'
+import type { JobDocument } from '../jobs/job.ts'
+import { lackOf, misfitOf, needsOf, needsShape, type Lack } from '../jobs/needs.ts'
+import { valuesNamed, type Attributes, type Requirement } from '../jobs/requirements.ts'
+import { offerHoldings, type ClusterOffer } from './offer.ts'
 import { zoneOf } from './prices.ts'
-import type { ClusterOffer } from './offer.ts'
-import { offerHoldings } from './offer.ts'
-import type { Attributes, Requirement } from '../jobs/requirements.ts'
-import { valuesNamed } from '../jobs/requirements.ts'
 
 export const announcementShape = record({
   fed: hash(),
@@ -42,10 +44,12 @@ export const announcementShape = record({
   /** Beyond cores, memory and time; absent: nothing. */
   needs: optional(needsShape),
   /** The job's owner, if a site that is asked runs tasks under accounts of their owners. */
-  owner: optional(record({
-    user: text({ bytesMax: 64, pattern: /^[A-Za-z0-9._-]{1,64}$/ }),
-    project: text({ bytesMax: 63, pattern: /^[A-Za-z0-9._@-]{0,63}$/ }),
-  })),
+  owner: optional(
+    record({
+      user: text({ bytesMax: 64, pattern: /^[A-Za-z0-9._-]{1,64}$/ }),
+      project: text({ bytesMax: 63, pattern: /^[A-Za-z0-9._@-]{0,63}$/ }),
+    }),
+  ),
   /** The allocation that would pay; absent: the home's credit at the host. */
   grant: optional(hash()),
   /** How long the home collects bids after it has sent this. */
@@ -67,8 +71,11 @@ export function readAnnouncement(
   if (!sealed.ok) return sealed
   const decoded = shaped(announcementShape, sealed.value.body)
   if (!decoded.ok) return decoded
-  const wrong = sealed.value.kind !== 'announce' || decoded.value.fed !== expected.federation ||
-    decoded.value.home !== expected.from || !verifySealed(sealed.value, expected.verifier)
+  const wrong =
+    sealed.value.kind !== 'announce' ||
+    decoded.value.fed !== expected.federation ||
+    decoded.value.home !== expected.from ||
+    !verifySealed(sealed.value, expected.verifier)
   if (wrong) {
     return refuse({ reason: 'malformed', detail: `not an announcement of ${expected.from}` })
   }
@@ -77,8 +84,18 @@ export function readAnnouncement(
 
 /** In order of precedence: the first that applies is shown. */
 export type UnfitReason =
-  | 'placement' | 'unreachable' | 'draining' | Lack['reason'] | 'walltime' | 'requirements'
-  | 'credit' | 'budget' | 'not_shortlisted' | 'frozen' | 'account' | 'gave_back'
+  | 'placement'
+  | 'unreachable'
+  | 'draining'
+  | Lack['reason']
+  | 'walltime'
+  | 'requirements'
+  | 'credit'
+  | 'budget'
+  | 'not_shortlisted'
+  | 'frozen'
+  | 'account'
+  | 'gave_back'
 
 export interface Unfit {
   readonly reason: UnfitReason
@@ -158,12 +175,14 @@ function closedText({ at, guests, prices }: ClusterOffer): string {
 function unaffordable(budgetLeft: Microcredits, candidate: Candidate): Unfit | undefined {
   const { taskCap, creditLeft } = candidate
   if (creditLeft !== undefined && creditLeft < taskCap) {
-    const detail = `one task may cost ${formatCredits(taskCap)}, ` +
+    const detail =
+      `one task may cost ${formatCredits(taskCap)}, ` +
       `the site lets us owe ${formatCredits(creditLeft)} more`
     return { reason: 'credit', detail }
   }
   if (taskCap > budgetLeft) {
-    const detail = `one task may cost ${formatCredits(taskCap)}, ` +
+    const detail =
+      `one task may cost ${formatCredits(taskCap)}, ` +
       `the budget has ${formatCredits(budgetLeft)} left`
     return { reason: 'budget', detail }
   }
@@ -179,6 +198,7 @@ export function compareCandidates(left: Candidate, right: Candidate): number {
   const free = Number(right.offer.cores_free > 0) - Number(left.offer.cores_free > 0)
   if (free !== 0) return free
   if (left.taskCap !== right.taskCap) return left.taskCap < right.taskCap ? -1 : 1
-  return compareBytes(left.lot ?? '', right.lot ?? '')
-    || compareBytes(left.offer.site, right.offer.site)
+  return (
+    compareBytes(left.lot ?? '', right.lot ?? '') || compareBytes(left.offer.site, right.offer.site)
+  )
 }

@@ -1,11 +1,10 @@
 // Ranks the bids for a job by its policy, and decides how many tasks each winner gets. Free slots
 // everywhere come before queue slots anywhere; within each, the best rank comes first.
 
-import { compareBytes } from '../../base/ids.ts'
-import type { SiteName } from '../../base/ids.ts'
+import { compareBytes, type SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'
-import type { Bid } from './bid.ts'
 import type { Policy } from '../jobs/job.ts'
+import type { Bid } from './bid.ts'
 
 export interface RankedBid {
   readonly bid: Bid
@@ -30,8 +29,10 @@ function compareBy(policy: Policy, left: RankedBid, right: RankedBid): number {
   const price = left.taskCap < right.taskCap ? -1 : left.taskCap > right.taskCap ? 1 : 0
   const time = left.completionSeconds - right.completionSeconds
   switch (policy) {
-    case 'cheapest': return price || time
-    case 'soonest': return time || price
+    case 'cheapest':
+      return price || time
+    case 'soonest':
+      return time || price
     case 'balanced': {
       // Both are at least 1, so that an offer that is free but very slow does not win.
       const cost = (ranked: RankedBid): bigint =>
@@ -49,8 +50,10 @@ function compareRanks(left: bigint, right: bigint): number {
 /** [AWARD-1] Sorts the bids, the best first. */
 export function rankBids(policy: Policy, bids: readonly RankedBid[]): RankedBid[] {
   return [...bids].sort(
-    (left, right) => compareRanks(left.rank, right.rank) ||
-      compareBy(policy, left, right) || compareBytes(left.bid.host, right.bid.host),
+    (left, right) =>
+      compareRanks(left.rank, right.rank) ||
+      compareBy(policy, left, right) ||
+      compareBytes(left.bid.host, right.bid.host),
   )
 }
 

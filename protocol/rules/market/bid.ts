@@ -11,21 +11,40 @@ import { parseSealed, seal, verifySealed } from '../../base/envelope.ts'
 import type { FederationId, SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { Signer, Verifier } from '../../base/note.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { Shaped } from '../../base/shape.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import {
-  hash, hex, integer, literal, oneOf, record, shaped, siteName, text, union, unshape,
+  hash,
+  hex,
+  integer,
+  literal,
+  oneOf,
+  record,
+  shaped,
+  siteName,
+  text,
+  union,
+  unshape,
+  type Shaped,
 } from '../../base/shape.ts'
 import { formatBytes, formatDuration } from '../../base/units.ts'
+import { lackOf, misfitOf, type Holdings } from '../jobs/needs.ts'
 import type { Announcement } from './announce.ts'
-import type { Holdings } from '../jobs/needs.ts'
-import { lackOf, misfitOf } from '../jobs/needs.ts'
 
 const refusalReasons = [
-  'cores', 'memory', 'ability', 'nodes', 'gpus', 'licences', 'walltime', 'credit',
-  'draining', 'too_many_bids', 'spool', 'account',
-  'busy', 'scheduler_unknown',
+  'cores',
+  'memory',
+  'ability',
+  'nodes',
+  'gpus',
+  'licences',
+  'walltime',
+  'credit',
+  'draining',
+  'too_many_bids',
+  'spool',
+  'account',
+  'busy',
+  'scheduler_unknown',
 ] as const
 
 export type BidRefusalReason = (typeof refusalReasons)[number]
@@ -74,8 +93,11 @@ export function readBidAnswer(
   const decoded = shaped(answerShape, sealed.value.body)
   if (!decoded.ok) return decoded
   const answer = decoded.value
-  const wrong = sealed.value.kind !== answer.kind || answer.fed !== expected.federation ||
-    answer.host !== expected.from || !verifySealed(sealed.value, expected.verifier)
+  const wrong =
+    sealed.value.kind !== answer.kind ||
+    answer.fed !== expected.federation ||
+    answer.host !== expected.from ||
+    !verifySealed(sealed.value, expected.verifier)
   return wrong
     ? refuse({ reason: 'malformed', detail: `not a bid of ${expected.from}` })
     : ok(answer)
@@ -125,7 +147,8 @@ export function considerAnnouncement(
   host: HostState,
 ): Outcome<BidRoom, { reason: BidRefusalReason; detail: string }> {
   const no = (
-    reason: BidRefusalReason, detail: string,
+    reason: BidRefusalReason,
+    detail: string,
   ): Outcome<never, { reason: BidRefusalReason; detail: string }> => refuse({ reason, detail })
   const lack = lackOf(call, host)
   if (!lack.ok) return lack
@@ -139,8 +162,8 @@ export function considerAnnouncement(
   if (host.noAccount !== undefined) return no('account', host.noAccount)
   if (host.tasksAffordable < 1) return no('credit', host.creditDetail)
   if (host.draining) return no('draining', 'the site takes no new work')
-  const full = host.bidsOpen >= limits.bidsOpenPerHost ||
-    host.bidsOpenToHome >= limits.bidsOpenPerHome
+  const full =
+    host.bidsOpen >= limits.bidsOpenPerHost || host.bidsOpenToHome >= limits.bidsOpenPerHome
   if (full) return no('too_many_bids', `${host.bidsOpen} bids are open; ask again later`)
   // A job without inputs needs some space, too: for its script and its output.
   if (call.inputs_bytes >= host.spoolBytesFree) {
@@ -155,8 +178,11 @@ export function considerAnnouncement(
     const wait = formatDuration(host.secondsUntilStart)
     // Free cores may be promised already, by open bids and to tasks that will come.
     const left = Math.max(0, host.coresFree - host.coresReserved)
-    return no('busy', `no room; ${left} of ${host.coresTotal} cores free and not promised, ` +
-      `one more would start within ${wait}`)
+    return no(
+      'busy',
+      `no room; ${left} of ${host.coresTotal} cores free and not promised, ` +
+        `one more would start within ${wait}`,
+    )
   }
   return ok(room)
 }

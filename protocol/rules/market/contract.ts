@@ -2,18 +2,25 @@
 // by one hold. The home commits only as many tasks as keep the host's slots busy. The rest can go
 // wherever a slot opens first.
 
-import { encode } from '../../base/encoding.ts'
 import { sha256Hex } from '../../base/crypto.ts'
+import { encode } from '../../base/encoding.ts'
 import type { Hash, SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import { formatRanges, parseRanges, rangesSize } from '../../base/ranges.ts'
-import type { Shaped } from '../../base/shape.ts'
-import { hash, hex, integer, optional, record, text, unshape } from '../../base/shape.ts'
-import type { Owner } from '../jobs/users/account-map.ts'
-import type { Bid } from './bid.ts'
+import { formatRanges, parseRanges, rangesSize, type Ranges } from '../../base/ranges.ts'
+import {
+  hash,
+  hex,
+  integer,
+  optional,
+  record,
+  text,
+  unshape,
+  type Shaped,
+} from '../../base/shape.ts'
 import type { JobDocument } from '../jobs/job.ts'
+import type { Owner } from '../jobs/users/account-map.ts'
 import type { ContractOffer } from '../ledger/statement.ts'
+import type { Bid } from './bid.ts'
 
 /** A tree with the size of its files. */
 export const inputTreeShape = record({
@@ -36,7 +43,11 @@ export function trancheCommitment(document: TrancheDocument): Hash {
 }
 
 /** The document of a tranche, from the record of either site. */
-export function trancheDocument({ salt, tasks, inputs }: {
+export function trancheDocument({
+  salt,
+  tasks,
+  inputs,
+}: {
   readonly salt: string
   readonly tasks: Ranges
   readonly inputs?: InputTree
@@ -123,9 +134,12 @@ export function disagreement(
 ): string | undefined {
   if (!openBid || openBid.noteHash !== terms.bid) return 'no such bid is open'
   if (openBid.expiresEpochMs <= nowEpochMs) return 'the bid has expired'
-  const same = terms.tariff === openBid.bid.tariff && terms.cores === openBid.cores &&
+  const same =
+    terms.tariff === openBid.bid.tariff &&
+    terms.cores === openBid.cores &&
     terms.factor_permille === openBid.bid.factor_permille &&
-    terms.memory_mib === openBid.memoryMib && terms.walltime_s === openBid.walltimeSeconds
+    terms.memory_mib === openBid.memoryMib &&
+    terms.walltime_s === openBid.walltimeSeconds
   return same ? undefined : 'the terms are not those of the bid'
 }
 
@@ -153,7 +167,7 @@ const placeMs = 10_000
  */
 export function tasksPerPlace({ tasks, ms }: Ran, most: number): number {
   if (tasks === 0) return 1
-  return Math.max(1, Math.min(most, Math.floor(placeMs * tasks / Math.max(1, ms))))
+  return Math.max(1, Math.min(most, Math.floor((placeMs * tasks) / Math.max(1, ms))))
 }
 
 /**
@@ -177,6 +191,6 @@ export function tasksToCommit(options: {
   const target = stub ? tasksCommittedMax(room) * perPlace : slots
   const missing = target - outstanding
   // In batches, because a hold costs four statements for any number of tasks.
-  const batch = stub ? Math.min(waiting, Math.max(1, Math.floor(slots * perPlace / 4))) : 1
+  const batch = stub ? Math.min(waiting, Math.max(1, Math.floor((slots * perPlace) / 4))) : 1
   return missing >= batch ? Math.min(waiting, missing, limits.tasksPerTranche) : 0
 }

@@ -24,7 +24,7 @@ export function timesOf(
 }
 
 export function runMs(walltimeSeconds: number, speedPermille: number): number {
-  return Math.ceil(walltimeSeconds * 1_000_000 / speedPermille)
+  return Math.ceil((walltimeSeconds * 1_000_000) / speedPermille)
 }
 
 /** [AWARD-6] The last moment at which a site of this speed may start a task. */
@@ -42,7 +42,9 @@ export interface TimedRoom {
 
 /** [AWARD-6] The slots of a site that start their first task in time. */
 export function roomInTime(
-  times: Times, room: TimedRoom, nowMs: number,
+  times: Times,
+  room: TimedRoom,
+  nowMs: number,
 ): { readonly slots: number; readonly queueSlots: number } {
   const latest = latestStart(times, room.speedPermille)
   return {
@@ -58,7 +60,8 @@ export function tasksInTime(times: Times, room: TimedRoom, nowMs: number): numbe
   if (slots + queueSlots === 0) return 0
   if (left === Infinity) return Infinity
   const run = runMs(times.walltimeSeconds, room.speedPermille)
-  const [later, queuedLater] = [left, left - room.queueSeconds * 1_000]
-    .map((ms) => 1 + Math.floor(Math.max(0, ms) / run)) as [number, number]
+  const [later, queuedLater] = [left, left - room.queueSeconds * 1_000].map(
+    (ms) => 1 + Math.floor(Math.max(0, ms) / run),
+  ) as [number, number]
   return slots * later + queueSlots * queuedLater
 }

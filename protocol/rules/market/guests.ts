@@ -2,8 +2,7 @@
 // walltime has to end while guests may be here.
 
 import { formatDuration } from '../../base/units.ts'
-import type { Span, Zone } from '../jobs/hours.ts'
-import { closesAt, opensAt, weekTime } from '../jobs/hours.ts'
+import { closesAt, opensAt, weekTime, type Span, type Zone } from '../jobs/hours.ts'
 
 export interface GuestRules extends Zone {
   /** Empty: always. */
@@ -32,7 +31,9 @@ export const guestMarginMs = 60_000
  * `nowMs`: not in this span, or guests are not here now.
  */
 export function guestStartBy(
-  rules: GuestRules, walltimeSeconds: number, nowMs: number,
+  rules: GuestRules,
+  walltimeSeconds: number,
+  nowMs: number,
 ): number | undefined {
   const { fromEpochMs, untilEpochMs } = guestSpan(rules, nowMs)
   if (fromEpochMs > nowMs) return 0
@@ -41,7 +42,9 @@ export function guestStartBy(
 
 /** [GUEST-1] Why a task with this walltime cannot start now; undefined: it can. */
 export function whyNoGuest(
-  rules: GuestRules, walltimeSeconds: number, nowMs: number,
+  rules: GuestRules,
+  walltimeSeconds: number,
+  nowMs: number,
 ): string | undefined {
   if ((guestStartBy(rules, walltimeSeconds, nowMs) ?? Infinity) >= nowMs) return undefined
   const { fromEpochMs, untilEpochMs = 0 } = guestSpan(rules, nowMs)
@@ -65,7 +68,9 @@ const stepSeconds = 300
  * when that changes; 0: none.
  */
 export function guestWalltime(
-  rules: GuestRules, most: number, nowMs: number,
+  rules: GuestRules,
+  most: number,
+  nowMs: number,
 ): { readonly seconds: number; readonly untilEpochMs?: number } {
   const { fromEpochMs, untilEpochMs } = guestSpan(rules, nowMs)
   if (fromEpochMs > nowMs) return { seconds: 0, untilEpochMs: fromEpochMs }

@@ -3,10 +3,8 @@
 // however much runs.
 
 import { sha256Hex } from '../../base/crypto.ts'
-import type { Hash, TrancheId } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import { formatRanges } from '../../base/ranges.ts'
+import { compareBytes, type Hash, type TrancheId } from '../../base/ids.ts'
+import { formatRanges, type Ranges } from '../../base/ranges.ts'
 
 export interface Leased {
   readonly id: TrancheId
@@ -18,7 +16,8 @@ export interface Leased {
 
 /** The hash does not depend on the order of the tranches. */
 export function leasedDigest(tranches: readonly Leased[]): Hash {
-  const lines = tranches.map(({ id, directive, taken }) =>
-    `${id} ${directive} ${formatRanges(taken)}\n`)
+  const lines = tranches.map(
+    ({ id, directive, taken }) => `${id} ${directive} ${formatRanges(taken)}\n`,
+  )
   return sha256Hex('gridnode/v1/leased\n', lines.sort(compareBytes).join(''))
 }

@@ -19,13 +19,18 @@ const freeMsMax = 10 ** 15
  */
 export function sharesOf(waiting: number, hosts: readonly Lanes[]): number[] {
   const bounded = hosts.map(boundedLanes)
-  const countBy = (timeMs: number): number[] => bounded.map(({ taskMs, freeMs }) =>
-    freeMs.reduce((sum, free) => sum + Math.max(0, Math.floor((timeMs - free) / taskMs)), 0))
+  const countBy = (timeMs: number): number[] =>
+    bounded.map(({ taskMs, freeMs }) =>
+      freeMs.reduce((sum, free) => sum + Math.max(0, Math.floor((timeMs - free) / taskMs)), 0),
+    )
   const enough = (timeMs: number): boolean =>
     countBy(timeMs).reduce((sum, count) => sum + count, 0) >= waiting
   // A single slot would have done all tasks by then.
-  const latest = bounded.reduce((least, { taskMs, freeMs }) =>
-    freeMs.reduce((found, free) => Math.min(found, free + waiting * taskMs), least), Infinity)
+  const latest = bounded.reduce(
+    (least, { taskMs, freeMs }) =>
+      freeMs.reduce((found, free) => Math.min(found, free + waiting * taskMs), least),
+    Infinity,
+  )
   if (waiting < 1 || latest === Infinity) return bounded.map(() => 0)
   let [tooEarly, inTime] = [0, latest]
   while (inTime - tooEarly > 1) {
@@ -50,15 +55,18 @@ function boundedLanes({ taskMs, freeMs }: Lanes): Lanes {
  * before any others. More tasks may run than the `slots` that were promised. One that is overdue is
  * no further slot, because the report of its end may be on its way.
  */
-export function lanesOf(
-  { slots, ranMs, queued, taskMs }: {
-    readonly slots: number
-    /** How long each running task has run. */
-    readonly ranMs: readonly number[]
-    readonly queued: number
-    readonly taskMs: number
-  },
-): Lanes {
+export function lanesOf({
+  slots,
+  ranMs,
+  queued,
+  taskMs,
+}: {
+  readonly slots: number
+  /** How long each running task has run. */
+  readonly ranMs: readonly number[]
+  readonly queued: number
+  readonly taskMs: number
+}): Lanes {
   const left = ranMs.map((ms) => leftMs(ms, taskMs)).sort((a, b) => a - b)
   const inTime = ranMs.filter((ms) => ms < taskMs).length
   const count = Math.max(1, slots, inTime)
@@ -66,7 +74,8 @@ export function lanesOf(
   const free = [...idle, ...left].slice(-count)
   const [each, more] = [Math.floor(queued / count), queued % count]
   return {
-    taskMs, freeMs: free.map((ms, at) => ms + taskMs * (each + (at < more ? 1 : 0))),
+    taskMs,
+    freeMs: free.map((ms, at) => ms + taskMs * (each + (at < more ? 1 : 0))),
   }
 }
 

@@ -5,28 +5,49 @@
 // [OFFER-3], wrong_author [OFFER-4], bad_signature [OFFER-5], expired [OFFER-6]. What is known
 // already is dropped before its signature costs anything.
 
-import type { Sealed } from '../../base/envelope.ts'
-import { parseSealed, seal, verifySealed } from '../../base/envelope.ts'
+import { parseSealed, seal, verifySealed, type Sealed } from '../../base/envelope.ts'
 import type { FederationId, SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import type { Signer, Verifier } from '../../base/note.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { Shaped } from '../../base/shape.ts'
-import type { Holdings } from '../jobs/needs.ts'
-import { abilityNames, largestMax, largestShape, licenseShape } from '../jobs/needs.ts'
-import type { PricedTask, PriceList, PriceRow } from './prices.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import {
-  listOfOffer, loadFactorOf, otherwiseName, priceListShape, ratesFor, rowFor, smallTask,
-} from './prices.ts'
-import type { Rates } from '../ledger/tariff.ts'
-import type { Attributes } from '../jobs/requirements.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { mulDivDown, zeroMicrocredits } from '../../base/units.ts'
-import {
-  amount, hash, integer, knownOf, list, opened, openRecord, optional, shaped, siteName, text, union,
+  amount,
+  hash,
+  integer,
+  knownOf,
+  list,
+  opened,
+  openRecord,
+  optional,
+  shaped,
+  siteName,
+  text,
+  union,
   unshape,
+  type Shaped,
 } from '../../base/shape.ts'
+import { mulDivDown, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
+import {
+  abilityNames,
+  largestMax,
+  largestShape,
+  licenseShape,
+  type Holdings,
+} from '../jobs/needs.ts'
+import type { Attributes } from '../jobs/requirements.ts'
+import type { Rates } from '../ledger/tariff.ts'
+import {
+  listOfOffer,
+  loadFactorOf,
+  otherwiseName,
+  priceListShape,
+  ratesFor,
+  rowFor,
+  smallTask,
+  type PricedTask,
+  type PriceList,
+  type PriceRow,
+} from './prices.ts'
 
 const count = (): ReturnType<typeof integer> => integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 const attributeName = text({ bytesMax: 64, pattern: /^[a-z][a-z0-9_]*$/ })
@@ -73,12 +94,14 @@ export const offerShape = openRecord({
     { max: limits.attributesPerOffer },
   ),
   /** [GUEST-4] When and on how many cores jobs of other sites may run; absent: no limit. */
-  guests: optional(openRecord({
-    /** The present span, or the next one; without an end it has none. */
-    from_ms: count(),
-    until_ms: optional(count()),
-    cores: optional(count()),
-  })),
+  guests: optional(
+    openRecord({
+      /** The present span, or the next one; without an end it has none. */
+      from_ms: count(),
+      until_ms: optional(count()),
+      cores: optional(count()),
+    }),
+  ),
   /** [PRICE-5] The whole price list; absent at older sites, whose prices are those above. */
   prices: optional(priceListShape),
   /** Abilities of the scheduler beyond the usual ones; absent: none. */
@@ -122,7 +145,12 @@ export interface KeptOffer {
 
 export interface OfferRefusal {
   readonly reason:
-    | 'malformed' | 'wrong_federation' | 'wrong_author' | 'bad_signature' | 'expired' | 'not_newer'
+    | 'malformed'
+    | 'wrong_federation'
+    | 'wrong_author'
+    | 'bad_signature'
+    | 'expired'
+    | 'not_newer'
   readonly detail: string
 }
 
@@ -220,13 +248,21 @@ export function offerAttributes(offer: ClusterOffer): Attributes {
 /** The site's price list; of an older site one row, in which graphics processors cost nothing. */
 export function pricesOf(offer: ClusterOffer): PriceList {
   const { rate_task: task, rate_core_hour: core_hour, rate_gib_hour: gib_hour } = offer
-  return offer.prices ? listOfOffer(offer.prices) : {
-    offset_minutes: 0,
-    rows: [{
-      name: otherwiseName, task, core_hour, gib_hour, gpu_hour: zeroMicrocredits,
-      factor_permille_max: offer.factor_permille,
-    }],
-  }
+  return offer.prices
+    ? listOfOffer(offer.prices)
+    : {
+        offset_minutes: 0,
+        rows: [
+          {
+            name: otherwiseName,
+            task,
+            core_hour,
+            gib_hour,
+            gpu_hour: zeroMicrocredits,
+            factor_permille_max: offer.factor_permille,
+          },
+        ],
+      }
 }
 
 export interface AskedPrice {
@@ -253,7 +289,10 @@ export function askedPrice(offer: ClusterOffer, task: PricedTask, nowMs: number)
  * its own people [ALLOW-4].
  */
 export function askedAttributes(
-  offer: ClusterOffer, task: PricedTask, nowMs: number, ownPermille = 0,
+  offer: ClusterOffer,
+  task: PricedTask,
+  nowMs: number,
+  ownPermille = 0,
 ): Attributes {
   const { row, factorPermille } = askedPrice(offer, task, nowMs)
   const factor = BigInt(offer.site === task.home ? ownPermille : factorPermille)

@@ -4,12 +4,10 @@
 // A site ends as many tasks at once as it has slots, and each takes its whole walltime at the
 // site's speed. A site without a free slot begins after the wait that it states.
 
-import type { SiteName } from '../../base/ids.ts'
-import { compareBytes } from '../../base/ids.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { microcredits } from '../../base/units.ts'
-import type { Policy } from '../jobs/job.ts'
+import { compareBytes, type SiteName } from '../../base/ids.ts'
+import { microcredits, type Microcredits } from '../../base/units.ts'
 import { sitesAtOnceMax } from '../jobs/constraints.ts'
+import type { Policy } from '../jobs/job.ts'
 import type { RankedBid } from './award.ts'
 
 export interface PlanBid extends Omit<RankedBid, 'note'> {
@@ -66,16 +64,24 @@ interface Worker {
  */
 export function plansFor(bids: readonly PlanBid[], constraint: PlanConstraint): Plan[] {
   // The cheapest first: so every set of them is in that order, too.
-  const workers = bids.map(workerOf).filter(({ lanes, tasksMax }) => lanes > 0 && tasksMax > 0)
-    .sort((a, b) => sign(a.taskCap - b.taskCap) || a.taskSeconds - b.taskSeconds
-      || compareBytes(a.host, b.host))
+  const workers = bids
+    .map(workerOf)
+    .filter(({ lanes, tasksMax }) => lanes > 0 && tasksMax > 0)
+    .sort(
+      (a, b) =>
+        sign(a.taskCap - b.taskCap) ||
+        a.taskSeconds - b.taskSeconds ||
+        compareBytes(a.host, b.host),
+    )
   const plans: Plan[] = []
   for (const chosen of setsOf(workers, Math.min(planSitesMax, constraint.sitesMax))) {
     const set = withinLimit(chosen, constraint.tasksAtOnce ?? 0)
     const soonest = soonestPlan(set, constraint)
     if (!soonest) continue
-    const { cost: budget } = constraint.deadlineSeconds === undefined ? soonest
-      : planBy(set, constraint, constraint.deadlineSeconds)!
+    const { cost: budget } =
+      constraint.deadlineSeconds === undefined
+        ? soonest
+        : planBy(set, constraint, constraint.deadlineSeconds)!
     const cheapest = budget < soonest.cost ? soonestPlan(set, { ...constraint, budget })! : soonest
     // Where a site of the set gets nothing, the smaller set has the same plan.
     plans.push(...new Set([soonest, cheapest].filter(({ shares }) => shares.length === set.length)))
@@ -91,8 +97,14 @@ export function isBeaten(plan: Plan, other: Plan): boolean {
 
 /** [QUOTE-3] The plans that no other one beats, and of equal ones the first. */
 export function unbeaten(plans: readonly Plan[]): Plan[] {
-  return plans.filter((plan, at) => !plans.some((other, place) =>
-    isBeaten(plan, other) || (place < at && !differences(plan, other).some((one) => one !== 0))))
+  return plans.filter(
+    (plan, at) =>
+      !plans.some(
+        (other, place) =>
+          isBeaten(plan, other) ||
+          (place < at && !differences(plan, other).some((one) => one !== 0)),
+      ),
+  )
 }
 
 const shownMax = 6
@@ -102,14 +114,16 @@ const shownMax = 6
  * cheapest and the soonest among them, and `best`, whose place is told.
  */
 export function plansToShow(
-  all: readonly Plan[], best: Plan | undefined,
+  all: readonly Plan[],
+  best: Plan | undefined,
 ): { readonly plans: readonly Plan[]; readonly shown: number; readonly best: number } {
   const front = unbeaten(all)
   const soonest = front.toSorted((a, b) => a.doneSeconds - b.doneSeconds)[0]
   const first = [best, front[0], soonest, ...front].filter((plan) => plan !== undefined)
   const chosen = new Set([...new Set(first)].slice(0, shownMax))
   const plans = [
-    ...all.filter((plan) => chosen.has(plan)), ...all.filter((plan) => !chosen.has(plan)),
+    ...all.filter((plan) => chosen.has(plan)),
+    ...all.filter((plan) => !chosen.has(plan)),
   ]
   return { plans, shown: chosen.size, best: best ? plans.indexOf(best) : -1 }
 }
@@ -119,21 +133,30 @@ export function plansToShow(
  * best one by the policy.
  */
 export function planOfAward(
-  policy: Policy, plans: readonly Plan[], awarded: readonly Share[],
+  policy: Policy,
+  plans: readonly Plan[],
+  awarded: readonly Share[],
 ): Plan | undefined {
   const names = (shares: readonly Share[]): string =>
-    shares.map(({ host }) => host).sort(compareBytes).join(' ')
+    shares
+      .map(({ host }) => host)
+      .sort(compareBytes)
+      .join(' ')
   return plans.find(({ shares }) => names(shares) === names(awarded)) ?? bestPlan(policy, plans)
 }
 
 /** The plan that the job's policy takes. */
 export function bestPlan(policy: Policy, plans: readonly Plan[]): Plan | undefined {
   const score = ({ cost, doneSeconds }: Plan): bigint =>
-    policy === 'cheapest' ? cost : policy === 'soonest' ? BigInt(doneSeconds)
-      // As with single bids [AWARD-1].
-      : (cost + 1n) * BigInt(doneSeconds + 1)
-  return plans.toSorted((a, b) => sign(b.rank - a.rank) || sign(score(a) - score(b))
-    || comparePlans(a, b))[0]
+    policy === 'cheapest'
+      ? cost
+      : policy === 'soonest'
+        ? BigInt(doneSeconds)
+        : // As with single bids [AWARD-1].
+          (cost + 1n) * BigInt(doneSeconds + 1)
+  return plans.toSorted(
+    (a, b) => sign(b.rank - a.rank) || sign(score(a) - score(b)) || comparePlans(a, b),
+  )[0]
 }
 
 /** A site of a plan while its tasks are placed. */
@@ -149,11 +172,16 @@ export interface PlannedSite {
  * may take over tasks of dearer ones, but not of cheaper ones.
  */
 export function roomInPlan(
-  sites: readonly PlannedSite[], { taskCap: cap }: Pick<PlannedSite, 'taskCap'>,
+  sites: readonly PlannedSite[],
+  { taskCap: cap }: Pick<PlannedSite, 'taskCap'>,
 ): number {
-  const leftFrom = (least: Microcredits): number => sites
-    .reduce((sum, { taskCap, planned, given }) => taskCap < least ? sum : sum + planned - given, 0)
-  const rooms = sites.filter(({ taskCap }) => taskCap <= cap)
+  const leftFrom = (least: Microcredits): number =>
+    sites.reduce(
+      (sum, { taskCap, planned, given }) => (taskCap < least ? sum : sum + planned - given),
+      0,
+    )
+  const rooms = sites
+    .filter(({ taskCap }) => taskCap <= cap)
     .map(({ taskCap }) => leftFrom(taskCap))
   return Math.max(0, Math.min(...rooms))
 }
@@ -167,7 +195,8 @@ function comparePlans(left: Plan, right: Plan): number {
 
 function differences(left: Plan, right: Plan): [number, number, number] {
   return [
-    sign(left.cost - right.cost), Math.sign(left.doneSeconds - right.doneSeconds),
+    sign(left.cost - right.cost),
+    Math.sign(left.doneSeconds - right.doneSeconds),
     Math.sign(left.shares.length - right.shares.length),
   ]
 }
@@ -176,14 +205,24 @@ function sign(value: bigint): number {
   return value > 0n ? 1 : value < 0n ? -1 : 0
 }
 
-function workerOf(
-  { bid, rank, taskCap, completionSeconds, affordable, untilSeconds = Infinity }: PlanBid,
-): Worker {
+function workerOf({
+  bid,
+  rank,
+  taskCap,
+  completionSeconds,
+  affordable,
+  untilSeconds = Infinity,
+}: PlanBid): Worker {
   const waitSeconds = bid.slots > 0 ? 0 : bid.queue_seconds
   return {
-    host: bid.host, waitSeconds, taskSeconds: Math.max(1, completionSeconds - waitSeconds),
-    lanes: bid.slots > 0 ? bid.slots : bid.queue_slots, taskCap, tasksMax: affordable,
-    untilSeconds, rank,
+    host: bid.host,
+    waitSeconds,
+    taskSeconds: Math.max(1, completionSeconds - waitSeconds),
+    lanes: bid.slots > 0 ? bid.slots : bid.queue_slots,
+    taskCap,
+    tasksMax: affordable,
+    untilSeconds,
+    rank,
   }
 }
 
@@ -200,8 +239,9 @@ function withinLimit(set: readonly Worker[], tasksAtOnce: number): Worker[] {
   if (tasksAtOnce === 0) return [...set]
   let left = tasksAtOnce
   const given = new Map<Worker, number>()
-  const fastestFirst = set.toSorted((a, b) =>
-    a.taskSeconds - b.taskSeconds || compareBytes(a.host, b.host))
+  const fastestFirst = set.toSorted(
+    (a, b) => a.taskSeconds - b.taskSeconds || compareBytes(a.host, b.host),
+  )
   for (const worker of fastestFirst) {
     const lanes = Math.min(worker.lanes, left)
     left -= lanes
@@ -212,8 +252,11 @@ function withinLimit(set: readonly Worker[], tasksAtOnce: number): Worker[] {
 
 /** The soonest plan of the set within the budget and the deadline, if there is any. */
 function soonestPlan(set: readonly Worker[], constraint: PlanConstraint): Plan | undefined {
-  const alone = set.map((one) => one.lanes === 0 ? 0
-    : one.waitSeconds + Math.ceil(constraint.tasks / one.lanes) * one.taskSeconds)
+  const alone = set.map((one) =>
+    one.lanes === 0
+      ? 0
+      : one.waitSeconds + Math.ceil(constraint.tasks / one.lanes) * one.taskSeconds,
+  )
   let [tooEarly, inTime] = [0, constraint.deadlineSeconds ?? Math.max(...alone)]
   if (!canEndBy(set, constraint, inTime)) return undefined
   // More time never makes a set dearer: its cheapest sites can take more of the tasks.
@@ -238,7 +281,11 @@ export function tasksAtMost(bid: PlanBid): number {
 }
 
 /** Whether `planBy` has a plan. */
-function canEndBy(set: readonly Worker[], { tasks, budget }: PlanConstraint, seconds: number): boolean {
+function canEndBy(
+  set: readonly Worker[],
+  { tasks, budget }: PlanConstraint,
+  seconds: number,
+): boolean {
   let [left, cost] = [tasks, 0n]
   for (const one of set) {
     const taken = Math.min(left, tasksBy(one, seconds))
@@ -254,7 +301,9 @@ function canEndBy(set: readonly Worker[], { tasks, budget }: PlanConstraint, sec
  * @param set the cheapest first
  */
 function planBy(
-  set: readonly Worker[], { tasks, budget }: PlanConstraint, seconds: number,
+  set: readonly Worker[],
+  { tasks, budget }: PlanConstraint,
+  seconds: number,
 ): Plan | undefined {
   const shares: Share[] = []
   let [left, cost, doneSeconds, startSeconds] = [tasks, 0n, 0, Infinity]

@@ -6,13 +6,27 @@
 // the ledger's statements know tasks, core-hours and GiB-hours only.
 
 import type { SiteName } from '../../base/ids.ts'
-import type { Shaped } from '../../base/shape.ts'
-import { amount, integer, list, openRecord, optional, siteName, text } from '../../base/shape.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { clampMicrocredits, mulDivDown, mulDivUp } from '../../base/units.ts'
+import {
+  amount,
+  integer,
+  list,
+  openRecord,
+  optional,
+  siteName,
+  text,
+  type Shaped,
+} from '../../base/shape.ts'
+import { clampMicrocredits, mulDivDown, mulDivUp, type Microcredits } from '../../base/units.ts'
+import {
+  closesAt,
+  longestOpenMs,
+  offsetAt,
+  opensAt,
+  parseHours,
+  type Span,
+  type Zone,
+} from '../jobs/hours.ts'
 import type { Asking } from '../jobs/needs.ts'
-import type { Span, Zone } from '../jobs/hours.ts'
-import { closesAt, longestOpenMs, offsetAt, opensAt, parseHours } from '../jobs/hours.ts'
 import type { Rates } from '../ledger/tariff.ts'
 import { guestMarginMs } from './guests.ts'
 
@@ -64,8 +78,9 @@ export const priceListShape = openRecord({
   /** The offset of all hours, east of Greenwich, until the first of `offset_changes`. */
   offset_minutes: offset(),
   /** [PRICE-8] In order of time; absent: the offset is fixed. */
-  offset_changes:
-    optional(list(openRecord({ at_ms: size(), offset_minutes: offset() }), { max: 8 })),
+  offset_changes: optional(
+    list(openRecord({ at_ms: size(), offset_minutes: offset() }), { max: 8 }),
+  ),
   /** Such as `Europe/Berlin`, for display only. */
   time_zone: optional(text({ bytesMax: 64 })),
   /** The first that matches counts; the last one counts for all else. */
@@ -104,8 +119,13 @@ export function pricedTask(home: SiteName, job: Asking & { readonly walltime_sec
 type Processors = Pick<PricedTask, 'cores' | 'gpus'>
 
 /** What the plain prices of an offer are for. */
-export const smallTask: PricedTask =
-  { home: '', cores: 1, memoryMib: 1, walltimeSeconds: 1, gpus: 0 }
+export const smallTask: PricedTask = {
+  home: '',
+  cores: 1,
+  memoryMib: 1,
+  walltimeSeconds: 1,
+  gpus: 0,
+}
 
 interface Rows<Row extends PriceRow> extends PriceList {
   readonly rows: readonly Row[]
@@ -117,11 +137,15 @@ export function zoneOf(list: Omit<PriceList, 'rows'>): Zone {
 
 /** The row by which such a task is paid for when it is bid for at `nowMs`. */
 export function rowFor<Row extends PriceRow>(
-  list: Rows<Row>, task: PricedTask, nowMs: number,
+  list: Rows<Row>,
+  task: PricedTask,
+  nowMs: number,
 ): Row {
   const last = list.rows.length - 1
-  return list.rows.find((row, at) =>
-    at === last || (fits(row, task) && applies(timesOf(row, task), nowMs, zoneOf(list))))!
+  return list.rows.find(
+    (row, at) =>
+      at === last || (fits(row, task) && applies(timesOf(row, task), nowMs, zoneOf(list))),
+  )!
 }
 
 /** The rows that can apply to such a task at some time of the week; at least one. */
@@ -130,8 +154,11 @@ export function rowsAtAnyTime(list: PriceList, task: PricedTask): readonly Price
   const extraMs = list.offset_changes ? hourMs : 0
   const isEverInHours = ({ hours, neededMs }: RowTimes): boolean =>
     hours === undefined || neededMs <= longestOpenMs(hours) + extraMs
-  const fitting = list.rows.filter((row, at) => at === list.rows.length - 1
-    || (fits(row, task) && (!row.whole_walltime || isEverInHours(timesOf(row, task)))))
+  const fitting = list.rows.filter(
+    (row, at) =>
+      at === list.rows.length - 1 ||
+      (fits(row, task) && (!row.whole_walltime || isEverInHours(timesOf(row, task)))),
+  )
   const always = fitting.findIndex(({ hours }) => hours === undefined)
   return always < 0 ? fitting : fitting.slice(0, always + 1)
 }
@@ -147,10 +174,13 @@ export function fits(row: PriceRow, task: PricedTask): boolean {
   const { homes, gpus } = row
   if (homes && !(homes as readonly string[]).includes(task.home)) return false
   if (gpus !== undefined && gpus !== Math.min(1, task.gpus)) return false
-  return task.memoryMib >= (row.memory_mib_min ?? 0) && task.cores >= (row.cores_min ?? 0)
-    && task.memoryMib <= (row.memory_mib_max ?? Infinity)
-    && task.cores <= (row.cores_max ?? Infinity)
-    && task.walltimeSeconds <= (row.walltime_seconds_max ?? Infinity)
+  return (
+    task.memoryMib >= (row.memory_mib_min ?? 0) &&
+    task.cores >= (row.cores_min ?? 0) &&
+    task.memoryMib <= (row.memory_mib_max ?? Infinity) &&
+    task.cores <= (row.cores_max ?? Infinity) &&
+    task.walltimeSeconds <= (row.walltime_seconds_max ?? Infinity)
+  )
 }
 
 /** Undefined: always. Hours of a later version that cannot be read here are never. */
@@ -190,7 +220,9 @@ function nextChange({ hours = [], neededMs }: RowTimes, nowMs: number, zone: Zon
 export function ratesFor(row: PriceRow, { cores, gpus }: Processors): Rates {
   const ofGpus = mulDivUp(row.gpu_hour, BigInt(gpus), BigInt(cores))
   return {
-    task: row.task, core_hour: clampMicrocredits(row.core_hour + ofGpus), gib_hour: row.gib_hour,
+    task: row.task,
+    core_hour: clampMicrocredits(row.core_hour + ofGpus),
+    gib_hour: row.gib_hour,
   }
 }
 
@@ -199,7 +231,9 @@ export function ratesFor(row: PriceRow, { cores, gpus }: Processors): Rates {
  * each for an hour of one. `row` is the one that the task has in the list.
  */
 export function coresAndGpus(
-  core_hour: Microcredits, row: PriceRow, { cores, gpus }: Processors,
+  core_hour: Microcredits,
+  row: PriceRow,
+  { cores, gpus }: Processors,
 ): { readonly core_hour: Microcredits; readonly gpu_hour: Microcredits } {
   if (gpus === 0 || core_hour <= row.core_hour) return { core_hour, gpu_hour: 0n as Microcredits }
   // Rounding to a microcredit of a core-hour makes no dearer graphics processor.
@@ -214,7 +248,8 @@ export function coresAndGpus(
  */
 export function priceEnds(list: PriceList, task: PricedTask, nowMs: number): number | undefined {
   const zone = zoneOf(list)
-  const fitting = list.rows.filter((row, at) => at === list.rows.length - 1 || fits(row, task))
+  const fitting = list.rows
+    .filter((row, at) => at === list.rows.length - 1 || fits(row, task))
     .map((row) => ({ row, ...timesOf(row, task) }))
   const last = fitting.pop()!.row
   const rowAt = (at: number): PriceRow => fitting.find((one) => applies(one, at, zone))?.row ?? last
@@ -236,7 +271,8 @@ const walltimeStepMs = 300_000
  * read only `offset_minutes` and `walltime_seconds_max`, so both say what is true now.
  */
 export function offeredList(
-  list: PriceList, nowMs: number,
+  list: PriceList,
+  nowMs: number,
 ): { readonly list: PriceList; readonly untilMs: number } {
   const zone = zoneOf(list)
   const present = offsetAt(zone, nowMs)
@@ -255,11 +291,15 @@ export function offeredList(
     const walltime_seconds_max = Math.min(own ?? Infinity, Math.floor(leftMs / 1_000))
     return { ...row, whole_walltime, walltime_seconds_max }
   })
-  const offset_changes =
-    list.offset_changes?.filter(({ at_ms }) => at_ms > nowMs).slice(0, offsetChangesOffered)
+  const offset_changes = list.offset_changes
+    ?.filter(({ at_ms }) => at_ms > nowMs)
+    .slice(0, offsetChangesOffered)
   return {
     list: {
-      ...list, offset_minutes: present.minutes, ...(offset_changes && { offset_changes }), rows,
+      ...list,
+      offset_minutes: present.minutes,
+      ...(offset_changes && { offset_changes }),
+      rows,
     },
     untilMs,
   }
@@ -279,8 +319,12 @@ export function listOfOffer(list: PriceList): PriceList {
 
 function areSame(one: PriceRow, other: PriceRow, task: PricedTask): boolean {
   const [a, b] = [ratesFor(one, task), ratesFor(other, task)]
-  return a.task === b.task && a.core_hour === b.core_hour && a.gib_hour === b.gib_hour
-    && one.factor_permille_max === other.factor_permille_max
+  return (
+    a.task === b.task &&
+    a.core_hour === b.core_hour &&
+    a.gib_hour === b.gib_hour &&
+    one.factor_permille_max === other.factor_permille_max
+  )
 }
 
 /** Prices rise in proportion to the load, from 1000 when idle to `most` when full. */

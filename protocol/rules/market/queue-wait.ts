@@ -14,7 +14,8 @@ export interface HostQueue {
   readonly running: readonly (TaskNeed & { readonly secondsLeft: number })[]
   /** In order of arrival; `count` tasks each. */
   readonly waiting: readonly (TaskNeed & {
-    readonly count: number; readonly walltimeSeconds: number
+    readonly count: number
+    readonly walltimeSeconds: number
   })[]
   readonly coresTotal: number
 }
@@ -31,7 +32,8 @@ const placedMax = 500
 const secondsMax = 10 ** 9
 
 export function secondsUntilStart(
-  queue: HostQueue, task: TaskNeed & { readonly walltimeSeconds: number },
+  queue: HostQueue,
+  task: TaskNeed & { readonly walltimeSeconds: number },
 ): number {
   const steps = stepsOf(queue)
   let [placed, workLeft] = [0, 0]

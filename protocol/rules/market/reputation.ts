@@ -2,8 +2,7 @@
 // where older values count less.
 
 import { assert } from '../../base/assert.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { microcredits, mulDivDown } from '../../base/units.ts'
+import { microcredits, mulDivDown, type Microcredits } from '../../base/units.ts'
 
 /** m: an unknown site counts as if it had kept this much, and failed this much. */
 export const priorMicrocredits = 10_000_000n

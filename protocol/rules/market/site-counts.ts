@@ -37,9 +37,12 @@ function both(one: string, many: string, rest: string): readonly [string, string
 
 /** A reason of a newer version is shown as its code. */
 export function siteCountsText(counts: ReadonlyMap<string, number>): string {
-  return [...counts].map(([reason, count]) => {
-    const [one, many] = Object.hasOwn(phrases, reason) ? phrases[reason]!
-      : both('reports', 'report', reason)
-    return count === 1 ? `1 site ${one}` : `${count} sites ${many}`
-  }).join(', ')
+  return [...counts]
+    .map(([reason, count]) => {
+      const [one, many] = Object.hasOwn(phrases, reason)
+        ? phrases[reason]!
+        : both('reports', 'report', reason)
+      return count === 1 ? `1 site ${one}` : `${count} sites ${many}`
+    })
+    .join(', ')
 }

@@ -3,13 +3,22 @@
 import { ok } from '../../base/outcome.ts'
 import { readAs, readGridEngineBegin } from '../options/begin-time.ts'
 import { readHoldJid } from '../options/dependency-syntax.ts'
-import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
-import type { Ask, Reading } from '../options/reading.ts'
-import {
-  entry, faultOf, honour, ignore, local, note, noteQueues, take, unsupported,
-} from '../options/reading.ts'
 import { badValue, readJobOption, readProject, readQueue } from '../options/job-options.ts'
+import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
 import { readPath, readPriority, readVariables, signalBefore } from '../options/quantities.ts'
+import {
+  entry,
+  faultOf,
+  honour,
+  ignore,
+  local,
+  note,
+  noteQueues,
+  take,
+  unsupported,
+  type Ask,
+  type Reading,
+} from '../options/reading.ts'
 
 const command = 'it is for the submitting command'
 const ignoredOptions: Readonly<Record<string, string>> = {
@@ -42,37 +51,80 @@ const refusedOptions: Readonly<Record<string, string>> = {
 export function treatGridEngineOption(reading: Reading, ask: Ask): void {
   const { name, value } = ask
   switch (name) {
-    case 'a': return take(reading, ask, readGridEngineBegin(value))
-    case 'dl': return takeStartBy(reading, ask)
+    case 'a':
+      return take(reading, ask, readGridEngineBegin(value))
+    case 'dl':
+      return takeStartBy(reading, ask)
     case 'ar':
-    case 'masterq': return local(reading, ask)
-    case 'cwd': return honour(reading, ask, { workDirectory: '.' })
-    case 'wd': return take(reading, ask, readPath(value, (workDirectory) => ({ workDirectory })))
-    case 'e': return take(reading, ask,
-      readPath(pathOf(value), (stderrPath) => ({ stderrPath, appendStderr: true })))
-    case 'o': return take(reading, ask,
-      readPath(pathOf(value), (stdoutPath) => ({ stdoutPath, appendStdout: true })))
-    case 'h': return honour(reading, ask, { hold: true })
-    case 'hold_jid': return take(reading, ask, readHoldJid(value, false))
-    case 'hold_jid_ad': return takeByTask(reading, ask)
+    case 'masterq':
+      return local(reading, ask)
+    case 'cwd':
+      return honour(reading, ask, { workDirectory: '.' })
+    case 'wd':
+      return take(
+        reading,
+        ask,
+        readPath(value, (workDirectory) => ({ workDirectory })),
+      )
+    case 'e':
+      return take(
+        reading,
+        ask,
+        readPath(pathOf(value), (stderrPath) => ({ stderrPath, appendStderr: true })),
+      )
+    case 'o':
+      return take(
+        reading,
+        ask,
+        readPath(pathOf(value), (stdoutPath) => ({ stdoutPath, appendStdout: true })),
+      )
+    case 'h':
+      return honour(reading, ask, { hold: true })
+    case 'hold_jid':
+      return take(reading, ask, readHoldJid(value, false))
+    case 'hold_jid_ad':
+      return takeByTask(reading, ask)
     case 'i':
-      return value === '/dev/null' ? honour(reading, ask, {}) : unsupported(reading, ask,
-        'standard input is empty; bring the file with #GRID --in and redirect it in the script')
-    case 'j': return yesNo(reading, ask, (joinStreams) => honour(reading, ask, { joinStreams }))
-    case 'm': return takeMail(reading, ask, mailOptions({
-      start: value.includes('b'), end: value.includes('e'), fail: value.includes('a'),
-      none: value.includes('n'),
-    }))
-    case 'M': return takeMailUser(reading, ask)
-    case 'N': return takeName(reading, ask)
-    case 'notify': return honour(reading, ask, signalBefore('USR2', 60))
-    case 'p': return takePriority(reading, ask)
-    case 'P': return take(reading, ask, readProject(value))
-    case 'q': return takeQueue(reading, ask)
-    case 'r': return yesNo(reading, ask, (rerun) => honour(reading, ask, { rerun }))
-    case 'S': return takeShell(reading, ask)
-    case 'v': return take(reading, ask, readVariables(value))
-    case 'V': return honour(reading, ask, { wholeEnvironment: true })
+      return value === '/dev/null'
+        ? honour(reading, ask, {})
+        : unsupported(
+            reading,
+            ask,
+            'standard input is empty; bring the file with #GRID --in and redirect it in the script',
+          )
+    case 'j':
+      return yesNo(reading, ask, (joinStreams) => honour(reading, ask, { joinStreams }))
+    case 'm':
+      return takeMail(
+        reading,
+        ask,
+        mailOptions({
+          start: value.includes('b'),
+          end: value.includes('e'),
+          fail: value.includes('a'),
+          none: value.includes('n'),
+        }),
+      )
+    case 'M':
+      return takeMailUser(reading, ask)
+    case 'N':
+      return takeName(reading, ask)
+    case 'notify':
+      return honour(reading, ask, signalBefore('USR2', 60))
+    case 'p':
+      return takePriority(reading, ask)
+    case 'P':
+      return take(reading, ask, readProject(value))
+    case 'q':
+      return takeQueue(reading, ask)
+    case 'r':
+      return yesNo(reading, ask, (rerun) => honour(reading, ask, { rerun }))
+    case 'S':
+      return takeShell(reading, ask)
+    case 'v':
+      return take(reading, ask, readVariables(value))
+    case 'V':
+      return honour(reading, ask, { wholeEnvironment: true })
   }
   if (takeSwitch(reading, ask)) return
   const why = entry(ignoredOptions, name)
@@ -92,8 +144,10 @@ function takeSwitch(reading: Reading, ask: Ask): boolean {
     return true
   }
   switch (ask.name) {
-    case 'terse': return set({ parsable: true })
-    case 'verify': return set({ testOnly: true })
+    case 'terse':
+      return set({ parsable: true })
+    case 'verify':
+      return set({ testOnly: true })
     case 'b':
       yesNo(reading, ask, (isCommand) => set({ command: isCommand }))
       return true
@@ -105,7 +159,11 @@ function takeSwitch(reading: Reading, ask: Ask): boolean {
         if (now) unsupported(reading, ask, 'no site can promise to start at once')
       })
       return true
-    case 'clear': case 'hard': case 'soft': case 'nostdin': return true
+    case 'clear':
+    case 'hard':
+    case 'soft':
+    case 'nostdin':
+      return true
   }
   return false
 }

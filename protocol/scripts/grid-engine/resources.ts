@@ -3,45 +3,117 @@
 // known here, so they are on one node.
 
 import { ok } from '../../base/outcome.ts'
-import type { Ask, Reading } from '../options/reading.ts'
-import {
-  alone, cameFrom, entry, faultOf, honour, ignore, lastWins, local, note, take, unsupported,
-} from '../options/reading.ts'
 import { badValue, coresMax, integerIn, readArray } from '../options/job-options.ts'
 import {
-  countIn, gridEngineMib, readGridEngineTime, readRun, signalBefore,
+  countIn,
+  gridEngineMib,
+  readGridEngineTime,
+  readRun,
+  signalBefore,
 } from '../options/quantities.ts'
+import {
+  alone,
+  cameFrom,
+  entry,
+  faultOf,
+  honour,
+  ignore,
+  lastWins,
+  local,
+  note,
+  take,
+  unsupported,
+  type Ask,
+  type Reading,
+} from '../options/reading.ts'
 
 /** The names under which clusters limit the memory of a slot. */
 const memoryNames = new Set([
-  'h_vmem', 'vf', 'virtual_free', 'mem_free', 'mf', 'h_rss', 'mem', 'memory', 'h_data', 'rmem',
-  'm_mem_free', 'mem_requested', 'ram', 'ram_free', 'mem_token', 's_vmem', 'tmem', 'mem_total',
-  'mt', 'mem_req', 's_rss', 'memfree', 'mfree',
+  'h_vmem',
+  'vf',
+  'virtual_free',
+  'mem_free',
+  'mf',
+  'h_rss',
+  'mem',
+  'memory',
+  'h_data',
+  'rmem',
+  'm_mem_free',
+  'mem_requested',
+  'ram',
+  'ram_free',
+  'mem_token',
+  's_vmem',
+  'tmem',
+  'mem_total',
+  'mt',
+  'mem_req',
+  's_rss',
+  'memfree',
+  'mfree',
 ])
 const gpuNames = /^(gpus?|ngpus?|gpu_card|gpu_dev|cuda|nvidia|num_gpus)$/
 
 const limit = 'the walltime limits the job'
 const ignoredResources: Readonly<Record<string, string>> = {
-  h_cpu: limit, s_cpu: limit, h_core: limit, s_core: limit, h_stack: "the limits are the host's",
-  s_stack: "the limits are the host's", s_data: "the limits are the host's",
-  h_fsize: "the limits are the host's", s_fsize: "the limits are the host's",
-  rerun: 'see -r', re: 'see -r',
+  h_cpu: limit,
+  s_cpu: limit,
+  h_core: limit,
+  s_core: limit,
+  h_stack: "the limits are the host's",
+  s_stack: "the limits are the host's",
+  s_data: "the limits are the host's",
+  h_fsize: "the limits are the host's",
+  s_fsize: "the limits are the host's",
+  rerun: 'see -r',
+  re: 'see -r',
   m_core: 'which processors it takes is for the host to decide',
-  np_load_avg: 'the load is for the host to judge', load_avg: 'the load is for the host to judge',
+  np_load_avg: 'the load is for the host to judge',
+  load_avg: 'the load is for the host to judge',
 }
 
 const refusedResources: Readonly<Record<string, string>> = {
-  slots: 'qsub takes slots with -pe only', s: 'qsub takes slots with -pe only',
+  slots: 'qsub takes slots with -pe only',
+  s: 'qsub takes slots with -pe only',
 }
 const hostNames = new Set([
-  'arch', 'a', 'hostname', 'h', 'host', 'qname', 'q', 'num_proc', 'p', 'tmpdir', 'calendar', 'c',
-  'os', 'cpu_type', 'cpu', 'swap_free', 'sf', 'swap_total', 'st', 'used_slots', 'tmpfs', 'tmpfree',
-  'm_socket', 'm_thread', 'm_topology', 'm_topology_inuse', 'hostgroup', 'display_win_gui',
+  'arch',
+  'a',
+  'hostname',
+  'h',
+  'host',
+  'qname',
+  'q',
+  'num_proc',
+  'p',
+  'tmpdir',
+  'calendar',
+  'c',
+  'os',
+  'cpu_type',
+  'cpu',
+  'swap_free',
+  'sf',
+  'swap_total',
+  'st',
+  'used_slots',
+  'tmpfs',
+  'tmpfree',
+  'm_socket',
+  'm_thread',
+  'm_topology',
+  'm_topology_inuse',
+  'hostgroup',
+  'display_win_gui',
   'seq_no',
 ])
 
 export function resolveGridEngine(reading: Reading, asks: readonly Ask[]): void {
-  const slots = takeSlots(reading, asks.findLast(({ name }) => name === 'pe'))
+  const slots = takeSlots(
+    reading,
+    asks.findLast(({ name }) => name === 'pe'),
+  )
   takeTasks(reading, asks)
   for (const ask of asks) {
     if (ask.name === 'binding') {
@@ -79,10 +151,12 @@ function takeTimes(reading: Reading, asks: readonly Ask[]): void {
 
 /** Several resources may limit the memory: the largest counts. */
 function takeMemory(
-  reading: Reading, memory: readonly { ask: Ask; mib: number }[], slots: number,
+  reading: Reading,
+  memory: readonly { ask: Ask; mib: number }[],
+  slots: number,
 ): void {
   if (memory.length === 0) return
-  const most = memory.reduce((a, b) => b.mib > a.mib ? b : a)
+  const most = memory.reduce((a, b) => (b.mib > a.mib ? b : a))
   for (const { ask } of memory) {
     if (ask !== most.ask) ignore(reading, ask, `the memory is that of ${most.ask.written}`)
   }
@@ -109,7 +183,9 @@ interface Within {
 
 /** An unknown resource with an integer counts as a licence. */
 function takeResource(
-  reading: Reading, ask: Ask, { slots, memory }: Within,
+  reading: Reading,
+  ask: Ask,
+  { slots, memory }: Within,
 ): { name: string; count: number } | undefined {
   const { name, value } = ask
   if (memoryNames.has(name)) {
@@ -180,7 +256,7 @@ function leastOf(range: string): number | undefined {
   let least = coresMax
   for (const part of range.split(',')) {
     const match = /^([0-9]{0,5})(-?)([0-9]{0,5})$/.exec(part)
-    if (!match || match[1] === '' && match[3] === '') return undefined
+    if (!match || (match[1] === '' && match[3] === '')) return undefined
     const from = countIn(match[1] || '1', coresMax)
     const to = match[3] === '' ? from : countIn(match[3]!, coresMax)
     if (from === undefined || to === undefined) return undefined
@@ -213,8 +289,9 @@ function readTasks(text: string, atOnce: number): ReturnType<typeof readRun> {
   if (!read.ok) return read
   const { tasks } = read.value.array!
   const gap = tasks.length > 1 ? tasks[1]![0] - tasks[0]![0] : 1
-  const isRun = tasks.length === 1 || tasks.every(([from, to], i) =>
-    from === to && (i === 0 || from - tasks[i - 1]![0] === gap))
+  const isRun =
+    tasks.length === 1 ||
+    tasks.every(([from, to], i) => from === to && (i === 0 || from - tasks[i - 1]![0] === gap))
   if (!isRun) return badValue('one run of tasks such as 1-100 or 1-99:2', text)
   return ok({ array: { tasks, atOnce } })
 }

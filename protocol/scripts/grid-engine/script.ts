@@ -3,9 +3,17 @@
 // its own, and every word must belong to an option, which is written in full. The last of equal
 // options counts, and of resources the last of each name.
 
-import type { Ask, DialectInput, Reading } from '../options/reading.ts'
 import {
-  faultOf, ignore, lastWins, newReading, otherDash, unknownOption, writtenAs,
+  faultOf,
+  ignore,
+  lastWins,
+  newReading,
+  otherDash,
+  unknownOption,
+  writtenAs,
+  type Ask,
+  type DialectInput,
+  type Reading,
 } from '../options/reading.ts'
 import { beginsWithOtherDash } from '../options/script-lines.ts'
 import { treatGridEngineOption } from './options.ts'
@@ -13,11 +21,15 @@ import { resolveGridEngine } from './resources.ts'
 
 /** How many words follow each option. */
 export const gridEngineWords: Readonly<Record<string, number>> = Object.fromEntries([
-  ...('@ a A ac ar b binding c ckpt C dc display dl e h hold_jid hold_jid_ad i j js jsv jc l m ' +
-    'masterq M N now o p P q r R sc shell S sync t tc u v w wd pty').split(' ')
+  ...(
+    '@ a A ac ar b binding c ckpt C dc display dl e h hold_jid hold_jid_ad i j js jsv jc l m ' +
+    'masterq M N now o p P q r R sc shell S sync t tc u v w wd pty'
+  )
+    .split(' ')
     .map((name) => [name, 1] as const),
-  ...('clear cwd hard help notify soft terse V verify verbose inherit nostdin noshell')
-    .split(' ').map((name) => [name, 0] as const),
+  ...'clear cwd hard help notify soft terse V verify verbose inherit nostdin noshell'
+    .split(' ')
+    .map((name) => [name, 0] as const),
   ['pe', 2] as const,
 ])
 
@@ -57,7 +69,9 @@ function commandAsks(reading: Reading, args: readonly string[]): Ask[] {
 }
 
 function readWords(
-  reading: Reading, found: readonly string[], { line, prefix }: { line: number; prefix: string },
+  reading: Reading,
+  found: readonly string[],
+  { line, prefix }: { line: number; prefix: string },
 ): { asks: Ask[]; rest: readonly string[] } {
   const asks: Ask[] = []
   for (let at = 0; at < found.length; at++) {
@@ -138,6 +152,9 @@ function lineWords(text: string): string[] {
   const quote = text.search(/["']/)
   if (quote < 0) return text.split(/\s+/).filter((word) => word !== '')
   const begin = text.slice(0, quote).search(/\S*$/)
-  const words = text.slice(0, begin).split(/\s+/).filter((word) => word !== '')
+  const words = text
+    .slice(0, begin)
+    .split(/\s+/)
+    .filter((word) => word !== '')
   return [...words, text.slice(begin).trimEnd().replaceAll(/["']/g, '')]
 }

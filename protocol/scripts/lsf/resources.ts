@@ -5,14 +5,22 @@
 // advice. One that names attributes of one cluster is refused.
 
 import { divUp } from '../../base/units.ts'
-import type { Ask, Reading } from '../options/reading.ts'
-import {
-  alone, cameFrom, faultOf, ignore, local, note, unlessSaid, unsupported, wholeChunk,
-} from '../options/reading.ts'
-import type { ChunkOption, JobOptions } from '../options/job-options.ts'
-import { coresMax, integerIn } from '../options/job-options.ts'
+import { coresMax, integerIn, type ChunkOption, type JobOptions } from '../options/job-options.ts'
 import { filled, layoutFault, layoutOptions, nodesMax } from '../options/node-layout.ts'
 import { countIn, lsfMib } from '../options/quantities.ts'
+import {
+  alone,
+  cameFrom,
+  faultOf,
+  ignore,
+  local,
+  note,
+  unlessSaid,
+  unsupported,
+  wholeChunk,
+  type Ask,
+  type Reading,
+} from '../options/reading.ts'
 
 /** An amount for each host, for each slot (`/task`) and for the whole job (`/job`). */
 interface Amount {
@@ -47,7 +55,13 @@ const tinyMib = 64
 
 const none: Amount = { host: 0, task: 0, job: 0 }
 const nothing: Demands = {
-  ptile: 0, oneHost: false, memory: none, freeMib: 0, coresPerSlot: 1, gpus: none, licences: [],
+  ptile: 0,
+  oneHost: false,
+  memory: none,
+  freeMib: 0,
+  coresPerSlot: 1,
+  gpus: none,
+  licences: [],
 }
 
 function larger(so: Amount, of: Method, count: number): Amount {
@@ -63,21 +77,38 @@ export function resolveLsf(reading: Reading, asks: readonly Ask[]): void {
   const before = reading.faults.length
   const hosts = asks.find(({ name }) => name === 'hl')
   if (hosts) ignore(reading, hosts, 'memory is limited by the host that runs it')
-  const said = slotsOf(reading, asks.find(({ name }) => name === 'n'))
-  const nodes = nodesOf(reading, asks.find(({ name }) => name === 'nnodes'))
-  const byNodes = asks.find(({ name }) => name === 'nnodes')
-    ?? asks.find(({ name }) => name === 'x')
+  const said = slotsOf(
+    reading,
+    asks.find(({ name }) => name === 'n'),
+  )
+  const nodes = nodesOf(
+    reading,
+    asks.find(({ name }) => name === 'nnodes'),
+  )
+  const byNodes =
+    asks.find(({ name }) => name === 'nnodes') ?? asks.find(({ name }) => name === 'x')
   const whole = byNodes && alone(reading, byNodes, { cores: said !== undefined })
   const slots = whole ? whole.cores * nodes : said
-  const limit = limitOf(reading, asks.find(({ name }) => name === 'M'))
-  const gpus = gpusOf(reading, asks.find(({ name }) => name === 'gpu'))
+  const limit = limitOf(
+    reading,
+    asks.find(({ name }) => name === 'M'),
+  )
+  const gpus = gpusOf(
+    reading,
+    asks.find(({ name }) => name === 'gpu'),
+  )
   const all = asks.filter(({ name }) => name === 'R')
   const compound = all.find(({ value }) => /^\s*[0-9]*\s*\*?\s*\{/.test(value))
-  const plain = all.filter((ask) => ask !== compound)
+  const plain = all
+    .filter((ask) => ask !== compound)
     .reduce((demands, ask) => readSections(reading, ask, ask.value, demands), nothing)
-  const spread = whole ? { ...plain, ptile: whole.cores, oneHost: false, coresPerSlot: 1 }
-    : nodes > 1 && slots ? { ...plain, ptile: divUp(slots, nodes), oneHost: false } : plain
-  const asked = compound ? compoundChunks(reading, compound, { limit, gpus })
+  const spread = whole
+    ? { ...plain, ptile: whole.cores, oneHost: false, coresPerSlot: 1 }
+    : nodes > 1 && slots
+      ? { ...plain, ptile: divUp(slots, nodes), oneHost: false }
+      : plain
+  const asked = compound
+    ? compoundChunks(reading, compound, { limit, gpus })
     : slotChunks(slots ?? 1, spread, { limit, gpus })
   const chunks = whole ? asked.map((chunk) => wholeChunk(whole, chunk)) : asked
   const [first] = asks.filter(({ name }) => /^(n|nnodes|x|R|M|gpu)$/.test(name))
@@ -87,8 +118,10 @@ export function resolveLsf(reading: Reading, asks: readonly Ask[]): void {
   if (reading.faults.length > before) return
   const hostsOf = chunks.reduce((sum, { nodes: many }) => sum + many, 0)
   const times = { host: hostsOf, task: slots ?? 1, job: 1 }
-  const licenses = plain.licences.map(({ name, count, of }) =>
-    ({ name, count: Math.min(coresMax, count * times[of]) }))
+  const licenses = plain.licences.map(({ name, count, of }) => ({
+    name,
+    count: Math.min(coresMax, count * times[of]),
+  }))
   conclude(reading, asks, { chunks, slots, licences: licenses })
 }
 
@@ -99,7 +132,9 @@ interface Concluded {
 }
 
 function conclude(
-  reading: Reading, asks: readonly Ask[], { chunks, slots, licences }: Concluded,
+  reading: Reading,
+  asks: readonly Ask[],
+  { chunks, slots, licences }: Concluded,
 ): void {
   const options = layoutOptions(chunks)
   const { cores, ...rest } = options
@@ -109,9 +144,11 @@ function conclude(
   const from = (...names: readonly string[]): Ask | undefined =>
     names.flatMap((one) => asks.find(({ name }) => one === name) ?? [])[0]
   const sources: readonly (readonly [keyof JobOptions, Ask | undefined])[] = [
-    ['chunks', from('n', 'nnodes', 'R')], ['cores', from('n', 'nnodes', 'x', 'R')],
+    ['chunks', from('n', 'nnodes', 'R')],
+    ['cores', from('n', 'nnodes', 'x', 'R')],
     ['memoryMib', memoryAsk(asks) ?? from('nnodes', 'x')],
-    ['gpus', from('gpu', 'R')], ['licences', from('R')],
+    ['gpus', from('gpu', 'R')],
+    ['licences', from('R')],
   ]
   for (const [key, ask] of sources) {
     if (ask && (merged[key] !== undefined || (merged.chunks && key !== 'licences'))) {
@@ -125,19 +162,29 @@ function conclude(
   const memory = memoryAsk(asks)
   if (memory && chunks.some(({ memoryMib }) => memoryMib > 0 && memoryMib < tinyMib)) {
     const least = chunks[0]!.memoryMib
-    note(reading, memory.line, `so little memory (${least} MiB) is meant as LSF comes, which ` +
-      'counts -M in KB and rusage in MB; where your cluster does otherwise, write the unit: 4GB')
+    note(
+      reading,
+      memory.line,
+      `so little memory (${least} MiB) is meant as LSF comes, which ` +
+        'counts -M in KB and rusage in MB; where your cluster does otherwise, write the unit: 4GB',
+    )
   }
   const saysOfWhat = memory && /\bmem\s*=[^,:\]]*\/(host|job|task)/.test(memory.value)
   if (memory?.name === 'R' && !saysOfWhat && (slots ?? 1) > 1) {
-    note(reading, memory.line, 'the memory is that of a host, as LSF comes; where your cluster ' +
-      'counts it for each slot, say the whole with --memory')
+    note(
+      reading,
+      memory.line,
+      'the memory is that of a host, as LSF comes; where your cluster ' +
+        'counts it for each slot, say the whole with --memory',
+    )
   }
 }
 
 function memoryAsk(asks: readonly Ask[]): Ask | undefined {
-  return asks.find(({ name, value }) => name === 'R' && /\bmem\b/.test(value)) ??
+  return (
+    asks.find(({ name, value }) => name === 'R' && /\bmem\b/.test(value)) ??
     asks.find(({ name }) => name === 'M')
+  )
 }
 
 /** The number of -nnodes; 1 without. */
@@ -257,7 +304,9 @@ function readSections(reading: Reading, ask: Ask, text: string, so: Demands): De
       case 'affinity':
         demands = readAffinity(reading, own, body, demands)
         break
-      case 'order': case 'same': case 'cu':
+      case 'order':
+      case 'same':
+      case 'cu':
         ignore(reading, own, 'which hosts it takes is for the host site to decide')
         break
       default:
@@ -299,7 +348,10 @@ function readUsage(reading: Reading, ask: Ask, text: string, so: Demands): Deman
     return so
   }
   let demands = so
-  for (const part of text.split(/[,:]/).map((one) => one.trim()).filter((one) => one !== '')) {
+  for (const part of text
+    .split(/[,:]/)
+    .map((one) => one.trim())
+    .filter((one) => one !== '')) {
     const match = usagePattern.exec(part)
     const [, name = '', value = '', method] = match ?? []
     const of = method as Method | undefined
@@ -331,7 +383,8 @@ function readUsage(reading: Reading, ask: Ask, text: string, so: Demands): Deman
 
 /** The number of jobs that share a GPU, which no site can promise; LSF has dropped it, too. */
 function sharedGpus(reading: Reading, ask: Ask, name: string): void {
-  const detail = `${name} counts parts of GPUs: ask for whole ones with -gpu num=1 (#GRID --gpus ` +
+  const detail =
+    `${name} counts parts of GPUs: ask for whole ones with -gpu num=1 (#GRID --gpus ` +
     'counts over it)'
   unlessSaid(reading, ask, { reason: 'unsupported', detail, unless: ['gpus'] })
 }

@@ -6,23 +6,35 @@
 // The command line overrides the script. Of several -n, -W, -M and the like the first counts;
 // several -R are merged.
 
-import { resolveLsf } from './resources.ts'
-import { treatLsfOption } from './options.ts'
-import type { Ask, DialectInput, OptionWord, Reading } from '../options/reading.ts'
 import {
-  faultOf, firstWins, newReading, otherDash, overridden, unknownOption, writtenAs,
+  faultOf,
+  firstWins,
+  newReading,
+  otherDash,
+  overridden,
+  unknownOption,
+  writtenAs,
+  type Ask,
+  type DialectInput,
+  type OptionWord,
+  type Reading,
 } from '../options/reading.ts'
 import { beginsWithOtherDash, continued, otherDashes } from '../options/script-lines.ts'
+import { treatLsfOption } from './options.ts'
+import { resolveLsf } from './resources.ts'
 
 /** Options of bsub 10.1; those with a value have a colon. */
 export const lsfOptions: ReadonlyMap<string, boolean> = new Map(
-  ('a: alloc_flags: app: ar B b: C: c: clusters: cn_cu: cn_mem: core_isolation: csm: cwd: D: ' +
+  (
+    'a: alloc_flags: app: ar B b: C: c: clusters: cn_cu: cn_mem: core_isolation: csm: cwd: D: ' +
     'data: datagrp: datachk E: Ep: e: env: eo: eptl: ext: extsched: F: f: freq: G: g: gpu: H ' +
     'h hl hostfile: I IS ISp ISs IX Ip Is i: is: J: Jd: jobaff: jsm: json: K k: L: Lp: ' +
     'ln_mem: ln_slots: M: m: mig: N Ne n: network: nnodes: notify: o: oo: outdir: P: p: pack: ' +
     'ptl: Q: q: R: r rcacct: rn rnc: S: s: sla: smt: sp: stage: step_cgroup: T: t: ti tty U: ' +
-    'u: ul v: V W: We: w: wa: wt: XF x yaml: Zs')
-    .split(' ').map((word) => [word.replace(':', ''), word.endsWith(':')] as const),
+    'u: ul v: V W: We: w: wa: wt: XF x yaml: Zs'
+  )
+    .split(' ')
+    .map((word) => [word.replace(':', ''), word.endsWith(':')] as const),
 )
 
 /** The longest first, as `-oofile` is -oo. */
@@ -42,7 +54,10 @@ export function readLsf(input: DialectInput): Reading {
     if (isSaid) overridden(reading, ask, 'the command line says otherwise, and counts')
     return !isSaid
   })
-  const weakest = readWords(reading, (input.defaults ?? []).map((text) => ({ text, line: 0 })))
+  const weakest = readWords(
+    reading,
+    (input.defaults ?? []).map((text) => ({ text, line: 0 })),
+  )
   const nodes: Ask[] = []
   for (const ask of firstWins(reading, [...command, ...silent, ...weakest.asks], isList)) {
     if (ofNodes.test(ask.name)) nodes.push(ask)
@@ -77,7 +92,10 @@ function scriptAsks(reading: Reading, script: string): Ask[] {
 }
 
 function commandAsks(reading: Reading, args: readonly string[]): Ask[] {
-  const { asks, rest } = readWords(reading, args.map((text) => ({ text, line: 0 })))
+  const { asks, rest } = readWords(
+    reading,
+    args.map((text) => ({ text, line: 0 })),
+  )
   reading.operands = rest.map(({ text }) => text)
   return asks
 }
@@ -96,7 +114,9 @@ function lsfWords(text: string): string[] {
     let end = at
     while (end < text.length && !/[\s"']/.test(text[end]!)) end++
     const quote = text[end]
-    const opens = (quote === '"' || quote === "'") && end < last[quote] &&
+    const opens =
+      (quote === '"' || quote === "'") &&
+      end < last[quote] &&
       (end === at || (text[at] === '-' && /[A-Za-z_]/.test(text[end - 1]!)))
     if (opens) {
       const close = text.indexOf(quote, end + 1)
@@ -112,7 +132,8 @@ function lsfWords(text: string): string[] {
 }
 
 function readWords(
-  reading: Reading, words: readonly OptionWord[],
+  reading: Reading,
+  words: readonly OptionWord[],
 ): { asks: Ask[]; rest: readonly OptionWord[] } {
   const asks: Ask[] = []
   for (let at = 0; at < words.length; at++) {

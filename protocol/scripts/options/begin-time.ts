@@ -2,10 +2,8 @@
 // local time with missing parts. Missing parts are filled in by the submitter's clock, which
 // `nextTime` is given.
 
-import type { Outcome } from '../../base/outcome.ts'
-import { ok } from '../../base/outcome.ts'
-import type { BadValue, BeginOption, JobOptions } from './job-options.ts'
-import { badValue } from './job-options.ts'
+import { ok, type Outcome } from '../../base/outcome.ts'
+import { badValue, type BadValue, type BeginOption, type JobOptions } from './job-options.ts'
 
 type Read = Outcome<JobOptions, BadValue>
 
@@ -20,7 +18,11 @@ export interface LocalTime {
 }
 
 const unitSeconds: readonly (readonly [name: string, seconds: number])[] = [
-  ['seconds', 1], ['minutes', 60], ['hours', 3_600], ['days', 86_400], ['weeks', 604_800],
+  ['seconds', 1],
+  ['minutes', 60],
+  ['hours', 3_600],
+  ['days', 86_400],
+  ['weeks', 604_800],
 ]
 const secondsMax = 366 * 86_400
 
@@ -65,11 +67,14 @@ interface Dated {
 
 function dated(text: string, form: string, { date, clock }: Dated): Read {
   const time = clockOf(clock ?? '00:00:00')
-  const [year, month, day] = date.map((part) => part === undefined ? undefined : Number(part))
+  const [year, month, day] = date.map((part) => (part === undefined ? undefined : Number(part)))
   if (!time) return badValue(form, text)
   const begin: BeginOption = {
-    kind: 'at', ...(year !== undefined && { year }), ...(month !== undefined && { month }),
-    ...(day !== undefined && { day }), ...time,
+    kind: 'at',
+    ...(year !== undefined && { year }),
+    ...(month !== undefined && { month }),
+    ...(day !== undefined && { day }),
+    ...time,
   }
   return checked(begin, text, form)
 }
@@ -80,8 +85,13 @@ interface Clock {
   readonly second: number
 }
 
-const namedClocks: ReadonlyMap<string, number> =
-  new Map([['midnight', 0], ['noon', 12], ['elevenses', 11], ['fika', 15], ['teatime', 16]])
+const namedClocks: ReadonlyMap<string, number> = new Map([
+  ['midnight', 0],
+  ['noon', 12],
+  ['elevenses', 11],
+  ['fika', 15],
+  ['teatime', 16],
+])
 
 function clockOf(text: string): Clock | undefined {
   const named = namedClocks.get(text)
@@ -103,12 +113,25 @@ export function readPosixBegin(text: string): Read {
   const digits = match[1]!
   const pairs = digits.match(/../g)!.map(Number)
   const [minute = 0, hour = 0, day, month, years, century] = pairs.toReversed()
-  const year = years === undefined ? undefined
-    : century === undefined ? (years > 68 ? 1_900 : 2_000) + years : century * 100 + years
-  return checked({
-    kind: 'at', ...(year !== undefined && { year }), ...(month !== undefined && { month }),
-    ...(day !== undefined && { day }), hour, minute, second: Number(match[2] ?? '0'),
-  }, text, form)
+  const year =
+    years === undefined
+      ? undefined
+      : century === undefined
+        ? (years > 68 ? 1_900 : 2_000) + years
+        : century * 100 + years
+  return checked(
+    {
+      kind: 'at',
+      ...(year !== undefined && { year }),
+      ...(month !== undefined && { month }),
+      ...(day !== undefined && { day }),
+      hour,
+      minute,
+      second: Number(match[2] ?? '0'),
+    },
+    text,
+    form,
+  )
 }
 
 /** Grid Engine: [[CC]YY]MMDDhhmm[.SS]. */
@@ -121,18 +144,34 @@ export function readGridEngineBegin(text: string): Read {
 export function readLsfBegin(text: string): Read {
   const form = '[[month:]day:]hour:minute such as 20:30 or 6:12:20:30'
   if (!/^[0-9]{1,4}(:[0-9]{1,2}){1,4}$/.test(text.trim())) return badValue(form, text)
-  const [minute = 0, hour = 0, day, month, year] =
-    text.trim().split(':').map(Number).toReversed()
-  return checked({
-    kind: 'at', ...(year !== undefined && { year }), ...(month !== undefined && { month }),
-    ...(day !== undefined && { day }), hour, minute, second: 0,
-  }, text, form)
+  const [minute = 0, hour = 0, day, month, year] = text.trim().split(':').map(Number).toReversed()
+  return checked(
+    {
+      kind: 'at',
+      ...(year !== undefined && { year }),
+      ...(month !== undefined && { month }),
+      ...(day !== undefined && { day }),
+      hour,
+      minute,
+      second: 0,
+    },
+    text,
+    form,
+  )
 }
 
 function checked(begin: BeginOption & { kind: 'at' }, text: string, form: string): Read {
   const { year = 2_000, month = 1, day = 1, hour, minute, second } = begin
-  const fits = year >= 1_970 && year < 2_200 && month >= 1 && month <= 12 && day >= 1 &&
-    day <= 31 && hour < 24 && minute < 60 && second < 60
+  const fits =
+    year >= 1_970 &&
+    year < 2_200 &&
+    month >= 1 &&
+    month <= 12 &&
+    day >= 1 &&
+    day <= 31 &&
+    hour < 24 &&
+    minute < 60 &&
+    second < 60
   return fits ? ok({ begin }) : badValue(form, text)
 }
 

@@ -2,10 +2,14 @@
 // knows them: by a decimal or hexadecimal id, or by name where the dialect allows it. The
 // submitting command looks them up.
 
-import type { Outcome } from '../../base/outcome.ts'
-import { ok } from '../../base/outcome.ts'
-import type { BadValue, DependencyOption, JobOptions } from './job-options.ts'
-import { badValue, integerIn } from './job-options.ts'
+import { ok, type Outcome } from '../../base/outcome.ts'
+import {
+  badValue,
+  integerIn,
+  type BadValue,
+  type DependencyOption,
+  type JobOptions,
+} from './job-options.ts'
 
 type Read = Outcome<JobOptions, BadValue>
 type Kind = DependencyOption['kind']
@@ -17,15 +21,20 @@ const jobPattern = /^[A-Za-z0-9_.[\]-]{1,128}$/
 const namePattern = /^[^\s,]{1,128}$/
 
 function made(
-  list: readonly DependencyOption[], { any }: { readonly any: boolean }, text: string,
+  list: readonly DependencyOption[],
+  { any }: { readonly any: boolean },
+  text: string,
 ): Read {
   if (list.length > dependenciesMax) return badValue(`at most ${dependenciesMax} jobs`, text)
   return ok(list.length === 0 ? {} : { dependencies: { any, list } })
 }
 
 const slurmKinds: ReadonlyMap<string, Kind> = new Map([
-  ['after', 'after'], ['afterok', 'afterok'], ['afternotok', 'afternotok'],
-  ['afterany', 'afterany'], ['aftercorr', 'aftercorr'],
+  ['after', 'after'],
+  ['afterok', 'afterok'],
+  ['afternotok', 'afternotok'],
+  ['afterany', 'afterany'],
+  ['aftercorr', 'aftercorr'],
 ])
 
 /** Slurm: `afterok:1:2,afterany:3` all, `…?…` any, `after:1+10` minutes, `singleton`, `1:2`. */
@@ -56,9 +65,14 @@ export function readSlurmDependency(text: string): Read {
 }
 
 const pbsKinds: ReadonlyMap<string, Kind> = new Map([
-  ['after', 'after'], ['afterok', 'afterok'], ['afternotok', 'afternotok'],
-  ['afterany', 'afterany'], ['afterstart', 'after'],
-  ['afterokarray', 'afterok'], ['afternotokarray', 'afternotok'], ['afteranyarray', 'afterany'],
+  ['after', 'after'],
+  ['afterok', 'afterok'],
+  ['afternotok', 'afternotok'],
+  ['afterany', 'afterany'],
+  ['afterstart', 'after'],
+  ['afterokarray', 'afterok'],
+  ['afternotokarray', 'afternotok'],
+  ['afteranyarray', 'afterany'],
   ['afterstartarray', 'after'],
 ])
 
@@ -71,8 +85,10 @@ export function readPbsDependency(text: string): Read {
     const jobs = named.map((job) => job.replace(/@[A-Za-z0-9_.-]+$/, ''))
     const kind = pbsKinds.get(word.toLowerCase())
     if (kind === undefined && /^(before|on$|synccount|syncwith|runone)/i.test(word)) {
-      return badValue('afterok, afterany, afternotok or after: what other jobs wait for is ' +
-        'said by them', text)
+      return badValue(
+        'afterok, afterany, afternotok or after: what other jobs wait for is ' + 'said by them',
+        text,
+      )
     }
     const fits = kind !== undefined && jobs.length > 0 && jobs.every((job) => jobPattern.test(job))
     if (!fits) return badValue('a list such as afterok:12.server:13,afterany:14', text)
@@ -92,11 +108,18 @@ export function readHoldJid(text: string, byTask: boolean): Read {
   if (jobs.length === 0 || !jobs.every((job) => namePattern.test(job))) {
     return badValue('ids or names of jobs, separated by commas', text)
   }
-  return made(jobs.map((job) => ({ kind, job, delaySeconds: 0 })), { any: false }, text)
+  return made(
+    jobs.map((job) => ({ kind, job, delaySeconds: 0 })),
+    { any: false },
+    text,
+  )
 }
 
 const lsfKinds: ReadonlyMap<string, Kind> = new Map([
-  ['done', 'afterok'], ['ended', 'afterany'], ['exit', 'afternotok'], ['started', 'after'],
+  ['done', 'afterok'],
+  ['ended', 'afterany'],
+  ['exit', 'afternotok'],
+  ['started', 'after'],
 ])
 
 /** LSF: conditions joined only by && or only by ||, such as `done(12) && ended("name")`. */

@@ -3,22 +3,28 @@
 
 import { briefly } from '../../base/clip.ts'
 import { exceedsBytes } from '../../base/encoding.ts'
-import type { SiteName } from '../../base/ids.ts'
-import { parseSiteName } from '../../base/ids.ts'
+import { parseSiteName, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
-import type { Ranges } from '../../base/ranges.ts'
-import { addRanges, rangesOf, rangesSize } from '../../base/ranges.ts'
-import type { Microcredits } from '../../base/units.ts'
-import { divUp, parseBytes, parseCredits, parseDurationSeconds } from '../../base/units.ts'
-import { projectPattern } from '../../rules/jobs/users/account-map.ts'
-import type { Ceilings, NoticeKind } from '../../rules/jobs/constraints.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
+import { addRanges, rangesOf, rangesSize, type Ranges } from '../../base/ranges.ts'
 import {
-  everyNoticeKind, mailAddresses, noticeKinds, sitesAtOnceMax,
+  divUp,
+  parseBytes,
+  parseCredits,
+  parseDurationSeconds,
+  type Microcredits,
+} from '../../base/units.ts'
+import {
+  everyNoticeKind,
+  mailAddresses,
+  noticeKinds,
+  sitesAtOnceMax,
+  type Ceilings,
+  type NoticeKind,
 } from '../../rules/jobs/constraints.ts'
-import { grantNamePattern } from '../../rules/ledger/statement.ts'
+import { projectPattern } from '../../rules/jobs/users/account-map.ts'
 import { projectKey } from '../../rules/jobs/users/project-name.ts'
+import { grantNamePattern } from '../../rules/ledger/statement.ts'
 
 export interface ArrayOption {
   readonly tasks: Ranges
@@ -131,19 +137,19 @@ export interface DependencyOption {
 export type BeginOption =
   | { readonly kind: 'in'; readonly seconds: number }
   | {
-    readonly kind: 'at'
-    /** Only on the day after the submission. */
-    readonly tomorrow?: true
-    readonly year?: number
-    /** 1-12. */
-    readonly month?: number
-    readonly day?: number
-    readonly hour: number
-    readonly minute: number
-    readonly second: number
-    /** Undefined: the submitter's time zone. */
-    readonly utcOffsetMinutes?: number
-  }
+      readonly kind: 'at'
+      /** Only on the day after the submission. */
+      readonly tomorrow?: true
+      readonly year?: number
+      /** 1-12. */
+      readonly month?: number
+      readonly day?: number
+      readonly hour: number
+      readonly minute: number
+      readonly second: number
+      /** Undefined: the submitter's time zone. */
+      readonly utcOffsetMinutes?: number
+    }
 
 export interface BadValue {
   readonly reason: 'bad_value'
@@ -170,9 +176,10 @@ const readers = {
     text === '' ? bad('a path or pattern such as results/*.csv', text) : ok({ outputs: [text] }),
   env: readEnvironment,
   budget: readBudget,
-  allocation: (text) => grantNamePattern.test(projectKey(text))
-    ? ok({ allocation: projectKey(text) })
-    : bad('the name of an allocation, such as physics-2026', text),
+  allocation: (text) =>
+    grantNamePattern.test(projectKey(text))
+      ? ok({ allocation: projectKey(text) })
+      : bad('the name of an allocation, such as physics-2026', text),
   policy: (text) => readWord(text, ['cheapest', 'soonest', 'balanced'], (policy) => ({ policy })),
   require: (text) =>
     text.trim() === ''
@@ -182,14 +189,15 @@ const readers = {
     text.trim() === '' ? bad("an expression such as 'speed_permille'", text) : ok({ rank: text }),
   place: (text) => readWord(text, ['anywhere', 'home', 'remote'], (place) => ({ place })),
   sites: readSites,
-  'start-within': (text) =>
-    readSeconds(text, (startWithinSeconds) => ({ startWithinSeconds })),
+  'start-within': (text) => readSeconds(text, (startWithinSeconds) => ({ startWithinSeconds })),
   notify: (text) => {
     const notify = readNotify(text)
     return notify ? ok({ notify }) : bad(`${everyNoticeKind.join(', ')}, all or none`, text)
   },
-  'notify-to': (text) => mailAddresses.test(text) ? ok({ notifyTo: text })
-    : bad('a mail address, or up to ten with commas between them', text),
+  'notify-to': (text) =>
+    mailAddresses.test(text)
+      ? ok({ notifyTo: text })
+      : bad('a mail address, or up to ten with commas between them', text),
   late: (text) => readWord(text, ['end', 'finish'], (late) => ({ late })),
   'at-most': readCeilings,
   'sites-max': (text) => {
@@ -216,9 +224,12 @@ export function readJobOption(name: JobOptionName, text: string): Read {
 /** Joins the options of one source in their order: lists grow, otherwise the last one wins. */
 export function joinJobOptions(all: readonly JobOptions[]): JobOptions {
   let joined: JobOptions = {}
-  const lists = { inputs: all.flatMap(listOf('inputs')), outputs: all.flatMap(listOf('outputs')),
-    environment: all.flatMap(listOf('environment')) }
-  const notify = all.flatMap((one) => one.notify ? [one.notify] : [])
+  const lists = {
+    inputs: all.flatMap(listOf('inputs')),
+    outputs: all.flatMap(listOf('outputs')),
+    environment: all.flatMap(listOf('environment')),
+  }
+  const notify = all.flatMap((one) => (one.notify ? [one.notify] : []))
   for (const { inputs: _in, outputs: _out, environment: _env, ...rest } of all) {
     joined = { ...withoutRivals(joined, rest), ...rest }
   }
@@ -262,8 +273,10 @@ function withoutRivals(weaker: JobOptions, stronger: JobOptions): JobOptions {
   let kept = weaker
   if (stronger.memoryMib !== undefined || stronger.memoryMibPerCore !== undefined) {
     const { memoryMib, memoryMibPerCore, ...rest } = kept
-    kept = rest.chunks === undefined ? rest
-      : { ...rest, chunks: rest.chunks.map((chunk) => ({ ...chunk, memoryMib: 0 })) }
+    kept =
+      rest.chunks === undefined
+        ? rest
+        : { ...rest, chunks: rest.chunks.map((chunk) => ({ ...chunk, memoryMib: 0 })) }
   }
   if (stronger.cores !== undefined) {
     const { chunks, runVariables, ...rest } = kept
@@ -449,7 +462,9 @@ export function integerIn(
 
 /** A refusal in the same form from all readers. */
 export function badValue(
-  expected: string, text: string, unless?: keyof JobOptions,
+  expected: string,
+  text: string,
+  unless?: keyof JobOptions,
 ): Outcome<never, BadValue> {
   const { refusal } = bad(expected, text)
   return refuse({ ...refusal, ...(unless !== undefined && { unless }) })

@@ -3,8 +3,7 @@
 
 import { mailAddress, mailAddresses, walltimeNoticeKinds } from '../../rules/jobs/constraints.ts'
 import type { JobOptions } from './job-options.ts'
-import type { Ask, Reading } from './reading.ts'
-import { honour, ignore } from './reading.ts'
+import { honour, ignore, type Ask, type Reading } from './reading.ts'
 
 export const notTold = 'only the start, end, failure and time limit of a job are reported'
 export const noAddress = 'it is no mail address; the site has one for each of its users'
@@ -22,17 +21,24 @@ export function slurmMailOptions(text: string): JobOptions | undefined {
   const types = text.toUpperCase().split(',')
   const has = (...names: readonly string[]): boolean => names.some((name) => types.includes(name))
   const limits = walltimeNoticeKinds.filter((kind) =>
-    has(kind.replace('walltime-', 'TIME_LIMIT_').replace('_100', '')))
-  const { notify } = mailOptions({
-    start: has('ALL', 'BEGIN'), end: has('ALL', 'END'), fail: has('ALL', 'FAIL', 'INVALID_DEPEND'),
-    none: has('NONE'),
-  }) ?? {}
-  return notify || limits.length > 0 ? { notify: [...notify ?? [], ...limits] } : undefined
+    has(kind.replace('walltime-', 'TIME_LIMIT_').replace('_100', '')),
+  )
+  const { notify } =
+    mailOptions({
+      start: has('ALL', 'BEGIN'),
+      end: has('ALL', 'END'),
+      fail: has('ALL', 'FAIL', 'INVALID_DEPEND'),
+      none: has('NONE'),
+    }) ?? {}
+  return notify || limits.length > 0 ? { notify: [...(notify ?? []), ...limits] } : undefined
 }
 
 /** The addresses in a list; undefined if it has none, or too many. */
 export function mailUser(text: string): JobOptions | undefined {
-  const notifyTo = text.split(/[\s,]+/).filter((one) => mailAddress.test(one)).join(',')
+  const notifyTo = text
+    .split(/[\s,]+/)
+    .filter((one) => mailAddress.test(one))
+    .join(',')
   return mailAddresses.test(notifyTo) ? { notifyTo } : undefined
 }
 

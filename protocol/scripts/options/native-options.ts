@@ -1,12 +1,17 @@
 // Reads any option of a job that `#GRID` lines, the command line and the web console have under one
 // name: those of job-options.ts, and those that schedulers have, too.
 
-import type { Outcome } from '../../base/outcome.ts'
-import { ok } from '../../base/outcome.ts'
+import { ok, type Outcome } from '../../base/outcome.ts'
 import { readAs, readSlurmBegin } from './begin-time.ts'
 import { readLicenses, readSlurmDependency } from './dependency-syntax.ts'
-import type { BadValue, JobOptions } from './job-options.ts'
-import { badValue, isJobOptionName, jobOptionNames, readJobOption } from './job-options.ts'
+import {
+  badValue,
+  isJobOptionName,
+  jobOptionNames,
+  readJobOption,
+  type BadValue,
+  type JobOptions,
+} from './job-options.ts'
 import { readSlurmTime } from './quantities.ts'
 
 const others: Readonly<Record<string, (text: string) => Outcome<JobOptions, BadValue>>> = {
@@ -21,7 +26,8 @@ export const ownOptionNames: readonly string[] = [...jobOptionNames, ...Object.k
 
 /** Undefined when there is no option of that name. */
 export function readOwnOption(
-  name: string, text: string,
+  name: string,
+  text: string,
 ): Outcome<JobOptions, BadValue> | undefined {
   if (isJobOptionName(name)) return readJobOption(name, text)
   return Object.hasOwn(others, name) ? others[name]!(text) : undefined
@@ -41,11 +47,15 @@ export interface OwnOptionAlias {
 export const slurmAliases = {
   cpus: { name: 'cpus', option: 'cores' },
   mem: {
-    name: 'mem', option: 'memory', note: 'a number without a unit means MiB',
+    name: 'mem',
+    option: 'memory',
+    note: 'a number without a unit means MiB',
     convert: (text) => ok(/^0*[1-9][0-9]*$/.test(text) ? `${text}MiB` : text),
   },
   time: {
-    name: 'time', option: 'walltime', convert: convertTime,
+    name: 'time',
+    option: 'walltime',
+    convert: convertTime,
     note: "also accepts Slurm's formats: MINUTES, M:S, H:M:S, D-H, D-H:M and D-H:M:S",
   },
 } as const satisfies Record<string, OwnOptionAlias>
@@ -63,5 +73,7 @@ function convertTime(text: string): Outcome<string, BadValue> {
   const read = readSlurmTime(text)
   if (read.ok) return ok(`${read.value.walltimeSeconds! / 60}m`)
   return badValue(
-    'a time limit such as 30 (minutes), 1:30:00, 2-12 (days-hours) or 2h, up to 366d', text)
+    'a time limit such as 30 (minutes), 1:30:00, 2-12 (days-hours) or 2h, up to 366d',
+    text,
+  )
 }

@@ -2,8 +2,7 @@
 // nodes, cores of a task, memory of a node or a core. The result is cores, memory and GPUs on one
 // node, or chunks on several.
 
-import type { ChunkOption, JobOptions } from './job-options.ts'
-import { coresMax, memoryMibMax } from './job-options.ts'
+import { coresMax, memoryMibMax, type ChunkOption, type JobOptions } from './job-options.ts'
 
 export const chunksMax = 16
 export const nodesMax = 65_536
@@ -28,7 +27,8 @@ export function filled(tasks: number, perNode: number): { nodes: number; tasks: 
 
 /** Combines two ways of dealing to the same nodes, into groups of nodes with equal shares. */
 export function dealtBoth(
-  nodes: number, { tasks, gpus }: { readonly tasks: number; readonly gpus: number },
+  nodes: number,
+  { tasks, gpus }: { readonly tasks: number; readonly gpus: number },
 ): { nodes: number; tasks: number; gpus: number }[] {
   const [left, right] = [dealt(tasks, nodes), dealt(gpus, nodes)]
   const piles = []
@@ -59,8 +59,9 @@ export function joinChunks(chunks: readonly ChunkOption[]): ChunkOption[] {
 }
 
 function sameEach(left: ChunkOption, right: ChunkOption): boolean {
-  return left.cores === right.cores && left.memoryMib === right.memoryMib &&
-    left.gpus === right.gpus
+  return (
+    left.cores === right.cores && left.memoryMib === right.memoryMib && left.gpus === right.gpus
+  )
 }
 
 /** What exceeds the bounds of a job; undefined: nothing. */

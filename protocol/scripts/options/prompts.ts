@@ -6,8 +6,7 @@
 // A name in capitals is a variable of the script, another one an option of gridnode. So an answer
 // is never put into the text of a script [SCRIPT-6]. Without an answer the default counts.
 
-import type { Outcome } from '../../base/outcome.ts'
-import { ok, refuse } from '../../base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { ownOptionNames } from './native-options.ts'
 import { splitWords } from './script-lines.ts'
 
@@ -40,13 +39,19 @@ export function readAskLine(text: string): Outcome<AskLine, string> {
   }
   const isVariable = /^[A-Z_][A-Z0-9_]{0,63}$/.test(name)
   if (!isVariable && (lists.includes(name) || !ownOptionNames.includes(name))) {
-    return refuse('expected an option such as cores, or a variable in capitals such as STEPS, got '
-      + `'${name.slice(0, 64)}'`)
+    return refuse(
+      'expected an option such as cores, or a variable in capitals such as STEPS, got ' +
+        `'${name.slice(0, 64)}'`,
+    )
   }
   const [, from, to] = /^([0-9]{1,15})-([0-9]{1,15})$/.exec(answers) ?? []
   const ask: AskLine = {
-    name, isVariable, question, value,
-    ...(from !== undefined ? { range: [Number(from), Number(to)] }
+    name,
+    isVariable,
+    question,
+    value,
+    ...(from !== undefined
+      ? { range: [Number(from), Number(to)] }
       : answers !== '' && { choices: answers.split(',') }),
   }
   const fault = value === '' ? undefined : whyNoAnswer(ask, value)
@@ -60,6 +65,7 @@ export function whyNoAnswer({ range, choices }: AskLine, text: string): string |
     const isIn = /^[0-9]{1,15}$/.test(text) && Number(text) >= from && Number(text) <= to
     return isIn ? undefined : `expected a whole number from ${from} to ${to}, got '${text}'`
   }
-  return !choices || choices.includes(text) ? undefined
+  return !choices || choices.includes(text)
+    ? undefined
     : `expected one of ${choices.join(', ')}, got '${text}'`
 }

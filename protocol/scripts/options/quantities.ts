@@ -1,13 +1,20 @@
 // Reads times, sizes and lists in the formats of the schedulers. All computation is in integers.
 
 import { limits } from '../../base/limits.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok } from '../../base/outcome.ts'
+import { ok, type Outcome } from '../../base/outcome.ts'
 import { divUp } from '../../base/units.ts'
-import type { BadValue, EnvironmentOption, JobOptions } from './job-options.ts'
 import {
-  badValue, integerIn, memoryMibMax, readArray, readJobOption, readQueue, secondsMax,
+  badValue,
+  integerIn,
+  memoryMibMax,
+  readArray,
+  readJobOption,
+  readQueue,
+  secondsMax,
   wholeNodeUnknown,
+  type BadValue,
+  type EnvironmentOption,
+  type JobOptions,
 } from './job-options.ts'
 
 type Read = Outcome<JobOptions, BadValue>
@@ -21,7 +28,8 @@ export function walltime(seconds: number, text: string): Read {
 }
 
 export function unlimited(text: string): Outcome<never, BadValue> {
-  const form = 'a limit, as without one no site can say when it is free again ' +
+  const form =
+    'a limit, as without one no site can say when it is free again ' +
     '(#GRID --walltime counts over it)'
   return badValue(form, text, 'walltimeSeconds')
 }
@@ -60,8 +68,8 @@ export function readPbsTime(text: string, days: boolean): Read {
 export function readLsfTime(text: string): Read {
   const match = /^([0-9]{1,7})(?::([0-9]{1,7}))?(?:\/.*)?$/.exec(text.trim())
   if (!match) return badValue('minutes or hours:minutes such as 90 or 1:30', text)
-  const minutes = match[2] === undefined ? Number(match[1])
-    : Number(match[1]) * 60 + Number(match[2])
+  const minutes =
+    match[2] === undefined ? Number(match[1]) : Number(match[1]) * 60 + Number(match[2])
   return walltime(minutes * 60, text)
 }
 
@@ -97,7 +105,12 @@ export function slurmMib(text: string): Outcome<number, BadValue> {
 }
 
 const binary: Readonly<Record<string, number>> = {
-  '': 1, k: 2 ** 10, m: 2 ** 20, g: 2 ** 30, t: 2 ** 40, p: 2 ** 50,
+  '': 1,
+  k: 2 ** 10,
+  m: 2 ** 20,
+  g: 2 ** 30,
+  t: 2 ** 40,
+  p: 2 ** 50,
 }
 
 function mibOf(bytes: number, text: string, form: string): Outcome<number, BadValue> {

@@ -3,8 +3,12 @@
 
 import { nearest } from '../../base/nearest.ts'
 import type { Outcome } from '../../base/outcome.ts'
-import type { BadValue, ChunkOption, JobOptions } from './job-options.ts'
-import { wholeNodeUnknown } from './job-options.ts'
+import {
+  wholeNodeUnknown,
+  type BadValue,
+  type ChunkOption,
+  type JobOptions,
+} from './job-options.ts'
 
 /** The two kinds of PBS: PBS Pro with OpenPBS, and Torque. */
 export type PbsFlavor = 'pbs' | 'torque'
@@ -41,8 +45,16 @@ export interface IgnoredDirective {
 
 export interface DirectiveFault {
   readonly reason:
-    | 'empty' | 'carriage_returns' | 'no_shebang' | 'dialect' | 'quote' | 'stray_word'
-    | 'unknown_option' | 'missing_value' | 'unsupported' | 'bad_value'
+    | 'empty'
+    | 'carriage_returns'
+    | 'no_shebang'
+    | 'dialect'
+    | 'quote'
+    | 'stray_word'
+    | 'unknown_option'
+    | 'missing_value'
+    | 'unsupported'
+    | 'bad_value'
   /** 0 = the command line. */
   readonly line: number
   /** As written: `#SBATCH --partition`; empty when the fault is not an option's. */
@@ -113,8 +125,15 @@ export interface DialectInput {
 export function newReading({ node }: Pick<DialectInput, 'node'> = {}): Reading {
   return {
     node,
-    options: [], lines: {}, written: {}, settings: [], faults: [], open: [], ignored: [],
-    switches: {}, operands: [],
+    options: [],
+    lines: {},
+    written: {},
+    settings: [],
+    faults: [],
+    open: [],
+    ignored: [],
+    switches: {},
+    operands: [],
   }
 }
 
@@ -165,7 +184,8 @@ export function unsupported(reading: Reading, ask: Ask, why: string): void {
 
 /** An option that only one cluster understands: a fault, unless its owner says what is needed. */
 export function local(reading: Reading, ask: Ask, what = 'it'): void {
-  const detail = `${what} names something of one cluster, and the job may run at another: say ` +
+  const detail =
+    `${what} names something of one cluster, and the job may run at another: say ` +
     'what it needs with --require, which counts over it (--require true: nothing)'
   const fault = { reason: 'unsupported', detail } as const
   unlessSaid(reading, ask, { ...fault, unless: ['requirements', 'sites'] })
@@ -176,7 +196,9 @@ export function local(reading: Reading, ask: Ask, what = 'it'): void {
  * wish. Otherwise it means all that the node has.
  */
 export function alone(
-  reading: Reading, ask: Ask, says: { readonly cores: boolean },
+  reading: Reading,
+  ask: Ask,
+  says: { readonly cores: boolean },
 ): NodeSize | undefined {
   if (says.cores) {
     ignore(reading, ask, 'its cores are its own, but others may share the node')
@@ -195,8 +217,12 @@ export function alone(
 }
 
 export function noteWhole(reading: Reading, ask: Ask, taken: string): void {
-  note(reading, ask.line, `${ask.written}: taken for ${taken}, as most nodes of this site have; at `
-    + 'another site others may share the node')
+  note(
+    reading,
+    ask.line,
+    `${ask.written}: taken for ${taken}, as most nodes of this site have; at ` +
+      'another site others may share the node',
+  )
 }
 
 /** A chunk that takes whole nodes. Memory that the script names stays. */
@@ -209,7 +235,9 @@ export function wholeChunk(node: NodeSize, chunk: ChunkOption): ChunkOption {
 }
 
 export function unlessSaid(
-  reading: Reading, ask: Ask, fault: Pick<OpenFault, 'reason' | 'detail' | 'unless'>,
+  reading: Reading,
+  ask: Ask,
+  fault: Pick<OpenFault, 'reason' | 'detail' | 'unless'>,
 ): void {
   reading.open.push({ ...fault, line: ask.line, option: ask.written })
 }
@@ -225,9 +253,12 @@ export function faultOf(
 
 /** A word with a wrong dash, which therefore belongs to no option. */
 export function otherDash(
-  reading: Reading, ask: Pick<Ask, 'line' | 'written'>, word: string,
+  reading: Reading,
+  ask: Pick<Ask, 'line' | 'written'>,
+  word: string,
 ): void {
-  const detail = `'${word.slice(0, 60)}' begins with a dash that is no - (word processors make ` +
+  const detail =
+    `'${word.slice(0, 60)}' begins with a dash that is no - (word processors make ` +
     'it): type it anew'
   faultOf(reading, ask, 'stray_word', detail)
 }

@@ -32,7 +32,8 @@ export function sbatchWords(text: string): string[] | undefined {
 
 /** Words between blanks, with quotes and backslashes; undefined when a quote is not closed. */
 export function splitWords(
-  text: string, { blankEnds = false, comments = true } = {},
+  text: string,
+  { blankEnds = false, comments = true } = {},
 ): string[] | undefined {
   const words: string[] = []
   let word: string | undefined
@@ -64,12 +65,13 @@ export function splitWords(
 
 /** A line with those that a backslash at its end joins to it, and their number. */
 export function continued(
-  lines: readonly string[], index: number,
+  lines: readonly string[],
+  index: number,
 ): { readonly text: string; readonly more: number } {
   const parts = [lines[index]!]
   while (parts.at(-1)!.endsWith('\\') && index + parts.length < lines.length) {
     parts.push(lines[index + parts.length]!)
   }
   const more = parts.length - 1
-  return { text: parts.map((part, i) => i < more ? part.slice(0, -1) : part).join(''), more }
+  return { text: parts.map((part, i) => (i < more ? part.slice(0, -1) : part)).join(''), more }
 }

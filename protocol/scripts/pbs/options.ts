@@ -2,13 +2,28 @@
 
 import { readPosixBegin } from '../options/begin-time.ts'
 import { readPbsDependency } from '../options/dependency-syntax.ts'
-import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
-import type { Ask, PbsFlavor, Reading } from '../options/reading.ts'
-import { entry, faultOf, honour, ignore, local, take, unsupported } from '../options/reading.ts'
 import {
-  badValue, integerIn, readArray, readJobOption, readProject, readQueue,
+  badValue,
+  integerIn,
+  readArray,
+  readJobOption,
+  readProject,
+  readQueue,
 } from '../options/job-options.ts'
+import { mailOptions, takeMail, takeMailUser } from '../options/mail-events.ts'
 import { readPath, readPriority, readRun, readVariables } from '../options/quantities.ts'
+import {
+  entry,
+  faultOf,
+  honour,
+  ignore,
+  local,
+  take,
+  unsupported,
+  type Ask,
+  type PbsFlavor,
+  type Reading,
+} from '../options/reading.ts'
 
 const ignoredLetters: Readonly<Record<string, string>> = {
   b: 'it is for the submitting command',
@@ -18,7 +33,7 @@ const ignoredLetters: Readonly<Record<string, string>> = {
   f: 'it is for the submitting command',
   k: 'output is among the results; gridnode fetch brings it',
   R: 'output files are what the host left',
-  T: 'a label of the host\'s own',
+  T: "a label of the host's own",
   u: 'the account is for the host to choose',
 }
 
@@ -38,38 +53,75 @@ const refusedLetters: Readonly<Record<string, string>> = {
 export function treatPbsOption(reading: Reading, ask: Ask, flavor: PbsFlavor): void {
   const { name, value } = ask
   switch (name) {
-    case 'a': return take(reading, ask, readPosixBegin(value))
-    case 'A': return take(reading, ask, readProject(value))
+    case 'a':
+      return take(reading, ask, readPosixBegin(value))
+    case 'A':
+      return take(reading, ask, readProject(value))
     case 'd':
     case 'w':
-      return take(reading, ask, readPath(value, (workDirectory) => ({ workDirectory })))
-    case 'e': return take(reading, ask, readPath(pathOf(value), (stderrPath) => ({ stderrPath })))
+      return take(
+        reading,
+        ask,
+        readPath(value, (workDirectory) => ({ workDirectory })),
+      )
+    case 'e':
+      return take(
+        reading,
+        ask,
+        readPath(pathOf(value), (stderrPath) => ({ stderrPath })),
+      )
     case 'F':
       reading.switches = { ...reading.switches, scriptArguments: value }
       return
-    case 'h': return honour(reading, ask, { hold: true })
-    case 'j': return takeJoin(reading, ask)
+    case 'h':
+      return honour(reading, ask, { hold: true })
+    case 'j':
+      return takeJoin(reading, ask)
     case 'J':
-      return flavor === 'pbs' ? takeRun(reading, ask)
+      return flavor === 'pbs'
+        ? takeRun(reading, ask)
         : unsupported(reading, ask, 'Torque knows no arrays of this form; use -t')
-    case 'm': return takeMail(reading, ask, mailOptions({
-      start: value.includes('b'), end: value.includes('e'), fail: /[af]/.test(value),
-      none: value.includes('n'),
-    }))
-    case 'M': return takeMailUser(reading, ask)
-    case 'N': return takeName(reading, ask)
-    case 'o': return take(reading, ask, readPath(pathOf(value), (stdoutPath) => ({ stdoutPath })))
-    case 'p': return take(reading, ask, readPriority(value.trim()))
+    case 'm':
+      return takeMail(
+        reading,
+        ask,
+        mailOptions({
+          start: value.includes('b'),
+          end: value.includes('e'),
+          fail: /[af]/.test(value),
+          none: value.includes('n'),
+        }),
+      )
+    case 'M':
+      return takeMailUser(reading, ask)
+    case 'N':
+      return takeName(reading, ask)
+    case 'o':
+      return take(
+        reading,
+        ask,
+        readPath(pathOf(value), (stdoutPath) => ({ stdoutPath })),
+      )
+    case 'p':
+      return take(reading, ask, readPriority(value.trim()))
     case 'P':
-      return flavor === 'pbs' ? take(reading, ask, readProject(value))
+      return flavor === 'pbs'
+        ? take(reading, ask, readProject(value))
         : ignore(reading, ask, 'the account is for the host to choose')
-    case 'q': return takeQueue(reading, ask)
-    case 'r': return takeRerun(reading, ask)
-    case 'S': return takeShell(reading, ask)
-    case 't': return takeTorqueArray(reading, ask)
-    case 'v': return take(reading, ask, readVariables(value))
-    case 'V': return honour(reading, ask, { wholeEnvironment: true })
-    case 'W': return takeAttributes(reading, ask)
+    case 'q':
+      return takeQueue(reading, ask)
+    case 'r':
+      return takeRerun(reading, ask)
+    case 'S':
+      return takeShell(reading, ask)
+    case 't':
+      return takeTorqueArray(reading, ask)
+    case 'v':
+      return take(reading, ask, readVariables(value))
+    case 'V':
+      return honour(reading, ask, { wholeEnvironment: true })
+    case 'W':
+      return takeAttributes(reading, ask)
     case 'z':
       reading.switches = { ...reading.switches, quiet: true }
       return
@@ -171,7 +223,8 @@ function takeAttributes(reading: Reading, ask: Ask): void {
 function takeAttribute(reading: Reading, ask: Ask, name: string): void {
   const { value } = ask
   switch (name) {
-    case 'depend': return take(reading, ask, readPbsDependency(value))
+    case 'depend':
+      return take(reading, ask, readPbsDependency(value))
     case 'block':
       if (/^true$/i.test(value)) reading.switches = { ...reading.switches, wait: true }
       return
@@ -179,16 +232,17 @@ function takeAttribute(reading: Reading, ask: Ask, name: string): void {
       const atOnce = integerIn(value, { min: 1, max: 100_000 })
       if (atOnce === undefined) return faultOf(reading, ask, 'bad_value', `got '${value}'`)
       const array = reading.options.findLast((one) => one.array)?.array
-      return array ? honour(reading, ask, { array: { ...array, atOnce } })
+      return array
+        ? honour(reading, ask, { array: { ...array, atOnce } })
         : ignore(reading, ask, 'the job is no array')
     }
     case 'interactive':
-      return /^false$/i.test(value) ? honour(reading, ask, {})
+      return /^false$/i.test(value)
+        ? honour(reading, ask, {})
         : unsupported(reading, ask, 'a job of a script is not interactive')
     case 'stagein':
     case 'stageout':
-      return unsupported(reading, ask,
-        `say it with #GRID ${name === 'stagein' ? '--in' : '--out'}`)
+      return unsupported(reading, ask, `say it with #GRID ${name === 'stagein' ? '--in' : '--out'}`)
     case 'x':
       return local(reading, ask)
   }

@@ -3,24 +3,43 @@
 // whole job and `pmem` of a process. Beside select only resources of the whole job are allowed.
 
 import { divUp } from '../../base/units.ts'
-import type { Ask, NodeSize, PbsFlavor, Reading } from '../options/reading.ts'
-import {
-  alone, cameFrom, entry, faultOf, firstWins, honour, ignore, lastWins, local, note, take,
-  unsupported, wholeChunk,
-} from '../options/reading.ts'
 import type { ChunkOption, EnvironmentOption, JobOptions } from '../options/job-options.ts'
 import { filled, layoutFault, layoutOptions, nodesMax, sumsOf } from '../options/node-layout.ts'
 import { countIn, pbsMib, readPbsTime } from '../options/quantities.ts'
+import {
+  alone,
+  cameFrom,
+  entry,
+  faultOf,
+  firstWins,
+  honour,
+  ignore,
+  lastWins,
+  local,
+  note,
+  take,
+  unsupported,
+  wholeChunk,
+  type Ask,
+  type NodeSize,
+  type PbsFlavor,
+  type Reading,
+} from '../options/reading.ts'
 
 /**
  * Splits all -l into single resources, and takes those that count: in PBS Pro the first of a name
  * in the script, in Torque the last. The command line overrides the script.
  */
 export function splitPbsResources(
-  reading: Reading, asks: readonly Ask[], flavor: PbsFlavor,
+  reading: Reading,
+  asks: readonly Ask[],
+  flavor: PbsFlavor,
 ): Ask[] {
   const split = asks.flatMap((ask) => splitOne(reading, ask))
-  const command = lastWins(reading, split.filter(({ line }) => line === 0))
+  const command = lastWins(
+    reading,
+    split.filter(({ line }) => line === 0),
+  )
   const script = split.filter(({ line }) => line > 0)
   if (flavor === 'torque') return lastWins(reading, [...script, ...command])
   return firstWins(reading, [...command, ...script])
@@ -93,13 +112,30 @@ function takeGpuKind(reading: Reading, ask: Ask, gpuModel: string): void {
 type Resources = ReadonlyMap<string, Ask>
 
 const ofNodes = new Set([
-  'select', 'place', 'nodes', 'ncpus', 'mem', 'pmem', 'vmem', 'pvmem', 'procs', 'ngpus', 'gpus',
-  'mpiprocs', 'ompthreads', 'mppwidth', 'mppnppn', 'mppdepth', 'mppmem',
+  'select',
+  'place',
+  'nodes',
+  'ncpus',
+  'mem',
+  'pmem',
+  'vmem',
+  'pvmem',
+  'procs',
+  'ngpus',
+  'gpus',
+  'mpiprocs',
+  'ompthreads',
+  'mppwidth',
+  'mppnppn',
+  'mppdepth',
+  'mppmem',
 ])
 const saysCores = /(^|[:+])(ncpus|ppn|cpp|procs)=/i
 
 export function resolvePbsResources(
-  reading: Reading, asks: readonly Ask[], flavor: PbsFlavor,
+  reading: Reading,
+  asks: readonly Ask[],
+  flavor: PbsFlavor,
 ): void {
   const nodes = new Map<string, Ask>()
   let whole: NodeSize | undefined
@@ -141,8 +177,8 @@ export function resolvePbsResources(
 function honourNodes(reading: Reading, nodes: Resources, chunks: readonly ChunkOption[]): void {
   const options = layoutOptions(chunks)
   const { cores, ...rest } = options
-  const saysCores = reading.written.cores !== undefined
-    || [...nodes.keys()].some((name) => !/^p?v?mem$/.test(name))
+  const saysCores =
+    reading.written.cores !== undefined || [...nodes.keys()].some((name) => !/^p?v?mem$/.test(name))
   reading.options.push(saysCores ? options : rest)
   const shown: JobOptions = saysCores ? options : rest
   const from = (...names: readonly string[]): Ask | undefined =>
@@ -150,8 +186,11 @@ function honourNodes(reading: Reading, nodes: Resources, chunks: readonly ChunkO
   const sources: readonly (readonly [keyof JobOptions, Ask | undefined])[] = [
     ['chunks', from('select', 'nodes', 'mppwidth')],
     ['cores', from('select', 'nodes', 'ncpus', 'procs', 'mppwidth', 'mpiprocs')],
-    ['memoryMib', from('mem', 'pmem', 'vmem', 'pvmem') ??
-      (/mem=/.test(from('select', 'nodes')?.value ?? '') ? from('select', 'nodes') : undefined)],
+    [
+      'memoryMib',
+      from('mem', 'pmem', 'vmem', 'pvmem') ??
+        (/mem=/.test(from('select', 'nodes')?.value ?? '') ? from('select', 'nodes') : undefined),
+    ],
     ['gpus', from('ngpus', 'gpus', 'select', 'nodes')],
   ]
   for (const [key, ask] of sources) {
@@ -190,7 +229,8 @@ function chunksOf(reading: Reading, nodes: Resources): ChunkOption[] {
  * cores it has (PBS Pro, User's Guide).
  */
 function processesOf(
-  reading: Reading, spec: string,
+  reading: Reading,
+  spec: string,
   { word, packed }: { readonly word: 'mpiprocs' | 'ppn'; readonly packed: boolean },
 ): void {
   const said = new RegExp(`:${word}=([0-9]+)`)
@@ -199,7 +239,8 @@ function processesOf(
     each: Number(said.exec(`:${chunk}`)?.[1] ?? '1'),
   }))
   if (slots.length > 16) return
-  const value = packed ? `1x${slots.reduce((sum, { nodes, each }) => sum + nodes * each, 0)}`
+  const value = packed
+    ? `1x${slots.reduce((sum, { nodes, each }) => sum + nodes * each, 0)}`
     : slots.map(({ nodes, each }) => `${nodes}x${each}`).join(' ')
   const runVariables = [{ name: 'GRIDNODE_SLOTS', value }]
   reading.options.push({ runVariables })
@@ -245,10 +286,13 @@ function chunkPart(reading: Reading, ask: Ask, part: string): Partial<ChunkOptio
   const [, name = '', value = ''] = match ?? []
   const own = { ...ask, written: `${ask.written} ${name === '' ? part : name}` }
   switch (name.toLowerCase()) {
-    case 'ncpus': return { cores: numberOf(reading, own, value) }
+    case 'ncpus':
+      return { cores: numberOf(reading, own, value) }
     case 'ngpus':
-    case 'naccelerators': return value === '0' ? {} : { gpus: numberOf(reading, own, value) }
-    case 'mem': return { memoryMib: mibOf(reading, own, value) }
+    case 'naccelerators':
+      return value === '0' ? {} : { gpus: numberOf(reading, own, value) }
+    case 'mem':
+      return { memoryMib: mibOf(reading, own, value) }
     case 'mpiprocs':
       // With 0 processes its nodes are not in the file of nodes.
       if (value !== '0') numberOf(reading, own, value)
@@ -267,8 +311,10 @@ function chunkPart(reading: Reading, ask: Ask, part: string): Partial<ChunkOptio
 }
 
 function haveThreads(reading: Reading, value: string): void {
-  const environment: EnvironmentOption[] =
-    ['NCPUS', 'OMP_NUM_THREADS'].map((name) => ({ name, value }))
+  const environment: EnvironmentOption[] = ['NCPUS', 'OMP_NUM_THREADS'].map((name) => ({
+    name,
+    value,
+  }))
   reading.options.push({ environment })
 }
 
@@ -295,16 +341,17 @@ function placed(reading: Reading, resources: Resources, chunks: ChunkOption[]): 
   const nodes = resources.get('nodes')
   const isAlone = nodes !== undefined && /#(?!shared\b)/.test(nodes.value)
   let whole = isAlone ? alone(reading, nodes, { cores }) : undefined
-  if (ask) for (const word of ask.value.toLowerCase().split(':')) {
-    if (word === 'pack') pack = true
-    else if (/^excl(host)?$/.test(word)) {
-      whole = alone(reading, ask, { cores })
-    } else if (word.startsWith('group=')) {
-      ignore(reading, ask, 'which of its nodes it takes is for the host to decide')
-    } else if (!/^(free|v?scatter|shared?)$/.test(word)) {
-      faultOf(reading, ask, 'bad_value', `expected free, pack or scatter, got '${word}'`)
+  if (ask)
+    for (const word of ask.value.toLowerCase().split(':')) {
+      if (word === 'pack') pack = true
+      else if (/^excl(host)?$/.test(word)) {
+        whole = alone(reading, ask, { cores })
+      } else if (word.startsWith('group=')) {
+        ignore(reading, ask, 'which of its nodes it takes is for the host to decide')
+      } else if (!/^(free|v?scatter|shared?)$/.test(word)) {
+        faultOf(reading, ask, 'bad_value', `expected free, pack or scatter, got '${word}'`)
+      }
     }
-  }
   const laid = pack && chunks.length > 0 ? [{ ...sumsOf(chunks), nodes: 1 }] : chunks
   return whole ? laid.map((chunk) => wholeChunk(whole, chunk)) : laid
 }
@@ -320,13 +367,17 @@ function nodeChunks(reading: Reading, resources: Resources): ChunkOption[] {
   const each = gpus && gpus.value !== '0' ? numberOf(reading, gpus, gpus.value) : 0
   const threaded = resources.get('ompthreads')
   if (threaded) haveThreads(reading, String(numberOf(reading, threaded, threaded.value)))
-  return placed(reading, resources, chunks.map((chunk) => {
-    // Beside nodes, ncpus is the sum over all processes, which all have the same number of cores.
-    const wide = total === undefined ? 0 : divUp(chunk.cores * total, sums.cores)
-    const cores = Math.max(chunk.cores, wide)
-    const memoryMib = Math.max(chunk.memoryMib, memoryOf(reading, resources, { cores, sums }))
-    return { ...chunk, cores, memoryMib, gpus: Math.max(chunk.gpus, each) }
-  }))
+  return placed(
+    reading,
+    resources,
+    chunks.map((chunk) => {
+      // Beside nodes, ncpus is the sum over all processes, which all have the same number of cores.
+      const wide = total === undefined ? 0 : divUp(chunk.cores * total, sums.cores)
+      const cores = Math.max(chunk.cores, wide)
+      const memoryMib = Math.max(chunk.memoryMib, memoryOf(reading, resources, { cores, sums }))
+      return { ...chunk, cores, memoryMib, gpus: Math.max(chunk.gpus, each) }
+    }),
+  )
 }
 
 /** Cray: the number of processes, in all and on a node, and the cores and memory of each. */
@@ -339,19 +390,26 @@ function crayChunks(reading: Reading, resources: Resources): ChunkOption[] {
   const depth = number('mppdepth', 1)
   const memory = resources.get('mppmem')
   const mib = memory ? mibOf(reading, memory, memory.value) : 0
-  return filled(processes, number('mppnppn', processes)).map(({ nodes, tasks }) =>
-    ({ nodes, cores: tasks * depth, memoryMib: tasks * mib, gpus: 0 }))
+  return filled(processes, number('mppnppn', processes)).map(({ nodes, tasks }) => ({
+    nodes,
+    cores: tasks * depth,
+    memoryMib: tasks * mib,
+    gpus: 0,
+  }))
 }
 
 function oneChunk(reading: Reading, resources: Resources): ChunkOption[] {
   const isCray = ['mppnppn', 'mppdepth', 'mppmem'].some((name) => resources.has(name))
   if (isCray) return crayChunks(reading, resources)
-  const ask = resources.get('ncpus') ?? resources.get('procs') ?? resources.get('mppwidth') ??
+  const ask =
+    resources.get('ncpus') ??
+    resources.get('procs') ??
+    resources.get('mppwidth') ??
     resources.get('mpiprocs')
   const cores = ask ? numberOf(reading, ask, ask.value) : 1
   if (ask && cores > 1 && ask.name !== 'ncpus') {
-    const why = 'no number of nodes is said: all processes lie on one; say it with ' +
-      'nodes=2:ppn=8'
+    const why =
+      'no number of nodes is said: all processes lie on one; say it with ' + 'nodes=2:ppn=8'
     note(reading, ask.line, why)
   }
   return [{ nodes: 1, cores, memoryMib: 0, gpus: 0 }]
@@ -398,8 +456,9 @@ function memoryOf(reading: Reading, resources: Resources, { cores, sums }: Withi
   const [total, each] = known ? [mem, pmem] : [resources.get('vmem'), resources.get('pvmem')]
   for (const name of known ? ['vmem', 'pvmem'] : []) {
     const ask = resources.get(name)
-    const isSaid = reading.ignored.some(({ option, line }) =>
-      option === ask?.written && line === ask.line)
+    const isSaid = reading.ignored.some(
+      ({ option, line }) => option === ask?.written && line === ask.line,
+    )
     if (ask && !isSaid) ignore(reading, ask, `the memory is that of ${known!.name}`)
   }
   const share = total ? divUp(mibOf(reading, total, total.value), sums.nodes) : 0

@@ -6,15 +6,27 @@
 // in which of two equal resources counts: the first in PBS Pro, the last in Torque. Of other equal
 // options the last counts.
 
-import type { Ask, DialectInput, PbsFlavor, Reading } from '../options/reading.ts'
 import {
-  faultOf, ignore, lastWins, newReading, otherDash, unknownOption, writtenAs,
+  faultOf,
+  ignore,
+  lastWins,
+  newReading,
+  otherDash,
+  unknownOption,
+  writtenAs,
+  type Ask,
+  type DialectInput,
+  type PbsFlavor,
+  type Reading,
 } from '../options/reading.ts'
+import {
+  beginsWithOtherDash,
+  continued,
+  firstPbsCommandLine,
+  isPbsCommand,
+} from '../options/script-lines.ts'
 import { treatPbsOption } from './options.ts'
 import { resolvePbsResources, splitPbsResources } from './resources.ts'
-import {
-  beginsWithOtherDash, continued, firstPbsCommandLine, isPbsCommand,
-} from '../options/script-lines.ts'
 
 /** Options that take a value have a colon after them, as for getopt. */
 export const pbsLetters: Readonly<Record<PbsFlavor, string>> = {
@@ -28,7 +40,9 @@ const onlyPro = /(^|[\s,l])(select|place)=|(^|\s)-[JP]/
 const onlyTorque: readonly RegExp[] = [
   /(^|\s)-[tdwFnTxKLbiED](\s|$|[0-9./"'])/,
   /(^|[\s,])(procs|gres|naccesspolicy|gpus|feature|qos|advres|tpn|trl)=/,
-  /nodes=[^\s,]*:gpus=/, /walltime=[0-9]+(:[0-9]+){3}/, /^-.*\s#/,
+  /nodes=[^\s,]*:gpus=/,
+  /walltime=[0-9]+(:[0-9]+){3}/,
+  /^-.*\s#/,
 ]
 
 /**
@@ -38,7 +52,9 @@ const onlyTorque: readonly RegExp[] = [
  */
 export function pbsFlavor(script: string): PbsFlavor {
   const stop = firstPbsCommandLine(script)
-  const lines = script.split('\n').slice(0, stop === 0 ? undefined : stop - 1)
+  const lines = script
+    .split('\n')
+    .slice(0, stop === 0 ? undefined : stop - 1)
     .flatMap((text) => /^\s*#PBS\s*(.*)$/.exec(text)?.[1] ?? [])
   if (lines.some((words) => onlyPro.test(words))) return 'pbs'
   return lines.some((words) => onlyTorque.some((one) => one.test(words))) ? 'torque' : 'pbs'
@@ -46,12 +62,23 @@ export function pbsFlavor(script: string): PbsFlavor {
 
 export function readPbs(input: DialectInput, flavor: PbsFlavor): Reading {
   const reading = newReading(input)
-  const command = commandAsks(reading, [...input.variables ?? [], ...input.args ?? []], flavor)
-  const script = scriptAsks(reading, input.script ?? '', { flavour: flavor, prefix: prefixOf(command) })
+  const command = commandAsks(reading, [...(input.variables ?? []), ...(input.args ?? [])], flavor)
+  const script = scriptAsks(reading, input.script ?? '', {
+    flavour: flavor,
+    prefix: prefixOf(command),
+  })
   const all = [...script, ...command]
   const isList = (name: string): boolean => name === 'l' || name === 'W'
-  const resources = splitPbsResources(reading, all.filter(({ name }) => name === 'l'), flavor)
-  for (const ask of lastWins(reading, all.filter(({ name }) => name !== 'l'), isList)) {
+  const resources = splitPbsResources(
+    reading,
+    all.filter(({ name }) => name === 'l'),
+    flavor,
+  )
+  for (const ask of lastWins(
+    reading,
+    all.filter(({ name }) => name !== 'l'),
+    isList,
+  )) {
     treatPbsOption(reading, ask, flavor)
   }
   resolvePbsResources(reading, resources, flavor)
@@ -64,7 +91,9 @@ function prefixOf(command: readonly Ask[]): string {
 }
 
 function scriptAsks(
-  reading: Reading, script: string, { flavour, prefix }: { flavour: PbsFlavor; prefix: string },
+  reading: Reading,
+  script: string,
+  { flavour, prefix }: { flavour: PbsFlavor; prefix: string },
 ): Ask[] {
   const asks: Ask[] = []
   let stop = 0
@@ -99,7 +128,8 @@ function scriptAsks(
 
 /** PBS Pro refuses a line with words that belong to no option. Torque passes over them. */
 function strayWords(
-  reading: Reading, rest: readonly string[],
+  reading: Reading,
+  rest: readonly string[],
   { line, flavour, prefix }: { line: number; flavour: PbsFlavor; prefix: string },
 ): void {
   const [first] = rest
@@ -119,7 +149,12 @@ function strayWords(
 
 function commandAsks(reading: Reading, args: readonly string[], flavor: PbsFlavor): Ask[] {
   const asks: Ask[] = []
-  const { rest, command } = readOptions(reading, args, { line: 0, flavour: flavor, prefix: '', asks })
+  const { rest, command } = readOptions(reading, args, {
+    line: 0,
+    flavour: flavor,
+    prefix: '',
+    asks,
+  })
   reading.operands = rest
   if (command) reading.switches = { ...reading.switches, command: true }
   return asks
@@ -134,7 +169,9 @@ interface Into {
 
 /** As GNU getopt: letters may be joined, and words between options are moved to the end. */
 function readOptions(
-  reading: Reading, words: readonly string[], { line, flavour, prefix, asks }: Into,
+  reading: Reading,
+  words: readonly string[],
+  { line, flavour, prefix, asks }: Into,
 ): { rest: string[]; command: boolean } {
   const rest: string[] = []
   const known = pbsLetters[flavour]
@@ -150,7 +187,10 @@ function readOptions(
       const written = writtenAs(prefix, line, `-${letter}`)
       const found = /[A-Za-z]/.test(letter) ? known.indexOf(letter) : -1
       if (found < 0) {
-        const others = known.replaceAll(':', '').split('').map((one) => `-${one}`)
+        const others = known
+          .replaceAll(':', '')
+          .split('')
+          .map((one) => `-${one}`)
         unknownOption(reading, { line, written }, `-${letter}`, word.length > 2 ? [] : others)
         break
       }

@@ -7,14 +7,21 @@
 // Of a range of nodes the smallest number is taken.
 
 import { divUp } from '../../base/units.ts'
-import type { Ask, Reading } from '../options/reading.ts'
-import {
-  cameFrom, faultOf, ignore, local, note, place, refuseValue, unsupported,
-} from '../options/reading.ts'
-import type { ChunkOption, JobOptions } from '../options/job-options.ts'
-import { integerIn } from '../options/job-options.ts'
+import { integerIn, type ChunkOption, type JobOptions } from '../options/job-options.ts'
 import { dealtBoth, layoutFault, layoutOptions, nodesMax } from '../options/node-layout.ts'
 import { countIn, slurmMib } from '../options/quantities.ts'
+import {
+  cameFrom,
+  faultOf,
+  ignore,
+  local,
+  note,
+  place,
+  refuseValue,
+  unsupported,
+  type Ask,
+  type Reading,
+} from '../options/reading.ts'
 
 /** Tells srun how many processes to start. */
 export const tasksVariable = 'SLURM_NTASKS'
@@ -66,8 +73,10 @@ export function sbatchLayout(reading: Reading, asks: Asks): Layout | undefined {
 
 /** sbatch refuses both of a pair. */
 const rivals: readonly (readonly [option: string, other: string])[] = [
-  ['cpus-per-gpu', 'cpus-per-task'], ['ntasks-per-gpu', 'ntasks-per-node'],
-  ['ntasks-per-gpu', 'gpus-per-task'], ['ntasks-per-gpu', 'gpus-per-socket'],
+  ['cpus-per-gpu', 'cpus-per-task'],
+  ['ntasks-per-gpu', 'ntasks-per-node'],
+  ['ntasks-per-gpu', 'gpus-per-task'],
+  ['ntasks-per-gpu', 'gpus-per-socket'],
 ]
 
 function refuseTogether({ reading, asks }: Counts): void {
@@ -81,7 +90,8 @@ function refuseTogether({ reading, asks }: Counts): void {
   }
   const counting = ['gpus', 'ntasks', 'ntasks-per-node', 'nodes', 'extra-node-info']
   const needs = [
-    ['gpus-per-task', counting], ['ntasks-per-gpu', [...counting, 'gpus-per-node', 'gres']],
+    ['gpus-per-task', counting],
+    ['ntasks-per-gpu', [...counting, 'gpus-per-node', 'gres']],
   ] as const
   for (const [option, others] of needs) {
     const ask = asks.get(option)
@@ -105,11 +115,22 @@ export function honourLayout(reading: Reading, asks: Asks, layout: Layout): void
   if (Object.keys(shown).length > 0) reading.options.push(shown)
   const from = (...names: readonly string[]): Ask | undefined =>
     [...asks].find(([name]) => names.includes(name.split(' ')[0]!))?.[1]
-  const cells = ['ntasks', 'ntasks-per-node', 'cpus-per-task', 'extra-node-info', 'nodes',
-    'ntasks-per-gpu', 'cpus-per-gpu', 'mincpus', 'cores-per-socket', 'sockets-per-node',
-    'gpus-per-task']
+  const cells = [
+    'ntasks',
+    'ntasks-per-node',
+    'cpus-per-task',
+    'extra-node-info',
+    'nodes',
+    'ntasks-per-gpu',
+    'cpus-per-gpu',
+    'mincpus',
+    'cores-per-socket',
+    'sockets-per-node',
+    'gpus-per-task',
+  ]
   const sources: readonly (readonly [keyof JobOptions, Ask | undefined])[] = [
-    ['chunks', from('nodes', ...cells) ?? firstOf(asks)], ['cores', from(...cells)],
+    ['chunks', from('nodes', ...cells) ?? firstOf(asks)],
+    ['cores', from(...cells)],
     ['memoryMib', from('mem', 'mem-per-cpu', 'mem-per-gpu')],
     ['memoryMibPerCore', from('mem-per-cpu')],
     ['gpus', from('gpus', 'gpus-per-node', 'gres', 'gpus-per-task', 'gpus-per-socket')],
@@ -130,8 +151,10 @@ export function honourLayout(reading: Reading, asks: Asks, layout: Layout): void
 }
 
 const variableOf: readonly (readonly [option: string, variable: string])[] = [
-  ['cpus-per-task', 'SLURM_CPUS_PER_TASK'], ['ntasks-per-node', 'SLURM_NTASKS_PER_NODE'],
-  ['gpus-per-node', 'SLURM_GPUS_PER_NODE'], ['gpus-per-task', 'SLURM_GPUS_PER_TASK'],
+  ['cpus-per-task', 'SLURM_CPUS_PER_TASK'],
+  ['ntasks-per-node', 'SLURM_NTASKS_PER_NODE'],
+  ['gpus-per-node', 'SLURM_GPUS_PER_NODE'],
+  ['gpus-per-task', 'SLURM_GPUS_PER_TASK'],
   ['cpus-per-gpu', 'SLURM_CPUS_PER_GPU'],
 ]
 
@@ -195,7 +218,8 @@ function extraInfo(counts: Counts): number {
   const ask = counts.asks.get('extra-node-info')
   if (!ask && !counts.asks.has('nodes')) return 1
   const own = ['sockets-per-node', 'cores-per-socket']
-    .map((name) => count(counts, name) ?? 1).reduce((a, b) => a * b)
+    .map((name) => count(counts, name) ?? 1)
+    .reduce((a, b) => a * b)
   if (!ask) return own
   const parts = ask.value.split(':')
   let product = 1
@@ -227,7 +251,9 @@ function gpuAsks(counts: Counts): GpuCounts {
   const sockets = count(counts, 'sockets-per-node') ?? 1
   return {
     total: gpuCount(counts, 'gpus'),
-    perNode: gpuCount(counts, 'gpus-per-node') ?? gres ??
+    perNode:
+      gpuCount(counts, 'gpus-per-node') ??
+      gres ??
       (perSocket === undefined ? undefined : perSocket * sockets),
     perTask: gpuCount(counts, 'gpus-per-task'),
   }
@@ -241,8 +267,7 @@ function gpuCount(counts: Counts, name: string): number | undefined {
 
 /** `2`, `v100`, `1080ti:2`: what begins with a digit is a kind only where a number follows. */
 function gpuPart(part: string): { model: string; count: number } | undefined {
-  const match = /^(?:([A-Za-z0-9_.-]+):([0-9]+)|([0-9]+)|([A-Za-z_][A-Za-z0-9_.-]*))$/
-    .exec(part)
+  const match = /^(?:([A-Za-z0-9_.-]+):([0-9]+)|([0-9]+)|([A-Za-z_][A-Za-z0-9_.-]*))$/.exec(part)
   const count = integerIn(match?.[2] ?? match?.[3] ?? '1', { min: 0, max: 65_536 })
   if (!match || count === undefined) return undefined
   return { model: match[1] ?? match[4] ?? '', count }
@@ -331,7 +356,8 @@ function nodesByTasks(counts: Counts, tasks: number, gpus: GpuCounts): number {
 }
 
 function memoryOfNode(
-  { reading, asks }: Counts, { cores, gpus }: { cores: number; gpus: number },
+  { reading, asks }: Counts,
+  { cores, gpus }: { cores: number; gpus: number },
 ): number {
   const own = (['mem', 'mem-per-cpu', 'mem-per-gpu'] as const).filter((name) => asks.has(name))
   const [name] = own
@@ -339,11 +365,11 @@ function memoryOfNode(
   const ask = asks.get(name)!
   const mib = slurmMib(ask.value)
   if (!mib.ok) {
-    const isSaid = [...reading.faults, ...reading.open]
-      .some((fault) => fault.line === ask.line && fault.option === ask.written)
+    const isSaid = [...reading.faults, ...reading.open].some(
+      (fault) => fault.line === ask.line && fault.option === ask.written,
+    )
     if (!isSaid) refuseValue(reading, ask, mib.refusal)
     return 0
   }
   return mib.value * (name === 'mem' ? 1 : name === 'mem-per-cpu' ? cores : Math.max(1, gpus))
 }
-

@@ -1,15 +1,20 @@
 // Lists the options of Slurm's sbatch (22.05): which take a value, which may be abbreviated, and
 // what becomes of each. layout.ts computes the cores, nodes and memory that they ask for together.
 
-import { mailUser, noAddress, notTold, slurmMailOptions } from '../options/mail-events.ts'
-import type { Outcome } from '../../base/outcome.ts'
-import { ok } from '../../base/outcome.ts'
+import { ok, type Outcome } from '../../base/outcome.ts'
 import { readAs, readSlurmBegin } from '../options/begin-time.ts'
 import { readLicenses, readSlurmDependency } from '../options/dependency-syntax.ts'
-import { entry } from '../options/reading.ts'
-import type { BadValue, JobOptions } from '../options/job-options.ts'
-import { badValue, readArray, readJobOption, readProject } from '../options/job-options.ts'
+import {
+  badValue,
+  readArray,
+  readJobOption,
+  readProject,
+  type BadValue,
+  type JobOptions,
+} from '../options/job-options.ts'
+import { mailUser, noAddress, notTold, slurmMailOptions } from '../options/mail-events.ts'
 import { readFirstQueue, readPath, readSlurmTime, readVariables } from '../options/quantities.ts'
+import { entry } from '../options/reading.ts'
 
 export type SbatchTreatment =
   | { readonly kind: 'honoured'; readonly options: JobOptions }
@@ -53,17 +58,47 @@ const longOptions: ReadonlyMap<string, Takes> = new Map(
 )
 
 const shortOptions: Readonly<Record<string, string>> = {
-  a: 'array', A: 'account', b: 'begin', B: 'extra-node-info', c: 'cpus-per-task',
-  C: 'constraint', d: 'dependency', D: 'chdir', e: 'error', F: 'nodefile', G: 'gpus', h: 'help',
-  H: 'hold', i: 'input', J: 'job-name', k: 'no-kill', L: 'licenses', m: 'distribution',
-  M: 'clusters', n: 'ntasks', N: 'nodes', o: 'output', O: 'overcommit', p: 'partition',
-  q: 'qos', Q: 'quiet', s: 'oversubscribe', S: 'core-spec', t: 'time', v: 'verbose',
-  V: 'version', w: 'nodelist', W: 'wait', x: 'exclude',
+  a: 'array',
+  A: 'account',
+  b: 'begin',
+  B: 'extra-node-info',
+  c: 'cpus-per-task',
+  C: 'constraint',
+  d: 'dependency',
+  D: 'chdir',
+  e: 'error',
+  F: 'nodefile',
+  G: 'gpus',
+  h: 'help',
+  H: 'hold',
+  i: 'input',
+  J: 'job-name',
+  k: 'no-kill',
+  L: 'licenses',
+  m: 'distribution',
+  M: 'clusters',
+  n: 'ntasks',
+  N: 'nodes',
+  o: 'output',
+  O: 'overcommit',
+  p: 'partition',
+  q: 'qos',
+  Q: 'quiet',
+  s: 'oversubscribe',
+  S: 'core-spec',
+  t: 'time',
+  v: 'verbose',
+  V: 'version',
+  w: 'nodelist',
+  W: 'wait',
+  x: 'exclude',
 }
 
 /** Two names of one option. */
 const synonyms: Readonly<Record<string, string>> = {
-  'tasks-per-node': 'ntasks-per-node', 'ntasks-per-tres': 'ntasks-per-gpu', cluster: 'clusters',
+  'tasks-per-node': 'ntasks-per-node',
+  'ntasks-per-tres': 'ntasks-per-gpu',
+  cluster: 'clusters',
 }
 
 export const sbatchOptionNames: readonly string[] = [...longOptions.keys()]
@@ -141,8 +176,11 @@ const ignoredOptions: Readonly<Record<string, string>> = {
 /** The valid values of ignored options, which sbatch checks. */
 const adviceForms: Readonly<Record<string, readonly [RegExp, string]>> = {
   'mail-type': [
-    new RegExp('^((NONE|BEGIN|END|FAIL|REQUEUE|ALL|STAGE_OUT|TIME_LIMIT(_[589]0)?|ARRAY_TASKS|' +
-      'INVALID_DEPEND)(,+|$))+$', 'i'),
+    new RegExp(
+      '^((NONE|BEGIN|END|FAIL|REQUEUE|ALL|STAGE_OUT|TIME_LIMIT(_[589]0)?|ARRAY_TASKS|' +
+        'INVALID_DEPEND)(,+|$))+$',
+      'i',
+    ),
     'NONE, ALL or a list of BEGIN, END, FAIL, REQUEUE, TIME_LIMIT',
   ],
 }
@@ -152,9 +190,24 @@ const later = 'cannot be honoured'
 const localOptions = /^(cluster-constraint|constraint|nodefile|nodelist)$/
 
 const layoutOptions = new Set([
-  'cores-per-socket', 'cpus-per-gpu', 'cpus-per-task', 'extra-node-info', 'gpus', 'gpus-per-node',
-  'gpus-per-socket', 'gpus-per-task', 'gres', 'mem', 'mem-per-cpu', 'mem-per-gpu', 'mincpus',
-  'nodes', 'ntasks', 'ntasks-per-gpu', 'ntasks-per-node', 'sockets-per-node',
+  'cores-per-socket',
+  'cpus-per-gpu',
+  'cpus-per-task',
+  'extra-node-info',
+  'gpus',
+  'gpus-per-node',
+  'gpus-per-socket',
+  'gpus-per-task',
+  'gres',
+  'mem',
+  'mem-per-cpu',
+  'mem-per-gpu',
+  'mincpus',
+  'nodes',
+  'ntasks',
+  'ntasks-per-gpu',
+  'ntasks-per-node',
+  'sockets-per-node',
 ])
 
 const switchOptions = new Set(['parsable', 'quiet', 'test-only', 'wait', 'wrap'])
@@ -170,9 +223,14 @@ const readers: Readonly<Record<string, (text: string) => Outcome<JobOptions, Bad
   error: (text) => readPath(noneIsNull(text), (stderrPath) => ({ stderrPath })),
   export: readExport,
   hold: () => ok({ hold: true }),
-  input: (text) => noneIsNull(text) === '/dev/null' ? ok({})
-    : badValue('/dev/null: standard input is empty; bring the file with #GRID --in and redirect ' +
-      'it in the script', text),
+  input: (text) =>
+    noneIsNull(text) === '/dev/null'
+      ? ok({})
+      : badValue(
+          '/dev/null: standard input is empty; bring the file with #GRID --in and redirect ' +
+            'it in the script',
+          text,
+        ),
   'job-name': (text) => readJobOption('name', text),
   licenses: readLicenses,
   'no-requeue': () => ok({ rerun: false }),
@@ -197,8 +255,18 @@ function noneIsNull(path: string): string {
 
 /** With an empty value (`--account=`) sbatch ignores these. */
 const mayBeEmpty = new Set([
-  'account', 'array', 'chdir', 'constraint', 'dependency', 'error', 'export', 'input', 'job-name',
-  'licenses', 'output', 'partition',
+  'account',
+  'array',
+  'chdir',
+  'constraint',
+  'dependency',
+  'error',
+  'export',
+  'input',
+  'job-name',
+  'licenses',
+  'output',
+  'partition',
 ])
 
 /** How one option is treated; `text` is its value, or empty. */
@@ -207,8 +275,12 @@ export function treatSbatchOption(name: string, text: string): Outcome<SbatchTre
   if (switchOptions.has(name)) return ok({ kind: 'switch' })
   if (text === '' && mayBeEmpty.has(name)) return ok({ kind: 'honoured', options: {} })
   if (localOptions.test(name)) return ok({ kind: 'local' })
-  const mail = name === 'mail-type' ? slurmMailOptions(text)
-    : name === 'mail-user' ? mailUser(text) : undefined
+  const mail =
+    name === 'mail-type'
+      ? slurmMailOptions(text)
+      : name === 'mail-user'
+        ? mailUser(text)
+        : undefined
   if (mail) return ok({ kind: 'honoured', options: mail })
   const reader = entry(readers, name)
   if (reader) {
@@ -220,7 +292,8 @@ export function treatSbatchOption(name: string, text: string): Outcome<SbatchTre
   const ignored = entry(ignoredOptions, name)
   if (ignored !== undefined) return ok({ kind: 'ignored', why: ignored })
   if (name === 'tmp') {
-    const why = 'how much room hosts have on their disks is not known: say --require true if any ' +
+    const why =
+      'how much room hosts have on their disks is not known: say --require true if any ' +
       'will do, or name sites with --sites'
     return ok({ kind: 'refused', why, unless: ['requirements', 'sites'] })
   }

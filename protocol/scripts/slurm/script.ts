@@ -5,19 +5,35 @@
 // A job with several kinds of nodes (`#SBATCH hetjob`) has a component for each. Options that are
 // not about nodes are taken from the first.
 
-import type { Ask, DialectInput, NodeSize, OptionWord, Reading } from '../options/reading.ts'
-import {
-  alone, faultOf, honour, ignore, lastWins, local, newReading, noteQueues, noteWhole, overridden,
-  place, refuseValue, unknownOption, unlessSaid, unsupported, writtenAs,
-} from '../options/reading.ts'
 import type { ChunkOption, JobOptions } from '../options/job-options.ts'
 import { joinChunks, layoutFault } from '../options/node-layout.ts'
-import { honourLayout, sbatchLayout } from './layout.ts'
-import {
-  findLongOption, findShortOption, sbatchOptionNames, treatSbatchOption,
-} from './options.ts'
 import { slurmMib } from '../options/quantities.ts'
+import {
+  alone,
+  faultOf,
+  honour,
+  ignore,
+  lastWins,
+  local,
+  newReading,
+  noteQueues,
+  noteWhole,
+  overridden,
+  place,
+  refuseValue,
+  unknownOption,
+  unlessSaid,
+  unsupported,
+  writtenAs,
+  type Ask,
+  type DialectInput,
+  type NodeSize,
+  type OptionWord,
+  type Reading,
+} from '../options/reading.ts'
 import { firstCommandLine, sbatchWords } from '../options/script-lines.ts'
+import { honourLayout, sbatchLayout } from './layout.ts'
+import { findLongOption, findShortOption, sbatchOptionNames, treatSbatchOption } from './options.ts'
 
 const prefix = '#SBATCH'
 
@@ -28,7 +44,8 @@ export function readSlurm(input: DialectInput): Reading {
   const command = commandAsks(reading, input.args ?? [])
   const adds = (name: string): boolean => name === 'mail-type'
   const components = script.map((asks, i) =>
-    lastWins(reading, i === 0 ? [...asks, ...variables, ...command] : asks, adds))
+    lastWins(reading, i === 0 ? [...asks, ...variables, ...command] : asks, adds),
+  )
   const chunks: ChunkOption[] = []
   const layout = new Map<string, Ask>()
   const memories: (Ask | undefined)[] = []
@@ -57,7 +74,7 @@ export function readSlurm(input: DialectInput): Reading {
     else {
       const found = sbatchLayout(reading, own)
       isWhole &&= found !== undefined
-      chunks.push(...found?.chunks ?? [])
+      chunks.push(...(found?.chunks ?? []))
       if (i === 0) tasks = found?.tasks ?? 1
     }
   })
@@ -101,16 +118,18 @@ function commandAsks(reading: Reading, args: readonly string[]): Ask[] {
 
 /** Reads a list of words. On a command line it ends at the script's name. */
 function readWords(
-  reading: Reading, words: readonly OptionWord[],
+  reading: Reading,
+  words: readonly OptionWord[],
 ): { asks: Ask[]; rest: readonly string[] } {
   const asks: Ask[] = []
   for (let at = 0; at < words.length; at++) {
     const { text, line } = words[at]!
     if (line === 0 && !/^-./.test(text)) return { asks, rest: restOf(words, at) }
     if (line === 0 && text === '--') return { asks, rest: restOf(words, at + 1) }
-    const found = text.startsWith('--') && text !== '--'
-      ? longOption(reading, text, line)
-      : shortOption(reading, text, line, asks)
+    const found =
+      text.startsWith('--') && text !== '--'
+        ? longOption(reading, text, line)
+        : shortOption(reading, text, line, asks)
     if (!found) continue
     let { value } = found
     if (value === undefined && found.takes === '=') {
@@ -146,7 +165,12 @@ function longOption(reading: Reading, text: string, line: number): Found | undef
   const ask = { line, written }
   const option = findLongOption(name)
   if (option === 'unknown') {
-    unknownOption(reading, ask, `--${name}`, sbatchOptionNames.map((known) => `--${known}`))
+    unknownOption(
+      reading,
+      ask,
+      `--${name}`,
+      sbatchOptionNames.map((known) => `--${known}`),
+    )
     return undefined
   }
   if (!('takes' in option)) {
@@ -162,9 +186,7 @@ function longOption(reading: Reading, text: string, line: number): Found | undef
 }
 
 /** `-c 4`, `-c4`, and flags in one word: `-Hv`. */
-function shortOption(
-  reading: Reading, text: string, line: number, asks: Ask[],
-): Found | undefined {
+function shortOption(reading: Reading, text: string, line: number, asks: Ask[]): Found | undefined {
   if (!/^-[^-]/.test(text)) {
     const detail = `expected an option such as --cpus-per-task=4, got '${text}'`
     faultOf(reading, { line, written: line === 0 ? '' : prefix }, 'stray_word', detail)
@@ -201,7 +223,8 @@ function treatAsk(reading: Reading, ask: Ask, isFirst: boolean): boolean {
       if (isFirst || isLonger(reading, treatment.options)) honour(reading, ask, treatment.options)
       else ignore(reading, ask, 'it is taken from the first component')
       return false
-    case 'layout': return true
+    case 'layout':
+      return true
     case 'ignored':
       // sbatch itself applies -M, so it must not report it as ignored.
       if (ask.name === 'clusters') overridden(reading, ask, treatment.why)
@@ -230,8 +253,11 @@ const ofCores = /^(ntasks-per-gpu|cpus-per-(task|gpu)|mincpus|extra-node-info)$/
 function saysCores(asks: readonly Ask[]): boolean {
   const count = (name: string): number =>
     Number(/^[0-9]+/.exec(asks.findLast((ask) => ask.name === name)?.value ?? '')?.[0] ?? 1)
-  return asks.some(({ name }) => ofCores.test(name))
-    || count('ntasks-per-node') > 1 || count('ntasks') > count('nodes')
+  return (
+    asks.some(({ name }) => ofCores.test(name)) ||
+    count('ntasks-per-node') > 1 ||
+    count('ntasks') > count('nodes')
+  )
 }
 
 /** True when the component takes whole nodes. `=user` and `=mcs` only name who may share them. */
@@ -248,7 +274,7 @@ function takeNode(node: NodeSize, whole: Ask, own: Map<string, Ask>): void {
   const isTooMuch = mib?.ok && mib.value * node.cores > node.memoryMib
   if (isTooMuch) own.delete('mem-per-cpu')
   if (isTooMuch || !['mem', 'mem-per-cpu', 'mem-per-gpu'].some((name) => own.has(name))) {
-    own.set('mem', { ...perCore ?? whole, name: 'mem', value: `${node.memoryMib}M` })
+    own.set('mem', { ...(perCore ?? whole), name: 'mem', value: `${node.memoryMib}M` })
   }
 }
 
@@ -271,8 +297,8 @@ function takeSwitch(reading: Reading, ask: Ask): void {
   if (ask.line > 0) {
     const refused = ask.name === 'wrap' || ask.name === 'test-only'
     if (refused) {
-      const instead = ask.name === 'wrap' ? 'gridnode submit -- COMMAND'
-        : 'gridnode submit --dry-run'
+      const instead =
+        ask.name === 'wrap' ? 'gridnode submit -- COMMAND' : 'gridnode submit --dry-run'
       unsupported(reading, ask, `it is for the command line: ${instead}`)
     } else {
       ignore(reading, ask, 'it is for the submitting command: gridnode submit --wait, --quiet')
@@ -302,9 +328,7 @@ function takeSwitch(reading: Reading, ask: Ask): void {
  * --mem, --mem-per-cpu and --mem-per-gpu exclude each other, wherever they are. Only one in a
  * variable is overridden by those that are written.
  */
-function onlyOneMemory(
-  reading: Reading, asks: Map<string, Ask>, variables: readonly Ask[],
-): void {
+function onlyOneMemory(reading: Reading, asks: Map<string, Ask>, variables: readonly Ask[]): void {
   const all = ['mem', 'mem-per-cpu', 'mem-per-gpu'].flatMap((name) => asks.get(name) ?? [])
   const written = all.filter((ask) => !variables.includes(ask))
   const [first, ...others] = written.length > 0 ? written : all

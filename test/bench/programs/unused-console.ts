@@ -4,21 +4,28 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { endpoints } from '../../../node/api/endpoints/table.ts'
+import type { Services } from '../../../node/api/services.ts'
 import type { Config } from '../../../node/config/config.ts'
 import { socketGate } from '../../../node/http/browser-gateway.ts'
 import { startServer } from '../../../node/http/server.ts'
-import { endpoints } from '../../../node/api/endpoints/table.ts'
-import type { Services } from '../../../node/api/services.ts'
-import type { Opened } from '../../../node/system/opened.ts'
 import { createLogger } from '../../../node/system/logger.ts'
+import type { Opened } from '../../../node/system/opened.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'gridnode-bench-'))
 const logger = createLogger({
-  sink: process.stderr, level: 'error', readable: true, linesPerSecondMax: 10,
+  sink: process.stderr,
+  level: 'error',
+  readable: true,
+  linesPerSecondMax: 10,
 })
 const node = { logins: {}, metrics: { addDoor: () => undefined } } as unknown as Services
 const other = await startServer({
-  socketPath: join(directory, 'node.sock'), socketMode: 0o600, endpoints, node, logger,
+  socketPath: join(directory, 'node.sock'),
+  socketMode: 0o600,
+  endpoints,
+  node,
+  logger,
   gate: socketGate({ isAdmin: true }),
 })
 

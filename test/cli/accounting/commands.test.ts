@@ -3,13 +3,10 @@
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
 import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
-import type { TestSite } from '../../protocol/rules/ledger/sites.ts'
-import { credits, start, tell, view } from '../../protocol/rules/ledger/sites.ts'
-import type { Ran } from '../fixture-node.ts'
-import { fixtureNode, lines, run } from '../fixture-node.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+import { credits, start, tell, view, type TestSite } from '../../protocol/rules/ledger/sites.ts'
+import { fixtureNode, lines, run, type Ran } from '../fixture-node.ts'
 import { dayMs, exported, later, paid, ran, threeSites } from './three-sites.ts'
 
 const t = suite('books')
@@ -31,10 +28,14 @@ async function ledgers(ctx: Context): Promise<string> {
 
 /** A node with that site's log, to whose questions the named one has no answer. */
 async function nodeOf(
-  ctx: Context, { name, tables }: TestSite, challenged?: string,
+  ctx: Context,
+  { name, tables }: TestSite,
+  challenged?: string,
 ): Promise<string> {
-  const notes = [...(tables.get('ledgerEntries') ?? new Map())].map(([key, note]) =>
-    ({ index: Number(key), note: note as string }))
+  const notes = [...(tables.get('ledgerEntries') ?? new Map())].map(([key, note]) => ({
+    index: Number(key),
+    note: note as string,
+  }))
   const { directory } = await fixtureNode(ctx, {
     'GET /v1/ledger': {
       json: { site: name, federation: '', entries: notes.length, rootHash: '', pairs: [] },
@@ -57,7 +58,11 @@ t('balance: with each site and in all', async (ctx) => {
   const folder = await ledgers(ctx)
   const args = ['balance', '--as', 'a.example', '--from', folder]
   const { code, out } = await run(ctx, args, wide)
-  assert.equal({ code, out }, { code: 0, out: `\
+  assert.equal(
+    { code, out },
+    {
+      code: 0,
+      out: `\
 a.example WITH              AGREED  CLAIMED  DISPUTED  SETTLED  BALANCE
 b.example       owed to us    0.00     0.00      0.00     0.00    -0.35
                 owed by us    0.35     0.00      0.00     0.15
@@ -71,21 +76,39 @@ agreed is accepted and not settled; a positive balance is owed to this site
 DEBTOR     CREDITOR        AGE  DUE         OVERDUE
 a.example  b.example  259 days  2025-07-30     0.35
 c.example  a.example  259 days  2025-07-30     0.20
-` })
-  const one = parsed<{ balances: { site: string, net: string }[], total: { net: string } }>(
-    await run(ctx, [...args, 'c.example', '--json']))
-  assert.equal([one.balances.map(({ site, net }) => [site, net]), one.total.net],
-    [[['c.example', '200000']], '200000'])
+`,
+    },
+  )
+  const one = parsed<{ balances: { site: string; net: string }[]; total: { net: string } }>(
+    await run(ctx, [...args, 'c.example', '--json']),
+  )
+  assert.equal(
+    [one.balances.map(({ site, net }) => [site, net]), one.total.net],
+    [[['c.example', '200000']], '200000'],
+  )
 })
 
 t('balance: what is claimed and disputed, from the node', async (ctx) => {
   const { a, b, deal } = threeSites()
   ran(deal, 100_000, dayMs)
   const { hold, usage } = ran(deal, 300_000, 2 * dayMs)
-  tell(a, b, later({
-    kind: 'dispute', to: b.name, at: start, hold, usage, contested: credits(50_000),
-    reason: 'too slow', doc: '',
-  }, 3 * dayMs))
+  tell(
+    a,
+    b,
+    later(
+      {
+        kind: 'dispute',
+        to: b.name,
+        at: start,
+        hold,
+        usage,
+        contested: credits(50_000),
+        reason: 'too slow',
+        doc: '',
+      },
+      3 * dayMs,
+    ),
+  )
   const directory = await nodeOf(ctx, a)
   const { out } = await run(ctx, ['balance', 'b.example', '--dir', directory], wide)
   assert.match(out, /owed by us {4}0\.60 {5}0\.10 {6}0\.05 {5}0\.15/)
@@ -93,8 +116,15 @@ t('balance: what is claimed and disputed, from the node', async (ctx) => {
 
 t('balance: nothing owed', async (ctx) => {
   const { c } = threeSites()
-  const lonely = { ...c, tables: new Map([...c.tables].map(([table, records]) =>
-    [table, table === 'ledgerEntries' ? new Map([...records].slice(0, 5)) : records])) }
+  const lonely = {
+    ...c,
+    tables: new Map(
+      [...c.tables].map(([table, records]) => [
+        table,
+        table === 'ledgerEntries' ? new Map([...records].slice(0, 5)) : records,
+      ]),
+    ),
+  }
   const { out } = await run(ctx, ['balance', '--dir', await nodeOf(ctx, lonely)])
   assert.equal(out, 'c.example owes nobody and is owed by nobody.\n')
 })
@@ -132,21 +162,34 @@ t('invoice: a period, and JSON that cites the statements', async (ctx) => {
     readonly openingBalance: string
     readonly closingBalance: string
     readonly lines: readonly {
-      readonly usage: { readonly index: number, readonly sid: string }
+      readonly usage: { readonly index: number; readonly sid: string }
       readonly amount: string
     }[]
     readonly period: { readonly name: string }
   }
-  const july = parsed<Doc>(await run(ctx,
-    ['invoice', b.name, '-p', '2025-07', '--json', '--dir', directory]))
-  assert.equal([july.openingBalance, july.closingBalance, july.lines.length, july.period.name],
-    ['-350000', '-420000', 1, '2025-07'])
+  const july = parsed<Doc>(
+    await run(ctx, ['invoice', b.name, '-p', '2025-07', '--json', '--dir', directory]),
+  )
+  assert.equal(
+    [july.openingBalance, july.closingBalance, july.lines.length, july.period.name],
+    ['-350000', '-420000', 1, '2025-07'],
+  )
   const { index, sid } = july.lines[0]!.usage
   const note = view(a).get('ledgerEntries', entryKey(index)) ?? ''
   assert.match(note, /^gridnode\/v1\/usage\n.*"amount":"70000"/)
   assert.match(sid, /^[0-9a-f]{64}$/)
-  const may = parsed<Doc>(await run(ctx,
-    ['invoice', b.name, '-p', '2025-05-01..2025-05-31', '-f', 'json', '--dir', directory]))
+  const may = parsed<Doc>(
+    await run(ctx, [
+      'invoice',
+      b.name,
+      '-p',
+      '2025-05-01..2025-05-31',
+      '-f',
+      'json',
+      '--dir',
+      directory,
+    ]),
+  )
   assert.equal([may.openingBalance, may.closingBalance, may.lines], ['0', '0', []])
 })
 
@@ -163,7 +206,8 @@ t('invoice: HTML is escaped, without scripts or anything loaded', async (ctx) =>
   assert.ok(css.includes('@page { size: A4') && !css.includes('&'), css)
 })
 
-t('invoice: every format has number, addresses, due date and the total in a currency',
+t(
+  'invoice: every format has number, addresses, due date and the total in a currency',
   async (ctx) => {
     const { a, b } = threeSites()
     const [atA, atB] = [await nodeOf(ctx, a), await nodeOf(ctx, b)]
@@ -173,14 +217,20 @@ t('invoice: every format has number, addresses, due date and the total in a curr
     const { invoice: head } = parsed<Doc>(await invoice(a.name, atB, 'json'))
     assert.match(head.number, /^202506-[0-9A-F]{8}$/)
     assert.equal(head as unknown, {
-      number: head.number, date: '2025-06-30', dueDate: '2025-07-14', isProvisional: false,
+      number: head.number,
+      date: '2025-06-30',
+      dueDate: '2025-07-14',
+      isProvisional: false,
       payee: { site: b.name, address: ['Uni B'] },
       payer: { site: a.name, address: ['Uni A', '=1 <Road>'] },
-      total: '500000', money: { currency: 'EUR', perCredit: '0.25', total: '0.13' },
+      total: '500000',
+      money: { currency: 'EUR', perCredit: '0.25', total: '0.13' },
       note: ['IBAN 12'],
     })
-    assert.equal(parsed<Doc>(await invoice(b.name, atA, 'json')).invoice as unknown,
-      { ...head, note: [] })
+    assert.equal(parsed<Doc>(await invoice(b.name, atA, 'json')).invoice as unknown, {
+      ...head,
+      note: [],
+    })
     for (const format of ['text', 'html', 'csv']) {
       const { out } = await invoice(a.name, atB, format)
       for (const fact of [head.number, '2025-07-14', 'Uni A', 'Uni B', '0.13', 'EUR', 'IBAN 12']) {
@@ -188,7 +238,8 @@ t('invoice: every format has number, addresses, due date and the total in a curr
       }
       if (format === 'html') assert.match(out, '=1 &lt;Road&gt;')
     }
-  })
+  },
+)
 
 t('balance: a debt has an age, a due date and a value', async (ctx) => {
   const directory = await nodeOf(ctx, threeSites().a)
@@ -201,8 +252,14 @@ t('invoice: a usage record for each final usage', async (ctx) => {
   ran(deal, 100_000, dayMs)
   // Four core-hours on one core each, within an hour.
   ran(deal, 4_000_000, 2 * dayMs)
-  const { out } = await run(ctx,
-    ['invoice', b.name, '--format', 'ur', '--dir', await nodeOf(ctx, a)])
+  const { out } = await run(ctx, [
+    'invoice',
+    b.name,
+    '--format',
+    'ur',
+    '--dir',
+    await nodeOf(ctx, a),
+  ])
   assert.match(out, /^<\?xml version="1\.0" encoding="UTF-8"\?>\n<urf:UsageRecords xmlns:urf="/)
   assert.equal(unclosed(out.slice(out.indexOf('\n'))), [])
   assert.equal(out.match(/<urf:UsageRecord>/g)?.length, 3)
@@ -223,7 +280,8 @@ function unclosed(markup: string): string[] {
   const open: string[] = []
   const wrong: string[] = []
   for (const [, end = '', name = '', self = ''] of markup.matchAll(
-    /<(\/?)([A-Za-z0-9:]+)(?: [A-Za-z:-]+="[^"<>]*")*(\/?)>/g)) {
+    /<(\/?)([A-Za-z0-9:]+)(?: [A-Za-z:-]+="[^"<>]*")*(\/?)>/g,
+  )) {
     if (end === '/') {
       if (open.pop() !== name) wrong.push(name)
     } else if (self === '') open.push(name)
@@ -234,8 +292,11 @@ function unclosed(markup: string): string[] {
 
 t('reputation: each given ledger in turn, with the entries that made it', async (ctx) => {
   const folder = await ledgers(ctx)
-  const { out, code } = await run(ctx,
-    ['reputation', 'b.example', '--from', folder, '--at', '2025-06-16'], wide)
+  const { out, code } = await run(
+    ctx,
+    ['reputation', 'b.example', '--from', folder, '--at', '2025-06-16'],
+    wide,
+  )
   assert.equal(code, 0)
   assert.match(out, /^b\.example as a\.example sees it, 2025-06-16 00:00:00Z\n {2}score {3}521 of/)
   assert.match(out, /b\.example as c\.example sees it/)
@@ -248,8 +309,8 @@ t('reputation: from the node, an unpaid claim, and a proof', async (ctx) => {
   const args = ['reputation', a.name, '--at', '2025-06-15', '--json', '--dir']
   interface Doc {
     readonly scorePermille: number
-    readonly total: { readonly kept: string, readonly failed: string }
-    readonly entries: readonly { readonly how: string, readonly index: number }[]
+    readonly total: { readonly kept: string; readonly failed: string }
+    readonly entries: readonly { readonly how: string; readonly index: number }[]
     readonly evidence: readonly { readonly index: number }[]
   }
   const ask = async (): Promise<Doc | undefined> =>
@@ -257,12 +318,26 @@ t('reputation: from the node, an unpaid claim, and a proof', async (ctx) => {
   assert.equal((await ask())?.total, { kept: '500000', failed: '0' })
   tell(a, b, later({ kind: 'credit', to: b.name, at: start, limit: credits(1) }, 9 * dayMs))
   const late = await ask()
-  assert.equal([late?.total, late?.entries.map(({ how }) => how)],
-    [{ kept: '500000', failed: '100000' }, ['unpaid', 'paid']])
-  tell(b, a, later({
-    kind: 'evidence', to: '*', at: start, accused: a.name, epoch: 1, proof: 'double_number',
-    doc: '0'.repeat(64),
-  } as never, 10 * dayMs))
+  assert.equal(
+    [late?.total, late?.entries.map(({ how }) => how)],
+    [{ kept: '500000', failed: '100000' }, ['unpaid', 'paid']],
+  )
+  tell(
+    b,
+    a,
+    later(
+      {
+        kind: 'evidence',
+        to: '*',
+        at: start,
+        accused: a.name,
+        epoch: 1,
+        proof: 'double_number',
+        doc: '0'.repeat(64),
+      } as never,
+      10 * dayMs,
+    ),
+  )
   const proven = await ask()
   assert.equal([proven?.scorePermille, proven?.evidence.length], [0, 1])
 })
@@ -285,8 +360,11 @@ t('what is wrong is refused, and says what was expected', async (ctx) => {
     [['invoice'], 2, "expected a site's name such as b.example, got nothing"],
     [['invoice', 'B_'], 2, "expected a site's name such as b.example, got 'B_'"],
     [['invoice', 'b.example', '-p', '2025'], 2, '--period: expected a month such as 2026-03'],
-    [['invoice', 'b.example', '-f', 'pdf'], 2,
-      "expected text, json, csv, html, ur, apel, got 'pdf'"],
+    [
+      ['invoice', 'b.example', '-f', 'pdf'],
+      2,
+      "expected text, json, csv, html, ur, apel, got 'pdf'",
+    ],
     [['invoice', 'b.example', '-f', 'ur', '--json'], 2, 'exclude each other'],
     [['invoice', 'b.example', 'c.example'], 2, 'expected one site, got b.example c.example'],
     [['invoice', 'b.example', '--from', b], 2, 'only the ledger of b.example itself was given'],
@@ -321,8 +399,11 @@ t('nothing is computed from an export that does not verify', async (ctx) => {
   const bytes = readFileSync(file)
   bytes[bytes.indexOf('"amount":"500000"') + 10] = '9'.charCodeAt(0)
   writeFileSync(file, bytes)
-  for (const args of [['invoice', 'b.example', '--as', 'a.example'], ['balance', '--netting'],
-    ['reputation', 'b.example']]) {
+  for (const args of [
+    ['invoice', 'b.example', '--as', 'a.example'],
+    ['balance', '--netting'],
+    ['reputation', 'b.example'],
+  ]) {
     const found = await run(ctx, [...args, '--from', folder])
     assert.equal([found.code, found.out], [1, ''])
     assert.match(found.err, /nothing is computed from ledgers that do not verify: a\.example entry/)

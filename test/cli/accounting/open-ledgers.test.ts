@@ -2,11 +2,11 @@
 
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Context as Command } from '../../../cli/base/command.ts'
 import { openBooks, walkBook } from '../../../cli/accounting/open-ledgers.ts'
+import type { Context as Command } from '../../../cli/base/command.ts'
 import { assert, suite } from '../../harness.ts'
-import { run } from '../fixture-node.ts'
 import { credits, say, start } from '../../protocol/rules/ledger/sites.ts'
+import { run } from '../fixture-node.ts'
 import { dayMs, exported, later, threeSites } from './three-sites.ts'
 
 const t = suite('open books')
@@ -16,7 +16,11 @@ function reader(): Command {
   const sink = { write: () => Promise.resolve(), tty: false, columns: () => 80, colours: false }
   return {
     terminal: {
-      out: sink, err: sink, cwd: '/', nowEpochMs: () => 0, onInterrupt: () => () => undefined,
+      out: sink,
+      err: sink,
+      cwd: '/',
+      nowEpochMs: () => 0,
+      onInterrupt: () => () => undefined,
     },
   } as unknown as Command
 }
@@ -29,8 +33,10 @@ t('an export that changes between verification and reading is refused', async (c
   const [book] = books
   assert.equal([books.length, book?.site, book?.entries], [1, 'a.example', 24])
   const { members } = await walkBook(reader(), book!, () => undefined)
-  assert.equal([...members].toSorted((x, y) => (x < y ? -1 : 1)),
-    ['a.example', 'b.example', 'c.example'])
+  assert.equal(
+    [...members].toSorted((x, y) => (x < y ? -1 : 1)),
+    ['a.example', 'b.example', 'c.example'],
+  )
   const path = join(folder, 'a.example', 'tile', 'entries', '000.p')
   const file = join(path, readdirSync(path)[0]!)
   const bytes = readFileSync(file)
@@ -38,9 +44,15 @@ t('an export that changes between verification and reading is refused', async (c
   const at = bytes.length - 10
   bytes[at] = bytes[at] === 'A'.charCodeAt(0) ? 'B'.charCodeAt(0) : 'A'.charCodeAt(0)
   writeFileSync(file, bytes)
-  await assert.rejects(walkBook(reader(), book!, () => undefined), /was changed while it was read/)
+  await assert.rejects(
+    walkBook(reader(), book!, () => undefined),
+    /was changed while it was read/,
+  )
   rmSync(file)
-  await assert.rejects(walkBook(reader(), book!, () => undefined), /give an export that was not pr/)
+  await assert.rejects(
+    walkBook(reader(), book!, () => undefined),
+    /give an export that was not pr/,
+  )
 })
 
 t('of two exports of one site the longer is read', async (ctx) => {
@@ -49,10 +61,15 @@ t('of two exports of one site the longer is read', async (ctx) => {
   await exported(before, a)
   say(a, later({ kind: 'credit', to: b.name, at: start, limit: credits(1) }, dayMs))
   await exported(after, a)
-  for (const folders of [[before, after], [after, before]]) {
+  for (const folders of [
+    [before, after],
+    [after, before],
+  ]) {
     const { books } = await openBooks(reader(), folders)
-    assert.equal(books.map(({ entries, name }) => [entries, name]),
-      [[25, join(after, 'a.example')]])
+    assert.equal(
+      books.map(({ entries, name }) => [entries, name]),
+      [[25, join(after, 'a.example')]],
+    )
   }
 })
 

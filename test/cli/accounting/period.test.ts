@@ -1,7 +1,7 @@
 // Tests periods: months and days that exist, with the last day included.
 
-import { assert, suite } from '../../harness.ts'
 import { allTime, parseDay, parsePeriod, periodText } from '../../../cli/accounting/period.ts'
+import { assert, suite } from '../../harness.ts'
 
 const t = suite('period')
 
@@ -21,12 +21,24 @@ t('months and days', () => {
 
 t('what is no period says what was expected', () => {
   for (const text of [
-    '', '2026', '2026-13', '2026-00', '1969-12', '2026-3', '2026-02-29..2026-03-01', 'march',
-    '2026-03-01', '2026-03-01..', '2026-03-01..2026-03-02..2026-03-03', '2026-03-01...2026-03-02',
+    '',
+    '2026',
+    '2026-13',
+    '2026-00',
+    '1969-12',
+    '2026-3',
+    '2026-02-29..2026-03-01',
+    'march',
+    '2026-03-01',
+    '2026-03-01..',
+    '2026-03-01..2026-03-02..2026-03-03',
+    '2026-03-01...2026-03-02',
   ]) {
     assert.throws(() => parsePeriod(text), /expected a month such as 2026-03 or days/)
   }
   assert.throws(() => parsePeriod('2026-03-02..2026-03-01'), /2026-03-01 is before 2026-03-02/)
-  assert.equal([parseDay('2025-02-29'), parseDay(undefined), parseDay('x')],
-    [undefined, undefined, undefined])
+  assert.equal(
+    [parseDay('2025-02-29'), parseDay(undefined), parseDay('x')],
+    [undefined, undefined, undefined],
+  )
 })

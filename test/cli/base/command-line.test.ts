@@ -6,8 +6,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { commandTable } from '../../../cli/command-table.ts'
 import { helpPages, tablePages } from '../../../cli/help-pages.ts'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 import { fixtureNode, refused, run } from '../fixture-node.ts'
 import { activeJob } from '../fixtures.ts'
 
@@ -74,7 +73,10 @@ usage('is shown in lines that fit, with commands whole', async (ctx) => {
   for (const columns of [60, 80, 100]) {
     const ran = await run(ctx, ['status', '--dir', '/no/site/is/here'], { columns })
     const lines = ran.err.trimEnd().split('\n')
-    assert.ok(lines.every((line) => line.length <= columns), ran.err)
+    assert.ok(
+      lines.every((line) => line.length <= columns),
+      ran.err,
+    )
     assert.match(ran.err, "'gridnode init'")
   }
 })
@@ -105,8 +107,10 @@ help('has a page for each command and subject, within 80 columns', async (ctx) =
 
 help('lists ten commands on one screen, and all with --all', async (ctx) => {
   const { out } = await run(ctx, ['help'], { columns: 80 })
-  assert.equal(out.match(/(?<=^ {2})[a-z]+/gm)?.join(' '),
-    'submit status logs fetch cancel open init start join health')
+  assert.equal(
+    out.match(/(?<=^ {2})[a-z]+/gm)?.join(' '),
+    'submit status logs fetch cancel open init start join health',
+  )
   assert.ok(out.split('\n').length <= 24, out)
   for (const args of [[], ['--help']]) assert.equal((await run(ctx, args)).out, out)
   const all = await run(ctx, ['help', '--all'], { columns: 80 })
@@ -130,12 +134,20 @@ const aliases = suite('aliases')
 
 aliases('and grouped commands send the same request as the released form', async (ctx) => {
   const pairs = [
-    ['sites', 'offers'], ['sites list', 'offers'], ['sites peers', 'peers'],
-    ['billing ledger entries', 'ledger entries'], ['audit site b.example', 'audit b.example'],
-    ['audit receipt 4', 'ledger receipt 4'], ['audit admin-log', 'acts'], ['users', 'people'],
-    ['users remove eve', 'people forget eve'], ['jobs --unfinished', 'status --open'],
-    ['guests cancel 7 --reason x', 'guests end 7 --reason x'], ['kill 3f2a', 'cancel 3f2a'],
-    ['download 3f2a', 'fetch 3f2a'], ['invite --expires-in 2d', 'invite --valid 2d'],
+    ['sites', 'offers'],
+    ['sites list', 'offers'],
+    ['sites peers', 'peers'],
+    ['billing ledger entries', 'ledger entries'],
+    ['audit site b.example', 'audit b.example'],
+    ['audit receipt 4', 'ledger receipt 4'],
+    ['audit admin-log', 'acts'],
+    ['users', 'people'],
+    ['users remove eve', 'people forget eve'],
+    ['jobs --unfinished', 'status --open'],
+    ['guests cancel 7 --reason x', 'guests end 7 --reason x'],
+    ['kill 3f2a', 'cancel 3f2a'],
+    ['download 3f2a', 'fetch 3f2a'],
+    ['invite --expires-in 2d', 'invite --valid 2d'],
   ]
   const { directory, asked } = await fixtureNode(ctx, {})
   const requestsOf = async (line: string): Promise<unknown> => {
@@ -156,12 +168,13 @@ aliases('--cpus, --mem and --time work as options and in #GRID lines', async (ct
     writeFileSync(join(cwd, 'job.sh'), `#!/bin/sh\n#GRID ${directive}\ntrue\n`)
     const ran = await run(ctx, ['submit', ...options.split(' '), 'job.sh'], { cwd })
     assert.equal(ran.code, 0, ran.err)
-    return { ...JSON.parse(ran.out) as object, script: '' }
+    return { ...(JSON.parse(ran.out) as object), script: '' }
   }
   for (const [alias, standard] of [
     ['--cpus 4 --mem 4000 --time 90', '--cores 4 --memory 4000MiB --walltime 90m'],
     ['--mem=4G --time=0:00:30', '--memory 4GiB --walltime 30s'],
-    ['--time 2-12', '--walltime 60h'], ['--time 10:00', '--walltime 10m'],
+    ['--time 2-12', '--walltime 60h'],
+    ['--time 10:00', '--walltime 10m'],
     ['--time 2h --max-sites 2 --licenses a:2', '--walltime 2h --sites-max 2 --licences a:2'],
   ] as const) {
     const expected = await documentOf(`--dry-run ${standard}`, '')
@@ -252,7 +265,8 @@ function gridnode(
 
 processes('gives its exit codes, results on stdout, messages on stderr', async (ctx) => {
   const [good, bad] = await Promise.all([
-    gridnode(ctx, ['version']), gridnode(ctx, ['version', '--wrong']),
+    gridnode(ctx, ['version']),
+    gridnode(ctx, ['version', '--wrong']),
   ])
   assert.equal([good.code, good.err], [0, ''])
   assert.match(good.out, /^gridnode [0-9]+\.[0-9]+\.[0-9]+\n$/)
@@ -272,7 +286,10 @@ processes('waits for a token that comes late through a pipe', (ctx) => {
   const env = { HOME: ctx.tmp(), NODE: process.execPath, MAIN: main, PATH: process.env['PATH'] }
   const line = '(sleep 1; echo no-token) | "$NODE" "$MAIN" join --dir nowhere -'
   const ran = spawnSync('/bin/sh', ['-c', line], {
-    cwd: ctx.tmp(), encoding: 'utf8', env, timeout: 600_000,
+    cwd: ctx.tmp(),
+    encoding: 'utf8',
+    env,
+    timeout: 600_000,
   })
   assert.ok(!ran.stderr.includes('EAGAIN'), ran.stderr)
   assert.match(ran.stderr, 'gridnode: ')
@@ -281,15 +298,24 @@ processes('waits for a token that comes late through a pipe', (ctx) => {
 processes('loads no package and no other command to ask a question', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/jobs': { json: [activeJob] } })
   const list = join(ctx.tmp(), 'list.mjs')
-  writeFileSync(list, `import { registerHooks } from 'node:module'
+  writeFileSync(
+    list,
+    `import { registerHooks } from 'node:module'
 registerHooks({ load(url, context, next) { process._rawDebug(url); return next(url, context) } })
-`)
+`,
+  )
   const args = ['status', '--dir', directory]
   const ran = await gridnode(ctx, args, { nodeArgs: ['--import', list] })
   assert.equal(ran.code, 0)
   const loaded = ran.err.split('\n').filter((line) => line.startsWith('file:'))
-  assert.ok(loaded.some((url) => url.endsWith('/cli/commands/status.ts')), ran.err)
-  assert.equal(loaded.filter((url) => url.includes('/node_modules/')), [])
+  assert.ok(
+    loaded.some((url) => url.endsWith('/cli/commands/status.ts')),
+    ran.err,
+  )
+  assert.equal(
+    loaded.filter((url) => url.includes('/node_modules/')),
+    [],
+  )
   assert.ok(!loaded.some((url) => url.endsWith('/cli/commands/submit.ts')))
   assert.ok(loaded.length < 30, `${loaded.length} files are loaded`)
 })

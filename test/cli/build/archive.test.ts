@@ -21,7 +21,9 @@ t('has all that the program needs, Node too', async (ctx) => {
   assert.equal([unpacked.status, unpacked.stderr], [0, ''])
   const [name = ''] = readdirSync(folder)
   const demo = spawnSync(join(folder, name, 'cli/gridnode'), ['demo'], {
-    cwd: '/', encoding: 'utf8', env: { PATH: '/usr/bin:/bin', HOME: temporary, TMPDIR: temporary },
+    cwd: '/',
+    encoding: 'utf8',
+    env: { PATH: '/usr/bin:/bin', HOME: temporary, TMPDIR: temporary },
   })
   assert.equal(demo.status, 0, demo.stdout + demo.stderr)
   assert.match(demo.stdout, /all holds: 3 ledgers/)

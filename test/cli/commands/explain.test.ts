@@ -2,10 +2,8 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
-import type { Ran } from '../fixture-node.ts'
-import { fixtureNode, run } from '../fixture-node.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+import { fixtureNode, run, type Ran } from '../fixture-node.ts'
 
 const explain = suite('explain')
 
@@ -32,10 +30,19 @@ explain('shows what was understood of a script that is refused, without defaults
   assert.match(out, /understood all the same[^]*cores +8 +line 2/)
   assert.equal(/default/.test(out), false)
   const json = JSON.parse((await explained(ctx, lines, '--json')).out) as {
-    size: { cores: number }; refused: { line: number; option: string }[]
+    size: { cores: number }
+    refused: { line: number; option: string }[]
   }
-  assert.equal([json.size.cores, json.refused.map(({ line, option }) => [line, option])],
-    [8, [[2, '#SBATCH -C'], [3, '#SBATCH --container']]])
+  assert.equal(
+    [json.size.cores, json.refused.map(({ line, option }) => [line, option])],
+    [
+      8,
+      [
+        [2, '#SBATCH -C'],
+        [3, '#SBATCH --container'],
+      ],
+    ],
+  )
 })
 
 explain('asks the node how large a whole one is', async (ctx) => {
@@ -53,8 +60,10 @@ explain('asks the node how large a whole one is', async (ctx) => {
 explain('reads a template of the site, with answers among the options', async (ctx) => {
   const cwd = ctx.tmp()
   mkdirSync(join(cwd, 'templates'))
-  writeFileSync(join(cwd, 'templates/count.sh'),
-    '#!/bin/sh\n#GRID-ASK cores "How many?" 2 1-4\n#GRID-ASK MODEL "Which?" small\n')
+  writeFileSync(
+    join(cwd, 'templates/count.sh'),
+    '#!/bin/sh\n#GRID-ASK cores "How many?" 2 1-4\n#GRID-ASK MODEL "Which?" small\n',
+  )
   const told = (...args: readonly string[]) =>
     run(ctx, ['explain', '--dir', cwd, '--template', ...args], { cwd })
   const { out } = await told('count', '--env', 'MODEL=$(id)')

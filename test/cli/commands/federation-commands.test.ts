@@ -14,12 +14,16 @@ const offers = suite('offers')
 offers('lists the sites, its own first, within 80 columns', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: offerRows } })
   const ran = await run(ctx, ['offers', '--dir', directory], wide)
-  assert.equal(ran, { code: 0, err: '', out: `\
+  assert.equal(ran, {
+    code: 0,
+    err: '',
+    out: `\
 SITE        FREE  CORES   MEMORY  WAITING  SPEED  CORE-HOUR  ASKS  LONGEST  BY
 a.example*     2      4    8 GiB        3   1.0x       0.05  0.05       1d  embe…
 b.example     96    128  512 GiB        3   1.5x       0.08  0.08       1d  slurm
 cluster-w…  down      4    8 GiB        3  0.85x       0.05  0.05       1d  embe…
-` })
+`,
+  })
 })
 
 offers('says which site is drained', async (ctx) => {
@@ -30,8 +34,11 @@ offers('says which site is drained', async (ctx) => {
 })
 
 offers('says from when on a site has guests', async (ctx) => {
-  const closed = offerRows.map((row) =>
-    ({ ...row, coresPerTaskMax: 0, guestsFromEpochMs: fixtureEpochMs + 60_000 }))
+  const closed = offerRows.map((row) => ({
+    ...row,
+    coresPerTaskMax: 0,
+    guestsFromEpochMs: fixtureEpochMs + 60_000,
+  }))
   const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: closed } })
   const ran = await run(ctx, ['offers', '--dir', directory], wide)
   assert.match(ran.out, /b\.example +from \d\d:\d\d +128 /)
@@ -59,7 +66,10 @@ offers('shows what one task can have together, where no queue has the most of al
 offers('shows one site in full, and names the known ones for an unknown one', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: offerRows } })
   const ran = await run(ctx, ['offers', '--dir', directory, 'a.example'], wide)
-  assert.equal(ran, { code: 0, err: '', out: `\
+  assert.equal(ran, {
+    code: 0,
+    err: '',
+    out: `\
 a.example (this site)
   cores         2 free of 4, at most 4 a task
   memory        4 GiB free of 8 GiB, at most 8 GiB a task
@@ -72,7 +82,8 @@ a.example (this site)
   os            linux
   arch          x86_64
   software_gcc  12.2
-` })
+`,
+  })
   const unknown = await run(ctx, ['offers', '--dir', directory, 'z.example'], wide)
   assert.equal(unknown.code, 1)
   assert.match(unknown.err, "no offer of 'z.example' is known; known are: b.example, a.example")
@@ -80,17 +91,24 @@ a.example (this site)
 
 offers('passes the expression on and its refusal back', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, {
-    'GET /v1/offers': ({ query }) => query['where'] === 'cores_free > 50'
-      ? { json: [offerRow] }
-      : refused(400, 'bad_expression', "unknown name 'cors' at 0"),
+    'GET /v1/offers': ({ query }) =>
+      query['where'] === 'cores_free > 50'
+        ? { json: [offerRow] }
+        : refused(400, 'bad_expression', "unknown name 'cors' at 0"),
   })
   const args = ['offers', '--json', '--dir', directory, '--where']
   const good = await run(ctx, [...args, 'cores_free > 50'])
   assert.equal(JSON.parse(good.out), [offerRow])
   const bad = await run(ctx, [...args, 'cors > 1'])
-  assert.equal([bad.code, JSON.parse(bad.err)], [1, {
-    error: { code: 'bad_expression', message: "unknown name 'cors' at 0" },
-  }])
+  assert.equal(
+    [bad.code, JSON.parse(bad.err)],
+    [
+      1,
+      {
+        error: { code: 'bad_expression', message: "unknown name 'cors' at 0" },
+      },
+    ],
+  )
   assert.equal(asked.length, 2)
 })
 
@@ -106,7 +124,10 @@ const peers = suite('peers')
 peers('lists the others with what each may owe, and their trouble', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/peers': { json: peerRows } })
   const ran = await run(ctx, ['peers', '--dir', directory, '-a'], wide)
-  assert.equal(ran, { code: 0, err: '', out: `\
+  assert.equal(ran, {
+    code: 0,
+    err: '',
+    out: `\
 SITE       STATE  OFFER AGE  BALANCE  MAY OWE US  WE MAY OWE  UNSENT  VERSION
 b.example  up           12s    -0.12       10.00       20.00       0  -
 c.example  down        none     0.00        0.00        5.00       3  -
@@ -115,7 +136,8 @@ b.example: admitted by a.example
 c.example: connection refused since 2m
 c.example: admitted by b.example
   /ip4/127.0.0.1/tcp/4002
-` })
+`,
+  })
 })
 
 peers('leaves out closed ones, unless all are asked for', async (ctx) => {
@@ -134,20 +156,36 @@ const summary: LedgerSummary = {
   federation: 'ab'.repeat(32),
   entries: 1_234,
   rootHash: 'cd'.repeat(32),
-  pairs: [{
-    site: 'b.example', balance: '-120000', weOweLimit: '20000000', theyOweLimit: '10000000',
-    heldByUs: '400000', heldByThem: '0', claimedByThem: '120000', claimedByUs: '0',
-  }],
+  pairs: [
+    {
+      site: 'b.example',
+      balance: '-120000',
+      weOweLimit: '20000000',
+      theyOweLimit: '10000000',
+      heldByUs: '400000',
+      heldByThem: '0',
+      claimedByThem: '120000',
+      claimedByUs: '0',
+    },
+  ],
 }
 const entry: LedgerEntryRow = {
-  index: 1_233, sid: 'ef'.repeat(32), kind: 'hold', from: 'a.example', to: 'b.example', number: 2,
+  index: 1_233,
+  sid: 'ef'.repeat(32),
+  kind: 'hold',
+  from: 'a.example',
+  to: 'b.example',
+  number: 2,
   body: { e: 1, amount: '400000', tasks: 4, valid_until: fixtureEpochMs },
 }
 
 ledger('shows balances', async (ctx) => {
   const { directory } = await fixtureNode(ctx, { 'GET /v1/ledger': { json: summary } })
   const ran = await run(ctx, ['ledger', '--dir', directory], wide)
-  assert.equal(ran, { code: 0, err: '', out: `\
+  assert.equal(ran, {
+    code: 0,
+    err: '',
+    out: `\
 ledger of a.example: 1234 entries
   federation ${'ab'.repeat(32)}
   root hash  ${'cd'.repeat(32)}
@@ -156,7 +194,8 @@ WITH       BALANCE  WE HOLD  THEY HOLD  WE CLAIM  THEY CLAIM
 b.example    -0.12     0.40       0.00      0.00        0.12
 
 a positive balance is owed to this site; 'gridnode peers' has the limits
-` })
+`,
+  })
 })
 
 ledger('shows the last entries, or those that are named', async (ctx) => {
@@ -166,21 +205,30 @@ ledger('shows the last entries, or those that are named', async (ctx) => {
   })
   const base = ['ledger', '--dir', directory, 'entries']
   const last = await run(ctx, [...base, '-n', '5'], wide)
-  assert.equal(last.out, `\
+  assert.equal(
+    last.out,
+    `\
 INDEX  KIND  FROM       TO         NO  STATEMENT     SAYS
  1233  hold  a.example  b.example   2  efefefefefef  amount=400000 tasks=4 vali…
-`)
+`,
+  )
   const full = await run(ctx, [...base, '--from', '7', '--full'], wide)
-  assert.equal(full.out, `\
+  assert.equal(
+    full.out,
+    `\
 1233  hold 2, a.example to b.example
      ${'ef'.repeat(32)}
      e 1
      amount 400000
      tasks 4
      valid_until ${fixtureEpochMs}
-`)
+`,
+  )
   const queries = asked.filter((one) => one.path.endsWith('/entries')).map((one) => one.query)
-  assert.equal(queries, [{ from: '1229', limit: '5' }, { from: '7', limit: '20' }])
+  assert.equal(queries, [
+    { from: '1229', limit: '5' },
+    { from: '7', limit: '20' },
+  ])
 })
 
 ledger('exports to a directory of ours, and gives credit', async (ctx) => {
@@ -192,20 +240,27 @@ ledger('exports to a directory of ours, and gives credit', async (ctx) => {
     'POST /v1/credit': { json: { sid: 'ef'.repeat(32) } },
   })
   const exported = await run(ctx, ['ledger', '--dir', directory, 'export', 'out'], { cwd })
-  assert.equal(exported.out, `\
+  assert.equal(
+    exported.out,
+    `\
 5 entries written to ${join(cwd, 'out')}, root hash
   ${'cd'.repeat(32)}
 check them with: gridnode verify out
-`)
+`,
+  )
   const credit = ['ledger', '--dir', directory, 'credit', 'b.example', '2.5']
   const given = await run(ctx, credit)
-  assert.equal(given.out, `\
+  assert.equal(
+    given.out,
+    `\
 b.example may owe this site up to 2.50 cr
   statement ${'ef'.repeat(32)}
-`)
-  assert.equal(asked.map((one) => JSON.parse(one.text) as unknown), [
-    { directory: join(cwd, 'out') }, { site: 'b.example', limit: '2500000' },
-  ])
+`,
+  )
+  assert.equal(
+    asked.map((one) => JSON.parse(one.text) as unknown),
+    [{ directory: join(cwd, 'out') }, { site: 'b.example', limit: '2500000' }],
+  )
 })
 
 const invite = suite('invite')
@@ -220,7 +275,8 @@ invite('prints the token alone on stdout', async (ctx) => {
   assert.equal(ran, {
     code: 0,
     out: 'gridnode-join-v1.abc\n',
-    err: 'valid for 2h, until 2026-03-01 14:00:00Z; good for one site. ' +
+    err:
+      'valid for 2h, until 2026-03-01 14:00:00Z; good for one site. ' +
       'There: gridnode join TOKEN\n',
   })
   assert.equal(JSON.parse(asked[0]!.text), { valid_seconds: 7_200 })

@@ -4,17 +4,21 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { allowanceText } from '../../../cli/jobs/allowance-text.ts'
-import type { AllowanceRow } from '../../../node/http/api/users.ts'
 import { encodeBundle } from '../../../node/http/api/chunk-bundle.ts'
-import { parseSealed, verifySealed } from '../../../protocol/base/envelope.ts'
+import type { AllowanceRow } from '../../../node/http/api/users.ts'
 import { fromHex, keyPairFromSeed } from '../../../protocol/base/crypto.ts'
-import type { Context } from '../../harness.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import type { Asked, Ran, Routes, RunOptions } from '../fixture-node.ts'
-import { fixtureNode, refused, run } from '../fixture-node.ts'
+import { parseSealed, verifySealed } from '../../../protocol/base/envelope.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
 import {
-  activeDetail, activeJob, counts, doneJob, failedDetail, whyAnswer,
-} from '../fixtures.ts'
+  fixtureNode,
+  refused,
+  run,
+  type Asked,
+  type Ran,
+  type Routes,
+  type RunOptions,
+} from '../fixture-node.ts'
+import { activeDetail, activeJob, counts, doneJob, failedDetail, whyAnswer } from '../fixtures.ts'
 
 const here: Routes = { 'GET /v1/jobs/3f2a': { json: activeDetail } }
 
@@ -33,11 +37,15 @@ const status = suite('status')
 
 status('lists jobs within 80 columns', async (ctx) => {
   const ran = await ask(ctx, { 'GET /v1/jobs': { json: [activeJob, doneJob] } }, ['status'])
-  assert.equal(ran, { code: 0, err: '', out: `\
+  assert.equal(ran, {
+    code: 0,
+    err: '',
+    out: `\
 JOB           NAME             STATE   DONE  RUN   COST   TIME  SITES
 3f2a91c0b7d4  count-words      active  3/16    5   0.12  1m35s  b.example,c.exa…
 3f2b000000aa  a name that is…  done     1/1    0  12.00  3m20s  cluster-with-a-…
-` })
+`,
+  })
 })
 
 status('cuts nothing in a pipe, and says when there is nothing', async (ctx) => {
@@ -57,13 +65,27 @@ status('cuts nothing in a pipe, and says when there is nothing', async (ctx) => 
 
 status('asks for what was asked for', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/jobs': { json: [activeJob] } })
-  const args = ['--open', '--user', 'bob', '--name', 'a*', '-n', '3', '--json', '--queue', 'night',
-    '--project', 'physics']
+  const args = [
+    '--open',
+    '--user',
+    'bob',
+    '--name',
+    'a*',
+    '-n',
+    '3',
+    '--json',
+    '--queue',
+    'night',
+    '--project',
+    'physics',
+  ]
   const ran = await run(ctx, ['status', '--dir', directory, ...args])
   assert.equal(JSON.parse(ran.out), [activeJob])
   const jobs = asked.filter(({ path }) => path === '/v1/jobs')
-  assert.equal(jobs.map((one) => one.query),
-    [{ state: 'open', user: 'bob', like: 'a*', queue: 'night', project: 'physics', limit: '3' }])
+  assert.equal(
+    jobs.map((one) => one.query),
+    [{ state: 'open', user: 'bob', like: 'a*', queue: 'night', project: 'physics', limit: '3' }],
+  )
 })
 
 status('says when there are more jobs than it shows', async (ctx) => {
@@ -82,24 +104,36 @@ status('says when there are more jobs than it shows', async (ctx) => {
     'POST /v1/ask': { json: { kind: 'value', value: Array.from({ length: 200 }, () => doneJob) } },
   }
   const there = await ask(ctx, routes, ['status', '--home', 'a.example', '--name', 'x'])
-  assert.equal(there.out, 'only the newest 200 jobs there were looked at\n'
-    + "no job is like that; 'gridnode status' lists all\n")
+  assert.equal(
+    there.out,
+    'only the newest 200 jobs there were looked at\n' +
+      "no job is like that; 'gridnode status' lists all\n",
+  )
 })
 
 status('says when what pays for the job is nearly spent', async (ctx) => {
   const allowance: AllowanceRow = {
-    project: 'physics', gets: '100000000', period: 'month', beyond: 'stop', spent: '91000000',
-    held: '0', left: '9000000', untilEpochMs: Date.UTC(2026, 3),
+    project: 'physics',
+    gets: '100000000',
+    period: 'month',
+    beyond: 'stop',
+    spent: '91000000',
+    held: '0',
+    left: '9000000',
+    untilEpochMs: Date.UTC(2026, 3),
     nearlySpent: { spent: '91000000', gets: '100000000' },
   }
   const routes = { 'GET /v1/jobs/3f2a': { json: { ...activeDetail, allowance } } }
   const ran = await ask(ctx, routes, ['status', '3f2a'], { columns: 100 })
   const words = 'physics has 9.00 left until 2026-03-31: 91.00 of 100.00 are spent'
   assert.match(ran.out, `\n  allowance  ${words}\n`)
-  assert.match(allowanceText({ ...allowance, beyond: 'slow', held: '9000000' }, 'ada'),
-    'are spent; jobs that it pays for go behind all others')
+  assert.match(
+    allowanceText({ ...allowance, beyond: 'slow', held: '9000000' }, 'ada'),
+    'are spent; jobs that it pays for go behind all others',
+  )
   const jobs = [
-    { ...activeJob, allowance }, { ...activeJob, job: '3f2a00000002', allowance },
+    { ...activeJob, allowance },
+    { ...activeJob, job: '3f2a00000002', allowance },
     { ...activeJob, user: 'eve', allowance: { ...allowance, project: 'chemistry' } },
   ]
   const options = { columns: 100, env: { GRIDNODE_USER: activeJob.user } }
@@ -109,7 +143,10 @@ status('says when what pays for the job is nearly spent', async (ctx) => {
 
 status('shows one job in full', async (ctx) => {
   const ran = await ask(ctx, { 'GET /v1/jobs/3f2a': { json: activeDetail } }, ['status', '3f2a'])
-  assert.equal(ran, { code: 0, err: '', out: `\
+  assert.equal(ran, {
+    code: 0,
+    err: '',
+    out: `\
 job 3f2a91c0b7d4 count-words, of alice: active
   5 tasks run at b.example and c.example, 8 wait for a slot
   tasks      3 of 16 tasks done, 5 running, 8 waiting
@@ -128,7 +165,8 @@ TASKS  STATE    SITE       EXIT  RAN  DETAIL
 0-2    done     b.example     0  10s
 3-6    running  b.example        12s
 7      running  c.example         3s
-` })
+`,
+  })
 })
 
 status('asks for the tasks that are named, and refuses those that are none', async (ctx) => {
@@ -174,23 +212,30 @@ status('says which id is meant, and what the node answers to one it does not kno
   const many = refused(409, 'ambiguous', '3f2a is the start of 2 jobs: 3f2a91.., 3f2abb..')
   const ambiguous = await ask(ctx, { 'GET /v1/jobs/3f2a': many }, ['status', '3f2a'])
   assert.equal(ambiguous, {
-    code: 1, out: '', err: 'gridnode: 3f2a is the start of 2 jobs: 3f2a91.., 3f2abb..\n',
+    code: 1,
+    out: '',
+    err: 'gridnode: 3f2a is the start of 2 jobs: 3f2a91.., 3f2abb..\n',
   })
 })
 
 status('shows what a peer has said, and lets it steer nothing', async (ctx) => {
   const said = 'b.example says \u001b]0;owned\u0007\u001b[2Jgone\u2028and back'
-  const ran = await ask(ctx, { 'GET /v1/jobs/3f2a': refused(409, 'conflict', said) },
-    ['status', '3f2a'])
+  const ran = await ask(ctx, { 'GET /v1/jobs/3f2a': refused(409, 'conflict', said) }, [
+    'status',
+    '3f2a',
+  ])
   assert.equal(ran.err, 'gridnode: b.example says ?]0;owned??[2Jgone?and back\n')
 })
 
 const why = suite('why')
 
-why('tells each site\'s bid or reason, best first', async (ctx) => {
+why("tells each site's bid or reason, best first", async (ctx) => {
   const routes = { ...here, [`GET /v1/jobs/${activeDetail.job}/why`]: { json: whyAnswer } }
   const ran = await ask(ctx, routes, ['why', '3f2a'])
-  assert.equal(ran, { code: 0, err: '', out: `\
+  assert.equal(ran, {
+    code: 0,
+    err: '',
+    out: `\
 job 3f2a91c0b7d4: 5 tasks run at b.example and c.example, 8 wait for a slot
 
 round 1, soonest, open for 1s
@@ -202,7 +247,8 @@ round 1, soonest, open for 1s
   - d.example refuses (credit): a.example would owe 12.00 cr, the limit is
       10.00 cr
   - e.example did not answer
-` })
+`,
+  })
   const json = await ask(ctx, routes, ['why', '3f2a', '--json'])
   assert.equal(JSON.parse(json.out), whyAnswer)
 })
@@ -226,8 +272,9 @@ const logs = suite('logs')
 
 const logRoutes: Routes = {
   'GET /v1/jobs/3f2a': { json: { ...activeDetail, taskRows: activeDetail.taskRows.slice(1, 3) } },
-  [`GET /v1/jobs/${activeDetail.job}/log`]: (asked) =>
-    ({ bytes: `${Object.values(asked.query).join(' ')}\n` }),
+  [`GET /v1/jobs/${activeDetail.job}/log`]: (asked) => ({
+    bytes: `${Object.values(asked.query).join(' ')}\n`,
+  }),
 }
 
 logs('prints one task byte for byte, or all of an array with headings', async (ctx) => {
@@ -244,8 +291,10 @@ logs('prints both streams on a terminal, and only stdout into a pipe', async (ct
   const { directory } = await fixtureNode(ctx, logRoutes)
   const words = ['logs', '3f2a', '--task', '2', '--dir', directory]
   assert.equal((await run(ctx, words)).out, '2 stdout 0\n')
-  assert.equal((await run(ctx, words, { columns: 80 })).out,
-    '2 stdout 0\n--- stderr ---\n2 stderr 0\n')
+  assert.equal(
+    (await run(ctx, words, { columns: 80 })).out,
+    '2 stdout 0\n--- stderr ---\n2 stderr 0\n',
+  )
   const followed = await run(ctx, [...words, '--follow'], { columns: 80 })
   assert.equal(followed.out.match(/^2 .*/gm)?.toSorted(), ['2 stderr 1', '2 stdout 1'])
 })
@@ -265,7 +314,10 @@ logs('as JSON never cuts a character in two', async (ctx) => {
     },
   }
   const ran = await ask(ctx, routes, ['logs', '3f2a', '--task', '0', '--json'])
-  const pieces = ran.out.trimEnd().split('\n').map((line) => JSON.parse(line) as { text: string })
+  const pieces = ran.out
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line) as { text: string })
   assert.equal(pieces.map((piece) => piece.text).join(''), 'grüße €\n')
   assert.ok(pieces.every((piece) => !piece.text.includes('\ufffd')))
 })
@@ -273,13 +325,12 @@ logs('as JSON never cuts a character in two', async (ctx) => {
 logs('says when nothing has started', async (ctx) => {
   const detail = { ...activeDetail, taskRows: [], tasks: counts({ waiting: 1 }), note: 'no bids' }
   const ran = await ask(ctx, { 'GET /v1/jobs/3f2a': { json: detail } }, ['logs', '3f2a'])
-  assert.equal([ran.code, ran.err],
-    [1, 'gridnode: no task of 3f2a91c0b7d4 has started: no bids\n'])
+  assert.equal([ran.code, ran.err], [1, 'gridnode: no task of 3f2a91c0b7d4 has started: no bids\n'])
 })
 
 const cancel = suite('cancel')
 
-cancel('signs the request with the owner\'s key', async (ctx) => {
+cancel("signs the request with the owner's key", async (ctx) => {
   const key = join(ctx.tmp(), 'user.key')
   const { directory, asked } = await fixtureNode(ctx, {
     'GET /v1/jobs/3f2a': { json: activeDetail },
@@ -292,9 +343,17 @@ cancel('signs the request with the owner\'s key', async (ctx) => {
   const sealed = assert.accepted(parseSealed(asked.at(-1)!.text, { bytesMax: 4_096 }))
   const { publicKey } = keyPairFromSeed(fromHex(readFileSync(key, 'utf8').trim())!)
   assert.ok(verifySealed(sealed, { name: 'alice/gridnode/user', publicKey }))
-  assert.equal([sealed.kind, sealed.body], ['request', {
-    verb: 'cancel', job: '3f2a91c0b7d4', at: Date.UTC(2026, 2, 1, 12),
-  }])
+  assert.equal(
+    [sealed.kind, sealed.body],
+    [
+      'request',
+      {
+        verb: 'cancel',
+        job: '3f2a91c0b7d4',
+        at: Date.UTC(2026, 2, 1, 12),
+      },
+    ],
+  )
 })
 
 cancel('goes on after a job that cannot be cancelled', async (ctx) => {
@@ -310,10 +369,14 @@ cancel('goes on after a job that cannot be cancelled', async (ctx) => {
 })
 
 cancel('does not say that it ended what had ended before', async (ctx) => {
-  const ran = await ask(ctx, {
-    'GET /v1/jobs/77aa': { json: failedDetail },
-    [`POST /v1/jobs/${failedDetail.job}/cancel`]: { json: failedDetail },
-  }, ['cancel', '77aa'])
+  const ran = await ask(
+    ctx,
+    {
+      'GET /v1/jobs/77aa': { json: failedDetail },
+      [`POST /v1/jobs/${failedDetail.job}/cancel`]: { json: failedDetail },
+    },
+    ['cancel', '77aa'],
+  )
   assert.match(ran.out, 'has ended (failed): ')
 })
 
@@ -327,8 +390,9 @@ const large = Buffer.alloc(5_000_000, 'y')
 const fetchRoutes: Routes = {
   'GET /v1/jobs/3f2a': { json: activeDetail },
   'GET /v1/jobs/3f2a91c0b7d4/results': { json: results },
-  'GET /v1/jobs/3f2a91c0b7d4/results/file': (asked) =>
-    ({ bytes: asked.query['path'] === 'stdout' ? 'out' : large }),
+  'GET /v1/jobs/3f2a91c0b7d4/results/file': (asked) => ({
+    bytes: asked.query['path'] === 'stdout' ? 'out' : large,
+  }),
 }
 
 fetching('lists, and writes whole files with their executable bits', async (ctx) => {
@@ -342,8 +406,11 @@ fetching('lists, and writes whole files with their executable bits', async (ctx)
 })
 
 fetching('thousands of small files take a few requests', async (ctx) => {
-  const files = Array.from({ length: 3_000 }, (_, at) =>
-    ({ path: `${at % 7}/${at}`, sizeBytes: at === 5 ? 0 : `${at}`.length, executable: at === 9 }))
+  const files = Array.from({ length: 3_000 }, (_, at) => ({
+    path: `${at % 7}/${at}`,
+    sizeBytes: at === 5 ? 0 : `${at}`.length,
+    executable: at === 9,
+  }))
   const { directory, asked } = await fixtureNode(ctx, {
     ...fetchRoutes,
     'GET /v1/jobs/3f2a91c0b7d4/results': { json: [...files, results[1]] },
@@ -355,9 +422,10 @@ fetching('thousands of small files take a few requests', async (ctx) => {
   const cwd = ctx.tmp()
   assert.equal((await run(ctx, ['fetch', '--dir', directory, '3f2a', '.'], { cwd })).code, 0)
   assert.equal(asked.filter(({ path }) => /results\/files?$/.test(path)).length, 3)
-  assert.equal(['0/0', '5/5', '3/2999'].map((path) => readFileSync(join(cwd, path), 'utf8')), [
-    '0', '', '2999',
-  ])
+  assert.equal(
+    ['0/0', '5/5', '3/2999'].map((path) => readFileSync(join(cwd, path), 'utf8')),
+    ['0', '', '2999'],
+  )
   assert.equal([statSync(join(cwd, '2/9')).mode & 0o100, readdirSync(cwd).length], [0o100, 8])
 })
 
@@ -366,23 +434,35 @@ fetching('puts the streams where the script says, both in one file', async (ctx)
   const routes: Routes = {
     'GET /v1/jobs/3f2a': { json: { ...activeDetail, name: 'count', streams } },
     'GET /v1/jobs/3f2a91c0b7d4/results': {
-      json: ['7/stderr', '7/stdout', '8/stderr', '8/data'].map((path) =>
-        ({ path, sizeBytes: path.length, executable: false })),
+      json: ['7/stderr', '7/stdout', '8/stderr', '8/data'].map((path) => ({
+        path,
+        sizeBytes: path.length,
+        executable: false,
+      })),
     },
     'GET /v1/jobs/3f2a91c0b7d4/results/file': (asked) => ({ bytes: asked.query['path'] ?? '' }),
   }
   const cwd = ctx.tmp()
   assert.equal((await ask(ctx, routes, ['fetch', '3f2a', 'out'], { cwd })).code, 0)
   const written = (path: string): string => readFileSync(join(cwd, 'out', path), 'utf8')
-  assert.equal([written('logs/count_7'), written('logs/count_8'), written('8/data')],
-    ['7/stdout7/stderr', '8/stderr', '8/data'])
+  assert.equal(
+    [written('logs/count_7'), written('logs/count_8'), written('8/data')],
+    ['7/stdout7/stderr', '8/stderr', '8/data'],
+  )
 })
 
 fetching('asks for the tasks of a large array only where a name has their sites', async (ctx) => {
-  for (const [out, name, questions] of [['%a.%N', '300.c.example', 2], ['%a', '300', 0]] as const) {
+  for (const [out, name, questions] of [
+    ['%a.%N', '300.c.example', 2],
+    ['%a', '300', 0],
+  ] as const) {
     const streams = { dialect: 'slurm', array: true, out, error: '', join: false }
     const detail = {
-      ...activeDetail, streams, taskNumbers: '1-900', tasks: counts({ total: 900 }), taskRows: [],
+      ...activeDetail,
+      streams,
+      taskNumbers: '1-900',
+      tasks: counts({ total: 900 }),
+      taskRows: [],
     }
     const row = { ...activeDetail.taskRows[0]!, task: 300, site: 'c.example' }
     const { directory, asked } = await fixtureNode(ctx, {
@@ -407,10 +487,14 @@ fetching('overwrites nothing unless told to', async (ctx) => {
   assert.equal(kept.code, 1)
   assert.match(kept.err, /stdout exists; nothing was written\. .*--force/)
   const file = await ask(ctx, fetchRoutes, ['fetch', '3f2a', 'stdout'], { cwd })
-  assert.equal([file.code, file.err],
-    [1, 'gridnode: stdout is no directory; name one, or a new one\n'])
-  assert.equal([readFileSync(join(cwd, 'stdout'), 'utf8'), existsSync(join(cwd, 'deep'))],
-    ['mine', false])
+  assert.equal(
+    [file.code, file.err],
+    [1, 'gridnode: stdout is no directory; name one, or a new one\n'],
+  )
+  assert.equal(
+    [readFileSync(join(cwd, 'stdout'), 'utf8'), existsSync(join(cwd, 'deep'))],
+    ['mine', false],
+  )
   const forced = await ask(ctx, fetchRoutes, ['fetch', '--force', '3f2a', '.'], { cwd })
   assert.equal([forced.code, readFileSync(join(cwd, 'stdout'), 'utf8')], [0, 'out'])
 })
@@ -418,19 +502,30 @@ fetching('overwrites nothing unless told to', async (ctx) => {
 fetching('refuses names that leave the directory, and files that come short', async (ctx) => {
   for (const path of ['../evil', '/etc/evil', 'a/../../evil']) {
     const cwd = ctx.tmp()
-    const ran = await ask(ctx, {
-      ...fetchRoutes,
-      'GET /v1/jobs/3f2a91c0b7d4/results': {
-        json: [...results, { path, sizeBytes: 1, executable: false }],
+    const ran = await ask(
+      ctx,
+      {
+        ...fetchRoutes,
+        'GET /v1/jobs/3f2a91c0b7d4/results': {
+          json: [...results, { path, sizeBytes: 1, executable: false }],
+        },
       },
-    }, ['fetch', '3f2a', 'into'], { cwd })
+      ['fetch', '3f2a', 'into'],
+      { cwd },
+    )
     assert.equal([ran.code, readdirSync(cwd)], [1, []])
     assert.match(ran.err, 'nothing was written')
   }
   const cwd = ctx.tmp()
-  const short = await ask(ctx, {
-    ...fetchRoutes, 'GET /v1/jobs/3f2a91c0b7d4/results/file': { bytes: 'ou' },
-  }, ['fetch', '3f2a', 'into'], { cwd })
+  const short = await ask(
+    ctx,
+    {
+      ...fetchRoutes,
+      'GET /v1/jobs/3f2a91c0b7d4/results/file': { bytes: 'ou' },
+    },
+    ['fetch', '3f2a', 'into'],
+    { cwd },
+  )
   assert.match(short.err, 'stdout came with 2 of 3 bytes; run the command again')
   assert.equal([short.code, readdirSync(join(cwd, 'into'))], [1, []])
 })
@@ -445,7 +540,8 @@ fetching('stops on Ctrl-C and leaves no half file', async (ctx) => {
     },
   })
   const running = run(ctx, ['fetch', '--dir', directory, '3f2a', 'into'], {
-    cwd, interrupt: (given) => (press = given),
+    cwd,
+    interrupt: (given) => (press = given),
   })
   await eventually(() => asked.some((one) => one.path.endsWith('/file')))
   press!()

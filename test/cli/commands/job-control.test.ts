@@ -1,13 +1,11 @@
 // Tests the commands that change a job, with a node's answers: what is signed and sent, and what is
 // printed for people and scripts.
 
-import { parseSealed } from '../../../protocol/base/envelope.ts'
 import type { Context as Command } from '../../../cli/base/command.ts'
 import { allJobs } from '../../../cli/jobs/job-filter.ts'
-import { assert, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
-import type { Ran, Routes } from '../fixture-node.ts'
-import { fixtureNode, refused, run } from '../fixture-node.ts'
+import { parseSealed } from '../../../protocol/base/envelope.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+import { fixtureNode, refused, run, type Ran, type Routes } from '../fixture-node.ts'
 import { activeDetail, activeJob } from '../fixtures.ts'
 
 const t = suite('verbs')
@@ -20,27 +18,30 @@ interface Asked {
 
 async function ask(ctx: Context, routes: Routes, words: readonly string[]): Promise<Asked> {
   const { directory, asked } = await fixtureNode(ctx, {
-    'GET /v1/info': { json: { site: 'c.example' } }, ...routes,
+    'GET /v1/info': { json: { site: 'c.example' } },
+    ...routes,
   })
   const [name = '', ...rest] = words
   const ran = await run(ctx, [name, '--dir', directory, ...rest], { columns: 80 })
-  const notes = asked.filter(({ path }) => path === '/v1/ask').map(({ text }) => {
-    const { site, note } = JSON.parse(text) as { site: string; note: string }
-    const sealed = assert.accepted(parseSealed(note, { bytesMax: 100_000 }))
-    return { site, body: sealed.body as Record<string, unknown> }
-  })
+  const notes = asked
+    .filter(({ path }) => path === '/v1/ask')
+    .map(({ text }) => {
+      const { site, note } = JSON.parse(text) as { site: string; note: string }
+      const sealed = assert.accepted(parseSealed(note, { bytesMax: 100_000 }))
+      return { site, body: sealed.body as Record<string, unknown> }
+    })
   return { ran, notes }
 }
 
-const answer = (detail: string) =>
-  ({ json: { kind: 'value', value: { detail, job: activeDetail } } })
+const answer = (detail: string) => ({
+  json: { kind: 'value', value: { detail, job: activeDetail } },
+})
 const here: Routes = { 'GET /v1/jobs/3f2a': { json: activeDetail } }
 
 t('hold signs for this home and says what was done', async (ctx) => {
   const routes = { ...here, 'POST /v1/ask': answer('held: 8 of 16 tasks here') }
   const { ran, notes } = await ask(ctx, routes, ['hold', '3f2a[7,3-4]'])
-  assert.equal([ran.code, ran.err, ran.out],
-    [0, '', 'job 3f2a91c0b7d4 held: 8 of 16 tasks here\n'])
+  assert.equal([ran.code, ran.err, ran.out], [0, '', 'job 3f2a91c0b7d4 held: 8 of 16 tasks here\n'])
   const [{ site, body } = { site: '', body: {} as Record<string, unknown> }] = notes
   assert.equal([site, body['home'], body['via']], ['c.example', 'c.example', 'c.example'])
   assert.equal([body['verb'], body['tasks'], body['job']], ['hold', '3-4,7', '3f2a91c0b7d4'])
@@ -59,9 +60,14 @@ t('a job of another home is found, and asked there', async (ctx) => {
   }
   const { ran, notes } = await ask(ctx, routes, ['suspend', '3f2a'])
   assert.equal([ran.code, ran.err], [0, ''])
-  assert.equal(notes.map(({ site, body }) => [site, body['verb'], body['home']]), [
-    ['', 'locate', ''], ['a.example', 'status', 'a.example'], ['a.example', 'suspend', 'a.example'],
-  ])
+  assert.equal(
+    notes.map(({ site, body }) => [site, body['verb'], body['home']]),
+    [
+      ['', 'locate', ''],
+      ['a.example', 'status', 'a.example'],
+      ['a.example', 'suspend', 'a.example'],
+    ],
+  )
 })
 
 t('shows what sites refuse, and exits with 1', async (ctx) => {
@@ -85,7 +91,7 @@ t('shows what sites refuse, and exits with 1', async (ctx) => {
   assert.equal([bad.ran.code, bad.notes.length], [2, 0])
 })
 
-t('alter says what is altered; filters choose one\'s own open jobs', async (ctx) => {
+t("alter says what is altered; filters choose one's own open jobs", async (ctx) => {
   const jobs = [activeJob, { ...activeJob, job: '41bb00000000', name: 'other' }]
   const routes: Routes = {
     'GET /v1/jobs': ({ query }) => ({ json: jobs.filter(({ name }) => name === query['name']) }),
@@ -95,14 +101,29 @@ t('alter says what is altered; filters choose one\'s own open jobs', async (ctx)
   const words = ['alter', '--name', activeJob.name, '--walltime', '2h', '--budget', '3.5']
   const { ran, notes } = await ask(ctx, routes, [...words, '--begin', 'now+1h', '--sites', ''])
   assert.equal([ran.code, ran.err], [0, ''])
-  assert.equal(notes.map(({ body }) => body['change']), [{
-    walltime_seconds: 7_200, budget: '3500000', begin_ms: Date.UTC(2026, 2, 1, 13), sites: [],
-  }])
+  assert.equal(
+    notes.map(({ body }) => body['change']),
+    [
+      {
+        walltime_seconds: 7_200,
+        budget: '3500000',
+        begin_ms: Date.UTC(2026, 2, 1, 13),
+        sites: [],
+      },
+    ],
+  )
   const times = ['--deadline', 'now+2hours', '--start-by', 'none', '--late', 'finish']
   const timed = await ask(ctx, routes, ['alter', '--name', activeJob.name, ...times])
-  assert.equal(timed.notes.map(({ body }) => body['change']), [{
-    deadline_ms: Date.UTC(2026, 2, 1, 14), start_by_ms: 0, late: 'finish',
-  }])
+  assert.equal(
+    timed.notes.map(({ body }) => body['change']),
+    [
+      {
+        deadline_ms: Date.UTC(2026, 2, 1, 14),
+        start_by_ms: 0,
+        late: 'finish',
+      },
+    ],
+  )
   const both = await ask(ctx, routes, ['hold', '--name', 'x', '3f2a'])
   assert.equal(both.ran.code, 2)
   const nothing = await ask(ctx, here, ['alter', '3f2a'])
@@ -114,5 +135,8 @@ t('all jobs that match are asked for, also where one answer cannot hold them', a
   const get = (_: string, { skip = 0, limit = 100 }: Record<string, number>) =>
     Promise.resolve(all.slice(skip, skip + limit))
   const found = await allJobs({ client: () => ({ get }) } as unknown as Command, { name: 'x' })
-  assert.equal(found.map(({ job }) => job), all.map(({ job }) => job))
+  assert.equal(
+    found.map(({ job }) => job),
+    all.map(({ job }) => job),
+  )
 })

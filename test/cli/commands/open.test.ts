@@ -1,15 +1,13 @@
 // `gridnode open`: what it signs and prints, and whom its port lets through.
 
 import { once } from 'node:events'
-import { createServer, connect } from 'node:net'
+import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { accountBehind, openBridge } from '../../../cli/base/bridge.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { readLogin } from '../../../protocol/rules/jobs/users/login.ts'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
-import type { RunOptions } from '../fixture-node.ts'
-import { fixtureNode, run } from '../fixture-node.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+import { fixtureNode, run, type RunOptions } from '../fixture-node.ts'
 
 const t = suite('gridnode open')
 
@@ -23,11 +21,11 @@ async function open(ctx: Context, url: string, words: readonly string[], options
   return { ran, directory, login: login.ok ? login.value : undefined }
 }
 
-t('prints a link to the site\'s own address, whose code only its hash tells of', async (ctx) => {
+t("prints a link to the site's own address, whose code only its hash tells of", async (ctx) => {
   const { ran, login } = await open(ctx, 'https://grid.example/a/', ['--admin', 'jobs/3db7'])
   assert.equal(ran.code, 0, ran.err)
-  const [, code = ''] = /https:\/\/grid\.example\/a\/#in=([0-9A-Z-]{19})&to=jobs\/3db7\n/
-    .exec(ran.out) ?? []
+  const [, code = ''] =
+    /https:\/\/grid\.example\/a\/#in=([0-9A-Z-]{19})&to=jobs\/3db7\n/.exec(ran.out) ?? []
   assert.equal([login?.user, login?.admin, login?.code], ['alice', 1, sha256Hex(code)])
 })
 
@@ -57,6 +55,8 @@ t('bridges connections of its own account only', async (ctx) => {
   const table = `  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid
    0: 0100007F:A3D1 0100007F:1E6E 01 00000000:00000000 00:00000000 00000000  1001        0 1
    1: 0100007F:1E6E 0100007F:A3D1 01 00000000:00000000 00:00000000 00000000  1000        0 2\n`
-  assert.equal([accountBehind(table, 0xA3D1, 0x1E6E), accountBehind(table, 0xA3D1, 80)],
-    [1_001, undefined])
+  assert.equal(
+    [accountBehind(table, 0xa3d1, 0x1e6e), accountBehind(table, 0xa3d1, 80)],
+    [1_001, undefined],
+  )
 })

@@ -7,23 +7,40 @@ import { fixtureNode, run } from '../fixture-node.ts'
 const t = suite('prices')
 
 const row = {
-  name: 'default', hours: [], homes: [], task: '0', coreHour: '3000000', gibHour: '0',
-  gpuHour: '20000000', factorPermilleMax: 2_000,
+  name: 'default',
+  hours: [],
+  homes: [],
+  task: '0',
+  coreHour: '3000000',
+  gibHour: '0',
+  gpuHour: '20000000',
+  factorPermilleMax: 2_000,
 }
 const answer: PricesResponse = {
-  site: 'b.example', own: false, epochMs: Date.UTC(2026, 0, 3, 13, 5), offsetMinutes: 60,
+  site: 'b.example',
+  own: false,
+  epochMs: Date.UTC(2026, 0, 3, 13, 5),
+  offsetMinutes: 60,
   now: { row: 'default', coreHour: '3000000', askedCoreHour: '6000000', factorPermille: 2_000 },
   guests: {
-    fromEpochMs: Date.UTC(2026, 0, 2, 23), untilEpochMs: Date.UTC(2026, 0, 4, 23), cores: 64,
+    fromEpochMs: Date.UTC(2026, 0, 2, 23),
+    untilEpochMs: Date.UTC(2026, 0, 4, 23),
+    cores: 64,
   },
   rows: [
     {
-      ...row, name: 'night', hours: ['mon-sun 20:00-07:00'], coreHour: '1000000',
+      ...row,
+      name: 'night',
+      hours: ['mon-sun 20:00-07:00'],
+      coreHour: '1000000',
       gpuHour: '12000000',
     },
     { ...row, name: 'partners', homes: ['a.example'], coreHour: '2400000', gpus: false },
     {
-      ...row, name: 'large', memoryMibMin: 262_144, memoryMibMax: 524_288,
+      ...row,
+      name: 'large',
+      memoryMibMin: 262_144,
+      memoryMibMax: 524_288,
       factorPermilleMax: 1_250,
     },
     row,
@@ -33,7 +50,10 @@ const answer: PricesResponse = {
 t('lists the rows in their order, and what counts now', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/prices': { json: answer } })
   const ran = await run(ctx, ['prices', 'b.example', '--dir', directory], { columns: 110 })
-  assert.equal(ran, { code: 0, err: '', out: `\
+  assert.equal(ran, {
+    code: 0,
+    err: '',
+    out: `\
 b.example, sat 14:05 there (+01:00): 6.00 cr a core-hour for this site now \
 (default 3.00, 2.0x for its load)
 ROW       WHEN                 FOR                      TASK  CORE-HOUR  GIB-HOUR  GPU-HOUR  UP TO
@@ -42,7 +62,8 @@ partners  always               a.example, without GPUs  0.00       2.40      0.0
 large     always               256 GiB to 512 GiB       0.00       3.00      0.00     20.00  1.25x
 default   always               all                      0.00       3.00      0.00     20.00   2.0x
 the first row that matches counts; guests until mon 00:00 on at most 64 cores
-` })
+`,
+  })
   assert.equal(asked[0]?.query, { site: 'b.example' })
 })
 
@@ -52,12 +73,15 @@ t('an older site has one row, and does not say all', async (ctx) => {
   const json = { ...older, now, rows: [row], reasons: ['prices for the queue big do not count'] }
   const { directory } = await fixtureNode(ctx, { 'GET /v1/prices': { json } })
   const ran = await run(ctx, ['prices', 'b.example', '--dir', directory], { columns: 100 })
-  assert.equal(ran.out, `\
+  assert.equal(
+    ran.out,
+    `\
 b.example: 3.00 cr a core-hour for this site now (default)
 ROW      WHEN    FOR  TASK  CORE-HOUR  GIB-HOUR  GPU-HOUR  UP TO
 default  always  all  0.00       3.00      0.00         -      -
 prices for the queue big do not count
-`)
+`,
+  )
   assert.equal((await run(ctx, ['prices', 'a', 'b', '--dir', directory])).code, 2)
 })
 

@@ -3,11 +3,17 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { PlanRow, QuoteResponse, QuotedSite } from '../../../node/http/api/quotes.ts'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
-import type { Answer, FixtureNode, Ran, RunOptions } from '../fixture-node.ts'
-import { fixtureEpochMs, fixtureNode, run } from '../fixture-node.ts'
+import type { PlanRow, QuotedSite, QuoteResponse } from '../../../node/http/api/quotes.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+import {
+  fixtureEpochMs,
+  fixtureNode,
+  run,
+  type Answer,
+  type FixtureNode,
+  type Ran,
+  type RunOptions,
+} from '../fixture-node.ts'
 
 const t = suite('quote')
 const hourMs = 3_600_000
@@ -15,25 +21,46 @@ const localTime = new Date(fixtureEpochMs + 4 * hourMs).toString().slice(16, 21)
 
 function plan(number: number, change: Partial<PlanRow> = {}): PlanRow {
   return {
-    number, sites: [{ site: 'c.example', tasks: 8 }], startsEpochMs: fixtureEpochMs,
-    doneEpochMs: fixtureEpochMs + 4 * hourMs, atMost: '96000000', ...change,
+    number,
+    sites: [{ site: 'c.example', tasks: 8 }],
+    startsEpochMs: fixtureEpochMs,
+    doneEpochMs: fixtureEpochMs + 4 * hourMs,
+    atMost: '96000000',
+    ...change,
   }
 }
 
-const bid = (site: string, tasksMax: number): QuotedSite =>
-  ({ site, verdict: 'bid', taskPrice: '12000000', slots: 2, tasksMax })
+const bid = (site: string, tasksMax: number): QuotedSite => ({
+  site,
+  verdict: 'bid',
+  taskPrice: '12000000',
+  slots: 2,
+  tasksMax,
+})
 const unfit: QuotedSite = {
-  site: 'a.example', verdict: 'unfit', reason: 'gpus', detail: 'a task wants 1 GPU, there are 0',
+  site: 'a.example',
+  verdict: 'unfit',
+  reason: 'gpus',
+  detail: 'a task wants 1 GPU, there are 0',
 }
 
 const answer: QuoteResponse = {
-  key: 'ab'.repeat(32), madeEpochMs: fixtureEpochMs, tasks: 8, budget: '200000000',
-  shown: 2, all: 6,
+  key: 'ab'.repeat(32),
+  madeEpochMs: fixtureEpochMs,
+  tasks: 8,
+  budget: '200000000',
+  shown: 2,
+  all: 6,
   plans: [
     plan(1, { usually: '62400000' }),
     plan(2, {
-      sites: [{ site: 'b.example', tasks: 4 }, { site: 'c.example', tasks: 4 }],
-      atMost: '128000000', startsEpochMs: fixtureEpochMs + 4 * hourMs, best: true,
+      sites: [
+        { site: 'b.example', tasks: 4 },
+        { site: 'c.example', tasks: 4 },
+      ],
+      atMost: '128000000',
+      startsEpochMs: fixtureEpochMs + 4 * hourMs,
+      best: true,
     }),
     plan(3, { atMost: '999000000' }),
   ],
@@ -42,14 +69,18 @@ const answer: QuoteResponse = {
 
 async function siteWith(ctx: Context, routes: Record<string, Answer>): Promise<FixtureNode> {
   const node = await fixtureNode(ctx, routes)
-  writeFileSync(join(node.directory, 'train.sh'),
-    '#!/bin/sh\n#GRID --array 1-8 --cores 4 --gpus 1 --walltime 2h --in data\n')
+  writeFileSync(
+    join(node.directory, 'train.sh'),
+    '#!/bin/sh\n#GRID --array 1-8 --cores 4 --gpus 1 --walltime 2h --in data\n',
+  )
   writeFileSync(join(node.directory, 'data'), 'x'.repeat(1_000))
   return node
 }
 
 async function quote(
-  ctx: Context, told: QuoteResponse, ...args: string[]
+  ctx: Context,
+  told: QuoteResponse,
+  ...args: string[]
 ): Promise<Ran & FixtureNode> {
   const node = await siteWith(ctx, { 'POST /v1/quotes': { json: told } })
   const said = ['quote', '--dir', node.directory, ...args, 'train.sh']
@@ -60,28 +91,38 @@ async function quote(
 t('shows the plans, and why there are no others', async (ctx) => {
   const { code, out, asked, directory } = await quote(ctx, answer, '--budget', '200')
   assert.equal(code, 0)
-  assert.equal(out, `8 tasks, each 4 cores, 1 GiB, 1 GPU, at most 2h
+  assert.equal(
+    out,
+    `8 tasks, each 4 cores, 1 GiB, 1 GPU, at most 2h
   #  WHERE                  STARTS    DONE BY  AT MOST  USUALLY
   1  c.example              now         ${localTime}    96.00    62.40
 * 2  b.example + c.example  by ${localTime}    ${localTime}   128.00        -
 4 others are dearer, later or at more sites than one of these (--all)
 a.example does not fit (gpus): a task wants 1 GPU, there are 0
 take one: gridnode submit --dir ${directory} --take 2 --budget 200 train.sh
-`)
+`,
+  )
   // Neither files nor signatures travel.
-  assert.equal(asked.map(({ method, path }) => `${method} ${path}`),
-    ['POST /v1/preflight', 'POST /v1/quotes'])
+  assert.equal(
+    asked.map(({ method, path }) => `${method} ${path}`),
+    ['POST /v1/preflight', 'POST /v1/quotes'],
+  )
   const { job } = JSON.parse(asked[0]!.text) as { job: Record<string, unknown> }
-  assert.equal([job['tasks'], job['budget'], job['inputs'], job['inputs_bytes']],
-    ['1-8', '200000000', '', 1_000])
+  assert.equal(
+    [job['tasks'], job['budget'], job['inputs'], job['inputs_bytes']],
+    ['1-8', '200000000', '', 1_000],
+  )
 })
 
 t('with --all every plan and every site; with --json what the node said', async (ctx) => {
   const queue = { name: 'night', opensEpochMs: fixtureEpochMs + 4 * hourMs }
   const later = { site: 'c.example', epochMs: fixtureEpochMs + 4 * hourMs, about: '51200000' }
   const all = await quote(ctx, { ...answer, queue, later }, '--all')
-  assert.match(all.out, `from ${localTime} on about 51.20 at c.example by its price list:\n` +
-    `  gridnode submit --dir ${all.directory} --begin ${localTime} train.sh\n`)
+  assert.match(
+    all.out,
+    `from ${localTime} on about 51.20 at c.example by its price list:\n` +
+      `  gridnode submit --dir ${all.directory} --begin ${localTime} train.sh\n`,
+  )
   assert.match(all.out, /\n {2}3 {2}c\.example .* 999\.00 /)
   assert.match(all.out, `queue night opens at ${localTime}; prices are those of now`)
   const json = await quote(ctx, answer, '--json')
@@ -92,24 +133,36 @@ t('without a plan it says what would help', async (ctx) => {
   const none = { ...answer, plans: [], shown: 0, all: 0 }
   const alone = await quote(ctx, { ...none, sites: [unfit] })
   assert.equal([alone.code, alone.out], [1, ''])
-  assert.match(alone.err,
-    'no site can run it now: 1 site has too few GPUs\n  a.example does not fit (gpus)')
+  assert.match(
+    alone.err,
+    'no site can run it now: 1 site has too few GPUs\n  a.example does not fit (gpus)',
+  )
   const spent = await quote(ctx, { ...none, budget: '20000000' }, '--budget', '30')
   assert.match(spent.err.replaceAll('\n', ' '), 'and 20.00 cr is left of the money that pays')
   const poor = await quote(ctx, { ...none, budget: '20000000' }, '--budget', '20')
-  assert.match(poor.err.replaceAll('\n', ' '),
-    /costs at least 96\.00 cr, the budget is 20\.00 cr: give more with --budget/)
+  assert.match(
+    poor.err.replaceAll('\n', ' '),
+    /costs at least 96\.00 cr, the budget is 20\.00 cr: give more with --budget/,
+  )
   const silent: QuotedSite = { site: 'd.example', verdict: 'silent' }
-  const late = await quote(ctx, { ...none, sites: [bid('c.example', 9), silent] },
-    '--deadline', '16:00')
+  const late = await quote(
+    ctx,
+    { ...none, sites: [bid('c.example', 9), silent] },
+    '--deadline',
+    '16:00',
+  )
   assert.match(late.err, '\n  d.example did not answer\n')
   assert.match(late.err.replaceAll('\n', ' '), /no plan ends all 8 tasks by .* a later --deadline/)
   const dear = { ...bid('c.example', 2), reason: 'too_dear', detail: 'asks 2.40 a core-hour' }
-  assert.match((await quote(ctx, { ...none, sites: [dear] })).err,
-    '1 site is too expensive\n  c.example, too dear: asks 2.40 a core-hour')
+  assert.match(
+    (await quote(ctx, { ...none, sites: [dear] })).err,
+    '1 site is too expensive\n  c.example, too dear: asks 2.40 a core-hour',
+  )
   const few = await quote(ctx, { ...none, sites: [bid('b.example', 3), bid('c.example', 2)] })
-  assert.match(few.err.replaceAll('\n', ' '),
-    /no three sites can take all 8 tasks: b\.example 3, c\.example 2\. Submit it /)
+  assert.match(
+    few.err.replaceAll('\n', ' '),
+    /no three sites can take all 8 tasks: b\.example 3, c\.example 2\. Submit it /,
+  )
 })
 
 interface Submitter extends FixtureNode {
@@ -120,7 +173,9 @@ interface Submitter extends FixtureNode {
 
 /** Plan 2 is there to be taken; afterwards the job is in this state. */
 async function submitter(
-  ctx: Context, state: string, now: QuoteResponse = answer,
+  ctx: Context,
+  state: string,
+  now: QuoteResponse = answer,
 ): Promise<Submitter> {
   const job = 'abcdef012345'
   const routes: Record<string, Answer> = {
@@ -132,14 +187,17 @@ async function submitter(
   const node = await siteWith(ctx, routes)
   const submit: Submitter['submit'] = (options, more) =>
     run(ctx, ['submit', '--dir', node.directory, ...options, 'train.sh'], {
-      cwd: node.directory, env: { GRIDNODE_USER_KEY: join(node.directory, 'user.key') }, ...more,
+      cwd: node.directory,
+      env: { GRIDNODE_USER_KEY: join(node.directory, 'user.key') },
+      ...more,
     })
   const none = await submit(['--take', '2'])
   assert.match(none.err.replaceAll('\n', ' '), /: gridnode quote .* train\.sh/)
   const { path } = node.asked.find((one) => one.path.startsWith('/v1/quotes/'))!
   routes[`GET ${path}`] = { json: answer }
   return {
-    ...node, submit,
+    ...node,
+    submit,
     signed() {
       const { text } = node.asked.findLast((one) => one.path === '/v1/jobs')!
       const { alter } = JSON.parse(text) as { alter: string }
@@ -155,16 +213,27 @@ t('[QUOTE-5] a plan is taken with its sites, its sum and its time', async (ctx) 
   assert.equal([taken.code, taken.err], [0, ''])
   assert.match(taken.out, `at most 128.00 cr\n  b.example + c.example, done by ${localTime}\n`)
   // Four hours, a twentieth of them and a minute.
-  assert.equal(signed(),
-    { sites: ['b.example', 'c.example'], budget: '128000000', whole: 4.2 * 3_600 + 60 })
+  assert.equal(signed(), {
+    sites: ['b.example', 'c.example'],
+    budget: '128000000',
+    whole: 4.2 * 3_600 + 60,
+  })
   // A quote that keeps another time has other plans.
   for (const time of ['now+2h', 'now+3h']) {
     assert.match((await submit(['--take', '2', '--deadline', time])).err, ': gridnode quote ')
   }
   const before = asked.length
   const wrong = await submit(['--take', '7'])
-  assert.equal([wrong.code, asked.slice(before).map(({ path }) => path).includes('/v1/jobs')],
-    [2, false])
+  assert.equal(
+    [
+      wrong.code,
+      asked
+        .slice(before)
+        .map(({ path }) => path)
+        .includes('/v1/jobs'),
+    ],
+    [2, false],
+  )
   assert.match(wrong.err, "--take: expected 1 to 3, got '7'")
 })
 
@@ -184,20 +253,32 @@ t('--choose shows the plans and asks until it is told one of them', async (ctx) 
 })
 
 t('a plan that cannot be had any more is named with what is different', async (ctx) => {
-  const plans = answer.plans.map((one) => one.number === 2 ? { ...one, atMost: '141000000' } : one)
+  const plans = answer.plans.map((one) =>
+    one.number === 2 ? { ...one, atMost: '141000000' } : one,
+  )
   const dearer = await submitter(ctx, 'expired', { ...answer, plans })
   const said = await dearer.submit(['--take', '2', '--json'])
   assert.equal(said.code, 1)
   const { error } = JSON.parse(said.err) as { error: { code: string; message: string } }
   assert.equal(error.code, 'dearer')
-  assert.match(error.message, 'b.example and c.example now ask 141.00 cr, you chose 128.00 cr. ' +
-    'Nothing ran, nothing is charged. To take it: gridnode submit ')
+  assert.match(
+    error.message,
+    'b.example and c.example now ask 141.00 cr, you chose 128.00 cr. ' +
+      'Nothing ran, nothing is charged. To take it: gridnode submit ',
+  )
   const refusal: QuotedSite = {
-    site: 'b.example', verdict: 'refused', reason: 'draining', detail: 'it takes no new work',
+    site: 'b.example',
+    verdict: 'refused',
+    reason: 'draining',
+    detail: 'it takes no new work',
   }
   const gone = await submitter(ctx, 'expired', {
-    ...answer, plans: [plan(1)], sites: [refusal, bid('c.example', 9)],
+    ...answer,
+    plans: [plan(1)],
+    sites: [refusal, bid('c.example', 9)],
   })
-  assert.match((await gone.submit(['--take', '2'])).err.replaceAll('\n', ' '),
-    /b\.example does not bid now: it takes no new work\. Nothing ran.* Another plan: .*--take 1/)
+  assert.match(
+    (await gone.submit(['--take', '2'])).err.replaceAll('\n', ' '),
+    /b\.example does not bid now: it takes no new work\. Nothing ran.* Another plan: .*--take 1/,
+  )
 })

@@ -5,28 +5,41 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
+import { monthsOf } from '../../../cli/commands/report.ts'
 import type { BidsResponse, CallRow } from '../../../node/http/api/bids.ts'
 import type { GuestsResponse } from '../../../node/http/api/guests.ts'
 import type { HealthResponse } from '../../../node/http/api/health.ts'
 import type { ReportResponse } from '../../../node/http/api/report.ts'
-import { monthsOf } from '../../../cli/commands/report.ts'
 import { assert, suite } from '../../harness.ts'
 import { fixtureEpochMs, fixtureNode, run } from '../fixture-node.ts'
 
 const t = suite('site commands')
 
 const well: HealthResponse = {
-  site: 'a.example', state: 'ok', peersUp: 2, peersKnown: 3,
-  findings: [{
-    check: 'drained', severity: 'info', count: 1, text: 'the site takes no new work: new | disks',
-    todo: 'gridnode undrain', sinceEpochMs: fixtureEpochMs - 7_200_000,
-  }],
-}
-const ill: HealthResponse = {
-  ...well, state: 'warning',
+  site: 'a.example',
+  state: 'ok',
+  peersUp: 2,
+  peersKnown: 3,
   findings: [
     {
-      check: 'spool', severity: 'warning', count: 1, text: 'the spool | is 95 % full',
+      check: 'drained',
+      severity: 'info',
+      count: 1,
+      text: 'the site takes no new work: new | disks',
+      todo: 'gridnode undrain',
+      sinceEpochMs: fixtureEpochMs - 7_200_000,
+    },
+  ],
+}
+const ill: HealthResponse = {
+  ...well,
+  state: 'warning',
+  findings: [
+    {
+      check: 'spool',
+      severity: 'warning',
+      count: 1,
+      text: 'the spool | is 95 % full',
       todo: 'raise staging.spool_max',
     },
     { check: 'clock', severity: 'warning', count: 1, text: 'wrong', todo: 'timedatectl' },
@@ -34,7 +47,8 @@ const ill: HealthResponse = {
   ],
 }
 
-t('health: the first line and the code are for monitoring programs, the rest for people',
+t(
+  'health: the first line and the code are for monitoring programs, the rest for people',
   async (ctx) => {
     for (const [answer, code, first] of [
       [well, 0, 'OK: a.example is drained, 2 of 3 other sites can be reached'],
@@ -45,10 +59,14 @@ t('health: the first line and the code are for monitoring programs, the rest for
       const ran = await run(ctx, ['health', '--dir', directory], { columns: 80 })
       const [line, ...more] = ran.out.split('\n')
       assert.equal([ran.code, ran.err, line], [code, '', first])
-      assert.match(more.join('\n'), 'info drained for 2h\n' +
-        '  the site takes no new work: new | disks\n  → gridnode undrain\n')
+      assert.match(
+        more.join('\n'),
+        'info drained for 2h\n' +
+          '  the site takes no new work: new | disks\n  → gridnode undrain\n',
+      )
     }
-  })
+  },
+)
 
 t('health: quiet says nothing while all is well; a missing site is unknown', async (ctx) => {
   const { directory, stop } = await fixtureNode(ctx, { 'GET /v1/health': { json: well } })
@@ -79,10 +97,20 @@ t('health: wrong arguments are unknown; a stopped or silent daemon is critical',
 })
 
 const call: CallRow = {
-  epochMs: fixtureEpochMs, times: 1, home: 'b.example', tasks: 16, cores: 1, memoryMib: 1_024,
-  gpus: 0, walltimeSeconds: 3_600, by: 'program', row: 'night',
-  factorPermille: 800, taskPrice: '2400000',
-  outcome: 'won', wonTasks: 12,
+  epochMs: fixtureEpochMs,
+  times: 1,
+  home: 'b.example',
+  tasks: 16,
+  cores: 1,
+  memoryMib: 1_024,
+  gpus: 0,
+  walltimeSeconds: 3_600,
+  by: 'program',
+  row: 'night',
+  factorPermille: 800,
+  taskPrice: '2400000',
+  outcome: 'won',
+  wonTasks: 12,
 }
 const { factorPermille: _, taskPrice: _price, ...unpriced } = call
 
@@ -93,21 +121,33 @@ t('bids: who decided, at which price, and what came of it', async (ctx) => {
       { ...call, by: 'load', factorPermille: 1_255, gpus: 1, cores: 4, outcome: 'lost' },
       { ...call, by: 'nobody', trouble: 'it ended with 3' },
       {
-        ...unpriced, times: 4, by: 'nobody', trouble: 'it ended with 3', outcome: 'refused',
+        ...unpriced,
+        times: 4,
+        by: 'nobody',
+        trouble: 'it ended with 3',
+        outcome: 'refused',
         refusal: { reason: 'busy', detail: 'did not answer' },
       },
       {
-        ...unpriced, row: '-', by: 'rules', outcome: 'refused',
+        ...unpriced,
+        row: '-',
+        by: 'rules',
+        outcome: 'refused',
         refusal: { reason: 'cores', detail: 'a task wants 64 cores, at most 32' },
       },
     ],
-    total: 320, won: 200, lost: 100, refused: 20, sinceEpochMs: fixtureEpochMs,
+    total: 320,
+    won: 200,
+    lost: 100,
+    refused: 20,
+    sinceEpochMs: fixtureEpochMs,
   }
   const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/bids': { json: answer } })
   const ran = await run(ctx, ['bids', '--home', 'b.example', '--dir', directory], { columns: 140 })
   assert.equal([ran.code, ran.err, asked[0]?.query], [0, '', { limit: '20', home: 'b.example' }])
-  const lines = ran.out.split('\n').map((line) =>
-    line.replace(/^\S+ +/, '').replace(/ {2,}/g, ' | '))
+  const lines = ran.out
+    .split('\n')
+    .map((line) => line.replace(/^\S+ +/, '').replace(/ {2,}/g, ' | '))
   assert.equal(lines, [
     'HOME | ASKED FOR | ROW | FACTOR | BY | A TASK | CAME OF IT',
     'b.example | 16 × 1 core, 1h | night | 0.80 | program | 2.40 | won, 12 tasks',
@@ -116,7 +156,8 @@ t('bids: who decided, at which price, and what came of it', async (ctx) => {
       '(the program: it ended with 3)',
     'b.example | 16 × 1 core, 1h | night | - | no answer | - | refused 4 times: it ended with 3',
     'b.example | 16 × 1 core, 1h | - | - | rules | - | refused: a task wants 64 cores, at most 32',
-    lines.at(-2)!, '',
+    lines.at(-2)!,
+    '',
   ])
   assert.match(lines.at(-2)!, /^calls since \S+: 200 won, 100 lost, 20 refused$/)
   assert.equal((await run(ctx, ['bids', '--limit', '0', '--dir', directory])).code, 2)
@@ -131,10 +172,20 @@ t('start: says which directory counts when two are given', async (ctx) => {
 })
 
 const guests: GuestsResponse = {
-  guests: [{
-    home: 'b.example', owner: 'ada', job: '3f2a91c0b7d4', name: 'long', running: 3, waiting: 2,
-    cores: 6, sinceEpochMs: fixtureEpochMs - 60_000, localIds: ['4711', '4712'], held: '2500000',
-  }],
+  guests: [
+    {
+      home: 'b.example',
+      owner: 'ada',
+      job: '3f2a91c0b7d4',
+      name: 'long',
+      running: 3,
+      waiting: 2,
+      cores: 6,
+      sinceEpochMs: fixtureEpochMs - 60_000,
+      localIds: ['4711', '4712'],
+      held: '2500000',
+    },
+  ],
   total: 3,
 }
 
@@ -161,14 +212,22 @@ t('guests end: wants a reason', async (ctx) => {
 
 const sums = { tasks: 3, failed: 1, coreSeconds: 5_400, gibSeconds: 0, amount: '0', jobs: 2 }
 const used: ReportResponse = {
-  site: 'a.example', scope: 'own', by: ['month', 'project'], since: '2025-11',
+  site: 'a.example',
+  scope: 'own',
+  by: ['month', 'project'],
+  since: '2025-11',
   rows: [
     { of: ['2026-02', ''], ...sums, amount: '0' },
     { of: ['2026-02', '=cmd()'], ...sums, amount: '12000001' },
   ],
   total: {
-    ...sums, tasks: 6, amount: '12000001', cpuSeconds: 2_700, measuredSeconds: 3_000,
-    gpuSeconds: 7_200, waitedSeconds: 660,
+    ...sums,
+    tasks: 6,
+    amount: '12000001',
+    cpuSeconds: 2_700,
+    measuredSeconds: 3_000,
+    gpuSeconds: 7_200,
+    waitedSeconds: 660,
   },
 }
 
@@ -176,35 +235,65 @@ t('report: a table for people, the same rows for spreadsheets', async (ctx) => {
   const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/report': { json: used } })
   const words = ['report', '--dir', directory, '--by', 'project,month', '--project', 'x']
   const text = await run(ctx, [...words, '--period', 'last-month'], { columns: 100 })
-  assert.equal([text.code, text.err, asked[0]?.query], [0, '', {
-    from: '2026-02', until: '2026-02', scope: 'own', by: 'project,month', project: 'x',
-  }])
+  assert.equal(
+    [text.code, text.err, asked[0]?.query],
+    [
+      0,
+      '',
+      {
+        from: '2026-02',
+        until: '2026-02',
+        scope: 'own',
+        by: 'project,month',
+        project: 'x',
+      },
+    ],
+  )
   const [, first, second, all] = text.out.split('\n').map((line) => line.split(/ {2,}/).join(' '))
-  assert.equal([first, second?.startsWith('2026-02 =cmd()')],
-    ['2026-02 (none) 3 1 1.5 - 0.0 0.0 - 0.00 2', true])
+  assert.equal(
+    [first, second?.startsWith('2026-02 =cmd()')],
+    ['2026-02 (none) 3 1 1.5 - 0.0 0.0 - 0.00 2', true],
+  )
   assert.equal(all, 'in all 6 1 1.5 90 % 2.0 0.0 1m50s 12.000001 2')
   assert.match(text.out, '\nkept since 2025-11')
   const csv = await run(ctx, [...words, '--format', 'csv'])
-  assert.equal(csv.out, 'month,project,tasks,' +
-    'failed,core_hours,gib_hours,credits,jobs,cpu_hours,gpu_hours,' +
-    'waited_hours,refunded_credits\r\n' +
-    '"2026-02","",3,1,1.5000,0.0000,0.000000,2,0.0000,0.0000,0.0000,0.000000\r\n' +
-    '"2026-02","\'=cmd()",3,1,1.5000,0.0000,12.000001,2,0.0000,0.0000,0.0000,0.000000\r\n')
+  assert.equal(
+    csv.out,
+    'month,project,tasks,' +
+      'failed,core_hours,gib_hours,credits,jobs,cpu_hours,gpu_hours,' +
+      'waited_hours,refunded_credits\r\n' +
+      '"2026-02","",3,1,1.5000,0.0000,0.000000,2,0.0000,0.0000,0.0000,0.000000\r\n' +
+      '"2026-02","\'=cmd()",3,1,1.5000,0.0000,12.000001,2,0.0000,0.0000,0.0000,0.000000\r\n',
+  )
   const opened = await run(ctx, [...words, '--spreadsheet', '--comma'])
   assert.match(opened.out, '\ufeffmonth;project;')
   assert.match(opened.out, ';1,5000;0,0000;12,000001;2;0,0000;')
   assert.equal((await run(ctx, [...words, '--comma', '--json'])).code, 2)
-  for (const wrong of [['--by', 'day'], ['--for', 'all'], ['-f', 'pdf'], ['-p', '2026-13']]) {
+  for (const wrong of [
+    ['--by', 'day'],
+    ['--for', 'all'],
+    ['-f', 'pdf'],
+    ['-p', '2026-13'],
+  ]) {
     assert.equal((await run(ctx, [...words, ...wrong])).code, 2)
   }
 })
 
-t('report: a page to print without scripts, in which a user\'s text stays text', async (ctx) => {
+t("report: a page to print without scripts, in which a user's text stays text", async (ctx) => {
   const name = '<img src=x onerror=alert(1)>'
   const rows = used.rows.map((row) => ({ ...row, of: ['2026-02', name] }))
   const { directory } = await fixtureNode(ctx, { 'GET /v1/report': { json: { ...used, rows } } })
-  const { code, out } = await run(ctx,
-    ['report', '--dir', directory, '-p', 'last-month', '--project', name, '-f', 'html'])
+  const { code, out } = await run(ctx, [
+    'report',
+    '--dir',
+    directory,
+    '-p',
+    'last-month',
+    '--project',
+    name,
+    '-f',
+    'html',
+  ])
   assert.equal(code, 0)
   assert.match(out, '<h1>What jobs of a.example have used and cost</h1>')
   assert.match(out, '<p>2026-02, project &lt;img src=x onerror=alert(1)&gt; (months in UTC)</p>')
@@ -215,11 +304,19 @@ t('report: a page to print without scripts, in which a user\'s text stays text',
 
 t('report: by job, with what older jobs have used', async (ctx) => {
   const json: ReportResponse = {
-    site: 'a.example', scope: 'own', by: ['job', 'name', 'project', 'site'], since: '2026-01',
-    rows: [{
-      of: ['3db7c01a22e94f10', 'fit', 'physics', 'b.example'], ...sums, amount: '36300000',
-    }],
-    total: { ...sums, amount: '36300000' }, unlisted: { ...sums, tasks: 1, amount: '2500000' },
+    site: 'a.example',
+    scope: 'own',
+    by: ['job', 'name', 'project', 'site'],
+    since: '2026-01',
+    rows: [
+      {
+        of: ['3db7c01a22e94f10', 'fit', 'physics', 'b.example'],
+        ...sums,
+        amount: '36300000',
+      },
+    ],
+    total: { ...sums, amount: '36300000' },
+    unlisted: { ...sums, tasks: 1, amount: '2500000' },
   }
   const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/report': { json } })
   const words = ['report', '--dir', directory, '--by', 'job']
@@ -235,13 +332,19 @@ t('report: by job, with what older jobs have used', async (ctx) => {
 
 t('report: a usage record for each job, and a word of those that have none', async (ctx) => {
   const json: ReportResponse = {
-    site: 'a.example', scope: 'own', since: '2026-01',
+    site: 'a.example',
+    scope: 'own',
+    since: '2026-01',
     by: ['month', 'user', 'queue', 'job', 'name', 'project', 'site'],
-    rows: [{
-      of: ['2026-02', 'ada', '', '3db7c01a22e94f10', 'fit', 'physics', 'b.example'], ...sums,
-      amount: '36300000',
-    }],
-    total: { ...sums, amount: '36300000' }, unlisted: { ...sums, tasks: 1, amount: '2500000' },
+    rows: [
+      {
+        of: ['2026-02', 'ada', '', '3db7c01a22e94f10', 'fit', 'physics', 'b.example'],
+        ...sums,
+        amount: '36300000',
+      },
+    ],
+    total: { ...sums, amount: '36300000' },
+    unlisted: { ...sums, tasks: 1, amount: '2500000' },
   }
   const { directory, asked } = await fixtureNode(ctx, { 'GET /v1/report': { json } })
   const words = ['report', '--dir', directory, '-f', 'ur']
@@ -250,9 +353,11 @@ t('report: a usage record for each job, and a word of those that have none', asy
   assert.match(out, '<urf:LocalUserId>ada</urf:LocalUserId>')
   assert.match(out, '<urf:LocalGroupId>physics</urf:LocalGroupId>')
   assert.match(out, '<urf:Charge urf:unit="credit">36.300000</urf:Charge>')
-  assert.equal(err,
-    'no record: 1 task for 2.50 more, of jobs that are not kept one by one\n')
-  for (const wrong of [['--by', 'job'], ['--for', 'others']]) {
+  assert.equal(err, 'no record: 1 task for 2.50 more, of jobs that are not kept one by one\n')
+  for (const wrong of [
+    ['--by', 'job'],
+    ['--for', 'others'],
+  ]) {
     assert.equal((await run(ctx, [...words, ...wrong])).code, 2)
   }
 })

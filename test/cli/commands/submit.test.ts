@@ -2,21 +2,37 @@
 // that.
 
 import { execFileSync } from 'node:child_process'
-import { chmodSync, existsSync, mkdirSync, readFileSync, statSync, symlinkSync } from 'node:fs'
-import { writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { readJob } from '../../../protocol/rules/jobs/job.ts'
-import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import { readJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import {
-  applyAttributes, attributesFileOf, packedSizeOf, sizeOf, unpackManifest, unpackRoot,
+  applyAttributes,
+  attributesFileOf,
+  packedSizeOf,
+  sizeOf,
+  unpackManifest,
+  unpackRoot,
+  type Manifest,
 } from '../../../protocol/rules/jobs/manifest.ts'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
-import type { FixtureNode, Ran, Routes } from '../fixture-node.ts'
-import { fixtureNode, refused, run } from '../fixture-node.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+import {
+  fixtureNode,
+  refused,
+  run,
+  type FixtureNode,
+  type Ran,
+  type Routes,
+} from '../fixture-node.ts'
 
 const submit = suite('submit')
 
@@ -29,7 +45,9 @@ interface Bench {
 }
 
 async function bench(
-  ctx: Context, env: Record<string, string> = {}, routes: Routes = {},
+  ctx: Context,
+  env: Record<string, string> = {},
+  routes: Routes = {},
 ): Promise<Bench> {
   const node = await fixtureNode(ctx, {
     ...routes,
@@ -65,10 +83,13 @@ function manifestOf(node: FixtureNode, treeHash: string): Manifest {
 
 submit('signs a script with its directives, the command line over them', async (ctx) => {
   const at = await bench(ctx, { COLOUR: 'blue' })
-  script(at, 'count.sh',
+  script(
+    at,
+    'count.sh',
     '#SBATCH -J from-slurm -c 2 --time=90 --mem-per-cpu=1G --nice=5',
     '#GRID --budget 12.5 --policy cheapest --out "counts/*.txt" --env COLOUR --env SIZE=3',
-    'echo "$1"')
+    'echo "$1"',
+  )
   const options = ['--cores', '4', '--array=0-7%2', '--env', 'SIZE=4']
   const ran = await at.submit(...options, 'count.sh', '-v', 'x')
   const document = at.document()
@@ -79,12 +100,30 @@ submit('signs a script with its directives, the command line over them', async (
   assert.equal([key.length, nonce.length], [64, 32])
   assert.match(text, /^#!\/bin\/sh\n#SBATCH/)
   assert.equal(rest, {
-    name: 'from-slurm', user: 'alice', args: ['-v', 'x'],
-    environment: [{ name: 'COLOUR', value: 'blue' }, { name: 'SIZE', value: '4' }],
-    tasks: '0-7', array: 1, tasks_at_once: 2, cores: 4, memory_mib: 4_096,
-    walltime_seconds: 5_400, inputs: '', inputs_bytes: 0, outputs: ['counts/*.txt'],
-    requirements: '', policy: 'cheapest', budget: 12_500_000n, place: 'anywhere', sites: [],
-    start_within_seconds: 604_800, dialect: 'slurm', inherits: 1,
+    name: 'from-slurm',
+    user: 'alice',
+    args: ['-v', 'x'],
+    environment: [
+      { name: 'COLOUR', value: 'blue' },
+      { name: 'SIZE', value: '4' },
+    ],
+    tasks: '0-7',
+    array: 1,
+    tasks_at_once: 2,
+    cores: 4,
+    memory_mib: 4_096,
+    walltime_seconds: 5_400,
+    inputs: '',
+    inputs_bytes: 0,
+    outputs: ['counts/*.txt'],
+    requirements: '',
+    policy: 'cheapest',
+    budget: 12_500_000n,
+    place: 'anywhere',
+    sites: [],
+    start_within_seconds: 604_800,
+    dialect: 'slurm',
+    inherits: 1,
   })
 })
 
@@ -121,10 +160,14 @@ submit('makes the user key once, for its owner alone, and uses it again', async 
   const key = join(ctx.tmp(), 'deep', 'user.key')
   const at = await bench(ctx, { GRIDNODE_USER_KEY: key })
   const both = await Promise.all([at.submit('--', 'true'), at.submit('--', 'true')])
-  assert.equal(both.map((ran) => ran.code), [0, 0])
+  assert.equal(
+    both.map((ran) => ran.code),
+    [0, 0],
+  )
   assert.equal(statSync(key).mode & 0o777, 0o600)
   assert.match(readFileSync(key, 'utf8'), /^[0-9a-f]{64}\n$/)
-  const keys = at.node.asked.filter((one) => one.path === '/v1/jobs')
+  const keys = at.node.asked
+    .filter((one) => one.path === '/v1/jobs')
     .map((one) => assert.accepted(readJob(one.text)).document.key)
   assert.equal(new Set(keys).size, 1)
   chmodSync(key, 0o644)
@@ -167,22 +210,27 @@ submit('sends each distinct chunk once, and only what the node lacks', async (ct
   assert.equal(at.document().inputs, inputs)
 })
 
-submit('thousands of small files take a few requests, also with an older node one each', async (
-  ctx,
-) => {
-  const at = await bench(ctx)
-  mkdirSync(join(at.cwd, 'data'))
-  for (let file = 0; file < 3_000; file++) writeFileSync(join(at.cwd, `data/${file}`), `${file}`)
-  const puts = (): number => at.node.asked.filter((one) => one.method === 'PUT').length
-  await at.submit('--in', 'data', '--', 'true')
-  assert.equal(puts(), 3, 'the last is the list of the files')
-  assert.equal(manifestOf(at.node, at.document().inputs).files.length, 3_000)
-  assert.equal(at.node.chunks.size, 3_000 + 3)
-  const old = await bench(ctx, {}, { 'PUT /v1/chunks': refused(404, 'not_found', 'no such path') })
-  writeFileSync(join(old.cwd, 'a'), 'a')
-  assert.equal((await old.submit('--in', 'a', '--', 'true')).code, 0)
-  assert.equal(manifestOf(old.node, old.document().inputs).files[0]?.path, 'a')
-})
+submit(
+  'thousands of small files take a few requests, also with an older node one each',
+  async (ctx) => {
+    const at = await bench(ctx)
+    mkdirSync(join(at.cwd, 'data'))
+    for (let file = 0; file < 3_000; file++) writeFileSync(join(at.cwd, `data/${file}`), `${file}`)
+    const puts = (): number => at.node.asked.filter((one) => one.method === 'PUT').length
+    await at.submit('--in', 'data', '--', 'true')
+    assert.equal(puts(), 3, 'the last is the list of the files')
+    assert.equal(manifestOf(at.node, at.document().inputs).files.length, 3_000)
+    assert.equal(at.node.chunks.size, 3_000 + 3)
+    const old = await bench(
+      ctx,
+      {},
+      { 'PUT /v1/chunks': refused(404, 'not_found', 'no such path') },
+    )
+    writeFileSync(join(old.cwd, 'a'), 'a')
+    assert.equal((await old.submit('--in', 'a', '--', 'true')).code, 0)
+    assert.equal(manifestOf(old.node, old.document().inputs).files[0]?.path, 'a')
+  },
+)
 
 submit('means inputs of a directive from the script, others from here', async (ctx) => {
   const at = await bench(ctx)
@@ -232,7 +280,11 @@ submit('does not leave the program here that is to run elsewhere', async (ctx) =
   const left = await at.submit('--', './program')
   assert.equal([left.code, left.out], [2, ''])
   assert.match(left.err, /\.\/program would stay here.* --in program -- \.\/program/)
-  for (const args of [['--in', 'program'], ['--in', '.'], ['--after', 'afterok:0123456789ab']]) {
+  for (const args of [
+    ['--in', 'program'],
+    ['--in', '.'],
+    ['--after', 'afterok:0123456789ab'],
+  ]) {
     const ran = await at.submit(...args, '--dry-run', '--', './program')
     assert.equal([ran.code, ran.err], [0, ''], args.join(' '))
   }
@@ -261,11 +313,14 @@ submit('names every fault of a script at once, and those of the command line', a
   script(at, 'good.sh', 'true')
   const bad = await at.submit('bad.sh')
   assert.equal(bad.code, 2)
-  assert.equal(bad.err, `gridnode: bad.sh was not submitted:
+  assert.equal(
+    bad.err,
+    `gridnode: bad.sh was not submitted:
   line 2: #SBATCH --gres: craynetwork:1 names something of one cluster, and the job may run at \
 another: say what it needs with --require, which counts over it (--require true: nothing)
   line 3: #GRID --corse: there is no such option; did you mean --cores?
-`)
+`,
+  )
   script(at, 'local.sh', '#SBATCH --constraint=ib', 'true')
   assert.equal((await at.submit('--dry-run', '--require', 'true', 'local.sh')).code, 0)
   const cases: readonly (readonly [args: readonly string[], words: RegExp])[] = [
@@ -277,15 +332,20 @@ another: say what it needs with --require, which counts over it (--require true:
     [['--memory', '4', 'good.sh'], /--memory: expected a size with its unit such as 512MiB/],
     [['--env', 'UNSET', 'good.sh'], /the variable UNSET is not set here; write --env UNSET=VALUE/],
     [['--out', '../x', 'good.sh'], /--out: path "\.\.\/x" has a '\.\.' component/],
-    [['--require', 'core_total > 4', 'good.sh'],
-      /--require: unknown name 'core_total'; did you mean cores_total\?\n  core_total > 4\n  \^/],
+    [
+      ['--require', 'core_total > 4', 'good.sh'],
+      /--require: unknown name 'core_total'; did you mean cores_total\?\n  core_total > 4\n  \^/,
+    ],
   ]
   for (const [args, words] of cases) {
     const ran = await at.submit(...args)
     assert.equal([ran.code, ran.out], [2, ''], args.join(' '))
     assert.match(ran.err, words)
   }
-  assert.equal(at.node.asked.filter(({ path }) => path !== '/v1/preflight'), [])
+  assert.equal(
+    at.node.asked.filter(({ path }) => path !== '/v1/preflight'),
+    [],
+  )
 })
 
 submit('shows what it would submit, and does and makes nothing', async (ctx) => {
@@ -305,7 +365,9 @@ submit('passes on the refusal of the node, as text and as JSON', async (ctx) => 
   })
   const text = await run(ctx, ['submit', '--dir', node.directory, '--', 'true'])
   assert.equal(text, {
-    code: 1, out: '', err: 'gridnode: the spool has 12 MiB left; fetch old results\n',
+    code: 1,
+    out: '',
+    err: 'gridnode: the spool has 12 MiB left; fetch old results\n',
   })
   const json = await run(ctx, ['submit', '--json', '--dir', node.directory, '--', 'true'])
   assert.equal([json.code, json.out], [1, ''])

@@ -1,17 +1,25 @@
 // Tests that a log without its first entries can be verified from a snapshot on, with its complete
 // tree. Changes in the tiles, in the accounts or behind the snapshot are found.
 
-import { assert, suite } from '../../harness.ts'
-import type { VerifyReport } from '../../../protocol/accounting/verify/verify.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
+import type { VerifyReport } from '../../../protocol/accounting/verify/verify.ts'
 import { parseTilePath } from '../../../protocol/base/tiles.ts'
 import { ledgerState, ledgerText } from '../../../protocol/rules/ledger/snapshot.ts'
-import { exportOf, memoryFiles } from '../../protocol/rules/ledger/exports.ts'
-import type { Files } from '../../protocol/rules/ledger/exports.ts'
-import type { TestSite } from '../../protocol/rules/ledger/sites.ts'
+import { assert, suite } from '../../harness.ts'
+import { exportOf, memoryFiles, type Files } from '../../protocol/rules/ledger/exports.ts'
 import {
-  acceptInput, agreedDeal, credits, federation, heldInput, holdInput, say, start, tell, usageInput,
+  acceptInput,
+  agreedDeal,
+  credits,
+  federation,
+  heldInput,
+  holdInput,
+  say,
+  start,
+  tell,
+  usageInput,
   view,
+  type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 
 const t = suite('pruned ledgers')
@@ -37,10 +45,15 @@ async function world(folder: string): Promise<World> {
   const from = view(home).get('ledgerHead', 'head')!.frontier.size
   const book = ledgerText(view(home))
   say(home, {
-    kind: 'snapshot', to: '*', at: later, size: from, state: ledgerState(view(home)),
+    kind: 'snapshot',
+    to: '*',
+    at: later,
+    size: from,
+    state: ledgerState(view(home)),
   })
   const usage = tell(host, home, {
-    ...usageInput(deal, hold, { amount: 277, core_s: 1, final: 1 }), at: later,
+    ...usageInput(deal, hold, { amount: 277, core_s: 1, final: 1 }),
+    at: later,
   }).sid
   tell(home, host, { ...acceptInput(deal, hold, { usage, amount: 277, final: 1 }), at: later })
   const whole = await exportOf(home, folder)
@@ -69,8 +82,7 @@ t('it verifies, says from where, and owes what the whole log owes', async (ctx) 
   assert.equal(part.verdict, 'holds')
   assert.equal(part.pairs, all.pairs)
   assert.equal(part.logs, all.logs)
-  assert.match(part.notes.join('\n'),
-    new RegExp(`home\\.example verifies from entry ${from} on`))
+  assert.match(part.notes.join('\n'), new RegExp(`home\\.example verifies from entry ${from} on`))
 })
 
 t('without its snapshot it does not verify', async (ctx) => {
@@ -89,8 +101,10 @@ t('a book that says something else is not what the snapshot says', async (ctx) =
   const richer = await verify(change(book.replace('"limit":"10589"', '"limit":"99999"')))
   assert.equal(brief(richer), [[from, 'I10']])
   assert.equal(brief(await verify(change(book.slice(0, -1)))), [[from, 'I10']])
-  assert.equal(brief(await verify(change(book.replaceAll('home.example', 'else.example'))))[0],
-    [from, 'I10'])
+  assert.equal(brief(await verify(change(book.replaceAll('home.example', 'else.example'))))[0], [
+    from,
+    'I10',
+  ])
 })
 
 t('every hash below the snapshot, and every entry that is there, matters', async (ctx) => {

@@ -5,16 +5,16 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { assert, suite } from '../../harness.ts'
-import { writeLogs } from '../../bench/ledger-log.ts'
-import { openKnownNotes } from '../../../protocol/accounting/verify/known-notes.ts'
 import { directoryFiles } from '../../../cli/verify/log-files.ts'
 import { openSignaturePool } from '../../../cli/verify/signature-pool.ts'
 import { openSpill } from '../../../cli/verify/spilled-records.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
+import { openKnownNotes } from '../../../protocol/accounting/verify/known-notes.ts'
 import type { VerifyReport } from '../../../protocol/accounting/verify/verify.ts'
 import { keyPairFromSeed, sha256, sha256Hex, sign } from '../../../protocol/base/crypto.ts'
 import type { Sid } from '../../../protocol/base/ids.ts'
+import { writeLogs } from '../../bench/ledger-log.ts'
+import { assert, suite } from '../../harness.ts'
 
 const t = suite('verify on threads')
 
@@ -43,16 +43,25 @@ t('tampered logs give one report, on no thread and on two', async (ctx) => {
   // A signature in the one form that its text has, of another statement.
   const path = join(home, 'tile', 'entries', '004')
   const text = readFileSync(path, 'latin1')
-  const [first = '', second = ''] = [...text.matchAll(/s1 [A-Za-z0-9+/=]{92}\n/g)]
-    .map(([one]) => one)
+  const [first = '', second = ''] = [...text.matchAll(/s1 [A-Za-z0-9+/=]{92}\n/g)].map(
+    ([one]) => one,
+  )
   writeFileSync(path, Buffer.from(text.replace(second, first), 'latin1'))
   const found = await onThreads(0, host, home)
   assert.ok(found.findings.length > 4)
-  assert.equal(found.findings.filter(({ cause }) => cause === undefined)
-    .filter(({ rule }) => rule === 'I1').map(({ site, index }) => [site, Math.floor(index! / 256)])
-    .filter((one, at, all) => at === 0 || String(all[at - 1]) !== String(one)), [
-    [host.slice(-12), 1], [host.slice(-12), 3], [home.slice(-12), 2], [home.slice(-12), 4],
-  ])
+  assert.equal(
+    found.findings
+      .filter(({ cause }) => cause === undefined)
+      .filter(({ rule }) => rule === 'I1')
+      .map(({ site, index }) => [site, Math.floor(index! / 256)])
+      .filter((one, at, all) => at === 0 || String(all[at - 1]) !== String(one)),
+    [
+      [host.slice(-12), 1],
+      [host.slice(-12), 3],
+      [home.slice(-12), 2],
+      [home.slice(-12), 4],
+    ],
+  )
   assert.equal(await onThreads(2, host, home), found)
 })
 
@@ -60,8 +69,11 @@ t('without libsodium the command gives the same report', (ctx) => {
   const { host } = writeLogs(ctx.tmp(), 2_400)
   const main = join(import.meta.dirname, '../../../cli/main.ts')
   const verify = (...flags: string[]): readonly unknown[] => {
-    const { status, stdout, stderr } =
-      spawnSync(process.execPath, [...flags, main, 'verify', '--json', host], { encoding: 'utf8' })
+    const { status, stdout, stderr } = spawnSync(
+      process.execPath,
+      [...flags, main, 'verify', '--json', host],
+      { encoding: 'utf8' },
+    )
     return [status, stdout, stderr]
   }
   // With this flag, loading an addon fails as it does with a glibc that is too old.
@@ -88,11 +100,14 @@ t('a pool that was closed takes nothing more', async () => {
   const key = keyPairFromSeed(sha256('key'))
   const bytes = Buffer.from('a text')
   const batch = {
-    bytes, parts: Int32Array.of(0, 6, 0), signatures: sign(key, bytes), keys: [key.publicKey],
+    bytes,
+    parts: Int32Array.of(0, 6, 0),
+    signatures: sign(key, bytes),
+    keys: [key.publicKey],
   }
-  assert.equal([...await pool.check(batch)], [1])
-  assert.equal([...await pool.check({ ...batch, parts: Int32Array.of(0, 5, 0) })], [0])
-  assert.equal([...await pool.check({ ...batch, keys: [] })], [0])
+  assert.equal([...(await pool.check(batch))], [1])
+  assert.equal([...(await pool.check({ ...batch, parts: Int32Array.of(0, 5, 0) }))], [0])
+  assert.equal([...(await pool.check({ ...batch, keys: [] }))], [0])
   const unanswered = pool.check(batch)
   await Promise.all([assert.rejects(unanswered, /has ended/), pool.close()])
   await assert.rejects(pool.check(batch), /has ended/)
@@ -102,7 +117,7 @@ t('records on the disk are those of a map, whatever the order', () => {
   const spill = openSpill({ recordsMax: 16 })
   const isDead = (value: unknown): boolean => (value as { dead: boolean }).dead
   const records = spill.recordsOf('ledgerHolds', isDead)
-  const model = new Map<string, { dead: boolean, value: bigint, text: string }>()
+  const model = new Map<string, { dead: boolean; value: bigint; text: string }>()
   let state = 7
   const random = (below: number): number =>
     ((state = (Math.imul(state, 1_103_515_245) + 12_345) >>> 0) >>> 8) % below
@@ -112,7 +127,8 @@ t('records on the disk are those of a map, whatever the order', () => {
     assert.equal(records.get(key), known)
     if (random(3) === 0) continue
     const value = {
-      dead: known?.dead === true || random(2) === 0, value: BigInt(round),
+      dead: known?.dead === true || random(2) === 0,
+      value: BigInt(round),
       text: 'é'.repeat(random(8) === 0 ? 3_000 : 3),
     }
     model.set(key, value)
@@ -129,9 +145,12 @@ t('records on the disk are those of a map, whatever the order', () => {
 
 t('known notes are those that were added, while there is room', () => {
   const known = openKnownNotes(100)
-  const of = (at: number): Uint8Array => known.fingerprint({
-    publicKey: sha256('key'), sid: sha256Hex(`${at}`) as Sid, signature: new Uint8Array(64),
-  })
+  const of = (at: number): Uint8Array =>
+    known.fingerprint({
+      publicKey: sha256('key'),
+      sid: sha256Hex(`${at}`) as Sid,
+      signature: new Uint8Array(64),
+    })
   for (let at = 0; at < 2_000; at += 2) known.add(of(at))
   const found = Array.from({ length: 2_000 }, (_, at) => known.has(of(at)))
   assert.ok(found.every((has, at) => !has || at % 2 === 0))

@@ -4,17 +4,26 @@
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobEvent, JobSummary } from '../../../node/http/api/jobs.ts'
-import type { Context } from '../../harness.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import type { Answer, FixtureNode, Routes } from '../fixture-node.ts'
-import { fixtureNode, lines, run } from '../fixture-node.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
+import {
+  fixtureNode,
+  lines,
+  run,
+  type Answer,
+  type FixtureNode,
+  type Routes,
+} from '../fixture-node.ts'
 import { activeJob, counts, failedDetail, failedJob, whyAnswer } from '../fixtures.ts'
 
 const watch = suite('submit --wait')
 
 const job = activeJob.job
 const ended: JobSummary = {
-  ...activeJob, state: 'done', note: 'all tasks are done and paid for', held: '0', spent: '640000',
+  ...activeJob,
+  state: 'done',
+  note: 'all tasks are done and paid for',
+  held: '0',
+  spent: '640000',
   tasks: counts({ total: 16, done: 16 }),
 }
 const story: readonly JobEvent[] = [
@@ -46,10 +55,15 @@ watch('tells the story in plain lines, each thing once, and ends with 0', async 
   const { directory } = await node(ctx, lines(...story))
   const ran = await run(ctx, ['submit', '--dir', directory, '--wait', '--', 'true'])
   assert.equal(ran.code, 0)
-  assert.equal(ran.out, `job ${job} submitted: true, at most 100.00 cr
+  assert.equal(
+    ran.out,
+    `job ${job} submitted: true, at most 100.00 cr
 job ${job} done: 16 of 16 tasks done at b.example, c.example, 0.64 cr
-`)
-  assert.equal(ran.err, `\
+`,
+  )
+  assert.equal(
+    ran.err,
+    `\
     0s  auctioning, 3/16 done: asked 5 sites
     0s  b.example bids 4 slots, 0.04 cr a task, start now, done in 6m40s
     0s  c.example bids 1 slot, 0.12 cr a task, start in 30s, done in 10m
@@ -62,7 +76,8 @@ here has 1 core
     0s  inputs to b.example: 3.9 KiB
     0s  active, 3/16 done: 5 tasks run at b.example and c.example, 8 wait for a slot
 results: gridnode fetch --dir ${directory} ${job}
-`)
+`,
+  )
 })
 
 watch('of an array tells the first award and the first results of each site', async (ctx) => {
@@ -73,8 +88,10 @@ watch('of an array tells the first award and the first results of each site', as
   ]).flat()
   const { directory } = await node(ctx, lines(...events, story.at(-1)))
   const ran = await run(ctx, ['submit', '--dir', directory, '--wait', '--', 'true'])
-  assert.equal(ran.err.match(/awarded: .*|results of .*/g),
-    ['awarded: task 0 to b.example', 'results of b.example: 0 B'])
+  assert.equal(ran.err.match(/awarded: .*|results of .*/g), [
+    'awarded: task 0 to b.example',
+    'results of b.example: 0 B',
+  ])
 })
 
 watch('tells no rounds that came to nothing, and not whom the job rules out', async (ctx) => {
@@ -83,7 +100,8 @@ watch('tells no rounds that came to nothing, and not whom the job rules out', as
   const inVain = { site: 'a.example', verdict: 'unfit', reason: 'draining', detail } as const
   const elsewhere = { ...inVain, reason: 'placement', detail: 'the job asks for b.example' }
   const rounds = [
-    { ...round!, rows: [inVain] }, { ...round!, round: 2, rows: [...round!.rows, elsewhere] },
+    { ...round!, rows: [inVain] },
+    { ...round!, round: 2, rows: [...round!.rows, elsewhere] },
   ]
   const { directory } = await node(ctx, lines(...story), {
     [`GET /v1/jobs/${job}/why`]: { json: { ...whyAnswer, rounds } },
@@ -96,7 +114,10 @@ watch('tells no rounds that came to nothing, and not whom the job rules out', as
 watch('prints each event as a line of JSON', async (ctx) => {
   const { directory } = await node(ctx, lines(...story))
   const ran = await run(ctx, ['submit', '--json', '--dir', directory, '--wait', '--', 'true'])
-  const printed = ran.out.trimEnd().split('\n').map((line) => JSON.parse(line) as unknown)
+  const printed = ran.out
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line) as unknown)
   assert.equal(printed, [{ kind: 'submitted', job }, ...story])
   assert.equal([ran.code, ran.err], [0, ''])
 })
@@ -107,7 +128,10 @@ watch('draws a bar on a terminal, within its width', async (ctx) => {
   const ran = await run(ctx, args, { columns: 60 })
   const drawn = ran.err.split(/[\r\n]/).filter((line) => line.startsWith('['))
   assert.match(drawn.join('\n'), /^\[#{3}-{17}\] active, 3\/16 done, 5 running/m)
-  assert.ok(drawn.every((line) => line.length < 60), 'no drawn line reaches the edge')
+  assert.ok(
+    drawn.every((line) => line.length < 60),
+    'no drawn line reaches the edge',
+  )
 })
 
 watch('prints the output of a single task, but only on a terminal', async (ctx) => {
@@ -117,8 +141,15 @@ watch('prints the output of a single task, but only on a terminal', async (ctx) 
   const end = lines({ kind: 'end', summary })
   const log = { [`GET /v1/jobs/${job}/log`]: { bytes: 'Linux' } }
   const { directory } = await node(ctx, end, { ...detail, ...log })
-  const submit = (dir: string, ...more: string[]): string[] =>
-    ['submit', '--dir', dir, '--wait', ...more, '--', 'uname']
+  const submit = (dir: string, ...more: string[]): string[] => [
+    'submit',
+    '--dir',
+    dir,
+    '--wait',
+    ...more,
+    '--',
+    'uname',
+  ]
   const tty = { columns: 80 }
   const shown = await run(ctx, submit(directory), tty)
   assert.match(shown.out, /\nLinux\n--- stderr ---\nLinux\njob /)
@@ -211,8 +242,9 @@ watch('brings the results with --fetch', async (ctx) => {
       ],
     },
     [`GET /v1/jobs/${job}`]: { json: { ...failedDetail, job } },
-    [`GET /v1/jobs/${job}/results/file`]: (asked) =>
-      ({ bytes: asked.query['path'] === '0/stdout' ? 'out' : 'tool' }),
+    [`GET /v1/jobs/${job}/results/file`]: (asked) => ({
+      bytes: asked.query['path'] === '0/stdout' ? 'out' : 'tool',
+    }),
   })
   const args = ['submit', '--dir', directory, '--fetch', 'results', '--', 'true']
   const ran = await run(ctx, args, { cwd })
@@ -223,6 +255,9 @@ watch('brings the results with --fetch', async (ctx) => {
   const again = args.with(args.indexOf('results'), 'more').toSpliced(1, 0, '--json')
   const json = await run(ctx, again, { cwd })
   assert.equal(JSON.parse(json.out.trimEnd().split('\n').at(-1)!), {
-    kind: 'fetched', directory: join(cwd, 'more'), files: 2, sizeBytes: 7,
+    kind: 'fetched',
+    directory: join(cwd, 'more'),
+    files: 2,
+    sizeBytes: 7,
   })
 })

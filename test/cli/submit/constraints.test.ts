@@ -1,15 +1,12 @@
 // Tests the deadline of a job: it is signed beside the job for its home alone, and a wrong one is
 // refused with a clear message.
 
-import { readJob } from '../../../protocol/rules/jobs/job.ts'
-import type { JobRequest } from '../../../protocol/rules/jobs/request.ts'
-import { readRequest } from '../../../protocol/rules/jobs/request.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
-import type { FixtureNode, Ran } from '../fixture-node.ts'
-import { fixtureNode, run } from '../fixture-node.ts'
+import { readJob } from '../../../protocol/rules/jobs/job.ts'
+import { readRequest, type JobRequest } from '../../../protocol/rules/jobs/request.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+import { fixtureNode, run, type FixtureNode, type Ran } from '../fixture-node.ts'
 
 const t = suite('wishes')
 const site = 'a.example' as SiteName
@@ -18,7 +15,8 @@ async function bench(ctx: Context, more: object = {}): Promise<FixtureNode> {
   return await fixtureNode(ctx, {
     'GET /v1/info': { json: { site, ...more } },
     'POST /v1/jobs': (asked) => {
-      const { job } = asked.text.startsWith('{') ? JSON.parse(asked.text) as { job: string }
+      const { job } = asked.text.startsWith('{')
+        ? (JSON.parse(asked.text) as { job: string })
         : { job: asked.text }
       return { json: { job: assert.accepted(readJob(job)).id, already: false } }
     },
@@ -53,7 +51,8 @@ t('[JOB-13] a deadline travels beside the job, signed by its owner', async (ctx)
   const ceiling = ['--at-most', 'core-hour=2.5', '--sites-max', '1']
   assert.match((await submit(ctx, node, ...ceiling)).out, /, bids up to 2\.50 a core-hour\n$/)
   assert.equal(wished(node).change, {
-    at_most: { core_hour: microcredits(2_500_000n) }, sites_max: 1,
+    at_most: { core_hour: microcredits(2_500_000n) },
+    sites_max: 1,
   })
 })
 
@@ -71,13 +70,19 @@ t('what cannot be meant is wrong usage, and nothing is handed in', async (ctx) =
     assert.equal(ran.code, 2)
     assert.match(ran.err, words)
   }
-  await says(/--deadline: 2020-01-20 12:00 is over; expected a time to come/,
-    '--deadline', '2020-01-20T12:00')
+  await says(
+    /--deadline: 2020-01-20 12:00 is over; expected a time to come/,
+    '--deadline',
+    '2020-01-20T12:00',
+  )
   await says(/--deadline: expected a time such as now\+1hour/, '--deadline', 'soon')
   await says(/--sites-max: expected 1, 2 or 3, got '4'/, '--sites-max', '4')
   await says(/--at-most: expected task, core-hour, .*, got 'cpu=2'/, '--at-most', 'cpu=2')
   await says(/--late says what becomes of tasks that miss/, '--late', 'end')
-  assert.equal(node.asked.filter(({ method }) => method === 'POST'), [])
+  assert.equal(
+    node.asked.filter(({ method }) => method === 'POST'),
+    [],
+  )
 })
 
 t('of what an owner is told travels there, too, where the site tells anything', async (ctx) => {
@@ -91,5 +96,9 @@ t('of what an owner is told travels there, too, where the site tells anything', 
   assert.equal(said.code, 0)
   assert.match(said.err, 'this site sends no messages')
   const posted = silent.asked.filter(({ path }) => path === '/v1/jobs')
-  assert.equal(posted.map(({ text }) => text.startsWith('{')), [false], 'the job alone')
+  assert.equal(
+    posted.map(({ text }) => text.startsWith('{')),
+    [false],
+    'the job alone',
+  )
 })

@@ -1,20 +1,29 @@
 // Tests the light audit of one counterparty: what it reads, what it proves, and each way in which
 // the other log can differ.
 
-import { lightAudit } from '../../../cli/verify/light-audit.ts'
-import type { LightParts, LightReport } from '../../../cli/verify/light-audit.ts'
+import { lightAudit, type LightParts, type LightReport } from '../../../cli/verify/light-audit.ts'
 import { openLiveLog } from '../../../node/ledger/live-log.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { root } from '../../../protocol/base/merkle.ts'
-import { entryKey, openHead, pairKey } from '../../../protocol/rules/ledger/tables.ts'
 import { directionOf, pairState } from '../../../protocol/rules/ledger/pairs.ts'
 import { logOrigin } from '../../../protocol/rules/ledger/statement.ts'
-import { assert, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
-import { exportOf, memoryFiles, readingStore } from '../../protocol/rules/ledger/exports.ts'
-import type { Files } from '../../protocol/rules/ledger/exports.ts'
-import type { TestSite } from '../../protocol/rules/ledger/sites.ts'
-import { credits, federation, say, start, tell, view } from '../../protocol/rules/ledger/sites.ts'
+import { entryKey, openHead, pairKey } from '../../../protocol/rules/ledger/tables.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+import {
+  exportOf,
+  memoryFiles,
+  readingStore,
+  type Files,
+} from '../../protocol/rules/ledger/exports.ts'
+import {
+  credits,
+  federation,
+  say,
+  start,
+  tell,
+  view,
+  type TestSite,
+} from '../../protocol/rules/ledger/sites.ts'
 
 const t = suite('light audit')
 
@@ -23,11 +32,20 @@ function reconcile(left: TestSite, right: TestSite): void {
   const direction = `${left.name}>${right.name}`
   const state = pairState(view(left), left.name, right.name, { direction, counted: { e, n, sid } })
   const offer = tell(left, right, {
-    kind: 'reconcile', side: 'offer', to: right.name, at: start, issued: n,
-    received: directionOf(view(left), right.name, left.name).n, state,
+    kind: 'reconcile',
+    side: 'offer',
+    to: right.name,
+    at: start,
+    issued: n,
+    received: directionOf(view(left), right.name, left.name).n,
+    state,
   })
   tell(right, left, {
-    kind: 'reconcile', side: 'agree', to: left.name, at: start, reconcile: offer.sid,
+    kind: 'reconcile',
+    side: 'agree',
+    to: left.name,
+    at: start,
+    reconcile: offer.sid,
   })
 }
 
@@ -50,11 +68,13 @@ function world(): World {
     const agreed = view(own).get('ledgerReconciled', pairKey(own.name, peer.name))
     return {
       pair: {
-        own: own.name, site: peer.name, origin: logOrigin(peer.name, fed, 1),
+        own: own.name,
+        site: peer.name,
+        origin: logOrigin(peer.name, fed, 1),
         logKey: toHex(peer.log.publicKey),
         ...(agreed && { reconciled: { sid: agreed.sid, index: agreed.index } }),
       },
-      async* own(from) {
+      async *own(from) {
         for (let index = from; index < frontier.size; index++) {
           yield { index, note: own.tables.get('ledgerEntries')!.get(entryKey(index)) as string }
         }
@@ -67,12 +87,12 @@ function world(): World {
   return { own, peer, parts }
 }
 
-function headOf(at: TestSite): { size: number, root: string } {
+function headOf(at: TestSite): { size: number; root: string } {
   const { frontier } = openHead(view(at))
   return { size: frontier.size, root: toHex(root(frontier)) }
 }
 
-function withHead(parts: LightParts, head: { size: number, root: string }): LightParts {
+function withHead(parts: LightParts, head: { size: number; root: string }): LightParts {
   return { ...parts, pair: { ...parts.pair, head } }
 }
 
@@ -89,12 +109,18 @@ t('reads what is new and proves the rest by a few hashes', async (ctx) => {
   chatter(peer, own, 30)
   const files = await exportOf(peer, ctx.tmp())
   const read = new Set<string>()
-  const counted = withHead(parts(files, {
-    files: { name: 'peer', read: async (path, max) => {
-      read.add(path)
-      return files.get(path)?.subarray(0, max + 1)
-    } },
-  }), head)
+  const counted = withHead(
+    parts(files, {
+      files: {
+        name: 'peer',
+        read: async (path, max) => {
+          read.add(path)
+          return files.get(path)?.subarray(0, max + 1)
+        },
+      },
+    }),
+    head,
+  )
   const report = await lightAudit(counted)
   assert.equal(held(report), ['holds', []])
   // The agreement is the first after the offer.
@@ -153,8 +179,10 @@ t('an older head than was shown, another key and another log are found', async (
     [parts(await exportOf(own, ctx.tmp())), /expected peer\.example/],
   ]
   const wrongKey = parts(files)
-  cases.push([{ ...wrongKey, pair: { ...wrongKey.pair, logKey: toHex(own.log.publicKey) } },
-    /not signed by its log key/])
+  cases.push([
+    { ...wrongKey, pair: { ...wrongKey.pair, logKey: toHex(own.log.publicKey) } },
+    /not signed by its log key/,
+  ])
   for (const [given, why] of cases) {
     const report = await lightAudit(given)
     assert.equal(report.verdict, 'broken')
@@ -175,8 +203,7 @@ t('no changed byte of what is read passes', async (ctx) => {
     for (let at = 0; at < bytes.length; at += Math.max(1, Math.floor(bytes.length / 40))) {
       const changed = Uint8Array.from(bytes)
       changed[at] = changed[at]! ^ 1
-      const report = await lightAudit(withHead(
-        parts(new Map([...files, [path, changed]])), head))
+      const report = await lightAudit(withHead(parts(new Map([...files, [path, changed]])), head))
       // A hash that no path needs may be anything.
       const unused = path.startsWith('tile/0/') || path.startsWith('tile/1/')
       assert.ok(report.verdict !== 'holds' || unused, `${path} at ${at}`)
@@ -190,7 +217,9 @@ t('a receipt of another place is found', async (ctx: Context) => {
   const before = await exportOf(peer, ctx.tmp())
   const said = tell(own, peer, { kind: 'credit', to: peer.name, at: start, limit: credits(3) })
   const live = await openLiveLog({
-    store: readingStore(peer), logKey: peer.log, markPath: `${ctx.tmp()}/mark`,
+    store: readingStore(peer),
+    logKey: peer.log,
+    markPath: `${ctx.tmp()}/mark`,
     quarantined: () => undefined,
   })
   const index = openHead(view(peer)).frontier.size - 1

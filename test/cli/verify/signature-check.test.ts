@@ -4,10 +4,10 @@
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import * as ed from '@noble/ed25519'
-import { assert, suite } from '../../harness.ts'
-import type { Signed } from '../../../protocol/accounting/verify/signature-batch.ts'
 import { isQuickYes, isSigned } from '../../../cli/verify/signature-check.ts'
+import type { Signed } from '../../../protocol/accounting/verify/signature-batch.ts'
 import { fromHex, keyPairFromSeed, sha256, sign, verify } from '../../../protocol/base/crypto.ts'
+import { assert, suite } from '../../harness.ts'
 
 const t = suite('the check of signatures')
 
@@ -34,12 +34,16 @@ t('says yes to good signatures by itself, of any length and key', () => {
 t('says yes to the vectors of RFC 8032', () => {
   const file = new URL('../../vectors/base/ed25519.json', import.meta.url)
   const { vectors } = JSON.parse(readFileSync(file, 'utf8')) as {
-    vectors: readonly { public: string, message: string, signature: string }[]
+    vectors: readonly { public: string; message: string; signature: string }[]
   }
   const bytes = (text: string): Uint8Array => fromHex(text) as Uint8Array
-  checked(vectors.map((one) => ({
-    publicKey: bytes(one.public), message: bytes(one.message), signature: bytes(one.signature),
-  })))
+  checked(
+    vectors.map((one) => ({
+      publicKey: bytes(one.public),
+      message: bytes(one.message),
+      signature: bytes(one.signature),
+    })),
+  )
 })
 
 t('says yes to no signature of which a bit was changed', () => {
@@ -59,7 +63,8 @@ t('says yes to nothing outside the rules: S + L, torsion in R, R the identity', 
   const all: Signed[] = [one, { ...one, signature: joined(one.signature, plusOrder) }]
   const scalar = ed.utils.getExtendedPublicKey(key.secretKey).scalar
   const torsion = ed.Point.fromHex(
-    '26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc05')
+    '26e8958fc2b227b045c3f489f2ef98f0d5dfac05d3c63339b13802886d53fc05',
+  )
   // Who checks with the cofactor, as later versions of libsodium do, says yes to the first.
   const r = 12_345n
   for (const point of [ed.Point.BASE.multiply(r).add(torsion), ed.Point.ZERO]) {
@@ -73,8 +78,10 @@ t('says yes to nothing outside the rules: S + L, torsion in R, R the identity', 
 })
 
 t('keys that are none are no', () => {
-  const strange = [new Uint8Array(32), new Uint8Array(5), new Uint8Array(0)].map((publicKey) =>
-    ({ ...signedBy('key', 'text'), publicKey }))
+  const strange = [new Uint8Array(32), new Uint8Array(5), new Uint8Array(0)].map((publicKey) => ({
+    ...signedBy('key', 'text'),
+    publicKey,
+  }))
   checked(strange)
   checked([{ ...signedBy('key', 'text'), signature: new Uint8Array(63) }])
 })

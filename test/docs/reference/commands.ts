@@ -1,10 +1,7 @@
 // docs/reference/commands.md: each command and its options, from the tables of `gridnode help`.
 
 import type { OptionSpec, OptionTable } from '../../../cli/base/arguments.ts'
-import type { Command } from '../../../cli/base/command.ts'
-import {
-  aliasRows, longForm, optionSections, otherNames, roles, sharedOptions, subcommandRows, usageLines,
-} from '../../../cli/base/command.ts'
+import { aliasRows, longForm, optionSections, otherNames, roles, sharedOptions, subcommandRows, usageLines, type Command } from '../../../cli/base/command.ts'
 import { commandTable } from '../../../cli/command-table.ts'
 import { helpPages } from '../../../cli/help-pages.ts'
 import { apiStatus } from '../../../node/http/refusal.ts'

@@ -1,9 +1,6 @@
 // docs/reference/config.md: every key of gridnode.toml, from the schemas that read it.
 
-import {
-  configFormat, configKeys, defaultText, kindsText, reloadText,
-} from '../../../node/config/reference.ts'
-import type { ConfigKey } from '../../../node/config/reference.ts'
+import { configFormat, configKeys, defaultText, kindsText, reloadText, type ConfigKey } from '../../../node/config/reference.ts'
 import { code, page, plain, table } from './markdown.ts'
 
 export function configPage(): string {

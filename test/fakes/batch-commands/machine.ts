@@ -167,9 +167,11 @@ export class FakeMachine {
         if (task.state !== 'queued' || task.held || !this.mayStart(task)) continue
         const running = job.tasks.filter(isActive).length
         if (job.limit !== undefined && running >= job.limit) break
-        const node = this.nodes.find((one) =>
-          one.cores - this.coresBusy(one) >= job.coresPerNode
-          && one.memoryBytes - this.memoryBusy(one) >= job.memoryBytes)
+        const node = this.nodes.find(
+          (one) =>
+            one.cores - this.coresBusy(one) >= job.coresPerNode &&
+            one.memoryBytes - this.memoryBusy(one) >= job.memoryBytes,
+        )
         // The first that waits keeps its place.
         if (!node) return
         this.#start(task, node)
@@ -178,10 +180,14 @@ export class FakeMachine {
   }
 
   /** Ends a task that runs or waits. */
-  end(task: FakeTask, ending: Ending, options: {
-    readonly signal?: NodeJS.Signals
-    readonly remark?: string
-  } = {}): void {
+  end(
+    task: FakeTask,
+    ending: Ending,
+    options: {
+      readonly signal?: NodeJS.Signals
+      readonly remark?: string
+    } = {},
+  ): void {
     if (task.state === 'ended') return
     task.ending ??= ending
     task.remark = options.remark ?? task.remark
@@ -268,7 +274,9 @@ export class FakeMachine {
     for (const timer of this.#timers) clearTimeout(timer)
     for (const task of this.tasks().filter(isActive)) this.signal(task, 'SIGKILL')
     while (this.tasks().some((task) => task.pid !== undefined)) {
-      await new Promise((resolve) => { setTimeout(resolve, 10) })
+      await new Promise((resolve) => {
+        setTimeout(resolve, 10)
+      })
     }
   }
 
@@ -280,13 +288,16 @@ export class FakeMachine {
       else this.signal(task, 'SIGKILL')
     }
     while (this.tasks().some((task) => task.pid !== undefined)) {
-      await new Promise((resolve) => { setTimeout(resolve, 10) })
+      await new Promise((resolve) => {
+        setTimeout(resolve, 10)
+      })
     }
     this.jobs.clear()
   }
 
   #onNode(node: FakeNode): FakeTask[] {
-    return [...this.jobs.values()].flatMap((job) => job.tasks)
+    return [...this.jobs.values()]
+      .flatMap((job) => job.tasks)
       .filter((task) => isActive(task) && task.node === node)
   }
 
@@ -301,7 +312,9 @@ export class FakeMachine {
     const output = openSync(job.stdout, 'a')
     const errors = openSync(job.stderr, 'a')
     const child = spawn(program, rest, {
-      cwd: job.directory, env: job.environment(task), detached: true,
+      cwd: job.directory,
+      env: job.environment(task),
+      detached: true,
       stdio: ['ignore', output, errors],
     })
     closeSync(output)
@@ -359,10 +372,13 @@ export class FakeMachine {
   }
 
   #later(ms: number, act: () => void): void {
-    const timer = setTimeout(() => {
-      this.#timers.delete(timer)
-      act()
-    }, Math.min(ms, 2 ** 31 - 1))
+    const timer = setTimeout(
+      () => {
+        this.#timers.delete(timer)
+        act()
+      },
+      Math.min(ms, 2 ** 31 - 1),
+    )
     timer.unref()
     this.#timers.add(timer)
   }
@@ -383,9 +399,21 @@ export function currentUser(): string {
 
 function newTask(job: FakeJob, index: number): FakeTask {
   return {
-    job, index, state: 'queued', held: job.held, ending: undefined, remark: '',
-    startedMs: 0, endedMs: 0, changedMs: job.submittedMs, exitCode: 0, signal: 0, starts: 0,
-    pid: undefined, node: undefined, requeue: false,
+    job,
+    index,
+    state: 'queued',
+    held: job.held,
+    ending: undefined,
+    remark: '',
+    startedMs: 0,
+    endedMs: 0,
+    changedMs: job.submittedMs,
+    exitCode: 0,
+    signal: 0,
+    starts: 0,
+    pid: undefined,
+    node: undefined,
+    requeue: false,
   }
 }
 

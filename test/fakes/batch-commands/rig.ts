@@ -2,16 +2,13 @@
 
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { BatchDriver } from '../../../node/scheduler/batch/driver.ts'
-import type { BatchConfig } from '../../../node/scheduler/batch/driver.ts'
 import type { SchedulerDialect } from '../../../node/scheduler/batch/dialect.ts'
+import { BatchDriver, type BatchConfig } from '../../../node/scheduler/batch/driver.ts'
 import type { Submission } from '../../../node/scheduler/driver.ts'
 import type { Context } from '../../harness.ts'
 import type { DriverRig } from '../../suites/driver-rig.ts'
-import { FakeMachine } from './machine.ts'
-import type { MachineOptions } from './machine.ts'
-import { startService } from './service.ts'
-import type { Dialect, Service } from './service.ts'
+import { FakeMachine, type MachineOptions } from './machine.ts'
+import { startService, type Dialect, type Service } from './service.ts'
 
 export interface FakeRig extends DriverRig {
   readonly machine: FakeMachine
@@ -20,14 +17,17 @@ export interface FakeRig extends DriverRig {
   open(): Promise<BatchDriver>
 }
 
-export async function fakeRig(ctx: Context, options: {
-  readonly dialect: (machine: FakeMachine) => Dialect
-  readonly schedulerDialect: (config: BatchConfig) => SchedulerDialect
-  /** The program that the query runs. */
-  readonly query: string
-  readonly holdsOnlyWhole?: true
-  readonly machine?: Omit<MachineOptions, 'directory'>
-}): Promise<FakeRig> {
+export async function fakeRig(
+  ctx: Context,
+  options: {
+    readonly dialect: (machine: FakeMachine) => Dialect
+    readonly schedulerDialect: (config: BatchConfig) => SchedulerDialect
+    /** The program that the query runs. */
+    readonly query: string
+    readonly holdsOnlyWhole?: true
+    readonly machine?: Omit<MachineOptions, 'directory'>
+  },
+): Promise<FakeRig> {
   const root = ctx.tmp()
   const directory = join(root, 'cluster')
   mkdirSync(directory)
@@ -37,11 +37,18 @@ export async function fakeRig(ctx: Context, options: {
   ctx.after(() => service.close())
   const { binDirectory } = service
   const config: BatchConfig = {
-    stateDirectory: join(root, 'state'), binDirectory, graceSeconds: 300, worklifeSeconds: 60,
+    stateDirectory: join(root, 'state'),
+    binDirectory,
+    graceSeconds: 300,
+    worklifeSeconds: 60,
   }
   let made = 0
   return {
-    machine, service, config, coresTotal: machine.nodes[0]?.cores ?? 0, coresTooMany: 64,
+    machine,
+    service,
+    config,
+    coresTotal: machine.nodes[0]?.cores ?? 0,
+    coresTooMany: 64,
     ...(options.holdsOnlyWhole ? { holdsOnlyWhole: true } : {}),
     async open() {
       const driver = new BatchDriver(options.schedulerDialect(config), config)
@@ -60,7 +67,8 @@ export async function fakeRig(ctx: Context, options: {
 }
 
 export function readOutput(
-  submission: Submission, taskIndex: number,
+  submission: Submission,
+  taskIndex: number,
 ): { stdout: string; stderr: string } {
   const task = submission.tasks.find((one) => one.taskIndex === taskIndex)
   const read = (stream: string): string => {

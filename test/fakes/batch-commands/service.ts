@@ -6,8 +6,7 @@
 
 import { once } from 'node:events'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import type { AddressInfo, Socket } from 'node:net'
-import { createServer } from 'node:net'
+import { createServer, type AddressInfo, type Socket } from 'node:net'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
@@ -96,7 +95,7 @@ export async function startService(root: string, dialect: Dialect): Promise<Serv
     // A program may be ended at any moment.
     socket.on('error', () => {}).on('close', () => sockets.delete(socket))
     socket.setEncoding('utf8').on('data', (text: string) => {
-      const call = callIn(came += text)
+      const call = callIn((came += text))
       if (call) socket.end(isUp ? serve(call) : '')
     })
   }).listen(0, '127.0.0.1')
@@ -108,7 +107,8 @@ export async function startService(root: string, dialect: Dialect): Promise<Serv
     writeFileSync(join(binDirectory, program), clientOf(port, program, dialect), { mode: 0o755 })
   }
   return {
-    binDirectory, faults,
+    binDirectory,
+    faults,
     asked: (program) => counts.get(program) ?? 0,
     start: async () => void (isUp = true),
     stop: async () => void (isUp = false),
@@ -125,17 +125,20 @@ function callIn(text: string): Call | undefined {
   if (count === undefined || fields.length < Number(count)) return undefined
   const [program = '', uid, directory = '', input = '', wordCount] = fields.splice(0, 5)
   const words = fields.splice(0, Number(wordCount))
-  const environment = Object.fromEntries(fields.map((line) => {
-    const at = line.indexOf('=')
-    return [line.slice(0, at), line.slice(at + 1)]
-  }))
+  const environment = Object.fromEntries(
+    fields.map((line) => {
+      const at = line.indexOf('=')
+      return [line.slice(0, at), line.slice(at + 1)]
+    }),
+  )
   return { program, words, directory, environment, input, user: nameOf(Number(uid)) }
 }
 
 function nameOf(uid: number): string {
   const own = userInfo()
   if (own.uid === uid) return own.username
-  const line = readFileSync('/etc/passwd', 'utf8').split('\n')
+  const line = readFileSync('/etc/passwd', 'utf8')
+    .split('\n')
     .find((one) => one.split(':')[2] === String(uid))
   return line?.split(':')[0] ?? String(uid)
 }

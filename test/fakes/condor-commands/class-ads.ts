@@ -5,10 +5,15 @@
 export type Value = number | string | boolean | undefined
 export type Ad = Readonly<Record<string, Value>>
 
-const tokenPattern = new RegExp([
-  String.raw`\s*(?:(\d+(?:\.\d+)?)`, String.raw`"((?:[^"\\]|\\.)*)"`, String.raw`([A-Za-z_][\w.]*)`,
-  String.raw`(=\?=|=!=|[=!<>]=|&&|\|\||[-+*<>!()]))`,
-].join('|'), 'y')
+const tokenPattern = new RegExp(
+  [
+    String.raw`\s*(?:(\d+(?:\.\d+)?)`,
+    String.raw`"((?:[^"\\]|\\.)*)"`,
+    String.raw`([A-Za-z_][\w.]*)`,
+    String.raw`(=\?=|=!=|[=!<>]=|&&|\|\||[-+*<>!()]))`,
+  ].join('|'),
+  'y',
+)
 
 type Token =
   | { readonly kind: 'value'; readonly value: Value }
@@ -34,7 +39,12 @@ function tokensOf(text: string): Token[] {
 
 /** Lowest first. */
 const levels = [
-  ['||'], ['&&'], ['==', '!=', '=?=', '=!='], ['<', '<=', '>', '>='], ['+', '-'], ['*'],
+  ['||'],
+  ['&&'],
+  ['==', '!=', '=?=', '=!='],
+  ['<', '<=', '>', '>='],
+  ['+', '-'],
+  ['*'],
 ]
 
 /** @throws Error when it is no expression */
@@ -92,8 +102,10 @@ export function evaluate(text: string, ad: Ad): Value {
 
 function combine(sign: string, a: Value, b: Value): Value {
   switch (sign) {
-    case '=?=': return a === b
-    case '=!=': return a !== b
+    case '=?=':
+      return a === b
+    case '=!=':
+      return a !== b
     case '&&':
       if (a === false || b === false) return false
       return a === undefined || b === undefined ? undefined : Boolean(a) && Boolean(b)
@@ -105,15 +117,24 @@ function combine(sign: string, a: Value, b: Value): Value {
   if (a === undefined || b === undefined) return undefined
   switch (sign) {
     // Strings compare without regard to case.
-    case '==': return same(a) === same(b)
-    case '!=': return same(a) !== same(b)
-    case '<': return a < b
-    case '<=': return a <= b
-    case '>': return a > b
-    case '>=': return a >= b
-    case '+': return Number(a) + Number(b)
-    case '-': return Number(a) - Number(b)
-    default: return Number(a) * Number(b)
+    case '==':
+      return same(a) === same(b)
+    case '!=':
+      return same(a) !== same(b)
+    case '<':
+      return a < b
+    case '<=':
+      return a <= b
+    case '>':
+      return a > b
+    case '>=':
+      return a >= b
+    case '+':
+      return Number(a) + Number(b)
+    case '-':
+      return Number(a) - Number(b)
+    default:
+      return Number(a) * Number(b)
   }
 }
 
@@ -125,7 +146,8 @@ function same(value: Value): Value {
 export function adsText(ads: readonly Ad[]): string {
   if (ads.length === 0) return ''
   const shown = ads.map((ad) => {
-    const lines = Object.entries(ad).filter(([, value]) => value !== undefined)
+    const lines = Object.entries(ad)
+      .filter(([, value]) => value !== undefined)
       .map(([name, value]) => `  ${JSON.stringify(name)}: ${JSON.stringify(value)}`)
     return `{\n${lines.join(',\n')}\n}\n`
   })

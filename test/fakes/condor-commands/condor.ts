@@ -3,13 +3,15 @@
 // condor_vacate_job, condor_qedit and condor_status, with their words, JSON and messages. Periodic
 // expressions are looked at whenever a command comes, instead of once a minute.
 
-import { dashed, has, valueOf } from '../batch-commands/options.ts'
-import type { Options } from '../batch-commands/options.ts'
-import { isActive } from '../batch-commands/machine.ts'
-import type { FakeJob, FakeMachine, FakeTask } from '../batch-commands/machine.ts'
+import {
+  isActive,
+  type FakeJob,
+  type FakeMachine,
+  type FakeTask,
+} from '../batch-commands/machine.ts'
+import { dashed, has, valueOf, type Options } from '../batch-commands/options.ts'
 import type { Answer, Call, Dialect } from '../batch-commands/service.ts'
-import { adsText, evaluate } from './class-ads.ts'
-import type { Ad, Value } from './class-ads.ts'
+import { adsText, evaluate, type Ad, type Value } from './class-ads.ts'
 import { readSubmitFile } from './submit-file.ts'
 
 /** What the queue knows of a job beside the machine. */
@@ -32,8 +34,12 @@ export function condor(machine: FakeMachine): Dialect {
     const known = extras.get(task)
     if (known) return known
     const made: Extra = {
-      removeReason: undefined, lastStatus: 1, holdCode: undefined, edited: {},
-      suspendedSinceMs: undefined, suspendedMs: 0,
+      removeReason: undefined,
+      lastStatus: 1,
+      holdCode: undefined,
+      edited: {},
+      suspendedSinceMs: undefined,
+      suspendedMs: 0,
     }
     extras.set(task, made)
     return made
@@ -47,25 +53,28 @@ export function condor(machine: FakeMachine): Dialect {
     condor_rm: (call) => queue.act(call, deeds.remove, (task) => queue.remove(task)),
     condor_hold: (call) => queue.act(call, deeds.hold, (task) => queue.hold(task)),
     condor_release: (call) => queue.act(call, deeds.release, (task) => queue.release(task)),
-    condor_suspend: (call) => queue.act(call, deeds.suspend, (task) => {
-      if (task.state === 'suspended') return true
-      if (task.state !== 'running') return false
-      extraOf(task).suspendedSinceMs = Date.now()
-      machine.suspend(task)
-      return true
-    }),
-    condor_continue: (call) => queue.act(call, deeds.continue, (task) => {
-      if (task.state !== 'suspended') return false
-      const extra = extraOf(task)
-      extra.suspendedMs += Date.now() - (extra.suspendedSinceMs ?? Date.now())
-      machine.resume(task)
-      return true
-    }),
-    condor_vacate_job: (call) => queue.act(call, deeds.vacate, (task) => {
-      if (!isActive(task)) return false
-      machine.requeue(task)
-      return true
-    }),
+    condor_suspend: (call) =>
+      queue.act(call, deeds.suspend, (task) => {
+        if (task.state === 'suspended') return true
+        if (task.state !== 'running') return false
+        extraOf(task).suspendedSinceMs = Date.now()
+        machine.suspend(task)
+        return true
+      }),
+    condor_continue: (call) =>
+      queue.act(call, deeds.continue, (task) => {
+        if (task.state !== 'suspended') return false
+        const extra = extraOf(task)
+        extra.suspendedMs += Date.now() - (extra.suspendedSinceMs ?? Date.now())
+        machine.resume(task)
+        return true
+      }),
+    condor_vacate_job: (call) =>
+      queue.act(call, deeds.vacate, (task) => {
+        if (!isActive(task)) return false
+        machine.requeue(task)
+        return true
+      }),
     condor_qedit: (call) => queue.edit(call),
     condor_status: (call) => status(machine, call),
     condor_config_val: settings,
@@ -109,19 +118,33 @@ const deeds = {
 function downText(program: string): string {
   const why = `CEDAR:6001:Failed to connect to ${address}\n`
   switch (program) {
-    case 'condor_submit': return `\nERROR: Failed to connect to local queue manager\n${why}`
-    case 'condor_q': return `\n-- Failed to fetch ads from: ${address} : head\n${why}`
-    case 'condor_status': return `Error: communication error\n${why}`
-    default: return `${program}: Can't connect to schedd\n${why}`
+    case 'condor_submit':
+      return `\nERROR: Failed to connect to local queue manager\n${why}`
+    case 'condor_q':
+      return `\n-- Failed to fetch ads from: ${address} : head\n${why}`
+    case 'condor_status':
+      return `Error: communication error\n${why}`
+    default:
+      return `${program}: Can't connect to schedd\n${why}`
   }
 }
 
 const listWords = {
-  '-json': 'flag', '-allusers': 'flag', '-constraint': 'value', '-attributes': 'value',
-  '-nobatch': 'flag', '-limit': 'value', '-name': 'value', '-long': 'flag',
+  '-json': 'flag',
+  '-allusers': 'flag',
+  '-constraint': 'value',
+  '-attributes': 'value',
+  '-nobatch': 'flag',
+  '-limit': 'value',
+  '-name': 'value',
+  '-long': 'flag',
 } as const
 const actWords = {
-  '-constraint': 'value', '-reason': 'value', '-fast': 'flag', '-name': 'value', '-all': 'flag',
+  '-constraint': 'value',
+  '-reason': 'value',
+  '-fast': 'flag',
+  '-name': 'value',
+  '-all': 'flag',
 } as const
 
 class Queue {
@@ -151,27 +174,38 @@ class Queue {
       const words = `Number of submitted jobs would exceed MAX_JOBS_PER_SUBMISSION\n`
       return { stderr: `\nERROR: Failed to create proc\n${words}`, code: 1 }
     }
-    const job = this.machine.submit({
-      name: attributes['JobBatchName'] ?? '', owner: call.user, queue: '', nodes: 1,
-      coresPerNode: Number(commands.get('request_cpus') ?? 1),
-      memoryBytes: Number(commands.get('request_memory') ?? 0) * 1024 * 1024,
-      walltimeSeconds: undefined, indexes: Array.from({ length: count }, (_, at) => at),
-      array: true, limit: undefined, held: commands.get('hold') === 'true',
-      command: (task) => [
-        commands.get('executable') ?? '', ...argumentsOf(task.job.id, task.index),
-      ],
-      environment: () =>
-        Object.fromEntries(names.map((name) => [name, call.environment[name] ?? ''])),
-      directory: commands.get('initialdir') ?? call.directory,
-      stdout: commands.get('output') ?? '/dev/null', stderr: commands.get('error') ?? '/dev/null',
-      walltimeSignal: 'SIGTERM',
-      attributes: {
-        requirements: commands.get('requirements') ?? 'true',
-        periodic_remove: commands.get('periodic_remove') ?? 'false',
-        leave_in_queue: commands.get('leave_in_queue') ?? 'false',
-        own: JSON.stringify(file.attributes),
+    const job = this.machine.submit(
+      {
+        name: attributes['JobBatchName'] ?? '',
+        owner: call.user,
+        queue: '',
+        nodes: 1,
+        coresPerNode: Number(commands.get('request_cpus') ?? 1),
+        memoryBytes: Number(commands.get('request_memory') ?? 0) * 1024 * 1024,
+        walltimeSeconds: undefined,
+        indexes: Array.from({ length: count }, (_, at) => at),
+        array: true,
+        limit: undefined,
+        held: commands.get('hold') === 'true',
+        command: (task) => [
+          commands.get('executable') ?? '',
+          ...argumentsOf(task.job.id, task.index),
+        ],
+        environment: () =>
+          Object.fromEntries(names.map((name) => [name, call.environment[name] ?? ''])),
+        directory: commands.get('initialdir') ?? call.directory,
+        stdout: commands.get('output') ?? '/dev/null',
+        stderr: commands.get('error') ?? '/dev/null',
+        walltimeSignal: 'SIGTERM',
+        attributes: {
+          requirements: commands.get('requirements') ?? 'true',
+          periodic_remove: commands.get('periodic_remove') ?? 'false',
+          leave_in_queue: commands.get('leave_in_queue') ?? 'false',
+          own: JSON.stringify(file.attributes),
+        },
       },
-    }, '')
+      '',
+    )
     if (has(options, '-terse')) return { stdout: `${job.id}.0 - ${job.id}.${count - 1}\n` }
     return { stdout: `Submitting job(s).\n${count} job(s) submitted to cluster ${job.id}.\n` }
   }
@@ -184,10 +218,18 @@ class Queue {
     const completed = task.state === 'ended' && task.ending === undefined
     const own = JSON.parse(job.attributes['own'] ?? '{}') as Record<string, Value>
     return {
-      ClusterId: job.id, ProcId: task.index, Owner: job.owner, JobStatus: this.statusOf(task),
-      LastJobStatus: extra.lastStatus, EnteredCurrentStatus: seconds(task.changedMs),
-      QDate: seconds(job.submittedMs), NumJobStarts: task.starts, RequestCpus: job.coresPerNode,
-      RequestMemory: job.memoryBytes / 1024 / 1024, ...own, ...extra.edited,
+      ClusterId: job.id,
+      ProcId: task.index,
+      Owner: job.owner,
+      JobStatus: this.statusOf(task),
+      LastJobStatus: extra.lastStatus,
+      EnteredCurrentStatus: seconds(task.changedMs),
+      QDate: seconds(job.submittedMs),
+      NumJobStarts: task.starts,
+      RequestCpus: job.coresPerNode,
+      RequestMemory: job.memoryBytes / 1024 / 1024,
+      ...own,
+      ...extra.edited,
       JobCurrentStartDate: task.starts > 0 ? seconds(task.startedMs) : undefined,
       RemoteHost: task.pid === undefined ? undefined : `slot1@${task.node?.name}`,
       HoldReasonCode: extra.holdCode,
@@ -197,11 +239,13 @@ class Queue {
       CommittedSuspensionTime: completed ? seconds(extra.suspendedMs) : 0,
       ...(completed
         ? {
-            CompletionDate: seconds(task.endedMs), ExitBySignal: task.signal > 0,
+            CompletionDate: seconds(task.endedMs),
+            ExitBySignal: task.signal > 0,
             ...(task.signal > 0 ? { ExitSignal: task.signal } : { ExitCode: task.exitCode }),
           }
         : {}),
-      RemoteUserCpu: task.starts > 0 ? 0.5 : 0, RemoteSysCpu: task.starts > 0 ? 0.25 : 0,
+      RemoteUserCpu: task.starts > 0 ? 0.5 : 0,
+      RemoteSysCpu: task.starts > 0 ? 0.25 : 0,
       ResidentSetSize: task.starts > 0 ? 3084 : 0,
     }
   }
@@ -270,26 +314,30 @@ class Queue {
       return { stderr: `Error: unrecognized argument for switch "${options.fault}"\n`, code: 1 }
     }
     const wanted = valueOf(options, '-attributes')?.split(',')
-    const found = where === 'queue'
-      ? this.chosen(options, this.machine.tasks()).filter((task) => this.inQueue(task))
-      : this.chosen(options, [
-        ...this.machine.tasks().filter((task) => !this.inQueue(task)),
-        ...this.machine.accounted.flatMap((job) => job.tasks),
-      ])
+    const found =
+      where === 'queue'
+        ? this.chosen(options, this.machine.tasks()).filter((task) => this.inQueue(task))
+        : this.chosen(options, [
+            ...this.machine.tasks().filter((task) => !this.inQueue(task)),
+            ...this.machine.accounted.flatMap((job) => job.tasks),
+          ])
     return {
-      stdout: adsText(found.map((task) => {
-        const ad = this.adOf(task)
-        return wanted ? Object.fromEntries(wanted.map((name) => [name, ad[name]])) : ad
-      })),
+      stdout: adsText(
+        found.map((task) => {
+          const ad = this.adOf(task)
+          return wanted ? Object.fromEntries(wanted.map((name) => [name, ad[name]])) : ad
+        }),
+      ),
     }
   }
 
   chosen(options: Options, tasks: readonly FakeTask[]): FakeTask[] {
     const constraint = valueOf(options, '-constraint')
-    return tasks.filter((task) =>
-      (constraint === undefined || evaluate(constraint, this.adOf(task)) === true)
-      && (options.operands.length === 0
-        || options.operands.some((id) => isNamed(task, id))))
+    return tasks.filter(
+      (task) =>
+        (constraint === undefined || evaluate(constraint, this.adOf(task)) === true) &&
+        (options.operands.length === 0 || options.operands.some((id) => isNamed(task, id))),
+    )
   }
 
   act(call: Call, { verb, done, not }: Deed, act: (task: FakeTask) => boolean): Answer {
@@ -329,9 +377,11 @@ class Queue {
 }
 
 const holdReasons: Readonly<Record<number, string>> = {
-  1: 'via condor_hold (by user)', 12: 'Error from slot1@n1: Failed to execute',
-  34: 'Error from slot1@n1: Job has gone over cgroup memory limit of 64 megabytes. '
-    + 'Peak usage: 65 megabytes.',
+  1: 'via condor_hold (by user)',
+  12: 'Error from slot1@n1: Failed to execute',
+  34:
+    'Error from slot1@n1: Job has gone over cgroup memory limit of 64 megabytes. ' +
+    'Peak usage: 65 megabytes.',
 }
 
 function isNamed({ job, index }: FakeTask, id: string): boolean {
@@ -340,7 +390,10 @@ function isNamed({ job, index }: FakeTask, id: string): boolean {
 
 function status(machine: FakeMachine, call: Call): Answer {
   const words = {
-    '-json': 'flag', '-attributes': 'value', '-schedd': 'flag', '-constraint': 'value',
+    '-json': 'flag',
+    '-attributes': 'value',
+    '-schedd': 'flag',
+    '-constraint': 'value',
   } as const
   const options = dashed(words, call.words)
   if (options.fault !== undefined || !has(options, '-json')) {
@@ -352,10 +405,13 @@ function status(machine: FakeMachine, call: Call): Answer {
   const tasks = machine.tasks()
   if (has(options, '-schedd')) {
     return {
-      stdout: adsText([only({
-        Name: 'head', TotalIdleJobs: tasks.filter((task) => task.state === 'queued').length,
-        TotalRunningJobs: tasks.filter(isActive).length,
-      })]),
+      stdout: adsText([
+        only({
+          Name: 'head',
+          TotalIdleJobs: tasks.filter((task) => task.state === 'queued').length,
+          TotalRunningJobs: tasks.filter(isActive).length,
+        }),
+      ]),
     }
   }
   const ads: Ad[] = []
@@ -363,17 +419,28 @@ function status(machine: FakeMachine, call: Call): Answer {
     const busy = machine.coresBusy(node)
     const memory = (bytes: number): number => Math.floor(bytes / 1024 / 1024)
     ads.push({
-      Name: `slot1@${node.name}`, Machine: node.name, SlotType: 'Partitionable',
-      State: 'Unclaimed', Cpus: node.cores - busy, TotalSlotCpus: node.cores,
+      Name: `slot1@${node.name}`,
+      Machine: node.name,
+      SlotType: 'Partitionable',
+      State: 'Unclaimed',
+      Cpus: node.cores - busy,
+      TotalSlotCpus: node.cores,
       Memory: memory(node.memoryBytes - machine.memoryBusy(node)),
       TotalSlotMemory: memory(node.memoryBytes),
     })
     const here = tasks.filter((task) => isActive(task) && task.node === node)
-    here.forEach(({ job }: { job: FakeJob }, at) => ads.push({
-      Name: `slot1_${at + 1}@${node.name}`, Machine: node.name, SlotType: 'Dynamic',
-      State: 'Claimed', Cpus: job.coresPerNode, TotalSlotCpus: job.coresPerNode,
-      Memory: memory(job.memoryBytes), TotalSlotMemory: memory(job.memoryBytes),
-    }))
+    here.forEach(({ job }: { job: FakeJob }, at) =>
+      ads.push({
+        Name: `slot1_${at + 1}@${node.name}`,
+        Machine: node.name,
+        SlotType: 'Dynamic',
+        State: 'Claimed',
+        Cpus: job.coresPerNode,
+        TotalSlotCpus: job.coresPerNode,
+        Memory: memory(job.memoryBytes),
+        TotalSlotMemory: memory(job.memoryBytes),
+      }),
+    )
   }
   return { stdout: adsText(ads.map(only)) }
 }

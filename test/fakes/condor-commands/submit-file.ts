@@ -5,11 +5,31 @@
 import { evaluate } from './class-ads.ts'
 
 const known = new Set([
-  'universe', 'executable', 'transfer_executable', 'arguments', 'initialdir', 'getenv', 'output',
-  'error', 'input', 'log', 'should_transfer_files', 'request_cpus', 'request_memory',
-  'request_gpus', 'request_disk', 'requirements', 'periodic_remove', 'leave_in_queue',
-  'notification', 'concurrency_limits', 'hold', 'accounting_group', 'accounting_group_user',
-  'priority', 'description',
+  'universe',
+  'executable',
+  'transfer_executable',
+  'arguments',
+  'initialdir',
+  'getenv',
+  'output',
+  'error',
+  'input',
+  'log',
+  'should_transfer_files',
+  'request_cpus',
+  'request_memory',
+  'request_gpus',
+  'request_disk',
+  'requirements',
+  'periodic_remove',
+  'leave_in_queue',
+  'notification',
+  'concurrency_limits',
+  'hold',
+  'accounting_group',
+  'accounting_group_user',
+  'priority',
+  'description',
 ])
 
 export interface SubmitFile {
@@ -48,11 +68,16 @@ export function readSubmitFile(text: string): SubmitFile | { readonly fault: str
   const words = splitArguments(commands.get('arguments') ?? '""')
   if (!words) return { fault: 'expected arguments in double quotes' }
   return {
-    commands, count, attributes,
-    argumentsOf: (cluster, process) => words.map((word) => word
-      .replaceAll(/\$\((?:Cluster|ClusterId)\)/gi, String(cluster))
-      .replaceAll(/\$\((?:Process|ProcId)\)/gi, String(process))
-      .replaceAll(/\$\(DOLLAR\)/gi, '$')),
+    commands,
+    count,
+    attributes,
+    argumentsOf: (cluster, process) =>
+      words.map((word) =>
+        word
+          .replaceAll(/\$\((?:Cluster|ClusterId)\)/gi, String(cluster))
+          .replaceAll(/\$\((?:Process|ProcId)\)/gi, String(process))
+          .replaceAll(/\$\(DOLLAR\)/gi, '$'),
+      ),
   }
 }
 

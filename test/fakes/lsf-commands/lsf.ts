@@ -2,22 +2,57 @@
 // bresume, brequeue, bacct, bhosts, bqueues and lshosts, with its words, its minutes, its JSON and
 // its messages. Array indexes count from 1; a job that is no array has index 0.
 
-import { dashed, has, valueOf } from '../batch-commands/options.ts'
-import type { Options } from '../batch-commands/options.ts'
-import { isActive, neverRan } from '../batch-commands/machine.ts'
-import type { FakeJob, FakeMachine, FakeTask } from '../batch-commands/machine.ts'
+import {
+  isActive,
+  neverRan,
+  type FakeJob,
+  type FakeMachine,
+  type FakeTask,
+} from '../batch-commands/machine.ts'
+import { dashed, has, valueOf, type Options } from '../batch-commands/options.ts'
 import type { Answer, Call, Dialect } from '../batch-commands/service.ts'
 
 const mebibyte = 1024 * 1024
 
 const submitWords = {
-  '-J': 'value', '-Jd': 'value', '-q': 'value', '-n': 'value', '-R': 'value', '-W': 'value',
-  '-M': 'value', '-P': 'value', '-o': 'value', '-e': 'value', '-oo': 'value', '-eo': 'value',
-  '-i': 'value', '-cwd': 'value', '-env': 'value', '-gpu': 'value', '-m': 'value', '-w': 'value',
-  '-b': 'value', '-t': 'value', '-u': 'value', '-L': 'value', '-sp': 'value', '-app': 'value',
-  '-We': 'value', '-c': 'value', '-v': 'value', '-g': 'value', '-G': 'value', '-U': 'value',
-  '-H': 'flag', '-r': 'flag', '-rn': 'flag', '-x': 'flag', '-N': 'flag', '-B': 'flag',
-  '-K': 'flag', '-I': 'flag',
+  '-J': 'value',
+  '-Jd': 'value',
+  '-q': 'value',
+  '-n': 'value',
+  '-R': 'value',
+  '-W': 'value',
+  '-M': 'value',
+  '-P': 'value',
+  '-o': 'value',
+  '-e': 'value',
+  '-oo': 'value',
+  '-eo': 'value',
+  '-i': 'value',
+  '-cwd': 'value',
+  '-env': 'value',
+  '-gpu': 'value',
+  '-m': 'value',
+  '-w': 'value',
+  '-b': 'value',
+  '-t': 'value',
+  '-u': 'value',
+  '-L': 'value',
+  '-sp': 'value',
+  '-app': 'value',
+  '-We': 'value',
+  '-c': 'value',
+  '-v': 'value',
+  '-g': 'value',
+  '-G': 'value',
+  '-U': 'value',
+  '-H': 'flag',
+  '-r': 'flag',
+  '-rn': 'flag',
+  '-x': 'flag',
+  '-N': 'flag',
+  '-B': 'flag',
+  '-K': 'flag',
+  '-I': 'flag',
 } as const
 
 export function lsf(machine: FakeMachine): Dialect {
@@ -41,13 +76,15 @@ export function lsf(machine: FakeMachine): Dialect {
     answer: (call) => answers[call.program]?.(call) ?? { code: 127 },
     // The commands try LSB_NTRIES times; ours are told to try once.
     down: (program) => ({
-      stdout: '', code: 255,
-      stderr: program === 'lshosts'
-        ? 'ls_gethostinfo: LIM is down; try later\n'
-        : 'LSF is down. Please wait ...\nbatch system daemon not responding ... still trying\n'
-          + `${program === 'bsub' ? '' : `${program}: `}`
-          + 'Failed in an LSF library call: A socket operation has failed: Connection refused'
-          + `${program === 'bsub' ? '. Job not submitted.' : ''}\n`,
+      stdout: '',
+      code: 255,
+      stderr:
+        program === 'lshosts'
+          ? 'ls_gethostinfo: LIM is down; try later\n'
+          : 'LSF is down. Please wait ...\nbatch system daemon not responding ... still trying\n' +
+            `${program === 'bsub' ? '' : `${program}: `}` +
+            'Failed in an LSF library call: A socket operation has failed: Connection refused' +
+            `${program === 'bsub' ? '. Job not submitted.' : ''}\n`,
     }),
   }
 }
@@ -94,24 +131,37 @@ function bsub(machine: FakeMachine, call: Call): Answer {
   }
   const [name, array] = [title[1], title[2] !== undefined]
   const text = command.length > 0 ? command.join(' ') : call.input
-  const job = machine.submit({
-    name, owner: call.user, queue: queueName, nodes: 1, coresPerNode: wish.cores,
-    memoryBytes: wish.memoryBytes, array, indexes,
-    walltimeSeconds: minutes === undefined ? undefined : minutes * 60,
-    limit: title[3] === undefined ? undefined : Number(title[3]), held: has(options, '-H'),
-    walltimeSignal: 'SIGUSR2',
-    command: (task) => ['/bin/sh', task.job.script],
-    // Jobs get the submitter's environment.
-    environment: (task) => ({
-      ...call.environment, LSB_JOBID: String(task.job.id), LSB_JOBINDEX: String(task.index),
-      LSB_JOBNAME: array ? `${name}[${task.index}]` : name, LSB_QUEUE: queueName,
-      LSB_BATCH_JID: array ? `${task.job.id}[${task.index}]` : String(task.job.id),
-    }),
-    directory: valueOf(options, '-cwd') ?? call.directory,
-    stdout: valueOf(options, '-o') ?? '/dev/null',
-    stderr: valueOf(options, '-e') ?? valueOf(options, '-o') ?? '/dev/null',
-    attributes: {},
-  }, text)
+  const job = machine.submit(
+    {
+      name,
+      owner: call.user,
+      queue: queueName,
+      nodes: 1,
+      coresPerNode: wish.cores,
+      memoryBytes: wish.memoryBytes,
+      array,
+      indexes,
+      walltimeSeconds: minutes === undefined ? undefined : minutes * 60,
+      limit: title[3] === undefined ? undefined : Number(title[3]),
+      held: has(options, '-H'),
+      walltimeSignal: 'SIGUSR2',
+      command: (task) => ['/bin/sh', task.job.script],
+      // Jobs get the submitter's environment.
+      environment: (task) => ({
+        ...call.environment,
+        LSB_JOBID: String(task.job.id),
+        LSB_JOBINDEX: String(task.index),
+        LSB_JOBNAME: array ? `${name}[${task.index}]` : name,
+        LSB_QUEUE: queueName,
+        LSB_BATCH_JID: array ? `${task.job.id}[${task.index}]` : String(task.job.id),
+      }),
+      directory: valueOf(options, '-cwd') ?? call.directory,
+      stdout: valueOf(options, '-o') ?? '/dev/null',
+      stderr: valueOf(options, '-e') ?? valueOf(options, '-o') ?? '/dev/null',
+      attributes: {},
+    },
+    text,
+  )
   const which = valueOf(options, '-q') === undefined ? 'default queue' : 'queue'
   return { stdout: `Job <${job.id}> is submitted to ${which} <${queueName}>.\n` }
 }
@@ -182,7 +232,10 @@ function among(jobs: ReadonlyMap<number, FakeJob>, operand: string): Named | und
 type Act = (machine: FakeMachine, task: FakeTask, options: Options) => string | undefined
 
 function each(
-  machine: FakeMachine, call: Call, words: Readonly<Record<string, 'flag' | 'value'>>, act: Act,
+  machine: FakeMachine,
+  call: Call,
+  words: Readonly<Record<string, 'flag' | 'value'>>,
+  act: Act,
 ): Answer {
   const options = dashed(words, call.words)
   if (options.fault !== undefined || options.operands.length === 0) {
@@ -241,9 +294,22 @@ const requeue: Act = (machine, task) => {
 }
 
 const queryWords = {
-  '-a': 'flag', '-u': 'value', '-J': 'value', '-o': 'value', '-json': 'flag', '-noheader': 'flag',
-  '-w': 'flag', '-l': 'flag', '-p': 'flag', '-r': 'flag', '-d': 'flag', '-q': 'value',
-  '-m': 'value', '-X': 'flag', '-UF': 'flag', '-hms': 'flag',
+  '-a': 'flag',
+  '-u': 'value',
+  '-J': 'value',
+  '-o': 'value',
+  '-json': 'flag',
+  '-noheader': 'flag',
+  '-w': 'flag',
+  '-l': 'flag',
+  '-p': 'flag',
+  '-r': 'flag',
+  '-d': 'flag',
+  '-q': 'value',
+  '-m': 'value',
+  '-X': 'flag',
+  '-UF': 'flag',
+  '-hms': 'flag',
 } as const
 
 function bjobs(machine: FakeMachine, call: Call): Answer {
@@ -254,10 +320,14 @@ function bjobs(machine: FakeMachine, call: Call): Answer {
   }
   const user = valueOf(options, '-u') ?? call.user
   const name = valueOf(options, '-J')
-  const tasks = machine.tasks().filter((task) =>
-    (has(options, '-a') || task.state !== 'ended')
-    && (user === 'all' || task.job.owner === user)
-    && (name === undefined || matches(task.job.name, name)))
+  const tasks = machine
+    .tasks()
+    .filter(
+      (task) =>
+        (has(options, '-a') || task.state !== 'ended') &&
+        (user === 'all' || task.job.owner === user) &&
+        (name === undefined || matches(task.job.name, name)),
+    )
   const records = tasks.map((task) => {
     const shown = showTask(task)
     const lines = format.split(/\s+/).map((field) => {
@@ -284,9 +354,12 @@ function matches(name: string, pattern: string): boolean {
 
 function stateOf(task: FakeTask): string {
   switch (task.state) {
-    case 'queued': return task.held ? 'PSUSP' : 'PEND'
-    case 'running': return 'RUN'
-    case 'suspended': return 'USUSP'
+    case 'queued':
+      return task.held ? 'PSUSP' : 'PEND'
+    case 'running':
+      return 'RUN'
+    case 'suspended':
+      return 'USUSP'
     default:
       return task.ending === undefined && task.exitCode === 0 && task.signal === 0 ? 'DONE' : 'EXIT'
   }
@@ -294,11 +367,16 @@ function stateOf(task: FakeTask): string {
 
 function reasonOf(task: FakeTask): string {
   switch (task.ending) {
-    case 'walltime': return 'TERM_RUNLIMIT: job killed after reaching LSF run time limit'
-    case 'memory': return 'TERM_MEMLIMIT: job killed after reaching LSF memory usage limit'
-    case 'deleted': return task.remark || 'TERM_OWNER: job killed by owner'
-    case 'lost': return 'TERM_ZOMBI: job exited while LSF is not available'
-    default: return ''
+    case 'walltime':
+      return 'TERM_RUNLIMIT: job killed after reaching LSF run time limit'
+    case 'memory':
+      return 'TERM_MEMLIMIT: job killed after reaching LSF memory usage limit'
+    case 'deleted':
+      return task.remark || 'TERM_OWNER: job killed by owner'
+    case 'lost':
+      return 'TERM_ZOMBI: job exited while LSF is not available'
+    default:
+      return ''
   }
 }
 
@@ -316,14 +394,20 @@ function showTask(task: FakeTask): Record<string, string> {
   const until = ended ? task.endedMs : Date.now()
   const seconds = ran ? Math.floor((until - task.startedMs) / 1000) : 0
   return {
-    JOBID: String(job.id), JOBINDEX: String(task.index), STAT: stateOf(task), USER: job.owner,
-    JOB_NAME: job.array ? `${job.name}[${task.index}]` : job.name, QUEUE: job.queue,
+    JOBID: String(job.id),
+    JOBINDEX: String(task.index),
+    STAT: stateOf(task),
+    USER: job.owner,
+    JOB_NAME: job.array ? `${job.name}[${task.index}]` : job.name,
+    QUEUE: job.queue,
     EXIT_CODE: ended && ran && code !== 0 ? String(code) : '',
     EXIT_REASON: ended ? reasonOf(task) : '',
     START_TIME: ran ? dateText(task.startedMs) : '',
     FINISH_TIME: ended ? dateText(task.endedMs) : '',
-    RUN_TIME: `${seconds} second(s)`, CPU_USED: ran ? '0.2 second(s)' : '',
-    MAX_MEM: ran ? '3 Mbytes' : '', PEND_REASON: task.state === 'queued' ? 'Job slots;' : '',
+    RUN_TIME: `${seconds} second(s)`,
+    CPU_USED: ran ? '0.2 second(s)' : '',
+    MAX_MEM: ran ? '3 Mbytes' : '',
+    PEND_REASON: task.state === 'queued' ? 'Job slots;' : '',
   }
 }
 
@@ -331,8 +415,9 @@ function bacct(machine: FakeMachine, call: Call): Answer {
   const options = dashed({ '-l': 'flag', '-UF': 'flag', '-u': 'value' }, call.words)
   if (options.fault !== undefined) return { stderr: 'Usage: bacct [-h]\n', code: 255 }
   const known = new Map(machine.accounted.map((job) => [job.id, job]))
-  const named = options.operands.flatMap((operand) =>
-    lookUp(machine, operand)?.tasks ?? among(known, operand)?.tasks ?? [])
+  const named = options.operands.flatMap(
+    (operand) => lookUp(machine, operand)?.tasks ?? among(known, operand)?.tasks ?? [],
+  )
   const over = named.filter((task) => task.state === 'ended')
   if (over.length === 0) return { stderr: 'No matching job found\n', code: 255 }
   const shown = over.map((task) => {
@@ -342,84 +427,106 @@ function bacct(machine: FakeMachine, call: Call): Answer {
     const reason = reasonOf(task)
     const how = stateOf(task) === 'DONE' ? 'done' : 'exit'
     return [
-      '-'.repeat(78), '',
-      `Job <${id}>, Job Name <${name}>, User <${job.owner}>, Project <default>, `
-        + `Status <${stateOf(task)}>, Queue <${job.queue}>, Command </bin/sh>, `
-        + 'Share group charged </user>',
+      '-'.repeat(78),
+      '',
+      `Job <${id}>, Job Name <${name}>, User <${job.owner}>, Project <default>, ` +
+        `Status <${stateOf(task)}>, Queue <${job.queue}>, Command </bin/sh>, ` +
+        'Share group charged </user>',
       `${longDate(job.submittedMs)}: Submitted from host <n1>, CWD </>;`,
       ...(neverRan(task) ? [] : [`${longDate(task.startedMs)}: Dispatched to <n1>;`]),
-      `${longDate(task.endedMs)}: Completed <${how}>${reason === '' ? '' : `; ${reason}`}.`, '',
+      `${longDate(task.endedMs)}: Completed <${how}>${reason === '' ? '' : `; ${reason}`}.`,
+      '',
       'Accounting information about this job:',
       '     CPU_T     WAIT     TURNAROUND   STATUS     HOG_FACTOR    MEM    SWAP',
-      `      0.20        1              4     ${how}         0.0500     3M      0M`, '',
+      `      0.20        1              4     ${how}         0.0500     3M      0M`,
+      '',
     ].join('\n')
   })
   return {
-    stdout: '\nAccounting information about jobs that are:\n  - submitted by users all\n'
-      + shown.join(''),
+    stdout:
+      '\nAccounting information about jobs that are:\n  - submitted by users all\n' +
+      shown.join(''),
   }
 }
 
 /** `Fri Nov 20 18:01:33`. */
 function longDate(epochMs: number): string {
-  const [weekday = '', day = '', month = '', , time = ''] =
-    new Date(epochMs).toUTCString().split(/,? /)
+  const [weekday = '', day = '', month = '', , time = ''] = new Date(epochMs)
+    .toUTCString()
+    .split(/,? /)
   return `${weekday} ${month} ${String(Number(day)).padStart(2)} ${time}`
 }
 
 function bhosts(machine: FakeMachine, call: Call): Answer {
-  const options = dashed(
-    { '-o': 'value', '-json': 'flag', '-w': 'flag', '-X': 'flag' }, call.words)
+  const options = dashed({ '-o': 'value', '-json': 'flag', '-w': 'flag', '-X': 'flag' }, call.words)
   if (options.fault !== undefined || !has(options, '-json')) {
     return { stderr: 'Usage: bhosts [-h]\n', code: 255 }
   }
   const group = {
-    name: 'group', cores: machine.nodes.reduce((sum, node) => sum + node.cores, 0), memoryBytes: 0,
+    name: 'group',
+    cores: machine.nodes.reduce((sum, node) => sum + node.cores, 0),
+    memoryBytes: 0,
   }
   // All hosts are in one condensed group.
   const records = (has(options, '-X') ? machine.nodes : [group]).map((node) => {
     const busy = machine.coresBusy(node)
     const shown: Record<string, string> = {
-      HOST_NAME: node.name, STATUS: busy >= node.cores ? 'closed_Full' : 'ok',
-      MAX: String(node.cores), NJOBS: String(busy), RUN: String(busy),
-      SSUSP: '0', USUSP: '0', RSV: '0',
+      HOST_NAME: node.name,
+      STATUS: busy >= node.cores ? 'closed_Full' : 'ok',
+      MAX: String(node.cores),
+      NJOBS: String(busy),
+      RUN: String(busy),
+      SSUSP: '0',
+      USUSP: '0',
+      RSV: '0',
     }
     const fields = (valueOf(options, '-o') ?? '').split(/\s+/).map((field) => field.toUpperCase())
     return `    {\n${fields.map((name) => `      "${name}":"${shown[name]}"`).join(',\n')}\n    }`
   })
   return {
-    stdout: `{\n  "COMMAND":"bhosts",\n  "HOSTS":${records.length},\n  "RECORDS":[\n`
-      + `${records.join(',\n')}\n  ]\n}\n`,
+    stdout:
+      `{\n  "COMMAND":"bhosts",\n  "HOSTS":${records.length},\n  "RECORDS":[\n` +
+      `${records.join(',\n')}\n  ]\n}\n`,
   }
 }
 
 function showQueue(machine: FakeMachine, queue: FakeMachine['queues'][number]): string {
   const jobs = machine.tasks().filter(({ job }) => job.queue === queue.name)
-  const slots = (holds: (task: FakeTask) => boolean): number => jobs.filter(holds)
-    .reduce((sum, { job }: { job: FakeJob }) => sum + job.coresPerNode, 0)
+  const slots = (holds: (task: FakeTask) => boolean): number =>
+    jobs.filter(holds).reduce((sum, { job }: { job: FakeJob }) => sum + job.coresPerNode, 0)
   const waiting = slots((task) => task.state === 'queued')
   const running = slots(isActive)
   const numbers = [waiting + running, waiting, running, 0, 0, 0]
-    .map((value) => String(value).padStart(6)).join('')
+    .map((value) => String(value).padStart(6))
+    .join('')
   const minutes = (queue.walltimeSecondsMax ?? 0) / 60
   return [
-    '', `QUEUE: ${queue.name}`, '  -- For normal low priority jobs.', '', 'PARAMETERS/STATISTICS',
+    '',
+    `QUEUE: ${queue.name}`,
+    '  -- For normal low priority jobs.',
+    '',
+    'PARAMETERS/STATISTICS',
     'PRIO NICE STATUS          MAX JL/U JL/P JL/H NJOBS  PEND   RUN SSUSP USUSP  RSV ',
     ` 30    0  Open:Active       -    -    -    -${numbers}`,
-    'Interval for a host to accept two jobs is 0 seconds', '',
-    ...(minutes === 0
-      ? []
-      : ['MAXIMUM LIMITS:', ' RUNLIMIT', ` ${minutes.toFixed(1)} min`, '']),
-    'SCHEDULING PARAMETERS', '           r15s   r1m  r15m   ut      pg    io   ls    it    tmp',
-    ' loadSched   -     -     -     -       -     -    -     -     -', '',
-    'USERS: all', 'HOSTS:  all', '',
+    'Interval for a host to accept two jobs is 0 seconds',
+    '',
+    ...(minutes === 0 ? [] : ['MAXIMUM LIMITS:', ' RUNLIMIT', ` ${minutes.toFixed(1)} min`, '']),
+    'SCHEDULING PARAMETERS',
+    '           r15s   r1m  r15m   ut      pg    io   ls    it    tmp',
+    ' loadSched   -     -     -     -       -     -    -     -     -',
+    '',
+    'USERS: all',
+    'HOSTS:  all',
+    '',
   ].join('\n')
 }
 
 function lshosts(machine: FakeMachine): Answer {
-  const lines = machine.nodes.map((node) =>
-    `${node.name.padEnd(24)} X86_64  Intel_E  60.0 ${String(node.cores).padStart(5)} `
-    + `${String(node.memoryBytes / mebibyte)}M      -    Yes (mg)`)
+  const lines = machine.nodes.map(
+    (node) =>
+      `${node.name.padEnd(24)} X86_64  Intel_E  60.0 ${String(node.cores).padStart(5)} ` +
+      `${String(node.memoryBytes / mebibyte)}M      -    Yes (mg)`,
+  )
   const head = 'HOST_NAME           type    model  cpuf ncpus maxmem maxswp server RESOURCES'
   return { stdout: `${head}\n${lines.join('\n')}\n` }
 }

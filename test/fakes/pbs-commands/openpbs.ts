@@ -4,14 +4,26 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { getopt, has, valueOf } from '../batch-commands/options.ts'
-import type { Options } from '../batch-commands/options.ts'
-import { currentUser, isActive, neverRan } from '../batch-commands/machine.ts'
-import type { FakeJob, FakeMachine, FakeTask } from '../batch-commands/machine.ts'
+import {
+  currentUser,
+  isActive,
+  neverRan,
+  type FakeJob,
+  type FakeMachine,
+  type FakeTask,
+} from '../batch-commands/machine.ts'
+import { getopt, has, valueOf, type Options } from '../batch-commands/options.ts'
 import type { Answer, Call, Dialect } from '../batch-commands/service.ts'
 import { each, fileOf, isOver, jobName, lookUp } from './pbs-jobs.ts'
 import {
-  byteCount, jobEnvironment, pbsFault, pbsText, secondsOf, serverName, taskName, usedTime,
+  byteCount,
+  jobEnvironment,
+  pbsFault,
+  pbsText,
+  secondsOf,
+  serverName,
+  taskName,
+  usedTime,
 } from './pbs-output.ts'
 
 export interface OpenPbsOptions {
@@ -41,17 +53,22 @@ export function openPbs(machine: FakeMachine, options: OpenPbsOptions): Dialect 
     programs: Object.keys(answers),
     readers: ['qsub'],
     answer: (call) => answers[call.program]?.(call) ?? { code: 127 },
-    down: (program) => program === 'pbsnodes'
-      ? {
-          stdout: '', code: 1,
-          stderr: `Connection refused\npbsnodes: cannot connect to server ${serverName}, `
-            + 'error=111\n',
-        }
-      : {
-          stdout: '', code: 111,
-          stderr: `Connection refused\n${program}: cannot connect to server ${serverName} `
-            + '(errno=111)\n',
-        },
+    down: (program) =>
+      program === 'pbsnodes'
+        ? {
+            stdout: '',
+            code: 1,
+            stderr:
+              `Connection refused\npbsnodes: cannot connect to server ${serverName}, ` +
+              'error=111\n',
+          }
+        : {
+            stdout: '',
+            code: 111,
+            stderr:
+              `Connection refused\n${program}: cannot connect to server ${serverName} ` +
+              '(errno=111)\n',
+          },
   }
 }
 
@@ -81,7 +98,8 @@ function qsub(machine: FakeMachine, call: Call): Answer {
   if (indexes.list.length > 10_000) return pbsFault('qsub', 15107)
   const most = queue.walltimeSecondsMax
   if (most !== undefined && (wish.walltimeSeconds ?? 0) > most) return pbsFault('qsub', 15036)
-  const waiting = machine.tasks()
+  const waiting = machine
+    .tasks()
     .filter(({ state, job }) => state !== 'ended' && job.queue === queueName)
   if (waiting.length + indexes.list.length > (queue.tasksMax ?? Infinity)) {
     return pbsFault('qsub', 15046)
@@ -89,23 +107,38 @@ function qsub(machine: FakeMachine, call: Call): Answer {
   const [path] = options.operands
   const script = path === undefined ? call.input : readFileSync(join(call.directory, path), 'utf8')
   const array = range !== undefined
-  const job: FakeJob = machine.submit({
-    name, owner: call.user, queue: queueName, nodes: wish.nodes, coresPerNode: wish.cores,
-    memoryBytes: wish.memoryBytes, walltimeSeconds: wish.walltimeSeconds,
-    indexes: indexes.list, array, limit: indexes.limit, held: has(options, 'h'),
-    command: (task) => [valueOf(options, 'S') ?? '/bin/sh', task.job.script],
-    environment: (task) => ({
-      ...jobEnvironment(call, has(options, 'V')),
-      PBS_JOBID: taskName(task), PBS_JOBNAME: name, PBS_QUEUE: queueName,
-      PBS_ENVIRONMENT: 'PBS_BATCH',
-      ...(array
-        ? { PBS_ARRAY_INDEX: String(task.index), PBS_ARRAY_ID: `${task.job.id}[].${serverName}` }
-        : {}),
-    }),
-    directory: call.environment['HOME'] ?? '/', walltimeSignal: 'SIGTERM',
-    stdout: fileOf(valueOf(options, 'o')), stderr: fileOf(valueOf(options, 'e')),
-    attributes: { rerunable: valueOf(options, 'r') === 'n' ? 'False' : 'True' },
-  }, script)
+  const job: FakeJob = machine.submit(
+    {
+      name,
+      owner: call.user,
+      queue: queueName,
+      nodes: wish.nodes,
+      coresPerNode: wish.cores,
+      memoryBytes: wish.memoryBytes,
+      walltimeSeconds: wish.walltimeSeconds,
+      indexes: indexes.list,
+      array,
+      limit: indexes.limit,
+      held: has(options, 'h'),
+      command: (task) => [valueOf(options, 'S') ?? '/bin/sh', task.job.script],
+      environment: (task) => ({
+        ...jobEnvironment(call, has(options, 'V')),
+        PBS_JOBID: taskName(task),
+        PBS_JOBNAME: name,
+        PBS_QUEUE: queueName,
+        PBS_ENVIRONMENT: 'PBS_BATCH',
+        ...(array
+          ? { PBS_ARRAY_INDEX: String(task.index), PBS_ARRAY_ID: `${task.job.id}[].${serverName}` }
+          : {}),
+      }),
+      directory: call.environment['HOME'] ?? '/',
+      walltimeSignal: 'SIGTERM',
+      stdout: fileOf(valueOf(options, 'o')),
+      stderr: fileOf(valueOf(options, 'e')),
+      attributes: { rerunable: valueOf(options, 'r') === 'n' ? 'False' : 'True' },
+    },
+    script,
+  )
   return { stdout: `${jobName(job)}\n` }
 }
 
@@ -163,7 +196,9 @@ function qstat(machine: FakeMachine, { history }: OpenPbsOptions, call: Call): A
     return { stderr: `${options.fault ?? ''}usage: qstat [-f] …\n`, code: 2 }
   }
   const head = {
-    timestamp: Math.floor(Date.now() / 1000), pbs_version: version, pbs_server: serverName,
+    timestamp: Math.floor(Date.now() / 1000),
+    pbs_version: version,
+    pbs_server: serverName,
   }
   if (has(options, 'Q')) return { stdout: pbsText({ ...head, Queue: showQueues(machine) }) }
   if (has(options, 'B')) {
@@ -173,7 +208,8 @@ function qstat(machine: FakeMachine, { history }: OpenPbsOptions, call: Call): A
   }
   if (has(options, 'x') && !history) {
     return {
-      stdout: pbsText(head), stderr: 'qstat: PBS is not configured to maintain job history\n',
+      stdout: pbsText(head),
+      stderr: 'qstat: PBS is not configured to maintain job history\n',
     }
   }
   const jobs: Record<string, unknown> = {}
@@ -208,7 +244,11 @@ function qstat(machine: FakeMachine, { history }: OpenPbsOptions, call: Call): A
 }
 
 function showJob(
-  { job, tasks, history }: {
+  {
+    job,
+    tasks,
+    history,
+  }: {
     readonly job: FakeJob
     readonly tasks: readonly FakeTask[]
     readonly history: boolean
@@ -226,21 +266,34 @@ function showJob(
   for (const task of tasks) {
     // What the server has no record of (any more) is shown by the array's.
     const isKept = task.state !== 'ended' || (history && !neverRan(task))
-    into[taskName(task)] = isKept ? showTask(task) : {
-      ...showArray(job), job_state: letterOf(task), comment: 'Subjob finished',
-      array_id: jobName(job), array_index: task.index,
-    }
+    into[taskName(task)] = isKept
+      ? showTask(task)
+      : {
+          ...showArray(job),
+          job_state: letterOf(task),
+          comment: 'Subjob finished',
+          array_id: jobName(job),
+          array_index: task.index,
+        }
   }
 }
 
 function common(job: FakeJob): Record<string, unknown> {
   return {
-    Job_Name: job.name, Job_Owner: `${job.owner}@${serverName}`, queue: job.queue,
-    server: serverName, ctime: dateText(job.submittedMs), Hold_Types: 'n', Priority: 0,
-    qtime: dateText(job.submittedMs), Rerunable: job.attributes['rerunable'] ?? 'True',
+    Job_Name: job.name,
+    Job_Owner: `${job.owner}@${serverName}`,
+    queue: job.queue,
+    server: serverName,
+    ctime: dateText(job.submittedMs),
+    Hold_Types: 'n',
+    Priority: 0,
+    qtime: dateText(job.submittedMs),
+    Rerunable: job.attributes['rerunable'] ?? 'True',
     Resource_List: {
-      mem: `${Math.ceil(job.memoryBytes / 1024)}kb`, ncpus: job.coresPerNode * job.nodes,
-      nodect: job.nodes, place: 'free',
+      mem: `${Math.ceil(job.memoryBytes / 1024)}kb`,
+      ncpus: job.coresPerNode * job.nodes,
+      nodect: job.nodes,
+      place: 'free',
       select: `${job.nodes}:ncpus=${job.coresPerNode}`,
       ...(job.walltimeSeconds === undefined ? {} : { walltime: usedTime(job.walltimeSeconds) }),
     },
@@ -256,10 +309,14 @@ function showArray(job: FakeJob): Record<string, unknown> {
   const held = job.tasks.some((task) => task.held)
   const failed = job.tasks.some((task) => task.exitCode !== 0 || task.signal !== 0)
   return {
-    ...common(job), job_state: isOver(job) ? 'F' : held ? 'H' : begun ? 'B' : 'Q',
-    Hold_Types: held ? 'u' : 'n', substate: isOver(job) ? 92 : 70, array: 'True',
-    array_state_count: `Queued:${count('queued')} Running:${count('running')} Exiting:0 `
-      + `Expired:${count('ended')} `,
+    ...common(job),
+    job_state: isOver(job) ? 'F' : held ? 'H' : begun ? 'B' : 'Q',
+    Hold_Types: held ? 'u' : 'n',
+    substate: isOver(job) ? 92 : 70,
+    array: 'True',
+    array_state_count:
+      `Queued:${count('queued')} Running:${count('running')} Exiting:0 ` +
+      `Expired:${count('ended')} `,
     array_indices_submitted: `${job.tasks[0]?.index}-${job.tasks.at(-1)?.index}`,
     array_indices_remaining: waiting.length === 0 ? '-' : ranges(waiting),
     ...(begun ? { Exit_status: failed ? 1 : 0 } : {}),
@@ -280,8 +337,11 @@ function ranges(indexes: readonly number[]): string {
 function showTask(task: FakeTask): Record<string, unknown> {
   const { job } = task
   const shown: Record<string, unknown> = {
-    ...common(job), job_state: letterOf(task), substate: substateOf(task),
-    Hold_Types: task.held ? 'u' : 'n', mtime: dateText(task.changedMs),
+    ...common(job),
+    job_state: letterOf(task),
+    substate: substateOf(task),
+    Hold_Types: task.held ? 'u' : 'n',
+    mtime: dateText(task.changedMs),
     ...(job.array ? { array_id: jobName(job), array_index: task.index } : {}),
   }
   const ran = !neverRan(task) && task.state !== 'queued'
@@ -289,18 +349,26 @@ function showTask(task: FakeTask): Record<string, unknown> {
     const until = task.state === 'ended' ? task.endedMs : Date.now()
     const seconds = Math.max(0, Math.floor((until - task.startedMs) / 1000))
     Object.assign(shown, {
-      exec_host: `${task.node?.name}/0`, exec_vnode: `(${task.node?.name}:ncpus=1)`,
-      stime: dateText(task.startedMs), session_id: task.pid ?? 1, run_count: task.starts,
+      exec_host: `${task.node?.name}/0`,
+      exec_vnode: `(${task.node?.name}:ncpus=1)`,
+      stime: dateText(task.startedMs),
+      session_id: task.pid ?? 1,
+      run_count: task.starts,
       resources_used: {
-        cpupercent: 0, cput: '00:00:01', mem: '3084kb', ncpus: job.coresPerNode,
-        vmem: '13180kb', walltime: usedTime(seconds),
+        cpupercent: 0,
+        cput: '00:00:01',
+        mem: '3084kb',
+        ncpus: job.coresPerNode,
+        vmem: '13180kb',
+        walltime: usedTime(seconds),
       },
     })
   }
   if (task.state !== 'ended') return shown
   const how = task.ending === 'deleted' ? 'terminated' : task.ending ? 'failed' : 'finished'
   return {
-    ...shown, comment: ran ? `Job run at … and ${how}` : `Not Running and ${how}`,
+    ...shown,
+    comment: ran ? `Job run at … and ${how}` : `Not Running and ${how}`,
     ...(ran && task.ending !== 'lost' ? { Exit_status: exitStatusOf(task) } : {}),
     ...(isOver(job) ? { history_timestamp: Math.floor(task.endedMs / 1000) } : {}),
   }
@@ -308,10 +376,14 @@ function showTask(task: FakeTask): Record<string, unknown> {
 
 function letterOf(task: FakeTask): string {
   switch (task.state) {
-    case 'queued': return task.held ? 'H' : 'Q'
-    case 'running': return 'R'
-    case 'suspended': return 'S'
-    default: return isOver(task.job) ? 'F' : 'X'
+    case 'queued':
+      return task.held ? 'H' : 'Q'
+    case 'running':
+      return 'R'
+    case 'suspended':
+      return 'S'
+    default:
+      return isOver(task.job) ? 'F' : 'X'
   }
 }
 
@@ -331,8 +403,9 @@ function exitStatusOf(task: FakeTask): number {
 
 /** As ctime(3) prints it, in UTC, which is what the driver asks for. */
 function dateText(epochMs: number): string {
-  const [day = '', date = '', month = '', year = '', time = ''] =
-    new Date(epochMs).toUTCString().split(/,? /)
+  const [day = '', date = '', month = '', year = '', time = ''] = new Date(epochMs)
+    .toUTCString()
+    .split(/,? /)
   return `${day} ${month} ${String(Number(date)).padStart(2)} ${time} ${year}`
 }
 
@@ -342,14 +415,17 @@ function showQueues(machine: FakeMachine): Record<string, unknown> {
     const jobs = machine.tasks().filter((task) => task.job.queue === name)
     const count = (holds: (task: FakeTask) => boolean): number => jobs.filter(holds).length
     shown[name] = {
-      queue_type: 'Execution', total_jobs: jobs.length,
-      state_count: `Transit:0 Queued:${count((task) => task.state === 'queued' && !task.held)} `
-        + `Held:${count((task) => task.held)} Waiting:0 Running:${count(isActive)} Exiting:0 `
-        + 'Begun:0 ',
+      queue_type: 'Execution',
+      total_jobs: jobs.length,
+      state_count:
+        `Transit:0 Queued:${count((task) => task.state === 'queued' && !task.held)} ` +
+        `Held:${count((task) => task.held)} Waiting:0 Running:${count(isActive)} Exiting:0 ` +
+        'Begun:0 ',
       ...(walltimeSecondsMax === undefined
         ? {}
         : { resources_max: { walltime: usedTime(walltimeSecondsMax) } }),
-      enabled: 'True', started: 'True',
+      enabled: 'True',
+      started: 'True',
     }
   }
   return shown
@@ -366,18 +442,26 @@ function pbsnodes(machine: FakeMachine, call: Call): Answer {
     const busy = machine.coresBusy(node)
     const memory = machine.memoryBusy(node)
     nodes[node.name] = {
-      Mom: `${node.name}.cluster`, Port: 15002, pbs_version: version, ntype: 'PBS',
-      state: busy >= node.cores ? 'job-busy' : 'free', pcpus: node.cores,
+      Mom: `${node.name}.cluster`,
+      Port: 15002,
+      pbs_version: version,
+      ntype: 'PBS',
+      state: busy >= node.cores ? 'job-busy' : 'free',
+      pcpus: node.cores,
       ...(here.length === 0 ? {} : { jobs: here.map(taskName) }),
       resources_available: {
-        arch: 'linux', host: node.name, mem: `${node.memoryBytes / 1024}kb`, ncpus: node.cores,
+        arch: 'linux',
+        host: node.name,
+        mem: `${node.memoryBytes / 1024}kb`,
+        ncpus: node.cores,
         vnode: node.name,
       },
       resources_assigned: {
         ...(memory > 0 ? { mem: `${Math.ceil(memory / 1024)}kb` } : {}),
         ...(busy > 0 ? { ncpus: busy } : {}),
       },
-      resv_enable: 'True', sharing: 'default_shared',
+      resv_enable: 'True',
+      sharing: 'default_shared',
     }
   }
   const timestamp = Math.floor(Date.now() / 1000)
@@ -390,12 +474,16 @@ function qselect(machine: FakeMachine, { history }: OpenPbsOptions, call: Call):
   if (has(options, 'x') && !history) {
     return { stderr: 'qselect: PBS is not configured to maintain job history\n' }
   }
-  const users = valueOf(options, 'u')?.split(',').map((user) => user.replace(/@.*/, ''))
+  const users = valueOf(options, 'u')
+    ?.split(',')
+    .map((user) => user.replace(/@.*/, ''))
   machine.tasks()
-  const found = [...machine.jobs.values()].filter((job) =>
-    (valueOf(options, 'N') ?? job.name) === job.name
-    && (users?.includes(job.owner) ?? true)
-    && (has(options, 'x') || !isOver(job)))
+  const found = [...machine.jobs.values()].filter(
+    (job) =>
+      (valueOf(options, 'N') ?? job.name) === job.name &&
+      (users?.includes(job.owner) ?? true) &&
+      (has(options, 'x') || !isOver(job)),
+  )
   return { stdout: found.map((job) => `${jobName(job)}\n`).join('') }
 }
 

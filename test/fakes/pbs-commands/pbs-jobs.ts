@@ -1,8 +1,7 @@
 // How the fakes of OpenPBS and Torque name jobs, and go through the identifiers they are given.
 
-import { getopt } from '../batch-commands/options.ts'
-import type { Options } from '../batch-commands/options.ts'
 import type { FakeJob, FakeMachine, FakeTask } from '../batch-commands/machine.ts'
+import { getopt, type Options } from '../batch-commands/options.ts'
 import type { Answer, Call } from '../batch-commands/service.ts'
 import { pbsFault, serverName } from './pbs-output.ts'
 
@@ -32,7 +31,9 @@ export function isOver(job: FakeJob): boolean {
 
 /** Does something with each identifier; the last fault decides the exit code. */
 export function each(
-  machine: FakeMachine, call: Call, letters: string,
+  machine: FakeMachine,
+  call: Call,
+  letters: string,
   act: (tasks: readonly FakeTask[], id: string, options: Options) => number | undefined,
 ): Answer {
   const { program } = call

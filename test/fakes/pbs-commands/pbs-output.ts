@@ -7,19 +7,28 @@ export const serverName = 'pbs-server'
 
 /** pbs_error.h and the texts of the server. */
 const errors: Readonly<Record<number, string>> = {
-  15001: 'Unknown Job Id', 15004: 'Invalid request', 15007: 'Unauthorized Request ',
-  15013: 'Unknown/illegal signal name', 15014: 'Illegal attribute or resource value',
-  15016: 'Request invalid for state of job', 15018: 'Unknown queue', 15035: 'Unknown resource',
-  15036: 'Job violates queue and/or server resource limits', 15038: 'job is not rerunnable',
+  15001: 'Unknown Job Id',
+  15004: 'Invalid request',
+  15007: 'Unauthorized Request ',
+  15013: 'Unknown/illegal signal name',
+  15014: 'Illegal attribute or resource value',
+  15016: 'Request invalid for state of job',
+  15018: 'Unknown queue',
+  15035: 'Unknown resource',
+  15036: 'Job violates queue and/or server resource limits',
+  15038: 'job is not rerunnable',
   15046: 'Maximum number of jobs already in queue',
   15107: 'Array job exceeds server or queue size limit',
   15108: 'Resource invalid in "select" specification:',
   15109: '"-lresource=" cannot be used with "select" or "place", resource is: ncpus',
-  15111: 'Cannot have "place" without "select"', 15139: 'Job has finished',
+  15111: 'Cannot have "place" without "select"',
+  15139: 'Job has finished',
 }
 
 export function pbsFault(
-  program: string, number: number, more = '',
+  program: string,
+  number: number,
+  more = '',
 ): { readonly stderr: string; readonly code: number } {
   return { stderr: `${program}: ${errors[number] ?? number}${more}\n`, code: number & 255 }
 }
@@ -37,8 +46,9 @@ export function secondsOf(text: string): number | undefined {
 
 export function usedTime(seconds: number): string {
   const two = (value: number): string => String(value).padStart(2, '0')
-  return `${two(Math.floor(seconds / 3_600))}:${two(Math.floor(seconds / 60) % 60)}:`
-    + two(seconds % 60)
+  return (
+    `${two(Math.floor(seconds / 3_600))}:${two(Math.floor(seconds / 60) % 60)}:` + two(seconds % 60)
+  )
 }
 
 const units: Readonly<Record<string, number>> = { '': 1, k: 2 ** 10, m: 2 ** 20, g: 2 ** 30 }
@@ -58,8 +68,13 @@ export function jobEnvironment(call: Call, all: boolean): Record<string, string>
     if (value !== undefined) passed[`PBS_O_${name}`] = value
   }
   return {
-    PATH: '/usr/local/bin:/usr/bin:/bin', HOME: environment['HOME'] ?? '/', USER: call.user,
-    LOGNAME: call.user, SHELL: '/bin/sh', ...passed, PBS_O_WORKDIR: directory,
+    PATH: '/usr/local/bin:/usr/bin:/bin',
+    HOME: environment['HOME'] ?? '/',
+    USER: call.user,
+    LOGNAME: call.user,
+    SHELL: '/bin/sh',
+    ...passed,
+    PBS_O_WORKDIR: directory,
   }
 }
 
@@ -72,7 +87,8 @@ function indented(value: unknown, depth: number): string {
   if (Array.isArray(value)) return `[${value.map((one) => indented(one, depth)).join(', ')}]`
   if (typeof value !== 'object' || value === null) return JSON.stringify(value)
   const inner = '\t'.repeat(depth + 1)
-  const lines = Object.entries(value)
-    .map(([name, one]) => `${inner}${JSON.stringify(name)}:\t${indented(one, depth + 1)}`)
+  const lines = Object.entries(value).map(
+    ([name, one]) => `${inner}${JSON.stringify(name)}:\t${indented(one, depth + 1)}`,
+  )
   return lines.length === 0 ? '{\n}' : `{\n${lines.join(',\n')}\n${'\t'.repeat(depth)}}`
 }

@@ -7,17 +7,37 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import {
+  isActive,
+  neverRan,
+  type FakeJob,
+  type FakeMachine,
+  type FakeTask,
+} from '../batch-commands/machine.ts'
 import { getopt, has, valueOf } from '../batch-commands/options.ts'
-import { isActive, neverRan } from '../batch-commands/machine.ts'
-import type { FakeJob, FakeMachine, FakeTask } from '../batch-commands/machine.ts'
 import type { Answer, Call, Dialect } from '../batch-commands/service.ts'
 import { each, fileOf, isOver, jobName } from './pbs-jobs.ts'
 import {
-  byteCount, jobEnvironment, pbsFault, secondsOf, serverName, taskName, usedTime,
+  byteCount,
+  jobEnvironment,
+  pbsFault,
+  secondsOf,
+  serverName,
+  taskName,
+  usedTime,
 } from './pbs-output.ts'
 
 const known = new Set([
-  'walltime', 'nodes', 'mem', 'pmem', 'vmem', 'ncpus', 'procs', 'software', 'file', 'nice',
+  'walltime',
+  'nodes',
+  'mem',
+  'pmem',
+  'vmem',
+  'ncpus',
+  'procs',
+  'software',
+  'file',
+  'nice',
 ])
 
 export function torque(machine: FakeMachine, { operator }: { operator: boolean }): Dialect {
@@ -25,21 +45,23 @@ export function torque(machine: FakeMachine, { operator }: { operator: boolean }
     qsub: (call) => qsub(machine, call),
     qstat: (call) => qstat(machine, call),
     qselect: (call) => qselect(machine, call),
-    qdel: (call) => each(machine, call, 'ab:cm:pW:t:', (tasks, _id, options) => {
-      for (const task of chosen(tasks, valueOf(options, 't'))) machine.end(task, 'deleted')
-      return undefined
-    }),
+    qdel: (call) =>
+      each(machine, call, 'ab:cm:pW:t:', (tasks, _id, options) => {
+        for (const task of chosen(tasks, valueOf(options, 't'))) machine.end(task, 'deleted')
+        return undefined
+      }),
     qhold: (call) => holding(machine, call),
     qrls: (call) => holding(machine, call),
     qsig: (call) => qsig(machine, operator, call),
-    qrerun: (call) => each(machine, call, 'm:f', (tasks) => {
-      const active = tasks.filter(isActive)
-      if (!operator) return 15007
-      if (active.length === 0) return 15016
-      if (active.some(({ job }) => job.attributes['rerunable'] === 'False')) return 15038
-      for (const task of active) machine.requeue(task)
-      return undefined
-    }),
+    qrerun: (call) =>
+      each(machine, call, 'm:f', (tasks) => {
+        const active = tasks.filter(isActive)
+        if (!operator) return 15007
+        if (active.length === 0) return 15016
+        if (active.some(({ job }) => job.attributes['rerunable'] === 'False')) return 15038
+        for (const task of active) machine.requeue(task)
+        return undefined
+      }),
     pbsnodes: (call) => pbsnodes(machine, call),
   }
   return {
@@ -47,10 +69,12 @@ export function torque(machine: FakeMachine, { operator }: { operator: boolean }
     readers: ['qsub'],
     answer: (call) => answers[call.program]?.(call) ?? { code: 127 },
     down: (program) => ({
-      stdout: '', code: program === 'pbsnodes' ? 1 : 111,
-      stderr: `Unable to communicate with ${serverName}(127.0.0.1)\n`
-        + `Cannot connect to specified server host '${serverName}'.\n`
-        + (program === 'pbsnodes'
+      stdout: '',
+      code: program === 'pbsnodes' ? 1 : 111,
+      stderr:
+        `Unable to communicate with ${serverName}(127.0.0.1)\n` +
+        `Cannot connect to specified server host '${serverName}'.\n` +
+        (program === 'pbsnodes'
           ? `pbsnodes: cannot connect to server ${serverName}, error=111 (Connection refused)\n`
           : `${program}: cannot connect to server ${serverName} (errno=111) Connection refused\n`),
     }),
@@ -100,16 +124,23 @@ function qsub(machine: FakeMachine, call: Call): Answer {
   const walltimeSeconds = walltime === undefined ? undefined : secondsOf(walltime)
   const place = /^(\d+):ppn=(\d+)(?::gpus=(\d+))?$/.exec(asked.get('nodes') ?? '1:ppn=1')
   const memoryBytes = byteCount(asked.get('mem') ?? '0')
-  const fault = walltime !== undefined && walltimeSeconds === undefined ? 'walltime'
-    : !place ? 'nodes' : memoryBytes === undefined ? 'mem' : undefined
+  const fault =
+    walltime !== undefined && walltimeSeconds === undefined
+      ? 'walltime'
+      : !place
+        ? 'nodes'
+        : memoryBytes === undefined
+          ? 'mem'
+          : undefined
   if (fault !== undefined || !place || memoryBytes === undefined) {
     return pbsFault('qsub', 15014, ` for  Resource_List.${fault}`)
   }
   if ((walltimeSeconds ?? 0) > (queue.walltimeSecondsMax ?? Infinity)) {
     return {
       code: 15036 & 255,
-      stderr: 'qsub: Job exceeds queue resource limits MSG=cannot satisfy queue max walltime '
-        + 'requirement\n',
+      stderr:
+        'qsub: Job exceeds queue resource limits MSG=cannot satisfy queue max walltime ' +
+        'requirement\n',
     }
   }
   const open = machine.tasks().filter(({ state }) => state !== 'ended')
@@ -121,20 +152,36 @@ function qsub(machine: FakeMachine, call: Call): Answer {
   const array = request !== undefined
   const name = valueOf(options, 'N') ?? 'STDIN'
   const output = fileOf(valueOf(options, 'o'))
-  const job = machine.submit({
-    name, owner: call.user, queue: queueName, nodes: Number(place[1]),
-    coresPerNode: Number(place[2]), memoryBytes, walltimeSeconds, indexes: indexes.list, array,
-    limit: indexes.limit, held: has(options, 'h'), walltimeSignal: 'SIGTERM',
-    command: (task) => [valueOf(options, 'S') ?? '/bin/sh', task.job.script],
-    environment: (task) => ({
-      ...jobEnvironment(call, has(options, 'V')),
-      PBS_JOBID: taskName(task), PBS_JOBNAME: nameOf(task), PBS_QUEUE: queueName,
-      PBS_ENVIRONMENT: 'PBS_BATCH', ...(array ? { PBS_ARRAYID: String(task.index) } : {}),
-    }),
-    directory: call.environment['HOME'] ?? '/',
-    stdout: output === '/dev/null' ? output : `${output}${array ? '-0' : ''}`, stderr: '/dev/null',
-    attributes: { rerunable: valueOf(options, 'r') === 'n' ? 'False' : 'True' },
-  }, script)
+  const job = machine.submit(
+    {
+      name,
+      owner: call.user,
+      queue: queueName,
+      nodes: Number(place[1]),
+      coresPerNode: Number(place[2]),
+      memoryBytes,
+      walltimeSeconds,
+      indexes: indexes.list,
+      array,
+      limit: indexes.limit,
+      held: has(options, 'h'),
+      walltimeSignal: 'SIGTERM',
+      command: (task) => [valueOf(options, 'S') ?? '/bin/sh', task.job.script],
+      environment: (task) => ({
+        ...jobEnvironment(call, has(options, 'V')),
+        PBS_JOBID: taskName(task),
+        PBS_JOBNAME: nameOf(task),
+        PBS_QUEUE: queueName,
+        PBS_ENVIRONMENT: 'PBS_BATCH',
+        ...(array ? { PBS_ARRAYID: String(task.index) } : {}),
+      }),
+      directory: call.environment['HOME'] ?? '/',
+      stdout: output === '/dev/null' ? output : `${output}${array ? '-0' : ''}`,
+      stderr: '/dev/null',
+      attributes: { rerunable: valueOf(options, 'r') === 'n' ? 'False' : 'True' },
+    },
+    script,
+  )
   return { stdout: `${jobName(job)}\n` }
 }
 
@@ -154,7 +201,8 @@ function qstat(machine: FakeMachine, call: Call): Answer {
   const user = has(options, 'f') ? valueOf(options, 'u') : undefined
   const own = [...machine.jobs.values()].filter(({ owner }) => (user ?? owner) === owner)
   const shown = own.flatMap((job) =>
-    job.array && !has(options, 't') ? [showArray(job)] : job.tasks.map(showTask))
+    job.array && !has(options, 't') ? [showArray(job)] : job.tasks.map(showTask),
+  )
   return { stdout: `<?xml version="1.0"?>\n<Data>${shown.join('')}</Data>\n` }
 }
 
@@ -164,18 +212,31 @@ function element(name: string, value: string | number | undefined): string {
 
 function common(job: FakeJob): string {
   const seconds = Math.floor(job.submittedMs / 1000)
-  return element('Job_Owner', `${job.owner}@${serverName}`) + element('queue', job.queue)
-    + element('server', serverName) + element('ctime', seconds) + element('qtime', seconds)
-    + element('Rerunable', job.attributes['rerunable'])
-    + element('Resource_List', element('nodes', `${job.nodes}:ppn=${job.coresPerNode}`)
-      + element('mem', job.memoryBytes)
-      + element('walltime', usedTime(job.walltimeSeconds ?? 0)))
-    + element('Variable_List', 'PBS_O_HOME=/root,PBS_O_PATH=/usr/bin:/bin')
+  return (
+    element('Job_Owner', `${job.owner}@${serverName}`) +
+    element('queue', job.queue) +
+    element('server', serverName) +
+    element('ctime', seconds) +
+    element('qtime', seconds) +
+    element('Rerunable', job.attributes['rerunable']) +
+    element(
+      'Resource_List',
+      element('nodes', `${job.nodes}:ppn=${job.coresPerNode}`) +
+        element('mem', job.memoryBytes) +
+        element('walltime', usedTime(job.walltimeSeconds ?? 0)),
+    ) +
+    element('Variable_List', 'PBS_O_HOME=/root,PBS_O_PATH=/usr/bin:/bin')
+  )
 }
 
 function showArray(job: FakeJob): string {
-  return element('Job', element('Job_Id', jobName(job)) + element('Job_Name', job.name)
-    + element('job_state', isOver(job) ? 'C' : 'R') + common(job))
+  return element(
+    'Job',
+    element('Job_Id', jobName(job)) +
+      element('Job_Name', job.name) +
+      element('job_state', isOver(job) ? 'C' : 'R') +
+      common(job),
+  )
 }
 
 function showTask(task: FakeTask): string {
@@ -183,34 +244,47 @@ function showTask(task: FakeTask): string {
   const ran = !neverRan(task) && task.state !== 'queued'
   const until = task.state === 'ended' ? task.endedMs : Date.now()
   const used = Math.max(0, Math.floor((until - task.startedMs) / 1000))
-  return element('Job', [
-    element('Job_Id', taskName(task)), element('Job_Name', nameOf(task)),
-    element('job_state', letterOf(task)), common(job),
-    element('Hold_Types', task.held ? 'u' : 'n'),
-    ...(job.array ? [element('job_array_id', task.index)] : []),
-    ...(ran
-      ? [
-          element('resources_used', element('cput', '00:00:01') + element('mem', '3084kb')
-            + element('walltime', usedTime(used))),
-          element('exec_host', `${task.node?.name}/0`),
-          element('start_time', Math.floor(task.startedMs / 1000)),
-        ]
-      : []),
-    ...(task.state === 'ended'
-      ? [
-          element('exit_status', exitStatusOf(task)),
-          element('comp_time', Math.floor(task.endedMs / 1000)),
-        ]
-      : []),
-  ].join(''))
+  return element(
+    'Job',
+    [
+      element('Job_Id', taskName(task)),
+      element('Job_Name', nameOf(task)),
+      element('job_state', letterOf(task)),
+      common(job),
+      element('Hold_Types', task.held ? 'u' : 'n'),
+      ...(job.array ? [element('job_array_id', task.index)] : []),
+      ...(ran
+        ? [
+            element(
+              'resources_used',
+              element('cput', '00:00:01') +
+                element('mem', '3084kb') +
+                element('walltime', usedTime(used)),
+            ),
+            element('exec_host', `${task.node?.name}/0`),
+            element('start_time', Math.floor(task.startedMs / 1000)),
+          ]
+        : []),
+      ...(task.state === 'ended'
+        ? [
+            element('exit_status', exitStatusOf(task)),
+            element('comp_time', Math.floor(task.endedMs / 1000)),
+          ]
+        : []),
+    ].join(''),
+  )
 }
 
 function letterOf(task: FakeTask): string {
   switch (task.state) {
-    case 'queued': return task.held ? 'H' : 'Q'
-    case 'running': return 'R'
-    case 'suspended': return 'S'
-    default: return 'C'
+    case 'queued':
+      return task.held ? 'H' : 'Q'
+    case 'running':
+      return 'R'
+    case 'suspended':
+      return 'S'
+    default:
+      return 'C'
   }
 }
 
@@ -223,21 +297,29 @@ function exitStatusOf(task: FakeTask): number | undefined {
 }
 
 function showQueues(machine: FakeMachine): string {
-  return machine.queues.map(({ name, walltimeSecondsMax }) => {
-    const jobs = machine.tasks().filter((task) => task.job.queue === name)
-    const count = (holds: (task: FakeTask) => boolean): number => jobs.filter(holds).length
-    return [
-      `Queue: ${name}`, '    queue_type = Execution', `    total_jobs = ${jobs.length}`,
-      '    state_count = Transit:0 '
-        + `Queued:${count((task) => task.state === 'queued' && !task.held)} `
-        + `Held:${count((task) => task.held)} Waiting:0 Running:${count(isActive)} Exiting:0 `
-        + `Complete:${count((task) => task.state === 'ended')} `,
-      ...(walltimeSecondsMax === undefined
-        ? []
-        : [`    resources_max.walltime = ${usedTime(walltimeSecondsMax)}`]),
-      '    mtime = Fri Nov 20 10:00:00 2026', '    enabled = True', '    started = True', '', '',
-    ].join('\n')
-  }).join('')
+  return machine.queues
+    .map(({ name, walltimeSecondsMax }) => {
+      const jobs = machine.tasks().filter((task) => task.job.queue === name)
+      const count = (holds: (task: FakeTask) => boolean): number => jobs.filter(holds).length
+      return [
+        `Queue: ${name}`,
+        '    queue_type = Execution',
+        `    total_jobs = ${jobs.length}`,
+        '    state_count = Transit:0 ' +
+          `Queued:${count((task) => task.state === 'queued' && !task.held)} ` +
+          `Held:${count((task) => task.held)} Waiting:0 Running:${count(isActive)} Exiting:0 ` +
+          `Complete:${count((task) => task.state === 'ended')} `,
+        ...(walltimeSecondsMax === undefined
+          ? []
+          : [`    resources_max.walltime = ${usedTime(walltimeSecondsMax)}`]),
+        '    mtime = Fri Nov 20 10:00:00 2026',
+        '    enabled = True',
+        '    started = True',
+        '',
+        '',
+      ].join('\n')
+    })
+    .join('')
 }
 
 function pbsnodes(machine: FakeMachine, call: Call): Answer {
@@ -254,12 +336,20 @@ function pbsnodes(machine: FakeMachine, call: Call): Answer {
       return `${slot - first === 1 ? first : `${first}-${slot - 1}`}/${taskName(task)}`
     })
     const kilobytes = Math.floor(node.memoryBytes / 1024)
-    return element('Node', element('name', node.name)
-      + element('state', slot >= node.cores ? 'job-exclusive' : 'free') + element('np', node.cores)
-      + element('ntype', 'cluster') + (jobs.length === 0 ? '' : element('jobs', jobs.join(',')))
-      + element('status', `rectime=1795183200,state=free,ncpus=${node.cores},`
-        + `physmem=${kilobytes}kb,availmem=${kilobytes}kb,totmem=${kilobytes}kb,opsys=linux`)
-      + element('mom_service_port', 15002))
+    return element(
+      'Node',
+      element('name', node.name) +
+        element('state', slot >= node.cores ? 'job-exclusive' : 'free') +
+        element('np', node.cores) +
+        element('ntype', 'cluster') +
+        (jobs.length === 0 ? '' : element('jobs', jobs.join(','))) +
+        element(
+          'status',
+          `rectime=1795183200,state=free,ncpus=${node.cores},` +
+            `physmem=${kilobytes}kb,availmem=${kilobytes}kb,totmem=${kilobytes}kb,opsys=linux`,
+        ) +
+        element('mom_service_port', 15002),
+    )
   })
   return { stdout: `<?xml version="1.0"?>\n<Data>${shown.join('')}</Data>\n` }
 }
@@ -267,8 +357,9 @@ function pbsnodes(machine: FakeMachine, call: Call): Answer {
 function qselect(machine: FakeMachine, call: Call): Answer {
   const options = getopt('qselect', 'a:A:ec:h:l:N:p:q:r:s:u:', call.words)
   if (options.fault !== undefined) return { stderr: `${options.fault}usage: qselect\n`, code: 2 }
-  const found = machine.tasks().filter((task) =>
-    (valueOf(options, 'N') ?? nameOf(task)) === nameOf(task))
+  const found = machine
+    .tasks()
+    .filter((task) => (valueOf(options, 'N') ?? nameOf(task)) === nameOf(task))
   return { stdout: found.map((task) => `${taskName(task)}\n`).join('') }
 }
 

@@ -1,29 +1,26 @@
 // The access matrix of the local API: every route against every kind of caller, through the real
 // listeners. A new route fails this test until it has a row.
 
-import { request } from 'node:http'
-import type { RequestOptions } from 'node:http'
+import { request, type RequestOptions } from 'node:http'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import type { Config } from '../../../node/config/config.ts'
-import { openConsole } from '../../../node/console/listener.ts'
-import { startMonitor } from '../../../node/http/monitor.ts'
-import type { ApiReason } from '../../../node/http/refusal.ts'
-import { refused } from '../../../node/http/refusal.ts'
 import { endpoints } from '../../../node/api/endpoints/table.ts'
 import type { Services } from '../../../node/api/services.ts'
 import { openSockets } from '../../../node/api/sockets.ts'
+import type { Config } from '../../../node/config/config.ts'
+import { openConsole } from '../../../node/console/listener.ts'
+import { startMonitor } from '../../../node/http/monitor.ts'
+import { refused, type ApiReason } from '../../../node/http/refusal.ts'
 import { clock } from '../../../node/system/clock.ts'
-import type { Opened } from '../../../node/system/opened.ts'
 import { createLogger } from '../../../node/system/logger.ts'
+import type { Opened } from '../../../node/system/opened.ts'
 import { keyPairFromSeed, toHex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
-import { signCaller } from '../../../protocol/rules/jobs/users/caller.ts'
 import { userSignerName } from '../../../protocol/rules/jobs/job.ts'
 import { signRequest } from '../../../protocol/rules/jobs/request.ts'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
+import { signCaller } from '../../../protocol/rules/jobs/users/caller.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('access to the local API')
 
@@ -146,7 +143,9 @@ sweoA -ura -  GET /v1/billing
 ----A ---- -  POST /v1/federation/retire
 ----A ---- -  POST /v1/federation/reinstate
 ----A ---- -  GET /v1/projects/homes
-`.trim().split('\n')
+`
+  .trim()
+  .split('\n')
 
 const site = 'a.example' as SiteName
 const job = 'abcdef012345'
@@ -164,11 +163,18 @@ function daemonWith(others: Others): Services {
     ['keys', new Map(['ada', 'eve'].map((user) => [keyOf(user), { user, state: 'good' }]))],
   ])
   const viewerOf = (role: string) => ({
-    user: 'ada', key: keyOf('ada'), browser: '', isAdmin: role === 'admin', others,
+    user: 'ada',
+    key: keyOf('ada'),
+    browser: '',
+    isAdmin: role === 'admin',
+    others,
     ...(role === 'auditor' && { isAuditor: true, others: 'none' }),
   })
   return {
-    self: { site }, tables, logins: { others, viewerOf }, metrics: { addDoor: () => {} },
+    self: { site },
+    tables,
+    logins: { others, viewerOf },
+    metrics: { addDoor: () => {} },
     requests: { isOperator: (key: string) => key === keyOf('olga') },
   } as unknown as Services
 }
@@ -185,10 +191,22 @@ function instrument(ctx: Context): void {
     const original = { ...endpoint }
     ctx.after(() => Object.assign(endpoint, original))
     const fields = signedByBrowser[`${endpoint.method} ${endpoint.path}`]
-    const note = fields && signRequest({
-      verb: 'status', job, user: 'ada', key: keyOf('ada'), home: site, via: site, at: clock.now(),
-      nonce: '0'.repeat(32), ...fields,
-    }, { name: userSignerName('ada'), key: pairOf('ada') })
+    const note =
+      fields &&
+      signRequest(
+        {
+          verb: 'status',
+          job,
+          user: 'ada',
+          key: keyOf('ada'),
+          home: site,
+          via: site,
+          at: clock.now(),
+          nonce: '0'.repeat(32),
+          ...fields,
+        },
+        { name: userSignerName('ada'), key: pairOf('ada') },
+      )
     endpoint.read = () => ok({ id: job, scope: 'own', note })
     endpoint.answer = async (daemon, params, caller) => {
       const call = (on: Services) => original.answer(on, params, caller).catch(() => ok(undefined))
@@ -196,8 +214,9 @@ function instrument(ctx: Context): void {
       if (result.ok) return refused('conflict', 'allowed')
       const { reason } = result.refusal
       // A hidden job gets the same response as a job that does not exist.
-      const isHidden = endpoint.path.includes(':id')
-        && isDeepStrictEqual(result, await call({ ...daemon, tables: new Map() }))
+      const isHidden =
+        endpoint.path.includes(':id') &&
+        isDeepStrictEqual(result, await call({ ...daemon, tables: new Map() }))
       const isDenied = isHidden || fields !== undefined || denials.includes(reason)
       return isDenied ? result : refused('conflict', 'allowed')
     }
@@ -207,29 +226,38 @@ function instrument(ctx: Context): void {
 function statusOf(options: RequestOptions): Promise<number | undefined> {
   return new Promise((resolve, reject) => {
     request(options, (response) => response.resume().on('end', () => resolve(response.statusCode)))
-      .on('error', reject).end()
+      .on('error', reject)
+      .end()
   })
 }
 
 async function measure(ctx: Context, others: Others): Promise<string[]> {
   const directory = ctx.tmp()
   const logger = createLogger({
-    sink: { write: () => {} }, level: 'error', readable: false, linesPerSecondMax: 1,
+    sink: { write: () => {} },
+    level: 'error',
+    readable: false,
+    linesPerSecondMax: 1,
   })
   const add = (server: { stop(): Promise<void> }): unknown => {
     ctx.after(() => server.stop())
     return server
   }
   const config = {
-    api: { socketMode: 0o660 }, console: { socketMode: 0o600, url: '', frames: [], listen: 'off' },
+    api: { socketMode: 0o660 },
+    console: { socketMode: 0o600, url: '', frames: [], listen: 'off' },
     limits: { apiConnectionsMax: 64, consoleConnectionsMax: 64 },
   } as unknown as Config
   const parts = { directory, config, opened: { add } as unknown as Opened, logger }
   await openSockets(parts, daemonWith(others))
   await openConsole(parts, daemonWith(others))
   const monitor = await startMonitor({
-    listen: { host: '127.0.0.1', port: 0 }, token: () => undefined, logger,
-    metrics: async () => ({ type: '', text: '' }), isAlive: () => true, isReady: () => true,
+    listen: { host: '127.0.0.1', port: 0 },
+    token: () => undefined,
+    logger,
+    metrics: async () => ({ type: '', text: '' }),
+    isAlive: () => true,
+    isReady: () => true,
   })
   add(monitor)
   instrument(ctx)
@@ -239,21 +267,32 @@ async function measure(ctx: Context, others: Others): Promise<string[]> {
   const rows: string[] = []
   for (const { method, path: pattern } of endpoints) {
     const path = pattern.replace(/:\w+/, job)
-    const signed = (user: string) => socket('node.sock', {
-      'x-gridnode-caller':
-        signCaller(user, pairOf(user), { target: `${method} ${path}`, nowMs: clock.now() }),
-    })
+    const signed = (user: string) =>
+      socket('node.sock', {
+        'x-gridnode-caller': signCaller(user, pairOf(user), {
+          target: `${method} ${path}`,
+          nowMs: clock.now(),
+        }),
+      })
     const callers = {
-      s: socket('node.sock'), w: signed('ada'), e: signed('eve'), o: signed('olga'),
+      s: socket('node.sock'),
+      w: signed('ada'),
+      e: signed('eve'),
+      o: signed('olga'),
       A: socket('admin.sock'),
-      n: socket('console.sock'), u: browser('user'), r: browser('auditor'), a: browser('admin'),
+      n: socket('console.sock'),
+      u: browser('user'),
+      r: browser('auditor'),
+      a: browser('admin'),
       m: { host: '127.0.0.1', port: monitor.port },
     }
-    const cells = await Promise.all(Object.entries(callers).map(async ([letter, options]) => {
-      const status = await statusOf({ ...options, method, path })
-      assert.ok([400, 401, 403, 404, 405, 409].includes(status ?? 0), `${path}: ${status}`)
-      return status === 409 ? letter : '-'
-    }))
+    const cells = await Promise.all(
+      Object.entries(callers).map(async ([letter, options]) => {
+        const status = await statusOf({ ...options, method, path })
+        assert.ok([400, 401, 403, 404, 405, 409].includes(status ?? 0), `${path}: ${status}`)
+        return status === 409 ? letter : '-'
+      }),
+    )
     rows.push(`${cells.join('').replace(/^(.{5})(.{4})/, '$1 $2 ')}  ${method} ${pattern}`)
   }
   return rows
@@ -261,37 +300,51 @@ async function measure(ctx: Context, others: Others): Promise<string[]> {
 
 t('each route allows exactly the callers of its row', async (ctx) => {
   const rows = await measure(ctx, 'summary')
-  assert.equal(rows.filter((row) => !matrix.includes(row)), [], 'rows that the matrix lacks')
-  assert.equal(matrix.filter((row) => !rows.includes(row)), [], 'rows without a route')
+  assert.equal(
+    rows.filter((row) => !matrix.includes(row)),
+    [],
+    'rows that the matrix lacks',
+  )
+  assert.equal(
+    matrix.filter((row) => !rows.includes(row)),
+    [],
+    'rows without a route',
+  )
 })
 
 t('console.others = "all" opens the contents of jobs to all users of the socket', async (ctx) => {
   const rows = await measure(ctx, 'all')
-  assert.equal(rows.filter((row) => !matrix.includes(row)), [
-    'sweoA -u-a -  GET /v1/jobs/:id/log',
-    'sweoA ---- -  GET /v1/jobs/:id/results',
-    'sweoA -u-a -  GET /v1/jobs/:id/results/file',
-    'sweoA -u-a -  GET /v1/jobs/:id/results/all',
-    'sweoA ---- -  POST /v1/jobs/:id/results/files',
-    'sweoA ---- -  GET /v1/jobs/:id/tree',
-    'sweoA ---- -  GET /v1/jobs/:id/tree/file',
-    'sweoA ---a -  GET /v1/view/queue',
-    'sweoA -u-a -  GET /v1/view/jobs/:id/results',
-    'sweoA -u-a -  GET /v1/view/jobs/:id/log',
-  ])
+  assert.equal(
+    rows.filter((row) => !matrix.includes(row)),
+    [
+      'sweoA -u-a -  GET /v1/jobs/:id/log',
+      'sweoA ---- -  GET /v1/jobs/:id/results',
+      'sweoA -u-a -  GET /v1/jobs/:id/results/file',
+      'sweoA -u-a -  GET /v1/jobs/:id/results/all',
+      'sweoA ---- -  POST /v1/jobs/:id/results/files',
+      'sweoA ---- -  GET /v1/jobs/:id/tree',
+      'sweoA ---- -  GET /v1/jobs/:id/tree/file',
+      'sweoA ---a -  GET /v1/view/queue',
+      'sweoA -u-a -  GET /v1/view/jobs/:id/results',
+      'sweoA -u-a -  GET /v1/view/jobs/:id/log',
+    ],
+  )
 })
 
 t('console.others = "none" hides jobs from all but their owner and operators', async (ctx) => {
   const rows = await measure(ctx, 'none')
-  assert.equal(rows.filter((row) => !matrix.includes(row)), [
-    '---oA ---- -  GET /v1/guests',
-    '-w-oA -u-a -  GET /v1/jobs/:id',
-    '-w-oA -u-a -  GET /v1/view/jobs/:id/tasks',
-    '-w-oA -u-a -  GET /v1/jobs/:id/why',
-    '-w-oA ---- -  POST /v1/jobs/:id/cancel',
-    '-w-oA ---- -  GET /v1/jobs/:id/events',
-    '-weoA -u-a -  GET /v1/report',
-    '---oA ---a -  GET /v1/view/drain',
-    '-w-oA -u-a -  GET /v1/view/jobs/:id/map',
-  ])
+  assert.equal(
+    rows.filter((row) => !matrix.includes(row)),
+    [
+      '---oA ---- -  GET /v1/guests',
+      '-w-oA -u-a -  GET /v1/jobs/:id',
+      '-w-oA -u-a -  GET /v1/view/jobs/:id/tasks',
+      '-w-oA -u-a -  GET /v1/jobs/:id/why',
+      '-w-oA ---- -  POST /v1/jobs/:id/cancel',
+      '-w-oA ---- -  GET /v1/jobs/:id/events',
+      '-weoA -u-a -  GET /v1/report',
+      '---oA ---a -  GET /v1/view/drain',
+      '-w-oA -u-a -  GET /v1/view/jobs/:id/map',
+    ],
+  )
 })

@@ -1,7 +1,7 @@
 // When an open page of the console is told of changes, and of which jobs.
 
-import type { Viewer } from '../../../node/http/caller.ts'
 import { nextChanges } from '../../../node/api/changed-jobs.ts'
+import type { Viewer } from '../../../node/http/caller.ts'
 import { openWatchers } from '../../../node/loop/watchers.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { assert, suite } from '../../harness.ts'
@@ -16,13 +16,20 @@ function scene() {
   const change = (job: string): void => watchers.changed(job as JobId)
   let [looks, nowMs] = [0, 0]
   const ask = (since: string, { others = 'summary', onLook = (_: number): void => {} } = {}) =>
-    nextChanges(parts, {
-      since, waitSeconds: 25, viewer: { user: 'ada', key: 'ada', others, isAdmin: false } as Viewer,
-    }, new AbortController().signal, {
-      deadline: () => new AbortController().signal,
-      sleep: async () => onLook(looks += 1),
-      monotonicMs: () => (nowMs += 60_000),
-    })
+    nextChanges(
+      parts,
+      {
+        since,
+        waitSeconds: 25,
+        viewer: { user: 'ada', key: 'ada', others, isAdmin: false } as Viewer,
+      },
+      new AbortController().signal,
+      {
+        deadline: () => new AbortController().signal,
+        sleep: async () => onLook((looks += 1)),
+        monotonicMs: () => (nowMs += 60_000),
+      },
+    )
   return { parts, change, ask, looks: () => looks }
 }
 
@@ -50,7 +57,9 @@ t('pages that ask at once are told in turn, and owners wait for no others', asyn
     const viewer = { user: key, key, others: 'summary', isAdmin: false } as Viewer
     let waitedMs = 0
     await nextChanges(parts, { since: '7.0', waitSeconds, viewer }, signal, {
-      deadline: () => signal, monotonicMs: () => 0, sleep: async (ms) => void (waitedMs += ms),
+      deadline: () => signal,
+      monotonicMs: () => 0,
+      sleep: async (ms) => void (waitedMs += ms),
     })
     return waitedMs
   }

@@ -1,8 +1,8 @@
 // What each endpoint of the local API reads from a request, and what it refuses.
 
 import { endpoints } from '../../../node/api/endpoints/table.ts'
-import { assert, suite } from '../../harness.ts'
 import { filesBelow, read as readFile } from '../../docs/pages.ts'
+import { assert, suite } from '../../harness.ts'
 
 const t = suite('endpoints')
 
@@ -11,45 +11,93 @@ function read(route: string, place = '', body = ''): unknown {
   const [path = '', query] = route.split('?')
   const endpoint = endpoints.find((one) => `${one.method} ${one.path}` === path)!
   const asked = endpoint.read({
-    place, query: new URLSearchParams(query), body: Buffer.from(body),
+    place,
+    query: new URLSearchParams(query),
+    body: Buffer.from(body),
   })
   return asked.ok ? asked.value : `${asked.refusal.reason}: ${asked.refusal.detail}`
 }
 
 t('read parameters, with defaults for those that are absent', () => {
-  const none = { user: undefined, name: undefined, like: undefined, owner: undefined,
-    site: undefined, queue: undefined, project: undefined, is: undefined }
+  const none = {
+    user: undefined,
+    name: undefined,
+    like: undefined,
+    owner: undefined,
+    site: undefined,
+    queue: undefined,
+    project: undefined,
+    is: undefined,
+  }
   assert.equal(read('GET /v1/jobs'), { ...none, state: 'open', limit: 100, skip: 0 })
-  assert.equal(read('GET /v1/jobs?state=all&user=me&limit=7&is=held&name=x'),
-    { ...none, state: 'all', user: 'me', limit: 7, skip: 0, is: 'held', name: 'x' })
-  assert.equal(read('GET /v1/jobs/:id?tasks=3-5,9', 'abcd'),
-    { id: 'abcd', tasks: [[3, 5], [9, 9]] })
-  assert.equal(read('GET /v1/jobs/:id/log?task=3&stream=stderr&follow=1', 'abcd'),
-    { id: 'abcd', task: 3, stream: 'stderr', follow: true })
-  assert.equal(read('GET /v1/jobs/:id/results/file?path=out%2Fa+b', 'abcd'),
-    { id: 'abcd', path: 'out/a b' })
-  assert.equal(read('GET /v1/batch?jobs=abcdef012345,abcdef012346'),
-    { jobs: ['abcdef012345', 'abcdef012346'], state: 'open', user: undefined, limit: 1_000 })
+  assert.equal(read('GET /v1/jobs?state=all&user=me&limit=7&is=held&name=x'), {
+    ...none,
+    state: 'all',
+    user: 'me',
+    limit: 7,
+    skip: 0,
+    is: 'held',
+    name: 'x',
+  })
+  assert.equal(read('GET /v1/jobs/:id?tasks=3-5,9', 'abcd'), {
+    id: 'abcd',
+    tasks: [
+      [3, 5],
+      [9, 9],
+    ],
+  })
+  assert.equal(read('GET /v1/jobs/:id/log?task=3&stream=stderr&follow=1', 'abcd'), {
+    id: 'abcd',
+    task: 3,
+    stream: 'stderr',
+    follow: true,
+  })
+  assert.equal(read('GET /v1/jobs/:id/results/file?path=out%2Fa+b', 'abcd'), {
+    id: 'abcd',
+    path: 'out/a b',
+  })
+  assert.equal(read('GET /v1/batch?jobs=abcdef012345,abcdef012346'), {
+    jobs: ['abcdef012345', 'abcdef012346'],
+    state: 'open',
+    user: undefined,
+    limit: 1_000,
+  })
   const chosen = read('GET /v1/view/jobs?state=done,failed&-name=a*,b&shown=abcdef012345') as object
-  assert.equal(Object.entries(chosen).filter(([, value]) => value !== undefined), [
-    ['state', 'done,failed'], ['-name', 'a*,b'], ['whose', 'own'], ['skip', 0], ['limit', 50],
-    ['shown', ['abcdef012345']],
-  ])
-  assert.equal(read('GET /v1/view/jobs?-state=broken'), 'malformed: expected ?-state= as waiting, '
-    + 'held, auctioning, active, done, failed, cancelled, expired, or several with commas')
+  assert.equal(
+    Object.entries(chosen).filter(([, value]) => value !== undefined),
+    [
+      ['state', 'done,failed'],
+      ['-name', 'a*,b'],
+      ['whose', 'own'],
+      ['skip', 0],
+      ['limit', 50],
+      ['shown', ['abcdef012345']],
+    ],
+  )
+  assert.equal(
+    read('GET /v1/view/jobs?-state=broken'),
+    'malformed: expected ?-state= as waiting, ' +
+      'held, auctioning, active, done, failed, cancelled, expired, or several with commas',
+  )
   assert.equal(read('GET /v1/ledger/notes?from=7&limit=9'), { from: 7, limit: 9 })
   assert.equal(read('GET /v1/ledger/digest?day=20000'), { day: 20_000 })
-  assert.equal(read('GET /v1/sites/:site/log?path=checkpoint', 'site-b'),
-    { site: 'site-b', path: 'checkpoint' })
+  assert.equal(read('GET /v1/sites/:site/log?path=checkpoint', 'site-b'), {
+    site: 'site-b',
+    path: 'checkpoint',
+  })
 })
 
 t('read bodies', () => {
   assert.equal(read('POST /v1/jobs', '', 'a note'), { job: 'a note' })
-  assert.equal(read('POST /v1/jobs', '', '{"job":"a note","alter":"wishes"}'),
-    { job: 'a note', alter: 'wishes' })
+  assert.equal(read('POST /v1/jobs', '', '{"job":"a note","alter":"wishes"}'), {
+    job: 'a note',
+    alter: 'wishes',
+  })
   assert.equal(read('POST /v1/jobs/:id/cancel', 'abcd', 'x'), { id: 'abcd', note: 'x' })
-  assert.equal(read('POST /v1/credit', '', '{"site":"site-b","limit":"7"}'),
-    { site: 'site-b', limit: 7n })
+  assert.equal(read('POST /v1/credit', '', '{"site":"site-b","limit":"7"}'), {
+    site: 'site-b',
+    limit: 7n,
+  })
   assert.equal(read('POST /v1/invites', '', '{"valid_seconds":3600}'), { valid_seconds: 3_600 })
 })
 
@@ -67,7 +115,7 @@ t('say what was expected of what they cannot read', () => {
     ['GET /v1/jobs/:id?tasks=x', 'abcd', '', 'expected ?tasks= as ranges such as 3-5,9'],
     ['GET /v1/batch?jobs=abcd', '', '', 'expected ?jobs= with at most 1000 whole ids'],
     ['GET /v1/ledger/digest?day=07', '', '', 'expected ?day= with days since 1970'],
-    ['GET /v1/ledger/receipt?entry=x', '', '', 'expected ?entry= with a statement\'s sid'],
+    ['GET /v1/ledger/receipt?entry=x', '', '', "expected ?entry= with a statement's sid"],
     ['POST /v1/jobs', '', '{"job":"a note"}', 'alter'],
     ['POST /v1/credit', '', '{"site":', 'expected JSON: '],
     ['POST /v1/credit', '', '{"site":"A B","limit":"7"}', 'expected a site name'],
@@ -80,12 +128,18 @@ t('say what was expected of what they cannot read', () => {
 
 t('record each change by the administrator as the equivalent command', () => {
   const logged = (path: string, body: object, response?: object): string | undefined =>
-    endpoints.find((one) => one.method === 'POST' && one.path === path)
-      ?.log?.(read(`POST ${path}`, '', JSON.stringify(body)) as object, response).join(' ')
-  assert.equal(logged('/v1/refunds', { job: 'abcd', reason: 'outage' }, { amount: '2500000' }),
-    'refund abcd 2.50 --reason outage')
-  assert.equal(logged('/v1/guests/unblock', { site: 'site-b', user: 'eve' }),
-    'guests unblock eve@site-b')
+    endpoints
+      .find((one) => one.method === 'POST' && one.path === path)
+      ?.log?.(read(`POST ${path}`, '', JSON.stringify(body)) as object, response)
+      .join(' ')
+  assert.equal(
+    logged('/v1/refunds', { job: 'abcd', reason: 'outage' }, { amount: '2500000' }),
+    'refund abcd 2.50 --reason outage',
+  )
+  assert.equal(
+    logged('/v1/guests/unblock', { site: 'site-b', user: 'eve' }),
+    'guests unblock eve@site-b',
+  )
   assert.equal(logged('/v1/people/erase', { user: 'eve' }), 'people erase')
   for (const { method, path, access, log } of endpoints) {
     assert.equal(log !== undefined, method !== 'GET' && access.socket === 'admin', path)
@@ -95,7 +149,8 @@ t('record each change by the administrator as the equivalent command', () => {
 t('are there for every path that the command line names', () => {
   const known = new Set(endpoints.map(({ path }) => path.replace(/:\w+/, '*')))
   const named = filesBelow('cli', '.ts').flatMap((file) =>
-    [...readFile(file).matchAll(/['`](\/v1\/[^'`]*)['`]/g)].map(([, path = '']) => path))
+    [...readFile(file).matchAll(/['`](\/v1\/[^'`]*)['`]/g)].map(([, path = '']) => path),
+  )
   assert.ok(named.length > 50)
   const unknown = named.filter((path) => !known.has(path.replace(/\$\{[^}]*\}/, '*')))
   assert.equal(unknown, [])

@@ -1,7 +1,7 @@
 // What the daemon adds to a job before it is signed: the default budget and the notes.
 
-import { readDraft } from '../../../node/views/jobs/job-draft.ts'
 import { preflight, withPreflight } from '../../../node/api/preflight.ts'
+import { readDraft } from '../../../node/views/jobs/job-draft.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { NoticeConstraints } from '../../../protocol/rules/jobs/constraints.ts'
 import { assert, suite } from '../../harness.ts'
@@ -13,7 +13,10 @@ const cr = (credits: number) => microcredits(BigInt(credits) * 1_000_000n)
 
 function siteWith(domains: readonly string[], tellsOwners = domains.length > 0) {
   const tariff = {
-    task: cr(0), coreHour: cr(2), gibHour: cr(0), speedPermille: 1_000,
+    task: cr(0),
+    coreHour: cr(2),
+    gibHour: cr(0),
+    speedPermille: 1_000,
     loadFactorMaxPermille: 1_000,
   }
   const [, home] = federation(2, [{ defaultBudgetMax: cr(5_000), tellsOwners }, { tariff }])
@@ -23,10 +26,19 @@ function siteWith(domains: readonly string[], tellsOwners = domains.length > 0) 
 t('a draft of the web form gets the default budget, unless it sets one', () => {
   const site = siteWith([])
   const drafted = (directives: string) => {
-    const { job, rows, notes } = withPreflight(site, readDraft({
-      script: `#!/bin/sh\n#GRID --cores 8 --walltime 15h ${directives}\n`, fileName: 'job.sh',
-      args: '', options: [], now: { year: 2030, month: 1, day: 1, hour: 0, minute: 0, second: 0 },
-    }, { user: 'ada', key: '00'.repeat(32), site: {}, node: undefined, ownJobs: () => [] }))
+    const { job, rows, notes } = withPreflight(
+      site,
+      readDraft(
+        {
+          script: `#!/bin/sh\n#GRID --cores 8 --walltime 15h ${directives}\n`,
+          fileName: 'job.sh',
+          args: '',
+          options: [],
+          now: { year: 2030, month: 1, day: 1, hour: 0, minute: 0, second: 0 },
+        },
+        { user: 'ada', key: '00'.repeat(32), site: {}, node: undefined, ownJobs: () => [] },
+      ),
+    )
     const row = rows.find(({ what }) => what === 'budget')
     return [job?.document['budget'], row?.value, notes.some(({ words }) => words.includes('240'))]
   }
@@ -37,12 +49,16 @@ t('a draft of the web form gets the default budget, unless it sets one', () => {
 t('every address that will get no mail is named', () => {
   const { document: job } = jobWith({})
   const notesOf = (site: ReturnType<typeof siteWith>, wishes: NoticeConstraints): string =>
-    preflight(site, { job, wishes, hasBudget: true }).notes.map(({ text }) => text).join('\n')
+    preflight(site, { job, wishes, hasBudget: true })
+      .notes.map(({ text }) => text)
+      .join('\n')
   const [mailing, silent] = [siteWith(['uni.example']), siteWith([])]
   const notify = ['end'] as const
   assert.equal(notesOf(mailing, { notify, notify_to: 'a@UNI.example' }), '')
-  assert.match(notesOf(mailing, { notify, notify_to: 'a@x.example,b@uni.example,c@y.example' }),
-    /^no mail is sent to a@x\.example, c@y\.example: /)
+  assert.match(
+    notesOf(mailing, { notify, notify_to: 'a@x.example,b@uni.example,c@y.example' }),
+    /^no mail is sent to a@x\.example, c@y\.example: /,
+  )
   assert.match(notesOf(mailing, { notify_to: 'a@uni.example' }), 'no event is selected')
   assert.match(notesOf(silent, { notify, notify_to: 'a@uni.example' }), 'this site sends no mail')
   assert.match(notesOf(silent, { notify }), 'this site sends no notifications')

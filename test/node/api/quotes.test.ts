@@ -1,20 +1,24 @@
 // How many quotes a user gets, and how long one is remembered.
 
-import type { LoopEvent, Loop } from '../../../node/loop/loop.ts'
-import { openWatchers } from '../../../node/loop/watchers.ts'
 import { openQuotes } from '../../../node/api/quotes.ts'
-import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { Loop, LoopEvent } from '../../../node/loop/loop.ts'
+import { openWatchers } from '../../../node/loop/watchers.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { quoteKey } from '../../../protocol/rules/market/quote-key.ts'
-import { identityOf } from '../../sim/site/identity.ts'
-import { jobWith } from '../../sim/actors/users.ts'
 import { assert, suite } from '../../harness.ts'
 import { selfOf } from '../../protocol/machine/pair.ts'
+import { jobWith } from '../../sim/actors/users.ts'
+import { identityOf } from '../../sim/site/identity.ts'
 
 const t = suite('quotes of a node')
 
 const plan = {
-  shares: [], startSeconds: 0, doneSeconds: 0, cost: microcredits(0n), rank: 0n,
+  shares: [],
+  startSeconds: 0,
+  doneSeconds: 0,
+  cost: microcredits(0n),
+  rank: 0n,
 }
 
 /** A core that has the same plan for everybody. */
@@ -26,11 +30,21 @@ function quotes(): { readonly asked: LoopEvent[] } & ReturnType<typeof openQuote
       asked.push(happening)
       if (happening.kind !== 'quoteRequested') return
       watchers.answered(happening.request, {
-        kind: 'quoted', tasks: 1, budget: microcredits(0n), plans: [plan], shown: 1, all: 1,
-        best: 0, takes: {}, entries: {},
+        kind: 'quoted',
+        tasks: 1,
+        budget: microcredits(0n),
+        plans: [plan],
+        shown: 1,
+        all: 1,
+        best: 0,
+        takes: {},
+        entries: {},
       })
     },
-    configure: () => undefined, tables: new Map(), idle: () => true, stop: () => undefined,
+    configure: () => undefined,
+    tables: new Map(),
+    idle: () => true,
+    stop: () => undefined,
   }
   const self = selfOf(identityOf(0), 'ab'.repeat(32) as never)
   return { asked, ...openQuotes({ self, loop, watchers }) }
@@ -41,7 +55,11 @@ const { document } = jobWith({})
 t('a quote is found again by what was asked for, whatever its moment and data', async () => {
   const node = quotes()
   const other: JobDocument = {
-    ...document, nonce: 'ff'.repeat(16), begin_ms: 7, inputs_bytes: 1, environment: [],
+    ...document,
+    nonce: 'ff'.repeat(16),
+    begin_ms: 7,
+    inputs_bytes: 1,
+    environment: [],
   }
   assert.refused(await node.kept(quoteKey(other, {})), 'not_found')
   const answer = await node.ask(document, {})

@@ -2,16 +2,17 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { assert, suite } from '../../harness.ts'
-import { schedulerKeys, schedulerKinds } from '../../../node/config/scheduler.ts'
+import { ConfigProblem, parseConfig, readConfig, type Config } from '../../../node/config/config.ts'
 import { configKeys, defaultText, kindsText } from '../../../node/config/reference.ts'
+import { schedulerKeys, schedulerKinds } from '../../../node/config/scheduler.ts'
 import { configText } from '../../../node/config/text.ts'
-import { ConfigProblem, parseConfig, readConfig } from '../../../node/config/config.ts'
-import type { Config } from '../../../node/config/config.ts'
+import { assert, suite } from '../../harness.ts'
 
 const machine = { cores: 8, memoryBytes: 16 * 2 ** 30 }
 const choices = {
-  site: 'site-a.example', listen: ['/ip4/127.0.0.1/tcp/7700'], scheduler: 'embedded',
+  site: 'site-a.example',
+  listen: ['/ip4/127.0.0.1/tcp/7700'],
+  scheduler: 'embedded',
 } as const
 const smallest = `[site]
 name = "site-a.example"
@@ -53,7 +54,8 @@ t('the file that init writes says every key, with the value it has by default', 
   const text = configText(choices, machine)
   const written = read(text)
   const own = new Set(schedulerKeys('embedded', machine))
-  const others = schedulerKinds.flatMap((kind) => schedulerKeys(kind, machine))
+  const others = schedulerKinds
+    .flatMap((kind) => schedulerKeys(kind, machine))
     .filter((key) => !own.has(key))
   const examples = ['arch', 'ada', 'file_max', 'gets', 'over']
   const forOthers = new RegExp(`^(${[...others, ...examples].join('|')}) = `)
@@ -64,23 +66,38 @@ t('the file that init writes says every key, with the value it has by default', 
   const defaults = read(smallest)
   // New sites get larger limits. A config without these keys keeps the values that it always had.
   const limitsOf = ({ credit, limits, scheduler }: typeof written) => [
-    credit.defaultLimitMicrocredits, limits.defaultBudgetMicrocreditsMax,
+    credit.defaultLimitMicrocredits,
+    limits.defaultBudgetMicrocreditsMax,
     scheduler.kind === 'embedded' && scheduler.walltimeSecondsMax,
   ]
   assert.equal(limitsOf(written), [10_000_000_000n, 5_000_000_000n, 7 * 86_400])
   assert.equal(limitsOf(defaults), [0n, 100_000_000n, 86_400])
-  const unset = text.replace(/^(default_limit|default_budget|walltime_max) = .*\n/gm, '')
-    .replace('\nshared = false\n', '\n').replace('\nsandbox_view = "system"\n', '\n')
+  const unset = text
+    .replace(/^(default_limit|default_budget|walltime_max) = .*\n/gm, '')
+    .replace('\nshared = false\n', '\n')
+    .replace('\nsandbox_view = "system"\n', '\n')
   assert.equal(read(unset), defaults)
   for (const key of ['conf', 'bin', 'partition']) assert.match(text, new RegExp(`^#${key} = `, 'm'))
 })
 
 t('the file that init writes leaves out no key', () => {
   const text = configText(choices, machine)
-  for (const section of ['site', 'network', 'api', 'scheduler', 'tariff', 'market', 'credit',
-    'ledger', 'accounts', 'staging', 'limits', 'log']) {
-    const kinds = section === 'scheduler'
-      ? schedulerKinds.map((kind) => `kind = "${kind}"\n`) : ['']
+  for (const section of [
+    'site',
+    'network',
+    'api',
+    'scheduler',
+    'tariff',
+    'market',
+    'credit',
+    'ledger',
+    'accounts',
+    'staging',
+    'limits',
+    'log',
+  ]) {
+    const kinds =
+      section === 'scheduler' ? schedulerKinds.map((kind) => `kind = "${kind}"\n`) : ['']
     for (const kind of kinds) {
       const known = / expected one of (.*)/.exec(faults(`[${section}]\n${kind}zzzzzzzz = 1\n`))?.[1]
       for (const key of known?.split(', ') ?? assert.fail(`no keys of ${section}`)) {
@@ -102,8 +119,11 @@ t('every key says what it means, which values it takes and what counts without i
   }
   assert.equal(told('market', 'window'), ['50ms to 10m', 'default "1s"', '', true])
   assert.equal(told('scheduler', 'cores'), ['1 to 65536', 'default all', 'embedded', false])
-  assert.equal(told('scheduler', 'memory_enforced')?.slice(1),
-    ['default false', 'all but embedded', false])
+  assert.equal(told('scheduler', 'memory_enforced')?.slice(1), [
+    'default false',
+    'all but embedded',
+    false,
+  ])
   assert.equal(told('scheduler', 'speed')?.slice(2), ['', true])
   assert.equal(told('queue.NAME', 'walltime'), ['1s to 366d', 'default no limit', '', true])
   assert.equal(told('network', 'listen')?.[1], 'has to be there')
@@ -153,7 +173,13 @@ spool_max = "512MiB"
   assert.equal(config.market.windowMs, 250)
   assert.equal(config.market.leaseSeconds, 5_400)
   assert.equal([...config.credit.limitsMicrocredits], [['site-b.example', 1_000_000_000n]])
-  assert.equal([...config.attributes], [['arch', 'x86_64'], ['seats', 4]])
+  assert.equal(
+    [...config.attributes],
+    [
+      ['arch', 'x86_64'],
+      ['seats', 4],
+    ],
+  )
   assert.equal(config.staging.spoolBytesMax, 512 * 2 ** 20)
 })
 
@@ -164,8 +190,17 @@ t('the ledger is served where it is told to, and nowhere else', () => {
   assert.equal(listenOf('"[::1]:0"'), { host: '::1', port: 0 })
   assert.equal(listenOf('"off"'), 'off')
   for (const wrong of [
-    '7780', '":7780"', '"localhost:7780"', '"127.0.0.1"', '"127.0.0.1:65536"', '"127.0.0.1:"',
-    '"::1:7780"', '"[127.0.0.1]:80"', '"http://127.0.0.1:80"', '"/ip4/127.0.0.1/tcp/7780"', '""',
+    '7780',
+    '":7780"',
+    '"localhost:7780"',
+    '"127.0.0.1"',
+    '"127.0.0.1:65536"',
+    '"127.0.0.1:"',
+    '"::1:7780"',
+    '"[127.0.0.1]:80"',
+    '"http://127.0.0.1:80"',
+    '"/ip4/127.0.0.1/tcp/7780"',
+    '""',
     'false',
   ]) {
     const text = `${smallest}[ledger]\nlisten = ${wrong}\n`
@@ -199,7 +234,9 @@ limits = { "Not A Site" = "1 cr", "site-b.example" = "lots" }
 [marketing]
 x = 1
 `)
-  assert.equal(message, `the config has 13 problems:
+  assert.equal(
+    message,
+    `the config has 13 problems:
   gridnode.toml:3: site.name: expected a name of lower-case letters, digits, - and ., such as \
 "site-a.example", got "Site A"
   gridnode.toml:5: network.listen: missing; expected listen = ["/ip4/0.0.0.0/tcp/7700"], where \
@@ -219,17 +256,23 @@ to 30d, got "10 parsecs"
   gridnode.toml:21: credit.limits.Not A Site: expected the name of a site as the key
   gridnode.toml:21: credit.limits.site-b.example: expected an amount such as "12.5 cr", at most \
 9223372036854.775807 cr, got "lots"
-  gridnode.toml:23: marketing: unknown section; did you mean market?`)
+  gridnode.toml:23: marketing: unknown section; did you mean market?`,
+  )
 })
 
 t('a file that is empty, no TOML, or not there', (ctx) => {
-  assert.equal(faults(''), `the config has 2 problems:
+  assert.equal(
+    faults(''),
+    `the config has 2 problems:
   gridnode.toml:1: site.name: missing; expected name = "site-a.example", the name that the \
 federation knows this site by
   gridnode.toml:1: network.listen: missing; expected listen = ["/ip4/0.0.0.0/tcp/7700"], where \
-other sites can reach this one`)
-  assert.match(faults('[site]\nname = site-a\n'),
-    /^the config has a problem:\n {2}gridnode.toml:2: expected TOML, but at column 8: /)
+other sites can reach this one`,
+  )
+  assert.match(
+    faults('[site]\nname = site-a\n'),
+    /^the config has a problem:\n {2}gridnode.toml:2: expected TOML, but at column 8: /,
+  )
   assert.match(faults('site = 5'), /:1: site: expected a section, got 5/)
   assert.throws(() => readConfig(join(ctx.tmp(), 'gridnode.toml')), /make one with 'gridnode init'/)
   const latin = join(ctx.tmp(), 'gridnode.toml')
@@ -251,21 +294,33 @@ listen = [ # the first
 name = 'bad name'
 `
   const message = faults(`${text}[market]\nshortlist = 0\n[credit]\n"limits"."a b" = "1 cr"\n`)
-  for (const place of [':1: title: unknown key', ':6: network.listen: ', ':11: site.name: ',
+  for (const place of [
+    ':1: title: unknown key',
+    ':6: network.listen: ',
+    ':11: site.name: ',
     ':13: market.shortlist: expected a whole number from 1 to 16, got 0',
-    ':15: credit.limits.a b: ']) {
+    ':15: credit.limits.a b: ',
+  ]) {
     assert.match(message, place)
   }
 })
 
 t('refuses addresses that cannot be listened on', () => {
-  const bad = ['tcp://1.2.3.4', '/ip4/1.2.3/tcp/1', '/ip4/1.2.3.4/tcp/65536', '/dns/a/tcp/1',
-    '/ip4/1.2.3.4/udp/1', '/ip4/1.2.3.4/tcp/1/p2p/x', '/ip6/1.2.3.4/tcp/1']
+  const bad = [
+    'tcp://1.2.3.4',
+    '/ip4/1.2.3/tcp/1',
+    '/ip4/1.2.3.4/tcp/65536',
+    '/dns/a/tcp/1',
+    '/ip4/1.2.3.4/udp/1',
+    '/ip4/1.2.3.4/tcp/1/p2p/x',
+    '/ip6/1.2.3.4/tcp/1',
+  ]
   for (const address of bad) {
     assert.match(faults(smallest.replace('/ip4/127.0.0.1/tcp/7700', address)), ':4: network.listen')
   }
-  assert.equal(read(smallest.replace('/ip4/127.0.0.1', '/ip6/::1')).network.listen,
-    ['/ip6/::1/tcp/7700'])
+  assert.equal(read(smallest.replace('/ip4/127.0.0.1', '/ip6/::1')).network.listen, [
+    '/ip6/::1/tcp/7700',
+  ])
   const announced = read(`${smallest}announce = ["/dns/a.example/tcp/7700"]`)
   assert.equal(announced.network.announce, ['/dns/a.example/tcp/7700'])
 })
@@ -274,7 +329,11 @@ t('the console is brought to others only where nobody reads along', () => {
   const of = (...lines: readonly string[]) => `${smallest}[console]\n${lines.join('\n')}\n`
   const { console } = read(smallest)
   assert.equal(console, {
-    socketMode: 0o600, url: '', listen: 'off', others: 'summary', frames: [],
+    socketMode: 0o600,
+    url: '',
+    listen: 'off',
+    others: 'summary',
+    frames: [],
     staySeconds: 30 * 86_400,
   })
   assert.equal(read(of('socket_mode = "0660"')).console.socketMode, 0o660)
@@ -289,12 +348,14 @@ t('the console is brought to others only where nobody reads along', () => {
   assert.equal(read(of(frames)).console.frames, ['https://portal.example:8443'])
   for (const [line, expected] of [
     ['socket_mode = "0666"', '"0600" (owner only)'],
-    ['stay = "1m"', 'from 10m to 366d'], ['others = "some"', '"summary" or "none" or "all"'],
+    ['stay = "1m"', 'from 10m to 366d'],
+    ['others = "some"', '"summary" or "none" or "all"'],
     ['frames = ["https://portal.example/x"]', 'expected an address without a path'],
     ['frames = ["http://portal.example"]', 'expected an address without a path'],
     ['frames = ["https://*"]', 'expected an address without a path'],
     ['url = "http://grid.example/"', 'expected an address such as "https://'],
-  ] as const) assert.match(faults(of(line)), expected)
+  ] as const)
+    assert.match(faults(of(line)), expected)
   assert.match(faults(`${smallest}[limits]\nconsole_connections = 3\n`), 'from 4 to 10000')
 })
 
@@ -311,8 +372,9 @@ t('refuses values that contradict each other', () => {
 t('what a project gets stands at one site; of a slice there is always an end', () => {
   const people = 'people = ["ada@b.example"]\ngets = "9 cr a month"\neach = "2 cr"\n'
   const climate = (lines: string): string => `${smallest}[project.climate]\n${lines}`
-  const { each, allowance } = read(climate(`${people}beyond = "slow"`)).people!
-    .projects.get('climate')!
+  const { each, allowance } = read(climate(`${people}beyond = "slow"`)).people!.projects.get(
+    'climate',
+  )!
   assert.equal([each, allowance?.beyond, allowance?.over], [2_000_000n, 'slow', 900_000n])
   assert.match(faults(climate(`${people}beyond = "warn"`)), 'needs people of this site alone')
   for (const key of ['gets = "9 cr a year"', 'each = "2 cr"', 'over = "2 cr"', 'beyond = "slow"']) {
@@ -333,8 +395,12 @@ t('lines of the manual can stand below the file that init writes', () => {
 
 t('init can set any key', () => {
   const set = {
-    'market.window': '"200ms"', 'tariff.core_hour': '"3 cr"', 'attributes.arch': '"arm64"',
-    'credit.limits.site-b.example': '"7 cr"', 'scheduler.speed': '1.5', 'api.socket_mode': '"0660"',
+    'market.window': '"200ms"',
+    'tariff.core_hour': '"3 cr"',
+    'attributes.arch': '"arm64"',
+    'credit.limits.site-b.example': '"7 cr"',
+    'scheduler.speed': '1.5',
+    'api.socket_mode': '"0660"',
   }
   const config = read(configText({ ...choices, set }, machine))
   assert.equal(config.market.windowMs, 200)
@@ -352,8 +418,30 @@ t('init can set any key', () => {
 t('whatever a file holds, the answer is a config or a list of faults with lines', () => {
   const template = configText(choices, machine).replace(/^#(?=[a-z])/gm, '')
   const pieces = [
-    '[', ']', '"', "'", '=', '\n', '#', '{', '}', '.', '\\', '-', '0x', '1e9', 'nan', 'inf', '"""',
-    '99999999999999999999', '2026-01-01', 'true', '[[site]]', '__proto__', 'constructor', '\u0000',
+    '[',
+    ']',
+    '"',
+    "'",
+    '=',
+    '\n',
+    '#',
+    '{',
+    '}',
+    '.',
+    '\\',
+    '-',
+    '0x',
+    '1e9',
+    'nan',
+    'inf',
+    '"""',
+    '99999999999999999999',
+    '2026-01-01',
+    'true',
+    '[[site]]',
+    '__proto__',
+    'constructor',
+    '\u0000',
   ]
   let state = 1
   const random = (below: number): number => {

@@ -1,24 +1,29 @@
 // The price list in the config: what its keys mean to others, and each fault in its own words.
 
-import { assert, suite } from '../../harness.ts'
-import type { Config } from '../../../node/config/config.ts'
-import { parseConfig } from '../../../node/config/config.ts'
+import { parseConfig, type Config } from '../../../node/config/config.ts'
 import { messageOf } from '../../../node/system/failure.ts'
 import { closesAt, opensAt } from '../../../protocol/rules/jobs/hours.ts'
+import { assert, suite } from '../../harness.ts'
 
 const t = suite('the price list in the config')
 
-const read = (text: string, zone = 'UTC'): Config => parseConfig(
-  `[site]\nname = "b.example"\ntime_zone = "${zone}"\n` +
-    `[network]\nlisten = ["/ip4/127.0.0.1/tcp/7700"]\n${text}`,
-  'gridnode.toml', { cores: 4, memoryBytes: 2 ** 32 },
-)
+const read = (text: string, zone = 'UTC'): Config =>
+  parseConfig(
+    `[site]\nname = "b.example"\ntime_zone = "${zone}"\n` +
+      `[network]\nlisten = ["/ip4/127.0.0.1/tcp/7700"]\n${text}`,
+    'gridnode.toml',
+    { cores: 4, memoryBytes: 2 ** 32 },
+  )
 
 function fault(text: string, zone?: string): string {
   try {
     read(text, zone)
   } catch (error) {
-    return messageOf(error).split(/:\d+: /).slice(1).join('; ').replaceAll(/\n */g, '')
+    return messageOf(error)
+      .split(/:\d+: /)
+      .slice(1)
+      .join('; ')
+      .replaceAll(/\n */g, '')
   }
   return assert.fail('it was taken')
 }
@@ -48,12 +53,23 @@ load_factor_max = 1
     offset_minutes: 60,
     rows: [
       {
-        name: 'night', hours: ['mon-sun 20:00-07:00'], ...rest, core_hour: 1_000_000n,
-        gpu_hour: 12_000_000n, factor_permille_max: 2_000,
+        name: 'night',
+        hours: ['mon-sun 20:00-07:00'],
+        ...rest,
+        core_hour: 1_000_000n,
+        gpu_hour: 12_000_000n,
+        factor_permille_max: 2_000,
       },
       {
-        name: 'large', homes: ['a.example'], gpus: 0, memory_mib_min: 262_144, cores_min: 8,
-        walltime_seconds_max: 7_200, ...rest, core_hour: 3_000_000n, gpu_hour: 20_000_000n,
+        name: 'large',
+        homes: ['a.example'],
+        gpus: 0,
+        memory_mib_min: 262_144,
+        cores_min: 8,
+        walltime_seconds_max: 7_200,
+        ...rest,
+        core_hour: 3_000_000n,
+        gpu_hour: 20_000_000n,
         factor_permille_max: 1_000,
       },
     ],
@@ -64,28 +80,40 @@ load_factor_max = 1
 t('guests have hours and cores, or no limit', () => {
   assert.equal(read('').guests, undefined)
   assert.equal(read('[guests]\nhours = ["sun 22:00-06:00"]\ncores = 64\n').guests, {
-    hours: [{ from: 6 * 1_440 + 1_320, until: 7 * 1_440 + 360 }], offsetMinutes: 0, cores: 64,
+    hours: [{ from: 6 * 1_440 + 1_320, until: 7 * 1_440 + 360 }],
+    offsetMinutes: 0,
+    cores: 64,
   })
   assert.match(fault('[guests]\nhours = ["nights"]\n'), /^guests\.hours: expected days and hours/)
 })
 
 t('each fault names its key, what was expected and what came', () => {
   const of = (line: string): string => fault(`[price.night]\n${line}\n`)
-  assert.equal(of('hours = ["nights"]'), 'price.night.hours: expected days and hours such as ' +
-    '"mon-fri 18:00-08:00", "sat-sun" or "12:00-13:00", got "nights"')
+  assert.equal(
+    of('hours = ["nights"]'),
+    'price.night.hours: expected days and hours such as ' +
+      '"mon-fri 18:00-08:00", "sat-sun" or "12:00-13:00", got "nights"',
+  )
   assert.equal(of('homes = ["A"]'), 'price.night.homes: expected the name of a site, got "A"')
-  assert.equal(of('core_hour = 3'),
+  assert.equal(
+    of('core_hour = 3'),
     'price.night.core_hour: expected an amount such as "12.5 cr", at most ' +
-    '9223372036854.775807 cr, got 3')
+      '9223372036854.775807 cr, got 3',
+  )
   assert.match(of('core_hours = "3 cr"'), /^price\.night\.core_hours: unknown key; expected one /)
-  assert.equal(of(`hours = [${'"mon",'.repeat(9)}]`),
-    'price.night.hours: expected at most 8, got 9')
-  assert.equal(of(`homes = [${'"a.example",'.repeat(17)}]`),
-    'price.night.homes: expected at most 16, got 17')
-  assert.equal(fault('[price]\nnight = 3\n'),
-    'price.night: expected a section [price.NAME], got 3')
-  assert.equal(fault('[price.default]\n'),
-    'price.default: this name is that of [tariff]; choose another')
+  assert.equal(
+    of(`hours = [${'"mon",'.repeat(9)}]`),
+    'price.night.hours: expected at most 8, got 9',
+  )
+  assert.equal(
+    of(`homes = [${'"a.example",'.repeat(17)}]`),
+    'price.night.homes: expected at most 16, got 17',
+  )
+  assert.equal(fault('[price]\nnight = 3\n'), 'price.night: expected a section [price.NAME], got 3')
+  assert.equal(
+    fault('[price.default]\n'),
+    'price.default: this name is that of [tariff]; choose another',
+  )
   assert.match(fault('[price.Night]\n'), /^price\.Night: expected a name of a-z, 0-9 and - that/)
   assert.equal(of('queue = "big"'), 'price.night.queue: the embedded executor has no queues')
   const slurm = read('[scheduler]\nkind = "slurm"\n[price.night]\nqueue = "big"\n')
@@ -94,34 +122,49 @@ t('each fault names its key, what was expected and what came', () => {
     Array.from({ length: count }, (_, at) => `[price.row-${at}]\n${line}\n`).join('')
   assert.equal(fault(rows(17, '')), 'price: 17 rows, at most 16')
   const homes = Array.from({ length: 16 }, (_, at) => `"site-${at}.example"`).join()
-  assert.equal(fault(rows(16, `homes = [${homes}]`)), 'price: the list takes 6.2 KiB in offers, ' +
-    'at most 4 KiB; give rows shorter names or fewer homes')
+  assert.equal(
+    fault(rows(16, `homes = [${homes}]`)),
+    'price: the list takes 6.2 KiB in offers, ' +
+      'at most 4 KiB; give rows shorter names or fewer homes',
+  )
 })
 
 t('a named time zone applies to prices, guests and queues, with its daylight saving', () => {
   const { prices, guests, queues } = read(
     '[queue.normal]\nhours = "sat,sun"\n[guests]\nhours = "mon-fri 8:00-18:00"\n' +
-    '[price.night]\nhours = "sat,sun 20:00-7:00"\nwhole_walltime = true\n',
-    'America/Los_Angeles')
+      '[price.night]\nhours = "sat,sun 20:00-7:00"\nwhole_walltime = true\n',
+    'America/Los_Angeles',
+  )
   assert.equal(prices.offset_changes?.slice(4, 6), [
     { at_ms: Date.UTC(2027, 2, 14, 10), offset_minutes: -420 },
     { at_ms: Date.UTC(2027, 10, 7, 9), offset_minutes: -480 },
   ])
-  assert.equal([prices.time_zone, prices.rows[0]?.hours, prices.rows[0]?.whole_walltime],
-    ['America/Los_Angeles', ['sat 20:00-07:00', 'sun 20:00-07:00'], {}])
+  assert.equal(
+    [prices.time_zone, prices.rows[0]?.hours, prices.rows[0]?.whole_walltime],
+    ['America/Los_Angeles', ['sat 20:00-07:00', 'sun 20:00-07:00'], {}],
+  )
   const friday = Date.UTC(2027, 2, 13, 3)
   assert.equal(opensAt(guests!.hours, friday, guests!), Date.UTC(2027, 2, 15, 15))
-  assert.equal(closesAt(queues!.queues[0]!.hours, friday + 86_400_000, queues!),
-    Date.UTC(2027, 2, 15, 7))
+  assert.equal(
+    closesAt(queues!.queues[0]!.hours, friday + 86_400_000, queues!),
+    Date.UTC(2027, 2, 15, 7),
+  )
 })
 
 t('utc_offset overrides the zone, and wrong zones are refused', () => {
-  assert.equal(read('[queues]\nutc_offset = "-03:30"\n', 'Europe/Berlin').prices,
-    { offset_minutes: -210, rows: [] })
-  assert.equal(read('', 'Asia/Kathmandu').prices,
-    { offset_minutes: 345, time_zone: 'Asia/Kathmandu', rows: [] })
+  assert.equal(read('[queues]\nutc_offset = "-03:30"\n', 'Europe/Berlin').prices, {
+    offset_minutes: -210,
+    rows: [],
+  })
+  assert.equal(read('', 'Asia/Kathmandu').prices, {
+    offset_minutes: 345,
+    time_zone: 'Asia/Kathmandu',
+    rows: [],
+  })
   assert.match(fault('', 'Europe/Berln'), /expected the name of a time zone/)
   assert.match(fault('[queues]\nutc_offset = "Europe/Berlin"\n'), /names belong in site/)
-  assert.equal(fault('[price.night]\nwhole_walltime = true\n'),
-    'price.night.whole_walltime: this key requires hours in the same section')
+  assert.equal(
+    fault('[price.night]\nwhole_walltime = true\n'),
+    'price.night.whole_walltime: this key requires hours in the same section',
+  )
 })

@@ -6,26 +6,31 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { hundredths, millionths } from '../../../node/console/page/shared/format.ts'
 import type { JobSummary } from '../../../node/http/api/jobs.ts'
 import type { LedgerSummary } from '../../../node/http/api/ledger.ts'
-import { hundredths, millionths } from '../../../node/console/page/shared/format.ts'
-import { assert, eventually, suite } from '../../harness.ts'
 import { gridnode, gridnodeAs } from '../../e2e/command.ts'
 import { openFederation } from '../../e2e/federation.ts'
+import { assert, eventually, suite } from '../../harness.ts'
 import { keepsFocusSeen, openChromium } from './rig/browser.ts'
+import { mailsOfAllJobs } from './rig/mail-defaults.ts'
 import { showsManyMembers } from './rig/many-members.ts'
 import { hasNoFaults, openConsole } from './rig/open-console.ts'
 import { opensHashes } from './rig/opened-entries.ts'
 import { giveTrouble } from './rig/troubled-site.ts'
-import { mailsOfAllJobs } from './rig/mail-defaults.ts'
 import { saysWhatTheCommandSays } from './rig/verify-in-browser.ts'
 
 const t = suite('the books in a browser')
 
 t('what a job has cost at another site, for the administrator and for an auditor', async (ctx) => {
   const browser = await openChromium(ctx)
-  const { sites: [site, other] } = await openFederation(ctx, {
-    sites: [{ name: 'a.example', cores: 1 }, { name: 'b.example', cores: 1 }],
+  const {
+    sites: [site, other],
+  } = await openFederation(ctx, {
+    sites: [
+      { name: 'a.example', cores: 1 },
+      { name: 'b.example', cores: 1 },
+    ],
   })
   const folder = ctx.tmp()
   const as = { user: 'ada', folder }
@@ -48,8 +53,10 @@ t('what a job has cost at another site, for the administrator and for an auditor
   await page.waitForSelector('text=b.example claims')
   await page.click('text=/^Accept/')
   await page.waitForSelector('text=This will stand in both ledgers for ever')
-  assert.match(await page.innerText('.statement'),
-    new RegExp(`^accept\\s+a.example to b.example\\s+hold\\s+${sid}`))
+  assert.match(
+    await page.innerText('.statement'),
+    new RegExp(`^accept\\s+a.example to b.example\\s+hold\\s+${sid}`),
+  )
   await hasNoFaults(page)
   const before = await balance()
   await page.click('dialog >> text=/^Accept/')
@@ -111,8 +118,10 @@ t('what a job has cost at another site, for the administrator and for an auditor
   // By another port the browser is another one.
   await page.goto(await openConsole(ctx, site!, folder, ['--as', 'auditor', '--for', '30d']))
   await page.waitForSelector(`text=a.example owes ${owed}`)
-  assert.match(await page.innerText('.top'),
-    /^a\.example testers\s+Sites\s+Federation\s+Accounts\s+Ledger\s+search\s+auditor$/)
+  assert.match(
+    await page.innerText('.top'),
+    /^a\.example testers\s+Sites\s+Federation\s+Accounts\s+Ledger\s+search\s+auditor$/,
+  )
   await page.click('text=Ledger')
   const saving = page.waitForEvent('download')
   await page.click('text=Save the ledger')
@@ -128,8 +137,10 @@ t('what a job has cost at another site, for the administrator and for an auditor
   await page.waitForSelector('text=The signed text')
   await page.waitForSelector('text=The signature of a.example/gridnode/s1 holds')
   await page.waitForSelector('text=It is in the tree under the signed head')
-  assert.match(await page.innerText('.walk'),
-    /contract \d+[^]*agreed \d+[^]*held \d+[^]*usage \d+[^]*accept \d+/)
+  assert.match(
+    await page.innerText('.walk'),
+    /contract \d+[^]*agreed \d+[^]*held \d+[^]*usage \d+[^]*accept \d+/,
+  )
   await hasNoFaults(page)
   await opensHashes(page, { job, sites: [site!, other!], folder })
   await page.click('text=all entries')

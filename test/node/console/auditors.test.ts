@@ -15,11 +15,15 @@ const second = first.replace(/"limit":"\d+"/, '"limit":"7"')
 
 t('the texts are those that were signed, letter by letter', () => {
   assert.equal(other, undefined)
-  assert.equal(signedTexts(encodeEvidence({ kind: 'double_number', first, second })),
-    [{ name: 'first', text: first }, { name: 'second', text: second }])
+  assert.equal(signedTexts(encodeEvidence({ kind: 'double_number', first, second })), [
+    { name: 'first', text: first },
+    { name: 'second', text: second },
+  ])
   const leaf = { leaf: first, proof: 'c2sp.org/tlog-proof@v1\n' }
-  assert.equal(signedTexts(encodeEvidence({ kind: 'fork_leaf', first: leaf, second: leaf }))[1],
-    { name: 'second', text: `${first}\nc2sp.org/tlog-proof@v1\n` })
+  assert.equal(signedTexts(encodeEvidence({ kind: 'fork_leaf', first: leaf, second: leaf }))[1], {
+    name: 'second',
+    text: `${first}\nc2sp.org/tlog-proof@v1\n`,
+  })
 })
 
 t('statements are compared field by field, and other texts not at all', () => {

@@ -1,22 +1,25 @@
 // A job as it is written in the console: what the site understands of it, and what is wrong.
 
 import { spawnSync } from 'node:child_process'
-import {
-  answerIn, withAnswer, withoutAnswers,
-} from '../../../node/console/page/submit/prompt-values.ts'
 import { submitCommand } from '../../../node/console/page/submit/as-command.ts'
 import { itemsOf, placed } from '../../../node/console/page/submit/dropped.ts'
 import {
-  startText, submitLabel, understoodText,
+  answerIn,
+  withAnswer,
+  withoutAnswers,
+} from '../../../node/console/page/submit/prompt-values.ts'
+import {
+  startText,
+  submitLabel,
+  understoodText,
 } from '../../../node/console/page/submit/submit-text.ts'
+import { readDraft, type Draft } from '../../../node/views/jobs/job-draft.ts'
 import { alteredIn, jobAgain } from '../../../node/views/jobs/resubmission.ts'
-import type { Draft } from '../../../node/views/jobs/job-draft.ts'
-import { readDraft } from '../../../node/views/jobs/job-draft.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
+import type { Microcredits } from '../../../protocol/base/units.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { jobDocumentShape } from '../../../protocol/rules/jobs/job.ts'
-import type { Microcredits } from '../../../protocol/base/units.ts'
 import { changeShape } from '../../../protocol/rules/jobs/request.ts'
 import { asksOf } from '../../../protocol/scripts/site-templates.ts'
 import { assert, suite } from '../../harness.ts'
@@ -24,10 +27,14 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('drafts of the console')
 const now = { year: 2026, month: 11, day: 20, hour: 14, minute: 0, second: 0 }
 const earlier = [
-  { id: '3f2a91c0b7d4' as JobId, name: 'sweep' }, { id: '41bb02c9d1aa' as JobId, name: 'sweep' },
+  { id: '3f2a91c0b7d4' as JobId, name: 'sweep' },
+  { id: '41bb02c9d1aa' as JobId, name: 'sweep' },
 ] as readonly unknown[] as readonly Job[]
 const around = {
-  user: 'ada', key: '98'.repeat(32), site: { queue: 'normal' }, node: undefined,
+  user: 'ada',
+  key: '98'.repeat(32),
+  site: { queue: 'normal' },
+  node: undefined,
   ownJobs: () => earlier,
 }
 const read = (script: string, part: Partial<Draft> = {}) =>
@@ -36,7 +43,9 @@ const read = (script: string, part: Partial<Draft> = {}) =>
 t('the script, then the options beside it', () => {
   const { rows, faults, job } = read('#!/bin/sh\n#SBATCH -c 2 --mem=1G -d afterok:sweep\n./a', {
     options: [
-      { name: 'cores', value: '4' }, { name: 'begin', value: '16:00' }, { name: 'out', value: 'a' },
+      { name: 'cores', value: '4' },
+      { name: 'begin', value: '16:00' },
+      { name: 'out', value: 'a' },
       { name: 'out', value: 'b c' },
     ],
     args: "one 'two three'",
@@ -44,13 +53,23 @@ t('the script, then the options beside it', () => {
   assert.equal(faults, [])
   const cores = rows.find(({ what }) => what === 'cores')
   const memory = rows.find(({ what }) => what === 'memory')
-  assert.equal([cores?.value, cores?.from, memory?.value, memory?.line], ['4', 'command line',
-    '1 GiB', 2])
+  assert.equal(
+    [cores?.value, cores?.from, memory?.value, memory?.line],
+    ['4', 'command line', '1 GiB', 2],
+  )
   assert.equal(job?.moments, { begin_ms: { at: [2026, 11, 20, 16, 0, 0] } })
   const { document } = job!
-  assert.equal([document['name'], document['cores'], document['memory_mib'], document['queue']],
-    ['job.sh', 4, 1_024, 'normal'])
-  assert.equal([document['args'], document['outputs']], [['one', 'two three'], ['a', 'b c']])
+  assert.equal(
+    [document['name'], document['cores'], document['memory_mib'], document['queue']],
+    ['job.sh', 4, 1_024, 'normal'],
+  )
+  assert.equal(
+    [document['args'], document['outputs']],
+    [
+      ['one', 'two three'],
+      ['a', 'b c'],
+    ],
+  )
   assert.equal(document['after'], [{ kind: 'afterok', job: earlier[0]!.id, delay_seconds: 0 }])
 })
 
@@ -70,12 +89,18 @@ t('faults are named by their line or their field, and nothing can be handed in',
 t('an earlier job comes back as its script and what was said beside it', () => {
   const script = '#!/bin/sh\n#GRID --cores 2 --out a\n./a "$1"\n'
   const options = [
-    { name: 'cores', value: '3' }, { name: 'array', value: '1-4,9%2' },
-    { name: 'budget', value: '5.50' }, { name: 'allocation', value: 'physics-2026' },
-    { name: 'at-most', value: 'task=1.00,core-hour=0.50' }, { name: 'sites-max', value: '2' },
-    { name: 'start-within', value: '10m' }, { name: 'priority', value: '7' },
-    { name: 'licences', value: 'matlab:2,ansys:1' }, { name: 'notify', value: 'end,fail' },
-    { name: 'notify-to', value: 'ada@a.example' }, { name: 'env', value: 'A=b c' },
+    { name: 'cores', value: '3' },
+    { name: 'array', value: '1-4,9%2' },
+    { name: 'budget', value: '5.50' },
+    { name: 'allocation', value: 'physics-2026' },
+    { name: 'at-most', value: 'task=1.00,core-hour=0.50' },
+    { name: 'sites-max', value: '2' },
+    { name: 'start-within', value: '10m' },
+    { name: 'priority', value: '7' },
+    { name: 'licences', value: 'matlab:2,ansys:1' },
+    { name: 'notify', value: 'end,fail' },
+    { name: 'notify-to', value: 'ada@a.example' },
+    { name: 'env', value: 'A=b c' },
   ]
   const { document: first, wishes } = read(script, { options, args: 'x\\ y' }).job!
   const document = shaped(jobDocumentShape, first)
@@ -92,50 +117,76 @@ t('an earlier job comes back as its script and what was said beside it', () => {
   assert.equal(again.options, options)
 
   const timed = '#!/bin/sh\n#SBATCH --begin=16:00\n./a\n'
-  const late = jobAgain({
-    ...wished, script: timed, begin_ms: 1, deadline_ms: 2, rerun: 0,
-    after: [{ kind: 'afterok', job: earlier[0]!.id, delay_seconds: 0 }],
-  }, read(timed).job)
-  assert.equal(late.leftOut,
-    ['the jobs that it waited for', 'its deadline', 'whether tasks run again'])
+  const late = jobAgain(
+    {
+      ...wished,
+      script: timed,
+      begin_ms: 1,
+      deadline_ms: 2,
+      rerun: 0,
+      after: [{ kind: 'afterok', job: earlier[0]!.id, delay_seconds: 0 }],
+    },
+    read(timed).job,
+  )
+  assert.equal(late.leftOut, [
+    'the jobs that it waited for',
+    'its deadline',
+    'whether tasks run again',
+  ])
 })
 
 t('what it may cost, in the words of the page', () => {
   const site = { site: 'b.example', cost: '6420000', slots: 1, queued: 0, speedPermille: 1_000 }
   const prices = {
-    tasks: 1, budget: '100000000', sites: [site], more: 0, highest: '6420000', unfit: [],
+    tasks: 1,
+    budget: '100000000',
+    sites: [site],
+    more: 0,
+    highest: '6420000',
+    unfit: [],
     moreUnfit: 0,
   }
-  assert.equal([submitLabel(prices), submitLabel({ ...prices, tasks: 12 }, '1000000'),
-    submitLabel(undefined)], [
-    "Submit 1 job, at most 6.42 cr by today's prices",
-    "Submit 1 job of 12 tasks, at most 1.00 cr by today's prices", 'Submit',
-  ])
+  assert.equal(
+    [submitLabel(prices), submitLabel({ ...prices, tasks: 12 }, '1000000'), submitLabel(undefined)],
+    [
+      "Submit 1 job, at most 6.42 cr by today's prices",
+      "Submit 1 job of 12 tasks, at most 1.00 cr by today's prices",
+      'Submit',
+    ],
+  )
   const starts = [
-    site, { ...site, slots: 0 }, { ...site, slots: 0, queued: 7, speedPermille: 1_500 },
+    site,
+    { ...site, slots: 0 },
+    { ...site, slots: 0, queued: 7, speedPermille: 1_500 },
   ].map((one) => startText(one, 1))
-  assert.equal([...starts, startText(site, 4)],
-    ['now', 'when cores are free', 'behind 7 tasks, 1.50x as fast', '1 of 4 now'])
+  assert.equal(
+    [...starts, startText(site, 4)],
+    ['now', 'when cores are free', 'behind 7 tasks, 1.50x as fast', '1 of 4 now'],
+  )
   const { job, ...rest } = read('#!/bin/sh\n#SBATCH -c 2 --mem=1G -t 2:00:00\n')
-  assert.equal(understoodText({ ...rest, job: job!, prices: { ...prices, tasks: 8 } }),
-    'Understood as a Slurm script: 8 tasks, each with 2 cores, 1 GiB for at most 2h.')
+  assert.equal(
+    understoodText({ ...rest, job: job!, prices: { ...prices, tasks: 8 } }),
+    'Understood as a Slurm script: 8 tasks, each with 2 cores, 1 GiB for at most 2h.',
+  )
 })
 
 t('files get the names that the script wants', () => {
   const file = (path: string) => ({ path, bytes: 2, open: async () => new Blob(['ab']) })
   const dropped = {
-    files: [file('set 1/a'), file('set 1/b/c'), file('d.csv')], directories: ['set 1/e'],
+    files: [file('set 1/a'), file('set 1/b/c'), file('d.csv')],
+    directories: ['set 1/e'],
     leftOut: [],
   }
   assert.equal(itemsOf(dropped), [
     { name: 'set 1', isFolder: true, files: 2, bytes: 4 },
     { name: 'd.csv', isFolder: false, files: 1, bytes: 2 },
   ])
-  const wanted = [
-    { path: './set 1/', name: 'data' }, { path: '/home/ada/d.csv' }, { path: 'more' },
-  ]
+  const wanted = [{ path: './set 1/', name: 'data' }, { path: '/home/ada/d.csv' }, { path: 'more' }]
   const { files, directories, missing } = placed(dropped, wanted)
-  assert.equal(files.map(({ path }) => path), ['data/a', 'data/b/c', 'd.csv'])
+  assert.equal(
+    files.map(({ path }) => path),
+    ['data/a', 'data/b/c', 'd.csv'],
+  )
   assert.equal(directories, ['data/e'])
   assert.equal(missing, ['more'])
 })
@@ -144,16 +195,23 @@ t('a job as a command comes to gridnode as it was written', () => {
   const script = '#!/bin/sh\n#GRID --in data\necho "$HOME" `id` $1 \\ !!\nEND'
   const file = (path: string) => ({ path, bytes: 2, open: async () => new Blob(['ab']) })
   const written = {
-    script, fileName: "it's.sh", args: "one 'two  $x'",
+    script,
+    fileName: "it's.sh",
+    args: "one 'two  $x'",
     options: { cores: '4', env: 'A=b c\nB=$(id)', name: '', sites: 'a.example', budget: '-1' },
   }
   const taken = {
-    number: 1, sites: [{ site: 'b.example', tasks: 1 }], atMost: '1500000', startsEpochMs: 0,
+    number: 1,
+    sites: [{ site: 'b.example', tasks: 1 }],
+    atMost: '1500000',
+    startsEpochMs: 0,
     doneEpochMs: 1,
   } as never
   const wordsOf = (files: readonly string[], plan?: never): string[] => {
     const command = submitCommand({
-      written, plan, draft: read(script),
+      written,
+      plan,
+      draft: read(script),
       dropped: { files: files.map(file), directories: [], leftOut: [] },
     })
     const shell = `gridnode() { printf '%s\\0' "$@"; cat; }\n${command}`
@@ -161,13 +219,35 @@ t('a job as a command comes to gridnode as it was written', () => {
     assert.equal(ran.stderr, '')
     return ran.stdout.split('\0')
   }
-  const options = ['submit', '--name', "it's.sh", '--cores', '4', '--env', 'A=b c', '--env',
-    'B=$(id)']
+  const options = [
+    'submit',
+    '--name',
+    "it's.sh",
+    '--cores',
+    '4',
+    '--env',
+    'A=b c',
+    '--env',
+    'B=$(id)',
+  ]
   const work = ['-', 'one', 'two  $x', `${script}\n`]
   assert.equal(wordsOf(['data/a']), [...options, '--sites', 'a.example', '--budget=-1', ...work])
-  assert.equal(wordsOf(['data/a', 'more/b'], taken), [...options, '--in', 'data', '--in', 'more',
-    '--sites', 'b.example', '--budget', '1.50', ...work], 'inputs of the command line replace '
-    + 'those of the script, and a plan its sites and budget')
+  assert.equal(
+    wordsOf(['data/a', 'more/b'], taken),
+    [
+      ...options,
+      '--in',
+      'data',
+      '--in',
+      'more',
+      '--sites',
+      'b.example',
+      '--budget',
+      '1.50',
+      ...work,
+    ],
+    'inputs of the command line replace ' + 'those of the script, and a plan its sites and budget',
+  )
 })
 
 t('answers to a template are variables and options like others', () => {
@@ -176,7 +256,8 @@ t('answers to a template are variables and options like others', () => {
   assert.equal(said, { env: 'A=1\nMODEL=a=b $(id)', cores: '4' })
   assert.equal([answerIn(said, cores!), answerIn(said, model!)], ['4', 'a=b $(id)'])
   assert.equal(withoutAnswers(said, [cores!, model!]), { env: 'A=1', cores: '' })
-  const { asks, wrong } = read('#!/bin/sh\n#GRID-ASK cores "?" 1 1-4\n',
-    { options: [{ name: 'cores', value: '5' }] })
+  const { asks, wrong } = read('#!/bin/sh\n#GRID-ASK cores "?" 1 1-4\n', {
+    options: [{ name: 'cores', value: '5' }],
+  })
   assert.equal([asks?.length, Object.keys(wrong)], [1, ['cores']])
 })

@@ -4,18 +4,27 @@ import { checkEntry } from '../../../node/console/page/accounting/entry-check.ts
 import type { EntryProof } from '../../../node/http/api/ledger.ts'
 import { formatCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { keyPairFromSeed, toHex } from '../../../protocol/base/crypto.ts'
-import type { Frontier } from '../../../protocol/base/merkle.ts'
-import { append, emptyFrontier, inclusionProof, root } from '../../../protocol/base/merkle.ts'
+import {
+  append,
+  emptyFrontier,
+  inclusionProof,
+  root,
+  type Frontier,
+} from '../../../protocol/base/merkle.ts'
 import { parseNote, signNote } from '../../../protocol/base/note.ts'
 import { formatTlogProof } from '../../../protocol/base/tlog-proof.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('an entry is checked in the browser')
 
-const keyOf = (name: string, seed: number) =>
-  ({ name, key: keyPairFromSeed(new Uint8Array(32).fill(seed)) })
-const named = ({ name, key }: ReturnType<typeof keyOf>) =>
-  ({ name, publicKey: toHex(key.publicKey) })
+const keyOf = (name: string, seed: number) => ({
+  name,
+  key: keyPairFromSeed(new Uint8Array(32).fill(seed)),
+})
+const named = ({ name, key }: ReturnType<typeof keyOf>) => ({
+  name,
+  publicKey: toHex(key.publicKey),
+})
 const [signer, log, other] = [keyOf('a/gridnode/s1', 1), keyOf('a/log', 2), keyOf('b/log', 3)]
 const note = signNote('gridnode/v1/accept\n{"n":1}\n', signer!)
 
@@ -29,17 +38,25 @@ function placeIn(site: string, by: ReturnType<typeof keyOf>): EntryProof['here']
     frontier = grown.frontier
   }
   const head = { origin: by.name, size: 3, rootHash: root(frontier) }
-  const checkpoint = assert.accepted(parseNote(signNote(formatCheckpoint(head), by), {
-    bytesMax: 10_000,
-  }))
+  const checkpoint = assert.accepted(
+    parseNote(signNote(formatCheckpoint(head), by), {
+      bytesMax: 10_000,
+    }),
+  )
   const hashes = inclusionProof(1, 3, (level, index) => nodes.get(`${level}/${index}`)!)
   return {
-    site, index: 1, log: named(by), proof: formatTlogProof({ index: 1, hashes, note: checkpoint }),
+    site,
+    index: 1,
+    log: named(by),
+    proof: formatTlogProof({ index: 1, hashes, note: checkpoint }),
   }
 }
 
 const proof: EntryProof = {
-  note, signer: named(signer!), here: placeIn('a', log!), there: placeIn('b', other!),
+  note,
+  signer: named(signer!),
+  here: placeIn('a', log!),
+  there: placeIn('b', other!),
 }
 const holds = (one: EntryProof, shown = note): boolean[] =>
   checkEntry(one, shown).map((line) => line.holds)
@@ -61,8 +78,14 @@ t('finds another text, another key, another place and another head', () => {
   const { publicKey } = proof.here.log
   assert.equal(holds({ ...proof, signer: { ...proof.signer, publicKey } }), [false, true, true])
   assert.equal(holds({ ...proof, here: { ...proof.here, index: 2 } }), [true, false, true])
-  assert.equal(holds({ ...proof, here: { ...proof.here, proof: proof.there!.proof } }),
-    [true, false, true])
-  assert.equal(holds({ ...proof, there: { ...proof.there!, proof: 'no proof' } }),
-    [true, true, false])
+  assert.equal(holds({ ...proof, here: { ...proof.here, proof: proof.there!.proof } }), [
+    true,
+    false,
+    true,
+  ])
+  assert.equal(holds({ ...proof, there: { ...proof.there!, proof: 'no proof' } }), [
+    true,
+    true,
+    false,
+  ])
 })

@@ -8,32 +8,55 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('fields of an entry')
 
 const [one, other] = ['1e83', '9a4c'].map((start) => start.repeat(16)) as [string, string]
-const entry = (kind: string, body: LedgerEntryRow['body']): LedgerEntryRow =>
-  ({ index: 6, sid: one, kind, from: 'a', to: '*', number: 1, body })
+const entry = (kind: string, body: LedgerEntryRow['body']): LedgerEntryRow => ({
+  index: 6,
+  sid: one,
+  kind,
+  from: 'a',
+  to: '*',
+  number: 1,
+  body,
+})
 
 t('keys are listed one by one, and a list that is empty is left out', () => {
   const genesis = entry('genesis', { from: 'a', root: one, keys: { log: other }, closes: [] })
-  assert.equal(fieldsOf(genesis), [['root', one], ['key for the ledger', other]])
+  assert.equal(fieldsOf(genesis), [
+    ['root', one],
+    ['key for the ledger', other],
+  ])
   assert.equal(says({ ...genesis, kind: 'another' }), 'root 1e831e83 · key for the ledger 9a4c9a4c')
 })
 
 t('prices are credits, and what is listed has words in place of braces', () => {
-  assert.equal(says(entry('tariff', { task: '0', gib_hour: '20000', core_hour: '36000000' })),
-    '36.00 cr a core-hour, 0.02 cr a GiB-hour, 0.00 cr a task')
+  assert.equal(
+    says(entry('tariff', { task: '0', gib_hour: '20000', core_hour: '36000000' })),
+    '36.00 cr a core-hour, 0.02 cr a GiB-hour, 0.00 cr a task',
+  )
   assert.equal(valueText('final', 1), 'yes, the last for this hold')
-  assert.equal(valueText('heads', [{ origin: 'b', size: 3 }, { origin: 'c', size: 4 }]),
-    'origin b size 3, origin c size 4')
+  assert.equal(
+    valueText('heads', [
+      { origin: 'b', size: 3 },
+      { origin: 'c', size: 4 },
+    ]),
+    'origin b size 3, origin c size 4',
+  )
 })
 
 t('a list says in words what an entry comes to', () => {
   const text = (kind: string, body: LedgerEntryRow['body']): string =>
     says({ ...entry(kind, body), to: 'b' })
-  assert.equal(text('accept', { hold: one, usage: other, amount: '20000', final: 1 }),
-    '0.02 cr for hold 1e831e83')
+  assert.equal(
+    text('accept', { hold: one, usage: other, amount: '20000', final: 1 }),
+    '0.02 cr for hold 1e831e83',
+  )
   assert.equal(text('credit', { limit: '10000000000' }), 'b may owe a up to 10,000.00 cr')
-  assert.equal(text('usage', { hold: one, amount: '80000', tasks: 1 }),
-    'claims 0.08 cr for 1 task of hold 1e831e83')
+  assert.equal(
+    text('usage', { hold: one, amount: '80000', tasks: 1 }),
+    'claims 0.08 cr for 1 task of hold 1e831e83',
+  )
   const paid = { side: 'offer', amount: '500000', reference: 'bank {from} $1' }
-  assert.equal(['author', 'addressee'].map((payer) => text('settle', { ...paid, payer })),
-    ['a', 'b'].map((who) => `${who} has paid 0.50 cr (reference: bank {from} $1)`))
+  assert.equal(
+    ['author', 'addressee'].map((payer) => text('settle', { ...paid, payer })),
+    ['a', 'b'].map((who) => `${who} has paid 0.50 cr (reference: bank {from} $1)`),
+  )
 })

@@ -6,14 +6,11 @@
 import { join } from 'node:path'
 import type { JobDetail } from '../../../node/http/api/jobs.ts'
 import { init } from '../../../node/site/enroll.ts'
-import type { Place } from '../../e2e/batch-place.ts'
-import { follow, place } from '../../e2e/batch-place.ts'
-import type { Site } from '../../e2e/site.ts'
-import { program, siteAt } from '../../e2e/site.ts'
+import { follow, place, type Place } from '../../e2e/batch-place.ts'
+import { program, siteAt, type Site } from '../../e2e/site.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { freePort } from '../../real/free-ports.ts'
-import type { Page } from './rig/browser.ts'
-import { openChromium } from './rig/browser.ts'
+import { openChromium, type Page } from './rig/browser.ts'
 import { hasNoFaults, openConsole } from './rig/open-console.ts'
 
 const t = suite('failures in the console')
@@ -25,8 +22,12 @@ t.before(async (ctx) => {
   const folder = ctx.tmp()
   const directory = join(folder, 'site')
   await init({
-    directory, site: 'a.example', listen: [`/ip4/127.0.0.1/tcp/${await freePort()}`], cores: 4,
-    memoryBytes: 2 ** 33, found: 'testers',
+    directory,
+    site: 'a.example',
+    listen: [`/ip4/127.0.0.1/tcp/${await freePort()}`],
+    cores: 4,
+    memoryBytes: 2 ** 33,
+    found: 'testers',
   })
   site = siteAt(ctx, 'a.example', directory)
   await site.start()
@@ -46,12 +47,19 @@ async function show(...args: string[]): Promise<string> {
 }
 
 async function formHas(name: string, value: string): Promise<void> {
-  await eventually(async () => await page.inputValue(`[name=${name}]`) === value)
+  await eventually(async () => (await page.inputValue(`[name=${name}]`)) === value)
 }
 
 t('failed tasks are grouped by their last line, which stays text', async () => {
-  const job = await show('--wait', '--array', '1-4', '--', 'sh', '-c',
-    '[ $GRIDNODE_TASK_ID = 4 ] && exec bwa; echo "<b>index</b> missing" >&2; exit 3')
+  const job = await show(
+    '--wait',
+    '--array',
+    '1-4',
+    '--',
+    'sh',
+    '-c',
+    '[ $GRIDNODE_TASK_ID = 4 ] && exec bwa; echo "<b>index</b> missing" >&2; exit 3',
+  )
   await page.waitForSelector('.failure')
   const [index, bwa] = await page.locator('.failure').allInnerTexts()
   assert.match(index!, /^3 tasks \(1-3\) failed: exit code 3\s+<b>index<\/b> missing\s/)

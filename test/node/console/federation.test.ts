@@ -1,10 +1,13 @@
 // The federation in the console: what a site sees of the others, and where they stand in the
 // picture.
 
-import type { MapSite } from '../../../node/console/page/sites/federation-map.ts'
-import { federationMap } from '../../../node/console/page/sites/federation-map.ts'
+import { federationMap, type MapSite } from '../../../node/console/page/sites/federation-map.ts'
 import {
-  debtText, federationRows, limitUse, roomText, troubleText,
+  debtText,
+  federationRows,
+  limitUse,
+  roomText,
+  troubleText,
 } from '../../../node/console/page/sites/federation-rows.ts'
 import type { OfferRow, PeerRow } from '../../../node/http/api/jobs.ts'
 import type { LedgerSummary } from '../../../node/http/api/ledger.ts'
@@ -13,47 +16,73 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('federation')
 
 const peer = (site: string, more: Partial<PeerRow> = {}): PeerRow => ({
-  site, state: 'up', addresses: [`/dns/${site}.example/tcp/7700`], admittedBy: 'a',
-  creditGiven: '0', creditReceived: '0', balance: '0', undelivered: 0, ...more,
+  site,
+  state: 'up',
+  addresses: [`/dns/${site}.example/tcp/7700`],
+  admittedBy: 'a',
+  creditGiven: '0',
+  creditReceived: '0',
+  balance: '0',
+  undelivered: 0,
+  ...more,
 })
 const pair: LedgerSummary['pairs'][number] = {
-  site: 'b', balance: '0', weOweLimit: '100000000', theyOweLimit: '50000000',
-  heldByUs: '0', heldByThem: '0', claimedByThem: '0', claimedByUs: '0',
+  site: 'b',
+  balance: '0',
+  weOweLimit: '100000000',
+  theyOweLimit: '50000000',
+  heldByUs: '0',
+  heldByThem: '0',
+  claimedByThem: '0',
+  claimedByUs: '0',
 }
 
 t('each site has a row with its link, its offer, its account and its payments', () => {
   const rows = federationRows({
     peers: [
-      peer('c', { state: 'down', offerAgeSeconds: 7_275 }), peer('gone', { closed: true }),
+      peer('c', { state: 'down', offerAgeSeconds: 7_275 }),
+      peer('gone', { closed: true }),
       peer('b', { balance: '-88600000' }),
     ],
-    offers: ['b', 'c'].map((site) =>
-      ({ site, coresFree: 1_104, askedCoreHour: '2400000' }) as OfferRow),
+    offers: ['b', 'c'].map(
+      (site) => ({ site, coresFree: 1_104, askedCoreHour: '2400000' }) as OfferRow,
+    ),
     pairs: [{ ...pair, balance: '-88600000', heldByThem: '2000000' }],
     trade: [{ site: 'b', earned: '1', spent: '2' }],
   })
-  assert.equal(rows.map(({ site, traded, coresFree, asks }) => ({ site, traded, coresFree, asks })),
+  assert.equal(
+    rows.map(({ site, traded, coresFree, asks }) => ({ site, traded, coresFree, asks })),
     [
       { site: 'b', traded: 3n, coresFree: 1_104, asks: '2400000' },
       // What it offered before it went away counts no more.
       { site: 'c', traded: 0n, coresFree: undefined, asks: undefined },
-    ])
+    ],
+  )
   assert.equal(rows.map(roomText), ['1,104 free', 'no link'])
   assert.equal(rows.map(debtText), ['we owe 88.60', ''])
-  assert.equal(rows.map(troubleText),
-    ['', 'Not heard for 2h1m. Does its node run, and is its port 7700 open?'])
+  assert.equal(rows.map(troubleText), [
+    '',
+    'Not heard for 2h1m. Does its node run, and is its port 7700 open?',
+  ])
   assert.equal(rows[0]!.limit, { who: 'we', percent: 90, used: 90_600_000n, limit: 100_000_000n })
 })
 
 t('a limit is used by what is owed and held, less what the other one owes', () => {
-  assert.equal(limitUse({ ...pair, balance: '20000000', heldByUs: '5000000' }),
-    { who: 'they', percent: 50, used: 25_000_000n, limit: 50_000_000n })
+  assert.equal(limitUse({ ...pair, balance: '20000000', heldByUs: '5000000' }), {
+    who: 'they',
+    percent: 50,
+    used: 25_000_000n,
+    limit: 50_000_000n,
+  })
   assert.equal(limitUse({ ...pair, balance: '20000000', heldByThem: '5000000' })!.who, 'they')
   assert.equal(limitUse({ ...pair, weOweLimit: '0', theyOweLimit: '0' }), undefined)
 })
 
 const site = (at: number, more: Partial<MapSite> = {}): MapSite => ({
-  site: `site-${String(at).padStart(2, '0')}`, traded: BigInt(at), balance: 0n, isLinked: true,
+  site: `site-${String(at).padStart(2, '0')}`,
+  traded: BigInt(at),
+  balance: 0n,
+  isLinked: true,
   ...more,
 })
 
@@ -61,12 +90,17 @@ t('the picture has the 24 largest sites in the order of their names, and counts 
   const sites = Array.from({ length: 55 }, (_, at) => site(at))
   for (const isNarrow of [false, true]) {
     const { width, height, places, others } = federationMap('a', sites, isNarrow)
-    assert.equal(places.map(({ row }) => row.site), sites.slice(31).map((one) => one.site))
+    assert.equal(
+      places.map(({ row }) => row.site),
+      sites.slice(31).map((one) => one.site),
+    )
     assert.equal(others?.count, 31)
     const spots = [...places, others!].map(({ x, y }) => `${x} ${y}`)
     assert.equal(new Set(spots).size, 25, 'each has a place of its own')
-    assert.ok([...places, others!].every(({ x, y }) =>
-      x > 0 && x < width && y >= 22 && y <= height - 22), 'nothing is cut')
+    assert.ok(
+      [...places, others!].every(({ x, y }) => x > 0 && x < width && y >= 22 && y <= height - 22),
+      'nothing is cut',
+    )
   }
   assert.equal(federationMap('a', sites.slice(0, 24), false).others, undefined)
 })

@@ -9,12 +9,21 @@ const t = suite('words for jobs')
 const asked = (text: string): object => readWords(text).asked
 
 t('words with a field are parameters, and the rest is part of a name', () => {
-  assert.equal(asked('state:failed site:birch -name:test*'),
-    { 'state': 'failed', 'site': 'birch', '-name': 'test*' })
-  assert.equal(asked('  my   job Site:Birch State:FA,exp '),
-    { like: 'my job', site: 'birch', state: 'failed,expired' })
-  assert.equal(asked('queue:a x queue:b -state:done'),
-    { 'like': 'x', 'queue': 'a,b', '-state': 'done' })
+  assert.equal(asked('state:failed site:birch -name:test*'), {
+    state: 'failed',
+    site: 'birch',
+    '-name': 'test*',
+  })
+  assert.equal(asked('  my   job Site:Birch State:FA,exp '), {
+    like: 'my job',
+    site: 'birch',
+    state: 'failed,expired',
+  })
+  assert.equal(asked('queue:a x queue:b -state:done'), {
+    like: 'x',
+    queue: 'a,b',
+    '-state': 'done',
+  })
   assert.equal(asked('name:"my job" http://x'), { name: 'my job', like: 'http://x' })
   assert.equal([asked('site: name:"'), asked('')], [{}, {}])
   assert.equal(states, jobStates)
@@ -22,14 +31,19 @@ t('words with a field are parameters, and the rest is part of a name', () => {
 
 t('a state that there is not is no question to the site', () => {
   assert.equal(readWords('state:broken x'), {
-    asked: { like: 'x' }, wrong: `state: expected ${states.join(', ')}`,
+    asked: { like: 'x' },
+    wrong: `state: expected ${states.join(', ')}`,
   })
   assert.equal(readWords('state:a').asked, { state: 'auctioning,active' })
 })
 
 t('a menu changes its own word alone', () => {
-  assert.equal([
-    withWord('x state:failed -state:done', 'state', 'held'), withWord('state:held', 'state', ''),
-    withWord('name:"a b" y', 'project', 'p q'),
-  ], ['x -state:done state:held', '', 'name:"a b" y project:"p q"'])
+  assert.equal(
+    [
+      withWord('x state:failed -state:done', 'state', 'held'),
+      withWord('state:held', 'state', ''),
+      withWord('name:"a b" y', 'project', 'p q'),
+    ],
+    ['x -state:done state:held', '', 'name:"a b" y project:"p q"'],
+  )
 })

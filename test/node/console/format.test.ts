@@ -8,10 +8,16 @@ const t = suite('words of the console')
 
 t('large numbers of tasks are grouped, and moments told by the own clock', () => {
   const tasks = counts({ total: 100_000, done: 61_204, waiting: 38_757, running: 36, failed: 3 })
-  assert.equal(noteText({ note: '36 running, 38757 waiting for a slot', tasks }),
-    '36 running, 38,757 waiting for a slot')
-  assert.equal(noteText({ note: '61204 of 100000 tasks done, 3 failed: code 1024 at b', tasks }),
-    '61,204 of 100,000 tasks done, 3 failed: code 1024 at b')
-  assert.equal(sentence('waits for train (7781) to be done, not before 2026-12-24 18:00:00Z'),
-    `waits for train (7781) to be done, not before ${clockText(Date.UTC(2026, 11, 24, 18))}`)
+  assert.equal(
+    noteText({ note: '36 running, 38757 waiting for a slot', tasks }),
+    '36 running, 38,757 waiting for a slot',
+  )
+  assert.equal(
+    noteText({ note: '61204 of 100000 tasks done, 3 failed: code 1024 at b', tasks }),
+    '61,204 of 100,000 tasks done, 3 failed: code 1024 at b',
+  )
+  assert.equal(
+    sentence('waits for train (7781) to be done, not before 2026-12-24 18:00:00Z'),
+    `waits for train (7781) to be done, not before ${clockText(Date.UTC(2026, 11, 24, 18))}`,
+  )
 })

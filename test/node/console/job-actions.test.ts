@@ -1,34 +1,35 @@
 // What the page of the console signs, and which orders it offers.
 
 import type { webcrypto } from 'node:crypto'
+import { alter } from '../../../cli/commands/alter.ts'
+import { filterOptions, verbOptions } from '../../../cli/jobs/control-command.ts'
 import { invoiceCommand, reportCommand } from '../../../node/console/page/accounting/commands.ts'
+import { ordersFor, signals } from '../../../node/console/page/jobs/available-actions.ts'
 import { changes, readChange } from '../../../node/console/page/jobs/changes.ts'
-import { againQuery, isForMemory } from '../../../node/console/page/jobs/resubmit-tasks.ts'
 import { jobCommand } from '../../../node/console/page/jobs/commands.ts'
 import { listCommand, readWords } from '../../../node/console/page/jobs/filter-syntax.ts'
 import { memoryText } from '../../../node/console/page/jobs/memory-text.ts'
 import { movedText } from '../../../node/console/page/jobs/moved-text.ts'
-import { ordersFor, signals } from '../../../node/console/page/jobs/available-actions.ts'
+import { againQuery, isForMemory } from '../../../node/console/page/jobs/resubmit-tasks.ts'
 import { causesOf, taskWords } from '../../../node/console/page/jobs/task-text.ts'
 import { canonical, signedNote } from '../../../node/console/page/shared/notes.ts'
 import { offersCommand } from '../../../node/console/page/sites/site-text.ts'
+import type { JobDetail, JobSummary, TaskRow } from '../../../node/http/api/jobs.ts'
 import { fromHex, toHex } from '../../../protocol/base/crypto.ts'
 import { encode } from '../../../protocol/base/encoding.ts'
 import { parseSealed, verifySealed } from '../../../protocol/base/envelope.ts'
-import type { JobDetail, JobSummary, TaskRow } from '../../../node/http/api/jobs.ts'
-import { alter } from '../../../cli/commands/alter.ts'
-import { verbOptions, filterOptions } from '../../../cli/jobs/control-command.ts'
+import { shaped } from '../../../protocol/base/shape.ts'
 import { changeShape, signalNames } from '../../../protocol/rules/jobs/request.ts'
 import { unstartedTask, verdictOf } from '../../../protocol/rules/jobs/run.ts'
-import { shaped } from '../../../protocol/base/shape.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('orders of the console')
 
 t('a browser signs the notes that the command line signs', async () => {
-  const pair = await crypto.subtle.generateKey(
-    'Ed25519', false, ['sign', 'verify'],
-  ) as webcrypto.CryptoKeyPair
+  const pair = (await crypto.subtle.generateKey('Ed25519', false, [
+    'sign',
+    'verify',
+  ])) as webcrypto.CryptoKeyPair
   const publicKey = toHex(new Uint8Array(await crypto.subtle.exportKey('raw', pair.publicKey)))
   const body = { b: ['ä"\\\u001f\u2028', 3], a: { name: '\u{1f600}', at: 0 }, a_b: '' }
   assert.equal(canonical(body), encode(body))
@@ -44,19 +45,38 @@ t('a browser signs the notes that the command line signs', async () => {
 
 t('a job is offered the orders that fit it', () => {
   const none = {
-    total: 4, waiting: 0, queued: 0, running: 0, returning: 0, done: 0, failed: 0, cancelled: 0,
+    total: 4,
+    waiting: 0,
+    queued: 0,
+    running: 0,
+    returning: 0,
+    done: 0,
+    failed: 0,
+    cancelled: 0,
   }
   const job = (state: JobSummary['state'], tasks: object, endedEpochMs?: number): JobSummary => ({
-    job: '3f2a', name: '', user: 'ada', state, note: '', submittedEpochMs: 0, spent: '0',
-    held: '0', sites: [], tasks: { ...none, ...tasks },
+    job: '3f2a',
+    name: '',
+    user: 'ada',
+    state,
+    note: '',
+    submittedEpochMs: 0,
+    spent: '0',
+    held: '0',
+    sites: [],
+    tasks: { ...none, ...tasks },
     ...(endedEpochMs !== undefined && { endedEpochMs }),
   })
   assert.equal(ordersFor(job('waiting', { waiting: 4 })), ['hold', 'cancel'])
   assert.equal(ordersFor(job('held', { waiting: 4 })), ['release', 'cancel'])
   assert.equal(ordersFor(job('active', { running: 4 })), ['suspend', 'requeue', 'move', 'cancel'])
-  assert.equal(ordersFor(job('active', { running: 1, waiting: 3 }), { heldTasks: '1-3', taskRows: [
-    { task: 4, state: 'suspended', site: 'a', contract: '' },
-  ] }), ['release', 'hold', 'resume', 'requeue', 'move', 'signal', 'cancel'])
+  assert.equal(
+    ordersFor(job('active', { running: 1, waiting: 3 }), {
+      heldTasks: '1-3',
+      taskRows: [{ task: 4, state: 'suspended', site: 'a', contract: '' }],
+    }),
+    ['release', 'hold', 'resume', 'requeue', 'move', 'signal', 'cancel'],
+  )
   assert.equal(ordersFor(job('done', { done: 4 }, 1)), [])
   assert.equal(ordersFor({ ...job('waiting', { waiting: 4 }), isOthers: true }), [])
 })
@@ -64,22 +84,32 @@ t('a job is offered the orders that fit it', () => {
 t('says what a move of several jobs means before it is ordered', () => {
   const job = (running: number, queued: number, waiting: number, site: string): JobSummary =>
     ({ tasks: { running, queued, waiting }, sites: [site] }) as unknown as JobSummary
-  assert.equal(movedText([job(1_000, 0, 0, 'a.example'), job(200, 1, 3, 'b.example')]),
-    '1,200 tasks run at a.example and b.example: they are ended and start again elsewhere. What '
-      + 'they used is charged. 1 task in queues there leaves them. 3 tasks that no site has yet '
-      + 'will go elsewhere, too.')
-  assert.equal(movedText([job(1, 0, 0, 'a.example')]), '1 task runs at a.example: it is ended and '
-    + 'starts again elsewhere. What it used is charged.')
+  assert.equal(
+    movedText([job(1_000, 0, 0, 'a.example'), job(200, 1, 3, 'b.example')]),
+    '1,200 tasks run at a.example and b.example: they are ended and start again elsewhere. What ' +
+      'they used is charged. 1 task in queues there leaves them. 3 tasks that no site has yet ' +
+      'will go elsewhere, too.',
+  )
+  assert.equal(
+    movedText([job(1, 0, 0, 'a.example')]),
+    '1 task runs at a.example: it is ended and ' +
+      'starts again elsewhere. What it used is charged.',
+  )
 })
 
 t('a browser can change what the command line can change, and send its signals', async () => {
   assert.equal(signals.toSorted(), signalNames.toSorted())
-  const options = Object.keys(alter.options ?? {})
-    .filter((name) => !(name in verbOptions) && !(name in filterOptions))
+  const options = Object.keys(alter.options ?? {}).filter(
+    (name) => !(name in verbOptions) && !(name in filterOptions),
+  )
   assert.equal(changes.map(({ option }) => option).toSorted(), options.toSorted())
 
-  const none = await readChange(Object.fromEntries(changes.filter((one) => one.none !== undefined)
-    .map(({ option }) => [option, 'none'])), () => assert.fail('the site is not asked'))
+  const none = await readChange(
+    Object.fromEntries(
+      changes.filter((one) => one.none !== undefined).map(({ option }) => [option, 'none']),
+    ),
+    () => assert.fail('the site is not asked'),
+  )
   assert.equal(none.wrong, {})
   const shape = shaped(changeShape, none.change)
   assert.ok(shape.ok && shape.value.deadline_ms === 0 && shape.value.after?.length === 0)
@@ -100,58 +130,90 @@ t('a browser can change what the command line can change, and send its signals',
 t('each page names the command that shows the same', () => {
   const list = (kind: string, words: string, user = 'ada'): string | undefined =>
     listCommand({ kind, asked: readWords(words).asked, user })
-  assert.equal([list('', ''), list('open', 'a b'), list('failed', 's?', '')], [
-    'gridnode status --user ada', "gridnode status --user ada --open --name '*a b*'",
-    "gridnode status --all-users --state failed --name 's?'",
-  ])
-  assert.equal([list('', 'state:held site:birch queue:night x'), list('open', 'project:physics')], [
-    "gridnode status --user ada --name '*x*' --state held --site birch --queue night",
-    'gridnode status --user ada --open --project physics',
-  ])
+  assert.equal(
+    [list('', ''), list('open', 'a b'), list('failed', 's?', '')],
+    [
+      'gridnode status --user ada',
+      "gridnode status --user ada --open --name '*a b*'",
+      "gridnode status --all-users --state failed --name 's?'",
+    ],
+  )
+  assert.equal(
+    [list('', 'state:held site:birch queue:night x'), list('open', 'project:physics')],
+    [
+      "gridnode status --user ada --name '*x*' --state held --site birch --queue night",
+      'gridnode status --user ada --open --project physics',
+    ],
+  )
   const others = ['state:done,failed', '-name:x', 'name:a b', 'user:bob']
-  assert.equal(others.map((words) => list('', words)), others.map(() => undefined))
-  assert.equal([list('done', 'state:done'), list('', 'user:bob', '')],
-    [undefined, 'gridnode status --user bob'])
-  const rows = [{ task: 3, state: 'done' }, { task: 7, state: 'failed' }]
+  assert.equal(
+    others.map((words) => list('', words)),
+    others.map(() => undefined),
+  )
+  assert.equal(
+    [list('done', 'state:done'), list('', 'user:bob', '')],
+    [undefined, 'gridnode status --user bob'],
+  )
+  const rows = [
+    { task: 3, state: 'done' },
+    { task: 7, state: 'failed' },
+  ]
   const job = { job: '3f2a91c0b7d4', taskRows: rows, tasks: { total: 9 } } as unknown as JobDetail
   const log = (asked: string, of = job): string => jobCommand(of, 'log', new URLSearchParams(asked))
-  assert.equal([
-    log(''), log('task=4'), log('task=5&stream=both', { ...job, endedEpochMs: 1 }),
-  ], [
-    'gridnode logs --task 7 3f2a91c0b7d4', 'gridnode logs --task 4 --follow 3f2a91c0b7d4',
-    'gridnode logs --task 5 --stream stderr 3f2a91c0b7d4',
-  ])
+  assert.equal(
+    [log(''), log('task=4'), log('task=5&stream=both', { ...job, endedEpochMs: 1 })],
+    [
+      'gridnode logs --task 7 3f2a91c0b7d4',
+      'gridnode logs --task 4 --follow 3f2a91c0b7d4',
+      'gridnode logs --task 5 --stream stderr 3f2a91c0b7d4',
+    ],
+  )
   const one = { ...job, tasks: { ...job.tasks, total: 1 }, endedEpochMs: 1 }
   assert.equal(log('', one), 'gridnode logs 3f2a91c0b7d4')
   const report = { period: '', by: 'month', scope: 'own', only: {} }
-  assert.equal([
-    reportCommand(report),
-    reportCommand({ ...report, period: '2026-03..2026-05', by: 'user,site' }),
-    invoiceCommand('b.example', '2026-03'), offersCommand(''), offersCommand('cores_free > 4'),
-  ], [
-    'gridnode report', 'gridnode report --period 2026-03..2026-05 --by user,site',
-    'gridnode invoice b.example --period 2026-03', 'gridnode offers',
-    "gridnode offers --where 'cores_free > 4'",
-  ])
+  assert.equal(
+    [
+      reportCommand(report),
+      reportCommand({ ...report, period: '2026-03..2026-05', by: 'user,site' }),
+      invoiceCommand('b.example', '2026-03'),
+      offersCommand(''),
+      offersCommand('cores_free > 4'),
+    ],
+    [
+      'gridnode report',
+      'gridnode report --period 2026-03..2026-05 --by user,site',
+      'gridnode invoice b.example --period 2026-03',
+      'gridnode offers',
+      "gridnode offers --where 'cores_free > 4'",
+    ],
+  )
 })
 
 t('what a link says stays one word of the command that is copied', () => {
   const text = "x';echo $(id)|sh\u0003"
   const word = "'x'\\'';echo $(id)|sh‹0003›'"
   const own = { period: text, by: text, scope: text, only: { user: text } }
-  assert.equal([
-    offersCommand(text), invoiceCommand(text, undefined), reportCommand(own),
-    listCommand({ kind: '', asked: {}, user: text }),
-  ], [
-    `gridnode offers --where ${word}`, `gridnode invoice ${word}`,
-    `gridnode report --period ${word} --by ${word} --for ${word} --user ${word}`,
-    `gridnode status --user ${word}`,
-  ])
+  assert.equal(
+    [
+      offersCommand(text),
+      invoiceCommand(text, undefined),
+      reportCommand(own),
+      listCommand({ kind: '', asked: {}, user: text }),
+    ],
+    [
+      `gridnode offers --where ${word}`,
+      `gridnode invoice ${word}`,
+      `gridnode report --period ${word} --by ${word} --for ${word} --user ${word}`,
+      `gridnode status --user ${word}`,
+    ],
+  )
 })
 
 t('says how much memory would have done, where that is clearly less', () => {
-  assert.equal(memoryText(1_200 * 2 ** 20, 4_096),
-    'at most 1.2 GiB of 4 GiB of memory: 1.5 GiB would have done')
+  assert.equal(
+    memoryText(1_200 * 2 ** 20, 4_096),
+    'at most 1.2 GiB of 4 GiB of memory: 1.5 GiB would have done',
+  )
   assert.equal(memoryText(1_200 * 2 ** 20, 1_536), 'at most 1.2 GiB of 1.5 GiB of memory')
 })
 
@@ -160,24 +222,38 @@ t('what was killed for its memory is handed in again with as much as it takes', 
   assert.ok(verdict.kind === 'failed')
   const { detail } = verdict
   const row = (task: number, mib: number): TaskRow => ({
-    task, state: 'failed', site: 'b', contract: '', exitCode: 137, detail,
+    task,
+    state: 'failed',
+    site: 'b',
+    contract: '',
+    exitCode: 137,
+    detail,
     memoryBytesPeak: mib * 2 ** 20,
   })
   assert.ok(isForMemory(row(13, 0)))
   assert.ok(!isForMemory({ state: 'failed', detail: 'exit code 3' }))
-  assert.equal([taskWords(row(13, 2_048), 2_048), taskWords(row(13, 0), 512)], [
-    'killed for its memory: it took 2 GiB, and had asked for 2 GiB',
-    'killed for its memory: had asked for 512 MiB',
-  ])
+  assert.equal(
+    [taskWords(row(13, 2_048), 2_048), taskWords(row(13, 0), 512)],
+    [
+      'killed for its memory: it took 2 GiB, and had asked for 2 GiB',
+      'killed for its memory: had asked for 512 MiB',
+    ],
+  )
   const job = { job: '3f2a', memoryMib: 64, tasks: { total: 9 } } as unknown as JobDetail
   const rows = [row(3, 64), row(4, 230), row(7, 0)]
-  assert.equal([againQuery(job, rows, true), againQuery(job, rows, false)], [
-    { again: '3f2a', tasks: '3-4,7', memory: '512MiB' },
-    { again: '3f2a', tasks: '3-4,7', memory: '' },
-  ])
+  assert.equal(
+    [againQuery(job, rows, true), againQuery(job, rows, false)],
+    [
+      { again: '3f2a', tasks: '3-4,7', memory: '512MiB' },
+      { again: '3f2a', tasks: '3-4,7', memory: '' },
+    ],
+  )
   const other: TaskRow = { task: 9, state: 'failed', site: 'b', contract: '', exitCode: 3 }
   assert.equal(causesOf([other, ...rows]), '3 killed for their memory, 1 exit code 3')
   const one = { ...job, memoryMib: 2_048, tasks: { ...job.tasks, total: 1 } }
-  assert.equal(againQuery(one, [row(0, 1_900)], true),
-    { again: '3f2a', tasks: '', memory: '4096MiB' })
+  assert.equal(againQuery(one, [row(0, 1_900)], true), {
+    again: '3f2a',
+    tasks: '',
+    memory: '4096MiB',
+  })
 })

@@ -1,16 +1,21 @@
 // What an administrator can say on the ledger in the console: each button asks for what the command
 // of the same name asks.
 
+import { draftShape } from '../../../node/api/endpoints/operator-schema.ts'
 import {
-  lastSettled, limitText, questionText, waitsForUs,
+  lastSettled,
+  limitText,
+  questionText,
+  waitsForUs,
 } from '../../../node/console/page/accounting/account-text.ts'
-import type { LedgerOrder } from '../../../node/console/page/accounting/ledger-actions.ts'
 import {
-  accountOrders, orderFor, readFields,
+  accountOrders,
+  orderFor,
+  readFields,
+  type LedgerOrder,
 } from '../../../node/console/page/accounting/ledger-actions.ts'
 import { usedOfOurs, usedOfTheirs } from '../../../node/console/page/shared/limits.ts'
 import type { LedgerEntryRow, OpenRow } from '../../../node/http/api/ledger.ts'
-import { draftShape } from '../../../node/api/endpoints/operator-schema.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -18,16 +23,30 @@ const t = suite('words on the ledger, in the console')
 
 const id = '0eb3fcf7fa7a1234'
 const claim: OpenRow = {
-  kind: 'claim', sid: id.repeat(4), site: 'birch', role: 'home', amount: '3000000',
-  claimed: '400000', accepted: '0', asks: '400000', reported: '20000', sinceEpochMs: 0,
-  pastDue: false, detail: 'it claims', todo: [`accept ${id}`],
+  kind: 'claim',
+  sid: id.repeat(4),
+  site: 'birch',
+  role: 'home',
+  amount: '3000000',
+  claimed: '400000',
+  accepted: '0',
+  asks: '400000',
+  reported: '20000',
+  sinceEpochMs: 0,
+  pastDue: false,
+  detail: 'it claims',
+  todo: [`accept ${id}`],
 }
 
 /** With what the fields offer, and words where they offer nothing. */
 function asks(order: LedgerOrder | undefined): unknown {
   assert.ok(order)
-  const typed = Object.fromEntries(order!.fields.map(({ name, kind, value = 'words' }) =>
-    [name, typeof kind === 'string' ? value : kind[0]![0]]))
+  const typed = Object.fromEntries(
+    order!.fields.map(({ name, kind, value = 'words' }) => [
+      name,
+      typeof kind === 'string' ? value : kind[0]![0],
+    ]),
+  )
   const { given, wrong } = readFields(order!.fields, typed)
   assert.equal(wrong, undefined)
   const body = order!.body(given)
@@ -40,8 +59,13 @@ t('each command that the node names has a button, which asks for the same', () =
   const of = (todo: string, row = claim): unknown => asks(orderFor(row, todo))
   assert.equal(of(`accept ${id}`), { verb: 'accept', hold: id, amount: '400000' })
   // Contested is what was not reported.
-  assert.equal(of(`dispute ${id} --contest AMOUNT --reason TEXT`),
-    { verb: 'dispute', hold: id, doc: '', contested: '380000', reason: 'words' })
+  assert.equal(of(`dispute ${id} --contest AMOUNT --reason TEXT`), {
+    verb: 'dispute',
+    hold: id,
+    doc: '',
+    contested: '380000',
+    reason: 'words',
+  })
   assert.equal(of(`resolve ${id} --offer AMOUNT`), { verb: 'offer', hold: id, amount: '20000' })
   assert.equal(of(`resolve ${id} --agree`), { verb: 'agree', hold: id })
   assert.equal(of(`resolve ${id} --clause`), { verb: 'clause', hold: id })
@@ -53,8 +77,14 @@ t('each command that the node names has a button, which asks for the same', () =
 })
 
 const pair = {
-  site: 'birch', balance: '-88600000', weOweLimit: '100000000', theyOweLimit: '5000000',
-  heldByUs: '2000000', heldByThem: '0', claimedByThem: '0', claimedByUs: '0',
+  site: 'birch',
+  balance: '-88600000',
+  weOweLimit: '100000000',
+  theyOweLimit: '5000000',
+  heldByUs: '2000000',
+  heldByThem: '0',
+  claimedByThem: '0',
+  claimedByUs: '0',
 }
 
 t('an account is settled by whom owes, and a debt can be forgiven', () => {
@@ -63,10 +93,13 @@ t('an account is settled by whom owes, and a debt can be forgiven', () => {
     { verb: 'credit', site: 'birch', limit: '5000000' },
   ])
   const [settle, , forgive] = accountOrders({ ...pair, balance: '1500000' }).map(asks)
-  assert.equal([settle, forgive], [
-    { verb: 'settle', site: 'birch', payer: 'them', amount: '1500000', reference: 'words' },
-    { verb: 'forgive_balance', site: 'birch', amount: '1500000', reference: 'words' },
-  ])
+  assert.equal(
+    [settle, forgive],
+    [
+      { verb: 'settle', site: 'birch', payer: 'them', amount: '1500000', reference: 'words' },
+      { verb: 'forgive_balance', site: 'birch', amount: '1500000', reference: 'words' },
+    ],
+  )
   const { fields } = accountOrders(pair)[0]!
   assert.match(readFields(fields, { payer: 'us', amount: '1,5' }).wrong!, /such as 100 or 0.5/)
   assert.match(readFields(fields, { payer: 'us', amount: '1', reference: ' ' }).wrong!, /its name/)
@@ -74,25 +107,44 @@ t('an account is settled by whom owes, and a debt can be forgiven', () => {
 
 t('says what waits for this site, and how much of a limit is used', () => {
   // Holds count against what the other one of their creditor may owe.
-  assert.equal([pair, { ...pair, heldByUs: '0', heldByThem: '2000000' }].map((one) =>
-    [usedOfOurs(one), usedOfTheirs(one)].map(limitText)),
-    [['88 % of 100.00', '0 % of 5.00'], ['90 % of 100.00', '0 % of 5.00']])
+  assert.equal(
+    [pair, { ...pair, heldByUs: '0', heldByThem: '2000000' }].map((one) =>
+      [usedOfOurs(one), usedOfTheirs(one)].map(limitText),
+    ),
+    [
+      ['88 % of 100.00', '0 % of 5.00'],
+      ['90 % of 100.00', '0 % of 5.00'],
+    ],
+  )
   assert.equal(limitText(usedOfTheirs({ ...pair, balance: '1000000' })), '60 % of 5.00')
   assert.equal(limitText({ used: 1n, limit: 1_000_000n }), '<1 % of 1.00')
   assert.equal(limitText({ used: 1n, limit: 0n }), 'none')
   const payment: OpenRow = {
-    ...claim, kind: 'payment', role: 'addressee', amount: '500000', detail: 'alder paid: bank 17',
-    payment: { debtor: 'alder', reference: 'bank 17' }, todo: [`settle --agree ${id}`],
+    ...claim,
+    kind: 'payment',
+    role: 'addressee',
+    amount: '500000',
+    detail: 'alder paid: bank 17',
+    payment: { debtor: 'alder', reference: 'bank 17' },
+    todo: [`settle --agree ${id}`],
   }
   const theirs: OpenRow = { ...claim, role: 'host', todo: [`resolve ${id} --offer AMOUNT`] }
   const silent: OpenRow = { ...theirs, todo: [`resolve ${id} --clause`] }
   assert.equal([claim, payment, theirs, silent].map(waitsForUs), [true, true, false, true])
   assert.equal([claim, payment, silent].map(questionText), [
-    'birch claims 0.40 cr', 'birch says: alder paid 0.50 cr (reference: bank 17)',
+    'birch claims 0.40 cr',
+    'birch says: alder paid 0.50 cr (reference: bank 17)',
     'birch has not answered a claim of 0.40 cr',
   ])
-  const said = (side: string, at: number, to: string): LedgerEntryRow =>
-    ({ index: 1, sid: '', kind: 'settle', from: 'alder', to, number: 1, body: { side, at } })
+  const said = (side: string, at: number, to: string): LedgerEntryRow => ({
+    index: 1,
+    sid: '',
+    kind: 'settle',
+    from: 'alder',
+    to,
+    number: 1,
+    body: { side, at },
+  })
   const day = 86_400_000
   const settled = [said('offer', 3 * day, 'birch'), said('agree', 2 * day, 'birch')]
   assert.equal([lastSettled(settled, 'birch'), lastSettled(settled, 'cedar')], ['1970-01-03', ''])

@@ -8,30 +8,33 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { chmodSync, existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
-import type { IncomingMessage } from 'node:http'
-import { request } from 'node:http'
+import { request, type IncomingMessage } from 'node:http'
 import { basename, join } from 'node:path'
-import type { Context } from '../../harness.ts'
 import type { JobDetail } from '../../../node/http/api/jobs.ts'
-import { assert, eventually, suite } from '../../harness.ts'
 import { gridnodeAs, run } from '../../e2e/command.ts'
 import { openFederation } from '../../e2e/federation.ts'
 import type { Site } from '../../e2e/site.ts'
-import type { Firefox } from './rig/firefox.ts'
-import { openFirefox } from './rig/firefox.ts'
-import type { Account } from './rig/ssh-server.ts'
-import { openAccount, openSshServer } from './rig/ssh-server.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { openFirefox, type Firefox } from './rig/firefox.ts'
+import { openAccount, openSshServer, type Account } from './rig/ssh-server.ts'
 import { answers, openWebServer } from './rig/web-server.ts'
 
 const t = suite('doors of the console')
 
 /** What `gridnode open` says in a session of ssh. */
-async function openByShell(site: Site, folder: string, account: Account): Promise<{
-  readonly forward: string; readonly link: string
+async function openByShell(
+  site: Site,
+  folder: string,
+  account: Account,
+): Promise<{
+  readonly forward: string
+  readonly link: string
 }> {
   const ran = await run(site.program, ['open', '--dir', site.directory, '--json'], {
     env: {
-      GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(folder, 'ada'), USER: account.name,
+      GRIDNODE_USER: 'ada',
+      GRIDNODE_USER_KEY: join(folder, 'ada'),
+      USER: account.name,
       SSH_CONNECTION: '127.0.0.1 1 127.0.0.1 22',
     },
   })
@@ -41,7 +44,9 @@ async function openByShell(site: Site, folder: string, account: Account): Promis
 
 /** Runs the command that was printed, with this test's sshd in the place of the machine. */
 async function forwardBy(
-  ctx: Context, { forward }: { readonly forward: string }, ssh: readonly string[],
+  ctx: Context,
+  { forward }: { readonly forward: string },
+  ssh: readonly string[],
 ): Promise<void> {
   const [program = '', ...words] = forward.replace(/@\S+$/, '@127.0.0.1').split(' ')
   const child = spawn(program, [...ssh, ...words], { stdio: ['ignore', 'ignore', 'inherit'] })
@@ -54,8 +59,10 @@ async function forwardBy(
 }
 
 const shown = async (firefox: Firefox, text: string): Promise<void> =>
-  void await eventually(async () =>
-    (await firefox.evaluate<string>('document.body.innerText')).includes(text), { what: text })
+  void (await eventually(
+    async () => (await firefox.evaluate<string>('document.body.innerText')).includes(text),
+    { what: text },
+  ))
 
 /** Goes by Tab to what has this name, or begins with it. */
 async function tabTo(firefox: Firefox, name: string): Promise<void> {
@@ -93,18 +100,21 @@ async function watch(firefox: Firefox, folder: string, name: string): Promise<vo
   await choose(firefox, 'log')
   const log = (): Promise<string> =>
     firefox.evaluate(`document.querySelector('pre.log')?.textContent`)
-  await eventually(async () => await log() === 'first line\n', { what: 'it shows' })
+  await eventually(async () => (await log()) === 'first line\n', { what: 'it shows' })
   const goneMs = performance.now()
   writeFileSync(join(folder, name), '')
-  await eventually(async () => await log() === 'first line\nsecond line\n', { what: 'it goes on' })
+  await eventually(async () => (await log()) === 'first line\nsecond line\n', {
+    what: 'it goes on',
+  })
   process.stdout.write(`${name}: a line took ${Math.round(performance.now() - goneMs)} ms\n`)
   await choose(firefox, 'results')
   const file = `gr\u00f6\u00dfe ${name}.txt`
   await shown(firefox, file)
   await choose(firefox, `save ${file}`)
   const saved = join(firefox.folder, file)
-  await eventually(() => existsSync(saved) && readFileSync(saved, 'utf8') === 'a\0b',
-    { what: `${file} is saved` })
+  await eventually(() => existsSync(saved) && readFileSync(saved, 'utf8') === 'a\0b', {
+    what: `${file} is saved`,
+  })
 }
 
 t('nginx with two sites, and ssh: page, log-in, live log and results', async (ctx) => {
@@ -114,21 +124,28 @@ t('nginx with two sites, and ssh: page, log-in, live log and results', async (ct
   const within = account.within.length > 0 ? ['sh', '-c', own, 'sh', ...account.within] : []
   const [folder, firefox] = [ctx.tmp(), await openFirefox(ctx)]
   chmodSync(folder, 0o755)
-  const { sites: [alder, birch] } = await openFederation(ctx, {
-    sites: [{ name: 'alder.example' }, { name: 'birch.example' }], within,
+  const {
+    sites: [alder, birch],
+  } = await openFederation(ctx, {
+    sites: [{ name: 'alder.example' }, { name: 'birch.example' }],
+    within,
     set: { 'console.socket_mode': '"0660"' },
   })
   const modeOf = (socket: string): number => statSync(join(alder!.directory, socket)).mode & 0o777
   assert.equal([modeOf('console.sock'), modeOf('node.sock')], [0o660, 0o600])
   const brought = join(folder, 'gr\u00f6\u00dfe.bin')
   writeFileSync(brought, 'a\0b')
-  const scriptOf = (name: string, site: Site): string => [
-    '#!/bin/sh', `#GRID --name ${name} --out '*.txt' --sites ${site.name} --budget 5000`,
-    'echo first line',
-    // Not for ever, if the test has failed and its folder is gone.
-    `while [ -d '${folder}' ] && [ ! -e '${join(folder, name)}' ]; do sleep 0.1; done`,
-    'echo second line', `cat *.bin > 'gr\u00f6\u00dfe ${name}.txt'`, '',
-  ].join('\n')
+  const scriptOf = (name: string, site: Site): string =>
+    [
+      '#!/bin/sh',
+      `#GRID --name ${name} --out '*.txt' --sites ${site.name} --budget 5000`,
+      'echo first line',
+      // Not for ever, if the test has failed and its folder is gone.
+      `while [ -d '${folder}' ] && [ ! -e '${join(folder, name)}' ]; do sleep 0.1; done`,
+      'echo second line',
+      `cat *.bin > 'gr\u00f6\u00dfe ${name}.txt'`,
+      '',
+    ].join('\n')
   const as = { user: 'ada', folder }
   const submit = async (...words: readonly string[]): Promise<string> => {
     const ran = await gridnodeAs(alder!, ['submit', '--quiet', ...words], as)
@@ -146,9 +163,9 @@ t('nginx with two sites, and ssh: page, log-in, live log and results', async (ct
   })
   const socketPath = join(alder!.directory, 'console.sock')
   const asked = request({ socketPath, headers: { host: 'grid.example' } }).end()
-  const [answer] = await once(asked, 'response') as [IncomingMessage]
+  const [answer] = (await once(asked, 'response')) as [IncomingMessage]
   answer.resume()
-  assert.equal(answer.statusCode, 421, 'a name that is not the site\'s')
+  assert.equal(answer.statusCode, 421, "a name that is not the site's")
 
   const codeAt = async (site: Site): Promise<string> =>
     (await openByShell(site, folder, account)).link.replace(/^[^#]*/, '')
@@ -165,9 +182,10 @@ t('nginx with two sites, and ssh: page, log-in, live log and results', async (ct
   await firefox.press('Space')
   await choose(firefox, 'Cancel\u2026')
   await choose(firefox, 'Cancel 1 task')
-  await eventually(async () =>
-    (await alder!.client.get<JobDetail>(`/v1/jobs/${held}`)).state === 'cancelled',
-  { what: 'the order has arrived' })
+  await eventually(
+    async () => (await alder!.client.get<JobDetail>(`/v1/jobs/${held}`)).state === 'cancelled',
+    { what: 'the order has arrived' },
+  )
   await firefox.open(`${address}/grid/alder/#/verify`)
   await shown(firefox, '18 of 18 known signatures')
 

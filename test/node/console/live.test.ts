@@ -9,10 +9,21 @@ t('a page asks again at once for what shows a job that has changed', () => {
   const now = { own: ['3db7aa'], others: ['41bbcc'] }
   const ages = (jobs: typeof now | undefined, ...paths: readonly string[]): readonly number[] =>
     paths.map((path) => ageMaxMs(path, jobs) / 1_000)
-  assert.equal(ages(now, 'v1/jobs/3db7', 'v1/view/jobs/41bbcc/map?fields=240',
-    'v1/view/jobs?limit=50', 'v1/jobs/77c0aa', 'v1/view/jobs/77c0aa/map'), [0, 0, 0, 30, 30])
-  assert.equal(ages({ ...now, own: [] }, 'v1/view/jobs?limit=50', 'v1/view/jobs?whose=all'),
-    [30, 0])
+  assert.equal(
+    ages(
+      now,
+      'v1/jobs/3db7',
+      'v1/view/jobs/41bbcc/map?fields=240',
+      'v1/view/jobs?limit=50',
+      'v1/jobs/77c0aa',
+      'v1/view/jobs/77c0aa/map',
+    ),
+    [0, 0, 0, 30, 30],
+  )
+  assert.equal(
+    ages({ ...now, own: [] }, 'v1/view/jobs?limit=50', 'v1/view/jobs?whose=all'),
+    [30, 0],
+  )
   assert.equal(ages(undefined, 'v1/jobs/77c0aa', 'v1/view/jobs'), [0, 0], 'any may have changed')
   assert.equal(ages(now, 'v1/view/money', 'v1/offers'), [10, 10], 'what is made of many jobs')
   assert.equal(ageMaxMs('v1/view/trade', now, 300_000), 300_000, 'long answers wait for their time')
@@ -32,11 +43,12 @@ t('a hidden page gives its connection back, and asks again once it is seen', asy
   }
   const asked: AbortSignal[] = []
   const answers: ((word: string) => void)[] = []
-  const ask = (signal: AbortSignal): Promise<string> => new Promise((resolve, reject) => {
-    asked.push(signal)
-    answers.push(resolve)
-    signal.addEventListener('abort', () => reject(signal.reason as Error))
-  })
+  const ask = (signal: AbortSignal): Promise<string> =>
+    new Promise((resolve, reject) => {
+      asked.push(signal)
+      answers.push(resolve)
+      signal.addEventListener('abort', () => reject(signal.reason as Error))
+    })
   const turns = async (): Promise<void> => {
     await new Promise((resolve) => setImmediate(resolve))
   }
@@ -47,7 +59,10 @@ t('a hidden page gives its connection back, and asks again once it is seen', asy
   await turns()
   turn('hidden')
   await turns()
-  assert.equal(asked.map(({ aborted }) => aborted), [true])
+  assert.equal(
+    asked.map(({ aborted }) => aborted),
+    [true],
+  )
   turn('visible')
   await turns()
   answers[1]!('news')

@@ -3,6 +3,16 @@
 import { readFileSync } from 'node:fs'
 import type { IncomingMessage } from 'node:http'
 import { join } from 'node:path'
+import { endpoints } from '../../../node/api/endpoints/table.ts'
+import { gateOf } from '../../../node/console/listener.ts'
+import { signatureVectors } from '../../../node/console/page/accounting/signature-vectors.ts'
+import { openPages } from '../../../node/console/pages.ts'
+import { authorize } from '../../../node/http/caller.ts'
+import { refused } from '../../../node/http/refusal.ts'
+import { viewOf } from '../../../node/loop/tables.ts'
+import { openWatchers } from '../../../node/loop/watchers.ts'
+import { clock } from '../../../node/system/clock.ts'
+import { openLogins, type LoginParts, type Logins } from '../../../node/users/logins.ts'
 import { keyPairFromSeed, sha256Hex, sign, toHex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
@@ -11,17 +21,6 @@ import type { Event } from '../../../protocol/machine/model/events.ts'
 import { userSignerName } from '../../../protocol/rules/jobs/job.ts'
 import { signLogin } from '../../../protocol/rules/jobs/users/login.ts'
 import { sessionText } from '../../../protocol/rules/jobs/users/session-text.ts'
-import { gateOf } from '../../../node/console/listener.ts'
-import { signatureVectors } from '../../../node/console/page/accounting/signature-vectors.ts'
-import { openPages } from '../../../node/console/pages.ts'
-import { authorize } from '../../../node/http/caller.ts'
-import { refused } from '../../../node/http/refusal.ts'
-import { endpoints } from '../../../node/api/endpoints/table.ts'
-import type { LoginParts, Logins } from '../../../node/users/logins.ts'
-import { openLogins } from '../../../node/users/logins.ts'
-import { viewOf } from '../../../node/loop/tables.ts'
-import { openWatchers } from '../../../node/loop/watchers.ts'
-import { clock } from '../../../node/system/clock.ts'
 import { assert, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 
@@ -32,9 +31,7 @@ const browser = keyPairFromSeed(randomBytes(32))
 const code = 'K7M2-QX4T-9WPD-3RAH'
 
 /** A site that knows ada's key, and keeps each key that it is told of. */
-function open(
-  now = clock.now,
-): { readonly logins: Logins; readonly keys: Map<string, object> } {
+function open(now = clock.now): { readonly logins: Logins; readonly keys: Map<string, object> } {
   const keys = new Map<string, object>()
   const watchers = openWatchers()
   const push = (event: Event): void => {
@@ -53,23 +50,42 @@ function open(
   }
   const loop = { tables: new Map([['keys', keys]]), push }
   const parts = {
-    site, url: '', staySeconds: 30 * 86_400, others: 'none', watchers, loop, people, clock: { now },
+    site,
+    url: '',
+    staySeconds: 30 * 86_400,
+    others: 'none',
+    watchers,
+    loop,
+    people,
+    clock: { now },
   }
   return { logins: openLogins(parts as unknown as LoginParts), keys }
 }
 
 function login(change: object = {}): string {
-  return signLogin({
-    user: 'ada', key: toHex(ada.publicKey), site, code: sha256Hex(code), admin: 0,
-    at: clock.now(), ...change,
-  }, { name: userSignerName('ada'), key: ada })
+  return signLogin(
+    {
+      user: 'ada',
+      key: toHex(ada.publicKey),
+      site,
+      code: sha256Hex(code),
+      admin: 0,
+      at: clock.now(),
+      ...change,
+    },
+    { name: userSignerName('ada'), key: ada },
+  )
 }
 
 let moment = 0
 function session(change: object = {}) {
   // Each signature is of another moment.
   const asked = {
-    key: toHex(browser.publicKey), at: clock.now() + moment++, code, about: 'Firefox', ...change,
+    key: toHex(browser.publicKey),
+    at: clock.now() + moment++,
+    code,
+    about: 'Firefox',
+    ...change,
   }
   const text = Buffer.from(sessionText({ site, ...asked }))
   return { ...asked, signature: toHex(sign(browser, text)) }
@@ -100,7 +116,7 @@ t('by a link once, then by the key of the browser [NAME-6]', async () => {
 t('a link works for five minutes, and a browser over http for twelve hours', async () => {
   let nowMs = clock.now()
   const { logins } = open(() => nowMs)
-  const later = (minutes: number): { readonly at: number } => ({ at: nowMs += minutes * 60_000 })
+  const later = (minutes: number): { readonly at: number } => ({ at: (nowMs += minutes * 60_000) })
   assert.ok((await logins.begin(login({ at: nowMs }), false)).ok)
   assert.refused(await logins.open(session(later(5.1))), 'no_login')
   assert.ok((await logins.begin(login({ at: nowMs }), false)).ok)
@@ -147,7 +163,8 @@ t('not by a note of another site, time, key or role', async () => {
     [{ at: clock.now() - 600_000 }, 'malformed'],
     [{ user: 'eve' }, 'malformed'],
     [{ admin: 1 }, 'not_admin'],
-  ] as const) assert.equal(reasonOf(await logins.begin(login(change), false)), reason)
+  ] as const)
+    assert.equal(reasonOf(await logins.begin(login(change), false)), reason)
   assert.equal(reasonOf(await logins.begin(login({ admin: 1 }), true)), 'ok')
   const changed = { ...session(), about: 'another' }
   assert.equal(reasonOf(await logins.open(changed)), 'bad_signature')
@@ -168,7 +185,8 @@ t('an auditor is let in by the administrator for so long, and is not that person
 
 const viewer = { user: 'ada', browser: '', key: '', isAdmin: false, others: 'none' as const }
 const none: Pick<Logins, 'viewerOf' | 'useTicket'> = {
-  viewerOf: () => undefined, useTicket: () => undefined,
+  viewerOf: () => undefined,
+  useTicket: () => undefined,
 }
 const gate = gateOf(none, openPages(), 'https://grid.example/a/')
 
@@ -189,7 +207,7 @@ t('auditors change nothing and see no jobs, and each denial has its reason code'
   }
 })
 
-t('another name than the site\'s is refused, and so is what is no part of the page', () => {
+t("another name than the site's is refused, and so is what is no part of the page", () => {
   const ask = (host: string, url = '/'): string | number => {
     const request = { method: 'GET', url, headers: { host } } as unknown as IncomingMessage
     const answer = gate.admit(request)
@@ -200,8 +218,13 @@ t('another name than the site\'s is refused, and so is what is no part of the pa
   for (const host of ['localhost', ...addresses, 'grid.example']) {
     assert.equal(ask(host), 200, host)
   }
-  for (const host of ['', 'evil.example', '[evil.example]', 'localhost.evil.example',
-    '127.0.0.1.evil.example']) {
+  for (const host of [
+    '',
+    'evil.example',
+    '[evil.example]',
+    'localhost.evil.example',
+    '127.0.0.1.evil.example',
+  ]) {
     assert.equal(ask(host), 'wrong_host', host)
   }
   assert.equal(ask('localhost', '/v1/info'), '/v1/info')
@@ -221,10 +244,15 @@ t('the browser is tried with the signatures of the vectors', () => {
   }
   assert.equal(signatureVectors, [
     ...vectors.map((one) => ({
-      holds: true, message: one['message'], publicKey: one['public'], signature: one['signature'],
+      holds: true,
+      message: one['message'],
+      publicKey: one['public'],
+      signature: one['signature'],
     })),
     ...cases.map((one) => ({
-      holds: one['expect'] === 'valid', message: one['message'], publicKey: one['public_key'],
+      holds: one['expect'] === 'valid',
+      message: one['message'],
+      publicKey: one['public_key'],
       signature: one['signature'],
     })),
   ])

@@ -2,10 +2,16 @@
 // as a table and as a file.
 
 import {
-  apart, chartShape, roundUp, shortNames,
+  apart,
+  chartShape,
+  roundUp,
+  shortNames,
 } from '../../../node/console/page/sites/chart-shape.ts'
 import {
-  marketCsv, marketRows, sitesShown, wonOfTen,
+  marketCsv,
+  marketRows,
+  sitesShown,
+  wonOfTen,
 } from '../../../node/console/page/sites/market-rows.ts'
 import type { OwnPoint } from '../../../node/http/api/console.ts'
 import { assert, suite } from '../../harness.ts'
@@ -13,15 +19,28 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('prices and load')
 const [hour, day] = [3_600_000, 86_400_000]
 
-const point = (epochMs: number, loadPermille: number, coreHour: string) =>
-  ({ epochMs, loadPermille, coresFree: 4, coreHour })
+const point = (epochMs: number, loadPermille: number, coreHour: string) => ({
+  epochMs,
+  loadPermille,
+  coresFree: 4,
+  coreHour,
+})
 const ownPoint = (epochMs: number, callsWon: number, callsLost: number): OwnPoint => ({
-  epochMs, callsWon, callsLost, tasksWaiting: 0, tasksOwn: 0, tasksOfOthers: 0, tasksLost: 0,
+  epochMs,
+  callsWon,
+  callsLost,
+  tasksWaiting: 0,
+  tasksOwn: 0,
+  tasksOfOthers: 0,
+  tasksLost: 0,
 })
 
 t('this site and the largest others are shown, unless the address names some', () => {
-  const offers = Array.from({ length: 9 }, (_, at) =>
-    ({ site: `s${at}`, own: at === 2, coresTotal: at }))
+  const offers = Array.from({ length: 9 }, (_, at) => ({
+    site: `s${at}`,
+    own: at === 2,
+    coresTotal: at,
+  }))
   const shown = (query: string) => sitesShown(offers, new URLSearchParams(query)).join(' ')
   assert.equal(shown(''), 's2 s4 s5 s6 s7 s8')
   assert.equal(shown('site=s1'), 's2 s1')
@@ -37,25 +56,36 @@ t('an hour or a day is a row, with the mean of each site', () => {
   ]
   const load = ({ loadPermille }: { readonly loadPermille: number }) => loadPermille
   assert.equal(marketRows(sites, 2, 0, load), [
-    { epochMs: hour, values: [9, 7] }, { epochMs: 0, values: [250, undefined] },
+    { epochMs: hour, values: [9, 7] },
+    { epochMs: 0, values: [250, undefined] },
   ])
-  assert.equal(marketRows(sites, 14, -hour, load).map(({ epochMs }) => epochMs),
-    [hour, hour - day])
+  assert.equal(
+    marketRows(sites, 14, -hour, load).map(({ epochMs }) => epochMs),
+    [hour, hour - day],
+  )
 })
 
 t('the file has a row for each point, and the calls of this site', () => {
-  const sites = [{ site: 'a', points: [point(0, 250, '1500000')] },
-    { site: '=b', points: [point(0, 0, '2000000')] }]
+  const sites = [
+    { site: 'a', points: [point(0, 250, '1500000')] },
+    { site: '=b', points: [point(0, 0, '2000000')] },
+  ]
   assert.equal(marketCsv({ sites, own: [ownPoint(0, 3, 1)] }, 'a').split('\r\n'), [
     'time,site,core_hour_credits,cores_busy_percent,cores_free,calls_won,calls_lost',
     '"1970-01-01T00:00:00.000Z","a",1.500000,25.0,4,3,1',
-    '"1970-01-01T00:00:00.000Z","\'=b",2.000000,0.0,4,,', '',
+    '"1970-01-01T00:00:00.000Z","\'=b",2.000000,0.0,4,,',
+    '',
   ])
 })
 
 t('calls are counted of ten, and where none was decided there is nothing', () => {
-  assert.equal(wonOfTen([ownPoint(0, 1, 1), ownPoint(5, 0, 2), ownPoint(20, 0, 0),
-    ownPoint(30, 2, 0)], 10), [{ epochMs: 5, value: 2.5 }, { epochMs: 35, value: 10 }])
+  assert.equal(
+    wonOfTen([ownPoint(0, 1, 1), ownPoint(5, 0, 2), ownPoint(20, 0, 0), ownPoint(30, 2, 0)], 10),
+    [
+      { epochMs: 5, value: 2.5 },
+      { epochMs: 35, value: 10 },
+    ],
+  )
 })
 
 t('names at the ends of lines do not lie on one another, and stay within the picture', () => {
@@ -64,8 +94,10 @@ t('names at the ends of lines do not lie on one another, and stay within the pic
   assert.equal(apart([160, 160, 159], bounds), [143, 160, 126])
   assert.equal(apart([], bounds), [])
   assert.equal(shortNames(['alder.example', 'arboretum.example'], 8), ['alder', 'arboret…'])
-  assert.equal(shortNames(['hpc.a.example', 'hpc.b.example'], 13),
-    ['hpc.a.example', 'hpc.b.example'])
+  assert.equal(shortNames(['hpc.a.example', 'hpc.b.example'], 13), [
+    'hpc.a.example',
+    'hpc.b.example',
+  ])
 })
 
 t('a chart has a scale that one can read, gaps where nothing is known, and whole days', () => {
@@ -73,13 +105,25 @@ t('a chart has a scale that one can read, gaps where nothing is known, and whole
   const points = [0, 1, 5].map((at) => ({ epochMs: 19_000 * day + at * hour, value: at }))
   for (const isNarrow of [false, true]) {
     const { lines, values, moments, left, right, bottom } = chartShape({
-      lines: [{ name: 'a', points }], most: 10, fromMs: 18_986 * day,
-      untilMs: 19_000 * day + 5 * hour, stepMs: hour, isNarrow, offsetMs: hour, letters: 5,
+      lines: [{ name: 'a', points }],
+      most: 10,
+      fromMs: 18_986 * day,
+      untilMs: 19_000 * day + 5 * hour,
+      stepMs: hour,
+      isNarrow,
+      offsetMs: hour,
+      letters: 5,
     })
     assert.equal(lines[0]!.path.replaceAll(/[\d. ]+/g, ''), 'MhLMh')
-    assert.equal(values.map(({ value }) => value), [0, 5, 10])
+    assert.equal(
+      values.map(({ value }) => value),
+      [0, 5, 10],
+    )
     assert.equal(values[0]!.y, bottom)
-    assert.ok(moments.length >= 2 && moments.every(({ epochMs, x }) =>
-      (epochMs + hour) % day === 0 && x >= left && x <= right), 'midnights of the reader')
+    assert.ok(
+      moments.length >= 2 &&
+        moments.every(({ epochMs, x }) => (epochMs + hour) % day === 0 && x >= left && x <= right),
+      'midnights of the reader',
+    )
   }
 })

@@ -3,9 +3,15 @@
 
 import { stepsFrom } from '../../../node/console/page/jobs/failed-steps.ts'
 import { finderOf, foundMax } from '../../../node/console/page/jobs/log/log-find.ts'
-import type { LogText } from '../../../node/console/page/jobs/log/log-text.ts'
 import {
-  endOf, keptBytesMax, linesIn, noText, startOf, withNewer, withOlder,
+  endOf,
+  keptBytesMax,
+  linesIn,
+  noText,
+  startOf,
+  withNewer,
+  withOlder,
+  type LogText,
 } from '../../../node/console/page/jobs/log/log-text.ts'
 import { policyRows } from '../../../node/console/page/jobs/policies.ts'
 import { endWords } from '../../../node/console/page/jobs/task-text.ts'
@@ -27,8 +33,10 @@ t('output that comes in any pieces is shown whole, and by whole lines', () => {
     const to = Math.min(all.length, at + sizes[piece % sizes.length]!)
     const before = log.blocks
     log = withNewer(log, at, all.subarray(at, to))
-    assert.ok(before.slice(0, -1).every((block, index) => log.blocks[index] === block),
-      'only the last block changes')
+    assert.ok(
+      before.slice(0, -1).every((block, index) => log.blocks[index] === block),
+      'only the last block changes',
+    )
     at = to
   }
   assert.equal(textOf(log), text)
@@ -69,7 +77,10 @@ t('of a long output the page keeps 5 MB, and either end comes back', () => {
 
 t('finds words as they stand there, in capitals or not', () => {
   const { blocks } = withNewer(noText, 0, bytesOf('Error (1)\nno error\n'))
-  assert.equal(finderOf('error')(blocks), [{ from: 0, start: 0 }, { from: 0, start: 13 }])
+  assert.equal(finderOf('error')(blocks), [
+    { from: 0, start: 0 },
+    { from: 0, start: 13 },
+  ])
   assert.equal(finderOf('r (1)')(blocks), [{ from: 0, start: 4 }])
   assert.equal(finderOf('')(blocks), [])
   const many = withNewer(noText, 0, bytesOf('a'.repeat(2 * foundMax)))
@@ -79,54 +90,101 @@ t('finds words as they stand there, in capitals or not', () => {
 t('leads from one failed task to the next', () => {
   const rows = [3, 7, 9].map((task) => ({ task, state: task === 7 ? 'done' : 'failed' }))
   const job = { taskRows: rows, tasks: { failed: 2 } } as unknown as JobDetail
-  assert.equal([stepsFrom(job, 3), stepsFrom(job, 7), stepsFrom(job, 9)], [
-    { after: 9, words: 'failed 1 of 2' }, { before: 3, after: 9, words: '2 failed' },
-    { before: 3, words: 'failed 2 of 2' },
-  ])
+  assert.equal(
+    [stepsFrom(job, 3), stepsFrom(job, 7), stepsFrom(job, 9)],
+    [
+      { after: 9, words: 'failed 1 of 2' },
+      { before: 3, after: 9, words: '2 failed' },
+      { before: 3, words: 'failed 2 of 2' },
+    ],
+  )
   const many = { ...job, tasks: { ...job.tasks, failed: 4_000 } }
   assert.equal(stepsFrom(many, 3).words, 'failed 1 of the first 2')
 })
 
 t('says in a line how a job has ended', () => {
   const job = {
-    job: '3f2a91c0b7d4', name: 'sweep', state: 'failed', note: 'exit code 3',
+    job: '3f2a91c0b7d4',
+    name: 'sweep',
+    state: 'failed',
+    note: 'exit code 3',
     tasks: { total: 1_000, failed: 3 },
   } as JobSummary
   assert.equal(endWords(job), { title: 'sweep: 3 of 1,000 tasks failed', body: 'exit code 3' })
-  assert.equal(endWords({ ...job, name: '', state: 'done', note: 'all tasks are over' }),
-    { title: '3f2a: done', body: '' })
+  assert.equal(endWords({ ...job, name: '', state: 'done', note: 'all tasks are over' }), {
+    title: '3f2a: done',
+    body: '',
+  })
 })
 
 t('says why the best site got its tasks, and who got the others', () => {
-  const bid = (site: string, rank: number, rest: Partial<WhyRow>): WhyRow =>
-    ({ site, verdict: 'bid', rank, slots: 7, completionInSeconds: 300, ...rest })
+  const bid = (site: string, rank: number, rest: Partial<WhyRow>): WhyRow => ({
+    site,
+    verdict: 'bid',
+    rank,
+    slots: 7,
+    completionInSeconds: 300,
+    ...rest,
+  })
   const round = {
-    round: 1, openedEpochMs: 0, closedEpochMs: 1, policy: 'balanced', rows: [
+    round: 1,
+    openedEpochMs: 0,
+    closedEpochMs: 1,
+    policy: 'balanced',
+    rows: [
       bid('birch', 2, { slots: 12, taskPrice: '6000000', awardedTasks: 12 }),
       bid('alder', 1, { taskPrice: '0', awardedTasks: 7 }),
       bid('cedar', 3, { taskPrice: '9000000', awardedTasks: 0, completionInSeconds: 200 }),
     ],
   }
-  assert.equal(answerOf(round), 'alder got 7 of 19 tasks, all that it had room for: it costs '
-    + 'nothing. birch got the other 12, for at most 6.00 cr each.')
-  assert.equal(answerOf({ ...round, rows: round.rows.slice(0, 1) }), 'birch got all 12 tasks: it '
-    + 'was the only one that made an offer, for at most 6.00 cr each.')
-  const equal = { ...round, rows: ['birch', 'cedar'].map((site, at) =>
-    bid(site, at + 1, { slots: 4, taskPrice: '3000000', awardedTasks: 4 })) }
-  assert.equal(answerOf(equal, 4), 'birch got 4 of the first 8 tasks, all that it had room for: '
-    + 'both bids were equal, for at most 3.00 cr each. cedar got the other 4, for at most 3.00 cr '
-    + 'each. 4 more tasks followed when slots were free.')
+  assert.equal(
+    answerOf(round),
+    'alder got 7 of 19 tasks, all that it had room for: it costs ' +
+      'nothing. birch got the other 12, for at most 6.00 cr each.',
+  )
+  assert.equal(
+    answerOf({ ...round, rows: round.rows.slice(0, 1) }),
+    'birch got all 12 tasks: it ' +
+      'was the only one that made an offer, for at most 6.00 cr each.',
+  )
+  const equal = {
+    ...round,
+    rows: ['birch', 'cedar'].map((site, at) =>
+      bid(site, at + 1, { slots: 4, taskPrice: '3000000', awardedTasks: 4 }),
+    ),
+  }
+  assert.equal(
+    answerOf(equal, 4),
+    'birch got 4 of the first 8 tasks, all that it had room for: ' +
+      'both bids were equal, for at most 3.00 cr each. cedar got the other 4, for at most 3.00 cr ' +
+      'each. 4 more tasks followed when slots were free.',
+  )
   assert.equal(policyRows(round), [], 'every policy comes to the same')
-  const otherPolicies = [{ policy: 'soonest', sites: [
-    { site: 'cedar', tasks: 7 }, { site: 'birch', tasks: 12 },
-  ] }]
+  const otherPolicies = [
+    {
+      policy: 'soonest',
+      sites: [
+        { site: 'cedar', tasks: 7 },
+        { site: 'birch', tasks: 12 },
+      ],
+    },
+  ]
   assert.equal(policyRows({ ...round, otherPolicies }), [
     {
-      policy: 'balanced', isOwn: true, price: '72000000', seconds: 300,
-      sites: [{ site: 'birch', tasks: 12 }, { site: 'alder', tasks: 7 }],
+      policy: 'balanced',
+      isOwn: true,
+      price: '72000000',
+      seconds: 300,
+      sites: [
+        { site: 'birch', tasks: 12 },
+        { site: 'alder', tasks: 7 },
+      ],
     },
     {
-      policy: 'soonest', isOwn: false, price: '135000000', seconds: 300,
+      policy: 'soonest',
+      isOwn: false,
+      price: '135000000',
+      seconds: 300,
       sites: otherPolicies[0]!.sites,
     },
   ])

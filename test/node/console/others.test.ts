@@ -1,10 +1,10 @@
 // What a browser gets of jobs that its user has not handed in.
 
-import type { JobDetail } from '../../../node/http/api/jobs.ts'
-import type { JobsPage } from '../../../node/http/api/console.ts'
-import type { Viewer } from '../../../node/http/caller.ts'
 import { endpoints } from '../../../node/api/endpoints/table.ts'
 import type { Services } from '../../../node/api/services.ts'
+import type { JobsPage } from '../../../node/http/api/console.ts'
+import type { JobDetail } from '../../../node/http/api/jobs.ts'
+import type { Viewer } from '../../../node/http/caller.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../harness.ts'
@@ -14,8 +14,11 @@ import { jobWith } from '../../sim/actors/users.ts'
 const t = suite('jobs of others')
 
 const contents = [
-  'GET /v1/view/jobs/:id/log', 'GET /v1/jobs/:id/log', 'GET /v1/view/jobs/:id/results',
-  'GET /v1/jobs/:id/results/file', 'GET /v1/jobs/:id/results/all',
+  'GET /v1/view/jobs/:id/log',
+  'GET /v1/jobs/:id/log',
+  'GET /v1/view/jobs/:id/results',
+  'GET /v1/jobs/:id/results/file',
+  'GET /v1/jobs/:id/results/all',
 ]
 
 t('all but script, output and results, unless the site says otherwise', async () => {
@@ -27,18 +30,25 @@ t('all but script, output and results, unless the site says otherwise', async ()
   const ask = async (route: string, viewer: Viewer, query = ''): Promise<unknown> => {
     const endpoint = endpoints.find((one) => `${one.method} ${one.path}` === route)!
     const asked = endpoint.read({
-      place: id, query: new URLSearchParams(query), body: Buffer.from(''),
+      place: id,
+      query: new URLSearchParams(query),
+      body: Buffer.from(''),
     })
     assert.ok(asked.ok, route)
     const caller = { via: 'browser' as const, signal: new AbortController().signal, viewer }
     const answer = await endpoint.answer(node, asked.value, caller)
     return answer.ok ? answer.value : answer.refusal.reason
   }
-  const eve = (others: Viewer['others'], isAdmin = false): Viewer =>
-    ({ user: 'eve', key: 'ee'.repeat(32), browser: '', isAdmin, others })
+  const eve = (others: Viewer['others'], isAdmin = false): Viewer => ({
+    user: 'eve',
+    key: 'ee'.repeat(32),
+    browser: '',
+    isAdmin,
+    others,
+  })
   const seen = async (viewer: Viewer): Promise<readonly unknown[]> => {
-    const detail = await ask('GET /v1/jobs/:id', viewer) as JobDetail | string
-    const { rows } = await ask('GET /v1/view/jobs', viewer, 'whose=all') as JobsPage
+    const detail = (await ask('GET /v1/jobs/:id', viewer)) as JobDetail | string
+    const { rows } = (await ask('GET /v1/view/jobs', viewer, 'whose=all')) as JobsPage
     if (typeof detail === 'string') return [detail, rows.length]
     return [detail.script !== '' && (detail.isOthers ? 'to read' : 'to control'), rows.length]
   }
@@ -46,20 +56,25 @@ t('all but script, output and results, unless the site says otherwise', async ()
   assert.equal(await seen(eve('summary')), [false, 1])
   assert.equal(await seen(eve('all')), ['to read', 1])
   assert.equal(await seen(eve('none', true)), ['to control', 1])
-  const readable = await ask('GET /v1/jobs/:id', eve('all')) as JobDetail
+  const readable = (await ask('GET /v1/jobs/:id', eve('all'))) as JobDetail
   assert.equal(readable.allowance, undefined, 'what the owner may spend is not for others')
-  const { rows: [row] } = await ask('GET /v1/view/jobs', eve('all'), 'whose=all') as JobsPage
+  const {
+    rows: [row],
+  } = (await ask('GET /v1/view/jobs', eve('all'), 'whose=all')) as JobsPage
   assert.equal(row?.isOthers, true, 'the list offers no orders for it')
-  const { rows } = await ask('GET /v1/view/jobs', eve('all')) as JobsPage
+  const { rows } = (await ask('GET /v1/view/jobs', eve('all'))) as JobsPage
   assert.equal(rows.length, 0, 'at first everybody sees their own')
 
   const task = view(home!).get('homeTasks', taskKey(id as JobId, 0))!
   const failed = { ...task, state: 'failed', reason: 'exit_code', detail: 'exit code 3' }
   home!.tables.set('homeTasks', new Map([[taskKey(id as JobId, 0), failed]]))
   const failures = async (viewer: Viewer): Promise<number | undefined> =>
-    (await ask('GET /v1/jobs/:id', viewer) as JobDetail).failures?.length
-  assert.equal([await failures(eve('all')), await failures(eve('summary'))], [1, undefined],
-    'the ends of logs are only for those who may read the logs')
+    ((await ask('GET /v1/jobs/:id', viewer)) as JobDetail).failures?.length
+  assert.equal(
+    [await failures(eve('all')), await failures(eve('summary'))],
+    [1, undefined],
+    'the ends of logs are only for those who may read the logs',
+  )
 
   const ofJobs = endpoints
     .filter(({ path, access }) => access.browser !== 'none' && path.includes('/jobs/:id'))

@@ -11,16 +11,16 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
+import type { JobDetail } from '../../../node/http/api/jobs.ts'
+import type { EntriesPage } from '../../../node/http/api/ledger.ts'
 import { gridnodeAs } from '../../e2e/command.ts'
 import { openFederation } from '../../e2e/federation.ts'
 import { assert, eventually, suite } from '../../harness.ts'
-import type { JobDetail } from '../../../node/http/api/jobs.ts'
-import type { EntriesPage } from '../../../node/http/api/ledger.ts'
 import { openChromium } from './rig/browser.ts'
 import { fillDays, fillQueue } from './rig/filled-days.ts'
+import { sendMail } from './rig/mail-defaults.ts'
 import { faultsOf, openConsole } from './rig/open-console.ts'
 import { giveTrouble } from './rig/troubled-site.ts'
-import { sendMail } from './rig/mail-defaults.ts'
 
 const t = suite('pictures of the console')
 const folder = process.env['GRIDNODE_PICTURES']
@@ -39,9 +39,9 @@ const looksTaken = folder === undefined ? looks.slice(0, 2) : looks
 const presses: Readonly<Record<string, { readonly press: string; readonly comes: string }>> = {
   'accept-claim': { press: 'text=/^Accept/', comes: 'text=You will accept' },
   'dispute-claim': { press: 'text=Dispute\u2026', comes: 'text=why, for both ledgers' },
-  'proof': { press: 'td >> text=cedar.example', comes: 'text=Where they differ' },
-  'verified': { press: 'text=Check the ledgers', comes: 'table' },
-  'exact': { press: 'text=whole dates and exact sums', comes: 'text=0.000000' },
+  proof: { press: 'td >> text=cedar.example', comes: 'text=Where they differ' },
+  verified: { press: 'text=Check the ledgers', comes: 'table' },
+  exact: { press: 'text=whole dates and exact sums', comes: 'text=0.000000' },
 }
 
 /** Texts that do not fit into their boxes and cannot be scrolled. */
@@ -69,7 +69,7 @@ async function takePictures(page: Page, name: string): Promise<readonly string[]
     await page.emulateMedia({ colorScheme })
     await page.evaluate(atRest)
     const cut = await page.evaluate<readonly string[]>(cutTexts)
-    const found = [...await faultsOf(page), ...cut.map((text) => `cut: ${text}`)]
+    const found = [...(await faultsOf(page)), ...cut.map((text) => `cut: ${text}`)]
     faults.push(...found.map((fault) => `${name}, ${look}: ${fault}`))
     if (folder === undefined) continue
     // What is fixed to the bottom of the window would hide a part of the page.
@@ -80,90 +80,137 @@ async function takePictures(page: Page, name: string): Promise<readonly string[]
   return faults
 }
 
-t('each page is whole and legible in each of its forms', async (ctx) => {
-  const browser = await openChromium(ctx)
-  if (folder !== undefined) mkdirSync(folder, { recursive: true })
-  const { sites } = await openFederation(ctx, {
-    sites: ['alder', 'birch', 'cedar'].map((name) => ({ name: `${name}.example`, cores: 4 })),
-    set: {
-      'tariff.core_hour': '"36 cr"', 'tariff.load_factor_max': '1.5',
-      'people.gets': '"1000 cr a month"',
-    },
-  })
-  const site = sites[0]!
-  const at = { user: 'ada', folder: ctx.tmp() }
-  const script = join(at.folder, 'sweep.sh')
-  writeFileSync(script, `#!/bin/sh
+t(
+  'each page is whole and legible in each of its forms',
+  async (ctx) => {
+    const browser = await openChromium(ctx)
+    if (folder !== undefined) mkdirSync(folder, { recursive: true })
+    const { sites } = await openFederation(ctx, {
+      sites: ['alder', 'birch', 'cedar'].map((name) => ({ name: `${name}.example`, cores: 4 })),
+      set: {
+        'tariff.core_hour': '"36 cr"',
+        'tariff.load_factor_max': '1.5',
+        'people.gets': '"1000 cr a month"',
+      },
+    })
+    const site = sites[0]!
+    const at = { user: 'ada', folder: ctx.tmp() }
+    const script = join(at.folder, 'sweep.sh')
+    writeFileSync(
+      script,
+      `#!/bin/sh
 sleep 1
 echo "epoch $GRIDNODE_TASK_ID loss 0.218"
 echo "$GRIDNODE_TASK_ID" >part.txt
 test "$GRIDNODE_TASK_ID" != 7 || { echo 'no such file: data/7.csv' >&2; exit 3; }
-`)
-  const submit = async (...words: readonly string[]): Promise<string> => {
-    const ran = await gridnodeAs(site, ['submit', '--quiet', '--walltime', '5m', ...words], at)
-    assert.equal(ran.code, 0, ran.err)
-    return ran.out.trim()
-  }
-  const sweep = await submit('--array', '1-12', '--out', '*.txt', '--sites',
-    'birch.example,cedar.example', script)
-  const collect = await submit('--hold', '--name', 'collect', '--array', '0-63', '--', 'true')
-  const altered = await gridnodeAs(site, ['alter', '--priority', '5', collect], at)
-  assert.equal(altered.code, 0, altered.err)
-  await submit('--name', 'train', '--', 'sleep', '600')
-  await eventually(async () => {
-    const { state, spent } = await site.client.get<JobDetail>(`/v1/jobs/${sweep}`)
-    return state === 'failed' && spent !== '0'
-  }, { what: 'the sweep has ended and is paid' })
-
-  await fillDays(site, sites.map(({ name }) => name))
-  await giveTrouble(ctx, site, sites[1]!, sites[2]!)
-  await fillQueue(site)
-  await sendMail(ctx, site)
-  const documents = join(at.folder, 'documents')
-  await gridnodeAs(site, ['ledger', 'documents', '--out', documents, sweep], at)
-  const { rows: contracts } = await site.client.get<EntriesPage>(
-    '/v1/view/ledger', { kind: 'contract' })
-  const offer = contracts.findLast(({ body }) => body['side'] === 'offer')!
-  const paid = await gridnodeAs(sites[1]!, ['ledger', 'settle', site.name, '0.5', '--paid-by',
-    'them', '--reference', 'bank 2026-17'], at)
-  assert.equal(paid.code, 0, paid.err)
-
-  const link = await openConsole(ctx, site, at.folder, ['--admin'])
-  const page = await browser.newPage()
-  const base = link.replace(/#.*$/, '')
-  await page.goto(`${base}#/jobs`)
-  await page.waitForSelector('text=To log in')
-  const faults = [...await takePictures(page, 'logged-out')]
-  await page.goto(link)
-  await page.waitForSelector('nav')
-  await page.reload()
-  const places: Readonly<Record<string, string>> = {
-    site: 'site', history: 'site/history', queue: 'site/queue', jobs: 'jobs', job: `jobs/${sweep}`,
-    why: `jobs/${sweep}/why`, log: `jobs/${sweep}/log?task=7&stream=both`,
-    results: `jobs/${sweep}/results`,
-    'job-money': `jobs/${sweep}/money`, script: `jobs/${sweep}/script`,
-    'job-acts': `jobs/${collect}/acts`, submit: 'submit', 'submit-again': `submit?again=${sweep}`,
-    sites: 'sites', 'one-site': 'sites/birch.example', money: 'money', reports: 'reports', me: 'me',
-    federation: 'federation', members: 'federation/members', accounts: 'accounts',
-    invoice: 'accounts/birch.example', ledger: 'ledger', entry: 'ledger/6',
-    evidence: 'ledger/evidence', verify: 'verify', acts: 'acts', 'accept-claim': 'accounts',
-    'dispute-claim': 'accounts', proof: 'ledger/evidence', verified: 'verify',
-    'documents': `ledger/${offer.index}`, 'exact': 'jobs?sort=cost',
-  }
-  for (const [name, place] of Object.entries(places)) {
-    if (wanted !== undefined && !wanted.includes(name)) continue
-    await page.evaluate(`location.hash = ${JSON.stringify(`#/${place}`)}`)
-    await page.waitForSelector('h1')
-    if (name === 'documents') {
-      await page.setInputFiles('.drop input', documents)
-      await page.waitForSelector('text=This job document')
+`,
+    )
+    const submit = async (...words: readonly string[]): Promise<string> => {
+      const ran = await gridnodeAs(site, ['submit', '--quiet', '--walltime', '5m', ...words], at)
+      assert.equal(ran.code, 0, ran.err)
+      return ran.out.trim()
     }
-    if (presses[name]) {
-      await page.click(presses[name].press)
-      await page.waitForSelector(presses[name].comes)
+    const sweep = await submit(
+      '--array',
+      '1-12',
+      '--out',
+      '*.txt',
+      '--sites',
+      'birch.example,cedar.example',
+      script,
+    )
+    const collect = await submit('--hold', '--name', 'collect', '--array', '0-63', '--', 'true')
+    const altered = await gridnodeAs(site, ['alter', '--priority', '5', collect], at)
+    assert.equal(altered.code, 0, altered.err)
+    await submit('--name', 'train', '--', 'sleep', '600')
+    await eventually(
+      async () => {
+        const { state, spent } = await site.client.get<JobDetail>(`/v1/jobs/${sweep}`)
+        return state === 'failed' && spent !== '0'
+      },
+      { what: 'the sweep has ended and is paid' },
+    )
+
+    await fillDays(
+      site,
+      sites.map(({ name }) => name),
+    )
+    await giveTrouble(ctx, site, sites[1]!, sites[2]!)
+    await fillQueue(site)
+    await sendMail(ctx, site)
+    const documents = join(at.folder, 'documents')
+    await gridnodeAs(site, ['ledger', 'documents', '--out', documents, sweep], at)
+    const { rows: contracts } = await site.client.get<EntriesPage>('/v1/view/ledger', {
+      kind: 'contract',
+    })
+    const offer = contracts.findLast(({ body }) => body['side'] === 'offer')!
+    const paid = await gridnodeAs(
+      sites[1]!,
+      ['ledger', 'settle', site.name, '0.5', '--paid-by', 'them', '--reference', 'bank 2026-17'],
+      at,
+    )
+    assert.equal(paid.code, 0, paid.err)
+
+    const link = await openConsole(ctx, site, at.folder, ['--admin'])
+    const page = await browser.newPage()
+    const base = link.replace(/#.*$/, '')
+    await page.goto(`${base}#/jobs`)
+    await page.waitForSelector('text=To log in')
+    const faults = [...(await takePictures(page, 'logged-out'))]
+    await page.goto(link)
+    await page.waitForSelector('nav')
+    await page.reload()
+    const places: Readonly<Record<string, string>> = {
+      site: 'site',
+      history: 'site/history',
+      queue: 'site/queue',
+      jobs: 'jobs',
+      job: `jobs/${sweep}`,
+      why: `jobs/${sweep}/why`,
+      log: `jobs/${sweep}/log?task=7&stream=both`,
+      results: `jobs/${sweep}/results`,
+      'job-money': `jobs/${sweep}/money`,
+      script: `jobs/${sweep}/script`,
+      'job-acts': `jobs/${collect}/acts`,
+      submit: 'submit',
+      'submit-again': `submit?again=${sweep}`,
+      sites: 'sites',
+      'one-site': 'sites/birch.example',
+      money: 'money',
+      reports: 'reports',
+      me: 'me',
+      federation: 'federation',
+      members: 'federation/members',
+      accounts: 'accounts',
+      invoice: 'accounts/birch.example',
+      ledger: 'ledger',
+      entry: 'ledger/6',
+      evidence: 'ledger/evidence',
+      verify: 'verify',
+      acts: 'acts',
+      'accept-claim': 'accounts',
+      'dispute-claim': 'accounts',
+      proof: 'ledger/evidence',
+      verified: 'verify',
+      documents: `ledger/${offer.index}`,
+      exact: 'jobs?sort=cost',
     }
-    faults.push(...await takePictures(page, name))
-    await page.keyboard.press('Escape')
-  }
-  assert.equal(faults, [])
-}, { timeoutSeconds: 1_200 })
+    for (const [name, place] of Object.entries(places)) {
+      if (wanted !== undefined && !wanted.includes(name)) continue
+      await page.evaluate(`location.hash = ${JSON.stringify(`#/${place}`)}`)
+      await page.waitForSelector('h1')
+      if (name === 'documents') {
+        await page.setInputFiles('.drop input', documents)
+        await page.waitForSelector('text=This job document')
+      }
+      if (presses[name]) {
+        await page.click(presses[name].press)
+        await page.waitForSelector(presses[name].comes)
+      }
+      faults.push(...(await takePictures(page, name)))
+      await page.keyboard.press('Escape')
+    }
+    assert.equal(faults, [])
+  },
+  { timeoutSeconds: 1_200 },
+)

@@ -2,10 +2,10 @@
 //
 // whole check only
 
-import { assert, suite } from '../../harness.ts'
 import type { JobSummary } from '../../../node/http/api/jobs.ts'
 import { gridnodeAs } from '../../e2e/command.ts'
 import { openFederation } from '../../e2e/federation.ts'
+import { assert, suite } from '../../harness.ts'
 import { openChromium } from './rig/browser.ts'
 import { openConsole } from './rig/open-console.ts'
 
@@ -13,10 +13,14 @@ const t = suite('resumed downloads')
 
 t('a file and the archive continue at any offset, but only with their ETag', async (ctx) => {
   const browser = await openChromium(ctx)
-  const { sites: [site] } = await openFederation(ctx, { sites: [{ name: 'a.example', cores: 1 }] })
+  const {
+    sites: [site],
+  } = await openFederation(ctx, { sites: [{ name: 'a.example', cores: 1 }] })
   const folder = ctx.tmp()
-  const ran = await gridnodeAs(site!, ['submit', '--wait', '--', 'seq', '700000'],
-    { user: 'ada', folder })
+  const ran = await gridnodeAs(site!, ['submit', '--wait', '--', 'seq', '700000'], {
+    user: 'ada',
+    folder,
+  })
   assert.equal(ran.code, 0, ran.err)
   const [{ job }] = await site!.client.get<[JobSummary]>('/v1/jobs', { state: 'all' })
   const page = await browser.newPage()
@@ -27,25 +31,31 @@ t('a file and the archive continue at any offset, but only with their ETag', asy
 
   for (const what of ['file?path=stdout', 'all']) {
     const issued = await page.request.post(`${base.href}v1/ticket`, {
-      headers: { 'x-gridnode-session': session }, data: { path: `/v1/jobs/${job}/results/${what}` },
+      headers: { 'x-gridnode-session': session },
+      data: { path: `/v1/jobs/${job}/results/${what}` },
     })
-    const { ticket } = await issued.json() as { ticket: string }
+    const { ticket } = (await issued.json()) as { ticket: string }
     const get = (headers = {}) => page.request.get(`${base.href}d/${ticket}/x`, { headers })
     const first = await get()
     const [whole, etag] = [await first.body(), first.headers()['etag']!]
     assert.ok(whole.length > 4_700_000, whole.toString().slice(0, 200))
     for (const [range, start, end] of [
-      ['100-', 100], ['4500000-', 4_500_000], ['600-2000', 600, 2_001], ['-700', -700],
+      ['100-', 100],
+      ['4500000-', 4_500_000],
+      ['600-2000', 600, 2_001],
+      ['-700', -700],
     ] as const) {
       const part = await get({ range: `bytes=${range}`, 'if-range': etag })
       assert.equal(part.status(), 206)
       assert.ok((await part.body()).equals(whole.subarray(start, end)), range)
     }
-    const statuses = await Promise.all([
-      { range: 'bytes=99999999-', 'if-range': etag },
-      { range: 'bytes=1-', 'if-range': `"${'0'.repeat(64)}"` },
-      { range: 'bytes=1-' },
-    ].map(async (headers) => (await get(headers)).status()))
+    const statuses = await Promise.all(
+      [
+        { range: 'bytes=99999999-', 'if-range': etag },
+        { range: 'bytes=1-', 'if-range': `"${'0'.repeat(64)}"` },
+        { range: 'bytes=1-' },
+      ].map(async (headers) => (await get(headers)).status()),
+    )
     assert.equal(statuses, [416, 412, 401])
   }
 })

@@ -8,8 +8,13 @@ const t = suite('going to a place by its name')
 t('pages, ids of jobs, sites, and else names of jobs', () => {
   const pages = ['jobs', 'submit', 'sites', 'money']
   const to = (typed: string): string => placeOf(typed, pages).path
-  assert.equal(['Money', 'site', '3db7', 'birch.example', 'sweep'].map(to),
-    ['money', 'sites', 'jobs/3db7', 'sites/birch.example', 'jobs'])
+  assert.equal(['Money', 'site', '3db7', 'birch.example', 'sweep'].map(to), [
+    'money',
+    'sites',
+    'jobs/3db7',
+    'sites/birch.example',
+    'jobs',
+  ])
   assert.equal(placeOf('Sweep', pages).like, 'Sweep')
   assert.equal(placeOf('site', ['site', 'sites']).path, 'site', 'an administrator has both')
   assert.equal(placeOf('birch', ['sites', 'ledger']).path, 'sites/birch', 'auditors have no jobs')

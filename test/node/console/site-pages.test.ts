@@ -1,21 +1,33 @@
 // The pages for an administrator: what a drain and a reload mean, who the members are, and what
 // there was today.
 
+import { clockText } from '../../../node/console/page/shared/format.ts'
 import { actsCsv, queueCsv } from '../../../node/console/page/sites/site-files.ts'
 import {
-  drainWords, goesWhen, membersWords, pointsText, promisesText, queueWords, reloadWords,
-  secondsText, stateWord, todayWords, versionOf,
+  drainWords,
+  goesWhen,
+  membersWords,
+  pointsText,
+  promisesText,
+  queueWords,
+  reloadWords,
+  secondsText,
+  stateWord,
+  todayWords,
+  versionOf,
 } from '../../../node/console/page/sites/site-text.ts'
 import type { OfferRow } from '../../../node/http/api/jobs.ts'
-import { clockText } from '../../../node/console/page/shared/format.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('pages of a site')
 
 t('how a site has kept its word', () => {
   const row = { site: 'b', standing: 502, tasks: 12, accepted: '12400000', refused: '0' }
-  assert.equal(promisesText(row), 'Lately it ran 12 tasks for this site, for 12.40 cr, as agreed. '
-    + 'That gives it 502 of 1000 for keeping its word; a stranger has 500.')
+  assert.equal(
+    promisesText(row),
+    'Lately it ran 12 tasks for this site, for 12.40 cr, as agreed. ' +
+      'That gives it 502 of 1000 for keeping its word; a stranger has 500.',
+  )
   assert.match(promisesText({ ...row, refused: '300000' }), 'after 0.30 cr was taken off')
   assert.match(promisesText({ ...row, standing: 0 }), 'proof that it lied')
   assert.match(promisesText({ ...row, standing: 500, tasks: 0 }), 'accounts were compared since')
@@ -24,52 +36,80 @@ t('how a site has kept its word', () => {
 t('a drain says in numbers what it means', () => {
   const lastEndEpochMs = 1_790_000_000_000
   const none = { site: 'a', running: 0, queued: 0, waiting: 0 }
-  assert.equal(drainWords({ ...none, running: 108, queued: 1, waiting: 1_214, lastEndEpochMs })
-    .slice(0, 3), [
-    `108 tasks go on, the last until ${clockText(lastEndEpochMs)} at the latest.`,
-    "1 task in the scheduler's queue goes on, too.",
-    '1,214 waiting tasks of your own users go to other sites, or wait.',
-  ])
-  assert.equal(drainWords({ ...none, running: 1, lastEndEpochMs })[0],
-    `1 task goes on, until ${clockText(lastEndEpochMs)} at the latest.`)
+  assert.equal(
+    drainWords({ ...none, running: 108, queued: 1, waiting: 1_214, lastEndEpochMs }).slice(0, 3),
+    [
+      `108 tasks go on, the last until ${clockText(lastEndEpochMs)} at the latest.`,
+      "1 task in the scheduler's queue goes on, too.",
+      '1,214 waiting tasks of your own users go to other sites, or wait.',
+    ],
+  )
+  assert.equal(
+    drainWords({ ...none, running: 1, lastEndEpochMs })[0],
+    `1 task goes on, until ${clockText(lastEndEpochMs)} at the latest.`,
+  )
   assert.equal(drainWords(none).length, 2)
   assert.equal(drainWords(none)[0], 'No task runs here.')
 })
 
 t('a reload names what counts now, and what counts later', () => {
   assert.equal(reloadWords({ live: [], restart: [] }), 'Nothing has changed in the config.')
-  assert.equal(reloadWords({ live: ['tariff.task'], restart: ['api.socket_mode'] }),
-    'Counts now: tariff.task. Counts when the node is started again: api.socket_mode.')
+  assert.equal(
+    reloadWords({ live: ['tariff.task'], restart: ['api.socket_mode'] }),
+    'Counts now: tariff.task. Counts when the node is started again: api.socket_mode.',
+  )
 })
 
 t('a site that has guests later is not drained', () => {
   const row = { own: false, up: true, coresPerTaskMax: 0 } as OfferRow
   const from = 1_790_000_000_000
-  assert.equal([row, { ...row, guestsFromEpochMs: from }, { ...row, coresPerTaskMax: 1 }]
-    .map(stateWord), ['drained', `from ${clockText(from)}`, undefined])
+  assert.equal(
+    [row, { ...row, guestsFromEpochMs: from }, { ...row, coresPerTaskMax: 1 }].map(stateWord),
+    ['drained', `from ${clockText(from)}`, undefined],
+  )
 })
 
 t('the members page says who runs another version', () => {
-  assert.equal([{ gridnode_version: '0.3.0' }, {}].map((attributes) => versionOf({ attributes })),
-    ['0.3.0', 'before 0.2.0'])
+  assert.equal(
+    [{ gridnode_version: '0.3.0' }, {}].map((attributes) => versionOf({ attributes })),
+    ['0.3.0', 'before 0.2.0'],
+  )
   const [same, away, old] = [
-    { site: 'b', version: '0.3.0' }, { site: 'c', version: '?' }, { site: 'd', version: '0.2.0' },
+    { site: 'b', version: '0.3.0' },
+    { site: 'c', version: '?' },
+    { site: 'd', version: '0.2.0' },
   ]
-  assert.equal(membersWords('0.3.0', [same, away]),
-    'This site and 2 others are members. All of them run gridnode 0.3.0.')
-  assert.equal(membersWords('0.3.0', [old]),
-    'This site and one other are members. This site runs gridnode 0.3.0, d 0.2.0.')
+  assert.equal(
+    membersWords('0.3.0', [same, away]),
+    'This site and 2 others are members. All of them run gridnode 0.3.0.',
+  )
+  assert.equal(
+    membersWords('0.3.0', [old]),
+    'This site and one other are members. This site runs gridnode 0.3.0, d 0.2.0.',
+  )
   assert.equal(membersWords(undefined, [old, old]), 'This site and 2 others are members.')
 })
 
 t('today is counted from midnight, UTC, and says so', () => {
   const today = {
-    fromEpochMs: Date.now() - Date.now() % 86_400_000, earned: '41200000', spent: '18050000',
-    tasksOwn: 1_204, tasksOfOthers: 388, tasksLost: 2, tasksWaiting: 0, schedulerSeconds: 0,
+    fromEpochMs: Date.now() - (Date.now() % 86_400_000),
+    earned: '41200000',
+    spent: '18050000',
+    tasksOwn: 1_204,
+    tasksOfOthers: 388,
+    tasksLost: 2,
+    tasksWaiting: 0,
+    schedulerSeconds: 0,
   }
   const words = todayWords(today)
-  assert.ok(words.startsWith('(since 00:00 UTC') && words.endsWith('): earned 41.20, spent '
-    + '18.05 cr · 1,204 tasks for us, 388 for others · 2 lost with their hosts'), words)
+  assert.ok(
+    words.startsWith('(since 00:00 UTC') &&
+      words.endsWith(
+        '): earned 41.20, spent ' +
+          '18.05 cr · 1,204 tasks for us, 388 for others · 2 lost with their hosts',
+      ),
+    words,
+  )
   assert.ok(todayWords({ ...today, tasksLost: 0 }).endsWith('388 for others'))
   assert.equal([0, 0.31, 12.2].map(secondsText), ['0.1\u00a0s', '0.3\u00a0s', '13\u00a0s'])
 })
@@ -77,38 +117,66 @@ t('today is counted from midnight, UTC, and says so', () => {
 t('the queue says when a job goes, and what its points are made of', () => {
   const opensEpochMs = 1_790_000_000_000
   const row = { job: 'a', name: '', user: 'ada', tasks: 1, note: 'no site can run it', queue: 'q' }
-  assert.equal([row, { ...row, opensEpochMs }].map(goesWhen),
-    ['no site can run it', `${clockText(opensEpochMs)}, when queue q opens`])
-  assert.equal([
-    { jobs: 0, rows: [] }, { jobs: 1, rows: [row] },
-    { jobs: 9, rows: [row, { ...row, opensEpochMs }] },
-  ].map(queueWords), [
-    'No job waits for a place.', '1 job waits with 1 task.',
-    '9 jobs wait with 2 tasks in the first 2, 1 of the jobs until the queue opens.',
+  assert.equal([row, { ...row, opensEpochMs }].map(goesWhen), [
+    'no site can run it',
+    `${clockText(opensEpochMs)}, when queue q opens`,
   ])
+  assert.equal(
+    [
+      { jobs: 0, rows: [] },
+      { jobs: 1, rows: [row] },
+      { jobs: 9, rows: [row, { ...row, opensEpochMs }] },
+    ].map(queueWords),
+    [
+      'No job waits for a place.',
+      '1 job waits with 1 task.',
+      '9 jobs wait with 2 tasks in the first 2, 1 of the jobs until the queue opens.',
+    ],
+  )
   const parts = { queue: 0, owner: 200, waited: 1_440, priority: -50, used: 60 }
-  assert.equal(pointsText({ ...row, points: 1_530, parts }),
-    '1,530 = 200 user + 1,440 waited − 50 wish − 60 used')
-  assert.equal(pointsText({
-    ...row, points: 0, parts: { queue: 0, owner: 0, waited: 0, priority: 0, used: 0 },
-  }), '0')
+  assert.equal(
+    pointsText({ ...row, points: 1_530, parts }),
+    '1,530 = 200 user + 1,440 waited − 50 wish − 60 used',
+  )
+  assert.equal(
+    pointsText({
+      ...row,
+      points: 0,
+      parts: { queue: 0, owner: 0, waited: 0, priority: 0, used: 0 },
+    }),
+    '0',
+  )
   assert.equal(pointsText(row), '')
-  assert.equal(pointsText({ ...row, points: 50, parts: { ...parts, owner: 0, waited: 0, used: 0,
-    priority: 50 } }), '50 (wish)')
+  assert.equal(
+    pointsText({
+      ...row,
+      points: 50,
+      parts: { ...parts, owner: 0, waited: 0, used: 0, priority: 50 },
+    }),
+    '50 (wish)',
+  )
   assert.equal(goesWhen({ ...row, note: 'waiting for an auction' }), 'waiting for an auction')
 })
 
 t('acts and the queue are files, too', () => {
-  assert.equal(actsCsv([
-    { epochMs: 0, who: 'ada', what: 'drain', entry: 7 }, { epochMs: 0, who: '=b', what: 'undrain' },
-  ]).split('\r\n').slice(1), [
-    '"1970-01-01T00:00:00.000Z","ada","gridnode drain",7',
-    '"1970-01-01T00:00:00.000Z","\'=b","gridnode undrain",', '',
-  ])
+  assert.equal(
+    actsCsv([
+      { epochMs: 0, who: 'ada', what: 'drain', entry: 7 },
+      { epochMs: 0, who: '=b', what: 'undrain' },
+    ])
+      .split('\r\n')
+      .slice(1),
+    [
+      '"1970-01-01T00:00:00.000Z","ada","gridnode drain",7',
+      '"1970-01-01T00:00:00.000Z","\'=b","gridnode undrain",',
+      '',
+    ],
+  )
   const row = { job: 'a1', name: 'n', user: 'ada', tasks: 3, note: 'waits', place: 1 }
   const parts = { queue: 1, owner: 2, waited: 3, priority: 4, used: 5 }
   const [head, plain, full] = queueCsv([
-    row, { ...row, queue: 'q', points: 5, parts, opensEpochMs: 0, place: 2 },
+    row,
+    { ...row, queue: 'q', points: 5, parts, opensEpochMs: 0, place: 2 },
   ]).split('\r\n')
   assert.equal(plain, '1,"a1","n","ada",3,"",,,,,,,"","waits"')
   assert.equal(full, '2,"a1","n","ada",3,"q",5,1,2,3,4,-5,"1970-01-01T00:00:00.000Z","waits"')

@@ -1,22 +1,27 @@
 // Tables of the console in the order that their reader asks for, and as files.
 
-import type { Valued } from '../../../node/console/page/shared/sorted-rows.ts'
-import { rowsCsv, sortedRows } from '../../../node/console/page/shared/sorted-rows.ts'
-import { millionths } from '../../../node/console/page/shared/format.ts'
 import { actSorts, actsPage } from '../../../node/api/admin-log.ts'
+import { millionths } from '../../../node/console/page/shared/format.ts'
+import { rowsCsv, sortedRows, type Valued } from '../../../node/console/page/shared/sorted-rows.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('sorted rows')
 
 const rows = [
-  { site: 'n10', owes: 9_000_000n }, { site: '=n1' }, { site: 'n9', owes: 10_000_001n },
+  { site: 'n10', owes: 9_000_000n },
+  { site: '=n1' },
+  { site: 'n9', owes: 10_000_001n },
   { site: 'N2', owes: 9_000_000n },
 ]
 const columns: readonly Valued<(typeof rows)[number]>[] = [
-  { sort: 'site', value: (row) => row.site }, {},
+  { sort: 'site', value: (row) => row.site },
+  {},
   { sort: 'owes_credits', isDescending: true, value: (row) => row.owes },
 ]
-const sites = (by: string): string => sortedRows(rows, columns, by).map(({ site }) => site).join()
+const sites = (by: string): string =>
+  sortedRows(rows, columns, by)
+    .map(({ site }) => site)
+    .join()
 
 t('names go by their numbers, sums by their size, and what is not known stands last', () => {
   assert.equal(sites('site'), '=n1,N2,n9,n10')
@@ -27,21 +32,33 @@ t('names go by their numbers, sums by their size, and what is not known stands l
 })
 
 t('the file has exact sums, and no formula', () => {
-  assert.equal(rowsCsv(rows.slice(0, 3), columns),
-    'site,owes_credits\r\n"n10",9.00\r\n"\'=n1",\r\n"n9",10.000001\r\n')
+  assert.equal(
+    rowsCsv(rows.slice(0, 3), columns),
+    'site,owes_credits\r\n"n10",9.00\r\n"\'=n1",\r\n"n9",10.000001\r\n',
+  )
 })
 
 t('exact sums have their points under one another', () => {
-  assert.equal(['0', '7', '244666', '1204500000'].map(millionths),
-    ['0.000000', '0.000007', '0.244666', '1,204.500000'])
+  assert.equal(['0', '7', '244666', '1204500000'].map(millionths), [
+    '0.000000',
+    '0.000007',
+    '0.244666',
+    '1,204.500000',
+  ])
 })
 
 t('acts are sorted as a whole, and then cut into pages', () => {
-  const acts = ['bob drain', 'ada undrain', 'bob reload', 'ada drain'].map((text, epochMs) =>
-    [String(epochMs), { epochMs, who: text.split(' ')[0], what: text.split(' ')[1] }] as const)
+  const acts = ['bob drain', 'ada undrain', 'bob reload', 'ada drain'].map(
+    (text, epochMs) =>
+      [String(epochMs), { epochMs, who: text.split(' ')[0], what: text.split(' ')[1] }] as const,
+  )
   const page = (sort: (typeof actSorts)[number], skip = 0, limit = 9): string =>
-    actsPage(new Map([['acts', new Map(acts)]]), { sort, skip, limit }).rows
-      .map(({ epochMs }) => epochMs).join('')
-  assert.equal(actSorts.map((sort) => page(sort)), ['3210', '0123', '3120', '2031', '3021', '1230'])
+    actsPage(new Map([['acts', new Map(acts)]]), { sort, skip, limit })
+      .rows.map(({ epochMs }) => epochMs)
+      .join('')
+  assert.equal(
+    actSorts.map((sort) => page(sort)),
+    ['3210', '0123', '3120', '2031', '3021', '1230'],
+  )
   assert.equal(page('who', 1, 2), '12')
 })

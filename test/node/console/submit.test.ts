@@ -1,8 +1,7 @@
 // What the page hands in: what is written now, and once.
 
+import { isOf, understood, type DraftText } from '../../../node/console/page/submit/parsed-draft.ts'
 import { sendOnce } from '../../../node/console/page/submit/send-once.ts'
-import type { DraftText } from '../../../node/console/page/submit/parsed-draft.ts'
-import { isOf, understood } from '../../../node/console/page/submit/parsed-draft.ts'
 import type { DraftResponse } from '../../../node/http/api/drafts.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -26,7 +25,9 @@ t('a job whose answer was lost is sent again as it was signed', async () => {
   })
   const press = (content: string): Promise<unknown> =>
     submit(content, async () => `${content}${++signatures}`).catch((error: Error) => error.message)
-  const fails = (words: string) => async (): Promise<string> => { throw new Error(words) }
+  const fails = (words: string) => async (): Promise<string> => {
+    throw new Error(words)
+  }
 
   next = fails('connection lost')
   assert.equal([await press('a'), await press('a')], ['connection lost', 'connection lost'])
@@ -51,7 +52,8 @@ t('an answer is for the text that was asked about, and a site away is asked agai
   const way = { signal: stop.signal, isAnswer, pauseMs: 1 }
   let asked = 0
   const read = await understood(of, {
-    ...way, ask: async () => {
+    ...way,
+    ask: async () => {
       if (++asked < 3) throw new Error('connection lost')
       return answer
     },

@@ -1,12 +1,11 @@
 // Files on their way from a browser to the site: what is there already, what cannot be read, and
 // what becomes of a lost connection.
 
-import { keepTrying } from '../../../node/console/page/submit/retry.ts'
-import type { Ahead } from '../../../node/console/page/submit/upload-check.ts'
-import { lookAhead } from '../../../node/console/page/submit/upload-check.ts'
 import { leavingOut } from '../../../node/console/page/submit/dropped.ts'
 import { readAll } from '../../../node/console/page/submit/read-files.ts'
+import { keepTrying } from '../../../node/console/page/submit/retry.ts'
 import { aheadText } from '../../../node/console/page/submit/submit-text.ts'
+import { lookAhead, type Ahead } from '../../../node/console/page/submit/upload-check.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('bringing files')
@@ -14,7 +13,9 @@ const t = suite('bringing files')
 t('what the site has, and what cannot be read, is known before anything is sent', async () => {
   let opened = 0
   const file = (path: string, text: string) => ({
-    path, bytes: text.length, open: async () => {
+    path,
+    bytes: text.length,
+    open: async () => {
       opened++
       return new Blob([text])
     },
@@ -27,34 +28,48 @@ t('what the site has, and what cannot be read, is known before anything is sent'
   })
   const told: Ahead[] = []
   const unreadable = await lookAhead(files, {
-    signal: new AbortController().signal, tell: (ahead) => told.push(ahead),
+    signal: new AbortController().signal,
+    tell: (ahead) => told.push(ahead),
     missing: async (hashes) => hashes.filter((hash) => hash !== there),
   })
-  assert.equal([unreadable, told.at(-1)],
-    [['gone'], { readBytes: 22, hereBytes: 10, isOver: true }])
+  assert.equal(
+    [unreadable, told.at(-1)],
+    [['gone'], { readBytes: 22, hereBytes: 10, isOver: true }],
+  )
   const left = leavingOut({ files, directories: [], leftOut: [] }, unreadable, 'no')
   assert.equal([left.files.length, left.leftOut], [4, [{ path: 'gone', why: 'no' }]])
   await readAll([{ ...files[0]!, path: 'another name' }], () => {})
   assert.equal(opened, 4, 'each is read once')
-  assert.equal([aheadText(4, 13, told.at(-1)!), aheadText(1, 10, told.at(-1)!),
-    aheadText(2, 44, told[0]!)], ['4 files, 13 B; 10 B are there already',
-    '1 file, 10 B, all there already', `2 files, 44 B; looked through ${
-      Math.floor(told[0]!.readBytes / 44 * 100)} %`])
+  assert.equal(
+    [aheadText(4, 13, told.at(-1)!), aheadText(1, 10, told.at(-1)!), aheadText(2, 44, told[0]!)],
+    [
+      '4 files, 13 B; 10 B are there already',
+      '1 file, 10 B, all there already',
+      `2 files, 44 B; looked through ${Math.floor((told[0]!.readBytes / 44) * 100)} %`,
+    ],
+  )
 })
 
 t('a lost connection is waited for, and a refusal is not', async () => {
   const waits: number[] = []
   let tries = 0
-  const trying = (lasting: number, words: string) => keepTrying(async () => {
-    if (++tries <= lasting) throw new Error(words)
-    return tries
-  }, {
-    isFinal: (error) => (error as Error).message === 'refused', lost: () => {},
-    wait: async (milliseconds) => void waits.push(milliseconds),
-  })
+  const trying = (lasting: number, words: string) =>
+    keepTrying(
+      async () => {
+        if (++tries <= lasting) throw new Error(words)
+        return tries
+      },
+      {
+        isFinal: (error) => (error as Error).message === 'refused',
+        lost: () => {},
+        wait: async (milliseconds) => void waits.push(milliseconds),
+      },
+    )
   assert.equal([await trying(3, 'lost'), waits], [4, [1_000, 2_000, 5_000]])
   tries = 0
-  assert.equal([await trying(1, 'refused').catch((error: Error) => error.message), tries],
-    ['refused', 1])
+  assert.equal(
+    [await trying(1, 'refused').catch((error: Error) => error.message), tries],
+    ['refused', 1],
+  )
   assert.equal(await trying(1_000, 'lost').catch((error: Error) => error.message), 'lost')
 })

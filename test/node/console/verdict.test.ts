@@ -7,7 +7,10 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('verdicts')
 
 function headline(verdict: VerifyReport['verdict'], members: readonly string[]): string {
-  const logs = [{ site: 'a', entries: 3 }, { site: 'b', entries: 4 }]
+  const logs = [
+    { site: 'a', entries: 3 },
+    { site: 'b', entries: 4 },
+  ]
   const report = { verdict, logs, pairs: [], findings: [], findingsMore: 0, unusable: [] }
   return verdictOf(report as unknown as VerifyReport, members).headline
 }

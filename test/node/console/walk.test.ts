@@ -9,16 +9,20 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobDetail } from '../../../node/http/api/jobs.ts'
-import { assert, eventually, suite } from '../../harness.ts'
 import { gridnodeAs } from '../../e2e/command.ts'
 import {
-  booksHold, ended as endOf, ledgerOf, openFederation, untilJob,
+  booksHold,
+  ended as endOf,
+  ledgerOf,
+  openFederation,
+  untilJob,
 } from '../../e2e/federation.ts'
 import { newUser } from '../../e2e/jobs.ts'
+import { assert, eventually, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
+import { isForEverybody } from './rig/accessibility.ts'
 import { drop, openChromium, tabTo } from './rig/browser.ts'
 import { fillSite } from './rig/filled-site.ts'
-import { isForEverybody } from './rig/accessibility.ts'
 import { measureFirstPage, weigh } from './rig/first-page.ts'
 import { findsPlantedFaults, hasNoFaults, openConsole } from './rig/open-console.ts'
 import { isClosedToOthers, staysEnded } from './rig/other-browsers.ts'
@@ -48,20 +52,39 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   writeFileSync(join(data, 'lauf.sh'), '#!/bin/sh\ntest -d ganz*leer\n', { mode: 0o755 })
   writeFileSync(join(folder, 'more.txt'), 'more')
   const script = [
-    '#!/bin/sh', `#GRID --name '${name}' --out 'gr*.txt' --sites b.example --budget 100`,
+    '#!/bin/sh',
+    `#GRID --name '${name}' --out 'gr*.txt' --sites b.example --budget 100`,
     // Red, and from right to left.
     "printf '\\033[31mfirst \\342\\200\\256line\\033[0m\\n'",
-    `while [ ! -e '${go}' ]; do sleep 0.2; done`, 'echo second line',
+    `while [ ! -e '${go}' ]; do sleep 0.2; done`,
+    'echo second line',
     "cat Gr*/*.bin more.txt > 'gr\u00f6\u00dfe & co.txt'",
     // Less than a second costs nothing.
-    'sleep 1', 'cd Gr* && ./lauf.sh', '',
+    'sleep 1',
+    'cd Gr* && ./lauf.sh',
+    '',
   ].join('\n')
   const as = { user: 'ada', folder }
   const other = await gridnodeAs(site!, ['submit', '--quiet', '--hold', '--', 'cat'], as)
-  const nap = (await gridnodeAs(site!, [
-    'submit', '--quiet', '--sites', 'c.example', '--budget', '100', '--name', 'nap', '--', 'sleep',
-    '3000',
-  ], as)).out.trim()
+  const nap = (
+    await gridnodeAs(
+      site!,
+      [
+        'submit',
+        '--quiet',
+        '--sites',
+        'c.example',
+        '--budget',
+        '100',
+        '--name',
+        'nap',
+        '--',
+        'sleep',
+        '3000',
+      ],
+      as,
+    )
+  ).out.trim()
 
   await browser.grantPermissions(['clipboard-read', 'clipboard-write', 'notifications'])
   const page = await browser.newPage()
@@ -121,10 +144,12 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   await hasNoFaults(page)
   await isForEverybody(page)
   writeFileSync(go, '')
-  await eventually(async () => (await log.textContent()) === `${first}second line\n`,
-    { what: 'the log goes on by itself' })
-  await eventually(async () => await page.evaluate('told[1]') === `${name}: done`,
-    { what: 'the browser tells that the job has ended' })
+  await eventually(async () => (await log.textContent()) === `${first}second line\n`, {
+    what: 'the log goes on by itself',
+  })
+  await eventually(async () => (await page.evaluate('told[1]')) === `${name}: done`, {
+    what: 'the browser tells that the job has ended',
+  })
   await tabTo(page, 'find')
   await page.keyboard.type('LINE')
   await page.waitForSelector('.find :text-is("2")')
@@ -153,8 +178,11 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   const inputs = ['--in', data, '--in', 'more.txt', '--dry-run', '--', 'cat']
   const dry = await gridnodeAs(site!, ['submit', ...inputs], as)
   const { inputs: tree } = JSON.parse(dry.out) as { readonly inputs: string }
-  assert.equal(await site!.client.post('/v1/chunks/missing', { hashes: [tree] }), { missing: [] },
-    'the command line makes the same tree of the same files')
+  assert.equal(
+    await site!.client.post('/v1/chunks/missing', { hashes: [tree] }),
+    { missing: [] },
+    'the command line makes the same tree of the same files',
+  )
 
   await tabTo(page, 'More')
   await page.keyboard.press('Enter')
@@ -185,8 +213,9 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
     await page.keyboard.press('Enter')
   }
   await page.waitForSelector('th[aria-sort=descending]')
-  await eventually(async () => (await page.innerText('tbody .name')) === 'nap',
-    { what: 'the last name stands first' })
+  await eventually(async () => (await page.innerText('tbody .name')) === 'nap', {
+    what: 'the last name stands first',
+  })
   const listing = page.waitForEvent('download')
   await tabTo(page, 'save as CSV')
   await page.keyboard.press('Enter')
@@ -202,8 +231,9 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   await tabTo(page, 'site')
   await page.keyboard.press('Home')
   const state = page.locator('#search')
-  await eventually(async () => (await state.inputValue()) === 'state:held -name:x*',
-    { what: 'the menu takes its word out' })
+  await eventually(async () => (await state.inputValue()) === 'state:held -name:x*', {
+    what: 'the menu takes its word out',
+  })
   await page.waitForSelector('tbody :text("cat")')
   await tabTo(page, 'search by name or words')
   await page.keyboard.press('Control+A')
@@ -226,13 +256,19 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   await page.keyboard.press('Enter')
   await tabTo(page, 'Cancel 2 jobs')
   await page.keyboard.press('Enter')
-  await eventually(async () => {
-    const { state } = await site!.client.get<JobDetail>(`/v1/jobs/${other.out.trim()}`)
-    return state === 'cancelled'
-  }, { what: 'the browser has cancelled a job of the command line' })
+  await eventually(
+    async () => {
+      const { state } = await site!.client.get<JobDetail>(`/v1/jobs/${other.out.trim()}`)
+      return state === 'cancelled'
+    },
+    { what: 'the browser has cancelled a job of the command line' },
+  )
   await beside.waitForSelector('tr:has-text("cat") .cancelled')
-  assert.equal(questions.filter((one) => one.startsWith('view/changes')), [],
-    'one page of a browser waits for changes, and tells the others')
+  assert.equal(
+    questions.filter((one) => one.startsWith('view/changes')),
+    [],
+    'one page of a browser waits for changes, and tells the others',
+  )
   await weigh(beside, 'jobs?whose=all', 20_000)
   await weigh(beside, `jobs/${large}`, 60_000)
   await beside.close()
@@ -256,9 +292,14 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   await page.keyboard.press('Enter')
   await page.waitForSelector('text=copied, without the inputs of')
   const copied = await page.evaluate<string>('navigator.clipboard.readText()')
-  const pasted = spawnSync('sh', ['-c', `gridnode() { '${site!.program}' "$@"; }\n`
-    + copied.replace('submit', 'submit --dry-run')],
-  { encoding: 'utf8', cwd: folder, env: { ...process.env, GRIDNODE_DIR: site!.directory } })
+  const pasted = spawnSync(
+    'sh',
+    [
+      '-c',
+      `gridnode() { '${site!.program}' "$@"; }\n` + copied.replace('submit', 'submit --dry-run'),
+    ],
+    { encoding: 'utf8', cwd: folder, env: { ...process.env, GRIDNODE_DIR: site!.directory } },
+  )
   assert.match(pasted.stdout, JSON.stringify(name), pasted.stderr)
   await tabTo(page, 'Exact prices')
   await page.keyboard.press('Shift+Tab')
@@ -271,13 +312,22 @@ t('a job is handed in and watched, and its results saved, by the keyboard alone'
   await endOf(site!, id)
   await booksHold(federation)
   const jobs = await Promise.all([walked, nap, id].map((job) => endOf(site!, job)))
-  assert.equal(jobs.map(({ state }) => state), ['done', 'cancelled', 'cancelled'])
-  assert.equal(jobs.slice(0, 2).map(({ sites }) => sites), [['b.example'], ['c.example']])
+  assert.equal(
+    jobs.map(({ state }) => state),
+    ['done', 'cancelled', 'cancelled'],
+  )
+  assert.equal(
+    jobs.slice(0, 2).map(({ sites }) => sites),
+    [['b.example'], ['c.example']],
+  )
   const [atB, atC, last] = jobs.map(({ spent }) => BigInt(spent)) as [bigint, bigint, bigint]
   const owed = (await ledgerOf(site!)).pairs.map(({ site, balance }) => [site, -BigInt(balance)])
   assert.ok(atB > 0n, 'the job has cost something')
-  assert.equal(Object.fromEntries(owed), { 'b.example': atB + last, 'c.example': atC },
-    'the ledger has what the jobs have cost')
+  assert.equal(
+    Object.fromEntries(owed),
+    { 'b.example': atB + last, 'c.example': atC },
+    'the ledger has what the jobs have cost',
+  )
 
   await isClosedToOthers(ctx, late, link)
   await late.goto(await openConsole(ctx, site!, folder, []))

@@ -1,14 +1,17 @@
 // A home and the authority of a project: both speak with sites that know only the first question.
 
+import {
+  openProjectSlices,
+  type ProjectSlices,
+  type ProjectSlicesParts,
+} from '../../../node/home/project-slices.ts'
+import { clock } from '../../../node/system/clock.ts'
 import { decode, encode } from '../../../protocol/base/encoding.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { Event } from '../../../protocol/machine/model/events.ts'
-import type { UsersRules, Project } from '../../../protocol/rules/jobs/users/allowance.ts'
-import type { ProjectSlices, ProjectSlicesParts } from '../../../node/home/project-slices.ts'
-import { openProjectSlices } from '../../../node/home/project-slices.ts'
-import { clock } from '../../../node/system/clock.ts'
-import type { Tables } from '../../../protocol/base/tables.ts'
+import type { Project, UsersRules } from '../../../protocol/rules/jobs/users/allowance.ts'
 import { assert, suite } from '../../harness.ts'
 import { federation, submitJob } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
@@ -20,9 +23,14 @@ type Request = (question: string) => Promise<string>
 
 /** With a clock that the test moves on. */
 function opened(
-  site: SiteName, climate: Project, request: Request = async () => '', tables: Tables = new Map(),
+  site: SiteName,
+  climate: Project,
+  request: Request = async () => '',
+  tables: Tables = new Map(),
 ): {
-  readonly slices: ProjectSlices, readonly heard: unknown[], pass(ms: number): Promise<void>
+  readonly slices: ProjectSlices
+  readonly heard: unknown[]
+  pass(ms: number): Promise<void>
 } {
   const people: UsersRules = { people: new Map(), projects: new Map([['climate', climate]]) }
   const heard: unknown[] = []
@@ -43,7 +51,8 @@ function opened(
   } as unknown as ProjectSlicesParts)
   clock.every = every
   return {
-    slices, heard,
+    slices,
+    heard,
     async pass(ms) {
       now += ms
       clock.monotonicMs = () => now
@@ -55,9 +64,13 @@ function opened(
 }
 
 const limited: Project = {
-  people: ['ada', `bob@${home}`], each: microcredits(7n),
+  people: ['ada', `bob@${home}`],
+  each: microcredits(7n),
   allowance: {
-    gets: microcredits(100n), period: 'month', beyond: 'stop', over: microcredits(0n),
+    gets: microcredits(100n),
+    period: 'month',
+    beyond: 'stop',
+    over: microcredits(0n),
   },
 }
 
@@ -68,15 +81,18 @@ t('[SLICE-1] a home is told all, and one with the first question who the people 
   assert.equal(read, { ok: true, value: { known: 1, people: ['bob'] } })
 
   const { heard, pass } = opened(home!, { people: [], of: authority! }, (question) =>
-    slices.answer(home!, question))
+    slices.answer(home!, question),
+  )
   await pass(0)
   assert.equal(heard, [{ people: ['bob'], each: { amount: 7n, period: 'month' }, most: 100n }])
 })
 
 t('[SLICE-1] a home asks the first question where the other is not known', async () => {
   const { heard, pass } = opened(home!, { people: [], of: authority! }, async (question) =>
-    question.startsWith('gridnode/project\n') ? encode({ known: 1, people: ['bob'] })
-      : encode({ kind: 'refused', detail: 'not canonical' }))
+    question.startsWith('gridnode/project\n')
+      ? encode({ known: 1, people: ['bob'] })
+      : encode({ kind: 'refused', detail: 'not canonical' }),
+  )
   await pass(0)
   assert.equal(heard, [{ people: ['bob'] }])
 })
@@ -100,16 +116,29 @@ t('[SLICE-2] a home asks for less when it was not given what its dearest task ne
   const people = { people: new Map(), projects: new Map([['climate', climate]]) }
   const [world, here] = federation(2, [{ people }])
   for (const walltime_seconds of [60, 120]) {
-    submitJob(world, here!, jobWith({
-      project: 'climate', place: 'remote', inputs: '', inputs_bytes: 0, walltime_seconds,
-    }))
+    submitJob(
+      world,
+      here!,
+      jobWith({
+        project: 'climate',
+        place: 'remote',
+        inputs: '',
+        inputs_bytes: 0,
+        walltime_seconds,
+      }),
+    )
   }
   const asked: string[] = []
-  const { pass } = opened(here!.name, climate, async (question) => {
-    asked.push(/"wanted":"(\d+)"/.exec(question)![1]!)
-    if (asked.length === 1) throw new Error('no connection, which is no answer')
-    return encode({ known: 1, people: [] })
-  }, here!.tables)
+  const { pass } = opened(
+    here!.name,
+    climate,
+    async (question) => {
+      asked.push(/"wanted":"(\d+)"/.exec(question)![1]!)
+      if (asked.length === 1) throw new Error('no connection, which is no answer')
+      return encode({ known: 1, people: [] })
+    },
+    here!.tables,
+  )
   for (let minute = 0; minute < 6; minute++) await pass(60_000)
   assert.equal(asked, ['121000', '121000', '61000', '0', '121000', '61000'])
 })

@@ -1,13 +1,19 @@
 // What a home asks of a project's authority.
 
+import { wantedFor } from '../../../node/home/slice-demand.ts'
+import { clock } from '../../../node/system/clock.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import { wantedFor } from '../../../node/home/slice-demand.ts'
-import { clock } from '../../../node/system/clock.ts'
 import { assert, suite } from '../../harness.ts'
 import {
-  carry, federation, happen, pass, submitJob, untilHeardMs, view,
+  carry,
+  federation,
+  happen,
+  pass,
+  submitJob,
+  untilHeardMs,
+  view,
 } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 
@@ -23,8 +29,18 @@ t('[SLICE-1] a home wants what its dearest waiting task may cost', async () => {
   home!.self = { ...home!.self, jobsOpenMax: 1_000 }
   for (const [at, nonce] of nonces.entries()) {
     const walltime_seconds = at === 230 ? 120 : 60
-    submitJob(world, home!, jobWith({ nonce, project: 'climate', place: 'remote', inputs: '',
-      inputs_bytes: 0, walltime_seconds }))
+    submitJob(
+      world,
+      home!,
+      jobWith({
+        nonce,
+        project: 'climate',
+        place: 'remote',
+        inputs: '',
+        inputs_bytes: 0,
+        walltime_seconds,
+      }),
+    )
   }
   assert.equal(await wanted(), 1_000n + 120_000n)
 })
@@ -34,18 +50,33 @@ t('[SLICE-2] after a wish that was not granted the next cheaper task is asked fo
   const people = { people: new Map(), projects: new Map([['climate', climate]]) }
   const [world, home] = federation(2, [{ people }])
   for (const walltime_seconds of [60, 120]) {
-    submitJob(world, home!, jobWith({
-      project: 'climate', place: 'remote', inputs: '', inputs_bytes: 0, walltime_seconds,
-    }))
+    submitJob(
+      world,
+      home!,
+      jobWith({
+        project: 'climate',
+        place: 'remote',
+        inputs: '',
+        inputs_bytes: 0,
+        walltime_seconds,
+      }),
+    )
   }
   const wanted = (asked?: bigint): Promise<bigint> =>
     wantedFor(home!.name, home!.tables, 'climate', asked)
-  assert.equal([await wanted(), await wanted(121_000n), await wanted(61_000n)],
-    [121_000n, 61_000n, 0n])
+  assert.equal(
+    [await wanted(), await wanted(121_000n), await wanted(61_000n)],
+    [121_000n, 61_000n, 0n],
+  )
   // It has just got something, so money is there.
   const slice = {
-    grantee: home!.name, name: 'climate', amount: 1n, held: 0n, spent: 1n,
-    startsEpochMs: clock.now(), untilEpochMs: clock.now() + 1_000_000,
+    grantee: home!.name,
+    name: 'climate',
+    amount: 1n,
+    held: 0n,
+    spent: 1n,
+    startsEpochMs: clock.now(),
+    untilEpochMs: clock.now() + 1_000_000,
   }
   home!.tables.set('ledgerGrants', new Map([['', slice]]))
   assert.equal(await wanted(121_000n), 121_000n)
@@ -64,7 +95,9 @@ t('[SLICE-1] no money is wanted for tasks that wait for something else', async (
   submit({ place: 'remote' })
   assert.equal(await wanted(), 1_000n + 60_000n)
   happen(world, home!, {
-    kind: 'projectHeard', project: 'climate', heard: { people: [], most: microcredits(60_999n) },
+    kind: 'projectHeard',
+    project: 'climate',
+    heard: { people: [], most: microcredits(60_999n) },
   })
   assert.equal(await wanted(), 0n, 'the project never gets so much')
 })
@@ -79,15 +112,24 @@ t('[SLICE-1] money is wanted for the rest of a job whose first tasks have used i
   carry(world)
   const cap = 1_000n + 60_000n
   happen(world, authority!, {
-    kind: 'grantRequested', request: 'g',
+    kind: 'grantRequested',
+    request: 'g',
     grant: {
-      grantee: home!.name, name: 'climate', amount: microcredits(cap * 2n), starts: world.nowMs,
+      grantee: home!.name,
+      name: 'climate',
+      amount: microcredits(cap * 2n),
+      starts: world.nowMs,
       until: world.nowMs + 86_400_000,
     },
   })
   carry(world)
   const job = jobWith({
-    project: 'climate', place: 'remote', inputs: '', inputs_bytes: 0, tasks: '1-3', array: 1,
+    project: 'climate',
+    place: 'remote',
+    inputs: '',
+    inputs_bytes: 0,
+    tasks: '1-3',
+    array: 1,
     sites: [host!.name],
   })
   submitJob(world, home!, job)

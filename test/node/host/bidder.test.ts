@@ -5,24 +5,36 @@ import { spawnSync } from 'node:child_process'
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { helpPages } from '../../../cli/help-pages.ts'
-import { openBidder, whyNotRun } from '../../../node/host/bidder.ts'
 import { questionLine, readAnswer } from '../../../node/host/bidder-protocol.ts'
-import type { SiteName } from '../../../protocol/base/ids.ts'
-import { microcredits } from '../../../protocol/base/units.ts'
+import { openBidder, whyNotRun } from '../../../node/host/bidder.ts'
 import type { LoopEvent } from '../../../node/loop/loop.ts'
 import { createLogger } from '../../../node/system/logger.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import type { SiteName } from '../../../protocol/base/ids.ts'
+import { microcredits } from '../../../protocol/base/units.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
 
 const t = suite('bidder')
 
 /** What `gridnode help bidder` prints. */
 const manual = helpPages['bidder']!.text
 const about = {
-  home: 'a.example' as SiteName, tasks: 16, cores: 1, memoryMib: 1_024, gpus: 0,
-  walltimeSeconds: 3_600, slots: 3, row: 'default', coreHour: microcredits(1_000_000n),
-  factorPermille: 1_250, coresFree: 3, coresTotal: 4, waiting: 0, owes: microcredits(107_499n),
-  mayOwe: microcredits(100_000_000n), reputation: 830, answerMs: 500,
+  home: 'a.example' as SiteName,
+  tasks: 16,
+  cores: 1,
+  memoryMib: 1_024,
+  gpus: 0,
+  walltimeSeconds: 3_600,
+  slots: 3,
+  row: 'default',
+  coreHour: microcredits(1_000_000n),
+  factorPermille: 1_250,
+  coresFree: 3,
+  coresTotal: 4,
+  waiting: 0,
+  owes: microcredits(107_499n),
+  mayOwe: microcredits(100_000_000n),
+  reputation: 830,
+  answerMs: 500,
 }
 
 function program(ctx: Context, text: string): string {
@@ -34,34 +46,45 @@ function program(ctx: Context, text: string): string {
 
 function open(ctx: Context, path: string, hangsMs = 600_000) {
   const [heard, log]: [string[], string[]] = [[], []]
-  const bidder = openBidder({
-    loop: {
-      push(one: LoopEvent) {
-        if (one.kind !== 'bidderAnswered') return
-        const { question, answer } = one
-        const { kind, ...rest } = answer
-        heard.push([question, kind, ...Object.values(rest)].join(' '))
+  const bidder = openBidder(
+    {
+      loop: {
+        push(one: LoopEvent) {
+          if (one.kind !== 'bidderAnswered') return
+          const { question, answer } = one
+          const { kind, ...rest } = answer
+          heard.push([question, kind, ...Object.values(rest)].join(' '))
+        },
       },
+      logger: createLogger({
+        sink: { write: (line) => log.push(line) },
+        level: 'info',
+        readable: true,
+        linesPerSecondMax: 100,
+      }),
+      bounds: { pausesMs: [1], hangsMs },
     },
-    logger: createLogger({
-      sink: { write: (line) => log.push(line) }, level: 'info', readable: true,
-      linesPerSecondMax: 100,
-    }),
-    bounds: { pausesMs: [1], hangsMs },
-  }, path)
+    path,
+  )
   ctx.after(() => bidder.stop())
   return { bidder, heard, log }
 }
 
 t('it reads a line for each call, and answers with one', async (ctx) => {
   const copy = join(ctx.tmp(), 'lines')
-  const { bidder, heard } = open(ctx, program(ctx, `
+  const { bidder, heard } = open(
+    ctx,
+    program(
+      ctx,
+      `
     env | grep -v -e ^PWD= -e ^SHLVL= -e ^_= -e ^OLDPWD= | cut -d= -f1 | sort >${copy}
     while read -r line; do
       echo "$line" >>${copy}
       id=$(echo "$line" | sed 's/.*"id":\\([0-9]*\\),.*/\\1/')
       echo "{\\"id\\":$id,\\"factor\\":0.8}"
-    done`))
+    done`,
+    ),
+  )
   bidder.ask('one', about)
   bidder.ask('two', about)
   await eventually(() => heard.length === 2)
@@ -69,11 +92,29 @@ t('it reads a line for each call, and answers with one', async (ctx) => {
   const lines = readFileSync(copy, 'utf8').split('\n')
   const first = lines.findIndex((line) => line.startsWith('{'))
   const known = ['LANG', 'PATH', 'PYTHONUNBUFFERED', 'TZ']
-  assert.equal(lines.slice(0, first).filter((name) => !known.includes(name)), [])
+  assert.equal(
+    lines.slice(0, first).filter((name) => !known.includes(name)),
+    [],
+  )
   assert.equal(JSON.parse(lines[first]!), {
-    id: 1, kind: 'call', home: 'a.example', tasks: 16, cores: 1, memory_mib: 1_024, gpus: 0,
-    walltime_s: 3_600, slots: 3, row: 'default', core_hour: '1000000', factor: 1.25, cores_free: 3,
-    cores_total: 4, waiting: 0, owes: '107499', may_owe: '100000000', reputation: 830,
+    id: 1,
+    kind: 'call',
+    home: 'a.example',
+    tasks: 16,
+    cores: 1,
+    memory_mib: 1_024,
+    gpus: 0,
+    walltime_s: 3_600,
+    slots: 3,
+    row: 'default',
+    core_hour: '1000000',
+    factor: 1.25,
+    cores_free: 3,
+    cores_total: 4,
+    waiting: 0,
+    owes: '107499',
+    may_owe: '100000000',
+    reputation: 830,
     answer_ms: 500,
   })
 })
@@ -91,7 +132,10 @@ t('the program of the manual works, and its lines are those of today', async (ct
   const [long] = heard.splice(2, 1)
   assert.equal(long, 'long refuse no long jobs while we are busy')
   // The night may begin between two of them.
-  assert.equal(heard, heard.map((one, at) => one === day[at] ? one : night[at]))
+  assert.equal(
+    heard,
+    heard.map((one, at) => (one === day[at] ? one : night[at])),
+  )
   const [shown = ''] = /^ {2}\{"id":7,"kind":"call"[^]*?\}$/m.exec(manual)!
   assert.equal(shown.replaceAll(/\n? +/g, ''), questionLine(7, about).trim())
 })
@@ -162,8 +206,10 @@ t('[BIDDER-1] answers', () => {
   assert.equal(read('{"id":7,"factor":2}'), price(2_000))
   assert.equal(read('{"id":7,"row":"night"}'), { id: 7, answer: { kind: 'price', row: 'night' } })
   assert.match(why('{"id":7,"row":1}'), /^expected "row" with a name of the price list/)
-  assert.equal(read('{"id":7,"refuse":"not\\u0007 this week"}'),
-    { id: 7, answer: { kind: 'refuse', words: 'not  this week' } })
+  assert.equal(read('{"id":7,"refuse":"not\\u0007 this week"}'), {
+    id: 7,
+    answer: { kind: 'refuse', words: 'not  this week' },
+  })
   assert.equal(why('[7]'), 'expected {"id":…}, got [7]')
   assert.equal(why('{"factor":1}'), 'expected the "id" of the question, got {"factor":1}')
   assert.equal(why('{"id":7,"facter":1}'), 'expected "factor", "row" or "refuse", got "facter"')

@@ -6,8 +6,7 @@ import { withGuestCores } from '../../../node/host/guest-cores.ts'
 import type { Driver, Submission } from '../../../node/scheduler/driver.ts'
 import { measuredDriver } from '../../../node/scheduler/measured-driver.ts'
 import { FakeCluster, FakeDriver } from '../../fakes/fake-driver.ts'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 import { seed } from '../../seed.ts'
 import { random } from '../../sim/random.ts'
 import { makeTag, never, statuses } from '../../suites/driver-rig.ts'
@@ -18,13 +17,18 @@ const unmeasured = new Proxy({}, { get: () => ({ begin: () => () => {} }) }) as 
 function site(ctx: Context, cores = 16) {
   const state = { now: 1_700_000_000_000, limit: 4, others: [] as [string, number][] }
   const cluster = new FakeCluster({
-    clock: { now: () => state.now }, cores, memoryBytes: 2 ** 30, walltimeSecondsMax: 86_400,
+    clock: { now: () => state.now },
+    cores,
+    memoryBytes: 2 ** 30,
+    walltimeSecondsMax: 86_400,
   })
   const stateDirectory = ctx.tmp()
   const open = async (): Promise<Driver> => {
     const measured = measuredDriver(new FakeDriver(cluster), unmeasured)
     const driver = withGuestCores(measured, {
-      stateDirectory, logger: { warn() {} }, coresMax: () => state.limit,
+      stateDirectory,
+      logger: { warn() {} },
+      coresMax: () => state.limit,
       submittedCores: () => state.others,
     })
     await driver.start()
@@ -42,35 +46,53 @@ function site(ctx: Context, cores = 16) {
 
 function guest(tasks: number, seconds: number, coresPerTask = 1): Submission {
   return {
-    tag: makeTag(), jobName: 'guest', guest: true, command: ['sleep', String(seconds)],
-    environment: {}, resources: { coresPerTask, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+    tag: makeTag(),
+    jobName: 'guest',
+    guest: true,
+    command: ['sleep', String(seconds)],
+    environment: {},
+    resources: { coresPerTask, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
     tasks: Array.from({ length: tasks }, (_, taskIndex) => ({ taskIndex, directory: '/nowhere' })),
   }
 }
 
 async function shown(driver: Driver, submission: Submission): Promise<string> {
-  return (await statuses(driver, submission)).map((status) => status?.kind === 'ended' ? status.how
-    : status?.kind === 'queued' && status.held ? 'held' : status?.kind).join(' ')
+  return (await statuses(driver, submission))
+    .map((status) =>
+      status?.kind === 'ended'
+        ? status.how
+        : status?.kind === 'queued' && status.held
+          ? 'held'
+          : status?.kind,
+    )
+    .join(' ')
 }
 
-driverSuite('driver: guests with a limit', async (ctx) => {
-  const { state, cluster, open } = site(ctx, 4)
-  // Beyond the cluster, so that tasks which are too large are still refused by it.
-  state.limit = 5
-  return {
-    coresTotal: 4, coresTooMany: 5,
-    advance: (ms) => { state.now += ms },
-    async open() {
-      const driver = await open()
-      const { submit } = driver
-      driver.submit = (submission, signal) => submit({ ...submission, guest: true }, signal)
-      return driver
-    },
-    taskDirectory: () => '/nowhere',
-    output: ({ tag }, taskIndex) => cluster.output(tag, taskIndex),
-    queriesAsked: () => cluster.asked.query,
-  }
-}, { outages: false })
+driverSuite(
+  'driver: guests with a limit',
+  async (ctx) => {
+    const { state, cluster, open } = site(ctx, 4)
+    // Beyond the cluster, so that tasks which are too large are still refused by it.
+    state.limit = 5
+    return {
+      coresTotal: 4,
+      coresTooMany: 5,
+      advance: (ms) => {
+        state.now += ms
+      },
+      async open() {
+        const driver = await open()
+        const { submit } = driver
+        driver.submit = (submission, signal) => submit({ ...submission, guest: true }, signal)
+        return driver
+      },
+      taskDirectory: () => '/nowhere',
+      output: ({ tag }, taskIndex) => cluster.output(tag, taskIndex),
+      queriesAsked: () => cluster.asked.query,
+    }
+  },
+  { outages: false },
+)
 
 const t = suite('cores of guests')
 
@@ -116,17 +138,22 @@ t('a lower limit and a refusal return the tasks that wait', async (ctx) => {
   Object.assign(state, { limit: 1, others: [] })
   cluster.faults.refuse = () => ({ reason: 'full', words: 'queue full' })
   await pass(driver, 3)
-  assert.equal([await shown(driver, wide), await shown(driver, narrow)],
-    ['exited stopped', 'exited stopped stopped'])
-  assert.equal(await driver.submit(guest(2, 2), never),
-    { ok: false, refusal: { reason: 'full', words: 'queue full' } })
+  assert.equal(
+    [await shown(driver, wide), await shown(driver, narrow)],
+    ['exited stopped', 'exited stopped stopped'],
+  )
+  assert.equal(await driver.submit(guest(2, 2), never), {
+    ok: false,
+    refusal: { reason: 'full', words: 'queue full' },
+  })
 })
 
 t('[GUEST-3] the limit holds, and each task runs once, whatever is lost', async (ctx) => {
   const { state, cluster, open } = site(ctx)
   const chance = random(seed, 'guest cores')
   const all = Array.from({ length: 8 }, () =>
-    guest(chance.between(1, 6), chance.between(1, 5), chance.between(1, 3)))
+    guest(chance.between(1, 6), chance.between(1, 5), chance.between(1, 3)),
+  )
   const total = all.reduce((sum, { tasks }) => sum + tasks.length, 0)
   const unanswered = [...all]
   let driver = await open()
@@ -138,9 +165,11 @@ t('[GUEST-3] the limit holds, and each task runs once, whatever is lost', async 
     const [next] = unanswered
     if (next) await driver.submit(next, never).then(() => unanswered.shift(), String)
     cluster.faults.answersLost = false
-    ended = (await driver.query(never).finally(() => {
-      cluster.faults.answersLost = chance.chance(300)
-    })).filter(({ status }) => status.kind === 'ended' && status.how === 'exited').length
+    ended = (
+      await driver.query(never).finally(() => {
+        cluster.faults.answersLost = chance.chance(300)
+      })
+    ).filter(({ status }) => status.kind === 'ended' && status.how === 'exited').length
     await nextTurn()
     assert.ok(cluster.capacity().coresFree >= 12)
   }

@@ -2,17 +2,15 @@
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { removeTranche, stageTranche, type HostParts } from '../../../node/host/host-work.ts'
+import { openLanes } from '../../../node/loop/lanes.ts'
+import { perform, type PerformParts } from '../../../node/perform.ts'
+import type { Logger } from '../../../node/system/logger.ts'
 import type { ContractId, TrancheId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import type { HostParts } from '../../../node/host/host-work.ts'
-import { removeTranche, stageTranche } from '../../../node/host/host-work.ts'
-import { openLanes } from '../../../node/loop/lanes.ts'
-import type { PerformParts } from '../../../node/perform.ts'
-import { perform } from '../../../node/perform.ts'
-import type { Logger } from '../../../node/system/logger.ts'
-import { snapshot } from '../staging/snapshot.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { MiB, openSite, plant, wireTo } from '../staging/sites.ts'
+import { snapshot } from '../staging/snapshot.ts'
 
 const t = suite('what a host does for a tranche')
 
@@ -20,11 +18,22 @@ t('a task placed again outlives what is cleared up of its first try', async (ctx
   const { store, workspace } = await openSite(ctx)
   const contract = 'c0'.repeat(8) as ContractId
   const [first, second] = ['a1'.repeat(8), 'b2'.repeat(8)] as [TrancheId, TrancheId]
-  const tranche = (id: TrancheId): object =>
-    ({ id, contract, home: 'home.example', tasks: [[3, 3]], phase: 'staging' })
+  const tranche = (id: TrancheId): object => ({
+    id,
+    contract,
+    home: 'home.example',
+    tasks: [[3, 3]],
+    phase: 'staging',
+  })
   const document = { inputs: '', script: '#!/bin/sh\n', environment: [] }
   const tables = new Map<string, Map<string, unknown>>([
-    ['hostTranches', new Map([[first, tranche(first)], [second, tranche(second)]])],
+    [
+      'hostTranches',
+      new Map([
+        [first, tranche(first)],
+        [second, tranche(second)],
+      ]),
+    ],
     ['hostContracts', new Map([[contract, { id: contract }]])],
     ['hostJobs', new Map([[contract, { document }]])],
   ]) as Tables
@@ -52,7 +61,11 @@ t('a tranche that is over while its inputs are on their way leaves nothing behin
   const base = ctx.tmp()
   plant(base, { input: 'of some length' })
   const { treeHash } = await snapshot({
-    store: from.store, owner: 'job', base, inputs: [{ from: '.' }], bytesMax: MiB,
+    store: from.store,
+    owner: 'job',
+    base,
+    inputs: [{ from: '.' }],
+    bytesMax: MiB,
   })
   const [id, contract] = ['a1'.repeat(8) as TrancheId, 'c0'.repeat(8) as ContractId]
   const document = { inputs: treeHash, inputs_bytes: MiB, script: '#!/bin/sh\n', environment: [] }
@@ -65,25 +78,34 @@ t('a tranche that is over while its inputs are on their way leaves nothing behin
   let isAsked = false
   let answer = (): void => undefined
   const answered = new Promise<void>((resolve) => (answer = resolve))
-  const wire = wireTo(from.store, { before: () => (isAsked = true, answered) })
+  const wire = wireTo(from.store, { before: () => ((isAsked = true), answered) })
   const logger = { warn: (text: string) => happened.push(text) } as unknown as Logger
   const host = {
     site: 'host.example',
     loop: { tables, push: ({ kind }: { kind: string }) => happened.push(kind) },
     driver: { forget: () => Promise.resolve() },
-    network: { fetch: (_from: string, header: string, signal: AbortSignal, bytes: number) =>
-      wire.fetch(header, signal, bytes) },
-    store: here.store, workspace: here.workspace, logger,
+    network: {
+      fetch: (_from: string, header: string, signal: AbortSignal, bytes: number) =>
+        wire.fetch(header, signal, bytes),
+    },
+    store: here.store,
+    workspace: here.workspace,
+    logger,
   } as unknown as HostParts
   const [lanes, clearing] = [openLanes(2, logger), openLanes(2, logger)]
   const pieces: Promise<void>[] = []
   const staging: typeof lanes = {
     ...lanes,
-    run: (name, work, peer) => lanes.run(name, (signal) => {
-      const piece = work(signal)
-      pieces.push(piece)
-      return piece
-    }, peer),
+    run: (name, work, peer) =>
+      lanes.run(
+        name,
+        (signal) => {
+          const piece = work(signal)
+          pieces.push(piece)
+          return piece
+        },
+        peer,
+      ),
   }
   const parts = { host, staging, clearing } as unknown as PerformParts
   perform(parts, { kind: 'stageTranche', tranche: id })

@@ -1,11 +1,10 @@
 // The spool gives its room back: what nobody keeps goes, what a record stands for stays.
 
-import type { Tables } from '../../../protocol/base/tables.ts'
+import { releaseOrphans, spoolRoom } from '../../../node/host/spool-space.ts'
+import { openChunkStore, type ChunkStore } from '../../../node/staging/chunk-store.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
-import { releaseOrphans, spoolRoom } from '../../../node/host/spool-space.ts'
-import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
-import { openChunkStore } from '../../../node/staging/chunk-store.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('the room in the spool')
@@ -38,7 +37,10 @@ t('chunks that nobody keeps make room on a disk that is smaller than the bound',
   const directory = ctx.tmp()
   let now = Date.now()
   const chunks = await openChunkStore({
-    directory, bytesMax: 2 ** 40, graceMs: 1_000, now: () => now,
+    directory,
+    bytesMax: 2 ** 40,
+    graceMs: 1_000,
+    now: () => now,
   })
   await put(chunks, 1, 30 * 1024)
   now += 10_000
@@ -54,13 +56,23 @@ t('at a start, chunks are kept for what is on record only', async (ctx) => {
   const [open, over, gone] = ['aaaaaaaaaaaa', 'bbbbbbbbbbbb', 'cccccccccccc']
   const [tranche, past] = ['1111111111111111', '2222222222222222']
   const tables: Tables = new Map([
-    ['jobs', new Map<string, unknown>([
-      [open!, { state: { kind: 'open' } }], [over!, { state: { kind: 'ended' } }],
-    ])],
+    [
+      'jobs',
+      new Map<string, unknown>([
+        [open!, { state: { kind: 'open' } }],
+        [over!, { state: { kind: 'ended' } }],
+      ]),
+    ],
     ['hostTranches', new Map<string, unknown>([[tranche!, {}]])],
   ])
-  const stay = [`job-${open}`, `result-${open}-0`, `result-${over}-7`, `stage-${tranche}`,
-    `out-${tranche}-3`, 'somebody.else']
+  const stay = [
+    `job-${open}`,
+    `result-${open}-0`,
+    `result-${over}-7`,
+    `stage-${tranche}`,
+    `out-${tranche}-3`,
+    'somebody.else',
+  ]
   const go = [`job-${over}`, `job-${gone}`, `result-${gone}-0`, `stage-${past}`, `out-${past}-3`]
   for (const owner of [...stay, ...go]) await chunks.retain(owner, [hash])
   await releaseOrphans(tables, chunks)

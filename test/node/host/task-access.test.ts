@@ -2,21 +2,19 @@
 // signed them, are begun once, and hold a bounded amount.
 
 import { existsSync } from 'node:fs'
-import type { Tables } from '../../../protocol/base/tables.ts'
+import { openTaskDoor, taskMark } from '../../../node/host/task-access.ts'
+import type { Loop } from '../../../node/loop/loop.ts'
+import type { Workspace } from '../../../node/staging/workspace.ts'
+import { clock } from '../../../node/system/clock.ts'
 import { keyPairFromSeed, toHex } from '../../../protocol/base/crypto.ts'
 import { decode, encode } from '../../../protocol/base/encoding.ts'
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { userSignerName } from '../../../protocol/rules/jobs/job.ts'
-import type { Exec, JobRequest } from '../../../protocol/rules/jobs/request.ts'
-import { signRequest } from '../../../protocol/rules/jobs/request.ts'
-import { clock } from '../../../node/system/clock.ts'
-import type { Loop } from '../../../node/loop/loop.ts'
-import type { Workspace } from '../../../node/staging/workspace.ts'
-import { openTaskDoor, taskMark } from '../../../node/host/task-access.ts'
-import type { Context } from '../../harness.ts'
-import { assert, eventually, suite } from '../../harness.ts'
+import { signRequest, type Exec, type JobRequest } from '../../../protocol/rules/jobs/request.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
 
 const t = suite('the door into tasks')
 const home = 'a.example' as SiteName
@@ -30,17 +28,25 @@ const tasks = {
 
 function open(ctx: Context) {
   const rows = Object.values(tasks)
-  const table = (of: (one: typeof rows[number]) => [string, unknown]) => new Map(rows.map(of))
+  const table = (of: (one: (typeof rows)[number]) => [string, unknown]) => new Map(rows.map(of))
   const tables: Tables = new Map([
     ['hostTranches', table(({ tranche }) => [tranche, { home, contract: tranche }])],
-    ['hostJobs', table(({ tranche, job, who }) =>
-      [tranche, { job, document: { key: toHex(who.key.publicKey) } }])],
+    [
+      'hostJobs',
+      table(({ tranche, job, who }) => [
+        tranche,
+        { job, document: { key: toHex(who.key.publicKey) } },
+      ]),
+    ],
     ['hostTasks', table(({ tranche }) => [taskKey(tranche, 0), { state: 'running' }])],
   ])
   const door = openTaskDoor({
-    loop: { tables } as Loop, workspace: {} as Workspace,
-    driver: { enter: async () =>
-      ok({ prefix: [], environment: { PATH: process.env['PATH'] ?? '' }, cwd: ctx.tmp() }) },
+    loop: { tables } as Loop,
+    workspace: {} as Workspace,
+    driver: {
+      enter: async () =>
+        ok({ prefix: [], environment: { PATH: process.env['PATH'] ?? '' }, cwd: ctx.tmp() }),
+    },
   })
   ctx.after(() => door.stop())
   return door
@@ -50,20 +56,44 @@ let nonce = 0
 const session = 'ab'.repeat(16)
 
 function noteOf(
-  { job, who }: typeof tasks.ada, exec: Partial<Exec>, change: Partial<JobRequest> = {},
+  { job, who }: typeof tasks.ada,
+  exec: Partial<Exec>,
+  change: Partial<JobRequest> = {},
 ): string {
   const whole: Exec = {
-    session, task: 0, command: [], terminal: 0, rows: 0, columns: 0, input: '', before: 0, end: 0,
+    session,
+    task: 0,
+    command: [],
+    terminal: 0,
+    rows: 0,
+    columns: 0,
+    input: '',
+    before: 0,
+    end: 0,
     ...exec,
   }
-  return signRequest({
-    verb: 'exec', job, user: who.user, key: toHex(who.key.publicKey), home, via: home,
-    at: clock.now(), nonce: (++nonce).toString(16).padStart(32, '0'), exec: whole, ...change,
-  }, { name: userSignerName(who.user), key: who.key })
+  return signRequest(
+    {
+      verb: 'exec',
+      job,
+      user: who.user,
+      key: toHex(who.key.publicKey),
+      home,
+      via: home,
+      at: clock.now(),
+      nonce: (++nonce).toString(16).padStart(32, '0'),
+      exec: whole,
+      ...change,
+    },
+    { name: userSignerName(who.user), key: who.key },
+  )
 }
 
 async function ask(
-  door: ReturnType<typeof open>, { tranche }: typeof tasks.ada, note: string, offset = 0,
+  door: ReturnType<typeof open>,
+  { tranche }: typeof tasks.ada,
+  note: string,
+  offset = 0,
 ): Promise<Readonly<Record<string, unknown>>> {
   const text = taskMark + encode({ kind: 'exec', tranche, task: 0, note, offset })
   const answer = decode(await door.answer(home, text), { bytesMax: 2 ** 20 })
@@ -130,10 +160,16 @@ t('what a process does not read is not taken without end', async (ctx) => {
   const piece = Buffer.alloc(64 * 1024)
   let before = 0
   for (let tries = 0; tries < 40; tries++) {
-    const answer = await ask(door, tasks.ada, noteOf(tasks.ada, {
-      ...(tries === 0 && { command: ['sh', '-c', 'while :; do echo x; sleep 0.01; done'] }),
-      input: piece.toString('base64'), before,
-    }), tries * 1_000)
+    const answer = await ask(
+      door,
+      tasks.ada,
+      noteOf(tasks.ada, {
+        ...(tries === 0 && { command: ['sh', '-c', 'while :; do echo x; sleep 0.01; done'] }),
+        input: piece.toString('base64'),
+        before,
+      }),
+      tries * 1_000,
+    )
     before = Number(answer['taken'])
   }
   assert.ok(before >= 2 ** 20 && before < 2 ** 20 + 4 * piece.length, `${before} bytes were taken`)

@@ -14,31 +14,61 @@ const t = suite('environment of a task')
 const mapOf = (values: Readonly<Record<string, string>>) => new Map(Object.entries(values))
 
 const login = mapOf({
-  PATH: '/host/bin:/usr/bin', MODULEPATH: '/host/modules', SCRATCH: '/host/scratch',
-  WORK: '/host/w', LICENSE: 'host', OMP_NUM_THREADS: '1', CUDA_VISIBLE_DEVICES: '',
+  PATH: '/host/bin:/usr/bin',
+  MODULEPATH: '/host/modules',
+  SCRATCH: '/host/scratch',
+  WORK: '/host/w',
+  LICENSE: 'host',
+  OMP_NUM_THREADS: '1',
+  CUDA_VISIBLE_DEVICES: '',
 })
 const inherited = mapOf({
-  PATH: '/scratch/ada/p/.venv/bin:/apps/bin:/usr/bin', MODULEPATH: '/apps/modules',
-  SCRATCH: '/scratch/ada', WORK: '/w', VIRTUAL_ENV: '/scratch/ada/p/.venv', CONDA_PREFIX: '/conda',
-  LD_LIBRARY_PATH: '/apps/lib', CUDA_VISIBLE_DEVICES: '0,1', OMP_NUM_THREADS: '8', SEED: '7',
-  BASH_ENV: '/apps/i', LOADEDMODULES: 'bwa/1:gcc/9',
+  PATH: '/scratch/ada/p/.venv/bin:/apps/bin:/usr/bin',
+  MODULEPATH: '/apps/modules',
+  SCRATCH: '/scratch/ada',
+  WORK: '/w',
+  VIRTUAL_ENV: '/scratch/ada/p/.venv',
+  CONDA_PREFIX: '/conda',
+  LD_LIBRARY_PATH: '/apps/lib',
+  CUDA_VISIBLE_DEVICES: '0,1',
+  OMP_NUM_THREADS: '8',
+  SEED: '7',
+  BASH_ENV: '/apps/i',
+  LOADEDMODULES: 'bwa/1:gcc/9',
 })
 const named = mapOf({ LICENSE: 'mine', ROCR_VISIBLE_DEVICES: '3' })
 
-const merged = (isHome: boolean, script = '') => taskEnvironmentOf({
-  environment: encodeVariables({ named, inherited }), dialect: 'slurm', script,
-  seen_at: '/scratch/ada/p',
-}, { login, isHome, isSandboxed: false })
+const merged = (isHome: boolean, script = '') =>
+  taskEnvironmentOf(
+    {
+      environment: encodeVariables({ named, inherited }),
+      dialect: 'slurm',
+      script,
+      seen_at: '/scratch/ada/p',
+    },
+    { login, isHome, isSandboxed: false },
+  )
 
 t("[VAR-7] at another site the host's login overrides the submitter's shell", () => {
   const { variables, defaults, fallbacks, modules } = merged(false)
   assert.equal(Object.fromEntries(variables), {
-    PATH: '/scratch/ada/p/.venv/bin:/host/bin:/usr/bin', MODULEPATH: '/host/modules',
-    SCRATCH: '/host/scratch', WORK: '/host/w', LICENSE: 'mine', OMP_NUM_THREADS: '8', SEED: '7',
+    PATH: '/scratch/ada/p/.venv/bin:/host/bin:/usr/bin',
+    MODULEPATH: '/host/modules',
+    SCRATCH: '/host/scratch',
+    WORK: '/host/w',
+    LICENSE: 'mine',
+    OMP_NUM_THREADS: '8',
+    SEED: '7',
     VIRTUAL_ENV: '/scratch/ada/p/.venv',
   })
   assert.equal([[...defaults], modules], [[['ROCR_VISIBLE_DEVICES', '3']], ['bwa/1', 'gcc/9']])
-  assert.equal([...fallbacks], [['PATH', ['/apps/bin']], ['LD_LIBRARY_PATH', ['/apps/lib']]])
+  assert.equal(
+    [...fallbacks],
+    [
+      ['PATH', ['/apps/bin']],
+      ['LD_LIBRARY_PATH', ['/apps/lib']],
+    ],
+  )
 })
 
 t('[VAR-7] a variable that leads the script to its directory keeps its value', () => {
@@ -62,19 +92,26 @@ t('[VAR-7] the allocation overrides a named variable, with a message', (ctx) => 
     return [stdout, stderr]
   }
   assert.equal(printed({}), ['3\n', ''])
-  assert.equal(printed({ ROCR_VISIBLE_DEVICES: '1' }),
-    ['1\n', 'gridnode: ROCR_VISIBLE_DEVICES keeps the value of the allocation: 1\n'])
+  assert.equal(printed({ ROCR_VISIBLE_DEVICES: '1' }), [
+    '1\n',
+    'gridnode: ROCR_VISIBLE_DEVICES keeps the value of the allocation: 1\n',
+  ])
 })
 
 t("a login provides no secrets, and a sandbox only the profile's site variables", async (ctx) => {
   const home = ctx.tmp()
-  writeFileSync(join(home, '.bash_profile'), `echo welcome; module() { :; }; export -f module
-export MODULEPATH='/opt/a b' MY_SECRET=no EDITOR=ed PATH=/opt/bin:$PATH\n`)
+  writeFileSync(
+    join(home, '.bash_profile'),
+    `echo welcome; module() { :; }; export -f module
+export MODULEPATH='/opt/a b' MY_SECRET=no EDITOR=ed PATH=/opt/bin:$PATH\n`,
+  )
   const base = { HOME: home, PATH: '/daemon:/usr/bin:/bin' }
   for (const isSandboxed of [false, true]) {
     const found = await loginEnvironment({ isSandboxed, base })
-    assert.equal(['MODULEPATH', 'MY_SECRET', 'EDITOR', 'HOME'].map((name) => found.get(name)),
-      ['/opt/a b', undefined, isSandboxed ? undefined : 'ed', undefined])
+    assert.equal(
+      ['MODULEPATH', 'MY_SECRET', 'EDITOR', 'HOME'].map((name) => found.get(name)),
+      ['/opt/a b', undefined, isSandboxed ? undefined : 'ed', undefined],
+    )
     assert.ok(found.has('BASH_FUNC_module%%'), 'the function')
     assert.match(found.get('PATH') ?? '', /^\/opt\/bin:(.*:)?\/daemon:\/usr\/bin:/)
   }

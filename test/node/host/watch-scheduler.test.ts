@@ -7,17 +7,19 @@ import type { Loop } from '../../../node/loop/loop.ts'
 import { clock } from '../../../node/system/clock.ts'
 import type { Logger } from '../../../node/system/logger.ts'
 import { FakeCluster, FakeDriver } from '../../fakes/fake-driver.ts'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('polling the scheduler')
 const never = new AbortController().signal
 
 /** A Slurm site with these keys in [scheduler], and one task that sleeps for two hours. */
 async function watching(ctx: Context, keys: string) {
-  const { polling } = parseConfig('[site]\nname = "b.example"\n[network]\n' +
-    `listen = ["/ip4/127.0.0.1/tcp/7700"]\n[scheduler]\nkind = "slurm"\n${keys}`,
-  'gridnode.toml', { cores: 4, memoryBytes: 2 ** 32 })
+  const { polling } = parseConfig(
+    '[site]\nname = "b.example"\n[network]\n' +
+      `listen = ["/ip4/127.0.0.1/tcp/7700"]\n[scheduler]\nkind = "slurm"\n${keys}`,
+    'gridnode.toml',
+    { cores: 4, memoryBytes: 2 ** 32 },
+  )
   const real = { ...clock }
   let now = 1_750_000_000_000
   let timer: { readonly atMs: number; readonly fn: () => void } | undefined
@@ -25,24 +27,46 @@ async function watching(ctx: Context, keys: string) {
     now: () => now,
     after(milliseconds: number, fn: () => void) {
       timer = { atMs: now + milliseconds, fn }
-      return { stop: () => { timer = undefined } }
+      return {
+        stop: () => {
+          timer = undefined
+        },
+      }
     },
   })
   ctx.after(() => void Object.assign(clock, real))
-  const cluster =
-    new FakeCluster({ clock, cores: 4, memoryBytes: 2 ** 30, walltimeSecondsMax: 1e5 })
+  const cluster = new FakeCluster({
+    clock,
+    cores: 4,
+    memoryBytes: 2 ** 30,
+    walltimeSecondsMax: 1e5,
+  })
   const driver = new FakeDriver(cluster)
   await driver.start()
-  assert.accepted(await driver.submit({
-    tag: '00000000000000aa', jobName: 'long', command: ['sleep', '7200'], environment: {},
-    tasks: [{ taskIndex: 0, directory: '/nowhere' }],
-    resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
-  }, never))
+  assert.accepted(
+    await driver.submit(
+      {
+        tag: '00000000000000aa',
+        jobName: 'long',
+        command: ['sleep', '7200'],
+        environment: {},
+        tasks: [{ taskIndex: 0, directory: '/nowhere' }],
+        resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+      },
+      never,
+    ),
+  )
   let hint = (): void => {}
-  driver.onHint = (listener) => { hint = listener }
+  driver.onHint = (listener) => {
+    hint = listener
+  }
   const watch = watchScheduler({
-    ...polling, driver, loop: { push() {} } as unknown as Loop, walltimeSecondsMax: 1e5,
-    logger: { info() {}, warn() {} } as unknown as Logger, spoolBytesFree: async () => 0,
+    ...polling,
+    driver,
+    loop: { push() {} } as unknown as Loop,
+    walltimeSecondsMax: 1e5,
+    logger: { info() {}, warn() {} } as unknown as Logger,
+    spoolBytesFree: async () => 0,
   })
   ctx.after(() => watch.stop())
   /** The numbers of queries for tasks and for the capacity in the next seconds. */
@@ -50,7 +74,7 @@ async function watching(ctx: Context, keys: string) {
     await nextTurn()
     const [before, untilMs] = [{ ...cluster.asked }, now + seconds * 1_000]
     for (let due = timer; due && due.atMs <= untilMs; due = timer) {
-      [now, timer] = [due.atMs, undefined]
+      ;[now, timer] = [due.atMs, undefined]
       due.fn()
       await nextTurn()
     }

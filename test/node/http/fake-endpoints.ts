@@ -1,15 +1,23 @@
 // A small table of endpoints in memory: one for each form of question and answer, with streams that
 // never end, break off or have another length than they said.
 
+import { endpointsFor } from '../../../node/http/endpoint.ts'
+import {
+  booleanParam,
+  bytes,
+  count,
+  json,
+  noParams,
+  note,
+  oneOf,
+  query,
+  stringParam,
+} from '../../../node/http/params.ts'
+import { refused } from '../../../node/http/refusal.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { amount, hash, list, record, siteName } from '../../../protocol/base/shape.ts'
-import { endpointsFor } from '../../../node/http/endpoint.ts'
-import {
-  bytes, count, json, note, noParams, oneOf, query, stringParam, booleanParam,
-} from '../../../node/http/params.ts'
-import { refused } from '../../../node/http/refusal.ts'
 
 export interface FakeNode {
   readonly asked: string[]
@@ -26,61 +34,107 @@ const endpoint = endpointsFor<FakeNode>()
 const piece = Buffer.from('12345')
 
 export const endpoints = [
-  endpoint('GET /v1/info', { socket: 'user', browser: 'public' }, noParams,
-    async () => ok({ site: 'site-a' })),
-  endpoint('POST /v1/chunks/missing', { socket: 'user', browser: 'none' },
+  endpoint('GET /v1/info', { socket: 'user', browser: 'public' }, noParams, async () =>
+    ok({ site: 'site-a' }),
+  ),
+  endpoint(
+    'POST /v1/chunks/missing',
+    { socket: 'user', browser: 'none' },
     json(record({ hashes: list(hash(), { max: 9 }) })),
-    async ({ chunks }, { hashes }) => ok({ missing: hashes.filter((one) => !chunks.has(one)) })),
-  endpoint('PUT /v1/chunks/:hash', { socket: 'user', browser: 'none' },
-    bytes(limits.chunkBytes), async ({ chunks }, asked) => {
+    async ({ chunks }, { hashes }) => ok({ missing: hashes.filter((one) => !chunks.has(one)) }),
+  ),
+  endpoint(
+    'PUT /v1/chunks/:hash',
+    { socket: 'user', browser: 'none' },
+    bytes(limits.chunkBytes),
+    async ({ chunks }, asked) => {
       if (sha256Hex(asked.bytes) !== asked.hash) return refused('malformed', 'it has another hash')
       chunks.set(asked.hash, asked.bytes)
       return ok(undefined)
-    }),
-  endpoint('POST /v1/jobs', { socket: 'user', browser: 'none' },
-    note(limits.apiBodyBytes), async (_, asked) => {
+    },
+  ),
+  endpoint(
+    'POST /v1/jobs',
+    { socket: 'user', browser: 'none' },
+    note(limits.apiBodyBytes),
+    async (_, asked) => {
       if (asked.note === 'slow') await new Promise(() => {})
       if (asked.note === 'broken') throw new Error('secret details of a bug')
       return ok({ job: 'abcdef012345' })
+    },
+  ),
+  endpoint(
+    'GET /v1/jobs',
+    { socket: 'user', browser: 'none' },
+    query({
+      state: oneOf(['open', 'all'], 'open'),
+      user: stringParam,
+      limit: count({ min: 1, max: 1_000, otherwise: 100 }),
     }),
-  endpoint('GET /v1/jobs', { socket: 'user', browser: 'none' }, query({
-    state: oneOf(['open', 'all'], 'open'), user: stringParam,
-    limit: count({ min: 1, max: 1_000, otherwise: 100 }),
-  }), async (_, asked) => ok(asked)),
+    async (_, asked) => ok(asked),
+  ),
   endpoint('GET /v1/jobs/:id', { socket: 'user', browser: 'none' }, noParams, async (_, { id }) =>
-    id === '0000' ? refused('ambiguous', '0000 begins 2 jobs') : ok({ job: id })),
-  endpoint('GET /v1/jobs/:id/events', { socket: 'user', browser: 'none' }, noParams,
+    id === '0000' ? refused('ambiguous', '0000 begins 2 jobs') : ok({ job: id }),
+  ),
+  endpoint(
+    'GET /v1/jobs/:id/events',
+    { socket: 'user', browser: 'none' },
+    noParams,
     async ({ streams }, { id }, { signal }) =>
-      ok(stream({ streams, signal, follow: id === 'ffff' }, (at) => ({ at }), 2))),
-  endpoint('GET /v1/jobs/:id/log', { socket: 'user', browser: 'none' }, query({ follow: booleanParam }),
+      ok(stream({ streams, signal, follow: id === 'ffff' }, (at) => ({ at }), 2)),
+  ),
+  endpoint(
+    'GET /v1/jobs/:id/log',
+    { socket: 'user', browser: 'none' },
+    query({ follow: booleanParam }),
     async ({ streams }, { id, follow }, { signal }) => {
       const endless = id === 'beef'
       const part = endless ? new Uint8Array(64 * 1024).fill(0x61) : Buffer.from('line\n')
-      return ok({ sizeBytes: undefined, bytes: id === 'dead' ? failing()
-        : stream({ streams, signal, follow }, () => part, endless ? 1_000_000 : 2) })
-    }),
-  endpoint('GET /v1/jobs/:id/results/file', { socket: 'user', browser: 'none' },
+      return ok({
+        sizeBytes: undefined,
+        bytes:
+          id === 'dead'
+            ? failing()
+            : stream({ streams, signal, follow }, () => part, endless ? 1_000_000 : 2),
+      })
+    },
+  ),
+  endpoint(
+    'GET /v1/jobs/:id/results/file',
+    { socket: 'user', browser: 'none' },
     query({ path: stringParam }),
     async ({ streams }, { path }, { signal }) => {
       const sizeBytes = path === 'short' ? 11 : path === 'long' ? 9 : 10
       return ok({ sizeBytes, bytes: stream({ streams, signal, follow: false }, () => piece, 2) })
-    }),
-  endpoint('POST /v1/credit', {
-    socket: 'admin', browser: 'none',
-    log: ({ site }) => ['ledger', 'credit', site],
-  }, json(record({ site: siteName(), limit: amount() })),
+    },
+  ),
+  endpoint(
+    'POST /v1/credit',
+    {
+      socket: 'admin',
+      browser: 'none',
+      log: ({ site }) => ['ledger', 'credit', site],
+    },
+    json(record({ site: siteName(), limit: amount() })),
     async ({ asked }, { site, limit }) => {
       asked.push(`credit ${site} ${limit}`)
       return ok({})
-    }),
+    },
+  ),
 ]
 
 /** Gives `count` items, one each time the reader is ready, then ends or waits for the signal. */
 async function* stream<T>(
-  { streams, signal, follow }: Pick<FakeNode, 'streams'> & {
-    readonly signal: AbortSignal; readonly follow: boolean
+  {
+    streams,
+    signal,
+    follow,
+  }: Pick<FakeNode, 'streams'> & {
+    readonly signal: AbortSignal
+    readonly follow: boolean
   },
-  item: (index: number) => T, items: number,
+  item: (index: number) => T,
+  items: number,
 ): AsyncIterable<T> {
   const entry = { ended: '' }
   streams.push(entry)

@@ -1,20 +1,23 @@
 // The port for monitoring programs: what it answers, and to whom.
 
-import { startMonitor } from '../../../node/http/monitor.ts'
-import type { MonitorOptions } from '../../../node/http/monitor.ts'
+import { startMonitor, type MonitorOptions } from '../../../node/http/monitor.ts'
 import { createLogger } from '../../../node/system/logger.ts'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('monitor')
 
 async function monitor(ctx: Context, change: Partial<MonitorOptions> = {}) {
   const server = await startMonitor({
-    listen: { host: '127.0.0.1', port: 0 }, token: () => undefined,
+    listen: { host: '127.0.0.1', port: 0 },
+    token: () => undefined,
     metrics: async (accept) => ({ type: 'text/plain; version=0.0.4', text: `# ${accept}\n` }),
-    isAlive: () => true, isReady: () => true,
+    isAlive: () => true,
+    isReady: () => true,
     logger: createLogger({
-      sink: { write: () => true }, level: 'error', readable: true, linesPerSecondMax: 10,
+      sink: { write: () => true },
+      level: 'error',
+      readable: true,
+      linesPerSecondMax: 10,
     }),
     ...change,
   })
@@ -38,11 +41,17 @@ t('each of the three has its answer, and nothing else has one', async (ctx) => {
 
 t('a node that is stuck or stopping says so in one word', async (ctx) => {
   const { ask } = await monitor(ctx, { isAlive: () => false, isReady: () => false })
-  assert.equal([await ask('/healthz'), await ask('/readyz')],
-    [[503, 'stuck\n'], [503, 'stopping\n']])
+  assert.equal(
+    [await ask('/healthz'), await ask('/readyz')],
+    [
+      [503, 'stuck\n'],
+      [503, 'stopping\n'],
+    ],
+  )
 })
 
-t('with a token only those are answered who have it; nobody while it cannot be read',
+t(
+  'with a token only those are answered who have it; nobody while it cannot be read',
   async (ctx) => {
     let token = 'sesame'
     const { ask } = await monitor(ctx, { token: () => token })
@@ -52,4 +61,5 @@ t('with a token only those are answered who have it; nobody while it cannot be r
     assert.equal((await ask('/healthz', withToken('sesame')))[0], 200)
     token = ''
     assert.equal((await ask('/healthz', withToken('')))[0], 401)
-  })
+  },
+)

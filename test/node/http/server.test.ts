@@ -2,21 +2,17 @@
 // misbehave.
 
 import { existsSync, statSync, writeFileSync } from 'node:fs'
-import { Agent, request as open } from 'node:http'
-import type { ClientRequest, IncomingMessage } from 'node:http'
+import { Agent, request as open, type ClientRequest, type IncomingMessage } from 'node:http'
 import { connect, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import { openClient } from '../../../cli/base/client.ts'
+import { socketGate } from '../../../node/http/browser-gateway.ts'
+import { startServer, type ApiBounds, type ApiServer } from '../../../node/http/server.ts'
+import { createLogger } from '../../../node/system/logger.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import { socketGate } from '../../../node/http/browser-gateway.ts'
-import type { ApiBounds, ApiServer } from '../../../node/http/server.ts'
-import { startServer } from '../../../node/http/server.ts'
-import { createLogger } from '../../../node/system/logger.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
-import type { FakeNode } from './fake-endpoints.ts'
-import { endpoints, fakeNode } from './fake-endpoints.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { endpoints, fakeNode, type FakeNode } from './fake-endpoints.ts'
 
 interface Running {
   readonly server: ApiServer
@@ -37,9 +33,7 @@ interface Got {
   readonly whole: boolean
 }
 
-async function run(
-  ctx: Context, bounds: Partial<ApiBounds> = {}, admin = true,
-): Promise<Running> {
+async function run(ctx: Context, bounds: Partial<ApiBounds> = {}, admin = true): Promise<Running> {
   const path = join(ctx.tmp(), 'node.sock')
   const node = fakeNode()
   const log: string[] = []
@@ -50,7 +44,11 @@ async function run(
     linesPerSecondMax: 1_000,
   })
   const server = await startServer({
-    socketPath: path, socketMode: 0o600, endpoints, node, logger,
+    socketPath: path,
+    socketMode: 0o600,
+    endpoints,
+    node,
+    logger,
     gate: socketGate({ isAdmin: admin }),
     bounds: { checkMs: 50, ...bounds },
   })
@@ -75,7 +73,9 @@ async function run(
 function answerTo(sent: ClientRequest): Promise<Got> {
   return new Promise((resolve, reject) => {
     sent.on('error', reject)
-    sent.on('response', (response) => { resolve(readAll(response)) })
+    sent.on('response', (response) => {
+      resolve(readAll(response))
+    })
   })
 }
 
@@ -111,7 +111,7 @@ t('answers in the form that fits: JSON, lines, bytes, nothing', async (ctx) => {
   assert.equal((await ask('GET', '/v1/jobs/abcd/results/file?path=a+b')).text, '1234512345')
 })
 
-t('takes what speaks for the site at the administrator\'s socket only', async (ctx) => {
+t("takes what speaks for the site at the administrator's socket only", async (ctx) => {
   const { ask, node, path } = await run(ctx, {}, false)
   const limit = { site: 'site-b', limit: '7' }
   const got = await ask('POST', '/v1/credit', JSON.stringify(limit))
@@ -123,10 +123,17 @@ t('takes what speaks for the site at the administrator\'s socket only', async (c
   await assert.rejects(client.post('/v1/credit', limit), /administrator/)
   assert.equal(node.asked, [])
   const logger = createLogger({
-    sink: { write: () => undefined }, level: 'error', readable: false, linesPerSecondMax: 1,
+    sink: { write: () => undefined },
+    level: 'error',
+    readable: false,
+    linesPerSecondMax: 1,
   })
   const admin = await startServer({
-    socketPath: join(dirname(path), 'admin.sock'), socketMode: 0o600, endpoints, node, logger,
+    socketPath: join(dirname(path), 'admin.sock'),
+    socketMode: 0o600,
+    endpoints,
+    node,
+    logger,
     gate: socketGate({ isAdmin: true }),
   })
   ctx.after(() => admin.stop())
@@ -140,14 +147,20 @@ t('refuses with a stable word and says what was expected', async (ctx) => {
     const got = await ask(method, target, body)
     return `${got.status} ${got.error}`
   }
-  assert.equal(await said('GET', '/v1/job/abcd'),
-    '404 not_found: there is no path /v1/job/abcd; did you mean /v1/jobs/:id?')
+  assert.equal(
+    await said('GET', '/v1/job/abcd'),
+    '404 not_found: there is no path /v1/job/abcd; did you mean /v1/jobs/:id?',
+  )
   assert.match(await said('GET', '/'), '404 not_found: there is no path /; see /v1/info')
-  assert.equal(await said('DELETE', '/v1/jobs'),
-    '405 method_not_allowed: expected POST or GET for /v1/jobs, got DELETE')
+  assert.equal(
+    await said('DELETE', '/v1/jobs'),
+    '405 method_not_allowed: expected POST or GET for /v1/jobs, got DELETE',
+  )
   assert.equal(await said('GET', '/v1/jobs/0000'), '409 ambiguous: 0000 begins 2 jobs')
-  assert.equal(await said('GET', '/v1/jobs?stat=all'),
-    '400 malformed: expected state, user, limit, got stat')
+  assert.equal(
+    await said('GET', '/v1/jobs?stat=all'),
+    '400 malformed: expected state, user, limit, got stat',
+  )
   assert.match(await said('GET', '/v1/jobs?state=all&state=open'), '400 malformed: expected state')
   assert.match(await said('GET', '/v1/info?state=all'), '400 malformed: expected no parameters')
   assert.equal(server.counters()['api_refused_not_found'], 2)
@@ -167,7 +180,9 @@ t('refuses a body beyond its bound, whether its length is stated or not', async 
   assert.match((await answer).error, 'too_large: ')
   const polite = begin('PUT', target, { 'content-length': big.length, expect: '100-continue' })
   let continued = false
-  polite.on('continue', () => { continued = true })
+  polite.on('continue', () => {
+    continued = true
+  })
   polite.flushHeaders()
   assert.match((await answerTo(polite)).error, 'too_large: ')
   assert.equal(continued, false)
@@ -245,8 +260,9 @@ t('cuts an answer that cannot be completed: half of it must not pass for all', a
   assert.equal([dead.status, dead.text, dead.whole], [200, 'half', false])
   assert.match(log.join(''), 'the disk is gone')
   for (const path of ['short', 'long']) {
-    const result = await ask('GET', `/v1/jobs/abcd/results/file?path=${path}`)
-      .catch(() => ({ whole: false }))
+    const result = await ask('GET', `/v1/jobs/abcd/results/file?path=${path}`).catch(() => ({
+      whole: false,
+    }))
     assert.equal(result.whole, false)
   }
   assert.equal((await ask('GET', `/v1/jobs/abcd/results/file?path=fine`)).whole, true)
@@ -264,11 +280,16 @@ t('serves two clients while a third is stuck', async (ctx) => {
     follower.end()
   })
   let read = ''
-  first.on('data', (chunk: Buffer) => { read += chunk.toString() })
+  first.on('data', (chunk: Buffer) => {
+    read += chunk.toString()
+  })
   first.on('error', () => {})
   await eventually(() => read === 'line\nline\n')
   const many = await Promise.all(Array.from({ length: 20 }, () => ask('GET', '/v1/info')))
-  assert.equal(many.map((got) => got.status), Array.from({ length: 20 }, () => 200))
+  assert.equal(
+    many.map((got) => got.status),
+    Array.from({ length: 20 }, () => 200),
+  )
   stuck.destroy()
   follower.destroy()
 })
@@ -283,7 +304,9 @@ t('gives a slow request its time and no more', async (ctx) => {
   raw.on('error', () => {})
   raw.write('GET /v1/info HTTP/1.1\r\nhost: x\r\nx-slow: ')
   let said = ''
-  raw.on('data', (chunk: Buffer) => { said += chunk.toString() })
+  raw.on('data', (chunk: Buffer) => {
+    said += chunk.toString()
+  })
   await eventually(() => raw.destroyed)
   assert.match(said, /^HTTP\/1\.1 408 .*"code":"too_slow"/s)
   assert.equal(server.counters()['api_refused_too_slow'], 2)
@@ -298,7 +321,9 @@ t('answers what is no HTTP, and headers without end', async (ctx) => {
     const raw = connect(path)
     raw.on('error', () => {})
     let said = ''
-    raw.on('data', (chunk: Buffer) => { said += chunk.toString() })
+    raw.on('data', (chunk: Buffer) => {
+      said += chunk.toString()
+    })
     raw.write(text)
     await eventually(() => raw.destroyed)
     assert.match(said, `"code":"${word}"`)

@@ -1,13 +1,12 @@
 // Connections on which nobody is logged in leave room for the others, at a port as at a socket.
 
 import { once } from 'node:events'
-import { connect } from 'node:net'
-import type { Socket } from 'node:net'
-import { ok } from '../../../protocol/base/outcome.ts'
-import type { Viewer } from '../../../node/http/caller.ts'
+import { connect, type Socket } from 'node:net'
 import type { Gate } from '../../../node/http/browser-gateway.ts'
+import type { Viewer } from '../../../node/http/caller.ts'
 import { startServer } from '../../../node/http/server.ts'
 import { createLogger } from '../../../node/system/logger.ts'
+import { ok } from '../../../protocol/base/outcome.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { endpoints, fakeNode } from './fake-endpoints.ts'
 
@@ -17,17 +16,26 @@ const viewer: Viewer = { user: 'ada', key: '', browser: '', isAdmin: false, othe
 const gate: Gate = {
   headers: {},
   isPublic: true,
-  admit: ({ url = '', headers }) => ok({
-    url, caller: headers['x-gridnode-session'] ? { via: 'browser', viewer } : { via: 'anonymous' },
-  }),
+  admit: ({ url = '', headers }) =>
+    ok({
+      url,
+      caller: headers['x-gridnode-session'] ? { via: 'browser', viewer } : { via: 'anonymous' },
+    }),
 }
 
 t('the oldest makes room for a new one, and nobody who is logged in', async (ctx) => {
   const logger = createLogger({
-    sink: { write: () => {} }, level: 'error', readable: false, linesPerSecondMax: 1,
+    sink: { write: () => {} },
+    level: 'error',
+    readable: false,
+    linesPerSecondMax: 1,
   })
   const server = await startServer({
-    listen: { host: '127.0.0.1', port: 0 }, endpoints, node: fakeNode(), logger, gate,
+    listen: { host: '127.0.0.1', port: 0 },
+    endpoints,
+    node: fakeNode(),
+    logger,
+    gate,
     bounds: { connectionsMax: 8 },
   })
   ctx.after(() => server.stop())
@@ -36,7 +44,7 @@ t('the oldest makes room for a new one, and nobody who is logged in', async (ctx
     ctx.after(() => socket.destroy())
     socket.on('error', () => {})
     socket.write(`GET /v1/info HTTP/1.1\r\nhost: localhost\r\n${header}\r\n`)
-    const [answer] = await once(socket, 'data') as [Buffer]
+    const [answer] = (await once(socket, 'data')) as [Buffer]
     assert.match(answer.toString(), 'HTTP/1.1 200')
     return socket
   }
@@ -44,10 +52,16 @@ t('the oldest makes room for a new one, and nobody who is logged in', async (ctx
   const strangers: Socket[] = []
   for (let at = 0; at < 6; at++) strangers.push(await open())
   await eventually(() => strangers.filter(({ closed }) => closed).length === 2)
-  assert.equal([known, ...strangers].map(({ closed }) => closed),
-    [false, true, true, false, false, false, false])
+  assert.equal(
+    [known, ...strangers].map(({ closed }) => closed),
+    [false, true, true, false, false, false, false],
+  )
   const taken = startServer({
-    listen: { host: '127.0.0.1', port: server.port }, endpoints, node: fakeNode(), logger, gate,
+    listen: { host: '127.0.0.1', port: server.port },
+    endpoints,
+    node: fakeNode(),
+    logger,
+    gate,
   })
   await assert.rejects(taken, /cannot serve on 127.0.0.1 port \d+: .*in use/)
 })

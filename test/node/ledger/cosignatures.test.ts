@@ -16,11 +16,19 @@ t('those of the policy come first, of this head alone', () => {
   const counted = sites.filter((site) => site.startsWith('w'))
   const tables: Tables = new Map<string, Map<string, unknown>>([
     ['ledgerPolicy', new Map([['federation', { witnesses: counted, quorum: 11 }]])],
-    ['cosigned', new Map(sites.map((site) => [site, [
-      { size: 7, root, seconds: 1, line: line(site) },
-      { size: 8, root, seconds: 2, line: 'of a later head' },
-      { size: 7, root: '00', seconds: 3, line: 'of another log' },
-    ]]))],
+    [
+      'cosigned',
+      new Map(
+        sites.map((site) => [
+          site,
+          [
+            { size: 7, root, seconds: 1, line: line(site) },
+            { size: 8, root, seconds: 2, line: 'of a later head' },
+            { size: 7, root: '00', seconds: 3, line: 'of another log' },
+          ],
+        ]),
+      ),
+    ],
   ])
   const text = formatCheckpoint({ origin: 'a.example/gridnode/x/e1', size: 7, rootHash })
   const lines = cosignaturesOf(tables, { size: 7, text })

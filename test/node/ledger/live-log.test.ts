@@ -2,14 +2,16 @@
 // raised mark and never in quarantine, and nothing handed out beyond them.
 
 import { join } from 'node:path'
-import type { LiveLog, LiveLogParts } from '../../../node/ledger/live-log.ts'
-import { openLiveLog } from '../../../node/ledger/live-log.ts'
+import { openLiveLog, type LiveLog, type LiveLogParts } from '../../../node/ledger/live-log.ts'
 import { markOf, raiseMark, readMark } from '../../../node/store/high-water-mark.ts'
 import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { cosign, openCosignatures } from '../../../protocol/base/cosignature.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import {
-  leafHash, root, verifyConsistency, verifyInclusion,
+  leafHash,
+  root,
+  verifyConsistency,
+  verifyInclusion,
 } from '../../../protocol/base/merkle.ts'
 import { parseNote, verifyNote } from '../../../protocol/base/note.ts'
 import { decodeBundle, decodeTile, tilePath, tilesFor } from '../../../protocol/base/tiles.ts'
@@ -17,8 +19,14 @@ import { parseTlogProof, verifyTlogProof } from '../../../protocol/base/tlog-pro
 import type { LedgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { readingStore } from '../../protocol/rules/ledger/exports.ts'
-import type { TestSite } from '../../protocol/rules/ledger/sites.ts'
-import { credits, federation, keyFor, say, start } from '../../protocol/rules/ledger/sites.ts'
+import {
+  credits,
+  federation,
+  keyFor,
+  say,
+  start,
+  type TestSite,
+} from '../../protocol/rules/ledger/sites.ts'
 
 const t = suite('live log')
 
@@ -42,16 +50,17 @@ function sizeOf(at: TestSite): number {
   return headOf(at).frontier.size
 }
 
-function open(
-  at: TestSite, folder: string, more: Partial<LiveLogParts> = {},
-): Promise<LiveLog> {
+function open(at: TestSite, folder: string, more: Partial<LiveLogParts> = {}): Promise<LiveLog> {
   return openLiveLog({
-    store: readingStore(at), logKey: at.log, markPath: join(folder, 'ledger.mark'),
-    quarantined: () => undefined, ...more,
+    store: readingStore(at),
+    logKey: at.log,
+    markPath: join(folder, 'ledger.mark'),
+    quarantined: () => undefined,
+    ...more,
   })
 }
 
-function logKeyOf(at: TestSite, { origin }: LiveLog): { name: string, publicKey: Uint8Array } {
+function logKeyOf(at: TestSite, { origin }: LiveLog): { name: string; publicKey: Uint8Array } {
   return { name: origin, publicKey: at.log.publicKey }
 }
 
@@ -113,7 +122,10 @@ t('the mark is raised before a head is handed out, and never falls', async (ctx)
   grow(at, 3)
   asked.push(live.checkpoint())
   const sizes = (await Promise.all(asked)).map(({ head }) => head.frontier.size)
-  assert.equal(sizes.toSorted((a, b) => a - b), sizes)
+  assert.equal(
+    sizes.toSorted((a, b) => a - b),
+    sizes,
+  )
   assert.equal(readMark(path), markOf(headOf(at)))
   assert.equal(live.sizeShown(), 7)
   const { note, head } = await live.checkpoint()
@@ -189,10 +201,23 @@ t('tiles are those of the newest signed head, in any width, and nothing beyond i
   const [first] = assert.accepted(decodeBundle((await live.file('tile/entries/001.p/1'))!.bytes, 1))
   assert.equal(Buffer.from(first!).toString(), await live.entry(256))
   for (const path of [
-    'tile/entries/001.p/45', 'tile/0/001.p/45', 'tile/0/001', 'tile/0/002.p/1', 'tile/1/000.p/2',
-    'tile/1/000', 'tile/2/000.p/1', 'tile/0/000.p/256', 'tile/0/1', 'tile/0/x000/000',
-    'checkpoint/', '', 'tile', '../checkpoint', 'tile/entries/x999/x999/x999/x999/x999/999',
-  ]) assert.equal(await live.file(path), undefined, path)
+    'tile/entries/001.p/45',
+    'tile/0/001.p/45',
+    'tile/0/001',
+    'tile/0/002.p/1',
+    'tile/1/000.p/2',
+    'tile/1/000',
+    'tile/2/000.p/1',
+    'tile/0/000.p/256',
+    'tile/0/1',
+    'tile/0/x000/000',
+    'checkpoint/',
+    '',
+    'tile',
+    '../checkpoint',
+    'tile/entries/x999/x999/x999/x999/x999/999',
+  ])
+    assert.equal(await live.file(path), undefined, path)
   // After a restart what was shown before is shown again.
   const again = await open(at, folder)
   assert.equal(again.sizeShown(), 300)

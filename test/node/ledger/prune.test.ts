@@ -6,21 +6,25 @@ import { join } from 'node:path'
 import { directoryFiles } from '../../../cli/verify/log-files.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
 import { openLiveLog } from '../../../node/ledger/live-log.ts'
-import { dropEntries, examinePrune } from '../../../node/ledger/prune.ts'
-import type { PruneConstraint } from '../../../node/ledger/prune.ts'
-import { openSnapshotFiles } from '../../../node/store/snapshot-files.ts'
-import type { SnapshotFiles } from '../../../node/store/snapshot-files.ts'
+import { dropEntries, examinePrune, type PruneConstraint } from '../../../node/ledger/prune.ts'
 import { exportLedger } from '../../../node/store/ledger-export.ts'
+import { openSnapshotFiles, type SnapshotFiles } from '../../../node/store/snapshot-files.ts'
 import { applyWrites } from '../../../protocol/base/tables.ts'
 import { tilePath, tilesFor } from '../../../protocol/base/tiles.ts'
 import { snapshotKey } from '../../../protocol/machine/model/log-records.ts'
-import { openHead } from '../../../protocol/rules/ledger/tables.ts'
 import { ledgerState, ledgerText } from '../../../protocol/rules/ledger/snapshot.ts'
-import { assert, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import { openHead } from '../../../protocol/rules/ledger/tables.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 import { readingStore } from '../../protocol/rules/ledger/exports.ts'
-import type { TestSite } from '../../protocol/rules/ledger/sites.ts'
-import { credits, federation, say, start, tell, view } from '../../protocol/rules/ledger/sites.ts'
+import {
+  credits,
+  federation,
+  say,
+  start,
+  tell,
+  view,
+  type TestSite,
+} from '../../protocol/rules/ledger/sites.ts'
 
 const t = suite('pruning')
 
@@ -71,10 +75,13 @@ function drop(at: TestSite, below: number): Promise<void> {
   const none: ReadonlySet<string> = new Set()
   const pruned = { below, epochMs: start, isDone: false }
   applyWrites(at.tables, [{ table: 'pruned', key: 'own', value: pruned }], none)
-  return dropEntries({
-    ...readingStore(at),
-    commit: async (writes) => applyWrites(at.tables, writes, none),
-  }, below)
+  return dropEntries(
+    {
+      ...readingStore(at),
+      commit: async (writes) => applyWrites(at.tables, writes, none),
+    },
+    below,
+  )
 }
 
 function entriesOf(at: TestSite): number {
@@ -141,8 +148,11 @@ t('a pruned log verifies from its snapshot on, an older mirror from the beginnin
 t('what is left has proofs of all entries, and no text of those that went', async (ctx) => {
   const { own, snapshots } = await world(ctx)
   const parts = {
-    store: readingStore(own), logKey: own.log, markPath: join(ctx.tmp(), 'mark'),
-    quarantined: () => undefined, snapshots,
+    store: readingStore(own),
+    logKey: own.log,
+    markPath: join(ctx.tmp(), 'mark'),
+    quarantined: () => undefined,
+    snapshots,
   }
   const live = await openLiveLog(parts)
   await live.checkpoint()

@@ -12,16 +12,23 @@ const t = suite('entries read for a search')
 t('reads entries by place and number, and says what is not there', async () => {
   const [home, host] = federation('home.example', 'host.example')
   const { note, index } = tell(host!, home!, {
-    kind: 'credit', to: home!.name, at: start, limit: credits(5),
+    kind: 'credit',
+    to: home!.name,
+    at: start,
+    limit: credits(5),
   })
   const number = numberKey(host!.name, home!.name, { e: 1, n: 1 })
   const none = numberKey(host!.name, home!.name, { e: 1, n: 2 })
   const search = { proof: 'double_number', note: 'another' } as const
   const effect = {
-    kind: 'readEntries', search, entries: [{ number }, { index }, { number: none }],
+    kind: 'readEntries',
+    search,
+    entries: [{ number }, { index }, { number: none }],
   } as const
   assert.equal(await readEntries(readingStore(host!), effect), {
-    kind: 'entriesRead', search, notes: [note, note, ''],
+    kind: 'entriesRead',
+    search,
+    notes: [note, note, ''],
   })
   const again = { ...effect, search: { ...search, note } }
   assert.equal(await readEntries(readingStore(host!), again), undefined)
@@ -31,9 +38,14 @@ t('reads entries by place and number, and says what is not there', async () => {
 
 t('finds two receipts for one place, and nothing where there is one', async () => {
   const [home, host] = federation('home.example', 'host.example')
-  const notes = [5, 6].map((limit) => tell(home!, host!, {
-    kind: 'credit', to: host!.name, at: start, limit: credits(limit),
-  }))
+  const notes = [5, 6].map((limit) =>
+    tell(home!, host!, {
+      kind: 'credit',
+      to: host!.name,
+      at: start,
+      limit: credits(limit),
+    }),
+  )
   const keep = (table: string, key: string, value: unknown): void => {
     if (!home!.tables.has(table)) home!.tables.set(table, new Map())
     home!.tables.get(table)!.set(key, value)

@@ -2,24 +2,25 @@
 // rate, and what is no log is not taken for one.
 
 import { verifyLogs } from '../../../cli/verify/verify.ts'
-import type { LiveLog, LogFile } from '../../../node/ledger/live-log.ts'
-import { openLiveLog } from '../../../node/ledger/live-log.ts'
-import type { PeerLogBounds } from '../../../node/ledger/peer-log.ts'
-import { logHeader, openPeerLog } from '../../../node/ledger/peer-log.ts'
-import type { RemoteLogOptions } from '../../../node/ledger/remote-log.ts'
-import { remoteLog } from '../../../node/ledger/remote-log.ts'
+import { openLiveLog, type LiveLog, type LogFile } from '../../../node/ledger/live-log.ts'
+import { logHeader, openPeerLog, type PeerLogBounds } from '../../../node/ledger/peer-log.ts'
+import { remoteLog, type RemoteLogOptions } from '../../../node/ledger/remote-log.ts'
 import { encodeRequest } from '../../../node/staging/frames.ts'
 import { StoreError } from '../../../node/store/store-error.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
-import { federate, siteName, startSite } from '../net/site.ts'
-import type { Site } from '../net/site.ts'
-import { readingStore } from '../../protocol/rules/ledger/exports.ts'
-import type { TestSite } from '../../protocol/rules/ledger/sites.ts'
-import { credits, federation, hashOf, say, start } from '../../protocol/rules/ledger/sites.ts'
 import { codeOf } from '../../../node/system/failure.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { readingStore } from '../../protocol/rules/ledger/exports.ts'
+import {
+  credits,
+  federation,
+  hashOf,
+  say,
+  start,
+  type TestSite,
+} from '../../protocol/rules/ledger/sites.ts'
+import { federate, siteName, startSite, type Site } from '../net/site.ts'
 
-const t = suite('a member\'s log')
+const t = suite("a member's log")
 
 async function liveLog(ctx: Context, entries: number): Promise<LiveLog> {
   const [at] = federation('b.example') as [TestSite]
@@ -27,7 +28,9 @@ async function liveLog(ctx: Context, entries: number): Promise<LiveLog> {
     say(at, { kind: 'credit', to: at.name, at: start, limit: credits(limit) })
   }
   return openLiveLog({
-    store: readingStore(at), logKey: at.log, markPath: `${ctx.tmp()}/ledger.mark`,
+    store: readingStore(at),
+    logKey: at.log,
+    markPath: `${ctx.tmp()}/ledger.mark`,
     quarantined: () => undefined,
   })
 }
@@ -51,10 +54,16 @@ function filled(size: number): () => Promise<LogFile> {
 }
 
 async function codeFrom(
-  a: Site, b: Site, path = 'checkpoint', options: RemoteLogOptions = {},
+  a: Site,
+  b: Site,
+  path = 'checkpoint',
+  options: RemoteLogOptions = {},
 ): Promise<string> {
   const read = remoteLog(a.network, b.name, options).read(path, 100)
-  return read.then(() => 'read', (error: unknown) => codeOf(error))
+  return read.then(
+    () => 'read',
+    (error: unknown) => codeOf(error),
+  )
 }
 
 t('the whole of it is read and verifies', async (ctx) => {
@@ -72,12 +81,13 @@ t('a file whose parts come in one and the same memory is whole', async () => {
     for (const byte of [1, 2, 3]) yield memory.fill(byte)
   }
   const log = remoteLog({ fetch }, siteName('b.example'))
-  assert.equal([...await log.read('checkpoint', 100) ?? []], [2, 3])
+  assert.equal([...((await log.read('checkpoint', 100)) ?? [])], [2, 3])
 })
 
 t('absent, empty and long files are told apart', async (ctx) => {
   const [a, b] = await two(ctx, async (path) =>
-    path === 'tile/0/000' ? filled(9)() : path === 'tile/0/001' ? filled(0)() : undefined)
+    path === 'tile/0/000' ? filled(9)() : path === 'tile/0/001' ? filled(0)() : undefined,
+  )
   const log = remoteLog(a.network, b.name)
   assert.equal(await log.read('checkpoint', 100), undefined)
   assert.equal((await log.read('tile/0/001', 100))?.length, 0)
@@ -96,7 +106,7 @@ t('a reader waits when it was too fast, and gives up in its time', async (ctx) =
   const [c, d] = await two(ctx, filled(10), { bytesPerMinute: 9 })
   // It is a timeout if not even the first answer came within that time.
   const hurried = { fileMs: 1_000, busyMs: 20 }
-  await eventually(async () => await codeFrom(c, d, 'checkpoint', hurried) === 'busy')
+  await eventually(async () => (await codeFrom(c, d, 'checkpoint', hurried)) === 'busy')
 })
 
 t('files at once are bounded over all members, and one that was left makes room', async () => {
@@ -116,9 +126,11 @@ t('files at once are bounded over all members, and one that was left makes room'
 })
 
 t('why there is no answer', async (ctx) => {
-  const [a, b] = await two(ctx, (path) => path === 'checkpoint'
-    ? Promise.reject(new StoreError('QUARANTINE', 'secret: the database is behind'))
-    : new Promise(() => {}))
+  const [a, b] = await two(ctx, (path) =>
+    path === 'checkpoint'
+      ? Promise.reject(new StoreError('QUARANTINE', 'secret: the database is behind'))
+      : new Promise(() => {}),
+  )
   assert.equal(await codeFrom(a, b), 'refused:quarantined')
   assert.equal(await codeFrom(a, b, 'tile/0/000', { fileMs: 300 }), 'timeout')
   const stop = AbortSignal.abort(new Error('no more'))
@@ -133,7 +145,9 @@ t('what is no file of a log is not taken for one', async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const answers: Uint8Array[] = [Uint8Array.of(), Uint8Array.of(2, 1), Uint8Array.of(0, 1)]
   const b = await startSite(ctx, 'b.example', {
-    onFetch: async function* () { yield answers.shift() ?? Uint8Array.of(0) },
+    onFetch: async function* () {
+      yield answers.shift() ?? Uint8Array.of(0)
+    },
   })
   await federate([a, b])
   for (let turn = 0; turn < 3; turn++) assert.equal(await codeFrom(a, b), 'malformed')
@@ -145,8 +159,10 @@ t('a header asks for a file of the log, or for something else', async () => {
   assert.ok(log.isAsked(logHeader('checkpoint')))
   assert.ok(!log.isAsked(encodeRequest({ scope: 'in/1', hashes: [hashOf('x')] })))
   for (const header of [
-    '{"kind":"gridnode/v1/log","path":7}', '{"kind":"gridnode/v1/log","path":"a","x":1}',
-    `{"kind":"gridnode/v1/log","path":"${'x'.repeat(300)}"}`, '{"kind":"gridnode/v1/log",',
+    '{"kind":"gridnode/v1/log","path":7}',
+    '{"kind":"gridnode/v1/log","path":"a","x":1}',
+    `{"kind":"gridnode/v1/log","path":"${'x'.repeat(300)}"}`,
+    '{"kind":"gridnode/v1/log",',
   ]) {
     assert.ok(log.isAsked(header))
     const served = log.serve(siteName('a.example'), header).next()

@@ -1,42 +1,62 @@
 // Replays of homes whose allocations pay: what a restored home has lost does not refuse it, what it
 // may have left out does, and no log fills the memory.
 
-import type { SiteName } from '../../../protocol/base/ids.ts'
+import {
+  openPayerReplays,
+  payerBounds,
+  type PayerBounds,
+  type PayerHead,
+  type PayerReplays,
+} from '../../../node/ledger/replay-payer.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
+import type { SiteName } from '../../../protocol/base/ids.ts'
 import { root } from '../../../protocol/base/merkle.ts'
 import { encodeBundle, parseTilePath, tileWidth } from '../../../protocol/base/tiles.ts'
-import type { PayerBounds, PayerHead, PayerReplays } from '../../../node/ledger/replay-payer.ts'
-import { openPayerReplays, payerBounds } from '../../../node/ledger/replay-payer.ts'
-import { entryKey, ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import {
-  directionOf, logPublic, openEpoch, sealGenesis,
+  directionOf,
+  logPublic,
+  openEpoch,
+  sealGenesis,
+  type LedgerSigner,
 } from '../../../protocol/rules/ledger/ledger.ts'
-import type { LedgerSigner } from '../../../protocol/rules/ledger/ledger.ts'
 import { rootSigner, statementSigner } from '../../../protocol/rules/ledger/statement.ts'
+import { entryKey, ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../harness.ts'
-import type { TestSite } from '../../protocol/rules/ledger/sites.ts'
 import {
-  credits, federation, hashOf, hear, keyFor, must, say, start, step, tell, view,
+  credits,
+  federation,
+  hashOf,
+  hear,
+  keyFor,
+  must,
+  say,
+  start,
+  step,
+  tell,
+  view,
+  type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
 
 const t = suite('replays of payers')
 
 /** Serves the entries of the site that `log` names at that moment. */
-function replaysOf(
-  log: { at: TestSite }, bounds: PayerBounds = payerBounds,
-): PayerReplays {
-  return openPayerReplays({
-    async *fetch(_site: SiteName, header: string) {
-      const { path } = JSON.parse(header) as { path: string }
-      const tile = parseTilePath(path)
-      if (!tile) throw new Error(`not a tile: ${path}`)
-      const from = tile.index * tileWidth
-      const entries = Array.from({ length: tile.width }, (_, at) =>
-        Buffer.from(view(log.at).get('ledgerEntries', entryKey(from + at)) ?? ''))
-      yield Uint8Array.of(1)
-      yield encodeBundle(entries)
+function replaysOf(log: { at: TestSite }, bounds: PayerBounds = payerBounds): PayerReplays {
+  return openPayerReplays(
+    {
+      async *fetch(_site: SiteName, header: string) {
+        const { path } = JSON.parse(header) as { path: string }
+        const tile = parseTilePath(path)
+        if (!tile) throw new Error(`not a tile: ${path}`)
+        const from = tile.index * tileWidth
+        const entries = Array.from({ length: tile.width }, (_, at) =>
+          Buffer.from(view(log.at).get('ledgerEntries', entryKey(from + at)) ?? ''),
+        )
+        yield Uint8Array.of(1)
+        yield encodeBundle(entries)
+      },
     },
-  }, bounds)
+    bounds,
+  )
 }
 
 function headOf(at: TestSite, closedBy: readonly SiteName[] = []): PayerHead {
@@ -96,37 +116,59 @@ t('books of a size that no honest home has are not kept in memory', async () => 
 })
 
 t('who begins anew pays nobody with an allocation before all have closed', async () => {
-  const [home, host, third] = federation('home.example', 'host.example', 'third.example') as
-    [TestSite, TestSite, TestSite]
+  const [home, host, third] = federation('home.example', 'host.example', 'third.example') as [
+    TestSite,
+    TestSite,
+    TestSite,
+  ]
   const payers = replaysOf({ at: home })
   grow(home, host, 2)
   const statement = keyFor(home.name, 'statement 2')
-  const genesis = must(sealGenesis(rootSigner(home.name, home.root), {
-    fed: ledgerHead(view(home))?.federation as never, site: home.name, at: start,
-    keys: {
-      ...home.keys, statement: toHex(statement.publicKey),
-      log: toHex(keyFor(home.name, 'log 2').publicKey),
-    },
-    after: { epoch: 1, genesis: view(home).get('ledgerMembers', home.name)?.genesis as never,
-      closes: [] },
-  })).note
+  const genesis = must(
+    sealGenesis(rootSigner(home.name, home.root), {
+      fed: ledgerHead(view(home))?.federation as never,
+      site: home.name,
+      at: start,
+      keys: {
+        ...home.keys,
+        statement: toHex(statement.publicKey),
+        log: toHex(keyFor(home.name, 'log 2').publicKey),
+      },
+      after: {
+        epoch: 1,
+        genesis: view(home).get('ledgerMembers', home.name)?.genesis as never,
+        closes: [],
+      },
+    }),
+  ).note
   must(step(home, (v) => openEpoch(v, home.name, genesis)))
   const signer: LedgerSigner = {
-    site: home.name, epoch: 2, statement: statementSigner(home.name, 2, statement),
+    site: home.name,
+    epoch: 2,
+    statement: statementSigner(home.name, 2, statement),
   }
   const again: TestSite = { ...home, signer }
   const close = (from: TestSite): void => {
     must(step(from, (v) => logPublic(v, from.name, genesis)))
     const [theirs, ours] = [
-      directionOf(view(home), home.name, from.name), directionOf(view(from), from.name, home.name),
+      directionOf(view(home), home.name, from.name),
+      directionOf(view(from), from.name, home.name),
     ]
     // What the home had said and lost is not asked here: both hold the same.
     for (const [key, note] of view(home).entries('ledgerEntries')) {
       if (Number(key) > 3 && note.includes(`"to":"${from.name}"`)) must(hear(from, home, note))
     }
     tell(from, again, {
-      kind: 'reconcile', to: home.name, at: start, side: 'close', epoch: 2, ends: theirs.e,
-      received: theirs.n, last: theirs.sid, issued: ours.n, own: ours.sid,
+      kind: 'reconcile',
+      to: home.name,
+      at: start,
+      side: 'close',
+      epoch: 2,
+      ends: theirs.e,
+      received: theirs.n,
+      last: theirs.sid,
+      issued: ours.n,
+      own: ours.sid,
     })
   }
   const closedBy = [host.name, third.name]

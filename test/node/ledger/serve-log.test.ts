@@ -5,19 +5,25 @@ import { Agent, request as open } from 'node:http'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
-import type { LiveLog } from '../../../node/ledger/live-log.ts'
-import { openLiveLog } from '../../../node/ledger/live-log.ts'
-import type { LogServer, LogServerBounds } from '../../../node/ledger/serve-log.ts'
-import { startLogServer } from '../../../node/ledger/serve-log.ts'
+import { openLiveLog, type LiveLog } from '../../../node/ledger/live-log.ts'
+import {
+  startLogServer,
+  type LogServer,
+  type LogServerBounds,
+} from '../../../node/ledger/serve-log.ts'
 import { createLogger } from '../../../node/system/logger.ts'
+import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import { tilePath, tilesFor } from '../../../protocol/base/tiles.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { readingStore } from '../../protocol/rules/ledger/exports.ts'
-import type { TestSite } from '../../protocol/rules/ledger/sites.ts'
-import { credits, federation, say, start } from '../../protocol/rules/ledger/sites.ts'
+import {
+  credits,
+  federation,
+  say,
+  start,
+  type TestSite,
+} from '../../protocol/rules/ledger/sites.ts'
 
 const t = suite('the served log')
 
@@ -31,10 +37,12 @@ interface Running {
   readonly server: LogServer
   readonly live: LiveLog
   readonly log: string[]
-  ask(path: string, options?: { method?: string, headers?: Record<string, string> }): Promise<Got>
+  ask(path: string, options?: { method?: string; headers?: Record<string, string> }): Promise<Got>
 }
 
-async function liveLog(ctx: Context, quarantined = (): string | undefined => undefined,
+async function liveLog(
+  ctx: Context,
+  quarantined = (): string | undefined => undefined,
 ): Promise<LiveLog> {
   const [at] = federation('home.example') as [TestSite]
   for (let limit = 0; limit < 298; limit++) {
@@ -46,7 +54,11 @@ async function liveLog(ctx: Context, quarantined = (): string | undefined => und
 
 async function run(
   ctx: Context,
-  { bounds = {}, live, file }: {
+  {
+    bounds = {},
+    live,
+    file,
+  }: {
     readonly bounds?: Partial<LogServerBounds>
     readonly live?: LiveLog
     readonly file?: LiveLog['file']
@@ -54,12 +66,16 @@ async function run(
 ): Promise<Running> {
   const log: string[] = []
   const logger = createLogger({
-    sink: { write: (line) => log.push(line) }, level: 'debug', readable: false,
+    sink: { write: (line) => log.push(line) },
+    level: 'debug',
+    readable: false,
     linesPerSecondMax: 1_000,
   })
-  const served = live ?? await liveLog(ctx)
+  const served = live ?? (await liveLog(ctx))
   const server = await startLogServer({
-    listen: { host: '127.0.0.1', port: 0 }, log: file ? { file } : served, logger,
+    listen: { host: '127.0.0.1', port: 0 },
+    log: file ? { file } : served,
+    logger,
     bounds: { checkMs: 50, ...bounds },
   })
   ctx.after(() => server.stop())
@@ -73,9 +89,13 @@ async function run(
         const parts: Buffer[] = []
         incoming.on('data', (part: Buffer) => parts.push(part))
         incoming.on('error', reject)
-        incoming.on('end', () => resolve({
-          status: incoming.statusCode ?? 0, headers: incoming.headers, body: Buffer.concat(parts),
-        }))
+        incoming.on('end', () =>
+          resolve({
+            status: incoming.statusCode ?? 0,
+            headers: incoming.headers,
+            body: Buffer.concat(parts),
+          }),
+        )
       })
     })
   }
@@ -124,8 +144,12 @@ t('entries are compressed for who takes it', async (ctx) => {
   const path = 'tile/entries/000'
   const whole = Buffer.from((await live.file(path))!.bytes)
   for (const [accepted, zipped] of [
-    ['gzip', true], ['br, GZIP;q=0.5', true], ['deflate', false], ['gzip;q=0', false],
-    ['gzip; q=0.00, identity', false], ['x-gzip', false],
+    ['gzip', true],
+    ['br, GZIP;q=0.5', true],
+    ['deflate', false],
+    ['gzip;q=0', false],
+    ['gzip; q=0.00, identity', false],
+    ['x-gzip', false],
   ] as const) {
     const got = await ask(`/${path}`, { headers: { 'accept-encoding': accepted } })
     assert.equal(got.headers['content-encoding'], zipped ? 'gzip' : undefined, accepted)
@@ -142,9 +166,20 @@ t('what is not there is not found, and not to be remembered', async (ctx) => {
   await ask('/checkpoint')
   assert.equal((await ask('/tile/entries/001.p/44')).status, 200)
   for (const path of [
-    '/', '/checkpoint?', '/checkpoint/', '//checkpoint', '/tile/0/001', '/tile/entries/001.p/45',
-    '/tile/0/000.p/0', '/tile/0/000.p/256', '/tile/00/000', '/tile/7/000', '/tile/0/%300',
-    '/tile/0/../../checkpoint', `/${'x'.repeat(5_000)}`, '/.well-known/x',
+    '/',
+    '/checkpoint?',
+    '/checkpoint/',
+    '//checkpoint',
+    '/tile/0/001',
+    '/tile/entries/001.p/45',
+    '/tile/0/000.p/0',
+    '/tile/0/000.p/256',
+    '/tile/00/000',
+    '/tile/7/000',
+    '/tile/0/%300',
+    '/tile/0/../../checkpoint',
+    `/${'x'.repeat(5_000)}`,
+    '/.well-known/x',
   ]) {
     const got = await ask(path)
     assert.equal([got.status, got.headers['cache-control']], [404, 'no-store'], path)
@@ -158,7 +193,9 @@ t('only GET and HEAD without a body', async (ctx) => {
     assert.equal([got.status, got.headers['allow']], [405, 'GET, HEAD'], method)
   }
   for (const headers of [
-    { 'content-length': '5' }, { 'transfer-encoding': 'chunked' }, { expect: 'x' },
+    { 'content-length': '5' },
+    { 'transfer-encoding': 'chunked' },
+    { expect: 'x' },
   ]) {
     const asked = open({ port: server.port, path: '/checkpoint', method: 'GET', headers })
     const status = await new Promise((resolve, reject) => {
@@ -178,7 +215,7 @@ t('a quarantined node serves no head', async (ctx) => {
   reasons.push('the database is behind')
   const got = await ask('/checkpoint')
   assert.equal([got.status, got.headers['cache-control']], [503, 'no-store'])
-  assert.ok(!got.body.toString().includes('behind'), 'why is nobody else\'s business')
+  assert.ok(!got.body.toString().includes('behind'), "why is nobody else's business")
   assert.equal((await ask('/tile/0/000')).status, 200)
   assert.equal(log, [])
 })
@@ -216,13 +253,16 @@ t('work at once is bounded, and a client that has gone is still counted', async 
 t('slow and greedy clients are cut off', async (ctx) => {
   const impatient = await run(ctx, { bounds: { headersMs: 200, answerMs: 400 } })
   const { ask, server } = await run(ctx, { bounds: { connectionsMax: 4 } })
-  const heard = (text: string, { port } = server): Promise<string> => new Promise((resolve) => {
-    const socket = connect(port, '127.0.0.1', () => socket.write(text))
-    let answer = ''
-    socket.on('data', (part) => { answer += part.toString() })
-    socket.on('error', () => {})
-    socket.on('close', () => resolve(answer))
-  })
+  const heard = (text: string, { port } = server): Promise<string> =>
+    new Promise((resolve) => {
+      const socket = connect(port, '127.0.0.1', () => socket.write(text))
+      let answer = ''
+      socket.on('data', (part) => {
+        answer += part.toString()
+      })
+      socket.on('error', () => {})
+      socket.on('close', () => resolve(answer))
+    })
   const slow = await heard('GET /checkpoint HTTP/1.1\r\nhost: x\r\nx-slow: ', impatient.server)
   assert.match(slow, /^HTTP\/1\.1 408 /)
   const long = `GET /checkpoint HTTP/1.1\r\nhost: x\r\nx-long: ${'x'.repeat(10_000)}\r\n\r\n`
@@ -230,9 +270,19 @@ t('slow and greedy clients are cut off', async (ctx) => {
   assert.match(await heard('HELLO\r\n\r\n'), /^HTTP\/1\.1 400 /)
   const sockets = Array.from({ length: 4 }, () => connect(server.port, '127.0.0.1'))
   for (const socket of sockets) socket.on('error', () => {})
-  await eventually(async () => ask('/checkpoint').then(() => false, () => true))
+  await eventually(async () =>
+    ask('/checkpoint').then(
+      () => false,
+      () => true,
+    ),
+  )
   for (const socket of sockets) socket.destroy()
-  await eventually(async () => ask('/checkpoint').then(({ status }) => status === 200, () => false))
+  await eventually(async () =>
+    ask('/checkpoint').then(
+      ({ status }) => status === 200,
+      () => false,
+    ),
+  )
   assert.ok((server.counters()['log_http_dropped'] ?? 0) > 0)
 })
 
@@ -242,8 +292,9 @@ t('stopping closes everything, also what is kept open', async (ctx) => {
   ctx.after(() => agent.destroy())
   const asked = open({ port: server.port, path: '/checkpoint', agent })
   asked.end()
-  await new Promise((resolve) => asked.on('response', (incoming) => incoming.resume()
-    .on('end', resolve)))
+  await new Promise((resolve) =>
+    asked.on('response', (incoming) => incoming.resume().on('end', resolve)),
+  )
   const idle = connect(server.port, '127.0.0.1')
   idle.on('error', () => {})
   await Promise.all([server.stop(), server.stop()])
@@ -255,9 +306,14 @@ t('an address that cannot be had is said so', async (ctx) => {
   const { server } = await run(ctx)
   const log = await liveLog(ctx)
   const logger = createLogger({
-    sink: { write: () => true }, level: 'error', readable: false, linesPerSecondMax: 10,
+    sink: { write: () => true },
+    level: 'error',
+    readable: false,
+    linesPerSecondMax: 10,
   })
   const listen = { host: '127.0.0.1', port: server.port }
-  await assert.rejects(startLogServer({ listen, log, logger }),
-    /cannot serve the ledger on 127\.0\.0\.1 port .* choose another address for ledger\.listen/)
+  await assert.rejects(
+    startLogServer({ listen, log, logger }),
+    /cannot serve the ledger on 127\.0\.0\.1 port .* choose another address for ledger\.listen/,
+  )
 })

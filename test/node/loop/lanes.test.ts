@@ -1,7 +1,7 @@
 // Pieces of work in lanes: one piece a name, so many at once, and no peer takes them all.
 
-import type { Logger } from '../../../node/system/logger.ts'
 import { openLanes } from '../../../node/loop/lanes.ts'
+import type { Logger } from '../../../node/system/logger.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 
 const t = suite('lanes')
@@ -28,10 +28,12 @@ t('runs each name once, and no more than there are lanes', async () => {
 t('leaves room for others when one peer keeps all of its pieces waiting', async () => {
   const lanes = openLanes(4, logger)
   const begun: string[] = []
-  const work = (name: string) => (signal: AbortSignal): Promise<void> => {
-    begun.push(name)
-    return new Promise((resolve) => signal.addEventListener('abort', () => resolve()))
-  }
+  const work =
+    (name: string) =>
+    (signal: AbortSignal): Promise<void> => {
+      begun.push(name)
+      return new Promise((resolve) => signal.addEventListener('abort', () => resolve()))
+    }
   for (const name of ['1', '2', '3', '4', '5']) lanes.run(name, work(name), 'slow.example')
   lanes.run('other', work('other'), 'other.example')
   lanes.run('own', work('own'))
@@ -43,13 +45,15 @@ t('a piece that is not wanted any more is told so, and its lane is free', async 
   const lanes = openLanes(1, logger)
   const happened: string[] = []
   let over = (): void => undefined
-  const work = (name: string) => (signal: AbortSignal): Promise<void> => {
-    happened.push(`${name} begins`)
-    return new Promise((resolve) => {
-      signal.addEventListener('abort', () => happened.push(`${name} is told`))
-      over = resolve
-    })
-  }
+  const work =
+    (name: string) =>
+    (signal: AbortSignal): Promise<void> => {
+      happened.push(`${name} begins`)
+      return new Promise((resolve) => {
+        signal.addEventListener('abort', () => happened.push(`${name} is told`))
+        over = resolve
+      })
+    }
   lanes.run('first', work('first'))
   lanes.run('waits', work('waits'))
   lanes.run('last', work('last'))
@@ -60,8 +64,12 @@ t('a piece that is not wanted any more is told so, and its lane is free', async 
   assert.equal(happened, ['first begins', 'first is told'], 'not before it is over')
   over()
   await ended
-  assert.equal(happened.toSorted(),
-    ['first begins', 'first is over', 'first is told', 'last begins'])
+  assert.equal(happened.toSorted(), [
+    'first begins',
+    'first is over',
+    'first is told',
+    'last begins',
+  ])
   const stopped = lanes.stop()
   over()
   await stopped

@@ -1,15 +1,14 @@
 // The loop by itself: what it does when a step breaks, and when the clock is set back.
 
+import { createLoop, type LoopPorts } from '../../../node/loop/loop.ts'
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import { encodeMessage } from '../../../protocol/machine/model/messages.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { unstartedTask } from '../../../protocol/rules/jobs/run.ts'
-import type { LoopPorts } from '../../../node/loop/loop.ts'
-import { createLoop } from '../../../node/loop/loop.ts'
-import { federation } from '../../protocol/machine/pair.ts'
 import { assert, suite } from '../../harness.ts'
+import { federation } from '../../protocol/machine/pair.ts'
 
 const t = suite('the loop')
 
@@ -35,8 +34,13 @@ function portsOf(world: World): LoopPorts {
   }
 }
 
-const newWorld = (): World =>
-  ({ nowMs: 1_750_000_000_000, effects: [], failures: [], broken: [], delays: [] })
+const newWorld = (): World => ({
+  nowMs: 1_750_000_000_000,
+  effects: [],
+  failures: [],
+  broken: [],
+  delays: [],
+})
 
 const unknown = 'site-z.example' as SiteName
 
@@ -51,9 +55,14 @@ t('a message that breaks a step is left out, and what comes with it is not', () 
   loop.push({ kind: 'messageReceived', from: unknown, encoded })
   assert.equal(world.broken, ['messageReceived'])
   loop.push({
-    kind: 'cancelRequested', request: 'r', job: '00'.repeat(6) as never,
+    kind: 'cancelRequested',
+    request: 'r',
+    job: '00'.repeat(6) as never,
   })
-  assert.equal(world.effects.map(({ kind }) => kind), ['answer'])
+  assert.equal(
+    world.effects.map(({ kind }) => kind),
+    ['answer'],
+  )
   assert.equal(world.failures, [])
 })
 
@@ -62,8 +71,11 @@ t('a step of our own that breaks stops the node before anything is half done', (
   const world = newWorld()
   const tables: Tables = new Map(site!.tables)
   tables.delete('ledgerHead')
-  const loop = createLoop({ ...site!.self, tariff: { ...site!.self.tariff, speedPermille: 7 } },
-    tables, portsOf(world))
+  const loop = createLoop(
+    { ...site!.self, tariff: { ...site!.self.tariff, speedPermille: 7 } },
+    tables,
+    portsOf(world),
+  )
   loop.push({ kind: 'started', addresses: [] })
   assert.equal(world.failures.length, 1)
   assert.equal(world.effects, [])
@@ -88,30 +100,61 @@ t('what tasks of a tranche bring about together is reported together', () => {
   const world = newWorld()
   const commits: (() => void)[] = []
   const loop = createLoop(site.self, site.tables, {
-    ...portsOf(world), commit: (_, done) => commits.push(done),
+    ...portsOf(world),
+    commit: (_, done) => commits.push(done),
   })
-  const settle = (): void => { while (commits.length > 0) commits.shift()!() }
+  const settle = (): void => {
+    while (commits.length > 0) commits.shift()!()
+  }
   const [id, tasks] = ['a1'.repeat(8) as TrancheId, [1, 2, 3, 4]]
   const unstarted = { ...unstartedTask, tranche: id, revision: 1, seenEpochMs: 0 }
-  site.tables.set('hostTasks', new Map(tasks.map((task) =>
-    [taskKey(id, task), { ...unstarted, task, state: 'collecting' }])))
-  site.tables.set('hostTranches', new Map([[id, {
-    id, contract: 'c0'.repeat(8), home: 'site-b.example', hold: '', tasks: [[1, 5]], taken: [],
-    phase: 'running', directive: 'go', revision: 9, ackedRevision: 9, open: 1, sentEpochMs: 0,
-  }]]))
+  site.tables.set(
+    'hostTasks',
+    new Map(tasks.map((task) => [taskKey(id, task), { ...unstarted, task, state: 'collecting' }])),
+  )
+  site.tables.set(
+    'hostTranches',
+    new Map([
+      [
+        id,
+        {
+          id,
+          contract: 'c0'.repeat(8),
+          home: 'site-b.example',
+          hold: '',
+          tasks: [[1, 5]],
+          taken: [],
+          phase: 'running',
+          directive: 'go',
+          revision: 9,
+          ackedRevision: 9,
+          open: 1,
+          sentEpochMs: 0,
+        },
+      ],
+    ]),
+  )
   site.tables.set('links', new Map([['site-b.example', { up: true }]]))
   loop.push({ kind: 'woken' })
   world.effects.length = 0
   for (const task of tasks) {
     loop.push({
-      kind: 'taskCollected', tranche: id, task, tree: 'ab'.repeat(32) as never, treeBytes: 1,
+      kind: 'taskCollected',
+      tranche: id,
+      task,
+      tree: 'ab'.repeat(32) as never,
+      treeBytes: 1,
       missing: [],
     })
   }
   settle()
   const reports = world.effects.flatMap((effect) =>
-    effect.kind === 'send' && effect.message.kind === 'reports' ? effect.message.reports : [])
+    effect.kind === 'send' && effect.message.kind === 'reports' ? effect.message.reports : [],
+  )
   // The first began a step at once; the others came while that was written.
-  assert.equal(reports.map((report) => report.tasks.map(({ task }) => task)), [[1], tasks])
+  assert.equal(
+    reports.map((report) => report.tasks.map(({ task }) => task)),
+    [[1], tasks],
+  )
   assert.equal([world.broken, world.failures], [[], []])
 })

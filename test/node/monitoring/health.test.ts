@@ -1,13 +1,19 @@
 // Every check of a site's health finds what it is for, and nothing at a site that is well.
 
-import type { HealthCheck } from '../../../node/http/api/health.ts'
-import { healthChecks } from '../../../node/http/api/health.ts'
+import { healthChecks, type HealthCheck } from '../../../node/http/api/health.ts'
 import type { HealthFacts } from '../../../node/monitoring/health-facts.ts'
 import { healthOf } from '../../../node/monitoring/health.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import { assert, suite } from '../../harness.ts'
-import type { Site, World } from '../../protocol/machine/pair.ts'
-import { federation, happen, pass, submitJob, view } from '../../protocol/machine/pair.ts'
+import {
+  federation,
+  happen,
+  pass,
+  submitJob,
+  view,
+  type Site,
+  type World,
+} from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 
 const t = suite('health')
@@ -29,10 +35,17 @@ function scene(): Scene {
 
 function factsOf({ world, home }: Scene, change: Partial<HealthFacts> = {}): HealthFacts {
   return {
-    tables: home.tables, self: home.self, now: world.nowMs,
-    startedEpochMs: world.nowMs - hourMs, schedulerSilent: undefined, diskBytesFree: 9 * gibibyte,
-    spool: { bytes: 0, bytesMax: gibibyte }, commitSeconds: 0.01, rootKeyEpochMs: undefined,
-    restartKeys: [], ...change,
+    tables: home.tables,
+    self: home.self,
+    now: world.nowMs,
+    startedEpochMs: world.nowMs - hourMs,
+    schedulerSilent: undefined,
+    diskBytesFree: 9 * gibibyte,
+    spool: { bytes: 0, bytesMax: gibibyte },
+    commitSeconds: 0.01,
+    rootKeyEpochMs: undefined,
+    restartKeys: [],
+    ...change,
   }
 }
 
@@ -45,7 +58,13 @@ function lateOffers({ home }: Scene, byMs: number, sites = 2): void {
 }
 
 const proof = {
-  epoch: 1, proof: 'fork', doc: 'ab', document: '', what: 'it lied', from: '', sid: '',
+  epoch: 1,
+  proof: 'fork',
+  doc: 'ab',
+  document: '',
+  what: 'it lied',
+  from: '',
+  sid: '',
 }
 
 /** Makes each thing go wrong at the home; what it gives back is what the machine says of itself. */
@@ -58,14 +77,19 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     const kept = { ...proof, accused: home.name, epochMs: world.nowMs }
     home.tables.set('evidence', new Map([[`${home.name}/1`, kept]]))
   },
-  scheduler: ({ world }) =>
-    ({ schedulerSilent: { sinceEpochMs: world.nowMs - 11 * 60_000, words: 'no answer' } }),
+  scheduler: ({ world }) => ({
+    schedulerSilent: { sinceEpochMs: world.nowMs - 11 * 60_000, words: 'no answer' },
+  }),
   disk: () => ({ diskBytesFree: gibibyte - 1 }),
   database: () => ({ commitSeconds: 11 }),
   submissions({ home, world }) {
     const record = {
-      times: 3, sinceEpochMs: world.nowMs, words: 'refused: no such account', tasksMax: 1,
-      restUntilEpochMs: world.nowMs + hourMs, fewUntilEpochMs: 0,
+      times: 3,
+      sinceEpochMs: world.nowMs,
+      words: 'refused: no such account',
+      tasksMax: 1,
+      restUntilEpochMs: world.nowMs + hourMs,
+      fewUntilEpochMs: 0,
     }
     home.tables.set('submitRefusals', new Map([['own', record]]))
   },
@@ -74,11 +98,26 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
   sandbox: () => ({ sandboxFault: 'bwrap ended with 1: bwrap: No permissions' }),
   bidder({ home, host, world }) {
     const call = {
-      epochMs: world.nowMs, times: 1, home: host.name, tasks: 1, cores: 1, memoryMib: 1, gpus: 0,
-      walltimeSeconds: 60, by: 'nobody', trouble: 'it ended with 3', outcome: { kind: 'lost' },
+      epochMs: world.nowMs,
+      times: 1,
+      home: host.name,
+      tasks: 1,
+      cores: 1,
+      memoryMib: 1,
+      gpus: 0,
+      walltimeSeconds: 60,
+      by: 'nobody',
+      trouble: 'it ended with 3',
+      outcome: { kind: 'lost' },
     }
     const before = { ...call, epochMs: world.nowMs - 1, by: 'program' }
-    home.tables.set('answeredCalls', new Map([['1', call], ['2', before]]))
+    home.tables.set(
+      'answeredCalls',
+      new Map([
+        ['1', call],
+        ['2', before],
+      ]),
+    )
   },
   config_file: () => ({ configFault: 'line 3: colour: unknown key' }),
   permissions: () => ({ accessFixes: ['chmod g+x /srv'] }),
@@ -103,8 +142,13 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
   credit_given: ({ home, host }) => owe(home, home.name, host.name),
   claims({ home, host, world }) {
     const record = {
-      kind: 'settle', from: host.name, to: home.name, amount: 5n, debtor: host.name,
-      reference: 'transfer 7', atEpochMs: world.nowMs - 8 * 24 * hourMs,
+      kind: 'settle',
+      from: host.name,
+      to: home.name,
+      amount: 5n,
+      debtor: host.name,
+      reference: 'transfer 7',
+      atEpochMs: world.nowMs - 8 * 24 * hourMs,
     }
     home.tables.set('ledgerProposals', new Map([['ab'.repeat(32), record]]))
   },
@@ -134,7 +178,10 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
   root_key: ({ world }) => ({ rootKeyEpochMs: world.nowMs - 25 * hourMs }),
   drained({ home }) {
     happen({ nowMs: 1, sites: new Map() }, home, {
-      kind: 'drainRequested', request: 'r', drain: true, reason: 'new disks',
+      kind: 'drainRequested',
+      request: 'r',
+      drain: true,
+      reason: 'new disks',
     })
   },
   config: () => ({ restartKeys: ['network.listen'] }),
@@ -144,7 +191,12 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
 function owe(site: Site, creditor: string, debtor: string): void {
   const limit = view(site).get('ledgerCredits', `${creditor}>${debtor}`)!.limit
   const account = {
-    creditor, debtor, held: microcredits((limit * 9n) / 10n), asked: 0n, claimed: 0n, posted: 0n,
+    creditor,
+    debtor,
+    held: microcredits((limit * 9n) / 10n),
+    asked: 0n,
+    claimed: 0n,
+    posted: 0n,
     settled: 0n,
   }
   const accounts = site.tables.get('ledgerAccounts') ?? new Map<string, unknown>()
@@ -190,8 +242,10 @@ t('a claim beyond the reports leads to the claims, not to the links', () => {
   const tranche = { host: at.host.name, hold: '', trouble, state: { kind: 'live' } }
   at.home.tables.set('homeTranches', new Map([['ab', tranche]]))
   const [found] = healthOf(factsOf(at)).findings
-  assert.equal([found?.check, found?.text, found?.todo], ['peer',
-    `${at.host.name}: it claims 2 tasks, but has reported 1 task`, 'gridnode ledger open'])
+  assert.equal(
+    [found?.check, found?.text, found?.todo],
+    ['peer', `${at.host.name}: it claims 2 tasks, but has reported 1 task`, 'gridnode ledger open'],
+  )
 })
 
 t('a member that is down for a moment, or closed, is no finding', () => {
@@ -205,11 +259,16 @@ t('a member that is down for a moment, or closed, is no finding', () => {
 })
 
 t('a missing backup is a finding only at a site that has peers and is not new', () => {
-  const checksOf = (at: Scene, ageMs: number): string[] => healthOf(factsOf(at, {
-    backup: {
-      lastEpochMs: undefined, siteCreatedEpochMs: at.world.nowMs - ageMs, ageSecondsMax: 3_600,
-    },
-  })).findings.map(({ check }) => check)
+  const checksOf = (at: Scene, ageMs: number): string[] =>
+    healthOf(
+      factsOf(at, {
+        backup: {
+          lastEpochMs: undefined,
+          siteCreatedEpochMs: at.world.nowMs - ageMs,
+          ageSecondsMax: 3_600,
+        },
+      }),
+    ).findings.map(({ check }) => check)
   assert.equal([checksOf(scene(), hourMs), checksOf(scene(), 2 * hourMs)], [[], ['backup']])
   const [world, home] = federation(1)
   assert.equal(checksOf({ world, home: home!, host: home! }, 2 * hourMs), [])

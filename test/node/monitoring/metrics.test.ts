@@ -1,27 +1,24 @@
 // The metrics of a site: every family, and no more series however many jobs and users there are.
 
-import type { JobId } from '../../../protocol/base/ids.ts'
-import type { Write } from '../../../protocol/base/tables.ts'
-import { applyWrites } from '../../../protocol/base/tables.ts'
-import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
-import { microcredits } from '../../../protocol/base/units.ts'
-import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { Family, HistogramFamily } from '../../../node/monitoring/exposition.ts'
-import { exposition } from '../../../node/monitoring/exposition.ts'
+import {
+  exposition,
+  type Family,
+  type HistogramFamily,
+} from '../../../node/monitoring/exposition.ts'
 import { healthOf } from '../../../node/monitoring/health.ts'
-import type { MetricsFacts } from '../../../node/monitoring/metrics.ts'
-import { eventsOf, metricsOf } from '../../../node/monitoring/metrics.ts'
+import { eventsOf, metricsOf, type MetricsFacts } from '../../../node/monitoring/metrics.ts'
 import { openPagesSeen } from '../../../node/monitoring/open-pages.ts'
+import { openTally, type Tally } from '../../../node/monitoring/tally.ts'
 import { ownSamples } from '../../../node/monitoring/today.ts'
-import type { Overview } from '../../../node/views/jobs/overview.ts'
-import { openOverview } from '../../../node/views/jobs/overview.ts'
-import type { Tally } from '../../../node/monitoring/tally.ts'
-import { openTally } from '../../../node/monitoring/tally.ts'
 import { openMeasurements } from '../../../node/system/measurements.ts'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
-import type { Site } from '../../protocol/machine/pair.ts'
-import { federation, startMs } from '../../protocol/machine/pair.ts'
+import { openOverview, type Overview } from '../../../node/views/jobs/overview.ts'
+import type { JobId } from '../../../protocol/base/ids.ts'
+import { applyWrites, type Write } from '../../../protocol/base/tables.ts'
+import { microcredits } from '../../../protocol/base/units.ts'
+import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
+import { taskKey } from '../../../protocol/machine/model/tables.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+import { federation, startMs, type Site } from '../../protocol/machine/pair.ts'
 
 const t = suite('metrics')
 
@@ -41,54 +38,99 @@ function scene(ctx: Context, sites = 2): Scene {
   ctx.after(() => measures.stop())
   const now = startMs + 100_000
   const health = healthOf({
-    tables, self, now, startedEpochMs: startMs, schedulerSilent: undefined,
-    diskBytesFree: undefined, spool: { bytes: 0, bytesMax: 1 }, commitSeconds: 0,
-    rootKeyEpochMs: undefined, restartKeys: [],
+    tables,
+    self,
+    now,
+    startedEpochMs: startMs,
+    schedulerSilent: undefined,
+    diskBytesFree: undefined,
+    spool: { bytes: 0, bytesMax: 1 },
+    commitSeconds: 0,
+    rootKeyEpochMs: undefined,
+    restartKeys: [],
   })
   return {
-    site: site!, overview, tally,
+    site: site!,
+    overview,
+    tally,
     write(...writes) {
       overview.writing(writes)
       tally.writing(writes)
       applyWrites(tables, writes, new Set())
     },
-    made: (change = {}) => metricsOf({
-      tables, self, now, version: '1', startedEpochMs: startMs, isReady: true, overview, tally,
-      measures, health, schedulerAnswers: true, counters: {}, doors: {},
-      consolePages: 0,
-      spool: { bytes: 3, bytesMax: 9 }, diskBytesFree: 7,
-      process: { cpuSeconds: 1, residentBytes: 2, openFiles: 3 }, peersMax: 64, ...change,
-    }),
+    made: (change = {}) =>
+      metricsOf({
+        tables,
+        self,
+        now,
+        version: '1',
+        startedEpochMs: startMs,
+        isReady: true,
+        overview,
+        tally,
+        measures,
+        health,
+        schedulerAnswers: true,
+        counters: {},
+        doors: {},
+        consolePages: 0,
+        spool: { bytes: 3, bytesMax: 9 },
+        diskBytesFree: 7,
+        process: { cpuSeconds: 1, residentBytes: 2, openFiles: 3 },
+        peersMax: 64,
+        ...change,
+      }),
   }
 }
 
 function seriesOf(families: readonly (Family | HistogramFamily)[]): string[] {
-  return exposition(families, 'openmetrics').split('\n')
+  return exposition(families, 'openmetrics')
+    .split('\n')
     .filter((line) => line !== '' && !line.startsWith('#'))
     .map((line) => line.slice(0, line.lastIndexOf(' ')))
 }
 
 function valueOf({ made }: Scene, series: string): number {
-  const line = exposition(made(), 'classic').split('\n').find((one) => one.startsWith(`${series} `))
+  const line = exposition(made(), 'classic')
+    .split('\n')
+    .find((one) => one.startsWith(`${series} `))
   return Number(line?.split(' ').at(-1))
 }
 
 const job = (id: string, change: Partial<Job> = {}): Write => ({
-  table: 'jobs', key: id, value: {
-    id, name: id, user: 'ada', submittedEpochMs: startMs, total: 2, waiting: [[1, 2]], parked: [],
-    done: 0, failed: 0, cancelled: 0, state: { kind: 'open' }, round: 0, contracts: [], ...change,
+  table: 'jobs',
+  key: id,
+  value: {
+    id,
+    name: id,
+    user: 'ada',
+    submittedEpochMs: startMs,
+    total: 2,
+    waiting: [[1, 2]],
+    parked: [],
+    done: 0,
+    failed: 0,
+    cancelled: 0,
+    state: { kind: 'open' },
+    round: 0,
+    contracts: [],
+    ...change,
   },
 })
 const task = (id: string, number: number, change: Partial<HomeTask> = {}): Write => ({
-  table: 'homeTasks', key: taskKey(id as JobId, number),
+  table: 'homeTasks',
+  key: taskKey(id as JobId, number),
   value: { job: id, task: number, host: 'elsewhere', state: 'queued', detail: '', ...change },
 })
 
 t('ten thousand jobs of a thousand users add no series', (ctx) => {
   const at = scene(ctx)
   const before = seriesOf(at.made())
-  at.write(...Array.from({ length: 10_000 }, (_, number) =>
-    job(`job-${number}`, { user: `user-${number % 1000}`, name: `name-${number}` })))
+  at.write(
+    ...Array.from({ length: 10_000 }, (_, number) =>
+      job(`job-${number}`, { user: `user-${number % 1000}`, name: `name-${number}` }),
+    ),
+  )
   assert.equal(seriesOf(at.made()), before)
   assert.equal(valueOf(at, 'gridnode_jobs{state="waiting"}'), 10_000)
   assert.ok(before.length < 400, String(before.length))
@@ -96,8 +138,9 @@ t('ten thousand jobs of a thousand users add no series', (ctx) => {
 })
 
 t('members beyond the limit are summed up', (ctx) => {
-  const peers = seriesOf(scene(ctx, 5).made({ peersMax: 2 }))
-    .filter((series) => series.startsWith('gridnode_peer_up'))
+  const peers = seriesOf(scene(ctx, 5).made({ peersMax: 2 })).filter((series) =>
+    series.startsWith('gridnode_peer_up'),
+  )
   assert.equal(peers.length, 3)
   assert.equal(peers.at(-1), 'gridnode_peer_up{peer="other"}')
 })
@@ -105,14 +148,19 @@ t('members beyond the limit are summed up', (ctx) => {
 t('tasks, waits and ends are counted as they are written', (ctx) => {
   const at = scene(ctx)
   at.write(job('a'), task('a', 1), task('a', 2, { host: at.site.name }))
-  at.write(job('a', { waiting: [] }),
-    task('a', 1, { state: 'running', runsSinceEpochMs: startMs + 30_000 }))
+  at.write(
+    job('a', { waiting: [] }),
+    task('a', 1, { state: 'running', runsSinceEpochMs: startMs + 30_000 }),
+  )
   assert.equal(valueOf(at, 'gridnode_tasks{state="running",place="away"}'), 1)
   assert.equal(valueOf(at, 'gridnode_tasks{state="queued",place="home"}'), 1)
   assert.equal(valueOf(at, 'gridnode_job_start_wait_seconds_bucket{le="10.0"}'), 0)
   assert.equal(valueOf(at, 'gridnode_job_start_wait_seconds_bucket{le="60.0"}'), 1)
-  at.write(task('a', 1, { state: 'done' }), task('a', 2, { state: 'done' }),
-    job('a', { waiting: [], done: 2, state: { kind: 'ended', how: 'done', epochMs: startMs } }))
+  at.write(
+    task('a', 1, { state: 'done' }),
+    task('a', 2, { state: 'done' }),
+    job('a', { waiting: [], done: 2, state: { kind: 'ended', how: 'done', epochMs: startMs } }),
+  )
   assert.equal(valueOf(at, 'gridnode_tasks{state="running",place="away"}'), 0)
   assert.equal(valueOf(at, 'gridnode_jobs{state="active"}'), 0)
   assert.equal(valueOf(at, 'gridnode_jobs_ended_total{outcome="done"}'), 1)
@@ -120,17 +168,32 @@ t('tasks, waits and ends are counted as they are written', (ctx) => {
 
 t('what came of bids and tasks is counted once', (ctx) => {
   const { tally, write, site } = scene(ctx)
-  const call = (kind: string): Write =>
-    ({ table: 'answeredCalls', key: 'b/1', value: { outcome: { kind, tasks: 1 } } })
-  const tranche = (kind: string): Write =>
-    ({ table: 'homeTranches', key: 't', value: { state: { kind }, open: [[1, 4]] } })
-  const guest = (state: string): Write =>
-    ({ table: 'hostTasks', key: 'g/1', value: { tranche: 'g', state, core_s: 0 } })
+  const call = (kind: string): Write => ({
+    table: 'answeredCalls',
+    key: 'b/1',
+    value: { outcome: { kind, tasks: 1 } },
+  })
+  const tranche = (kind: string): Write => ({
+    table: 'homeTranches',
+    key: 't',
+    value: { state: { kind }, open: [[1, 4]] },
+  })
+  const guest = (state: string): Write => ({
+    table: 'hostTasks',
+    key: 'g/1',
+    value: { tranche: 'g', state, core_s: 0 },
+  })
   write({ table: 'hostTranches', key: 'g', value: { home: 'b.example' } })
   write(call('open'), tranche('live'), guest('running'), task('a', 1))
   write(call('won'), tranche('lapsed'), guest('ended'), task('a', 1, { state: 'done' }))
   write(call('won'), tranche('lapsed'), guest('ended'), task('a', 1, { state: 'done' }))
-  assert.equal([tally.bids, tally.tasks], [{ won: 1, lost: 0 }, { own: 1, others: 1, lost: 4 }])
+  assert.equal(
+    [tally.bids, tally.tasks],
+    [
+      { won: 1, lost: 0 },
+      { own: 1, others: 1, lost: 4 },
+    ],
+  )
   const sample = ownSamples(site.tables, tally)
   write({ ...call('open'), key: 'b/2' })
   write({ ...call('expired'), key: 'b/2' })
@@ -147,8 +210,11 @@ t('the index forgets with the records, and finds the first of the failed tasks a
   assert.equal(overview.countsOf('a' as JobId).states.failed, 2)
   write(task('a', 1, { state: 'waiting' }))
   assert.equal(overview.countsOf('a' as JobId).failed?.task, 2)
-  write({ table: 'jobs', key: 'a', value: undefined },
-    { ...task('a', 1), value: undefined }, { ...task('a', 2), value: undefined })
+  write(
+    { table: 'jobs', key: 'a', value: undefined },
+    { ...task('a', 1), value: undefined },
+    { ...task('a', 2), value: undefined },
+  )
   assert.equal([...overview.newestFirst()].map(String), ['b', 'c'])
   assert.equal(overview.countsOf('a' as JobId).states.waiting, 0)
 })
@@ -159,9 +225,11 @@ t('prices are there for each kind, and messages by what became of them', (ctx) =
   const counters = { notices_given: 3, notices_dropped: 1 }
   const text = exposition(at.made({ self: { ...at.site.self, tariff }, counters }), 'classic')
   for (const line of [
-    'gridnode_price_credits{per="gpu_hour"} 2.5', 'gridnode_notifications_total{result="sent"} 3',
+    'gridnode_price_credits{per="gpu_hour"} 2.5',
+    'gridnode_notifications_total{result="sent"} 3',
     'gridnode_notifications_total{result="dropped"} 1',
-  ]) assert.ok(text.includes(`${line}\n`), line)
+  ])
+    assert.ok(text.includes(`${line}\n`), line)
 })
 
 t('pages of the console count while their browsers go on asking', () => {
@@ -180,7 +248,10 @@ t('pages of the console count while their browsers go on asking', () => {
 
 t('a counter that the table does not name is other', () => {
   const events = eventsOf({
-    messagesSent: 2, declined_credit: 3, declined_no_room: 4, 'peers.b.example': 5,
+    messagesSent: 2,
+    declined_credit: 3,
+    declined_no_room: 4,
+    'peers.b.example': 5,
   })
   assert.equal([events['messages_sent'], events['declined'], events['other']], [2, 7, 5])
   assert.equal(Object.keys(events), Object.keys(eventsOf({})))

@@ -2,17 +2,23 @@
 // takes 20 s
 
 import { createHash } from 'node:crypto'
-import { headerOf, frameKind, frameOf } from '../../../node/net/frames.ts'
+import { frameKind, frameOf, headerOf } from '../../../node/net/frames.ts'
+import type { NetworkOptions } from '../../../node/net/interface.ts'
 import { netBounds } from '../../../node/net/limits.ts'
 import { protocolsOf } from '../../../node/net/serve.ts'
-import type { NetworkOptions } from '../../../node/net/interface.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { startRaw, streamOver } from './raw.ts'
 import {
-  codeOfRejection, federate, federation, networkKeyOf, openProxy, siteName, startSite,
+  codeOfRejection,
+  federate,
+  federation,
+  networkKeyOf,
+  openProxy,
+  siteName,
+  startSite,
+  type Proxy,
+  type Site,
 } from './site.ts'
-import type { Proxy, Site } from './site.ts'
 
 const t = suite('net: bulk streams')
 const mebibyte = 1024 * 1024
@@ -104,7 +110,12 @@ t('64 MiB arrive intact, on a connection of their own', async (ctx) => {
 })
 
 t('streams of any shape: empty, one byte, odd and huge chunks', async (ctx) => {
-  for (const [bytes, chunkBytes] of [[0, 1], [1, 1], [3_333, 7], [9_000_001, 9_000_001]] as const) {
+  for (const [bytes, chunkBytes] of [
+    [0, 1],
+    [1, 1],
+    [3_333, 7],
+    [9_000_001, 9_000_001],
+  ] as const) {
     const source = sourceOf(chunkBytes)
     const { a, b } = await pair(ctx, source)
     const got = await read(a.network.fetch(b.name, `${bytes}`, never))
@@ -166,7 +177,10 @@ t('several streams from one peer share a connection', async (ctx) => {
   const sizes = [5 * mebibyte, 1, 2 * mebibyte, 0, 3 * mebibyte]
   const fetch = (size: number) => read(a.network.fetch(b.name, `${size}`, never))
   const got = await Promise.all(sizes.map(fetch))
-  assert.equal(got.map((one) => one.bytes), sizes)
+  assert.equal(
+    got.map((one) => one.bytes),
+    sizes,
+  )
   assert.equal(a.network.counters()['connections'], 2)
 })
 
@@ -204,16 +218,20 @@ t('who cannot be dialled is fetched from on the message connection', async (ctx)
 
 /** Reads until the source has begun, calls `then`, and gives the code that the rest ends with. */
 async function interrupted(
-  a: Site, b: Site, { signal = never, expected }: { signal?: AbortSignal; expected: number },
+  a: Site,
+  b: Site,
+  { signal = never, expected }: { signal?: AbortSignal; expected: number },
   then: () => void,
 ) {
   let parts = 0
-  return codeOfRejection((async () => {
-    for await (const part of a.network.fetch(b.name, `${512 * mebibyte}`, signal, expected)) {
-      parts += part.byteLength
-      if (parts === part.byteLength) then()
-    }
-  })())
+  return codeOfRejection(
+    (async () => {
+      for await (const part of a.network.fetch(b.name, `${512 * mebibyte}`, signal, expected)) {
+        parts += part.byteLength
+        if (parts === part.byteLength) then()
+      }
+    })(),
+  )
 }
 
 t('a peer that dies in the middle is an error, not a short stream', async (ctx) => {
@@ -260,7 +278,8 @@ t('the reader gives up: by its signal, and by leaving the loop', async (ctx) => 
       if (way === 'signal') {
         const giveUp = new AbortController()
         const code = await interrupted(a, b, { signal: giveUp.signal, expected }, () =>
-          giveUp.abort())
+          giveUp.abort(),
+        )
         assert.equal(code, 'aborted')
       } else {
         for await (const part of a.network.fetch(b.name, `${512 * mebibyte}`, never, expected)) {
@@ -364,9 +383,14 @@ t('streams beyond the bound are busy', async (ctx) => {
   const open: Promise<string>[] = []
   let begun = 0
   for (let index = 0; index < 2; index += 1) {
-    open.push(codeOfRejection((async () => {
-      for await (const part of a.network.fetch(b.name, '', giveUp.signal)) begun += part.byteLength
-    })()))
+    open.push(
+      codeOfRejection(
+        (async () => {
+          for await (const part of a.network.fetch(b.name, '', giveUp.signal))
+            begun += part.byteLength
+        })(),
+      ),
+    )
   }
   await eventually(() => begun === 2)
   assert.equal(await codeOfRejection(read(a.network.fetch(b.name, '', never))), 'busy')

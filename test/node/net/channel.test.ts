@@ -1,14 +1,11 @@
 // Connections for large transfers: who may open one, and what happens where none can be opened.
 
 import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
-import type { AddressInfo, Server, Socket } from 'node:net'
-import { netBounds } from '../../../node/net/limits.ts'
-import type { NetBounds } from '../../../node/net/limits.ts'
+import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 import { openChannel, openChannelDoor, ticketBytes } from '../../../node/net/channel.ts'
+import { netBounds, type NetBounds } from '../../../node/net/limits.ts'
 import { openReadingPipe } from '../../../node/net/socket-pipe.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { codeOfRejection, openProxy, startSite } from './site.ts'
 
 const t = suite('net: channels')

@@ -4,11 +4,10 @@
 import type { Connection } from '@libp2p/interface'
 import { multiaddr } from '@multiformats/multiaddr'
 import { toldAddresses } from '../../../node/net/addresses.ts'
+import { openDialer, type Dial } from '../../../node/net/dial.ts'
 import { netBounds } from '../../../node/net/limits.ts'
-import { openDialer } from '../../../node/net/dial.ts'
-import type { Dial } from '../../../node/net/dial.ts'
-import { assert, suite } from '../../harness.ts'
 import { codeOf } from '../../../node/system/failure.ts'
+import { assert, suite } from '../../harness.ts'
 
 const t = suite('dialling')
 const never = new AbortController().signal
@@ -33,32 +32,35 @@ function openWire(fates: (port: number) => Fate, more = {}): Wire {
   const aborted: number[] = []
   let last: AbortSignal | undefined
   const bounds = { ...netBounds, nextAddressMs: 1, connectMs: 1, ...more }
-  const dial = openDialer({
-    listening: () => [],
-    dial(address, { signal, onProgress }) {
-      const port = portOf(address)
-      tried.push(port)
-      const fate = fates(port)
-      if (fate === 'refuses') return Promise.reject(new Error(`${port} refuses`))
-      if (fate !== 'silent') onProgress({ type: 'upgrader:encrypt-outbound-connection' })
-      last = signal
-      if (fate === 'answers') return Promise.resolve({ port } as unknown as Connection)
-      return new Promise((_, reject) => {
-        signal.addEventListener('abort', () => {
-          aborted.push(port)
-          reject(signal.reason as Error)
+  const dial = openDialer(
+    {
+      listening: () => [],
+      dial(address, { signal, onProgress }) {
+        const port = portOf(address)
+        tried.push(port)
+        const fate = fates(port)
+        if (fate === 'refuses') return Promise.reject(new Error(`${port} refuses`))
+        if (fate !== 'silent') onProgress({ type: 'upgrader:encrypt-outbound-connection' })
+        last = signal
+        if (fate === 'answers') return Promise.resolve({ port } as unknown as Connection)
+        return new Promise((_, reject) => {
+          signal.addEventListener('abort', () => {
+            aborted.push(port)
+            reject(signal.reason as Error)
+          })
         })
-      })
+      },
     },
-  }, bounds)
+    bounds,
+  )
   return { dial, tried, aborted, signal: () => last }
 }
 
 const portReached = async (dialled: Promise<Connection>): Promise<number> =>
-  (await dialled as unknown as { port: number }).port
+  ((await dialled) as unknown as { port: number }).port
 
 t('addresses that swallow packets hold nobody up, and are given up when one answers', async () => {
-  const wire = openWire((port) => port === 16 ? 'answers' : port % 2 === 0 ? 'silent' : 'busy')
+  const wire = openWire((port) => (port === 16 ? 'answers' : port % 2 === 0 ? 'silent' : 'busy'))
   const addresses = Array.from({ length: 16 }, (_, index) => at(index + 1))
   assert.equal(await portReached(wire.dial({ id: 'b', addresses }, never)), 16)
   assert.equal(wire.aborted, addresses.slice(0, 15).map(portOf))
@@ -66,13 +68,15 @@ t('addresses that swallow packets hold nobody up, and are given up when one answ
 })
 
 t('an address that refuses costs no time', async () => {
-  const wire = openWire((port) => port === 3 ? 'answers' : 'refuses', { nextAddressMs: 3_600_000 })
+  const wire = openWire((port) => (port === 3 ? 'answers' : 'refuses'), {
+    nextAddressMs: 3_600_000,
+  })
   assert.equal(await portReached(wire.dial({ id: 'b', addresses: [1, 2, 3].map(at) }, never)), 3)
 })
 
 t('the address that worked last is tried first, until another one works', async () => {
   let there = 3
-  const wire = openWire((port) => port === there ? 'answers' : 'refuses')
+  const wire = openWire((port) => (port === there ? 'answers' : 'refuses'))
   const peer = { id: 'b', addresses: [1, 2, 3].map(at) }
   await wire.dial(peer, never)
   await wire.dial(peer, never)
@@ -85,23 +89,31 @@ t('the address that worked last is tried first, until another one works', async 
 
 t('a peer without an address that works is down, with a reason for each', async () => {
   const wire = openWire(() => 'refuses')
-  const error = await wire.dial({ id: 'b', addresses: [1, 2].map(at) }, never)
-    .then(() => undefined, (reason: Error) => reason)
+  const error = await wire.dial({ id: 'b', addresses: [1, 2].map(at) }, never).then(
+    () => undefined,
+    (reason: Error) => reason,
+  )
   assert.equal([codeOf(error), error?.message], ['down', 'not reached: 1 refuses; 2 refuses'])
 })
 
 t('time runs from the first socket on, not while a dial waits for its place', async () => {
-  const wire = openWire((port) => port === 9 ? 'answers' : 'silent',
-    { dialsAtOnce: 2, dialMs: 200 })
+  const wire = openWire((port) => (port === 9 ? 'answers' : 'silent'), {
+    dialsAtOnce: 2,
+    dialMs: 200,
+  })
   const away = Array.from({ length: 6 }, (_, index) =>
-    wire.dial({ id: `away ${index}`, addresses: [at(index + 1)] }, never).catch(codeOf))
+    wire.dial({ id: `away ${index}`, addresses: [at(index + 1)] }, never).catch(codeOf),
+  )
   const there = wire.dial({ id: 'there', addresses: [at(9)] }, never)
   assert.equal(await portReached(there), 9, 'it waited longer than a dial may take')
-  assert.equal(await Promise.all(away), Array.from({ length: 6 }, () => 'down'))
+  assert.equal(
+    await Promise.all(away),
+    Array.from({ length: 6 }, () => 'down'),
+  )
 })
 
 t('who gives up while waiting leaves the place to the next', async () => {
-  const wire = openWire((port) => port === 9 ? 'answers' : 'silent', { dialsAtOnce: 1 })
+  const wire = openWire((port) => (port === 9 ? 'answers' : 'silent'), { dialsAtOnce: 1 })
   const [first, second] = [new AbortController(), new AbortController()]
   const held = wire.dial({ id: 'a', addresses: [at(1)] }, first.signal).catch(() => 'given up')
   const waits = wire.dial({ id: 'b', addresses: [at(2)] }, second.signal).catch(() => 'given up')
@@ -115,11 +127,18 @@ t('who gives up while waiting leaves the place to the next', async () => {
 })
 
 t('public addresses are told first, private ones too, loopback only alone', () => {
-  const told = (...hosts: string[]): string[] => toldAddresses(hosts.map((host) =>
-    `/ip${host.includes(':') ? 6 : 4}/${host}/tcp/7700`)).map((one) => one.split('/')[2]!)
-  assert.equal(told('127.0.0.1', '10.1.2.3', '::1', '198.18.0.1', 'fd00::7', '3fff::1'),
-    ['198.18.0.1', '3fff::1', '10.1.2.3', 'fd00::7'])
+  const told = (...hosts: string[]): string[] =>
+    toldAddresses(hosts.map((host) => `/ip${host.includes(':') ? 6 : 4}/${host}/tcp/7700`)).map(
+      (one) => one.split('/')[2]!,
+    )
+  assert.equal(told('127.0.0.1', '10.1.2.3', '::1', '198.18.0.1', 'fd00::7', '3fff::1'), [
+    '198.18.0.1',
+    '3fff::1',
+    '10.1.2.3',
+    'fd00::7',
+  ])
   assert.equal(told('127.0.0.1', '::1'), ['127.0.0.1', '::1'])
-  assert.equal(toldAddresses(['/ip4/127.0.0.1/tcp/1', '/dns4/a.example/tcp/1']),
-    ['/dns4/a.example/tcp/1'])
+  assert.equal(toldAddresses(['/ip4/127.0.0.1/tcp/1', '/dns4/a.example/tcp/1']), [
+    '/dns4/a.example/tcp/1',
+  ])
 })

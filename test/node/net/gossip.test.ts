@@ -4,18 +4,23 @@
 import { gossipsub, StrictSign } from '@chainsafe/libp2p-gossipsub'
 import { identify } from '@libp2p/identify'
 import { createLibp2p } from 'libp2p'
-import { limits } from '../../../protocol/base/limits.ts'
 import { stackOf } from '../../../node/net/assemble.ts'
-import { netBounds } from '../../../node/net/limits.ts'
 import { topicName } from '../../../node/net/gossip.ts'
 import { peerIdOfKey, privateKeyOfSeed } from '../../../node/net/keys.ts'
+import { netBounds } from '../../../node/net/limits.ts'
 import { addressOf } from '../../../node/net/members.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import { limits } from '../../../protocol/base/limits.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
 import {
-  federate, federation, networkKeyOf, openProxy, seedOf, siteName, startSite,
+  federate,
+  federation,
+  networkKeyOf,
+  openProxy,
+  seedOf,
+  siteName,
+  startSite,
+  type Site,
 } from './site.ts'
-import type { Site } from './site.ts'
 
 const t = suite('net: gossip')
 
@@ -24,13 +29,16 @@ const texts = (site: Site): string[] => site.gossip.map((entry) => entry.text)
 /** Gossip is a hint: what one misses is published again, as offers are. */
 async function reaches(author: Site, others: readonly Site[], topic: 'offers' | 'announcements') {
   let round = 0
-  await eventually(() => {
-    round += 1
-    if (round % 5 === 1) author.network.publish(topic, `${author.name} says ${round}`)
-    return others.every((site) =>
-      site.gossip.some((entry) => entry.topic === topic && entry.from === author.name),
-    )
-  }, { what: `${topic} of ${author.name} reach everybody` })
+  await eventually(
+    () => {
+      round += 1
+      if (round % 5 === 1) author.network.publish(topic, `${author.name} says ${round}`)
+      return others.every((site) =>
+        site.gossip.some((entry) => entry.topic === topic && entry.from === author.name),
+      )
+    },
+    { what: `${topic} of ${author.name} reach everybody` },
+  )
 }
 
 t('gossip of each site reaches all others, on both topics, never its author', async (ctx) => {
@@ -75,7 +83,10 @@ t('what is rejected or ignored is not relayed', async (ctx) => {
   a.network.publish('offers', 'good')
   await eventually(() => texts(c).includes('good') && seen.includes('bad') && seen.includes('late'))
   assert.ok(!texts(c).includes('bad') && !texts(c).includes('late'))
-  assert.ok(c.gossip.every((entry) => entry.from === a.name), 'the author, not the relay')
+  assert.ok(
+    c.gossip.every((entry) => entry.from === a.name),
+    'the author, not the relay',
+  )
   assert.equal(b.network.counters()['gossip.reject'], 1)
 })
 
@@ -116,10 +127,13 @@ t('a site that did not read for a while hears gossip again', async (ctx) => {
   const before = a.network.counters()['gossipStreamsMended'] ?? 0
   const filler = 'x'.repeat(limits.offerBytes - 20)
   let round = 0
-  await eventually(() => {
-    for (let at = 0; at < 100; at++) a.network.publish('offers', `${filler} ${round++}`)
-    return a.network.counters()['gossipStreamsMended']! > before
-  }, { what: 'the stream has ended' })
+  await eventually(
+    () => {
+      for (let at = 0; at < 100; at++) a.network.publish('offers', `${filler} ${round++}`)
+      return a.network.counters()['gossipStreamsMended']! > before
+    },
+    { what: 'the stream has ended' },
+  )
   proxy.thaw()
   await reaches(a, [b], 'announcements')
   assert.equal(a.peerEvents, ['b.example up'], 'the link stayed')
@@ -181,7 +195,10 @@ t('a member with other software: too large and malformed texts are rejected', as
   await eventually(() => texts(a).includes('fine'))
   await eventually(() => a.network.counters()['gossip.reject'] === 2)
   assert.equal(a.network.counters()['gossipTooLarge'], 1)
-  assert.equal(a.gossip.map((entry) => entry.from), [rogue])
+  assert.equal(
+    a.gossip.map((entry) => entry.from),
+    [rogue],
+  )
 })
 
 t('a member that floods is disconnected', async (ctx) => {
@@ -198,7 +215,7 @@ t('a member that floods is disconnected', async (ctx) => {
   await eventually(() => a.network.counters()['connections'] === 0)
 })
 
-t('a text under another author\'s name is not believed', async (ctx) => {
+t("a text under another author's name is not believed", async (ctx) => {
   const a = await startSite(ctx, 'a.example')
   const rogue = siteName('rogue.example')
   const victim = siteName('victim.example')
@@ -243,6 +260,10 @@ t('twelve sites behind one address gossip to all', async (ctx) => {
   for (let index = 0; index < 12; index += 1) sites.push(await startSite(ctx, `s${index}.example`))
   await federate(sites)
   for (const author of sites) {
-    await reaches(author, sites.filter((site) => site !== author), 'offers')
+    await reaches(
+      author,
+      sites.filter((site) => site !== author),
+      'offers',
+    )
   }
 })

@@ -1,17 +1,23 @@
 // Who is no member may ask to join, within bounds, and may do nothing else.
 
-import { netBounds } from '../../../node/net/limits.ts'
 import { frameKind, frameOf } from '../../../node/net/frames.ts'
-import { joinVia } from '../../../node/net/network.ts'
 import type { JoinOptions } from '../../../node/net/interface.ts'
+import { netBounds } from '../../../node/net/limits.ts'
+import { joinVia } from '../../../node/net/network.ts'
 import { protocolsOf } from '../../../node/net/serve.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { startRaw, streamOver } from './raw.ts'
 import {
-  codeOfRejection, federate, federation, networkKeyOf, openProxy, seedOf, siteName, startSite,
+  codeOfRejection,
+  federate,
+  federation,
+  networkKeyOf,
+  openProxy,
+  seedOf,
+  siteName,
+  startSite,
+  type Site,
 } from './site.ts'
-import type { Site } from './site.ts'
 
 const t = suite('net: strangers and joining')
 const open = async (ctx: Context): Promise<Site> =>
@@ -69,7 +75,7 @@ t('our own fault while answering is not told to a stranger', async (ctx) => {
   assert.equal(faults, ['secret detail'])
 })
 
-t('somebody else at the sponsor\'s address is not asked', async (ctx) => {
+t("somebody else at the sponsor's address is not asked", async (ctx) => {
   const a = await open(ctx)
   const sponsorKey = networkKeyOf('somebody else')
   assert.equal(await codeOfRejection(joinVia(joining(a, { sponsorKey }))), 'down')
@@ -87,7 +93,7 @@ t('a sponsor that cannot be reached, and one that never answers', async (ctx) =>
   assert.equal(await codeOfRejection(joinVia(frozen)), 'timeout')
 })
 
-t('another federation\'s joiner is refused', async (ctx) => {
+t("another federation's joiner is refused", async (ctx) => {
   const a = await open(ctx)
   const other = joining(a, { federation: 'e1'.repeat(32) })
   assert.equal(await codeOfRejection(joinVia(other)), 'broken')
@@ -155,8 +161,9 @@ t('requests to join are bounded in size and rate', async (ctx) => {
   assert.equal(a.network.counters()['framesMalformed'], 1)
   assert.equal(await codeOfRejection(joinVia(joining(a))), 'no error')
   // At once, because every 20 seconds one more is allowed.
-  const codes = await Promise.all(Array.from({ length: 12 }, () =>
-    codeOfRejection(joinVia(joining(a)))))
+  const codes = await Promise.all(
+    Array.from({ length: 12 }, () => codeOfRejection(joinVia(joining(a)))),
+  )
   assert.equal(new Set(codes), new Set(['no error', 'broken']))
   assert.ok((a.network.counters()['joinsRateLimited'] ?? 0) >= 1)
 })

@@ -1,14 +1,21 @@
 // Message links on real sockets: order, one stream a pair, broken and silent peers, hostile frames.
 
-import { limits } from '../../../protocol/base/limits.ts'
 import { frameKind, frameOf, headerOf } from '../../../node/net/frames.ts'
 import { protocolsOf } from '../../../node/net/serve.ts'
+import { limits } from '../../../protocol/base/limits.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { startRaw, streamOver } from './raw.ts'
 import {
-  federate, federation, networkKeyOf, openProxy, openSilentPort, seedOf, siteName, startSite,
+  federate,
+  federation,
+  networkKeyOf,
+  openProxy,
+  openSilentPort,
+  seedOf,
+  siteName,
+  startSite,
+  type Site,
 } from './site.ts'
-import type { Site } from './site.ts'
 
 const t = suite('net: message links')
 const nowhere = { site: siteName('nowhere.example'), networkKey: networkKeyOf('nowhere') }
@@ -23,8 +30,14 @@ t('two sites link and exchange messages in order', async (ctx) => {
     assert.equal(b.network.send(a.name, text), 'queued')
   }
   await eventually(() => a.messages.length === texts.length && b.messages.length === texts.length)
-  assert.equal(b.messages.map((message) => message.text), texts)
-  assert.equal(a.messages.map((message) => message.text), texts)
+  assert.equal(
+    b.messages.map((message) => message.text),
+    texts,
+  )
+  assert.equal(
+    a.messages.map((message) => message.text),
+    texts,
+  )
   assert.ok(b.messages.every((message) => message.from === a.name))
 })
 
@@ -57,10 +70,13 @@ t('both dial at once: exactly one stream stays and no message is lost', async (c
     const a = await startSite(ctx, `a${round}.example`, { bounds: atOnce })
     const b = await startSite(ctx, `b${round}.example`, { bounds: atOnce })
     await federate([a, b])
-    await eventually(() => {
-      const { connections } = a.network.counters()
-      return connections === 1 && b.network.counters()['connections'] === 1
-    }, { what: 'one connection is left' })
+    await eventually(
+      () => {
+        const { connections } = a.network.counters()
+        return connections === 1 && b.network.counters()['connections'] === 1
+      },
+      { what: 'one connection is left' },
+    )
     assert.ok(a.network.isUp(b.name) && b.network.isUp(a.name), 'the link that is left is up')
     a.network.send(b.name, 'one')
     b.network.send(a.name, 'two')
@@ -258,7 +274,10 @@ for (const [what, frame] of [
     await pipe.write(frame)
     await streamOver(pipe)
     await eventually(() => !a.network.isUp(nowhere.site))
-    assert.equal(a.messages.map((message) => message.text), ['good'])
+    assert.equal(
+      a.messages.map((message) => message.text),
+      ['good'],
+    )
     assert.equal(a.network.counters()['framesMalformed'], 1)
   })
 }

@@ -2,18 +2,18 @@
 // them, never more than a bound.
 // takes 20 s
 
-import { keyPairFromSeed } from '../../../protocol/base/crypto.ts'
 import type { Member } from '../../../node/net/interface.ts'
-import type { Context } from '../../harness.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import type { Site } from './site.ts'
-import { codeOfRejection, siteName, startSite } from './site.ts'
+import { keyPairFromSeed } from '../../../protocol/base/crypto.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { codeOfRejection, siteName, startSite, type Site } from './site.ts'
 
 const t = suite('net: links on demand')
 
 /** All are members of one another, and none is a neighbour. */
 async function strangers(
-  ctx: Context, names: readonly string[], bounds: Parameters<typeof startSite>[2] = {},
+  ctx: Context,
+  names: readonly string[],
+  bounds: Parameters<typeof startSite>[2] = {},
 ): Promise<Site[]> {
   const sites: Site[] = []
   for (const name of names) sites.push(await startSite(ctx, `${name}.example`, bounds))
@@ -23,7 +23,7 @@ async function strangers(
 }
 
 t('nobody is dialled before it is asked for; then messages go both ways', async (ctx) => {
-  const [a, b] = await strangers(ctx, ['a', 'b']) as [Site, Site]
+  const [a, b] = (await strangers(ctx, ['a', 'b'])) as [Site, Site]
   assert.equal(a.network.send(b.name, 'lost'), 'down')
   assert.equal([a.network.counters()['dials'] ?? 0, b.network.counters()['dials'] ?? 0], [0, 0])
   a.network.reach(b.name)
@@ -36,7 +36,7 @@ t('nobody is dialled before it is asked for; then messages go both ways', async 
 })
 
 t('both ask at once: one link stays', async (ctx) => {
-  const [a, b] = await strangers(ctx, ['a', 'b']) as [Site, Site]
+  const [a, b] = (await strangers(ctx, ['a', 'b'])) as [Site, Site]
   a.network.reach(b.name)
   b.network.reach(a.name)
   await eventually(() => a.network.isUp(b.name) && b.network.isUp(a.name))
@@ -46,7 +46,7 @@ t('both ask at once: one link stays', async (ctx) => {
 
 t('a link that nobody uses ends, and can be made again', async (ctx) => {
   const bounds = { heartbeatMs: 400, linkIdleMs: 1_500, linkStableMs: 500 }
-  const [a, b] = await strangers(ctx, ['a', 'b'], { bounds }) as [Site, Site]
+  const [a, b] = (await strangers(ctx, ['a', 'b'], { bounds })) as [Site, Site]
   a.network.reach(b.name)
   await eventually(() => a.peerEvents.length === 2 && !b.network.isUp(a.name))
   a.network.reach(b.name)
@@ -56,8 +56,12 @@ t('a link that nobody uses ends, and can be made again', async (ctx) => {
 
 t('of too many links those go that were used longest ago', async (ctx) => {
   const bounds = { heartbeatMs: 400, linksOnDemandMax: 2, linkIdleMs: 30_000 }
-  const [a, ...others] = await strangers(ctx, ['a', 'b', 'c', 'd'], { bounds }) as
-    [Site, Site, Site, Site]
+  const [a, ...others] = (await strangers(ctx, ['a', 'b', 'c', 'd'], { bounds })) as [
+    Site,
+    Site,
+    Site,
+    Site,
+  ]
   for (const other of others) {
     a.network.reach(other.name)
     await eventually(() => a.peerEvents.includes(`${other.name} up`))
@@ -67,7 +71,7 @@ t('of too many links those go that were used longest ago', async (ctx) => {
 })
 
 t('whoever becomes a neighbour hears gossip, too', async (ctx) => {
-  const [a, b] = await strangers(ctx, ['a', 'b']) as [Site, Site]
+  const [a, b] = (await strangers(ctx, ['a', 'b'])) as [Site, Site]
   a.network.reach(b.name)
   await eventually(() => a.network.isUp(b.name) && b.network.isUp(a.name))
   for (const site of [a, b]) site.network.setMembers([a.member(), b.member()])
@@ -79,7 +83,7 @@ t('whoever becomes a neighbour hears gossip, too', async (ctx) => {
 })
 
 t('who cannot be reached is told to be away, once for each try', async (ctx) => {
-  const [a] = await strangers(ctx, ['a']) as [Site]
+  const [a] = (await strangers(ctx, ['a'])) as [Site]
   const networkKey = keyPairFromSeed(new Uint8Array(32).fill(7)).publicKey
   const gone = { networkKey, onDemand: true }
   const [closed, nowhere] = [siteName('closed.example'), siteName('nowhere.example')]
@@ -94,7 +98,7 @@ t('who cannot be reached is told to be away, once for each try', async (ctx) => 
 })
 
 t('who lets each link fall at once is not dialled again at once', async (ctx) => {
-  const [a, b] = await strangers(ctx, ['a', 'b']) as [Site, Site]
+  const [a, b] = (await strangers(ctx, ['a', 'b'])) as [Site, Site]
   a.network.reach(b.name)
   await eventually(() => a.network.isUp(b.name) && b.network.isUp(a.name))
   b.network.setMembers([])
@@ -106,13 +110,13 @@ t('who lets each link fall at once is not dialled again at once', async (ctx) =>
 })
 
 t('whoever is no member is told to be away', async (ctx) => {
-  const [a] = await strangers(ctx, ['a']) as [Site]
+  const [a] = (await strangers(ctx, ['a'])) as [Site]
   a.network.reach(siteName('nobody.example'))
   assert.equal(a.peerEvents, ['nobody.example away'])
 })
 
 t('a question needs no message link', async (ctx) => {
-  const [a, b] = await strangers(ctx, ['a', 'b']) as [Site, Site]
+  const [a, b] = (await strangers(ctx, ['a', 'b'])) as [Site, Site]
   const answer = await a.network.request(b.name, 'how are you', { timeoutMs: 600_000 })
   assert.equal(answer, 'a.example asked how are you')
   assert.ok(!a.network.isUp(b.name))

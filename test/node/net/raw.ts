@@ -1,13 +1,12 @@
 // A peer that need not keep the rules: a bare libp2p node, of any key, that says what a test says.
 
-import { createLibp2p } from 'libp2p'
 import type { Connection, Stream } from '@libp2p/interface'
+import { createLibp2p } from 'libp2p'
 import { stackOf } from '../../../node/net/assemble.ts'
+import type { Member } from '../../../node/net/interface.ts'
 import { peerIdOfKey, privateKeyOfSeed } from '../../../node/net/keys.ts'
 import { addressOf } from '../../../node/net/members.ts'
-import { openPipe } from '../../../node/net/pipe.ts'
-import type { Pipe } from '../../../node/net/pipe.ts'
-import type { Member } from '../../../node/net/interface.ts'
+import { openPipe, type Pipe } from '../../../node/net/pipe.ts'
 import type { Context } from '../../harness.ts'
 import { networkKeyOf, patientBounds, seedOf } from './site.ts'
 

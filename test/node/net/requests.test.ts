@@ -1,12 +1,18 @@
 // Requests on real sockets: one question, one answer, or an error that says why not.
 
+import { frameKind, headerOf } from '../../../node/net/frames.ts'
 import { netBounds } from '../../../node/net/limits.ts'
-import { headerOf, frameKind } from '../../../node/net/frames.ts'
 import { protocolsOf } from '../../../node/net/serve.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { startRaw, streamOver } from './raw.ts'
 import {
-  codeOfRejection, federate, federation, networkKeyOf, openProxy, siteName, startSite,
+  codeOfRejection,
+  federate,
+  federation,
+  networkKeyOf,
+  openProxy,
+  siteName,
+  startSite,
 } from './site.ts'
 
 const t = suite('net: requests')
@@ -39,7 +45,10 @@ t('many requests at once are all answered; streams beyond the bound are busy', a
   const over = a.network.request(b.name, 'x', { timeoutMs: 600_000 })
   assert.equal(await codeOfRejection(over), 'busy')
   for (const release of held) release()
-  assert.equal(await Promise.all(asked), Array.from({ length: 16 }, (_, index) => `${index}`))
+  assert.equal(
+    await Promise.all(asked),
+    Array.from({ length: 16 }, (_, index) => `${index}`),
+  )
 })
 
 t('an answer of a megabyte arrives, one above the bound is refused', async (ctx) => {

@@ -2,17 +2,13 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { createServer, connect } from 'node:net'
-import type { AddressInfo, Socket } from 'node:net'
-import { keyPairFromSeed } from '../../../protocol/base/crypto.ts'
-import { parseSiteName } from '../../../protocol/base/ids.ts'
-import type { SiteName } from '../../../protocol/base/ids.ts'
-import { netBounds } from '../../../node/net/limits.ts'
-import type { NetBounds } from '../../../node/net/limits.ts'
-import { startNetwork } from '../../../node/net/network.ts'
+import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import type { Member, Network, NetworkOptions } from '../../../node/net/interface.ts'
-import { eventually } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import { netBounds, type NetBounds } from '../../../node/net/limits.ts'
+import { startNetwork } from '../../../node/net/network.ts'
+import { keyPairFromSeed } from '../../../protocol/base/crypto.ts'
+import { parseSiteName, type SiteName } from '../../../protocol/base/ids.ts'
+import { eventually, type Context } from '../../harness.ts'
 import { freePort } from '../../real/free-ports.ts'
 
 export const federation = 'f0'.repeat(32)
@@ -40,9 +36,17 @@ const never = 3_600_000
  * Nothing is given up because the machine stood still for a while. A test of such a limit sets it.
  */
 export const patientBounds: NetBounds = {
-  ...netBounds, heartbeatsMissedMax: 1_000_000, handshakeMs: never, connectMs: never, dialMs: never,
-  requestReadMs: never, fetchReadMs: never, fetchWriteMs: never, bulkIdleMs: never,
-  connectionIdleMs: never, strangerMs: never,
+  ...netBounds,
+  heartbeatsMissedMax: 1_000_000,
+  handshakeMs: never,
+  connectMs: never,
+  dialMs: never,
+  requestReadMs: never,
+  fetchReadMs: never,
+  fetchWriteMs: never,
+  bulkIdleMs: never,
+  connectionIdleMs: never,
+  strangerMs: never,
 }
 
 export interface Site {
@@ -122,9 +126,7 @@ export interface Proxy {
  * A TCP proxy in front of `target` (a multiaddr `/ip4/127.0.0.1/tcp/N`). Some refuse connections
  * that begin with a certain byte.
  */
-export async function openProxy(
-  ctx: Context, target: string, refused?: number,
-): Promise<Proxy> {
+export async function openProxy(ctx: Context, target: string, refused?: number): Promise<Proxy> {
   const port = Number(target.split('/').pop())
   const sockets = new Set<Socket>()
   let frozen = false
@@ -184,7 +186,7 @@ export async function openSilentPort(ctx: Context): Promise<string> {
     })`
   const child = spawn(process.execPath, ['-e', listen], { stdio: ['ignore', 'pipe', 'inherit'] })
   ctx.after(() => child.kill('SIGKILL'))
-  const [line] = await once(child.stdout, 'data') as [Buffer]
+  const [line] = (await once(child.stdout, 'data')) as [Buffer]
   const port = Number(String(line))
   child.kill('SIGSTOP')
   const queued = [connect(port, '127.0.0.1'), connect(port, '127.0.0.1')]

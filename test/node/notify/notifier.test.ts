@@ -2,23 +2,27 @@
 // what was taken does not come again, and an owner of many jobs gets few messages.
 
 import {
-  chmodSync, existsSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync,
+  chmodSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import type { Finding, HealthResponse } from '../../../node/http/api/health.ts'
+import { openUsageFiles } from '../../../node/ledger/usage-files.ts'
+import { endOf, withLines } from '../../../node/notify/last-lines.ts'
+import { jsonLine, mailText, noticeId } from '../../../node/notify/notification-text.ts'
+import { openNotices, type Notices, type NoticesParts } from '../../../node/notify/notifier.ts'
+import { createLogger } from '../../../node/system/logger.ts'
 import type { JobId, Sid, SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { JobNotice, Notice } from '../../../protocol/machine/model/notice-records.ts'
 import type { Event } from '../../../protocol/machine/model/events.ts'
-import { openUsageFiles } from '../../../node/ledger/usage-files.ts'
-import type { Finding, HealthResponse } from '../../../node/http/api/health.ts'
-import type { Notices, NoticesParts } from '../../../node/notify/notifier.ts'
-import { endOf, withLines } from '../../../node/notify/last-lines.ts'
-import { jsonLine, mailText, noticeId } from '../../../node/notify/notification-text.ts'
-import { openNotices } from '../../../node/notify/notifier.ts'
-import { createLogger } from '../../../node/system/logger.ts'
-import type { Context } from '../../harness.ts'
-import { assert, eventually, suite } from '../../harness.ts'
+import type { JobNotice, Notice } from '../../../protocol/machine/model/notice-records.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
 
 const t = suite('messages to people')
 const site = 'a.example' as SiteName
@@ -34,16 +38,20 @@ interface Told {
 
 /** The programs keep what they take, a file each. */
 function telling(
-  ctx: Context, notices: readonly Notice[],
+  ctx: Context,
+  notices: readonly Notice[],
   { people = [], ...more }: Partial<NoticesParts> & { readonly people?: string[] } = {},
 ): Told {
   const directory = ctx.tmp()
   const program = (name: string): string => {
     const path = join(directory, name)
-    writeFileSync(path, `#!/bin/sh
+    writeFileSync(
+      path,
+      `#!/bin/sh
 cd ${directory} && [ ! -e ${name}.down ] || exit 75
 { echo "$@"; cat; } >part.$$ && mv part.$$ ${name}.$$
-`)
+`,
+    )
     chmodSync(path, 0o755)
     return path
   }
@@ -59,13 +67,22 @@ cd ${directory} && [ ! -e ${name}.down ] || exit 75
     })
   }
   const told = openNotices({
-    site, files: openUsageFiles(directory),
+    site,
+    files: openUsageFiles(directory),
     loop: { tables: new Map([['notices', kept]]) as Tables, push: push as never },
     logger: createLogger({
-      sink: { write: () => undefined }, level: 'error', readable: true, linesPerSecondMax: 1,
+      sink: { write: () => undefined },
+      level: 'error',
+      readable: true,
+      linesPerSecondMax: 1,
     }),
     config: () => ({
-      run, mail, mailDomains: ['uni.example'], site: people, from: '', backupAgeSecondsMax: 'off',
+      run,
+      mail,
+      mailDomains: ['uni.example'],
+      site: people,
+      from: '',
+      backupAgeSecondsMax: 'off',
     }),
     health: () => Promise.reject(new Error('nobody has asked')),
     lastLines: async () => 'no space left\non the device',
@@ -74,10 +91,13 @@ cd ${directory} && [ ! -e ${name}.down ] || exit 75
   })
   ctx.after(() => told.stop())
   return {
-    notices: told, kept,
-    got: (name) => readdirSync(directory).filter((one) => one.match(`^${name}\\.[0-9]+$`))
-      .toSorted((a, b) => writtenMs(join(directory, a)) - writtenMs(join(directory, b)))
-      .map((one) => readFileSync(join(directory, one), 'utf8')),
+    notices: told,
+    kept,
+    got: (name) =>
+      readdirSync(directory)
+        .filter((one) => one.match(`^${name}\\.[0-9]+$`))
+        .toSorted((a, b) => writtenMs(join(directory, a)) - writtenMs(join(directory, b)))
+        .map((one) => readFileSync(join(directory, one), 'utf8')),
     setDown(name, isDown) {
       if (isDown) writeFileSync(join(directory, `${name}.down`), '')
       else rmSync(join(directory, `${name}.down`))
@@ -95,9 +115,21 @@ function keyOf(notice: Notice): string {
 
 function ended(job: string, change: object = {}): Notice {
   return {
-    kind: 'end', epochMs: Date.now(), job: job as JobId, name: 'sweep', user: 'ada', to: '',
-    state: 'done', total: 3, done: 3, failed: 0, cancelled: 0, spent: microcredits(5n),
-    budget: microcredits(10n), detail: 'all 3 tasks are done', ...change,
+    kind: 'end',
+    epochMs: Date.now(),
+    job: job as JobId,
+    name: 'sweep',
+    user: 'ada',
+    to: '',
+    state: 'done',
+    total: 3,
+    done: 3,
+    failed: 0,
+    cancelled: 0,
+    spent: microcredits(5n),
+    budget: microcredits(10n),
+    detail: 'all 3 tasks are done',
+    ...change,
   } as Notice
 }
 
@@ -139,8 +171,10 @@ t('a message is tried until both programs have taken it, and each gets it once',
   await eventually(() => kept.size === 0, { what: 'the other has it, too' })
   assert.equal([got('run').length, got('mail').length], [1, 1])
   const line = JSON.parse(got('run')[0]!) as Record<string, unknown>
-  assert.equal([line['kind'], line['site'], line['name'], line['tasks']],
-    ['end', site, name, { total: 3, done: 3, failed: 0, cancelled: 0 }])
+  assert.equal(
+    [line['kind'], line['site'], line['name'], line['tasks']],
+    ['end', site, name, { total: 3, done: 3, failed: 0, cancelled: 0 }],
+  )
   const [mail = ''] = got('mail')
   const [head = '', ...body] = mail.split('\n\n')
   assert.match(head, /^-i Ada\.L@uni\.example\nFrom: gridnode@uni\.example\n/)
@@ -151,15 +185,28 @@ t('a message is tried until both programs have taken it, and each gets it once',
 
 t('of an allowance people read what is spent of it, and the job keeps its own numbers', () => {
   const told = ended('3f2a', {
-    kind: 'budget', allowance: {
-      name: 'physics', spent: microcredits(90_000_000n), gets: microcredits(100_000_000n),
+    kind: 'budget',
+    allowance: {
+      name: 'physics',
+      spent: microcredits(90_000_000n),
+      gets: microcredits(100_000_000n),
       until: '2026-12',
     },
   }) as JobNotice
   const line = JSON.parse(jsonLine(site, told)) as Record<string, unknown>
-  assert.equal([line['kind'], line['budget'], line['allowance']], ['budget', '10', {
-    name: 'physics', spent: '90000000', gets: '100000000', until: '2026-12',
-  }])
+  assert.equal(
+    [line['kind'], line['budget'], line['allowance']],
+    [
+      'budget',
+      '10',
+      {
+        name: 'physics',
+        spent: '90000000',
+        gets: '100000000',
+        until: '2026-12',
+      },
+    ],
+  )
   assert.ok(noticeId(told) !== noticeId({ ...told, allowance: undefined } as never))
   const mail = mailText(site, { from: 'grid@uni.example', to: ['ada@uni.example'] }, [told])
   assert.match(mail, 'Subject: [a.example] the allowance of physics is nearly spent\n')
@@ -168,9 +215,12 @@ t('of an allowance people read what is spent of it, and the job keeps its own nu
 
 t('no line of a mail exceeds 998 bytes, and no character is lost', () => {
   const to = Array.from({ length: 100 }, (_, at) => `user${at}@uni.example`)
-  const told = { ...ended('3f2a') as JobNotice, lines: '€'.repeat(1_001) }
+  const told = { ...(ended('3f2a') as JobNotice), lines: '€'.repeat(1_001) }
   const mail = mailText(site, { from: 'grid@uni.example', to }, [told])
-  assert.equal(mail.split('\n').filter((line) => Buffer.byteLength(line) > 998), [])
+  assert.equal(
+    mail.split('\n').filter((line) => Buffer.byteLength(line) > 998),
+    [],
+  )
   assert.equal([mail.match(/€/g)?.length, mail.match(/user\d+@/g)?.length], [1_001, 100])
 })
 
@@ -184,7 +234,7 @@ t('an owner of many jobs gets one message with the rest', async (ctx) => {
   let hourMs = 1_000
   let mails = await sent(hourMs)
   // On a busy machine no more than two may be sent in so short an hour.
-  while (mails.length === many.length && hourMs < 200_000) mails = await sent(hourMs *= 5)
+  while (mails.length === many.length && hourMs < 200_000) mails = await sent((hourMs *= 5))
   assert.ok(mails.length < many.length, 'fewer messages than jobs')
   assert.match(mails.join(''), /^Subject: \[a\.example\] [0-9]+ messages about jobs$/m)
   const jobs = mails.join('').match(/^Job \w+/gm) ?? []
@@ -194,7 +244,10 @@ t('an owner of many jobs gets one message with the rest', async (ctx) => {
 t('mail goes only to the domains of the site', async (ctx) => {
   const { got, kept } = telling(ctx, [ended('0001', { to: 'x@elsewhere.example' }), ended('0002')])
   await eventually(() => kept.size === 0)
-  assert.equal(got('mail').map((mail) => mail.split('\n')[0]), ['-i ada@uni.example'])
+  assert.equal(
+    got('mail').map((mail) => mail.split('\n')[0]),
+    ['-i ada@uni.example'],
+  )
   assert.equal(got('run').length, 2)
 })
 
@@ -208,10 +261,18 @@ t('what nobody takes for a day is given up', async (ctx) => {
 
 t('health is told when it has lasted, and when it is over', async (ctx) => {
   const finding: Finding = {
-    check: 'spool', severity: 'warning', count: 1, text: 'it is full', todo: 'make room',
+    check: 'spool',
+    severity: 'warning',
+    count: 1,
+    text: 'it is full',
+    todo: 'make room',
   }
   const answer: HealthResponse = {
-    site, state: 'warning', peersUp: 0, peersKnown: 0, findings: [finding],
+    site,
+    state: 'warning',
+    peersUp: 0,
+    peersKnown: 0,
+    findings: [finding],
   }
   let findings = [finding]
   const { got } = telling(ctx, [], {
@@ -228,9 +289,16 @@ t('health is told when it has lasted, and when it is over', async (ctx) => {
 })
 
 const usage: Notice = {
-  kind: 'usage', epochMs: 1_000, usage: 'ab'.repeat(32) as Sid, hold: 'cd'.repeat(32) as Sid,
-  home: 'b.example' as SiteName, job: 'ef', cores: 2, heldEpochMs: 0,
-  used: { tasks: 1, core_s: 4, gib_s: 1 }, amount: microcredits(7n),
+  kind: 'usage',
+  epochMs: 1_000,
+  usage: 'ab'.repeat(32) as Sid,
+  hold: 'cd'.repeat(32) as Sid,
+  home: 'b.example' as SiteName,
+  job: 'ef',
+  cores: 2,
+  heldEpochMs: 0,
+  used: { tasks: 1, core_s: 4, gib_s: 1 },
+  amount: microcredits(7n),
 }
 
 t('a usage record appears once, wherever the node is ended', async (ctx) => {

@@ -10,17 +10,28 @@ const gib = 2 ** 30
 const hour = 3_600
 
 function queue(
-  cores: number, memoryGib: number, hours: number, more: Partial<QueueCapacity> = {},
+  cores: number,
+  memoryGib: number,
+  hours: number,
+  more: Partial<QueueCapacity> = {},
 ): QueueCapacity {
   return {
-    name: 'q', coresTotal: 99, coresFree: 9, coresPerNodeMax: cores,
-    memoryBytesPerNodeMax: memoryGib * gib, walltimeSecondsMax: hours * hour, ...more,
+    name: 'q',
+    coresTotal: 99,
+    coresFree: 9,
+    coresPerNodeMax: cores,
+    memoryBytesPerNodeMax: memoryGib * gib,
+    walltimeSecondsMax: hours * hour,
+    ...more,
   }
 }
 
 function seen(queues: readonly QueueCapacity[], walltimeHoursMax = 1_000): unknown {
-  return largestTasks(queues, walltimeHoursMax * hour).map((one) =>
-    [one.cores, one.memory_mib / 1_024, one.walltime_seconds / hour])
+  return largestTasks(queues, walltimeHoursMax * hour).map((one) => [
+    one.cores,
+    one.memory_mib / 1_024,
+    one.walltime_seconds / hour,
+  ])
 }
 
 t('a site whose one queue has the most of all needs no list', () => {
@@ -33,19 +44,30 @@ t('a site whose one queue has the most of all needs no list', () => {
 t('large nodes in one queue and long walltimes in another are told apart', () => {
   const short = queue(64, 128, 1)
   const long = queue(4, 8, 168)
-  assert.equal(seen([long, short]), [[64, 128, 1], [4, 8, 168]])
-  const nodes = largestNodes([
-    { cores: 64, memoryBytes: 32 * gib }, { cores: 8, memoryBytes: 128 * gib },
-    { cores: 8, memoryBytes: 64 * gib }, { cores: 64, memoryBytes: 32 * gib },
+  assert.equal(seen([long, short]), [
+    [64, 128, 1],
+    [4, 8, 168],
   ])
-  assert.equal(seen([queue(64, 128, 24, { nodes })]), [[64, 32, 24], [8, 128, 24]])
+  const nodes = largestNodes([
+    { cores: 64, memoryBytes: 32 * gib },
+    { cores: 8, memoryBytes: 128 * gib },
+    { cores: 8, memoryBytes: 64 * gib },
+    { cores: 64, memoryBytes: 32 * gib },
+  ])
+  assert.equal(seen([queue(64, 128, 24, { nodes })]), [
+    [64, 32, 24],
+    [8, 128, 24],
+  ])
 })
 
 t('of many kinds the smaller ones count as one that has all that any of them has', () => {
-  const nodes = Array.from({ length: 40 }, (_, at) =>
-    ({ cores: 100 - at, memoryBytes: (at + 1) * gib }))
+  const nodes = Array.from({ length: 40 }, (_, at) => ({
+    cores: 100 - at,
+    memoryBytes: (at + 1) * gib,
+  }))
   const kept = largestNodes(nodes)
-  assert.equal([kept.length, kept[0], kept.at(-1)], [
-    16, { cores: 100, memoryBytes: gib }, { cores: 85, memoryBytes: 40 * gib },
-  ])
+  assert.equal(
+    [kept.length, kept[0], kept.at(-1)],
+    [16, { cores: 100, memoryBytes: gib }, { cores: 85, memoryBytes: 40 * gib }],
+  )
 })

@@ -1,7 +1,13 @@
 // What a copy of a running site has.
 
 import {
-  existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { backUp } from '../../../node/site/backup.ts'
@@ -12,8 +18,14 @@ const t = suite('a backup')
 
 t('has the config, keys and templates, and neither the root key nor the rest', async (ctx) => {
   const [directory, target] = [ctx.tmp(), join(ctx.tmp(), 'copy')]
-  const kept = ['gridnode.toml', 'keys/log.key', 'job-defaults', 'templates/count.sh',
-    'own-templates/ada.json', 'own-choices/ada.json']
+  const kept = [
+    'gridnode.toml',
+    'keys/log.key',
+    'job-defaults',
+    'templates/count.sh',
+    'own-templates/ada.json',
+    'own-choices/ada.json',
+  ]
   for (const path of [...kept, 'keys/root.key', 'chunks/ab']) {
     mkdirSync(dirname(join(directory, path)), { recursive: true })
     writeFileSync(join(directory, path), path)
@@ -26,11 +38,19 @@ t('has the config, keys and templates, and neither the root key nor the rest', a
     },
   }
   assert.equal(await backUp({ directory, store, target }), 3)
-  assert.equal(kept.map((path) => readFileSync(join(target, path), 'utf8')), kept)
-  assert.equal(['keys/root.key', 'chunks'].map((path) => existsSync(join(target, path))),
-    [false, false])
+  assert.equal(
+    kept.map((path) => readFileSync(join(target, path), 'utf8')),
+    kept,
+  )
+  assert.equal(
+    ['keys/root.key', 'chunks'].map((path) => existsSync(join(target, path))),
+    [false, false],
+  )
   const paths = ['', ...readdirSync(target, { recursive: true, encoding: 'utf8' })]
   assert.ok(paths.includes('templates/linked.sh'))
-  assert.equal(paths.filter((path) => (statSync(join(target, path)).mode & 0o077) !== 0), [])
+  assert.equal(
+    paths.filter((path) => (statSync(join(target, path)).mode & 0o077) !== 0),
+    [],
+  )
   assert.equal(readLastBackup(directory)?.target, target)
 })

@@ -3,10 +3,12 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
-  detectModules, detectSchedulers, parseComplexes, parseModules,
+  detectModules,
+  detectSchedulers,
+  parseComplexes,
+  parseModules,
 } from '../../../node/site/detect-scheduler.ts'
-import { assert, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('detection of schedulers')
 
@@ -27,15 +29,20 @@ t('finds nothing where nothing is, and where what is there is something else', a
   })
   const { found, mute } = await detectSchedulers(odd)
   assert.equal(found, [])
-  assert.equal(mute, [
-    { program: join(odd.PATH, 'sinfo'), words: 'sinfo: fatal: no config' },
-    { program: join(odd.PATH, 'qstat'), words: '' },
-  ], 'once each, with what they said')
+  assert.equal(
+    mute,
+    [
+      { program: join(odd.PATH, 'sinfo'), words: 'sinfo: fatal: no config' },
+      { program: join(odd.PATH, 'qstat'), words: '' },
+    ],
+    'once each, with what they said',
+  )
 })
 
 t('does not take the batch commands of gridnode for a scheduler', async (ctx) => {
   const own = machineWith(ctx, {
-    sinfo: 'echo slurm 22.05.0-gridnode', lsid: 'echo LSF 10.1.0.12, in the words of gridnode',
+    sinfo: 'echo slurm 22.05.0-gridnode',
+    lsid: 'echo LSF 10.1.0.12, in the words of gridnode',
     qstat: 'echo SGE 8.1.9-gridnode; echo pbs_version = PBSPro_20.0-gridnode',
   })
   assert.equal((await detectSchedulers(own)).found, [])
@@ -47,25 +54,32 @@ t('finds Slurm, what it has, and where its commands and its configuration are', 
 [ "$SLURM_CONF" = /etc/elsewhere.conf ] || exit 1
 echo 'n1|main*|idle|0/8/0/8|16384|0|1-00:00:00|gpu:2|gpu:0|'
 echo 'n2|main*|idle|0/8/0/8|16384|0|1-00:00:00|(null)|gpu:0|'`,
-    squeue: 'true', scontrol: 'true',
+    squeue: 'true',
+    scontrol: 'true',
   })
-  const { found: [slurm, ...others] } = await detectSchedulers({
-    ...environment, SLURM_CONF: '/etc/elsewhere.conf',
+  const {
+    found: [slurm, ...others],
+  } = await detectSchedulers({
+    ...environment,
+    SLURM_CONF: '/etc/elsewhere.conf',
   })
   assert.ok(slurm)
   assert.equal([slurm.kind, slurm.version, others.length], ['slurm', '22.05.8', 0])
   const { coresTotal, nodesTotal, gpusTotal } = slurm.capacity ?? assert.fail(slurm.why)
   assert.equal([coresTotal, nodesTotal, gpusTotal], [16, 2, 2])
   assert.equal(slurm.keys, {
-    bin: JSON.stringify(environment.PATH), conf: '"/etc/elsewhere.conf"',
+    bin: JSON.stringify(environment.PATH),
+    conf: '"/etc/elsewhere.conf"',
   })
 })
 
 t('puts what answers before what does not, and tells three qstat apart', async (ctx) => {
   const environment = machineWith(ctx, {
-    sinfo: 'case $1 in --version) echo slurm 23.11.1; exit ;; esac\n'
-      + 'echo "slurm_load_partitions: Unable to contact slurm controller" >&2; exit 1',
-    squeue: 'sleep 1', scontrol: 'sleep 1',
+    sinfo:
+      'case $1 in --version) echo slurm 23.11.1; exit ;; esac\n' +
+      'echo "slurm_load_partitions: Unable to contact slurm controller" >&2; exit 1',
+    squeue: 'sleep 1',
+    scontrol: 'sleep 1',
     qstat: `case $1 in -help) echo 'SGE 8.1.9'; exit ;; --version) exit 2 ;; esac
 echo '<?xml version="1.0"?><job_info><queue_info><Queue-List><name>all.q@n1</name>'
 echo '<slots_used>0</slots_used><slots_resv>0</slots_resv><slots_total>16</slots_total>'
@@ -77,20 +91,33 @@ echo '<resource name="mem_total" type="hl">64G</resource></Queue-List></queue_in
 esac`,
   })
   const { found, mute } = await detectSchedulers({
-    ...environment, SGE_ROOT: '/opt/sge', SGE_CELL: 'c',
+    ...environment,
+    SGE_ROOT: '/opt/sge',
+    SGE_CELL: 'c',
   })
   assert.equal(mute, [], 'a qstat that says what it is, is not another scheduler that is mute')
-  assert.equal(found.map(({ kind, version }) => [kind, version]), [
-    ['grid-engine', '8.1.9'], ['slurm', '23.11.1'],
-  ])
+  assert.equal(
+    found.map(({ kind, version }) => [kind, version]),
+    [
+      ['grid-engine', '8.1.9'],
+      ['slurm', '23.11.1'],
+    ],
+  )
   assert.equal(found[0]?.keys, {
-    bin: JSON.stringify(environment.PATH), root: '"/opt/sge"', cell: '"c"',
-    parallel_environment: '"smp"', memory_complex: '"h_vmem"', gpu_complex: '"gpu"',
+    bin: JSON.stringify(environment.PATH),
+    root: '"/opt/sge"',
+    cell: '"c"',
+    parallel_environment: '"smp"',
+    memory_complex: '"h_vmem"',
+    gpu_complex: '"gpu"',
     per_job_complexes: '["gpu"]',
   })
   assert.match(found[1]?.why ?? '', /Unable to contact/)
   const only = await detectSchedulers(environment, 'slurm')
-  assert.equal(only.found.map(({ kind }) => kind), ['slurm'])
+  assert.equal(
+    only.found.map(({ kind }) => kind),
+    ['slurm'],
+  )
 })
 
 t('knows the names of Cluster Scheduler 9', async (ctx) => {
@@ -99,15 +126,30 @@ t('knows the names of Cluster Scheduler 9', async (ctx) => {
       qstat: `case $1 in -help) echo '${name} 9.0.2'; exit ;; *) exit 2 ;; esac`,
     })
     const { found } = await detectSchedulers(environment)
-    assert.equal(found.map(({ kind, version }) => [kind, version]), [['grid-engine', '9.0.2']])
+    assert.equal(
+      found.map(({ kind, version }) => [kind, version]),
+      [['grid-engine', '9.0.2']],
+    )
   }
 })
 
 t('reads complexes and software modules', async (ctx) => {
-  assert.equal(parseComplexes('#name shortcut\nh_vmem h_vmem MEMORY <= NO YES 0 0\n'
-    + 'mem_free mf MEMORY <= YES NO 0 0\n'), [{ name: 'mem_free', counted: false, perJob: false }])
-  const modules = parseModules('/opt/modules:\ngcc/9.3.0\ngcc/12.2.0(default)\nR/4.2\nnull\n'
-    + 'openmpi/v4.1\nuse.own\n')
-  assert.equal([...modules], [['gcc', '12.2.0'], ['R', '4.2'], ['openmpi', '4.1']])
+  assert.equal(
+    parseComplexes(
+      '#name shortcut\nh_vmem h_vmem MEMORY <= NO YES 0 0\n' + 'mem_free mf MEMORY <= YES NO 0 0\n',
+    ),
+    [{ name: 'mem_free', counted: false, perJob: false }],
+  )
+  const modules = parseModules(
+    '/opt/modules:\ngcc/9.3.0\ngcc/12.2.0(default)\nR/4.2\nnull\n' + 'openmpi/v4.1\nuse.own\n',
+  )
+  assert.equal(
+    [...modules],
+    [
+      ['gcc', '12.2.0'],
+      ['R', '4.2'],
+      ['openmpi', '4.1'],
+    ],
+  )
   assert.equal((await detectModules({ PATH: ctx.tmp() })).size, 0)
 })

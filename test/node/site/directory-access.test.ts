@@ -21,9 +21,15 @@ for (const [mode, expected] of [
       writeFileSync(join(directory, name), '', { mode: 0o600 })
     }
     const fixes = grantAccess(directory, { mode, gid: statSync(directory).gid })
-    assert.equal(['', 'job-defaults', 'templates', 'templates/count.sh', 'gridnode.toml']
-      .map((name) => statSync(join(directory, name)).mode & 0o777), [...expected])
-    assert.equal(fixes.filter((fix) => fix.includes(parent)),
-      mode === 0o600 ? [] : [`chmod go+x ${parent}`])
+    assert.equal(
+      ['', 'job-defaults', 'templates', 'templates/count.sh', 'gridnode.toml'].map(
+        (name) => statSync(join(directory, name)).mode & 0o777,
+      ),
+      [...expected],
+    )
+    assert.equal(
+      fixes.filter((fix) => fix.includes(parent)),
+      mode === 0o600 ? [] : [`chmod go+x ${parent}`],
+    )
   })
 }

@@ -4,23 +4,31 @@
 
 import { spawn } from 'node:child_process'
 import {
-  chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync,
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import type { SiteName } from '../../../protocol/base/ids.ts'
-import { draft } from '../../../protocol/base/tables.ts'
-import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
-import { isMember } from '../../../protocol/rules/ledger/ledger.ts'
-import type { JoinResponse } from '../../../protocol/rules/ledger/membership.ts'
-import { encodeJoinAnswer, readJoinAnswer } from '../../../protocol/rules/ledger/membership.ts'
 import { readConfig } from '../../../node/config/config.ts'
 import { init, join as joinFederation } from '../../../node/site/enroll.ts'
 import { keyUses, readKeys } from '../../../node/site/identity.ts'
 import { acquireLock } from '../../../node/site/lock.ts'
 import { openStore } from '../../../node/store/level.ts'
-import { assert, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import type { SiteName } from '../../../protocol/base/ids.ts'
+import { draft } from '../../../protocol/base/tables.ts'
+import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { isMember } from '../../../protocol/rules/ledger/ledger.ts'
+import {
+  encodeJoinAnswer,
+  readJoinAnswer,
+  type JoinResponse,
+} from '../../../protocol/rules/ledger/membership.ts'
+import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 import { listen, startSponsor } from './sponsor.ts'
 
 async function tablesOf(directory: string): Promise<ReturnType<typeof draft<CoreTables>>> {
@@ -67,8 +75,10 @@ t('init founds a federation: its ledger has two entries', async (ctx) => {
   assert.match(made.federation ?? '', /^[0-9a-f]{64}$/)
   const view = await tablesOf(directory)
   const head = ledgerHead(view)
-  assert.equal([head?.frontier.size, head?.federation, head?.federationName, head?.founder],
-    [2, made.federation, 'our-grid', 'site-a.example'])
+  assert.equal(
+    [head?.frontier.size, head?.federation, head?.federationName, head?.founder],
+    [2, made.federation, 'our-grid', 'site-a.example'],
+  )
   assert.ok(isMember(view, 'site-a.example' as SiteName))
   assert.equal(view.get('members', 'site-a.example')?.addresses, ['/dns/site-a.example/tcp/7700'])
   assert.match(view.get('federationNote', 'own') ?? '', /^gridnode\/v1\/federation\n/)
@@ -79,16 +89,20 @@ t('init touches nothing that is there, and leaves nothing when it fails', async 
   const directory = join(parent, 'data')
   await init({ directory, site: 'site-a', listen })
   const before = readFileSync(join(directory, 'gridnode.toml'), 'utf8')
-  await assert.rejects(init({ directory, site: 'site-b', listen }),
-    /is the data directory of a site already .* nothing was changed. Choose another --dir/)
+  await assert.rejects(
+    init({ directory, site: 'site-b', listen }),
+    /is the data directory of a site already .* nothing was changed. Choose another --dir/,
+  )
   assert.equal(readFileSync(join(directory, 'gridnode.toml'), 'utf8'), before)
   const used = join(parent, 'used')
   mkdirSync(used)
   writeFileSync(join(used, 'thesis.tex'), '')
   const busy = { directory: used, site: 'site-b', listen }
   await assert.rejects(init(busy), /not empty \(it has thesis/)
-  await assert.rejects(init({ directory: join(used, 'thesis.tex'), site: 'site-b', listen }),
-    /expected a new directory, but .* is a file/)
+  await assert.rejects(
+    init({ directory: join(used, 'thesis.tex'), site: 'site-b', listen }),
+    /expected a new directory, but .* is a file/,
+  )
   const fresh = join(parent, 'fresh')
   for (const [options, pattern] of [
     [{ site: 'Site B' }, /expected a site's name .* got "Site B"/],
@@ -107,7 +121,10 @@ t('init says whether the scheduler answers', async (ctx) => {
   const sinfo = join(bin, 'sinfo')
   const slurm = async (): Promise<string> => {
     const made = await init({
-      directory: join(ctx.tmp(), 'data'), site: 'a', listen, scheduler: 'slurm',
+      directory: join(ctx.tmp(), 'data'),
+      site: 'a',
+      listen,
+      scheduler: 'slurm',
       set: { 'scheduler.bin': JSON.stringify(bin), 'scheduler.conf': '"/some/slurm.conf"' },
     })
     assert.match(made.notes.at(-1) ?? '', /no job accounts.*takes no guest jobs/)
@@ -126,8 +143,11 @@ t('join makes a member, with the ledger that its sponsor has', async (ctx) => {
   const directory = await newSite(ctx, 'site-b.example')
   const joined = await join_(directory, ` ${sponsor.invite()}\n`)
   assert.equal(joined, {
-    site: 'site-b.example', federation: sponsor.federation, federationName: 'test',
-    sponsor: 'site-a.example', members: ['site-a.example', 'site-b.example'],
+    site: 'site-b.example',
+    federation: sponsor.federation,
+    federationName: 'test',
+    sponsor: 'site-a.example',
+    members: ['site-a.example', 'site-b.example'],
   })
   const view = await tablesOf(directory)
   assert.ok(isMember(view, 'site-a.example' as SiteName))
@@ -136,8 +156,10 @@ t('join makes a member, with the ledger that its sponsor has', async (ctx) => {
   assert.equal(view.get('members', 'site-a.example')?.addresses, sponsor.addresses)
   assert.equal(ledgerHead(view)?.federation, sponsor.federation)
   assert.ok(!existsSync(join(directory, 'join.pending')))
-  await assert.rejects(join_(directory, sponsor.invite()),
-    /site-b.example is a member of test already .*gridnode start --dir/)
+  await assert.rejects(
+    join_(directory, sponsor.invite()),
+    /site-b.example is a member of test already .*gridnode start --dir/,
+  )
   const third = await newSite(ctx, 'site-0.example')
   assert.equal((await join_(third, sponsor.invite())).members.length, 3)
 })
@@ -159,8 +181,10 @@ t('join says what is wrong with a token, before it asks anybody', async (ctx) =>
   const directory = await newSite(ctx, 'site-b.example')
   await assert.rejects(join_(directory, 'hello'), /not a token to join with: expected a text that/)
   await assert.rejects(join_(directory, sponsor.invite().slice(0, -7)), /cut short or changed/)
-  await assert.rejects(join_(directory, sponsor.invite({ expires: 1_000 })),
-    /expired at 1970-01-01T00:00:01.000Z; ask site-a.example for a new one/)
+  await assert.rejects(
+    join_(directory, sponsor.invite({ expires: 1_000 })),
+    /expired at 1970-01-01T00:00:01.000Z; ask site-a.example for a new one/,
+  )
   const nowhere = sponsor.invite({ addresses: [] })
   await assert.rejects(join_(directory, nowhere), /names no address of site-a/)
   const none = join(ctx.tmp(), 'none')
@@ -178,8 +202,10 @@ t('join passes on why the sponsor refuses, and changes nothing', async (ctx) => 
   await join_(first, `\n${token.replace(/.{72}/g, '$&\r\n ')}\n`)
   const second = await newSite(ctx, 'site-c.example')
   await assert.rejects(join_(second, token), /site-a.example refuses: the token was used by/)
-  await assert.rejects(join_(second, sponsor.invite({ secret: '00'.repeat(16) })),
-    /refuses: the token is unknown or has expired/)
+  await assert.rejects(
+    join_(second, sponsor.invite({ secret: '00'.repeat(16) })),
+    /refuses: the token is unknown or has expired/,
+  )
   const impostor = await newSite(ctx, 'site-b.example')
   await assert.rejects(join_(impostor, sponsor.invite()), /site named site-b.example is a member/)
   assert.equal(ledgerHead(await tablesOf(second)), undefined)
@@ -190,8 +216,9 @@ t('join names the addresses of a sponsor that does not answer', async (ctx) => {
   const sponsor = await startSponsor(ctx, 'site-a.example')
   const directory = await newSite(ctx, 'site-b.example')
   const token = sponsor.invite()
-  const stranger = sponsor.invite({ key: Buffer.from(readKeys(directory, ['network'])
-    .network.publicKey).toString('hex') })
+  const stranger = sponsor.invite({
+    key: Buffer.from(readKeys(directory, ['network']).network.publicKey).toString('hex'),
+  })
   await assert.rejects(join_(directory, stranger), /site-a.example gave no answer. Tried \/ip4/)
   await sponsor.stop()
   const error = await assert.rejects(join_(directory, token), /The token can be used again/)
@@ -222,13 +249,23 @@ t('join believes nothing that does not verify', async (ctx) => {
     [({ members }) => ({ members: members.slice(0, 1) }), /does not admit this site/],
     [({ members }) => ({ members: members.slice(1) }), /1 of its members: /],
     [({ members }) => ({ members: [...members, ...members.slice(0, 1)] }), /site-a.example twice/],
-    [({ members }) => ({ members: [...members, ...(foreignAnswer?.members ?? []).slice(1)] }),
-      /1 of its members: wrong_federation/],
-    [({ members }) => ({ members: members.map((one) => ({ ...one, policy: '' })) }),
-      /nobody in it admits site-b.example/],
-    [({ members }) => ({ members: members.map((one) =>
-      ({ ...one, policy: one.policy.replace(/"at":\d/, '"at":2') })) }),
-    /1 of its members: bad_signature/],
+    [
+      ({ members }) => ({ members: [...members, ...(foreignAnswer?.members ?? []).slice(1)] }),
+      /1 of its members: wrong_federation/,
+    ],
+    [
+      ({ members }) => ({ members: members.map((one) => ({ ...one, policy: '' })) }),
+      /nobody in it admits site-b.example/,
+    ],
+    [
+      ({ members }) => ({
+        members: members.map((one) => ({
+          ...one,
+          policy: one.policy.replace(/"at":\d/, '"at":2'),
+        })),
+      }),
+      /1 of its members: bad_signature/,
+    ],
   ]
   const token = sponsor.invite()
   for (const [change, pattern] of lies) {

@@ -1,15 +1,29 @@
 // Key files: made once, private, and read only when nobody else can have read them.
 
 import {
-  chmodSync, chownSync, linkSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync,
+  chmodSync,
+  chownSync,
+  linkSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { assert, suite } from '../../harness.ts'
-import { keyPairFromSeed, toHex } from '../../../protocol/base/crypto.ts'
 import {
-  keyPath, keyUses, makeKey, makeKeys, readKey, readKeys, runningKeyUses, siteKeysOf,
+  keyPath,
+  keyUses,
+  makeKey,
+  makeKeys,
+  readKey,
+  readKeys,
+  runningKeyUses,
+  siteKeysOf,
 } from '../../../node/site/identity.ts'
+import { keyPairFromSeed, toHex } from '../../../protocol/base/crypto.ts'
+import { assert, suite } from '../../harness.ts'
 
 const t = suite('identity')
 
@@ -72,8 +86,18 @@ t('refuses a key of another owner', (ctx) => {
 t('refuses what is not a key, and shows nothing of it', (ctx) => {
   const directory = ctx.tmp()
   const seed = '9f'.repeat(32)
-  const bad = ['', '\n', seed, `${seed}\r\n`, `${seed.toUpperCase()}\n`, `${seed}\n\n`,
-    `${seed}0\n`, `${seed.slice(2)}\n`, ` ${seed.slice(1)}\n`, 'é'.repeat(33)]
+  const bad = [
+    '',
+    '\n',
+    seed,
+    `${seed}\r\n`,
+    `${seed.toUpperCase()}\n`,
+    `${seed}\n\n`,
+    `${seed}0\n`,
+    `${seed.slice(2)}\n`,
+    ` ${seed.slice(1)}\n`,
+    'é'.repeat(33),
+  ]
   for (const [index, text] of bad.entries()) {
     const path = join(directory, `${index}.key`)
     writeFileSync(path, text, { mode: 0o600 })

@@ -1,13 +1,11 @@
 // The lock of a data directory, held by real processes.
 
-import { spawn } from 'node:child_process'
-import type { ChildProcess } from 'node:child_process'
+import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { assert, eventually, exitOf, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
 import { acquireLock, lockName } from '../../../node/site/lock.ts'
+import { assert, eventually, exitOf, suite, type Context } from '../../harness.ts'
 
 const program = fileURLToPath(new URL('programs/hold-lock.ts', import.meta.url))
 
@@ -20,7 +18,9 @@ interface Runner {
 function start(ctx: Context, ...args: string[]): Runner {
   const child = spawn(process.execPath, [program, ...args], { stdio: ['pipe', 'pipe', 'inherit'] })
   let said = ''
-  child.stdout?.on('data', (chunk: Buffer) => { said += chunk.toString() })
+  child.stdout?.on('data', (chunk: Buffer) => {
+    said += chunk.toString()
+  })
   const gone = new Promise<void>((resolve) => child.once('close', () => resolve()))
   ctx.after(async () => {
     child.kill('SIGKILL')

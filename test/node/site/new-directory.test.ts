@@ -26,9 +26,12 @@ t('a mount point is filled in place', async (ctx) => {
 t('a failure leaves nothing, also after some files were moved', async (ctx) => {
   const [empty, fresh] = [ctx.tmp(), join(ctx.tmp(), 'fresh')]
   for (const directory of [empty, fresh]) {
-    await assert.rejects(fillDirectory(directory, occupied, async (building) => {
-      mkdirSync(join(building, 'keys'))
-    }), /ENOENT.*gridnode\.toml/)
+    await assert.rejects(
+      fillDirectory(directory, occupied, async (building) => {
+        mkdirSync(join(building, 'keys'))
+      }),
+      /ENOENT.*gridnode\.toml/,
+    )
   }
   assert.equal([readdirSync(empty), existsSync(fresh)], [[], false])
 })
@@ -41,8 +44,10 @@ t('the files of a killed attempt are replaced, and no others', async (ctx) => {
   await assert.rejects(fillDirectory(directory, occupied, build), /has keys/)
   writeFileSync(join(directory, '.unfinished/moving'), 'keys\ndb')
   await fillDirectory(directory, occupied, build)
-  assert.equal(readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort(),
-    ['gridnode.toml', 'keys'])
+  assert.equal(readdirSync(directory, { recursive: true, encoding: 'utf8' }).sort(), [
+    'gridnode.toml',
+    'keys',
+  ])
 })
 
 t('a second attempt at the same time is refused', async (ctx) => {

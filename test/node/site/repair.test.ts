@@ -2,24 +2,35 @@
 // ledger before the mark, nothing signed twice wherever it was interrupted.
 
 import {
-  cpSync, existsSync, readFileSync, renameSync, rmSync, statSync, writeFileSync,
+  cpSync,
+  existsSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { draft } from '../../../protocol/base/tables.ts'
-import { toHex } from '../../../protocol/base/crypto.ts'
-import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { openHead } from '../../../protocol/rules/ledger/tables.ts'
-import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { init } from '../../../node/site/enroll.ts'
 import { keyPath, readKey } from '../../../node/site/identity.ts'
-import { requireNewestKeys, readNamedKeys, readRings } from '../../../node/site/key-rings.ts'
-import { recover, rotate } from '../../../node/site/repair.ts'
+import { readNamedKeys, readRings, requireNewestKeys } from '../../../node/site/key-rings.ts'
 import { acquireLock } from '../../../node/site/lock.ts'
+import { recover, rotate } from '../../../node/site/repair.ts'
+import {
+  checkMark,
+  markName,
+  markOf,
+  raiseMark,
+  readMark,
+} from '../../../node/store/high-water-mark.ts'
 import { exportLedger } from '../../../node/store/ledger-export.ts'
 import { openStore } from '../../../node/store/level.ts'
-import { checkMark, markName, markOf, raiseMark, readMark } from '../../../node/store/high-water-mark.ts'
-import { assert, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import { toHex } from '../../../protocol/base/crypto.ts'
+import { draft } from '../../../protocol/base/tables.ts'
+import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
+import { openHead } from '../../../protocol/rules/ledger/tables.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 import { listen } from './sponsor.ts'
 
 const t = suite('recover')
@@ -32,7 +43,8 @@ async function founded(ctx: Context): Promise<string> {
 }
 
 async function read<T>(
-  directory: string, ask: (view: ReturnType<typeof draft<CoreTables>>) => T,
+  directory: string,
+  ask: (view: ReturnType<typeof draft<CoreTables>>) => T,
 ): Promise<T> {
   const store = await openStore(join(directory, 'db'))
   try {
@@ -69,7 +81,10 @@ t('begins a new epoch with new keys, the mark on it, and can be run again', asyn
   assert.match(readMark(join(directory, markName))?.origin ?? '', /\/e2$/)
   assert.equal((await recover({ directory })).epoch, 3)
   const renewals = await read(directory, (view) => view.get('members', site)!.renewals)
-  assert.equal(renewals, readRings(directory).map(({ note }) => note))
+  assert.equal(
+    renewals,
+    readRings(directory).map(({ note }) => note),
+  )
 })
 
 t('an older database takes in the epochs opened since, and signs none twice', async (ctx) => {
@@ -81,7 +96,9 @@ t('an older database takes in the epochs opened since, and signs none twice', as
   rmSync(db, { recursive: true })
   renameSync(`${db}.old`, db)
   await assert.rejects(
-    read(directory, () => 0), /was restored from a backup[^]*gridnode ledger recover/)
+    read(directory, () => 0),
+    /was restored from a backup[^]*gridnode ledger recover/,
+  )
   assert.equal((await recover({ directory })).epoch, 3)
   assert.equal(readFileSync(join(directory, 'keys', 'e2', 'renewal'), 'utf8'), second)
   const third = parseStatement(readFileSync(join(directory, 'keys', 'e3', 'renewal'), 'utf8'))
@@ -178,8 +195,10 @@ t('rotate replaces two keys within the epoch, once for each run', async (ctx) =>
   const second = await read(directory, (view) => view.get('ledgerMembers', site)!)
   assert.equal([second.epoch, second.keys.log], [1, first.log])
   assert.ok(second.keys.statement !== first.statement && second.keys.witness !== first.witness)
-  assert.equal(toHex(readNamedKeys(directory, second.keys).statement.publicKey),
-    second.keys.statement)
+  assert.equal(
+    toHex(readNamedKeys(directory, second.keys).statement.publicKey),
+    second.keys.statement,
+  )
   // The stolen keys may be removed.
   rmSync(keyPath(directory, 'statement'))
   rmSync(keyPath(directory, 'witness'))
@@ -227,5 +246,11 @@ t('a change of keys that the database has lost counts again in the epoch after',
   await recover({ directory })
   const member = await read(directory, (view) => view.get('ledgerMembers', site)!)
   assert.equal(member.epoch, 2)
-  assert.equal(member.retired.map(({ epoch, endedBy }) => [epoch, endedBy]), [[1, 3], [1, 0]])
+  assert.equal(
+    member.retired.map(({ epoch, endedBy }) => [epoch, endedBy]),
+    [
+      [1, 3],
+      [1, 0],
+    ],
+  )
 })

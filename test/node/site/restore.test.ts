@@ -1,25 +1,31 @@
 // `restore` on data directories: what it refuses, what it keeps, and that it can be repeated.
 
 import {
-  chmodSync, cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync,
-  statSync, writeFileSync,
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { draft } from '../../../protocol/base/tables.ts'
-import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { openHead } from '../../../protocol/rules/ledger/tables.ts'
 import { backUp } from '../../../node/site/backup.ts'
 import { init } from '../../../node/site/enroll.ts'
 import { keyPath } from '../../../node/site/identity.ts'
-import { requireNewestKeys, readNamedKeys } from '../../../node/site/key-rings.ts'
+import { readNamedKeys, requireNewestKeys } from '../../../node/site/key-rings.ts'
 import { readLastBackup } from '../../../node/site/last-backup.ts'
 import { acquireLock } from '../../../node/site/lock.ts'
 import { recover } from '../../../node/site/repair.ts'
 import { restore } from '../../../node/site/restore.ts'
-import { openStore } from '../../../node/store/level.ts'
 import { checkMark, markName } from '../../../node/store/high-water-mark.ts'
-import { assert, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import { openStore } from '../../../node/store/level.ts'
+import { draft } from '../../../protocol/base/tables.ts'
+import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { openHead } from '../../../protocol/rules/ledger/tables.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 import { listen } from './sponsor.ts'
 
 const t = suite('restore')
@@ -61,8 +67,10 @@ t('fills an empty mount point, fixes modes, and stores no root key', async (ctx)
   const done = await restore({ directory, backup, rootKey: { text } })
   assert.equal([done.epoch, done.keys, done.replaced], [2, join(directory, 'keys/e2'), undefined])
   assert.equal(await epochAtStart(directory), 2)
-  assert.equal([directory, keyPath(directory, 'log')].map((path) => statSync(path).mode & 0o777),
-    [0o700, 0o600])
+  assert.equal(
+    [directory, keyPath(directory, 'log')].map((path) => statSync(path).mode & 0o777),
+    [0o700, 0o600],
+  )
   assert.equal([keyPath(directory, 'root'), join(backup, 'keys/e2')].filter(existsSync), [])
 })
 
@@ -74,8 +82,10 @@ t('refuses a running site, a newer database, another site and a wrong key', asyn
   const before = readdirSync(own.directory)
   await assert.rejects(restore(own), /is not older than the backup .* add --replace/)
   await assert.rejects(restore({ ...other, directory: own.directory }), /keys of another site/)
-  await assert.rejects(restore({ ...own, rootKey: other.rootKey, replace: true }),
-    /this is not the root key of site-a\.example/)
+  await assert.rejects(
+    restore({ ...own, rootKey: other.rootKey, replace: true }),
+    /this is not the root key of site-a\.example/,
+  )
   await assert.rejects(restore({ ...own, rootKey: undefined }), /--root-key FILE/)
   await assert.rejects(restore({ ...own, backup: ctx.tmp() }), /not a complete backup/)
   const used = ctx.tmp()

@@ -2,25 +2,26 @@
 // and a real network that answers requests to join.
 
 import { join } from 'node:path'
+import { startNetwork } from '../../../node/net/network.ts'
+import { init } from '../../../node/site/enroll.ts'
+import { readKeys, runningKeyUses } from '../../../node/site/identity.ts'
+import { openStore } from '../../../node/store/level.ts'
+import { clock } from '../../../node/system/clock.ts'
+import { entropy } from '../../../node/system/entropy.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import type { FederationId, SiteName } from '../../../protocol/base/ids.ts'
-import { applyWrites } from '../../../protocol/base/tables.ts'
-import type { Tables } from '../../../protocol/base/tables.ts'
+import { applyWrites, type Tables } from '../../../protocol/base/tables.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { Answer } from '../../../protocol/machine/model/effects.ts'
 import type { Event } from '../../../protocol/machine/model/events.ts'
-import type { Self } from '../../../protocol/machine/model/tables.ts'
-import { coldTables } from '../../../protocol/machine/model/tables.ts'
+import { coldTables, type Self } from '../../../protocol/machine/model/tables.ts'
 import { step } from '../../../protocol/machine/step.ts'
-import { formatJoinToken, secretHashOf } from '../../../protocol/rules/ledger/membership.ts'
-import type { JoinToken } from '../../../protocol/rules/ledger/membership.ts'
+import {
+  formatJoinToken,
+  secretHashOf,
+  type JoinToken,
+} from '../../../protocol/rules/ledger/membership.ts'
 import { statementSigner, witnessSignerName } from '../../../protocol/rules/ledger/statement.ts'
-import { clock } from '../../../node/system/clock.ts'
-import { init } from '../../../node/site/enroll.ts'
-import { entropy } from '../../../node/system/entropy.ts'
-import { readKeys, runningKeyUses } from '../../../node/site/identity.ts'
-import { startNetwork } from '../../../node/net/network.ts'
-import { openStore } from '../../../node/store/level.ts'
 import type { Context } from '../../harness.ts'
 
 export interface Sponsor {
@@ -103,7 +104,9 @@ export async function startSponsor(ctx: Context, name: string): Promise<Sponsor>
 }
 
 function selfOf(
-  site: SiteName, federation: FederationId, key: Parameters<typeof statementSigner>[2],
+  site: SiteName,
+  federation: FederationId,
+  key: Parameters<typeof statementSigner>[2],
 ): Self {
   const none = microcredits(0n)
   return {
@@ -113,13 +116,26 @@ function selfOf(
     witness: { name: witnessSignerName(site, 1), key },
     scheduler: 'fake',
     tariff: {
-      task: none, coreHour: none, gibHour: none, speedPermille: 1_000, loadFactorMaxPermille: 1_000,
+      task: none,
+      coreHour: none,
+      gibHour: none,
+      speedPermille: 1_000,
+      loadFactorMaxPermille: 1_000,
     },
     market: {
-      windowMs: 100, bidValidSeconds: 10, leaseSeconds: 60, acceptSeconds: 60,
-      interimSeconds: 900, exposurePermille: 500, autoPermille: 0, arbiter: '',
+      windowMs: 100,
+      bidValidSeconds: 10,
+      leaseSeconds: 60,
+      acceptSeconds: 60,
+      interimSeconds: 900,
+      exposurePermille: 500,
+      autoPermille: 0,
+      arbiter: '',
       awardWithinSeconds: 10,
-      shortlistSites: 4, queueAheadPermille: 0, roundRetryMsMin: 100, roundRetryMsMax: 1_000,
+      shortlistSites: 4,
+      queueAheadPermille: 0,
+      roundRetryMsMin: 100,
+      roundRetryMsMax: 1_000,
     },
     credit: { defaultLimit: microcredits(5n), limits: new Map() },
     offers: { validSeconds: 60, heartbeatMs: 10_000 },

@@ -5,8 +5,7 @@ import { join } from 'node:path'
 import { openChunkOwners } from '../../../node/staging/chunk-owners.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('staging/chunk-owners')
 

@@ -1,21 +1,31 @@
 // Chunks on disk: true or absent, within the quota, kept as long as somebody needs them.
 
 import { execFileSync } from 'node:child_process'
-import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
-import { symlinkSync, truncateSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
-import type { ChunkStore, ChunkStoreOptions } from '../../../node/staging/chunk-store.ts'
-import { openChunkStore } from '../../../node/staging/chunk-store.ts'
+import {
+  openChunkStore,
+  type ChunkStore,
+  type ChunkStoreOptions,
+} from '../../../node/staging/chunk-store.ts'
 import { keepChunk, readChunk, touchChunk } from '../../../node/staging/small-chunks.ts'
 import { writeError } from '../../../node/staging/staging-error.ts'
+import { codeOf } from '../../../node/system/failure.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import { assert, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
 import { MiB } from './sites.ts'
-import { codeOf } from '../../../node/system/failure.ts'
 
 const t = suite('staging/chunk-store')
 
@@ -80,7 +90,11 @@ t('finds, removes and replaces what is corrupt', async (ctx) => {
   const sound = await put(store, 'sound')
   writeFileSync(chunkFile(directory, flipped), 'flopped')
   truncateSync(chunkFile(directory, torn), 0)
-  const lengths = new Map([[flipped, 7], [torn, 4], [sound, 5]])
+  const lengths = new Map([
+    [flipped, 7],
+    [torn, 4],
+    [sound, 5],
+  ])
   assert.equal([...(await store.missing(lengths)).keys()], [torn], 'lengths alone show this much')
   assert.equal(await store.read(flipped), undefined)
   assert.equal([...(await store.missing(lengths)).keys()].toSorted(), [flipped, torn].toSorted())
@@ -114,7 +128,8 @@ t('a full quota refuses with the way out, and leaves nothing half-done', async (
   writeFileSync(source, randomBytes(11 * MiB))
   const error = await assert.rejects(
     store.addFile(source, 'big'),
-    /is full: .* do not fit in its 10 MiB \(.* are taken\); fetch or cancel/)
+    /is full: .* do not fit in its 10 MiB \(.* are taken\); fetch or cancel/,
+  )
   assert.equal(codeOf(error), 'SPOOL_FULL')
   assert.ok(store.usage().bytes <= 10 * MiB)
   assert.equal(filesIn(join(directory, 'partial')), [])
@@ -209,8 +224,8 @@ t('a small chunk is counted once, whoever writes it', async (ctx) => {
       kept++
       return isAway ? undefined : keepChunk(request)
     },
-    touch: async (request) => isAway ? undefined : touchChunk(request),
-    read: async (request) => isAway ? undefined : readChunk(request),
+    touch: async (request) => (isAway ? undefined : touchChunk(request)),
+    read: async (request) => (isAway ? undefined : readChunk(request)),
   })
   const a = await put(store, 'a')
   await Promise.all([put(store, 'a'), put(store, 'bb'), put(store, 'bb')])
@@ -220,13 +235,15 @@ t('a small chunk is counted once, whoever writes it', async (ctx) => {
   assert.equal([kept, store.usage().chunks, store.usage().bytes], [3, 3, 6])
   for (const hash of [a, c]) assert.ok(await store.read(hash))
   isAway = false
-  assert.equal((await store.readSmall([c, a])).map((one) => String(one && Buffer.from(one))), [
-    'ccc', 'a',
-  ])
+  assert.equal(
+    (await store.readSmall([c, a])).map((one) => String(one && Buffer.from(one))),
+    ['ccc', 'a'],
+  )
   await assert.rejects(put(store, randomBytes(95)), /is full/)
   const again = await open(directory)
   again.keepSmallBy({
-    keep: async (request) => keepChunk(request), touch: async (request) => touchChunk(request),
+    keep: async (request) => keepChunk(request),
+    touch: async (request) => touchChunk(request),
     read: async (request) => readChunk(request),
   })
   await put(again, 'a')
@@ -247,15 +264,23 @@ t('a damaged owner file stops the collection and names itself', async (ctx) => {
 t('adds files of every size, with the executable bit', async (ctx) => {
   const directory = ctx.tmp()
   const store = await open(ctx.tmp())
-  for (const size of [0, 1, 65_536, limits.chunkBytes - 1, limits.chunkBytes,
-    limits.chunkBytes + 1]) {
+  for (const size of [
+    0,
+    1,
+    65_536,
+    limits.chunkBytes - 1,
+    limits.chunkBytes,
+    limits.chunkBytes + 1,
+  ]) {
     const bytes = randomBytes(size)
     const path = join(directory, String(size))
     writeFileSync(path, bytes)
     chmodSync(path, size % 2 === 0 ? 0o755 : 0o644)
     const file = await store.addFile(path, `in/${size}`)
-    assert.equal([file.path, file.sizeBytes, file.executable],
-      [`in/${size}`, size, size % 2 === 0 ? 1 : 0])
+    assert.equal(
+      [file.path, file.sizeBytes, file.executable],
+      [`in/${size}`, size, size % 2 === 0 ? 1 : 0],
+    )
     const parts: Uint8Array[] = []
     for (const hash of file.chunks) parts.push((await store.read(hash)) ?? new Uint8Array(0))
     assert.ok(Buffer.concat(parts).equals(bytes))
@@ -274,11 +299,16 @@ t('neither links, fifos nor directories are added', async (ctx) => {
 })
 
 t('a full disk is a full spool', () => {
-  const error = writeError(Object.assign(new Error('no space'), { code: 'ENOSPC' }), '/spool',
-    5 * MiB)
+  const error = writeError(
+    Object.assign(new Error('no space'), { code: 'ENOSPC' }),
+    '/spool',
+    5 * MiB,
+  )
   assert.equal(codeOf(error), 'SPOOL_FULL')
-  assert.match(error instanceof Error ? error.message : '',
-    /\/spool is full: 5 MiB .* disk has left/)
+  assert.match(
+    error instanceof Error ? error.message : '',
+    /\/spool is full: 5 MiB .* disk has left/,
+  )
 })
 
 t('on a disk that is really full nothing half-written stays', async (ctx) => {
@@ -299,8 +329,9 @@ t('on a disk that is really full nothing half-written stays', async (ctx) => {
 function mountSmallDisk(ctx: Context): string {
   const directory = ctx.tmp()
   try {
-    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=10m', 'tmpfs', directory],
-      { stdio: 'ignore' })
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=10m', 'tmpfs', directory], {
+      stdio: 'ignore',
+    })
   } catch {
     ctx.skip('mounting a small tmpfs needs root')
   }

@@ -5,11 +5,9 @@ import { join } from 'node:path'
 import { collectParts } from '../../../node/staging/collect-parts.ts'
 import { collectTree } from '../../../node/staging/collect.ts'
 import { openRoot } from '../../../node/staging/confined.ts'
-import type { SmallFiles } from '../../../node/staging/small-files-thread.ts'
-import { openSmallFiles } from '../../../node/staging/small-files-thread.ts'
+import { openSmallFiles, type SmallFiles } from '../../../node/staging/small-files-thread.ts'
 import { parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 import { MiB, openSite, plant, tranche } from './sites.ts'
 
 const t = suite('staging/collect-parts')
@@ -33,8 +31,10 @@ async function openTask(ctx: Context) {
   const options = { store, owner: 'out', bytesMax: 64 * MiB }
   const both = async (patterns: readonly string[], by: SmallFiles = small) => ({
     parts: await collectParts(by, { ...options, tranche, task: 0, patterns, directory: handle }),
-    thorough: await collectTree(handle, assert.accepted(parseOutputPatterns(patterns)),
-      { ...options, streams: true }),
+    thorough: await collectTree(handle, assert.accepted(parseOutputPatterns(patterns)), {
+      ...options,
+      streams: true,
+    }),
   })
   return { small, directory, both, store, spool }
 }
@@ -42,16 +42,22 @@ async function openTask(ctx: Context) {
 t('they are the tree that the thorough way makes, large files included', async (ctx) => {
   const { small, directory, both, store } = await openTask(ctx)
   const files: Record<string, string | null> = {
-    '.gridnode/stdout': 'x'.repeat(100_000), '.gridnode/stderr': '', 'none/empty': null,
-    'large.bin': 'y'.repeat(5 * MiB), 'other/z': 'not wanted',
+    '.gridnode/stdout': 'x'.repeat(100_000),
+    '.gridnode/stderr': '',
+    'none/empty': null,
+    'large.bin': 'y'.repeat(5 * MiB),
+    'other/z': 'not wanted',
   }
   for (let at = 0; at < 1_500; at++) files[`out/${at % 7}/${at}.txt`] = at % 5 === 0 ? '' : `${at}`
   plant(directory, files)
   let parts = 0
-  const counted = { ...small, part: (request: Parameters<SmallFiles['part']>[0]) => {
-    parts += request.isOver ? 0 : 1
-    return small.part(request)
-  } }
+  const counted = {
+    ...small,
+    part: (request: Parameters<SmallFiles['part']>[0]) => {
+      parts += request.isOver ? 0 : 1
+      return small.part(request)
+    },
+  }
   const { parts: collected, thorough } = await both(['out/', 'none/', '*.bin', 'absent'], counted)
   assert.equal(collected, thorough)
   assert.equal(collected?.manifest.files.length, 1_503)

@@ -4,13 +4,15 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import type { ChunkStore, ChunkStoreOptions } from '../../../node/staging/chunk-store.ts'
-import { openChunkStore } from '../../../node/staging/chunk-store.ts'
+import {
+  openChunkStore,
+  type ChunkStore,
+  type ChunkStoreOptions,
+} from '../../../node/staging/chunk-store.ts'
 import { decodeRequest } from '../../../node/staging/frames.ts'
 import { serve } from '../../../node/staging/serve.ts'
 import type { ChunkSource } from '../../../node/staging/transfer.ts'
-import type { Workspace } from '../../../node/staging/workspace.ts'
-import { openWorkspace } from '../../../node/staging/workspace.ts'
+import { openWorkspace, type Workspace } from '../../../node/staging/workspace.ts'
 import type { Hash, TrancheId } from '../../../protocol/base/ids.ts'
 import type { Context } from '../../harness.ts'
 
@@ -24,7 +26,8 @@ export interface Site {
 }
 
 export async function openSite(
-  ctx: Context, options: Partial<ChunkStoreOptions> = {},
+  ctx: Context,
+  options: Partial<ChunkStoreOptions> = {},
 ): Promise<Site> {
   const directory = ctx.tmp()
   const store = await openChunkStore({ directory, bytesMax: 1024 * MiB, ...options })
@@ -35,7 +38,8 @@ export async function openSite(
 
 /** Writes files (path → content) below `root`; a content of `null` makes a directory. */
 export function plant(
-  root: string, files: Readonly<Record<string, string | Uint8Array | null>>,
+  root: string,
+  files: Readonly<Record<string, string | Uint8Array | null>>,
 ): void {
   for (const [path, content] of Object.entries(files)) {
     const full = join(root, path)

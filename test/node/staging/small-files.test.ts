@@ -3,20 +3,30 @@
 
 import { execFileSync } from 'node:child_process'
 import {
-  chmodSync, closeSync, existsSync, mkdirSync, openSync, readdirSync, readFileSync, statSync,
-  symlinkSync, writeFileSync,
+  chmodSync,
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import {
-  collectSmall, placeSmall, removeSmall, collectedEntries,
-} from '../../../node/staging/small-files.ts'
-import type { SmallFile } from '../../../node/staging/small-files.ts'
-import { openSmallFiles } from '../../../node/staging/small-files-thread.ts'
 import { collectTree } from '../../../node/staging/collect.ts'
 import { openRoot } from '../../../node/staging/confined.ts'
+import { openSmallFiles } from '../../../node/staging/small-files-thread.ts'
+import {
+  collectedEntries,
+  collectSmall,
+  placeSmall,
+  removeSmall,
+  type SmallFile,
+} from '../../../node/staging/small-files.ts'
 import { parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
-import type { Context } from '../../harness.ts'
-import { assert, suite } from '../../harness.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 import { MiB, openSite, plant, tranche } from './sites.ts'
 
 const t = suite('staging/small-files')
@@ -28,15 +38,20 @@ function spoolIn(ctx: Context): { root: { fd: number }; spool: string } {
   return { root: { fd }, spool }
 }
 
-const text = (path: string, content: string, mode = 0o644): SmallFile =>
-  ({ path, bytes: Buffer.from(content), mode })
+const text = (path: string, content: string, mode = 0o644): SmallFile => ({
+  path,
+  bytes: Buffer.from(content),
+  mode,
+})
 const streams = { '.gridnode/stdout': 'said\n', '.gridnode/stderr': '' }
 
 t('collects the same tree as the thorough way', async (ctx) => {
   const { store } = await openSite(ctx)
   const { root, spool } = spoolIn(ctx)
   const trees: Readonly<Record<string, string | null>>[] = [
-    {}, { a: 'x', 'b/c': 'y', 'b/d/e': '', 'b/none': null }, { stdout: 'own', stderr: 'own' },
+    {},
+    { a: 'x', 'b/c': 'y', 'b/d/e': '', 'b/none': null },
+    { stdout: 'own', stderr: 'own' },
     { 'run.sh': '#!/bin/sh', 'a b/ü 名 😀': 'text', '.hidden': '1' },
   ]
   const wanted = [[], ['**'], ['b/'], ['b/*', 'missing', 'a'], ['stdout'], ['run.*', '.hidden']]
@@ -49,7 +64,10 @@ t('collects the same tree as the thorough way', async (ctx) => {
       const quick = collectSmall(root, { tranche, task: task++, patterns, bytesMax: MiB })
       await using handle = await openRoot(directory)
       const thorough = await collectTree(handle, assert.accepted(parseOutputPatterns(patterns)), {
-        store, owner: 'out', bytesMax: MiB, streams: true,
+        store,
+        owner: 'out',
+        bytesMax: MiB,
+        streams: true,
       })
       // Only the thorough way reports a file that has the name of a stream.
       if (thorough.problems.length > 0) {
@@ -71,8 +89,13 @@ t('leaves to the thorough way what is not small and plain', (ctx) => {
     (at) => writeFileSync(Buffer.concat([Buffer.from(`${at}/`), Buffer.from([0xff])]), 'x'),
     (at) => writeFileSync(join(at, 'large'), Buffer.alloc(MiB)),
     (at) => writeFileSync(join(at, 'more than it may leave'), Buffer.alloc(5_000)),
-    (at) => plant(at, Object.fromEntries(
-      Array.from({ length: collectedEntries + 1 }, (_, index) => [`f${index}`, '']))),
+    (at) =>
+      plant(
+        at,
+        Object.fromEntries(
+          Array.from({ length: collectedEntries + 1 }, (_, index) => [`f${index}`, '']),
+        ),
+      ),
   ]
   for (const [task, change] of planted.entries()) {
     const directory = join(spool, tranche, String(task))
@@ -116,8 +139,12 @@ t('gives everything in it to the account', (ctx) => {
   const { root, spool } = spoolIn(ctx)
   const tasks = [{ task: 0, files: [] }]
   const left = placeSmall(root, {
-    tranche, tasks, files: [text('a/b/c', 'x')], directories: ['.gridnode/tmp'],
-    freeBytesMin: 0, account: { uid: 4_242, gid: 4_243 },
+    tranche,
+    tasks,
+    files: [text('a/b/c', 'x')],
+    directories: ['.gridnode/tmp'],
+    freeBytesMin: 0,
+    account: { uid: 4_242, gid: 4_243 },
   })
   assert.equal(left, [])
   const directory = join(spool, tranche, '0')
@@ -136,8 +163,12 @@ t('removes what is small, and nothing through a link', (ctx) => {
   plant(join(spool, tranche, '0'), { 'a/b': 'x', ...streams })
   symlinkSync(outside, join(spool, tranche, '0/a/link'))
   symlinkSync(outside, join(spool, tranche, '1'))
-  plant(join(spool, tranche, '2'), Object.fromEntries(
-    Array.from({ length: collectedEntries + 1 }, (_, index) => [`f${index}`, ''])))
+  plant(
+    join(spool, tranche, '2'),
+    Object.fromEntries(
+      Array.from({ length: collectedEntries + 1 }, (_, index) => [`f${index}`, '']),
+    ),
+  )
   assert.equal(removeSmall(root, { tranche, tasks: [0, 1, 2] }), [1, 2])
   assert.equal(readdirSync(join(spool, tranche)).toSorted(), ['1', '2'])
   assert.equal(readFileSync(join(outside, 'victim'), 'utf8'), 'untouched')
@@ -148,10 +179,14 @@ t('the thread answers for all that was asked, also when it is gone', async (ctx)
   const lost: unknown[] = []
   const small = openSmallFiles(root, (cause) => lost.push(cause))
   ctx.after(() => small.close())
-  const place = (task: number): Promise<readonly number[]> => small.place({
-    tranche, tasks: [{ task, files: [] }], files: [text('a', 'x')], directories: [],
-    freeBytesMin: 0,
-  })
+  const place = (task: number): Promise<readonly number[]> =>
+    small.place({
+      tranche,
+      tasks: [{ task, files: [] }],
+      files: [text('a', 'x')],
+      directories: [],
+      freeBytesMin: 0,
+    })
   assert.equal(await Promise.all([0, 1, 2].map(place)), [[], [], []])
   assert.equal(readFileSync(join(spool, tranche, '2/a'), 'utf8'), 'x')
   const last = [place(3), small.remove(tranche, [0])]

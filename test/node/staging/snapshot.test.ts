@@ -3,16 +3,14 @@
 import { execFileSync } from 'node:child_process'
 import { chmodSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { SnapshotInput } from './snapshot.ts'
-import { snapshot } from './snapshot.ts'
 import { loadTree } from '../../../node/staging/stored-tree.ts'
-import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import { codeOf } from '../../../node/system/failure.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
-import type { Site } from './sites.ts'
-import { MiB, openSite, plant } from './sites.ts'
-import { codeOf } from '../../../node/system/failure.ts'
+import { MiB, openSite, plant, type Site } from './sites.ts'
+import { snapshot, type SnapshotInput } from './snapshot.ts'
 
 const t = suite('staging/snapshot')
 
@@ -29,18 +27,28 @@ function paths(manifest: Manifest): string[] {
 
 t('files and directories keep their place below the base', async (ctx) => {
   const [site, base, elsewhere] = [await openSite(ctx), ctx.tmp(), ctx.tmp()]
-  plant(base,
-    { 'data/a b': '1', 'data/ü 名': '2', 'data/deep/none': null, 'run.sh': '#!', other: '' })
+  plant(base, {
+    'data/a b': '1',
+    'data/ü 名': '2',
+    'data/deep/none': null,
+    'run.sh': '#!',
+    other: '',
+  })
   plant(elsewhere, { 'lib/x': 'x' })
   chmodSync(join(base, 'run.sh'), 0o755)
   const manifest = await take(site, base, [
-    { from: 'data' }, { from: './run.sh' }, { from: join(elsewhere, 'lib') },
-    { from: 'other', to: 'put/here' }, { from: 'data/a b' },
+    { from: 'data' },
+    { from: './run.sh' },
+    { from: join(elsewhere, 'lib') },
+    { from: 'other', to: 'put/here' },
+    { from: 'data/a b' },
   ])
   assert.equal(paths(manifest), ['data/a b', 'data/ü 名', 'lib/x', 'put/here', 'run.sh'])
   assert.equal(manifest.directories, ['data/deep/none'])
-  assert.equal(manifest.files.filter((file) => file.executable === 1).map((file) => file.path),
-    ['run.sh'])
+  assert.equal(
+    manifest.files.filter((file) => file.executable === 1).map((file) => file.path),
+    ['run.sh'],
+  )
   assert.equal((await take(site, base, [])).files, [])
   assert.equal(paths(await take(site, base, [{ from: 'data', to: '' }])), ['a b', 'ü 名'])
 })
@@ -53,7 +61,10 @@ t('links inside are taken as their content', async (ctx) => {
   symlinkSync('d', join(base, 'named'))
   const manifest = await take(site, base, [{ from: 'named' }])
   const names = ['absolute/f', 'real/f', 'sub/relative', 'sub/x']
-  assert.equal(paths(manifest), names.map((name) => `named/${name}`))
+  assert.equal(
+    paths(manifest),
+    names.map((name) => `named/${name}`),
+  )
   assert.equal(manifest.files.filter((file) => file.chunks[0] === sha256Hex('content')).length, 3)
 })
 
@@ -69,15 +80,22 @@ t('everything that cannot go along is named at once', async (ctx) => {
   writeFileSync(Buffer.concat([Buffer.from(`${base}/d/odd/`), Buffer.from([0x66, 0xff])]), '')
   const error = await assert.rejects(
     take(site, base, [{ from: 'd' }, { from: 'absent' }, { from: 'd/good', to: '../x' }]),
-    /cannot stage in/)
+    /cannot stage in/,
+  )
   assert.equal(codeOf(error), 'PATH_REFUSED')
   for (const text of [
-    '"d/leaves" is a symbolic link that leaves', `(to "${base}/out/secret")`,
-    '"d/etc" is a symbolic link', '"d/dangling" leads nowhere',
-    '"d/sub/loop" is a link to a directory above it', '"d/fifo" is a fifo',
-    '"d/new\\nline" has a control character', '"d/odd/f\ufffd" has a name that is not UTF-8',
-    '"absent" does not exist', '"../x" has a \'..\' component',
-  ]) assert.match(error.message, text)
+    '"d/leaves" is a symbolic link that leaves',
+    `(to "${base}/out/secret")`,
+    '"d/etc" is a symbolic link',
+    '"d/dangling" leads nowhere',
+    '"d/sub/loop" is a link to a directory above it',
+    '"d/fifo" is a fifo',
+    '"d/new\\nline" has a control character',
+    '"d/odd/f\ufffd" has a name that is not UTF-8',
+    '"absent" does not exist',
+    '"../x" has a \'..\' component',
+  ])
+    assert.match(error.message, text)
   assert.equal(await site.store.owners(), [])
 })
 
@@ -86,7 +104,13 @@ t('a file below a file, a reserved name: refused', async (ctx) => {
   plant(base, { a: '1', b: '2', '.gridnode/x': '' })
   const refused = (inputs: SnapshotInput[], pattern: RegExp): Promise<Error> =>
     assert.rejects(take(site, base, inputs), pattern)
-  await refused([{ from: 'a', to: 'f' }, { from: 'b', to: 'f/g' }], /"f\/g" meets "f"/)
+  await refused(
+    [
+      { from: 'a', to: 'f' },
+      { from: 'b', to: 'f/g' },
+    ],
+    /"f\/g" meets "f"/,
+  )
   await refused([{ from: '.' }], /"\.gridnode" starts with '\.gridnode'/)
   await refused([{ from: '.gridnode/x' }], /belongs to gridnode/)
   await refused([{ from: '/dev/null' }], /is neither a file nor a directory/)

@@ -4,18 +4,25 @@
 // taken as what they lead to, provided that it lies in that directory.
 
 import { basename, relative, resolve } from 'node:path'
-import type { Hash } from '../../../protocol/base/ids.ts'
-import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
-import { faultTexts, pathFault, withoutAttributes } from '../../../protocol/rules/jobs/manifest.ts'
-import { overflowText } from '../../../protocol/rules/jobs/unreturned-text.ts'
 import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
 import { openNamed } from '../../../node/staging/confined.ts'
 import { quoted, StagingError } from '../../../node/staging/staging-error.ts'
 import { storeTree } from '../../../node/staging/stored-tree.ts'
-import type { BuiltTree, TreeBuilder } from '../../../node/staging/tree-builder.ts'
-import { openTreeBuilder } from '../../../node/staging/tree-builder.ts'
+import {
+  openTreeBuilder,
+  type BuiltTree,
+  type TreeBuilder,
+} from '../../../node/staging/tree-builder.ts'
 import { walkTree } from '../../../node/staging/walk.ts'
 import { codeOf } from '../../../node/system/failure.ts'
+import type { Hash } from '../../../protocol/base/ids.ts'
+import {
+  faultTexts,
+  pathFault,
+  withoutAttributes,
+  type Manifest,
+} from '../../../protocol/rules/jobs/manifest.ts'
+import { overflowText } from '../../../protocol/rules/jobs/unreturned-text.ts'
 
 export interface SnapshotInput {
   /** Absolute, or relative to `base`. */
@@ -56,7 +63,9 @@ export async function snapshot(options: SnapshotOptions): Promise<StoredTree> {
 }
 
 async function addInput(
-  builder: TreeBuilder, input: SnapshotInput, options: SnapshotOptions,
+  builder: TreeBuilder,
+  input: SnapshotInput,
+  options: SnapshotOptions,
 ): Promise<void> {
   const source = resolve(options.base, input.from)
   const to = input.to ?? placeOf(source, options.base)
@@ -80,7 +89,9 @@ async function addInput(
       await builder.file(to, named, stats)
     } else {
       builder.problem({
-        path: input.from, reason: 'special', problem: 'is neither a file nor a directory',
+        path: input.from,
+        reason: 'special',
+        problem: 'is neither a file nor a directory',
       })
     }
   } catch (error) {

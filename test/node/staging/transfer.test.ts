@@ -4,25 +4,28 @@ import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { decodeRequest, encodeFrameHead, encodeRequest } from '../../../node/staging/frames.ts'
 import { serve } from '../../../node/staging/serve.ts'
-import { snapshot } from './snapshot.ts'
-import type { StoredTree } from './snapshot.ts'
-import { fetchManifest, fetchTree } from '../../../node/staging/transfer.ts'
-import type { FetchOptions, TransferProgress } from '../../../node/staging/transfer.ts'
+import {
+  fetchManifest,
+  fetchTree,
+  type FetchOptions,
+  type TransferProgress,
+} from '../../../node/staging/transfer.ts'
+import { codeOf } from '../../../node/system/failure.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { chunksOf } from '../../../protocol/rules/jobs/manifest.ts'
-import { assert, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
-import type { Site, Wire } from './sites.ts'
-import { MiB, openSite, plant, tranche, wireTo } from './sites.ts'
-import { codeOf } from '../../../node/system/failure.ts'
+import { MiB, openSite, plant, tranche, wireTo, type Site, type Wire } from './sites.ts'
+import { snapshot, type StoredTree } from './snapshot.ts'
 
 const t = suite('staging/transfer')
 
 async function snapshotOf(
-  ctx: Context, site: Site, files: Readonly<Record<string, string | Uint8Array | null>>,
+  ctx: Context,
+  site: Site,
+  files: Readonly<Record<string, string | Uint8Array | null>>,
 ): Promise<StoredTree> {
   const base = ctx.tmp()
   plant(base, files)
@@ -43,8 +46,12 @@ function chunkFile(site: Site, hash: Hash): string {
 t('brings a tree over, byte for byte, and can hand it on', async (ctx) => {
   const [home, host, third] = [await openSite(ctx), await openSite(ctx), await openSite(ctx)]
   const big = randomBytes(9 * MiB + 5)
-  const tree = await snapshotOf(ctx, home,
-    { 'in/big': big, 'in/empty': '', 'in/none': null, a: 'a' })
+  const tree = await snapshotOf(ctx, home, {
+    'in/big': big,
+    'in/empty': '',
+    'in/none': null,
+    a: 'a',
+  })
   const progress: TransferProgress[] = []
   const wire = wireTo(home.store)
   const onProgress = (p: TransferProgress): unknown => progress.push(p)
@@ -121,8 +128,10 @@ t('a tree that is larger than was said is not fetched', async (ctx) => {
   const [home, host] = [await openSite(ctx), await openSite(ctx)]
   const tree = await snapshotOf(ctx, home, { large: randomBytes(MiB) })
   const bytesMax = MiB - 1
-  await assert.rejects(fetchTree({ ...into(host, tree, wireTo(home.store)), bytesMax }),
-    /expected at most 1048575 bytes, got 1048576/)
+  await assert.rejects(
+    fetchTree({ ...into(host, tree, wireTo(home.store)), bytesMax }),
+    /expected at most 1048575 bytes, got 1048576/,
+  )
   assert.equal(await heldBy(host, tree), [])
   await fetchTree({ ...into(host, tree, wireTo(home.store)), bytesMax: MiB })
 })
@@ -161,8 +170,10 @@ t('when the fetch that asked first fails, the one that waited asks its own sourc
 
 t('drops wrong bytes, keeps the right ones and gives up after three tries', async (ctx) => {
   const [home, host] = [await openSite(ctx), await openSite(ctx)]
-  const tree = await snapshotOf(ctx, home,
-    { bad: randomBytes(3 * MiB), good: randomBytes(2 * MiB) })
+  const tree = await snapshotOf(ctx, home, {
+    bad: randomBytes(3 * MiB),
+    good: randomBytes(2 * MiB),
+  })
   const falsify = (piece: Uint8Array): Uint8Array => {
     if (piece.length !== 3 * MiB) return piece
     const changed = Uint8Array.from(piece)
@@ -187,7 +198,11 @@ t('a peer that lacks, refuses, reorders, overstates or overruns is told apart', 
   assert.equal(await code(wireTo(home.store, { allowed: () => false })), 'CHUNK_REFUSED')
   assert.equal(await code(wireTo(host.store)), 'CHUNK_ABSENT')
   const answer = (...pieces: Uint8Array[]): Wire => ({
-    bytes: 0, asked: [], async *fetch() { yield* pieces },
+    bytes: 0,
+    asked: [],
+    async *fetch() {
+      yield* pieces
+    },
   })
   const other = sha256Hex('other')
   assert.equal(await code(answer(encodeFrameHead(other, 5), Buffer.from('other'))), 'FRAME_BROKEN')
@@ -214,7 +229,9 @@ t('a tree hash that names something else is refused', async (ctx) => {
   for (const treeHash of [fileHash, fake]) {
     assert.ok(treeHash)
     const error = await assert.rejects(
-      fetchTree(into(host, { treeHash }, wireTo(home.store))), /is refused: not a manifest/)
+      fetchTree(into(host, { treeHash }, wireTo(home.store))),
+      /is refused: not a manifest/,
+    )
     assert.equal(codeOf(error), 'TREE_REFUSED')
   }
 })
@@ -224,8 +241,10 @@ t('a corrupt chunk at the sender is absent, a corrupt root here is fetched anew'
   const tree = await snapshotOf(ctx, home, { f: 'some content' })
   await fetchTree(into(host, tree, wireTo(home.store)))
   const bytes = readFileSync(chunkFile(host, tree.treeHash))
-  writeFileSync(chunkFile(host, tree.treeHash),
-    bytes.map((byte, i) => (i === 20 ? byte ^ 1 : byte)))
+  writeFileSync(
+    chunkFile(host, tree.treeHash),
+    bytes.map((byte, i) => (i === 20 ? byte ^ 1 : byte)),
+  )
   const wire = wireTo(home.store)
   await fetchManifest(into(host, tree, wire))
   assert.equal(wire.asked, [tree.treeHash])
@@ -259,8 +278,10 @@ t('a tree larger than the spool is refused before its first chunk', async (ctx) 
   const [home, host] = [await openSite(ctx), await openSite(ctx, { bytesMax: 4 * MiB })]
   const tree = await snapshotOf(ctx, home, { f: randomBytes(5 * MiB) })
   const wire = wireTo(home.store)
-  const error = await assert.rejects(fetchTree(into(host, tree, wire)),
-    /the spool .* is full: 5 MiB/)
+  const error = await assert.rejects(
+    fetchTree(into(host, tree, wire)),
+    /the spool .* is full: 5 MiB/,
+  )
   assert.equal(codeOf(error), 'SPOOL_FULL')
   assert.equal(wire.asked.length, 2, 'root and manifest')
   await host.store.release(tranche)
@@ -274,7 +295,10 @@ t('requests that are not canonical, empty, too long or repeat a chunk are refuse
   const one = encodeRequest({ scope: 's', hashes: [hash] })
   assert.equal(decodeRequest(one), { scope: 's', hashes: [hash] })
   const bad = [
-    '', '{}', `${one} `, one.replace(hash, hash.toUpperCase()),
+    '',
+    '{}',
+    `${one} `,
+    one.replace(hash, hash.toUpperCase()),
     encodeRequest({ scope: 's', hashes: [] }),
     encodeRequest({ scope: 's', hashes: [hash, hash] }),
     encodeRequest({ scope: 's', hashes: Array.from({ length: 513 }, (_, i) => sha256Hex(`${i}`)) }),

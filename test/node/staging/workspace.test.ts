@@ -1,26 +1,37 @@
 // Job directories: placing, collecting, peeking and removing, with hostile jobs in between.
 
 import { execFileSync } from 'node:child_process'
-import { chmodSync, existsSync, linkSync, lstatSync, mkdirSync, readdirSync } from 'node:fs'
-import { readFileSync, renameSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  existsSync,
+  linkSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import type { Collected } from '../../../node/staging/collect.ts'
-import { snapshot } from './snapshot.ts'
 import { openWorkspace } from '../../../node/staging/workspace.ts'
-import { chunksOf } from '../../../protocol/rules/jobs/manifest.ts'
-import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
-import { parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
-import { assert, suite } from '../../harness.ts'
-import type { Context } from '../../harness.ts'
-import { randomBytes } from '../../seed.ts'
-import type { Site } from './sites.ts'
-import { MiB, openSite, plant, tranche } from './sites.ts'
 import { codeOf } from '../../../node/system/failure.ts'
+import { chunksOf, type Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import { parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+import { randomBytes } from '../../seed.ts'
+import { MiB, openSite, plant, tranche, type Site } from './sites.ts'
+import { snapshot } from './snapshot.ts'
 
 const t = suite('staging/workspace')
 
 async function manifestOf(
-  ctx: Context, site: Site, files: Readonly<Record<string, string | Uint8Array | null>>,
+  ctx: Context,
+  site: Site,
+  files: Readonly<Record<string, string | Uint8Array | null>>,
 ): Promise<Manifest> {
   const base = ctx.tmp()
   plant(base, files)
@@ -44,7 +55,11 @@ t('places a tree and collects it again as the same manifest', async (ctx) => {
   const site = await openSite(ctx)
   const big = randomBytes(13 * MiB + 7)
   const manifest = await manifestOf(ctx, site, {
-    'a b/ü 名 😀': 'text', 'run.sh': '#!/bin/sh', empty: '', 'none/at/all': null, 'big/file': big,
+    'a b/ü 名 😀': 'text',
+    'run.sh': '#!/bin/sh',
+    empty: '',
+    'none/at/all': null,
+    'big/file': big,
   })
   const directory = site.workspace.directory(tranche, 7)
   assert.equal(directory, join(site.directory, 'jobs', tranche, '7'))
@@ -102,8 +117,10 @@ t('a missing or corrupt chunk fails the placing and leaves no fresh directory', 
   const path = join(site.directory, 'chunks', hash.slice(0, 2), hash)
   writeFileSync(path, readFileSync(path).fill(7, 0, 1))
   const directory = site.workspace.directory(tranche, 0)
-  const error = await assert.rejects(site.workspace.place(manifest, directory),
-    /fetch the tree again/)
+  const error = await assert.rejects(
+    site.workspace.place(manifest, directory),
+    /fetch the tree again/,
+  )
   assert.equal(codeOf(error), 'CHUNK_MISSING')
   assert.equal(existsSync(join(site.directory, 'jobs', tranche)), false)
   assert.equal([...(await site.store.missing(chunksOf(manifest))).keys()], [hash])
@@ -113,11 +130,16 @@ t('no room on the disk is told before anything is written', async (ctx) => {
   const site = await openSite(ctx)
   const spool = ctx.tmp()
   const manifest = await manifestOf(ctx, site, { a: 'a' })
-  const full = await openWorkspace({ spool, store: site.store,
-    freeBytesMin: Number.MAX_SAFE_INTEGER })
+  const full = await openWorkspace({
+    spool,
+    store: site.store,
+    freeBytesMin: Number.MAX_SAFE_INTEGER,
+  })
   ctx.after(() => full.close())
-  const error = await assert.rejects(full.place(manifest, full.directory(tranche, 0)),
-    /is full: 1 B more/)
+  const error = await assert.rejects(
+    full.place(manifest, full.directory(tranche, 0)),
+    /is full: 1 B more/,
+  )
   assert.equal(codeOf(error), 'SPOOL_FULL')
   assert.equal(readdirSync(spool), [])
 })
@@ -127,16 +149,31 @@ t('collects what the patterns take and names what took nothing', async (ctx) => 
   const directory = site.workspace.directory(tranche, 0)
   await site.workspace.place(await manifestOf(ctx, site, {}), directory)
   plant(directory, {
-    'out/a.txt': 'a', 'out/b.png': 'b', 'out/deep/c.txt': 'c', 'logs/x': null, '.hidden': 'h',
+    'out/a.txt': 'a',
+    'out/b.png': 'b',
+    'out/deep/c.txt': 'c',
+    'logs/x': null,
+    '.hidden': 'h',
     '.gridnode/stdout': 'out',
   })
-  const some = await collect(site, directory, 'out/**/*.txt', 'logs/', 'absent', 'out/a.txt',
-    '*.none')
+  const some = await collect(
+    site,
+    directory,
+    'out/**/*.txt',
+    'logs/',
+    'absent',
+    'out/a.txt',
+    '*.none',
+  )
   assert.equal(filesOf(some), ['out/a.txt', 'out/deep/c.txt'])
   assert.equal(some.manifest.directories, ['logs/x'])
   assert.equal(some.missing, ['absent', '*.none'])
-  assert.equal(filesOf(await collect(site, directory, '**')),
-    ['.hidden', 'out/a.txt', 'out/b.png', 'out/deep/c.txt'])
+  assert.equal(filesOf(await collect(site, directory, '**')), [
+    '.hidden',
+    'out/a.txt',
+    'out/b.png',
+    'out/deep/c.txt',
+  ])
   assert.equal(await collect(site, directory).then(filesOf), [])
 })
 
@@ -182,9 +219,15 @@ t('outputs are bounded in bytes, also when they only pretend', async (ctx) => {
   execFileSync('truncate', ['-s', '1T', join(directory, 'sparse')])
   plant(directory, { small: '1' })
   const { manifest, overflow, problems } = await collect(site, directory, '**')
-  assert.equal(manifest.files.map(({ path }) => path), ['small'])
+  assert.equal(
+    manifest.files.map(({ path }) => path),
+    ['small'],
+  )
   assert.equal([overflow?.bytes, overflow?.bytes_max], [2 ** 40 + 1, 64 * MiB])
-  assert.equal(problems.map(({ path, reason }) => [path, reason]), [['sparse', 'limit']])
+  assert.equal(
+    problems.map(({ path, reason }) => [path, reason]),
+    [['sparse', 'limit']],
+  )
 })
 
 t('peeks at the output as it grows, and at nothing else', async (ctx) => {
@@ -196,8 +239,10 @@ t('peeks at the output as it grows, and at nothing else', async (ctx) => {
   assert.equal((await peek(0)).sizeBytes, 0)
   plant(directory, { '.gridnode/stdout': 'hello world' })
   const first = await peek(0, 5)
-  assert.equal([Buffer.from(first.bytes).toString(), first.offset, first.sizeBytes],
-    ['hello', 5, 11])
+  assert.equal(
+    [Buffer.from(first.bytes).toString(), first.offset, first.sizeBytes],
+    ['hello', 5, 11],
+  )
   assert.equal(Buffer.from((await peek(5)).bytes).toString(), ' world')
   assert.equal((await peek(11)).bytes.length, 0)
   assert.equal((await peek(500)).bytes.length, 0)
@@ -246,7 +291,12 @@ t('never removes, places or reads outside the spool', async (ctx) => {
   const outside = ctx.tmp()
   plant(outside, { '0/keep': 'kept' })
   const paths = [
-    outside, spool, join(spool, tranche), join(spool, tranche, '0', 'x'), '/', 'a/b',
+    outside,
+    spool,
+    join(spool, tranche),
+    join(spool, tranche, '0', 'x'),
+    '/',
+    'a/b',
     `${spool}/../chunks/ab`,
   ]
   for (const path of paths) {

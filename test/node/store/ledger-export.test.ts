@@ -1,38 +1,42 @@
 // The ledger on a real database: exported as files that verify, and the high-water mark that keeps
 // a database that went back in time from speaking.
 
-import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
-import { assert, suite } from '../../harness.ts'
 import { directoryFiles } from '../../../cli/verify/log-files.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
-import { exportLedger } from '../../../node/store/ledger-export.ts'
-import { openStore } from '../../../node/store/level.ts'
-import type { Store } from '../../../node/store/level.ts'
 import { checkMark, markOf, raiseMark, readMark } from '../../../node/store/high-water-mark.ts'
+import { exportLedger } from '../../../node/store/ledger-export.ts'
+import { openStore, type Store } from '../../../node/store/level.ts'
 import { StoreError } from '../../../node/store/store-error.ts'
 import { formatCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { cosign } from '../../../protocol/base/cosignature.ts'
 import { root } from '../../../protocol/base/merkle.ts'
 import { signNote } from '../../../protocol/base/note.ts'
 import { applyWrites, draft } from '../../../protocol/base/tables.ts'
+import { coldLedgerTables, issueStatement } from '../../../protocol/rules/ledger/ledger.ts'
 import type { LedgerHead } from '../../../protocol/rules/ledger/tables.ts'
-import { coldLedgerTables } from '../../../protocol/rules/ledger/ledger.ts'
+import { assert, suite } from '../../harness.ts'
 import { readingStore } from '../../protocol/rules/ledger/exports.ts'
-import type { TestSite } from '../../protocol/rules/ledger/sites.ts'
 import {
-  credits, federation, must, say, start, tariffInput,
+  credits,
+  federation,
+  must,
+  say,
+  start,
+  tariffInput,
+  type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
-import { issueStatement } from '../../../protocol/rules/ledger/ledger.ts'
 
 const t = suite('ledger on the disk')
 
 /** A founder whose ledger lies in a real database, with `count` more entries in commits of ten. */
-async function stored(directory: string, count: number): Promise<{ at: TestSite, store: Store }> {
+async function stored(directory: string, count: number): Promise<{ at: TestSite; store: Store }> {
   const [at] = federation('home.example') as [TestSite]
   const store = await openStore(directory)
   const first = [...at.tables].flatMap(([table, records]) =>
-    [...records].map(([key, value]) => ({ table, key, value })))
+    [...records].map(([key, value]) => ({ table, key, value })),
+  )
   await store.commit(first)
   for (let done = 0; done < count; done += 10) await grow(at, store, Math.min(10, count - done))
   return { at, store }
@@ -50,7 +54,7 @@ async function grow(at: TestSite, store: Store, count: number): Promise<void> {
 }
 
 async function headOf(store: Store): Promise<LedgerHead> {
-  return await store.get('ledgerHead', 'head') as LedgerHead
+  return (await store.get('ledgerHead', 'head')) as LedgerHead
 }
 
 async function failureOf(work: Promise<unknown>): Promise<StoreError> {
@@ -80,11 +84,17 @@ t('entries from a database restart, export and verify', async (ctx) => {
   })
   assert.equal(exported.size, 302)
   assert.equal(files, [1, 2, 3, 4, 5, 6])
-  assert.equal(readdirSync(target).toSorted((a, b) => (a < b ? -1 : 1)), ['checkpoint', 'tile'])
+  assert.equal(
+    readdirSync(target).toSorted((a, b) => (a < b ? -1 : 1)),
+    ['checkpoint', 'tile'],
+  )
   const report = await verifyLogs([directoryFiles(target)])
   assert.equal(report.findings, [])
   assert.equal(report.verdict, 'holds')
-  assert.equal(report.logs.map(({ entries }) => entries), [302])
+  assert.equal(
+    report.logs.map(({ entries }) => entries),
+    [302],
+  )
 })
 
 t('an export never replaces what is there, and leaves nothing half done', async (ctx) => {
@@ -104,7 +114,9 @@ t('an export never replaces what is there, and leaves nothing half done', async 
   assert.match(torn.message, /entry 1 is missing/)
   const stop = AbortSignal.abort(new Error('stopped by the user'))
   await assert.rejects(
-    exportLedger(readingStore(at), at.log, join(folder, 'new'), { signal: stop }), /stopped by/)
+    exportLedger(readingStore(at), at.log, join(folder, 'new'), { signal: stop }),
+    /stopped by/,
+  )
   assert.equal(readdirSync(folder), ['export'])
 })
 
@@ -141,8 +153,11 @@ t('an older export of the same log is continued, and is whole at every moment', 
   const all = new Map(filesIn(target))
   for (const [path, content] of filesIn(fresh)) assert.equal(all.get(path), content, path)
   const names = new Set(filesIn(fresh).map(([path]) => path))
-  assert.equal([...all.keys()].filter((path) => !names.has(path)), ['tile/1/000.p/1'],
-    'a partial tile stays until it is full')
+  assert.equal(
+    [...all.keys()].filter((path) => !names.has(path)),
+    ['tile/1/000.p/1'],
+    'a partial tile stays until it is full',
+  )
   // Once more without news: the checkpoint alone is written.
   assert.equal((await exportLedger(store, at.log, target)).files, 1)
 })
@@ -150,7 +165,8 @@ t('an older export of the same log is continued, and is whole at every moment', 
 /** Paths and contents. */
 function filesIn(directory: string): readonly (readonly [string, string])[] {
   return readdirSync(directory, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name))
+    .filter((entry) => entry.isFile())
+    .map((entry) => join(entry.parentPath, entry.name))
     .toSorted((a, b) => (a < b ? -1 : 1))
     .map((path) => [relative(directory, path), readFileSync(path, 'base64')])
 }
@@ -185,7 +201,9 @@ t('a checkpoint that was signed elsewhere is written as it is', async (ctx) => {
   const head = at.tables.get('ledgerHead')?.get('head') as LedgerHead
   const { origin } = markOf(head)
   const text = formatCheckpoint({
-    origin, size: head.frontier.size, rootHash: root(head.frontier),
+    origin,
+    size: head.frontier.size,
+    rootHash: root(head.frontier),
   })
   const witness = { name: 'w.example/gridnode/w1', key: at.root }
   const note = signNote(text, { name: origin, key: at.log }) + cosign(text, witness, 7)
@@ -208,8 +226,9 @@ t('a leftover of an interrupted export is replaced', async (ctx) => {
 
 t('a database at or beyond its mark goes on; one behind it is quarantined', async (ctx) => {
   const folder = ctx.tmp()
-  const [directory, backup, path] = ['store', 'backup', 'mark'].map((name) => join(folder, name)) as
-    [string, string, string]
+  const [directory, backup, path] = ['store', 'backup', 'mark'].map((name) =>
+    join(folder, name),
+  ) as [string, string, string]
   const { at, store } = await stored(directory, 5)
   await checkMark(path, store, await headOf(store))
   raiseMark(path, markOf(await headOf(store)))
@@ -238,8 +257,11 @@ t('a database at or beyond its mark goes on; one behind it is quarantined', asyn
   }
   const trial = { ...other }
   for (let turn = 0; turn < 12; turn++) say(trial, tariffInput({ task: turn, core: 0, gib: 0 }))
-  await branch.commit([...other.tables].flatMap(([table, records]) =>
-    [...records].map(([key, value]) => ({ table, key, value }))))
+  await branch.commit(
+    [...other.tables].flatMap(([table, records]) =>
+      [...records].map(([key, value]) => ({ table, key, value })),
+    ),
+  )
   const forked = await failureOf(checkMark(path, branch, await headOf(branch)))
   assert.equal(forked.code, 'QUARANTINE')
   assert.match(forked.message, /the first 10 entries of the database are others/)

@@ -1,16 +1,15 @@
 // The store on a real directory: what was committed is there, as a whole, after a restart; damage
 // is found and never becomes other data.
 
-import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { spawnSync } from 'node:child_process'
-import { assert, suite } from '../../harness.ts'
-import { applyWrites } from '../../../protocol/base/tables.ts'
-import type { Tables, Write } from '../../../protocol/base/tables.ts'
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { isStored, namespaceOf, storedTables } from '../../../node/store/keyspace.ts'
 import { openStore } from '../../../node/store/level.ts'
 import { StoreError, storeError } from '../../../node/store/store-error.ts'
+import { applyWrites, type Tables, type Write } from '../../../protocol/base/tables.ts'
 import { volatileTables } from '../../../protocol/machine/model/tables.ts'
+import { assert, suite } from '../../harness.ts'
 
 const t = suite('store')
 const cold = new Set(['ledgerEntries', 'ledgerNodes', 'ledgerSids'])
@@ -33,10 +32,13 @@ t('commits are there after a restart; cold tables stay on the disk', async (ctx)
   const second = await openStore(directory)
   ctx.after(() => second.close())
   const tables = await second.loadAll()
-  assert.equal(tables, new Map<string, Map<string, unknown>>([
-    ['jobs', new Map([['a', { spent: 12n, peaks: [Uint8Array.of(1, 2)], name: 'straße' }]])],
-    ['timers', new Map([['x/é', 5]])],
-  ]))
+  assert.equal(
+    tables,
+    new Map<string, Map<string, unknown>>([
+      ['jobs', new Map([['a', { spent: 12n, peaks: [Uint8Array.of(1, 2)], name: 'straße' }]])],
+      ['timers', new Map([['x/é', 5]])],
+    ]),
+  )
   assert.equal(await second.get('ledgerEntries', '000000000000'), 'leaf 0')
   assert.equal(await second.get('ledgerEntries', '000000000001'), undefined)
 })
@@ -48,7 +50,10 @@ t('a range gives the keys from one up to another, in byte order', async (ctx) =>
   await store.commit([put('ledgerNodes', 'b', 'other table')])
   const found: unknown[] = []
   for await (const record of store.range('ledgerEntries', 'b', 'd')) found.push(record)
-  assert.equal(found, [['b', 'leaf b'], ['c', 'leaf c']])
+  assert.equal(found, [
+    ['b', 'leaf b'],
+    ['c', 'leaf c'],
+  ])
 })
 
 t('commits called together happen in order', async (ctx) => {
@@ -208,10 +213,13 @@ function byFirst(left: readonly [string, unknown], right: readonly [string, unkn
 }
 
 function same(left: Tables, right: Tables): boolean {
-  const flat = (tables: Tables) => JSON.stringify([...tables]
-    .map(([table, records]) => [table, [...records].toSorted(byFirst)] as const)
-    .filter(([, records]) => records.length > 0)
-    .toSorted(byFirst))
+  const flat = (tables: Tables) =>
+    JSON.stringify(
+      [...tables]
+        .map(([table, records]) => [table, [...records].toSorted(byFirst)] as const)
+        .filter(([, records]) => records.length > 0)
+        .toSorted(byFirst),
+    )
   return flat(left) === flat(right)
 }
 
@@ -220,6 +228,6 @@ function randomised(text: string, seed: number): string {
   let state = seed + 1
   return text.replace(/./g, () => {
     state = (state * 1_103_515_245 + 12_345) % 2_147_483_648
-    return String.fromCharCode(33 + (state >> 16) % 90)
+    return String.fromCharCode(33 + ((state >> 16) % 90))
   })
 }

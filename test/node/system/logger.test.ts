@@ -1,9 +1,8 @@
 // The structured log: shape of its lines, secrets, bounds and rate.
 
-import { assert, suite } from '../../harness.ts'
-import type { LoggerOptions } from '../../../node/system/logger.ts'
+import { createLogger, type LoggerOptions } from '../../../node/system/logger.ts'
 import { isoTime } from '../../../protocol/base/iso-time.ts'
-import { createLogger } from '../../../node/system/logger.ts'
+import { assert, suite } from '../../harness.ts'
 
 function open(options: Partial<LoggerOptions> = {}) {
   const lines: string[] = []
@@ -24,22 +23,34 @@ const t = suite('report')
 t('writes one JSON line an event', () => {
   const { lines, logger } = open()
   logger.with({ part: 'net' }).info('a peer\nis up', {
-    site: 'site-b', level: 'mine', amount: 12n, bytes: new Uint8Array(3), of: new Map([['a', 1]]),
+    site: 'site-b',
+    level: 'mine',
+    amount: 12n,
+    bytes: new Uint8Array(3),
+    of: new Map([['a', 1]]),
   })
   logger.debug('not shown')
   assert.equal(lines.length, 1)
   assert.ok(lines[0]?.endsWith('\n'))
   assert.equal(JSON.parse(lines[0] ?? ''), {
-    at: '2026-11-20T12:04:31.123Z', level: 'info', text: 'a peer\nis up', part: 'net',
-    site: 'site-b', level_: 'mine', amount: '12', bytes: '[3 bytes]', of: { a: 1 },
+    at: '2026-11-20T12:04:31.123Z',
+    level: 'info',
+    text: 'a peer\nis up',
+    part: 'net',
+    site: 'site-b',
+    level_: 'mine',
+    amount: '12',
+    bytes: '[3 bytes]',
+    of: { a: 1 },
   })
 })
 
 t('writes readable lines without control characters', () => {
   const { lines, logger } = open({ readable: true })
   logger.warn('hello\u001b[31m\nthere', { site: 'site-b', note: 'two words\r\n', count: 3 })
-  assert.equal(lines, ['12:04:31.123 warn: hello [31m there site=site-b ' +
-    'note="two words\\r\\n" count=3\n'])
+  assert.equal(lines, [
+    '12:04:31.123 warn: hello [31m there site=site-b ' + 'note="two words\\r\\n" count=3\n',
+  ])
 })
 
 t('keeps secrets', () => {
@@ -47,8 +58,11 @@ t('keeps secrets', () => {
   const seed = 'ab'.repeat(32)
   logger.conceal(seed)
   logger.info(`the seed ${seed}`, {
-    networkSecret: 'x', token: 'y', nested: { password: 'z', text: `in ${seed}` },
-    line: 'use gridnode-join-v1.eyJhIjoxfQ now', error: new Error(`bad ${seed}`),
+    networkSecret: 'x',
+    token: 'y',
+    nested: { password: 'z', text: `in ${seed}` },
+    line: 'use gridnode-join-v1.eyJhIjoxfQ now',
+    error: new Error(`bad ${seed}`),
   })
   const text = lines.join('')
   for (const secret of [seed, 'eyJhIjoxfQ', '"x"', '"y"', '"z"']) assert.notMatch(text, secret)
@@ -73,8 +87,10 @@ t('leaves out what is too much, and says how much that was', () => {
   assert.equal(lines.length, 10)
   time.epochMs += 1_000
   logger.info('again')
-  assert.equal(lines.slice(10).map((line) => JSON.parse(line).text),
-    ['log lines were left out', 'again'])
+  assert.equal(
+    lines.slice(10).map((line) => JSON.parse(line).text),
+    ['log lines were left out', 'again'],
+  )
   assert.equal(JSON.parse(lines[10] ?? '').lines, 40)
   assert.equal(logger.counters(), { debug: 0, info: 51, warn: 0, error: 0, left_out: 40 })
 })
@@ -83,7 +99,13 @@ t('never waits for the reader and never throws', () => {
   const stuck = open({ sink: { write: () => true, writableLength: 2 ** 30 } })
   stuck.logger.error('x')
   assert.equal(stuck.logger.counters()['left_out'], 1)
-  const broken = open({ sink: { write: () => { throw new Error('EPIPE') } } })
+  const broken = open({
+    sink: {
+      write: () => {
+        throw new Error('EPIPE')
+      },
+    },
+  })
   broken.logger.error('x')
   assert.equal(broken.logger.counters()['left_out'], 1)
 })

@@ -1,8 +1,7 @@
 // The phases of startup close what they have opened, in reverse order, also after a failure.
 
-import type { Opened } from '../../../node/system/opened.ts'
-import { openPhase } from '../../../node/system/opened.ts'
 import type { Logger } from '../../../node/system/logger.ts'
+import { openPhase, type Opened } from '../../../node/system/opened.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('opened')

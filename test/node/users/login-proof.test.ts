@@ -3,7 +3,13 @@
 
 import { spawnSync } from 'node:child_process'
 import {
-  chmodSync, chownSync, existsSync, linkSync, mkdirSync, symlinkSync, writeFileSync,
+  chmodSync,
+  chownSync,
+  existsSync,
+  linkSync,
+  mkdirSync,
+  symlinkSync,
+  writeFileSync,
 } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
@@ -27,7 +33,13 @@ t('[NAME-2] is proven by a plain file that only its owner can write to, once', a
     ['no such file', () => undefined],
     ['got a link', () => symlinkSync(plain, path)],
     ['another name beside this', () => linkSync(plain, path)],
-    ['mode 664', () => { writeFileSync(path, 'x'); chmodSync(path, 0o664) }],
+    [
+      'mode 664',
+      () => {
+        writeFileSync(path, 'x')
+        chmodSync(path, 0o664)
+      },
+    ],
     ['4097 bytes', () => writeFileSync(path, 'x'.repeat(4_097), { mode: 0o644 })],
     ['something else', () => assert.equal(spawnSync('mkfifo', [path]).status, 0)],
     ['something else', () => mkdirSync(path)],
@@ -49,7 +61,9 @@ t('[NAME-2] is proven by a plain file that only its owner can write to, once', a
 
 t('[NAME-3] whoever has no ssh-keygen reads so', async (ctx) => {
   const path = process.env['PATH']
-  ctx.after(() => { process.env['PATH'] = path })
+  ctx.after(() => {
+    process.env['PATH'] = path
+  })
   process.env['PATH'] = ctx.tmp()
   const checked = await isSshSigned('text', 'signature', ['ssh-ed25519 AAAA'])
   assert.ok(!checked.ok)
@@ -58,10 +72,13 @@ t('[NAME-3] whoever has no ssh-keygen reads so', async (ctx) => {
 
 t('[NAME-3] an ssh-keygen without -Y is reported as too old', async (ctx) => {
   const path = process.env['PATH']
-  ctx.after(() => { process.env['PATH'] = path })
+  ctx.after(() => {
+    process.env['PATH'] = path
+  })
   const bin = ctx.tmp()
-  writeFileSync(join(bin, 'ssh-keygen'), '#!/bin/sh\necho "unknown option -- Y" >&2; exit 1\n',
-    { mode: 0o755 })
+  writeFileSync(join(bin, 'ssh-keygen'), '#!/bin/sh\necho "unknown option -- Y" >&2; exit 1\n', {
+    mode: 0o755,
+  })
   process.env['PATH'] = bin
   const checked = await isSshSigned('text', 'signature', ['ssh-ed25519 AAAA'])
   assert.ok(!checked.ok)

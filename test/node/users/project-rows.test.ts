@@ -1,49 +1,85 @@
 // What the administrator sees of projects: who has spent how much, in the period that counts.
 
 import { allowanceRow, withNearlySpent } from '../../../node/users/allowance-row.ts'
-import { listJobs } from '../../../node/views/jobs/job-list.ts'
 import { projectRows } from '../../../node/users/project-rows.ts'
+import { listJobs } from '../../../node/views/jobs/job-list.ts'
 import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
+import { countSpending } from '../../../protocol/machine/ledger/spending.ts'
 import type { UsageMonth } from '../../../protocol/machine/model/log-records.ts'
-import type { GrantRecord } from '../../../protocol/rules/ledger/tables.ts'
 import type { Allowance, Project } from '../../../protocol/rules/jobs/users/allowance.ts'
+import type { GrantRecord } from '../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import {
-  federation, happen, startMs, submitJob, view, within,
+  federation,
+  happen,
+  startMs,
+  submitJob,
+  view,
+  within,
 } from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'
-import { countSpending } from '../../../protocol/machine/ledger/spending.ts'
 
 const t = suite('projects')
 
 t('are shown with their people, those who have spent most first', () => {
   const allowance: Allowance = {
-    gets: microcredits(100n), period: 'quarter', beyond: 'stop', over: microcredits(0n),
+    gets: microcredits(100n),
+    period: 'quarter',
+    beyond: 'stop',
+    over: microcredits(0n),
   }
   const physics = { people: ['ada'], allowance, each: microcredits(6n) }
-  const projects = new Map<string, Project>([['physics', physics], ['free', { people: [] }]])
+  const projects = new Map<string, Project>([
+    ['physics', physics],
+    ['free', { people: [] }],
+  ])
   const [world, home] = federation(1, [{ people: { people: new Map(), projects } }])
   const { name: site } = home!
-  const used = (user: string, month: string, amount: bigint): [string, UsageMonth] =>
-    [`${month}/${user}`, {
-      month, home: site, site, user, project: 'physics', queue: '', tasks: 1, core_s: 1, gib_s: 0,
-      failed: 0, amount: microcredits(amount),
-    }]
-  home!.tables.set('usageMonths', new Map([
-    used('ada', '2025-06', 5n), used('bob', '2025-04', 7n), used('eve', '2025-03', 9n),
-  ]))
+  const used = (user: string, month: string, amount: bigint): [string, UsageMonth] => [
+    `${month}/${user}`,
+    {
+      month,
+      home: site,
+      site,
+      user,
+      project: 'physics',
+      queue: '',
+      tasks: 1,
+      core_s: 1,
+      gib_s: 0,
+      failed: 0,
+      amount: microcredits(amount),
+    },
+  ]
+  home!.tables.set(
+    'usageMonths',
+    new Map([used('ada', '2025-06', 5n), used('bob', '2025-04', 7n), used('eve', '2025-03', 9n)]),
+  )
   within(world, home!, countSpending)
   const rows = projectRows({ self: home!.self, view: view(home!), now: startMs }, undefined)
-  assert.equal(rows.map(({ project, allowance: of }) => [project, of?.spent, of?.left]),
-    [['free', undefined, undefined], ['physics', '12', '88']])
-  assert.equal(rows[1]!.people, [{ user: 'bob', spent: '7' }, { user: 'ada', spent: '5' }])
+  assert.equal(
+    rows.map(({ project, allowance: of }) => [project, of?.spent, of?.left]),
+    [
+      ['free', undefined, undefined],
+      ['physics', '12', '88'],
+    ],
+  )
+  assert.equal(rows[1]!.people, [
+    { user: 'bob', spent: '7' },
+    { user: 'ada', spent: '5' },
+  ])
   assert.equal(projectRows({ self: home!.self, view: view(home!), now: startMs }, 'chess'), [])
 
   // [ALLOW-7]
-  const nearly = () => allowanceRow({ self: home!.self, view: view(home!), now: startMs }, {
-    user: 'ada', project: 'physics',
-  })?.nearlySpent
+  const nearly = () =>
+    allowanceRow(
+      { self: home!.self, view: view(home!), now: startMs },
+      {
+        user: 'ada',
+        project: 'physics',
+      },
+    )?.nearlySpent
   assert.equal(nearly(), undefined)
   home!.tables.set('usageMonths', new Map([used('ada', '2025-06', 90n)]))
   within(world, home!, countSpending)
@@ -61,9 +97,15 @@ t('of another authority have left what their slices have, whatever one person ma
   const projects = new Map([['climate', { people: [], of }]])
   const [world, home] = federation(1, [{ people: { people: new Map(), projects } }])
   const slice: GrantRecord = {
-    sid: '00'.repeat(32) as Sid, authority: of, grantee: home!.name, name: 'climate',
-    amount: microcredits(100n), startsEpochMs: startMs, untilEpochMs: startMs + 1_000,
-    held: microcredits(10n), spent: microcredits(20n),
+    sid: '00'.repeat(32) as Sid,
+    authority: of,
+    grantee: home!.name,
+    name: 'climate',
+    amount: microcredits(100n),
+    startsEpochMs: startMs,
+    untilEpochMs: startMs + 1_000,
+    held: microcredits(10n),
+    spent: microcredits(20n),
   }
   home!.tables.set('ledgerGrants', new Map([[slice.sid, slice]]))
   const each = { amount: microcredits(6n), period: 'month' } as const
@@ -76,10 +118,24 @@ t('of another authority show what this month has cost, also after their slice ha
   const of = 'site-b.example' as SiteName
   const projects = new Map([['climate', { people: [], of }]])
   const [, home] = federation(1, [{ people: { people: new Map(), projects } }])
-  const used = (month: string, amount: bigint): [string, UsageMonth] => [month, {
-    month, home: home!.name, site: of, user: 'ada', project: 'climate', queue: '', tasks: 1,
-    core_s: 1, gib_s: 0, failed: 0, amount: microcredits(amount), granted: 1, slice: 1,
-  }]
+  const used = (month: string, amount: bigint): [string, UsageMonth] => [
+    month,
+    {
+      month,
+      home: home!.name,
+      site: of,
+      user: 'ada',
+      project: 'climate',
+      queue: '',
+      tasks: 1,
+      core_s: 1,
+      gib_s: 0,
+      failed: 0,
+      amount: microcredits(amount),
+      granted: 1,
+      slice: 1,
+    },
+  ]
   home!.tables.set('usageMonths', new Map([used('2025-05', 5n), used('2025-06', 7n)]))
   const [row] = projectRows({ self: home!.self, view: view(home!), now: startMs }, 'climate')
   assert.equal([row!.allowance?.spent, row!.allowance?.untilEpochMs], ['7', Date.UTC(2025, 6)])

@@ -3,7 +3,10 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
-  changeTemplates, namesOfTemplates, ownTemplates, siteTemplate,
+  changeTemplates,
+  namesOfTemplates,
+  ownTemplates,
+  siteTemplate,
 } from '../../../node/users/templates.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -37,8 +40,10 @@ t('those of the site are its scripts, and nothing beside them', async (ctx) => {
   writeFileSync(join(site, 'templates/count.sh'), '#!/bin/sh\n')
   writeFileSync(join(site, 'secret.sh'), 'x')
   assert.equal((await namesOfTemplates(site, 'ada')).site, ['count'])
-  assert.equal(await siteTemplate(site, 'count'),
-    { ...template('#!/bin/sh\n'), fileName: 'count.sh' })
+  assert.equal(await siteTemplate(site, 'count'), {
+    ...template('#!/bin/sh\n'),
+    fileName: 'count.sh',
+  })
   assert.equal(await siteTemplate(site, '../secret'), undefined)
   assert.equal(await siteTemplate(site, 'none'), undefined)
 })

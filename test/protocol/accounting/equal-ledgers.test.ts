@@ -1,17 +1,26 @@
 // The history of a log against the books that the ledger's rules keep: two sites say sensible and
 // senseless things over links that delay, and at every step both tell the same sums.
 
-import { assert, suite } from '../../harness.ts'
-import type { Sid } from '../../../protocol/base/ids.ts'
-import { account, entryKey } from '../../../protocol/rules/ledger/tables.ts'
-import type { HoldRecord } from '../../../protocol/rules/ledger/tables.ts'
 import { openHistory } from '../../../protocol/accounting/history.ts'
-import type { StatementInput } from '../../../protocol/rules/ledger/statement.ts'
-import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
-import type { Deal, TestSite } from '../rules/ledger/sites.ts'
+import type { Sid } from '../../../protocol/base/ids.ts'
+import { parseStatement, type StatementInput } from '../../../protocol/rules/ledger/statement.ts'
+import { account, entryKey, type HoldRecord } from '../../../protocol/rules/ledger/tables.ts'
+import { assert, suite } from '../../harness.ts'
 import {
-  acceptInput, agreedDeal, credits, federation, hear, heldInput, holdInput, must, start, trySay,
-  usageInput, view,
+  acceptInput,
+  agreedDeal,
+  credits,
+  federation,
+  hear,
+  heldInput,
+  holdInput,
+  must,
+  start,
+  trySay,
+  usageInput,
+  view,
+  type Deal,
+  type TestSite,
 } from '../rules/ledger/sites.ts'
 
 const t = suite('history and books')
@@ -66,14 +75,16 @@ function inputFor(deal: Deal, roll: (below: number) => number): [TestSite, State
   const [proposal, proposed] = proposals[roll(Math.max(1, proposals.length))] ?? ['0'.repeat(64)]
   switch (roll(14)) {
     case 0:
-    case 1: return [home, holdInput(deal, 1 + roll(900))]
+    case 1:
+      return [home, holdInput(deal, 1 + roll(900))]
     case 2:
-    case 3: return [host, heldInput(deal, sid)]
+    case 3:
+      return [host, heldInput(deal, sid)]
     case 4:
     case 5: {
       const core_s = (hold?.used.core_s ?? 0) + roll(3)
       const most = Number(hold?.amount ?? 0n)
-      const amount = Math.min(most, Math.floor(core_s * 1_000_000 / 3_600))
+      const amount = Math.min(most, Math.floor((core_s * 1_000_000) / 3_600))
       return [host, usageInput(deal, sid, { core_s, amount, final: roll(2) as 0 | 1 })]
     }
     case 6:
@@ -82,25 +93,61 @@ function inputFor(deal: Deal, roll: (below: number) => number): [TestSite, State
       const final = claim?.final === 1 && amount === Number(claim.amount) ? 1 : 0
       return [home, acceptInput(deal, sid, { usage: claim?.sid ?? sid, amount, final })]
     }
-    case 8: return [home, {
-      kind: 'dispute', ...place, to: host.name, hold: sid, usage: claim?.sid ?? sid,
-      contested: part, reason: 'test', doc: '',
-    }]
-    case 9: return [from, { kind: 'resolve', ...place, side: 'offer', hold: sid, amount: part }]
-    case 10: return [host, {
-      kind: 'resolve', to: home.name, at: start, side: 'forgive', hold: sid, amount: part,
-    }]
+    case 8:
+      return [
+        home,
+        {
+          kind: 'dispute',
+          ...place,
+          to: host.name,
+          hold: sid,
+          usage: claim?.sid ?? sid,
+          contested: part,
+          reason: 'test',
+          doc: '',
+        },
+      ]
+    case 9:
+      return [from, { kind: 'resolve', ...place, side: 'offer', hold: sid, amount: part }]
+    case 10:
+      return [
+        host,
+        {
+          kind: 'resolve',
+          to: home.name,
+          at: start,
+          side: 'forgive',
+          hold: sid,
+          amount: part,
+        },
+      ]
     case 11: {
       const kind = proposed?.kind === 'settle' ? 'settle' : 'resolve'
       return [from, { kind, ...place, side: 'agree', [kind]: proposal } as StatementInput]
     }
-    case 12: return [from, {
-      kind: 'settle', ...place, side: 'offer', amount: credits(1 + roll(300)),
-      payer: roll(2) === 0 ? 'author' : 'addressee', reference: 'test',
-    }]
-    default: return [from, {
-      kind: 'settle', ...place, side: 'forgive', amount: credits(1 + roll(50)), reference: 'test',
-    }]
+    case 12:
+      return [
+        from,
+        {
+          kind: 'settle',
+          ...place,
+          side: 'offer',
+          amount: credits(1 + roll(300)),
+          payer: roll(2) === 0 ? 'author' : 'addressee',
+          reference: 'test',
+        },
+      ]
+    default:
+      return [
+        from,
+        {
+          kind: 'settle',
+          ...place,
+          side: 'forgive',
+          amount: credits(1 + roll(50)),
+          reference: 'test',
+        },
+      ]
   }
 }
 
@@ -111,7 +158,10 @@ t('at every step of random walks the sums are those of the books', () => {
     const [home, host] = federation('a.example', 'b.example') as [TestSite, TestSite]
     const deal = agreedDeal(home, host, 100_000)
     const check = [follow(home), follow(host)]
-    const links = new Map<TestSite, string[]>([[home, []], [host, []]])
+    const links = new Map<TestSite, string[]>([
+      [home, []],
+      [host, []],
+    ])
     for (let step = 0; step < 220; step++) {
       const [from, input] = inputFor(deal, roll)
       const to = from === home ? host : home
@@ -133,7 +183,17 @@ t('at every step of random walks the sums are those of the books', () => {
     for (const one of check) one()
   }
   for (const kind of [
-    'hold', 'held', 'usage', 'accept', 'dispute', 'resolve offer', 'resolve agree',
-    'resolve forgive', 'settle offer', 'settle agree', 'settle forgive',
-  ]) assert.ok((said.get(kind) ?? 0) >= 5, `${kind} was said ${said.get(kind) ?? 0} times`)
+    'hold',
+    'held',
+    'usage',
+    'accept',
+    'dispute',
+    'resolve offer',
+    'resolve agree',
+    'resolve forgive',
+    'settle offer',
+    'settle agree',
+    'settle forgive',
+  ])
+    assert.ok((said.get(kind) ?? 0) >= 5, `${kind} was said ${said.get(kind) ?? 0} times`)
 })

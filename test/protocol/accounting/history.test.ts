@@ -1,10 +1,9 @@
 // What a log tells: amounts that move, holds that end, sums of pairs, in any order of words.
 
-import { assert, suite } from '../../harness.ts'
 import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
+import { assert, suite } from '../../harness.ts'
 import { credits, hashOf, site, start } from '../rules/ledger/sites.ts'
-import type { Walk } from './walk.ts'
-import { walkOf } from './walk.ts'
+import { walkOf, type Walk } from './walk.ts'
 
 const t = suite('ledger history')
 const [home, host] = [site('home.example'), site('host.example')]
@@ -25,7 +24,7 @@ function sums(walk: Walk): Record<string, bigint> {
 }
 
 /** A hold of 1,000 with a final claim of 600. */
-function claimed(walk: Walk): { hold: Sid, usage: Sid } {
+function claimed(walk: Walk): { hold: Sid; usage: Sid } {
   const hold = walk.hold(home, host, 1_000)
   walk.held(hold)
   return { hold, usage: walk.usage(hold, 600, { final: 1 }) }
@@ -47,9 +46,13 @@ t('a hold is asked, held, claimed twice and paid', () => {
   assert.equal(sums(walk), { accepted: 600n, settled: 0n, claimed: 0n, disputed: 0n, held: 0n })
   assert.equal(kinds(walk), ['accepted', 'claimed', 'accepted', 'done'])
   assert.equal(moved(walk), [150n, 450n])
-  assert.equal(walk.events.flatMap((event) => (event.kind === 'accepted' ? [event.used] : [])), [
-    { tasks: 1, core_s: 400, gib_s: 600 }, { tasks: 2, core_s: 800, gib_s: 1_200 },
-  ])
+  assert.equal(
+    walk.events.flatMap((event) => (event.kind === 'accepted' ? [event.used] : [])),
+    [
+      { tasks: 1, core_s: 400, gib_s: 600 },
+      { tasks: 2, core_s: 800, gib_s: 1_200 },
+    ],
+  )
   assert.equal(walk.history.openHolds(), [])
 })
 
@@ -69,10 +72,19 @@ t('a dispute accepts the rest at once; an agreed proposal or a ruling ends it', 
     const walk = walkOf(home)
     const { hold, usage } = claimed(walk)
     walk.say(home, host, {
-      kind: 'dispute', hold, usage, contested: credits(250), reason: 'too slow', doc: '',
+      kind: 'dispute',
+      hold,
+      usage,
+      contested: credits(250),
+      reason: 'too slow',
+      doc: '',
     })
     assert.equal(sums(walk), {
-      accepted: 350n, settled: 0n, claimed: 0n, disputed: 250n, held: 0n,
+      accepted: 350n,
+      settled: 0n,
+      claimed: 0n,
+      disputed: 250n,
+      held: 0n,
     })
     if (end === 'agree') {
       const offer = { kind: 'resolve', side: 'offer', hold, amount: credits(500) }
@@ -113,7 +125,12 @@ t('a clause and a proposal move nothing', () => {
   const walk = walkOf(host)
   const { hold, usage } = claimed(walk)
   walk.say(host, home, {
-    kind: 'resolve', side: 'clause', hold, usage, amount: credits(300), proof: '',
+    kind: 'resolve',
+    side: 'clause',
+    hold,
+    usage,
+    amount: credits(300),
+    proof: '',
   })
   walk.say(home, host, { kind: 'resolve', side: 'offer', hold, amount: credits(10) })
   assert.equal(moved(walk), [])
@@ -125,7 +142,11 @@ t('settlements count once they are agreed, and once only', () => {
   const { hold, usage } = claimed(walk)
   walk.accept(hold, usage, 600, { final: 1 })
   const settle = walk.say(home, host, {
-    kind: 'settle', side: 'offer', amount: credits(400), payer: 'author', reference: 'bank 1',
+    kind: 'settle',
+    side: 'offer',
+    amount: credits(400),
+    payer: 'author',
+    reference: 'bank 1',
   })
   assert.equal(sums(walk)['settled'], 0n)
   walk.say(host, home, { kind: 'settle', side: 'agree', settle })
@@ -134,14 +155,24 @@ t('settlements count once they are agreed, and once only', () => {
   walk.say(host, home, { kind: 'settle', side: 'forgive', amount: credits(50), reference: '' })
   assert.equal(sums(walk)['settled'], 450n)
   const asked = walk.say(host, home, {
-    kind: 'settle', side: 'offer', amount: credits(150), payer: 'addressee', reference: 'bank 2',
+    kind: 'settle',
+    side: 'offer',
+    amount: credits(150),
+    payer: 'addressee',
+    reference: 'bank 2',
   })
   walk.say(home, host, { kind: 'settle', side: 'agree', settle: asked })
   assert.equal(sums(walk)['settled'], 600n)
-  assert.equal(walk.events.flatMap((event) => (event.kind === 'settled'
-    ? [[event.debtor, event.how, event.reference]] : [])), [
-    [home, 'paid', 'bank 1'], [home, 'forgiven', ''], [home, 'paid', 'bank 2'],
-  ])
+  assert.equal(
+    walk.events.flatMap((event) =>
+      event.kind === 'settled' ? [[event.debtor, event.how, event.reference]] : [],
+    ),
+    [
+      [home, 'paid', 'bank 1'],
+      [home, 'forgiven', ''],
+      [home, 'paid', 'bank 2'],
+    ],
+  )
 })
 
 t('what an allocation pays is accepted and owed by nobody', () => {
@@ -157,13 +188,20 @@ t('evidence, limits and the newest word are kept', () => {
   walk.say(home, host, { kind: 'credit', limit: credits(5) }, start + 1)
   walk.say(home, host, { kind: 'credit', limit: credits(7) }, start + 2)
   walk.say(home, '*', {
-    kind: 'evidence', accused: host, epoch: 1, proof: 'fork_head', doc: hashOf('doc'),
+    kind: 'evidence',
+    accused: host,
+    epoch: 1,
+    proof: 'fork_head',
+    doc: hashOf('doc'),
   })
   assert.equal(walk.history.limit(home, host), 7n)
   assert.equal(walk.history.limit(host, home), 0n)
   assert.equal(walk.history.newestEpochMs(home, host), start + 2)
   assert.equal(walk.history.newestEpochMs(host, home), 0)
-  assert.equal(walk.events.map((event) => (event.kind === 'accused' ? event.accused : '')), [host])
+  assert.equal(
+    walk.events.map((event) => (event.kind === 'accused' ? event.accused : '')),
+    [host],
+  )
 })
 
 t('what refers to nothing known changes nothing', () => {

@@ -1,11 +1,9 @@
 // Invoices: opening + invoiced - settled = closing for every period, and each direction by itself.
 
+import { openInvoice, type Invoice, type Period } from '../../../protocol/accounting/invoice.ts'
 import { assert, suite } from '../../harness.ts'
-import type { Invoice, Period } from '../../../protocol/accounting/invoice.ts'
-import { openInvoice } from '../../../protocol/accounting/invoice.ts'
 import { credits, hashOf, must, site, start } from '../rules/ledger/sites.ts'
-import type { Walk } from './walk.ts'
-import { walkOf } from './walk.ts'
+import { walkOf, type Walk } from './walk.ts'
 
 const t = suite('invoice')
 const [us, them, third] = [site('us.example'), site('them.example'), site('third.example')]
@@ -30,9 +28,18 @@ function world(): Walk {
   walk.held(ours)
   const usage = walk.usage(ours, 50, { final: 1, at: start + 3 })
   walk.accept(ours, usage, 50, { final: 1, at: start + 3 })
-  const settle = walk.say(us, them, {
-    kind: 'settle', side: 'offer', amount: credits(120), payer: 'addressee', reference: 'bank',
-  }, start + 3)
+  const settle = walk.say(
+    us,
+    them,
+    {
+      kind: 'settle',
+      side: 'offer',
+      amount: credits(120),
+      payer: 'addressee',
+      reference: 'bank',
+    },
+    start + 3,
+  )
   walk.say(them, us, { kind: 'settle', side: 'agree', settle }, start + 4)
   const others = walk.hold(third, us, 1_000)
   walk.held(others)
@@ -42,17 +49,35 @@ function world(): Walk {
 
 t('each acceptance is a line with the usage it is for', () => {
   const { lines, settlements, runs, owedToUs, owedByUs, ...rest } = invoiceOf(world(), all)
-  assert.equal(lines.map(({ creditor, amount, used, final, accepted, usage }) =>
-    [creditor, amount, used.tasks, used.core_s, final, accepted.kind, usage.kind]), [
-    [us, 100n, 1, 400, 0, 'accept', 'usage'],
-    [us, 200n, 3, 200, 1, 'accept', 'usage'],
-    [them, 50n, 1, 100, 1, 'accept', 'usage'],
-  ])
-  assert.equal([owedToUs.lines, owedToUs.amount, owedToUs.settled, owedToUs.used.tasks],
-    [2, 300n, 120n, 4])
+  assert.equal(
+    lines.map(({ creditor, amount, used, final, accepted, usage }) => [
+      creditor,
+      amount,
+      used.tasks,
+      used.core_s,
+      final,
+      accepted.kind,
+      usage.kind,
+    ]),
+    [
+      [us, 100n, 1, 400, 0, 'accept', 'usage'],
+      [us, 200n, 3, 200, 1, 'accept', 'usage'],
+      [them, 50n, 1, 100, 1, 'accept', 'usage'],
+    ],
+  )
+  assert.equal(
+    [owedToUs.lines, owedToUs.amount, owedToUs.settled, owedToUs.used.tasks],
+    [2, 300n, 120n, 4],
+  )
   assert.equal([owedByUs.lines, owedByUs.amount, owedByUs.settled], [1, 50n, 0n])
-  assert.equal(settlements.map(({ debtor, reference }) => [debtor, reference]), [[them, 'bank']])
-  assert.equal(runs.map(({ claim }) => claim.amount), [300n, 50n])
+  assert.equal(
+    settlements.map(({ debtor, reference }) => [debtor, reference]),
+    [[them, 'bank']],
+  )
+  assert.equal(
+    runs.map(({ claim }) => claim.amount),
+    [300n, 50n],
+  )
   assert.equal([rest.openingBalance, rest.closingBalance], [0n, 130n])
 })
 
@@ -83,8 +108,10 @@ t('what an allocation paid is in the lines and not in the balance', () => {
   walk.held(hold)
   walk.accept(hold, walk.usage(hold, 300, { final: 1 }), 300, { final: 1 })
   const { owedToUs, closingBalance, lines } = invoiceOf(walk, all)
-  assert.equal([lines.length, owedToUs.amount, owedToUs.granted, closingBalance],
-    [1, 300n, 300n, 0n])
+  assert.equal(
+    [lines.length, owedToUs.amount, owedToUs.granted, closingBalance],
+    [1, 300n, 300n, 0n],
+  )
 })
 
 t('what is open is told beside the balance', () => {

@@ -1,14 +1,16 @@
 // Markup: everything that came from elsewhere is escaped, and documents are well-formed.
 
-import { assert, suite } from '../../harness.ts'
 import { element, escapeMarkup, render } from '../../../protocol/accounting/markup.ts'
+import { assert, suite } from '../../harness.ts'
 
 const t = suite('markup')
 
 t('texts and attributes are escaped', () => {
   assert.equal(escapeMarkup('<a b="c">&\'</a>'), '&lt;a b=&quot;c&quot;&gt;&amp;&#39;&lt;/a&gt;')
-  assert.equal(render(element('p', { title: '"><script>' }, '<b>')),
-    '<p title="&quot;&gt;&lt;script&gt;">&lt;b&gt;</p>\n')
+  assert.equal(
+    render(element('p', { title: '"><script>' }, '<b>')),
+    '<p title="&quot;&gt;&lt;script&gt;">&lt;b&gt;</p>\n',
+  )
 })
 
 t('what XML does not have, and what turns a line around, is replaced', () => {
@@ -16,11 +18,19 @@ t('what XML does not have, and what turns a line around, is replaced', () => {
 })
 
 t('elements are indented, texts are not; absent attributes and children are left out', () => {
-  const tree = element('a', { one: 1, two: undefined },
-    element('b', {}, 'text'), undefined, element('c', {}), element('br', {}))
+  const tree = element(
+    'a',
+    { one: 1, two: undefined },
+    element('b', {}, 'text'),
+    undefined,
+    element('c', {}),
+    element('br', {}),
+  )
   assert.equal(render(tree), '<a one="1">\n  <b>text</b>\n  <c></c>\n  <br/>\n</a>\n')
-  assert.equal(render(element('p', {}, 'one ', element('b', {}, 'two'), ' three')),
-    '<p>one <b>two</b> three</p>\n')
+  assert.equal(
+    render(element('p', {}, 'one ', element('b', {}, 'two'), ' three')),
+    '<p>one <b>two</b> three</p>\n',
+  )
 })
 
 t('a name that is none is a mistake of the caller', () => {

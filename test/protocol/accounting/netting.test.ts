@@ -1,8 +1,7 @@
 // Netting: circles go, positions stay, and the same debts give the same proposals.
 
+import { findNetting, positionOf, type Debt } from '../../../protocol/accounting/netting.ts'
 import { assert, suite } from '../../harness.ts'
-import type { Debt } from '../../../protocol/accounting/netting.ts'
-import { findNetting, positionOf } from '../../../protocol/accounting/netting.ts'
 import { credits, site } from '../rules/ledger/sites.ts'
 
 const t = suite('netting')
@@ -17,9 +16,14 @@ function text(debts: readonly Debt[]): string[] {
 
 t('a circle of three is lessened by its smallest debt', () => {
   const { circles, rest, cleared } = findNetting([
-    debt('c', 'a', 50), debt('a', 'b', 30), debt('b', 'c', 40),
+    debt('c', 'a', 50),
+    debt('a', 'b', 30),
+    debt('b', 'c', 40),
   ])
-  assert.equal(circles.map(({ sites, amount }) => [sites, amount]), [[['a', 'b', 'c'], 30n]])
+  assert.equal(
+    circles.map(({ sites, amount }) => [sites, amount]),
+    [[['a', 'b', 'c'], 30n]],
+  )
   assert.equal(text(circles[0]!.settlements), ['a>b 30', 'b>c 30', 'c>a 30'])
   assert.match(circles[0]!.reference, /^netting [0-9a-f]{16}$/)
   assert.equal(text(rest), ['b>c 10', 'c>a 20'])
@@ -35,12 +39,17 @@ t('without a circle nothing is proposed', () => {
 
 t('circles that share a debt are found one after the other', () => {
   const debts = [
-    debt('a', 'b', 10), debt('b', 'c', 4), debt('c', 'a', 4), debt('b', 'd', 5), debt('d', 'a', 9),
+    debt('a', 'b', 10),
+    debt('b', 'c', 4),
+    debt('c', 'a', 4),
+    debt('b', 'd', 5),
+    debt('d', 'a', 9),
   ]
   const { circles, rest } = findNetting(debts)
-  assert.equal(circles.map(({ sites, amount }) => `${sites.join('>')} ${amount}`), [
-    'a>b>c 4', 'a>b>d 5',
-  ])
+  assert.equal(
+    circles.map(({ sites, amount }) => `${sites.join('>')} ${amount}`),
+    ['a>b>c 4', 'a>b>d 5'],
+  )
   assert.equal(text(rest), ['a>b 1', 'd>a 4'])
 })
 
@@ -82,8 +91,10 @@ t('in random webs positions stay, no debt grows, none is new, no circle is left'
     for (const { debtor, creditor, amount } of rest) {
       assert.ok(amount <= (before.get(`${debtor}>${creditor}`) ?? -1n), `seed ${seed}`)
     }
-    assert.equal(cleared, circles.reduce((sum, { sites, amount }) =>
-      sum + amount * BigInt(sites.length), 0n))
+    assert.equal(
+      cleared,
+      circles.reduce((sum, { sites, amount }) => sum + amount * BigInt(sites.length), 0n),
+    )
     assert.equal(findNetting(rest).circles, [])
     assert.equal(findNetting(debts.toReversed()), { circles, rest, cleared }, 'order is all one')
   }

@@ -1,46 +1,82 @@
 // Reports: how months of usage are chosen and summed, and that CSV keeps texts texts.
 
+import { csvText } from '../../../protocol/accounting/csv.ts'
+import {
+  parseSplit,
+  reportColumns,
+  reportOf,
+  restOf,
+  type MonthOfUsage,
+  type ReportQuestion,
+} from '../../../protocol/accounting/report.ts'
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
-import { csvText } from '../../../protocol/accounting/csv.ts'
-import type { MonthOfUsage, ReportQuestion } from '../../../protocol/accounting/report.ts'
-import { parseSplit, reportColumns, reportOf, restOf } from '../../../protocol/accounting/report.ts'
 import { must } from '../rules/ledger/sites.ts'
 
 const t = suite('report')
 
 const asked: ReportQuestion = {
-  us: 'a', scope: 'own', from: '2026-01', until: '2026-12', by: ['month'], only: {},
+  us: 'a',
+  scope: 'own',
+  from: '2026-01',
+  until: '2026-12',
+  by: ['month'],
+  only: {},
 }
 
 function used(change: Partial<MonthOfUsage>): MonthOfUsage {
   return {
-    month: '2026-01', home: 'a', site: 'b', user: 'ada', project: '', queue: '',
-    tasks: 1, failed: 0, core_s: 10, gib_s: 20, amount: 5n, ...change,
+    month: '2026-01',
+    home: 'a',
+    site: 'b',
+    user: 'ada',
+    project: '',
+    queue: '',
+    tasks: 1,
+    failed: 0,
+    core_s: 10,
+    gib_s: 20,
+    amount: 5n,
+    ...change,
   }
 }
 
 function rowsOf(records: readonly MonthOfUsage[], change: Partial<ReportQuestion> = {}) {
-  return must(reportOf(records, { ...asked, ...change })).rows
-    .map(({ of, tasks, amount }) => [...of, tasks, amount])
+  return must(reportOf(records, { ...asked, ...change })).rows.map(({ of, tasks, amount }) => [
+    ...of,
+    tasks,
+    amount,
+  ])
 }
 
 t('a month without use is a row of zeros for each group', () => {
   const records = [
-    used({ project: 'x' }), used({ project: 'y', month: '2026-03', amount: 7n }),
+    used({ project: 'x' }),
+    used({ project: 'y', month: '2026-03', amount: 7n }),
     used({ project: 'x', month: '2026-03', user: 'bob' }),
   ]
-  assert.equal(rowsOf(records), [['2026-01', 1, 5n], ['2026-02', 0, 0n], ['2026-03', 2, 12n]])
+  assert.equal(rowsOf(records), [
+    ['2026-01', 1, 5n],
+    ['2026-02', 0, 0n],
+    ['2026-03', 2, 12n],
+  ])
   assert.equal(rowsOf(records, { by: ['project', 'month'] }), [
-    ['2026-01', 'x', 1, 5n], ['2026-01', 'y', 0, 0n], ['2026-02', 'x', 0, 0n],
-    ['2026-02', 'y', 0, 0n], ['2026-03', 'x', 1, 5n], ['2026-03', 'y', 1, 7n],
+    ['2026-01', 'x', 1, 5n],
+    ['2026-01', 'y', 0, 0n],
+    ['2026-02', 'x', 0, 0n],
+    ['2026-02', 'y', 0, 0n],
+    ['2026-03', 'x', 1, 5n],
+    ['2026-03', 'y', 1, 7n],
   ])
 })
 
 t('stored spellings of one project make one row, spelled as in the config', () => {
   const records = ['tg-abc', 'TG-Abc', 'Label', 'label'].map((project) => used({ project }))
   const byProject = { by: ['project'], projects: ['TG-ABC'] } as const
-  assert.equal(rowsOf(records, byProject), [['Label', 2, 10n], ['TG-ABC', 2, 10n]])
+  assert.equal(rowsOf(records, byProject), [
+    ['Label', 2, 10n],
+    ['TG-ABC', 2, 10n],
+  ])
   assert.equal(rowsOf(records, { ...byProject, only: { project: 'tG-abC' } }), [['TG-ABC', 2, 10n]])
 })
 
@@ -48,7 +84,10 @@ t('all months of the books are there, before the first use and after the last', 
   const known = { from: '2025-12', until: '2026-04' }
   const records = [used({ month: '2026-02' })]
   assert.equal(rowsOf(records, { known }), [
-    ['2026-01', 0, 0n], ['2026-02', 1, 5n], ['2026-03', 0, 0n], ['2026-04', 0, 0n],
+    ['2026-01', 0, 0n],
+    ['2026-02', 1, 5n],
+    ['2026-03', 0, 0n],
+    ['2026-04', 0, 0n],
   ])
   assert.equal(rowsOf(records, { known, from: '2026-04', until: '2026-04' }), [['2026-04', 0, 0n]])
   assert.equal(rowsOf(records, { known, from: '2026-05' }), [], 'these are still to come')
@@ -65,19 +104,31 @@ t('by job there is a row for each job and site, the dearest first, with its name
   const of = (job: string, change: Partial<MonthOfUsage>): MonthOfUsage =>
     used({ job, name: `n${job}`, project: 'x', ...change })
   const records = [
-    of('1', {}), of('2', { amount: 9n }), of('1', { month: '2026-03', amount: 6n }),
+    of('1', {}),
+    of('2', { amount: 9n }),
+    of('1', { month: '2026-03', amount: 6n }),
     of('1', { site: 'c', amount: 10n }),
   ]
   const by = parseSplit('job')!
   assert.equal(rowsOf(records, { by }), [
-    ['1', 'n1', 'x', 'b', 2, 11n], ['1', 'n1', 'x', 'c', 1, 10n], ['2', 'n2', 'x', 'b', 1, 9n],
+    ['1', 'n1', 'x', 'b', 2, 11n],
+    ['1', 'n1', 'x', 'c', 1, 10n],
+    ['2', 'n2', 'x', 'b', 1, 9n],
   ])
   const months = rowsOf(records, { by: parseSplit('job,month')! })
-  assert.equal(months.map(([month, job, , , site]) => [month, job, site]), [
-    ['2026-01', '1', 'c'], ['2026-01', '2', 'b'], ['2026-03', '1', 'b'], ['2026-01', '1', 'b'],
-  ])
-  assert.equal([parseSplit('name'), parseSplit('job,day'), parseSplit('site,month')],
-    [undefined, undefined, ['month', 'site']])
+  assert.equal(
+    months.map(([month, job, , , site]) => [month, job, site]),
+    [
+      ['2026-01', '1', 'c'],
+      ['2026-01', '2', 'b'],
+      ['2026-03', '1', 'b'],
+      ['2026-01', '1', 'b'],
+    ],
+  )
+  assert.equal(
+    [parseSplit('name'), parseSplit('job,day'), parseSplit('site,month')],
+    [undefined, undefined, ['month', 'site']],
+  )
 })
 
 t('what jobs without a row have used is the rest', () => {
@@ -89,8 +140,10 @@ t('what jobs without a row have used is the rest', () => {
 
 t('own, others and here are told apart, and filters are exact', () => {
   const records = [
-    used({ amount: 1n }), used({ site: 'a', amount: 2n }),
-    used({ home: 'b', site: 'a', user: '', amount: 4n }), used({ month: '2025-12', amount: 8n }),
+    used({ amount: 1n }),
+    used({ site: 'a', amount: 2n }),
+    used({ home: 'b', site: 'a', user: '', amount: 4n }),
+    used({ month: '2025-12', amount: 8n }),
   ]
   const sum = (change: Partial<ReportQuestion>): bigint =>
     must(reportOf(records, { ...asked, ...change })).total.amount
@@ -105,36 +158,79 @@ t('own, others and here are told apart, and filters are exact', () => {
 t('the rows make the total, whatever the columns', () => {
   const word = fc.constantFrom('a', 'b', 'c')
   const record = fc.record({
-    month: fc.constantFrom('2026-02', '2026-05'), home: word, site: word, user: word,
-    project: word, queue: word, tasks: fc.nat(9), failed: fc.nat(9), core_s: fc.nat(),
-    gib_s: fc.nat(), amount: fc.bigInt(0n, 1n << 50n),
+    month: fc.constantFrom('2026-02', '2026-05'),
+    home: word,
+    site: word,
+    user: word,
+    project: word,
+    queue: word,
+    tasks: fc.nat(9),
+    failed: fc.nat(9),
+    core_s: fc.nat(),
+    gib_s: fc.nat(),
+    amount: fc.bigInt(0n, 1n << 50n),
   })
-  always(fc.property(
-    fc.array(record), fc.subarray([...reportColumns]), (records, by) => {
+  always(
+    fc.property(fc.array(record), fc.subarray([...reportColumns]), (records, by) => {
       const { rows, total } = must(reportOf(records, { ...asked, by }))
-      assert.equal(rows.reduce((sum, { amount }) => sum + amount, 0n), total.amount)
-      assert.equal(rows.reduce((sum, { core_s }) => sum + core_s, 0), total.core_s)
-    }))
+      assert.equal(
+        rows.reduce((sum, { amount }) => sum + amount, 0n),
+        total.amount,
+      )
+      assert.equal(
+        rows.reduce((sum, { core_s }) => sum + core_s, 0),
+        total.core_s,
+      )
+    }),
+  )
 })
 
 t('more rows than anybody reads are refused', () => {
   const records = Array.from({ length: 5_001 }, (_, at) =>
-    used({ user: String(at), month: at === 0 ? '2026-02' : '2026-01' }))
+    used({ user: String(at), month: at === 0 ? '2026-02' : '2026-01' }),
+  )
   const refused = reportOf(records, { ...asked, by: ['month', 'user'] })
   assert.equal(refused, { ok: false, refusal: { reason: 'too_many_rows', max: 10_000 } })
 })
 
 t('in CSV no text is a formula, and numbers are numbers', () => {
   const texts = [
-    '=1+1', ' =1', '\u200b@x', '-5', '+1', '＝1', "'quoted", '\t=1', 'plain', 'a "b", c', 'a=1', '',
+    '=1+1',
+    ' =1',
+    '\u200b@x',
+    '-5',
+    '+1',
+    '＝1',
+    "'quoted",
+    '\t=1',
+    'plain',
+    'a "b", c',
+    'a=1',
+    '',
   ]
-  const [, ...lines] = csvText(['text', 'n'], texts.map((text) => [text, -3])).split('\r\n')
+  const [, ...lines] = csvText(
+    ['text', 'n'],
+    texts.map((text) => [text, -3]),
+  ).split('\r\n')
   assert.equal(lines, [
-    '"\'=1+1",-3', '"\' =1",-3', '"\'\u200b@x",-3', '"\'-5",-3', '"\'+1",-3', '"\'＝1",-3',
-    '"\'\'quoted",-3', '"\'=1",-3', '"plain",-3', '"a ""b"", c",-3', '"a=1",-3', '"",-3', '',
+    '"\'=1+1",-3',
+    '"\' =1",-3',
+    '"\'\u200b@x",-3',
+    '"\'-5",-3',
+    '"\'+1",-3',
+    '"\'＝1",-3',
+    '"\'\'quoted",-3',
+    '"\'=1",-3',
+    '"plain",-3',
+    '"a ""b"", c",-3',
+    '"a=1",-3',
+    '"",-3',
+    '',
   ])
   const half = [{ decimal: '-0.500000' }, 'a;b']
   assert.equal(csvText(['credits', 'of'], [half]), 'credits,of\r\n-0.500000,"a;b"\r\n')
-  assert.equal(csvText(['credits', 'of'], [half], { hasMark: true, hasCommas: true }),
-    '\ufeffcredits;of\r\n-0,500000;"a;b"\r\n')
+  assert.equal(
+    csvText(['credits', 'of'], [half], { hasMark: true, hasCommas: true }),
+    '\ufeffcredits;of\r\n-0,500000;"a;b"\r\n',
+  )
 })

@@ -1,17 +1,28 @@
 // Reputation: what counts for whom, by how much, and that invented sites change nothing.
 
-import { assert, suite } from '../../harness.ts'
-import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
-import type { HoldOutcome, How } from '../../../protocol/accounting/hold-outcomes.ts'
-import { countsAs, outcomesOf, unpaidOutcomes } from '../../../protocol/accounting/hold-outcomes.ts'
-import type { Reputation } from '../../../protocol/accounting/reputation.ts'
-import { entriesToldMax, openScore } from '../../../protocol/accounting/reputation.ts'
 import {
-  halfLifeMs, holdWeightMax, priorMicrocredits, scoreOf, weighByAge,
+  countsAs,
+  outcomesOf,
+  unpaidOutcomes,
+  type HoldOutcome,
+  type How,
+} from '../../../protocol/accounting/hold-outcomes.ts'
+import {
+  entriesToldMax,
+  openScore,
+  type Reputation,
+} from '../../../protocol/accounting/reputation.ts'
+import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
+import {
+  halfLifeMs,
+  holdWeightMax,
+  priorMicrocredits,
+  scoreOf,
+  weighByAge,
 } from '../../../protocol/rules/market/reputation.ts'
+import { assert, suite } from '../../harness.ts'
 import { credits, hashOf, site, start } from '../rules/ledger/sites.ts'
-import type { Walk } from './walk.ts'
-import { walkOf } from './walk.ts'
+import { walkOf, type Walk } from './walk.ts'
 
 const t = suite('reputation')
 const [home, host] = [site('home.example'), site('host.example')]
@@ -26,7 +37,7 @@ function outcomes(walk: Walk): string[] {
   return found.map(({ role, how, value }) => `${role} ${how} ${value}`)
 }
 
-function finalUsage(walk: Walk): { hold: Sid, usage: Sid } {
+function finalUsage(walk: Walk): { hold: Sid; usage: Sid } {
   const hold = walk.hold(home, host, 1_000, { terms: { accept_s: 3_600 } })
   walk.held(hold)
   return { hold, usage: walk.usage(hold, 600, { final: 1 }) }
@@ -83,9 +94,18 @@ t('an open dispute is held against nobody; a ruling is, for what it moves', () =
     walk.say(home, host, { kind: 'dispute', hold, usage, contested, reason: '', doc: '' })
     walk.say(home, host, { kind: 'credit', limit: credits(1) }, late)
     if (ruling !== undefined) {
-      walk.say(host, home, {
-        kind: 'resolve', side: 'ruling', hold, amount: credits(ruling), note: '',
-      }, late)
+      walk.say(
+        host,
+        home,
+        {
+          kind: 'resolve',
+          side: 'ruling',
+          hold,
+          amount: credits(ruling),
+          note: '',
+        },
+        late,
+      )
     }
     assert.equal(outcomes(walk), expected)
   }
@@ -144,21 +164,37 @@ const subject = site('subject.example')
 const observer = site('observer.example')
 
 function outcome(
-  counterparty: string, how: How, value: bigint, more: Partial<HoldOutcome> = {},
+  counterparty: string,
+  how: How,
+  value: bigint,
+  more: Partial<HoldOutcome> = {},
 ): HoldOutcome {
   const hold = hashOf(`${counterparty} ${how} ${value} ${more.index ?? 0}`)
   return {
-    hold, index: 1, sid: hold, log: site(counterparty), site: subject, role: 'host',
-    counterparty: site(counterparty), how, value: credits(value), endedEpochMs: start, ...more,
+    hold,
+    index: 1,
+    sid: hold,
+    log: site(counterparty),
+    site: subject,
+    role: 'host',
+    counterparty: site(counterparty),
+    how,
+    value: credits(value),
+    endedEpochMs: start,
+    ...more,
   }
 }
 
 function scored(
-  found: readonly HoldOutcome[], limits: Readonly<Record<string, bigint>> = {},
-  options: { challenged?: boolean, accused?: boolean } = {},
+  found: readonly HoldOutcome[],
+  limits: Readonly<Record<string, bigint>> = {},
+  options: { challenged?: boolean; accused?: boolean } = {},
 ): Reputation {
   const score = openScore({
-    observer, subject, asOfEpochMs: start, credit: (name: SiteName) => credits(limits[name] ?? 0n),
+    observer,
+    subject,
+    asOfEpochMs: start,
+    credit: (name: SiteName) => credits(limits[name] ?? 0n),
   })
   for (const one of found) score.add(one)
   if (options.accused) {
@@ -181,7 +217,7 @@ t('the score is the formula, for all small sums', () => {
   for (let kept = 0n; kept <= 5n * m; kept += m / 2n) {
     for (let failed = 0n; failed <= 5n * m; failed += m / 2n) {
       const score = scoreOf({ kept: credits(kept), failed: credits(failed) })
-      assert.equal(score, Number(1_000n * (kept + m) / (kept + failed + 2n * m)))
+      assert.equal(score, Number((1_000n * (kept + m)) / (kept + failed + 2n * m)))
       assert.ok(score > 0 && score < 1_000)
     }
   }
@@ -191,8 +227,11 @@ t('one hold counts for no more than its bound, whatever it was for', () => {
   const huge = outcome(observer, 'delivered', 1_000_000_000_000n)
   assert.equal(scored([huge]).total, { kept: credits(holdWeightMax), failed: credits(0) })
   const { hold } = huge
-  const parts = [huge, outcome(observer, 'overruled', 50n, { hold }),
-    outcome(observer, 'delivered', 7n, { hold })]
+  const parts = [
+    huge,
+    outcome(observer, 'overruled', 50n, { hold }),
+    outcome(observer, 'delivered', 7n, { hold }),
+  ]
   assert.equal(scored(parts).total, { kept: credits(holdWeightMax), failed: credits(50) })
 })
 
@@ -204,29 +243,38 @@ t('a counterparty counts up to the credit that the observer gives it, both ways'
   ]
   assert.equal(scored(found).total, { kept: credits(0), failed: credits(0) })
   assert.equal(scored(found, { 'friend.example': 4_000_000n }).total, {
-    kept: credits(3_000_000), failed: credits(4_000_000),
+    kept: credits(3_000_000),
+    failed: credits(4_000_000),
   })
-  assert.equal(scored(found, { 'friend.example': 4_000_000n, 'other.example': 1n }).counterparties
-    .map(({ site: name, credit, counted }) => [name, credit, counted.kept]), [
-    ['friend.example', 4_000_000n, 3_000_000n], ['other.example', 1n, 1n],
-  ])
+  assert.equal(
+    scored(found, { 'friend.example': 4_000_000n, 'other.example': 1n }).counterparties.map(
+      ({ site: name, credit, counted }) => [name, credit, counted.kept],
+    ),
+    [
+      ['friend.example', 4_000_000n, 3_000_000n],
+      ['other.example', 1n, 1n],
+    ],
+  )
 })
 
 t('a thousand sybils without credit from the observer change nothing', () => {
   const honest = [
-    outcome(observer, 'delivered', 2_000_000n), outcome('friend.example', 'overruled', 900_000n),
+    outcome(observer, 'delivered', 2_000_000n),
+    outcome('friend.example', 'overruled', 900_000n),
   ]
   const limits = { 'friend.example': 10_000_000n }
   const before = scored(honest, limits)
   const sybils = Array.from({ length: 1_000 }, (_, at) =>
-    outcome(`sybil-${at}.example`, at % 2 === 0 ? 'delivered' : 'unpaid', 10_000_000n))
+    outcome(`sybil-${at}.example`, at % 2 === 0 ? 'delivered' : 'unpaid', 10_000_000n),
+  )
   const after = scored([...sybils, ...honest], limits)
   assert.equal([after.scorePermille, after.total], [before.scorePermille, before.total])
 })
 
 t('many with little credit count for the sum of it, however much they claim', () => {
   const sybils = Array.from({ length: 100 }, (_, at) =>
-    outcome(`sybil-${at}.example`, 'delivered', 10_000_000n))
+    outcome(`sybil-${at}.example`, 'delivered', 10_000_000n),
+  )
   const limits = Object.fromEntries(sybils.map(({ counterparty }) => [counterparty, 1_000n]))
   assert.equal(scored(sybils, limits).total.kept, 100_000n)
 })
@@ -241,11 +289,14 @@ t('what is about others, or by the subject about itself, is passed over', () => 
 
 t('the newest entries are told, the others counted', () => {
   const many = Array.from({ length: 3 * entriesToldMax }, (_, index) =>
-    outcome(observer, 'delivered', 1n, { index, endedEpochMs: start - index }))
+    outcome(observer, 'delivered', 1n, { index, endedEpochMs: start - index }),
+  )
   const { entries, entriesMore } = scored(many)
   assert.equal([entries.length, entriesMore], [entriesToldMax, 2 * entriesToldMax])
-  assert.equal(entries.map(({ index }) => index), many.slice(0, entriesToldMax)
-    .map(({ index }) => index))
+  assert.equal(
+    entries.map(({ index }) => index),
+    many.slice(0, entriesToldMax).map(({ index }) => index),
+  )
 })
 
 t('a date in the future makes nothing weigh more', () => {

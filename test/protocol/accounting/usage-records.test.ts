@@ -1,17 +1,29 @@
 // Usage records of own jobs: what stands where, and that a record can be read in twice.
 
 import { execFileSync } from 'node:child_process'
+import {
+  jobRecords,
+  usageRecords,
+  type JobFacts,
+} from '../../../protocol/accounting/usage-records.ts'
 import type { Microcredits } from '../../../protocol/base/units.ts'
 import { assert, suite } from '../../harness.ts'
-import type { JobFacts } from '../../../protocol/accounting/usage-records.ts'
-import { jobRecords, usageRecords } from '../../../protocol/accounting/usage-records.ts'
 
 const t = suite('usage records')
 
 const now = Date.UTC(2026, 2, 10)
 const fit: JobFacts = {
-  month: '2026-02', home: 'a.example', site: 'b.example', user: 'ada', project: 'physics',
-  queue: 'night', job: '3db7c01a22e94f10', name: 'fit', tasks: 4, failed: 1, coreSeconds: 800,
+  month: '2026-02',
+  home: 'a.example',
+  site: 'b.example',
+  user: 'ada',
+  project: 'physics',
+  queue: 'night',
+  job: '3db7c01a22e94f10',
+  name: 'fit',
+  tasks: 4,
+  failed: 1,
+  coreSeconds: 800,
   amount: 36_300_001n,
   ran: { startedEpochMs: now - 300_000, endedEpochMs: now - 150_000, cores: 2 },
 }
@@ -57,7 +69,8 @@ t('a record names user and project, and its elements have their order', () => {
 t('records of older versions, and of money alone, lie within their month', () => {
   const timesOf = (month: string): string[] =>
     textsOf(jobRecords([{ ...fit, month, ran: undefined }], now))
-      .filter((text) => /(Start|End)Time/.test(text)).map((text) => text.slice(-24, -14))
+      .filter((text) => /(Start|End)Time/.test(text))
+      .map((text) => text.slice(-24, -14))
   assert.equal(timesOf('2026-02'), ['2026-02-01', '2026-03-01'])
   assert.equal(timesOf('2026-03'), ['2026-03-01', '2026-03-10'])
   assert.equal(timesOf('2026-04'), ['2026-04-01', '2026-04-01'])
@@ -73,17 +86,26 @@ t('what is told again has the same identity, and each month, job and site its ow
 
 /** Four tasks of 3 s side by side. */
 const usage = {
-  host: 'b.example', home: 'a.example', usage: 'ab'.repeat(32), hold: 'cd'.repeat(32),
-  job: '3db7c01a22e9'.padEnd(64, '0'), cores: 1, heldEpochMs: now - 3_000, claimedEpochMs: now,
-  used: { tasks: 4, core_s: 12, gib_s: 0 }, amount: 1n as Microcredits,
+  host: 'b.example',
+  home: 'a.example',
+  usage: 'ab'.repeat(32),
+  hold: 'cd'.repeat(32),
+  job: '3db7c01a22e9'.padEnd(64, '0'),
+  cores: 1,
+  heldEpochMs: now - 3_000,
+  claimedEpochMs: now,
+  used: { tasks: 4, core_s: 12, gib_s: 0 },
+  amount: 1n as Microcredits,
 }
 
 t("a host's record has the home's job id, enough processors and the true status", () => {
   const fields = (failed?: number): string[] =>
-    textsOf(usageRecords([{ ...usage, ...(failed !== undefined && { failed }) }]))
-      .filter((text) => /Wall|Processors|GlobalJobId|Status/.test(text))
+    textsOf(usageRecords([{ ...usage, ...(failed !== undefined && { failed }) }])).filter((text) =>
+      /Wall|Processors|GlobalJobId|Status/.test(text),
+    )
   const common = [
-    'ComputeUsage WallDuration PT3S', 'ComputeUsage Processors 4',
+    'ComputeUsage WallDuration PT3S',
+    'ComputeUsage Processors 4',
     'JobUsage GlobalJobId a.example/job/3db7c01a22e9',
   ]
   assert.equal(fields(), common)
@@ -101,30 +123,48 @@ print(json.dumps([dict(zip(r._db_fields, map(str, r.get_db_tuple()))) for r in r
 function apelRecords(xml: string): Record<string, string>[] {
   const path = process.env['GRIDNODE_TEST_APEL']
   if (path !== undefined) {
-    return JSON.parse(execFileSync('python3', ['-c', apelReader], {
-      input: xml, env: { ...process.env, PYTHONPATH: path }, encoding: 'utf8',
-    })) as Record<string, string>[]
+    return JSON.parse(
+      execFileSync('python3', ['-c', apelReader], {
+        input: xml,
+        env: { ...process.env, PYTHONPATH: path },
+        encoding: 'utf8',
+      }),
+    ) as Record<string, string>[]
   }
   assert.match(xml, 'Records xmlns:urf="http://eu-emi.eu/namespaces/2012/11/computerecord">')
   const names: Record<string, string> = { Group: 'VO', GroupAttribute: 'VOGroup' }
-  return xml.split('<urf:UsageRecord>').slice(1).map((record) => Object.fromEntries(
-    [...record.matchAll(/<urf:(\w+)[^>]*>([^<\n]+)</g)].map(([, name = '', text = '']) => [
-      names[name] ?? name,
-      text.replace(/^PT(\d+)S$/, '$1').replace(/^([\d-]+)T([\d:]+)\.000Z$/, '$1 $2'),
-    ])))
+  return xml
+    .split('<urf:UsageRecord>')
+    .slice(1)
+    .map((record) =>
+      Object.fromEntries(
+        [...record.matchAll(/<urf:(\w+)[^>]*>([^<\n]+)</g)].map(([, name = '', text = '']) => [
+          names[name] ?? name,
+          text.replace(/^PT(\d+)S$/, '$1').replace(/^([\d-]+)T([\d:]+)\.000Z$/, '$1 $2'),
+        ]),
+      ),
+    )
 }
 
 t('records for APEL have its mandatory fields, and distinct ids', () => {
   const [guest] = apelRecords(usageRecords([usage], 'apel'))
   assert.equal(guest, {
     ...guest,
-    Site: 'b.example', SubmitHost: 'a.example', VO: 'a.example',
-    LocalJobId: '3db7c01a22e9.abababababababab', WallDuration: '3', CpuDuration: '12',
-    Processors: '4', StartTime: '2026-03-09 23:59:57', EndTime: '2026-03-10 00:00:00',
+    Site: 'b.example',
+    SubmitHost: 'a.example',
+    VO: 'a.example',
+    LocalJobId: '3db7c01a22e9.abababababababab',
+    WallDuration: '3',
+    CpuDuration: '12',
+    Processors: '4',
+    StartTime: '2026-03-09 23:59:57',
+    EndTime: '2026-03-10 00:00:00',
   })
   const own = apelRecords(jobRecords([fit, { ...fit, name: '</urf:UsageRecord>' }], now, 'apel'))
   const owner = ['ada@a.example', 'physics', 'night']
-  assert.equal(own.map((one) => [one['GlobalUserName'], one['VOGroup'], one['Queue']]),
-    [owner, owner])
+  assert.equal(
+    own.map((one) => [one['GlobalUserName'], one['VOGroup'], one['Queue']]),
+    [owner, owner],
+  )
   assert.equal(new Set(own.map((one) => one['LocalJobId'])).size, 2)
 })

@@ -38,26 +38,51 @@ t('reads the example of the specification', () => {
 
 t('refuses what is not three lines in their one form', () => {
   const wrong = [
-    '', 'o\n', 'o\n1\n', `o\n1\n${root}`, `o\n1\n${root}\n\n`, `o\n1\n${root}\nextension\n`,
-    `\n1\n${root}\n`, `o p\n1\n${root}\n`, `o+p\n1\n${root}\n`, `${'o'.repeat(256)}\n1\n${root}\n`,
-    `o\n01\n${root}\n`, `o\n+1\n${root}\n`, `o\n-1\n${root}\n`, `o\n1.0\n${root}\n`,
-    `o\n\n${root}\n`, `o\n0x1\n${root}\n`, `o\n1e3\n${root}\n`, `o\n 1\n${root}\n`,
-    `o\n9007199254740992\n${root}\n`, `o\n${'9'.repeat(400)}\n${root}\n`,
-    `o\n1\n${root.slice(0, -1)}\n`, `o\n1\n${root.slice(4)}\n`, `o\n1\nAAAA${root}\n`, 'o\n1\n\n',
-    `o\n1\n${root.replace('I=', 'J=')}\n`, `o\r\n1\n${root}\n`,
+    '',
+    'o\n',
+    'o\n1\n',
+    `o\n1\n${root}`,
+    `o\n1\n${root}\n\n`,
+    `o\n1\n${root}\nextension\n`,
+    `\n1\n${root}\n`,
+    `o p\n1\n${root}\n`,
+    `o+p\n1\n${root}\n`,
+    `${'o'.repeat(256)}\n1\n${root}\n`,
+    `o\n01\n${root}\n`,
+    `o\n+1\n${root}\n`,
+    `o\n-1\n${root}\n`,
+    `o\n1.0\n${root}\n`,
+    `o\n\n${root}\n`,
+    `o\n0x1\n${root}\n`,
+    `o\n1e3\n${root}\n`,
+    `o\n 1\n${root}\n`,
+    `o\n9007199254740992\n${root}\n`,
+    `o\n${'9'.repeat(400)}\n${root}\n`,
+    `o\n1\n${root.slice(0, -1)}\n`,
+    `o\n1\n${root.slice(4)}\n`,
+    `o\n1\nAAAA${root}\n`,
+    'o\n1\n\n',
+    `o\n1\n${root.replace('I=', 'J=')}\n`,
+    `o\r\n1\n${root}\n`,
   ]
   for (const text of wrong) assert.refused(parseCheckpoint(text), 'malformed')
 })
 
 t('what is formatted is parsed back', () => {
-  const heads = fc.record({
-    origin: fc.stringMatching(/^[a-z0-9./-]{1,40}$/),
-    size: fc.maxSafeNat(),
-    rootHash: fc.string().map((seed) => sha256(seed)),
-  }, { noNullPrototype: true })
-  always(fc.property(heads, (head) => {
-    assert.equal(assert.accepted(parseCheckpoint(formatCheckpoint(head))), head)
-  }), { numRuns: 200 })
+  const heads = fc.record(
+    {
+      origin: fc.stringMatching(/^[a-z0-9./-]{1,40}$/),
+      size: fc.maxSafeNat(),
+      rootHash: fc.string().map((seed) => sha256(seed)),
+    },
+    { noNullPrototype: true },
+  )
+  always(
+    fc.property(heads, (head) => {
+      assert.equal(assert.accepted(parseCheckpoint(formatCheckpoint(head))), head)
+    }),
+    { numRuns: 200 },
+  )
 })
 
 t('formatting what is no head is our own mistake', () => {

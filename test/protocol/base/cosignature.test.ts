@@ -2,18 +2,29 @@
 
 import { readFileSync } from 'node:fs'
 import {
-  cosign, cosignatureSecondsMax, openCosignatures, quorumTime, withSignatureLines,
+  cosign,
+  cosignatureSecondsMax,
+  openCosignatures,
+  quorumTime,
+  withSignatureLines,
 } from '../../../protocol/base/cosignature.ts'
 import { fromHex, keyPairFromSeed, sha256 } from '../../../protocol/base/crypto.ts'
 import {
-  keyId, noteAlgorithm, parseNote, signatureLine, signNote, verifyNote,
+  keyId,
+  noteAlgorithm,
+  parseNote,
+  signatureLine,
+  signNote,
+  verifyNote,
+  type OpenNote,
+  type Signer,
+  type Verifier,
 } from '../../../protocol/base/note.ts'
-import type { OpenNote, Signer, Verifier } from '../../../protocol/base/note.ts'
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
 
 interface Vectors {
-  readonly log: { readonly origin: string, readonly public: string }
+  readonly log: { readonly origin: string; readonly public: string }
   readonly checkpoint: string
   readonly witnesses: readonly {
     readonly name: string
@@ -23,7 +34,7 @@ interface Vectors {
     readonly line: string
   }[]
   readonly note: string
-  readonly invalid_cosignatures: readonly { readonly what: string, readonly line: string }[]
+  readonly invalid_cosignatures: readonly { readonly what: string; readonly line: string }[]
 }
 const file = new URL('../../vectors/base/receipts.json', import.meta.url)
 const vectors = JSON.parse(readFileSync(file, 'utf8')) as Vectors
@@ -47,14 +58,21 @@ const signers = [0, 1, 2, 3].map((at) => signerOf(`w${at}.example/gridnode/w1`))
 const witnesses = signers.map(verifierOf)
 
 t('agrees with cosignatures that other software wrote', () => {
-  const known = vectors.witnesses.map((one) =>
-    ({ name: one.name, publicKey: fromHex(one.public) as Uint8Array }))
-  const note = assert.accepted(parseNote(vectors.note, { bytesMax: 16_384 }))
-  assert.equal(openCosignatures(note, known).map(({ name, seconds }) => ({ name, seconds })),
-    vectors.witnesses.map(({ name, seconds }) => ({ name, seconds })))
-  assert.ok(verifyNote(note, {
-    name: vectors.log.origin, publicKey: fromHex(vectors.log.public) as Uint8Array,
+  const known = vectors.witnesses.map((one) => ({
+    name: one.name,
+    publicKey: fromHex(one.public) as Uint8Array,
   }))
+  const note = assert.accepted(parseNote(vectors.note, { bytesMax: 16_384 }))
+  assert.equal(
+    openCosignatures(note, known).map(({ name, seconds }) => ({ name, seconds })),
+    vectors.witnesses.map(({ name, seconds }) => ({ name, seconds })),
+  )
+  assert.ok(
+    verifyNote(note, {
+      name: vectors.log.origin,
+      publicKey: fromHex(vectors.log.public) as Uint8Array,
+    }),
+  )
   for (const { name, seed, seconds, line } of vectors.witnesses) {
     const key = keyPairFromSeed(fromHex(seed) as Uint8Array)
     assert.equal(cosign(note.text, { name, key }, seconds), line)
@@ -62,8 +80,10 @@ t('agrees with cosignatures that other software wrote', () => {
 })
 
 t('refuses what other software signed amiss', () => {
-  const known = vectors.witnesses.map((one) =>
-    ({ name: one.name, publicKey: fromHex(one.public) as Uint8Array }))
+  const known = vectors.witnesses.map((one) => ({
+    name: one.name,
+    publicKey: fromHex(one.public) as Uint8Array,
+  }))
   for (const { what, line } of vectors.invalid_cosignatures) {
     assert.equal(openCosignatures(opened([line]), known), [], what)
   }
@@ -90,8 +110,9 @@ t('it is of this text alone, and only a checkpoint is cosigned', () => {
   const [signer] = signers as [Signer]
   const line = cosign(checkpoint, signer, 7)
   for (let at = 0; at < checkpoint.length - 1; at++) {
-    const other = `${checkpoint.slice(0, at)}${checkpoint[at] === '1' ? '2' : '1'}${
-      checkpoint.slice(at + 1)}`
+    const other = `${checkpoint.slice(0, at)}${checkpoint[at] === '1' ? '2' : '1'}${checkpoint.slice(
+      at + 1,
+    )}`
     assert.equal(openCosignatures(opened([line], other), witnesses), [], `character ${at}`)
   }
   assert.throws(() => cosign('gridnode/v1/usage\n{}\n', signer, 7), /only a checkpoint/)
@@ -128,11 +149,17 @@ t('strangers, plain signatures and short ones do not count', () => {
 t('a witness counts once: its first line, and its key under whatever names', () => {
   const [signer] = signers as [Signer]
   const twice = opened([cosign(checkpoint, signer, 7), cosign(checkpoint, signer, 9)])
-  assert.equal(openCosignatures(twice, witnesses).map(({ seconds }) => seconds), [7])
+  assert.equal(
+    openCosignatures(twice, witnesses).map(({ seconds }) => seconds),
+    [7],
+  )
   const alias = { ...signer, name: 'alias.example/gridnode/w1' }
   const both = opened([cosign(checkpoint, signer, 7), cosign(checkpoint, alias, 9)])
   const known = [...witnesses, verifierOf(alias)]
-  assert.equal(openCosignatures(both, known).map(({ name }) => name), [signer.name])
+  assert.equal(
+    openCosignatures(both, known).map(({ name }) => name),
+    [signer.name],
+  )
 })
 
 t('a quorum is met by so many different witnesses of the policy', () => {
@@ -144,36 +171,49 @@ t('a quorum is met by so many different witnesses of the policy', () => {
   assert.equal(after(4), { met: true, cosigned: 4, existedBySeconds: 20, notBeforeSeconds: 30 })
   assert.equal(after(3), { met: true, cosigned: 3, existedBySeconds: 30, notBeforeSeconds: 30 })
   assert.equal(after(2), { met: false, cosigned: 2, existedBySeconds: 30, notBeforeSeconds: 10 })
-  assert.equal(after(1),
-    { met: false, cosigned: 1, existedBySeconds: undefined, notBeforeSeconds: undefined })
+  assert.equal(after(1), {
+    met: false,
+    cosigned: 1,
+    existedBySeconds: undefined,
+    notBeforeSeconds: undefined,
+  })
   const outsider = signerOf('outsider')
   const cosignatures = openCosignatures(
     opened([...all.slice(0, 2), cosign(checkpoint, outsider, 5)]),
-    [...witnesses, verifierOf(outsider)])
+    [...witnesses, verifierOf(outsider)],
+  )
   assert.equal(cosignatures.length, 3)
   assert.equal(quorumTime(cosignatures, rule).met, false)
   assert.equal(quorumTime([...cosignatures, ...cosignatures], rule).cosigned, 2)
 })
 
 t('liars within the bound move neither time past the honest ones', () => {
-  always(fc.property(
-    fc.integer({ min: 1, max: 13 }), fc.array(fc.nat(1_000), { minLength: 13, maxLength: 13 }),
-    fc.array(fc.nat(1_000_000), { minLength: 4, maxLength: 4 }),
-    (n, honest, lies) => {
-      const f = Math.floor((n - 1) / 3)
-      const rule = {
-        witnesses: Array.from({ length: n }, (_, at) =>
-          ({ name: `w${at}`, publicKey: sha256(String(at)) })),
-        quorum: Math.floor((2 * n) / 3) + 1,
-      }
-      const seconds = rule.witnesses.map((_, at) => 1 + (at < f ? lies[at]! : 500 + honest[at]!))
-      const told = seconds.slice(f)
-      const found = quorumTime(
-        rule.witnesses.map((one, at) => ({ ...one, seconds: seconds[at]! })), rule)
-      assert.ok(found.met)
-      assert.ok(found.existedBySeconds! >= Math.min(...told))
-      assert.ok(found.notBeforeSeconds! <= Math.max(...told))
-    }))
+  always(
+    fc.property(
+      fc.integer({ min: 1, max: 13 }),
+      fc.array(fc.nat(1_000), { minLength: 13, maxLength: 13 }),
+      fc.array(fc.nat(1_000_000), { minLength: 4, maxLength: 4 }),
+      (n, honest, lies) => {
+        const f = Math.floor((n - 1) / 3)
+        const rule = {
+          witnesses: Array.from({ length: n }, (_, at) => ({
+            name: `w${at}`,
+            publicKey: sha256(String(at)),
+          })),
+          quorum: Math.floor((2 * n) / 3) + 1,
+        }
+        const seconds = rule.witnesses.map((_, at) => 1 + (at < f ? lies[at]! : 500 + honest[at]!))
+        const told = seconds.slice(f)
+        const found = quorumTime(
+          rule.witnesses.map((one, at) => ({ ...one, seconds: seconds[at]! })),
+          rule,
+        )
+        assert.ok(found.met)
+        assert.ok(found.existedBySeconds! >= Math.min(...told))
+        assert.ok(found.notBeforeSeconds! <= Math.max(...told))
+      },
+    ),
+  )
 })
 
 t('lines are added to a note once each, up to sixteen', () => {

@@ -6,8 +6,17 @@ import { createHash, createPublicKey, verify as opensslVerify } from 'node:crypt
 import { readFileSync } from 'node:fs'
 import * as ed from '@noble/ed25519'
 import {
-  checkPublicKey, fromBase64, fromHex, keyPairFromSeed, sameBytes, sha256, sha256Hex, sign,
-  toBase64, toHex, verify,
+  checkPublicKey,
+  fromBase64,
+  fromHex,
+  keyPairFromSeed,
+  sameBytes,
+  sha256,
+  sha256Hex,
+  sign,
+  toBase64,
+  toHex,
+  verify,
 } from '../../../protocol/base/crypto.ts'
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
@@ -17,7 +26,12 @@ const base = ed.Point.BASE
 
 const t = suite('crypto')
 
-interface Vector { secret: string, public: string, message: string, signature: string }
+interface Vector {
+  secret: string
+  public: string
+  message: string
+  signature: string
+}
 const file = new URL('../../vectors/base/ed25519.json', import.meta.url)
 const { vectors } = JSON.parse(readFileSync(file, 'utf8')) as { vectors: readonly Vector[] }
 
@@ -57,14 +71,17 @@ t('wrong lengths are refused, not thrown', () => {
 })
 
 t('agrees with noble on honest signatures', () => {
-  always(fc.property(bytes(32, 32), bytes(0, 200), (seed, message) => {
-    const key = keyPairFromSeed(seed)
-    assert.ok(sameBytes(key.publicKey, ed.getPublicKey(seed)))
-    const signature = sign(key, message)
-    assert.ok(sameBytes(signature, ed.sign(message, seed)))
-    assert.ok(oracle(key.publicKey, message, signature))
-    assert.ok(verify(key.publicKey, message, signature))
-  }), { numRuns: 40 })
+  always(
+    fc.property(bytes(32, 32), bytes(0, 200), (seed, message) => {
+      const key = keyPairFromSeed(seed)
+      assert.ok(sameBytes(key.publicKey, ed.getPublicKey(seed)))
+      const signature = sign(key, message)
+      assert.ok(sameBytes(signature, ed.sign(message, seed)))
+      assert.ok(oracle(key.publicKey, message, signature))
+      assert.ok(verify(key.publicKey, message, signature))
+    }),
+    { numRuns: 40 },
+  )
 })
 
 t('torsion in the key or in R: only the pair without any is a signature', () => {
@@ -159,14 +176,21 @@ t('says why a key is refused', () => {
 t('random changes to crafted signatures never part us from noble', () => {
   const secret = scalar('secret')
   const cases = fc.record({
-    inKey: fc.nat(1), inR: fc.nat(7), round: fc.nat(9), bit: fc.nat(1023), flip: fc.boolean(),
+    inKey: fc.nat(1),
+    inR: fc.nat(7),
+    round: fc.nat(9),
+    bit: fc.nat(1023),
+    flip: fc.boolean(),
   })
-  always(fc.property(cases, ({ bit, flip, ...how }) => {
-    const made = crafted({ secret, ...how })
-    const signature = flip && bit < 512 ? flipped(made.signature, bit) : made.signature
-    const key = flip && bit >= 768 ? flipped(made.publicKey, bit - 768) : made.publicKey
-    assert.equal(verify(key, made.message, signature), oracle(key, made.message, signature))
-  }), { numRuns: 60 })
+  always(
+    fc.property(cases, ({ bit, flip, ...how }) => {
+      const made = crafted({ secret, ...how })
+      const signature = flip && bit < 512 ? flipped(made.signature, bit) : made.signature
+      const key = flip && bit >= 768 ? flipped(made.publicKey, bit - 768) : made.publicKey
+      assert.equal(verify(key, made.message, signature), oracle(key, made.message, signature))
+    }),
+    { numRuns: 60 },
+  )
 })
 
 t.slow('more keys than the cache holds change no answer', () => {
@@ -187,10 +211,13 @@ t('hashes strings as UTF-8 and parts as their concatenation', () => {
 })
 
 t('hexadecimal and base64 have one text for one value', () => {
-  always(fc.property(bytes(0, 40), (value) => {
-    assert.equal(fromHex(toHex(value)), value)
-    assert.equal(fromBase64(toBase64(value)), value)
-  }), { numRuns: 200 })
+  always(
+    fc.property(bytes(0, 40), (value) => {
+      assert.equal(fromHex(toHex(value)), value)
+      assert.equal(fromBase64(toBase64(value)), value)
+    }),
+    { numRuns: 200 },
+  )
   const hexes = ['a', 'AB', '0x', 'zz', 'ab ', ' ab', 'ab\n']
   for (const bad of hexes) assert.equal(fromHex(bad), undefined, bad)
   const strict = ['YQ', 'YQ=', 'YR==', 'YQ==\n', ' YQ==', 'YQ==YQ==', 'Y-_=', 'YQ==A', '====', '=']
@@ -226,7 +253,7 @@ function openssl(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Arr
 }
 
 /** A signature made with torsion added to the key and to R; S is right but for the torsion. */
-function crafted(how: { secret: bigint, inKey: number, inR: number, round: number }) {
+function crafted(how: { secret: bigint; inKey: number; inR: number; round: number }) {
   const publicKey = base.multiply(how.secret).add(torsion(how.inKey)).toBytes()
   const message = Buffer.from(`message ${how.round} ${how.inKey} ${how.inR}`)
   const nonce = scalar(`nonce ${how.round}`)

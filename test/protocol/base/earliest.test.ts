@@ -1,8 +1,7 @@
 // The earliest of many timers, and records of one kind, against a look at all of them.
 
-import { applyWrites, draft } from '../../../protocol/base/tables.ts'
-import type { Tables } from '../../../protocol/base/tables.ts'
 import { smallest } from '../../../protocol/base/earliest.ts'
+import { applyWrites, draft, type Tables } from '../../../protocol/base/tables.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('looks at a part of a table')
@@ -28,9 +27,11 @@ t('finds what a look at all records finds, whatever changes', () => {
     const all = [...view.entries('timers')].filter(([, at]) => at <= most)
     assert.equal(new Map(view.upTo('timers', most)), new Map(all))
     const largest = [...view.entries('timers')].filter(([, at]) => at >= most)
-    assert.equal(new Set(view.upTo('timers', -most, minus).map(([key]) => key)),
-      new Set(largest.map(([key]) => key)))
-    const odd = [...view.entries('timers')].flatMap(([, at]) => isOdd(at) ? at : [])
+    assert.equal(
+      new Set(view.upTo('timers', -most, minus).map(([key]) => key)),
+      new Set(largest.map(([key]) => key)),
+    )
+    const odd = [...view.entries('timers')].flatMap(([, at]) => (isOdd(at) ? at : []))
     const inOrder = (a: number, b: number): number => a - b
     assert.equal(view.those('timers', isOdd).sort(inOrder), odd.sort(inOrder))
     assert.equal(view.howMany('timers', isOdd), odd.length)

@@ -2,8 +2,7 @@
 // texts that were changed a little, on which the two must agree.
 
 import { readFileSync } from 'node:fs'
-import { decode, encode, fromUtf8 } from '../../../protocol/base/encoding.ts'
-import type { Value } from '../../../protocol/base/encoding.ts'
+import { decode, encode, fromUtf8, type Value } from '../../../protocol/base/encoding.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
@@ -46,35 +45,69 @@ t('refuses the listed texts and says why', () => {
 })
 
 t('what is encoded decodes to the same value', () => {
-  always(fc.property(values, (value) => {
-    const text = encode(value)
-    assert.equal(assert.accepted(decode(text, bound)), value)
-    assert.ok(obvious(text), text)
-  }), { numRuns: 500 })
+  always(
+    fc.property(values, (value) => {
+      const text = encode(value)
+      assert.equal(assert.accepted(decode(text, bound)), value)
+      assert.ok(obvious(text), text)
+    }),
+    { numRuns: 500 },
+  )
 })
 
 t('the order of keys in memory does not matter', () => {
-  always(fc.property(fc.uniqueArray(key, { maxLength: 8 }), (keys) => {
-    const forwards = Object.fromEntries(keys.map((name) => [name, 1]))
-    const backwards = Object.fromEntries(keys.map((name) => [name, 1] as const).toReversed())
-    assert.equal(encode(forwards), encode(backwards))
-  }), { numRuns: 200 })
+  always(
+    fc.property(fc.uniqueArray(key, { maxLength: 8 }), (keys) => {
+      const forwards = Object.fromEntries(keys.map((name) => [name, 1]))
+      const backwards = Object.fromEntries(keys.map((name) => [name, 1] as const).toReversed())
+      assert.equal(encode(forwards), encode(backwards))
+    }),
+    { numRuns: 200 },
+  )
 })
 
 t('a text changed a little is read as the second reader reads it', () => {
   const pieces = [
-    '"', ',', ':', '[', ']', '{', '}', '0', '1', '-', '.', 'e', ' ', '\n', '\\', '\\u0061', 'a',
-    'A', 'null', 'true', '"a":1,', '\u0000', 'é', '\ud800',
+    '"',
+    ',',
+    ':',
+    '[',
+    ']',
+    '{',
+    '}',
+    '0',
+    '1',
+    '-',
+    '.',
+    'e',
+    ' ',
+    '\n',
+    '\\',
+    '\\u0061',
+    'a',
+    'A',
+    'null',
+    'true',
+    '"a":1,',
+    '\u0000',
+    'é',
+    '\ud800',
   ]
   const change = fc.record({
-    value: values, at: fc.nat(60), cut: fc.nat(3), insert: fc.constantFrom('', ...pieces),
+    value: values,
+    at: fc.nat(60),
+    cut: fc.nat(3),
+    insert: fc.constantFrom('', ...pieces),
   })
-  always(fc.property(change, ({ value, at, cut, insert }) => {
-    const text = encode(value)
-    const start = text.length === 0 ? 0 : at % text.length
-    const changed = text.slice(0, start) + insert + text.slice(start + cut)
-    assert.equal(decode(changed, bound).ok, obvious(changed), changed)
-  }), { numRuns: 3_000 })
+  always(
+    fc.property(change, ({ value, at, cut, insert }) => {
+      const text = encode(value)
+      const start = text.length === 0 ? 0 : at % text.length
+      const changed = text.slice(0, start) + insert + text.slice(start + cut)
+      assert.equal(decode(changed, bound).ok, obvious(changed), changed)
+    }),
+    { numRuns: 3_000 },
+  )
 })
 
 t('bounds: bytes of the text, depth, length of a string', () => {
@@ -109,10 +142,19 @@ t('encoding what has no canonical text is our own mistake', () => {
   const cycle: Value[] = []
   cycle.push(cycle)
   const wrong: readonly (readonly [unknown, RegExp])[] = [
-    [1.5, /safe integer/], [-0, /safe integer/], [Number.NaN, /safe integer/],
-    [2 ** 53, /safe integer/], [null, /null/], [undefined, /undefined/], [true, /boolean/],
-    [1n, /bigint/], [{ a: undefined }, /undefined/], [{ A: 1 }, /the key "A"/],
-    ['\ud800', /surrogate/], [cycle, /nesting deeper/], [Array(2), /undefined/],
+    [1.5, /safe integer/],
+    [-0, /safe integer/],
+    [Number.NaN, /safe integer/],
+    [2 ** 53, /safe integer/],
+    [null, /null/],
+    [undefined, /undefined/],
+    [true, /boolean/],
+    [1n, /bigint/],
+    [{ a: undefined }, /undefined/],
+    [{ A: 1 }, /the key "A"/],
+    ['\ud800', /surrogate/],
+    [cycle, /nesting deeper/],
+    [Array(2), /undefined/],
   ]
   for (const [value, pattern] of wrong) assert.throws(() => encode(value as Value), pattern)
 })

@@ -7,8 +7,7 @@ import { fromHex, keyPairFromSeed, sha256, sha256Hex } from '../../../protocol/b
 import type { Value } from '../../../protocol/base/encoding.ts'
 import { parseSealed, seal, verifySealed } from '../../../protocol/base/envelope.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import { signNote } from '../../../protocol/base/note.ts'
-import type { Signer } from '../../../protocol/base/note.ts'
+import { signNote, type Signer } from '../../../protocol/base/note.ts'
 import { assert, suite } from '../../harness.ts'
 
 interface Vectors {

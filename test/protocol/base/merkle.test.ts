@@ -4,10 +4,19 @@
 import { readFileSync } from 'node:fs'
 import { fromHex, sha256, toHex } from '../../../protocol/base/crypto.ts'
 import {
-  append, consistencyProof, emptyFrontier, frontierAt, inclusionProof, leafHash, nodeHash, root,
-  verifyConsistency, verifyInclusion,
+  append,
+  consistencyProof,
+  emptyFrontier,
+  frontierAt,
+  inclusionProof,
+  leafHash,
+  nodeHash,
+  root,
+  verifyConsistency,
+  verifyInclusion,
+  type Frontier,
+  type NodeAt,
 } from '../../../protocol/base/merkle.ts'
-import type { Frontier, NodeAt } from '../../../protocol/base/merkle.ts'
 import { assert, suite } from '../../harness.ts'
 
 const sizeMax = 130
@@ -85,15 +94,18 @@ const t = suite('merkle')
 interface Vectors {
   readonly leaves: readonly string[]
   readonly roots: readonly string[]
-  readonly inclusion: readonly { index: number, size: number, proof: string[] }[]
-  readonly consistency: readonly { from: number, to: number, proof: string[] }[]
+  readonly inclusion: readonly { index: number; size: number; proof: string[] }[]
+  readonly consistency: readonly { from: number; to: number; proof: string[] }[]
 }
 
 t('agrees with the Certificate Transparency vectors', () => {
   const file = new URL('../../vectors/base/merkle.json', import.meta.url)
   const vectors = JSON.parse(readFileSync(file, 'utf8')) as Vectors
   const { nodeAt, frontiers } = grow(vectors.leaves.map((leaf) => fromHex(leaf) as Uint8Array))
-  assert.equal(frontiers.map((frontier) => toHex(root(frontier))), vectors.roots)
+  assert.equal(
+    frontiers.map((frontier) => toHex(root(frontier))),
+    vectors.roots,
+  )
   for (const { index, size, proof } of vectors.inclusion) {
     assert.equal(inclusionProof(index, size, nodeAt).map(toHex), proof)
   }
@@ -124,7 +136,11 @@ t('proves every leaf of every size, and the proof fits nothing else', () => {
       const proof = inclusionProof(index, size, tree.nodeAt)
       assert.equal(proof, slow.path(index, size))
       const claim = {
-        leafHash: leafHash(leaves[index] as Uint8Array), index, size, root: rootOf(size), proof,
+        leafHash: leafHash(leaves[index] as Uint8Array),
+        index,
+        size,
+        root: rootOf(size),
+        proof,
       }
       assert.ok(verifyInclusion(claim), `${index} in ${size}`)
       assert.ok(!verifyInclusion({ ...claim, leafHash: leafHash(Buffer.from('x')) }))
@@ -196,12 +212,25 @@ t('counts beyond 32 bits', () => {
 
 t('claims that cannot be are refused, not thrown', () => {
   const hash = sha256('x')
-  for (const [index, size] of [[0, 0], [1, 1], [-1, 2], [0.5, 2], [0, 2 ** 60], [Number.NaN, 2]]) {
+  for (const [index, size] of [
+    [0, 0],
+    [1, 1],
+    [-1, 2],
+    [0.5, 2],
+    [0, 2 ** 60],
+    [Number.NaN, 2],
+  ]) {
     const claim = { leafHash: hash, root: hash, proof: [], index: index ?? 0, size: size ?? 0 }
     assert.ok(!verifyInclusion(claim))
-    assert.ok(!verifyConsistency({
-      from: claim.index + 1, to: claim.size, fromRoot: hash, toRoot: sha256('y'), proof: [],
-    }))
+    assert.ok(
+      !verifyConsistency({
+        from: claim.index + 1,
+        to: claim.size,
+        fromRoot: hash,
+        toRoot: sha256('y'),
+        proof: [],
+      }),
+    )
   }
   const short = hash.subarray(1)
   assert.ok(!verifyInclusion({ leafHash: hash, root: hash, proof: [short], index: 0, size: 2 }))

@@ -16,10 +16,12 @@ t('are those of the calendar, at every edge', () => {
     const [start, last] = [first, Date.UTC(1970, month + 1, 1) - 1]
     for (const at of [start, last]) assert.equal(dateTimeText(at), new Date(at).toISOString())
   }
-  always(fc.property(fc.integer({ min: 0, max: Date.UTC(9999, 11, 31) }), (epochMs) => {
-    assert.equal(monthOf(epochMs), new Date(epochMs).toISOString().slice(0, 7))
-    assert.equal(dateTimeText(epochMs), new Date(epochMs).toISOString())
-  }))
+  always(
+    fc.property(fc.integer({ min: 0, max: Date.UTC(9999, 11, 31) }), (epochMs) => {
+      assert.equal(monthOf(epochMs), new Date(epochMs).toISOString().slice(0, 7))
+      assert.equal(dateTimeText(epochMs), new Date(epochMs).toISOString())
+    }),
+  )
 })
 
 t('end with the year 9999', () => {

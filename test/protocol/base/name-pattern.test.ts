@@ -7,15 +7,32 @@ const t = suite('name patterns')
 
 t('a star stands for any characters, a question mark for one, all else for itself', () => {
   const like = [
-    ['align', 'align'], ['al*', 'align'], ['*', ''], ['a*n', 'align'], ['al?gn', 'align'],
-    ['*a*b*', 'xaybz'], ['a.c', 'a.c'], ['**', 'x'],
+    ['align', 'align'],
+    ['al*', 'align'],
+    ['*', ''],
+    ['a*n', 'align'],
+    ['al?gn', 'align'],
+    ['*a*b*', 'xaybz'],
+    ['a.c', 'a.c'],
+    ['**', 'x'],
   ]
   const unlike = [
-    ['align', 'align2'], ['al*x', 'align'], ['?', ''], ['a.c', 'abc'], ['', 'a'], ['a?', 'a'],
+    ['align', 'align2'],
+    ['al*x', 'align'],
+    ['?', ''],
+    ['a.c', 'abc'],
+    ['', 'a'],
+    ['a?', 'a'],
     ['*a*b', 'xaybz'],
   ]
-  assert.equal(like.filter(([pattern, name]) => !likeName(pattern!, name!)), [])
-  assert.equal(unlike.filter(([pattern, name]) => likeName(pattern!, name!)), [])
+  assert.equal(
+    like.filter(([pattern, name]) => !likeName(pattern!, name!)),
+    [],
+  )
+  assert.equal(
+    unlike.filter(([pattern, name]) => likeName(pattern!, name!)),
+    [],
+  )
 })
 
 t('many stars take no longer', () => {

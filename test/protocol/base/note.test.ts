@@ -4,16 +4,25 @@
 import { readFileSync } from 'node:fs'
 import { fromHex, keyPairFromSeed, sha256, toBase64 } from '../../../protocol/base/crypto.ts'
 import {
-  formatNote, isKeyName, keyId, noteAlgorithm, parseNote, signatureLine, signNote, verifyNote,
+  formatNote,
+  isKeyName,
+  keyId,
+  noteAlgorithm,
+  parseNote,
+  signatureLine,
+  signNote,
+  verifyNote,
+  type OpenNote,
+  type Signer,
+  type Verifier,
 } from '../../../protocol/base/note.ts'
-import type { OpenNote, Signer, Verifier } from '../../../protocol/base/note.ts'
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
 
 interface Vectors {
   readonly seed: string
-  readonly statement: { readonly name: string, readonly note: string }
-  readonly checkpoint: { readonly origin: string, readonly note: string }
+  readonly statement: { readonly name: string; readonly note: string }
+  readonly checkpoint: { readonly origin: string; readonly note: string }
   readonly note: {
     readonly name: string
     readonly key_id: number
@@ -46,7 +55,8 @@ t('agrees with notes that other software wrote', () => {
   const key = keyPairFromSeed(fromHex(vectors.seed) as Uint8Array)
   const { statement, checkpoint } = vectors
   for (const [name, note] of [
-    [statement.name, statement.note], [checkpoint.origin, checkpoint.note],
+    [statement.name, statement.note],
+    [checkpoint.origin, checkpoint.note],
   ] as const) {
     const open = opened(note)
     assert.ok(verifyNote(open, { name, publicKey: key.publicKey }))
@@ -156,23 +166,32 @@ t('signing what is no note text is our own mistake', () => {
 })
 
 t('any text comes back as it was signed, and any bytes are parsed or refused', () => {
-  const line = fc.string({ unit: 'grapheme', maxLength: 10 })
+  const line = fc
+    .string({ unit: 'grapheme', maxLength: 10 })
     .filter((part) => !/\p{Cc}/u.test(part))
-  always(fc.property(fc.array(line, { minLength: 1, maxLength: 4 }), (parts) => {
-    const said = `${parts.join('\n')}\n`
-    assert.equal(opened(signNote(said, alice)).text, said)
-  }), { numRuns: 100 })
+  always(
+    fc.property(fc.array(line, { minLength: 1, maxLength: 4 }), (parts) => {
+      const said = `${parts.join('\n')}\n`
+      assert.equal(opened(signNote(said, alice)).text, said)
+    }),
+    { numRuns: 100 },
+  )
   const note = signNote(text, alice)
   const change = fc.record({
-    at: fc.nat(note.length), cut: fc.nat(2), insert: fc.string({ maxLength: 2 }),
+    at: fc.nat(note.length),
+    cut: fc.nat(2),
+    insert: fc.string({ maxLength: 2 }),
   })
-  always(fc.property(change, ({ at, cut, insert }) => {
-    const changed = note.slice(0, at) + insert + note.slice(at + cut)
-    const parsed = parseNote(changed, bound)
-    if (!parsed.ok) return
-    assert.equal(formatNote(parsed.value), changed)
-    assert.equal(verifyNote(parsed.value, verifierOf(alice)), changed === note, changed)
-  }), { numRuns: 1_000 })
+  always(
+    fc.property(change, ({ at, cut, insert }) => {
+      const changed = note.slice(0, at) + insert + note.slice(at + cut)
+      const parsed = parseNote(changed, bound)
+      if (!parsed.ok) return
+      assert.equal(formatNote(parsed.value), changed)
+      assert.equal(verifyNote(parsed.value, verifierOf(alice)), changed === note, changed)
+    }),
+    { numRuns: 1_000 },
+  )
 })
 
 function signerOf(name: string): Signer {

@@ -1,10 +1,18 @@
 // Ranges against plain sets: every operation over thousands of small random cases of a fixed seed,
 // the canonical text enumerated, and the bounds where numbers are large.
 
-import type { Ranges } from '../../../protocol/base/ranges.ts'
 import {
-  addRanges, emptyRanges, formatRanges, parseRanges, rangesHave, rangesOf, rangesSize, rangesValues,
-  subtractRanges, takeRanges,
+  addRanges,
+  emptyRanges,
+  formatRanges,
+  parseRanges,
+  rangesHave,
+  rangesOf,
+  rangesSize,
+  rangesValues,
+  subtractRanges,
+  takeRanges,
+  type Ranges,
 } from '../../../protocol/base/ranges.ts'
 import { assert, suite } from '../../harness.ts'
 import { random } from '../../sim/random.ts'
@@ -27,7 +35,10 @@ function slowRanges(set: ReadonlySet<number>): [number, number][] {
   return found
 }
 
-interface Drawn { readonly set: ReadonlySet<number>, readonly ranges: Ranges }
+interface Drawn {
+  readonly set: ReadonlySet<number>
+  readonly ranges: Ranges
+}
 
 /** Sparse and dense, empty and full sets; frozen, so that no operation changes its arguments. */
 function draws(name: string): () => Drawn {
@@ -101,7 +112,7 @@ t('any numbers in any order, repeated too, become canonical ranges', () => {
   }
 })
 
-t('format and parse are each other\'s way back', () => {
+t("format and parse are each other's way back", () => {
   each('text', (draw, at) => {
     const { set, ranges } = draw()
     const text = formatRanges(ranges)
@@ -116,7 +127,11 @@ t('of all short texts exactly those that a set is written as are read', () => {
   for (let bits = 0; bits < 2 ** 10; bits++) {
     const members = Array.from({ length: 10 }, (_, value) => value)
     const set = new Set(members.filter((value) => (bits & (1 << value)) !== 0))
-    written.add(slowRanges(set).map(([a, b]) => (a === b ? `${a}` : `${a}-${b}`)).join(','))
+    written.add(
+      slowRanges(set)
+        .map(([a, b]) => (a === b ? `${a}` : `${a}-${b}`))
+        .join(','),
+    )
   }
   const letters = ['0', '1', '2', '4', '9', '-', ',']
   let texts = ['']
@@ -137,9 +152,37 @@ t('of all short texts exactly those that a set is written as are read', () => {
 
 t('what is not canonical is not read', () => {
   const wrong = [
-    ' ', ' 1', '1 ', '1, 2', '01', '1-02', '00', '-1', '1-', '-', ',', '1,', ',1', '1,,3', '5-5',
-    '5-4', '1-2-3', '1,2', '1-3,4', '1-3,3', '3,1', '1,1', '+1', '1.0', '1e3', '0x1', '１', '1\n',
-    '1000000000', '0-1000000000', '0-0',
+    ' ',
+    ' 1',
+    '1 ',
+    '1, 2',
+    '01',
+    '1-02',
+    '00',
+    '-1',
+    '1-',
+    '-',
+    ',',
+    '1,',
+    ',1',
+    '1,,3',
+    '5-5',
+    '5-4',
+    '1-2-3',
+    '1,2',
+    '1-3,4',
+    '1-3,3',
+    '3,1',
+    '1,1',
+    '+1',
+    '1.0',
+    '1e3',
+    '0x1',
+    '１',
+    '1\n',
+    '1000000000',
+    '0-1000000000',
+    '0-0',
   ]
   for (const text of wrong) assert.equal(parseRanges(text, all), undefined, JSON.stringify(text))
 })

@@ -4,10 +4,28 @@
 import { decode, encode } from '../../../protocol/base/encoding.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import {
-  amount, contractId, hash, hex, integer, jobId, list, literal, oneOf, opened, openRecord,
-  optional, record, shaped, siteName, text, trancheId, union, unshape,
+  amount,
+  contractId,
+  hash,
+  hex,
+  integer,
+  jobId,
+  list,
+  literal,
+  oneOf,
+  opened,
+  openRecord,
+  optional,
+  record,
+  shaped,
+  siteName,
+  text,
+  trancheId,
+  union,
+  unshape,
+  type Shape,
+  type Shaped,
 } from '../../../protocol/base/shape.ts'
-import type { Shape, Shaped } from '../../../protocol/base/shape.ts'
 import type { Microcredits } from '../../../protocol/base/units.ts'
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
@@ -28,7 +46,10 @@ const ended = union('kind', {
 type Ended = Shaped<typeof ended>
 
 const good = {
-  site: 'site-a.example', price: '1250', count: 3, lines: [{ kind: 'gpu', tags: ['b'] }],
+  site: 'site-a.example',
+  price: '1250',
+  count: 3,
+  lines: [{ kind: 'gpu', tags: ['b'] }],
 }
 
 const t = suite('shape')
@@ -54,11 +75,15 @@ t('narrows unions by their tag, whether the variant lists it or not', () => {
 t('passes over what a later version says more, in open records alone', () => {
   const inner = record({ at: literal(1) })
   const shape = union('kind', {
-    open: openRecord({ one: inner, other: opened(inner) }), strict: record({}),
+    open: openRecord({ one: inner, other: opened(inner) }),
+    strict: record({}),
   })
   const value = { kind: 'open', new: [1], one: { at: 1 }, other: { at: 1, more: 2 } }
-  assert.equal(assert.accepted(shaped(shape, value)),
-    { kind: 'open', one: { at: 1 }, other: { at: 1 } })
+  assert.equal(assert.accepted(shaped(shape, value)), {
+    kind: 'open',
+    one: { at: 1 },
+    other: { at: 1 },
+  })
   const faults: readonly (readonly [unknown, RegExp])[] = [
     [{ ...value, one: { at: 1, more: 2 } }, /^one\.more: expected no such key/],
     [{ kind: 'strict', new: 1 }, /^new: expected no such key/],
@@ -138,29 +163,42 @@ t('the result shares nothing with the input', () => {
 })
 
 t('unshape is the way back', () => {
-  const line = fc.record({
-    kind: fc.constantFrom('cpu', 'gpu'),
-    tags: fc.array(fc.string(), { maxLength: 2 }),
-  }, { noNullPrototype: true })
-  const orders = fc.record({
-    site: fc.constantFrom('a', 'site-b.example'),
-    price: fc.bigInt({ min: 0n, max: (1n << 63n) - 1n }).map(String),
-    count: fc.integer({ min: 1, max: 10 }),
-    lines: fc.array(line, { maxLength: 2 }),
-    note: fc.stringMatching(/^[a-z]{0,8}$/),
-  }, { requiredKeys: ['site', 'price', 'count', 'lines'], noNullPrototype: true })
-  always(fc.property(orders, (input) => {
-    const value = assert.accepted(shaped(order, input))
-    assert.equal(unshape(value), input)
-    const sent = encode(unshape(value))
-    const read = assert.accepted(decode(sent, { bytesMax: 1 << 20 }))
-    assert.equal(assert.accepted(shaped(order, read)), value)
-  }), { numRuns: 200 })
+  const line = fc.record(
+    {
+      kind: fc.constantFrom('cpu', 'gpu'),
+      tags: fc.array(fc.string(), { maxLength: 2 }),
+    },
+    { noNullPrototype: true },
+  )
+  const orders = fc.record(
+    {
+      site: fc.constantFrom('a', 'site-b.example'),
+      price: fc.bigInt({ min: 0n, max: (1n << 63n) - 1n }).map(String),
+      count: fc.integer({ min: 1, max: 10 }),
+      lines: fc.array(line, { maxLength: 2 }),
+      note: fc.stringMatching(/^[a-z]{0,8}$/),
+    },
+    { requiredKeys: ['site', 'price', 'count', 'lines'], noNullPrototype: true },
+  )
+  always(
+    fc.property(orders, (input) => {
+      const value = assert.accepted(shaped(order, input))
+      assert.equal(unshape(value), input)
+      const sent = encode(unshape(value))
+      const read = assert.accepted(decode(sent, { bytesMax: 1 << 20 }))
+      assert.equal(assert.accepted(shaped(order, read)), value)
+    }),
+    { numRuns: 200 },
+  )
   assert.equal(unshape({ a: undefined, b: [1n, { c: undefined }] }), { b: ['1', {}] })
 })
 
 t('errors other than a mismatch are not swallowed', () => {
-  const broken: Shape<string> = { decode: () => { throw new TypeError('a bug') } }
+  const broken: Shape<string> = {
+    decode: () => {
+      throw new TypeError('a bug')
+    },
+  }
   assert.throws(() => shaped(record({ a: broken }), { a: 1 }), /a bug/)
 })
 

@@ -8,8 +8,22 @@ const t = suite('shell words')
 
 t('are read back by a shell as they were, and have no quotes where a path has a blank', () => {
   const words = [
-    '/srv/grid', '/srv/my site', "it's", '', '~', '$HOME `id` $(id)', 'a\\b', '*', '#a', 'é ü',
-    'a;b&c|d', '"', '(a) {b} [c] <d> !e ?', 'two\nlines', '\t', 'a=b',
+    '/srv/grid',
+    '/srv/my site',
+    "it's",
+    '',
+    '~',
+    '$HOME `id` $(id)',
+    'a\\b',
+    '*',
+    '#a',
+    'é ü',
+    'a;b&c|d',
+    '"',
+    '(a) {b} [c] <d> !e ?',
+    'two\nlines',
+    '\t',
+    'a=b',
   ]
   for (const quote of [shellWord, quotedWord]) {
     const script = `printf '%s\\0' ${words.map(quote).join(' ')}`
@@ -17,6 +31,10 @@ t('are read back by a shell as they were, and have no quotes where a path has a 
     assert.equal(ran.stdout.split('\0').slice(0, -1), words)
   }
   assert.equal(shellWord('/srv/my site'), '/srv/my\\ site')
-  assert.equal(['/srv/my site', "it's", 'a=b', '=ls'].map(quotedWord),
-    ["'/srv/my site'", "'it'\\''s'", 'a=b', "'=ls'"])
+  assert.equal(['/srv/my site', "it's", 'a=b', '=ls'].map(quotedWord), [
+    "'/srv/my site'",
+    "'it'\\''s'",
+    'a=b',
+    "'=ls'",
+  ])
 })

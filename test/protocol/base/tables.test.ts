@@ -1,13 +1,23 @@
 // Drafts and tentative views against plain maps: random writes, removals, looks and nestings of a
 // fixed seed, after each of which everything that can be seen is what the maps say.
 
-import type { Draft, Tables, View, Write } from '../../../protocol/base/tables.ts'
-import { applyWrites, draft, tentative } from '../../../protocol/base/tables.ts'
+import {
+  applyWrites,
+  draft,
+  tentative,
+  type Draft,
+  type Tables,
+  type View,
+  type Write,
+} from '../../../protocol/base/tables.ts'
 import { assert, suite } from '../../harness.ts'
-import type { Random } from '../../sim/random.ts'
-import { random } from '../../sim/random.ts'
+import { random, type Random } from '../../sim/random.ts'
 
-interface Rows { fruits: number, roots: number, leaves: number }
+interface Rows {
+  fruits: number
+  roots: number
+  leaves: number
+}
 type Name = keyof Rows
 /** What a view shows, by `table/key`. */
 type Model = Map<string, number>
@@ -143,9 +153,7 @@ t('cold tables are written and never kept', () => {
 })
 
 /** Looks into nested tentative views while they are written, kept and let go. */
-function nest(
-  outer: View<Rows>, model: Model, chance: Random, depth: number, at: string,
-): void {
+function nest(outer: View<Rows>, model: Model, chance: Random, depth: number, at: string): void {
   const { view, keep } = tentative(outer)
   const own = new Map(model)
   for (let turn = chance.int(6); turn > 0; turn--) {
@@ -194,7 +202,13 @@ t('what is let go leaves no write behind', () => {
 })
 
 t('a record may be removed while all are looked at', () => {
-  const tables = tablesOf(new Map([['roots/a', 1], ['roots/b', 2], ['roots/c', 3]]))
+  const tables = tablesOf(
+    new Map([
+      ['roots/a', 1],
+      ['roots/b', 2],
+      ['roots/c', 3],
+    ]),
+  )
   for (const kept of [false, true]) {
     const trial = draft<Rows>(tables)
     const attempt = tentative<Rows>(trial)

@@ -3,13 +3,25 @@
 
 import { sha256 } from '../../../protocol/base/crypto.ts'
 import {
-  append, appendHash, emptyFrontier, leafHash, nodeHash, root,
+  append,
+  appendHash,
+  emptyFrontier,
+  leafHash,
+  nodeHash,
+  root,
+  type Frontier,
 } from '../../../protocol/base/merkle.ts'
-import type { Frontier } from '../../../protocol/base/merkle.ts'
 import {
-  decodeBundle, decodeTile, encodeBundle, encodeTile, parseTilePath, tilePath, tilesFor, tileWidth,
+  decodeBundle,
+  decodeTile,
+  encodeBundle,
+  encodeTile,
+  parseTilePath,
+  tilePath,
+  tilesFor,
+  tileWidth,
+  type Tile,
 } from '../../../protocol/base/tiles.ts'
-import type { Tile } from '../../../protocol/base/tiles.ts'
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
 
@@ -32,21 +44,48 @@ t('paths are those of the specification', () => {
 
 t('a path has one spelling', () => {
   const wrong = [
-    '', 'tile', 'tile/0', 'tile/0/', 'tile/0/1', 'tile/0/0001', 'tile/0/x001', 'tile/0/001/002',
-    'tile/0/x000/001', 'tile/0/X001/002', 'tile/00/001', 'tile/7/001', 'tile/10/001', 'tile/-1/001',
-    'tile/data/001', 'tile/0/001.p', 'tile/0/001.p/', 'tile/0/001.p/0', 'tile/0/001.p/256',
-    'tile/0/001.p/01', 'tile/0/001.p/1/2', '/tile/0/001', 'tile/0/001/', 'tile/0/001\n',
-    'tile/0/../001', 'tile/0/x999/x999/x999/x999/x999/999',
+    '',
+    'tile',
+    'tile/0',
+    'tile/0/',
+    'tile/0/1',
+    'tile/0/0001',
+    'tile/0/x001',
+    'tile/0/001/002',
+    'tile/0/x000/001',
+    'tile/0/X001/002',
+    'tile/00/001',
+    'tile/7/001',
+    'tile/10/001',
+    'tile/-1/001',
+    'tile/data/001',
+    'tile/0/001.p',
+    'tile/0/001.p/',
+    'tile/0/001.p/0',
+    'tile/0/001.p/256',
+    'tile/0/001.p/01',
+    'tile/0/001.p/1/2',
+    '/tile/0/001',
+    'tile/0/001/',
+    'tile/0/001\n',
+    'tile/0/../001',
+    'tile/0/x999/x999/x999/x999/x999/999',
   ]
   for (const path of wrong) assert.equal(parseTilePath(path), undefined, path)
-  const tiles = fc.record({
-    level: fc.constantFrom<Tile['level']>(0, 1, 2, 6, 'entries'),
-    index: fc.oneof(fc.nat(2_000), fc.integer({ min: 0, max: 2 ** 45 })),
-    width: fc.integer({ min: 1, max: 256 }),
-  }, { noNullPrototype: true })
-  always(fc.property(tiles, (tile) => {
-    assert.equal(parseTilePath(tilePath(tile)), tile)
-  }), { numRuns: 500 })
+  const tiles = fc.record(
+    {
+      level: fc.constantFrom<Tile['level']>(0, 1, 2, 6, 'entries'),
+      index: fc.oneof(fc.nat(2_000), fc.integer({ min: 0, max: 2 ** 45 })),
+      width: fc.integer({ min: 1, max: 256 }),
+    },
+    { noNullPrototype: true },
+  )
+  always(
+    fc.property(tiles, (tile) => {
+      assert.equal(parseTilePath(tilePath(tile)), tile)
+    }),
+    { numRuns: 500 },
+  )
 })
 
 t('a tree of 70,000 has the tiles that the specification counts', () => {
@@ -60,7 +99,9 @@ t('a tree of 70,000 has the tiles that the specification counts', () => {
   assert.equal(widths(2), [1])
   assert.equal(tiles.length, 274 + 274 + 2 + 1)
   assert.equal(tilesFor({ from: 0, size: 256 }).map(tilePath), [
-    'tile/entries/000', 'tile/0/000', 'tile/1/000.p/1',
+    'tile/entries/000',
+    'tile/0/000',
+    'tile/1/000.p/1',
   ])
   assert.equal(tilesFor({ from: 0, size: 0 }), [])
 })
@@ -69,8 +110,7 @@ t('growing writes exactly the files that were not there', () => {
   const sizes = [
     0, 1, 2, 255, 256, 257, 511, 512, 65_535, 65_536, 65_537, 65_792, 131_071, 131_072, 140_000,
   ]
-  const pathsOf = (size: number): Set<string> =>
-    new Set(tilesFor({ from: 0, size }).map(tilePath))
+  const pathsOf = (size: number): Set<string> => new Set(tilesFor({ from: 0, size }).map(tilePath))
   const all = new Map(sizes.map((size) => [size, pathsOf(size)]))
   for (const size of sizes) {
     for (const from of sizes.filter((other) => other <= size)) {
@@ -99,9 +139,12 @@ t('a tree can be rebuilt from its files', () => {
   const files = new Map<string, Uint8Array>()
   for (const tile of tilesFor({ from: 0, size })) {
     const first = tile.index * tileWidth
-    files.set(tilePath(tile), tile.level === 'entries'
-      ? encodeBundle(entries.slice(first, first + tile.width))
-      : encodeTile(tile, nodeAt))
+    files.set(
+      tilePath(tile),
+      tile.level === 'entries'
+        ? encodeBundle(entries.slice(first, first + tile.width))
+        : encodeTile(tile, nodeAt),
+    )
   }
 
   let rebuilt: Frontier = emptyFrontier
@@ -127,15 +170,18 @@ t('a tree can be rebuilt from its files', () => {
 
 t('bundles give back their entries, and nothing else is a bundle', () => {
   const entry = fc.uint8Array({ maxLength: 40 }).map((bytes) => new Uint8Array(bytes))
-  always(fc.property(fc.array(entry, { minLength: 1, maxLength: 8 }), (entries) => {
-    const bytes = encodeBundle(entries)
-    assert.equal(assert.accepted(decodeBundle(bytes, entries.length)), entries)
-    assert.refused(decodeBundle(bytes, entries.length + 1), 'malformed')
-    assert.refused(decodeBundle(bytes, entries.length - 1), 'malformed')
-    assert.refused(decodeBundle(bytes.subarray(0, -1), entries.length), 'malformed')
-    const longer = Buffer.concat([bytes, Buffer.alloc(1)])
-    assert.refused(decodeBundle(longer, entries.length), 'malformed')
-  }), { numRuns: 200 })
+  always(
+    fc.property(fc.array(entry, { minLength: 1, maxLength: 8 }), (entries) => {
+      const bytes = encodeBundle(entries)
+      assert.equal(assert.accepted(decodeBundle(bytes, entries.length)), entries)
+      assert.refused(decodeBundle(bytes, entries.length + 1), 'malformed')
+      assert.refused(decodeBundle(bytes, entries.length - 1), 'malformed')
+      assert.refused(decodeBundle(bytes.subarray(0, -1), entries.length), 'malformed')
+      const longer = Buffer.concat([bytes, Buffer.alloc(1)])
+      assert.refused(decodeBundle(longer, entries.length), 'malformed')
+    }),
+    { numRuns: 200 },
+  )
   const two = [Buffer.from('ab'), Buffer.from('')]
   assert.equal(encodeBundle(two), Uint8Array.of(0, 2, 97, 98, 0, 0))
   const longest = new Uint8Array(65_535)
@@ -155,7 +201,8 @@ function topOf(hashes: readonly Uint8Array[]): Uint8Array {
   let row = hashes
   while (row.length > 1) {
     row = Array.from({ length: row.length / 2 }, (_, at) =>
-      nodeHash(row[2 * at] as Uint8Array, row[2 * at + 1] as Uint8Array))
+      nodeHash(row[2 * at] as Uint8Array, row[2 * at + 1] as Uint8Array),
+    )
   }
   return row[0] as Uint8Array
 }

@@ -4,18 +4,25 @@ import { readFileSync } from 'node:fs'
 import { formatCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { openCosignatures } from '../../../protocol/base/cosignature.ts'
 import { fromHex, keyPairFromSeed, sha256, toBase64 } from '../../../protocol/base/crypto.ts'
-import type { Frontier } from '../../../protocol/base/merkle.ts'
-import { append, emptyFrontier, inclusionProof, root } from '../../../protocol/base/merkle.ts'
-import { parseNote, signNote } from '../../../protocol/base/note.ts'
-import type { ProofRefusal } from '../../../protocol/base/tlog-proof.ts'
 import {
-  formatTlogProof, parseTlogProof, verifyTlogProof,
+  append,
+  emptyFrontier,
+  inclusionProof,
+  root,
+  type Frontier,
+} from '../../../protocol/base/merkle.ts'
+import { parseNote, signNote } from '../../../protocol/base/note.ts'
+import {
+  formatTlogProof,
+  parseTlogProof,
+  verifyTlogProof,
+  type ProofRefusal,
 } from '../../../protocol/base/tlog-proof.ts'
 import { assert, suite } from '../../harness.ts'
 
 interface Vectors {
-  readonly log: { readonly origin: string, readonly seed: string, readonly public: string }
-  readonly witnesses: readonly { readonly name: string, readonly public: string }[]
+  readonly log: { readonly origin: string; readonly seed: string; readonly public: string }
+  readonly witnesses: readonly { readonly name: string; readonly public: string }[]
   readonly proofs: readonly {
     readonly index: number
     readonly leaf: string
@@ -40,8 +47,10 @@ t('agrees with receipts that other software wrote', () => {
     assert.equal(formatTlogProof(proof), receipt)
     const proven = assert.accepted(verifyTlogProof(proof, { leaf: Buffer.from(leaf), log }))
     assert.equal([proven.index, proven.checkpoint.size], [index, vectors.proofs.length])
-    const witnesses = vectors.witnesses.map((one) =>
-      ({ name: one.name, publicKey: fromHex(one.public) as Uint8Array }))
+    const witnesses = vectors.witnesses.map((one) => ({
+      name: one.name,
+      publicKey: fromHex(one.public) as Uint8Array,
+    }))
     assert.equal(openCosignatures(proven.note, witnesses).length, witnesses.length)
     for (const other of vectors.proofs) {
       if (other.index === index) continue
@@ -61,7 +70,7 @@ t('refuses what other software wrote amiss, each for its reason', () => {
 })
 
 /** A receipt for entry `index` of a log of `size`, with the log's signature alone. */
-function receiptOf(size: number, index: number): { leaf: Uint8Array, text: string } {
+function receiptOf(size: number, index: number): { leaf: Uint8Array; text: string } {
   let frontier: Frontier = emptyFrontier
   const nodes = new Map<string, Uint8Array>()
   for (let at = 0; at < size; at++) {
@@ -71,9 +80,11 @@ function receiptOf(size: number, index: number): { leaf: Uint8Array, text: strin
   }
   const text = formatCheckpoint({ origin: log.name, size, rootHash: root(frontier) })
   const key = keyPairFromSeed(fromHex(vectors.log.seed) as Uint8Array)
-  const note = assert.accepted(parseNote(signNote(text, { name: log.name, key }), {
-    bytesMax: 4_096,
-  }))
+  const note = assert.accepted(
+    parseNote(signNote(text, { name: log.name, key }), {
+      bytesMax: 4_096,
+    }),
+  )
   const hashes = inclusionProof(index, size, (level, at) => nodes.get(`${level}/${at}`)!)
   return { leaf: Buffer.from(`leaf ${index}`), text: formatTlogProof({ index, hashes, note }) }
 }
@@ -114,8 +125,10 @@ t('each refusal', () => {
   const proof = assert.accepted(parseTlogProof(text))
   const other = keyPairFromSeed(sha256('other')).publicKey
   assert.refused(verifyTlogProof(proof, { leaf, log: { ...log, name: 'b/log' } }), 'other_log')
-  assert.refused(verifyTlogProof(proof, { leaf, log: { ...log, publicKey: other } }),
-    'bad_signature')
+  assert.refused(
+    verifyTlogProof(proof, { leaf, log: { ...log, publicKey: other } }),
+    'bad_signature',
+  )
   assert.refused(verifyTlogProof({ ...proof, index: 5 }, { leaf, log }), 'not_included')
   assert.refused(verifyTlogProof({ ...proof, index: 11 }, { leaf, log }), 'not_included')
   const longer = [...proof.hashes, proof.hashes[0]!]
@@ -147,7 +160,9 @@ t('only the one form is parsed', () => {
   ]
   for (const [each, detail] of wrong) {
     const parsed = parseTlogProof(each)
-    assert.ok(!parsed.ok && parsed.refusal.detail.includes(detail),
-      `${detail}: ${JSON.stringify(parsed)}`)
+    assert.ok(
+      !parsed.ok && parsed.refusal.detail.includes(detail),
+      `${detail}: ${JSON.stringify(parsed)}`,
+    )
   }
 })

@@ -1,30 +1,45 @@
 // Allowances between a home and a host: what is placed with what is left, who waits and is told
 // why, and that the sums always are what the ledger and the open tranches add up to.
 
-import type { Microcredits } from '../../../protocol/base/units.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
-import { microcredits } from '../../../protocol/base/units.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
+import { microcredits, type Microcredits } from '../../../protocol/base/units.ts'
 import { allowanceFor, goesBeforeSlow } from '../../../protocol/machine/home/users/allowances.ts'
-import { countOwnWork, forgetUsage } from '../../../protocol/machine/ledger/usage-months.ts'
 import { countSpending } from '../../../protocol/machine/ledger/spending.ts'
+import { countOwnWork, forgetUsage } from '../../../protocol/machine/ledger/usage-months.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { UsageMonth } from '../../../protocol/machine/model/log-records.ts'
-import type { HeardProject } from '../../../protocol/machine/model/user-records.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
-import type { Allowance, Beyond, UsersRules } from '../../../protocol/rules/jobs/users/allowance.ts'
-import {
-  monthsOfPeriod, nearlySpentOf, parseGets, standingOf,
-} from '../../../protocol/rules/jobs/users/allowance.ts'
+import type { HeardProject } from '../../../protocol/machine/model/user-records.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
-import type { Slice } from '../../../protocol/rules/jobs/users/slices.ts'
-import { nextSlice } from '../../../protocol/rules/jobs/users/slices.ts'
+import {
+  monthsOfPeriod,
+  nearlySpentOf,
+  parseGets,
+  standingOf,
+  type Allowance,
+  type Beyond,
+  type UsersRules,
+} from '../../../protocol/rules/jobs/users/allowance.ts'
+import { nextSlice, type Slice } from '../../../protocol/rules/jobs/users/slices.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
-import type { Site, World } from './pair.ts'
 import {
-  carry, federation, happen, homeTranches, pass, restart, runAll, startMs, submitJob, takeAll,
-  untilHeardMs, view, within,
+  carry,
+  federation,
+  happen,
+  homeTranches,
+  pass,
+  restart,
+  runAll,
+  startMs,
+  submitJob,
+  takeAll,
+  untilHeardMs,
+  view,
+  within,
+  type Site,
+  type World,
 } from './pair.ts'
 
 const t = suite('allowances')
@@ -39,8 +54,10 @@ function withPeople(everybody: Allowance, more: Partial<UsersRules> = {}): Parti
 
 const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
   jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, ...change })
-const placed = (home: Site, { id }: SignedJob): number => homeTranches(home)
-  .filter(({ job }) => job === id).reduce((sum, { tasks }) => sum + rangesSize(tasks), 0)
+const placed = (home: Site, { id }: SignedJob): number =>
+  homeTranches(home)
+    .filter(({ job }) => job === id)
+    .reduce((sum, { tasks }) => sum + rangesSize(tasks), 0)
 const noteOf = (home: Site, { id }: SignedJob): string => view(home).get('jobs', id)!.note
 
 /** What one task may cost at the host, from a job without any limit. */
@@ -53,14 +70,17 @@ const cap = capOf()
 
 /** The sums as they were kept, and as they are counted anew. */
 function spendings(world: Parameters<typeof within>[0], home: Site): readonly unknown[] {
-  const now = (): unknown => [...view(home).entries('spending')].filter(([, sum]) => sum !== 0n)
-    .toSorted(([a], [b]) => a < b ? -1 : 1)
+  const now = (): unknown =>
+    [...view(home).entries('spending')]
+      .filter(([, sum]) => sum !== 0n)
+      .toSorted(([a], [b]) => (a < b ? -1 : 1))
   const kept = now()
   within(world, home, countSpending)
   return [kept, now()]
 }
 
-t('[ALLOW-2] as many tasks are placed as the allowance covers, and the rest when credit is free',
+t(
+  '[ALLOW-2] as many tasks are placed as the allowance covers, and the rest when credit is free',
   () => {
     const [world, home, host] = federation(2, withPeople(allowance(cap * 2n + 1n)))
     const job = away({ tasks: '1-3', array: 1 })
@@ -79,7 +99,8 @@ t('[ALLOW-2] as many tasks are placed as the allowance covers, and the rest when
     const [now, anew] = spendings(world, home!)
     assert.equal(now, anew)
     assert.ok(left()! < cap * 2n)
-  })
+  },
+)
 
 t('[ALLOW-5] who has nothing left waits without losing patience, and reads why', () => {
   const [world, home] = federation(2, withPeople(allowance(cap)))
@@ -96,8 +117,9 @@ t('[ALLOW-5] who has nothing left waits without losing patience, and reads why',
 
 /** The detail of the machine's response, or its kind. */
 function responseTo(world: World, home: Site, event: Parameters<typeof happen>[2]): string {
-  const [response] = happen(world, home, event)
-    .flatMap((effect) => effect.kind === 'answer' ? [effect.answer] : [])
+  const [response] = happen(world, home, event).flatMap((effect) =>
+    effect.kind === 'answer' ? [effect.answer] : [],
+  )
   carry(world)
   return response && 'detail' in response ? response.detail : String(response?.kind)
 }
@@ -108,10 +130,12 @@ t('[ALLOW-10] [ALLOW-9] a task beyond the whole allowance is refused, until a to
   const submit = () => responseTo(world, home!, { kind: 'jobSubmitted', request: 'r', job })
   assert.match(submit(), 'the job needs up to 0.061 cr for one task; ada gets 0.0305 cr a month')
   assert.equal(view(home!).get('jobs', job.id), undefined)
-  const topup = (payer: 'user' | 'project') => responseTo(world, home!, {
-    kind: 'operatorRequested', request: 'o',
-    asked: { verb: 'topup', payer, name: 'ada', amount: microcredits(cap / 2n) },
-  })
+  const topup = (payer: 'user' | 'project') =>
+    responseTo(world, home!, {
+      kind: 'operatorRequested',
+      request: 'o',
+      asked: { verb: 'topup', payer, name: 'ada', amount: microcredits(cap / 2n) },
+    })
   assert.match(topup('project'), 'the project ada has no allowance')
   assert.match(topup('user'), 'added 0.0305 cr to the allowance of ada until the end of 2025-06')
   assert.equal([submit(), placed(home!, job)], ['submitted', 1])
@@ -124,12 +148,15 @@ t('[ALLOW-10] [ALLOW-9] a task beyond the whole allowance is refused, until a to
 t('[ALLOW-8] refunds restore the allowance, and never exceed the charge', () => {
   const [world, home] = federation(1, withPeople(allowance(cap * 9n), { ownWorkPermille: 1_000 }))
   const job = jobWith({ inputs: '', inputs_bytes: 0, walltime_seconds: 60 })
-  const refund = (amount?: bigint) => responseTo(world, home!, {
-    kind: 'operatorRequested', request: 'o',
-    asked: { verb: 'refund', job: job.id, ...(amount && { amount: microcredits(amount) }) },
-  })
-  const spent = (): bigint | undefined => allowanceFor(
-    { view: view(home!), self: home!.self, now: world.nowMs }, job.document)?.standing.spent
+  const refund = (amount?: bigint) =>
+    responseTo(world, home!, {
+      kind: 'operatorRequested',
+      request: 'o',
+      asked: { verb: 'refund', job: job.id, ...(amount && { amount: microcredits(amount) }) },
+    })
+  const spent = (): bigint | undefined =>
+    allowanceFor({ view: view(home!), self: home!.self, now: world.nowMs }, job.document)?.standing
+      .spent
   submitJob(world, home!, job)
   assert.match(refund(), 'has been charged')
   runAll(world, home!, 10_000)
@@ -141,8 +168,10 @@ t('[ALLOW-8] refunds restore the allowance, and never exceed the charge', () => 
   assert.match(refund(), 'refunded 0.01 cr')
   assert.match(refund(), 'no charge left')
   assert.equal([spent(), view(home!).get('jobs', job.id)!.refunded], [0n, 11_000n])
-  assert.equal([...view(home!).entries('usageMonths')].map(([, one]) => [one.amount, one.refunded]),
-    [[11_000n, 11_000n]])
+  assert.equal(
+    [...view(home!).entries('usageMonths')].map(([, one]) => [one.amount, one.refunded]),
+    [[11_000n, 11_000n]],
+  )
 })
 
 t('an allowance that never covers a task keeps nobody waiting for ever', () => {
@@ -153,13 +182,19 @@ t('an allowance that never covers a task keeps nobody waiting for ever', () => {
   carry(world)
   pass(world, 10_000)
   const reasons = [...view(home!).entries('auctions')].flatMap(([, { entries }]) =>
-    Object.values(entries).map((entry) => entry.kind === 'unfit' ? entry.detail : ''))
+    Object.values(entries).map((entry) => (entry.kind === 'unfit' ? entry.detail : '')),
+  )
   assert.match(reasons.join(), 'more than the 0.0305 cr left of the allowance of ada')
   const { user } = job.document
-  assert.equal(noteOf(home!, job), 'no site can run it now: it needs up to 0.061 cr for one task; '
-    + `${user} gets 0.0305 cr a month`)
-  assert.equal(view(home!).get('jobs', job.id)!.wait?.obstacle?.advice,
-    'request less walltime or fewer cores, or name a project')
+  assert.equal(
+    noteOf(home!, job),
+    'no site can run it now: it needs up to 0.061 cr for one task; ' +
+      `${user} gets 0.0305 cr a month`,
+  )
+  assert.equal(
+    view(home!).get('jobs', job.id)!.wait?.obstacle?.advice,
+    'request less walltime or fewer cores, or name a project',
+  )
   pass(world, 600_000)
   assert.equal(view(home!).get('jobs', job.id)!.state.kind, 'ended')
 })
@@ -180,7 +215,10 @@ t('[ALLOW-1] every spelling of a project pays from its one allowance', () => {
   const [world, home] = federation(2, rules)
   const jobs = ['tg-abc123', 'TG-ABC123', 'Tg-Abc123'].map((name) => away({ project: name }))
   for (const job of jobs) submitJob(world, home!, job)
-  assert.equal(jobs.map((job) => placed(home!, job)), [1, 1, 0])
+  assert.equal(
+    jobs.map((job) => placed(home!, job)),
+    [1, 1, 0],
+  )
   const [kept, counted] = spendings(world, home!)
   assert.equal(kept, counted)
 })
@@ -194,19 +232,30 @@ t('[SLICE-4] the slices of a project pay for it however the sites spell it', () 
   ])
   makeAuthority(world, authority!, host)
   happen(world, authority!, {
-    kind: 'sliceRequested', request: 's', project: 'Climate', grantee: home!.name, wanted: cap,
+    kind: 'sliceRequested',
+    request: 's',
+    project: 'Climate',
+    grantee: home!.name,
+    wanted: cap,
   })
   carry(world)
-  assert.equal([...view(home!).entries('ledgerGrants')].map(([, { name }]) => name), ['climate'])
+  assert.equal(
+    [...view(home!).entries('ledgerGrants')].map(([, { name }]) => name),
+    ['climate'],
+  )
   const job = away({ project: 'cliMate' })
   submitJob(world, home!, job)
   assert.equal(placed(home!, job), 1)
 })
 
 t('[ALLOW-4] people pay a part of the prices at home, from the same allowance', () => {
-  const world = (gets: bigint) => federation(1, withPeople(allowance(gets), {
-    ownWorkPermille: 500,
-  }))
+  const world = (gets: bigint) =>
+    federation(
+      1,
+      withPeople(allowance(gets), {
+        ownWorkPermille: 500,
+      }),
+    )
   const job = jobWith({ inputs: '', inputs_bytes: 0, tasks: '1-2', array: 1, walltime_seconds: 60 })
   const ownCap = (1_000n + 60_000n) / 2n
   const [now, home] = world(ownCap * 2n - 1n)
@@ -226,8 +275,10 @@ t('[ALLOW-4] people pay a part of the prices at home, from the same allowance', 
   assert.equal(placed(home!, job), 2, 'what was not used is free again')
 
   const [, poor] = world(ownCap - 1n)
-  assert.match(responseTo(now, poor!, { kind: 'jobSubmitted', request: 'r', job }),
-    '0.0305 cr for one task; ada gets 0.030499 cr a month')
+  assert.match(
+    responseTo(now, poor!, { kind: 'jobSubmitted', request: 'r', job }),
+    '0.0305 cr for one task; ada gets 0.030499 cr a month',
+  )
   const [later, free] = federation(1, [{ people: undefined }])
   submitJob(later, free!, job)
   assert.equal([placed(free!, job), homeTranches(free!)[0]!.cap], [2, 0n])
@@ -248,19 +299,31 @@ t('[ALLOW-4] work at home has its price, and its limit, when a round outlives a 
   carry(world)
   pass(world, 30_000)
   assert.equal(placed(home!, job), 2, 'one is paid for the job before')
-  const prices = [...view(home!).entries('homeContracts')].map(([, { ownPrice }]) =>
-    ownPrice?.factorPermille)
+  const prices = [...view(home!).entries('homeContracts')].map(
+    ([, { ownPrice }]) => ownPrice?.factorPermille,
+  )
   assert.equal(prices, [500, 500])
 })
 
 t('[ALLOW-3] names count beyond any number of records; those of past years go', () => {
   const [world, home] = federation(1, withPeople(allowance(1_000_000n)))
   const record: UsageMonth = {
-    month: '2024-01', home: home!.name, site: home!.name, user: 'bob', project: '', queue: '',
-    tasks: 1, core_s: 1, gib_s: 0, failed: 0, amount: microcredits(1n),
+    month: '2024-01',
+    home: home!.name,
+    site: home!.name,
+    user: 'bob',
+    project: '',
+    queue: '',
+    tasks: 1,
+    core_s: 1,
+    gib_s: 0,
+    failed: 0,
+    amount: microcredits(1n),
   }
-  home!.tables.set('usageMonths', new Map(Array.from({ length: 200_000 }, (_, at) =>
-    [`2024-01/${at}`, record])))
+  home!.tables.set(
+    'usageMonths',
+    new Map(Array.from({ length: 200_000 }, (_, at) => [`2024-01/${at}`, record])),
+  )
   const job = away({ place: 'home' })
   submitJob(world, home!, job)
   within(world, home!, (turn) => countOwnWork(turn, job.id, microcredits(7n)))
@@ -286,10 +349,15 @@ t('[ALLOW-3] names count beyond any number of records; those of past years go', 
 t('[ALLOW-6] [ALLOW-7] slow allows so much more, warn does not stop', () => {
   const none = { spent: microcredits(0n), held: microcredits(0n) }
   const used = (spent: bigint) => ({ ...none, spent: microcredits(spent) })
-  const payer = (beyond: Beyond) =>
-    ({ name: 'ada', isProject: false, allowance: allowance(100n, beyond, 10n) })
-  assert.equal([standingOf(payer('slow'), used(99n)).isSlow, standingOf(payer('slow'), used(100n))],
-    [false, { ...used(100n), left: 10n, isSlow: true }])
+  const payer = (beyond: Beyond) => ({
+    name: 'ada',
+    isProject: false,
+    allowance: allowance(100n, beyond, 10n),
+  })
+  assert.equal(
+    [standingOf(payer('slow'), used(99n)).isSlow, standingOf(payer('slow'), used(100n))],
+    [false, { ...used(100n), left: 10n, isSlow: true }],
+  )
   assert.equal(standingOf(payer('warn'), used(500n)).left, undefined)
   assert.equal(standingOf(payer('stop'), used(120n)).left, 0n)
 })
@@ -306,9 +374,12 @@ t('[ALLOW-7] nine tenths of an allowance, or of what one person has of it, are t
 })
 
 t('[ALLOW-5] [ALLOW-6] who is slow starts after all others, who is stopped delays nobody', () => {
-  const rules = withPeople(allowance(0n), { people: new Map([
-    ['bob', allowance(0n, 'slow', cap * 100n)], ['cat', allowance(cap * 100n)],
-  ]) })
+  const rules = withPeople(allowance(0n), {
+    people: new Map([
+      ['bob', allowance(0n, 'slow', cap * 100n)],
+      ['cat', allowance(cap * 100n)],
+    ]),
+  })
   const [world, home] = federation(2, rules)
   const of = (user: string, change = {}): SignedJob =>
     away({ user, nonce: user.padStart(32, '0').replace(/[^0-9a-f]/g, '0'), ...change })
@@ -331,8 +402,10 @@ t('[ALLOW-5] [ALLOW-6] who is slow starts after all others, who is stopped delay
 t('periods are those of the calendar', () => {
   assert.equal(monthsOfPeriod('month', startMs), ['2025-06'])
   assert.equal(monthsOfPeriod('quarter', startMs), ['2025-04', '2025-05', '2025-06'])
-  assert.equal([monthsOfPeriod('year', startMs).at(0), monthsOfPeriod('year', startMs).at(-1)],
-    ['2025-01', '2025-12'])
+  assert.equal(
+    [monthsOfPeriod('year', startMs).at(0), monthsOfPeriod('year', startMs).at(-1)],
+    ['2025-01', '2025-12'],
+  )
   assert.equal(parseGets(' 2.5 cr a  Quarter'), { gets: 2_500_000n, period: 'quarter' })
   for (const wrong of ['100', '100 cr', 'x a month', '100 cr a day']) {
     assert.equal(parseGets(wrong), undefined)
@@ -348,7 +421,11 @@ t('[SLICE-2] [SLICE-3] slices never add up to more than the project gets', () =>
   const ask = (grantee: SiteName, wanted: bigint): bigint => {
     const used = slices.reduce((sum, { amount }) => sum + amount, 0n)
     const next = nextSlice(project, {
-      slices, used, grantee, wanted: microcredits(wanted), nowMs,
+      slices,
+      used,
+      grantee,
+      wanted: microcredits(wanted),
+      nowMs,
     })
     if (next) slices.push({ grantee, amount: next.amount, startsEpochMs: nowMs })
     return next?.amount ?? 0n
@@ -358,16 +435,24 @@ t('[SLICE-2] [SLICE-3] slices never add up to more than the project gets', () =>
   assert.equal([ask(a!, 350n), ask(b!, 350n)], [350n, 0n], 'a task, if there is so much')
   nowMs += 3_600_001
   assert.equal([ask(a!, 49n), ask(b!, 1n)], [49n, 1n])
-  const first = nextSlice({ people, allowance: allowance(1_000_000_000n) }, {
-    slices: [], used: 0n, grantee: a!, wanted: microcredits(1n), nowMs,
-  })
+  const first = nextSlice(
+    { people, allowance: allowance(1_000_000_000n) },
+    {
+      slices: [],
+      used: 0n,
+      grantee: a!,
+      wanted: microcredits(1n),
+      nowMs,
+    },
+  )
   assert.equal(first?.amount, 333_330_000n, 'no millionths of a credit')
 })
 
 function makeAuthority(world: World, site: Site, witness = site): void {
   pass(world, untilHeardMs)
   happen(world, site, {
-    kind: 'policyRequested', request: 'p',
+    kind: 'policyRequested',
+    request: 'p',
     policy: { witnesses: [witness.name], quorum: 1, authorities: [site.name] },
   })
   carry(world)
@@ -379,10 +464,14 @@ t('[SLICE-1] what one person may spend of slices, and who goes last, the authori
   const [world, authority, home, host] = federation(3, [{}, rules])
   makeAuthority(world, authority!, host)
   happen(world, authority!, {
-    kind: 'grantRequested', request: 'g',
+    kind: 'grantRequested',
+    request: 'g',
     grant: {
-      grantee: home!.name, name: 'climate', amount: microcredits(cap * 100n),
-      starts: world.nowMs, until: world.nowMs + 86_400_000,
+      grantee: home!.name,
+      name: 'climate',
+      amount: microcredits(cap * 100n),
+      starts: world.nowMs,
+      until: world.nowMs + 86_400_000,
     },
   })
   carry(world)
@@ -404,8 +493,10 @@ t('[SLICE-1] what one person may spend of slices, and who goes last, the authori
 
   const other = away({ place: 'home', tasks: '1-50', array: 1 })
   submitJob(world, home!, other)
-  const before = (): Job | undefined => within(world, home!, (turn) =>
-    goesBeforeSlow(turn, turn.view.get('jobs', own.id)!, ({ id }) => id === other.id))
+  const before = (): Job | undefined =>
+    within(world, home!, (turn) =>
+      goesBeforeSlow(turn, turn.view.get('jobs', own.id)!, ({ id }) => id === other.id),
+    )
   assert.equal(before(), undefined)
   hear({ isSlow: true })
   assert.equal(before()?.id, other.id)
@@ -418,7 +509,9 @@ t('[SLICE-1] a task that costs more than the whole project gets does not wait fo
     const [world, , home] = federation(2, [{}, rules])
     pass(world, untilHeardMs)
     happen(world, home!, {
-      kind: 'projectHeard', project: 'climate', heard: { people: [], most: microcredits(most) },
+      kind: 'projectHeard',
+      project: 'climate',
+      heard: { people: [], most: microcredits(most) },
     })
     const job = away({ project: 'climate', start_within_seconds: 60 })
     submitJob(world, home!, job)
@@ -431,17 +524,25 @@ t('[SLICE-1] a task that costs more than the whole project gets does not wait fo
 t('[SLICE-3] a slice leaves what people of the authority hold since it was asked for', () => {
   const gets = cap * 3n
   const climate = { people: ['ada', 'bob@site-b.example'], allowance: allowance(gets) }
-  const [world, authority, grantee] = federation(2, withPeople(allowance(0n), {
-    projects: new Map([['climate', climate]]),
-  }))
+  const [world, authority, grantee] = federation(
+    2,
+    withPeople(allowance(0n), {
+      projects: new Map([['climate', climate]]),
+    }),
+  )
   makeAuthority(world, authority!)
   const ask = (wanted: bigint): bigint => {
     happen(world, authority!, {
-      kind: 'sliceRequested', request: 's', project: 'climate', grantee: grantee!.name,
+      kind: 'sliceRequested',
+      request: 's',
+      project: 'climate',
+      grantee: grantee!.name,
       wanted: microcredits(wanted),
     })
-    return [...view(authority!).entries('ledgerGrants')].reduce((sum, [, { amount }]) =>
-      sum + amount, 0n)
+    return [...view(authority!).entries('ledgerGrants')].reduce(
+      (sum, [, { amount }]) => sum + amount,
+      0n,
+    )
   }
   submitJob(world, authority!, away({ project: 'climate', tasks: '1-2', array: 1 }))
   assert.equal([ask(gets), ask(cap)], [0n, cap], 'the first question is older than the tasks')

@@ -1,18 +1,28 @@
 // A home that stays silent about a final claim: the witnesses' times make the clause due, and no
 // clock of the two sites.
 
+import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { cosign } from '../../../protocol/base/cosignature.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
-import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
-import { checkpointText } from '../../../protocol/rules/ledger/ledger.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
-import { jobWith } from '../../sim/actors/users.ts'
+import { checkpointText } from '../../../protocol/rules/ledger/ledger.ts'
 import { assert, suite } from '../../harness.ts'
-import type { Site, World } from './pair.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import {
-  carry, federation, happen, hostTranches, pass, runAll, selfOf, submitJob, tell, untilHeardMs,
+  carry,
+  federation,
+  happen,
+  hostTranches,
+  pass,
+  runAll,
+  selfOf,
+  submitJob,
+  tell,
+  untilHeardMs,
   view,
+  type Site,
+  type World,
 } from './pair.ts'
 
 const t = suite('the clause')
@@ -38,9 +48,16 @@ function setPolicy(world: World, sites: readonly Site[]): void {
 
 /** The host claims, and the home never fetches the results, so it has no word for the claim. */
 function claimed(world: World, [home, host]: readonly Site[]): void {
-  submitJob(world, home!, jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, sites: [host!.name],
-  }))
+  submitJob(
+    world,
+    home!,
+    jobWith({
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      sites: [host!.name],
+    }),
+  )
   runAll(world, host!, 60_000)
   assert.equal(hostTranches(host!)[0]?.phase, 'claimed')
 }
@@ -82,7 +99,10 @@ t('[CLAUSE-4] is due when a quorum has seen the claim for the agreed time, liars
 })
 
 t('without a clause, or without a policy, times make nothing due', () => {
-  for (const [change, policy] of [[{}, true], [{ autoPermille: 500 }, false]] as const) {
+  for (const [change, policy] of [
+    [{}, true],
+    [{ autoPermille: 500 }, false],
+  ] as const) {
     const [world, sites] = four(change)
     if (policy) setPolicy(world, sites)
     claimed(world, sites)

@@ -6,11 +6,19 @@ import type { Answer, Effect } from '../../../protocol/machine/model/effects.ts'
 import { auctionKey } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobChange, JobRequest } from '../../../protocol/rules/jobs/request.ts'
-import { jobWith } from '../../sim/actors/users.ts'
 import { assert, suite } from '../../harness.ts'
-import type { Site, World } from './pair.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import {
-  capacity, carry, federation, happen, homeTranches, pass, selfOf, view,
+  capacity,
+  carry,
+  federation,
+  happen,
+  homeTranches,
+  pass,
+  selfOf,
+  view,
+  type Site,
+  type World,
 } from './pair.ts'
 
 const t = suite('wishes')
@@ -19,22 +27,39 @@ let asked = 0
 function request(job: SignedJob, change: JobChange): JobRequest {
   const nonce = (++asked).toString(16).padStart(32, '0')
   return {
-    verb: 'alter', job: job.id, user: 'ada', key: job.document.key, home: 'a.test',
-    via: 'a.test' as SiteName, at: 0, nonce, change,
+    verb: 'alter',
+    job: job.id,
+    user: 'ada',
+    key: job.document.key,
+    home: 'a.test',
+    via: 'a.test' as SiteName,
+    at: 0,
+    nonce,
+    change,
   }
 }
 
-const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob => jobWith({
-  place: 'remote', inputs: '', inputs_bytes: 0, tasks: '1-4', array: 1, ...change,
-})
+const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
+  jobWith({
+    place: 'remote',
+    inputs: '',
+    inputs_bytes: 0,
+    tasks: '1-4',
+    array: 1,
+    ...change,
+  })
 
 function submit(world: World, home: Site, job: SignedJob, change: JobChange): Answer {
   const effects = happen(world, home, {
-    kind: 'jobSubmitted', request: 'r', job, alter: request(job, change),
+    kind: 'jobSubmitted',
+    request: 'r',
+    job,
+    alter: request(job, change),
   })
   carry(world)
-  const told = effects.find((effect): effect is Extract<Effect, { kind: 'answer' }> =>
-    effect.kind === 'answer')
+  const told = effects.find(
+    (effect): effect is Extract<Effect, { kind: 'answer' }> => effect.kind === 'answer',
+  )
   return told!.answer
 }
 
@@ -44,8 +69,10 @@ t('[JOB-13] what comes with a job counts from its first round', () => {
   const budget = microcredits(2n * 61_000n)
   const answer = submit(world, home!, job, { sites: [third!.name], budget })
   assert.equal(answer, { kind: 'submitted', job: job.id, already: false })
-  assert.equal(homeTranches(home!).map(({ host, tasks }) => [host, tasks]),
-    [[third!.name, [[1, 2]]]])
+  assert.equal(
+    homeTranches(home!).map(({ host, tasks }) => [host, tasks]),
+    [[third!.name, [[1, 2]]]],
+  )
   assert.equal(view(home!).get('jobs', job.id)!.round, 1)
 })
 
@@ -58,7 +85,10 @@ t('[JOB-13] a held job keeps its wishes until it is released', () => {
   happen(world, home!, { kind: 'verbRequested', request: 'r', job: job.id, asked: release })
   happen(world, home!, { kind: 'woken' })
   carry(world)
-  assert.equal(homeTranches(home!).map(({ host }) => host), [third!.name])
+  assert.equal(
+    homeTranches(home!).map(({ host }) => host),
+    [third!.name],
+  )
 })
 
 t('[JOB-13] with a wish that cannot be heeded the job is not taken', () => {
@@ -88,8 +118,10 @@ t('[AWARD-7] a bid above a ceiling gets no task, and the job says what is asked'
   assert.equal([...new Set(homeTranches(home!).map(({ host }) => host))], [cheap!.name])
   const poor = away({ nonce: '11'.repeat(16), sites: [other!.name] })
   submit(world, home!, poor, { at_most: { core_hour: microcredits(4_000_000n) } })
-  assert.match(view(home!).get('jobs', poor.id)!.note,
-    `1 site is too expensive (${other!.name}: asks 5.00 a core-hour); it will be tried again`)
+  assert.match(
+    view(home!).get('jobs', poor.id)!.note,
+    `1 site is too expensive (${other!.name}: asks 5.00 a core-hour); it will be tried again`,
+  )
   assert.equal(view(home!).get('jobs', poor.id)!.wait, { reason: 'too_dear' })
 })
 

@@ -6,12 +6,11 @@
 
 import { microcredits } from '../../../protocol/base/units.ts'
 import { assert, sampled, suite } from '../../harness.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import { checkBooks, leavesOf } from '../../sim/checks/accounting.ts'
 import { holdSums } from '../../sim/checks/sums.ts'
-import type { Profile } from '../../sim/profile.ts'
-import { noFaults } from '../../sim/profile.ts'
+import { noFaults, type Profile } from '../../sim/profile.ts'
 import { jobAt, rest } from '../../sim/run.ts'
-import { jobWith } from '../../sim/actors/users.ts'
 import type { World } from '../../sim/world-state.ts'
 import { createWorld, startEpochMs } from '../../sim/world.ts'
 
@@ -98,13 +97,32 @@ const { world: whole, points } = walk(undefined, 0)
 t('is planned at points that cover the walk', () => {
   const kinds = new Set(points.map((point) => point.slice(point.indexOf(' ') + 1)))
   for (const kind of [
-    'commit', 'committed', 'before send statements', 'after send statements',
-    'before stageTranche', 'after stageTranche', 'result trancheStaged', 'before submitTranche',
-    'after submitTranche', 'result trancheSubmitted', 'before collectTask', 'after collectTask',
-    'result taskCollected', 'before takeResult', 'after takeResult', 'result resultTaken',
-    'before removeTranche', 'after removeTranche', 'result trancheRemoved', 'before answer',
-    'before releaseInputs', 'before send documents', 'before send reports', 'before send acks',
-  ]) assert.ok(kinds.has(kind), `the walk passes '${kind}'`)
+    'commit',
+    'committed',
+    'before send statements',
+    'after send statements',
+    'before stageTranche',
+    'after stageTranche',
+    'result trancheStaged',
+    'before submitTranche',
+    'after submitTranche',
+    'result trancheSubmitted',
+    'before collectTask',
+    'after collectTask',
+    'result taskCollected',
+    'before takeResult',
+    'after takeResult',
+    'result resultTaken',
+    'before removeTranche',
+    'after removeTranche',
+    'result trancheRemoved',
+    'before answer',
+    'before releaseInputs',
+    'before send documents',
+    'before send reports',
+    'before send acks',
+  ])
+    assert.ok(kinds.has(kind), `the walk passes '${kind}'`)
   assert.equal(endOf(whole), 'done, 2 done')
   assert.equal(started(whole), 2)
   assert.equal(paid(whole), { tasks: 2, coreSeconds: 8 })

@@ -6,15 +6,24 @@ import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { Answer, Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
-import { auctionKey } from '../../../protocol/machine/model/tables.ts'
-import type { Self } from '../../../protocol/machine/model/tables.ts'
+import { auctionKey, type Self } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobChange, JobRequest } from '../../../protocol/rules/jobs/request.ts'
-import { jobWith } from '../../sim/actors/users.ts'
 import { assert, suite } from '../../harness.ts'
-import type { Site, World } from './pair.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import {
-  capacity, carry, federation, happen, homeTranches, hostTranches, pass, selfOf, startMs, view,
+  capacity,
+  carry,
+  federation,
+  happen,
+  homeTranches,
+  hostTranches,
+  pass,
+  selfOf,
+  startMs,
+  view,
+  type Site,
+  type World,
 } from './pair.ts'
 
 const t = suite('deadlines')
@@ -23,27 +32,46 @@ let asked = 0
 const minute = 60_000
 
 /** One-core tasks of ten minutes, away from home. */
-const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob => jobWith({
-  place: 'remote', inputs: '', inputs_bytes: 0, tasks: '1-4', array: 1, walltime_seconds: 600,
-  start_within_seconds: 86_400, nonce: (++asked).toString(16).padStart(32, '0'), ...change,
-})
+const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
+  jobWith({
+    place: 'remote',
+    inputs: '',
+    inputs_bytes: 0,
+    tasks: '1-4',
+    array: 1,
+    walltime_seconds: 600,
+    start_within_seconds: 86_400,
+    nonce: (++asked).toString(16).padStart(32, '0'),
+    ...change,
+  })
 
 function request(job: SignedJob, change: JobChange): JobRequest {
   const nonce = (++asked).toString(16).padStart(32, '0')
   return {
-    verb: 'alter', job: job.id, user: 'ada', key: job.document.key, home: 'a.test',
-    via: 'a.test' as SiteName, at: 0, nonce, change,
+    verb: 'alter',
+    job: job.id,
+    user: 'ada',
+    key: job.document.key,
+    home: 'a.test',
+    via: 'a.test' as SiteName,
+    at: 0,
+    nonce,
+    change,
   }
 }
 
 function answerOf(effects: readonly Effect[]): Answer {
-  return effects.find((effect): effect is Extract<Effect, { kind: 'answer' }> =>
-    effect.kind === 'answer')!.answer
+  return effects.find(
+    (effect): effect is Extract<Effect, { kind: 'answer' }> => effect.kind === 'answer',
+  )!.answer
 }
 
 function submit(world: World, home: Site, job: SignedJob, change: JobChange): Answer {
   const effects = happen(world, home, {
-    kind: 'jobSubmitted', request: 'r', job, alter: request(job, change),
+    kind: 'jobSubmitted',
+    request: 'r',
+    job,
+    alter: request(job, change),
   })
   carry(world)
   return answerOf(effects)
@@ -53,17 +81,21 @@ function submit(world: World, home: Site, job: SignedJob, change: JobChange): An
 function sites(): [World, Site, Site, Site] {
   const speeds = [1_000, 2_000, 500]
   const { tariff } = selfOf({} as never, '' as never)
-  const changes = speeds.map((speedPermille): Partial<Self> =>
-    ({ tariff: { ...tariff, speedPermille } }))
+  const changes = speeds.map((speedPermille): Partial<Self> => ({
+    tariff: { ...tariff, speedPermille },
+  }))
   return federation(3, changes) as unknown as [World, Site, Site, Site]
 }
 
 const jobOf = (home: Site, { id }: SignedJob): Job => view(home).get('jobs', id)!
-const hostsOf = (home: Site): string[] => homeTranches(home).map(({ host, tasks }) =>
-  `${host} ${formatRanges(tasks)}`)
+const hostsOf = (home: Site): string[] =>
+  homeTranches(home).map(({ host, tasks }) => `${host} ${formatRanges(tasks)}`)
 
 function observe(
-  world: World, host: Site, tranche: TrancheId, task: number,
+  world: World,
+  host: Site,
+  tranche: TrancheId,
+  task: number,
   status: { kind: 'running'; startedEpochMs: number } | { kind: 'queued'; held?: true },
 ): void {
   happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
@@ -78,7 +110,8 @@ t('[AWARD-6] a site that would end a task too late gets none, and `why` can say 
   const { entries } = view(home).get('auctions', auctionKey(job.id, 1))!
   const left = entries[slow.name]
   assert.equal(left?.kind === 'bid' ? left.leftOut : undefined, {
-    reason: 'too_late', detail: 'done by 2025-06-15 15:26:40Z',
+    reason: 'too_late',
+    detail: 'done by 2025-06-15 15:26:40Z',
   })
 })
 
@@ -87,8 +120,10 @@ t('[LATE-2] a job that no site can do in time is not taken, unless it may finish
   const before = JSON.stringify([...home.tables].map(([name, rows]) => [name, rows.size]))
   const answer = submit(world, home, away(), { deadline_ms: startMs + 4 * minute })
   assert.equal(answer, {
-    kind: 'refused', code: 'too_late',
-    detail: 'a task may take 10m, the fastest site needs 5m for that, and 2025-06-15 15:10:40Z ' +
+    kind: 'refused',
+    code: 'too_late',
+    detail:
+      'a task may take 10m, the fastest site needs 5m for that, and 2025-06-15 15:10:40Z ' +
       'is in 4m: ask for less --walltime, or --late finish',
   })
   assert.equal(JSON.stringify([...home.tables].map(([name, rows]) => [name, rows.size])), before)
@@ -130,10 +165,18 @@ t('[LATE-1] what waits at a host too long is held and taken back; what runs, run
   carry(world)
   for (const task of [3, 4]) observe(world, fast, id, task, { kind: 'queued', held: true })
   const orders = view(fast).get('hostOrders', id)!.open
-  assert.equal(orders.map(({ verb, tasks }) => `${verb} ${tasks}`), ['requeue 3', 'requeue 4'])
+  assert.equal(
+    orders.map(({ verb, tasks }) => `${verb} ${tasks}`),
+    ['requeue 3', 'requeue 4'],
+  )
   for (const task of [3, 4]) {
-    const status = { kind: 'ended', how: 'cancelled', exitCode: 143, startedEpochMs: world.nowMs,
-      endedEpochMs: world.nowMs } as const
+    const status = {
+      kind: 'ended',
+      how: 'cancelled',
+      exitCode: 143,
+      startedEpochMs: world.nowMs,
+      endedEpochMs: world.nowMs,
+    } as const
     happen(world, fast, { kind: 'orderDone', tranche: id, n: task - 1, words: '' })
     happen(world, fast, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
     carry(world)
@@ -166,8 +209,11 @@ t('[LATE-2] a job that lacked money and not room says so when its time is over',
   const job = away({ sites: [fast.name], tasks: '0', array: 0, budget: microcredits(1n) })
   submit(world, home, job, { deadline_ms: startMs + 15 * minute })
   pass(world, 10 * minute)
-  assert.equal(jobOf(home, job).note, 'cannot be done by 2025-06-15 15:21:40Z: site-b.example, ' +
-    'the fastest, could not take it: one task may cost 0.601 cr, the budget has 0.000001 cr left')
+  assert.equal(
+    jobOf(home, job).note,
+    'cannot be done by 2025-06-15 15:21:40Z: site-b.example, ' +
+      'the fastest, could not take it: one task may cost 0.601 cr, the budget has 0.000001 cr left',
+  )
 })
 
 t('a deadline can be given, moved and taken back later', () => {
@@ -176,7 +222,10 @@ t('a deadline can be given, moved and taken back later', () => {
   submit(world, home, job, {})
   const alter = (change: JobChange): Answer => {
     const effects = happen(world, home, {
-      kind: 'verbRequested', request: 'r', job: job.id, asked: request(job, change),
+      kind: 'verbRequested',
+      request: 'r',
+      job: job.id,
+      asked: request(job, change),
     })
     carry(world)
     return answerOf(effects)

@@ -15,7 +15,10 @@ const cr = (credits: number) => microcredits(BigInt(credits) * 1_000_000n)
 function selling(credits: number, more: Partial<Self> = {}): Partial<Self> {
   return {
     tariff: {
-      task: cr(0), coreHour: cr(credits), gibHour: cr(0), speedPermille: 1_000,
+      task: cr(0),
+      coreHour: cr(credits),
+      gibHour: cr(0),
+      speedPermille: 1_000,
       loadFactorMaxPermille: 2_000,
     },
     credit: { defaultLimit: cr(1_000_000), limits: new Map() },

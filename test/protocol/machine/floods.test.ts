@@ -1,23 +1,33 @@
 // What a member may do to the memory, the log and the process of an honest site: all of it within
 // the rules of the ledger, none of it without a bound.
 
-import { sha256, sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
 import { formatCheckpoint } from '../../../protocol/base/checkpoint.ts'
+import { sha256, sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { signNote } from '../../../protocol/base/note.ts'
 import { microcredits, microcreditsMax } from '../../../protocol/base/units.ts'
-import { openRoster } from '../../../protocol/machine/links/directory.ts'
-import { compareHead, onChallengeDue } from '../../../protocol/machine/ledger/heads.ts'
 import { creditLeft } from '../../../protocol/machine/home/records.ts'
+import { compareHead, onChallengeDue } from '../../../protocol/machine/ledger/heads.ts'
+import { openRoster } from '../../../protocol/machine/links/directory.ts'
 import type { MemberRecord } from '../../../protocol/machine/model/tables.ts'
-import { openHead } from '../../../protocol/rules/ledger/tables.ts'
 import { readJoinAnswer, renewalsMax } from '../../../protocol/rules/ledger/membership.ts'
 import { logOrigin, parseStatement } from '../../../protocol/rules/ledger/statement.ts'
+import { openHead } from '../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { genesisOf, identityOf, must } from '../../sim/site/identity.ts'
-import type { Site, World } from './pair.ts'
-import { commit, federation, happen, renewals, state, tell, view, within } from './pair.ts'
+import {
+  commit,
+  federation,
+  happen,
+  renewals,
+  state,
+  tell,
+  view,
+  within,
+  type Site,
+  type World,
+} from './pair.ts'
 
 const t = suite('floods')
 
@@ -41,13 +51,15 @@ t('keys that a member changes without end end up in no log', () => {
 function toldTo(newcomer: ReturnType<typeof identityOf>, world: World, a: Site): string[] {
   const secret = '11'.repeat(16)
   happen(world, a, {
-    kind: 'inviteRequested', request: 'i', secretHash: sha256Hex(secret),
+    kind: 'inviteRequested',
+    request: 'i',
+    secretHash: sha256Hex(secret),
     expiresEpochMs: world.nowMs + 60_000,
   })
   const genesis = genesisOf(newcomer, openHead(view(a)).federation, world.nowMs)
   const encoded = JSON.stringify({ addresses: newcomer.addresses, genesis, secret })
   const effects = happen(world, a, { kind: 'joinRequested', request: 'j', encoded })
-  const [answer] = effects.flatMap((one) => one.kind === 'answer' ? [one.answer] : [])
+  const [answer] = effects.flatMap((one) => (one.kind === 'answer' ? [one.answer] : []))
   if (answer?.kind !== 'joined') throw new Error(`not admitted: ${JSON.stringify(answer)}`)
   return must(readJoinAnswer(answer.encoded)).members.map(({ genesis }) => {
     const parsed = parseStatement(genesis)
@@ -89,10 +101,17 @@ t('a host that gives us all the credit there is, twice, stops no home', () => {
   state(world, b, a, { kind: 'credit', to: a.name, limit: microcredits(microcreditsMax) })
   for (const amount of [microcreditsMax - 5n, 5n]) {
     state(world, b, a, {
-      kind: 'settle', to: a.name, side: 'forgive', amount: microcredits(amount), reference: '-',
+      kind: 'settle',
+      to: a.name,
+      side: 'forgive',
+      amount: microcredits(amount),
+      reference: '-',
     })
   }
-  assert.equal(within(world, a, (turn) => creditLeft(turn, b.name)), microcreditsMax)
+  assert.equal(
+    within(world, a, (turn) => creditLeft(turn, b.name)),
+    microcreditsMax,
+  )
 })
 
 function headOf(of: Site, epoch: number, size: number) {
@@ -105,10 +124,16 @@ function headOf(of: Site, epoch: number, size: number) {
 t('no log is asked to go on with an epoch that is over', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const [known, other] = [headOf(b, 1, 9), headOf(b, 1, 5)]
-  within(world, a, (turn) => turn.view.put('heads', known.checkpoint.origin, {
-    site: b.name, origin: known.checkpoint.origin, size: 9, note: known.note, seenEpochMs: 0,
-    root: toHex(known.checkpoint.rootHash) as never,
-  }))
+  within(world, a, (turn) =>
+    turn.view.put('heads', known.checkpoint.origin, {
+      site: b.name,
+      origin: known.checkpoint.origin,
+      size: 9,
+      note: known.note,
+      seenEpochMs: 0,
+      root: toHex(known.checkpoint.rootHash) as never,
+    }),
+  )
   assert.ok(within(world, a, (turn) => compareHead(turn, b.name, other)))
   assert.ok(view(a).get('challenges', other.checkpoint.origin))
   within(world, a, (turn) => {
@@ -131,7 +156,8 @@ t('who may have forgotten what it has cosigned cosigns nothing', () => {
   const cosigned = (effects: ReturnType<typeof show>): boolean =>
     effects.some((one) => one.kind === 'send' && one.message.kind === 'cosigned')
   within(world, a, (turn) =>
-    turn.view.put('quarantine', 'own', { peer: b.name, detail: '-', epochMs: 0 }))
+    turn.view.put('quarantine', 'own', { peer: b.name, detail: '-', epochMs: 0 }),
+  )
   assert.ok(!cosigned(show(4)))
   within(world, a, (turn) => {
     turn.view.remove('quarantine', 'own')

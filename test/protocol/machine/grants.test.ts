@@ -4,11 +4,21 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { HomeTranche } from '../../../protocol/machine/model/home-records.ts'
 import { cosignaturesNeeded } from '../../../protocol/rules/ledger/quorum.ts'
-import { jobWith } from '../../sim/actors/users.ts'
 import { assert, suite } from '../../harness.ts'
-import type { Site, World } from './pair.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import {
-  carry, federation, happen, homeTranches, meet, pass, restart, submitJob, untilHeardMs, view,
+  carry,
+  federation,
+  happen,
+  homeTranches,
+  meet,
+  pass,
+  restart,
+  submitJob,
+  untilHeardMs,
+  view,
+  type Site,
+  type World,
 } from './pair.ts'
 
 const t = suite('allocations')
@@ -28,8 +38,11 @@ function funded(): [World, Site, Site] {
     kind: 'grantRequested',
     request: 'g',
     grant: {
-      grantee: home!.name, name: 'sky', amount: microcredits(1_000_000_000n),
-      starts: world.nowMs - yearMs, until: world.nowMs + yearMs,
+      grantee: home!.name,
+      name: 'sky',
+      amount: microcredits(1_000_000_000n),
+      starts: world.nowMs - yearMs,
+      until: world.nowMs + yearMs,
     },
   })
   carry(world)
@@ -40,11 +53,12 @@ t('[DELIVER-8] a site that has just started says nothing to everybody yet', () =
   const [world, founder, other] = federation(2)
   const ask = (): string => {
     const effects = happen(world, founder!, {
-      kind: 'policyRequested', request: 'p',
+      kind: 'policyRequested',
+      request: 'p',
       policy: { witnesses: [other!.name], quorum: 1, authorities: [] },
     })
     const told = effects.find((effect) => effect.kind === 'answer')?.answer
-    return told?.kind === 'refused' ? told.code : told?.kind ?? ''
+    return told?.kind === 'refused' ? told.code : (told?.kind ?? '')
   }
   assert.equal(ask(), 'done')
   restart(world, founder!)
@@ -58,17 +72,26 @@ t('[DELIVER-8] a site that has just started says nothing to everybody yet', () =
 })
 
 const proofTimers = (site: Site): string[] =>
-  [...view(site).entries('timers')].map(([name]) => name).filter((name) =>
-    name.startsWith('proof/'))
+  [...view(site).entries('timers')]
+    .map(([name]) => name)
+    .filter((name) => name.startsWith('proof/'))
 
 const asked = (site: Site): number =>
   site.effects.splice(0).filter(({ kind }) => kind === 'showHeads').length
 
 t('[GRANT-1] the proof of a hold is sought while its award waits, and no longer', () => {
   const [world, home, host] = funded()
-  submitJob(world, home, jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, sites: [host.name], allocation: 'sky',
-  }))
+  submitJob(
+    world,
+    home,
+    jobWith({
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      sites: [host.name],
+      allocation: 'sky',
+    }),
+  )
   pass(world, 2_000)
   const { hold } = homeTranches(home)[0]!
   const stateOf = (site: Site): string | undefined =>
@@ -87,8 +110,10 @@ t('[GRANT-1] the proof of a hold is sought while its award waits, and no longer'
 t('[GRANT-4] a payer that is a witness needs one cosignature less, but one at least', () => {
   const [a, b, c, d] = ['a', 'b', 'c', 'd'].map((letter) => `${letter}.example` as SiteName)
   const four = { witnesses: [a!, b!, c!, d!], quorum: 3 }
-  assert.equal([cosignaturesNeeded(four, a!), cosignaturesNeeded(four, 'e.example' as SiteName)],
-    [2, 3])
+  assert.equal(
+    [cosignaturesNeeded(four, a!), cosignaturesNeeded(four, 'e.example' as SiteName)],
+    [2, 3],
+  )
   assert.equal(cosignaturesNeeded({ witnesses: [a!], quorum: 1 }, a!), 1)
   for (const away of four.witnesses) {
     for (const payer of four.witnesses.filter((one) => one !== away)) {
@@ -101,7 +126,7 @@ t('[GRANT-4] a payer that is a witness needs one cosignature less, but one at le
 t('[GRANT-4] whoever shows two logs lacks cosignatures for one of them', () => {
   for (let size = 2; size <= 100; size++) {
     const witnesses = Array.from({ length: size }, (_, at) => `w${at}.example` as SiteName)
-    const quorum = Math.floor(2 * size / 3) + 1
+    const quorum = Math.floor((2 * size) / 3) + 1
     const liars = Math.floor((size - 1) / 3)
     // It is itself one of the liars, and the others cosign both.
     const needed = cosignaturesNeeded({ witnesses, quorum }, witnesses[0]!)
@@ -112,10 +137,19 @@ t('[GRANT-4] whoever shows two logs lacks cosignatures for one of them', () => {
 
 t('[CONTRACT-6] a hold that waits for its proof keeps its slots, though the home closes', () => {
   const [world, home, host] = funded()
-  submitJob(world, home, jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, sites: [host.name], allocation: 'sky',
-    array: 1, tasks: '1-10',
-  }))
+  submitJob(
+    world,
+    home,
+    jobWith({
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      sites: [host.name],
+      allocation: 'sky',
+      array: 1,
+      tasks: '1-10',
+    }),
+  )
   pass(world, 2_000)
   const [{ hold, contract }] = homeTranches(home) as [HomeTranche]
   // All tasks are placed, so the home has closed the contract while the hold waits for its proof.

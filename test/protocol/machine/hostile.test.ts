@@ -1,32 +1,50 @@
 // What a member that means harm can make of the core: each test is a lie, and what it must not do.
 
-import { genesisOf, identityOf, must } from '../../sim/site/identity.ts'
-import { jobWith } from '../../sim/actors/users.ts'
-import { assert, suite } from '../../harness.ts'
+import { peerRows } from '../../../node/views/site/site-view.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { ContractId, Sid, TrancheId } from '../../../protocol/base/ids.ts'
-import { peerRows } from '../../../node/views/site/site-view.ts'
-import { applyWrites } from '../../../protocol/base/tables.ts'
 import { limits } from '../../../protocol/base/limits.ts'
+import { applyWrites } from '../../../protocol/base/tables.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
+import {
+  decodeMessage,
+  encodeMessage,
+  type Ack,
+  type Message,
+  type MessageOf,
+} from '../../../protocol/machine/model/messages.ts'
 import { coldTables } from '../../../protocol/machine/model/tables.ts'
-import type { Ack, Message, MessageOf } from '../../../protocol/machine/model/messages.ts'
-import { decodeMessage, encodeMessage } from '../../../protocol/machine/model/messages.ts'
-import type { Bid } from '../../../protocol/rules/market/bid.ts'
-import {
-  encodeJoinRequest, readJoinAnswer, secretHashOf,
-} from '../../../protocol/rules/ledger/membership.ts'
-import { sealOffer } from '../../../protocol/rules/market/offer.ts'
-import { sealAnnouncement } from '../../../protocol/rules/market/announce.ts'
-import { termsFor, trancheCommitment } from '../../../protocol/rules/market/contract.ts'
-import { chargeFor } from '../../../protocol/rules/ledger/holds.ts'
-import { account } from '../../../protocol/rules/ledger/tables.ts'
-import { receiveStatement } from '../../../protocol/rules/ledger/ledger.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
-import type { Site, World } from './pair.ts'
+import { chargeFor } from '../../../protocol/rules/ledger/holds.ts'
+import { receiveStatement } from '../../../protocol/rules/ledger/ledger.ts'
 import {
-  carry, federation, happen, homeTranches, hostTranches, pass, runAll, state, submitJob, takeAll,
-  tell, view,
+  encodeJoinRequest,
+  readJoinAnswer,
+  secretHashOf,
+} from '../../../protocol/rules/ledger/membership.ts'
+import { account } from '../../../protocol/rules/ledger/tables.ts'
+import { sealAnnouncement } from '../../../protocol/rules/market/announce.ts'
+import type { Bid } from '../../../protocol/rules/market/bid.ts'
+import { termsFor, trancheCommitment } from '../../../protocol/rules/market/contract.ts'
+import { sealOffer } from '../../../protocol/rules/market/offer.ts'
+import { assert, suite } from '../../harness.ts'
+import { jobWith } from '../../sim/actors/users.ts'
+import { genesisOf, identityOf, must } from '../../sim/site/identity.ts'
+import {
+  carry,
+  federation,
+  happen,
+  homeTranches,
+  hostTranches,
+  pass,
+  runAll,
+  state,
+  submitJob,
+  takeAll,
+  tell,
+  view,
+  type Site,
+  type World,
 } from './pair.ts'
 
 const t = suite('hostile members')
@@ -43,17 +61,26 @@ interface Call {
 }
 
 function announce(world: World, home: Site, host: Site, change: Call): void {
-  const note = sealAnnouncement({
-    fed: home.self.federation, auction, home: home.name, tasks: 1, cores: 1, memory_mib: 256,
-    walltime_seconds: 60, inputs_bytes: 0, window_ms: 1_000, ...change,
-  }, home.identity.signer.statement)
+  const note = sealAnnouncement(
+    {
+      fed: home.self.federation,
+      auction,
+      home: home.name,
+      tasks: 1,
+      cores: 1,
+      memory_mib: 256,
+      walltime_seconds: 60,
+      inputs_bytes: 0,
+      window_ms: 1_000,
+      ...change,
+    },
+    home.identity.signer.statement,
+  )
   tell(world, home, host, { kind: 'announce', note })
 }
 
 /** A call by hand; gives the bid that it got. */
-function call(
-  world: World, home: Site, host: Site, change: Call = {},
-): { bid: Bid; note: string } {
+function call(world: World, home: Site, host: Site, change: Call = {}): { bid: Bid; note: string } {
   announce(world, home, host, change)
   const key = `${home.name}/${change.auction ?? auction}`
   const open = view(host).get('openBids', key)
@@ -62,26 +89,47 @@ function call(
 }
 
 function contract(
-  world: World, home: Site, host: Site, job: SignedJob, of: { bid: Bid; note: string },
+  world: World,
+  home: Site,
+  host: Site,
+  job: SignedJob,
+  of: { bid: Bid; note: string },
 ): Sid {
   return state(world, home, host, {
     kind: 'contract',
     to: host.name,
     ...termsFor({
-      job: job.document, jobSid: job.sid, bid: of.bid, bidNote: of.note, tasksMax: 100_000,
-      leaseSeconds: 60, acceptSeconds: 60,
-      interimSeconds: 900, exposurePermille: 500, autoPermille: 0, arbiter: '',
+      job: job.document,
+      jobSid: job.sid,
+      bid: of.bid,
+      bidNote: of.note,
+      tasksMax: 100_000,
+      leaseSeconds: 60,
+      acceptSeconds: 60,
+      interimSeconds: 900,
+      exposurePermille: 500,
+      autoPermille: 0,
+      arbiter: '',
     }),
   })
 }
 
 function hold(
-  world: World, home: Site, host: Site, of: Sid, change: { amount?: bigint; tasks?: number } = {},
+  world: World,
+  home: Site,
+  host: Site,
+  of: Sid,
+  change: { amount?: bigint; tasks?: number } = {},
 ): Sid {
   const { amount = 62_000n, tasks = 1 } = change
   const doc = trancheCommitment({ salt: '00'.repeat(16), tasks: '0' })
   return state(world, home, host, {
-    kind: 'hold', to: host.name, contract: of, amount: microcredits(amount), tasks, doc,
+    kind: 'hold',
+    to: host.name,
+    contract: of,
+    amount: microcredits(amount),
+    tasks,
+    doc,
     valid_until: world.nowMs + 60_000,
     grant: '',
   })
@@ -90,8 +138,14 @@ function hold(
 t('an honest job walks', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, remote())
-  assert.equal(homeTranches(home!).map(({ state: { kind } }) => kind), ['live'])
-  assert.equal(hostTranches(host!).map(({ phase }) => phase), ['staging'])
+  assert.equal(
+    homeTranches(home!).map(({ state: { kind } }) => kind),
+    ['live'],
+  )
+  assert.equal(
+    hostTranches(host!).map(({ phase }) => phase),
+    ['staging'],
+  )
 })
 
 t('a hold that does not cover its tasks is declined', () => {
@@ -108,12 +162,18 @@ t('a hold that does not cover its tasks is declined', () => {
 t('a hold for more tasks than one tranche can have is declined', () => {
   const [world, home, host] = federation(2)
   const large = {
-    coresTotal: 4_000, coresFree: 4_000, memoryMibTotal: 2 ** 30, memoryMibFree: 2 ** 30,
+    coresTotal: 4_000,
+    coresFree: 4_000,
+    memoryMibTotal: 2 ** 30,
+    memoryMibFree: 2 ** 30,
   }
   const before = view(host!).get('capacity', 'own')!
   happen(world, host!, { kind: 'capacityObserved', capacity: { ...before, ...large } })
   happen(world, host!, {
-    kind: 'creditRequested', request: 'r', site: home!.name, limit: microcredits(10n ** 12n),
+    kind: 'creditRequested',
+    request: 'r',
+    site: home!.name,
+    limit: microcredits(10n ** 12n),
   })
   carry(world)
   const of = contract(world, home!, host!, remote(), call(world, home!, host!, { tasks: 2_000 }))
@@ -177,7 +237,10 @@ t('reasons of others name no counters', () => {
   state(world, host!, home!, { kind: 'declined', to: home!.name, hold, reason: 'x'.repeat(200) })
   assert.equal(homeTranches(home!)[0]!.state, { kind: 'settled', how: 'declined' })
   const names = [...view(home!).entries('counters')].map(([name]) => name)
-  assert.equal(names.filter((name) => name.includes('xx')), [])
+  assert.equal(
+    names.filter((name) => name.includes('xx')),
+    [],
+  )
   assert.equal(view(home!).get('counters', 'declined_other'), 1)
 })
 
@@ -195,7 +258,10 @@ t('an honest claim is paid', () => {
   takeAll(world, home!)
   const [tranche] = homeTranches(home!)
   assert.equal(tranche?.state, { kind: 'settled', how: 'accepted' })
-  assert.equal([...view(home!).entries('jobs')].map(([, job]) => job.spent), [2_000n])
+  assert.equal(
+    [...view(home!).entries('jobs')].map(([, job]) => job.spent),
+    [2_000n],
+  )
 })
 
 /** The host claims by hand; its own machine is left out of it. */
@@ -206,7 +272,13 @@ function claim(world: World, host: Site, home: Site, used: { core_s: number }): 
   const amount = chargeFor(view(host), record, usage)
   const meter = sha256Hex('made up')
   state(world, host, home, {
-    kind: 'usage', to: home.name, hold: of, amount, final: 1, ...usage, meter,
+    kind: 'usage',
+    to: home.name,
+    hold: of,
+    amount,
+    final: 1,
+    ...usage,
+    meter,
   })
 }
 
@@ -223,9 +295,14 @@ t('a claim for more than was reported is not paid, and shown', () => {
   assert.equal(tranche?.state.kind, 'live')
   assert.match(tranche!.trouble, /claims 1 task, 60 core-seconds/)
   const [peer] = peerRows(home!.tables, { site: home!.name }, world.nowMs)
-  assert.match(peer!.trouble!,
-    /^it claims [\d.]+ cr, but has reported work for [\d.]+ cr; gridnode ledger open$/)
-  assert.equal([...view(home!).entries('jobs')].map(([, job]) => job.state.kind), ['ended'])
+  assert.match(
+    peer!.trouble!,
+    /^it claims [\d.]+ cr, but has reported work for [\d.]+ cr; gridnode ledger open$/,
+  )
+  assert.equal(
+    [...view(home!).entries('jobs')].map(([, job]) => job.state.kind),
+    ['ended'],
+  )
 })
 
 t('a tranche that lapsed is not paid for what was never reported', () => {
@@ -241,7 +318,9 @@ t('a tranche that lapsed is not paid for what was never reported', () => {
 
 /** The home says how it stands with a tranche, whatever its own machine thinks. */
 function ack(
-  world: World, home: Site, host: Site,
+  world: World,
+  home: Site,
+  host: Site,
   said: { directive: Ack['directive']; taken?: string; lease_seconds?: number },
 ): void {
   for (const { id: tranche, revision, home: owner } of hostTranches(host)) {
@@ -267,8 +346,11 @@ function take(world: World, home: Site, host: Site, tasks = 1): void {
   const of = contract(world, home, host, job, call(world, home, host, { tasks }))
   const held = hold(world, home, host, of)
   tell(world, home, host, {
-    kind: 'documents', job: job.note, contract: of.slice(0, 16) as ContractId,
-    tranche: held.slice(0, 16) as TrancheId, document: { salt: '00'.repeat(16), tasks: '0' },
+    kind: 'documents',
+    job: job.note,
+    contract: of.slice(0, 16) as ContractId,
+    tranche: held.slice(0, 16) as TrancheId,
+    document: { salt: '00'.repeat(16), tasks: '0' },
   })
 }
 
@@ -277,7 +359,10 @@ t('slots do not wait for a home that says go and never says what', () => {
   const of = contract(world, home!, host!, remote(), call(world, home!, host!))
   hold(world, home!, host!, of)
   wait(world, host!, 700, () => ack(world, home!, host!, { directive: 'go' }))
-  assert.equal(hostTranches(host!).filter(({ phase }) => phase !== 'settled'), [])
+  assert.equal(
+    hostTranches(host!).filter(({ phase }) => phase !== 'settled'),
+    [],
+  )
 })
 
 t('a contract that uses one slot does not keep eight', () => {
@@ -287,7 +372,10 @@ t('a contract that uses one slot does not keep eight', () => {
   const [tranche] = hostTranches(host!)
   happen(world, host!, { kind: 'trancheStaged', tranche: tranche!.id })
   wait(world, host!, 200, () => ack(world, home!, host!, { directive: 'go' }))
-  assert.equal(hostTranches(host!).map(({ phase }) => phase), ['submitting'])
+  assert.equal(
+    hostTranches(host!).map(({ phase }) => phase),
+    ['submitting'],
+  )
   const { bid } = call(world, other!, host!, { tasks: 8 })
   assert.equal(bid.slots, 7)
 })
@@ -297,9 +385,15 @@ t('results are not kept for ever for a home that does not pay', () => {
   take(world, home!, host!)
   ack(world, home!, host!, { directive: 'go' })
   runAll(world, host!, 1_000, () => true)
-  assert.equal(hostTranches(host!).map(({ phase }) => phase), ['claimed'])
+  assert.equal(
+    hostTranches(host!).map(({ phase }) => phase),
+    ['claimed'],
+  )
   wait(world, host!, 3_700, () => ack(world, home!, host!, { directive: 'go' }))
-  assert.equal(hostTranches(host!).map(({ phase }) => phase), ['settled'])
+  assert.equal(
+    hostTranches(host!).map(({ phase }) => phase),
+    ['settled'],
+  )
 })
 
 t('a home that calls a living lease lapsed pays for what ran all the same', () => {
@@ -309,7 +403,10 @@ t('a home that calls a living lease lapsed pays for what ran all the same', () =
   happen(world, host!, { kind: 'trancheStaged', tranche: hostTranches(host!)[0]!.id })
   ack(world, home!, host!, { directive: 'lapsed' })
   runAll(world, host!, 1_000, () => true)
-  assert.equal(hostTranches(host!).map(({ phase }) => phase), ['claimed'])
+  assert.equal(
+    hostTranches(host!).map(({ phase }) => phase),
+    ['claimed'],
+  )
 })
 
 t('what a home has taken it has not given back by an older word', () => {
@@ -317,18 +414,26 @@ t('what a home has taken it has not given back by an older word', () => {
   take(world, home!, host!)
   ack(world, home!, host!, { directive: 'go', taken: '0' })
   ack(world, home!, host!, { directive: 'go', taken: '' })
-  assert.equal(hostTranches(host!).map(({ taken }) => taken), [[[0, 0]]])
+  assert.equal(
+    hostTranches(host!).map(({ taken }) => taken),
+    [[[0, 0]]],
+  )
   ack(world, home!, host!, { directive: 'go', taken: '0-99' })
-  assert.equal(hostTranches(host!).map(({ taken }) => taken), [[[0, 0]]])
+  assert.equal(
+    hostTranches(host!).map(({ taken }) => taken),
+    [[[0, 0]]],
+  )
 })
 
 t('what could not be cleared up is cleared up later', () => {
   const [world, home, host] = federation(2)
   take(world, home!, host!)
   ack(world, home!, host!, { directive: 'stop' })
-  assert.equal(hostTranches(host!).map(({ phase }) => phase), ['settled'])
-  const removals = (): number =>
-    host!.effects.filter(({ kind }) => kind === 'removeTranche').length
+  assert.equal(
+    hostTranches(host!).map(({ phase }) => phase),
+    ['settled'],
+  )
+  const removals = (): number => host!.effects.filter(({ kind }) => kind === 'removeTranche').length
   const before = removals()
   wait(world, host!, 600, () => undefined)
   assert.ok(removals() > before, 'it is asked for again')
@@ -338,10 +443,15 @@ t('what could not be cleared up is cleared up later', () => {
 })
 
 t('a lease without end is no lease', () => {
-  const acks = [{
-    tranche: 'ab'.repeat(8) as TrancheId, revision: 1, directive: 'go' as const,
-    lease_seconds: Number.MAX_SAFE_INTEGER, taken: '',
-  }]
+  const acks = [
+    {
+      tranche: 'ab'.repeat(8) as TrancheId,
+      revision: 1,
+      directive: 'go' as const,
+      lease_seconds: Number.MAX_SAFE_INTEGER,
+      taken: '',
+    },
+  ]
   assert.equal(decodeMessage(encodeMessage({ kind: 'acks', acks })).ok, false)
 })
 
@@ -355,16 +465,24 @@ t('no member keeps newcomers out by the addresses that it gives', () => {
   assert.equal(view(sponsor!).get('members', liar!.name)?.addresses, ['/ip4/192.0.2.9/tcp/1'])
   const secret = '00'.repeat(16)
   happen(world, sponsor!, {
-    kind: 'inviteRequested', request: 'i', secretHash: secretHashOf(secret),
+    kind: 'inviteRequested',
+    request: 'i',
+    secretHash: secretHashOf(secret),
     expiresEpochMs: world.nowMs + 60_000,
   })
   const guest = identityOf(5)
   const encoded = encodeJoinRequest({
-    secret, genesis: genesisOf(guest, sponsor!.self.federation, world.nowMs), addresses: [],
+    secret,
+    genesis: genesisOf(guest, sponsor!.self.federation, world.nowMs),
+    addresses: [],
   })
-  const told = happen(world, sponsor!, { kind: 'joinRequested', request: 'j', encoded })
-    .flatMap((effect) => effect.kind === 'answer' ? [effect.answer] : [])
-  assert.equal(told.map(({ kind }) => kind), ['joined'])
+  const told = happen(world, sponsor!, { kind: 'joinRequested', request: 'j', encoded }).flatMap(
+    (effect) => (effect.kind === 'answer' ? [effect.answer] : []),
+  )
+  assert.equal(
+    told.map(({ kind }) => kind),
+    ['joined'],
+  )
   assert.ok(readJoinAnswer((told[0] as { encoded: string }).encoded).ok, 'the guest can read it')
 })
 
@@ -373,7 +491,10 @@ function allIsWell(world: World, host: Site, home: Site, seconds: number): void 
   let [revision, sent] = [1_000, 0]
   for (; sent < seconds; sent += 10) {
     world.nowMs += 10_000
-    for (const { id: tranche, state: { kind } } of homeTranches(home)) {
+    for (const {
+      id: tranche,
+      state: { kind },
+    } of homeTranches(home)) {
       if (kind !== 'live') continue
       const reports = [{ tranche, revision: ++revision, phase: 'running' as const, tasks: [] }]
       tell(world, host, home, { kind: 'reports', reports })
@@ -396,15 +517,22 @@ t('a host that never comes to an end loses the job after its time', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, remote({ start_within_seconds: 60, walltime_seconds: 60 }))
   allIsWell(world, host!, home!, 3_600)
-  assert.equal(homeTranches(home!).map(({ state: { kind } }) => kind), ['live'])
+  assert.equal(
+    homeTranches(home!).map(({ state: { kind } }) => kind),
+    ['live'],
+  )
   allIsWell(world, host!, home!, 300)
-  assert.equal(homeTranches(home!).map(({ state: { kind } }) => kind), ['lapsed'])
+  assert.equal(
+    homeTranches(home!).map(({ state: { kind } }) => kind),
+    ['lapsed'],
+  )
 })
 
 t('a home reserves no more than it could pay for', () => {
   const allowed = new Map([[identityOf(0).site, microcredits(200_000n)]])
   const [world, home, host] = federation(2, [
-    {}, { credit: { defaultLimit: microcredits(0n), limits: allowed } },
+    {},
+    { credit: { defaultLimit: microcredits(0n), limits: allowed } },
   ])
   // A task may cost 61,000.
   assert.equal(call(world, home!, host!, { tasks: 2 }).bid.slots, 2)
@@ -415,11 +543,19 @@ t('a home reserves no more than it could pay for', () => {
 
 t('a peer that takes nothing in is not told everything again and again', () => {
   const [world, site, deaf] = federation(2)
-  const statements = (): number => site!.out.splice(0).reduce((sum, { message }) =>
-    sum + (message.kind === 'statements' ? message.notes.length : 0), 0)
+  const statements = (): number =>
+    site!.out
+      .splice(0)
+      .reduce(
+        (sum, { message }) => sum + (message.kind === 'statements' ? message.notes.length : 0),
+        0,
+      )
   for (let limit = 1n; limit <= 1_000n; limit++) {
     happen(world, site!, {
-      kind: 'creditRequested', request: 'r', site: deaf!.name, limit: microcredits(limit),
+      kind: 'creditRequested',
+      request: 'r',
+      site: deaf!.name,
+      limit: microcredits(limit),
     })
   }
   statements()

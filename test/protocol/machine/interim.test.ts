@@ -1,21 +1,30 @@
 // Claims while tasks run, between two machines: what is claimed when, what the home pays of it, and
 // what the host does about a home that pays nothing.
 
-import { jobWith } from '../../sim/actors/users.ts'
-import { assert, suite } from '../../harness.ts'
 import type { Sid, TrancheId } from '../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
-import { account } from '../../../protocol/rules/ledger/tables.ts'
-import type { HoldRecord } from '../../../protocol/rules/ledger/tables.ts'
+import { openInterimMax } from '../../../protocol/machine/host/meter.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
-import { openInterimMax } from '../../../protocol/machine/host/meter.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
-import type { Site, World } from './pair.ts'
+import { account, type HoldRecord } from '../../../protocol/rules/ledger/tables.ts'
+import { assert, suite } from '../../harness.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import {
-  capacity, carry, federation, happen, homeTranches, hostTranches, pass, selfOf, submitJob, takeAll,
+  capacity,
+  carry,
+  federation,
+  happen,
+  homeTranches,
+  hostTranches,
+  pass,
+  selfOf,
+  submitJob,
+  takeAll,
   view,
+  type Site,
+  type World,
 } from './pair.ts'
 
 const t = suite('claims while tasks run')
@@ -30,10 +39,16 @@ function two(change: Partial<Self['market']> = {}): [World, Site, Site] {
   return [world, home!, host!]
 }
 
-const hours = (change: Parameters<typeof jobWith>[0] = {}): SignedJob => jobWith({
-  place: 'remote', inputs: '', inputs_bytes: 0, walltime_seconds: 1_000, tasks: '1-2', array: 1,
-  ...change,
-})
+const hours = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
+  jobWith({
+    place: 'remote',
+    inputs: '',
+    inputs_bytes: 0,
+    walltime_seconds: 1_000,
+    tasks: '1-2',
+    array: 1,
+    ...change,
+  })
 
 /** The host's only tranche runs: all its tasks have started now. */
 function startAll(world: World, host: Site): TrancheId {
@@ -52,16 +67,27 @@ function startAll(world: World, host: Site): TrancheId {
 type How = 'exited' | 'cancelled' | 'lost'
 
 function end(world: World, host: Site, tranche: TrancheId, task: number, how: How): void {
-  const startedEpochMs = view(host).get('hostTasks', `${tranche}/${String(task).padStart(9, '0')}`)!
-    .started_ms
+  const startedEpochMs = view(host).get(
+    'hostTasks',
+    `${tranche}/${String(task).padStart(9, '0')}`,
+  )!.started_ms
   const status = {
-    kind: 'ended', how, exitCode: 0, startedEpochMs, endedEpochMs: world.nowMs,
+    kind: 'ended',
+    how,
+    exitCode: 0,
+    startedEpochMs,
+    endedEpochMs: world.nowMs,
   } as const
   happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
   if (how === 'exited') {
     const tree = 'ab'.repeat(32) as Sid
     happen(world, host, {
-      kind: 'taskCollected', tranche, task, tree, treeBytes: 1, missing: [],
+      kind: 'taskCollected',
+      tranche,
+      task,
+      tree,
+      treeBytes: 1,
+      missing: [],
     })
   }
   carry(world)
@@ -71,12 +97,15 @@ function holdOf(site: Site): HoldRecord {
   return [...view(site).entries('ledgerHolds')].map(([, hold]) => hold)[0]!
 }
 
-const statementsOf = (of: Site) => (message: Message, from: Site): boolean =>
-  message.kind === 'statements' && from === of
+const statementsOf =
+  (of: Site) =>
+  (message: Message, from: Site): boolean =>
+    message.kind === 'statements' && from === of
 
 /** What `site` has said, from its log. */
 function said(site: Site, kind: string): { amount: bigint; final: number }[] {
-  return [...view(site).entries('outbox')].map(([, note]) => note)
+  return [...view(site).entries('outbox')]
+    .map(([, note]) => note)
     .flatMap((note) => {
       const parsed = parseStatement(note)
       const statement = parsed.ok ? parsed.value.statement : undefined
@@ -104,7 +133,10 @@ t('[METER-1] what runs is claimed at each step and accepted at once; the end is 
   const hold = holdOf(home)
   assert.equal([hold.state, hold.accepted, hold.claimed], ['done', 352_000n, 352_000n])
   assert.equal(homeTranches(home)[0]!.state, { kind: 'settled', how: 'accepted' })
-  assert.equal([...view(home).entries('jobs')].map(([, job]) => job.spent), [352_000n])
+  assert.equal(
+    [...view(home).entries('jobs')].map(([, job]) => job.spent),
+    [352_000n],
+  )
   assert.equal(account(view(host), host.name, home.name).held, 0n)
   assert.equal(view(host).get('counters', 'interim_claims'), 2)
 })
@@ -188,7 +220,10 @@ t('[EXPOSURE-1] a home that accepts nothing is stopped with notice after one mor
   pass(world, 50_000, deaf)
   host.effects.length = 0
   pass(world, 50_000, deaf)
-  assert.ok(host.effects.some(({ kind }) => kind === 'cancelTranche'), 'it is cancelled')
+  assert.ok(
+    host.effects.some(({ kind }) => kind === 'cancelTranche'),
+    'it is cancelled',
+  )
   const notice = hostTranches(host)[0]!.notice
   assert.match(notice, /site-b.example stopped it: 0.192 cr are claimed and not accepted of 2.0/)
   assert.match(notice, /more than the agreed 90 in a thousand/)
@@ -207,11 +242,17 @@ t('[EXPOSURE-1] a home that accepts nothing is stopped with notice after one mor
   const before = calls()
   pass(world, 100_000, deaf)
   assert.ok(calls() > before, 'it refuses the next call')
-  assert.equal(hostTranches(host).filter(({ phase }) => phase === 'staging'), [])
+  assert.equal(
+    hostTranches(host).filter(({ phase }) => phase === 'staging'),
+    [],
+  )
   // The home's words come through: everything was accepted, and it bids again.
   pass(world, 100_000)
   assert.equal(account(view(host), host.name, home.name).posted, hold.claimed)
-  assert.ok(hostTranches(host).some(({ phase }) => phase === 'staging'), 'the tasks are here again')
+  assert.ok(
+    hostTranches(host).some(({ phase }) => phase === 'staging'),
+    'the tasks are here again',
+  )
   assert.equal([...view(host).entries('exposed')], [])
 })
 

@@ -14,8 +14,9 @@ function taken(sandbox: string, set: Record<string, string>): string[] {
   const text = configText({ site: 'a.example', listen, scheduler: 'embedded', set }, machine)
   const self = settingsOf(parseConfig(text, 'gridnode.toml', machine))
   const view = { get: () => ({ more: { attributes: [{ name: 'sandbox', value: sandbox }] } }) }
-  return (['own', 'guest'] as const)
-    .filter((job) => whyUnisolated({ self, view } as never, job) === undefined)
+  return (['own', 'guest'] as const).filter(
+    (job) => whyUnisolated({ self, view } as never, job) === undefined,
+  )
 }
 
 t('[ACCOUNT-1] a new site without a sandbox takes only jobs of its own account', () => {
@@ -24,7 +25,9 @@ t('[ACCOUNT-1] a new site without a sandbox takes only jobs of its own account',
   assert.equal(taken('none', shared), [])
   assert.equal(taken('bubblewrap', shared), ['own', 'guest'])
   for (const accepted of [
-    { 'accounts.shared': 'true' }, { 'scheduler.sandbox': '"none"' },
+    { 'accounts.shared': 'true' },
+    { 'scheduler.sandbox': '"none"' },
     { 'accounts.map': '["* * * = grid1"]' },
-  ]) assert.equal(taken('none', { ...shared, ...accepted }), ['own', 'guest'])
+  ])
+    assert.equal(taken('none', { ...shared, ...accepted }), ['own', 'guest'])
 })

@@ -1,21 +1,31 @@
 // What an owner asks of a job after it was handed in, between a home and a host: what is placed,
 // what the host is told, what is charged, and that nothing is done twice.
 
-import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { formatRanges, rangesSize, rangesValues } from '../../../protocol/base/ranges.ts'
-import type { Answer, Effect } from '../../../protocol/machine/model/effects.ts'
 import { inputTrees, newlyLeft, withLeft } from '../../../protocol/machine/home/inherited-inputs.ts'
+import type { Answer, Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobRequest } from '../../../protocol/rules/jobs/request.ts'
-import { jobWith } from '../../sim/actors/users.ts'
 import { assert, suite } from '../../harness.ts'
-import type { Site, World } from './pair.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import {
-  carry, federation, happen, homeTranches, hostTranches, pass, runAll, submitJob, takeAll, view,
+  carry,
+  federation,
+  happen,
+  homeTranches,
+  hostTranches,
+  pass,
+  runAll,
+  submitJob,
+  takeAll,
+  view,
+  type Site,
+  type World,
 } from './pair.ts'
 
 const t = suite('verbs')
@@ -24,28 +34,44 @@ let asked = 0
 function request(change: Partial<JobRequest> & Pick<JobRequest, 'verb'>): JobRequest {
   const nonce = (++asked).toString(16).padStart(32, '0')
   return {
-    job: '', user: 'ada', key: '00'.repeat(32), home: '', via: 'a.test' as never, at: 0, nonce,
+    job: '',
+    user: 'ada',
+    key: '00'.repeat(32),
+    home: '',
+    via: 'a.test' as never,
+    at: 0,
+    nonce,
     ...change,
   }
 }
 
 function ask(world: World, home: Site, job: SignedJob, wish: JobRequest): Answer {
   const effects = happen(world, home, {
-    kind: 'verbRequested', request: 'r', job: job.id, asked: wish,
+    kind: 'verbRequested',
+    request: 'r',
+    job: job.id,
+    asked: wish,
   })
   carry(world)
-  const told = effects.find((effect): effect is Extract<Effect, { kind: 'answer' }> =>
-    effect.kind === 'answer')
+  const told = effects.find(
+    (effect): effect is Extract<Effect, { kind: 'answer' }> => effect.kind === 'answer',
+  )
   return told!.answer
 }
 
-const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob => jobWith({
-  place: 'remote', inputs: '', inputs_bytes: 0, tasks: '1-4', array: 1, ...change,
-})
+const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
+  jobWith({
+    place: 'remote',
+    inputs: '',
+    inputs_bytes: 0,
+    tasks: '1-4',
+    array: 1,
+    ...change,
+  })
 
 const jobOf = (home: Site, { id }: SignedJob): Job => view(home).get('jobs', id)!
-const detail = (answer: Answer): string => answer.kind === 'done' || answer.kind === 'refused'
-  ? answer.detail : ''
+const detail = (answer: Answer): string =>
+  answer.kind === 'done' || answer.kind === 'refused' ? answer.detail : ''
 
 function start(world: World, host: Site, tasks: readonly number[]): TrancheId {
   const { id } = hostTranches(host)[0]!
@@ -64,7 +90,10 @@ function ordersAt(host: Site): Extract<Effect, { kind: 'controlTranche' }>[] {
 }
 
 function did(
-  world: World, host: Site, { tranche, n }: { tranche: TrancheId; n: number }, words = '',
+  world: World,
+  host: Site,
+  { tranche, n }: { tranche: TrancheId; n: number },
+  words = '',
 ): void {
   happen(world, host, { kind: 'orderDone', tranche, n, words })
   carry(world)
@@ -82,7 +111,10 @@ t('[VERB-1] [JOB-11] a held job is not announced until it is released, and asks 
   const some = request({ verb: 'release', tasks: '2-3' })
   assert.equal(ask(world, home!, job, some).kind, 'done')
   pass(world, 5_000)
-  assert.equal(homeTranches(home!).map(({ tasks }) => formatRanges(tasks)), ['2-3'])
+  assert.equal(
+    homeTranches(home!).map(({ tasks }) => formatRanges(tasks)),
+    ['2-3'],
+  )
   assert.equal(ask(world, home!, job, some).kind, 'done')
   assert.equal(view(home!).get('jobOrders', job.id)!.heard.length, 1)
   ask(world, home!, job, request({ verb: 'release' }))
@@ -98,7 +130,10 @@ t('[CONTROL-1] [CONTROL-2] holds what is queued at the host, whatever message is
   const lost = (message: Message): boolean =>
     message.kind === 'control' || message.kind === 'controlled'
   happen(world, home!, {
-    kind: 'verbRequested', request: 'r', job: job.id, asked: request({ verb: 'hold' }),
+    kind: 'verbRequested',
+    request: 'r',
+    job: job.id,
+    asked: request({ verb: 'hold' }),
   })
   carry(world, lost)
   assert.equal(ordersAt(host!), [])
@@ -112,7 +147,10 @@ t('[CONTROL-1] [CONTROL-2] holds what is queued at the host, whatever message is
   pass(world, 6_000)
   assert.equal(ordersAt(host!), [])
   const told = view(home!).get('jobOrders', job.id)!.heard[0]!.told
-  assert.equal(told.map(({ state }) => state), ['done'])
+  assert.equal(
+    told.map(({ state }) => state),
+    ['done'],
+  )
   const status = { kind: 'queued', held: true } as const
   happen(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task: 2, status }] })
   carry(world)
@@ -132,7 +170,10 @@ t('[CONTROL-6] what is held before the scheduler has it goes back, and is no att
   assert.equal(view(home!).get('homeTasks', taskKey(job.id, 1))!.attempts, 0)
   // The inputs arrive too late to change anything.
   const effects = happen(world, host!, { kind: 'trancheStaged', tranche: id })
-  assert.equal(effects.some(({ kind }) => kind === 'submitTranche'), false)
+  assert.equal(
+    effects.some(({ kind }) => kind === 'submitTranche'),
+    false,
+  )
   ask(world, home!, job, request({ verb: 'release' }))
   pass(world, 5_000)
   assert.equal(homeTranches(home!).filter(({ state }) => state.kind === 'live').length, 1)
@@ -142,8 +183,9 @@ t('[CONTROL-5] what a restored host holds unknowingly is cancelled', () => {
   const [world, , host] = federation(2)
   const tranche = 'ab'.repeat(8) as TrancheId
   const seen = (status: { kind: 'queued'; held?: true }): string[] =>
-    happen(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task: 1, status }] })
-      .map(({ kind }) => kind)
+    happen(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task: 1, status }] }).map(
+      ({ kind }) => kind,
+    )
   assert.equal(seen({ kind: 'queued' }).includes('cancelTranche'), false)
   assert.equal(seen({ kind: 'queued', held: true }).includes('cancelTranche'), true)
 })
@@ -157,8 +199,10 @@ t('tells the owner what a host cannot do, and why', () => {
   assert.equal(ask(world, home!, job, request({ verb: 'suspend' })).kind, 'done')
   did(world, host!, ordersAt(host!)[0]!, 'unable: not here')
   const told = view(home!).get('jobOrders', job.id)!.heard[0]!.told
-  assert.equal(told.map(({ state, words, tasks }) => [state, words, tasks]),
-    [['refused', 'unable: not here', '1-2']])
+  assert.equal(
+    told.map(({ state, words, tasks }) => [state, words, tasks]),
+    [['refused', 'unable: not here', '1-2']],
+  )
 })
 
 t('[CONTROL-3] [CONTROL-4] a signal is sent at most once, other orders until they are done', () => {
@@ -169,19 +213,33 @@ t('[CONTROL-3] [CONTROL-4] a signal is sent at most once, other orders until the
   const sent = ask(world, home!, job, request({ verb: 'signal', signal: 'USR1' }))
   assert.match('detail' in sent ? sent.detail : '', /^sent USR1: 4 tasks; told /)
   ask(world, home!, job, request({ verb: 'suspend' }))
-  assert.equal(ordersAt(host!).map(({ n }) => n), [1])
+  assert.equal(
+    ordersAt(host!).map(({ n }) => n),
+    [1],
+  )
   // The node dies while the first is being done.
   happen(world, host!, { kind: 'started', addresses: [] })
   carry(world)
-  assert.equal(ordersAt(host!).map(({ n }) => n), [2])
+  assert.equal(
+    ordersAt(host!).map(({ n }) => n),
+    [2],
+  )
   happen(world, host!, { kind: 'started', addresses: [] })
-  assert.equal(ordersAt(host!).map(({ n }) => n), [2])
+  assert.equal(
+    ordersAt(host!).map(({ n }) => n),
+    [2],
+  )
   happen(world, host!, { kind: 'orderFailed', tranche, n: 2, detail: 'no answer' })
   assert.equal(ordersAt(host!), [])
   pass(world, 3_000)
   did(world, host!, ordersAt(host!)[0]!)
-  const words = view(home!).get('jobOrders', job.id)!.heard.map(({ told }) => told[0]!)
-  assert.equal(words.map(({ state }) => state), ['refused', 'done'])
+  const words = view(home!)
+    .get('jobOrders', job.id)!
+    .heard.map(({ told }) => told[0]!)
+  assert.equal(
+    words.map(({ state }) => state),
+    ['refused', 'done'],
+  )
   assert.match(words[0]!.words, /unknown whether the signal arrived/)
 })
 
@@ -189,12 +247,20 @@ function endTask(world: World, host: Site, tranche: TrancheId, task: number): vo
   const key = taskKey(tranche, task)
   const startedEpochMs = view(host).get('hostTasks', key)!.started_ms
   const status = {
-    kind: 'ended', how: 'cancelled', exitCode: 143, startedEpochMs, endedEpochMs: world.nowMs,
+    kind: 'ended',
+    how: 'cancelled',
+    exitCode: 143,
+    startedEpochMs,
+    endedEpochMs: world.nowMs,
   } as const
   happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
   if (view(host).get('hostTasks', key)!.state === 'collecting') {
     happen(world, host, {
-      kind: 'taskCollected', tranche, task, tree: sha256Hex(`${tranche} ${task}`), treeBytes: 1,
+      kind: 'taskCollected',
+      tranche,
+      task,
+      tree: sha256Hex(`${tranche} ${task}`),
+      treeBytes: 1,
       missing: [],
     })
   }
@@ -230,13 +296,20 @@ t('[JOB-10] a job that runs once is not requeued, nor placed again after it has 
   for (const task of [1, 2]) {
     const startedEpochMs = task === 1 ? world.nowMs : world.nowMs + 5
     const status = {
-      kind: 'ended', how: 'lost', exitCode: -1, startedEpochMs, endedEpochMs: world.nowMs + 5,
+      kind: 'ended',
+      how: 'lost',
+      exitCode: -1,
+      startedEpochMs,
+      endedEpochMs: world.nowMs + 5,
     } as const
     happen(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
   }
   carry(world)
   const states = [1, 2].map((task) => view(home!).get('homeTasks', taskKey(job.id, task))!)
-  assert.equal(states.map(({ state }) => state), ['failed', 'waiting'])
+  assert.equal(
+    states.map(({ state }) => state),
+    ['failed', 'waiting'],
+  )
   assert.match(states[0]!.detail, /may not be run again/)
 })
 
@@ -282,14 +355,19 @@ t('[VERB-3] [VERB-4] alters what waits, and refuses what cannot be', () => {
   const job = away({ hold: 1, tasks: '1-2' })
   submitJob(world, home!, job)
   const change = { walltime_seconds: 120, name: 'other', tasks_at_once: 1 }
-  assert.equal(detail(ask(world, home!, job, request({ verb: 'alter', change }))),
-    'altered: walltime, name, tasks at once')
+  assert.equal(
+    detail(ask(world, home!, job, request({ verb: 'alter', change }))),
+    'altered: walltime, name, tasks at once',
+  )
   ask(world, home!, job, request({ verb: 'release' }))
   pass(world, 5_000)
   assert.equal(jobOf(home!, job).name, 'other')
   const [contract] = [...view(host!).entries('hostContracts')].map(([, one]) => one)
   assert.equal(contract?.walltimeSeconds, 120)
-  assert.equal(homeTranches(home!).map(({ tasks }) => rangesSize(tasks)), [1])
+  assert.equal(
+    homeTranches(home!).map(({ tasks }) => rangesSize(tasks)),
+    [1],
+  )
   const poor = request({ verb: 'alter', change: { budget: 1n as never } })
   const spent = /^the budget cannot be 0\.000001 cr: \S+ cr are spent or held already$/
   assert.match(detail(ask(world, home!, job, poor)), spent)
@@ -322,7 +400,10 @@ t('[VERB-3] tasks that wait are given the inputs that their owner has sent since
   assert.match(call!.note, '"inputs_bytes":12345')
   const given = hostTranches(host!)
   assert.ok(given.length > 0)
-  assert.equal(given.map((tranche) => tranche.inputs), given.map(() => inputs))
+  assert.equal(
+    given.map((tranche) => tranche.inputs),
+    given.map(() => inputs),
+  )
   assert.equal([...inputTrees(view(home!), job.id)], [sha256Hex('first'), inputs.tree])
 })
 
@@ -333,12 +414,19 @@ function runOut(world: World, home: Site, host: Site): void {
     happen(world, host, { kind: 'trancheSubmitted', tranche: tranche.id, localId: '1' })
     for (const task of rangesValues(tranche.tasks)) {
       const status = {
-        kind: 'ended', how: 'exited', exitCode: 0, startedEpochMs: world.nowMs,
+        kind: 'ended',
+        how: 'exited',
+        exitCode: 0,
+        startedEpochMs: world.nowMs,
         endedEpochMs: world.nowMs + 1_000,
       } as const
       happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche: tranche.id, task, status }] })
       happen(world, host, {
-        kind: 'taskCollected', tranche: tranche.id, task, treeBytes: 1, missing: [],
+        kind: 'taskCollected',
+        tranche: tranche.id,
+        task,
+        treeBytes: 1,
+        missing: [],
         tree: sha256Hex(`${tranche.id} ${task}`),
       })
     }
@@ -359,7 +447,8 @@ t('[JOB-8] [JOB-12] a job begins when its parents, which ran elsewhere, are done
   assert.equal([jobOf(home!, child).round, rangesSize(jobOf(home!, child).waiting)], [0, 0])
   assert.match(jobOf(home!, child).note, `waits for job ${parent.id} to be done`)
   const circle = request({
-    verb: 'alter', change: { after: [{ kind: 'afterany', job: child.id, delay_seconds: 0 }] },
+    verb: 'alter',
+    change: { after: [{ kind: 'afterany', job: child.id, delay_seconds: 0 }] },
   })
   const words = detail(ask(world, home!, child, circle))
   assert.match(words, `job ${child.id} waits for job ${child.id}`)
@@ -382,15 +471,26 @@ t('[INHERIT-4] a job that inherits is placed with what its parents left', () => 
   home!.effects.splice(0)
   pass(world, 1_000)
   const asked = home!.effects.filter((effect) => effect.kind === 'layInputs')
-  assert.equal(asked.map(({ job, tasks }) => [job, formatRanges(tasks)]), [[child.id, '1-4']])
+  assert.equal(
+    asked.map(({ job, tasks }) => [job, formatRanges(tasks)]),
+    [[child.id, '1-4']],
+  )
   assert.equal(jobOf(home!, child).round, 0)
   const left = newlyLeft(view(home!), child.id)
-  assert.equal(left.map(({ job, task }) => `${job} ${task}`),
-    [1, 2, 3, 4].map((task) => `${parent.id} ${task}`))
+  assert.equal(
+    left.map(({ job, task }) => `${job} ${task}`),
+    [1, 2, 3, 4].map((task) => `${parent.id} ${task}`),
+  )
   const inputs = { tree: sha256Hex('laid'), bytes: 12_345 }
   const { wish, tasks } = asked[0]!
   const laid = {
-    kind: 'inputsLaid', job: child.id, wish, tasks, inputs, past: [], from: withLeft([], left),
+    kind: 'inputsLaid',
+    job: child.id,
+    wish,
+    tasks,
+    inputs,
+    past: [],
+    from: withLeft([], left),
   } as const
   happen(world, home!, { ...laid, wish: wish + 1 })
   assert.equal(jobOf(home!, child).round, 0, 'what was asked for other parents is void')
@@ -402,7 +502,10 @@ t('[INHERIT-4] a job that inherits is placed with what its parents left', () => 
   const call = said.find((message) => message.kind === 'announce')
   assert.match(call!.note, '"inputs_bytes":12345')
   const given = hostTranches(host!).filter((tranche) => tranche.inputs !== undefined)
-  assert.equal(given.map((tranche) => tranche.inputs), given.map(() => inputs))
+  assert.equal(
+    given.map((tranche) => tranche.inputs),
+    given.map(() => inputs),
+  )
   assert.ok(given.length > 0)
   assert.equal(newlyLeft(view(home!), child.id), [])
 })
@@ -420,7 +523,11 @@ t('[INHERIT-4] inputs that can never be made end the job, and others are tried a
     home!.effects.splice(0).filter(({ kind }) => kind === 'layInputs').length
   assert.ok(asks() > 0)
   const failed = {
-    kind: 'inputsNotLaid', job: child.id, wish: 0, tasks: [[1, 4]], permanent: false,
+    kind: 'inputsNotLaid',
+    job: child.id,
+    wish: 0,
+    tasks: [[1, 4]],
+    permanent: false,
     detail: 'full',
   } as const
   happen(world, home!, failed)
@@ -440,7 +547,10 @@ t('[JOB-9] what can never be fulfilled ends, and says which', () => {
   const wait = (kind: 'afterok' | 'afternotok' | 'aftercorr' | 'after', name: string): SignedJob =>
     away({ name, hold: 0, after: [{ kind, job: parent.id, delay_seconds: 0 }] })
   const children = [
-    wait('afterok', 'a'), wait('afternotok', 'b'), wait('aftercorr', 'c'), wait('after', 'd'),
+    wait('afterok', 'a'),
+    wait('afternotok', 'b'),
+    wait('aftercorr', 'c'),
+    wait('after', 'd'),
   ]
   for (const child of children) submitJob(world, home!, child)
   ask(world, home!, parent, request({ verb: 'cancel' }))
@@ -454,11 +564,13 @@ t('[JOB-9] what can never be fulfilled ends, and says which', () => {
 
 t('singleton: one of an owner and name at a time, in the order of submission', () => {
   const [world, home, host] = federation(2)
-  const one = (nonce: string): SignedJob => away({
-    name: 'line', nonce: nonce.repeat(32), tasks: '1', after: [
-      { kind: 'singleton', job: '', delay_seconds: 0 },
-    ],
-  })
+  const one = (nonce: string): SignedJob =>
+    away({
+      name: 'line',
+      nonce: nonce.repeat(32),
+      tasks: '1',
+      after: [{ kind: 'singleton', job: '', delay_seconds: 0 }],
+    })
   const line = [one('1'), one('2'), one('3')]
   for (const job of line) submitJob(world, home!, job)
   const rounds = (): number[] => line.map((job) => jobOf(home!, job).round)
@@ -477,7 +589,8 @@ t('a job begins at its time, and a parent is remembered for it', () => {
   const parent = away({ name: 'parent', tasks: '1', hold: 1 })
   submitJob(world, home!, parent)
   const job = away({
-    begin_ms: later, after: [{ kind: 'afterany', job: parent.id, delay_seconds: 300_000 }],
+    begin_ms: later,
+    after: [{ kind: 'afterany', job: parent.id, delay_seconds: 300_000 }],
     after_any: 1,
   })
   const timed = away({ name: 'timed', begin_ms: later })

@@ -1,17 +1,25 @@
 // Jobs that are placed by one plan or not at all, between sites in memory.
 
-import { rangesValues } from '../../../protocol/base/ranges.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
+import { rangesValues } from '../../../protocol/base/ranges.ts'
 import { formatCredits, microcredits } from '../../../protocol/base/units.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
-import { jobWith } from '../../sim/actors/users.ts'
 import { assert, suite } from '../../harness.ts'
-import type { Site, World } from './pair.ts'
+import { jobWith } from '../../sim/actors/users.ts'
 import {
-  carry, federation, happen, homeTranches, hostTranches, pass, takeAll, view,
+  carry,
+  federation,
+  happen,
+  homeTranches,
+  hostTranches,
+  pass,
+  takeAll,
+  view,
+  type Site,
+  type World,
 } from './pair.ts'
 
 const t = suite('whole jobs')
@@ -20,27 +28,51 @@ const t = suite('whole jobs')
 function selling(credits: number, speedPermille = 1_000): Partial<Self> {
   return {
     tariff: {
-      task: microcredits(0n), coreHour: microcredits(BigInt(credits) * 1_000_000n),
-      gibHour: microcredits(0n), speedPermille, loadFactorMaxPermille: 1_000,
+      task: microcredits(0n),
+      coreHour: microcredits(BigInt(credits) * 1_000_000n),
+      gibHour: microcredits(0n),
+      speedPermille,
+      loadFactorMaxPermille: 1_000,
     },
   }
 }
 
 const job = jobWith({
-  place: 'remote', inputs: '', inputs_bytes: 0, tasks: '1-40', array: 1, walltime_seconds: 3_600,
+  place: 'remote',
+  inputs: '',
+  inputs_bytes: 0,
+  tasks: '1-40',
+  array: 1,
+  walltime_seconds: 3_600,
   policy: 'soonest',
 })
 
 function submit(
-  world: World, home: Site, signed: SignedJob, credits: number, change: JobChange = {},
+  world: World,
+  home: Site,
+  signed: SignedJob,
+  credits: number,
+  change: JobChange = {},
 ): void {
-  const { id, document: { key } } = signed
+  const {
+    id,
+    document: { key },
+  } = signed
   const budget = microcredits(BigInt(credits) * 1_000_000n)
   happen(world, home, {
-    kind: 'jobSubmitted', request: 'r', job: signed,
+    kind: 'jobSubmitted',
+    request: 'r',
+    job: signed,
     alter: {
-      verb: 'alter', job: id, user: 'ada', key, home: home.name, via: home.name, at: 0,
-      nonce: 'ab'.repeat(16), change: { whole: 2 ** 40, budget, ...change },
+      verb: 'alter',
+      job: id,
+      user: 'ada',
+      key,
+      home: home.name,
+      via: home.name,
+      at: 0,
+      nonce: 'ab'.repeat(16),
+      change: { whole: 2 ** 40, budget, ...change },
     },
   })
   carry(world)
@@ -51,21 +83,32 @@ const done = new Set<string>()
 
 /** Runs what the hosts have, each task for its whole walltime at the site's speed. */
 function work(world: World, home: Site, hosts: readonly Site[]): void {
-  const runs = hosts.flatMap((host) => hostTranches(host).map((tranche) => ({ host, tranche })))
+  const runs = hosts
+    .flatMap((host) => hostTranches(host).map((tranche) => ({ host, tranche })))
     .filter(({ tranche: { id } }) => !done.has(id))
-  for (const { host, tranche: { id, tasks } } of runs) {
+  for (const {
+    host,
+    tranche: { id, tasks },
+  } of runs) {
     done.add(id)
     happen(world, host, { kind: 'trancheStaged', tranche: id })
     happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
     const ms = 3_600_000_000 / host.self.tariff.speedPermille
     for (const task of rangesValues(tasks)) {
       const status = {
-        kind: 'ended', how: 'exited', exitCode: 0, startedEpochMs: world.nowMs,
+        kind: 'ended',
+        how: 'exited',
+        exitCode: 0,
+        startedEpochMs: world.nowMs,
         endedEpochMs: world.nowMs + ms,
       } as const
       happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
       happen(world, host, {
-        kind: 'taskCollected', tranche: id, task, tree: 'ab'.repeat(32) as never, treeBytes: 1,
+        kind: 'taskCollected',
+        tranche: id,
+        task,
+        tree: 'ab'.repeat(32) as never,
+        treeBytes: 1,
         missing: [],
       })
     }
@@ -90,7 +133,7 @@ t('[QUOTE-6] all tasks run within the budget, although the policy would spend mo
   assert.equal(tasksBySite(home!), { 'site-b': 12, 'site-c': 12 })
   for (let turn = 0; turn < 20 && jobAt(home!).state.kind === 'open'; turn++) {
     // The dear site is ready long before the cheap one.
-    work(world, home!, turn < 10 ? [hosts[1]!] : hosts as Site[])
+    work(world, home!, turn < 10 ? [hosts[1]!] : (hosts as Site[]))
     const { spent, reserved } = jobAt(home!)
     assert.ok(spent + reserved <= 64_000_000n, formatCredits(spent + reserved))
   }
@@ -103,10 +146,15 @@ t('[QUOTE-6] when it has become dearer, it ends at once and nothing has run', ()
   const [world, home] = federation(3, [{}, selling(2), selling(3)])
   submit(world, home!, job, 79)
   const { state, note, spent, reserved, cancelled } = jobAt(home!)
-  assert.equal([state.kind === 'ended' && state.how, spent, reserved, cancelled],
-    ['expired', 0n, 0n, 40])
-  assert.equal(note, 'no plan for its 40 tasks is as cheap and as soon as it was; the soonest ' +
-    'costs at most 96.00 cr and takes 3h; nothing ran, nothing is charged')
+  assert.equal(
+    [state.kind === 'ended' && state.how, spent, reserved, cancelled],
+    ['expired', 0n, 0n, 40],
+  )
+  assert.equal(
+    note,
+    'no plan for its 40 tasks is as cheap and as soon as it was; the soonest ' +
+      'costs at most 96.00 cr and takes 3h; nothing ran, nothing is charged',
+  )
   assert.equal(homeTranches(home!), [])
   for (const site of world.sites.values()) assert.equal([...view(site).entries('openBids')], [])
 })
@@ -125,12 +173,17 @@ t('[QUOTE-6] nor does it run where it would take longer, however cheap that is',
 t('[QUOTE-5] [QUOTE-6] nor does it wait for a site that does not bid now', () => {
   const [world, home, , other] = federation(3)
   happen(world, other!, {
-    kind: 'drainRequested', request: 'd', drain: true, reason: 'maintenance',
+    kind: 'drainRequested',
+    request: 'd',
+    drain: true,
+    reason: 'maintenance',
   })
   carry(world)
   submit(world, home!, job, 1_000, { sites: [other!.name as SiteName] })
   const { state, note } = jobAt(home!)
   assert.equal(state.kind === 'ended' && state.how, 'expired')
-  assert.match(note,
-    /^no site can run it now: .*1 site accepts no new work; nothing ran, nothing is /)
+  assert.match(
+    note,
+    /^no site can run it now: .*1 site accepts no new work; nothing ran, nothing is /,
+  )
 })

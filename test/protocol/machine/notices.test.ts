@@ -3,40 +3,61 @@
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
+import { changeJob } from '../../../protocol/machine/home/records.ts'
+import { noteJobChange, noteJobStart } from '../../../protocol/machine/home/users/notices.ts'
+import { countOwnWork } from '../../../protocol/machine/ledger/usage-months.ts'
 import type { EventOf } from '../../../protocol/machine/model/events.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { Turn } from '../../../protocol/machine/model/turn.ts'
-import { countOwnWork } from '../../../protocol/machine/ledger/usage-months.ts'
-import { noteJobChange, noteJobStart } from '../../../protocol/machine/home/users/notices.ts'
-import { changeJob } from '../../../protocol/machine/home/records.ts'
+import { noticeKinds, type NoticeKind } from '../../../protocol/rules/jobs/constraints.ts'
 import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
-import type { NoticeKind } from '../../../protocol/rules/jobs/constraints.ts'
-import { noticeKinds } from '../../../protocol/rules/jobs/constraints.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
-import type { Site, World } from './pair.ts'
 import {
-  carry, federation, happen, hostTranches, pass, restart, startMs, view, within,
+  carry,
+  federation,
+  happen,
+  hostTranches,
+  pass,
+  restart,
+  startMs,
+  view,
+  within,
+  type Site,
+  type World,
 } from './pair.ts'
 
 const t = suite('notices')
 type TaskStatus = EventOf<'tasksObserved'>['tasks'][number]['status']
 
 /** A job whose owner wants to be told of everything. */
-function submitted(
-  tellsOwners = true, cores = 1, begin_ms = 0,
-): readonly [World, Site, SignedJob] {
+function submitted(tellsOwners = true, cores = 1, begin_ms = 0): readonly [World, Site, SignedJob] {
   const [world, home] = federation(1) as [World, Site]
   home.self = { ...home.self, tellsOwners }
   const job = jobWith({
-    inputs: '', inputs_bytes: 0, tasks: '1-4', array: 1, start_within_seconds: 604_800, cores,
+    inputs: '',
+    inputs_bytes: 0,
+    tasks: '1-4',
+    array: 1,
+    start_within_seconds: 604_800,
+    cores,
     begin_ms,
   })
   const change = { notify: noticeKinds, notify_to: 'ada@uni.example' }
   happen(world, home, {
-    kind: 'jobSubmitted', request: 'r', job, alter: {
-      verb: 'alter', job: job.id, user: 'ada', key: job.document.key, home: home.name,
-      via: home.name, at: 0, nonce: '0'.repeat(32), change,
+    kind: 'jobSubmitted',
+    request: 'r',
+    job,
+    alter: {
+      verb: 'alter',
+      job: job.id,
+      user: 'ada',
+      key: job.document.key,
+      home: home.name,
+      via: home.name,
+      at: 0,
+      nonce: '0'.repeat(32),
+      change,
     },
   })
   return [world, home, job]
@@ -53,8 +74,10 @@ t('[JOB-14] the end is noted once, and kept until that very message was taken', 
   assert.equal(kept(home), [`end/${id}`])
   assert.ok(effects.some(({ kind }) => kind === 'giveNotices'))
   const { epochMs, ...rest } = view(home).get('notices', `end/${id}`)!
-  assert.equal([rest.kind, 'to' in rest && rest.to, 'state' in rest && rest.state],
-    ['end', 'ada@uni.example', 'cancelled'])
+  assert.equal(
+    [rest.kind, 'to' in rest && rest.to, 'state' in rest && rest.state],
+    ['end', 'ada@uni.example', 'cancelled'],
+  )
   const given = { kind: 'noticeGiven', key: `end/${id}`, taken: true } as const
   happen(world, home, { ...given, epochMs: epochMs - 1 })
   assert.equal(kept(home), [`end/${id}`])
@@ -69,10 +92,19 @@ t('[JOB-14] what an owner wishes for all jobs counts where a job says nothing el
     const [world, home] = federation(1) as [World, Site]
     home.self = { ...home.self, tellsOwners: true }
     const job = jobWith({ inputs: '', inputs_bytes: 0 })
-    const alter = change && {
-      verb: 'alter', job: job.id, user: 'ada', key: job.document.key, home: home.name,
-      via: home.name, at: 0, nonce: '0'.repeat(32), change,
-    } as const
+    const alter =
+      change &&
+      ({
+        verb: 'alter',
+        job: job.id,
+        user: 'ada',
+        key: job.document.key,
+        home: home.name,
+        via: home.name,
+        at: 0,
+        nonce: '0'.repeat(32),
+        change,
+      } as const)
     happen(world, home, { kind: 'jobSubmitted', request: 'r', job, usual, ...(alter && { alter }) })
     happen(world, home, { kind: 'cancelRequested', request: 'r', job: job.id })
     return [...view(home).entries('notices')].map(([, one]) => 'to' in one && one.to)
@@ -120,11 +152,16 @@ t('the start is told of a task too brief to be seen, and not of one that never r
       happen(world, home, { kind: 'trancheStaged', tranche })
       happen(world, home, { kind: 'trancheSubmitted', tranche, localId: '1' })
       const status = {
-        kind: 'ended', how: 'lost', exitCode: -1, startedEpochMs,
+        kind: 'ended',
+        how: 'lost',
+        exitCode: -1,
+        startedEpochMs,
         endedEpochMs: startedEpochMs && startedEpochMs + 1,
       } as const
-      happen(world, home, { kind: 'tasksObserved', tasks: Array.from(rangesValues(tasks), (task) =>
-        ({ tranche, task, status })) })
+      happen(world, home, {
+        kind: 'tasksObserved',
+        tasks: Array.from(rangesValues(tasks), (task) => ({ tranche, task, status })),
+      })
       carry(world)
     }
     assert.equal(view(home).get('jobs', id as JobId)?.failed, 4)
@@ -147,8 +184,12 @@ t('a job that finds no place for an hour is told of once, with the reason', () =
   assert.equal(kept(home), [`stuck/${id}`])
   const notice = view(home).get('notices', `stuck/${id}`)!
   assert.equal('detail' in notice && notice.detail, view(home).get('jobs', id)!.note)
-  happen(world, home, { kind: 'noticeGiven', key: `stuck/${id}`, taken: true,
-    epochMs: notice.epochMs })
+  happen(world, home, {
+    kind: 'noticeGiven',
+    key: `stuck/${id}`,
+    taken: true,
+    epochMs: notice.epochMs,
+  })
   later(2 * hourMs)
   assert.equal(kept(home), [])
 })
@@ -180,7 +221,10 @@ t('the hour without a place begins anew when the last site gives its tasks back'
 
 /** Submits a job of one task and 100 seconds that requests these notifications. */
 function notifying(
-  world: World, home: Site, notify: readonly NoticeKind[], change: Partial<JobDocument> = {},
+  world: World,
+  home: Site,
+  notify: readonly NoticeKind[],
+  change: Partial<JobDocument> = {},
 ): JobId {
   const job = jobWith({ inputs: '', inputs_bytes: 0, walltime_seconds: 100, ...change })
   happen(world, home, { kind: 'jobSubmitted', request: 'r', job, usual: { notify } })
@@ -190,7 +234,10 @@ function notifying(
 
 /** Reports the status for the task that was placed last. */
 function observe(world: World, home: Site, status: TaskStatus): void {
-  const { id: tranche, tasks: [[task] = [0]] } = hostTranches(home).at(-1)!
+  const {
+    id: tranche,
+    tasks: [[task] = [0]],
+  } = hostTranches(home).at(-1)!
   happen(world, home, { kind: 'trancheStaged', tranche })
   happen(world, home, { kind: 'trancheSubmitted', tranche, localId: '1' })
   happen(world, home, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
@@ -233,7 +280,14 @@ t('a site that sends no messages does not promise any', () => {
 })
 
 t('[ALLOW-7] an allowance that is nearly spent is told of once a period, not once a job', () => {
-  const [world, home, { id, document: { user } }] = submitted()
+  const [
+    world,
+    home,
+    {
+      id,
+      document: { user },
+    },
+  ] = submitted()
   const gets = microcredits(100n)
   const everybody = { gets, period: 'month', beyond: 'stop', over: microcredits(0n) } as const
   home.self = { ...home.self, people: { everybody, people: new Map(), projects: new Map() } }
@@ -248,8 +302,12 @@ t('[ALLOW-7] an allowance that is nearly spent is told of once a period, not onc
   assert.equal(spend(89n), [])
   assert.equal(spend(1n), [key])
   const notice = view(home).get('notices', key)!
-  assert.equal('allowance' in notice && notice.allowance,
-    { name: user, spent: 90n, gets: 100n, until: '2025-06' })
+  assert.equal('allowance' in notice && notice.allowance, {
+    name: user,
+    spent: 90n,
+    gets: 100n,
+    until: '2025-06',
+  })
   const { epochMs } = notice
   happen(world, home, { kind: 'noticeGiven', key, taken: true, epochMs })
   restart(world, home)

@@ -1,44 +1,54 @@
 // Sites in memory, driven step by step: messages travel only when a test lets them, so that it can
 // put its own in their place. What a scheduler or a staging area does is pushed as events.
 
-import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
-import type { Draft, Tables } from '../../../protocol/base/tables.ts'
 import { keyPairFromSeed, sha256, sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
+import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
-import { applyWrites, draft } from '../../../protocol/base/tables.ts'
+import { applyWrites, draft, type Draft, type Tables } from '../../../protocol/base/tables.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
+import { historyFor } from '../../../protocol/machine/ledger/history.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Event } from '../../../protocol/machine/model/events.ts'
 import type { HomeTranche } from '../../../protocol/machine/model/home-records.ts'
 import type { HostTranche } from '../../../protocol/machine/model/host-records.ts'
-import type { Message } from '../../../protocol/machine/model/messages.ts'
-import { historyFor } from '../../../protocol/machine/ledger/history.ts'
-import { encodeMessage } from '../../../protocol/machine/model/messages.ts'
-import type { CapacityRecord, CoreTables, Self } from '../../../protocol/machine/model/tables.ts'
-import { coldTables, volatileTables } from '../../../protocol/machine/model/tables.ts'
-import { step } from '../../../protocol/machine/step.ts'
+import { encodeMessage, type Message } from '../../../protocol/machine/model/messages.ts'
+import {
+  coldTables,
+  volatileTables,
+  type CapacityRecord,
+  type CoreTables,
+  type Self,
+} from '../../../protocol/machine/model/tables.ts'
 import type { Turn } from '../../../protocol/machine/model/turn.ts'
+import { step } from '../../../protocol/machine/step.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
-import { encodeJoinAnswer } from '../../../protocol/rules/ledger/membership.ts'
-import { openHead } from '../../../protocol/rules/ledger/tables.ts'
 import {
-  admitMember, directionOf, issueStatement, logPublic,
+  admitMember,
+  directionOf,
+  issueStatement,
+  logPublic,
 } from '../../../protocol/rules/ledger/ledger.ts'
+import { encodeJoinAnswer } from '../../../protocol/rules/ledger/membership.ts'
 import {
-  parseStatement, rootSigner, sealStatement,
+  parseStatement,
+  rootSigner,
+  sealStatement,
+  type StatementInput,
 } from '../../../protocol/rules/ledger/statement.ts'
-import type { StatementInput } from '../../../protocol/rules/ledger/statement.ts'
+import { openHead } from '../../../protocol/rules/ledger/tables.ts'
 import { readNow } from '../../sim/checks/read-now.ts'
+import { found, genesisOf, identityOf, join, must, type Identity } from '../../sim/site/identity.ts'
 import { entriesRead, placesTaken } from '../../sim/site/show-head.ts'
-import type { Identity } from '../../sim/site/identity.ts'
-import { found, genesisOf, identityOf, join, must } from '../../sim/site/identity.ts'
 
 export const startMs = 1_750_000_000_000
 
 type Happening = Event extends infer E ? (E extends Event ? Omit<E, 'at'> : never) : never
 /** A statement without what its place gives it. */
 type Said = StatementInput extends infer S
-  ? (S extends StatementInput ? Omit<S, 'at'> : never) : never
+  ? S extends StatementInput
+    ? Omit<S, 'at'>
+    : never
+  : never
 
 export interface Site {
   readonly name: SiteName
@@ -78,14 +88,16 @@ export function happen(world: World, site: Site, happening: Happening): Effect[]
     if (effect.kind === 'send') site.out.push(effect)
     else if (effect.kind === 'tellHistory') {
       const message = readNow(historyFor(view(site), effect), ({ table, key }) =>
-        site.cold.get(`${table}/${key}`))
+        site.cold.get(`${table}/${key}`),
+      )
       site.out.push({ to: effect.to, message })
     } else if (effect.kind === 'readEntries') {
       const read = entriesRead((table, key) => site.cold.get(`${table}/${key}`), effect)
       if (read) happen(world, site, read)
     } else if (effect.kind === 'readPlaces') {
       const prefix = 'receiptPlaces/'
-      const keys = [...site.cold.keys()].filter((key) => key.startsWith(prefix))
+      const keys = [...site.cold.keys()]
+        .filter((key) => key.startsWith(prefix))
         .map((key) => key.slice(prefix.length))
       const read = (table: string, key: string): unknown => site.cold.get(`${table}/${key}`)
       for (const taken of placesTaken(read, keys, site.name, effect.places)) {
@@ -100,9 +112,18 @@ export function happen(world: World, site: Site, happening: Happening): Effect[]
 export function within<T>(world: World, site: Site, work: (turn: Turn) => T): T {
   const draft = view(site)
   const turn: Turn = {
-    self: site.self, now: world.nowMs, view: draft, effects: [], trailing: [], toPlace: new Set(),
-    toDeliver: new Set(), toReport: new Set(), toAck: new Set(), cosigned: new Set(),
-    freedQueues: new Set(), accused: new Set(),
+    self: site.self,
+    now: world.nowMs,
+    view: draft,
+    effects: [],
+    trailing: [],
+    toPlace: new Set(),
+    toDeliver: new Set(),
+    toReport: new Set(),
+    toAck: new Set(),
+    cosigned: new Set(),
+    freedQueues: new Set(),
+    accused: new Set(),
   }
   const done = work(turn)
   commit(site, draft.writes())
@@ -114,12 +135,25 @@ export function renewals(of: Site, count: number): string[] {
   const { federation: fed } = openHead(view(of))
   let { n, sid: prev } = directionOf(view(of), of.name, '*')
   return Array.from({ length: count }, () => {
-    const made = (use: string) =>
-      toHex(keyPairFromSeed(sha256(`${of.name} ${use} ${n}`)).publicKey)
-    const parsed = must(sealStatement({
-      kind: 'key', e: 1, fed, from: of.name, to: '*', n: ++n, prev, at: startMs,
-      statement: made('statement'), witness: made('witness'), last: [],
-    }, rootSigner(of.name, of.identity.root)))
+    const made = (use: string) => toHex(keyPairFromSeed(sha256(`${of.name} ${use} ${n}`)).publicKey)
+    const parsed = must(
+      sealStatement(
+        {
+          kind: 'key',
+          e: 1,
+          fed,
+          from: of.name,
+          to: '*',
+          n: ++n,
+          prev,
+          at: startMs,
+          statement: made('statement'),
+          witness: made('witness'),
+          last: [],
+        },
+        rootSigner(of.name, of.identity.root),
+      ),
+    )
     prev = parsed.sid
     return parsed.note
   })
@@ -143,7 +177,8 @@ export function state(world: World, from: Site, to: Site, said: Said): Sid {
 
 /** Carries messages until none is left, except those that `keep` keeps back. */
 export function carry(
-  world: World, keep: (message: Message, from: Site) => boolean = () => false,
+  world: World,
+  keep: (message: Message, from: Site) => boolean = () => false,
 ): void {
   for (let turns = 0; turns < 10_000; turns++) {
     let moved = false
@@ -175,7 +210,9 @@ export function pass(world: World, milliseconds: number, keep?: Parameters<typeo
 }
 
 export function selfOf(
-  identity: Identity, federation: Self['federation'], change: Partial<Self> = {},
+  identity: Identity,
+  federation: Self['federation'],
+  change: Partial<Self> = {},
 ): Self {
   return {
     site: identity.site,
@@ -184,13 +221,25 @@ export function selfOf(
     witness: identity.witness,
     scheduler: 'memory',
     tariff: {
-      task: microcredits(1_000n), coreHour: microcredits(3_600_000n), gibHour: microcredits(0n),
-      speedPermille: 1_000, loadFactorMaxPermille: 1_000,
+      task: microcredits(1_000n),
+      coreHour: microcredits(3_600_000n),
+      gibHour: microcredits(0n),
+      speedPermille: 1_000,
+      loadFactorMaxPermille: 1_000,
     },
     market: {
-      windowMs: 1_000, bidValidSeconds: 30, leaseSeconds: 60, acceptSeconds: 86_400,
-      interimSeconds: 900, exposurePermille: 500, autoPermille: 0, arbiter: '',
-      awardWithinSeconds: 20, shortlistSites: 8, queueAheadPermille: 500, roundRetryMsMin: 2_000,
+      windowMs: 1_000,
+      bidValidSeconds: 30,
+      leaseSeconds: 60,
+      acceptSeconds: 86_400,
+      interimSeconds: 900,
+      exposurePermille: 500,
+      autoPermille: 0,
+      arbiter: '',
+      awardWithinSeconds: 20,
+      shortlistSites: 8,
+      queueAheadPermille: 500,
+      roundRetryMsMin: 2_000,
       roundRetryMsMax: 60_000,
     },
     credit: { defaultLimit: microcredits(100_000_000n), limits: new Map() },
@@ -205,16 +254,26 @@ export function selfOf(
 
 export function capacity(change: Partial<CapacityRecord> = {}): CapacityRecord {
   return {
-    observedEpochMs: startMs, coresTotal: 8, coresFree: 8, memoryMibTotal: 8_192,
-    memoryMibFree: 8_192, tasksQueued: 0, tasksRunning: 0, coresPerTaskMax: 8,
+    observedEpochMs: startMs,
+    coresTotal: 8,
+    coresFree: 8,
+    memoryMibTotal: 8_192,
+    memoryMibFree: 8_192,
+    tasksQueued: 0,
+    tasksRunning: 0,
+    coresPerTaskMax: 8,
     memoryMibPerTaskMax: 8_192,
-    walltimeSecondsMax: 86_400, spoolBytesFree: 2 ** 40, reachable: true, ...change,
+    walltimeSecondsMax: 86_400,
+    spoolBytesFree: 2 ** 40,
+    reachable: true,
+    ...change,
   }
 }
 
 /** A federation of `count` sites, all connected, with offers known to each. */
 export function federation(
-  count: number, changes: readonly Partial<Self>[] = [],
+  count: number,
+  changes: readonly Partial<Self>[] = [],
 ): [World, ...Site[]] {
   const identities = Array.from({ length: count }, (_, at) => identityOf(at))
   const founder = identities[0]!
@@ -273,11 +332,15 @@ function learnTariffs(site: Site, of: Site): void {
   commit(site, trial.writes())
 }
 
-function siteWith(
-  identity: Identity, self: Self, writes: Parameters<typeof applyWrites>[1],
-): Site {
+function siteWith(identity: Identity, self: Self, writes: Parameters<typeof applyWrites>[1]): Site {
   const site: Site = {
-    name: identity.site, identity, self, tables: new Map(), effects: [], cold: new Map(), out: [],
+    name: identity.site,
+    identity,
+    self,
+    tables: new Map(),
+    effects: [],
+    cold: new Map(),
+    out: [],
   }
   commit(site, writes)
   return site
@@ -287,19 +350,28 @@ function admit(world: World, sponsor: Site, identity: Identity, change?: Partial
   const { federation: fed } = sponsor.self
   const genesis = genesisOf(identity, fed, startMs)
   const trial = view(sponsor)
-  const policy = must(issueStatement(trial, sponsor.identity.signer, {
-    kind: 'policy', to: '*', about: 'admit', at: startMs, admit: identity.site,
-    root: Buffer.from(identity.root.publicKey).toString('hex'),
-    genesis: must(parseStatement(genesis)).sid,
-  })).note
+  const policy = must(
+    issueStatement(trial, sponsor.identity.signer, {
+      kind: 'policy',
+      to: '*',
+      about: 'admit',
+      at: startMs,
+      admit: identity.site,
+      root: Buffer.from(identity.root.publicKey).toString('hex'),
+      genesis: must(parseStatement(genesis)).sid,
+    }),
+  ).note
   must(admitMember(trial, sponsor.name, { policy, genesis }))
   const { site: name, addresses } = identity
   const member = { site: name, genesis, policy, addresses, renewals: [] }
   trial.put('members', identity.site, member)
   commit(sponsor, trial.writes())
-  const members = [...view(sponsor).entries('members')].map(([, known]) =>
-    ({ genesis: known.genesis, policy: known.policy, addresses: known.addresses,
-      renewals: known.renewals }))
+  const members = [...view(sponsor).entries('members')].map(([, known]) => ({
+    genesis: known.genesis,
+    policy: known.policy,
+    addresses: known.addresses,
+    renewals: known.renewals,
+  }))
   const note = view(sponsor).get('federationNote', 'own')!
   const encoded = encodeJoinAnswer({ federation: note, members })
   const site = siteWith(identity, selfOf(identity, fed, change), join(identity, genesis, encoded))
@@ -319,10 +391,12 @@ export function homeTranches(site: Site): HomeTranche[] {
   return [...view(site).entries('homeTranches')].map(([, tranche]) => tranche)
 }
 
-
 /** The host's scheduler and staging area do what they should for its only tranche. */
 export function runAll(
-  world: World, host: Site, ranMs = 1_000, keep?: Parameters<typeof carry>[1],
+  world: World,
+  host: Site,
+  ranMs = 1_000,
+  keep?: Parameters<typeof carry>[1],
 ): void {
   const tranche = hostTranches(host)[0]!
   const { id } = tranche
@@ -331,11 +405,19 @@ export function runAll(
   for (const task of rangesValues(tranche.tasks)) {
     const startedEpochMs = world.nowMs
     const status = {
-      kind: 'ended', how: 'exited', exitCode: 0, startedEpochMs, endedEpochMs: world.nowMs + ranMs,
+      kind: 'ended',
+      how: 'exited',
+      exitCode: 0,
+      startedEpochMs,
+      endedEpochMs: world.nowMs + ranMs,
     } as const
     happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
     happen(world, host, {
-      kind: 'taskCollected', tranche: id, task, tree: sha256Hex(`${id} ${task}`), treeBytes: 1,
+      kind: 'taskCollected',
+      tranche: id,
+      task,
+      tree: sha256Hex(`${id} ${task}`),
+      treeBytes: 1,
       missing: [],
     })
   }
@@ -343,9 +425,7 @@ export function runAll(
 }
 
 /** The home gets every result that it has asked for. */
-export function takeAll(
-  world: World, home: Site, keep?: Parameters<typeof carry>[1],
-): void {
+export function takeAll(world: World, home: Site, keep?: Parameters<typeof carry>[1]): void {
   for (const effect of home.effects.splice(0)) {
     if (effect.kind !== 'takeResult') continue
     const { job, task, tranche } = effect

@@ -1,8 +1,8 @@
 // A step looks at the records that concern it, not through whole tables: or each job would cost the
 // more, the more others there are.
 
-import type { Tables } from '../../../protocol/base/tables.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { federation, happen, hostTranches, pass, submitJob, view } from './pair.ts'
@@ -43,7 +43,11 @@ t('the life of a job looks through no table of jobs or contracts', () => {
     happen(world, host!, { kind: 'trancheSubmitted', tranche, localId: nonce })
     const [startedEpochMs, endedEpochMs] = [world.nowMs, world.nowMs + 1_000]
     const status = {
-      kind: 'ended', how: 'exited', exitCode: 0, startedEpochMs, endedEpochMs,
+      kind: 'ended',
+      how: 'exited',
+      exitCode: 0,
+      startedEpochMs,
+      endedEpochMs,
     } as const
     happen(world, host!, { kind: 'tasksObserved', tasks: [{ tranche, task: 0, status }] })
     const tree = sha256Hex(nonce)
@@ -59,7 +63,12 @@ t('the life of a job looks through no table of jobs or contracts', () => {
 
 t('jobs of one owner and name have different times, whatever the clock does', () => {
   const [world, home] = federation(1)
-  for (const [nonce, agoMs] of [['01', 0], ['02', 0], ['03', 5_000], ['04', 4_999]] as const) {
+  for (const [nonce, agoMs] of [
+    ['01', 0],
+    ['02', 0],
+    ['03', 5_000],
+    ['04', 4_999],
+  ] as const) {
     world.nowMs -= agoMs
     submitJob(world, home!, jobWith({ nonce: nonce.repeat(16), hold: 1 }))
   }

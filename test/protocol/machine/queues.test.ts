@@ -1,7 +1,7 @@
 // The queues of a home at work, between a home and a host: who is kept back, by whom, how long.
 
-import { microcredits } from '../../../protocol/base/units.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
+import { microcredits } from '../../../protocol/base/units.ts'
 import { onForget } from '../../../protocol/machine/home/jobs.ts'
 import { firstOf, inOrder } from '../../../protocol/machine/home/users/queues.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
@@ -9,23 +9,45 @@ import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { QueueRule, QueueRules } from '../../../protocol/rules/jobs/queue.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
-import type { Site } from './pair.ts'
 import {
-  federation, homeTranches, pass, runAll, submitJob, takeAll, view, within,
+  federation,
+  homeTranches,
+  pass,
+  runAll,
+  submitJob,
+  takeAll,
+  view,
+  within,
+  type Site,
 } from './pair.ts'
 
 const t = suite('queues at work')
 
 const open: QueueRule = {
-  name: 'normal', access: ['*'], priority: 0, jobs: 0, jobsPerUser: 0, tasks: 0, tasksPerUser: 0,
-  tasksPerJob: 0, coresPerTask: 0, walltimeSeconds: 0, hours: [],
+  name: 'normal',
+  access: ['*'],
+  priority: 0,
+  jobs: 0,
+  jobsPerUser: 0,
+  tasks: 0,
+  tasksPerUser: 0,
+  tasksPerJob: 0,
+  coresPerTask: 0,
+  walltimeSeconds: 0,
+  hours: [],
 }
 
 function withQueues(...queues: readonly Partial<QueueRule>[]): readonly Partial<Self>[] {
   const rules: QueueRules = {
-    byDefault: 'normal', queues: [open, ...queues.map((one) => ({ ...open, ...one }))],
-    owners: new Map(), agePoints: 0, fairPoints: 0, fairHalfLifeSeconds: 3_600, urgent: 9_000,
-    urgentSeconds: 60, offsetMinutes: 0,
+    byDefault: 'normal',
+    queues: [open, ...queues.map((one) => ({ ...open, ...one }))],
+    owners: new Map(),
+    agePoints: 0,
+    fairPoints: 0,
+    fairHalfLifeSeconds: 3_600,
+    urgent: 9_000,
+    urgentSeconds: 60,
+    offsetMinutes: 0,
   }
   return [{ queues: rules }]
 }
@@ -36,8 +58,10 @@ const away = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
 /** One that can be placed nowhere as long as its budget is not raised. */
 const hopeless = { queue: 'emergency', budget: microcredits(1n) }
 
-const placed = (home: Site, { id }: SignedJob): number => homeTranches(home)
-  .filter(({ job }) => job === id).reduce((sum, { tasks }) => sum + rangesSize(tasks), 0)
+const placed = (home: Site, { id }: SignedJob): number =>
+  homeTranches(home)
+    .filter(({ job }) => job === id)
+    .reduce((sum, { tasks }) => sum + rangesSize(tasks), 0)
 const noteOf = (home: Site, { id }: SignedJob): string => view(home).get('jobs', id)!.note
 
 t('[QUEUE-7] an urgent job that waits keeps others back, for a bounded time', () => {
@@ -62,7 +86,7 @@ t('[QUEUE-7] one that is too large for every site keeps nobody back', () => {
 
 t('the first few jobs in order are those of all in order', () => {
   const [world, home] = federation(1, withQueues({ name: 'fast', priority: 50 }))
-  const names = Array.from({ length: 40 }, (_, at) => `job-${at * 17 % 40}`)
+  const names = Array.from({ length: 40 }, (_, at) => `job-${(at * 17) % 40}`)
   for (const [at, name] of names.entries()) {
     submitJob(world, home!, away({ name, queue: at % 3 === 0 ? 'fast' : 'normal' }))
     if (at % 5 === 0) pass(world, 10)
@@ -72,7 +96,10 @@ t('the first few jobs in order are those of all in order', () => {
   within(world, home!, (turn) => {
     const all = inOrder(turn, jobs).map(({ id }) => id)
     for (const most of [1, 16, 39, 40, 50]) {
-      assert.equal(firstOf(turn, jobs, most).map(({ id }) => id), all.slice(0, most))
+      assert.equal(
+        firstOf(turn, jobs, most).map(({ id }) => id),
+        all.slice(0, most),
+      )
     }
   })
 })
@@ -87,9 +114,13 @@ t('a job that is forgotten leaves nothing, and another one keeps all', () => {
   submitJob(world, home!, young)
   pass(world, 3_000)
   const rowsOf = (id: string): string[] =>
-    (['homeTasks', 'homeTranches', 'auctions', 'homeContracts', 'jobs', 'jobNotes'] as const)
-      .filter((table) => [...view(home!).entries(table)]
-        .some(([key, row]) => key.startsWith(id) || 'job' in row && row.job === id))
+    (
+      ['homeTasks', 'homeTranches', 'auctions', 'homeContracts', 'jobs', 'jobNotes'] as const
+    ).filter((table) =>
+      [...view(home!).entries(table)].some(
+        ([key, row]) => key.startsWith(id) || ('job' in row && row.job === id),
+      ),
+    )
   const all = ['homeTasks', 'homeTranches', 'auctions', 'homeContracts', 'jobs', 'jobNotes']
   assert.equal(rowsOf(old.id), all)
   assert.equal(view(home!).get('jobs', old.id)!.state.kind, 'ended')
@@ -112,9 +143,14 @@ t('a job that runs as many tasks as it may opens no round', () => {
 t('[QUEUE-7] one whose own queue is closed or full keeps nobody back', () => {
   const aWeek = 7 * 24 * 60
   for (const closed of [{ hours: [{ from: aWeek - 1, until: aWeek }] }, { tasks: 1 }]) {
-    const [world, home] = federation(2, withQueues({
-      name: 'emergency', priority: 9_000, ...closed,
-    }))
+    const [world, home] = federation(
+      2,
+      withQueues({
+        name: 'emergency',
+        priority: 9_000,
+        ...closed,
+      }),
+    )
     // Fills the queue that takes one task.
     if ('tasks' in closed) submitJob(world, home!, away({ queue: 'emergency', name: 'first' }))
     const [urgent, other] = [away(hopeless), away({ name: 'other' })]

@@ -1,20 +1,28 @@
 // Quotes between sites in memory: what the caller is told, that nothing stays reserved and that no
 // record is left.
 
-import type { Microcredits } from '../../../protocol/base/units.ts'
-import { microcredits } from '../../../protocol/base/units.ts'
-import type { Answer } from '../../../protocol/machine/model/effects.ts'
-import type { WishedJob } from '../../../protocol/machine/model/current-job.ts'
-import type { Estimated, Quoted } from '../../../protocol/machine/model/quote-records.ts'
-import type { Self } from '../../../protocol/machine/model/tables.ts'
-import { volatileTables } from '../../../protocol/machine/model/tables.ts'
-import { parseHours } from '../../../protocol/rules/jobs/hours.ts'
-import { dealings, standingOf } from '../../../protocol/machine/home/reputation.ts'
+import { microcredits, type Microcredits } from '../../../protocol/base/units.ts'
 import { quotesOpenMax } from '../../../protocol/machine/home/quotes.ts'
-import { jobWith } from '../../sim/actors/users.ts'
+import { dealings, standingOf } from '../../../protocol/machine/home/reputation.ts'
+import type { WishedJob } from '../../../protocol/machine/model/current-job.ts'
+import type { Answer } from '../../../protocol/machine/model/effects.ts'
+import type { Estimated, Quoted } from '../../../protocol/machine/model/quote-records.ts'
+import { volatileTables, type Self } from '../../../protocol/machine/model/tables.ts'
+import { parseHours } from '../../../protocol/rules/jobs/hours.ts'
 import { assert, isQuick, suite } from '../../harness.ts'
-import type { Site, World } from './pair.ts'
-import { capacity, carry, federation, happen, pass, runAll, submitJob, view } from './pair.ts'
+import { jobWith } from '../../sim/actors/users.ts'
+import {
+  capacity,
+  carry,
+  federation,
+  happen,
+  pass,
+  runAll,
+  submitJob,
+  view,
+  type Site,
+  type World,
+} from './pair.ts'
 
 const t = suite('quotes')
 let asked = 0
@@ -23,8 +31,11 @@ let asked = 0
 function selling(credits: number, speedPermille = 1_000): Partial<Self> {
   return {
     tariff: {
-      task: microcredits(0n), coreHour: microcredits(BigInt(credits) * 1_000_000n),
-      gibHour: microcredits(0n), speedPermille, loadFactorMaxPermille: 1_000,
+      task: microcredits(0n),
+      coreHour: microcredits(BigInt(credits) * 1_000_000n),
+      gibHour: microcredits(0n),
+      speedPermille,
+      loadFactorMaxPermille: 1_000,
     },
   }
 }
@@ -32,7 +43,12 @@ function selling(credits: number, speedPermille = 1_000): Partial<Self> {
 /** Twenty tasks of an hour that leave home. */
 function work(change: Partial<WishedJob> = {}): WishedJob {
   const { document } = jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, tasks: '1-20', array: 1, walltime_seconds: 3_600,
+    place: 'remote',
+    inputs: '',
+    inputs_bytes: 0,
+    tasks: '1-20',
+    array: 1,
+    walltime_seconds: 3_600,
   })
   return { ...document, ...change }
 }
@@ -43,7 +59,8 @@ function ask(world: World, home: Site, document: WishedJob): void {
 
 function answersOf(home: Site): Answer[] {
   const told = home.effects.flatMap((effect) =>
-    effect.kind === 'answer' && effect.request.startsWith('q') ? [effect.answer] : [])
+    effect.kind === 'answer' && effect.request.startsWith('q') ? [effect.answer] : [],
+  )
   home.effects.length = 0
   return told
 }
@@ -66,8 +83,11 @@ function texts({ plans }: Quoted): string[] {
 
 /** How many records of each kind are on the disk. */
 function stored(site: Site): Record<string, number> {
-  return Object.fromEntries([...site.tables].filter(([name, rows]) =>
-    !volatileTables.has(name) && rows.size > 0).map(([name, rows]) => [name, rows.size]))
+  return Object.fromEntries(
+    [...site.tables]
+      .filter(([name, rows]) => !volatileTables.has(name) && rows.size > 0)
+      .map(([name, rows]) => [name, rows.size]),
+  )
 }
 
 t('[QUOTE-1] [QUOTE-3] sites and sets of sites, the cheapest first', () => {
@@ -120,10 +140,17 @@ t('what nobody can run is answered at once, with every reason', () => {
 
 t('[QUOTE-7] a later begin is priced by the list for that hour, and counts for a deadline', () => {
   const free = microcredits(0n)
-  const rows = [{
-    name: 'peak', hours: ['mon-sun 20:00-23:00'], task: free, gib_hour: free, gpu_hour: free,
-    core_hour: microcredits(3_000_000n), factor_permille_max: 1_500,
-  }]
+  const rows = [
+    {
+      name: 'peak',
+      hours: ['mon-sun 20:00-23:00'],
+      task: free,
+      gib_hour: free,
+      gpu_hour: free,
+      core_hour: microcredits(3_000_000n),
+      factor_permille_max: 1_500,
+    },
+  ]
   const [world, home] = federation(2, [{}, { ...selling(1), prices: { offset_minutes: 0, rows } }])
   // The world starts at 15:06 UTC.
   const begin = world.nowMs + 6 * 3_600_000
@@ -147,11 +174,17 @@ t('an estimate comes at once from the offers, and no site is asked', () => {
     return answersOf(home!)[0] as Estimated
   }
   const { sites, highest, unfit, budget } = estimate({})
-  assert.equal(sites.map(({ site, cost, slots }) => [site, cost, slots]), [
-    [cheap!.name, 20_000_000n, 8], [dear!.name, 40_000_000n, 8],
-  ])
-  assert.equal([highest, unfit.map(({ site, reason }) => [site, reason])],
-    [40_000_000n, [[home!.name, 'placement']]])
+  assert.equal(
+    sites.map(({ site, cost, slots }) => [site, cost, slots]),
+    [
+      [cheap!.name, 20_000_000n, 8],
+      [dear!.name, 40_000_000n, 8],
+    ],
+  )
+  assert.equal(
+    [highest, unfit.map(({ site, reason }) => [site, reason])],
+    [40_000_000n, [[home!.name, 'placement']]],
+  )
   assert.equal(estimate({ budget: microcredits(30_000_000n) }).highest, 30_000_000n)
   const none = estimate({ cores: 9 })
   assert.equal([none.sites, none.highest, none.unfit.length], [[], budget, 3])
@@ -163,20 +196,27 @@ t('[QUOTE-4] a site has a bounded number of open quotes', () => {
   assert.equal(answersOf(home!), [])
   ask(world, home!, work())
   const [answer] = answersOf(home!)
-  assert.match(answer?.kind === 'refused' ? `${answer.code}: ${answer.detail}` : '',
-    /^busy: 100 quotes are under way/)
+  assert.match(
+    answer?.kind === 'refused' ? `${answer.code}: ${answer.detail}` : '',
+    /^busy: 100 quotes are under way/,
+  )
 })
 
 t('the usual cost is that of earlier tasks of the name', () => {
   const [world, home, host] = federation(2, [{}, selling(3, 2_000)])
   assert.equal(quote(world, home!, work()).plans[0]!.usual, undefined)
   const done = jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, tasks: '1-4', array: 1, walltime_seconds: 3_600,
+    place: 'remote',
+    inputs: '',
+    inputs_bytes: 0,
+    tasks: '1-4',
+    array: 1,
+    walltime_seconds: 3_600,
   })
   submitJob(world, home!, done)
   runAll(world, host!, 599_500)
   // 599.5 s at twice the speed are 1,199 on the reference core, and rounded up 1,200.
-  assert.equal(quote(world, home!, work()).plans[0]!.usual, 20n * 600n * 3_000_000n / 3_600n)
+  assert.equal(quote(world, home!, work()).plans[0]!.usual, (20n * 600n * 3_000_000n) / 3_600n)
   assert.equal(quote(world, home!, work({ name: 'other' })).plans[0]!.usual, undefined)
 })
 
@@ -185,15 +225,30 @@ t('what a site has run, was paid and was not due counts for and against it', () 
   const holds = [
     { ...done, claimed: 9_000_000n, accepted: 9_000_000n },
     { ...done, host: 'c', claimed: 5_000_000n, accepted: 1_000_000n },
-    { ...done, state: 'held' }, { ...done, home: 'c' }, { ...done, host: 'a' },
+    { ...done, state: 'held' },
+    { ...done, home: 'c' },
+    { ...done, host: 'a' },
   ].entries()
   const kept = [...holds]
   const view = { entries: () => kept, get: () => undefined }
   const reader = { view, self: { site: 'a' }, now: 0 } as never
-  assert.equal([...dealings(reader)].map(([site, one]) =>
-    [site, one.standing, one.tasks, one.accepted, one.refused]),
-  [['b', 655, 4, 9_000_000n, 0n], ['c', 440, 4, 1_000_000n, 4_000_000n]])
-  assert.equal(['a', 'b', 'd'].map((site) => standingOf(reader, site as never)), [1_000, 655, 500])
+  assert.equal(
+    [...dealings(reader)].map(([site, one]) => [
+      site,
+      one.standing,
+      one.tasks,
+      one.accepted,
+      one.refused,
+    ]),
+    [
+      ['b', 655, 4, 9_000_000n, 0n],
+      ['c', 440, 4, 1_000_000n, 4_000_000n],
+    ],
+  )
+  assert.equal(
+    ['a', 'b', 'd'].map((site) => standingOf(reader, site as never)),
+    [1_000, 655, 500],
+  )
 })
 
 t('a price list that is a quarter cheaper later in the day is named', () => {
@@ -201,7 +256,10 @@ t('a price list that is a quarter cheaper later in the day is named', () => {
   const night = (credits: number, hours = '20:00-07:00', factorMax = 1_000): Partial<Self> => {
     const others = { task: amount(0), gib_hour: amount(0), gpu_hour: amount(0) }
     const row = {
-      ...others, name: 'night', hours: [hours], core_hour: amount(credits),
+      ...others,
+      name: 'night',
+      hours: [hours],
+      core_hour: amount(credits),
       factor_permille_max: factorMax,
     }
     return { ...selling(4), prices: { offset_minutes: 0, rows: [row] } }
@@ -209,8 +267,11 @@ t('a price list that is a quarter cheaper later in the day is named', () => {
   // It is 15:06 UTC.
   const [world, home, , host] = federation(3, [{}, night(4), night(3)])
   const evening = Math.floor(world.nowMs / 86_400_000) * 86_400_000 + 20 * 3_600_000
-  assert.equal(quote(world, home!, work()).later,
-    { site: host!.name, epochMs: evening, cost: 60_000_000n })
+  assert.equal(quote(world, home!, work()).later, {
+    site: host!.name,
+    epochMs: evening,
+    cost: 60_000_000n,
+  })
   assert.equal(quote(world, home!, work({ deadline_ms: evening - 1 })).later, undefined)
   const [other, near] = federation(2, [{}, night(4)])
   assert.equal(quote(other, near!, work()).later, undefined)

@@ -2,11 +2,9 @@
 
 import { applyWrites, draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import type { Turn } from '../../../protocol/machine/model/turn.ts'
-import { setTimer } from '../../../protocol/machine/model/turn.ts'
+import { setTimer, type Turn } from '../../../protocol/machine/model/turn.ts'
 import { assert, suite } from '../../harness.ts'
-import type { Site, World } from './pair.ts'
-import { federation, happen, view } from './pair.ts'
+import { federation, happen, view, type Site, type World } from './pair.ts'
 
 const t = suite('timers')
 

@@ -1,26 +1,36 @@
 // Usage by month: what the home and the host of a job count.
 
-import type { ContractId } from '../../../protocol/base/ids.ts'
 import { parseSplit, reportOf } from '../../../protocol/accounting/report.ts'
+import type { ContractId } from '../../../protocol/base/ids.ts'
 import { forgetJobUsage } from '../../../protocol/machine/ledger/job-usage.ts'
 import { countGuestTask, countOwnTask } from '../../../protocol/machine/ledger/usage-months.ts'
 import type { HostTranche } from '../../../protocol/machine/model/host-records.ts'
 import type { UsageMonth } from '../../../protocol/machine/model/log-records.ts'
-import type { TaskReport } from '../../../protocol/rules/jobs/run.ts'
-import { unstartedTask } from '../../../protocol/rules/jobs/run.ts'
+import { unstartedTask, type TaskReport } from '../../../protocol/rules/jobs/run.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { must } from '../rules/ledger/sites.ts'
-import type { Site } from './pair.ts'
 import {
-  federation, hostTranches, restart, runAll, startMs, submitJob, takeAll, view, within,
+  federation,
+  hostTranches,
+  restart,
+  runAll,
+  startMs,
+  submitJob,
+  takeAll,
+  view,
+  within,
+  type Site,
 } from './pair.ts'
 
 const t = suite('usage by month')
 
 function counted(site: Site): unknown[] {
-  return [...view(site).entries('usageMonths')].map(([, { home, tasks, jobs }]) =>
-    [home, tasks, jobs])
+  return [...view(site).entries('usageMonths')].map(([, { home, tasks, jobs }]) => [
+    home,
+    tasks,
+    jobs,
+  ])
 }
 
 t('a job counts once at its home and once at its host, however many tasks it has', () => {
@@ -38,8 +48,14 @@ t('waits, and time of processors and graphics processors, are summed where they 
   submitJob(world, home!, jobWith({ inputs: '', inputs_bytes: 0, hold: 1, cores: 2, gpus: 3 }))
   const [[id]] = [...view(home!).entries('jobs')] as [[string, unknown]]
   const report: TaskReport = {
-    ...unstartedTask, state: 'ended', how: 'exited', exit_code: 0, task: 0,
-    started_ms: startMs + 60_000, ended_ms: startMs + 70_000, core_s: 20,
+    ...unstartedTask,
+    state: 'ended',
+    how: 'exited',
+    exit_code: 0,
+    task: 0,
+    started_ms: startMs + 60_000,
+    ended_ms: startMs + 70_000,
+    core_s: 20,
   }
   world.nowMs = startMs + 80_000
   within(world, home!, (turn) => {
@@ -60,8 +76,15 @@ t('the core time of tasks that failed is known by itself', () => {
   const [[id]] = [...view(home!).entries('jobs')] as [[string, unknown]]
   const tree = 'a'.repeat(64)
   const report: TaskReport = {
-    ...unstartedTask, state: 'ended', how: 'exited', exit_code: 0, task: 0, tree,
-    started_ms: startMs, ended_ms: startMs + 10_000, core_s: 10,
+    ...unstartedTask,
+    state: 'ended',
+    how: 'exited',
+    exit_code: 0,
+    task: 0,
+    tree,
+    started_ms: startMs,
+    ended_ms: startMs + 10_000,
+    core_s: 10,
   }
   within(world, home!, (turn) => {
     const task = { job: id, host: home!.name }
@@ -79,7 +102,12 @@ t('a job counts once at its host, also when its tasks come again under another c
   runAll(world, host!)
   const [{ contract: first, home: from }] = hostTranches(host!) as [HostTranche]
   const report: TaskReport = {
-    ...unstartedTask, task: 0, state: 'ended', how: 'exited', exit_code: 0, started_ms: startMs,
+    ...unstartedTask,
+    task: 0,
+    state: 'ended',
+    how: 'exited',
+    exit_code: 0,
+    started_ms: startMs,
     ended_ms: startMs + 1_000,
   }
   for (const contract of ['second', 'third'] as ContractId[]) {
@@ -96,10 +124,22 @@ t('a job counts once at its host, also when its tasks come again under another c
 t('jobs add up to their months, also after a restart; the oldest are forgotten first', () => {
   const people = { ownWorkPermille: 500, people: new Map(), projects: new Map() }
   const [world, home, host] = federation(2, [{ people }])
-  const [one, two] = ([['fit', host!], ['sweep', home!]] as const).map(([name, { name: site }]) =>
+  const [one, two] = (
+    [
+      ['fit', host!],
+      ['sweep', home!],
+    ] as const
+  ).map(([name, { name: site }]) =>
     jobWith({
-      inputs: '', inputs_bytes: 0, tasks: '1-3', array: 1, sites: [site], name, project: 'x',
-    }))
+      inputs: '',
+      inputs_bytes: 0,
+      tasks: '1-3',
+      array: 1,
+      sites: [site],
+      name,
+      project: 'x',
+    }),
+  )
   submitJob(world, home!, one!)
   runAll(world, host!)
   takeAll(world, home!)
@@ -109,20 +149,33 @@ t('jobs add up to their months, also after a restart; the oldest are forgotten f
   takeAll(world, home!)
   const report = (table: 'usageMonths' | 'jobUsage', by: string) => {
     const records = [...view(home!).entries(table)].map(([, record]) => record)
-    return must(reportOf(records, {
-      us: home!.name, scope: 'own', from: '2025-01', until: '2025-12', by: parseSplit(by)!,
-      only: {},
-    }))
+    return must(
+      reportOf(records, {
+        us: home!.name,
+        scope: 'own',
+        from: '2025-01',
+        until: '2025-12',
+        by: parseSplit(by)!,
+        only: {},
+      }),
+    )
   }
   const { rows, total } = report('jobUsage', 'job')
   assert.equal(total, report('usageMonths', 'month').total)
   assert.equal([total.tasks, total.jobs, total.amount > 0n], [6, 2, true])
-  assert.equal(rows.map(({ of, tasks }) => [...of, tasks]), [
-    [one!.id, 'fit', 'x', host!.name, 3], [two!.id, 'sweep', 'x', home!.name, 3],
-  ])
+  assert.equal(
+    rows.map(({ of, tasks }) => [...of, tasks]),
+    [
+      [one!.id, 'fit', 'x', host!.name, 3],
+      [two!.id, 'sweep', 'x', home!.name, 3],
+    ],
+  )
   // The hosts' clocks are ahead of the home's, which does not pass.
   const times = { startedEpochMs: startMs, endedEpochMs: startMs, cores: 1 }
-  assert.equal(rows.map(({ ran }) => ran), [times, times])
+  assert.equal(
+    rows.map(({ ran }) => ran),
+    [times, times],
+  )
   within(world, home!, (turn) => forgetJobUsage(turn, '2025-01', 1))
   assert.equal([...view(home!).entries('jobUsage')].length, 1)
   within(world, home!, (turn) => forgetJobUsage(turn, '2025-07'))

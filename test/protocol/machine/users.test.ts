@@ -14,8 +14,11 @@ t('a browser speaks for its person until its time is over', () => {
   const prove = (key: string, hours: number): void => {
     const untilEpochMs = world.nowMs + hours * hourMs
     happen(world, site!, {
-      kind: 'keyProven', request: 'r', key, proven: hours === 0 ? { ...person, how: 'bound' }
-        : { ...person, how: 'browser', untilEpochMs },
+      kind: 'keyProven',
+      request: 'r',
+      key,
+      proven:
+        hours === 0 ? { ...person, how: 'bound' } : { ...person, how: 'browser', untilEpochMs },
     })
   }
   const wait = (hours: number): void => {
@@ -37,12 +40,20 @@ t('a browser speaks for its person until its time is over', () => {
 
 t('[NAME-5] an account with another number is somebody else until the name is forgotten', () => {
   const [world, site] = federation(1)
-  const prove = (key: string, account: number): string => JSON.stringify(happen(world, site!, {
-    kind: 'keyProven', request: 'r', key, proven: { user: 'ada', account, about: '', how: 'login' },
-  }))
+  const prove = (key: string, account: number): string =>
+    JSON.stringify(
+      happen(world, site!, {
+        kind: 'keyProven',
+        request: 'r',
+        key,
+        proven: { user: 'ada', account, about: '', how: 'login' },
+      }),
+    )
   assert.match(prove(own, 1_004), 'done')
-  assert.match(prove(browser, 2_311),
-    'ada was account 1004 and is now 2311; the administrator can say gridnode people forget ada')
+  assert.match(
+    prove(browser, 2_311),
+    'ada was account 1004 and is now 2311; the administrator can say gridnode people forget ada',
+  )
   happen(world, site!, { kind: 'personForgotten', request: 'f', user: 'ada' })
   assert.match(prove(browser, 2_311), 'done')
   assert.match(prove(own, 2_311), 'was taken back')
@@ -54,7 +65,9 @@ t('a browser that another person used keeps its jobs with that person [NAME-4]',
   const prove = (user: string): string => {
     const untilEpochMs = world.nowMs + hourMs
     const answers = happen(world, site!, {
-      kind: 'keyProven', request: 'r', key: browser,
+      kind: 'keyProven',
+      request: 'r',
+      key: browser,
       proven: { user, account: -1, about: '', how: 'browser', untilEpochMs },
     })
     return JSON.stringify(answers)

@@ -1,28 +1,43 @@
 // Why a job waits, as a code, and what its submission reports when no known site could run it.
 
+import { jobSummary } from '../../../node/views/jobs/job-view.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { gpuModelAttributes, withGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
 import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import type { Obstacle, WaitReason } from '../../../protocol/rules/jobs/wait-reason.ts'
-import { jobSummary } from '../../../node/views/jobs/job-view.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
-import type { Site, World } from './pair.ts'
-import { capacity, carry, federation, happen, pass, startMs, view } from './pair.ts'
+import {
+  capacity,
+  carry,
+  federation,
+  happen,
+  pass,
+  startMs,
+  view,
+  type Site,
+  type World,
+} from './pair.ts'
 
 const t = suite('wait reasons')
 let submissions = 0
 
 type Change = Parameters<typeof jobWith>[0]
 
-function submit(world: World, home: Site, change: Change): {
-  readonly obstacle: Obstacle | undefined; job(): Job; reason(): WaitReason | undefined
+function submit(
+  world: World,
+  home: Site,
+  change: Change,
+): {
+  readonly obstacle: Obstacle | undefined
+  job(): Job
+  reason(): WaitReason | undefined
 } {
   const nonce = String(++submissions).padStart(32, '0')
   const signed = jobWith({ inputs: '', inputs_bytes: 0, nonce, ...change })
   const effects = happen(world, home, { kind: 'jobSubmitted', request: 'r', job: signed })
-  const [answer] = effects.flatMap((effect) => effect.kind === 'answer' ? [effect.answer] : [])
+  const [answer] = effects.flatMap((effect) => (effect.kind === 'answer' ? [effect.answer] : []))
   assert.ok(answer?.kind === 'submitted', 'the job is accepted')
   carry(world)
   const job = (): Job => view(home).get('jobs', signed.id)!
@@ -34,9 +49,18 @@ function submit(world: World, home: Site, change: Change): {
 function unequalSites(): [World, Site, Site] {
   const [world, home, other] = federation(2)
   resize(world, home!, other!, {
-    coresTotal: 32, coresFree: 32, coresPerTaskMax: 16, memoryMibPerTaskMax: 4_096, more: {
-      nodesTotal: 2, gpusTotal: 2, gpusFree: 2, abilities: ['nodes', 'gpus'], licences: [],
-      queues: [], attributes: gpuModelAttributes(['a100', 'v100']),
+    coresTotal: 32,
+    coresFree: 32,
+    coresPerTaskMax: 16,
+    memoryMibPerTaskMax: 4_096,
+    more: {
+      nodesTotal: 2,
+      gpusTotal: 2,
+      gpusFree: 2,
+      abilities: ['nodes', 'gpus'],
+      licences: [],
+      queues: [],
+      attributes: gpuModelAttributes(['a100', 'v100']),
     },
   })
   return [world, home!, other!]
@@ -44,7 +68,10 @@ function unequalSites(): [World, Site, Site] {
 
 /** Changes the capacity of `other`, and delivers its new offer to the home. */
 function resize(
-  world: World, home: Site, other: Site, change: Parameters<typeof capacity>[0],
+  world: World,
+  home: Site,
+  other: Site,
+  change: Parameters<typeof capacity>[0],
 ): void {
   const observed = capacity({ observedEpochMs: world.nowMs, ...change })
   happen(world, other, { kind: 'capacityObserved', capacity: observed })
@@ -53,7 +80,9 @@ function resize(
 }
 
 const nodes = (count: number): Change => ({
-  cores: count, memory_mib: count, chunks: [{ nodes: count, cores: 1, memory_mib: 1, gpus: 0 }],
+  cores: count,
+  memory_mib: count,
+  chunks: [{ nodes: count, cores: 1, memory_mib: 1, gpus: 0 }],
 })
 
 const impossible: readonly (readonly [Change, WaitReason, RegExp, number?])[] = [
@@ -67,8 +96,11 @@ const impossible: readonly (readonly [Change, WaitReason, RegExp, number?])[] = 
   [nodes(3), 'nodes', /^needs 3 nodes; the largest otherwise suitable site has 2$/],
   [{ walltime_seconds: 300 * 86_400 }, 'walltime', /^needs 300d of walltime; the longest /, 86_400],
   [{ requirements: 'os == "plan9"' }, 'requirements', /no site has: os == "plan9"$/],
-  [{ gpus: 1, requirements: withGpuModel(undefined, 'h100') }, 'gpu_model',
-    /^needs GPU model h100; the available models are a100, v100$/],
+  [
+    { gpus: 1, requirements: withGpuModel(undefined, 'h100') },
+    'gpu_model',
+    /^needs GPU model h100; the available models are a100, v100$/,
+  ],
   [{ licences: [{ name: 'ansys', count: 1 }] }, 'ability', /cannot count licences/],
   [{ place: 'remote', budget: microcredits(1n) }, 'budget', /; its budget is 0.000001 cr$/],
   [{ place: 'remote', cores: 16, walltime_seconds: 86_400 }, 'credit', /has [\d.]+ cr of credit$/],
@@ -145,18 +177,26 @@ t('a summary marks a note that only repeats the task counts', () => {
 
 t('messages of released versions map to codes, and names within them do not', () => {
   const failed = (detail: string) => taskReasonOf({ state: 'failed', detail })
-  assert.equal([
-    'killed at its walltime', 'killed for using more memory than it asked for', 'exit code 3',
-    'promised outputs are not there: memory.csv, walltimes.txt',
-    'gave up after 5 attempts: b.example: killed at its walltime', 'no memory of it',
-  ].map(failed), [
-    'walltime', 'memory', 'exit_code', 'missing_output', 'attempts_exhausted', undefined,
-  ])
-  assert.equal([
-    'waits for its begin', 'held, and waits for its begin at 2026-12-24 18:00:00Z',
-    'waits for job 3f2a91c0b7d4 to be done', 'held: its owner may release it',
-    '2 running, 7 waiting for others of the job, at most 2 at once', 'a note for its begin',
-  ].map(legacyWaitReason), [
-    'begin_time', 'begin_time', 'dependency', 'held', 'task_limit', undefined,
-  ])
+  assert.equal(
+    [
+      'killed at its walltime',
+      'killed for using more memory than it asked for',
+      'exit code 3',
+      'promised outputs are not there: memory.csv, walltimes.txt',
+      'gave up after 5 attempts: b.example: killed at its walltime',
+      'no memory of it',
+    ].map(failed),
+    ['walltime', 'memory', 'exit_code', 'missing_output', 'attempts_exhausted', undefined],
+  )
+  assert.equal(
+    [
+      'waits for its begin',
+      'held, and waits for its begin at 2026-12-24 18:00:00Z',
+      'waits for job 3f2a91c0b7d4 to be done',
+      'held: its owner may release it',
+      '2 running, 7 waiting for others of the job, at most 2 at once',
+      'a note for its begin',
+    ].map(legacyWaitReason),
+    ['begin_time', 'begin_time', 'dependency', 'held', 'task_limit', undefined],
+  )
 })

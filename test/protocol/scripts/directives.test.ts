@@ -3,11 +3,17 @@
 
 import { limits } from '../../../protocol/base/limits.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
-import type { Directives } from '../../../protocol/scripts/directives.ts'
-import { describeFault, readDirectives } from '../../../protocol/scripts/directives.ts'
-import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import {
-  jobOptionNames, joinJobOptions, overrideJobOptions, readJobOption,
+  describeFault,
+  readDirectives,
+  type Directives,
+} from '../../../protocol/scripts/directives.ts'
+import {
+  jobOptionNames,
+  joinJobOptions,
+  overrideJobOptions,
+  readJobOption,
+  type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import { assert, suite } from '../../harness.ts'
 import { always, fc } from '../../property.ts'
@@ -34,11 +40,27 @@ function faults(text: string): string[] {
 const where = suite('where directives stand')
 
 where('in the first column, before the first command; comments and blanks do not end them', () => {
-  const found = read('', '# a comment', '   # indented', '  #SBATCH -c 8', '##SBATCH -c 9',
-    '# SBATCH -c 10', '#SBATCH -c 2', 'echo hello', '#SBATCH -c 3', "cat <<'E'", '#GRID --cores 5')
+  const found = read(
+    '',
+    '# a comment',
+    '   # indented',
+    '  #SBATCH -c 8',
+    '##SBATCH -c 9',
+    '# SBATCH -c 10',
+    '#SBATCH -c 2',
+    'echo hello',
+    '#SBATCH -c 3',
+    "cat <<'E'",
+    '#GRID --cores 5',
+  )
   assert.equal([found.options, found.lines], [{ cores: 2 }, { cores: 8 }])
-  assert.equal(found.ignored.map(({ line, option }) => [line, option]),
-    [[10, '#SBATCH'], [12, '#GRID']])
+  assert.equal(
+    found.ignored.map(({ line, option }) => [line, option]),
+    [
+      [10, '#SBATCH'],
+      [12, '#GRID'],
+    ],
+  )
   assert.match(found.ignored[0]!.why, 'it comes after the first command (line 9)')
 })
 
@@ -47,11 +69,13 @@ where('a command on the very second line ends them', () => {
 })
 
 where('#SBATCH needs no blank after it, #GRID stands alone', () => {
-  assert.equal(options('#SBATCH--mem=5', '#GRIDLOCK is a word', '#GRID_X --cores 2'),
-    { memoryMib: 5 })
+  assert.equal(options('#SBATCH--mem=5', '#GRIDLOCK is a word', '#GRID_X --cores 2'), {
+    memoryMib: 5,
+  })
   assert.equal(options('#GRID--cores 2'), { cores: 2 })
-  assert.equal(faults(script('#GRID: --cores 2')),
-    ["line 2: #GRID: expected an option such as --cores=4, got ':'"])
+  assert.equal(faults(script('#GRID: --cores 2')), [
+    "line 2: #GRID: expected an option such as --cores=4, got ':'",
+  ])
 })
 
 where('refuses what is no script', () => {
@@ -71,7 +95,9 @@ const words = suite('how a line is split')
 words('quotes, backslashes, and a comment from an unquoted # even inside a word', () => {
   const environment = (line: string): unknown => options(line).environment
   assert.equal(environment(`#GRID --env 'A=it is' --env "B=#1 \\" x" --env C=\\#2 # --env D=3`), [
-    { name: 'A', value: 'it is' }, { name: 'B', value: '#1 " x' }, { name: 'C', value: '#2' },
+    { name: 'A', value: 'it is' },
+    { name: 'B', value: '#1 " x' },
+    { name: 'C', value: '#2' },
   ])
   assert.equal(environment('#GRID --env A=1#2'), [{ name: 'A', value: '1' }])
   assert.equal(environment(`#GRID --env A='x'"y"z`), [{ name: 'A', value: 'xyz' }])
@@ -80,35 +106,56 @@ words('quotes, backslashes, and a comment from an unquoted # even inside a word'
 
 words('a backslash keeps no blank for sbatch, as it does for #GRID', () => {
   assert.equal(options('#GRID --name a\\ b'), { name: 'a b' })
-  assert.equal(options('#SBATCH -J a\\ -c 2 -o "x\\ y"'),
-    { name: 'a', cores: 2, stdoutPath: 'x y' })
+  assert.equal(options('#SBATCH -J a\\ -c 2 -o "x\\ y"'), {
+    name: 'a',
+    cores: 2,
+    stdoutPath: 'x y',
+  })
   assert.match(faults(script('#SBATCH -J a\\ b'))[0]!, "got 'b'")
 })
 
 words('long options with = or a blank, short ones joined or not, flags together', () => {
-  assert.equal(options('#SBATCH --cpus-per-task=2 --mem 3', '#SBATCH -t5 -J name -Qv'),
-    { cores: 2, memoryMib: 3, walltimeSeconds: 300, name: 'name' })
+  assert.equal(options('#SBATCH --cpus-per-task=2 --mem 3', '#SBATCH -t5 -J name -Qv'), {
+    cores: 2,
+    memoryMib: 3,
+    walltimeSeconds: 300,
+    name: 'name',
+  })
 })
 
 words('abbreviations that mean one option', () => {
   assert.equal(options('#SBATCH --cpus-per-t=2 --job=x --tasks=1'), { cores: 2, name: 'x' })
   assert.equal(faults(script('#SBATCH --n=2')).length, 1)
-  assert.match(faults(script('#SBATCH --mem-per=2'))[0]!,
-    'line 2: #SBATCH --mem-per: may mean --mem-per-cpu, --mem-per-gpu; write it out')
+  assert.match(
+    faults(script('#SBATCH --mem-per=2'))[0]!,
+    'line 2: #SBATCH --mem-per: may mean --mem-per-cpu, --mem-per-gpu; write it out',
+  )
 })
 
 words('all #SBATCH lines are one list, as they are for sbatch', () => {
   assert.equal(options('#SBATCH --cpus-per-task', '#SBATCH 3'), { cores: 3 })
-  assert.equal(faults(script('#SBATCH -c 1', '#SBATCH --time')),
-    ['line 3: #SBATCH --time: a value is missing'])
+  assert.equal(faults(script('#SBATCH -c 1', '#SBATCH --time')), [
+    'line 3: #SBATCH --time: a value is missing',
+  ])
 })
 
 const slurm = suite('#SBATCH')
 
 slurm('time: minutes, M:S, H:M:S, days; up to a whole minute; fields may pass 59', () => {
   const seconds = (text: string): unknown => options(`#SBATCH -t ${text}`).walltimeSeconds
-  const minutes = { '1': 1, '90': 90, '0:1': 1, '1:30': 2, '1:0:0': 60, '0:90:59': 91, '2-0': 2_880,
-    '1-12': 2_160, '0-1:30': 90, '0-0:0:61': 2, '100:100': 102 }
+  const minutes = {
+    '1': 1,
+    '90': 90,
+    '0:1': 1,
+    '1:30': 2,
+    '1:0:0': 60,
+    '0:90:59': 91,
+    '2-0': 2_880,
+    '1-12': 2_160,
+    '0-1:30': 90,
+    '0-0:0:61': 2,
+    '100:100': 102,
+  }
   for (const [text, expected] of Object.entries(minutes)) {
     assert.equal([text, seconds(text)], [text, expected * 60])
   }
@@ -123,7 +170,13 @@ slurm('time: minutes, M:S, H:M:S, days; up to a whole minute; fields may pass 59
 slurm('memory: MiB without a unit, K rounded up, integers only, not all of a node', () => {
   const mib = (text: string): unknown => options(`#SBATCH --mem=${text}`).memoryMib
   const cases = {
-    '1': 1, '4G': 4_096, '4GB': 4_096, '2t': 2_097_152, '1K': 1, '1025K': 2, '7mb': 7,
+    '1': 1,
+    '4G': 4_096,
+    '4GB': 4_096,
+    '2t': 2_097_152,
+    '1K': 1,
+    '1025K': 2,
+    '7mb': 7,
   }
   for (const [text, expected] of Object.entries(cases)) {
     assert.equal([text, mib(text)], [text, expected])
@@ -134,9 +187,11 @@ slurm('memory: MiB without a unit, K rounded up, integers only, not all of a nod
   }
 })
 
-slurm('memory of a core and memory of a task take each other\'s place', () => {
-  assert.match(faults(script('#SBATCH --mem=5', '#SBATCH --mem-per-cpu=6'))[0]!,
-    'line 3: #SBATCH --mem-per-cpu: it excludes #SBATCH --mem (line 2)')
+slurm("memory of a core and memory of a task take each other's place", () => {
+  assert.match(
+    faults(script('#SBATCH --mem=5', '#SBATCH --mem-per-cpu=6'))[0]!,
+    'line 3: #SBATCH --mem-per-cpu: it excludes #SBATCH --mem (line 2)',
+  )
   assert.equal(options('#SBATCH --mem-per-cpu=6'), { memoryMibPerCore: 6 })
   assert.equal(options('#SBATCH --mem-per-cpu=6', '#GRID --memory 1GiB'), { memoryMib: 1_024 })
 })
@@ -144,7 +199,15 @@ slurm('memory of a core and memory of a task take each other\'s place', () => {
 slurm('array: ranges, steps, lists, a limit, brackets', () => {
   const array = (text: string): unknown => options(`#SBATCH -a ${text}`).array
   assert.equal(array('0-15'), { tasks: [[0, 15]], atOnce: 0 })
-  assert.equal(array('1-7:3,9,2%4'), { tasks: [[1, 2], [4, 4], [7, 7], [9, 9]], atOnce: 4 })
+  assert.equal(array('1-7:3,9,2%4'), {
+    tasks: [
+      [1, 2],
+      [4, 4],
+      [7, 7],
+      [9, 9],
+    ],
+    atOnce: 4,
+  })
   assert.equal(array('[0-3,3-5]%2'), { tasks: [[0, 5]], atOnce: 2 })
   assert.equal(array('[0-3%2]'), { tasks: [[0, 3]], atOnce: 2 })
   assert.equal(array('0-3%0'), { tasks: [[0, 3]], atOnce: 0 })
@@ -173,20 +236,27 @@ slurm('export: names, or the whole environment', () => {
   assert.equal(options('#SBATCH --export=NONE'), {})
   const { environment } = options('#SBATCH --export=A,B=2')
   assert.equal(environment, [{ name: 'A' }, { name: 'B', value: '2' }])
-  assert.equal(options('#SBATCH --export=ALL,A=1'),
-    { wholeEnvironment: true, environment: [{ name: 'A', value: '1' }] })
+  assert.equal(options('#SBATCH --export=ALL,A=1'), {
+    wholeEnvironment: true,
+    environment: [{ name: 'A', value: '1' }],
+  })
 })
 
 slurm('advice is ignored and reported, never in silence', () => {
   const { options: found, ignored } = read(
     '#SBATCH --mail-type=END --mail-user=a@b --nice --nice=5 --threads-per-core=1',
-    '#SBATCH -o out.%j -e err.%j')
+    '#SBATCH -o out.%j -e err.%j',
+  )
   assert.equal(found, {
-    stdoutPath: 'out.%j', stderrPath: 'err.%j', notify: ['end'], notifyTo: 'a@b',
+    stdoutPath: 'out.%j',
+    stderrPath: 'err.%j',
+    notify: ['end'],
+    notifyTo: 'a@b',
   })
-  assert.equal(ignored.map(({ line, option }) => `${line} ${option}`), [
-    '2 #SBATCH --nice', '2 #SBATCH --nice', '2 #SBATCH --threads-per-core',
-  ])
+  assert.equal(
+    ignored.map(({ line, option }) => `${line} ${option}`),
+    ['2 #SBATCH --nice', '2 #SBATCH --nice', '2 #SBATCH --threads-per-core'],
+  )
   assert.match(ignored[1]!.why, 'the order of jobs')
 })
 
@@ -198,19 +268,32 @@ slurm('of mail the start, the end and failures are told', () => {
   assert.equal(told('#SBATCH --mail-type=NONE'), [])
   const { options: found, ignored } = read('#SBATCH --mail-type=REQUEUE --mail-user=ada')
   assert.equal(found, {})
-  assert.equal(ignored.map(({ option }) => option),
-    ['#SBATCH --mail-type', '#SBATCH --mail-user'])
+  assert.equal(
+    ignored.map(({ option }) => option),
+    ['#SBATCH --mail-type', '#SBATCH --mail-user'],
+  )
 })
 
 slurm('[SCRIPT-3] what cannot be honoured is an error with its line; all of them at once', () => {
   assert.equal(
-    faults(script('#SBATCH --tmp=1G', '#SBATCH --constraint=x --gpus=2-3', '#SBATCH -x a',
-      '#SBATCH --exclusive -w b', '#SBATCH --frobnicate --tine=3 -Z stray')).map((text) =>
-      text.split(': ').slice(0, 2).join(': ')),
+    faults(
+      script(
+        '#SBATCH --tmp=1G',
+        '#SBATCH --constraint=x --gpus=2-3',
+        '#SBATCH -x a',
+        '#SBATCH --exclusive -w b',
+        '#SBATCH --frobnicate --tine=3 -Z stray',
+      ),
+    ).map((text) => text.split(': ').slice(0, 2).join(': ')),
     [
-      'line 2: #SBATCH --tmp', 'line 3: #SBATCH --gpus', 'line 3: #SBATCH --constraint',
-      'line 5: #SBATCH --exclusive', 'line 5: #SBATCH -w',
-      'line 6: #SBATCH --frobnicate', 'line 6: #SBATCH --tine', 'line 6: #SBATCH -Z',
+      'line 2: #SBATCH --tmp',
+      'line 3: #SBATCH --gpus',
+      'line 3: #SBATCH --constraint',
+      'line 5: #SBATCH --exclusive',
+      'line 5: #SBATCH -w',
+      'line 6: #SBATCH --frobnicate',
+      'line 6: #SBATCH --tine',
+      'line 6: #SBATCH -Z',
       'line 6: #SBATCH',
     ],
   )
@@ -220,7 +303,10 @@ slurm('[SCRIPT-3] what cannot be honoured is an error with its line; all of them
 slurm('a node alone is a wish where cores are said, a quality of service always', () => {
   const found = read('#SBATCH --exclusive -N 2 --ntasks-per-node=8', '#SBATCH --qos=fast')
   assert.equal(found.options.chunks, [{ nodes: 2, cores: 8, memoryMib: 0, gpus: 0 }])
-  assert.equal(found.ignored.map(({ option }) => option), ['#SBATCH --exclusive', '#SBATCH --qos'])
+  assert.equal(
+    found.ignored.map(({ option }) => option),
+    ['#SBATCH --exclusive', '#SBATCH --qos'],
+  )
   assert.match(faults(script('#SBATCH --exclusive -N 1'))[0]!, 'say how many cores are needed')
 })
 
@@ -228,8 +314,10 @@ slurm('[SCRIPT-5] a whole node is as most nodes of the site where it is handed i
   const node = { cores: 16, memoryMib: 64_000 }
   const whole = (...lines: readonly string[]): JobOptions => {
     assert.equal(readDirectives(script(...lines)).ok, false)
-    const { options: { runVariables: _run, ...rest }, ignored } =
-      assert.accepted(readDirectives(script(...lines), { node }))
+    const {
+      options: { runVariables: _run, ...rest },
+      ignored,
+    } = assert.accepted(readDirectives(script(...lines), { node }))
     assert.ok(ignored.some(({ why }) => why.includes('as most nodes of this site have')))
     return rest
   }
@@ -237,13 +325,17 @@ slurm('[SCRIPT-5] a whole node is as most nodes of the site where it is handed i
   const two = { nodes: 2, cores: 16, memoryMib: 64_000, gpus: 0 }
   assert.equal(whole('#SBATCH --exclusive'), both)
   assert.equal(whole('#SBATCH --exclusive --mem=8G'), { cores: 16, memoryMib: 8_192 })
-  assert.equal(whole('#SBATCH --exclusive --mem-per-cpu=1G'),
-    { cores: 16, memoryMibPerCore: 1_024 })
+  assert.equal(whole('#SBATCH --exclusive --mem-per-cpu=1G'), {
+    cores: 16,
+    memoryMibPerCore: 1_024,
+  })
   assert.equal(whole('#SBATCH --exclusive --mem-per-cpu=8G'), both, 'no more than there is')
   assert.equal(whole('#SBATCH --mem=0 -c 4'), { cores: 4, memoryMib: 64_000 })
   assert.equal(whole('#SBATCH --exclusive -N 2', '#SBATCH --mem=0'), { chunks: [two] })
-  assert.equal(whole('#SBATCH -n 1 --mem=2G', '#SBATCH hetjob', '#SBATCH -N 2 --exclusive --mem=0'),
-    { chunks: [{ nodes: 1, cores: 1, memoryMib: 2_048, gpus: 0 }, two] })
+  assert.equal(
+    whole('#SBATCH -n 1 --mem=2G', '#SBATCH hetjob', '#SBATCH -N 2 --exclusive --mem=0'),
+    { chunks: [{ nodes: 1, cores: 1, memoryMib: 2_048, gpus: 0 }, two] },
+  )
   assert.equal(whole('#BSUB -nnodes 2'), { chunks: [two] })
   assert.equal(whole('#BSUB -nnodes 2 -gpu num=4'), { chunks: [{ ...two, gpus: 4 }] })
   assert.equal([whole('#BSUB -nnodes 1'), whole('#BSUB -x')], [both, both])
@@ -252,8 +344,10 @@ slurm('[SCRIPT-5] a whole node is as most nodes of the site where it is handed i
   assert.equal(whole('#PBS -l nodes=2#excl').chunks, [two])
   assert.equal(whole('#PBS -l nodes=2#excl -l mem=8gb').chunks, [{ ...two, memoryMib: 4_096 }])
   assert.equal(whole('#PBS -l select=2:mpiprocs=8 -l place=excl').chunks, [two])
-  const torque = readDirectives(script('#PBS -l mem=4gb -l naccesspolicy=singlejob'),
-    { node, dialect: 'torque' })
+  const torque = readDirectives(script('#PBS -l mem=4gb -l naccesspolicy=singlejob'), {
+    node,
+    dialect: 'torque',
+  })
   assert.equal(torque.ok && torque.value.options, { cores: 16, memoryMib: 4_096 })
   assert.equal(whole('#BSUB -x -R "span[ptile=4] affinity[core(4)]"'), both)
   assert.equal(whole('#BSUB -nnodes 2 -R "span[hosts=1]"'), { chunks: [two] })
@@ -261,11 +355,13 @@ slurm('[SCRIPT-5] a whole node is as most nodes of the site where it is handed i
   assert.equal(whole('#$ -l exclusive'), both)
   assert.equal(whole('#$ -l exclusive,h_vmem=4G'), { cores: 16, memoryMib: 4_096 })
   const said = assert.accepted(
-    readDirectives(script('#SBATCH --exclusive', '#GRID --cores 2'), { node }))
+    readDirectives(script('#SBATCH --exclusive', '#GRID --cores 2'), { node }),
+  )
   assert.equal(said.options.cores, 2)
   assert.equal(read('#SBATCH --exclusive=user').options, {})
-  assert.equal(read('#BSUB -nnodes 2 -n 8').options,
-    { chunks: [{ nodes: 2, cores: 4, memoryMib: 0, gpus: 0 }] })
+  assert.equal(read('#BSUB -nnodes 2 -n 8').options, {
+    chunks: [{ nodes: 2, cores: 4, memoryMib: 0, gpus: 0 }],
+  })
   const left = readDirectives(script('#SBATCH --exclusive -C fast'), { node })
   assert.equal(!left.ok && left.refusal.faults.map(({ option }) => option), ['#SBATCH -C'])
   assert.match(faults(script('#BSUB -nnodes 0'))[0]!, 'expected a number from 1')
@@ -274,8 +370,10 @@ slurm('[SCRIPT-5] a whole node is as most nodes of the site where it is handed i
 slurm('what names the cluster or its nodes, but asks nothing of them, is advice', () => {
   const found = read('#SBATCH -x n1,n2 -M other --reservation=course --network=x -S 2 -n 4')
   assert.equal(found.options, { cores: 4 })
-  assert.equal(found.ignored.filter(({ option }) => option !== 'note').map(({ option }) => option),
-    ['#SBATCH -x', '#SBATCH -M', '#SBATCH --reservation', '#SBATCH --network', '#SBATCH -S'])
+  assert.equal(
+    found.ignored.filter(({ option }) => option !== 'note').map(({ option }) => option),
+    ['#SBATCH -x', '#SBATCH -M', '#SBATCH --reservation', '#SBATCH --network', '#SBATCH -S'],
+  )
   assert.match(faults(script('#SBATCH --mail-type=START'))[0]!, 'expected NONE, ALL or a list')
 })
 
@@ -290,22 +388,30 @@ slurm('a project may name what is used of it; a kind of GPU may begin with a dig
     const { gpuModel, gpus: count } = options(`#SBATCH --gres=gpu:${text}`)
     return [gpuModel, count]
   }
-  assert.equal(['1080ti:2', '3090:1', '4g.40gb:1', 'a100', '2'].map(gpus),
-    [['1080ti', 2], ['3090', 1], ['4g.40gb', 1], ['a100', 1], [undefined, 2]])
+  assert.equal(['1080ti:2', '3090:1', '4g.40gb:1', 'a100', '2'].map(gpus), [
+    ['1080ti', 2],
+    ['3090', 1],
+    ['4g.40gb', 1],
+    ['a100', 1],
+    [undefined, 2],
+  ])
   assert.equal(faults(script('#SBATCH --gres=gpu:1080ti')).length, 1)
 })
 
 slurm('GPUs of the job and of a node say how many nodes there are', () => {
-  assert.equal(options('#SBATCH --gpus=4 --gpus-per-node=2 -n 8').chunks,
-    [{ nodes: 2, cores: 4, memoryMib: 0, gpus: 2 }])
+  assert.equal(options('#SBATCH --gpus=4 --gpus-per-node=2 -n 8').chunks, [
+    { nodes: 2, cores: 4, memoryMib: 0, gpus: 2 },
+  ])
   assert.match(faults(script('#SBATCH --gpus=5 --gpus-per-node=2'))[0]!, 'expected a multiple')
 })
 
 slurm('a signal before the end is told to the task', () => {
   const value = (text: string): unknown =>
     options(`#SBATCH --signal=${text}`).environment?.[0]?.value
-  assert.equal([value('B:SIGUSR1@90'), value('usr2'), value('10@300')],
-    ['B:USR1@90', 'USR2@60', '10@300'])
+  assert.equal(
+    [value('B:SIGUSR1@90'), value('usr2'), value('10@300')],
+    ['B:USR1@90', 'USR2@60', '10@300'],
+  )
   assert.match(faults(script('#SBATCH --signal=NOSUCH'))[0]!, 'expected a signal such as')
 })
 
@@ -317,11 +423,17 @@ slurm('GPUs of a task need tasks that are counted', () => {
 
 /** Cores and processes of each: what a real Slurm 22.05 gave, and what its srun started. */
 const counted: Readonly<Record<string, readonly [cores: number, processes: number]>> = {
-  '-N 2 --gpus-per-node=4 --ntasks-per-gpu=1': [8, 8], '--gpus=2 --gpus-per-task=1': [2, 2],
-  '-N 1 -B 1:2': [2, 2], '-B 2:4 -n 4': [4, 4], '-n 4 --gpus=4 --ntasks-per-gpu=2': [8, 8],
-  '-N 2 --ntasks-per-gpu=2': [4, 4], '--gpus=4 --cpus-per-gpu=3': [12, 1],
-  '-n 4 --gpus=4 --cpus-per-gpu=3': [12, 4], '-n 2 --gpus-per-task=2 --cpus-per-gpu=3': [12, 2],
-  '--gpus=4 --ntasks-per-gpu=2 --cpus-per-gpu=3': [12, 8], '-N 2 --ntasks-per-node=4': [8, 8],
+  '-N 2 --gpus-per-node=4 --ntasks-per-gpu=1': [8, 8],
+  '--gpus=2 --gpus-per-task=1': [2, 2],
+  '-N 1 -B 1:2': [2, 2],
+  '-B 2:4 -n 4': [4, 4],
+  '-n 4 --gpus=4 --ntasks-per-gpu=2': [8, 8],
+  '-N 2 --ntasks-per-gpu=2': [4, 4],
+  '--gpus=4 --cpus-per-gpu=3': [12, 1],
+  '-n 4 --gpus=4 --cpus-per-gpu=3': [12, 4],
+  '-n 2 --gpus-per-task=2 --cpus-per-gpu=3': [12, 2],
+  '--gpus=4 --ntasks-per-gpu=2 --cpus-per-gpu=3': [12, 8],
+  '-N 2 --ntasks-per-node=4': [8, 8],
 }
 
 slurm('cores and processes are counted together', () => {
@@ -335,8 +447,10 @@ slurm('cores and processes are counted together', () => {
 })
 
 slurm('output to none is output to nowhere', () => {
-  assert.equal(options('#SBATCH -o none -e None -i none'),
-    { stdoutPath: '/dev/null', stderrPath: '/dev/null' })
+  assert.equal(options('#SBATCH -o none -e None -i none'), {
+    stdoutPath: '/dev/null',
+    stderrPath: '/dev/null',
+  })
 })
 
 slurm('GPUs that follow from the number of tasks', () => {
@@ -350,37 +464,54 @@ const grid = suite('#GRID')
 grid('[SCRIPT-4] answers what only one cluster understands, all of a node, and no limit', () => {
   const lines = ['#SBATCH -C haswell -w n1 -n 2', '#SBATCH --mem=0 --time=UNLIMITED']
   assert.equal(faults(script(...lines)).length, 4)
-  const { options: found, ignored } =
-    read(...lines, '#GRID --require true --memory 2GiB --walltime 1h')
+  const { options: found, ignored } = read(
+    ...lines,
+    '#GRID --require true --memory 2GiB --walltime 1h',
+  )
   assert.equal(found, { cores: 2, memoryMib: 2_048, walltimeSeconds: 3_600, requirements: 'true' })
-  assert.equal(ignored.filter(({ why }) => why.includes('you say')).map(({ option }) => option),
-    ['#SBATCH -C', '#SBATCH -w', '#SBATCH --time', '#SBATCH --mem'])
+  assert.equal(
+    ignored.filter(({ why }) => why.includes('you say')).map(({ option }) => option),
+    ['#SBATCH -C', '#SBATCH -w', '#SBATCH --time', '#SBATCH --mem'],
+  )
   const said = { requirements: 'os == "linux"', memoryMib: 5, walltimeSeconds: 60 }
   assert.accepted(readDirectives(script(...lines), { said }))
   assert.equal(faults(script(...lines, '#GRID --require true')).length, 2)
 })
 
 grid('knows each option, with = and with a blank', () => {
-  assert.equal(options(
-    '#GRID --name "two words" --cores=4 --memory 1500MB --walltime 1h30m --array=0-3',
-    '#GRID --in data --in a/b=c --out x/*.csv --out y --budget 1.5 --policy soonest',
-    `#GRID --require 'os == "linux"' --place remote --sites a.example,b.example`,
-    '#GRID --start-within 2:00:00 --env HOME --env X=',
-  ), {
-    name: 'two words', cores: 4, memoryMib: 1_431, walltimeSeconds: 5_400,
-    array: { tasks: [[0, 3]], atOnce: 0 },
-    inputs: [{ path: 'data' }, { path: 'a/b', name: 'c' }], outputs: ['x/*.csv', 'y'],
-    budget: 1_500_000n, policy: 'soonest', requirements: 'os == "linux"', place: 'remote',
-    sites: ['a.example', 'b.example'], startWithinSeconds: 7_200,
-    environment: [{ name: 'HOME' }, { name: 'X', value: '' }],
-  })
+  assert.equal(
+    options(
+      '#GRID --name "two words" --cores=4 --memory 1500MB --walltime 1h30m --array=0-3',
+      '#GRID --in data --in a/b=c --out x/*.csv --out y --budget 1.5 --policy soonest',
+      `#GRID --require 'os == "linux"' --place remote --sites a.example,b.example`,
+      '#GRID --start-within 2:00:00 --env HOME --env X=',
+    ),
+    {
+      name: 'two words',
+      cores: 4,
+      memoryMib: 1_431,
+      walltimeSeconds: 5_400,
+      array: { tasks: [[0, 3]], atOnce: 0 },
+      inputs: [{ path: 'data' }, { path: 'a/b', name: 'c' }],
+      outputs: ['x/*.csv', 'y'],
+      budget: 1_500_000n,
+      policy: 'soonest',
+      requirements: 'os == "linux"',
+      place: 'remote',
+      sites: ['a.example', 'b.example'],
+      startWithinSeconds: 7_200,
+      environment: [{ name: 'HOME' }, { name: 'X', value: '' }],
+    },
+  )
 })
 
 grid('knows until when and for how much, in the words of each scheduler', () => {
   const at = { kind: 'at', hour: 18, minute: 0, second: 0 } as const
   const christmas = { ...at, month: 12, day: 24 }
   assert.equal(options('#GRID --deadline 18:00 --start-by now+1hour --late finish'), {
-    deadline: at, startBy: { kind: 'in', seconds: 3_600 }, late: 'finish',
+    deadline: at,
+    startBy: { kind: 'in', seconds: 3_600 },
+    late: 'finish',
   })
   assert.equal(options('#SBATCH --deadline=12/24-18:00'), { deadline: christmas })
   const lsf = read('#BSUB -t 12:24:18:00')
@@ -412,14 +543,22 @@ grid('refuses bad values, unknown options, missing values and stray words', () =
 
 grid('[SCRIPT-2] wins over #SBATCH wherever it stands, and the last of a kind wins', () => {
   const found = read('#GRID --cores 8', '#SBATCH -c 2 -J slurm', '#SBATCH -c 3')
-  assert.equal([found.options, found.lines], [{ cores: 8, name: 'slurm' }, { cores: 2, name: 3 }])
+  assert.equal(
+    [found.options, found.lines],
+    [
+      { cores: 8, name: 'slurm' },
+      { cores: 2, name: 3 },
+    ],
+  )
 })
 
 grid('a stronger source replaces, variables by name', () => {
   const weak = options('#GRID --in a --env X=1 --env Y=1 --cores 2')
   const strong = joinJobOptions([{ inputs: [{ path: 'b' }] }, { environment: [{ name: 'X' }] }])
   assert.equal(overrideJobOptions(weak, strong), {
-    inputs: [{ path: 'b' }], cores: 2, environment: [{ name: 'Y', value: '1' }, { name: 'X' }],
+    inputs: [{ path: 'b' }],
+    cores: 2,
+    environment: [{ name: 'Y', value: '1' }, { name: 'X' }],
   })
 })
 
@@ -435,28 +574,68 @@ dialects('[SCRIPT-1] the first directive says which, wherever its scheduler look
   assert.equal(dialect('#GRID --cores 2'), undefined)
   assert.equal(options('true', '#PBS -N x', '#$HOME is a comment', '#$ is money'), {})
   const asked = assert.accepted(
-    readDirectives(script('#SBATCH -c 2', '#PBS -l ncpus=3'), { dialect: 'pbs' }))
+    readDirectives(script('#SBATCH -c 2', '#PBS -l ncpus=3'), { dialect: 'pbs' }),
+  )
   assert.equal(asked.options, { cores: 3 })
 })
 
 dialects('are reported as ignored when the first says the same', () => {
   const found = read('#SBATCH -c 2', '#PBS -l ncpus=2')
   assert.equal(found.options, { cores: 2 })
-  assert.equal(found.ignored.map(({ line, option }) => [line, option]), [[3, '#PBS']])
+  assert.equal(
+    found.ignored.map(({ line, option }) => [line, option]),
+    [[3, '#PBS']],
+  )
 })
 
 const anything = suite('any text')
 
 anything('is read or refused, never a failure, and read the same twice', () => {
   const piece = fc.constantFrom(
-    '#SBATCH ', '#GRID ', '#PBS -N x', '--', '-', '=', '"', "'", '\\', '#', ' ', '\t', 'mem',
-    'array', 'time', 'cores', 'in', 'c', 't', '4', '0-9:2%3', ':', '%', '[', ']', ',', 'G', '\0',
-    '\u2028', '__proto__', 'constructor', '\n', 'echo', '\ud800', '-1', '99999999999999999999',
+    '#SBATCH ',
+    '#GRID ',
+    '#PBS -N x',
+    '--',
+    '-',
+    '=',
+    '"',
+    "'",
+    '\\',
+    '#',
+    ' ',
+    '\t',
+    'mem',
+    'array',
+    'time',
+    'cores',
+    'in',
+    'c',
+    't',
+    '4',
+    '0-9:2%3',
+    ':',
+    '%',
+    '[',
+    ']',
+    ',',
+    'G',
+    '\0',
+    '\u2028',
+    '__proto__',
+    'constructor',
+    '\n',
+    'echo',
+    '\ud800',
+    '-1',
+    '99999999999999999999',
   )
-  always(fc.property(fc.array(piece, { maxLength: 60 }), (pieces) => {
-    const text = `#!/bin/sh\n${pieces.join('')}\n`
-    const once = readDirectives(text)
-    assert.equal(readDirectives(text), once)
-    if (!once.ok) assert.ok(once.refusal.faults.length > 0)
-  }), { numRuns: 2_000 })
+  always(
+    fc.property(fc.array(piece, { maxLength: 60 }), (pieces) => {
+      const text = `#!/bin/sh\n${pieces.join('')}\n`
+      const once = readDirectives(text)
+      assert.equal(readDirectives(text), once)
+      if (!once.ok) assert.ok(once.refusal.faults.length > 0)
+    }),
+    { numRuns: 2_000 },
+  )
 })

@@ -1,8 +1,8 @@
 // Tests which of the submitter's variables a job carries, and that a host reads them back.
 
 import { shaped, unshape } from '../../../protocol/base/shape.ts'
-import { jobDocumentShape } from '../../../protocol/rules/jobs/job.ts'
 import { decodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
+import { jobDocumentShape } from '../../../protocol/rules/jobs/job.ts'
 import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
 import { jobDocument } from '../../../protocol/scripts/job-document.ts'
 import { inheritedVariables } from '../../../protocol/scripts/job-environment.ts'
@@ -11,29 +11,47 @@ import { assert, suite } from '../../harness.ts'
 
 const t = suite('variables of a job')
 
-const describe = (options: JobOptions, env: Readonly<Record<string, string>>) => jobDocument({
-  options, env, fallbackName: 'j', script: '#!/bin/sh\n', args: [], dialect: 'slurm',
-  inputs: { treeHash: '', sizeBytes: 0 }, nonce: '0'.repeat(32),
-  user: { name: 'ada', publicKeyHex: '0'.repeat(64) },
-})
+const describe = (options: JobOptions, env: Readonly<Record<string, string>>) =>
+  jobDocument({
+    options,
+    env,
+    fallbackName: 'j',
+    script: '#!/bin/sh\n',
+    args: [],
+    dialect: 'slurm',
+    inputs: { treeHash: '', sizeBytes: 0 },
+    nonce: '0'.repeat(32),
+    user: { name: 'ada', publicKeyHex: '0'.repeat(64) },
+  })
 
 t('any number of variables, long values and functions fit the released format', () => {
   const env = {
     ...Object.fromEntries(Array.from({ length: 2_000 }, (_, n) => [`V${n}`, `${n}`])),
-    'LONG': 'é😀"\n'.repeat(10_000), 'BASH_FUNC_f%%': '() { :; }', 'a.b': 'c', 'LS_STEPS': '9',
+    LONG: 'é😀"\n'.repeat(10_000),
+    'BASH_FUNC_f%%': '() { :; }',
+    'a.b': 'c',
+    LS_STEPS: '9',
   }
-  const environment = [{ name: 'BASH_FUNC_g%%', value: '() { g; }' }, { name: 'X', value: '1' }]
+  const environment = [
+    { name: 'BASH_FUNC_g%%', value: '() { g; }' },
+    { name: 'X', value: '1' },
+  ]
   const document = assert.accepted(describe({ wholeEnvironment: true, environment }, env))
   assert.accepted(shaped(jobDocumentShape, unshape(document)))
   const { named, inherited } = decodeVariables(document)
   assert.equal(Object.fromEntries(inherited), env)
-  assert.equal(Object.fromEntries(named), { 'BASH_FUNC_g%%': '() { g; }', 'X': '1' })
+  assert.equal(Object.fromEntries(named), { 'BASH_FUNC_g%%': '() { g; }', X: '1' })
 })
 
 t('what is not sent is listed, and a named variable that cannot be set is refused', () => {
   const env = {
-    HF_TOKEN: 'abc', MY_SECRET: 'named', HUGE: 'x'.repeat(140_000), SLURM_MPI_TYPE: 'pmix',
-    SLURM_CONF: '/c', HOME: '/h', KEPT: '1',
+    HF_TOKEN: 'abc',
+    MY_SECRET: 'named',
+    HUGE: 'x'.repeat(140_000),
+    SLURM_MPI_TYPE: 'pmix',
+    SLURM_CONF: '/c',
+    HOME: '/h',
+    KEPT: '1',
   }
   const options = { wholeEnvironment: true, environment: [{ name: 'MY_SECRET' }] }
   const { sent, withheld } = inheritedVariables({ options, env })
@@ -43,21 +61,33 @@ t('what is not sent is listed, and a named variable that cannot be set is refuse
 })
 
 t('secrets are told from parameters', () => {
-  const secrets = 'HF_TOKEN GITHUB_TOKEN WANDB_API_KEY AWS_SECRET_ACCESS_KEY AWS_ACCESS_KEY_ID ' +
+  const secrets =
+    'HF_TOKEN GITHUB_TOKEN WANDB_API_KEY AWS_SECRET_ACCESS_KEY AWS_ACCESS_KEY_ID ' +
     'PGPASSWORD MYSQL_PWD DB_PASS apikey SLURM_JWT COMET_KEY CLIENT_SECRET AUTHTOKEN GH_TOKEN_2'
-  const parameters = 'TOKENIZER MAX_TOKENS SORT_KEY USE_KEYPOINTS EOS_TOKEN KEYWORDS PASSES ' +
+  const parameters =
+    'TOKENIZER MAX_TOKENS SORT_KEY USE_KEYPOINTS EOS_TOKEN KEYWORDS PASSES ' +
     'TOKENIZERS_PARALLELISM BYPASS HF_TOKEN_PATH PRIVATE_DATA_DIR MONKEY SECRETION_RATE'
-  assert.equal(secrets.split(' ').filter((name) => !looksSecret(name, 'value')), [])
-  assert.equal(parameters.split(' ').filter((name) => looksSecret(name, 'value')), [])
+  assert.equal(
+    secrets.split(' ').filter((name) => !looksSecret(name, 'value')),
+    [],
+  )
+  assert.equal(
+    parameters.split(' ').filter((name) => looksSecret(name, 'value')),
+    [],
+  )
   assert.ok(looksSecret('DATABASE', 'postgres://ada:word@db/x'), 'a password in a URL')
   assert.ok(looksSecret('DATA_KEY', 'a1'.repeat(16)), 'a random value')
   assert.ok(!looksSecret('SERVER', 'https://db:80/x@y') && !looksSecret('PASS', '2'), 'settings')
 })
 
 t('documents of released versions: inherited variables precede the submission directory', () => {
-  const inheritedOf = (names: string, script = ''): string[] => [...decodeVariables({
-    environment: names.split(' ').map((name) => ({ name, value: '' })), dialect: 'slurm', script,
-  }).inherited.keys()]
+  const inheritedOf = (names: string, script = ''): string[] => [
+    ...decodeVariables({
+      environment: names.split(' ').map((name) => ({ name, value: '' })),
+      dialect: 'slurm',
+      script,
+    }).inherited.keys(),
+  ]
   assert.equal(inheritedOf('SLURM_NTASKS PATH A SLURM_SUBMIT_DIR B'), ['PATH', 'A'])
   assert.equal(inheritedOf('PATH A', '#!/bin/sh\n#SBATCH --export=ALL\n'), ['PATH', 'A'])
   assert.equal(inheritedOf('PATH A', '#!/bin/sh\n#$ -cwd -V\n'), ['PATH', 'A'])

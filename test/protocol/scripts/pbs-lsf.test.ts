@@ -13,155 +13,264 @@ function meant(dialect: Dialect, script: string): string {
   const { name, cores, memoryMib, walltimeSeconds, gpus, chunks, array, licences, queue } =
     read.value.options
   const words = [
-    name, cores && `${cores}c`, memoryMib && `${memoryMib}M`, gpus && `${gpus}g`,
+    name,
+    cores && `${cores}c`,
+    memoryMib && `${memoryMib}M`,
+    gpus && `${gpus}g`,
     walltimeSeconds && `${walltimeSeconds}s`,
     chunks?.map((one) => `${one.nodes}x${one.cores}c${one.memoryMib}M${one.gpus}g`).join('+'),
     array && `[${array.tasks.map((range) => range.join('-')).join()}]%${array.atOnce}`,
-    licences?.map((one) => `${one.name}:${one.count}`).join(), queue,
+    licences?.map((one) => `${one.name}:${one.count}`).join(),
+    queue,
   ]
   return words.filter((word) => word !== undefined && word !== 0).join(' ')
 }
 
 function holds(dialect: Dialect, cases: readonly (readonly [string, string])[]): void {
   const got = cases.map(([script]) => [script, meant(dialect, script)])
-  assert.equal(got, cases.map(([script, words]) => [script, words]))
+  assert.equal(
+    got,
+    cases.map(([script, words]) => [script, words]),
+  )
 }
 
-t('PBS Pro', () => holds('pbs', [
-  ['#PBS -l ncpus=4,mem=8gb -N a', 'a 4c 8192M'],
-  ['  #PBS -N indented', 'indented'], ['#PBS-N joined', 'joined'], ['# PBS -N x', ''],
-  ['#PBS -N a\n#PBS -N b', 'b'], ['#PBS -l mem=1gb\n#PBS -l mem=2gb', '1024M'],
-  ['#PBS -l walltime=90', '90s'], ['#PBS -l walltime=1:30', '90s'],
-  ['#PBS -l walltime=1:2:3', '3723s'], ['#PBS -l walltime=9.6', '10s'],
-  ['#PBS -l walltime=1:0:0:0', 'refused line 1: #PBS -l walltime: expected seconds, M:S or H:M:S ' +
-    "such as 24:00:00, got '1:0:0:0'"],
-  ['#PBS -l select=2:ncpus=4:mem=8gb+1:ncpus=16:ngpus=1', '2x4c8192M0g+1x16c0M1g'],
-  ['#PBS -l select=1:ncpus=4:mem=100mb', '4c 100M'], ['#PBS -l select=3', '3x1c0M0g'],
-  ['#PBS -l select=2:ncpus=4 -l place=pack', '8c'],
-  ['#PBS -l select=2:ncpus=4 -l place=scatter', '2x4c0M0g'],
-  ['#PBS -l nodes=2:ppn=4,mem=4gb', '2x4c2048M0g'], ['#PBS -l nodes=1:ppn=8', '8c'],
-  ['#PBS -J 1-9:4', '[1-1,5-5,9-9]%0'], ['#PBS -J 1-10%3', '[1-10]%3'],
-  ['#PBS -J 5', "refused line 1: #PBS -J: expected a run such as 1-100:2, got '5'"],
-  ['#PBS -N a # note', "refused line 1: #PBS: a comment after options is an error for qsub: '# " +
-    "note'; remove it"],
-  ['#PBS -l select=1:ncpus=2 -l mem=1gb', 'refused line 1: #PBS -l mem: qsub refuses it beside ' +
-    'select (#PBS -l select); put it into the chunk'],
-  ['#PBS -l select=2:ncpus=4 -l place=scatter:excl,filesystems=home:data', '2x4c0M0g'],
-  ['#GRID --require true\n#PBS -l select=2:ncpus=4:model=x', '2x4c0M0g'],
-  ['#PBS -l select=1:ncpus=4:ngpus=1:gpu_type=v100', '4c 1g'],
-  ['#PBS -N a \\\n-q long\n#PBS -l ncpus=2', 'a 2c long'],
-  ['#PBS -jVNx', 'refused line 1: #PBS -j: ' +
-    "expected oe, eo or n, got 'VNx'"],
-  ['#PBS -Vr n -hN x', 'x'], ['#PBS -Z', 'refused line 1: #PBS -Z: there is no such option'],
-  ['echo a\n#PBS -N late', ''], [': a\n#PBS -N colon', 'colon'], ['\n\n#PBS -N blank', 'blank'],
-  ['cat <<E\n#PBS -N here\nE', ''], ['#PBS -N "q"', 'q'],
-  ['#PBS -N "a', 'refused line 1: #PBS: a ' +
-    'quote that is not closed'],
-  ['#PBS -l mem=1000', '1M'], ['#PBS -l mem=2gw', '16384M'], ['#PBS -l mem=4G', '4096M'],
-  ['#PBS -l ncpus=4,wd -l storage=gdata/a+scratch/b', '4c'],
-  ['#PBS -l mppwidth=40,mppnppn=16,mppdepth=2,mppmem=1gb', '2x32c16384M0g+1x16c8192M0g'],
-  ['#PBS -l select=1:ngpus=1:gpu_model=any', '1c 1g'],
-  ['#PBS -q q1@server', 'q1'], ['#PBS -l cput=10', ''],
-  ['#PBS -l nodes=2:ppn=4,ncpus=16', '2x8c0M0g'], ['#PBS -l nodes=2:ppn=2:cpp=3', '2x6c0M0g'],
-  ['#PBS -l nodes=1:ppn=4+1:ppn=2,ncpus=12', '1x8c0M0g+1x4c0M0g'],
-  ['#PBS -l nodes=2:ppn=4,ncpus=8', '2x4c0M0g'], ['#PBS -l nodes=2,ncpus=8', '2x4c0M0g'],
-  ['#PBS -l select=1:ncpus=4:mpiprocs=0', '4c'],
-  ['#PBS -l select=2:ncpus=4:ncpus=2',
-    "refused line 1: #PBS -l select: ncpus stands twice in the chunk '2:ncpus=4:ncpus=2'"],
-  ['#PBS -N .a', '.a'], ['#PBS -N "a b"', 'refused line 1: #PBS -N: expected a name without ' +
-    "blanks that begins with a letter, a digit or one of _.+-, got 'a b'"],
-  ['#PBS -l walltime=99999:00:00', 'refused line 1: #PBS -l walltime: expected at most 366 days ' +
-    "(#GRID --walltime counts over it), got '99999:00:00'"],
-  ['#GRID --walltime 3h\n#PBS -l walltime=99999:00:00', '10800s'],
-  ['#PBS -l mem=1.5gb',
-    'refused line 1: #PBS -l mem: expected an integer with b, kb, mb, gb or tb ' +
-    "such as 4gb, got '1.5gb'"],
-]))
+t('PBS Pro', () =>
+  holds('pbs', [
+    ['#PBS -l ncpus=4,mem=8gb -N a', 'a 4c 8192M'],
+    ['  #PBS -N indented', 'indented'],
+    ['#PBS-N joined', 'joined'],
+    ['# PBS -N x', ''],
+    ['#PBS -N a\n#PBS -N b', 'b'],
+    ['#PBS -l mem=1gb\n#PBS -l mem=2gb', '1024M'],
+    ['#PBS -l walltime=90', '90s'],
+    ['#PBS -l walltime=1:30', '90s'],
+    ['#PBS -l walltime=1:2:3', '3723s'],
+    ['#PBS -l walltime=9.6', '10s'],
+    [
+      '#PBS -l walltime=1:0:0:0',
+      'refused line 1: #PBS -l walltime: expected seconds, M:S or H:M:S ' +
+        "such as 24:00:00, got '1:0:0:0'",
+    ],
+    ['#PBS -l select=2:ncpus=4:mem=8gb+1:ncpus=16:ngpus=1', '2x4c8192M0g+1x16c0M1g'],
+    ['#PBS -l select=1:ncpus=4:mem=100mb', '4c 100M'],
+    ['#PBS -l select=3', '3x1c0M0g'],
+    ['#PBS -l select=2:ncpus=4 -l place=pack', '8c'],
+    ['#PBS -l select=2:ncpus=4 -l place=scatter', '2x4c0M0g'],
+    ['#PBS -l nodes=2:ppn=4,mem=4gb', '2x4c2048M0g'],
+    ['#PBS -l nodes=1:ppn=8', '8c'],
+    ['#PBS -J 1-9:4', '[1-1,5-5,9-9]%0'],
+    ['#PBS -J 1-10%3', '[1-10]%3'],
+    ['#PBS -J 5', "refused line 1: #PBS -J: expected a run such as 1-100:2, got '5'"],
+    [
+      '#PBS -N a # note',
+      "refused line 1: #PBS: a comment after options is an error for qsub: '# " +
+        "note'; remove it",
+    ],
+    [
+      '#PBS -l select=1:ncpus=2 -l mem=1gb',
+      'refused line 1: #PBS -l mem: qsub refuses it beside ' +
+        'select (#PBS -l select); put it into the chunk',
+    ],
+    ['#PBS -l select=2:ncpus=4 -l place=scatter:excl,filesystems=home:data', '2x4c0M0g'],
+    ['#GRID --require true\n#PBS -l select=2:ncpus=4:model=x', '2x4c0M0g'],
+    ['#PBS -l select=1:ncpus=4:ngpus=1:gpu_type=v100', '4c 1g'],
+    ['#PBS -N a \\\n-q long\n#PBS -l ncpus=2', 'a 2c long'],
+    ['#PBS -jVNx', 'refused line 1: #PBS -j: ' + "expected oe, eo or n, got 'VNx'"],
+    ['#PBS -Vr n -hN x', 'x'],
+    ['#PBS -Z', 'refused line 1: #PBS -Z: there is no such option'],
+    ['echo a\n#PBS -N late', ''],
+    [': a\n#PBS -N colon', 'colon'],
+    ['\n\n#PBS -N blank', 'blank'],
+    ['cat <<E\n#PBS -N here\nE', ''],
+    ['#PBS -N "q"', 'q'],
+    ['#PBS -N "a', 'refused line 1: #PBS: a ' + 'quote that is not closed'],
+    ['#PBS -l mem=1000', '1M'],
+    ['#PBS -l mem=2gw', '16384M'],
+    ['#PBS -l mem=4G', '4096M'],
+    ['#PBS -l ncpus=4,wd -l storage=gdata/a+scratch/b', '4c'],
+    ['#PBS -l mppwidth=40,mppnppn=16,mppdepth=2,mppmem=1gb', '2x32c16384M0g+1x16c8192M0g'],
+    ['#PBS -l select=1:ngpus=1:gpu_model=any', '1c 1g'],
+    ['#PBS -q q1@server', 'q1'],
+    ['#PBS -l cput=10', ''],
+    ['#PBS -l nodes=2:ppn=4,ncpus=16', '2x8c0M0g'],
+    ['#PBS -l nodes=2:ppn=2:cpp=3', '2x6c0M0g'],
+    ['#PBS -l nodes=1:ppn=4+1:ppn=2,ncpus=12', '1x8c0M0g+1x4c0M0g'],
+    ['#PBS -l nodes=2:ppn=4,ncpus=8', '2x4c0M0g'],
+    ['#PBS -l nodes=2,ncpus=8', '2x4c0M0g'],
+    ['#PBS -l select=1:ncpus=4:mpiprocs=0', '4c'],
+    [
+      '#PBS -l select=2:ncpus=4:ncpus=2',
+      "refused line 1: #PBS -l select: ncpus stands twice in the chunk '2:ncpus=4:ncpus=2'",
+    ],
+    ['#PBS -N .a', '.a'],
+    [
+      '#PBS -N "a b"',
+      'refused line 1: #PBS -N: expected a name without ' +
+        "blanks that begins with a letter, a digit or one of _.+-, got 'a b'",
+    ],
+    [
+      '#PBS -l walltime=99999:00:00',
+      'refused line 1: #PBS -l walltime: expected at most 366 days ' +
+        "(#GRID --walltime counts over it), got '99999:00:00'",
+    ],
+    ['#GRID --walltime 3h\n#PBS -l walltime=99999:00:00', '10800s'],
+    [
+      '#PBS -l mem=1.5gb',
+      'refused line 1: #PBS -l mem: expected an integer with b, kb, mb, gb or tb ' +
+        "such as 4gb, got '1.5gb'",
+    ],
+  ]),
+)
 
-t('Torque', () => holds('torque', [
-  ['#PBS -l nodes=2:ppn=4+1:ppn=8', '2x4c0M0g+1x8c0M0g'], ['#PBS -l mem=1gb -l mem=2gb', '2048M'],
-  ['#PBS -t 0-4,9%2', '[0-4,9-9]%2'], ['#PBS -l walltime=1:0:0:0', '86400s'],
-  ['#PBS -N a # note', 'a'], ['#PBS -l nodes=1:ppn=4:gpus=2', '4c 2g'], ['#PBS -t 3', '[3-3]%0'],
-  ['#PBS -l nodes=2:ppn=4,pmem=1gb', '2x4c4096M0g'], ['#PBS -l procs=8', '8c'],
-  ['#PBS -l vmem=2gb', '2048M'], ['#PBS -l mem=1gb,vmem=2gb', '1024M'],
-  ['#PBS -l nodes=1:ppn=2#shared', '2c'],
-  ['#PBS -l nodes=n01',
-    'refused line 1: #PBS -l nodes n01: n01 names something of one cluster, and the job may run ' +
-    'at another: say what it needs with --require, which counts over it (--require true: nothing)'],
-  ['#GRID --require true\n#PBS -l nodes=2:ppn=4:intel', '2x4c0M0g'],
-  ['#PBS -l qos=flex,nodes=1:ppn=2#excl', '2c'],
-  ['#PBS -l nodes=1:ppn=2,naccesspolicy=singlejob -u eve', '2c'],
-]))
+t('Torque', () =>
+  holds('torque', [
+    ['#PBS -l nodes=2:ppn=4+1:ppn=8', '2x4c0M0g+1x8c0M0g'],
+    ['#PBS -l mem=1gb -l mem=2gb', '2048M'],
+    ['#PBS -t 0-4,9%2', '[0-4,9-9]%2'],
+    ['#PBS -l walltime=1:0:0:0', '86400s'],
+    ['#PBS -N a # note', 'a'],
+    ['#PBS -l nodes=1:ppn=4:gpus=2', '4c 2g'],
+    ['#PBS -t 3', '[3-3]%0'],
+    ['#PBS -l nodes=2:ppn=4,pmem=1gb', '2x4c4096M0g'],
+    ['#PBS -l procs=8', '8c'],
+    ['#PBS -l vmem=2gb', '2048M'],
+    ['#PBS -l mem=1gb,vmem=2gb', '1024M'],
+    ['#PBS -l nodes=1:ppn=2#shared', '2c'],
+    [
+      '#PBS -l nodes=n01',
+      'refused line 1: #PBS -l nodes n01: n01 names something of one cluster, and the job may run ' +
+        'at another: say what it needs with --require, which counts over it (--require true: nothing)',
+    ],
+    ['#GRID --require true\n#PBS -l nodes=2:ppn=4:intel', '2x4c0M0g'],
+    ['#PBS -l qos=flex,nodes=1:ppn=2#excl', '2c'],
+    ['#PBS -l nodes=1:ppn=2,naccesspolicy=singlejob -u eve', '2c'],
+  ]),
+)
 
 t('a directive with a dash of a word processor is refused, by its own scheduler', () => {
   const faults = (line: string): unknown => {
     const read = readDirectives(`#!/bin/sh\n${line}\n`)
     return !read.ok && read.refusal.faults.map(describeFault)
   }
-  const lines = ['#$ –pe smp 8', '#PBS –l ncpus=4', '#BSUB –n 8', '#BSUB -J a –n 8',
-    '#PBS -t 1-4 –N x', '#$ -N a —cwd', '#PBS -N a −l ncpus=2']
-  assert.equal(lines.map(faults), lines.map((line) => {
-    const word = /[–—−]\w+/.exec(line)![0]
-    const prefix = line.split(' ')[0]!
-    return [`line 2: ${prefix}: '${word}' begins with a dash that is no - (word processors make ` +
-      'it): type it anew']
-  }))
+  const lines = [
+    '#$ –pe smp 8',
+    '#PBS –l ncpus=4',
+    '#BSUB –n 8',
+    '#BSUB -J a –n 8',
+    '#PBS -t 1-4 –N x',
+    '#$ -N a —cwd',
+    '#PBS -N a −l ncpus=2',
+  ]
+  assert.equal(
+    lines.map(faults),
+    lines.map((line) => {
+      const word = /[–—−]\w+/.exec(line)![0]
+      const prefix = line.split(' ')[0]!
+      return [
+        `line 2: ${prefix}: '${word}' begins with a dash that is no - (word processors make ` +
+          'it): type it anew',
+      ]
+    }),
+  )
 })
 
 t('a name, project or queue that is refused is mended by one that is said for gridnode', () => {
-  const lines = ['#PBS -N "my job" -A "my project"', '#BSUB -P "my project"', '#$ -N a:b -P a:b',
-    '#SBATCH -A "my project" -p "a;b"']
+  const lines = [
+    '#PBS -N "my job" -A "my project"',
+    '#BSUB -P "my project"',
+    '#$ -N a:b -P a:b',
+    '#SBATCH -A "my project" -p "a;b"',
+  ]
   const said = '#GRID --name x --project y --queue z'
   const found = lines.map((line) => {
     const bare = readDirectives(`#!/bin/sh\n${line}\n`)
     const mended = assert.accepted(readDirectives(`#!/bin/sh\n${said}\n${line}\n`))
     return [bare.ok, mended.options.name, mended.options.project, mended.options.queue]
   })
-  assert.equal(found, lines.map(() => [false, 'x', 'y', 'z']))
+  assert.equal(
+    found,
+    lines.map(() => [false, 'x', 'y', 'z']),
+  )
 })
 
-t('LSF', () => holds('lsf', [
-  ['#BSUB -J a -n 4 -W 1:30', 'a 4c 5400s'], ['# BSUB -J a', 'a'], ['  #  BSUB -J a', 'a'],
-  ['#BSUB-J a', 'a'], ['#BSUB a -J b', ''], ['ls\n#BSUB -J late', 'late'],
-  ['#BSUB -J a # -q b', 'a'], ['#BSUB -J a#b', 'a#b'], ['#BSUB -n4 -Jx -qlong', 'x 4c long'],
-  ['#BSUB -n 2\n#BSUB -n 4', '2c'], ['#BSUB -W 90', '5400s'], ['#BSUB -W 1:00/host', '3600s'],
-  ['#BSUB -M 2048', '2M'], ['#BSUB -M 4GB', '4096M'], ['#BSUB -R rusage[mem=4000]', '4000M'],
-  ['#BSUB -R "rusage[mem=4000] span[hosts=1]" -n 8', '8c 4000M'],
-  ['#BSUB -n 16 -R span[ptile=8]', '2x8c0M0g'],
-  ['#BSUB -n 5 -R span[ptile=2]', '2x2c0M0g+1x1c0M0g'],
-  ['#BSUB -R rusage[mem=100]\n#BSUB -R span[hosts=1]', '100M'],
-  ['#BSUB -R "rusage[mem=1GB:lic=2]"', '1024M lic:2'], ['#BSUB -R "select[mem>500]"', '500M'],
-  ['#BSUB -R "1*{span[hosts=1]} + 8*{span[ptile=4]}"', '1x1c0M0g+2x4c0M0g'],
-  ['#BSUB -n 2 -R affinity[core(4)]', '8c'], ['#BSUB -gpu num=2:mode=shared', '2g'],
-  ['#BSUB -J "a[1-9:4]%2"', 'a [1-1,5-5,9-9]%2'], ['#BSUB -J [1-3]', '[1-3]%0'],
-  ['#BSUB -J a[1,3-5]', 'a [1-1,3-5]%0'], ['#BSUB -n 4,8', '4c'], ['#BSUB -q "a b"', 'a'],
-  ['#BSUB -J "two words" -n 2', 'two words 2c'], ['#BSUB -n 2 \\\n -J joined', 'joined 2c'],
-  ["#BSUB -R'rusage[mem=10]'", '10M'], ['#BSUB -oo out -n 3', '3c'], ['#BSUB -J a\r', 'a'],
-  ['#BSUB -n 4 -x -a openmpi', '4c'], ['#GRID --cores 8\n#BSUB -nnodes 1', '8c'],
-  ['#BSUB -nnodes 2 -alloc_flags smt4', 'refused line 1: #BSUB -nnodes: nodes differ, and no ' +
-    'gridnode runs here that would tell how large they are: say how many cores are needed ' +
-    '(#GRID --cores does)'],
-  ['#BSUB -n x', "refused line 1: #BSUB -n: expected a number of slots such as 4 or 4,8, got 'x'"],
-  ['#BSUB -y 3', 'refused line 1: #BSUB -y: there is no such option'],
-  ['#BSUB -n 4 -gpu num=1/task', '4c 4g'], ['#BSUB -n 4 -gpu num=1/host', '4c 1g'],
-  ['#BSUB -n 8 -gpu "num=1/task" -R "span[ptile=4]"', '2x4c0M4g'],
-  ['#BSUB -n 8 -R "rusage[mem=4G/task] span[ptile=4]"', '2x4c16384M0g'],
-  ['#BSUB -n 8 -R "rusage[mem=4G/job] span[ptile=4]"', '2x4c2048M0g'],
-  ['#BSUB -n 8 -R "rusage[mem=4G/host] span[ptile=4]"', '2x4c4096M0g'],
-  ['#BSUB -n 6 -R "rusage[ngpus_physical=1/task:lic=1/task] span[ptile=4]"',
-    '1x4c0M4g+1x2c0M2g lic:6'],
-  ['#BSUB -n 8 -R "rusage[lic=1/host] span[ptile=4]"', '2x4c0M0g lic:2'],
-  ['#BSUB -n 8 -R "rusage[lic=3] span[ptile=4]"', '2x4c0M0g lic:3'],
-  ['#BSUB -R "rusage[ngpus_shared=20]"', 'refused line 1: #BSUB -R rusage: ngpus_shared counts ' +
-    'parts of GPUs: ask for whole ones with -gpu num=1 (#GRID --gpus counts over it)'],
-  ['#GRID --gpus 1\n#BSUB -R "rusage[ngpus_shared=20]"', '1g'],
-  ['#BSUB -gpu num=1::mode=shared:mps=no: -R "rusage[mem=10,ngpus_excl_p=0,]"', '10M 1g'],
-  ['#BSUB -n 8 -R span[block=1]', '8c'], ['#BSUB -n 2 -extsched X[] -csm y -Q 3 -U res', '2c'],
-  ['#BSUB -n 2 -R "select[mem < 2TB]"', '2c'],
-  ['#BSUB -n 2 stray -J a',
-    "refused line 1: #BSUB: 'stray' belongs to no option: bsub would read " +
-    'none of the options after it'],
-]))
+t('LSF', () =>
+  holds('lsf', [
+    ['#BSUB -J a -n 4 -W 1:30', 'a 4c 5400s'],
+    ['# BSUB -J a', 'a'],
+    ['  #  BSUB -J a', 'a'],
+    ['#BSUB-J a', 'a'],
+    ['#BSUB a -J b', ''],
+    ['ls\n#BSUB -J late', 'late'],
+    ['#BSUB -J a # -q b', 'a'],
+    ['#BSUB -J a#b', 'a#b'],
+    ['#BSUB -n4 -Jx -qlong', 'x 4c long'],
+    ['#BSUB -n 2\n#BSUB -n 4', '2c'],
+    ['#BSUB -W 90', '5400s'],
+    ['#BSUB -W 1:00/host', '3600s'],
+    ['#BSUB -M 2048', '2M'],
+    ['#BSUB -M 4GB', '4096M'],
+    ['#BSUB -R rusage[mem=4000]', '4000M'],
+    ['#BSUB -R "rusage[mem=4000] span[hosts=1]" -n 8', '8c 4000M'],
+    ['#BSUB -n 16 -R span[ptile=8]', '2x8c0M0g'],
+    ['#BSUB -n 5 -R span[ptile=2]', '2x2c0M0g+1x1c0M0g'],
+    ['#BSUB -R rusage[mem=100]\n#BSUB -R span[hosts=1]', '100M'],
+    ['#BSUB -R "rusage[mem=1GB:lic=2]"', '1024M lic:2'],
+    ['#BSUB -R "select[mem>500]"', '500M'],
+    ['#BSUB -R "1*{span[hosts=1]} + 8*{span[ptile=4]}"', '1x1c0M0g+2x4c0M0g'],
+    ['#BSUB -n 2 -R affinity[core(4)]', '8c'],
+    ['#BSUB -gpu num=2:mode=shared', '2g'],
+    ['#BSUB -J "a[1-9:4]%2"', 'a [1-1,5-5,9-9]%2'],
+    ['#BSUB -J [1-3]', '[1-3]%0'],
+    ['#BSUB -J a[1,3-5]', 'a [1-1,3-5]%0'],
+    ['#BSUB -n 4,8', '4c'],
+    ['#BSUB -q "a b"', 'a'],
+    ['#BSUB -J "two words" -n 2', 'two words 2c'],
+    ['#BSUB -n 2 \\\n -J joined', 'joined 2c'],
+    ["#BSUB -R'rusage[mem=10]'", '10M'],
+    ['#BSUB -oo out -n 3', '3c'],
+    ['#BSUB -J a\r', 'a'],
+    ['#BSUB -n 4 -x -a openmpi', '4c'],
+    ['#GRID --cores 8\n#BSUB -nnodes 1', '8c'],
+    [
+      '#BSUB -nnodes 2 -alloc_flags smt4',
+      'refused line 1: #BSUB -nnodes: nodes differ, and no ' +
+        'gridnode runs here that would tell how large they are: say how many cores are needed ' +
+        '(#GRID --cores does)',
+    ],
+    [
+      '#BSUB -n x',
+      "refused line 1: #BSUB -n: expected a number of slots such as 4 or 4,8, got 'x'",
+    ],
+    ['#BSUB -y 3', 'refused line 1: #BSUB -y: there is no such option'],
+    ['#BSUB -n 4 -gpu num=1/task', '4c 4g'],
+    ['#BSUB -n 4 -gpu num=1/host', '4c 1g'],
+    ['#BSUB -n 8 -gpu "num=1/task" -R "span[ptile=4]"', '2x4c0M4g'],
+    ['#BSUB -n 8 -R "rusage[mem=4G/task] span[ptile=4]"', '2x4c16384M0g'],
+    ['#BSUB -n 8 -R "rusage[mem=4G/job] span[ptile=4]"', '2x4c2048M0g'],
+    ['#BSUB -n 8 -R "rusage[mem=4G/host] span[ptile=4]"', '2x4c4096M0g'],
+    [
+      '#BSUB -n 6 -R "rusage[ngpus_physical=1/task:lic=1/task] span[ptile=4]"',
+      '1x4c0M4g+1x2c0M2g lic:6',
+    ],
+    ['#BSUB -n 8 -R "rusage[lic=1/host] span[ptile=4]"', '2x4c0M0g lic:2'],
+    ['#BSUB -n 8 -R "rusage[lic=3] span[ptile=4]"', '2x4c0M0g lic:3'],
+    [
+      '#BSUB -R "rusage[ngpus_shared=20]"',
+      'refused line 1: #BSUB -R rusage: ngpus_shared counts ' +
+        'parts of GPUs: ask for whole ones with -gpu num=1 (#GRID --gpus counts over it)',
+    ],
+    ['#GRID --gpus 1\n#BSUB -R "rusage[ngpus_shared=20]"', '1g'],
+    ['#BSUB -gpu num=1::mode=shared:mps=no: -R "rusage[mem=10,ngpus_excl_p=0,]"', '10M 1g'],
+    ['#BSUB -n 8 -R span[block=1]', '8c'],
+    ['#BSUB -n 2 -extsched X[] -csm y -Q 3 -U res', '2c'],
+    ['#BSUB -n 2 -R "select[mem < 2TB]"', '2c'],
+    [
+      '#BSUB -n 2 stray -J a',
+      "refused line 1: #BSUB: 'stray' belongs to no option: bsub would read " +
+        'none of the options after it',
+    ],
+  ]),
+)
 
 t('Grid Engine: a limit that only warns is a signal, or the walltime where none is said', () => {
   const signal = (line: string): unknown => {
@@ -199,26 +308,47 @@ t('what may be meant otherwise is noted: cores of a bare chunk, memory of slots'
 
 t('which PBS a script was written for', () => {
   const flavour = (line: string): unknown => dialectOf(`#!/bin/sh\n${line}\n`, undefined)
-  const torque = ['#PBS -t 1-4', '#PBS -l nodes=1:ppn=4 # a comment', '#PBS -l procs=8',
-    '#PBS -l walltime=1:0:0:0', '#PBS -l nodes=1:gpus=2']
-  const pro = ['#PBS -l nodes=1:ppn=4', '#PBS -l select=2 # a comment', '#PBS -P abc -l pmem=1gb',
-    '#PBS -lselect=1:ncpus=2 -l pvmem=9gb', '#PBS -l ncpus=4,pmem=1gb']
-  assert.equal(torque.map(flavour), torque.map(() => 'torque'))
-  assert.equal(pro.map(flavour), pro.map(() => 'pbs'))
+  const torque = [
+    '#PBS -t 1-4',
+    '#PBS -l nodes=1:ppn=4 # a comment',
+    '#PBS -l procs=8',
+    '#PBS -l walltime=1:0:0:0',
+    '#PBS -l nodes=1:gpus=2',
+  ]
+  const pro = [
+    '#PBS -l nodes=1:ppn=4',
+    '#PBS -l select=2 # a comment',
+    '#PBS -P abc -l pmem=1gb',
+    '#PBS -lselect=1:ncpus=2 -l pvmem=9gb',
+    '#PBS -l ncpus=4,pmem=1gb',
+  ]
+  assert.equal(
+    torque.map(flavour),
+    torque.map(() => 'torque'),
+  )
+  assert.equal(
+    pro.map(flavour),
+    pro.map(() => 'pbs'),
+  )
 })
 
 t('a PBS job is waited for whatever server its id names', () => {
   const line = '#PBS -W depend=afterok:1.host@host:2.host,afterany:3@host\n'
   const read = assert.accepted(readDirectives(line, { dialect: 'pbs' }))
-  assert.equal(read.options.dependencies!.list.map(({ kind, job }) => `${kind} ${job}`),
-    ['afterok 1', 'afterok 2', 'afterany 3'])
+  assert.equal(
+    read.options.dependencies!.list.map(({ kind, job }) => `${kind} ${job}`),
+    ['afterok 1', 'afterok 2', 'afterany 3'],
+  )
 })
 
 t('an LSF array may wait for another task by task', () => {
   const read = assert.accepted(
-    readDirectives('#BSUB -J b[1-5] -w "done(a[*])"\n', { dialect: 'lsf' }))
-  assert.equal(read.options.dependencies!.list.map(({ kind, job }) => [kind, job]),
-    [['aftercorr', 'a']])
+    readDirectives('#BSUB -J b[1-5] -w "done(a[*])"\n', { dialect: 'lsf' }),
+  )
+  assert.equal(
+    read.options.dependencies!.list.map(({ kind, job }) => [kind, job]),
+    [['aftercorr', 'a']],
+  )
 })
 
 t('processes of a PBS chunk are mpiprocs, else one, whatever its cores', () => {
@@ -239,8 +369,10 @@ t('threads of a PBS process are those of the first chunk', () => {
     const read = assert.accepted(readDirectives(`#!/bin/sh\n${line}\n`, { dialect: 'pbs' }))
     return read.options.environment?.map(({ name, value }) => `${name}=${value}`).join(' ')
   }
-  assert.equal(threads('#PBS -l select=1:ncpus=8:ompthreads=4+2:ncpus=2:ompthreads=1'),
-    'NCPUS=4 OMP_NUM_THREADS=4')
+  assert.equal(
+    threads('#PBS -l select=1:ncpus=8:ompthreads=4+2:ncpus=2:ompthreads=1'),
+    'NCPUS=4 OMP_NUM_THREADS=4',
+  )
   assert.equal(threads('#PBS -l select=2:ncpus=8 -l place=pack'), 'NCPUS=8 OMP_NUM_THREADS=8')
   assert.equal(threads('#PBS -l select=2:ncpus=8'), undefined)
 })

@@ -4,7 +4,10 @@
 import { readDirectives } from '../../../protocol/scripts/directives.ts'
 import { describeFault } from '../../../protocol/scripts/options/reading.ts'
 import {
-  asksOf, templateFile, templateNames, wrongAnswers,
+  asksOf,
+  templateFile,
+  templateNames,
+  wrongAnswers,
 } from '../../../protocol/scripts/site-templates.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -20,16 +23,27 @@ const script = `#!/bin/sh
 
 t('without answers the defaults count, and the script is handed in as it is', () => {
   const { options, lines } = assert.accepted(readDirectives(script))
-  assert.equal([options.cores, options.environment, lines.cores],
-    [4, [{ name: 'MODEL', value: 'small one' }], 3])
-  assert.equal(asksOf(script).map(({ name, isVariable }) => [name, isVariable]),
-    [['cores', false], ['MODEL', true], ['STEPS', true]])
+  assert.equal(
+    [options.cores, options.environment, lines.cores],
+    [4, [{ name: 'MODEL', value: 'small one' }], 3],
+  )
+  assert.equal(
+    asksOf(script).map(({ name, isVariable }) => [name, isVariable]),
+    [
+      ['cores', false],
+      ['MODEL', true],
+      ['STEPS', true],
+    ],
+  )
 })
 
 t('answers that were not asked for are told of, the last one counts', () => {
   const env = (value: string) => ({ name: 'env', value })
   const wrong = wrongAnswers(asksOf(script), [
-    { name: 'cores', value: '65' }, env('MODEL=huge'), env('MODEL=$(id)'), env('STEPS='),
+    { name: 'cores', value: '65' },
+    env('MODEL=huge'),
+    env('MODEL=$(id)'),
+    env('STEPS='),
   ])
   assert.equal(wrong, { cores: "expected a whole number from 1 to 64, got '65'" })
   assert.match(wrongAnswers(asksOf(script), [env('MODEL=x')])['MODEL']!, 'one of small one, $(id)')
@@ -37,20 +51,27 @@ t('answers that were not asked for are told of, the last one counts', () => {
 
 t('a line that cannot be read is a fault with its number', () => {
   for (const [line, words] of [
-    ['cores', 'NAME "QUESTION"'], ['cores "?" 1 1-4 more', 'NAME "QUESTION"'],
-    ['steps "?"', "such as STEPS, got 'steps'"], ['in "?"', 'expected an option'],
-    ['cores "?" 9 1-4', 'the default: expected a whole number from 1 to 4'], ['A "?', 'quote'],
+    ['cores', 'NAME "QUESTION"'],
+    ['cores "?" 1 1-4 more', 'NAME "QUESTION"'],
+    ['steps "?"', "such as STEPS, got 'steps'"],
+    ['in "?"', 'expected an option'],
+    ['cores "?" 9 1-4', 'the default: expected a whole number from 1 to 4'],
+    ['A "?', 'quote'],
     ['cores "?" many', 'many'],
   ]) {
-    const { faults } = assert.refused(readDirectives(`#!/bin/sh\n#GRID-ASK ${line}\n`),
-      'bad_script')
+    const { faults } = assert.refused(
+      readDirectives(`#!/bin/sh\n#GRID-ASK ${line}\n`),
+      'bad_script',
+    )
     assert.match(faults.map(describeFault).join(), words!)
     assert.equal(faults[0]?.line, 2)
   }
 })
 
 t('names are plain words', () => {
-  assert.equal([templateFile('blast-2.1'), templateFile('../x'), templateFile('.x')],
-    ['blast-2.1.sh', undefined, undefined])
+  assert.equal(
+    [templateFile('blast-2.1'), templateFile('../x'), templateFile('.x')],
+    ['blast-2.1.sh', undefined, undefined],
+  )
   assert.equal(templateNames(['b.sh', 'README', 'a.sh', '.c.sh', 'd .sh']), ['a', 'b'])
 })

@@ -23,7 +23,9 @@ t('the warning names the sites, the modules and a fix that can work', () => {
   const partial = { site: 'b.example', attributes: ['software_gcc'] }
   const start = "'module load' may fail at b.example, where the published software lacks Open-MPI; "
   assert.equal([moduleWarning(script, []), moduleWarning(script, [full])], [undefined, undefined])
-  assert.equal(moduleWarning(script, [full, partial]),
-    `${start}select sites with --require '"open_mpi" in software'`)
+  assert.equal(
+    moduleWarning(script, [full, partial]),
+    `${start}select sites with --require '"open_mpi" in software'`,
+  )
   assert.equal(moduleWarning(script, [partial]), `${start}run the job here with --place home`)
 })

@@ -4,8 +4,7 @@
 import { createInterface } from 'node:readline'
 import { StoreError } from '../../../node/store/store-error.ts'
 import { goesOnFrom } from '../histories.ts'
-import type { Told, Writer } from '../writer.ts'
-import { openWriter } from '../writer.ts'
+import { openWriter, type Told, type Writer } from '../writer.ts'
 
 export interface Attempt {
   readonly directory: string
@@ -14,9 +13,9 @@ export interface Attempt {
 }
 
 export type Outcome =
-  | { readonly kind: 'closed' | 'unreadable', readonly code: string, readonly message: string }
-  | { readonly kind: 'went on', readonly size: number }
-  | { readonly kind: 'failed', readonly message: string }
+  | { readonly kind: 'closed' | 'unreadable'; readonly code: string; readonly message: string }
+  | { readonly kind: 'went on'; readonly size: number }
+  | { readonly kind: 'failed'; readonly message: string }
 
 async function attempt({ directory, scratch, told }: Attempt): Promise<Outcome> {
   let writer: Writer | undefined

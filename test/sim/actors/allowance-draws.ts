@@ -1,8 +1,8 @@
 // Draws the users, projects and allowances of a simulation from its seed.
 
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { Allowance, UsersRules } from '../../../protocol/rules/jobs/users/allowance.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { Allowance, UsersRules } from '../../../protocol/rules/jobs/users/allowance.ts'
 import type { Profile } from '../profile.ts'
 import { random } from '../random.ts'
 
@@ -13,12 +13,14 @@ const plenty = 10n ** 15n
 export function drawnOwner(profile: Profile, index: number): Partial<JobDocument> {
   if (!profile.allowances) return {}
   const chance = random(profile.seed, `owner ${index}`)
-  return { user: chance.pick(['ada', 'bob']), ...chance.chance(400) && { project } }
+  return { user: chance.pick(['ada', 'bob']), ...(chance.chance(400) && { project }) }
 }
 
 /** The config of a site; `isOpen`: everybody gets plenty, so that every job can end. */
 export function peopleOf(
-  profile: Profile, at: number, { isOpen }: { readonly isOpen: boolean },
+  profile: Profile,
+  at: number,
+  { isOpen }: { readonly isOpen: boolean },
 ): UsersRules | undefined {
   if (!profile.allowances) return undefined
   const chance = random(profile.seed, `people ${at}`)
@@ -26,14 +28,17 @@ export function peopleOf(
     const gets = microcredits(chance.pick([0n, 30_000n, 200_000n, 2_000_000n]))
     const beyond = chance.pick(['stop', 'stop', 'slow', 'warn'] as const)
     return {
-      gets: isOpen ? microcredits(plenty) : gets, period: chance.pick(['month', 'year']), beyond,
+      gets: isOpen ? microcredits(plenty) : gets,
+      period: chance.pick(['month', 'year']),
+      beyond,
       over: microcredits(gets / 2n),
     }
   }
   const each = microcredits(isOpen ? plenty : chance.pick([50_000n, 500_000n]))
   return {
     ownWorkPermille: chance.pick([0, 500, 1_000]),
-    everybody: drawn(), people: new Map([['bob', drawn()]]),
+    everybody: drawn(),
+    people: new Map([['bob', drawn()]]),
     projects: new Map([[project, { people: ['ada', 'bob'], allowance: drawn(), each }]]),
   }
 }

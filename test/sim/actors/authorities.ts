@@ -3,13 +3,12 @@
 // users name one. Everything is said by the operators' own verbs.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
-import type { GrantFields } from '../../../protocol/rules/ledger/statement.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { Machine } from '../site/machine.ts'
-import type { Profile } from '../profile.ts'
-import type { Random } from '../random.ts'
-import { random } from '../random.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { GrantFields } from '../../../protocol/rules/ledger/statement.ts'
+import type { Profile } from '../profile.ts'
+import { random, type Random } from '../random.ts'
+import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 
 const allocation = 'sky'
@@ -33,7 +32,7 @@ export function startAuthorities(world: World): void {
   const sites = founders.map(({ identity }) => identity.site)
   // A home is no witness of its own: of three others all would have to be there.
   const witnesses = sites.length < 4 ? sites.slice(-1) : sites
-  const quorum = Math.floor(witnesses.length * 2 / 3) + 1
+  const quorum = Math.floor((witnesses.length * 2) / 3) + 1
   const grantees = sites.filter((site) => witnesses.length > 1 || !witnesses.includes(site))
   if (grantees.length === 0) return
   const authorities = machines.slice(0, chance.between(1, sites.length))
@@ -42,8 +41,12 @@ export function startAuthorities(world: World): void {
     say(world, founder, {
       times: 1_000,
       ask: (request) => ({
-        kind: 'policyRequested', request, policy: {
-          witnesses, quorum, authorities: authorities.map(({ identity }) => identity.site),
+        kind: 'policyRequested',
+        request,
+        policy: {
+          witnesses,
+          quorum,
+          authorities: authorities.map(({ identity }) => identity.site),
         },
       }),
       answered: (answer) => world.log(`policy: ${answer.kind}`),
@@ -51,7 +54,7 @@ export function startAuthorities(world: World): void {
   })
   let left = grantsMax
   const next = (): void => {
-    const inMs = chance.between(Math.floor(grantEveryMs / 4), Math.floor(grantEveryMs * 7 / 4))
+    const inMs = chance.between(Math.floor(grantEveryMs / 4), Math.floor((grantEveryMs * 7) / 4))
     time.after(left === grantsMax ? policyWithinMs + chance.int(5_000) : inMs, () => {
       if (world.healed || left-- === 0) return
       grant(world, chance.pick(authorities), drawn(world, chance, chance.pick(grantees)))

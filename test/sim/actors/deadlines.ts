@@ -6,9 +6,9 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobRequest } from '../../../protocol/rules/jobs/request.ts'
-import type { Machine } from '../site/machine.ts'
 import { demand } from '../checks/oracle.ts'
 import { random } from '../random.ts'
+import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 
 /** Between the last chance of a task and its end: orders that are lost are told again. */
@@ -16,7 +16,10 @@ const endedWithinMs = 75_000
 
 /** The wishes of the job number `index`, which is handed in now. */
 export function deadlineFor(
-  world: World, machine: Machine, job: SignedJob, index: number,
+  world: World,
+  machine: Machine,
+  job: SignedJob,
+  index: number,
 ): JobRequest | undefined {
   const { profile, time } = world
   if (!profile.deadlines) return undefined
@@ -26,19 +29,25 @@ export function deadlineFor(
   const { site } = machine.identity
   // Where no site fits, one of the reference speed may still come.
   const fastest = Math.max(1_000, ...profile.sites.map(({ speedPermille }) => speedPermille))
-  const lastChance = deadline_ms - Math.floor(walltime * 1_000_000 / fastest)
-  time.after(Math.max(0, lastChance - time.now()) + endedWithinMs, () =>
-    nothingWaits(machine, job))
+  const lastChance = deadline_ms - Math.floor((walltime * 1_000_000) / fastest)
+  time.after(Math.max(0, lastChance - time.now()) + endedWithinMs, () => nothingWaits(machine, job))
   return {
-    verb: 'alter', job: job.id, user, key, home: site, via: site, at: 0,
-    nonce: sha256Hex(`wish ${job.id}`).slice(0, 32), change: { deadline_ms },
+    verb: 'alter',
+    job: job.id,
+    user,
+    key,
+    home: site,
+    via: site,
+    at: 0,
+    nonce: sha256Hex(`wish ${job.id}`).slice(0, 32),
+    change: { deadline_ms },
   }
 }
 
 type Tables = NonNullable<Machine['process']>['loop']['tables']
 
 function rows<K extends keyof CoreTables>(tables: Tables, table: K): [string, CoreTables[K]][] {
-  return [...tables.get(table) ?? []] as [string, CoreTables[K]][]
+  return [...(tables.get(table) ?? [])] as [string, CoreTables[K]][]
 }
 
 function nothingWaits(machine: Machine, job: SignedJob): void {
@@ -46,10 +55,15 @@ function nothingWaits(machine: Machine, job: SignedJob): void {
   const known = tables.get('jobs')?.get(job.id) as CoreTables['jobs'] | undefined
   if (!known) return
   const waits = known.waiting.length + known.parked.length
-  const queued = rows(tables, 'homeTasks').filter(([key, { state }]) =>
-    key.startsWith(job.id) && state === 'queued')
-  demand(waits === 0 && queued.length === 0, 'LATE-2', () =>
-    `${job.id} still has ${waits} ranges waiting and ${queued.length} tasks queued: ${known.note}`)
+  const queued = rows(tables, 'homeTasks').filter(
+    ([key, { state }]) => key.startsWith(job.id) && state === 'queued',
+  )
+  demand(
+    waits === 0 && queued.length === 0,
+    'LATE-2',
+    () =>
+      `${job.id} still has ${waits} ranges waiting and ${queued.length} tasks queued: ${known.note}`,
+  )
 }
 
 /** At the end of a run. */
@@ -61,13 +75,15 @@ export function checkDeadlines(world: World): void {
     for (const [key, { job, host, report }] of rows(tables, 'homeTasks')) {
       const deadline = wishes.get(job)?.deadline_ms ?? 0
       if (deadline === 0 || !report || report.started_ms === 0) continue
-      const at = world.profile.sites[world.machines.findIndex((one) =>
-        one.identity.site === host)]!
+      const at = world.profile.sites[world.machines.findIndex((one) => one.identity.site === host)]!
       const walltime = world.jobs.get(job)!.signed.document.walltime_seconds
-      const longest = Math.ceil(walltime * 1_000_000 / at.speedPermille)
+      const longest = Math.ceil((walltime * 1_000_000) / at.speedPermille)
       const isLonger = report.ended_ms - report.started_ms > longest
-      demand(report.ended_ms <= deadline || isLonger || report.how === 'lost', 'AWARD-6', () =>
-        `task ${key} at ${host} ended ${report.ended_ms - deadline} ms late`)
+      demand(
+        report.ended_ms <= deadline || isLonger || report.how === 'lost',
+        'AWARD-6',
+        () => `task ${key} at ${host} ended ${report.ended_ms - deadline} ms late`,
+      )
     }
   }
 }

@@ -2,22 +2,31 @@
 // of one site in the mouth of another. Law 7: what is not authentic changes nothing but counters.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
-import type { Event } from '../../../protocol/machine/model/events.ts'
 import type { Write } from '../../../protocol/base/tables.ts'
-import type { Message } from '../../../protocol/machine/model/messages.ts'
-import { decodeMessage, encodeMessage } from '../../../protocol/machine/model/messages.ts'
+import type { Event } from '../../../protocol/machine/model/events.ts'
+import {
+  decodeMessage,
+  encodeMessage,
+  type Message,
+} from '../../../protocol/machine/model/messages.ts'
 import { step } from '../../../protocol/machine/step.ts'
-import type { Machine } from '../site/machine.ts'
-import { selfOf } from '../site/machine.ts'
 import { demand } from '../checks/oracle.ts'
-import type { Random } from '../random.ts'
-import { random } from '../random.ts'
+import { random, type Random } from '../random.ts'
+import { selfOf, type Machine } from '../site/machine.ts'
 import type { Overheard, World } from '../world-state.ts'
 
 /** What may change by the word of a site that is not the author: what it says of itself. */
 const harmless = new Set([
-  'counters', 'troubles', 'links', 'timers', 'delivery', 'outbox', 'receiptsOwed', 'heardPeers',
-  'headsOwed', 'histories',
+  'counters',
+  'troubles',
+  'links',
+  'timers',
+  'delivery',
+  'outbox',
+  'receiptsOwed',
+  'heardPeers',
+  'headsOwed',
+  'histories',
 ])
 
 /**
@@ -25,12 +34,17 @@ const harmless = new Set([
  * and harms itself alone, like the counters of `statements`.
  */
 const ofItself: Readonly<Partial<Record<Message['kind'], string>>> = {
-  close_wanted: 'heardPeers', pulse_heard: 'pulsesAnswered',
+  close_wanted: 'heardPeers',
+  pulse_heard: 'pulsesAnswered',
 }
 
 /** Signed by their authors and passed on by anybody. */
 const passedOn: ReadonlySet<Message['kind']> = new Set([
-  'offers', 'members', 'heads', 'evidence', 'charter',
+  'offers',
+  'members',
+  'heads',
+  'evidence',
+  'charter',
 ])
 
 export function startHostility(world: World): void {
@@ -53,10 +67,14 @@ export function misbehave(world: World, chance: Random): void {
   const heard = world.overheard.length > 0 ? chance.pick(world.overheard) : undefined
   if (!victim.process || from === victim.identity.site || !heard) return
   switch (chance.int(4)) {
-    case 0: return garbage(victim, from, noise(chance))
-    case 1: return garbage(victim, from, changed(chance, heard.encoded))
-    case 2: return borrowed(victim, from, heard)
-    default: return again(world, heard)
+    case 0:
+      return garbage(victim, from, noise(chance))
+    case 1:
+      return garbage(victim, from, changed(chance, heard.encoded))
+    case 2:
+      return borrowed(victim, from, heard)
+    default:
+      return again(world, heard)
   }
 }
 
@@ -76,11 +94,16 @@ function changed(chance: Random, encoded: string): string {
 /** A counter is the word of who says it; the statements of others are not. */
 function notTaken(victim: Machine, from: SiteName, notes: readonly string[]): void {
   const message = { kind: 'statements', notes, have: 0, have_e: 1, heard: 0 } as const
-  const entries = stepped(victim, from, encodeMessage(message))
-    .filter(({ table, value }) => table === 'ledgerEntries' && notes.includes(value as string))
-  demand(entries.length === 0, 'law 7', () =>
-    `statements of others, said by ${from}, were logged at ${victim.identity.site}: ` +
-    entries.map(({ value }) => String(value)).join(''))
+  const entries = stepped(victim, from, encodeMessage(message)).filter(
+    ({ table, value }) => table === 'ledgerEntries' && notes.includes(value as string),
+  )
+  demand(
+    entries.length === 0,
+    'law 7',
+    () =>
+      `statements of others, said by ${from}, were logged at ${victim.identity.site}: ` +
+      entries.map(({ value }) => String(value)).join(''),
+  )
 }
 
 function stepped(victim: Machine, from: SiteName, encoded: string): readonly Write[] {
@@ -94,8 +117,12 @@ function garbage(victim: Machine, from: SiteName, encoded: string): void {
   const decoded = decodeMessage(encoded)
   if (decoded.ok && isSelfHarm(decoded.value)) return
   if (!decoded.ok) {
-    demand(tables.every((table) => table === 'counters'), 'law 7', () =>
-      `garbage changed ${tables.join(', ')} at ${victim.identity.site}: ${encoded.slice(0, 200)}`)
+    demand(
+      tables.every((table) => table === 'counters'),
+      'law 7',
+      () =>
+        `garbage changed ${tables.join(', ')} at ${victim.identity.site}: ${encoded.slice(0, 200)}`,
+    )
   }
   victim.process!.loop.push({ kind: 'messageReceived', from, encoded })
 }
@@ -109,9 +136,13 @@ function borrowed(victim: Machine, from: SiteName, heard: Overheard): void {
   if (decoded.value.kind === 'statements') return notTaken(victim, from, decoded.value.notes)
   const tables = stepped(victim, from, heard.encoded).map(({ table }) => table)
   if (tables.some((table) => ofItself[kind] === table)) return
-  demand(tables.every((table) => harmless.has(table)), 'law 7', () =>
-    `a ${kind} of ${heard.from} (${heard.encoded.slice(0, 200)}), said by ${from}, ` +
-    `changed ${tables.join(', ')} at ${victim.identity.site}`)
+  demand(
+    tables.every((table) => harmless.has(table)),
+    'law 7',
+    () =>
+      `a ${kind} of ${heard.from} (${heard.encoded.slice(0, 200)}), said by ${from}, ` +
+      `changed ${tables.join(', ')} at ${victim.identity.site}`,
+  )
   victim.process!.loop.push({ kind: 'messageReceived', from, encoded: heard.encoded })
 }
 

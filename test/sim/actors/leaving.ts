@@ -4,9 +4,8 @@
 // had open may stay open in their books; no job of theirs may wait for it.
 
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import type { Machine } from '../site/machine.ts'
-import { crash } from '../site/machine.ts'
 import { random } from '../random.ts'
+import { crash, type Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 
 const lookMs = 2_000
@@ -23,21 +22,24 @@ export function startLeaving(world: World): void {
   // Who joins late is invited by the second: an invitation of a site that is gone admits nobody.
   const machine = machines[profile.late && drawn === 1 ? 0 : drawn]!
   const withNotice = chance.chance(600)
-  time.after(chance.between(Math.floor(leaveAfterMs / 4), Math.floor(leaveAfterMs * 7 / 4)), () => {
-    if (world.healed) return
-    if (!withNotice) return leave(world, machine)
-    world.log(`${machine.identity.site} takes no new work: it will leave`)
-    machine.draining = true
-    // It is read at a start.
-    if (machine.process) crash(machine, 'restarted by its operator')
-    const until = time.now() + patienceMs
-    const look = (): void => {
-      const isDone = machine.process !== undefined && !hasWork(machine)
-      if (isDone || world.healed || time.now() > until) leave(world, machine)
-      else time.after(lookMs, look)
-    }
-    time.after(lookMs, look)
-  })
+  time.after(
+    chance.between(Math.floor(leaveAfterMs / 4), Math.floor((leaveAfterMs * 7) / 4)),
+    () => {
+      if (world.healed) return
+      if (!withNotice) return leave(world, machine)
+      world.log(`${machine.identity.site} takes no new work: it will leave`)
+      machine.draining = true
+      // It is read at a start.
+      if (machine.process) crash(machine, 'restarted by its operator')
+      const until = time.now() + patienceMs
+      const look = (): void => {
+        const isDone = machine.process !== undefined && !hasWork(machine)
+        if (isDone || world.healed || time.now() > until) leave(world, machine)
+        else time.after(lookMs, look)
+      }
+      time.after(lookMs, look)
+    },
+  )
 }
 
 function hasWork({ process }: Machine): boolean {
@@ -55,18 +57,21 @@ function leave(world: World, machine: Machine): void {
   for (const other of world.machines) {
     if (other === machine) continue
     const verb = world.machines.indexOf(other) % 2 === 0 ? 'retire' : 'close'
-    const say = (): void => world.ask(other, {
-      times: 1_000,
-      ask: (request) => ({
-        kind: 'operatorRequested', request, asked: { verb, site, forgive: true },
-      }),
-      answered(answer) {
-        world.log(`operator of ${other.identity.site} closes with ${site}: ${answer.kind}`)
-        // It may not have noticed yet that the other is away.
-        const isMember = other.process?.loop.tables.get('members')?.has(site) === true
-        if (answer.kind === 'refused' && isMember) world.time.after(10_000, say)
-      },
-    })
+    const say = (): void =>
+      world.ask(other, {
+        times: 1_000,
+        ask: (request) => ({
+          kind: 'operatorRequested',
+          request,
+          asked: { verb, site, forgive: true },
+        }),
+        answered(answer) {
+          world.log(`operator of ${other.identity.site} closes with ${site}: ${answer.kind}`)
+          // It may not have noticed yet that the other is away.
+          const isMember = other.process?.loop.tables.get('members')?.has(site) === true
+          if (answer.kind === 'refused' && isMember) world.time.after(10_000, say)
+        },
+      })
     world.time.after(chance.between(5_000, 200_000), say)
   }
 }

@@ -4,16 +4,19 @@
 
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { assert, sampled, suite } from '../../harness.ts'
-import { honest } from './liars.ts'
 import { lieNames, profileOf } from '../profile.ts'
 import { run } from '../run.ts'
 import type { World } from '../world-state.ts'
+import { honest } from './liars.ts'
 
 const t = suite('liars')
 
 function counted(world: World, name: string): number {
-  return honest(world.machines).reduce((sum, { process }) =>
-    sum + ((process!.loop.tables.get('counters')?.get(name) as number | undefined) ?? 0), 0)
+  return honest(world.machines).reduce(
+    (sum, { process }) =>
+      sum + ((process!.loop.tables.get('counters')?.get(name) as number | undefined) ?? 0),
+    0,
+  )
 }
 
 /** Every strategy with a seed in which it shows. */
@@ -33,8 +36,10 @@ t('whoever says two things under one number is proven to, and nobody else is', (
   const world = lying('equivocates', 2)
   const [liar] = world.machines.filter(({ lie }) => lie)
   const accused = honest(world.machines).flatMap(({ process }) =>
-    [...process!.loop.tables.get('evidence')?.values() ?? []]
-      .map((kept) => (kept as CoreTables['evidence']).accused))
+    [...(process!.loop.tables.get('evidence')?.values() ?? [])].map(
+      (kept) => (kept as CoreTables['evidence']).accused,
+    ),
+  )
   assert.ok(accused.length > 0, 'somebody has proof')
   assert.ok(accused.every((site) => site === liar!.identity.site))
 })

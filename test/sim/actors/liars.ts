@@ -5,15 +5,16 @@
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
-import type { Message } from '../../../protocol/machine/model/messages.ts'
-import { encodeMessage } from '../../../protocol/machine/model/messages.ts'
+import { encodeMessage, type Message } from '../../../protocol/machine/model/messages.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { parseStatement, sealStatement } from '../../../protocol/rules/ledger/statement.ts'
-import type { Statement } from '../../../protocol/rules/ledger/statement.ts'
-import type { Machine } from '../site/machine.ts'
+import {
+  parseStatement,
+  sealStatement,
+  type Statement,
+} from '../../../protocol/rules/ledger/statement.ts'
 import { lieNames } from '../profile.ts'
-import type { Random } from '../random.ts'
-import { random } from '../random.ts'
+import { random, type Random } from '../random.ts'
+import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 
 type Send = Extract<Effect, { readonly kind: 'send' }>
@@ -29,11 +30,12 @@ interface Liar {
 
 const strategies: { readonly [name in (typeof lieNames)[number]]: (liar: Liar) => Lie } = {
   /** Two statements under one number, to the same or to different ears. */
-  equivocates: ({ machine, chance }) => statementsBy((note) => {
-    if (!chance.chance(150)) return [note]
-    const second = signedAgain(machine, note, ({ at }) => ({ at: at + 1 }))
-    return chance.pick([[second], [note, second], [second, note]])
-  }),
+  equivocates: ({ machine, chance }) =>
+    statementsBy((note) => {
+      if (!chance.chance(150)) return [note]
+      const second = signedAgain(machine, note, ({ at }) => ({ at: at + 1 }))
+      return chance.pick([[second], [note, second], [second, note]])
+    }),
   /** Old words of its own, again and again. */
   replays: ({ chance }) => {
     const old: Send[] = []
@@ -48,13 +50,17 @@ const strategies: { readonly [name in (typeof lieNames)[number]]: (liar: Liar) =
   withholds: ({ machine, chance }) => {
     const victim = chance.pick(othersOf(machine))
     let left = chance.int(40)
-    return statementsBy((note, to) => to === victim && left-- <= 0 ? [] : [note])
+    return statementsBy((note, to) => (to === victim && left-- <= 0 ? [] : [note]))
   },
   /** Claims as much as every hold has. */
-  overcharges: ({ machine }) => statementsBy((note) => [signedAgain(machine, note, (said) =>
-    said.kind === 'usage' ? { core_s: 10 ** 9, amount: heldFor(machine, said.hold) } : {})]),
+  overcharges: ({ machine }) =>
+    statementsBy((note) => [
+      signedAgain(machine, note, (said) =>
+        said.kind === 'usage' ? { core_s: 10 ** 9, amount: heldFor(machine, said.hold) } : {},
+      ),
+    ]),
   /** Takes tasks on and never runs them. */
-  idles: () => (effect) => effect.kind === 'submitTranche' ? [] : [effect],
+  idles: () => (effect) => (effect.kind === 'submitTranche' ? [] : [effect]),
   /** Takes what was run for it and never accepts a claim. */
   'never-pays': () => {
     const silent = new Set<string>()
@@ -64,20 +70,25 @@ const strategies: { readonly [name in (typeof lieNames)[number]]: (liar: Liar) =
     })
   },
   /** Loses the results of what it ran. */
-  'loses-results': ({ machine, chance }) => (effect) => {
-    if (chance.chance(100)) machine.spool.results.clear()
-    return [effect]
-  },
+  'loses-results':
+    ({ machine, chance }) =>
+    (effect) => {
+      if (chance.chance(100)) machine.spool.results.clear()
+      return [effect]
+    },
   /** Every word twenty times, and questions nobody can answer. */
-  floods: ({ machine, chance }) => (effect) => {
-    if (effect.kind !== 'send' || !chance.chance(200)) return [effect]
-    const { to } = effect
-    const tranche = 'f'.repeat(16) as CoreTables['hostTranches']['id']
-    const nonsense: Message = { kind: 'documents_wanted', tranche }
-    const known = machine.process?.loop.tables.get('heads')?.size ?? 0
-    return Array.from({ length: 20 + known }, (_, at): Effect =>
-      at % 2 === 0 ? effect : { kind: 'send', to, message: nonsense })
-  },
+  floods:
+    ({ machine, chance }) =>
+    (effect) => {
+      if (effect.kind !== 'send' || !chance.chance(200)) return [effect]
+      const { to } = effect
+      const tranche = 'f'.repeat(16) as CoreTables['hostTranches']['id']
+      const nonsense: Message = { kind: 'documents_wanted', tranche }
+      const known = machine.process?.loop.tables.get('heads')?.size ?? 0
+      return Array.from({ length: 20 + known }, (_, at): Effect =>
+        at % 2 === 0 ? effect : { kind: 'send', to, message: nonsense },
+      )
+    },
 }
 
 /** The last site lies from here on, if the profile says so. */
@@ -117,9 +128,11 @@ function statementsBy(change: (note: string, to: SiteName) => readonly string[])
 
 /** The same statement with something else in it, under the same key. */
 function signedAgain(
-  machine: Machine, note: string,
-  change: (said: Exclude<Statement, { kind: 'federation' }>) =>
-  { readonly [field: string]: unknown },
+  machine: Machine,
+  note: string,
+  change: (said: Exclude<Statement, { kind: 'federation' }>) => {
+    readonly [field: string]: unknown
+  },
 ): string {
   const parsed = parseStatement(note)
   if (!parsed.ok || parsed.value.statement.kind === 'federation') return note

@@ -6,9 +6,8 @@ import { draft } from '../../../protocol/base/tables.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { OperatorRequest } from '../../../protocol/machine/model/operator-requests.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { random, type Random } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
-import type { Random } from '../random.ts'
-import { random } from '../random.ts'
 import type { World } from '../world-state.ts'
 
 /** Words said in the course of a run; some are refused. */
@@ -39,20 +38,22 @@ function startRelations(world: World): void {
   for (const machine of world.machines) {
     const { site } = chance.pick(world.machines).identity
     const amount = microcredits(BigInt(chance.between(1, 2_000)))
-    const say = (asked: OperatorRequest, then?: () => void): void => world.ask(machine, {
-      times: 1_000,
-      ask: (request) => ({ kind: 'operatorRequested', request, asked }),
-      answered(answer) {
-        world.log(`operator of ${machine.identity.site}: ${asked.verb} ${site}: ${answer.kind}`)
-        then?.()
-      },
-    })
+    const say = (asked: OperatorRequest, then?: () => void): void =>
+      world.ask(machine, {
+        times: 1_000,
+        ask: (request) => ({ kind: 'operatorRequested', request, asked }),
+        answered(answer) {
+          world.log(`operator of ${machine.identity.site}: ${asked.verb} ${site}: ${answer.kind}`)
+          then?.()
+        },
+      })
     world.time.after(chance.int(world.profile.minutes * 60_000), () => {
       say({ verb: 'settle_allocations', site, amount, reference: 'a transfer' })
       // A block ends running tasks, and a calm run promises one attempt for each.
       if (world.profile.name === 'calm') return
       say({ verb: 'block', site, reason: 'a whim' }, () =>
-        world.time.after(5_000, () => say({ verb: 'unblock', site })))
+        world.time.after(5_000, () => say({ verb: 'unblock', site })),
+      )
     })
   }
 }
@@ -62,16 +63,21 @@ function wordAt(machine: Machine, chance: Random): OperatorRequest | undefined {
   if (!tables) return undefined
   const view = draft<CoreTables>(tables)
   const { site } = machine.identity
-  const others = [...view.entries('members')].map(([, member]) => member.site)
+  const others = [...view.entries('members')]
+    .map(([, member]) => member.site)
     .filter((other) => other !== site)
   if (others.length === 0) return undefined
   const amount = microcredits(BigInt(chance.between(1, 50_000)))
   const [payment] = [...view.entries('ledgerProposals')].flatMap(([sid, proposal]) =>
-    proposal.kind === 'settle' && proposal.to === site ? [sid] : [])
+    proposal.kind === 'settle' && proposal.to === site ? [sid] : [],
+  )
   if (payment !== undefined) return { verb: 'settle_agree', settle: payment }
   const hold = [...view.entries('ledgerHolds')].find(([, one]) => one.endedIndex === 0)?.[0]
   const pay: OperatorRequest = {
-    verb: 'settle', site: chance.pick(others), amount, payer: chance.pick(['us', 'them']),
+    verb: 'settle',
+    site: chance.pick(others),
+    amount,
+    payer: chance.pick(['us', 'them']),
     reference: `payment ${chance.int(1_000)}`,
   }
   return hold === undefined ? pay : chance.pick([pay, ...aboutHold(hold as Sid, amount)])

@@ -1,8 +1,7 @@
 // Ways in which sites price their work, for simulations of the market: the same everywhere, by the
 // load, by the hour, or by a program of the owner's own.
 
-import type { Microcredits } from '../../../protocol/base/units.ts'
-import { microcredits } from '../../../protocol/base/units.ts'
+import { microcredits, type Microcredits } from '../../../protocol/base/units.ts'
 import type { BidderQuestion } from '../../../protocol/machine/model/effects.ts'
 import type { BidderResponse } from '../../../protocol/machine/model/events.ts'
 import type { PriceList, PriceRow } from '../../../protocol/rules/market/prices.ts'
@@ -27,21 +26,34 @@ export type StrategyName = (typeof strategyNames)[number]
 /** `offsetMinutes`: where the site's day begins, from that of the simulation. */
 export function strategyOf(name: StrategyName, offsetMinutes = 0): Strategy {
   switch (name) {
-    case 'flat': return { name, coreHour: flatCoreHour, factorPermilleMax: 1_000 }
-    case 'load': return { name, coreHour: halfCoreHour, factorPermilleMax: 4_000 }
-    case 'night': return {
-      name, coreHour: flatCoreHour, factorPermilleMax: 1_000,
-      prices: { offset_minutes: offsetMinutes, rows: [night] },
-    }
-    case 'program': return {
-      name, coreHour: flatCoreHour, factorPermilleMax: 2_000, bid: bidByUse,
-    }
+    case 'flat':
+      return { name, coreHour: flatCoreHour, factorPermilleMax: 1_000 }
+    case 'load':
+      return { name, coreHour: halfCoreHour, factorPermilleMax: 4_000 }
+    case 'night':
+      return {
+        name,
+        coreHour: flatCoreHour,
+        factorPermilleMax: 1_000,
+        prices: { offset_minutes: offsetMinutes, rows: [night] },
+      }
+    case 'program':
+      return {
+        name,
+        coreHour: flatCoreHour,
+        factorPermilleMax: 2_000,
+        bid: bidByUse,
+      }
   }
 }
 
 const night: PriceRow = {
-  name: 'night', hours: ['mon-sun 20:00-07:00'], task: microcredits(0n),
-  core_hour: halfCoreHour, gib_hour: microcredits(0n), gpu_hour: microcredits(0n),
+  name: 'night',
+  hours: ['mon-sun 20:00-07:00'],
+  task: microcredits(0n),
+  core_hour: halfCoreHour,
+  gib_hour: microcredits(0n),
+  gpu_hour: microcredits(0n),
   factor_permille_max: 1_000,
 }
 

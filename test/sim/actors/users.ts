@@ -3,14 +3,18 @@
 
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
-import { readJob, signJob, userSignerName } from '../../../protocol/rules/jobs/job.ts'
+import {
+  readJob,
+  signJob,
+  userSignerName,
+  type JobDocument,
+  type SignedJob,
+} from '../../../protocol/rules/jobs/job.ts'
+import type { Profile } from '../profile.ts'
+import { random, type Random } from '../random.ts'
+import { keyFor, must } from '../site/identity.ts'
 import { drawnOwner } from './allowance-draws.ts'
 import { paidFrom } from './authorities.ts'
-import { keyFor, must } from '../site/identity.ts'
-import type { Profile } from '../profile.ts'
-import type { Random } from '../random.ts'
-import { random } from '../random.ts'
 
 const user = 'ada'
 
@@ -71,14 +75,21 @@ export function drawJob(profile: Profile, index: number): SignedJob {
 /** Jobs that nobody can run, that are poor, that stay at home or must leave it. */
 function oddity(chance: Random): Partial<JobDocument> {
   switch (chance.int(10)) {
-    case 0: return { cores: 1_000 }
-    case 1: return { requirements: 'cores_total > 100000' }
-    case 2: return { budget: microcredits(BigInt(chance.int(3)) * 1_000n) }
-    case 3: return { budget: microcredits(BigInt(chance.between(10_000, 200_000))) }
-    case 4: return { place: 'home' }
+    case 0:
+      return { cores: 1_000 }
+    case 1:
+      return { requirements: 'cores_total > 100000' }
+    case 2:
+      return { budget: microcredits(BigInt(chance.int(3)) * 1_000n) }
+    case 3:
+      return { budget: microcredits(BigInt(chance.between(10_000, 200_000))) }
+    case 4:
+      return { place: 'home' }
     case 5:
     case 6:
-    case 7: return { place: 'remote' }
-    default: return {}
+    case 7:
+      return { place: 'remote' }
+    default:
+      return {}
   }
 }

@@ -7,15 +7,25 @@ import type { JobId } from '../../../protocol/base/ids.ts'
 import { formatRanges, parseRanges, takeRanges } from '../../../protocol/base/ranges.ts'
 import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobRequest, Verb } from '../../../protocol/rules/jobs/request.ts'
+import { random, type Random } from '../random.ts'
 import type { Machine } from '../site/machine.ts'
-import type { Random } from '../random.ts'
-import { random } from '../random.ts'
-import { jobWith } from './users.ts'
 import type { World } from '../world-state.ts'
+import { jobWith } from './users.ts'
 
 const drawn: readonly Verb[] = [
-  'hold', 'hold', 'release', 'release', 'suspend', 'suspend', 'resume', 'requeue', 'requeue',
-  'move', 'signal', 'cancel', 'alter',
+  'hold',
+  'hold',
+  'release',
+  'release',
+  'suspend',
+  'suspend',
+  'resume',
+  'requeue',
+  'requeue',
+  'move',
+  'signal',
+  'cancel',
+  'alter',
 ]
 /** After everything is healed, milliseconds: held jobs are released, suspended ones go on. */
 const lettingGoMs = [30_000, 120_000, 600_000, 1_800_000]
@@ -52,15 +62,24 @@ type Wish = Pick<JobRequest, 'verb'> & Partial<JobRequest>
 function askFor(world: World, machine: Machine, job: SignedJob, wish: Wish): void {
   const { site } = machine.identity
   const asked: JobRequest = {
-    job: job.id, user: job.document.user, key: job.document.key, home: site, via: site, at: 0,
-    nonce: sha256Hex(JSON.stringify([job.id, world.time.now(), wish])).slice(0, 32), ...wish,
+    job: job.id,
+    user: job.document.user,
+    key: job.document.key,
+    home: site,
+    via: site,
+    at: 0,
+    nonce: sha256Hex(JSON.stringify([job.id, world.time.now(), wish])).slice(0, 32),
+    ...wish,
   }
   if (wish.verb === 'cancel' && wish.tasks === undefined) return
   world.ask(machine, {
     times: 1_000,
     ask: (request) => ({ kind: 'verbRequested', request, job: job.id, asked }),
-    answered: (answer) => world.log(`user: ${wish.verb} ${job.id} ${wish.tasks ?? ''} ` +
-      `${answer.kind === 'done' || answer.kind === 'refused' ? answer.detail : answer.kind}`),
+    answered: (answer) =>
+      world.log(
+        `user: ${wish.verb} ${job.id} ${wish.tasks ?? ''} ` +
+          `${answer.kind === 'done' || answer.kind === 'refused' ? answer.detail : answer.kind}`,
+      ),
   })
 }
 
@@ -72,13 +91,17 @@ function wishFor(world: World, machine: Machine, job: SignedJob, chance: Random)
   if (verb === 'signal') return { verb, signal: 'USR1', ...tasks }
   if (verb === 'alter') {
     const change = chance.pick<NonNullable<JobRequest['change']>>([
-      { walltime_seconds: chance.between(20, 600) }, { name: 'another' }, { tasks_at_once: 2 },
-      { requirements: '' }, { priority: 7 },
+      { walltime_seconds: chance.between(20, 600) },
+      { name: 'another' },
+      { tasks_at_once: 2 },
+      { requirements: '' },
+      { priority: 7 },
     ])
     return { verb, change }
   }
   if (verb !== 'move') return { verb, ...tasks }
-  const others = world.machines.map(({ identity }) => identity.site)
+  const others = world.machines
+    .map(({ identity }) => identity.site)
     .filter((site) => site !== machine.identity.site)
   return { verb, sites: chance.chance(500) ? [] : [chance.pick(others)], ...tasks }
 }
@@ -89,7 +112,8 @@ export function withWait(world: World, machine: Machine, job: SignedJob, index: 
   if (!chance.chance(world.profile.waitsPermille ?? 0)) return job
   const tables = machine.process?.loop.tables
   const parents = [...(tables?.get('jobs') ?? new Map<string, unknown>()).keys()]
-    .filter((id) => world.jobs.get(id as JobId)?.answered).toSorted((a, b) => a < b ? -1 : 1)
+    .filter((id) => world.jobs.get(id as JobId)?.answered)
+    .toSorted((a, b) => (a < b ? -1 : 1))
   const wait = waitOf(job, parents as JobId[], chance, world)
   // Without jobs to wait for, it still inherits from its own earlier runs.
   const inherits = chance.chance(700) ? { inherits: 1 } : {}
@@ -97,16 +121,28 @@ export function withWait(world: World, machine: Machine, job: SignedJob, index: 
 }
 
 function waitOf(
-  job: SignedJob, parents: readonly JobId[], chance: Random, world: World,
+  job: SignedJob,
+  parents: readonly JobId[],
+  chance: Random,
+  world: World,
 ): Partial<JobDocument> {
-  const kind = chance.pick(
-    ['afterok', 'afternotok', 'afterany', 'after', 'aftercorr', 'singleton', 'begin', 'hold'],
-  )
+  const kind = chance.pick([
+    'afterok',
+    'afternotok',
+    'afterany',
+    'after',
+    'aftercorr',
+    'singleton',
+    'begin',
+    'hold',
+  ])
   if (kind === 'hold') return { hold: 1 }
   if (kind === 'begin') return { begin_ms: world.time.now() + chance.between(0, 120_000) }
   if (kind === 'singleton') return { name: 'line', after: [{ kind, job: '', delay_seconds: 0 }] }
-  const same = parents.filter((id) => kind !== 'aftercorr'
-    || world.jobs.get(id)!.signed.document.tasks === job.document.tasks)
+  const same = parents.filter(
+    (id) =>
+      kind !== 'aftercorr' || world.jobs.get(id)!.signed.document.tasks === job.document.tasks,
+  )
   if (same.length === 0) return {}
   const of = chance.pick(same)
   const delay_seconds = chance.pick([0, 0, 30])

@@ -3,19 +3,18 @@
 
 import type { Sid } from '../../../protocol/base/ids.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
-import { draft } from '../../../protocol/base/tables.ts'
 import { unpack } from '../../../protocol/base/record.ts'
+import { draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import type { LogSummary } from '../../../protocol/rules/audit/replay.ts'
-import { openReplay } from '../../../protocol/rules/audit/replay.ts'
 import { crossCheck, lookupsFor } from '../../../protocol/rules/audit/pairs.ts'
+import { openReplay, type LogSummary } from '../../../protocol/rules/audit/replay.ts'
 import { checkNow } from '../../../protocol/rules/ledger/entry.ts'
-import { outcomeOf } from '../site/batch-scheduler.ts'
 import { remaining } from '../actors/liars.ts'
+import { outcomeOf } from '../site/batch-scheduler.ts'
 import type { Machine } from '../site/machine.ts'
+import type { World } from '../world-state.ts'
 import { demand } from './oracle.ts'
 import { holdSums } from './sums.ts'
-import type { World } from '../world-state.ts'
 
 export function checkBooks(world: World): void {
   const machines = remaining(world.machines)
@@ -32,9 +31,14 @@ export function checkBooks(world: World): void {
   const findings = crossCheck(logs, ({ site, direction, n }) => {
     throw new Error(`law 3: after the healing, ${site} lacks statement ${n} of ${direction}`)
   })
-  demand(findings.length === 0 && lookupsFor(logs).length === 0, 'law 3', () =>
-    `the ledgers do not agree: ${findings.map(({ site, rule, detail }) =>
-      `${site} ${rule}: ${detail}`).join('; ')}`)
+  demand(
+    findings.length === 0 && lookupsFor(logs).length === 0,
+    'law 3',
+    () =>
+      `the ledgers do not agree: ${findings
+        .map(({ site, rule, detail }) => `${site} ${rule}: ${detail}`)
+        .join('; ')}`,
+  )
 }
 
 /** Law 3: what is posted is the sum of what the log says was accepted, forgotten or not. */
@@ -48,16 +52,22 @@ function checkPosted(machine: Machine): void {
   }
   const view = draft<CoreTables>(machine.process!.loop.tables)
   for (const [key, { posted }] of view.entries('ledgerAccounts')) {
-    demand(posted === (sums.get(key) ?? 0n), 'law 3', () =>
-      `${machine.identity.site}, account ${key}: ${posted} posted, its log makes ${sums.get(key)}`)
+    demand(
+      posted === (sums.get(key) ?? 0n),
+      'law 3',
+      () =>
+        `${machine.identity.site}, account ${key}: ${posted} posted, its log makes ${sums.get(key)}`,
+    )
   }
 }
 
 /** The statements of its log on the disk, with those that it has dropped from the mirror. */
 export function leavesOf({ disk, mirror }: Machine): string[] {
-  const here = [...disk.records('ledgerEntries')]
-    .map(([key, text]): [string, string] => [key, unpack(text) as string])
-  return [...mirror, ...here].toSorted(([a], [b]) => a < b ? -1 : 1).map(([, note]) => note)
+  const here = [...disk.records('ledgerEntries')].map(([key, text]): [string, string] => [
+    key,
+    unpack(text) as string,
+  ])
+  return [...mirror, ...here].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([, note]) => note)
 }
 
 /** Law 2: no task of a tranche was started twice. */
@@ -81,8 +91,11 @@ function checkStory(world: World, home: Machine, id: string): void {
     demand(host?.scheduler.starts.get(name) === 1, 'law 2', () => `${name} is done and never ran`)
     const { exitCode, missing } = outcomeOf(world.profile, { tag: task.tranche, task: task.task })
     demand(exitCode === 0 && missing.length === 0, 'law 1', () => `${name} is done, and failed`)
-    demand(home.spool.taken.has(`${id}/${task.task}`), 'law 1', () =>
-      `${name} has no results at home`)
+    demand(
+      home.spool.taken.has(`${id}/${task.task}`),
+      'law 1',
+      () => `${name} has no results at home`,
+    )
   }
   if (home.restores === 0) checkCharges(world, { view, sums: holdSums(leavesOf(home)) }, id)
 }
@@ -102,10 +115,14 @@ function checkCharges(world: World, { view, sums }: Books, id: string): void {
     const { accepted, tasks } = sums.get(tranche.hold as Sid)!
     paid += accepted
     const host = world.machines.find(({ identity }) => identity.site === tranche.host)!
-    const started = [...host.scheduler.starts.keys()]
-      .filter((key) => key.startsWith(`${tranche.id}/`)).length
-    demand(accepted === 0n || tasks <= started, 'law 2', () =>
-      `${tranche.id}: ${tasks} tasks charged, ${started} ran`)
+    const started = [...host.scheduler.starts.keys()].filter((key) =>
+      key.startsWith(`${tranche.id}/`),
+    ).length
+    demand(
+      accepted === 0n || tasks <= started,
+      'law 2',
+      () => `${tranche.id}: ${tasks} tasks charged, ${started} ran`,
+    )
     demand(tasks <= rangesSize(tranche.tasks), 'law 3', () => `${tranche.id}: too many`)
   }
   // [ALLOW-4] Work at home is in no ledger.
@@ -125,8 +142,11 @@ function checkCalm(world: World): void {
   for (const { process, identity } of remaining(world.machines)) {
     const view = draft<CoreTables>(process!.loop.tables)
     for (const name of unheardOf) {
-      demand(view.get('counters', name) === undefined, 'calm', () =>
-        `${identity.site} counts ${name}: ${view.get('counters', name)}`)
+      demand(
+        view.get('counters', name) === undefined,
+        'calm',
+        () => `${identity.site} counts ${name}: ${view.get('counters', name)}`,
+      )
     }
     for (const [key, task] of view.entries('homeTasks')) {
       const once = task.attempts === 1 || (task.attempts === 0 && task.state === 'cancelled')
@@ -141,9 +161,13 @@ function replayed(machine: Machine): LogSummary {
   const replay = openReplay(identity.site, checkNow)
   for (const note of leavesOf(machine)) {
     const findings = replay.leaf(Buffer.from(note))
-    demand(findings.length === 0, 'law 3', () =>
-      `the ledger of ${identity.site} has an invalid entry ` +
-      findings.map(({ index, rule, detail }) => `${index} ${rule}: ${detail}`).join('; '))
+    demand(
+      findings.length === 0,
+      'law 3',
+      () =>
+        `the ledger of ${identity.site} has an invalid entry ` +
+        findings.map(({ index, rule, detail }) => `${index} ${rule}: ${detail}`).join('; '),
+    )
   }
   const summary = replay.summary()
   const head = disk.get('ledgerHead', 'head') as CoreTables['ledgerHead']

@@ -1,12 +1,17 @@
 // The index of jobs and tasks (node/views/jobs/overview.ts) says what a slow count of the records
 // says.
 
-import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { inOrder } from '../../../node/views/jobs/cached-lists.ts'
+import {
+  activeStates,
+  countTasks,
+  isTelling,
+  usedBy,
+  type Overview,
+} from '../../../node/views/jobs/overview.ts'
 import { draft } from '../../../protocol/base/tables.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
-import { inOrder } from '../../../node/views/jobs/cached-lists.ts'
-import type { Overview } from '../../../node/views/jobs/overview.ts'
-import { activeStates, countTasks, isTelling, usedBy } from '../../../node/views/jobs/overview.ts'
+import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { Machine } from '../site/machine.ts'
 import { demand } from './oracle.ts'
 
@@ -20,10 +25,14 @@ export function checkIndex({ process, identity: { site } }: Machine): void {
 }
 
 function whatDiffers(
-  overview: Overview, jobs: readonly Job[], tasks: readonly HomeTask[], own: string,
+  overview: Overview,
+  jobs: readonly Job[],
+  tasks: readonly HomeTask[],
+  own: string,
 ): string | undefined {
-  const newest = jobs.toSorted((a, b) => b.submittedEpochMs - a.submittedEpochMs ||
-    (a.id < b.id ? -1 : 1)).map(({ id }) => id)
+  const newest = jobs
+    .toSorted((a, b) => b.submittedEpochMs - a.submittedEpochMs || (a.id < b.id ? -1 : 1))
+    .map(({ id }) => id)
   if (String([...overview.newestFirst()]) !== String(newest)) return 'the order of jobs'
   const listed = [...inOrder(Object.values(overview.lists.of({ key: undefined })), undefined)]
   if (String(listed.map(({ id }) => id)) !== String(newest)) return 'the list of all jobs'

@@ -1,19 +1,17 @@
 // What a site has counted for its reports equals the invoices that its ledger gives, month by month
 // and site by site, to the microcredit.
 
+import { openHistory } from '../../../protocol/accounting/history.ts'
+import { openInvoice, type Invoice, type Period } from '../../../protocol/accounting/invoice.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { monthOf } from '../../../protocol/base/months.ts'
-import type { Draft } from '../../../protocol/base/tables.ts'
-import { draft } from '../../../protocol/base/tables.ts'
-import { openHistory } from '../../../protocol/accounting/history.ts'
-import type { Invoice, Period } from '../../../protocol/accounting/invoice.ts'
-import { openInvoice } from '../../../protocol/accounting/invoice.ts'
+import { draft, type Draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
-import { leavesOf } from './accounting.ts'
 import type { Machine } from '../site/machine.ts'
-import { demand } from './oracle.ts'
 import { startEpochMs } from '../world.ts'
+import { leavesOf } from './accounting.ts'
+import { demand } from './oracle.ts'
 
 export function checkReports(machine: Machine, others: readonly SiteName[]): void {
   const us = machine.identity.site
@@ -37,11 +35,16 @@ export function checkReports(machine: Machine, others: readonly SiteName[]): voi
       if (them === us) continue
       const { owedToUs, owedByUs } = invoiceOf(notes, { us, them, period })
       for (const { site, home, amount } of [
-        { site: us, home: them, ...owedToUs }, { site: them, home: us, ...owedByUs },
+        { site: us, home: them, ...owedToUs },
+        { site: them, home: us, ...owedByUs },
       ]) {
         const found = counted.get(`${month} ${site} ran for ${home}`) ?? 0n
-        demand(found === amount, 'reports', () =>
-          `${us}: what ${site} ran for ${home} in ${month} cost ${amount}, it counted ${found}`)
+        demand(
+          found === amount,
+          'reports',
+          () =>
+            `${us}: what ${site} ran for ${home} in ${month} cost ${amount}, it counted ${found}`,
+        )
       }
     }
   }
@@ -58,14 +61,18 @@ function checkJobs(us: SiteName, view: Draft<CoreTables>): void {
   for (const [key, { user, tasks, amount }] of view.entries('usageMonths')) {
     if (user === '') continue
     const [ran, paid] = sums.get(key) ?? [0, 0n]
-    demand(ran === tasks && paid === amount, 'reports', () =>
-      `${us}: ${user}'s jobs of ${key} have ${ran} tasks for ${paid}, not ${tasks} for ${amount}`)
+    demand(
+      ran === tasks && paid === amount,
+      'reports',
+      () =>
+        `${us}: ${user}'s jobs of ${key} have ${ran} tasks for ${paid}, not ${tasks} for ${amount}`,
+    )
   }
 }
 
 function invoiceOf(
   notes: readonly string[],
-  asked: { readonly us: SiteName, readonly them: SiteName, readonly period: Period },
+  asked: { readonly us: SiteName; readonly them: SiteName; readonly period: Period },
 ): Invoice {
   const [history, writer] = [openHistory(asked.us), openInvoice(asked)]
   for (const [index, note] of notes.entries()) {

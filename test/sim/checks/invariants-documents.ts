@@ -35,17 +35,27 @@ export function checkDocuments({ machine, site, leaves }: Log): void {
         const meter = hashOf('gridnode/v1/meter\n', [document['salt'], reports])
         const usage = leaves.find((leaf) => leaf.kind === 'usage' && leaf.body['meter'] === meter)
         demand(usage !== undefined, 'I13', told('opens no claim'))
-        const ran = reports.filter((one) => one.state === 'ended' && one.started_ms > 0 &&
-          one.how !== 'lost' && one.how !== 'refused')
+        const ran = reports.filter(
+          (one) =>
+            one.state === 'ended' &&
+            one.started_ms > 0 &&
+            one.how !== 'lost' &&
+            one.how !== 'refused',
+        )
         const coreSeconds = ran.reduce((sum, one) => sum + one.core_s, 0)
         // What was claimed while tasks ran, and run again, stays claimed.
-        const before = leaves.filter(({ kind, body }) =>
-          kind === 'usage' && body['hold'] === usage!.body['hold'] && body !== usage!.body)
+        const before = leaves.filter(
+          ({ kind, body }) =>
+            kind === 'usage' && body['hold'] === usage!.body['hold'] && body !== usage!.body,
+        )
         const most = (field: string, now: number): number =>
           Math.max(now, ...before.map(({ body }) => Number(body[field])))
         const { core_s: claimed, tasks } = usage!.body as { core_s: number; tasks: number }
-        demand(claimed <= most('core_s', coreSeconds) && tasks <= most('tasks', ran.length), 'I13',
-          told(`is ${ran.length} tasks and ${coreSeconds} s, claimed ${tasks} and ${claimed}`))
+        demand(
+          claimed <= most('core_s', coreSeconds) && tasks <= most('tasks', ran.length),
+          'I13',
+          told(`is ${ran.length} tasks and ${coreSeconds} s, claimed ${tasks} and ${claimed}`),
+        )
       }
     }
   }

@@ -52,21 +52,28 @@ function openBook(): Book {
 
 function checkHold(
   { site }: Log,
-  { book, granted, leaf }: {
-    readonly book: Book; readonly granted: ReadonlyMap<string, bigint>; readonly leaf: Leaf
+  {
+    book,
+    granted,
+    leaf,
+  }: {
+    readonly book: Book
+    readonly granted: ReadonlyMap<string, bigint>
+    readonly leaf: Leaf
   },
 ): void {
   const grant = leaf.body['grant'] as string
   if (grant === '') return
   const amount = granted.get(grant) ?? 0n
-  const sum = total(book.holds.values(), grant, (one) => one.ended ? one.accepted : one.amount)
-  demand(sum <= amount, 'I7', () =>
-    `${site} has asked for and spent ${sum} of allocation ${grant}, which has ${amount}`)
+  const sum = total(book.holds.values(), grant, (one) => (one.ended ? one.accepted : one.amount))
+  demand(
+    sum <= amount,
+    'I7',
+    () => `${site} has asked for and spent ${sum} of allocation ${grant}, which has ${amount}`,
+  )
 }
 
-function total(
-  holds: Iterable<Spending>, grant: string, of: (hold: Spending) => bigint,
-): bigint {
+function total(holds: Iterable<Spending>, grant: string, of: (hold: Spending) => bigint): bigint {
   let sum = 0n
   for (const hold of holds) if (hold.grant === grant) sum += of(hold)
   return sum
@@ -76,12 +83,16 @@ function take({ holds, usages, offers }: Book, { kind, sid, body }: Leaf): void 
   const amount = BigInt((body['amount'] ?? '0') as string)
   if (kind === 'hold' && body['grant'] !== '') {
     holds.set(sid, {
-      grant: body['grant'] as string, amount, claimed: 0n, isFinal: false, accepted: 0n,
+      grant: body['grant'] as string,
+      amount,
+      claimed: 0n,
+      isFinal: false,
+      accepted: 0n,
       ended: false,
     })
   }
   const offer = offers.get(body['resolve'] as string)
-  const hold = holds.get(offer?.hold ?? body['hold'] as string)
+  const hold = holds.get(offer?.hold ?? (body['hold'] as string))
   if (!hold) return
   const accept = (value: bigint, ends: boolean): void => {
     if (value > hold.accepted) hold.accepted = value

@@ -4,8 +4,7 @@
 // allocations is read off the entries once more.
 
 import { createHash } from 'node:crypto'
-import type { Leaf, Log } from './log-bytes.ts'
-import { treeHash } from './log-bytes.ts'
+import { treeHash, type Leaf, type Log } from './log-bytes.ts'
 import { demand } from './oracle.ts'
 import { holdSums } from './sums.ts'
 
@@ -18,17 +17,27 @@ export function checkSnapshots(log: Log): void {
   for (const [index, { kind, body }] of leaves.entries()) {
     if (kind !== 'snapshot' || body['from'] !== site) continue
     const text = machine.snapshots.get(body['size'] as number)
-    demand(body['size'] === index, 'I10', () =>
-      `${site}: snapshot ${index} is of ${String(body['size'])} entries`)
+    demand(
+      body['size'] === index,
+      'I10',
+      () => `${site}: snapshot ${index} is of ${String(body['size'])} entries`,
+    )
     // A crash may have come before it was written beside the database.
     if (text !== undefined) checkSnapshot(site, text, { state: body['state'], leaves, index })
   }
 }
 
 function checkSnapshot(
-  site: string, text: string,
-  { state, leaves, index }: {
-    readonly state: unknown; readonly leaves: readonly Leaf[]; readonly index: number
+  site: string,
+  text: string,
+  {
+    state,
+    leaves,
+    index,
+  }: {
+    readonly state: unknown
+    readonly leaves: readonly Leaf[]
+    readonly index: number
   },
 ): void {
   const lines = text.slice(0, -1).split('\n')
@@ -37,19 +46,29 @@ function checkSnapshot(
   demand(found === state, 'I10', told(`its text makes ${found}, the log names ${String(state)}`))
   const tables = tablesOf(lines)
   const before = leaves.slice(0, index)
-  const head = tables.get('head')?.get('head')?.['frontier'] as
-    { readonly size: number; readonly peaks: readonly string[] }
+  const head = tables.get('head')?.get('head')?.['frontier'] as {
+    readonly size: number
+    readonly peaks: readonly string[]
+  }
   const root = treeHash(before.map(({ note }) => note)).toString('hex')
   demand(head.size === index && rootOf(head.peaks) === root, 'I10', told('its head is another'))
   for (const [name, expected] of [
-    ['directions', directionsOf(site, before)], ['credits', creditsOf(before)],
-    ['accounts', postedOf(before)], ['grants', spentOf(before)],
+    ['directions', directionsOf(site, before)],
+    ['credits', creditsOf(before)],
+    ['accounts', postedOf(before)],
+    ['grants', spentOf(before)],
   ] as const) {
     for (const [key, fields] of expected) {
       const row = tables.get(name)?.get(key)
       for (const [field, value] of Object.entries(fields)) {
-        demand(row?.[field] === value, 'I10', told(`${name} ${key}: ${field} is ` +
-          `${String(row?.[field])}, the entries make ${String(value)}`))
+        demand(
+          row?.[field] === value,
+          'I10',
+          told(
+            `${name} ${key}: ${field} is ` +
+              `${String(row?.[field])}, the entries make ${String(value)}`,
+          ),
+        )
       }
     }
   }
@@ -69,7 +88,8 @@ function tablesOf(lines: readonly string[]): Map<string, Map<string, Row>> {
 function rootOf(peaks: readonly string[]): string {
   const bytes = peaks.map((peak) => Buffer.from(peak, 'hex'))
   const joined = bytes.reduceRight((right, left) =>
-    createHash('sha256').update(Uint8Array.of(1)).update(left).update(right).digest())
+    createHash('sha256').update(Uint8Array.of(1)).update(left).update(right).digest(),
+  )
   return joined.toString('hex')
 }
 
@@ -96,18 +116,21 @@ function creditsOf(leaves: readonly Leaf[]): Map<string, Row> {
 
 /** Of each pair, without what allocations pay. */
 function postedOf(leaves: readonly Leaf[]): Map<string, Row> {
-  return summed(leaves, (body) => body['grant'] === ''
-    ? [`${String(body['to'])}>${String(body['from'])}`, 'posted'] : undefined)
+  return summed(leaves, (body) =>
+    body['grant'] === '' ? [`${String(body['to'])}>${String(body['from'])}`, 'posted'] : undefined,
+  )
 }
 
 function spentOf(leaves: readonly Leaf[]): Map<string, Row> {
   const known = new Set(leaves.filter(({ kind }) => kind === 'grant').map(({ sid }) => sid))
-  return summed(leaves, (body) => known.has(body['grant'] as string)
-    ? [body['grant'] as string, 'spent'] : undefined)
+  return summed(leaves, (body) =>
+    known.has(body['grant'] as string) ? [body['grant'] as string, 'spent'] : undefined,
+  )
 }
 
 function summed(
-  leaves: readonly Leaf[], of: (hold: Row) => readonly [string, string] | undefined,
+  leaves: readonly Leaf[],
+  of: (hold: Row) => readonly [string, string] | undefined,
 ): Map<string, Row> {
   const bodies = new Map(leaves.map(({ sid, body }) => [sid, body]))
   const sums = new Map<string, { field: string; sum: bigint }>()

@@ -5,16 +5,16 @@
 import { append, emptyFrontier } from '../../../protocol/base/merkle.ts'
 import { pack, unpack } from '../../../protocol/base/record.ts'
 import { assert, suite } from '../../harness.ts'
+import { profileOf } from '../profile.ts'
+import { run } from '../run.ts'
+import type { Machine } from '../site/machine.ts'
 import { leavesOf } from './accounting.ts'
 import { endedWorld } from './ended.ts'
-import { checkBytes, checkInvariants, checkMirror, checkMoney } from './invariants.ts'
 import { checkDocuments } from './invariants-documents.ts'
 import { checkGrants } from './invariants-grants.ts'
 import { checkSnapshots } from './invariants-snapshots.ts'
+import { checkBytes, checkInvariants, checkMirror, checkMoney } from './invariants.ts'
 import { logOf } from './log-bytes.ts'
-import type { Machine } from '../site/machine.ts'
-import { profileOf } from '../profile.ts'
-import { run } from '../run.ts'
 
 const t = suite('the invariants of the ledger')
 
@@ -24,7 +24,7 @@ function logs(): readonly Machine[] {
 }
 
 function inOrder(entries: ReadonlyMap<string, string>): [string, string][] {
-  return [...entries].toSorted(([a], [b]) => a < b ? -1 : 1)
+  return [...entries].toSorted(([a], [b]) => (a < b ? -1 : 1))
 }
 
 /** Changes the first leaf of any site that `by` finds something to change in. */
@@ -46,14 +46,16 @@ function change(machines: readonly Machine[], by: (note: string) => string | und
 function headAsItIs(machine: Machine): void {
   const head = machine.disk.get('ledgerHead', 'head') as { readonly frontier: object }
   const frontier = leavesOf(machine).reduce(
-    (grown, note) => append(grown, Buffer.from(note)).frontier, emptyFrontier)
+    (grown, note) => append(grown, Buffer.from(note)).frontier,
+    emptyFrontier,
+  )
   const records = machine.disk.records('ledgerHead') as Map<string, string>
   records.set('head', pack({ ...head, frontier }))
 }
 
 function replaced(kind: string, find: RegExp, by: string): (note: string) => string | undefined {
-  return (note) => note.startsWith(`gridnode/v1/${kind}\n`) && find.test(note)
-    ? note.replace(find, by) : undefined
+  return (note) =>
+    note.startsWith(`gridnode/v1/${kind}\n`) && find.test(note) ? note.replace(find, by) : undefined
 }
 
 t('hold over a run that kept them', () => checkInvariants(logs()))
@@ -81,11 +83,14 @@ t('I3: a statement that only one of the two has', () => {
   const [one] = machines as [Machine]
   const entries = one.disk.records('ledgerEntries') as Map<string, string>
   const received = inOrder(entries).filter(([, text]) =>
-    (unpack(text) as string).includes(`"to":"${one.identity.site}"`))
+    (unpack(text) as string).includes(`"to":"${one.identity.site}"`),
+  )
   entries.delete(received.at(-1)![0])
   const [first, ...others] = machines.map(logOf)
-  assert.throws(() => others.forEach((other) => checkMirror(first!, other)),
-    /I3: .* statements of the pair/)
+  assert.throws(
+    () => others.forEach((other) => checkMirror(first!, other)),
+    /I3: .* statements of the pair/,
+  )
 })
 
 t('I5: more accepted than was claimed', () => {
@@ -130,9 +135,13 @@ function laterLogs(wanted: 'grantEveryMs' | 'snapshotEveryMs', kind: string): re
     const profile = profileOf(seed, { kind: 'calm', sites: 3, jobs: 6 })
     if (profile.faults[wanted] === 0) continue
     const { machines } = run(profile).world
-    const isThere = machines.some((machine) => leavesOf(machine).some((note) =>
-      note.startsWith(`gridnode/v1/${kind}\n`)
-      && (kind === 'snapshot' || /"grant":"[0-9a-f]/.test(note))))
+    const isThere = machines.some((machine) =>
+      leavesOf(machine).some(
+        (note) =>
+          note.startsWith(`gridnode/v1/${kind}\n`) &&
+          (kind === 'snapshot' || /"grant":"[0-9a-f]/.test(note)),
+      ),
+    )
     if (isThere) return machines
   }
   throw new Error(`no run with a ${kind}`)

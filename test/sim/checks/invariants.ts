@@ -4,13 +4,12 @@
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { root } from '../../../protocol/base/merkle.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import type { Machine } from '../site/machine.ts'
 import { canonical } from './canonical.ts'
 import { checkDocuments } from './invariants-documents.ts'
 import { checkGrants } from './invariants-grants.ts'
 import { checkSnapshots } from './invariants-snapshots.ts'
-import type { Json, Log } from './log-bytes.ts'
-import { logOf, treeHash } from './log-bytes.ts'
-import type { Machine } from '../site/machine.ts'
+import { logOf, treeHash, type Json, type Log } from './log-bytes.ts'
 import { demand } from './oracle.ts'
 
 export function checkInvariants(machines: readonly Machine[]): void {
@@ -34,18 +33,27 @@ export function checkInvariants(machines: readonly Machine[]): void {
 function checkRoot({ machine, site, leaves }: Log): void {
   const head = machine.disk.get('ledgerHead', 'head') as CoreTables['ledgerHead']
   const found = treeHash(leaves.map(({ note }) => note)).toString('hex')
-  demand(found === toHex(root(head.frontier)), 'I1', () =>
-    `${site}: its ${leaves.length} leaves do not make the root of its head`)
+  demand(
+    found === toHex(root(head.frontier)),
+    'I1',
+    () => `${site}: its ${leaves.length} leaves do not make the root of its head`,
+  )
 }
 
 /** I2 and I8: no gaps, each names the one before, times do not fall. Publics come in any order. */
 function checkSequences({ site, leaves }: Log): void {
-  const last = new Map<string, { n: number, sid: string, at: number, e: number }>()
+  const last = new Map<string, { n: number; sid: string; at: number; e: number }>()
   const numbers = new Map<string, string>()
   for (const { kind, body, sid } of leaves) {
     if (kind === 'federation') continue
-    const { from, to, e, n, prev, at } = body as
-      { from: string, to: string, e: number, n: number, prev: string, at: number }
+    const { from, to, e, n, prev, at } = body as {
+      from: string
+      to: string
+      e: number
+      n: number
+      prev: string
+      at: number
+    }
     const place = `${from}>${to}#${e}/${n}`
     demand((numbers.get(place) ?? sid) === sid, 'I2', () => `${site}: two statements at ${place}`)
     numbers.set(place, sid)
@@ -57,8 +65,11 @@ function checkSequences({ site, leaves }: Log): void {
     const opens = !before || e > before.e
     demand(n === (opens ? 1 : before.n + 1), 'I2', () => `${site}: ${place} leaves a gap`)
     demand(prev === (opens ? '' : before.sid), 'I2', () => `${site}: ${place} follows another`)
-    demand(!before || at >= before.at, 'I8', () =>
-      `${site}: ${place} is of ${at}, the one before of ${before?.at}`)
+    demand(
+      !before || at >= before.at,
+      'I8',
+      () => `${site}: ${place} is of ${at}, the one before of ${before?.at}`,
+    )
     last.set(key, { n, sid, at, e })
   }
 }
@@ -66,8 +77,11 @@ function checkSequences({ site, leaves }: Log): void {
 /** I11: one encoding. */
 export function checkBytes({ site, leaves }: Log): void {
   for (const { kind, body, note } of leaves) {
-    demand(note.startsWith(`gridnode/v1/${kind}\n${canonical(body)}\n\n— `), 'I11', () =>
-      `${site} has a leaf that is not canonical:\n${note}`)
+    demand(
+      note.startsWith(`gridnode/v1/${kind}\n${canonical(body)}\n\n— `),
+      'I11',
+      () => `${site} has a leaf that is not canonical:\n${note}`,
+    )
   }
 }
 
@@ -94,9 +108,11 @@ export function checkMoney({ site, leaves, machine }: Log): void {
     const tariff = bodies.get(contract['tariff'] as string)!
     const rate = (name: string): bigint => BigInt(tariff[name] as string)
     const used = (name: string): bigint => BigInt(usage[name] as number)
-    const hourly = rate('task') * 3_600n * used('tasks') + rate('core_hour') * used('core_s')
-      + rate('gib_hour') * used('gib_s')
-    const amount = hourly * BigInt(contract['factor_permille'] as number) / 3_600_000n
+    const hourly =
+      rate('task') * 3_600n * used('tasks') +
+      rate('core_hour') * used('core_s') +
+      rate('gib_hour') * used('gib_s')
+    const amount = (hourly * BigInt(contract['factor_permille'] as number)) / 3_600_000n
     return amount < hold.amount ? amount : hold.amount
   }
   for (const { kind, body, sid } of leaves) {
@@ -106,9 +122,14 @@ export function checkMoney({ site, leaves, machine }: Log): void {
     if (kind === 'credit') limits.set(`${String(body['from'])}>${String(body['to'])}`, amount)
     if (kind === 'hold') {
       holds.set(sid, {
-        home: String(body['from']), host: String(body['to']), amount,
-        contract: body['contract'] as string, grant: String(body['grant']),
-        claimed: 0n, accepted: 0n, held: false,
+        home: String(body['from']),
+        host: String(body['to']),
+        amount,
+        contract: body['contract'] as string,
+        grant: String(body['grant']),
+        claimed: 0n,
+        accepted: 0n,
+        held: false,
       })
     }
     if (kind === 'settle' && body['side'] === 'offer') {
@@ -124,17 +145,26 @@ export function checkMoney({ site, leaves, machine }: Log): void {
     }
     if (kind === 'declined' || kind === 'void') of.held = false
     if (kind === 'usage') {
-      demand(amount === worth(of, body), 'I12', () =>
-        `${site}: usage ${sid} says ${amount}, the tariff ${worth(of, body)}`)
-      demand(amount >= of.claimed && amount <= of.amount, 'I5', () =>
-        `${site}: usage ${sid} claims ${amount} after ${of.claimed} of ${of.amount}`)
+      demand(
+        amount === worth(of, body),
+        'I12',
+        () => `${site}: usage ${sid} says ${amount}, the tariff ${worth(of, body)}`,
+      )
+      demand(
+        amount >= of.claimed && amount <= of.amount,
+        'I5',
+        () => `${site}: usage ${sid} claims ${amount} after ${of.claimed} of ${of.amount}`,
+      )
       of.claimed = amount
       // Nothing is left to accept of it.
       if (body['final'] === 1 && of.accepted >= amount) of.held = false
     }
     if (kind === 'accept') {
-      demand(amount <= of.claimed, 'I5', () =>
-        `${site}: ${sid} accepts ${amount} of ${of.claimed} claimed`)
+      demand(
+        amount <= of.claimed,
+        'I5',
+        () => `${site}: ${sid} accepts ${amount} of ${of.claimed} claimed`,
+      )
       if (amount > of.accepted) of.accepted = amount
       if (body['final'] === 1) of.held = false
     }
@@ -147,8 +177,13 @@ function pairOf(left: string, right: string): string {
 
 /** I6, from what was granted, accepted and is certainly held; what was resolved counts for less. */
 function checkExposure(
-  site: string, { home }: Hold,
-  { holds, limits, paid }: {
+  site: string,
+  { home }: Hold,
+  {
+    holds,
+    limits,
+    paid,
+  }: {
     readonly holds: ReadonlyMap<string, Hold>
     readonly limits: ReadonlyMap<string, bigint>
     readonly paid: ReadonlyMap<string, bigint>
@@ -165,27 +200,38 @@ function checkExposure(
     if (isBack) left += one.accepted
   }
   const limit = limits.get(`${site}>${home}`) ?? 0n
-  demand(held - left <= limit, 'I6', () =>
-    `${site} holds ${held} for ${home}, which may owe ${limit} and is owed ${left}`)
+  demand(
+    held - left <= limit,
+    'I6',
+    () => `${site} holds ${held} for ${home}, which may owe ${limit} and is owed ${left}`,
+  )
 }
 
 /** I3 and I4: what one has of the pair the other has, so their sums are the same. */
 export function checkMirror(left: Log, right: Log): void {
   if (left.machine.restores > 0 || right.machine.restores > 0) return
-  const between = ({ leaves }: Log): string[] => leaves
-    .filter(({ body: { from, to } }) => (from === left.site && to === right.site)
-      || (from === right.site && to === left.site))
-    .map(({ sid }) => sid).toSorted()
+  const between = ({ leaves }: Log): string[] =>
+    leaves
+      .filter(
+        ({ body: { from, to } }) =>
+          (from === left.site && to === right.site) || (from === right.site && to === left.site),
+      )
+      .map(({ sid }) => sid)
+      .toSorted()
   const [one, two] = [between(left), between(right)]
-  demand(one.join(' ') === two.join(' '), 'I3', () =>
-    `${left.site} has ${one.length} statements of the pair, ${right.site} has ${two.length}`)
+  demand(
+    one.join(' ') === two.join(' '),
+    'I3',
+    () => `${left.site} has ${one.length} statements of the pair, ${right.site} has ${two.length}`,
+  )
 }
 
 /** I9: every head of a log that another site keeps is one of its prefixes. */
 function checkHeads({ machine, site, leaves }: Log, other: Log): void {
   if (machine.restores > 0 || other.site === site) return
   const heads = other.machine.process?.loop.tables.get('heads') as
-    Map<string, CoreTables['heads']> | undefined
+    | Map<string, CoreTables['heads']>
+    | undefined
   for (const { site: of, size, root: kept } of heads?.values() ?? []) {
     if (of !== site) continue
     const found = treeHash(leaves.slice(0, size).map(({ note }) => note)).toString('hex')

@@ -35,9 +35,11 @@ const laws: { readonly [table: string]: { readonly law: string; readonly check: 
     check(before, after) {
       const [old, now] = [before, after] as CoreTables['hostTranches'][]
       const forgot = rangesSize(subtractRanges(old!.taken, now!.taken))
-      return back(hostPhases, old!.phase, now!.phase)
-        ?? back(directives, old!.directive, now!.directive)
-        ?? (forgot > 0 ? `${forgot} tasks are no longer taken` : undefined)
+      return (
+        back(hostPhases, old!.phase, now!.phase) ??
+        back(directives, old!.directive, now!.directive) ??
+        (forgot > 0 ? `${forgot} tasks are no longer taken` : undefined)
+      )
     },
   },
   ledgerHolds: {
@@ -53,15 +55,16 @@ const laws: { readonly [table: string]: { readonly law: string; readonly check: 
   },
   ledgerEntries: {
     law: 'law 4',
-    check: (before, after) => before === after ? undefined : 'an entry is another one',
+    check: (before, after) => (before === after ? undefined : 'an entry is another one'),
   },
   auctions: {
     law: 'AWARD-2',
     check(before, after) {
       const [old, now] = [before, after] as CoreTables['auctions'][]
       if (old!.closedEpochMs === 0) return undefined
-      const late = Object.entries(now!.entries).find(([site, entry]) =>
-        entry.kind === 'bid' && old!.entries[site]?.kind !== 'bid')
+      const late = Object.entries(now!.entries).find(
+        ([site, entry]) => entry.kind === 'bid' && old!.entries[site]?.kind !== 'bid',
+      )
       return late && `the bid of ${late[0]} came when it was closed`
     },
   },
@@ -90,20 +93,28 @@ export function checkWrites(machine: Machine, writes: readonly Write[]): void {
 function checkLapsed({ disk, identity }: Machine, hold: HoldRecord): void {
   const before = disk.get('ledgerHolds', hold.sid) as HoldRecord | undefined
   const tranche = disk.get('hostTranches', trancheIdOf(hold.sid)) as
-    CoreTables['hostTranches'] | undefined
+    | CoreTables['hostTranches']
+    | undefined
   const isClaimed = hold.claimedFinal === 1 && before?.claimedFinal === 0
   if (!isClaimed || !tranche || hold.host !== identity.site || tranche.hold !== hold.sid) return
   if (tranche.directive !== 'lapsed') return
   const most = Math.max(before.used.tasks, rangesSize(tranche.taken))
-  demand(hold.used.tasks <= most, 'law 2', () =>
-    `${identity.site} claims ${hold.used.tasks} tasks of ${tranche.id}, which has lapsed; ` +
-    `${rangesSize(tranche.taken)} were taken`)
+  demand(
+    hold.used.tasks <= most,
+    'law 2',
+    () =>
+      `${identity.site} claims ${hold.used.tasks} tasks of ${tranche.id}, which has lapsed; ` +
+      `${rangesSize(tranche.taken)} were taken`,
+  )
 }
 
 /** I5: 0 ≤ accepted ≤ claimed ≤ the hold. */
 function checkSums(site: string, { sid, accepted, claimed, amount }: HoldRecord): void {
-  demand(accepted >= 0n && accepted <= claimed && claimed <= amount, 'law 3', () =>
-    `${site}, hold ${sid}: ${accepted} accepted of ${claimed} claimed of ${amount}`)
+  demand(
+    accepted >= 0n && accepted <= claimed && claimed <= amount,
+    'law 3',
+    () => `${site}, hold ${sid}: ${accepted} accepted of ${claimed} claimed of ${amount}`,
+  )
 }
 
 /**
@@ -116,10 +127,13 @@ export function checkLeases(machine: Machine): void {
   if (!tables || !isSteady(machine)) return
   const { site } = machine.identity
   const nowMs = machine.world.time.now()
-  const tranches = (tables.get('hostTranches') ?? new Map()) as
-    Map<string, CoreTables['hostTranches']>
+  const tranches = (tables.get('hostTranches') ?? new Map()) as Map<
+    string,
+    CoreTables['hostTranches']
+  >
   const answered = tables.get('pulsesAnswered') as
-    Map<string, CoreTables['pulsesAnswered']> | undefined
+    | Map<string, CoreTables['pulsesAnswered']>
+    | undefined
   for (const [id, { home, hold, directive, phase, leaseUntilEpochMs }] of tranches) {
     const together = answered?.get(home)?.leaseUntilEpochMs ?? 0
     const left = Math.max(leaseUntilEpochMs, together) - (nowMs + machine.skewMs)
@@ -129,13 +143,21 @@ export function checkLeases(machine: Machine): void {
     const known = other.disk.get('homeTranches', id) as CoreTables['homeTranches'] | undefined
     if (!known) continue
     const { state } = known
-    demand(state.kind !== 'lapsed', 'law 2', () =>
-      `${site} works on ${id} for ${left} ms more, ${home} has placed it again`)
+    demand(
+      state.kind !== 'lapsed',
+      'law 2',
+      () => `${site} works on ${id} for ${left} ms more, ${home} has placed it again`,
+    )
     const heard = (other.disk.get('pulsesHeard', site) ?? 0) as CoreTables['pulsesHeard']
-    const trust = state.kind === 'live'
-      ? Math.max(state.leaseUntilEpochMs, heard) - (nowMs + other.skewMs) : left
-    demand(trust >= left, 'law 2', () =>
-      `${site} works on ${id} for ${left} ms more, ${home} counts on ${trust}`)
+    const trust =
+      state.kind === 'live'
+        ? Math.max(state.leaseUntilEpochMs, heard) - (nowMs + other.skewMs)
+        : left
+    demand(
+      trust >= left,
+      'law 2',
+      () => `${site} works on ${id} for ${left} ms more, ${home} counts on ${trust}`,
+    )
   }
 }
 

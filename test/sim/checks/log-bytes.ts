@@ -2,8 +2,8 @@
 // was written by. The invariants are said over these.
 
 import { createHash } from 'node:crypto'
-import { leavesOf } from './accounting.ts'
 import type { Machine } from '../site/machine.ts'
+import { leavesOf } from './accounting.ts'
 
 export type Json = { readonly [name: string]: unknown }
 

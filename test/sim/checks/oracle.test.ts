@@ -2,17 +2,17 @@
 // kept it.
 // takes 2 s
 
-import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
+import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { checkAllowances, checkSpent } from '../allowances.ts'
-import { checkBooks } from './accounting.ts'
-import { endedWorld } from './ended.ts'
-import type { Machine } from '../site/machine.ts'
-import { checkSent, checkSite } from './oracle.ts'
 import { profileOf } from '../profile.ts'
 import { run, whatIsOpen } from '../run.ts'
+import type { Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
+import { checkBooks } from './accounting.ts'
+import { endedWorld } from './ended.ts'
+import { checkSent, checkSite } from './oracle.ts'
 
 const t = suite('the oracle')
 
@@ -22,7 +22,9 @@ function tableOf(machine: Machine, table: keyof CoreTables): Map<string, unknown
 
 /** The first record of a table at any site; changed in place. */
 function change<K extends keyof CoreTables>(
-  world: World, table: K, by: (value: CoreTables[K]) => CoreTables[K],
+  world: World,
+  table: K,
+  by: (value: CoreTables[K]) => CoreTables[K],
 ): Machine {
   for (const machine of world.machines) {
     const [first] = machine.process!.loop.tables.get(table) ?? []
@@ -34,12 +36,16 @@ function change<K extends keyof CoreTables>(
 }
 
 t('sees an account that its holds do not make', () => {
-  const held = change(endedWorld(), 'ledgerAccounts', (books) =>
-    ({ ...books, held: microcredits(books.held + 1n) }))
+  const held = change(endedWorld(), 'ledgerAccounts', (books) => ({
+    ...books,
+    held: microcredits(books.held + 1n),
+  }))
   assert.throws(() => checkSite(held), /law 3: .* held is/)
   const world = endedWorld()
-  change(world, 'ledgerAccounts', (books) =>
-    ({ ...books, posted: microcredits(books.posted + 1n) }))
+  change(world, 'ledgerAccounts', (books) => ({
+    ...books,
+    posted: microcredits(books.posted + 1n),
+  }))
   assert.throws(() => checkBooks(world), /law 3: .* posted, its log makes/)
 })
 
@@ -68,8 +74,10 @@ t('sees a job that counts a task too many', () => {
 })
 
 t('sees a job that spends what it has not', () => {
-  const machine = change(endedWorld(), 'jobs', (job) =>
-    ({ ...job, spent: microcredits(10n ** 15n) }))
+  const machine = change(endedWorld(), 'jobs', (job) => ({
+    ...job,
+    spent: microcredits(10n ** 15n),
+  }))
   assert.throws(() => checkSite(machine), /law 3: .* spent/)
 })
 

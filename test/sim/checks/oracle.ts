@@ -4,16 +4,19 @@
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesHave, rangesSize, rangesValues } from '../../../protocol/base/ranges.ts'
-import { draft } from '../../../protocol/base/tables.ts'
-import type { View } from '../../../protocol/base/tables.ts'
+import { draft, type View } from '../../../protocol/base/tables.ts'
+import { isRecovering } from '../../../protocol/machine/links/readiness.ts'
+import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
-import { isRecovering } from '../../../protocol/machine/links/readiness.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import type { Account, HoldRecord } from '../../../protocol/rules/ledger/tables.ts'
-import { numberKey, pairKey } from '../../../protocol/rules/ledger/tables.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
-import { documentNow } from '../../../protocol/machine/model/current-job.ts'
+import {
+  numberKey,
+  pairKey,
+  type Account,
+  type HoldRecord,
+} from '../../../protocol/rules/ledger/tables.ts'
 import type { Machine } from '../site/machine.ts'
 import { orderFaults } from './order.ts'
 
@@ -26,12 +29,15 @@ export function checkSent(machine: Machine, message: Message): void {
   if (message.kind !== 'statements') return
   for (const note of message.notes) {
     const parsed = parseStatement(note)
-    const said = parsed.ok && parsed.value.statement.kind !== 'federation'
-      ? parsed.value.statement : undefined
-    const isOnDisk = said !== undefined
-      && machine.disk.has('ledgerNumbers', numberKey(said.from, said.to, said))
-    demand(isOnDisk, 'law 4', () =>
-      `${machine.identity.site} sent a statement that is not on its disk:\n${note}`)
+    const said =
+      parsed.ok && parsed.value.statement.kind !== 'federation' ? parsed.value.statement : undefined
+    const isOnDisk =
+      said !== undefined && machine.disk.has('ledgerNumbers', numberKey(said.from, said.to, said))
+    demand(
+      isOnDisk,
+      'law 4',
+      () => `${machine.identity.site} sent a statement that is not on its disk:\n${note}`,
+    )
   }
 }
 
@@ -46,8 +52,11 @@ export function checkHeard(said: Map<string, string>, encoded: string): void {
     const { statement, sid } = parsed.value
     const key = numberKey(statement.from, statement.to, statement)
     const known = said.get(key) ?? sid
-    demand(known === sid, 'law 4', () =>
-      `${statement.from} has said two things under ${key}:\n${JSON.parse(note)}`)
+    demand(
+      known === sid,
+      'law 4',
+      () => `${statement.from} has said two things under ${key}:\n${JSON.parse(note)}`,
+    )
     said.set(key, sid)
   }
 }
@@ -82,8 +91,11 @@ export function checkRecords(owner: Owner, view: View<CoreTables>): void {
 function checkHonest(machine: Machine, view: View<CoreTables>): void {
   for (const [, { accused, what }] of view.entries('evidence')) {
     if (machine.world.machine(accused)?.lie) continue
-    demand(false, 'law 4', () =>
-      `${machine.identity.site} has proof against ${accused}, which is honest: it ${what}`)
+    demand(
+      false,
+      'law 4',
+      () => `${machine.identity.site} has proof against ${accused}, which is honest: it ${what}`,
+    )
   }
 }
 
@@ -102,8 +114,11 @@ function checkAccounts({ identity: { site }, world }: Owner, view: View<CoreTabl
       // What was posted for holds that both have forgotten is summed up at the end, from the logs.
       const forgotten = field === 'posted' && isReconciled(view, books)
       const isSum = forgotten ? books[field] >= sum[field] : books[field] === sum[field]
-      demand(isSum, 'law 3', () =>
-        `${site}, account ${key}: ${field} is ${books[field]}, its holds make ${sum[field]}`)
+      demand(
+        isSum,
+        'law 3',
+        () => `${site}, account ${key}: ${field} is ${books[field]}, its holds make ${sum[field]}`,
+      )
     }
     // The limit of who has left is 0, whatever it owes.
     if (world?.machine(books.debtor)?.isGone !== true) checkLimit(site, view, books)
@@ -113,8 +128,9 @@ function checkAccounts({ identity: { site }, world }: Owner, view: View<CoreTabl
 /** What an allocation has lent to holds and paid for them, as far as this log sees. */
 function checkGrants({ identity: { site } }: Owner, view: View<CoreTables>): void {
   // [GRANT-3] Who begins anew reads one peer's past after the other's, and spends nothing.
-  const isReading = [...view.entries('ledgerMembers')].some(([member]) =>
-    member !== site && isRecovering(view, member as SiteName))
+  const isReading = [...view.entries('ledgerMembers')].some(
+    ([member]) => member !== site && isRecovering(view, member as SiteName),
+  )
   for (const [sid, grant] of view.entries('ledgerGrants')) {
     let [held, spent, forgotten] = [0n, 0n, false]
     for (const [, hold] of view.entries('ledgerHolds')) {
@@ -128,11 +144,20 @@ function checkGrants({ identity: { site } }: Owner, view: View<CoreTables>): voi
     }
     const isPaid = forgotten ? grant.spent >= spent : grant.spent === spent
     const isSum = grant.held === held && isPaid
-    demand(isSum, 'law 3', () => `${site}, allocation ${grant.name}: ${grant.held} held and ` +
-      `${grant.spent} spent, its holds make ${held} and ${spent}`)
+    demand(
+      isSum,
+      'law 3',
+      () =>
+        `${site}, allocation ${grant.name}: ${grant.held} held and ` +
+        `${grant.spent} spent, its holds make ${held} and ${spent}`,
+    )
     if (grant.grantee !== site || isReading) continue
-    demand(held + grant.spent <= grant.amount, 'law 3', () =>
-      `${site}, allocation ${grant.name} of ${grant.amount}: ${held} held, ${grant.spent} spent`)
+    demand(
+      held + grant.spent <= grant.amount,
+      'law 3',
+      () =>
+        `${site}, allocation ${grant.name} of ${grant.amount}: ${held} held, ${grant.spent} spent`,
+    )
   }
 }
 
@@ -141,7 +166,8 @@ function isReconciled(view: View<CoreTables>, { creditor, debtor }: Account): bo
 }
 
 function addHold(
-  sum: { asked: bigint; held: bigint; claimed: bigint; posted: bigint }, hold: HoldRecord,
+  sum: { asked: bigint; held: bigint; claimed: bigint; posted: bigint },
+  hold: HoldRecord,
 ): void {
   if (hold.state === 'asked') sum.asked += hold.amount
   if (hold.state === 'held') {
@@ -157,8 +183,11 @@ function checkLimit(site: string, view: View<CoreTables>, books: Account): void 
   const { exposed: all, limit } = exposureOf(view, books)
   // Whoever pays more than it owes has lent it by its own will, whatever the limit.
   const exposed = all - (back && back.settled > back.posted ? back.settled - back.posted : 0n)
-  demand(exposed <= limit || exposed <= 0n, 'law 3', () =>
-    `${site} lets ${books.debtor} owe ${exposed}, its limit is ${limit}`)
+  demand(
+    exposed <= limit || exposed <= 0n,
+    'law 3',
+    () => `${site} lets ${books.debtor} owe ${exposed}, its limit is ${limit}`,
+  )
 }
 
 /** What each process has seen held before, by account. */
@@ -174,8 +203,13 @@ function checkNewHolds({ identity: { site }, process }: Machine, view: View<Core
     const known = before?.get(key) ?? 0n
     if (!before || books.held <= known || isRecovering(view, books.debtor)) continue
     const { exposed, limit } = exposureOf(view, books)
-    demand(exposed <= limit, 'law 3', () => `${site} holds ${books.held - known} more for `
-      + `${books.debtor}, which may owe ${exposed} then; its limit is ${limit}`)
+    demand(
+      exposed <= limit,
+      'law 3',
+      () =>
+        `${site} holds ${books.held - known} more for ` +
+        `${books.debtor}, which may owe ${exposed} then; its limit is ${limit}`,
+    )
   }
   heldBefore.set(process!, now)
 }
@@ -202,18 +236,28 @@ function checkJobs({ identity: { site } }: Owner, view: View<CoreTables>): void 
   for (const [id, job] of view.entries('jobs')) {
     const budget = documentNow(view, id)!.budget
     const sum = reserved.get(id) ?? 0n
-    demand(job.reserved === sum, 'law 3', () =>
-      `${site}, job ${id}: reserved is ${job.reserved}, its tranches make ${sum}`)
-    demand(job.spent + job.reserved <= budget, 'law 3', () =>
-      `${site}, job ${id}: ${job.spent} spent and ${job.reserved} reserved of ${budget}`)
+    demand(
+      job.reserved === sum,
+      'law 3',
+      () => `${site}, job ${id}: reserved is ${job.reserved}, its tranches make ${sum}`,
+    )
+    demand(
+      job.spent + job.reserved <= budget,
+      'law 3',
+      () => `${site}, job ${id}: ${job.spent} spent and ${job.reserved} reserved of ${budget}`,
+    )
     checkTasks(site, job, tasks.get(id) ?? [])
   }
   for (const [id, contract] of view.entries('homeContracts')) {
     const open = [...view.entries('homeTranches')]
       .filter(([, tranche]) => tranche.contract === id)
       .reduce((size, [, tranche]) => size + rangesSize(tranche.open), 0)
-    demand(contract.outstanding === open, 'law 1', () =>
-      `${site}, contract ${id}: ${contract.outstanding} outstanding, its tranches make ${open}`)
+    demand(
+      contract.outstanding === open,
+      'law 1',
+      () =>
+        `${site}, contract ${id}: ${contract.outstanding} outstanding, its tranches make ${open}`,
+    )
   }
 }
 
@@ -224,27 +268,34 @@ function checkTasks(site: string, job: Job, tasks: readonly HomeTask[]): void {
   const told = (what: string): string => `${site}, job ${job.id} (${job.note}): ${what}`
   for (const state of ['done', 'failed'] as const) {
     demand(count(state) === job[state], 'law 1', () =>
-      told(`${job[state]} ${state}, its tasks make ${count(state)}`))
+      told(`${job[state]} ${state}, its tasks make ${count(state)}`),
+    )
   }
   const neverPlaced = job.total - tasks.length
   const waiting = rangesSize(job.waiting) + rangesSize(job.parked)
   const isBoth = job.parked.some(([first, last]) =>
-    [...rangesValues([[first, last]])].some((task) => rangesHave(job.waiting, task)))
+    [...rangesValues([[first, last]])].some((task) => rangesHave(job.waiting, task)),
+  )
   demand(!isBoth, 'law 1', () => told('a task may be placed, and may not'))
   const placedWaiting = count('waiting')
   for (const task of tasks) {
     const listed = rangesHave(job.waiting, task.task) || rangesHave(job.parked, task.task)
     demand(listed === (task.state === 'waiting'), 'law 1', () =>
-      told(`task ${task.task} is ${task.state}${listed ? ', and waits' : ''}`))
+      told(`task ${task.task} is ${task.state}${listed ? ', and waits' : ''}`),
+    )
   }
   const busy = count('queued') + count('running') + count('returning')
   const all = job.done + job.failed + job.cancelled + waiting + busy
   demand(all === job.total, 'law 1', () =>
-    told(`${job.total} tasks, but ${job.done} done, ${job.failed} failed, ` +
-      `${job.cancelled} cancelled, ${waiting} waiting, ${busy} placed`))
+    told(
+      `${job.total} tasks, but ${job.done} done, ${job.failed} failed, ` +
+        `${job.cancelled} cancelled, ${waiting} waiting, ${busy} placed`,
+    ),
+  )
   const ended = job.state.kind === 'ended'
   demand(!ended || (busy === 0 && waiting === 0 && placedWaiting === 0), 'law 1', () =>
-    told(`it has ended with ${busy} tasks placed and ${waiting} waiting`))
+    told(`it has ended with ${busy} tasks placed and ${waiting} waiting`),
+  )
   demand(neverPlaced >= 0, 'law 1', () => told(`${tasks.length} tasks of ${job.total}`))
 }
 
@@ -264,9 +315,13 @@ function checkHosting({ identity: { site } }: Owner, view: View<CoreTables>): vo
     for (const [, check] of view.entries('holdChecks')) if (check.contract === id) tranches++
     const counted = { outstanding, running, tranches }
     for (const field of ['outstanding', 'running', 'tranches'] as const) {
-      demand(contract[field] === counted[field], 'law 1', () =>
-        `${site}, hosted contract ${id}: ${field} is ${contract[field]}, ` +
-        `its tranches make ${counted[field]}`)
+      demand(
+        contract[field] === counted[field],
+        'law 1',
+        () =>
+          `${site}, hosted contract ${id}: ${field} is ${contract[field]}, ` +
+          `its tranches make ${counted[field]}`,
+      )
     }
   }
 }

@@ -32,25 +32,38 @@ export function orderFaults(view: View<CoreTables>): string[] {
 }
 
 function mayHaveBegun(
-  view: View<CoreTables>, job: Job,
+  view: View<CoreTables>,
+  job: Job,
   { kind, of, task }: { readonly kind: string; readonly of: string; readonly task: number },
 ): boolean {
   if (kind === 'singleton') {
     const isOver = job.state.kind === 'ended'
-    return isOver || [...view.entries('jobs')].every(([, other]) => other.id === job.id
-      || other.user !== job.user || other.name !== job.name || other.state.kind === 'ended'
-      || other.submittedEpochMs > job.submittedEpochMs)
+    return (
+      isOver ||
+      [...view.entries('jobs')].every(
+        ([, other]) =>
+          other.id === job.id ||
+          other.user !== job.user ||
+          other.name !== job.name ||
+          other.state.kind === 'ended' ||
+          other.submittedEpochMs > job.submittedEpochMs,
+      )
+    )
   }
   const parent = view.get('jobs', of)
   // It may be forgotten once nobody waits for it.
   if (!parent) return true
   const how = parent.state.kind === 'ended' ? parent.state.how : undefined
   switch (kind) {
-    case 'afterany': return how !== undefined
-    case 'afterok': return how === 'done'
-    case 'afternotok': return how !== undefined && how !== 'done'
+    case 'afterany':
+      return how !== undefined
+    case 'afterok':
+      return how === 'done'
+    case 'afternotok':
+      return how !== undefined && how !== 'done'
     case 'aftercorr':
       return view.get('homeTasks', `${of}/${String(task).padStart(9, '0')}`)?.state === 'done'
-    default: return true
+    default:
+      return true
   }
 }

@@ -2,8 +2,7 @@
 // without the rules. Ended holds are forgotten in memory, never in the log.
 
 import type { Sid } from '../../../protocol/base/ids.ts'
-import type { PairStatement } from '../../../protocol/rules/ledger/statement.ts'
-import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
+import { parseStatement, type PairStatement } from '../../../protocol/rules/ledger/statement.ts'
 
 export interface HoldSum {
   readonly home: string

@@ -4,8 +4,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { context } from 'esbuild'
-import type { Mutant } from './planted.ts'
-import { edited, mutants } from './planted.ts'
+import { edited, mutants, type Mutant } from './planted.ts'
 
 const root = join(import.meta.dirname, '..', '..', '..')
 const planted = new Set(mutants.flatMap(({ edits }) => edits.map(({ file }) => join(root, file))))
@@ -26,17 +25,19 @@ export async function openBundler(folder: string): Promise<Bundler> {
     format: 'esm',
     platform: 'node',
     write: false,
-    plugins: [{
-      name: 'planted',
-      setup(build) {
-        build.onLoad({ filter: /\.ts$/ }, ({ path }) => {
-          if (!planted.has(path)) return undefined
-          left.delete(path)
-          const own = edits.filter(({ file }) => path === join(root, file))
-          return { contents: own.reduce(edited, readFileSync(path, 'utf8')), loader: 'ts' }
-        })
+    plugins: [
+      {
+        name: 'planted',
+        setup(build) {
+          build.onLoad({ filter: /\.ts$/ }, ({ path }) => {
+            if (!planted.has(path)) return undefined
+            left.delete(path)
+            const own = edits.filter(({ file }) => path === join(root, file))
+            return { contents: own.reduce(edited, readFileSync(path, 'utf8')), loader: 'ts' }
+          })
+        },
       },
-    }],
+    ],
   })
   return {
     async bundle(mutant) {

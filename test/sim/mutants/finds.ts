@@ -3,8 +3,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Overrides, Profile } from '../profile.ts'
-import { profileOf } from '../profile.ts'
+import { profileOf, type Overrides, type Profile } from '../profile.ts'
 import { run } from '../run.ts'
 
 export interface Find extends Pick<Overrides, 'kind'> {

@@ -12,10 +12,8 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { kindNames } from '../profile.ts'
 import { openBundler } from './bundle.ts'
-import type { Find } from './finds.ts'
-import { isSound, readFinds, writeFinds } from './finds.ts'
-import type { Word } from './hunt.ts'
-import { hunt } from './hunt.ts'
+import { isSound, readFinds, writeFinds, type Find } from './finds.ts'
+import { hunt, type Word } from './hunt.ts'
 import { mutants } from './planted.ts'
 
 const { values, positionals } = parseArgs({
@@ -24,20 +22,26 @@ const { values, positionals } = parseArgs({
 })
 const unknown = positionals.filter((name) => !mutants.some((one) => one.name === name))
 if (unknown.length > 0) {
-  throw new Error(`no mutant is called ${unknown.join(', ')}; there are: ` +
-    mutants.map(({ name }) => name).join(', '))
+  throw new Error(
+    `no mutant is called ${unknown.join(', ')}; there are: ` +
+      mutants.map(({ name }) => name).join(', '),
+  )
 }
-const wanted = mutants.filter(({ name }) =>
-  positionals.length === 0 || positionals.includes(name))
+const wanted = mutants.filter(({ name }) => positionals.length === 0 || positionals.includes(name))
 const kinds = values.kinds?.split(',') ?? kindNames
-const drawn: readonly Find[] = Array.from({ length: Number(values.seeds) }, (_, at) => at + 1)
-  .flatMap((seed) => kinds.map((kind) => ({ seed, kind })))
+const drawn: readonly Find[] = Array.from(
+  { length: Number(values.seeds) },
+  (_, at) => at + 1,
+).flatMap((seed) => kinds.map((kind) => ({ seed, kind })))
 
 async function shortest(simulator: string, runs: readonly Find[]): Promise<Word | undefined> {
   const found = await hunt(simulator, runs)
   if (!found || isSound(found.find)) return found
   const { seed, kind } = found.find
-  return shortest(simulator, runs.filter((one) => one.seed !== seed || one.kind !== kind))
+  return shortest(
+    simulator,
+    runs.filter((one) => one.seed !== seed || one.kind !== kind),
+  )
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'gridnode-'))
@@ -49,7 +53,7 @@ let missed = 0
 for (const mutant of wanted) {
   const { name, says } = mutant
   const known = finds.get(name)
-  const runs = [...known ? [known] : [], ...drawn]
+  const runs = [...(known ? [known] : []), ...drawn]
   const found = await shortest(await bundler.bundle(mutant), runs)
   if (found) {
     finds.set(name, found.find)

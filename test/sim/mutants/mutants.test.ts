@@ -6,8 +6,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, sampled, suite } from '../../harness.ts'
-import { openBundler } from './bundle.ts'
-import type { Bundler } from './bundle.ts'
+import { openBundler, type Bundler } from './bundle.ts'
 import { isSound, readFinds } from './finds.ts'
 import { hunt } from './hunt.ts'
 import { edited, mutants } from './planted.ts'
@@ -25,7 +24,10 @@ t.before(async ({ after, tmp }) => {
 t('have a name each, and a run that finds them', () => {
   const names = mutants.map(({ name }) => name)
   assert.equal(new Set(names).size, names.length)
-  assert.equal(names.filter((name) => !finds.has(name)), [])
+  assert.equal(
+    names.filter((name) => !finds.has(name)),
+    [],
+  )
 })
 
 t('a change that does not fit the source is an error', () => {
@@ -48,8 +50,10 @@ for (const mutant of sampled(mutants, 4)) {
     // A change of the core gives each seed another run: then one of its neighbours finds the bug.
     const others = Array.from({ length: neighbours }, (_, at) => ({ ...known, seed: at + 1 }))
     if (await hunt(simulator, [known])) return
-    for (const run of others) if (await hunt(simulator, [run]) && isSound(run)) return
-    assert.fail(`nothing noticed that ${mutant.says}; look for a run: `
-      + `node test/sim/mutants/main.ts ${mutant.name} --seeds 200`)
+    for (const run of others) if ((await hunt(simulator, [run])) && isSound(run)) return
+    assert.fail(
+      `nothing noticed that ${mutant.says}; look for a run: ` +
+        `node test/sim/mutants/main.ts ${mutant.name} --seeds 200`,
+    )
   })
 }

@@ -21,252 +21,312 @@ export const mutants: readonly Mutant[] = [
   {
     name: 'send-before-sync',
     says: 'effects are performed before their batch is on the disk',
-    edits: [{
-      file: 'node/loop/loop.ts',
-      find: '    writing = true\n',
-      replace: '    writing = true\n    performAll(effects.splice(0))\n    if (stopped) return\n',
-    }],
+    edits: [
+      {
+        file: 'node/loop/loop.ts',
+        find: '    writing = true\n',
+        replace: '    writing = true\n    performAll(effects.splice(0))\n    if (stopped) return\n',
+      },
+    ],
   },
   {
     name: 'torn-batch',
     says: 'a batch reaches the disk in two halves',
-    edits: [{
-      file: 'node/loop/loop.ts',
-      find: '    ports.commit([...writes.values()], (failure) => {\n',
-      replace: '    const half = [...writes.values()].splice(writes.size >> 1)\n'
-        + '    const commit: typeof ports.commit = (all, done) =>\n'
-        + '      ports.commit(all.slice(0, all.length - half.length), (failure) =>\n'
-        + '        failure ? done(failure) : ports.commit(half, done))\n'
-        + '    commit([...writes.values()], (failure) => {\n',
-    }],
+    edits: [
+      {
+        file: 'node/loop/loop.ts',
+        find: '    ports.commit([...writes.values()], (failure) => {\n',
+        replace:
+          '    const half = [...writes.values()].splice(writes.size >> 1)\n' +
+          '    const commit: typeof ports.commit = (all, done) =>\n' +
+          '      ports.commit(all.slice(0, all.length - half.length), (failure) =>\n' +
+          '        failure ? done(failure) : ports.commit(half, done))\n' +
+          '    commit([...writes.values()], (failure) => {\n',
+      },
+    ],
   },
   {
     name: 'trust-the-clock',
     says: 'statements are dated by a clock that may have been set back',
-    edits: [{
-      file: 'protocol/rules/ledger/ledger.ts',
-      find: '    at: Math.max(input.at, last.at),\n',
-      replace: '    at: input.at,\n',
-    }, {
-      file: 'protocol/rules/ledger/entry.ts',
-      find: '  if (at < last.at) return',
-      replace: '  if (at < 0) return',
-    }],
+    edits: [
+      {
+        file: 'protocol/rules/ledger/ledger.ts',
+        find: '    at: Math.max(input.at, last.at),\n',
+        replace: '    at: input.at,\n',
+      },
+      {
+        file: 'protocol/rules/ledger/entry.ts',
+        find: '  if (at < last.at) return',
+        replace: '  if (at < 0) return',
+      },
+    ],
   },
   {
     name: 'accept-a-gap',
     says: 'a statement is taken in although those before it are missing',
-    edits: [{
-      file: 'protocol/rules/ledger/entry.ts',
-      find: '  if (n > last.n + 1) return',
-      replace: '  if (n < 0) return',
-    }, {
-      file: 'protocol/rules/ledger/entry.ts',
-      find: '  if (prev !== last.sid) return',
-      replace: '  if (n === last.n + 1 && prev !== last.sid) return',
-    }],
+    edits: [
+      {
+        file: 'protocol/rules/ledger/entry.ts',
+        find: '  if (n > last.n + 1) return',
+        replace: '  if (n < 0) return',
+      },
+      {
+        file: 'protocol/rules/ledger/entry.ts',
+        find: '  if (prev !== last.sid) return',
+        replace: '  if (n === last.n + 1 && prev !== last.sid) return',
+      },
+    ],
   },
   {
     name: 'skip-a-number',
     says: 'after a new connection one statement is not delivered',
-    edits: [{
-      file: 'protocol/machine/ledger/delivery.ts',
-      find: '    let next = link.sentThrough + 1\n',
-      replace: '    let next = link.sentThrough + (acked === 3 ? 2 : 1)\n',
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/ledger/delivery.ts',
+        find: '    let next = link.sentThrough + 1\n',
+        replace: '    let next = link.sentThrough + (acked === 3 ? 2 : 1)\n',
+      },
+    ],
   },
   {
     name: 'deliver-before-heard',
     says: 'statements go out before the peer has said how far its copy goes',
-    edits: [{
-      file: 'protocol/machine/ledger/delivery.ts',
-      find: '    const last = link.heard ? open : link.sentThrough\n',
-      replace: '    const last = open\n',
-    }, {
-      file: 'protocol/machine/links/readiness.ts',
-      find: `  return turn.view.get('heardPeers', peer) ? undefined : { reason: 'not_heard' }\n`,
-      replace: '  return undefined\n',
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/ledger/delivery.ts',
+        find: '    const last = link.heard ? open : link.sentThrough\n',
+        replace: '    const last = open\n',
+      },
+      {
+        file: 'protocol/machine/links/readiness.ts',
+        find: `  return turn.view.get('heardPeers', peer) ? undefined : { reason: 'not_heard' }\n`,
+        replace: '  return undefined\n',
+      },
+    ],
   },
   {
     name: 'beyond-the-limit',
     says: 'what is held does not count against the credit limit',
-    edits: [{
-      file: 'protocol/rules/ledger/accounts.ts',
-      find: 'clampMicrocredits(unboundedNet(owed, back) + owed.held)',
-      replace: 'clampMicrocredits(unboundedNet(owed, back))',
-    }],
+    edits: [
+      {
+        file: 'protocol/rules/ledger/accounts.ts',
+        find: 'clampMicrocredits(unboundedNet(owed, back) + owed.held)',
+        replace: 'clampMicrocredits(unboundedNet(owed, back))',
+      },
+    ],
   },
   {
     name: 'pay-twice',
     says: 'what was accepted while tasks ran is posted once more with the final word',
-    edits: [{
-      file: 'protocol/rules/ledger/holds.ts',
-      find: '  const moved = accepted - before.accepted\n',
-      replace: '  const moved = accepted\n',
-    }],
+    edits: [
+      {
+        file: 'protocol/rules/ledger/holds.ts',
+        find: '  const moved = accepted - before.accepted\n',
+        replace: '  const moved = accepted\n',
+      },
+    ],
   },
   {
     name: 'pay-before-results',
     says: 'a final claim is accepted while results are on their way',
-    edits: [{
-      file: 'protocol/machine/home/claims.ts',
-      find: `  if (tranche.state.kind === 'live' && !hasAllResults(turn, tranche)) return\n`,
-      replace: '',
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/home/claims.ts',
+        find: `  if (tranche.state.kind === 'live' && !hasAllResults(turn, tranche)) return\n`,
+        replace: '',
+      },
+    ],
   },
   {
     name: 'accept-a-late-bid',
     says: 'a bid that comes after its auction was closed is ranked',
-    edits: [{
-      file: 'protocol/machine/home/auction.ts',
-      find: `    if (auction.entries[from]?.kind === 'silent') `
-        + `setEntry(turn, key, from, { kind: 'late' })\n`,
-      replace: `    const late = said.kind === 'bid' && bidEntry(turn, auction, said, message)\n`
-        + `    if (late) return setEntry(turn, key, from, late)\n`,
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/home/auction.ts',
+        find:
+          `    if (auction.entries[from]?.kind === 'silent') ` +
+          `setEntry(turn, key, from, { kind: 'late' })\n`,
+        replace:
+          `    const late = said.kind === 'bid' && bidEntry(turn, auction, said, message)\n` +
+          `    if (late) return setEntry(turn, key, from, late)\n`,
+      },
+    ],
   },
   {
     name: 'forget-a-lease',
     says: 'a host that is not heard any more keeps its tasks for ever',
-    edits: [{
-      file: 'protocol/machine/home/reports.ts',
-      find: `  if (kind !== 'awarded' && kind !== 'live') return\n`,
-      replace: `  if (kind !== 'awarded') return\n`,
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/home/reports.ts',
+        find: `  if (kind !== 'awarded' && kind !== 'live') return\n`,
+        replace: `  if (kind !== 'awarded') return\n`,
+      },
+    ],
   },
   {
     name: 'renew-a-lapsed-lease',
     says: 'a report renews a lease that has run out',
-    edits: [{
-      file: 'protocol/machine/home/reports.ts',
-      find: `  if (tranche.state.kind === 'lapsed' || tranche.state.kind === 'settled') {\n`,
-      replace: `  if (tranche.state.kind === 'settled') {\n`,
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/home/reports.ts',
+        find: `  if (tranche.state.kind === 'lapsed' || tranche.state.kind === 'settled') {\n`,
+        replace: `  if (tranche.state.kind === 'settled') {\n`,
+      },
+    ],
   },
   {
     name: 'lease-from-the-answer',
     says: 'a host counts its lease from the answer, not from the report it answers',
-    edits: [{
-      file: 'protocol/machine/host/tranches.ts',
-      find: 'Math.max(tranche.leaseUntilEpochMs, tranche.sentEpochMs + ack.lease_seconds * 1000)',
-      replace: 'turn.now + ack.lease_seconds * 1000',
-    }, {
-      file: 'protocol/machine/host/heartbeat.ts',
-      find: '  const leaseUntilEpochMs = at + lease_seconds * 1000\n',
-      replace: '  const leaseUntilEpochMs = now + lease_seconds * 1000\n',
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/host/tranches.ts',
+        find: 'Math.max(tranche.leaseUntilEpochMs, tranche.sentEpochMs + ack.lease_seconds * 1000)',
+        replace: 'turn.now + ack.lease_seconds * 1000',
+      },
+      {
+        file: 'protocol/machine/host/heartbeat.ts',
+        find: '  const leaseUntilEpochMs = at + lease_seconds * 1000\n',
+        replace: '  const leaseUntilEpochMs = now + lease_seconds * 1000\n',
+      },
+    ],
   },
   {
     name: 'an-old-go-counts',
     says: 'a go that comes after a stop starts the work again',
-    edits: [{
-      file: 'protocol/machine/host/tranches.ts',
-      find: '  return strictness[said] > strictness[known] ? said : known\n',
-      replace: '  return said\n',
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/host/tranches.ts',
+        find: '  return strictness[said] > strictness[known] ? said : known\n',
+        replace: '  return said\n',
+      },
+    ],
   },
   {
     name: 'lose-an-intent',
     says: 'after a start a submission under way is not asked for again',
-    edits: [{
-      file: 'protocol/machine/host/tranches.ts',
-      find: `      turn.effects.push({ kind: 'submitTranche', tranche: id })\n`
-        + '      return resumeTasks',
-      replace: '      return resumeTasks',
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/host/tranches.ts',
+        find:
+          `      turn.effects.push({ kind: 'submitTranche', tranche: id })\n` +
+          '      return resumeTasks',
+        replace: '      return resumeTasks',
+      },
+    ],
   },
   {
     name: 'forget-results',
     says: 'after a start results under way are not fetched again',
-    edits: [{
-      file: 'protocol/machine/restart.ts',
-      find: `    if (task.state === 'returning') askResult(turn, task)\n`,
-      replace: `    if (task.state === 'done') askResult(turn, task)\n`,
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/restart.ts',
+        find: `    if (task.state === 'returning') askResult(turn, task)\n`,
+        replace: `    if (task.state === 'done') askResult(turn, task)\n`,
+      },
+    ],
   },
   {
     name: 'submit-under-another-tag',
     says: 'after a start a tranche is submitted under a name of the new process',
-    edits: [{
-      file: 'test/sim/site/effects.ts',
-      find: '      tag: id,\n',
-      replace: '      tag: (machine.process!.startedMs > 1_750_000_010_000\n'
-        + `        ? 'f' + id.slice(1) : id) as TrancheId,\n`,
-    }],
+    edits: [
+      {
+        file: 'test/sim/site/effects.ts',
+        find: '      tag: id,\n',
+        replace:
+          '      tag: (machine.process!.startedMs > 1_750_000_010_000\n' +
+          `        ? 'f' + id.slice(1) : id) as TrancheId,\n`,
+      },
+    ],
   },
   {
     name: 'claim-what-never-ran',
     says: 'a host claims for every task of a tranche',
-    edits: [{
-      file: 'protocol/machine/host/claims.ts',
-      find: '  const ran = chargeable(tasks)\n',
-      replace: '  const ran = { ...chargeable(tasks), tasks: tranche.committed.tasks }\n',
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/host/claims.ts',
+        find: '  const ran = chargeable(tasks)\n',
+        replace: '  const ran = { ...chargeable(tasks), tasks: tranche.committed.tasks }\n',
+      },
+    ],
   },
   {
     name: 'claim-without-results',
     says: 'under a lease that has run out a host claims for what its home has not taken',
-    edits: [{
-      file: 'protocol/machine/host/claims.ts',
-      find: `    if (tranche.directive === 'lapsed' && !rangesHave(tranche.taken, task)) `
-        + 'continue\n',
-      replace: '',
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/host/claims.ts',
+        find:
+          `    if (tranche.directive === 'lapsed' && !rangesHave(tranche.taken, task)) ` +
+          'continue\n',
+        replace: '',
+      },
+    ],
   },
   {
     name: 'drop-a-timer',
     says: 'staging or submitting that has failed is not tried again',
-    edits: [{
-      file: 'protocol/machine/timers.ts',
-      find: `    case 'retry': return onRetry(turn, name as TrancheId)\n`,
-      replace: `    case 'retry': return undefined\n`,
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/timers.ts',
+        find: `    case 'retry': return onRetry(turn, name as TrancheId)\n`,
+        replace: `    case 'retry': return undefined\n`,
+      },
+    ],
   },
   {
     name: 'keep-the-rest',
     says: 'what a hold did not cost stays reserved',
-    edits: [{
-      file: 'protocol/machine/home/tranches.ts',
-      find: '(job.reserved - tranche.cap)',
-      replace: '(job.reserved - paid)',
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/home/tranches.ts',
+        find: '(job.reserved - tranche.cap)',
+        replace: '(job.reserved - paid)',
+      },
+    ],
   },
   {
     name: 'believe-anybody',
     says: 'reports count from whoever sends them',
-    edits: [{
-      file: 'protocol/machine/home/reports.ts',
-      find: '  if (!tranche || tranche.host !== from) return unknown',
-      replace: '  if (!tranche) return unknown',
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/home/reports.ts',
+        find: '  if (!tranche || tranche.host !== from) return unknown',
+        replace: '  if (!tranche) return unknown',
+      },
+    ],
   },
   {
     name: 'forget-a-release',
     says: 'a task that was held and released stays held',
-    edits: [{
-      file: 'protocol/machine/home/requests.ts',
-      find: "  change(turn, 'jobOrders', job.id, { held: subtractRanges(held, tasks) })\n",
-      replace: "  change(turn, 'jobOrders', job.id, { held })\n",
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/home/requests.ts',
+        find: "  change(turn, 'jobOrders', job.id, { held: subtractRanges(held, tasks) })\n",
+        replace: "  change(turn, 'jobOrders', job.id, { held })\n",
+      },
+    ],
   },
   {
     name: 'order-twice',
     says: 'an order that comes again is done again',
-    edits: [{
-      file: 'protocol/machine/host/task-control.ts',
-      find: '    if (one.n <= last || !fits',
-      replace: '    if (!fits',
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/host/task-control.ts',
+        find: '    if (one.n <= last || !fits',
+        replace: '    if (!fits',
+      },
+    ],
   },
   {
     name: 'wait-for-nobody',
     says: 'a task is placed although its job waits for another',
-    edits: [{
-      file: 'protocol/machine/model/current-job.ts',
-      find: '  const free = subtractRanges(commonRanges(tasks, orders.ready), orders.held)\n',
-      replace: '  const free = subtractRanges(tasks, orders.held)\n',
-    }],
+    edits: [
+      {
+        file: 'protocol/machine/model/current-job.ts',
+        find: '  const free = subtractRanges(commonRanges(tasks, orders.ready), orders.held)\n',
+        replace: '  const free = subtractRanges(tasks, orders.held)\n',
+      },
+    ],
   },
 ]
 

@@ -4,9 +4,8 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { run } from '../run.ts'
 import { lawOf } from '../shrink.ts'
+import { profileOfFind, type Find } from './finds.ts'
 import type { Word } from './hunt.ts'
-import type { Find } from './finds.ts'
-import { profileOfFind } from './finds.ts'
 
 class LongEnough extends Error {}
 

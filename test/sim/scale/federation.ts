@@ -6,34 +6,27 @@
 // others; and an offer that gossip brings is read and its signature checked once, not once at each
 // site that it reaches.
 
-import type { JobId, SiteName } from '../../../protocol/base/ids.ts'
-import { compareBytes } from '../../../protocol/base/ids.ts'
+import { compareBytes, type JobId, type SiteName } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { draft } from '../../../protocol/base/tables.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { GossipTopic } from '../../../protocol/machine/federation/gossip.ts'
-import { judgeGossip } from '../../../protocol/machine/federation/gossip.ts'
-import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { judgeGossip, type GossipTopic } from '../../../protocol/machine/federation/gossip.ts'
 import { neighborsOf } from '../../../protocol/machine/links/neighbors.ts'
+import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { KeptOffer } from '../../../protocol/rules/market/offer.ts'
+import { jobWith } from '../actors/users.ts'
+import { noFaults, type Profile } from '../profile.ts'
+import { random } from '../random.ts'
 import type { BatchScheduler } from '../site/batch-scheduler.ts'
 import { identityOf } from '../site/identity.ts'
-import type { Machine, Surroundings } from '../site/machine.ts'
-import { openMachine, selfOf } from '../site/machine.ts'
+import { openMachine, selfOf, type Machine, type Surroundings } from '../site/machine.ts'
 import { startMachine } from '../site/process.ts'
-import type { Profile } from '../profile.ts'
-import { noFaults } from '../profile.ts'
-import { random } from '../random.ts'
-import { jobWith } from '../actors/users.ts'
-import type { VirtualTime } from '../virtual-time.ts'
-import { virtualTime } from '../virtual-time.ts'
+import { virtualTime, type VirtualTime } from '../virtual-time.ts'
 import { Layered } from './layered.ts'
 import { admitAll, recordsOf } from './members.ts'
-import type { MeshNetwork } from './mesh-network.ts'
-import { meshNetwork } from './mesh-network.ts'
+import { meshNetwork, type MeshNetwork } from './mesh-network.ts'
 import { settleDirectory } from './settled.ts'
-import type { ThinDisk } from './thin-disk.ts'
-import { thinDisk } from './thin-disk.ts'
+import { thinDisk, type ThinDisk } from './thin-disk.ts'
 
 export const startEpochMs = 1_750_000_000_000
 /** Sites that give a home credit: the nearest of a ring, as many on either side. */
@@ -67,7 +60,9 @@ export interface ScaleFederation {
 
 /** All sites run and know one another. Jobs are submitted at those whose numbers are `homes`. */
 export function openFederation(
-  sites: number, seed: number, homes: ReadonlySet<number>,
+  sites: number,
+  seed: number,
+  homes: ReadonlySet<number>,
 ): ScaleFederation {
   const time = virtualTime(startEpochMs)
   const identities = Array.from({ length: sites }, (_, at) => identityOf(at))
@@ -77,13 +72,17 @@ export function openFederation(
   const disks: ThinDisk[] = []
   const journeys = new Map<JobId, Journey>()
   const network = meshNetwork({
-    time, chance: random(seed, 'network'), names, heard: hearing(machines, time),
+    time,
+    chance: random(seed, 'network'),
+    names,
+    heard: hearing(machines, time),
   })
   const surroundings = surroundingsOf({ time, network, machines, names, homes, seed })
   const tranches = new Map<string, Journey>()
   surroundings.sent = (machine, _, message) => {
     if (message.kind !== 'documents') return
-    const { job } = machine.process!.loop.tables.get('homeContracts')!
+    const { job } = machine
+      .process!.loop.tables.get('homeContracts')!
       .get(message.contract) as CoreTables['homeContracts']
     const journey = journeys.get(job)!
     journey.awardedMs ??= time.now() - journey.submittedMs
@@ -120,12 +119,14 @@ export function openFederation(
       const signed = jobWith({
         name: `job-${journeys.size}`,
         nonce: journeys.size.toString(16).padStart(32, '0'),
-        walltime_seconds: 2 * runMs / 1_000,
+        walltime_seconds: (2 * runMs) / 1_000,
         place: 'remote',
       })
       machine.spool.inputs.add(signed.id)
       journeys.set(signed.id, {
-        submittedMs: time.now(), awardedMs: undefined, submittedAtHostMs: undefined,
+        submittedMs: time.now(),
+        awardedMs: undefined,
+        submittedAtHostMs: undefined,
       })
       machine.process?.loop.push({ kind: 'jobSubmitted', request: signed.id, job: signed })
     },
@@ -143,9 +144,20 @@ function openJobs({ process }: Machine): number {
 
 type Writable = { -readonly [name in keyof Surroundings]: Surroundings[name] }
 
-function surroundingsOf({ time, network, machines, names, homes, seed }: {
-  readonly time: VirtualTime; readonly network: MeshNetwork; readonly machines: readonly Machine[]
-  readonly names: readonly SiteName[]; readonly homes: ReadonlySet<number>; readonly seed: number
+function surroundingsOf({
+  time,
+  network,
+  machines,
+  names,
+  homes,
+  seed,
+}: {
+  readonly time: VirtualTime
+  readonly network: MeshNetwork
+  readonly machines: readonly Machine[]
+  readonly names: readonly SiteName[]
+  readonly homes: ReadonlySet<number>
+  readonly seed: number
 }): Writable {
   const places = new Map(names.map((name, at) => [name, at]))
   return {
@@ -170,7 +182,9 @@ function surroundingsOf({ time, network, machines, names, homes, seed }: {
 
 /** Whom a site gives credit: homes that are near. */
 function partnersOf(
-  names: readonly SiteName[], homes: ReadonlySet<number>, at: number,
+  names: readonly SiteName[],
+  homes: ReadonlySet<number>,
+  at: number,
 ): SiteName[] {
   const partners = new Set<number>()
   for (let step = 1; step <= partnersEach / 2; step++) {

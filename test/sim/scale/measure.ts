@@ -5,8 +5,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { random } from '../random.ts'
-import type { ScaleFederation } from './federation.ts'
-import { openFederation } from './federation.ts'
+import { openFederation, type ScaleFederation } from './federation.ts'
 import type { Sum } from './mesh-network.ts'
 
 export interface ScaleOptions {
@@ -28,18 +27,41 @@ const drainMsMax = 3_600_000
 const samples = 20
 
 export type Group =
-  | 'links' | 'auction' | 'award' | 'run' | 'receipts' | 'heads' | 'directory' | 'gossip'
+  | 'links'
+  | 'auction'
+  | 'award'
+  | 'run'
+  | 'receipts'
+  | 'heads'
+  | 'directory'
+  | 'gossip'
 
 const groups: Readonly<Record<string, Group>> = {
   link: 'links',
-  announce: 'auction', answer: 'auction', auction_closed: 'auction',
-  statements: 'award', documents: 'award', documents_wanted: 'award', contract_closed: 'award',
-  reports: 'run', acks: 'run', pulse: 'run', pulse_heard: 'run',
-  receipts: 'receipts', receipts_wanted: 'receipts',
-  head: 'heads', head_wanted: 'heads', heads: 'heads', cosigned: 'heads',
-  summary: 'directory', members: 'directory', offers: 'directory', charter: 'directory',
+  announce: 'auction',
+  answer: 'auction',
+  auction_closed: 'auction',
+  statements: 'award',
+  documents: 'award',
+  documents_wanted: 'award',
+  contract_closed: 'award',
+  reports: 'run',
+  acks: 'run',
+  pulse: 'run',
+  pulse_heard: 'run',
+  receipts: 'receipts',
+  receipts_wanted: 'receipts',
+  head: 'heads',
+  head_wanted: 'heads',
+  heads: 'heads',
+  cosigned: 'heads',
+  summary: 'directory',
+  members: 'directory',
+  offers: 'directory',
+  charter: 'directory',
   evidence_known: 'directory',
-  'gossip offers': 'gossip', 'gossip announcements': 'gossip',
+  'gossip offers': 'gossip',
+  'gossip announcements': 'gossip',
 }
 
 export interface Rates {
@@ -82,11 +104,13 @@ interface Point {
 }
 
 export function measureScale(sites: number, options: ScaleOptions): Measured {
-  const wanted = Math.max(options.jobs, Math.ceil(options.busyMs * sites / jobEveryMs))
-  const spanMs = wanted * jobEveryMs / sites
+  const wanted = Math.max(options.jobs, Math.ceil((options.busyMs * sites) / jobEveryMs))
+  const spanMs = (wanted * jobEveryMs) / sites
   const chance = random(options.seed, 'jobs')
-  const plan = Array.from({ length: wanted }, () =>
-    ({ afterMs: chance.int(spanMs), home: chance.int(sites) }))
+  const plan = Array.from({ length: wanted }, () => ({
+    afterMs: chance.int(spanMs),
+    home: chance.int(sites),
+  }))
   const homes = new Set(plan.map(({ home }) => home))
   const federation = openFederation(sites, options.seed, homes)
   const { time, journeys } = federation
@@ -108,13 +132,14 @@ export function measureScale(sites: number, options: ScaleOptions): Measured {
   const jobs = journeys.size
   const busySeconds = (end.epochMs - idle.epochMs) / 1_000
   const at = { before, idle, end }
-  const idleRates = rates(at.before, at.idle, sites * idleMs / 1_000)
+  const idleRates = rates(at.before, at.idle, (sites * idleMs) / 1_000)
   const allBusy = rates(at.idle, at.end, 1)
   const share = sites * busySeconds
   const perJob = record((group) => ({
-    messages: allBusy[group].messages / jobs, bytes: allBusy[group].bytes / jobs,
+    messages: allBusy[group].messages / jobs,
+    bytes: allBusy[group].bytes / jobs,
   }))
-  const idleCpu = (idle.cpuMs - before.cpuMs) / (sites * idleMs / 1_000)
+  const idleCpu = (idle.cpuMs - before.cpuMs) / ((sites * idleMs) / 1_000)
   const all = [...journeys.values()]
   return {
     sites,
@@ -129,22 +154,31 @@ export function measureScale(sites: number, options: ScaleOptions): Measured {
     heapBytesPerSite: heapBytes() / sites,
     cpuMsPerJob: Math.max(0, end.cpuMs - idle.cpuMs - idleCpu * share) / jobs,
     cpuMsPerIdleSecond: idleCpu,
-    commitsPerIdleSecond: (idle.commits - before.commits) / (sites * idleMs / 1_000),
+    commitsPerIdleSecond: (idle.commits - before.commits) / ((sites * idleMs) / 1_000),
   }
 }
 
 function record(of: (group: Group) => Rates): Record<Group, Rates> {
   return {
-    links: of('links'), auction: of('auction'), award: of('award'), run: of('run'),
-    receipts: of('receipts'), heads: of('heads'), directory: of('directory'), gossip: of('gossip'),
+    links: of('links'),
+    auction: of('auction'),
+    award: of('award'),
+    run: of('run'),
+    receipts: of('receipts'),
+    heads: of('heads'),
+    directory: of('directory'),
+    gossip: of('gossip'),
   }
 }
 
 function pointOf(federation: ScaleFederation): Point {
   const { user, system } = process.cpuUsage()
   const { sums } = federation.network.counted
-  const auctions = federation.machines.reduce((sum, { process: running }) =>
-    sum + rounds(running?.loop.tables.get('jobs')?.values() as Iterable<CoreTables['jobs']>), 0)
+  const auctions = federation.machines.reduce(
+    (sum, { process: running }) =>
+      sum + rounds(running?.loop.tables.get('jobs')?.values() as Iterable<CoreTables['jobs']>),
+    0,
+  )
   return {
     sums: new Map([...sums].map(([kind, sum]) => [kind, { ...sum }])),
     epochMs: federation.time.now(),
@@ -189,18 +223,19 @@ function lookingAt(federation: ScaleFederation, spanMs: number): () => Directory
       if (site === machines[of]!.identity.site) continue
       known++
       ages.push((time.now() - offer.at) / 1_000)
-      const newest = machines[of]!.world.machine(offer.site)!.process!.loop.tables
-        .get('offerSequence')!.get('own') as number
+      const newest = machines[of]!.world.machine(offer.site)!
+        .process!.loop.tables.get('offerSequence')!
+        .get('own') as number
       if (newest > offer.sequence) outdated++
     }
   }
   for (let sample = 0; sample < samples; sample++) {
-    time.after((sample + 0.5) * spanMs / samples, () => look(sample))
+    time.after(((sample + 0.5) * spanMs) / samples, () => look(sample))
   }
   return () => ({
     known: known / looks,
     ageSeconds: spread(ages),
-    outdatedPermille: 1_000 * outdated / Math.max(1, known),
+    outdatedPermille: (1_000 * outdated) / Math.max(1, known),
   })
 }
 

@@ -4,17 +4,14 @@
 // thing: all logs begin with the entries in the founder's order, so that they share one tree (a
 // site that joins has its own genesis first).
 
-import type { FederationId, SiteName } from '../../../protocol/base/ids.ts'
 import { sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
-import type { Tables } from '../../../protocol/base/tables.ts'
-import { applyWrites, draft } from '../../../protocol/base/tables.ts'
+import type { FederationId, SiteName } from '../../../protocol/base/ids.ts'
+import { applyWrites, draft, type Tables } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { admitMember, issueStatement } from '../../../protocol/rules/ledger/ledger.ts'
-import type { LedgerHead } from '../../../protocol/rules/ledger/tables.ts'
-import { directionKey } from '../../../protocol/rules/ledger/tables.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
-import type { Identity } from '../site/identity.ts'
-import { found, genesisOf, must } from '../site/identity.ts'
+import { directionKey, type LedgerHead } from '../../../protocol/rules/ledger/tables.ts'
+import { found, genesisOf, must, type Identity } from '../site/identity.ts'
 import { Layered } from './layered.ts'
 
 export interface Members {
@@ -34,10 +31,17 @@ export function admitAll(identities: readonly Identity[], at: number): Members {
     const { site, root, addresses } = identity
     const genesis = genesisOf(identity, founded.federation, at)
     const view = draft<CoreTables>(tables)
-    const policy = must(issueStatement(view, founder.signer, {
-      kind: 'policy', to: '*', at, about: 'admit', admit: site, root: toHex(root.publicKey),
-      genesis: must(parseStatement(genesis)).sid,
-    })).note
+    const policy = must(
+      issueStatement(view, founder.signer, {
+        kind: 'policy',
+        to: '*',
+        at,
+        about: 'admit',
+        admit: site,
+        root: toHex(root.publicKey),
+        genesis: must(parseStatement(genesis)).sid,
+      }),
+    ).note
     must(admitMember(view, founder.site, { policy, genesis }))
     view.put('members', site, { site, genesis, policy, addresses, renewals: [] })
     applyWrites(tables, view.writes(), new Set())

@@ -142,7 +142,12 @@ export function meshNetwork(options: MeshOptions): MeshNetwork {
       }
       pass(author, author)
     },
-    cut: never, mend: never, calm: never, breakOff: never, deafen: never, hear: never,
+    cut: never,
+    mend: never,
+    calm: never,
+    breakOff: never,
+    deafen: never,
+    hear: never,
     narrow: never,
   }
 }

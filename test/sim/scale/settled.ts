@@ -5,19 +5,19 @@
 // Invariant: a site's own records fit the offer that the others have of it.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
-import { applyWrites, draft } from '../../../protocol/base/tables.ts'
-import type { Tables } from '../../../protocol/base/tables.ts'
+import { applyWrites, draft, type Tables } from '../../../protocol/base/tables.ts'
 import { rosterOf } from '../../../protocol/machine/links/directory.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import type { KeptOffer } from '../../../protocol/rules/market/offer.ts'
-import { sealOffer } from '../../../protocol/rules/market/offer.ts'
-import type { Machine } from '../site/machine.ts'
+import { sealOffer, type KeptOffer } from '../../../protocol/rules/market/offer.ts'
 import type { Random } from '../random.ts'
+import type { Machine } from '../site/machine.ts'
 import { Layered } from './layered.ts'
 
 /** Machines that have started, and have made their first offers, which nobody has heard. */
 export function settleDirectory(
-  machines: readonly Machine[], chance: Random, nowEpochMs: number,
+  machines: readonly Machine[],
+  chance: Random,
+  nowEpochMs: number,
 ): void {
   const directory = new Map<SiteName, KeptOffer>()
   for (const { identity, process } of machines) {
@@ -31,9 +31,11 @@ export function settleDirectory(
     directory.set(identity.site, { offer, note, receivedEpochMs: at, expiresEpochMs })
     put(tables, 'offerState', { ...state, publishedEpochMs: at })
     put(tables, 'offerSequence', at)
-    applyWrites(tables, [
-      { table: 'timers', key: 'offer/own', value: at + state.pace.heartbeatMs },
-    ], new Set())
+    applyWrites(
+      tables,
+      [{ table: 'timers', key: 'offer/own', value: at + state.pace.heartbeatMs }],
+      new Set(),
+    )
   }
   const roster = rosterOf(draft<CoreTables>(machines[0]!.process!.loop.tables))
   for (const { process } of machines) {
@@ -43,7 +45,9 @@ export function settleDirectory(
 }
 
 function put<K extends 'offerState' | 'offerSequence' | 'roster'>(
-  tables: Tables, table: K, value: CoreTables[K],
+  tables: Tables,
+  table: K,
+  value: CoreTables[K],
 ): void {
   tables.get(table)!.set('own', value)
 }

@@ -1,20 +1,23 @@
 // The table of docs/BENCHMARKS.md: federations of several sizes, a column each.
 
-import type { Group, Measured, ScaleOptions } from './measure.ts'
-import { measureScale } from './measure.ts'
+import { measureScale, type Group, type Measured, type ScaleOptions } from './measure.ts'
 
 type Row = readonly [string, (of: Measured) => string]
 
 const whole = (value: number): string => Math.round(value).toLocaleString('en-US')
-const fine = (value: number): string => value < 10 ? value.toFixed(2) : whole(value)
+const fine = (value: number): string => (value < 10 ? value.toFixed(2) : whole(value))
 const kib = (bytes: number): string => `${fine(bytes / 1_024)} KiB`
 const pair = ({ mean, high }: { readonly mean: number; readonly high: number }, unit: number) =>
   `${fine(mean / unit)} s, ${fine(high / unit)} s`
 
-const perJob = (name: string, group: Group): Row =>
-  [name, ({ perJob: of }) => `${fine(of[group].messages)}, ${kib(of[group].bytes)}`]
-const always = (name: string, group: Group): Row => [name, ({ idle, busy }) =>
-  `${kib(idle[group].bytes)}, ${kib(busy[group].bytes)}`]
+const perJob = (name: string, group: Group): Row => [
+  name,
+  ({ perJob: of }) => `${fine(of[group].messages)}, ${kib(of[group].bytes)}`,
+]
+const always = (name: string, group: Group): Row => [
+  name,
+  ({ idle, busy }) => `${kib(idle[group].bytes)}, ${kib(busy[group].bytes)}`,
+]
 
 const rows: readonly Row[] = [
   ['jobs, rounds of auctions', ({ jobs, auctions }) => `${whole(jobs)}, ${whole(auctions)}`],
@@ -39,7 +42,9 @@ const rows: readonly Row[] = [
 
 /** Measures each size and prints the table when all are done. */
 export function scaleTable(
-  sizes: readonly number[], options: ScaleOptions, say: (line: string) => void,
+  sizes: readonly number[],
+  options: ScaleOptions,
+  say: (line: string) => void,
 ): void {
   const columns: Measured[] = []
   for (const sites of sizes) {

@@ -1,8 +1,7 @@
 // The disk of one of very many sites: commits take time, nothing fails, and it keeps by reference
 // what the node does not keep in memory: the log and its tree. No process starts on it twice.
 
-import { applyWrites } from '../../../protocol/base/tables.ts'
-import type { Tables } from '../../../protocol/base/tables.ts'
+import { applyWrites, type Tables } from '../../../protocol/base/tables.ts'
 import { coldTables } from '../../../protocol/machine/model/tables.ts'
 import type { Disk } from '../site/disk.ts'
 import type { VirtualTime } from '../virtual-time.ts'
@@ -27,15 +26,24 @@ export function thinDisk(time: VirtualTime, stored: Tables): ThinDisk {
   return {
     commit(writes, done) {
       commits++
-      applyWrites(kept, writes.filter(({ table }) => keptTables.has(table)), new Set())
+      applyWrites(
+        kept,
+        writes.filter(({ table }) => keptTables.has(table)),
+        new Set(),
+      )
       time.after(commitMs, done)
     },
     commits: () => commits,
     load: () => new Map([...stored].filter(([table]) => !coldTables.has(table))),
     has: (table, key) => kept.get(table)?.has(key) === true,
     get: (table, key) => kept.get(table)?.get(key),
-    records: (table) => new Map([...kept.get(table) ?? []].map(([key]) => [key, ''])),
+    records: (table) => new Map([...(kept.get(table) ?? [])].map(([key]) => [key, ''])),
     damage: () => undefined,
-    crash: never, failNext: never, install: never, copy: never, rot: never, putBack: never,
+    crash: never,
+    failNext: never,
+    install: never,
+    copy: never,
+    rot: never,
+    putBack: never,
   }
 }

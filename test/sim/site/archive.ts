@@ -3,15 +3,14 @@
 // a mirror first, as the node demands it of its operator, so that the whole log can still be
 // checked.
 
+import type { SiteName } from '../../../protocol/base/ids.ts'
 import { unpack } from '../../../protocol/base/record.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
-import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
 import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
-import type { SiteName } from '../../../protocol/base/ids.ts'
-import type { Machine, Process } from './machine.ts'
-import type { Random } from '../random.ts'
-import { random } from '../random.ts'
+import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
+import { random, type Random } from '../random.ts'
 import type { World } from '../world-state.ts'
+import type { Machine, Process } from './machine.ts'
 
 type Kept = Extract<Effect, { readonly kind: 'storeSnapshot' | 'dropEntries' }>
 
@@ -22,7 +21,7 @@ export function startArchivists(world: World): void {
   const chance = random(profile.seed, 'archivists')
   const next = (): void => {
     const least = Math.floor(snapshotEveryMs / 4)
-    time.after(chance.between(least, Math.floor(snapshotEveryMs * 7 / 4)), () => {
+    time.after(chance.between(least, Math.floor((snapshotEveryMs * 7) / 4)), () => {
       if (world.healed) return
       // What a restored site needs of a peer must be there: people bring it from mirrors.
       act(world, chance.pick(machines), restoreEveryMs > 0 ? undefined : chance)
@@ -42,7 +41,11 @@ function act(world: World, machine: Machine, chance: Random | undefined): void {
     world.ask(machine, {
       times: 3,
       ask: (request) => ({
-        kind: 'pruneRequested', request, below, snapshot, sites: partiesBelow(machine, below),
+        kind: 'pruneRequested',
+        request,
+        below,
+        snapshot,
+        sites: partiesBelow(machine, below),
       }),
       answered: (answer) => world.log(`${site} drops what is below ${below}: ${answer.kind}`),
     })

@@ -3,11 +3,10 @@
 // alone. Invariants: it counts every start of every task of every tag for ever, so that a second
 // one is seen; it takes no order after a later one of its tag, and no signal twice.
 
-import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
-import type { Ranges } from '../../../protocol/base/ranges.ts'
-import { parseRanges, rangesHave } from '../../../protocol/base/ranges.ts'
-import type { Order } from '../../../protocol/machine/model/control-records.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
+import { parseRanges, rangesHave, type Ranges } from '../../../protocol/base/ranges.ts'
+import type { Order } from '../../../protocol/machine/model/control-records.ts'
+import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import { random } from '../random.ts'
 import type { VirtualTime } from '../virtual-time.ts'
@@ -79,7 +78,9 @@ export interface Fates {
 }
 
 export function outcomeOf(
-  fates: Fates, name: { readonly tag: string; readonly task: number }, lostPermille = 0,
+  fates: Fates,
+  name: { readonly tag: string; readonly task: number },
+  lostPermille = 0,
 ): Outcome {
   if (fates.outcome) return fates.outcome
   const chance = random(fates.seed, `task ${name.tag}/${name.task}`)
@@ -147,13 +148,22 @@ export function batchScheduler(options: {
     options.log(`task ${key} starts`)
     const walltimeMs = submission.walltimeSeconds * 1_000
     const drawn = outcomeOf(fates, { tag: submission.tag, task: task.task }, mischief.lost)
-    const fate = fates.wholeAtPermille === undefined ? drawn
-      : { ...drawn, durationMs: Math.min(walltimeMs, walltimeMs * 1_000 / fates.wholeAtPermille) }
+    const fate =
+      fates.wholeAtPermille === undefined
+        ? drawn
+        : {
+            ...drawn,
+            durationMs: Math.min(walltimeMs, (walltimeMs * 1_000) / fates.wholeAtPermille),
+          }
     const after = Math.min(fate.durationMs, walltimeMs)
     const lost = fate.lostAfterMs
     if (lost !== undefined && lost < after) plan(task, lost, () => end(task, 'lost', -1))
-    else plan(task, after, () => fate.durationMs > walltimeMs
-      ? end(task, 'walltime', 143) : end(task, 'exited', fate.exitCode))
+    else
+      plan(task, after, () =>
+        fate.durationMs > walltimeMs
+          ? end(task, 'walltime', 143)
+          : end(task, 'exited', fate.exitCode),
+      )
   }
 
   const plan = (task: Task, ms: number, then: () => void): void => {
@@ -169,7 +179,8 @@ export function batchScheduler(options: {
     task.left = { ms: Math.max(0, due.atMs - time.now()), fate: due.fate }
     const walltimeMs = status.startedEpochMs + task.submission.walltimeSeconds * 1_000
     task.callOff = time.after(Math.max(0, walltimeMs - time.now()), () =>
-      end(task, 'walltime', 143))
+      end(task, 'walltime', 143),
+    )
     task.status = { ...status, suspended: true }
     options.log(`task ${task.submission.tag}/${task.task} is suspended`)
   }
@@ -182,8 +193,11 @@ export function batchScheduler(options: {
     task.status = running
     const walltimeMs = status.startedEpochMs + task.submission.walltimeSeconds * 1_000
     const byWalltime = time.now() + left.ms > walltimeMs
-    plan(task, byWalltime ? Math.max(0, walltimeMs - time.now()) : left.ms, byWalltime
-      ? () => end(task, 'walltime', 143) : left.fate)
+    plan(
+      task,
+      byWalltime ? Math.max(0, walltimeMs - time.now()) : left.ms,
+      byWalltime ? () => end(task, 'walltime', 143) : left.fate,
+    )
     options.log(`task ${task.submission.tag}/${task.task} is resumed`)
   }
 
@@ -206,13 +220,16 @@ export function batchScheduler(options: {
       if (submitted.has(tag)) {
         throw new Error(`law 2: ${tag} is submitted again after it was forgotten`)
       }
-      const refused = refusals.get(tag) ??
-        random(fates.seed, `refuse ${tag}`).chance(mischief.refused)
+      const refused =
+        refusals.get(tag) ?? random(fates.seed, `refuse ${tag}`).chance(mischief.refused)
       refusals.set(tag, refused)
       if (refused || submission.walltimeSeconds > size.walltimeSecondsMax) return 'refused'
       submitted.add(tag)
-      const tasks = submission.tasks.map((task): Task =>
-        ({ submission, task, status: { kind: 'queued' } }))
+      const tasks = submission.tasks.map((task): Task => ({
+        submission,
+        task,
+        status: { kind: 'queued' },
+      }))
       tags.set(tag, tasks)
       waiting.push(...tasks)
       options.log(`tranche ${tag} submitted: ${tasks.length} tasks`)
@@ -242,8 +259,10 @@ export function batchScheduler(options: {
       for (const task of tags.get(tag) ?? []) end(task, 'cancelled', 143)
       tags.delete(tag)
     },
-    observe: () => [...tags].flatMap(([tranche, tasks]) =>
-      tasks.map(({ task, status }) => ({ tranche, task, status }))),
+    observe: () =>
+      [...tags].flatMap(([tranche, tasks]) =>
+        tasks.map(({ task, status }) => ({ tranche, task, status })),
+      ),
     capacity: (nowEpochMs) => ({
       observedEpochMs: nowEpochMs,
       coresTotal: size.cores,

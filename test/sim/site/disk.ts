@@ -94,8 +94,10 @@ export function openDisk({ time, chance, commitMsMax, tearing, torn }: DiskOptio
     tail = undefined
   }
 
-  const packed = (writes: readonly Write[]): Packed[] => writes.map(({ table, key, value }) =>
-    value === undefined ? { table, key } : { table, key, text: pack(value) })
+  const packed = (writes: readonly Write[]): Packed[] =>
+    writes.map(({ table, key, value }) =>
+      value === undefined ? { table, key } : { table, key, text: pack(value) },
+    )
 
   return {
     commit(writes, done) {
@@ -159,8 +161,10 @@ export function openDisk({ time, chance, commitMsMax, tearing, torn }: DiskOptio
     },
     damage() {
       settle()
-      return damaged ?? (sequence < counted
-        ? `it has ${sequence} batches, ${counted} were counted` : undefined)
+      return (
+        damaged ??
+        (sequence < counted ? `it has ${sequence} batches, ${counted} were counted` : undefined)
+      )
     },
     putBack(copy) {
       damaged = undefined

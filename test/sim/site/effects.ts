@@ -5,26 +5,35 @@
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { SiteName, TrancheId } from '../../../protocol/base/ids.ts'
-import type { Ranges } from '../../../protocol/base/ranges.ts'
-import { rangesSize, rangesValues } from '../../../protocol/base/ranges.ts'
+import { rangesSize, rangesValues, type Ranges } from '../../../protocol/base/ranges.ts'
 import { draft } from '../../../protocol/base/tables.ts'
 import { newlyLeft, withLeft } from '../../../protocol/machine/home/inherited-inputs.ts'
-import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import { keepsCheckpoints } from '../../../protocol/machine/host/records.ts'
-import type { BidderResponse, EventOf } from '../../../protocol/machine/model/events.ts'
 import type { HostOrders } from '../../../protocol/machine/model/control-records.ts'
-import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { taskKey } from '../../../protocol/machine/model/tables.ts'
+import type { Effect } from '../../../protocol/machine/model/effects.ts'
+import type { BidderResponse, EventOf } from '../../../protocol/machine/model/events.ts'
+import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { outcomeOf } from './batch-scheduler.ts'
-import type { Machine, Process } from './machine.ts'
-import { result } from './machine.ts'
 import { demand } from '../checks/oracle.ts'
+import { outcomeOf } from './batch-scheduler.ts'
+import { result, type Machine, type Process } from './machine.ts'
 import { hasResult, keepResult, removeTranche, treeOf } from './spool.ts'
 
-type Work = Extract<Effect, { kind:
-  | 'stageTranche' | 'submitTranche' | 'cancelTranche' | 'controlTranche' | 'collectTask'
-  | 'removeTranche' | 'takeResult' | 'layInputs' | 'releaseInputs' }>
+type Work = Extract<
+  Effect,
+  {
+    kind:
+      | 'stageTranche'
+      | 'submitTranche'
+      | 'cancelTranche'
+      | 'controlTranche'
+      | 'collectTask'
+      | 'removeTranche'
+      | 'takeResult'
+      | 'layInputs'
+      | 'releaseInputs'
+  }
+>
 
 type EffectOf<Kind extends Effect['kind']> = Extract<Effect, { kind: Kind }>
 
@@ -34,14 +43,22 @@ export function performWork(machine: Machine, process: Process, effect: Work): v
   process.busy.add(name)
   const over = (): void => void process.busy.delete(name)
   switch (effect.kind) {
-    case 'stageTranche': return stage(machine, process, { id: effect.tranche, over })
-    case 'submitTranche': return submit(machine, process, { id: effect.tranche, over })
-    case 'cancelTranche': return cancel(machine, process, { ...effect, over })
-    case 'controlTranche': return control(machine, process, { ...effect, over })
-    case 'collectTask': return collect(machine, process, { ...effect, over })
-    case 'removeTranche': return remove(machine, process, { id: effect.tranche, over })
-    case 'takeResult': return take(machine, process, { ...effect, over })
-    case 'layInputs': return lay(machine, process, { ...effect, over })
+    case 'stageTranche':
+      return stage(machine, process, { id: effect.tranche, over })
+    case 'submitTranche':
+      return submit(machine, process, { id: effect.tranche, over })
+    case 'cancelTranche':
+      return cancel(machine, process, { ...effect, over })
+    case 'controlTranche':
+      return control(machine, process, { ...effect, over })
+    case 'collectTask':
+      return collect(machine, process, { ...effect, over })
+    case 'removeTranche':
+      return remove(machine, process, { id: effect.tranche, over })
+    case 'takeResult':
+      return take(machine, process, { ...effect, over })
+    case 'layInputs':
+      return lay(machine, process, { ...effect, over })
     case 'releaseInputs':
       machine.spool.inputs.delete(effect.job)
       return over()
@@ -50,9 +67,15 @@ export function performWork(machine: Machine, process: Process, effect: Work): v
 
 /** The site's own program for prices: it thinks for a while, and some questions it forgets. */
 export function askBidder(
-  machine: Machine, process: Process, { question, about }: EffectOf<'askBidder'>,
+  machine: Machine,
+  process: Process,
+  { question, about }: EffectOf<'askBidder'>,
 ): void {
-  const { world, chance, profile: { strategy } } = machine
+  const {
+    world,
+    chance,
+    profile: { strategy },
+  } = machine
   if (strategy?.bid) {
     const answer = strategy.bid(about)
     const answered = { kind: 'bidderAnswered', question, answer } as const
@@ -60,11 +83,14 @@ export function askBidder(
   }
   if (chance.chance(100)) return
   const answer = chance.pick<BidderResponse>([
-    { kind: 'price', factorPermille: chance.between(1, 2_200) }, { kind: 'price' },
-    { kind: 'refuse', words: 'not this week' }, { kind: 'nothing', why: 'it ended with 1' },
+    { kind: 'price', factorPermille: chance.between(1, 2_200) },
+    { kind: 'price' },
+    { kind: 'refuse', words: 'not this week' },
+    { kind: 'nothing', why: 'it ended with 1' },
   ])
   world.time.after(chance.int(1_200), () =>
-    result(machine, process, { kind: 'bidderAnswered', question, answer }))
+    result(machine, process, { kind: 'bidderAnswered', question, answer }),
+  )
 }
 
 /** Nobody alters here what a job waits for. */
@@ -74,12 +100,17 @@ function mustInherit({ inherits, after = [] }: JobDocument): boolean {
 
 function workName(effect: Work): string {
   switch (effect.kind) {
-    case 'collectTask': return `${effect.kind} ${effect.tranche}/${effect.task}`
-    case 'controlTranche': return `${effect.kind} ${effect.tranche} ${effect.n}`
-    case 'takeResult': return `${effect.kind} ${effect.job}/${effect.task}`
+    case 'collectTask':
+      return `${effect.kind} ${effect.tranche}/${effect.task}`
+    case 'controlTranche':
+      return `${effect.kind} ${effect.tranche} ${effect.n}`
+    case 'takeResult':
+      return `${effect.kind} ${effect.job}/${effect.task}`
     case 'layInputs':
-    case 'releaseInputs': return `${effect.kind} ${effect.job}`
-    default: return `${effect.kind} ${effect.tranche}`
+    case 'releaseInputs':
+      return `${effect.kind} ${effect.job}`
+    default:
+      return `${effect.kind} ${effect.tranche}`
   }
 }
 
@@ -89,7 +120,9 @@ interface Named {
 }
 
 function read<K extends keyof CoreTables>(
-  process: Process, table: K, key: string,
+  process: Process,
+  table: K,
+  key: string,
 ): CoreTables[K] | undefined {
   return process.loop.tables.get(table)?.get(key) as CoreTables[K] | undefined
 }
@@ -97,8 +130,10 @@ function read<K extends keyof CoreTables>(
 function reaches(machine: Machine, other: SiteName): boolean {
   const { site } = machine.identity
   if (other === site) return true
-  return machine.world.network.connected(site, other) &&
+  return (
+    machine.world.network.connected(site, other) &&
     machine.world.machine(other)?.process !== undefined
+  )
 }
 
 function stage(machine: Machine, process: Process, { id, over }: Named): void {
@@ -120,10 +155,16 @@ function stage(machine: Machine, process: Process, { id, over }: Named): void {
     if (tranche.inputs && home.spool.laid.has(tranche.inputs.tree) !== true) {
       return failed(true, 'such inputs were never laid')
     }
-    demand(!mustInherit(job.document) || tranche.inputs !== undefined, 'INHERIT-4', () =>
-      `${id} of ${job.job} runs without what its parents left`)
-    demand(!tranche.restarts || (rangesSize(tranche.tasks) === 1 && tranche.inputs !== undefined),
-      'RUN-12', () => `${id} of ${job.job} runs again without a checkpoint of its own`)
+    demand(
+      !mustInherit(job.document) || tranche.inputs !== undefined,
+      'INHERIT-4',
+      () => `${id} of ${job.job} runs without what its parents left`,
+    )
+    demand(
+      !tranche.restarts || (rangesSize(tranche.tasks) === 1 && tranche.inputs !== undefined),
+      'RUN-12',
+      () => `${id} of ${job.job} runs again without a checkpoint of its own`,
+    )
     spool.workspaces.add(id)
     result(machine, process, { kind: 'trancheStaged', tranche: id })
   })
@@ -152,15 +193,20 @@ function submit(machine: Machine, process: Process, { id, over }: Named): void {
       process.look()
       if (!scheduler.reachable) return failed('no answer: unknown whether it was submitted')
       over()
-      result(machine, process, answer === 'refused'
-        ? { kind: 'trancheSubmitRefused', tranche: id, detail: 'refused: no such account' }
-        : { kind: 'trancheSubmitted', tranche: id, localId: `local ${id.slice(0, 4)}` })
+      result(
+        machine,
+        process,
+        answer === 'refused'
+          ? { kind: 'trancheSubmitRefused', tranche: id, detail: 'refused: no such account' }
+          : { kind: 'trancheSubmitted', tranche: id, localId: `local ${id.slice(0, 4)}` },
+      )
     })
   })
 }
 
 function cancel(
-  machine: Machine, process: Process,
+  machine: Machine,
+  process: Process,
   { tranche, tasks, over }: { tranche: TrancheId; tasks?: Ranges; over: () => void },
 ): void {
   const { world, chance, scheduler } = machine
@@ -172,15 +218,19 @@ function cancel(
 }
 
 function control(
-  machine: Machine, process: Process,
+  machine: Machine,
+  process: Process,
   { tranche, n, over }: { tranche: TrancheId; n: number; over: () => void },
 ): void {
   const { world, chance, scheduler } = machine
   const order = read(process, 'hostOrders', tranche)?.open[0]
   if (order?.n !== n) return over()
   const through = (machine.disk.get('hostOrders', tranche) as HostOrders | undefined)?.through ?? 0
-  demand(n > through, 'CONTROL-1', () =>
-    `${machine.identity.site} does order ${n} of ${tranche} again, ${through} are done`)
+  demand(
+    n > through,
+    'CONTROL-1',
+    () => `${machine.identity.site} does order ${n} of ${tranche} again, ${through} are done`,
+  )
   const failed = (detail: string): void => {
     over()
     result(machine, process, { kind: 'orderFailed', tranche, n, detail })
@@ -198,7 +248,8 @@ function control(
 }
 
 function collect(
-  machine: Machine, process: Process,
+  machine: Machine,
+  process: Process,
   { tranche, task, over }: { tranche: TrancheId; task: number; over: () => void },
 ): void {
   const { world, chance, spool } = machine
@@ -216,7 +267,12 @@ function collect(
     keepResult(spool, tranche, tree)
     const { missing } = outcomeOf(world.profile, { tag: tranche, task })
     result(machine, process, {
-      kind: 'taskCollected', tranche, task, tree, treeBytes: 7, missing,
+      kind: 'taskCollected',
+      tranche,
+      task,
+      tree,
+      treeBytes: 7,
+      missing,
       ...endOfTree(process, { tranche, task, tree }),
     })
   })
@@ -224,7 +280,8 @@ function collect(
 
 /** Some tasks requeue themselves up to twice, and a few leave more than their host can return. */
 function endOfTree(
-  process: Process, { tranche: id, task, tree }: { tranche: TrancheId; task: number; tree: string },
+  process: Process,
+  { tranche: id, task, tree }: { tranche: TrancheId; task: number; tree: string },
 ): Pick<EventOf<'taskCollected'>, 'how' | 'unreturned'> {
   const tranche = read(process, 'hostTranches', id)
   const document = tranche && read(process, 'hostJobs', tranche.contract)?.document
@@ -251,7 +308,8 @@ function remove(machine: Machine, process: Process, { id, over }: Named): void {
 
 /** What its parents left must be here by now, and what is laid is a tree of its own. */
 function lay(
-  machine: Machine, process: Process,
+  machine: Machine,
+  process: Process,
   { job, wish, tasks, over }: Extract<Work, { kind: 'layInputs' }> & { readonly over: () => void },
 ): void {
   const { world, chance, spool } = machine
@@ -264,14 +322,20 @@ function lay(
     if (chance.chance(world.faults().stagingFails)) {
       const detail = 'the spool is full'
       return result(machine, process, {
-        kind: 'inputsNotLaid', ...named, permanent: chance.chance(50), detail,
+        kind: 'inputsNotLaid',
+        ...named,
+        permanent: chance.chance(50),
+        detail,
       })
     }
     for (const one of left) {
-      const isHere = spool.taken.get(`${one.job}/${one.task}`) === one.left ||
-        spool.laid.has(one.left)
-      demand(isHere, 'INHERIT-1', () =>
-        `${job} inherits from task ${one.task} of ${one.job}, whose result is not here`)
+      const isHere =
+        spool.taken.get(`${one.job}/${one.task}`) === one.left || spool.laid.has(one.left)
+      demand(
+        isHere,
+        'INHERIT-1',
+        () => `${job} inherits from task ${one.task} of ${one.job}, whose result is not here`,
+      )
     }
     const known = read(process, 'inherited', job)
     const from = withLeft(known?.from ?? [], left)
@@ -279,15 +343,26 @@ function lay(
     const tree = sha256Hex(JSON.stringify([job, from]))
     spool.laid.add(tree)
     result(machine, process, {
-      kind: 'inputsLaid', ...named, inputs: { tree, bytes }, past: [], from,
+      kind: 'inputsLaid',
+      ...named,
+      inputs: { tree, bytes },
+      past: [],
+      from,
     })
   })
 }
 
 function take(
-  machine: Machine, process: Process,
-  { job, task, tranche, host, tree, over }:
-    Extract<Work, { kind: 'takeResult' }> & { readonly over: () => void },
+  machine: Machine,
+  process: Process,
+  {
+    job,
+    task,
+    tranche,
+    host,
+    tree,
+    over,
+  }: Extract<Work, { kind: 'takeResult' }> & { readonly over: () => void },
 ): void {
   const { world, chance, spool } = machine
   world.time.after(chance.between(5, 2_000), () => {

@@ -2,23 +2,26 @@
 // its ledger, the others ask a running member to admit them, as a real node does. Keys are the
 // same for every seed: nothing decides by them, and checking new ones takes long.
 
-import { keyPairFromSeed, sha256, toHex } from '../../../protocol/base/crypto.ts'
-import type { KeyPair } from '../../../protocol/base/crypto.ts'
-import type { FederationId, SiteName } from '../../../protocol/base/ids.ts'
-import { parseSiteName } from '../../../protocol/base/ids.ts'
+import { keyPairFromSeed, sha256, toHex, type KeyPair } from '../../../protocol/base/crypto.ts'
+import { parseSiteName, type FederationId, type SiteName } from '../../../protocol/base/ids.ts'
 import type { Signer } from '../../../protocol/base/note.ts'
 import type { Outcome } from '../../../protocol/base/outcome.ts'
-import type { Write } from '../../../protocol/base/tables.ts'
-import { draft } from '../../../protocol/base/tables.ts'
+import { draft, type Write } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import type { LedgerSigner } from '../../../protocol/rules/ledger/ledger.ts'
 import {
-  admitMember, logPublic, openLedger, sealFederation, sealGenesis,
+  admitMember,
+  logPublic,
+  openLedger,
+  sealFederation,
+  sealGenesis,
+  type LedgerSigner,
 } from '../../../protocol/rules/ledger/ledger.ts'
 import { readJoinAnswer } from '../../../protocol/rules/ledger/membership.ts'
-import type { SiteKeys } from '../../../protocol/rules/ledger/statement.ts'
 import {
-  rootSigner, statementSigner, witnessSignerName,
+  rootSigner,
+  statementSigner,
+  witnessSignerName,
+  type SiteKeys,
 } from '../../../protocol/rules/ledger/statement.ts'
 import '../signatures.ts'
 
@@ -49,8 +52,11 @@ export function keyFor(name: string, use: string): KeyPair {
 
 export function must<T, R>(outcome: Outcome<T, R>): T {
   if (outcome.ok) return outcome.value
-  throw new Error(`refused: ${JSON.stringify(outcome.refusal, (_, value: unknown) =>
-    typeof value === 'bigint' ? String(value) : value)}`)
+  throw new Error(
+    `refused: ${JSON.stringify(outcome.refusal, (_, value: unknown) =>
+      typeof value === 'bigint' ? String(value) : value,
+    )}`,
+  )
 }
 
 export function identityOf(index: number): Identity {
@@ -69,7 +75,9 @@ export function identityOf(index: number): Identity {
       network: publicOf('network'),
     },
     signer: {
-      site, epoch: 1, statement: statementSigner(site, 1, keyFor(name, 'statement')),
+      site,
+      epoch: 1,
+      statement: statementSigner(site, 1, keyFor(name, 'statement')),
     },
     witness: { name: witnessSignerName(site, 1), key: keyFor(name, 'witness') },
     addresses: [`/ip4/192.0.${2 + (index >> 7)}.${(index & 127) + 1}/tcp/7700`],
@@ -84,9 +92,14 @@ export function genesisOf(of: Identity, fed: FederationId, at: number): string {
 /** The founder's first records. */
 export function found(founder: Identity, nonce: string, at: number): Founded {
   const { site, root, addresses } = founder
-  const sealed = must(sealFederation(rootSigner(site, root), {
-    name: 'simulated', founder: site, nonce, at,
-  }))
+  const sealed = must(
+    sealFederation(rootSigner(site, root), {
+      name: 'simulated',
+      founder: site,
+      nonce,
+      at,
+    }),
+  )
   const genesis = genesisOf(founder, sealed.sid, at)
   const view = draft<CoreTables>(new Map())
   must(openLedger(view, site, { federation: sealed.note, genesis }))

@@ -2,29 +2,23 @@
 // one runs. A crash can come at every point that the process passes: before and after a commit,
 // before and after an effect, before the result of one.
 
+import type { Loop, LoopEvent } from '../../../node/loop/loop.ts'
 import type { Overview } from '../../../node/views/jobs/overview.ts'
 import type { FederationId, SiteName } from '../../../protocol/base/ids.ts'
-import type { Microcredits } from '../../../protocol/base/units.ts'
-import { microcredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
-import type { Message } from '../../../protocol/machine/model/messages.ts'
+import { microcredits, zeroMicrocredits, type Microcredits } from '../../../protocol/base/units.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
+import type { Message } from '../../../protocol/machine/model/messages.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { UsersRules } from '../../../protocol/rules/jobs/users/allowance.ts'
-import type { LoopEvent, Loop } from '../../../node/loop/loop.ts'
 import { peopleOf } from '../actors/allowance-draws.ts'
-import type { BatchScheduler } from './batch-scheduler.ts'
-import { batchScheduler } from './batch-scheduler.ts'
-import type { Disk } from './disk.ts'
-import { openDisk } from './disk.ts'
-import type { Identity } from './identity.ts'
-import { identityOf } from './identity.ts'
 import type { Endpoint, Network } from '../network.ts'
 import type { Faults, Profile, SiteProfile } from '../profile.ts'
-import type { Random } from '../random.ts'
-import { random } from '../random.ts'
-import type { Spool } from './spool.ts'
-import { emptySpool } from './spool.ts'
+import { random, type Random } from '../random.ts'
 import type { VirtualTime } from '../virtual-time.ts'
+import { batchScheduler, type BatchScheduler } from './batch-scheduler.ts'
+import { openDisk, type Disk } from './disk.ts'
+import { identityOf, type Identity } from './identity.ts'
+import { emptySpool, type Spool } from './spool.ts'
 
 /** What a machine needs of the world around it. */
 export interface Surroundings {
@@ -117,7 +111,7 @@ export function openMachine(world: Surroundings, at: number): Machine {
     spool: emptySpool(),
     scheduler: batchScheduler({
       time,
-      fates: { ...profile, ...profile.deadlines && { wholeAtPermille: own.speedPermille } },
+      fates: { ...profile, ...(profile.deadlines && { wholeAtPermille: own.speedPermille }) },
       size: own.size,
       mischief: profile.faults,
       log: (text) => world.log(machine, text),
@@ -160,7 +154,7 @@ export function selfOf(machine: Machine, federation: FederationId): Self {
       speedPermille: profile.speedPermille,
       loadFactorMaxPermille: profile.strategy?.factorPermilleMax ?? 2_000,
     },
-    ...profile.strategy?.prices && { prices: profile.strategy.prices },
+    ...(profile.strategy?.prices && { prices: profile.strategy.prices }),
     market: {
       windowMs: world.profile.windowMs,
       bidValidSeconds: 30,
@@ -168,7 +162,8 @@ export function selfOf(machine: Machine, federation: FederationId): Self {
       acceptSeconds: 86_400,
       interimSeconds: world.profile.interimSeconds,
       exposurePermille: world.profile.exposurePermille,
-      autoPermille: 0, arbiter: '',
+      autoPermille: 0,
+      arbiter: '',
       awardWithinSeconds: 20,
       shortlistSites: 8,
       queueAheadPermille: world.profile.queueAheadPermille ?? 500,
@@ -186,7 +181,7 @@ export function selfOf(machine: Machine, federation: FederationId): Self {
     jobsOpenMax: world.profile.jobsOpenMax ?? 1_000,
     draining: machine.draining,
     people: machine.people,
-    ...world.profile.linkedToAll !== undefined && { linkedToAll: world.profile.linkedToAll },
+    ...(world.profile.linkedToAll !== undefined && { linkedToAll: world.profile.linkedToAll }),
   }
 }
 
@@ -206,8 +201,11 @@ export function result(machine: Machine, process: Process, happening: LoopEvent)
 }
 
 function idsOf(happening: object): string {
-  const { tranche, task, detail } =
-    happening as { readonly tranche?: string; readonly task?: number; readonly detail?: string }
+  const { tranche, task, detail } = happening as {
+    readonly tranche?: string
+    readonly task?: number
+    readonly detail?: string
+  }
   return [tranche, task, detail].filter((part) => part !== undefined).join(' ')
 }
 
@@ -222,7 +220,6 @@ export function crash(machine: Machine, why: string): void {
   world.log(machine, `crashes (${why})`)
   world.crashed(machine, why)
 }
-
 
 /** The high-water mark: the newest head that the site has published. */
 export interface Mark {

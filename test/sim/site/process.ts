@@ -1,32 +1,34 @@
 // The process of a simulated site: the production loop, with ports of the simulated world.
 
-import type { SiteName } from '../../../protocol/base/ids.ts'
+import { createLoop, type LoopEvent } from '../../../node/loop/loop.ts'
+import { openOverview } from '../../../node/views/jobs/overview.ts'
 import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
+import type { SiteName } from '../../../protocol/base/ids.ts'
 import { parseNote } from '../../../protocol/base/note.ts'
 import { draft } from '../../../protocol/base/tables.ts'
-import type { Effect } from '../../../protocol/machine/model/effects.ts'
-import type { Message } from '../../../protocol/machine/model/messages.ts'
-import { encodeMessage } from '../../../protocol/machine/model/messages.ts'
-import { historyFor } from '../../../protocol/machine/ledger/history.ts'
 import { judgeGossip } from '../../../protocol/machine/federation/gossip.ts'
+import { historyFor } from '../../../protocol/machine/ledger/history.ts'
 import { isNear } from '../../../protocol/machine/links/reach.ts'
+import type { Effect } from '../../../protocol/machine/model/effects.ts'
+import { encodeMessage, type Message } from '../../../protocol/machine/model/messages.ts'
 import type { CoreTables, Self } from '../../../protocol/machine/model/tables.ts'
-import { createLoop } from '../../../node/loop/loop.ts'
-import type { LoopEvent } from '../../../node/loop/loop.ts'
-import { openOverview } from '../../../node/views/jobs/overview.ts'
+import { checkWrites } from '../checks/lives.ts'
+import { readNow } from '../checks/read-now.ts'
+import type { Endpoint } from '../network.ts'
+import { summaryOf } from '../transcript.ts'
 import { performKept } from './archive.ts'
 import { askBidder, performWork } from './effects.ts'
+import { crash, pass, selfOf, type Machine, type Process } from './machine.ts'
+import { raiseMark, repairIfNeeded } from './restoring.ts'
 import {
   deniedIn,
-  entriesRead, headShown, placesTaken, proofShown, receiptsShown, replayed,
+  entriesRead,
+  headShown,
+  placesTaken,
+  proofShown,
+  receiptsShown,
+  replayed,
 } from './show-head.ts'
-import { checkWrites } from '../checks/lives.ts'
-import type { Machine, Process } from './machine.ts'
-import { crash, pass, selfOf } from './machine.ts'
-import type { Endpoint } from '../network.ts'
-import { readNow } from '../checks/read-now.ts'
-import { raiseMark, repairIfNeeded } from './restoring.ts'
-import { summaryOf } from '../transcript.ts'
 import { startWatch } from './watch.ts'
 
 /** Its operator may have put a backup in place of a damaged disk. */
@@ -55,9 +57,10 @@ export function startMachine(machine: Machine): void {
     loop: createLoop(self, tables, {
       writing: (writes) => overview.writing(writes),
       now: () => time.now() + machine.skewMs,
-      after: (milliseconds, fn) => time.after(milliseconds, () => {
-        if (process.alive) fn()
-      }),
+      after: (milliseconds, fn) =>
+        time.after(milliseconds, () => {
+          if (process.alive) fn()
+        }),
       commit(writes, done) {
         if (!process.alive || pass(machine, process, 'commit')) return
         checkWrites(machine, writes)
@@ -146,8 +149,10 @@ function perform(machine: Machine, process: Process, effect: Effect): void {
     case 'publishCall':
       world.log(machine, 'calls everybody')
       return world.network.publish(identity.site, { topic: 'announcements', note: effect.note })
-    case 'reach': return world.network.reach(identity.site, effect.site)
-    case 'answer': return world.answered(effect.request, effect.answer)
+    case 'reach':
+      return world.network.reach(identity.site, effect.site)
+    case 'answer':
+      return world.answered(effect.request, effect.answer)
     case 'showHead':
     case 'showHeads':
     case 'proveHold':
@@ -155,28 +160,48 @@ function perform(machine: Machine, process: Process, effect: Effect): void {
     case 'readEntries':
     case 'readPlaces':
     case 'tellHistory':
-    case 'replayPayer': return performLog(machine, process, effect)
-    case 'raiseMark': return raiseMark(machine)
-    case 'alarm': return world.log(machine, effect.detail)
+    case 'replayPayer':
+      return performLog(machine, process, effect)
+    case 'raiseMark':
+      return raiseMark(machine)
+    case 'alarm':
+      return world.log(machine, effect.detail)
     case 'storeSnapshot':
-    case 'dropEntries': return performKept(machine, process, effect)
-    case 'askBidder': return askBidder(machine, process, effect)
+    case 'dropEntries':
+      return performKept(machine, process, effect)
+    case 'askBidder':
+      return askBidder(machine, process, effect)
     case 'connectMembers':
     case 'giveNotices':
-    case 'jobChanged': return undefined
-    default: return performWork(machine, process, effect)
+    case 'jobChanged':
+      return undefined
+    default:
+      return performWork(machine, process, effect)
   }
 }
 
-type LogWork = Extract<Effect, {
-  kind: 'showHead' | 'showHeads' | 'proveHold' | 'replayPayer' | 'readEntries' | 'readPlaces'
-    | 'tellHistory' | 'giveReceipts'
-}>
+type LogWork = Extract<
+  Effect,
+  {
+    kind:
+      | 'showHead'
+      | 'showHeads'
+      | 'proveHold'
+      | 'replayPayer'
+      | 'readEntries'
+      | 'readPlaces'
+      | 'tellHistory'
+      | 'giveReceipts'
+  }
+>
 
 /** What shows the log to others, at once: the disk of a simulated site is quick to read. */
 function performLog(machine: Machine, process: Process, effect: LogWork): void {
   const { world, identity } = machine
-  const reader = (of: Machine) => (table: string, key: string): unknown => of.disk.get(table, key)
+  const reader =
+    (of: Machine) =>
+    (table: string, key: string): unknown =>
+      of.disk.get(table, key)
   const tell = (to: SiteName, message: Message | undefined): void => {
     if (message) world.network.send(identity.site, to, encodeMessage(message))
   }
@@ -211,9 +236,13 @@ function performLog(machine: Machine, process: Process, effect: LogWork): void {
     }
     case 'tellHistory': {
       const reading = historyFor(draft(process.loop.tables), effect)
-      return tell(effect.to, readNow(reading, ({ table, key }) => machine.disk.get(table, key)))
+      return tell(
+        effect.to,
+        readNow(reading, ({ table, key }) => machine.disk.get(table, key)),
+      )
     }
-    case 'proveHold': return tell(effect.to, proofShown(reader(machine), effect))
+    case 'proveHold':
+      return tell(effect.to, proofShown(reader(machine), effect))
     case 'giveReceipts':
       return tell(effect.to, receiptsShown(reader(machine), identity.log, effect))
     case 'replayPayer': {

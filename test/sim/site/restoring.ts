@@ -8,17 +8,14 @@ import { unpack } from '../../../protocol/base/record.ts'
 import { draft } from '../../../protocol/base/tables.ts'
 import { endWork, sealEpoch, takeRenewal } from '../../../protocol/machine/federation/restore.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import type { Direction } from '../../../protocol/rules/ledger/tables.ts'
-import { entryKey, openHead } from '../../../protocol/rules/ledger/tables.ts'
 import { rootSigner, statementSigner } from '../../../protocol/rules/ledger/statement.ts'
+import { entryKey, openHead, type Direction } from '../../../protocol/rules/ledger/tables.ts'
+import type { Profile } from '../profile.ts'
+import { random, type Random } from '../random.ts'
+import type { VirtualTime } from '../virtual-time.ts'
 import type { DiskCopy } from './disk.ts'
 import { keyFor, must } from './identity.ts'
-import type { Machine } from './machine.ts'
-import { crash } from './machine.ts'
-import type { Profile } from '../profile.ts'
-import { random } from '../random.ts'
-import type { Random } from '../random.ts'
-import type { VirtualTime } from '../virtual-time.ts'
+import { crash, type Machine } from './machine.ts'
 
 /** What was shown is remembered outside the database, before it leaves. */
 export function raiseMark(machine: Machine): void {
@@ -81,7 +78,10 @@ export function recoverMachine(machine: Machine): void {
   disk.install(view.writes())
   const statement = statementSigner(identity.site, epoch, made('statement'))
   machine.identity = {
-    ...identity, keys, log: made('log'), signer: { site: identity.site, epoch, statement },
+    ...identity,
+    keys,
+    log: made('log'),
+    signer: { site: identity.site, epoch, statement },
   }
   raiseMark(machine)
   world.log(machine, `is recovered: epoch ${epoch}, ${ended.jobs} jobs ended`)
@@ -138,8 +138,9 @@ export function planRestores(world: RestoreWorld): RestorePlan {
     notice()
   }
   const putBack = (machine: Machine, how: 'known' | 'unnoticed', keepsMark: boolean): boolean => {
-    const backup = backups.get(machine)?.at(how === 'known' ? chance.int(backupsKept) : -1)
-      ?? backups.get(machine)?.[0]
+    const backup =
+      backups.get(machine)?.at(how === 'known' ? chance.int(backupsKept) : -1) ??
+      backups.get(machine)?.[0]
     if (!backup) return false
     if (how === 'unnoticed' && (isBusy(backup.copy) || isNew(backup.copy))) return false
     if (machine.disk.damage() === undefined && isForgetful(machine, backup.copy)) return false
@@ -148,9 +149,14 @@ export function planRestores(world: RestoreWorld): RestorePlan {
     if (machine.restored !== 'known') machine.restored = how
     machine.restores++
     if (!keepsMark) machine.mark = undefined
-    backups.set(machine, backups.get(machine)!.filter(({ takenMs }) => takenMs <= backup.takenMs))
-    world.log(`the disk of ${machine.identity.site} is put back by `
-      + `${time.now() - backup.takenMs} ms (${how}${keepsMark ? ', mark kept' : ''})`)
+    backups.set(
+      machine,
+      backups.get(machine)!.filter(({ takenMs }) => takenMs <= backup.takenMs),
+    )
+    world.log(
+      `the disk of ${machine.identity.site} is put back by ` +
+        `${time.now() - backup.takenMs} ms (${how}${keepsMark ? ', mark kept' : ''})`,
+    )
     return true
   }
   return {
@@ -189,8 +195,13 @@ export function planRestores(world: RestoreWorld): RestorePlan {
       const { site } = identity
       const isOther = federation && site !== machine.identity.site
       if (!isOther || copy.get('members')?.has(site)) return false
-      return !machines.some((other) => other !== machine && other.identity.site !== site &&
-        other.disk.damage() === undefined && other.disk.has('members', site))
+      return !machines.some(
+        (other) =>
+          other !== machine &&
+          other.identity.site !== site &&
+          other.disk.damage() === undefined &&
+          other.disk.has('members', site),
+      )
     })
   }
 
@@ -202,9 +213,15 @@ export function planRestores(world: RestoreWorld): RestorePlan {
       if (!tables || other.restored !== 'no') return false
       const head = tables.get('ledgerHead')?.get('head') as CoreTables['ledgerHead'] | undefined
       const directions = (tables.get('ledgerDirections') ?? new Map()) as Map<string, Direction>
-      return other.restores === 0 || machines.every(({ identity, federation }) =>
-        identity.site === other.identity.site || !federation
-        || directions.get(`${other.identity.site}>${identity.site}`)?.e === head?.epoch)
+      return (
+        other.restores === 0 ||
+        machines.every(
+          ({ identity, federation }) =>
+            identity.site === other.identity.site ||
+            !federation ||
+            directions.get(`${other.identity.site}>${identity.site}`)?.e === head?.epoch,
+        )
+      )
     })
   }
 
@@ -217,15 +234,17 @@ export function planRestores(world: RestoreWorld): RestorePlan {
 
 /** Nothing tells a copy from before the first word to a peer from a site that has just joined. */
 function isNew(copy: DiskCopy): boolean {
-  return [...copy.get('ledgerDirections')?.keys() ?? []].every((key) => key.endsWith('>*'))
+  return [...(copy.get('ledgerDirections')?.keys() ?? [])].every((key) => key.endsWith('>*'))
 }
 
 /** Work under way would be done again before a peer has said a word. */
 function isBusy(copy: DiskCopy): boolean {
   const size = (table: string): number => copy.get(table)?.size ?? 0
-  return size('hostTranches') + size('homeTranches') + size('openBids') > 0
-    || [...copy.get('jobs')?.values() ?? []].some((text) => {
+  return (
+    size('hostTranches') + size('homeTranches') + size('openBids') > 0 ||
+    [...(copy.get('jobs')?.values() ?? [])].some((text) => {
       const job = unpack(text) as CoreTables['jobs']
       return job.state.kind !== 'ended'
     })
+  )
 }

@@ -2,25 +2,29 @@
 // asked for, receipts, and the replay of another site's log.
 
 import { formatCheckpoint, parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
-import { toHex } from '../../../protocol/base/crypto.ts'
-import type { KeyPair } from '../../../protocol/base/crypto.ts'
-import {
-  consistencyProof, frontierAt, inclusionProof, root,
-} from '../../../protocol/base/merkle.ts'
-import type { Signer } from '../../../protocol/base/note.ts'
-import { parseNote, signNote } from '../../../protocol/base/note.ts'
-import { formatTlogProof } from '../../../protocol/base/tlog-proof.ts'
+import { toHex, type KeyPair } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
+import {
+  consistencyProof,
+  frontierAt,
+  inclusionProof,
+  root,
+} from '../../../protocol/base/merkle.ts'
+import { parseNote, signNote, type Signer } from '../../../protocol/base/note.ts'
+import { formatTlogProof } from '../../../protocol/base/tlog-proof.ts'
 import type { Effect, Included } from '../../../protocol/machine/model/effects.ts'
 import type { EventOf } from '../../../protocol/machine/model/events.ts'
 import type { KeptReceipt } from '../../../protocol/machine/model/log-records.ts'
-import type { MessageOf } from '../../../protocol/machine/model/messages.ts'
-import { receiptsPerMessage } from '../../../protocol/machine/model/messages.ts'
-import type { LedgerHead } from '../../../protocol/rules/ledger/tables.ts'
-import { entryKey, nodeKey, numberKey } from '../../../protocol/rules/ledger/tables.ts'
-import { openReplay } from '../../../protocol/rules/audit/replay.ts'
+import { receiptsPerMessage, type MessageOf } from '../../../protocol/machine/model/messages.ts'
 import { unclosed } from '../../../protocol/rules/audit/pairs.ts'
+import { openReplay } from '../../../protocol/rules/audit/replay.ts'
 import { logOrigin } from '../../../protocol/rules/ledger/statement.ts'
+import {
+  entryKey,
+  nodeKey,
+  numberKey,
+  type LedgerHead,
+} from '../../../protocol/rules/ledger/tables.ts'
 
 type Read = (table: string, key: string) => unknown
 
@@ -48,7 +52,7 @@ export function headShown(
   }
 }
 
-const newest = new WeakMap<KeyPair, { readonly text: string, readonly note: string }>()
+const newest = new WeakMap<KeyPair, { readonly text: string; readonly note: string }>()
 
 /** As the node does it: a log that has not grown is not signed anew. */
 function signedOnce(text: string, signer: Signer): string {
@@ -61,7 +65,8 @@ function signedOnce(text: string, signer: Signer): string {
 
 /** A receipt for the entry under a head that this site signed. */
 export function proofShown(
-  read: Read, { hold, index, note }: Extract<Effect, { kind: 'proveHold' }>,
+  read: Read,
+  { hold, index, note }: Extract<Effect, { kind: 'proveHold' }>,
 ): MessageOf<'hold_proof'> | undefined {
   const open = parseNote(note, { bytesMax: 16_384 })
   const checkpoint = open.ok ? parseCheckpoint(open.value.text) : open
@@ -71,13 +76,17 @@ export function proofShown(
     read('ledgerNodes', nodeKey(level, at)) as Uint8Array
   const hashes = inclusionProof(index, size, nodeAt)
   return {
-    kind: 'hold_proof', hold, proof: formatTlogProof({ index, hashes, note: open.value }),
+    kind: 'hold_proof',
+    hold,
+    proof: formatTlogProof({ index, hashes, note: open.value }),
   }
 }
 
 /** Receipts for what is on the disk of what was asked for. */
 export function receiptsShown(
-  read: Read, logKey: KeyPair, { to, numbers }: Extract<Effect, { kind: 'giveReceipts' }>,
+  read: Read,
+  logKey: KeyPair,
+  { to, numbers }: Extract<Effect, { kind: 'giveReceipts' }>,
 ): MessageOf<'receipts'> | undefined {
   const head = read('ledgerHead', 'head') as LedgerHead | undefined
   const shown = headShown(read, logKey, { known: 0, also: 0 })
@@ -99,7 +108,7 @@ export function receiptsShown(
 export function replayed(
   read: Read,
   { home, size, root: expected, epoch, closedBy }: Extract<Effect, { kind: 'replayPayer' }>,
-): { readonly holds: boolean, readonly detail: string } {
+): { readonly holds: boolean; readonly detail: string } {
   const replay = openReplay(home, () => true)
   for (let index = 0; index < size; index++) {
     const note = read('ledgerEntries', entryKey(index)) as string | undefined
@@ -116,18 +125,24 @@ export function replayed(
 
 /** Entries of the own log; undefined when a peer has only said again what is there. */
 export function entriesRead(
-  read: Read, { search, entries }: Extract<Effect, { kind: 'readEntries' }>,
+  read: Read,
+  { search, entries }: Extract<Effect, { kind: 'readEntries' }>,
 ): Omit<EventOf<'entriesRead'>, 'at'> | undefined {
-  const notes = entries.map((name) => {
-    const index = 'index' in name ? name.index : read('ledgerNumbers', name.number)
-    return (typeof index === 'number' ? read('ledgerEntries', entryKey(index)) : '') as string
-  }).map((note) => note ?? '')
+  const notes = entries
+    .map((name) => {
+      const index = 'index' in name ? name.index : read('ledgerNumbers', name.number)
+      return (typeof index === 'number' ? read('ledgerEntries', entryKey(index)) : '') as string
+    })
+    .map((note) => note ?? '')
   return notes[0] === search.note ? undefined : { kind: 'entriesRead', search, notes }
 }
 
 /** As the node's `readPlaces`, over all keys of the places that are on the disk. */
 export function placesTaken(
-  read: Read, keys: Iterable<string>, site: SiteName, places: readonly string[],
+  read: Read,
+  keys: Iterable<string>,
+  site: SiteName,
+  places: readonly string[],
 ): Omit<EventOf<'placeTaken'>, 'at'>[] {
   const there = new Map(places.map((place) => [place, [] as string[]]))
   for (const key of keys) there.get(key.slice(0, key.lastIndexOf('/')))?.push(key)
@@ -143,7 +158,8 @@ export function placesTaken(
 
 /** The size of a head that we signed and whose root the tree on the disk does not have. */
 export function deniedIn(
-  read: Read, { roots }: Pick<Extract<Effect, { kind: 'showHead' }>, 'roots'>,
+  read: Read,
+  { roots }: Pick<Extract<Effect, { kind: 'showHead' }>, 'roots'>,
 ): number | undefined {
   const nodeAt = (level: number, at: number): Uint8Array =>
     read('ledgerNodes', nodeKey(level, at)) as Uint8Array

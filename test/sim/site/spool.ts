@@ -19,7 +19,11 @@ export interface Spool {
 
 export function emptySpool(): Spool {
   return {
-    inputs: new Set(), laid: new Set(), workspaces: new Set(), results: new Map(), taken: new Map(),
+    inputs: new Set(),
+    laid: new Set(),
+    workspaces: new Set(),
+    results: new Map(),
+    taken: new Map(),
   }
 }
 

@@ -1,8 +1,8 @@
 // The look at the scheduler, as the node's own watch does it: only what changed becomes an event,
 // and a scheduler that does not answer changes no task.
 
-import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
+import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import type { Machine, Process } from './machine.ts'
 
 const busyMs = 1_000
@@ -28,8 +28,10 @@ export function startWatch(machine: Machine, process: Process): () => void {
   }
 
   const pushCapacity = (capacity: CapacityRecord): void => {
-    const same = last && JSON.stringify({ ...last, observedEpochMs: 0 }) ===
-      JSON.stringify({ ...capacity, observedEpochMs: 0 })
+    const same =
+      last &&
+      JSON.stringify({ ...last, observedEpochMs: 0 }) ===
+        JSON.stringify({ ...capacity, observedEpochMs: 0 })
     last = capacity
     if (!same && process.alive) process.loop.push({ kind: 'capacityObserved', capacity })
   }

@@ -4,8 +4,7 @@
 // that a market is measured against; one over those of a site is that site alone; several need
 // somebody who chooses among them for each job.
 
-import type { RunningTask } from '../../../node/scheduler/embedded/backfill.ts'
-import { startable } from '../../../node/scheduler/embedded/backfill.ts'
+import { startable, type RunningTask } from '../../../node/scheduler/embedded/backfill.ts'
 import type { TraceJob } from './workload.ts'
 
 /** What became of a job: times from the beginning of the window. */
@@ -40,11 +39,17 @@ export function runQueue(processors: number, jobs: readonly TraceJob[]): Ran[] {
 }
 
 export function runQueues(
-  sizes: readonly number[], jobs: readonly TraceJob[], choose: Choice,
+  sizes: readonly number[],
+  jobs: readonly TraceJob[],
+  choose: Choice,
 ): Ran[] {
   const ran: Ran[] = []
-  const queues = sizes.map((processors): Queue =>
-    ({ processors, free: processors, waiting: [], running: [] }))
+  const queues = sizes.map((processors): Queue => ({
+    processors,
+    free: processors,
+    waiting: [],
+    running: [],
+  }))
   const coming = jobs.toSorted((a, b) => a.submitMs - b.submitMs)
   let unplaced: TraceJob[] = []
   let next = 0
@@ -60,8 +65,10 @@ export function runQueues(
   }
   while (next < coming.length || queues.some(({ running }) => running.length > 0)) {
     const ends = queues.flatMap(({ running }) => running.map(({ endMs }) => endMs))
-    const nowMs = ends.reduce((least, endMs) => Math.min(least, endMs),
-      coming[next]?.submitMs ?? Infinity)
+    const nowMs = ends.reduce(
+      (least, endMs) => Math.min(least, endMs),
+      coming[next]?.submitMs ?? Infinity,
+    )
     for (const [at, queue] of queues.entries()) {
       if (endDue(queue, nowMs)) {
         ran.push(...startMore(queue, nowMs).map((one) => ({ ...one, at })))
@@ -87,8 +94,12 @@ function startMore(queue: Queue, nowMs: number): Ran[] {
   const starts = startable({
     free: { cores: queue.free, memoryBytes: 0 },
     running: () => queue.running,
-    queue: queue.waiting.map(({ cores, walltimeSeconds }) =>
-      ({ cores, memoryBytes: 0, count: 1, walltimeMs: walltimeSeconds * 1_000 })),
+    queue: queue.waiting.map(({ cores, walltimeSeconds }) => ({
+      cores,
+      memoryBytes: 0,
+      count: 1,
+      walltimeMs: walltimeSeconds * 1_000,
+    })),
     nowEpochMs: nowMs,
   })
   const ran: Ran[] = []

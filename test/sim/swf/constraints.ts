@@ -1,8 +1,7 @@
 // What users of a workload want beside their results: some pay any price, some only a low one, some
 // have time. The logs do not tell, so every fourth job stands for a kind of user.
 
-import type { Microcredits } from '../../../protocol/base/units.ts'
-import { microcredits, zeroMicrocredits } from '../../../protocol/base/units.ts'
+import { microcredits, zeroMicrocredits, type Microcredits } from '../../../protocol/base/units.ts'
 import { capFor } from '../../../protocol/rules/ledger/tariff.ts'
 import { flatCoreHour } from '../actors/strategies.ts'
 import type { TraceJob } from './workload.ts'
@@ -23,8 +22,7 @@ export function thrifty(job: TraceJob, at: number): TraceJob {
 /** Every second user has twelve hours more than the job takes, and wants it as cheap as can be. */
 export function withDeadline(job: TraceJob, at: number): TraceJob {
   const { submitMs, walltimeSeconds } = job
-  return at % 2 === 0 ? job
-    : { ...job, deadlineMs: submitMs + walltimeSeconds * 1_000 + noHurryMs }
+  return at % 2 === 0 ? job : { ...job, deadlineMs: submitMs + walltimeSeconds * 1_000 + noHurryMs }
 }
 
 export function budgetOf(job: TraceJob): Microcredits {

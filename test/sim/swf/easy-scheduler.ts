@@ -4,9 +4,9 @@
 //
 // Invariant: no more cores are in use than there are, and no task of a tag is started twice.
 
-import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
-import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { startable } from '../../../node/scheduler/embedded/backfill.ts'
+import type { TrancheId } from '../../../protocol/base/ids.ts'
+import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { BatchScheduler, Size, Submission } from '../site/batch-scheduler.ts'
 import type { VirtualTime } from '../virtual-time.ts'
 
@@ -55,14 +55,20 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
   const startMore = (): void => {
     const count = startable({
       free: { cores: coresFree, memoryBytes: memoryFree },
-      running: () => [...running].map(({ submission, status }) => ({
-        cores: submission.cores,
-        memoryBytes: submission.memoryMib,
-        endsEpochMs: (status.kind === 'running' ? status.startedEpochMs : time.now()) +
-          submission.walltimeSeconds * 1_000,
+      running: () =>
+        [...running].map(({ submission, status }) => ({
+          cores: submission.cores,
+          memoryBytes: submission.memoryMib,
+          endsEpochMs:
+            (status.kind === 'running' ? status.startedEpochMs : time.now()) +
+            submission.walltimeSeconds * 1_000,
+        })),
+      queue: queue.map(({ submission: { cores, memoryMib, walltimeSeconds } }) => ({
+        cores,
+        memoryBytes: memoryMib,
+        count: 1,
+        walltimeMs: walltimeSeconds * 1_000,
       })),
-      queue: queue.map(({ submission: { cores, memoryMib, walltimeSeconds } }) =>
-        ({ cores, memoryBytes: memoryMib, count: 1, walltimeMs: walltimeSeconds * 1_000 })),
       nowEpochMs: time.now(),
     })
     for (const task of queue.filter((_, at) => count[at] === 1)) start(task)
@@ -83,7 +89,8 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
     options.started(submission, time.now(), task.task)
     const [runMs, walltimeMs] = [options.runMs(submission), walltimeSeconds * 1_000]
     task.callOff = time.after(Math.min(runMs, walltimeMs), () =>
-      end(task, runMs > walltimeMs ? 'walltime' : 'exited'))
+      end(task, runMs > walltimeMs ? 'walltime' : 'exited'),
+    )
   }
 
   return {
@@ -103,8 +110,11 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
         return 'refused'
       }
       submitted.add(tag)
-      const tasks = submission.tasks.map((task): Task =>
-        ({ submission, task, status: { kind: 'queued' } }))
+      const tasks = submission.tasks.map((task): Task => ({
+        submission,
+        task,
+        status: { kind: 'queued' },
+      }))
       tags.set(tag, tasks)
       const behind = submission.guest ? -1 : queue.findIndex((one) => one.submission.guest)
       queue.splice(behind < 0 ? queue.length : behind, 0, ...tasks)
@@ -120,8 +130,10 @@ export function easyScheduler(options: EasyOptions): BatchScheduler {
       tags.delete(tag)
       changes++
     },
-    observe: () => [...tags].flatMap(([tranche, tasks]) =>
-      tasks.map(({ task, status }) => ({ tranche, task, status }))),
+    observe: () =>
+      [...tags].flatMap(([tranche, tasks]) =>
+        tasks.map(({ task, status }) => ({ tranche, task, status })),
+      ),
     capacity: (nowEpochMs) => ({
       observedEpochMs: nowEpochMs,
       coresTotal: size.cores,

@@ -2,33 +2,28 @@
 // time, beside a scheduler of its real size; its users submit what the log says when the log says
 // it. Nothing fails here: what is measured is where the market puts the work, and what it says.
 
-import type { JobId } from '../../../protocol/base/ids.ts'
+import type { LoopEvent } from '../../../node/loop/loop.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { JobId } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { Answer } from '../../../protocol/machine/model/effects.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { encodeJoinRequest } from '../../../protocol/rules/ledger/membership.ts'
 import type { Account } from '../../../protocol/rules/ledger/tables.ts'
-import type { LoopEvent } from '../../../node/loop/loop.ts'
+import { flatCoreHour, type Strategy } from '../actors/strategies.ts'
+import { jobWith } from '../actors/users.ts'
+import { createNetwork, type Network } from '../network.ts'
+import { noFaults, type Profile, type SiteProfile } from '../profile.ts'
+import { random } from '../random.ts'
 import type { Submission } from '../site/batch-scheduler.ts'
 import { found, genesisOf, join } from '../site/identity.ts'
-import type { Machine, Surroundings } from '../site/machine.ts'
-import { openMachine } from '../site/machine.ts'
-import type { Network } from '../network.ts'
-import { createNetwork } from '../network.ts'
+import { openMachine, type Machine, type Surroundings } from '../site/machine.ts'
 import { startMachine } from '../site/process.ts'
-import type { Profile, SiteProfile } from '../profile.ts'
-import { noFaults } from '../profile.ts'
-import { random } from '../random.ts'
-import { jobWith } from '../actors/users.ts'
-import type { Strategy } from '../actors/strategies.ts'
-import { flatCoreHour } from '../actors/strategies.ts'
-import type { VirtualTime } from '../virtual-time.ts'
-import { virtualTime } from '../virtual-time.ts'
+import { virtualTime, type VirtualTime } from '../virtual-time.ts'
 import type { Ran } from './central.ts'
-import { easyScheduler } from './easy-scheduler.ts'
 import { anyPrice, budgetOf } from './constraints.ts'
+import { easyScheduler } from './easy-scheduler.ts'
 import type { TraceJob, Workload } from './workload.ts'
 
 export interface FederationOptions {
@@ -66,17 +61,25 @@ const standingMs = 600_000
 
 /** Said whether there are jobs or not. */
 const standing: ReadonlySet<string> = new Set([
-  'summary', 'members', 'offers', 'charter', 'head', 'head_wanted', 'heads', 'cosigned', 'evidence',
+  'summary',
+  'members',
+  'offers',
+  'charter',
+  'head',
+  'head_wanted',
+  'heads',
+  'cosigned',
+  'evidence',
   'evidence_known',
 ])
 
 /** Said to one peer after the other every 15 s, and answered. */
-const repeated: ReadonlySet<string> =
-  new Set(['summary', 'evidence_known', 'head_wanted', 'heads'])
+const repeated: ReadonlySet<string> = new Set(['summary', 'evidence_known', 'head_wanted', 'heads'])
 
 /** Runs every workload at a site of its own until all of it is done. */
 export function runFederation(
-  workloads: readonly Workload[], options: FederationOptions,
+  workloads: readonly Workload[],
+  options: FederationOptions,
 ): FederationRun {
   const profile = profileFor(workloads, options)
   const time = virtualTime(startEpochMs)
@@ -84,8 +87,12 @@ export function runFederation(
   const asked = new Map<string, (answer: Answer) => void>()
   const { isLong, seed } = options
   const others = workloads.length - 1
-  const network = counted({ time, isLong }, networkFor(time, seed), others, (from) =>
-    traffic[machines.findIndex(({ identity }) => identity.site === from)])
+  const network = counted(
+    { time, isLong },
+    networkFor(time, seed),
+    others,
+    (from) => traffic[machines.findIndex(({ identity }) => identity.site === from)],
+  )
   const machines: Machine[] = []
   const surroundings: Surroundings = {
     time,
@@ -139,7 +146,7 @@ type Ask = (machine: Machine, happening: (request: string) => LoopEvent) => Prom
 function profileFor(workloads: readonly Workload[], options: FederationOptions): Profile {
   const sites = workloads.map(({ processors, speedPermille = 1_000 }, at): SiteProfile => ({
     size: { cores: processors, memoryMib: processors * 1_024, walltimeSecondsMax },
-    ...options.strategies?.[at] && { strategy: options.strategies[at] },
+    ...(options.strategies?.[at] && { strategy: options.strategies[at] }),
     coreHour: options.strategies?.[at]?.coreHour ?? flatCoreHour,
     task: microcredits(0n),
     speedPermille,
@@ -172,13 +179,20 @@ function profileFor(workloads: readonly Workload[], options: FederationOptions):
 function networkFor(time: VirtualTime, seed: number): Network {
   const { delayMsMax, loss, doubled, overtaking } = noFaults
   return createNetwork({
-    time, chance: random(seed, 'network'), delayMsMax, loss, doubled, overtaking,
+    time,
+    chance: random(seed, 'network'),
+    delayMsMax,
+    loss,
+    doubled,
+    overtaking,
   })
 }
 
 function counted(
   { time, isLong = false }: { readonly time: VirtualTime; readonly isLong: boolean | undefined },
-  network: Network, others: number, of: (from: string) => Count | undefined,
+  network: Network,
+  others: number,
+  of: (from: string) => Count | undefined,
 ): Network {
   const add = (from: string, kind: string, text: string, copies: number): void => {
     const count = standing.has(kind) ? undefined : of(from)
@@ -209,9 +223,15 @@ function counted(
 }
 
 function machineWith(
-  surroundings: Surroundings, at: number,
-  { jobs, ran, speedPermille }: {
-    readonly jobs: ReadonlyMap<JobId, TraceJob>; readonly ran: Ran[]
+  surroundings: Surroundings,
+  at: number,
+  {
+    jobs,
+    ran,
+    speedPermille,
+  }: {
+    readonly jobs: ReadonlyMap<JobId, TraceJob>
+    readonly ran: Ran[]
     readonly speedPermille: number
   },
 ): Machine {
@@ -220,8 +240,9 @@ function machineWith(
   const jobOf = ({ tag }: Submission): TraceJob => {
     const tables = machine.process?.loop.tables
     const tranche = tables?.get('hostTranches')?.get(tag) as CoreTables['hostTranches'] | undefined
-    const known = tranche && tables?.get('hostJobs')?.get(tranche.contract) as
-      CoreTables['hostJobs'] | undefined
+    const known =
+      tranche &&
+      (tables?.get('hostJobs')?.get(tranche.contract) as CoreTables['hostJobs'] | undefined)
     const job = known && jobs.get(known.job)
     if (!job) throw new Error(`${tag} runs a job that nobody submitted`)
     return job
@@ -266,22 +287,34 @@ function enrol(machines: readonly Machine[], ask: Ask, time: VirtualTime): void 
     const encoded = encodeJoinRequest({ secret, genesis, addresses })
     const expiresEpochMs = startEpochMs + 86_400_000
     ask(founder, (request) => ({
-      kind: 'inviteRequested', request, secretHash: sha256Hex(secret), expiresEpochMs,
-    }))(() => ask(founder, (request) => ({ kind: 'joinRequested', request, encoded }))((answer) => {
-      if (answer.kind !== 'joined') throw new Error(`not admitted: ${JSON.stringify(answer)}`)
-      newcomer.disk.install(join(newcomer.identity, genesis, answer.encoded))
-      newcomer.federation = federation
-      startMachine(newcomer)
-      time.after(1, () => admit(at + 1))
-    }))
+      kind: 'inviteRequested',
+      request,
+      secretHash: sha256Hex(secret),
+      expiresEpochMs,
+    }))(() =>
+      ask(founder, (request) => ({ kind: 'joinRequested', request, encoded }))((answer) => {
+        if (answer.kind !== 'joined') throw new Error(`not admitted: ${JSON.stringify(answer)}`)
+        newcomer.disk.install(join(newcomer.identity, genesis, answer.encoded))
+        newcomer.federation = federation
+        startMachine(newcomer)
+        time.after(1, () => admit(at + 1))
+      }),
+    )
   }
   admit(0)
 }
 
 function submitAll(
   workloads: readonly Workload[],
-  { machines, ask, time, jobs }: {
-    readonly machines: readonly Machine[]; readonly ask: Ask; readonly time: VirtualTime
+  {
+    machines,
+    ask,
+    time,
+    jobs,
+  }: {
+    readonly machines: readonly Machine[]
+    readonly ask: Ask
+    readonly time: VirtualTime
     readonly jobs: Map<JobId, TraceJob>
   },
 ): number {
@@ -345,4 +378,3 @@ function creditsOf({ identity, process }: Machine): { earned: number; spent: num
   }
   return { earned: Number(earned) / 1e6, spent: Number(spent) / 1e6 }
 }
-

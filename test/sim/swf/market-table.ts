@@ -1,14 +1,12 @@
 // Compares ways to price work over the same window of logs: what they do to waiting times and to
 // what each site earns. Rules only, without nodes and messages, so a month takes seconds.
 
-import type { Strategy, StrategyName } from '../actors/strategies.ts'
-import { strategyOf } from '../actors/strategies.ts'
+import { strategyOf, type Strategy, type StrategyName } from '../actors/strategies.ts'
 import type { Ran } from './central.ts'
-import { boundedSlowdown, quantile, waitSeconds } from './results.ts'
-import { runMarket } from './quick.ts'
-import type { Windows } from './replay.ts'
-import { aligned, offsetOf, readWorkloads } from './replay.ts'
 import { thrifty, withDeadline } from './constraints.ts'
+import { runMarket } from './quick.ts'
+import { aligned, offsetOf, readWorkloads, type Windows } from './replay.ts'
+import { boundedSlowdown, quantile, waitSeconds } from './results.ts'
 import type { TraceJob, Workload } from './workload.ts'
 
 interface Scene {
@@ -24,13 +22,15 @@ const scenes: readonly Scene[] = [
   { name: 'cheap nights', strategies: ['night'], users: thrifty },
   { name: 'each site another way', strategies: ['load', 'night', 'program'], users: thrifty },
   {
-    name: 'flat prices, deadlines', strategies: ['flat'],
+    name: 'flat prices, deadlines',
+    strategies: ['flat'],
     users: (job, at) => withDeadline(thrifty(job, at), at),
   },
 ]
 
 export function marketTable(
-  options: Windows & { readonly queueAheadPermille: number }, say: (line: string) => void,
+  options: Windows & { readonly queueAheadPermille: number },
+  say: (line: string) => void,
 ): void {
   const workloads = readWorkloads(options, say)
   const runs = runScenes(workloads, options.queueAheadPermille)
@@ -50,33 +50,50 @@ export function runScenes(workloads: readonly Workload[], queueAheadPermille: nu
   return scenes.map(({ name, strategies, users }) => {
     const wanted = workloads.map((one) => ({ ...one, jobs: one.jobs.map(users) }))
     const ways = wanted.map((one, at): Strategy =>
-      strategyOf(strategies[at] ?? strategies.at(-1)!, offsetOf(one, 0)))
+      strategyOf(strategies[at] ?? strategies.at(-1)!, offsetOf(one, 0)),
+    )
     const ran = runMarket(wanted, { queueAheadPermille, strategies: ways })
-    const sums = (of: (one: Ran) => number | undefined): bigint[] => workloads.map((_, site) =>
-      ran.reduce((sum, one) => of(one) === site ? sum + (one.paid ?? 0n) : sum, 0n))
+    const sums = (of: (one: Ran) => number | undefined): bigint[] =>
+      workloads.map((_, site) =>
+        ran.reduce((sum, one) => (of(one) === site ? sum + (one.paid ?? 0n) : sum), 0n),
+      )
     return {
-      name, jobs: wanted.reduce((sum, { jobs }) => sum + jobs.length, 0), ran,
-      earned: sums(({ at }) => at), spent: sums(({ job }) => job.site),
+      name,
+      jobs: wanted.reduce((sum, { jobs }) => sum + jobs.length, 0),
+      ran,
+      earned: sums(({ at }) => at),
+      spent: sums(({ job }) => job.site),
     }
   })
 }
 
 function sceneRows(workloads: readonly Workload[], runs: readonly SceneRun[]): string[][] {
   const head = [
-    '', 'wait, mean', '95 %', 'slowdown, mean', 'moved', 'too late',
+    '',
+    'wait, mean',
+    '95 %',
+    'slowdown, mean',
+    'moved',
+    'too late',
     ...workloads.map(({ name }) => `${name.replace(/-.*/, '')} earns`),
   ]
-  return [head, ...runs.map(({ name, jobs, ran, earned }) => {
-    const waits = ran.map(waitSeconds)
-    const mean = (values: readonly number[]): number =>
-      values.reduce((sum, value) => sum + value, 0) / values.length
-    return [
-      name, minutes(mean(waits)), minutes(quantile(waits, 0.95)),
-      mean(ran.map(boundedSlowdown)).toFixed(1),
-      String(ran.filter(({ job, at }) => job.site !== at).length), String(jobs - ran.length),
-      ...earned.map(thousands),
-    ]
-  })]
+  return [
+    head,
+    ...runs.map(({ name, jobs, ran, earned }) => {
+      const waits = ran.map(waitSeconds)
+      const mean = (values: readonly number[]): number =>
+        values.reduce((sum, value) => sum + value, 0) / values.length
+      return [
+        name,
+        minutes(mean(waits)),
+        minutes(quantile(waits, 0.95)),
+        mean(ran.map(boundedSlowdown)).toFixed(1),
+        String(ran.filter(({ job, at }) => job.site !== at).length),
+        String(jobs - ran.length),
+        ...earned.map(thousands),
+      ]
+    }),
+  ]
 }
 
 function minutes(seconds: number): string {

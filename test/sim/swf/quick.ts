@@ -6,20 +6,20 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { zeroMicrocredits } from '../../../protocol/base/units.ts'
 import { priceListOf } from '../../../protocol/machine/host/prices.ts'
-import type { Rates } from '../../../protocol/rules/ledger/tariff.ts'
-import { capFor, price } from '../../../protocol/rules/ledger/tariff.ts'
+import { capFor, price, type Rates } from '../../../protocol/rules/ledger/tariff.ts'
 import type { Announcement } from '../../../protocol/rules/market/announce.ts'
-import type { RankedBid } from '../../../protocol/rules/market/award.ts'
-import { allot, completionSeconds, rankBids } from '../../../protocol/rules/market/award.ts'
-import type { HostState } from '../../../protocol/rules/market/bid.ts'
-import { considerAnnouncement } from '../../../protocol/rules/market/bid.ts'
+import {
+  allot,
+  completionSeconds,
+  rankBids,
+  type RankedBid,
+} from '../../../protocol/rules/market/award.ts'
+import { considerAnnouncement, type HostState } from '../../../protocol/rules/market/bid.ts'
 import { roomInTime } from '../../../protocol/rules/market/deadlines.ts'
 import { loadFactorOf, ratesFor, rowFor } from '../../../protocol/rules/market/prices.ts'
 import { secondsUntilStart } from '../../../protocol/rules/market/queue-wait.ts'
-import type { Strategy } from '../actors/strategies.ts'
-import { strategyOf } from '../actors/strategies.ts'
-import type { Queue, Ran } from './central.ts'
-import { runQueues } from './central.ts'
+import { strategyOf, type Strategy } from '../actors/strategies.ts'
+import { runQueues, type Queue, type Ran } from './central.ts'
 import { anyPrice, budgetOf } from './constraints.ts'
 import type { TraceJob, Workload } from './workload.ts'
 
@@ -37,7 +37,10 @@ type Offered = RankedBid & { readonly terms: Terms }
 /** Runs every workload at a site of its own, as the federation would place it. */
 export function runMarket(
   workloads: readonly Workload[],
-  { queueAheadPermille, strategies = workloads.map(() => strategyOf('flat')) }: {
+  {
+    queueAheadPermille,
+    strategies = workloads.map(() => strategyOf('flat')),
+  }: {
     readonly queueAheadPermille: number
     /** Of each site; flat prices when left out. */
     readonly strategies?: readonly Strategy[]
@@ -45,10 +48,14 @@ export function runMarket(
 ): Ran[] {
   const jobs = workloads.flatMap((one) => one.jobs)
   const awards = new Map<TraceJob, Terms>()
-  const ran = runQueues(workloads.map(({ processors }) => processors), jobs,
+  const ran = runQueues(
+    workloads.map(({ processors }) => processors),
+    jobs,
     (job, queues, nowMs) => {
-      const bids = queues.flatMap((queue, at) =>
-        bidOf(job, { queue, at, nowMs, queueAheadPermille, strategy: strategies[at]! }) ?? [])
+      const bids = queues.flatMap(
+        (queue, at) =>
+          bidOf(job, { queue, at, nowMs, queueAheadPermille, strategy: strategies[at]! }) ?? [],
+      )
       // Who has a deadline need not have the soonest site.
       const ranked = rankBids(job.deadlineMs === undefined ? 'soonest' : 'cheapest', bids)
       const [best] = allot(ranked, 1, budgetOf(job))
@@ -56,7 +63,8 @@ export function runMarket(
       if (!chosen) return undefined
       awards.set(job, chosen.terms)
       return queues.findIndex((_, at) => siteOf(at) === chosen.bid.host)
-    })
+    },
+  )
   return ran.map((one) => ({ ...one, paid: chargeOf(one, awards.get(one.job)!) }))
 }
 
@@ -78,27 +86,52 @@ function bidOf(job: TraceJob, asked: Asked): Offered | undefined {
   const { at, nowMs } = asked
   const { cores, walltimeSeconds, deadlineMs: endMs = Infinity } = job
   const call: Announcement = {
-    fed, auction: '0'.repeat(16), home: siteOf(job.site), tasks: 1, cores, memory_mib: cores,
-    walltime_seconds: walltimeSeconds, inputs_bytes: 0, window_ms: 1_000,
+    fed,
+    auction: '0'.repeat(16),
+    home: siteOf(job.site),
+    tasks: 1,
+    cores,
+    memory_mib: cores,
+    walltime_seconds: walltimeSeconds,
+    inputs_bytes: 0,
+    window_ms: 1_000,
   }
   const room = considerAnnouncement(call, standingOf(job, asked))
   const terms = room.ok ? termsFor(job, asked) : undefined
   if (!room.ok || !terms) return undefined
   const { queueSeconds: queue_seconds } = room.value
-  const inTime = roomInTime({ endMs, startMs: Infinity, walltimeSeconds }, {
-    ...room.value, speedPermille: 1_000,
-  }, nowMs)
+  const inTime = roomInTime(
+    { endMs, startMs: Infinity, walltimeSeconds },
+    {
+      ...room.value,
+      speedPermille: 1_000,
+    },
+    nowMs,
+  )
   if (inTime.slots + inTime.queueSlots === 0) return undefined
   const bid: RankedBid['bid'] = {
-    kind: 'bid', fed, auction: call.auction, host: siteOf(at), slots: inTime.slots,
-    queue_slots: inTime.queueSlots, queue_seconds, tariff: fed as never,
-    factor_permille: terms.factorPermille, speed_permille: 1_000, valid_seconds: 30,
+    kind: 'bid',
+    fed,
+    auction: call.auction,
+    host: siteOf(at),
+    slots: inTime.slots,
+    queue_slots: inTime.queueSlots,
+    queue_seconds,
+    tariff: fed as never,
+    factor_permille: terms.factorPermille,
+    speed_permille: 1_000,
+    valid_seconds: 30,
   }
   const resources = { tasks: 1, cores, walltimeSeconds, memoryMib: 0 }
-  const taskCap = at === job.site ? zeroMicrocredits
-    : capFor(terms.rates, terms.factorPermille, resources)
+  const taskCap =
+    at === job.site ? zeroMicrocredits : capFor(terms.rates, terms.factorPermille, resources)
   return {
-    bid, rank: 0n, note: '', taskCap, affordable: 1, terms,
+    bid,
+    rank: 0n,
+    note: '',
+    taskCap,
+    affordable: 1,
+    terms,
     completionSeconds: completionSeconds(bid, walltimeSeconds),
   }
 }
@@ -107,10 +140,16 @@ function bidOf(job: TraceJob, asked: Asked): Offered | undefined {
 function termsFor(job: TraceJob, { queue, at, nowMs, strategy }: Asked): Terms | undefined {
   const { coreHour, factorPermilleMax, prices, bid } = strategy
   const { cores, walltimeSeconds } = job
-  const list = priceListOf({ prices, tariff: {
-    task: zeroMicrocredits, coreHour, gibHour: zeroMicrocredits, speedPermille: 1_000,
-    loadFactorMaxPermille: factorPermilleMax,
-  } })
+  const list = priceListOf({
+    prices,
+    tariff: {
+      task: zeroMicrocredits,
+      coreHour,
+      gibHour: zeroMicrocredits,
+      speedPermille: 1_000,
+      loadFactorMaxPermille: factorPermilleMax,
+    },
+  })
   const task = { home: siteOf(job.site), cores, walltimeSeconds, memoryMib: cores, gpus: 0 }
   const row = rowFor(list, task, nowMs)
   const rates = ratesFor(row, task)
@@ -120,9 +159,18 @@ function termsFor(job: TraceJob, { queue, at, nowMs, strategy }: Asked): Terms |
   const factorPermille = loadFactorOf(row.factor_permille_max, load)
   if (!bid || at === job.site) return { rates, factorPermille }
   const answer = bid({
-    ...task, ...load, tasks: 1, slots: Math.floor(coresFree / cores), row: row.name,
-    coreHour: rates.core_hour, factorPermille, waiting: queue.waiting.length,
-    owes: zeroMicrocredits, mayOwe: anyPrice, reputation: 500, answerMs: 500,
+    ...task,
+    ...load,
+    tasks: 1,
+    slots: Math.floor(coresFree / cores),
+    row: row.name,
+    coreHour: rates.core_hour,
+    factorPermille,
+    waiting: queue.waiting.length,
+    owes: zeroMicrocredits,
+    mayOwe: anyPrice,
+    reputation: 500,
+    answerMs: 500,
   })
   if (answer.kind !== 'price') return undefined
   return { rates, factorPermille: answer.factorPermille ?? factorPermille }
@@ -133,22 +181,48 @@ function standingOf(job: TraceJob, { queue, at, nowMs, queueAheadPermille }: Ask
   const secondsLeft = (endsEpochMs: number): number =>
     Math.max(1, Math.ceil((endsEpochMs - nowMs) / 1_000))
   const isBefore = (one: TraceJob): boolean => job.site !== at || one.site === at
-  const wait = (): number => secondsUntilStart({
-    free: { cores: free, memoryMib: free },
-    coresTotal: processors,
-    running: running.map(({ cores, endsEpochMs }) =>
-      ({ cores, memoryMib: cores, secondsLeft: secondsLeft(endsEpochMs) })),
-    waiting: waiting.filter(isBefore).map(({ cores, walltimeSeconds }) =>
-      ({ cores, memoryMib: cores, count: 1, walltimeSeconds })),
-  }, { cores: job.cores, memoryMib: job.cores, walltimeSeconds: job.walltimeSeconds })
+  const wait = (): number =>
+    secondsUntilStart(
+      {
+        free: { cores: free, memoryMib: free },
+        coresTotal: processors,
+        running: running.map(({ cores, endsEpochMs }) => ({
+          cores,
+          memoryMib: cores,
+          secondsLeft: secondsLeft(endsEpochMs),
+        })),
+        waiting: waiting.filter(isBefore).map(({ cores, walltimeSeconds }) => ({
+          cores,
+          memoryMib: cores,
+          count: 1,
+          walltimeSeconds,
+        })),
+      },
+      { cores: job.cores, memoryMib: job.cores, walltimeSeconds: job.walltimeSeconds },
+    )
   const queued = waiting.reduce((sum, { cores }) => sum + cores, 0)
   return {
-    coresTotal: processors, coresPerTaskMax: processors, coresFree: free, coresReserved: queued,
-    memoryMibPerTaskMax: processors, memoryMibTotal: processors, memoryMibFree: free,
-    memoryMibReserved: queued, nodesTotal: 1, gpusTotal: 0, gpusLeft: 0, abilities: [],
-    licences: [], walltimeSecondsMax: 366 * 86_400,
+    coresTotal: processors,
+    coresPerTaskMax: processors,
+    coresFree: free,
+    coresReserved: queued,
+    memoryMibPerTaskMax: processors,
+    memoryMibTotal: processors,
+    memoryMibFree: free,
+    memoryMibReserved: queued,
+    nodesTotal: 1,
+    gpusTotal: 0,
+    gpusLeft: 0,
+    abilities: [],
+    licences: [],
+    walltimeSecondsMax: 366 * 86_400,
     queueCores: Math.floor((processors * queueAheadPermille) / 1_000),
-    bidsOpen: 0, bidsOpenToHome: 0, draining: false, spoolBytesFree: 1, tasksAffordable: 1,
-    creditDetail: '', secondsUntilStart: free >= job.cores + queued ? 0 : wait(),
+    bidsOpen: 0,
+    bidsOpenToHome: 0,
+    draining: false,
+    spoolBytesFree: 1,
+    tasksAffordable: 1,
+    creditDetail: '',
+    secondsUntilStart: free >= job.cores + queued ? 0 : wait(),
   }
 }

@@ -35,7 +35,8 @@ export interface Busy {
 }
 
 export function figuresOf(
-  ran: readonly Ran[], { processors, busyCoreMs: busy, spanMs }: Busy,
+  ran: readonly Ran[],
+  { processors, busyCoreMs: busy, spanMs }: Busy,
 ): Figures {
   const waits = ran.map(waitSeconds)
   const slowdowns = ran.map(boundedSlowdown)

@@ -4,16 +4,20 @@
 import { assert, suite } from '../../harness.ts'
 import { random } from '../random.ts'
 import { virtualTime } from '../virtual-time.ts'
-import type { Ran } from './central.ts'
-import { runQueue } from './central.ts'
+import { runQueue, type Ran } from './central.ts'
 import { easyScheduler } from './easy-scheduler.ts'
-import {
-  boundedSlowdown, busyCoreMs, figuresOf, quantile, spanMsOf, waitSeconds,
-} from './results.ts'
 import { runScenes } from './market-table.ts'
 import { waitsPlot } from './plot.ts'
 import { runMarket } from './quick.ts'
 import { replayAll } from './replay.ts'
+import {
+  boundedSlowdown,
+  busyCoreMs,
+  figuresOf,
+  quantile,
+  spanMsOf,
+  waitSeconds,
+} from './results.ts'
 import type { TraceJob, Workload } from './workload.ts'
 
 const t = suite('three ways to schedule a workload')
@@ -27,13 +31,19 @@ function job([submit, cores, run, walltimeSeconds]: Row, site = 0): TraceJob {
 }
 
 function starts(ran: readonly Ran[], jobs: readonly TraceJob[]): (number | undefined)[] {
-  return jobs.map((one) => ran.find(({ job: other }) => other === one))
+  return jobs
+    .map((one) => ran.find(({ job: other }) => other === one))
     .map((one) => one && one.startMs / 1_000)
 }
 
 t('first come first served: a later one overtakes only if it delays nobody before it', () => {
-  const jobs = [[0, 3, 100, 100], [1, 4, 10, 10], [2, 1, 98, 98], [3, 1, 99, 99], [4, 1, 5, 5]]
-    .map((row) => job(row as unknown as Row))
+  const jobs = [
+    [0, 3, 100, 100],
+    [1, 4, 10, 10],
+    [2, 1, 98, 98],
+    [3, 1, 99, 99],
+    [4, 1, 5, 5],
+  ].map((row) => job(row as unknown as Row))
   assert.equal(starts(runQueue(4, jobs), jobs), [0, 100, 2, 110, 110])
   // It ended sooner than it had asked for: whoever waits starts then.
   const early = [job([0, 4, 10, 100]), job([1, 4, 1, 1])]
@@ -52,7 +62,8 @@ t('nothing is lost, no core is used twice, and the site scheduler does the same'
     const ran = runQueue(8, jobs)
     assert.equal(ran.length, jobs.length)
     for (const { startMs } of ran) {
-      const used = ran.filter((one) => one.startMs <= startMs && startMs < one.endMs)
+      const used = ran
+        .filter((one) => one.startMs <= startMs && startMs < one.endMs)
         .reduce((sum, { job: { cores } }) => sum + cores, 0)
       assert.ok(used <= 8, `seed ${seed}: ${used} cores in use`)
     }
@@ -71,11 +82,16 @@ function bySiteScheduler(cores: number, jobs: readonly TraceJob[]): (number | un
     ended: () => undefined,
   })
   for (const [at, one] of jobs.entries()) {
-    time.after(one.submitMs, () => scheduler.submit({
-      tag: String(at) as Parameters<typeof scheduler.cancel>[0],
-      tasks: [0], cores: one.cores, memoryMib: one.cores, walltimeSeconds: one.walltimeSeconds,
-      guest: false,
-    }))
+    time.after(one.submitMs, () =>
+      scheduler.submit({
+        tag: String(at) as Parameters<typeof scheduler.cancel>[0],
+        tasks: [0],
+        cores: one.cores,
+        memoryMib: one.cores,
+        walltimeSeconds: one.walltimeSeconds,
+        guest: false,
+      }),
+    )
   }
   time.runUntil(1_000_000)
   assert.ok(scheduler.idle())
@@ -92,28 +108,39 @@ t('waits, bounded slowdowns, utilisation and makespan are those of the field', (
   const busy = { processors: 2, busyCoreMs: busyCoreMs(ran), spanMs: spanMsOf(ran) }
   const { slowdownMean, utilisation, makespanSeconds } = figuresOf(ran, busy)
   assert.equal([slowdownMean, makespanSeconds, utilisation], [5.05, 101, 201 / 202])
-  assert.equal([0.5, 0.95, 1].map((part) => quantile([3, 1, 2], part)), [2, 3, 3])
+  assert.equal(
+    [0.5, 0.95, 1].map((part) => quantile([3, 1, 2], part)),
+    [2, 3, 3],
+  )
 })
 
 t('a crowded site is helped by an idle one, as the omniscient scheduler would have it', () => {
   const workloads: Workload[] = [
     {
-      name: 'crowded', processors: 4, fromSeconds: 0,
+      name: 'crowded',
+      processors: 4,
+      fromSeconds: 0,
       jobs: Array.from({ length: 6 }, (_, at) => job([at, 4, 600, 900])),
     },
     { name: 'idle', processors: 8, fromSeconds: 0, jobs: [job([0, 1, 60, 60], 1)] },
   ]
   const { isolated, federation, central } = replayAll(workloads, {
-    seed: 1, queueAheadPermille: 8_000,
+    seed: 1,
+    queueAheadPermille: 8_000,
   })
-  assert.equal([isolated, federation.ran, central].map(({ length }) => length), [7, 7, 7])
+  assert.equal(
+    [isolated, federation.ran, central].map(({ length }) => length),
+    [7, 7, 7],
+  )
   assert.ok(federation.ran.every(({ job: { cores }, at }) => cores <= workloads[at!]!.processors))
   const meanWait = (ran: readonly Ran[]): number =>
     ran.reduce((sum, one) => sum + waitSeconds(one), 0) / ran.length
   assert.ok(meanWait(federation.ran) < meanWait(isolated) / 2)
   // Some seconds for each auction and for staging, and one job that does not fit beside another.
-  assert.ok(meanWait(federation.ran) < meanWait(central) + 120,
-    `${meanWait(federation.ran)} s, the omniscient ${meanWait(central)} s`)
+  assert.ok(
+    meanWait(federation.ran) < meanWait(central) + 120,
+    `${meanWait(federation.ran)} s, the omniscient ${meanWait(central)} s`,
+  )
   // By the market's rules alone the jobs go to the same sites.
   const quick = runMarket(workloads, { queueAheadPermille: 8_000 })
   const sites = (ran: readonly Ran[]): string[] =>
@@ -128,16 +155,25 @@ t('a crowded site is helped by an idle one, as the omniscient scheduler would ha
 
 /** Each site has a busy hour of its own, in which it needs the others. */
 const busyInTurns = [0, 1, 2].map((site): Workload => ({
-  name: `site ${site}`, processors: 4, fromSeconds: 0,
+  name: `site ${site}`,
+  processors: 4,
+  fromSeconds: 0,
   jobs: Array.from({ length: 9 }, (_, at) => job([site * 7_200 + 10 * at, 4, 600, 900], site)),
 }))
 
 t('sites that price their work in different ways all sell and buy, and no credit is lost', () => {
-  const { federation: { ran, credits } } = replayAll(busyInTurns, {
-    seed: 1, queueAheadPermille: 8_000, strategies: ['load', 'night', 'program'],
+  const {
+    federation: { ran, credits },
+  } = replayAll(busyInTurns, {
+    seed: 1,
+    queueAheadPermille: 8_000,
+    strategies: ['load', 'night', 'program'],
   })
   assert.equal(ran.length, 27)
-  assert.ok(credits.every(({ earned, spent }) => earned > 0 && spent > 0), JSON.stringify(credits))
+  assert.ok(
+    credits.every(({ earned, spent }) => earned > 0 && spent > 0),
+    JSON.stringify(credits),
+  )
   const left = credits.reduce((sum, { earned, spent }) => sum + earned - spent, 0)
   assert.ok(Math.abs(left) < 1e-6, `${left} credits come from nowhere`)
 })
@@ -146,14 +182,24 @@ t('by the rules alone each way to price work conserves credits, and every job ru
   for (const { name, jobs, ran, earned, spent } of runScenes(busyInTurns, 8_000)) {
     const sum = (amounts: readonly bigint[]): bigint => amounts.reduce((all, one) => all + one, 0n)
     assert.equal([name, ran.length, sum(earned) - sum(spent)], [name, jobs, 0n])
-    assert.ok(earned.every((amount) => amount > 0n), `${name}: ${earned.join()}`)
-    for (const { job: { deadlineMs = Infinity }, endMs } of ran) assert.ok(endMs <= deadlineMs)
+    assert.ok(
+      earned.every((amount) => amount > 0n),
+      `${name}: ${earned.join()}`,
+    )
+    for (const {
+      job: { deadlineMs = Infinity },
+      endMs,
+    } of ran)
+      assert.ok(endMs <= deadlineMs)
   }
 })
 
 t('the picture has a panel for each site and one curve for each way', () => {
   const curves = ['a', 'b', 'c'].map((label) => ({ label, waitSeconds: [0, 5, 4_000] }))
-  const svg = waitsPlot('R&D', [{ title: 'one <site>', curves }, { title: 'all', curves }])
+  const svg = waitsPlot('R&D', [
+    { title: 'one <site>', curves },
+    { title: 'all', curves },
+  ])
   assert.match(svg, /^<svg .*<\/svg>\n$/s)
   assert.match(svg, /R&amp;D.*one &lt;site&gt;.*1 h/s)
   assert.equal([...svg.matchAll(/<g transform/g)].length, 2)

@@ -30,15 +30,29 @@ t('fields, blanks, fractions, what is unknown, and lines that are no jobs', () =
   const { header, processors, jobs, skipped } = parseSwf(text)
   assert.equal(processors, 338)
   assert.equal(header.get('Note'), ['uses the EASY scheduler', 'there is more'])
-  assert.equal(jobs.map(({ number }) => number), [16, 17, 18, 15])
+  assert.equal(
+    jobs.map(({ number }) => number),
+    [16, 17, 18, 15],
+  )
   assert.equal(jobs[0], {
-    number: 16, submitSeconds: 0.5, waitSeconds: undefined, runSeconds: 12.25, cores: 306,
-    requestedSeconds: undefined, user: 97,
+    number: 16,
+    submitSeconds: 0.5,
+    waitSeconds: undefined,
+    runSeconds: 12.25,
+    cores: 306,
+    requestedSeconds: undefined,
+    user: 97,
   })
   assert.equal([jobs[1]!.runSeconds, jobs[2]!.cores, jobs[3]!.waitSeconds], [0, 8, 192_180])
-  assert.equal([...skipped].sort(([a], [b]) => (a < b ? -1 : 1)), [
-    ['no_processors', 1], ['no_run_time', 1], ['no_submit_time', 1], ['not_numbers', 1],
-  ])
+  assert.equal(
+    [...skipped].sort(([a], [b]) => (a < b ? -1 : 1)),
+    [
+      ['no_processors', 1],
+      ['no_run_time', 1],
+      ['no_submit_time', 1],
+      ['not_numbers', 1],
+    ],
+  )
 })
 
 t('no header, more columns than eighteen, other line ends: the largest job is the machine', () => {
@@ -60,10 +74,20 @@ t('a file is read whether it is compressed or not; one without jobs says so', (c
 
 t('the three logs, as they are', () => {
   const logs = ['KTH-SP2-1996-2.1', 'NASA-iPSC-1993-3.1', 'CTC-SP2-1996-3.1'].map((name) =>
-    readSwf(`test/fixtures/traces/${name}-cln.swf.gz`))
-  assert.equal(logs.map(({ processors }) => processors), [100, 128, 338])
-  assert.equal(logs.map(({ jobs }) => jobs.length), [28_475, 18_239, 77_222])
-  assert.equal(logs.map(({ skipped }) => [...skipped]), [[['no_processors', 1]], [], []])
+    readSwf(`test/fixtures/traces/${name}-cln.swf.gz`),
+  )
+  assert.equal(
+    logs.map(({ processors }) => processors),
+    [100, 128, 338],
+  )
+  assert.equal(
+    logs.map(({ jobs }) => jobs.length),
+    [28_475, 18_239, 77_222],
+  )
+  assert.equal(
+    logs.map(({ skipped }) => [...skipped]),
+    [[['no_processors', 1]], [], []],
+  )
   const [kth, nasa, ctc] = logs.map((log) => {
     const peak = { fromSeconds: windowAt(log, 24, 0), hours: 24 }
     const median = { fromSeconds: windowAt(log, 24, 0.5), hours: 24 }
@@ -76,6 +100,8 @@ t('the three logs, as they are', () => {
     assert.ok(jobs.every(({ submitMs }) => submitMs >= 0 && submitMs < 86_400_000))
   }
   const window = { fromSeconds: 0, hours: 1 }
-  assert.throws(() => workload(logs[0]!, { name: 'KTH', site: 0, window }),
-    /KTH has no jobs in the 1 hours from second 0; its jobs come from 599850/)
+  assert.throws(
+    () => workload(logs[0]!, { name: 'KTH', site: 0, window }),
+    /KTH has no jobs in the 1 hours from second 0; its jobs come from 599850/,
+  )
 })

@@ -44,8 +44,10 @@ export function readSwf(path: string): SwfLog {
   const text = compressed ? gunzipSync(bytes, { maxOutputLength: bytesMax }) : bytes
   const log = parseSwf(text.toString('latin1'))
   if (log.jobs.length > 0) return log
-  throw new Error(`expected jobs in the Standard Workload Format in ${path}, found none; ` +
-    'see https://www.cs.huji.ac.il/labs/parallel/workload/swf.html')
+  throw new Error(
+    `expected jobs in the Standard Workload Format in ${path}, found none; ` +
+      'see https://www.cs.huji.ac.il/labs/parallel/workload/swf.html',
+  )
 }
 
 export function parseSwf(text: string): SwfLog {
@@ -79,7 +81,8 @@ function readHeader(header: Map<string, string[]>, line: string): void {
 
 /** Words may follow: `338 (batch partition; 512 total)`. */
 function statedCount(
-  header: ReadonlyMap<string, readonly string[]>, name: string,
+  header: ReadonlyMap<string, readonly string[]>,
+  name: string,
 ): number | undefined {
   const [digits] = /^\d{1,9}(?!\d)/.exec(header.get(name)?.[0] ?? '') ?? []
   return digits === undefined || Number(digits) === 0 ? undefined : Number(digits)
@@ -90,7 +93,8 @@ function readJob(line: string): SwfJob | SwfSkip {
   const fields = line.split(/\s+/).slice(0, 18)
   if (!fields.every((field) => number.test(field))) return 'not_numbers'
   const [id, submit, wait, run, allocated, , , requested, walltime, , , user] = fields
-    .map((field) => Number(field)).map((value) => value < 0 ? undefined : value)
+    .map((field) => Number(field))
+    .map((value) => (value < 0 ? undefined : value))
   if (submit === undefined) return 'no_submit_time'
   if (run === undefined) return 'no_run_time'
   const cores = [allocated, requested].find((count) => count !== undefined && count >= 1)

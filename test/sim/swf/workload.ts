@@ -41,7 +41,8 @@ export interface Window {
  * none. Wider ones than the machine are left out.
  */
 export function workload(
-  log: SwfLog, { name, site, window }: { name: string; site: number; window: Window },
+  log: SwfLog,
+  { name, site, window }: { name: string; site: number; window: Window },
 ): Workload {
   const { fromSeconds, hours } = window
   const jobs: TraceJob[] = []
@@ -52,29 +53,37 @@ export function workload(
       submitMs: Math.round((job.submitSeconds - fromSeconds) * 1_000),
       cores: job.cores,
       runMs: Math.round(job.runSeconds * 1_000),
-      walltimeSeconds:
-        Math.max(1, Math.ceil(job.runSeconds), Math.ceil(job.requestedSeconds ?? 0)),
+      walltimeSeconds: Math.max(1, Math.ceil(job.runSeconds), Math.ceil(job.requestedSeconds ?? 0)),
     })
   }
   if (jobs.length === 0) {
-    throw new Error(`${name} has no jobs in the ${hours} hours from second ${fromSeconds}; ` +
-      `its jobs come from ${log.jobs[0]?.submitSeconds} to ${log.jobs.at(-1)?.submitSeconds}`)
+    throw new Error(
+      `${name} has no jobs in the ${hours} hours from second ${fromSeconds}; ` +
+        `its jobs come from ${log.jobs[0]?.submitSeconds} to ${log.jobs.at(-1)?.submitSeconds}`,
+    )
   }
   return {
-    name, processors: log.processors, fromSeconds, dayMinutes: dayMinutes(log, fromSeconds), jobs,
+    name,
+    processors: log.processors,
+    fromSeconds,
+    dayMinutes: dayMinutes(log, fromSeconds),
+    jobs,
   }
 }
 
 /** By the log's header; daylight saving is not followed. */
 function dayMinutes({ header }: SwfLog, fromSeconds: number): number {
   const [start, zone] = ['UnixStartTime', 'TimeZone'].map((name) =>
-    Number(header.get(name)?.[0] ?? 0)) as [number, number]
+    Number(header.get(name)?.[0] ?? 0),
+  ) as [number, number]
   return Math.floor(((start + zone + fromSeconds) % 86_400) / 60)
 }
 
 function inside(log: SwfLog, { fromSeconds, hours }: Window): SwfLog['jobs'] {
-  return log.jobs.filter(({ submitSeconds }) =>
-    submitSeconds >= fromSeconds && submitSeconds < fromSeconds + hours * 3_600)
+  return log.jobs.filter(
+    ({ submitSeconds }) =>
+      submitSeconds >= fromSeconds && submitSeconds < fromSeconds + hours * 3_600,
+  )
 }
 
 /** Core seconds that the jobs of a window bring, by the core seconds that the machine has. */

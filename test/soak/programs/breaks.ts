@@ -6,5 +6,8 @@ import { always, fc } from '../../property.ts'
 const t = suite('planted')
 
 t('no number is above 980', () => {
-  always(fc.property(fc.nat(1_000), (number) => number <= 980), { numRuns: 2 })
+  always(
+    fc.property(fc.nat(1_000), (number) => number <= 980),
+    { numRuns: 2 },
+  )
 })

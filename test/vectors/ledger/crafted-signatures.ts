@@ -4,8 +4,7 @@
 
 import { createHash } from 'node:crypto'
 import * as ed from '@noble/ed25519'
-import type { KeyPair } from '../../../protocol/base/crypto.ts'
-import { sign, toHex } from '../../../protocol/base/crypto.ts'
+import { sign, toHex, type KeyPair } from '../../../protocol/base/crypto.ts'
 
 export interface CraftedSignature {
   readonly name: string
@@ -29,7 +28,9 @@ export function badSignatures(key: KeyPair, message: Uint8Array): CraftedSignatu
   flipped[0] = (flipped[0] ?? 0) ^ 1
   return [
     {
-      name: 'a flipped bit', why: 'one bit of R differs from what was signed', signature: flipped,
+      name: 'a flipped bit',
+      why: 'one bit of R differs from what was signed',
+      signature: flipped,
     },
     {
       name: 'S + L',
@@ -68,24 +69,33 @@ export function badKeys(message: Uint8Array): (CraftedSignature & { publicKey: U
   const mixed = mixedOrderKey(message)
   return [
     {
-      name: 'key is the identity', why: 'every text is signed by it', publicKey: identity,
+      name: 'key is the identity',
+      why: 'every text is signed by it',
+      publicKey: identity,
       signature: Buffer.concat([identity, zero]),
     },
     {
-      name: 'key is the identity, not canonical', why: 'its bytes are those of p + 1',
-      publicKey: plainLittleEndian(prime + 1n), signature: Buffer.concat([identity, zero]),
-    },
-    {
-      name: 'key of small order', why: 'a key has prime order', publicKey: small,
+      name: 'key is the identity, not canonical',
+      why: 'its bytes are those of p + 1',
+      publicKey: plainLittleEndian(prime + 1n),
       signature: Buffer.concat([identity, zero]),
     },
     {
-      ...mixed, name: 'key of mixed order',
+      name: 'key of small order',
+      why: 'a key has prime order',
+      publicKey: small,
+      signature: Buffer.concat([identity, zero]),
+    },
+    {
+      ...mixed,
+      name: 'key of mixed order',
       why: 'the equation holds here, but a key has prime order: for others R would decide',
     },
     {
-      name: 'key is no point', why: 'no point of the curve has this y',
-      publicKey: plainLittleEndian(2n), signature: Buffer.concat([identity, zero]),
+      name: 'key is no point',
+      why: 'no point of the curve has this y',
+      publicKey: plainLittleEndian(2n),
+      signature: Buffer.concat([identity, zero]),
     },
   ]
 }

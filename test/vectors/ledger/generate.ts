@@ -12,8 +12,14 @@ import type { VectorFile } from './vector-case.ts'
 /** The files by name, without `.json`. */
 export function ledgerVectors(): ReadonlyMap<string, VectorFile> {
   const files = [
-    signatureVectors(), checkpointVectors(), cosignatureVectors(), receiptVectors(),
-    inclusionVectors(), consistencyVectors(), statementVectors(), logVectors(),
+    signatureVectors(),
+    checkpointVectors(),
+    cosignatureVectors(),
+    receiptVectors(),
+    inclusionVectors(),
+    consistencyVectors(),
+    statementVectors(),
+    logVectors(),
   ]
   return new Map(files.map((file) => [file.check, file]))
 }

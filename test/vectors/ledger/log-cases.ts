@@ -5,23 +5,32 @@ import { formatCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { toBase64, toHex } from '../../../protocol/base/crypto.ts'
 import type { Sid } from '../../../protocol/base/ids.ts'
 import { append, emptyFrontier, root } from '../../../protocol/base/merkle.ts'
-import { signNote } from '../../../protocol/base/note.ts'
-import type { Signer } from '../../../protocol/base/note.ts'
+import { signNote, type Signer } from '../../../protocol/base/note.ts'
 import { encodeBundle, encodeTile, tilePath, tilesFor } from '../../../protocol/base/tiles.ts'
-import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
 import { sealGenesis } from '../../../protocol/rules/ledger/ledger.ts'
 import {
-  logOrigin, parseStatement, rootSigner, sealStatement, statementSigner,
+  logOrigin,
+  parseStatement,
+  rootSigner,
+  sealStatement,
+  statementSigner,
+  type PlacedStatement,
+  type Statement,
 } from '../../../protocol/rules/ledger/statement.ts'
-import type { PlacedStatement, Statement } from '../../../protocol/rules/ledger/statement.ts'
+import { entryKey } from '../../../protocol/rules/ledger/tables.ts'
 import { ledgerStory } from '../../ledger-examples.ts'
 import {
-  credits, federation, keyFor, must, say, start, tell,
+  credits,
+  federation,
+  keyFor,
+  must,
+  say,
+  start,
+  tell,
+  type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
-import type { TestSite } from '../../protocol/rules/ledger/sites.ts'
 import { badKeys } from './crafted-signatures.ts'
-import { invalid, seededKey, valid } from './vector-case.ts'
-import type { VectorCase, VectorFile } from './vector-case.ts'
+import { invalid, seededKey, valid, type VectorCase, type VectorFile } from './vector-case.ts'
 
 type Files = Map<string, Uint8Array>
 
@@ -33,9 +42,10 @@ export function logVectors(): VectorFile {
   const [home, host] = story.sites as [TestSite, TestSite]
   return {
     check: 'log',
-    about: 'docs/LEDGER.md: files of an exported log (path to base64). Every entry opens under the '
-      + 'key that is valid there, numbers and epochs fit (I1, I2, I8, I11); gives site and entries'
-      + '; index and rule: the first fault, -1 for the log as a whole. Accounts are not replayed',
+    about:
+      'docs/LEDGER.md: files of an exported log (path to base64). Every entry opens under the ' +
+      'key that is valid there, numbers and epochs fit (I1, I2, I8, I11); gives site and entries' +
+      '; index and rule: the first fault, -1 for the log as a whole. Accounts are not replayed',
     cases: [
       valid('home', 'a log with all kinds of statements', given(home.name, filesOf(home))),
       valid('host', 'a log in its second epoch', given(host.name, filesOf(host))),
@@ -53,7 +63,11 @@ function encoded(files: Files): { readonly files: Readonly<Record<string, string
 }
 
 function sizeIn(files: Files): string {
-  return Buffer.from(files.get('checkpoint') ?? []).toString().split('\n')[1] ?? ''
+  return (
+    Buffer.from(files.get('checkpoint') ?? [])
+      .toString()
+      .split('\n')[1] ?? ''
+  )
 }
 
 function notesOf({ tables }: TestSite): string[] {
@@ -84,9 +98,10 @@ function filesWith(notes: readonly string[], signer: Signer): Files {
   const text = formatCheckpoint({ origin: signer.name, size, rootHash: root(frontier) })
   files.set('checkpoint', Buffer.from(signNote(text, signer)))
   for (const tile of tilesFor({ from: 0, size })) {
-    const bytes = tile.level === 'entries'
-      ? encodeBundle(notes.map((note) => Buffer.from(note)))
-      : encodeTile(tile, (level, index) => nodes.get(`${level}/${index}`) ?? new Uint8Array())
+    const bytes =
+      tile.level === 'entries'
+        ? encodeBundle(notes.map((note) => Buffer.from(note)))
+        : encodeTile(tile, (level, index) => nodes.get(`${level}/${index}`) ?? new Uint8Array())
     files.set(tilePath(tile), bytes)
   }
   return files
@@ -109,9 +124,7 @@ function smallLog(): VectorCase[] {
   ]
 }
 
-function broken(
-  name: string, why: string, files: Files, [index, rule]: At,
-): VectorCase {
+function broken(name: string, why: string, files: Files, [index, rule]: At): VectorCase {
   return invalid(name, why, { ...encoded(files), index, rule })
 }
 
@@ -120,7 +133,8 @@ function spoiledFiles(home: TestSite): VectorCase[] {
   const files = filesOf(home)
   const size = notesOf(home).length
   const [bundle, tile] = (['entries', 0] as const).map((level) =>
-    tilePath({ level, index: 0, width: size })) as [string, string]
+    tilePath({ level, index: 0, width: size }),
+  ) as [string, string]
   const entries = files.get(bundle) ?? new Uint8Array()
   const changed = (path: string, bytes: Uint8Array | undefined): Files => {
     const copy = new Map(files)
@@ -135,21 +149,52 @@ function spoiledFiles(home: TestSite): VectorCase[] {
   }
   const middle = Buffer.from(entries).indexOf('"limit":"1"') + 9
   return [
-    broken('a byte of an entry', 'the entry is not what was signed, nor what the tree has',
-      flipped(bundle, middle), [4, 'I1']),
+    broken(
+      'a byte of an entry',
+      'the entry is not what was signed, nor what the tree has',
+      flipped(bundle, middle),
+      [4, 'I1'],
+    ),
     broken('a byte of a tile', 'the tile is not that of the entries', flipped(tile, 40), [1, 'I1']),
-    broken('a tile cut short', 'a tile has 32 bytes for each hash',
-      changed(tile, files.get(tile)?.subarray(0, -1)), [-1, 'I1']),
-    broken('a tile with a byte more', 'a tile has 32 bytes for each hash',
-      changed(tile, Buffer.concat([files.get(tile) ?? entries, Buffer.of(0)])), [-1, 'I1']),
+    broken(
+      'a tile cut short',
+      'a tile has 32 bytes for each hash',
+      changed(tile, files.get(tile)?.subarray(0, -1)),
+      [-1, 'I1'],
+    ),
+    broken(
+      'a tile with a byte more',
+      'a tile has 32 bytes for each hash',
+      changed(tile, Buffer.concat([files.get(tile) ?? entries, Buffer.of(0)])),
+      [-1, 'I1'],
+    ),
     broken('no tile', 'a log has all its tiles', changed(tile, undefined), [-1, 'I1']),
     broken('no entries', 'a log has all its entries', changed(bundle, undefined), [0, 'I1']),
-    broken('entries cut short', 'a bundle ends with an entry',
-      changed(bundle, entries.subarray(0, -1)), [0, 'I1']),
-    broken('entries with a byte more', 'a bundle ends with an entry',
-      changed(bundle, Buffer.concat([entries, Buffer.of(0)])), [0, 'I1']),
-    broken('an entry less', 'a bundle has as many entries as its name says', changed(bundle,
-      encodeBundle(notesOf(home).slice(0, -1).map((note) => Buffer.from(note)))), [0, 'I1']),
+    broken(
+      'entries cut short',
+      'a bundle ends with an entry',
+      changed(bundle, entries.subarray(0, -1)),
+      [0, 'I1'],
+    ),
+    broken(
+      'entries with a byte more',
+      'a bundle ends with an entry',
+      changed(bundle, Buffer.concat([entries, Buffer.of(0)])),
+      [0, 'I1'],
+    ),
+    broken(
+      'an entry less',
+      'a bundle has as many entries as its name says',
+      changed(
+        bundle,
+        encodeBundle(
+          notesOf(home)
+            .slice(0, -1)
+            .map((note) => Buffer.from(note)),
+        ),
+      ),
+      [0, 'I1'],
+    ),
   ]
 }
 
@@ -159,26 +204,56 @@ function spoiledHeads(home: TestSite): VectorCase[] {
   const signer = signerOf(home)
   const files = filesWith(notes, signer)
   const head = (note: string): Files => new Map([...files, ['checkpoint', Buffer.from(note)]])
-  const text = Buffer.from(files.get('checkpoint') ?? []).toString().split('\n\n')[0] + '\n'
+  const text =
+    Buffer.from(files.get('checkpoint') ?? [])
+      .toString()
+      .split('\n\n')[0] + '\n'
   const [origin = '', , rootText = ''] = text.split('\n')
   const zero = toBase64(new Uint8Array(32))
   const other = (name: string): Signer => ({ ...signer, name })
   return [
-    broken('a head of another root', 'the entries give another root',
-      head(signNote(text.replace(rootText, zero), signer)), [-1, 'I1']),
-    broken('a head signed by another key', 'the genesis names the log key',
-      head(signNote(text, { ...signer, key: seededKey('stranger') })), [-1, 'I1']),
-    broken('a head signed by the statement key', 'a key signs for one purpose',
-      head(signNote(text, { ...signer, key: keyFor(home.name, 'statement') })), [-1, 'I1']),
-    broken('a head of another federation', 'the origin is not that of the entries',
+    broken(
+      'a head of another root',
+      'the entries give another root',
+      head(signNote(text.replace(rootText, zero), signer)),
+      [-1, 'I1'],
+    ),
+    broken(
+      'a head signed by another key',
+      'the genesis names the log key',
+      head(signNote(text, { ...signer, key: seededKey('stranger') })),
+      [-1, 'I1'],
+    ),
+    broken(
+      'a head signed by the statement key',
+      'a key signs for one purpose',
+      head(signNote(text, { ...signer, key: keyFor(home.name, 'statement') })),
+      [-1, 'I1'],
+    ),
+    broken(
+      'a head of another federation',
+      'the origin is not that of the entries',
       filesWith(notes, other(origin.replace(/\/[0-9a-f]{16}\//, '/0123456789abcdef/'))),
-      [-1, 'I1']),
-    broken('a head of another epoch', 'the origin is not that of the entries',
-      filesWith(notes, other(origin.replace('/e1', '/e2'))), [-1, 'I1']),
-    broken('a head of no site', 'the origin names site, federation and epoch',
-      filesWith(notes, other('home.example/log')), [-1, 'I1']),
-    broken('a head of another site', 'entry 1 is the genesis of the log\'s site',
-      filesWith(notes, other(origin.replace('home', 'host'))), [1, 'I1']),
+      [-1, 'I1'],
+    ),
+    broken(
+      'a head of another epoch',
+      'the origin is not that of the entries',
+      filesWith(notes, other(origin.replace('/e1', '/e2'))),
+      [-1, 'I1'],
+    ),
+    broken(
+      'a head of no site',
+      'the origin names site, federation and epoch',
+      filesWith(notes, other('home.example/log')),
+      [-1, 'I1'],
+    ),
+    broken(
+      'a head of another site',
+      "entry 1 is the genesis of the log's site",
+      filesWith(notes, other(origin.replace('home', 'host'))),
+      [1, 'I1'],
+    ),
     broken('an unsigned head', 'a head is signed', head(`${text}\n`), [-1, 'I1']),
   ]
 }
@@ -201,50 +276,138 @@ function spoiledEntries(home: TestSite, host: TestSite): VectorCase[] {
   const place = { e: 1, fed: last.fed, from: 'other.example', to: home.name, n: 1, prev: '' }
   const credit = { ...place, kind: 'credit', at: start, limit: credits(1) }
   return [
-    broken('a bad signature', 'the signature is that of another text',
-      with_(text.replace(/"at":\d+/, `"at":${start + 9}`)), [end, 'I1']),
-    broken('another key', 'the genesis names the statement key',
-      with_(sealedBy({ ...own, key: seededKey('stranger') }, next)), [end, 'I1']),
-    broken('signed by the root key', 'the statement key signs statements',
-      with_(sealedBy({ ...own, key: home.root }, next)), [end, 'I1']),
-    broken('another name', 'the name has the epoch of the statement',
-      with_(sealedBy(named('home.example/gridnode/s2'), next)), [end, 'I1']),
-    broken('of no member', 'nobody has admitted the author',
-      with_(sealedBy(other.signer.statement, credit)), [end, 'I1']),
-    broken('to no member', 'nobody has admitted the addressee',
-      with_(sealedBy(own, { ...next, to: 'other.example', n: 1, prev: '' })), [end, 'I1']),
-    broken('between others', 'a log holds what its site says and hears',
-      with_(sealedBy(host.signer.statement, {
-        ...next, from: host.name, to: 'other.example', n: 1, prev: '',
-      })), [end, 'I1']),
-    broken('a genesis of no member', 'nobody has admitted the site', with_(must(sealGenesis(
-      rootSigner(other.name, other.root),
-      { fed: last.fed, site: other.name, keys: other.keys, at: start })).note), [end, 'I1']),
-    broken('of another federation', 'statements name their federation',
-      with_(sealedBy(own, { ...next, fed: sidAt(strange, 0) })), [end, 'I1']),
-    broken('a gap', 'numbers have no gaps', with_(sealedBy(own, { ...next, n: next.n + 1 })),
-      [end, 'I2']),
-    broken('does not follow', 'a statement names the one before',
-      with_(sealedBy(own, { ...next, prev: sidAt(notes, 0) })), [end, 'I2']),
-    broken('two for one number', 'a number is used once',
-      with_(sealedBy(own, { ...last, limit: credits(9) })), [end, 'I2']),
+    broken(
+      'a bad signature',
+      'the signature is that of another text',
+      with_(text.replace(/"at":\d+/, `"at":${start + 9}`)),
+      [end, 'I1'],
+    ),
+    broken(
+      'another key',
+      'the genesis names the statement key',
+      with_(sealedBy({ ...own, key: seededKey('stranger') }, next)),
+      [end, 'I1'],
+    ),
+    broken(
+      'signed by the root key',
+      'the statement key signs statements',
+      with_(sealedBy({ ...own, key: home.root }, next)),
+      [end, 'I1'],
+    ),
+    broken(
+      'another name',
+      'the name has the epoch of the statement',
+      with_(sealedBy(named('home.example/gridnode/s2'), next)),
+      [end, 'I1'],
+    ),
+    broken(
+      'of no member',
+      'nobody has admitted the author',
+      with_(sealedBy(other.signer.statement, credit)),
+      [end, 'I1'],
+    ),
+    broken(
+      'to no member',
+      'nobody has admitted the addressee',
+      with_(sealedBy(own, { ...next, to: 'other.example', n: 1, prev: '' })),
+      [end, 'I1'],
+    ),
+    broken(
+      'between others',
+      'a log holds what its site says and hears',
+      with_(
+        sealedBy(host.signer.statement, {
+          ...next,
+          from: host.name,
+          to: 'other.example',
+          n: 1,
+          prev: '',
+        }),
+      ),
+      [end, 'I1'],
+    ),
+    broken(
+      'a genesis of no member',
+      'nobody has admitted the site',
+      with_(
+        must(
+          sealGenesis(rootSigner(other.name, other.root), {
+            fed: last.fed,
+            site: other.name,
+            keys: other.keys,
+            at: start,
+          }),
+        ).note,
+      ),
+      [end, 'I1'],
+    ),
+    broken(
+      'of another federation',
+      'statements name their federation',
+      with_(sealedBy(own, { ...next, fed: sidAt(strange, 0) })),
+      [end, 'I1'],
+    ),
+    broken('a gap', 'numbers have no gaps', with_(sealedBy(own, { ...next, n: next.n + 1 })), [
+      end,
+      'I2',
+    ]),
+    broken(
+      'does not follow',
+      'a statement names the one before',
+      with_(sealedBy(own, { ...next, prev: sidAt(notes, 0) })),
+      [end, 'I2'],
+    ),
+    broken(
+      'two for one number',
+      'a number is used once',
+      with_(sealedBy(own, { ...last, limit: credits(9) })),
+      [end, 'I2'],
+    ),
     broken('the same twice', 'a statement is logged once', with_(notes.at(-1) ?? ''), [end, 'I5']),
-    broken('a time that fell', 'times do not fall within a sequence',
-      with_(sealedBy(own, { ...next, at: last.at - 1 })), [end, 'I8']),
-    broken('an unknown kind', 'a verifier knows all kinds',
-      with_(signNote('gridnode/v1/credits\n{}\n', own)), [end, 'I11']),
-    broken('not canonical', 'an entry has one encoding',
-      with_(signNote(text.split('\n\n')[0]?.replace('"n":', '"n": ') + '\n', own)), [end, 'I11']),
+    broken(
+      'a time that fell',
+      'times do not fall within a sequence',
+      with_(sealedBy(own, { ...next, at: last.at - 1 })),
+      [end, 'I8'],
+    ),
+    broken(
+      'an unknown kind',
+      'a verifier knows all kinds',
+      with_(signNote('gridnode/v1/credits\n{}\n', own)),
+      [end, 'I11'],
+    ),
+    broken(
+      'not canonical',
+      'an entry has one encoding',
+      with_(signNote(text.split('\n\n')[0]?.replace('"n":', '"n": ') + '\n', own)),
+      [end, 'I11'],
+    ),
     broken('no statement', 'an entry is a signed note', with_('anything\n'), [end, 'I11']),
     broken('an empty entry', 'an entry is a signed note', with_(''), [end, 'I11']),
-    broken('a missing entry', 'numbers have no gaps',
-      filesWith(notes.toSpliced(end - 3, 1), signer), [end - 2, 'I2']),
-    broken('no federation', 'entry 0 is the federation statement',
-      filesWith(notes.slice(1), signer), [0, 'I1']),
-    broken('no genesis', 'entry 1 is the genesis of the log',
-      filesWith(notes.toSpliced(1, 1), signer), [1, 'I1']),
-    broken('federation twice', 'entry 0, and no other, is the federation statement',
-      with_(notes[0] ?? ''), [end, 'I1']),
+    broken(
+      'a missing entry',
+      'numbers have no gaps',
+      filesWith(notes.toSpliced(end - 3, 1), signer),
+      [end - 2, 'I2'],
+    ),
+    broken(
+      'no federation',
+      'entry 0 is the federation statement',
+      filesWith(notes.slice(1), signer),
+      [0, 'I1'],
+    ),
+    broken(
+      'no genesis',
+      'entry 1 is the genesis of the log',
+      filesWith(notes.toSpliced(1, 1), signer),
+      [1, 'I1'],
+    ),
+    broken(
+      'federation twice',
+      'entry 0, and no other, is the federation statement',
+      with_(notes[0] ?? ''),
+      [end, 'I1'],
+    ),
   ]
 }
 
@@ -269,39 +432,93 @@ function spoiledEpochs(home: TestSite, host: TestSite): VectorCase[] {
     broken(`genesis: ${name}`, why, with_(note), [end, rule])
   const message = Buffer.from('a message')
   const mixed = badKeys(message).find(({ name }) => name === 'key of mixed order')
-  const [host2, old] = [2, 1].map((epoch) => statementSigner(host.name, epoch,
-    epoch === 2 ? keyFor(host.name, 'statement of epoch 2') : host.signer.statement.key)) as
-    [Signer, Signer]
+  const [host2, old] = [2, 1].map((epoch) =>
+    statementSigner(
+      host.name,
+      epoch,
+      epoch === 2 ? keyFor(host.name, 'statement of epoch 2') : host.signer.statement.key,
+    ),
+  ) as [Signer, Signer]
   const hostsLast = must(parseStatement(notes[6] ?? '')).statement as PlacedStatement
   const inEpoch2 = { ...hostsLast, e: 2, n: 1, prev: '' }
   return [
-    valid('a later epoch of another', 'its genesis follows the one before',
-      given(home.name, with_(genesis({})))),
+    valid(
+      'a later epoch of another',
+      'its genesis follows the one before',
+      given(home.name, with_(genesis({}))),
+    ),
     bad('epoch 3', 'epochs follow one another', genesis({ after: { ...after, epoch: 2 } }), 'I1'),
-    bad('of another one before', 'it names the genesis before it', genesis({
-      after: { ...after, genesis: sidAt(notes, 1) },
-    }), 'I5'),
-    bad('another root key', 'the root key stays', genesis({}, {
-      ...rootOfHost, key: seededKey('root'),
-    }), 'I5'),
-    bad('the log key again', 'a new epoch has new log and statement keys', genesis({
-      keys: { ...keys, log: host.keys.log },
-    }), 'I1'),
-    bad('one key for two purposes', 'a key signs for one purpose', genesis({
-      keys: { ...keys, log: keys.statement },
-    }), 'I1'),
-    bad('a key of mixed order', 'keys have prime order', genesis({
-      keys: { ...keys, witness: toHex(mixed?.publicKey ?? new Uint8Array()) },
-    }), 'I1'),
-    bad('signed by the statement key', 'the root key signs a genesis',
-      signNote(`${genesis({}).split('\n\n')[0]}\n`, { ...rootOfHost, key: old.key }), 'I1'),
-    broken('an epoch that was not opened', 'its genesis is not in the log',
-      with_(must(sealStatement(inEpoch2 as Statement, host2)).note), [end, 'I1']),
-    broken('a new epoch without a close', 'the sequence goes on where it was, or is closed',
-      with_(genesis({}), must(sealStatement(inEpoch2 as Statement, host2)).note), [end + 1, 'I1']),
-    broken('the old key in a new epoch', 'an epoch has its own keys', with_(genesis({}),
-      must(sealStatement(inEpoch2 as Statement, { ...host2, key: old.key })).note),
-    [end + 1, 'I1']),
+    bad(
+      'of another one before',
+      'it names the genesis before it',
+      genesis({
+        after: { ...after, genesis: sidAt(notes, 1) },
+      }),
+      'I5',
+    ),
+    bad(
+      'another root key',
+      'the root key stays',
+      genesis(
+        {},
+        {
+          ...rootOfHost,
+          key: seededKey('root'),
+        },
+      ),
+      'I5',
+    ),
+    bad(
+      'the log key again',
+      'a new epoch has new log and statement keys',
+      genesis({
+        keys: { ...keys, log: host.keys.log },
+      }),
+      'I1',
+    ),
+    bad(
+      'one key for two purposes',
+      'a key signs for one purpose',
+      genesis({
+        keys: { ...keys, log: keys.statement },
+      }),
+      'I1',
+    ),
+    bad(
+      'a key of mixed order',
+      'keys have prime order',
+      genesis({
+        keys: { ...keys, witness: toHex(mixed?.publicKey ?? new Uint8Array()) },
+      }),
+      'I1',
+    ),
+    bad(
+      'signed by the statement key',
+      'the root key signs a genesis',
+      signNote(`${genesis({}).split('\n\n')[0]}\n`, { ...rootOfHost, key: old.key }),
+      'I1',
+    ),
+    broken(
+      'an epoch that was not opened',
+      'its genesis is not in the log',
+      with_(must(sealStatement(inEpoch2 as Statement, host2)).note),
+      [end, 'I1'],
+    ),
+    broken(
+      'a new epoch without a close',
+      'the sequence goes on where it was, or is closed',
+      with_(genesis({}), must(sealStatement(inEpoch2 as Statement, host2)).note),
+      [end + 1, 'I1'],
+    ),
+    broken(
+      'the old key in a new epoch',
+      'an epoch has its own keys',
+      with_(
+        genesis({}),
+        must(sealStatement(inEpoch2 as Statement, { ...host2, key: old.key })).note,
+      ),
+      [end + 1, 'I1'],
+    ),
   ]
 }
 
@@ -314,36 +531,87 @@ function replacedKeys(home: TestSite, host: TestSite): VectorCase[] {
   const next = { ...last, n: last.n + 1, prev: sidAt(notes, 6) }
   const rootOfHost = rootSigner(host.name, host.root)
   const said = (until: number, change: object = {}, by = rootOfHost): string =>
-    must(sealStatement({
-      kind: 'key', e: 1, fed: last.fed, from: host.name, to: '*', n: 2,
-      prev: sidAt([host.genesis], 0), at: start, statement: toHex(statement.publicKey),
-      witness: toHex(keyFor(host.name, 'witness 2').publicKey),
-      last: [{ site: home.name, n: until }], ...change,
-    } as Statement, by)).note
+    must(
+      sealStatement(
+        {
+          kind: 'key',
+          e: 1,
+          fed: last.fed,
+          from: host.name,
+          to: '*',
+          n: 2,
+          prev: sidAt([host.genesis], 0),
+          at: start,
+          statement: toHex(statement.publicKey),
+          witness: toHex(keyFor(host.name, 'witness 2').publicKey),
+          last: [{ site: home.name, n: until }],
+          ...change,
+        } as Statement,
+        by,
+      ),
+    ).note
   const by = (key: Signer['key']): string =>
     must(sealStatement(next as Statement, statementSigner(host.name, 1, key))).note
   const old = host.signer.statement.key
   const log = (...more: string[]): Files => filesWith([...notes, ...more], signerOf(home))
   return [
-    valid('key: the new key from here on', 'it signs what follows',
-      given(home.name, log(said(last.n), by(statement)))),
-    valid('key: the old key up to its last number', 'the numbers decide, not when they arrive',
-      given(home.name, log(said(last.n + 1), by(old)))),
-    broken('key: the old key beyond its last number', 'it counts no more',
-      log(said(last.n), by(old)), [end + 1, 'I1']),
-    broken('key: the new key too early', 'the old key has signed up to that number',
-      log(said(last.n + 1), by(statement)), [end + 1, 'I1']),
-    broken('key: the new key before it was named', 'the log does not know it yet',
-      log(by(statement), said(last.n)), [end, 'I1']),
-    broken('key: signed by the statement key', 'the root key signs new keys',
-      log(said(last.n, {}, { ...rootOfHost, key: old })), [end, 'I1']),
-    broken('key: the old key again', 'a key that was replaced does not come back',
-      log(said(last.n, { statement: toHex(old.publicKey) })), [end, 'I1']),
-    broken('key: the log key', 'a key signs for one purpose',
-      log(said(last.n, { statement: host.keys.log })), [end, 'I1']),
-    broken('key: the network key for the witness', 'a key signs for one purpose',
-      log(said(last.n, { witness: host.keys.network })), [end, 'I1']),
-    broken('key: of a later epoch', 'new keys are of the epoch that is open',
-      log(said(last.n, { e: 2 })), [end, 'I1']),
+    valid(
+      'key: the new key from here on',
+      'it signs what follows',
+      given(home.name, log(said(last.n), by(statement))),
+    ),
+    valid(
+      'key: the old key up to its last number',
+      'the numbers decide, not when they arrive',
+      given(home.name, log(said(last.n + 1), by(old))),
+    ),
+    broken(
+      'key: the old key beyond its last number',
+      'it counts no more',
+      log(said(last.n), by(old)),
+      [end + 1, 'I1'],
+    ),
+    broken(
+      'key: the new key too early',
+      'the old key has signed up to that number',
+      log(said(last.n + 1), by(statement)),
+      [end + 1, 'I1'],
+    ),
+    broken(
+      'key: the new key before it was named',
+      'the log does not know it yet',
+      log(by(statement), said(last.n)),
+      [end, 'I1'],
+    ),
+    broken(
+      'key: signed by the statement key',
+      'the root key signs new keys',
+      log(said(last.n, {}, { ...rootOfHost, key: old })),
+      [end, 'I1'],
+    ),
+    broken(
+      'key: the old key again',
+      'a key that was replaced does not come back',
+      log(said(last.n, { statement: toHex(old.publicKey) })),
+      [end, 'I1'],
+    ),
+    broken(
+      'key: the log key',
+      'a key signs for one purpose',
+      log(said(last.n, { statement: host.keys.log })),
+      [end, 'I1'],
+    ),
+    broken(
+      'key: the network key for the witness',
+      'a key signs for one purpose',
+      log(said(last.n, { witness: host.keys.network })),
+      [end, 'I1'],
+    ),
+    broken(
+      'key: of a later epoch',
+      'new keys are of the epoch that is open',
+      log(said(last.n, { e: 2 })),
+      [end, 'I1'],
+    ),
   ]
 }

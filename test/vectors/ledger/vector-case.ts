@@ -1,9 +1,13 @@
 // The form of the cases in this folder, as its README describes it for other implementations.
 
-import { keyPairFromSeed, sha256, toBase64, toHex } from '../../../protocol/base/crypto.ts'
-import type { KeyPair } from '../../../protocol/base/crypto.ts'
-import { keyId, noteAlgorithm } from '../../../protocol/base/note.ts'
-import type { Signer } from '../../../protocol/base/note.ts'
+import {
+  keyPairFromSeed,
+  sha256,
+  toBase64,
+  toHex,
+  type KeyPair,
+} from '../../../protocol/base/crypto.ts'
+import { keyId, noteAlgorithm, type Signer } from '../../../protocol/base/note.ts'
 
 /** Beside these: the inputs of the file's check, as text, hexadecimal, base64 or numbers. */
 export interface VectorCase {
@@ -32,9 +36,7 @@ export function invalid(name: string, why: string, inputs: object): VectorCase {
 }
 
 /** The key as Go writes verifier keys: name, key id, base64 of type and key. */
-export function vkeyOf(
-  { name, key }: Signer, algorithm: number = noteAlgorithm.ed25519,
-): string {
+export function vkeyOf({ name, key }: Signer, algorithm: number = noteAlgorithm.ed25519): string {
   const id = keyId(name, key.publicKey, algorithm).toString(16).padStart(8, '0')
   return `${name}+${id}+${toBase64(Uint8Array.of(algorithm, ...key.publicKey))}`
 }

@@ -1,15 +1,17 @@
 // What the page of accounts says of an account, and of what is open in it.
 
 import type { LedgerEntryRow, OpenRow } from '../../../http/api/ledger.ts'
-import type { Used } from '../shared/limits.ts'
-import { percentText } from '../shared/limits.ts'
 import { hundredths } from '../shared/format.ts'
+import { percentText, type Used } from '../shared/limits.ts'
 
 /** Whether the next word is this site's. */
 export function waitsForUs({ kind, role, todo }: OpenRow): boolean {
   const [first = ''] = todo
-  return role === 'addressee' || /--(agree|clause)\b/.test(first)
-    || (role === 'home' && kind === 'claim' && first !== '')
+  return (
+    role === 'addressee' ||
+    /--(agree|clause)\b/.test(first) ||
+    (role === 'home' && kind === 'claim' && first !== '')
+  )
 }
 
 /** `91 % of 100.00` */
@@ -19,8 +21,9 @@ export function limitText(of: Used): string {
 
 /** The day on which both had agreed to a payment, or a debt was forgiven; entries newest first. */
 export function lastSettled(settled: readonly LedgerEntryRow[], site: string): string {
-  const last = settled.find(({ from, to, body }) =>
-    (from === site || to === site) && body['side'] !== 'offer')
+  const last = settled.find(
+    ({ from, to, body }) => (from === site || to === site) && body['side'] !== 'offer',
+  )
   const at = last?.body['at']
   return typeof at === 'number' ? new Date(at).toISOString().slice(0, 10) : ''
 }
@@ -32,6 +35,7 @@ export function questionText({ kind, site, role, asks, amount, payment }: OpenRo
     return `${site} says: ${payment.debtor} paid ${cr} cr (reference: ${payment.reference})`
   }
   if (kind === 'proposal') return `${site} would end a hold at ${cr} cr`
-  return role === 'host' ? `${site} has not answered a claim of ${cr} cr`
+  return role === 'host'
+    ? `${site} has not answered a claim of ${cr} cr`
     : `${site} claims ${cr} cr`
 }

@@ -7,20 +7,22 @@ import type {
   LedgerSummary,
   OpenRow,
 } from '../../../http/api/ledger.ts'
-import { lastSettled, limitText, waitsForUs } from './account-text.ts'
-import { Question } from './pending-item.tsx'
+import { Ago, Command, Money, Refusal, Table, type Column } from '../shared/components.tsx'
+import { age, hundredths, plain, plural, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
+import { usedOfOurs, usedOfTheirs, type Used } from '../shared/limits.ts'
 import { useAnswer } from '../shared/live.ts'
-import type { Used } from '../shared/limits.ts'
-import { usedOfOurs, usedOfTheirs } from '../shared/limits.ts'
-import type { Column } from '../shared/components.tsx'
-import { Ago, Command, Money, Refusal, Table } from '../shared/components.tsx'
-import type { PageProps } from '../shared/route.ts'
-import { linkTo, withQuery } from '../shared/route.ts'
-import type { SortedColumn } from '../shared/sorted-table.tsx'
-import { numberColumn, SortedTable, sumColumn, textColumn } from '../shared/sorted-table.tsx'
-import { age, hundredths, plain, plural, sentence } from '../shared/format.ts'
+import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
+import {
+  numberColumn,
+  SortedTable,
+  sumColumn,
+  textColumn,
+  type SortedColumn,
+} from '../shared/sorted-table.tsx'
+import { lastSettled, limitText, waitsForUs } from './account-text.ts'
+import { Question } from './pending-item.tsx'
 
 const lookEachMs = 10_000
 const settledEachMs = 60_000

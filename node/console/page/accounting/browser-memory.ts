@@ -9,6 +9,9 @@ const entriesMax = 4_000_000
 /** @throws when so many entries are too many for a browser */
 export function checkMemory(entries: number): void {
   if (entries <= entriesMax) return
-  throw new Error(`the ledgers have ${entries} entries, and a browser has memory for ${
-    entriesMax}; use gridnode verify, or give fewer of them`)
+  throw new Error(
+    `the ledgers have ${entries} entries, and a browser has memory for ${
+      entriesMax
+    }; use gridnode verify, or give fewer of them`,
+  )
 }

@@ -22,9 +22,13 @@ interface ScriptAddresses {
 }
 
 /** The page's policy lets only this one make an address of a script, and it makes no other. */
-const scripts = (globalThis as { readonly trustedTypes?: {
-  createPolicy(name: string, rules: ScriptAddresses): ScriptAddresses
-} }).trustedTypes?.createPolicy('gridnode', { createScriptURL: () => file })
+const scripts = (
+  globalThis as {
+    readonly trustedTypes?: {
+      createPolicy(name: string, rules: ScriptAddresses): ScriptAddresses
+    }
+  }
+).trustedTypes?.createPolicy('gridnode', { createScriptURL: () => file })
 
 export function openChecker(): Checker {
   const worker = new Worker(scripts?.createScriptURL('') ?? file, { type: 'module' })
@@ -42,28 +46,39 @@ export function openChecker(): Checker {
 
   worker.onerror = (event) => {
     event.preventDefault()
-    fail(event.message || 'this browser has ended it, perhaps for want of memory; use '
-      + 'gridnode verify')
+    fail(
+      event.message ||
+        'this browser has ended it, perhaps for want of memory; use ' + 'gridnode verify',
+    )
   }
   worker.onmessage = ({ data }: MessageEvent<FromWorker>) => {
     switch (data.kind) {
-      case 'judged': return judged.resolve(data.judged)
-      case 'progress': return tell(data.at)
-      case 'done': return running?.resolve(data.report)
-      case 'failed': return running?.reject(new Error(data.problem))
+      case 'judged':
+        return judged.resolve(data.judged)
+      case 'progress':
+        return tell(data.at)
+      case 'done':
+        return running?.resolve(data.report)
+      case 'failed':
+        return running?.reject(new Error(data.problem))
       case 'read': {
         const { id, input, path, bytesMax } = data
-        void inputs[input]!.read(path, bytesMax).then((bytes) => say({ kind: 'read', id, bytes }),
-          (error: unknown) => say({
-            kind: 'unread', id, problem: error instanceof Error ? error.message : String(error),
-          }))
+        void inputs[input]!.read(path, bytesMax).then(
+          (bytes) => say({ kind: 'read', id, bytes }),
+          (error: unknown) =>
+            say({
+              kind: 'unread',
+              id,
+              problem: error instanceof Error ? error.message : String(error),
+            }),
+        )
       }
     }
   }
   return {
     judged: judged.promise,
     check(given, told) {
-      [inputs, tell, running] = [given, told, Promise.withResolvers<VerifyReport>()]
+      ;[inputs, tell, running] = [given, told, Promise.withResolvers<VerifyReport>()]
       say({ kind: 'check', names: given.map(({ name }) => name) })
       return running.promise
     },

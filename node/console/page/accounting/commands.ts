@@ -7,7 +7,12 @@ export function invoiceCommand(site: string, month: string | undefined): string 
   return `gridnode invoice ${commandWord(site)}${month === undefined ? '' : ` --period ${month}`}`
 }
 
-export function reportCommand({ period, by, scope, only }: {
+export function reportCommand({
+  period,
+  by,
+  scope,
+  only,
+}: {
   /** '' for all months. */
   readonly period: string
   readonly by: string
@@ -16,7 +21,8 @@ export function reportCommand({ period, by, scope, only }: {
   readonly only: Readonly<Record<string, string>>
 }): string {
   return [
-    'gridnode report', ...(period === '' ? [] : [`--period ${commandWord(period)}`]),
+    'gridnode report',
+    ...(period === '' ? [] : [`--period ${commandWord(period)}`]),
     ...(by === 'month' ? [] : [`--by ${commandWord(by)}`]),
     ...(scope === 'own' ? [] : [`--for ${commandWord(scope)}`]),
     ...Object.entries(only).map(([column, value]) => `--${column} ${commandWord(value)}`),

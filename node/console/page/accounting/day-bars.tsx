@@ -1,8 +1,8 @@
 // Amounts by day as small bars, with the largest in words.
 
 import type { MoneyResponse } from '../../../http/api/console.ts'
-import type { Shown } from '../shared/html.ts'
 import { credits, hundredths } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
 
 const [step, width, height] = [10, 8, 60]
 

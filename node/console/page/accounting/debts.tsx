@@ -1,9 +1,8 @@
 // Shows who owes whom, according to the ledgers that the browser has verified.
 
 import type { VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
+import { Money, Table, type Column } from '../shared/components.tsx'
 import type { Shown } from '../shared/html.ts'
-import type { Column } from '../shared/components.tsx'
-import { Money, Table } from '../shared/components.tsx'
 
 type Pair = VerifyReport['pairs'][number]
 

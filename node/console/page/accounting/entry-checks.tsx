@@ -2,10 +2,10 @@
 
 import { useMemo } from 'preact/hooks'
 import type { EntryProof } from '../../../http/api/ledger.ts'
+import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
-import { plain } from '../shared/format.ts'
 import { checkEntry } from './entry-check.ts'
 
 /** Its proof stays good; a receipt of the other site may still come. */

@@ -2,10 +2,10 @@
 // the browser.
 
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
-import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
 import type { UsageTotal } from '../../../../protocol/rules/jobs/run.ts'
-import type { Shown } from '../shared/html.ts'
+import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
 import { plain, plural } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
 import type { OpenedHash, Opening } from './opened-hashes.ts'
 
 /** Whoever walks along a hold need not drop them on each of its entries. */

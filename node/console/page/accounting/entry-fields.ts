@@ -4,19 +4,29 @@ import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
 import { credits, grouped, plain } from '../shared/format.ts'
 
 /** The ledger speaks by UTC. */
-export const instant = (at: unknown): string => typeof at === 'number' && at > 0
-  ? `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')}Z` : ''
+export const instant = (at: unknown): string =>
+  typeof at === 'number' && at > 0
+    ? `${new Date(at).toISOString().slice(0, 19).replace('T', ' ')}Z`
+    : ''
 
 /** Fields that every statement has. */
 const shared = new Set(['e', 'fed', 'from', 'to', 'n', 'at', 'prev'])
 const amounts = new Set([
-  'amount', 'limit', 'accepted', 'contested', 'task', 'core_hour', 'gib_hour',
+  'amount',
+  'limit',
+  'accepted',
+  'contested',
+  'task',
+  'core_hour',
+  'gib_hour',
 ])
 export const isHash = (value: unknown): value is string =>
   typeof value === 'string' && /^[0-9a-f]{64}$/.test(value)
 
 const keyNames: Readonly<Record<string, string>> = {
-  log: 'key for the ledger', statement: 'key for statements', witness: 'key as a witness',
+  log: 'key for the ledger',
+  statement: 'key for statements',
+  witness: 'key as a witness',
   network: 'key for links',
 }
 
@@ -25,10 +35,16 @@ const isRecord = (value: unknown): value is object =>
 
 /** Its own fields, without empty ones. Those of a record come one by one. */
 export const fieldsOf = ({ body }: LedgerEntryRow): readonly (readonly [string, unknown])[] =>
-  Object.entries(body).filter(([name]) => !shared.has(name))
-    .flatMap(([name, value]): (readonly [string, unknown])[] => isRecord(value)
-      ? Object.entries(value).map(([inner, one]) => [
-          name === 'keys' ? keyNames[inner] ?? inner : `${name} ${inner}`, one]) : [[name, value]])
+  Object.entries(body)
+    .filter(([name]) => !shared.has(name))
+    .flatMap(([name, value]): (readonly [string, unknown])[] =>
+      isRecord(value)
+        ? Object.entries(value).map(([inner, one]) => [
+            name === 'keys' ? (keyNames[inner] ?? inner) : `${name} ${inner}`,
+            one,
+          ])
+        : [[name, value]],
+    )
     .filter(([, value]) => value !== '' && !(Array.isArray(value) && value.length === 0))
 
 /** `10,000.00 cr` */
@@ -39,7 +55,8 @@ export function valueText(name: string, value: unknown): string {
   if (Array.isArray(value)) return value.map((one) => valueText(name, one)).join(', ')
   if (isRecord(value)) {
     return Object.entries(value)
-      .map(([inner, one]) => `${inner} ${valueText(inner, one)}`).join(' ')
+      .map(([inner, one]) => `${inner} ${valueText(inner, one)}`)
+      .join(' ')
   }
   if (/until$|^starts$/.test(name) && typeof value === 'number') return instant(value)
   if (name === 'final') return value === 1 ? 'yes, the last for this hold' : 'no'

@@ -2,12 +2,12 @@
 // text that was signed.
 
 import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
+import { Command, Refusal, Table } from '../shared/components.tsx'
+import { grouped, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
 import { useAnswer } from '../shared/live.ts'
-import { Command, Refusal, Table } from '../shared/components.tsx'
 import { linkTo, withQuery } from '../shared/route.ts'
-import { grouped, plain } from '../shared/format.ts'
 import { EntryDocuments, hashesIn } from './entry-documents.tsx'
 import { fieldsOf, instant, isHash, valueText } from './entry-fields.ts'
 import { entryColumns, stepWords, toText } from './entry-text.tsx'

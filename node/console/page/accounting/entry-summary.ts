@@ -9,16 +9,16 @@ const longHex = /\b([0-9a-f]{8})[0-9a-f]{24,56}\b/g
 
 /** Words in which `{name}` stands for a field. */
 const words: Readonly<Record<string, string>> = {
-  'accept': '{amount} for hold {hold}',
+  accept: '{amount} for hold {hold}',
   'contract offer': 'for job {job}',
   'contract agree': 'agrees to contract {contract}',
-  'credit': '{to} may owe {from} up to {limit}',
-  'declined': 'does not agree to hold {hold}: {reason}',
-  'dispute': 'contests {contested} of hold {hold}: {reason}',
-  'federation': '{founder} founds {name}',
-  'genesis': 'the first keys of {from}',
-  'held': 'agrees to hold {hold}',
-  'hold': 'up to {amount} for {tasks}, by contract {contract}',
+  credit: '{to} may owe {from} up to {limit}',
+  declined: 'does not agree to hold {hold}: {reason}',
+  dispute: 'contests {contested} of hold {hold}: {reason}',
+  federation: '{founder} founds {name}',
+  genesis: 'the first keys of {from}',
+  held: 'agrees to hold {hold}',
+  hold: 'up to {amount} for {tasks}, by contract {contract}',
   'policy admit': 'admits {admit}',
   'reconcile offer': 'has sent {issued} and received {received} statements',
   'reconcile agree': 'agrees to comparison {reconcile}',
@@ -30,24 +30,29 @@ const words: Readonly<Record<string, string>> = {
   'settle offer': '{payer} has paid {amount} (reference: {reference})',
   'settle agree': 'agrees to payment {settle}',
   'settle forgive': 'forgives {amount} (reference: {reference})',
-  'tariff': '{core_hour} a core-hour, {gib_hour} a GiB-hour, {task} a task',
-  'usage': 'claims {amount} for {tasks} of hold {hold}',
-  'void': 'ends hold {hold}: {reason}',
+  tariff: '{core_hour} a core-hour, {gib_hour} a GiB-hour, {task} a task',
+  usage: 'claims {amount} for {tasks} of hold {hold}',
+  void: 'ends hold {hold}: {reason}',
 }
 
 /** Hashes by their beginning. */
 export function says(row: LedgerEntryRow): string {
   const { kind, from, to, body } = row
   const kinds = [kind, `${kind} ${String(body['side'] ?? body['about'])}`]
-  const form = kinds.map((one) => Object.hasOwn(words, one) ? words[one] : undefined).find(Boolean)
+  const form = kinds
+    .map((one) => (Object.hasOwn(words, one) ? words[one] : undefined))
+    .find(Boolean)
   const field = (name: string): string => {
     const value = body[name]
     if (name === 'payer') return value === 'author' ? from : to
     if (name === 'tasks') return plural(Number(value), 'task')
     return name === 'from' ? from : name === 'to' ? to : valueText(name, value)
   }
-  const text = (form?.replace(/\{(\w+)\}/g, (_, name: string) => field(name))
-    ?? fieldsOf(row).map(([name, value]) => `${name} ${valueText(name, value)}`).join(' · '))
-    .replace(longHex, '$1')
+  const text = (
+    form?.replace(/\{(\w+)\}/g, (_, name: string) => field(name)) ??
+    fieldsOf(row)
+      .map(([name, value]) => `${name} ${valueText(name, value)}`)
+      .join(' · ')
+  ).replace(longHex, '$1')
   return text.length > textMax ? `${text.slice(0, textMax)}…` : text
 }

@@ -1,10 +1,10 @@
 // The words for an entry of the ledger, in lists and by itself.
 
 import type { LedgerEntryRow } from '../../../http/api/ledger.ts'
-import type { Shown } from '../shared/html.ts'
 import type { Column } from '../shared/components.tsx'
-import { linkTo } from '../shared/route.ts'
 import { credits, grouped } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
+import { linkTo } from '../shared/route.ts'
 import { instant } from './entry-fields.ts'
 import { says } from './entry-summary.ts'
 

@@ -1,16 +1,14 @@
 // Proofs that a site has lied: who, how, and what was signed twice, side by side.
 
 import type { EvidenceDocument, EvidenceRow } from '../../../http/api/jobs.ts'
+import { Command, Refusal, Table, type Column } from '../shared/components.tsx'
+import { plain, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/components.tsx'
-import { Command, Refusal, Table } from '../shared/components.tsx'
 import { linkTo } from '../shared/route.ts'
 import { saveText } from '../shared/save.ts'
-import { plain, sentence } from '../shared/format.ts'
 import { instant, valueText } from './entry-fields.ts'
-import type { Difference } from './evidence-texts.ts'
-import { differences, signedTexts } from './evidence-texts.ts'
+import { differences, signedTexts, type Difference } from './evidence-texts.ts'
 
 const lookEachMs = 30_000
 

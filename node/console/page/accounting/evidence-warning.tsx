@@ -2,10 +2,10 @@
 // each has one of the two texts.
 
 import type { EvidenceRow } from '../../../http/api/jobs.ts'
+import { sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
-import { sentence } from '../shared/format.ts'
 
 const lookEachMs = 60_000
 

@@ -2,28 +2,33 @@
 // ledger: the sums of `gridnode invoice`.
 
 import { useEffect, useState } from 'preact/hooks'
-import type { LedgerNote, LedgerSummary, OpenRow } from '../../../http/api/ledger.ts'
+import { openHistory } from '../../../../protocol/accounting/history.ts'
+import {
+  headFacts,
+  invoiceCsv,
+  invoiceHead,
+} from '../../../../protocol/accounting/invoice-document.ts'
+import {
+  openInvoice,
+  type Invoice,
+  type InvoiceLine,
+} from '../../../../protocol/accounting/invoice.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { monthAfter, monthOf, monthStart, parseMonth } from '../../../../protocol/base/months.ts'
-import { openHistory } from '../../../../protocol/accounting/history.ts'
-import type { Invoice, InvoiceLine } from '../../../../protocol/accounting/invoice.ts'
-import { openInvoice } from '../../../../protocol/accounting/invoice.ts'
-import { headFacts, invoiceCsv, invoiceHead } from '../../../../protocol/accounting/invoice-document.ts'
 import type { InvoiceTerms } from '../../../../protocol/rules/jobs/users/billing-rules.ts'
 import { parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
+import type { LedgerNote, LedgerSummary, OpenRow } from '../../../http/api/ledger.ts'
+import { Command, Money, Table, type Column } from '../shared/components.tsx'
+import { credits, grouped, hundredths, plain, plural, sentence } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
+import { useAnswer } from '../shared/live.ts'
+import { linkTo, type PageProps } from '../shared/route.ts'
+import { saveCsv } from '../shared/save.ts'
+import { ask } from '../shared/session.ts'
 import { questionText, waitsForUs } from './account-text.ts'
 import { invoiceCommand } from './commands.ts'
 import { accountOrders } from './ledger-actions.ts'
 import { SayButton } from './statement-button.tsx'
-import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/components.tsx'
-import { Command, Money, Table } from '../shared/components.tsx'
-import type { PageProps } from '../shared/route.ts'
-import { linkTo } from '../shared/route.ts'
-import { saveCsv } from '../shared/save.ts'
-import { ask } from '../shared/session.ts'
-import { credits, grouped, hundredths, plain, plural, sentence } from '../shared/format.ts'
 
 const notesEach = 1_000
 const monthsShown = 12

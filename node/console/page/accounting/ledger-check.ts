@@ -4,12 +4,19 @@
 // browser's own Ed25519 is quick, and some take signatures that do not hold under the rules of
 // protocol/base/crypto.ts; so its yes counts only for a sound key, and for no R of small order.
 
-import { checkPublicKey, fromHex, toHex, verify } from '../../../../protocol/base/crypto.ts'
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
-import type { Signed, SignatureBatch } from '../../../../protocol/accounting/verify/signature-batch.ts'
-import { openPlainPool, signedIn } from '../../../../protocol/accounting/verify/signature-batch.ts'
-import type { Progress, VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
-import { verifyLogs } from '../../../../protocol/accounting/verify/verify.ts'
+import {
+  openPlainPool,
+  signedIn,
+  type SignatureBatch,
+  type Signed,
+} from '../../../../protocol/accounting/verify/signature-batch.ts'
+import {
+  verifyLogs,
+  type Progress,
+  type VerifyReport,
+} from '../../../../protocol/accounting/verify/verify.ts'
+import { checkPublicKey, fromHex, toHex, verify } from '../../../../protocol/base/crypto.ts'
 import { checkMemory } from './browser-memory.ts'
 import { signatureVectors } from './signature-vectors.ts'
 
@@ -42,8 +49,12 @@ const smallR = `01${'0'.repeat(62)}`
 async function quick({ publicKey, message, signature }: Signed): Promise<boolean> {
   if (signature.length !== 64 || toHex(signature.subarray(0, 32)) === smallR) return false
   if (!checkPublicKey(publicKey).ok) return false
-  return crypto.subtle.verify('Ed25519', await keyOf(publicKey), Uint8Array.from(signature),
-    Uint8Array.from(message))
+  return crypto.subtle.verify(
+    'Ed25519',
+    await keyOf(publicKey),
+    Uint8Array.from(signature),
+    Uint8Array.from(message),
+  )
 }
 
 const exact = ({ publicKey, message, signature }: Signed): boolean =>
@@ -53,9 +64,13 @@ async function rightOnes(judge: Judge): Promise<number> {
   let right = 0
   for (const { holds, publicKey, message, signature } of signatureVectors) {
     const [key, text, signed] = [publicKey, message, signature].map((hex) => fromHex(hex)!)
-    const said = await Promise.resolve(judge({
-      publicKey: key!, message: text!, signature: signed!,
-    })).catch(() => undefined)
+    const said = await Promise.resolve(
+      judge({
+        publicKey: key!,
+        message: text!,
+        signature: signed!,
+      }),
+    ).catch(() => undefined)
     if (said === holds) right++
   }
   return right
@@ -64,10 +79,10 @@ async function rightOnes(judge: Judge): Promise<number> {
 let judged: Promise<Judged> | undefined
 
 export function judgeBrowser(): Promise<Judged> {
-  return judged ??= (async () => {
+  return (judged ??= (async () => {
     const of = signatureVectors.length
-    return { right: await rightOnes(exact), of, isQuick: await rightOnes(quick) === of }
-  })()
+    return { right: await rightOnes(exact), of, isQuick: (await rightOnes(quick)) === of }
+  })())
 }
 
 /** @throws when this browser misjudges signatures, or has too little memory */
@@ -80,11 +95,15 @@ export async function checkLedgers(
     throw new Error(`this browser has judged ${of - right} of ${of} known signatures wrongly`)
   }
   const plain = openPlainPool()
-  const pool = isQuick ? {
-    ...plain,
-    check: async (batch: SignatureBatch) => Uint8Array.from(
-      await Promise.all(signedIn(batch).map(quick)), (holds) => holds ? 1 : 0),
-  } : plain
+  const pool = isQuick
+    ? {
+        ...plain,
+        check: async (batch: SignatureBatch) =>
+          Uint8Array.from(await Promise.all(signedIn(batch).map(quick)), (holds) =>
+            holds ? 1 : 0,
+          ),
+      }
+    : plain
   return verifyLogs(inputs, {
     ...options,
     openPool(entries) {

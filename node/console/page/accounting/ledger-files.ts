@@ -1,8 +1,8 @@
 // Where the page finds the files of ledgers: at the node, and in folders or archives that somebody
 // drops in.
 
-import { limits } from '../../../../protocol/base/limits.ts'
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
+import { limits } from '../../../../protocol/base/limits.ts'
 import { ask, Refused } from '../shared/session.ts'
 
 /** A site's log, read live through this node. */
@@ -22,7 +22,12 @@ export function siteFiles(site: string): LogFiles {
 
 /** A site that does not answer is left out, and the report says so. */
 export function isThere(site: string): Promise<boolean> {
-  return siteFiles(site).read('checkpoint', 1).then((bytes) => bytes !== undefined, () => false)
+  return siteFiles(site)
+    .read('checkpoint', 1)
+    .then(
+      (bytes) => bytes !== undefined,
+      () => false,
+    )
 }
 
 interface Named {
@@ -40,12 +45,17 @@ export async function ledgersIn(given: readonly Named[]): Promise<readonly LogFi
     for (const one of all) files.set(one.path.replace(/^(\.?\/)+/, ''), one.file)
     if (files.size > filesMax) throw new Error(`more than ${filesMax} files; give fewer ledgers`)
   }
-  const folders = [...files.keys()].filter((path) => /(^|\/)checkpoint$/.test(path))
-    .map((path) => path.slice(0, -'checkpoint'.length)).toSorted()
+  const folders = [...files.keys()]
+    .filter((path) => /(^|\/)checkpoint$/.test(path))
+    .map((path) => path.slice(0, -'checkpoint'.length))
+    .toSorted()
   if (folders.length === 0) {
-    return [{
-      name: given[0]?.path.split('/')[0] ?? 'nothing', read: () => Promise.resolve(undefined),
-    }]
+    return [
+      {
+        name: given[0]?.path.split('/')[0] ?? 'nothing',
+        read: () => Promise.resolve(undefined),
+      },
+    ]
   }
   const bytesOf = rememberFiles(files)
   return folders.map((folder) => ({
@@ -87,7 +97,7 @@ export async function filesDropped(items: DataTransferItemList): Promise<readonl
     const path = entry.fullPath.slice(1)
     if (entry.isFile) {
       const file = await new Promise<File>((resolve, reject) => {
-        (entry as FileSystemFileEntry).file(resolve, reject)
+        ;(entry as FileSystemFileEntry).file(resolve, reject)
       })
       found.push({ path, file })
       return

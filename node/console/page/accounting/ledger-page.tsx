@@ -1,19 +1,18 @@
 // The ledger of the site: its entries, by kind, site and hold.
 
+import type { StatementKind } from '../../../../protocol/rules/ledger/statement.ts'
 import type { FederationResponse } from '../../../http/api/jobs.ts'
 import type { EntriesPage, LedgerEntryRow, LedgerSummary } from '../../../http/api/ledger.ts'
-import type { StatementKind } from '../../../../protocol/rules/ledger/statement.ts'
+import { Command, Refusal, Table, Typed } from '../shared/components.tsx'
+import { clockText, grouped, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
 import { useAnswer } from '../shared/live.ts'
-import { Command, Refusal, Table, Typed } from '../shared/components.tsx'
-import type { PageProps } from '../shared/route.ts'
-import { linkTo, withQuery } from '../shared/route.ts'
+import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
 import { download } from '../shared/session.ts'
-import { clockText, grouped, plural } from '../shared/format.ts'
 import { Entry } from './entry-page.tsx'
-import { EvidenceWarning } from './evidence-warning.tsx'
 import { entryColumns } from './entry-text.tsx'
+import { EvidenceWarning } from './evidence-warning.tsx'
 
 const lookEachMs = 10_000
 const Evidence = later('Evidence', () => import('./evidence-page.tsx'))

@@ -1,10 +1,13 @@
 // Opens the hashes in one entry of a ledger by files of private documents, with the code of
 // `gridnode verify --documents`, and says what each document holds.
 
-import { shellWord } from '../../../../protocol/base/shell-word.ts'
 import { documentLines } from '../../../../protocol/accounting/verify/document-lines.ts'
-import type { PrivateDocument } from '../../../../protocol/rules/audit/documents.ts'
-import { openDocuments, parseDocument } from '../../../../protocol/rules/audit/documents.ts'
+import { shellWord } from '../../../../protocol/base/shell-word.ts'
+import {
+  openDocuments,
+  parseDocument,
+  type PrivateDocument,
+} from '../../../../protocol/rules/audit/documents.ts'
 import { readJob } from '../../../../protocol/rules/jobs/job.ts'
 import type { UsageTotal } from '../../../../protocol/rules/jobs/run.ts'
 import { parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
@@ -36,7 +39,9 @@ const openedMax = 100
 
 /** @param before what was claimed of the entry's hold until then */
 export async function openHashes(
-  note: string, before: UsageTotal | undefined, files: readonly DocumentFile[],
+  note: string,
+  before: UsageTotal | undefined,
+  files: readonly DocumentFile[],
 ): Promise<Opening> {
   const entry = parseStatement(note)
   if (!entry.ok) return { opened: [], others: 0, unread: 'the entry itself cannot be read' }
@@ -73,9 +78,12 @@ function saysOf(line: string): string {
       const given = args.length === 0 ? '' : `\narguments: ${args.map(shellWord).join(' ')}`
       return `${name}, signed by ${user}: ${size}${given}\n\n${script}`
     }
-    case 'bid': return document.note
-    case 'tranche': return `tasks ${document.tasks}`
-    case 'meter': return document.reports.map(taskText).join('\n')
+    case 'bid':
+      return document.note
+    case 'tranche':
+      return `tasks ${document.tasks}`
+    case 'meter':
+      return document.reports.map(taskText).join('\n')
     case 'digest': {
       const { record } = document
       return `job ${record.job} of ${record.user}, ${taskText(record)}`
@@ -83,9 +91,18 @@ function saysOf(line: string): string {
   }
 }
 
-function taskText({ task, how, exit_code, core_s, gib_s }: {
-  readonly task: number; readonly how: string; readonly exit_code: number
-  readonly core_s: number; readonly gib_s: number
+function taskText({
+  task,
+  how,
+  exit_code,
+  core_s,
+  gib_s,
+}: {
+  readonly task: number
+  readonly how: string
+  readonly exit_code: number
+  readonly core_s: number
+  readonly gib_s: number
 }): string {
   const end = how === '' ? 'not ended' : how === 'exited' ? `exit code ${exit_code}` : how
   return `task ${task}: ${end}, ${plural(core_s, 'core-second')}, ${plural(gib_s, 'GiB-second')}`

@@ -2,9 +2,9 @@
 // to answer, and the answers as buttons.
 
 import type { OpenRow } from '../../../http/api/ledger.ts'
-import type { Shown } from '../shared/html.ts'
 import { Command } from '../shared/components.tsx'
 import { age, hundredths, sentence } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
 import { questionText } from './account-text.ts'
 import { isBeyondReports, orderFor } from './ledger-actions.ts'
 import { SayButton } from './statement-button.tsx'

@@ -1,21 +1,19 @@
 // What jobs have used and cost, as a table and as a file: the question is in the address.
 
 import { useMemo } from 'preact/hooks'
-import type { ReportResponse } from '../../../http/api/report.ts'
-import { monthOf, parseMonths } from '../../../../protocol/base/months.ts'
 import { hoursText, reportCsv } from '../../../../protocol/accounting/report-csv.ts'
 import { usedText, waitText } from '../../../../protocol/accounting/report-values.ts'
 import { reportGroups } from '../../../../protocol/accounting/report.ts'
-import { AmountBar } from './amount-bar.tsx'
-import { reportCommand } from './commands.ts'
+import { monthOf, parseMonths } from '../../../../protocol/base/months.ts'
+import type { ReportResponse } from '../../../http/api/report.ts'
+import { Command, Money, Refusal, Table, type Column } from '../shared/components.tsx'
+import { grouped, plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/components.tsx'
-import { Command, Money, Refusal, Table } from '../shared/components.tsx'
-import type { PageProps } from '../shared/route.ts'
-import { linkTo, replacePlace, withQuery } from '../shared/route.ts'
+import { linkTo, replacePlace, withQuery, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
-import { grouped, plain, plural } from '../shared/format.ts'
+import { AmountBar } from './amount-bar.tsx'
+import { reportCommand } from './commands.ts'
 
 const whose = {
   own: 'our users\u2019 jobs',

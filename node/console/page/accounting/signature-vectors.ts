@@ -120,8 +120,14 @@ s 0000000000000000000000000000000000000000000000000000000000000000`
 export const signatureVectors: readonly SignatureVector[] = vectors.split('\n\n').map((one) => {
   const [holds, ...lines] = one.split('\n')
   const partsOf = (name: string): string =>
-    lines.filter((line) => line.startsWith(name)).map((line) => line.slice(2)).join('')
+    lines
+      .filter((line) => line.startsWith(name))
+      .map((line) => line.slice(2))
+      .join('')
   return {
-    holds: holds === 'yes', message: partsOf('m'), publicKey: partsOf('k'), signature: partsOf('s'),
+    holds: holds === 'yes',
+    message: partsOf('m'),
+    publicKey: partsOf('k'),
+    signature: partsOf('s'),
   }
 })

@@ -3,15 +3,14 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { DraftedResponse, LedgerEntryRow, SpokenResponse } from '../../../http/api/ledger.ts'
+import { Refusal } from '../shared/components.tsx'
+import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { lookAgain } from '../shared/live.ts'
-import { Refusal } from '../shared/components.tsx'
 import { ask, Refused } from '../shared/session.ts'
-import { plain } from '../shared/format.ts'
 import { fieldsOf, valueText } from './entry-fields.ts'
 import { toText } from './entry-text.tsx'
-import type { Field, LedgerOrder } from './ledger-actions.ts'
-import { readFields } from './ledger-actions.ts'
+import { readFields, type Field, type LedgerOrder } from './ledger-actions.ts'
 
 interface Sure {
   readonly body: ReturnType<LedgerOrder['body']>

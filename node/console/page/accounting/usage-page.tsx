@@ -1,23 +1,29 @@
 // A person's money: what they may still spend, what their jobs hold, what they have spent.
 
-import type { LostRow, MoneyResponse } from '../../../http/api/console.ts'
-import type { JobSummary } from '../../../http/api/jobs.ts'
-import type { AllowanceRow } from '../../../http/api/users.ts'
-import type { ReportResponse } from '../../../http/api/report.ts'
-import { monthAfter, monthOf } from '../../../../protocol/base/months.ts'
 import { lostOf } from '../../../../protocol/accounting/failed-task-cost.ts'
 import { reportCsv } from '../../../../protocol/accounting/report-csv.ts'
-import { AmountBar } from './amount-bar.tsx'
-import { DayBars } from './day-bars.tsx'
+import { monthAfter, monthOf } from '../../../../protocol/base/months.ts'
 import { isSameProject, projectKey } from '../../../../protocol/rules/jobs/users/project-name.ts'
+import type { LostRow, MoneyResponse } from '../../../http/api/console.ts'
+import type { JobSummary } from '../../../http/api/jobs.ts'
+import type { ReportResponse } from '../../../http/api/report.ts'
+import type { AllowanceRow } from '../../../http/api/users.ts'
+import {
+  Ago,
+  Command,
+  JobState,
+  Money as Amount,
+  Refusal,
+  Table,
+  type Column,
+} from '../shared/components.tsx'
+import { grouped, hundredths, plain, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/components.tsx'
-import { Ago, Command, JobState, Money as Amount, Refusal, Table } from '../shared/components.tsx'
-import type { PageProps } from '../shared/route.ts'
-import { linkTo, withQuery } from '../shared/route.ts'
+import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
-import { grouped, hundredths, plain, sentence } from '../shared/format.ts'
+import { AmountBar } from './amount-bar.tsx'
+import { DayBars } from './day-bars.tsx'
 
 const monthsShown = 12
 

@@ -20,7 +20,11 @@ export function verdictOf(report: VerifyReport, members: readonly string[]): Ver
   const traders = pairs.flatMap(({ debtor, creditor }) => [debtor, creditor])
   const all = new Set([...checked, ...members, ...traders])
   const missing = [...all].filter((site) => !checked.has(site))
-  const entries = plural(logs.reduce((sum, log) => sum + log.entries, 0), 'entry', 'entries')
+  const entries = plural(
+    logs.reduce((sum, log) => sum + log.entries, 0),
+    'entry',
+    'entries',
+  )
   if (verdict === 'holds' && missing.length === 0) {
     const detail = `${plural(logs.length, 'ledger')}, ${entries}.`
     return { kind: 'verified', headline: 'Verified', detail }

@@ -2,27 +2,33 @@
 // somebody drops in. Says by which page that was done, because the page comes from a node, too.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { LedgerSummary } from '../../../http/api/ledger.ts'
 import { verifyLive } from '../../../../protocol/accounting/verify/live.ts'
-import type { FirstCause } from '../../../../protocol/accounting/verify/report.ts'
-import { findingText, firstCauses, reportJson } from '../../../../protocol/accounting/verify/report.ts'
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
-import type { LogReport, Progress, VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
+import {
+  findingText,
+  firstCauses,
+  reportJson,
+  type FirstCause,
+} from '../../../../protocol/accounting/verify/report.ts'
+import type {
+  LogReport,
+  Progress,
+  VerifyReport,
+} from '../../../../protocol/accounting/verify/verify.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
+import type { LedgerSummary } from '../../../http/api/ledger.ts'
+import { Command, Table, type Column } from '../shared/components.tsx'
+import { grouped, plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import type { Checker } from './checker.ts'
-import { EvidenceWarning } from './evidence-warning.tsx'
-import { openChecker } from './checker.ts'
-import type { Judged } from './ledger-check.ts'
-import { filesDropped, isThere, ledgersIn, siteFiles } from './ledger-files.ts'
-import { Debts } from './debts.tsx'
-import { verdictOf } from './verdict.ts'
-import type { Column } from '../shared/components.tsx'
-import { Command, Table } from '../shared/components.tsx'
 import { linkTo } from '../shared/route.ts'
 import { saveText } from '../shared/save.ts'
 import { ask, doorNow } from '../shared/session.ts'
-import { grouped, plain, plural } from '../shared/format.ts'
+import { openChecker, type Checker } from './checker.ts'
+import { Debts } from './debts.tsx'
+import { EvidenceWarning } from './evidence-warning.tsx'
+import type { Judged } from './ledger-check.ts'
+import { filesDropped, isThere, ledgersIn, siteFiles } from './ledger-files.ts'
+import { verdictOf } from './verdict.ts'
 
 /** The one that runs, or what has come of the last one. */
 type Check =

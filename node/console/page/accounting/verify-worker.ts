@@ -3,8 +3,7 @@
 
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import type { Progress, VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
-import type { Judged } from './ledger-check.ts'
-import { checkLedgers, judgeBrowser } from './ledger-check.ts'
+import { checkLedgers, judgeBrowser, type Judged } from './ledger-check.ts'
 
 /** `input`: its place in `names`. */
 interface Read {
@@ -21,7 +20,7 @@ export type FromPage =
 
 export type FromWorker =
   | { readonly kind: 'judged'; readonly judged: Judged }
-  | { readonly kind: 'read' } & Read
+  | ({ readonly kind: 'read' } & Read)
   | { readonly kind: 'progress'; readonly at: Progress }
   | { readonly kind: 'done'; readonly report: VerifyReport }
   | { readonly kind: 'failed'; readonly problem: string }
@@ -51,10 +50,14 @@ page.onmessage = ({ data }) => {
   if (data.kind === 'check') {
     checkLedgers(data.names.map(filesOfPage), {
       onProgress: (at) => page.postMessage({ kind: 'progress', at }),
-    }).then((report) => page.postMessage({ kind: 'done', report }), (error: unknown) =>
-      page.postMessage({
-        kind: 'failed', problem: error instanceof Error ? error.message : String(error),
-      }))
+    }).then(
+      (report) => page.postMessage({ kind: 'done', report }),
+      (error: unknown) =>
+        page.postMessage({
+          kind: 'failed',
+          problem: error instanceof Error ? error.message : String(error),
+        }),
+    )
     return
   }
   const answer = reads.get(data.id)

@@ -3,13 +3,12 @@
 import { useState } from 'preact/hooks'
 import type { DraftResponse, Value } from '../../../http/api/drafts.ts'
 import type { JobDetail } from '../../../http/api/jobs.ts'
-import type { Change } from './changes.ts'
-import { changes, readChange } from './changes.ts'
+import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { ask, Refused, signerNow } from '../shared/session.ts'
-import { plain } from '../shared/format.ts'
-import { timed } from '../submit/timestamps.ts'
 import { draftBody } from '../submit/parsed-draft.ts'
+import { timed } from '../submit/timestamps.ts'
+import { changes, readChange, type Change } from './changes.ts'
 
 export function AlterForm({
   job,

@@ -4,12 +4,36 @@ import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
 
 /** Those of protocol/rules/jobs/request.ts. */
 export type Verb =
-  | 'hold' | 'release' | 'alter' | 'signal' | 'suspend' | 'resume' | 'requeue' | 'move' | 'cancel'
+  | 'hold'
+  | 'release'
+  | 'alter'
+  | 'signal'
+  | 'suspend'
+  | 'resume'
+  | 'requeue'
+  | 'move'
+  | 'cancel'
 
 /** Those of the same file, the usual ones first. */
 export const signals: readonly string[] = [
-  'TERM', 'INT', 'HUP', 'USR1', 'USR2', 'QUIT', 'KILL', 'STOP', 'CONT', 'ABRT', 'ALRM', 'PIPE',
-  'PWR', 'TSTP', 'URG', 'WINCH', 'XCPU', 'XFSZ',
+  'TERM',
+  'INT',
+  'HUP',
+  'USR1',
+  'USR2',
+  'QUIT',
+  'KILL',
+  'STOP',
+  'CONT',
+  'ABRT',
+  'ALRM',
+  'PIPE',
+  'PWR',
+  'TSTP',
+  'URG',
+  'WINCH',
+  'XCPU',
+  'XFSZ',
 ]
 
 /** In the order in which they are shown. */
@@ -23,11 +47,15 @@ export function ordersFor(
   const runs = tasks.running > 0
   const isStopped = detail?.taskRows.some((row) => row.state === 'suspended') === true
   const verbs: readonly (readonly [Verb, boolean])[] = [
-    ['release', isHeld], ['hold', waits], ['resume', isStopped], ['suspend', runs && !isStopped],
+    ['release', isHeld],
+    ['hold', waits],
+    ['resume', isStopped],
+    ['suspend', runs && !isStopped],
     ['requeue', runs || tasks.queued > 0],
     ['move', runs || tasks.queued > 0],
     // This one has to be told more, of one job.
-    ['signal', detail !== undefined && runs], ['cancel', true],
+    ['signal', detail !== undefined && runs],
+    ['cancel', true],
   ]
   return verbs.filter(([, fits]) => fits).map(([verb]) => verb)
 }

@@ -6,25 +6,34 @@ import { commandWord } from '../shared/shell-quote.ts'
 /** Which task's log is shown when none is named: the first that failed, else the first. */
 export function logTask({ taskRows, tasks }: JobDetail, asked: string | null): string {
   const first = taskRows.find(({ state }) => state === 'failed') ?? taskRows[0]
-  return tasks.total === 1 ? '' : asked ?? String(first?.task ?? 0)
+  return tasks.total === 1 ? '' : (asked ?? String(first?.task ?? 0))
 }
 
 const endedStates: readonly string[] = ['done', 'failed', 'cancelled']
 
 export function jobCommand(job: JobDetail, tab: string, query: URLSearchParams): string {
   switch (tab) {
-    case 'why': return `gridnode why ${job.job}`
-    case 'results': return `gridnode fetch ${job.job}`
-    case 'script': return `gridnode status --json ${job.job} | jq -r .script`
+    case 'why':
+      return `gridnode why ${job.job}`
+    case 'results':
+      return `gridnode fetch ${job.job}`
+    case 'script':
+      return `gridnode status --json ${job.job} | jq -r .script`
     case 'log': {
       const task = logTask(job, query.get('task'))
       const row = job.taskRows.find((one) => String(one.task) === task)
       const isOver = job.endedEpochMs !== undefined || (row && endedStates.includes(row.state))
       // Where both are shown, an error is what one looks for.
       const isError = ['stderr', 'both'].includes(query.get('stream') ?? '')
-      return ['gridnode logs', ...(task === '' ? [] : [`--task ${commandWord(task)}`]),
-        ...(isError ? ['--stream stderr'] : []), ...(isOver ? [] : ['--follow']), job.job].join(' ')
+      return [
+        'gridnode logs',
+        ...(task === '' ? [] : [`--task ${commandWord(task)}`]),
+        ...(isError ? ['--stream stderr'] : []),
+        ...(isOver ? [] : ['--follow']),
+        job.job,
+      ].join(' ')
     }
-    default: return `gridnode status ${job.job}`
+    default:
+      return `gridnode status ${job.job}`
   }
 }

@@ -6,12 +6,12 @@
 
 import type { ChangedJobs } from '../../../http/api/console.ts'
 import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
-import { wishedEnds, constraintEnd } from './watched-jobs.ts'
-import { endWords } from './task-text.ts'
 import { onNews } from '../shared/live.ts'
 import { linkTo } from '../shared/route.ts'
 import { ask, Refused } from '../shared/session.ts'
 import { isConcerned } from '../shared/while-visible.ts'
+import { endWords } from './task-text.ts'
+import { constraintEnd, wishedEnds } from './watched-jobs.ts'
 
 /** A page that is not seen gets no news. */
 const lookMs = 15_000
@@ -23,14 +23,16 @@ export async function tellEnds(): Promise<void> {
   if (isLooking) return
   isLooking = true
   try {
-    await navigator.locks.request(`gridnode ends ${new URL('.', location.href).pathname}`,
+    await navigator.locks.request(
+      `gridnode ends ${new URL('.', location.href).pathname}`,
       async () => {
         for (let changed: ChangedJobs | undefined; wishedEnds().length > 0;) {
           const concerned = wishedEnds().filter((job) => isConcerned(`v1/jobs/${job}`, changed))
           for (const job of concerned) await look(job)
           changed = await news()
         }
-      })
+      },
+    )
   } finally {
     isLooking = false
   }

@@ -18,7 +18,8 @@ export function stepsFrom({ taskRows, tasks }: JobDetail, task: number): Steps {
   const at = failed.indexOf(task)
   const all = failed.length < tasks.failed ? `the first ${failed.length}` : grouped(tasks.failed)
   return {
-    ...(before !== undefined && { before }), ...(after !== undefined && { after }),
+    ...(before !== undefined && { before }),
+    ...(after !== undefined && { after }),
     words: at < 0 ? `${grouped(tasks.failed)} failed` : `failed ${at + 1} of ${all}`,
   }
 }

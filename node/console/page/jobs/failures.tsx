@@ -1,10 +1,10 @@
 // Shows on a job's first screen why its tasks failed: each cause with the end of the log.
 
-import type { FailureGroup, JobDetail } from '../../../http/api/jobs.ts'
 import { exitCodeAdvice } from '../../../../protocol/rules/jobs/task-reason.ts'
+import type { FailureGroup, JobDetail } from '../../../http/api/jobs.ts'
+import { plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { linkTo } from '../shared/route.ts'
-import { plain, plural } from '../shared/format.ts'
 import { taskWords } from './task-text.ts'
 
 const groupsMax = 3

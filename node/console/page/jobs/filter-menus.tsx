@@ -1,12 +1,11 @@
 // Menus that write the words by which jobs are looked for.
 
 import type { JobValues } from '../../../http/api/console.ts'
-import type { Field } from './filter-syntax.ts'
-import { states, withWord, wordOf } from './filter-syntax.ts'
+import { grouped } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
 import { withQuery } from '../shared/route.ts'
-import { grouped } from '../shared/format.ts'
+import { states, withWord, wordOf, type Field } from './filter-syntax.ts'
 
 const everyMs = 60_000
 

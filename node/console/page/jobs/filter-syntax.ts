@@ -6,7 +6,14 @@ import { commandWord } from '../shared/shell-quote.ts'
 
 /** Those of `jobStates`. */
 export const states = [
-  'waiting', 'held', 'auctioning', 'active', 'done', 'failed', 'cancelled', 'expired',
+  'waiting',
+  'held',
+  'auctioning',
+  'active',
+  'done',
+  'failed',
+  'cancelled',
+  'expired',
 ] as const satisfies readonly JobStateName[]
 const fields = ['state', 'site', 'queue', 'project', 'name', 'user'] as const
 export type Field = (typeof fields)[number]
@@ -27,8 +34,8 @@ export function readWords(text: string): Read {
   const rest = text.replace(words, (_, before: string, not: string, name: string, said: string) => {
     const field = name.toLowerCase()
     const typed = said.replaceAll('"', '')
-    const value = field === 'state' ? statesLike(typed) : field === 'site' ? typed.toLowerCase()
-      : typed
+    const value =
+      field === 'state' ? statesLike(typed) : field === 'site' ? typed.toLowerCase() : typed
     if (value !== '') asked[not + field] = [asked[not + field], value].filter(Boolean).join()
     else if (typed !== '') wrong = `${not}${field}: expected ${states.join(', ')}`
     return before
@@ -39,7 +46,10 @@ export function readWords(text: string): Read {
 
 /** `fa` is `failed`, so that one sees something while one types. */
 function statesLike(typed: string): string {
-  const parts = typed.toLowerCase().split(',').filter((part) => part !== '')
+  const parts = typed
+    .toLowerCase()
+    .split(',')
+    .filter((part) => part !== '')
   return states.filter((state) => parts.some((part) => state.startsWith(part))).join()
 }
 
@@ -51,13 +61,17 @@ export function wordOf(text: string, field: Field): string {
 /** The text with another value for a field; '' takes it out. */
 export function withWord(text: string, field: Field, value: string): string {
   const rest = text.replace(words, (word, _, not: string, name: string) =>
-    not === '' && name.toLowerCase() === field ? '' : word)
+    not === '' && name.toLowerCase() === field ? '' : word,
+  )
   const word = value === '' ? '' : `${field}:${/\s/.test(value) ? `"${value}"` : value}`
   return `${rest.trim()} ${word}`.trim()
 }
 
 const kinds: Readonly<Record<string, string>> = {
-  open: '--open', failed: '--state failed', done: '--state done', cancelled: '--state cancelled',
+  open: '--open',
+  failed: '--state failed',
+  done: '--state done',
+  cancelled: '--state cancelled',
 }
 
 /**
@@ -65,7 +79,11 @@ const kinds: Readonly<Record<string, string>> = {
  *
  * @param asked parameters of `v1/view/jobs`
  */
-export function listCommand({ kind, asked: { like = '', ...asked }, user }: {
+export function listCommand({
+  kind,
+  asked: { like = '', ...asked },
+  user,
+}: {
   readonly kind: string
   readonly asked: Readonly<Record<string, string>>
   /** '' for everybody. */
@@ -73,10 +91,14 @@ export function listCommand({ kind, asked: { like = '', ...asked }, user }: {
 }): string | undefined {
   const part = like === '' || /[*?]/.test(like) ? like : `*${like}*`
   const given = { ...(part !== '' && { name: part }), ...asked }
-  const hasTwo = (kind !== '' && 'state' in asked) || (part !== '' && 'name' in asked)
-    || (user !== '' && 'user' in asked)
-  const isSaid = Object.entries(asked).every(([name, value]) => !name.startsWith('-')
-    && !value.includes(',') && (name !== 'user' || !/[*?]/.test(value)))
+  const hasTwo =
+    (kind !== '' && 'state' in asked) ||
+    (part !== '' && 'name' in asked) ||
+    (user !== '' && 'user' in asked)
+  const isSaid = Object.entries(asked).every(
+    ([name, value]) =>
+      !name.startsWith('-') && !value.includes(',') && (name !== 'user' || !/[*?]/.test(value)),
+  )
   if (hasTwo || !isSaid) return undefined
   return [
     'gridnode status',

@@ -3,16 +3,14 @@
 
 import { useRef, useState } from 'preact/hooks'
 import type { JobDetail, JobSummary } from '../../../http/api/jobs.ts'
-import { AlterForm } from './alter-form.tsx'
-import { AskForm, namesOf } from './request-form.tsx'
-import type { Verb } from './available-actions.ts'
-import { ordersFor } from './available-actions.ts'
-import type { Shown } from '../shared/html.ts'
-import type { Constraint } from './job-requests.ts'
-import { order } from './job-requests.ts'
 import { Refusal } from '../shared/components.tsx'
-import { Refused } from '../shared/session.ts'
 import { plain, plural } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
+import { Refused } from '../shared/session.ts'
+import { AlterForm } from './alter-form.tsx'
+import { ordersFor, type Verb } from './available-actions.ts'
+import { order, type Constraint } from './job-requests.ts'
+import { AskForm, namesOf } from './request-form.tsx'
 
 const words: Readonly<Record<Verb, string>> = {
   hold: 'Hold',
@@ -38,7 +36,12 @@ export function JobOrders({ job, tasks = '' }: { job: JobDetail; tasks?: string 
   const constraint = tasks === '' ? {} : { tasks }
   if (fitting.length === 0) return <span />
   return (
-    <Orders jobs={[job]} wish={constraint} verbs={fitting} alterable={tasks === '' ? job : undefined} />
+    <Orders
+      jobs={[job]}
+      wish={constraint}
+      verbs={fitting}
+      alterable={tasks === '' ? job : undefined}
+    />
   )
 }
 
@@ -132,7 +135,11 @@ function Orders({
 }
 
 /** One after another; those that refuse are named. */
-async function giveAll(jobs: readonly JobSummary[], verb: Verb, constraint: Constraint): Promise<Said> {
+async function giveAll(
+  jobs: readonly JobSummary[],
+  verb: Verb,
+  constraint: Constraint,
+): Promise<Said> {
   const refused: string[] = []
   let [done, detail, code] = [0, '', '']
   for (const job of jobs) {

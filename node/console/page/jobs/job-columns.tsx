@@ -2,13 +2,12 @@
 
 import { useState } from 'preact/hooks'
 import type { JobSummary } from '../../../http/api/jobs.ts'
-import { choiceOf, choose, isExact } from '../shared/preferences.ts'
+import { Ago, JobState, Money, type Column } from '../shared/components.tsx'
+import { plain } from '../shared/format.ts'
 import type { Inside, Shown } from '../shared/html.ts'
-import type { Column } from '../shared/components.tsx'
-import { Ago, JobState, Money } from '../shared/components.tsx'
+import { choiceOf, choose, isExact } from '../shared/preferences.ts'
 import { linkTo } from '../shared/route.ts'
 import { TaskBar } from './task-bar.tsx'
-import { plain } from '../shared/format.ts'
 
 // Stored preferences contain this name and the column titles, so neither may change.
 const setting = 'job columns'

@@ -1,10 +1,9 @@
 // What a job costs, and at which sites: what it has spent, what is held for it, and where.
 
 import type { ContractRow, JobDetail } from '../../../http/api/jobs.ts'
-import type { Shown } from '../shared/html.ts'
-import type { Column } from '../shared/components.tsx'
-import { Money, Table } from '../shared/components.tsx'
+import { Money, Table, type Column } from '../shared/components.tsx'
 import { grouped, plain, roughly } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
 
 const columns: readonly Column<ContractRow>[] = [
   { title: 'site', cell: ({ site }) => <b>{site}</b> },

@@ -1,10 +1,9 @@
 // What was asked of a job after it was handed in, by whom, and what its sites answered.
 
 import type { AskedRow, JobDetail } from '../../../http/api/jobs.ts'
-import type { Shown } from '../shared/html.ts'
-import type { Column } from '../shared/components.tsx'
-import { Ago, Table } from '../shared/components.tsx'
+import { Ago, Table, type Column } from '../shared/components.tsx'
 import { plain, sentence } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
 
 const columnsOf = (user: string): readonly Column<AskedRow>[] => [
   { title: 'ago', number: true, cell: ({ epochMs }) => <Ago at={epochMs} /> },

@@ -2,16 +2,15 @@
 // write and what they left.
 
 import type { JobDetail } from '../../../http/api/jobs.ts'
+import { Ago, Command, JobState, ReadOut, Refusal } from '../shared/components.tsx'
+import { age, clockText, noteText, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
+import { later } from '../shared/lazy-page.tsx'
+import { useAnswer } from '../shared/live.ts'
+import { linkTo, type Place } from '../shared/route.ts'
 import { jobCommand } from './commands.ts'
 import { JobMoney } from './job-cost.tsx'
 import { JobTasks } from './job-tasks.tsx'
-import { later } from '../shared/lazy-page.tsx'
-import { useAnswer } from '../shared/live.ts'
-import { Ago, Command, JobState, ReadOut, Refusal } from '../shared/components.tsx'
-import type { Place } from '../shared/route.ts'
-import { linkTo } from '../shared/route.ts'
-import { age, clockText, noteText, plain } from '../shared/format.ts'
 
 const JobOrders = later('JobOrders', () => import('./job-actions.tsx'))
 const JobActs = later('JobActs', () => import('./job-history.tsx'))

@@ -1,26 +1,24 @@
 // How the tasks of a job are: counts, a map in which nothing hides, what is wrong, and what was
 // used and spent.
 
-import type { TaskMap } from '../../../http/api/console.ts'
-import type { JobDetail, TaskRow, TasksPage } from '../../../http/api/jobs.ts'
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
 import { outputsText } from '../../../../protocol/rules/jobs/output-names.ts'
 import { unreturnedWarnings } from '../../../../protocol/rules/jobs/unreturned-text.ts'
+import type { TaskMap } from '../../../http/api/console.ts'
+import type { JobDetail, TaskRow, TasksPage } from '../../../http/api/jobs.ts'
+import { Ago, Refusal, StateMark, Table, Typed, type Column } from '../shared/components.tsx'
+import { clockText, grouped, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
-import { memoryText } from './memory-text.ts'
-import { MoneyLine } from './job-cost.tsx'
-import { FailedAgain } from './resubmit-failed.tsx'
-import { Failures } from './failures.tsx'
-import { ObstacleAdvice } from './obstacle.tsx'
 import { later } from '../shared/lazy-page.tsx'
 import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/components.tsx'
-import { Ago, Refusal, StateMark, Table, Typed } from '../shared/components.tsx'
-import type { Place } from '../shared/route.ts'
-import { linkTo, withQuery } from '../shared/route.ts'
+import { linkTo, withQuery, type Place } from '../shared/route.ts'
+import { Failures } from './failures.tsx'
+import { MoneyLine } from './job-cost.tsx'
+import { memoryText } from './memory-text.ts'
+import { ObstacleAdvice } from './obstacle.tsx'
+import { FailedAgain } from './resubmit-failed.tsx'
 import { TaskFields } from './task-fields.tsx'
 import { causesOf, taskWords } from './task-text.ts'
-import { clockText, grouped, plain } from '../shared/format.ts'
 
 const JobOrders = later('JobOrders', () => import('./job-actions.tsx'))
 

@@ -9,7 +9,7 @@ const spare = 1.25
 
 /** Said only where it would make a difference. */
 export function memoryText(peakBytes: number, askedMib: number): string {
-  const enough = Math.ceil(peakBytes * spare / mib / stepMib) * stepMib
+  const enough = Math.ceil((peakBytes * spare) / mib / stepMib) * stepMib
   const advice = enough <= askedMib * 0.75 ? `: ${formatBytes(enough * mib)} would have done` : ''
   return `at most ${formatBytes(peakBytes)} of ${formatBytes(askedMib * mib)} of memory${advice}`
 }

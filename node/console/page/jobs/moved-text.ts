@@ -10,12 +10,15 @@ export function movedText(jobs: readonly JobSummary[]): string {
   const sites = [...new Set(jobs.flatMap((job) => job.sites))]
   const where = sites.length > 0 && sites.length <= 3 ? ` at ${sites.join(' and ')}` : ''
   return [
-    runs === 1 && `1 task runs${where}: it is ended and starts again elsewhere. What it used is `
-      + 'charged.',
-    runs > 1 && `${grouped(runs)} tasks run${where}: they are ended and start again elsewhere. `
-      + 'What they used is charged.',
-    queued > 0 && `${plural(queued, 'task')} in queues there ${queued === 1 ? 'leaves' : 'leave'} `
-      + 'them.',
+    runs === 1 &&
+      `1 task runs${where}: it is ended and starts again elsewhere. What it used is ` + 'charged.',
+    runs > 1 &&
+      `${grouped(runs)} tasks run${where}: they are ended and start again elsewhere. ` +
+        'What they used is charged.',
+    queued > 0 &&
+      `${plural(queued, 'task')} in queues there ${queued === 1 ? 'leaves' : 'leave'} ` + 'them.',
     waits > 0 && `${plural(waits, 'task')} that no site has yet will go elsewhere, too.`,
-  ].filter((sentence) => sentence !== false).join(' ')
+  ]
+    .filter((sentence) => sentence !== false)
+    .join(' ')
 }

@@ -3,9 +3,9 @@
 
 import { useState } from 'preact/hooks'
 import type { JobSummary } from '../../../http/api/jobs.ts'
-import { wishedEnds, constraintEnd } from './watched-jobs.ts'
-import { tellEnds } from './ended-jobs.ts'
 import type { Shown } from '../shared/html.ts'
+import { tellEnds } from './ended-jobs.ts'
+import { constraintEnd, wishedEnds } from './watched-jobs.ts'
 
 export function TellEnd({ job: { job } }: { job: JobSummary }): Shown {
   const [isWished, setWished] = useState(wishedEnds().includes(job))

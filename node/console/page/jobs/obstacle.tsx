@@ -1,10 +1,10 @@
 // Tells the owner of a job that no known site can run what to change, and offers a smaller request.
 
-import type { JobDetail } from '../../../http/api/jobs.ts'
 import { amountText } from '../../../../protocol/rules/jobs/shortfall.ts'
+import type { JobDetail } from '../../../http/api/jobs.ts'
+import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { linkTo } from '../shared/route.ts'
-import { plain } from '../shared/format.ts'
 import { smallerRequest } from './resubmit-tasks.ts'
 
 export function ObstacleAdvice({ job }: { job: JobDetail }): Shown {

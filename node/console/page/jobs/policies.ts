@@ -17,16 +17,22 @@ export interface PolicyRow {
 /** The job's own first; empty where every policy would have come to the same. */
 export function policyRows({ policy, rows, otherPolicies = [] }: Round): readonly PolicyRow[] {
   if (otherPolicies.length === 0) return []
-  const own = rows.filter(({ awardedTasks = 0 }) => awardedTasks > 0)
+  const own = rows
+    .filter(({ awardedTasks = 0 }) => awardedTasks > 0)
     .map(({ site, awardedTasks = 0 }) => ({ site, tasks: awardedTasks }))
   return [{ policy, sites: own }, ...otherPolicies].map((one, index) => {
-    const bids = one.sites.map(({ site, tasks }) =>
-      ({ tasks, bid: rows.find((row) => row.site === site) }))
+    const bids = one.sites.map(({ site, tasks }) => ({
+      tasks,
+      bid: rows.find((row) => row.site === site),
+    }))
     const prices = bids.map(({ tasks, bid }) =>
-      bid?.taskPrice === undefined ? undefined : BigInt(bid.taskPrice) * BigInt(tasks))
+      bid?.taskPrice === undefined ? undefined : BigInt(bid.taskPrice) * BigInt(tasks),
+    )
     const times = bids.map(({ bid }) => bid?.completionInSeconds)
     return {
-      policy: one.policy, isOwn: index === 0, sites: one.sites,
+      policy: one.policy,
+      isOwn: index === 0,
+      sites: one.sites,
       ...(!prices.includes(undefined) && {
         price: String(prices.reduce<bigint>((sum, price) => sum + price!, 0n)),
       }),

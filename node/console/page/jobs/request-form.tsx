@@ -1,11 +1,11 @@
 // What `gridnode move` and `gridnode signal` have to be told.
 
 import type { JobSummary } from '../../../http/api/jobs.ts'
+import { plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { ordersFor, signals } from './available-actions.ts'
-import { movedText } from './moved-text.ts'
 import type { Constraint } from './job-requests.ts'
-import { plain, plural } from '../shared/format.ts'
+import { movedText } from './moved-text.ts'
 
 const namesMax = 10
 

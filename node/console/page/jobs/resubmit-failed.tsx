@@ -2,15 +2,15 @@
 // for that, or with more time what reached its walltime.
 
 import { useState } from 'preact/hooks'
-import type { JobDetail, TaskRow, TasksPage } from '../../../http/api/jobs.ts'
 import { formatBytes, formatDuration } from '../../../../protocol/base/units.ts'
-import { againQuery, isForMemory, longerQuery, peakOf } from './resubmit-tasks.ts'
-import { moreMemoryMib } from './memory-text.ts'
-import type { Shown } from '../shared/html.ts'
+import type { JobDetail, TaskRow, TasksPage } from '../../../http/api/jobs.ts'
 import { Refusal } from '../shared/components.tsx'
+import { grouped } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
 import { linkTo, withQuery } from '../shared/route.ts'
 import { ask, Refused } from '../shared/session.ts'
-import { grouped } from '../shared/format.ts'
+import { moreMemoryMib } from './memory-text.ts'
+import { againQuery, isForMemory, longerQuery, peakOf } from './resubmit-tasks.ts'
 
 /** The site gives no more rows at once, and no more of such answers are asked for. */
 const [rowsMax, pagesMax] = [200, 100]

@@ -1,9 +1,9 @@
 // Which tasks are handed in again after they have failed, and with how much memory.
 
-import type { JobDetail, TaskRow } from '../../../http/api/jobs.ts'
 import { formatRanges, rangesOf } from '../../../../protocol/base/ranges.ts'
 import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
 import type { Obstacle } from '../../../../protocol/rules/jobs/wait-reason.ts'
+import type { JobDetail, TaskRow } from '../../../http/api/jobs.ts'
 import { moreMemoryMib } from './memory-text.ts'
 
 export function isForMemory(task: Pick<TaskRow, 'state' | 'reason' | 'detail'>): boolean {
@@ -13,37 +13,46 @@ export function isForMemory(task: Pick<TaskRow, 'state' | 'reason' | 'detail'>):
 /** For the address of the form, which is filled with what these tasks were. */
 export function againQuery(
   { job, tasks, memoryMib }: Pick<JobDetail, 'job' | 'tasks' | 'memoryMib'>,
-  rows: readonly TaskRow[], hasMore: boolean,
+  rows: readonly TaskRow[],
+  hasMore: boolean,
 ): { readonly again: string; readonly tasks: string; readonly memory: string } {
   return {
-    again: job, tasks: tasks.total > 1 ? formatRanges(rangesOf(rows.map(({ task }) => task))) : '',
+    again: job,
+    tasks: tasks.total > 1 ? formatRanges(rangesOf(rows.map(({ task }) => task))) : '',
     memory: hasMore ? `${moreMemoryMib(peakOf(rows), memoryMib)}MiB` : '',
   }
 }
 
 /** For tasks that were killed at their time limit: the same tasks with twice the walltime. */
 export function longerQuery(
-  job: Pick<JobDetail, 'job' | 'tasks' | 'memoryMib' | 'walltimeSeconds'>, rows: readonly TaskRow[],
+  job: Pick<JobDetail, 'job' | 'tasks' | 'memoryMib' | 'walltimeSeconds'>,
+  rows: readonly TaskRow[],
 ): Readonly<Record<string, string>> {
   return { ...againQuery(job, rows, false), walltime: durationOption(2 * job.walltimeSeconds) }
 }
 
 /** The option of the form that removes an obstacle; undefined if no smaller request does. */
-export function smallerRequest({ reason, most }: Obstacle): {
-  readonly option: 'cores' | 'memory' | 'gpus' | 'walltime'
-  readonly most: number
-  readonly value: string
-} | undefined {
+export function smallerRequest({ reason, most }: Obstacle):
+  | {
+      readonly option: 'cores' | 'memory' | 'gpus' | 'walltime'
+      readonly most: number
+      readonly value: string
+    }
+  | undefined {
   if (most === undefined) return undefined
   if (reason === 'memory') return { option: reason, most, value: `${most}MiB` }
   if (reason === 'walltime') return { option: reason, most, value: durationOption(most) }
-  return reason === 'cores' || reason === 'gpus' ? { option: reason, most, value: String(most) }
+  return reason === 'cores' || reason === 'gpus'
+    ? { option: reason, most, value: String(most) }
     : undefined
 }
 
 function durationOption(seconds: number): string {
-  return seconds % 3_600 === 0 ? `${seconds / 3_600}h`
-    : seconds % 60 === 0 ? `${seconds / 60}m` : `${seconds}s`
+  return seconds % 3_600 === 0
+    ? `${seconds / 3_600}h`
+    : seconds % 60 === 0
+      ? `${seconds / 60}m`
+      : `${seconds}s`
 }
 
 export function peakOf(rows: readonly TaskRow[]): number {

@@ -2,12 +2,12 @@
 // else is only saved.
 
 import { useEffect, useState } from 'preact/hooks'
-import type { ResultFile } from '../../../http/api/jobs.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
-import type { Shown } from '../shared/html.ts'
+import type { ResultFile } from '../../../http/api/jobs.ts'
 import { Refusal } from '../shared/components.tsx'
-import { askBytes, Refused } from '../shared/session.ts'
 import { plain } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
+import { askBytes, Refused } from '../shared/session.ts'
 
 const textBytesMax = 256 * 1024
 const pictureBytesMax = 20 * 1024 * 1024

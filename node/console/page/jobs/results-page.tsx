@@ -1,18 +1,16 @@
 // What a job has left: its files with their sizes, to be looked at and saved.
 
 import { useState } from 'preact/hooks'
+import { formatBytes } from '../../../../protocol/base/units.ts'
 import type { ResultsPage } from '../../../http/api/console.ts'
 import type { JobDetail, ResultFile } from '../../../http/api/jobs.ts'
-import { formatBytes } from '../../../../protocol/base/units.ts'
+import { Refusal, Table, Typed, type Column } from '../shared/components.tsx'
+import { plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/components.tsx'
-import { Refusal, Table, Typed } from '../shared/components.tsx'
-import type { Place } from '../shared/route.ts'
-import { linkTo, withQuery } from '../shared/route.ts'
-import { ResultView } from './result-view.tsx'
+import { linkTo, withQuery, type Place } from '../shared/route.ts'
 import { download, Refused } from '../shared/session.ts'
-import { plain, plural } from '../shared/format.ts'
+import { ResultView } from './result-view.tsx'
 
 export function Results({ job, query }: { job: JobDetail; query: Place['query'] }): Shown {
   const from = Number(query.get('from') ?? 0) || ''

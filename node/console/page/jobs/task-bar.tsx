@@ -1,8 +1,8 @@
 // How far the tasks of a job are, in a row of a table: in numbers, and as a short bar.
 
 import type { TaskCounts } from '../../../http/api/jobs.ts'
-import type { Shown } from '../shared/html.ts'
 import { grouped, signs } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
 
 const width = 80
 

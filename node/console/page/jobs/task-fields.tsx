@@ -3,8 +3,8 @@
 
 import { useRef } from 'preact/hooks'
 import type { TaskMap } from '../../../http/api/console.ts'
-import type { Shown } from '../shared/html.ts'
 import { plural, signs } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
 
 /** A full field is done and an empty one waits, so that the others catch the eye. */
 const unsigned: readonly string[] = ['done', 'waiting']

@@ -2,15 +2,13 @@
 // site said in each round.
 
 import { useState } from 'preact/hooks'
-import type { JobDetail, WhyResponse, WhyRow } from '../../../http/api/jobs.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
-import type { PolicyRow } from './policies.ts'
-import { policyRows } from './policies.ts'
+import type { JobDetail, WhyResponse, WhyRow } from '../../../http/api/jobs.ts'
+import { Money, Refusal, Table, type Column } from '../shared/components.tsx'
+import { clockText, credits, plain, plural, sentence } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/components.tsx'
-import { Money, Refusal, Table } from '../shared/components.tsx'
-import { clockText, credits, plain, plural, sentence } from '../shared/format.ts'
+import { policyRows, type PolicyRow } from './policies.ts'
 import { answerOf } from './why-text.ts'
 
 type Round = WhyResponse['rounds'][number]

@@ -1,13 +1,13 @@
 // Of what a person gets mail for all jobs, and at which address.
 
 import { useState } from 'preact/hooks'
-import type { NoticesResponse } from '../../../http/api/users.ts'
 import type { NoticeKind } from '../../../../protocol/rules/jobs/constraints.ts'
+import type { NoticesResponse } from '../../../http/api/users.ts'
+import { Refusal, Typed } from '../shared/components.tsx'
+import { plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import { Refusal, Typed } from '../shared/components.tsx'
 import { ask, Refused } from '../shared/session.ts'
-import { plain } from '../shared/format.ts'
 
 const times: Readonly<Record<NoticeKind, string>> = {
   start: 'starts',

@@ -3,15 +3,14 @@
 
 import { useRef, useState } from 'preact/hooks'
 import type { AccountResponse, KeyRow } from '../../../http/api/users.ts'
-import { choiceOf, choose, showColors } from '../shared/preferences.ts'
+import { Command, Refusal, Table, type Column } from '../shared/components.tsx'
+import { clockText, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { hasKeys, turnKeys } from '../shared/keys.tsx'
 import { useAnswer } from '../shared/live.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
-import type { Column } from '../shared/components.tsx'
-import { Command, Refusal, Table } from '../shared/components.tsx'
+import { choiceOf, choose, showColors } from '../shared/preferences.ts'
 import { ask, Refused, signerNow } from '../shared/session.ts'
-import { clockText, plain } from '../shared/format.ts'
 import { UsualMail } from './mail-defaults.tsx'
 
 const hows: Readonly<Record<KeyRow['how'], string>> = {

@@ -4,11 +4,10 @@
 import type { InputHTMLAttributes } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import type { JobSummary } from '../../../http/api/jobs.ts'
+import { age, credits, hundredths, noteText, signs, wholeDate, type State } from './format.ts'
+import type { Inside, Shown } from './html.ts'
 import { isExact } from './preferences.ts'
 import type { Refused } from './session.ts'
-import type { Inside, Shown } from './html.ts'
-import type { State } from './format.ts'
-import { age, credits, hundredths, noteText, signs, wholeDate } from './format.ts'
 
 export function StateMark({ state, words }: { state: State; words?: string }): Shown {
   return (

@@ -1,14 +1,24 @@
 // How the page words numbers, times and states: as the command line does, by the reader's clock.
 
-import type { JobStateName, JobSummary, TaskRow } from '../../../http/api/jobs.ts'
 import { decimalCredits, formatCredits, formatDuration } from '../../../../protocol/base/units.ts'
+import type { JobStateName, JobSummary, TaskRow } from '../../../http/api/jobs.ts'
 
 export type State = JobStateName | TaskRow['state']
 
 /** A state never shows by its colour alone. */
 export const signs: Readonly<Record<State, string>> = {
-  waiting: '…', held: '‖', auctioning: '⚖', active: '▶', running: '▶', suspended: '‖',
-  queued: '…', returning: '↩', done: '✓', failed: '✕', cancelled: '○', expired: '⌛',
+  waiting: '…',
+  held: '‖',
+  auctioning: '⚖',
+  active: '▶',
+  running: '▶',
+  suspended: '‖',
+  queued: '…',
+  returning: '↩',
+  done: '✓',
+  failed: '✕',
+  cancelled: '○',
+  expired: '⌛',
 }
 
 let isExact = false
@@ -61,8 +71,10 @@ const two = (value: number): string => String(value).padStart(2, '0')
 /** `2026-11-20 11:51:43`, by the reader's clock. */
 export function wholeDate(epochMs: number): string {
   const at = new Date(epochMs)
-  return `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())} ${two(at.getHours())}:`
-    + `${two(at.getMinutes())}:${two(at.getSeconds())}`
+  return (
+    `${at.getFullYear()}-${two(at.getMonth() + 1)}-${two(at.getDate())} ${two(at.getHours())}:` +
+    `${two(at.getMinutes())}:${two(at.getSeconds())}`
+  )
 }
 
 /** `11:51` of today, else with the date. */
@@ -70,26 +82,33 @@ export function clockText(epochMs: number): string {
   const text = wholeDate(epochMs)
   if (isExact) return text
   return wholeDate(Date.now()).slice(0, 10) === text.slice(0, 10)
-    ? text.slice(11, 16) : text.slice(0, 16)
+    ? text.slice(11, 16)
+    : text.slice(0, 16)
 }
 
 /** A sentence of the node names moments in UTC; people read them by their own clock. */
 export function sentence(text: string): string {
   return plain(text).replace(/\b\d{4}-\d{2}-\d{2} \d{2}:\d{2}:\d{2}Z/g, (time) =>
-    clockText(Date.parse(time.replace(' ', 'T'))))
+    clockText(Date.parse(time.replace(' ', 'T'))),
+  )
 }
 
 /** A job's note, in which the job's counts of tasks have their digits grouped. */
 export function noteText({ note, tasks }: Pick<JobSummary, 'note' | 'tasks'>): string {
   const counts = new Set(Object.values(tasks).map(String))
-  return sentence(note.replace(/(?<=^| )\d{4,9}(?= )/g, (digits) =>
-    counts.has(digits) ? grouped(Number(digits)) : digits))
+  return sentence(
+    note.replace(/(?<=^| )\d{4,9}(?= )/g, (digits) =>
+      counts.has(digits) ? grouped(Number(digits)) : digits,
+    ),
+  )
 }
 
 const steering = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200e\u200f\u202a-\u202e\u2066-\u2069]/g
 
 /** Marks that would steer a terminal or turn the direction of a line are shown, not obeyed. */
 export function plain(text: string): string {
-  return text.replace(steering, (mark) =>
-    `‹${mark.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}›`)
+  return text.replace(
+    steering,
+    (mark) => `‹${mark.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}›`,
+  )
 }

@@ -1,8 +1,8 @@
 // Single keys, for those who like them: nothing needs them, and they can be switched off.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { choiceOf, choose, isExact } from './preferences.ts'
 import type { Shown } from './html.ts'
+import { choiceOf, choose, isExact } from './preferences.ts'
 
 const setting = 'single keys'
 const goMs = 1_500

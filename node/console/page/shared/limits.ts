@@ -23,6 +23,6 @@ export const usedOfTheirs = ({ balance, heldByUs, theyOweLimit }: Pair): Used =>
 
 /** `91 %`; of little `<1 %`. */
 export function percentText({ used, limit }: Used): string {
-  const percent = used * 100n / limit
+  const percent = (used * 100n) / limit
   return `${percent === 0n && used > 0n ? '<1' : percent} %`
 }

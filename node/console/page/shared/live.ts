@@ -48,7 +48,8 @@ export async function watchChanges({ at = '' }: SessionResponse): Promise<never>
   others.addEventListener('message', ({ data }) => hear(data as News))
   document.addEventListener('visibilitychange', () => hear(latest))
   return whileSeen(document, (signal) =>
-    navigator.locks.request(room, { signal }, () => askForChanges(signal)))
+    navigator.locks.request(room, { signal }, () => askForChanges(signal)),
+  )
 }
 
 async function askForChanges(signal: AbortSignal): Promise<never> {
@@ -62,8 +63,9 @@ async function askForChanges(signal: AbortSignal): Promise<never> {
       const wait = latest.at === '' ? '' : waitSeconds
       const question = { wait, since: latest.at, pages: await pagesSeen() }
       const askedMs = performance.now()
-      const { at, jobs } = await ask<ChangesResponse>(
-        withQuery('v1/view/changes', question), { signal })
+      const { at, jobs } = await ask<ChangesResponse>(withQuery('v1/view/changes', question), {
+        signal,
+      })
       tell({ at, since: latest.at, jobs, lostSinceEpochMs: 0 })
       failures = 0
       await sleep(restMs(performance.now() - askedMs), signal)
@@ -143,7 +145,9 @@ export function useLoss(): number {
  * @param more what else is asked by then, behind the path
  */
 export function useAnswer<Answer>(
-  path: string, everyMs = 0, more = (): string => '',
+  path: string,
+  everyMs = 0,
+  more = (): string => '',
 ): Answered<Answer> {
   const [answered, setAnswered] = useState<Answered<Answer> & { readonly path: string }>({ path })
   // Before the page is painted, so that the site answers meanwhile.
@@ -187,9 +191,12 @@ export function useAnswer<Answer>(
       else later = setTimeout(tellIfSeen, inMs)
     }
     listeners.add(follow)
-    const timer = everyMs > 0 ? setInterval(() => {
-      if (document.visibilityState === 'visible') tell()
-    }, everyMs) : undefined
+    const timer =
+      everyMs > 0
+        ? setInterval(() => {
+            if (document.visibilityState === 'visible') tell()
+          }, everyMs)
+        : undefined
     tell()
     return () => {
       stop.abort()

@@ -18,7 +18,8 @@ class Bytes extends Uint8Array<ArrayBuffer> {
     }
     if (encoding === 'latin1') return latin1
     const base64 = btoa(latin1)
-    return encoding === 'base64' ? base64
+    return encoding === 'base64'
+      ? base64
       : base64.replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '')
   }
 
@@ -56,8 +57,8 @@ function bytesFrom(text: string, encoding = 'utf8'): Bytes {
   if (encoding === 'hex') {
     return new Made((text.match(/../g) ?? []).map((pair) => Number.parseInt(pair, 16)))
   }
-  const latin1 = encoding === 'latin1' ? text
-    : binary(text.replaceAll('-', '+').replaceAll('_', '/'))
+  const latin1 =
+    encoding === 'latin1' ? text : binary(text.replaceAll('-', '+').replaceAll('_', '/'))
   const bytes = new Made(latin1.length)
   for (let at = 0; at < latin1.length; at++) bytes[at] = latin1.charCodeAt(at)
   return bytes
@@ -75,7 +76,8 @@ function binary(base64: string): string {
 export const buffer = {
   from(of: string | ArrayBuffer | ArrayLike<number>, second?: string | number, length?: number) {
     if (typeof of === 'string') return bytesFrom(of, second as string | undefined)
-    return of instanceof ArrayBuffer ? new Made(of, second as number | undefined, length)
+    return of instanceof ArrayBuffer
+      ? new Made(of, second as number | undefined, length)
       : new Made(of)
   },
   alloc: (length: number) => new Made(length),

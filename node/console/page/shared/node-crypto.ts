@@ -11,7 +11,7 @@ Object.assign(globalThis, { Buffer: buffer })
 type Part = Uint8Array | string
 type Form = 'hex' | 'buffer'
 
-const bytesOf = (part: Part): Uint8Array => typeof part === 'string' ? buffer.from(part) : part
+const bytesOf = (part: Part): Uint8Array => (typeof part === 'string' ? buffer.from(part) : part)
 const formed = (hash: Uint8Array, form?: Form) =>
   form === 'hex' ? buffer.from(hash).toString('hex') : buffer.from(hash)
 
@@ -41,7 +41,10 @@ const order = ed.Point.CURVE().n
 
 /** Rules 2 and 3 of protocol/base/crypto.ts: [S]B − [k]A is R, byte for byte. */
 export function verify(
-  _: null, message: Uint8Array, { bytes, negated }: Key, signature: Uint8Array,
+  _: null,
+  message: Uint8Array,
+  { bytes, negated }: Key,
+  signature: Uint8Array,
 ): boolean {
   const [r, s] = [signature.subarray(0, 32), numberOf(signature.subarray(32))]
   if (s >= order) return false
@@ -56,7 +59,7 @@ function numberOf(bytes: Uint8Array): bigint {
 }
 
 function neverSigns(): never {
-  throw new Error('this page signs with the browser\'s own key alone')
+  throw new Error("this page signs with the browser's own key alone")
 }
 
 export { neverSigns as createPrivateKey, neverSigns as sign }

@@ -14,14 +14,22 @@ export function canonical(value: Value): string {
   if (typeof value !== 'object') return JSON.stringify(value)
   if (Array.isArray(value)) return `[${(value as readonly Value[]).map(canonical).join(',')}]`
   const members = value as { readonly [key: string]: Value }
-  return `{${Object.keys(members).sort().map((key) =>
-    `${JSON.stringify(key)}:${canonical(members[key]!)}`).join(',')}}`
+  return `{${Object.keys(members)
+    .sort()
+    .map((key) => `${JSON.stringify(key)}:${canonical(members[key]!)}`)
+    .join(',')}}`
 }
 
 /** `id` is the hash of what is signed. */
 export async function signedNote(
-  kind: 'request' | 'job', body: Value, { user, key }: {
-    readonly user: string; readonly key: BrowserKey
+  kind: 'request' | 'job',
+  body: Value,
+  {
+    user,
+    key,
+  }: {
+    readonly user: string
+    readonly key: BrowserKey
   },
 ): Promise<{ readonly note: string; readonly id: string }> {
   const text = `gridnode/v1/${kind}\n${canonical(body)}\n`

@@ -9,8 +9,11 @@ const chosen = new Map<string, string>()
 
 /** '' where nothing was chosen. */
 export function choiceOf(name: string): string {
-  return chosen.get(name) ?? (whoNow()?.choices
-    ? whoNow()!.choices![name] : localStorage.getItem(`gridnode ${name}`)) ?? ''
+  return (
+    chosen.get(name) ??
+    (whoNow()?.choices ? whoNow()!.choices![name] : localStorage.getItem(`gridnode ${name}`)) ??
+    ''
+  )
 }
 
 /** '' takes a choice back. */

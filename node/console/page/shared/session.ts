@@ -3,12 +3,11 @@
 // Invariants: the private key cannot be taken out of the browser. The session is in this page's
 // memory alone. The code of a link leaves the address bar before anything else happens.
 
+import { sessionText } from '../../../../protocol/rules/jobs/users/session-text.ts'
 import type { DoorResponse, SessionResponse, TicketResponse } from '../../../http/api/console.ts'
 import type { ApiError } from '../../../http/api/jobs.ts'
-import { sessionText } from '../../../../protocol/rules/jobs/users/session-text.ts'
-import type { BrowserKey } from './notes.ts'
-import { hex } from './notes.ts'
 import { idleSeconds } from './idle.ts'
+import { hex, type BrowserKey } from './notes.ts'
 
 export class Refused extends Error {
   override readonly name = 'Refused'
@@ -33,7 +32,10 @@ export const whoNow = (): SessionResponse | undefined => session
 
 /** What signs in this page: jobs, and requests about them. */
 export function signerNow(): {
-  readonly site: string; readonly user: string; readonly key: BrowserKey; readonly at: number
+  readonly site: string
+  readonly user: string
+  readonly key: BrowserKey
+  readonly at: number
 } {
   if (!door || !session || !ownKeyNow) throw new Refused('no_login', 'Log in first: gridnode open')
   return { site: door.site, user: session.user, key: ownKeyNow, at: Date.now() + aheadMs }
@@ -72,8 +74,10 @@ async function open(code: string): Promise<SessionResponse> {
   door = await send<DoorResponse>('v1/view/door')
   if (door.isOffline) throw new Refused('offline', '')
   if (!isSecureContext) {
-    throw new Refused('no_https', 'Browsers keep keys only for pages that come over https, or '
-      + 'from this very machine.')
+    throw new Refused(
+      'no_https',
+      'Browsers keep keys only for pages that come over https, or ' + 'from this very machine.',
+    )
   }
   const { site, nowEpochMs } = door
   aheadMs = nowEpochMs - Date.now()
@@ -94,9 +98,7 @@ async function open(code: string): Promise<SessionResponse> {
 }
 
 /** Asks the node; a session that has ended is opened again by the key. */
-export async function ask<Answer>(
-  path: string, options: Sent = {},
-): Promise<Answer> {
+export async function ask<Answer>(path: string, options: Sent = {}): Promise<Answer> {
   if (!session) await logIn()
   try {
     return await send<Answer>(path, options)
@@ -109,12 +111,14 @@ export async function ask<Answer>(
 
 /** The first bytes of an answer that is a file; the rest is not sent. */
 export async function askBytes(
-  path: string, bytesMax: number, signal: AbortSignal,
+  path: string,
+  bytesMax: number,
+  signal: AbortSignal,
 ): Promise<Uint8Array<ArrayBuffer>> {
   const { ticket } = await ask<TicketResponse>('v1/ticket', { body: { path }, signal })
   const answer = await fetch(`d/${ticket}/part`, { signal })
   if (!answer.ok || !answer.body) {
-    const { code, message } = (await answer.json() as ApiError).error
+    const { code, message } = ((await answer.json()) as ApiError).error
     throw new Refused(code, message)
   }
   const reader = answer.body.getReader()
@@ -149,14 +153,16 @@ export async function download(path: string, name: string): Promise<void> {
 }
 
 async function send<Answer>(
-  path: string, { body, text, bytes, signal }: Sent = {},
+  path: string,
+  { body, text, bytes, signal }: Sent = {},
 ): Promise<Answer> {
-  const content = body ? JSON.stringify(body) : text ?? bytes
+  const content = body ? JSON.stringify(body) : (text ?? bytes)
   const answer = await fetch(path, {
     method: bytes ? 'PUT' : content === undefined ? 'GET' : 'POST',
     headers: {
       ...(session && {
-        'x-gridnode-session': session.session, 'x-gridnode-idle': String(idleSeconds()),
+        'x-gridnode-session': session.session,
+        'x-gridnode-idle': String(idleSeconds()),
       }),
       ...(body && { 'content-type': 'application/json' }),
     },
@@ -172,10 +178,13 @@ async function send<Answer>(
 
 /** The node's refusals are JSON: this one comes from a web server before it. */
 function refusedByProxy(status: number): Refused {
-  return new Refused('proxy', status === 413
-    ? 'The web server before this site takes no files of that size. Its administrator sets '
-      + 'client_max_body_size, or what it is called there.'
-    : `The web server before this site answered ${status}. Its administrator has to look there.`)
+  return new Refused(
+    'proxy',
+    status === 413
+      ? 'The web server before this site takes no files of that size. Its administrator sets ' +
+          'client_max_body_size, or what it is called there.'
+      : `The web server before this site answered ${status}. Its administrator has to look there.`,
+  )
 }
 
 /** What is no JSON comes as bytes. */
@@ -191,13 +200,15 @@ async function ownKey(make: boolean): Promise<CryptoKeyPair | undefined> {
   request.onupgradeneeded = () => request.result.createObjectStore('keys')
   const store = await opened(request)
   const asked: IDBRequest<unknown> = store.transaction('keys').objectStore('keys').get('own')
-  const known = await opened(asked) as CryptoKeyPair | undefined
+  const known = (await opened(asked)) as CryptoKeyPair | undefined
   if (known || !make) return known
-  const made = await crypto.subtle.generateKey('Ed25519', false, ['sign', 'verify'])
-    .catch(() => {
-      throw new Refused('old_browser', 'This browser cannot make an Ed25519 key. Chrome 137, '
-        + 'Firefox 129 and Safari 17 can, and later ones.')
-    }) as CryptoKeyPair
+  const made = (await crypto.subtle.generateKey('Ed25519', false, ['sign', 'verify']).catch(() => {
+    throw new Refused(
+      'old_browser',
+      'This browser cannot make an Ed25519 key. Chrome 137, ' +
+        'Firefox 129 and Safari 17 can, and later ones.',
+    )
+  })) as CryptoKeyPair
   await opened(store.transaction('keys', 'readwrite').objectStore('keys').put(made, 'own'))
   return made
 }
@@ -218,7 +229,8 @@ function opened<Result>(request: IDBRequest<Result>): Promise<Result> {
 function browserName(): string {
   const said = navigator.userAgent
   const browser = ['Firefox', 'Edg', 'Chrome', 'Safari'].find((name) => said.includes(name))
-  const system = ['Android', 'iPhone', 'iPad', 'Linux', 'Windows', 'Mac']
-    .find((name) => said.includes(name))
-  return `${browser === 'Edg' ? 'Edge' : browser ?? 'a browser'} on ${system ?? 'its machine'}`
+  const system = ['Android', 'iPhone', 'iPad', 'Linux', 'Windows', 'Mac'].find((name) =>
+    said.includes(name),
+  )
+  return `${browser === 'Edg' ? 'Edge' : (browser ?? 'a browser')} on ${system ?? 'its machine'}`
 }

@@ -1,14 +1,12 @@
 // A table of which the page has all rows: sorted by the column that one chooses, shown a part at a
 // time, and saved whole. Order and part are in the address, so a page has one such table.
 
+import { Money, Table, type Column } from './components.tsx'
+import { grouped } from './format.ts'
 import type { Shown } from './html.ts'
-import type { Column } from './components.tsx'
-import { Money, Table } from './components.tsx'
 import { linkTo, usePlace } from './route.ts'
 import { saveCsv } from './save.ts'
-import type { Valued } from './sorted-rows.ts'
-import { rowsCsv, sortedRows } from './sorted-rows.ts'
-import { grouped } from './format.ts'
+import { rowsCsv, sortedRows, type Valued } from './sorted-rows.ts'
 
 export type SortedColumn<Row> = Column<Row> & Valued<Row>
 

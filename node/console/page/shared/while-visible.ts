@@ -46,7 +46,9 @@ interface Page {
 
 /** Begins `work` once the page is seen, and again when it was hidden meanwhile. */
 export async function whileSeen<Result>(
-  page: Page, work: (signal: AbortSignal) => Promise<Result>, signal?: AbortSignal,
+  page: Page,
+  work: (signal: AbortSignal) => Promise<Result>,
+  signal?: AbortSignal,
 ): Promise<Result> {
   for (;;) {
     const stop = new AbortController()

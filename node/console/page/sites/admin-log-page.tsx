@@ -2,15 +2,13 @@
 
 import { useState } from 'preact/hooks'
 import type { ActRow, ActsPage } from '../../../http/api/console.ts'
+import { Command, Refusal, Table, type Column } from '../shared/components.tsx'
+import { plain, wholeDate } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/components.tsx'
-import { Command, Refusal, Table } from '../shared/components.tsx'
-import type { PageProps } from '../shared/route.ts'
-import { linkTo, withQuery } from '../shared/route.ts'
+import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
 import { ask, Refused } from '../shared/session.ts'
-import { plain, wholeDate } from '../shared/format.ts'
 import { actsCsv } from './site-files.ts'
 
 const limit = 100

@@ -37,7 +37,16 @@ const [top, foot, nameHeight] = [12, 24, 17] as const
 const dayMs = 86_400_000
 const timesMax = { wide: 8, narrow: 3 } as const
 
-export function chartShape({ lines, most, fromMs, untilMs, stepMs, isNarrow, offsetMs, letters }: {
+export function chartShape({
+  lines,
+  most,
+  fromMs,
+  untilMs,
+  stepMs,
+  isNarrow,
+  offsetMs,
+  letters,
+}: {
   readonly lines: readonly ChartLine[]
   /** The top of the scale at the least. */
   readonly most: number
@@ -52,21 +61,44 @@ export function chartShape({ lines, most, fromMs, untilMs, stepMs, isNarrow, off
 }): ChartShape {
   const { width, height, left, end } = isNarrow ? narrow : wide
   const [right, bottom] = [width - Math.min(end, 40 + 9 * letters), height - foot]
-  const largest = roundUp(Math.max(most, ...lines.flatMap(({ points }) =>
-    points.map(({ value }) => value))))
-  const xOf = (epochMs: number): number => tenth(Math.min(right, Math.max(left,
-    left + (epochMs - fromMs) / Math.max(1, untilMs - fromMs) * (right - left))))
-  const yOf = (value: number): number => tenth(bottom - value / largest * (bottom - top))
-  const ends = apart(lines.map(({ points }) => yOf(points.at(-1)?.value ?? 0)), {
-    least: top, most: bottom,
-  })
+  const largest = roundUp(
+    Math.max(most, ...lines.flatMap(({ points }) => points.map(({ value }) => value))),
+  )
+  const xOf = (epochMs: number): number =>
+    tenth(
+      Math.min(
+        right,
+        Math.max(
+          left,
+          left + ((epochMs - fromMs) / Math.max(1, untilMs - fromMs)) * (right - left),
+        ),
+      ),
+    )
+  const yOf = (value: number): number => tenth(bottom - (value / largest) * (bottom - top))
+  const ends = apart(
+    lines.map(({ points }) => yOf(points.at(-1)?.value ?? 0)),
+    {
+      least: top,
+      most: bottom,
+    },
+  )
   return {
-    width, height, left, right, bottom, xOf,
-    lines: lines.map(({ name, points }, at) =>
-      ({ name, y: ends[at]!, path: linePath(points, { stepMs, xOf, yOf }) })),
+    width,
+    height,
+    left,
+    right,
+    bottom,
+    xOf,
+    lines: lines.map(({ name, points }, at) => ({
+      name,
+      y: ends[at]!,
+      path: linePath(points, { stepMs, xOf, yOf }),
+    })),
     values: [0, largest / 2, largest].map((value) => ({ value, y: yOf(value) })),
-    moments: timesOf(fromMs, untilMs, { offsetMs, most: timesMax[isNarrow ? 'narrow' : 'wide'] })
-      .map((epochMs) => ({ epochMs, x: xOf(epochMs) })),
+    moments: timesOf(fromMs, untilMs, {
+      offsetMs,
+      most: timesMax[isNarrow ? 'narrow' : 'wide'],
+    }).map((epochMs) => ({ epochMs, x: xOf(epochMs) })),
   }
 }
 
@@ -76,32 +108,47 @@ const tenth = (value: number): number => Math.round(value * 10) / 10
 export function roundUp(value: number): number {
   if (value <= 0) return 1
   const unit = 10 ** Math.floor(Math.log10(value))
-  return [1, 2, 4, 5, 8, 10].map((times) => Number((times * unit).toPrecision(2)))
+  return [1, 2, 4, 5, 8, 10]
+    .map((times) => Number((times * unit).toPrecision(2)))
     .find((one) => one >= value * 0.999_999)!
 }
 
 /** Where nothing is known the line has a gap; a point by itself is a dot. */
-function linePath(points: readonly ChartPoint[], { stepMs, xOf, yOf }: {
-  readonly stepMs: number; xOf(epochMs: number): number; yOf(value: number): number
-}): string {
+function linePath(
+  points: readonly ChartPoint[],
+  {
+    stepMs,
+    xOf,
+    yOf,
+  }: {
+    readonly stepMs: number
+    xOf(epochMs: number): number
+    yOf(value: number): number
+  },
+): string {
   let before = -Infinity
-  return points.map(({ epochMs, value }) => {
-    const isNext = epochMs - before <= 2 * stepMs
-    before = epochMs
-    return isNext ? `L${xOf(epochMs)} ${yOf(value)}` : `M${xOf(epochMs)} ${yOf(value)}h0`
-  }).join('')
+  return points
+    .map(({ epochMs, value }) => {
+      const isNext = epochMs - before <= 2 * stepMs
+      before = epochMs
+      return isNext ? `L${xOf(epochMs)} ${yOf(value)}` : `M${xOf(epochMs)} ${yOf(value)}h0`
+    })
+    .join('')
 }
 
 /** Without the domains of sites whose first words tell them apart, as there is little room. */
 export function shortNames(names: readonly string[], lettersMax: number): readonly string[] {
   const first = names.map((name) => name.split('.')[0]!)
   const some = new Set(first).size === names.length ? first : names
-  return some.map((name) => name.length <= lettersMax ? name : `${name.slice(0, lettersMax - 1)}…`)
+  return some.map((name) =>
+    name.length <= lettersMax ? name : `${name.slice(0, lettersMax - 1)}…`,
+  )
 }
 
 /** Names that would lie on one another move up or down, in the order of their lines. */
 export function apart(
-  places: readonly number[], { least, most }: { readonly least: number; readonly most: number },
+  places: readonly number[],
+  { least, most }: { readonly least: number; readonly most: number },
 ): readonly number[] {
   const order = places.map((y, at) => ({ y, at })).toSorted((a, b) => a.y - b.y || a.at - b.at)
   let free = least
@@ -119,14 +166,24 @@ export function apart(
 
 /** By the reader's clock, with the same time between them: parts of a day, or whole ones. */
 function timesOf(
-  fromMs: number, untilMs: number, { offsetMs, most }: {
-    readonly offsetMs: number; readonly most: number
+  fromMs: number,
+  untilMs: number,
+  {
+    offsetMs,
+    most,
+  }: {
+    readonly offsetMs: number
+    readonly most: number
   },
 ): readonly number[] {
-  const eachMs = [0.25, 0.5, 1, 2, 7, 14, 30].map((days) => days * dayMs)
-    .find((one) => (untilMs - fromMs) / one <= most) ?? 30 * dayMs
+  const eachMs =
+    [0.25, 0.5, 1, 2, 7, 14, 30]
+      .map((days) => days * dayMs)
+      .find((one) => (untilMs - fromMs) / one <= most) ?? 30 * dayMs
   const unitMs = Math.min(dayMs, eachMs)
   const last = Math.floor((untilMs + offsetMs) / unitMs) * unitMs - offsetMs
-  return Array.from({ length: Math.floor((last - fromMs) / eachMs) + 1 }, (_, at) =>
-    last - at * eachMs).toReversed()
+  return Array.from(
+    { length: Math.floor((last - fromMs) / eachMs) + 1 },
+    (_, at) => last - at * eachMs,
+  ).toReversed()
 }

@@ -1,10 +1,9 @@
 // Draws lines over some days: dashes and names tell them apart, not their colours alone.
 
 import { useEffect, useState } from 'preact/hooks'
-import type { Shown } from '../shared/html.ts'
 import { wholeDate } from '../shared/format.ts'
-import type { ChartLine } from './chart-shape.ts'
-import { chartShape, shortNames } from './chart-shape.ts'
+import type { Shown } from '../shared/html.ts'
+import { chartShape, shortNames, type ChartLine } from './chart-shape.ts'
 
 /** As many as there are colours in the style. */
 export const dashes = ['', '9 4', '2 5', '12 4 2 4', '5 5', '1 7'] as const

@@ -28,7 +28,10 @@ export interface FederationMap<Row> {
   readonly height: number
   /** The frame around the name of this site. */
   readonly own: {
-    readonly x: number; readonly y: number; readonly width: number; readonly height: number
+    readonly x: number
+    readonly y: number
+    readonly width: number
+    readonly height: number
   }
   readonly places: readonly MapPlace<Row>[]
   /** Of the other sites that have no room. */
@@ -48,19 +51,24 @@ export const nameMax = 30
 
 /** The largest sites by money, in the order of their names: they stay where they are. */
 function largest<Row extends MapSite>(rows: readonly Row[]): readonly Row[] {
-  const owed = ({ balance }: Row): bigint => balance < 0n ? -balance : balance
-  const by = (a: bigint, b: bigint): number => a === b ? 0 : a > b ? -1 : 1
-  return rows.toSorted((a, b) => by(a.traded, b.traded) || by(owed(a), owed(b))
-    || (a.site < b.site ? -1 : 1))
-    .slice(0, sitesMax).toSorted((a, b) => a.site < b.site ? -1 : 1)
+  const owed = ({ balance }: Row): bigint => (balance < 0n ? -balance : balance)
+  const by = (a: bigint, b: bigint): number => (a === b ? 0 : a > b ? -1 : 1)
+  return rows
+    .toSorted(
+      (a, b) => by(a.traded, b.traded) || by(owed(a), owed(b)) || (a.site < b.site ? -1 : 1),
+    )
+    .slice(0, sitesMax)
+    .toSorted((a, b) => (a.site < b.site ? -1 : 1))
 }
 
 export function federationMap<Row extends MapSite>(
-  ownName: string, rows: readonly Row[], isNarrow: boolean,
+  ownName: string,
+  rows: readonly Row[],
+  isNarrow: boolean,
 ): FederationMap<Row> {
   const shown = largest(rows)
   const more = rows.length - shown.length
-  const most = shown.reduce((sum, { traded }) => traded > sum ? traded : sum, 0n)
+  const most = shown.reduce((sum, { traded }) => (traded > sum ? traded : sum), 0n)
   const all = shown.length + (more > 0 ? 1 : 0)
   const left = isNarrow ? 0 : Math.floor(all / 2)
   const height = isNarrow ? rowHeight * (all + 1) : rowHeight * Math.max(2, all - left)
@@ -71,7 +79,8 @@ export function federationMap<Row extends MapSite>(
     const side = at < left ? 'left' : 'right'
     const [count, row] = side === 'left' ? [left, at] : [all - left, at - left]
     return {
-      x: side === 'left' ? 260 : wide - 260, side,
+      x: side === 'left' ? 260 : wide - 260,
+      side,
       y: height / 2 + (row - (count - 1) / 2) * rowHeight,
     }
   }
@@ -80,23 +89,32 @@ export function federationMap<Row extends MapSite>(
     const { x, y, side } = place
     const out = side === 'left' ? -1 : 1
     const end = x - out * 10
-    const begin = start.x + out * ownWidth / 2
+    const begin = start.x + (out * ownWidth) / 2
     const half = (begin + end) / 2
-    const width = most === 0n ? thinnest
-      : thinnest + (thickest - thinnest) * Number(row.traded * 1_000n / most) / 1_000
+    const width =
+      most === 0n
+        ? thinnest
+        : thinnest + ((thickest - thinnest) * Number((row.traded * 1_000n) / most)) / 1_000
     const points = row.balance === 0n ? 0 : row.balance < 0n ? out : -out
     return {
-      row, ...place, width,
-      line: isNarrow ? `M${start.x} ${start.y + ownHeight / 2}V${y - 16}`
-        + `Q${start.x} ${y} ${start.x + 16} ${y}H${end}`
+      row,
+      ...place,
+      width,
+      line: isNarrow
+        ? `M${start.x} ${start.y + ownHeight / 2}V${y - 16}` +
+          `Q${start.x} ${y} ${start.x + 16} ${y}H${end}`
         : `M${begin} ${start.y}C${half} ${start.y} ${half} ${y} ${end - out * 24} ${y}H${end}`,
       arrow: arrowAt(end - out * 12, y, points),
     }
   })
   return {
-    width: isNarrow ? narrow : wide, height, places,
+    width: isNarrow ? narrow : wide,
+    height,
+    places,
     own: {
-      x: isNarrow ? 1 : start.x - ownWidth / 2, y: start.y - ownHeight / 2, width: ownWidth,
+      x: isNarrow ? 1 : start.x - ownWidth / 2,
+      y: start.y - ownHeight / 2,
+      width: ownWidth,
       height: ownHeight,
     },
     others: more > 0 ? { count: more, ...placeAt(all - 1) } : undefined,
@@ -105,7 +123,7 @@ export function federationMap<Row extends MapSite>(
 
 /** @param to 1: to the right, -1: to the left, 0: there is none */
 function arrowAt(x: number, y: number, to: number): string {
-  return to === 0 ? ''
-    : `M${x - to * arrow.long / 2} ${y - arrow.half}v${2 * arrow.half}l${to * arrow.long} ${
-      -arrow.half}z`
+  return to === 0
+    ? ''
+    : `M${x - (to * arrow.long) / 2} ${y - arrow.half}v${2 * arrow.half}l${to * arrow.long} ${-arrow.half}z`
 }

@@ -3,20 +3,28 @@
 import type { TradeResponse } from '../../../http/api/console.ts'
 import type { OfferRow, PeerRow } from '../../../http/api/jobs.ts'
 import type { LedgerSummary } from '../../../http/api/ledger.ts'
-import type { Shown } from '../shared/html.ts'
-import { useAnswer } from '../shared/live.ts'
-import { percentText } from '../shared/limits.ts'
 import { Command, Money, Refusal } from '../shared/components.tsx'
-import type { PageProps } from '../shared/route.ts'
-import { linkTo } from '../shared/route.ts'
-import type { SortedColumn } from '../shared/sorted-table.tsx'
-import { numberColumn, SortedTable, sumColumn, textColumn } from '../shared/sorted-table.tsx'
 import { credits, grouped, plural } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
+import { percentText } from '../shared/limits.ts'
+import { useAnswer } from '../shared/live.ts'
+import { linkTo, type PageProps } from '../shared/route.ts'
+import {
+  numberColumn,
+  SortedTable,
+  sumColumn,
+  textColumn,
+  type SortedColumn,
+} from '../shared/sorted-table.tsx'
 import { useNarrow } from './chart.tsx'
-import type { MapPlace } from './federation-map.ts'
-import { federationMap, nameMax } from './federation-map.ts'
-import type { FederationRow } from './federation-rows.ts'
-import { debtText, federationRows, roomText, troubleText } from './federation-rows.ts'
+import { federationMap, nameMax, type MapPlace } from './federation-map.ts'
+import {
+  debtText,
+  federationRows,
+  roomText,
+  troubleText,
+  type FederationRow,
+} from './federation-rows.ts'
 import { Members } from './members-page.tsx'
 
 const lookEachMs = 10_000

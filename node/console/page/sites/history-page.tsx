@@ -3,24 +3,29 @@
 
 import { useState } from 'preact/hooks'
 import type {
-  HistoryResponse,
   HistoryPoint,
+  HistoryResponse,
   MarketResponse,
   TariffRow,
 } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
+import { Command, Money, Refusal, Table, type Column } from '../shared/components.tsx'
+import { clockText, grouped, hundredths, plain, wholeDate } from '../shared/format.ts'
 import type { Inside, Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/components.tsx'
-import { Command, Money, Refusal, Table } from '../shared/components.tsx'
-import type { PageProps } from '../shared/route.ts'
-import { linkTo, withQuery } from '../shared/route.ts'
+import { linkTo, withQuery, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
-import { clockText, grouped, hundredths, plain, wholeDate } from '../shared/format.ts'
 import type { ChartPoint } from './chart-shape.ts'
 import { Chart } from './chart.tsx'
-import type { MarketRow } from './market-rows.ts'
-import { marketCsv, marketRows, sitesMax, sitesShown, spans, wonOfTen } from './market-rows.ts'
+import {
+  marketCsv,
+  marketRows,
+  sitesMax,
+  sitesShown,
+  spans,
+  wonOfTen,
+  type MarketRow,
+} from './market-rows.ts'
 import { boundsOf, Spark } from './sparkline.tsx'
 
 const dayMs = 86_400_000

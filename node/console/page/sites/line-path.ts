@@ -5,18 +5,32 @@ export const height = 60
 
 /** Where the node was down the line has a gap. */
 export function pathOf<Point extends { readonly epochMs: number }>(
-  points: readonly Point[], { fromMs, untilMs, stepMs, least = 0, most, value }: {
-    fromMs: number; untilMs: number; stepMs: number; least?: number; most: number
+  points: readonly Point[],
+  {
+    fromMs,
+    untilMs,
+    stepMs,
+    least = 0,
+    most,
+    value,
+  }: {
+    fromMs: number
+    untilMs: number
+    stepMs: number
+    least?: number
+    most: number
     value: (point: Point) => number
   },
 ): string {
   let before = -Infinity
-  return points.map((point) => {
-    const isNext = point.epochMs - before <= 2 * stepMs
-    before = point.epochMs
-    // The line is wider than a point, and has to stay inside.
-    const x = 2 + (point.epochMs - fromMs) / Math.max(1, untilMs - fromMs) * (width - 4)
-    const y = height - 2 - (value(point) - least) / Math.max(1, most - least) * (height - 4)
-    return `${isNext ? 'L' : 'M'}${x.toFixed(1)} ${y.toFixed(1)}`
-  }).join('')
+  return points
+    .map((point) => {
+      const isNext = point.epochMs - before <= 2 * stepMs
+      before = point.epochMs
+      // The line is wider than a point, and has to stay inside.
+      const x = 2 + ((point.epochMs - fromMs) / Math.max(1, untilMs - fromMs)) * (width - 4)
+      const y = height - 2 - ((value(point) - least) / Math.max(1, most - least)) * (height - 4)
+      return `${isNext ? 'L' : 'M'}${x.toFixed(1)} ${y.toFixed(1)}`
+    })
+    .join('')
 }

@@ -1,19 +1,18 @@
 // One site of the federation: what it has and says of itself, its price list, and how it was in the
 // last days.
 
+import { guestsText, timesText, whoseText } from '../../../../protocol/accounting/price-list.ts'
+import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
 import type { PromisesRow } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
 import type { PriceRowResponse, PricesResponse } from '../../../http/api/prices.ts'
-import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
-import { guestsText, timesText, whoseText } from '../../../../protocol/accounting/price-list.ts'
-import { commandWord } from '../shared/shell-quote.ts'
+import { Command, Money, Refusal, Table, type Column } from '../shared/components.tsx'
+import { credits, grouped, plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
 import { useAnswer } from '../shared/live.ts'
-import type { Column } from '../shared/components.tsx'
-import { Command, Money, Refusal, Table } from '../shared/components.tsx'
 import { linkTo, withQuery } from '../shared/route.ts'
-import { credits, grouped, plain, plural } from '../shared/format.ts'
+import { commandWord } from '../shared/shell-quote.ts'
 import { promisesText, stateWord } from './site-text.ts'
 
 const LastDays = later('LastDays', () => import('./history-page.tsx'))

@@ -1,13 +1,17 @@
 // Jobs of this site that wait for a place: which goes next, by what points, and when.
 
 import type { QueuePage, QueueRow } from '../../../http/api/console.ts'
+import { Command, Refusal } from '../shared/components.tsx'
+import { grouped, plain } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import { Command, Refusal } from '../shared/components.tsx'
 import { linkTo } from '../shared/route.ts'
-import type { SortedColumn } from '../shared/sorted-table.tsx'
-import { numberColumn, SortedTable, textColumn } from '../shared/sorted-table.tsx'
-import { grouped, plain } from '../shared/format.ts'
+import {
+  numberColumn,
+  SortedTable,
+  textColumn,
+  type SortedColumn,
+} from '../shared/sorted-table.tsx'
 import { useNarrow } from './chart.tsx'
 import { queueCsv } from './site-files.ts'
 import { goesWhen, pointsText, queueWords } from './site-text.ts'

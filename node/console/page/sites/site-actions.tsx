@@ -4,10 +4,10 @@
 import { useRef, useState } from 'preact/hooks'
 import type { DrainPreview } from '../../../http/api/console.ts'
 import type { ReloadResponse } from '../../../http/api/site.ts'
-import type { Shown } from '../shared/html.ts'
 import { Command, Refusal } from '../shared/components.tsx'
-import { ask, Refused } from '../shared/session.ts'
 import { plain, sentence } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
+import { ask, Refused } from '../shared/session.ts'
 import { drainWords, reloadWords } from './site-text.ts'
 
 export function SiteOrders({ isDrained }: { isDrained: boolean }): Shown {

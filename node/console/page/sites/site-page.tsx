@@ -1,16 +1,15 @@
 // The site, for its administrator: is anything wrong, and what is to be done.
 
-import type { Finding, HealthResponse, HealthCheck } from '../../../http/api/health.ts'
+import type { Finding, HealthCheck, HealthResponse } from '../../../http/api/health.ts'
 import type { NodeInfo, OfferRow, PeerRow } from '../../../http/api/jobs.ts'
+import { Ago, Command, Refusal } from '../shared/components.tsx'
+import { clockText, hundredths, plural, sentence, wholeDate } from '../shared/format.ts'
 import type { Inside, Shown } from '../shared/html.ts'
 import { later } from '../shared/lazy-page.tsx'
 import { useAnswer } from '../shared/live.ts'
-import { Ago, Command, Refusal } from '../shared/components.tsx'
-import type { PageProps } from '../shared/route.ts'
-import { linkTo } from '../shared/route.ts'
+import { linkTo, type PageProps } from '../shared/route.ts'
 import { SiteOrders } from './site-actions.tsx'
 import { Tiles } from './site-tiles.tsx'
-import { clockText, hundredths, plural, sentence, wholeDate } from '../shared/format.ts'
 
 const History = later('History', () => import('./history-page.tsx'))
 const lookEachMs = 10_000

@@ -2,14 +2,14 @@
 // today.
 
 import { useState } from 'preact/hooks'
+import { formatPermille } from '../../../../protocol/base/units.ts'
 import type { HistoryResponse, TodayResponse } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
-import { formatPermille } from '../../../../protocol/base/units.ts'
+import { Ago } from '../shared/components.tsx'
+import { grouped, hundredths, plain, plural } from '../shared/format.ts'
 import type { Inside, Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import { Ago } from '../shared/components.tsx'
 import { linkTo, withQuery } from '../shared/route.ts'
-import { grouped, hundredths, plain, plural } from '../shared/format.ts'
 import { secondsText, todayWords } from './site-text.ts'
 import { Spark } from './sparkline.tsx'
 

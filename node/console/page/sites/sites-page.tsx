@@ -1,17 +1,20 @@
 // What the sites of the federation have, and what it costs.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
 import type { PromisesRow } from '../../../http/api/console.ts'
 import type { OfferRow } from '../../../http/api/jobs.ts'
-import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
+import { Command, Money } from '../shared/components.tsx'
+import { grouped, plain, plural } from '../shared/format.ts'
 import type { Shown } from '../shared/html.ts'
 import { useAnswer } from '../shared/live.ts'
-import { Command, Money } from '../shared/components.tsx'
-import type { Place } from '../shared/route.ts'
-import { linkTo, replacePlace, withQuery } from '../shared/route.ts'
-import type { SortedColumn } from '../shared/sorted-table.tsx'
-import { numberColumn, SortedTable, textColumn } from '../shared/sorted-table.tsx'
-import { grouped, plain, plural } from '../shared/format.ts'
+import { linkTo, replacePlace, withQuery, type Place } from '../shared/route.ts'
+import {
+  numberColumn,
+  SortedTable,
+  textColumn,
+  type SortedColumn,
+} from '../shared/sorted-table.tsx'
 import { offersCommand, stateWord } from './site-text.ts'
 
 const lookEachMs = 10_000

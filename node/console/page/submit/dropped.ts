@@ -50,7 +50,9 @@ export function itemsOf({ files, directories }: Dropped): readonly Item[] {
     const name = topOf(path)
     const item = items.get(name)
     items.set(name, {
-      name, isFolder: path !== name, files: (item?.files ?? 0) + 1,
+      name,
+      isFolder: path !== name,
+      files: (item?.files ?? 0) + 1,
       bytes: (item?.bytes ?? 0) + bytes,
     })
   }
@@ -60,7 +62,8 @@ export function itemsOf({ files, directories }: Dropped): readonly Item[] {
 export function without({ files, directories, leftOut }: Dropped, name: string): Dropped {
   const stays = (path: string): boolean => topOf(path) !== name
   return {
-    files: files.filter(({ path }) => stays(path)), directories: directories.filter(stays),
+    files: files.filter(({ path }) => stays(path)),
+    directories: directories.filter(stays),
     leftOut: leftOut.filter(({ path }) => stays(path)),
   }
 }
@@ -69,11 +72,14 @@ export function without({ files, directories, leftOut }: Dropped, name: string):
 export const ofTheSystem = 'of the system'
 
 export function leavingOut(
-  { files, directories, leftOut }: Dropped, paths: readonly string[], why: string,
+  { files, directories, leftOut }: Dropped,
+  paths: readonly string[],
+  why: string,
 ): Dropped {
   const gone = new Set(paths)
   return {
-    directories, files: files.filter(({ path }) => !gone.has(path)),
+    directories,
+    files: files.filter(({ path }) => !gone.has(path)),
     leftOut: [...leftOut, ...paths.map((path) => ({ path, why }))],
   }
 }
@@ -97,8 +103,7 @@ export function placed(
   for (const { path, name } of wanted) {
     const from = droppedAs(path)
     const isAll = from === ''
-    const isMeant = (one: string): boolean =>
-      isAll || one === from || one.startsWith(`${from}/`)
+    const isMeant = (one: string): boolean => isAll || one === from || one.startsWith(`${from}/`)
     if (![...files.map((file) => file.path), ...directories].some(isMeant)) missing.push(path)
     if (name === undefined || isAll) continue
     const renamed = (one: string): string =>

@@ -1,8 +1,7 @@
 // Takes the files and folders that a person drops or chooses. What cannot come along is named, and
 // nothing is lost in silence.
 
-import type { Dropped, DroppedFile } from './dropped.ts'
-import { ofTheSystem } from './dropped.ts'
+import { ofTheSystem, type Dropped, type DroppedFile } from './dropped.ts'
 
 const filesMax = 100_000
 /** What systems put into folders for themselves. */
@@ -11,7 +10,8 @@ const impossible = /[\u0000-\u001f\u007f-\u009f\\]/
 
 /** To be called while the event is handled: later the browser has forgotten the items. */
 export async function fromDrop(
-  items: DataTransferItemList, tell: (files: number) => void,
+  items: DataTransferItemList,
+  tell: (files: number) => void,
 ): Promise<Dropped> {
   const entries = [...items].map((item) => item.webkitGetAsEntry()).filter((one) => one !== null)
   const found: Found = { files: [], directories: [], leftOut: [] }
@@ -44,18 +44,23 @@ interface Found {
 }
 
 async function walk(
-  entry: FileSystemEntry, found: Found, tell: (files: number) => void,
+  entry: FileSystemEntry,
+  found: Found,
+  tell: (files: number) => void,
 ): Promise<void> {
   const path = entry.fullPath.replace(/^\/+/, '')
   if (entry.isFile) {
     try {
-      const open = (): Promise<File> => new Promise((resolve, reject) => {
-        (entry as FileSystemFileEntry).file(resolve, reject)
-      })
+      const open = (): Promise<File> =>
+        new Promise((resolve, reject) => {
+          ;(entry as FileSystemFileEntry).file(resolve, reject)
+        })
       const described = entry as unknown as Described
-      const { size } = described.getMetadata ? await new Promise<Metadata>((resolve, reject) => {
-        described.getMetadata!(resolve, reject)
-      }) : await open()
+      const { size } = described.getMetadata
+        ? await new Promise<Metadata>((resolve, reject) => {
+            described.getMetadata!(resolve, reject)
+          })
+        : await open()
       add({ path, bytes: size, open }, found)
     } catch {
       found.leftOut.push({ path, why: 'it cannot be read' })
@@ -82,10 +87,15 @@ async function walk(
 
 function add(file: DroppedFile, { files, leftOut }: Found): void {
   const { path } = file
-  const why = systemNames.test(path) ? ofTheSystem
-    : impossible.test(path) ? 'its name has a character that jobs cannot have'
-      : path.startsWith('.gridnode/') ? 'this name belongs to gridnode'
-        : files.length >= filesMax ? `more than ${filesMax} files; pack them first` : undefined
+  const why = systemNames.test(path)
+    ? ofTheSystem
+    : impossible.test(path)
+      ? 'its name has a character that jobs cannot have'
+      : path.startsWith('.gridnode/')
+        ? 'this name belongs to gridnode'
+        : files.length >= filesMax
+          ? `more than ${filesMax} files; pack them first`
+          : undefined
   if (why === undefined) files.push(file)
   else leftOut.push({ path, why })
 }

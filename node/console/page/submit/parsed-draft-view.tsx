@@ -1,9 +1,9 @@
 // What the site understands of a script: whose it is and what it asks for, and each line that has
 // to be said otherwise, with the option that does.
 
-import type { DraftResponse, DraftFault } from '../../../http/api/drafts.ts'
-import type { Shown } from '../shared/html.ts'
+import type { DraftFault, DraftResponse } from '../../../http/api/drafts.ts'
 import { plain } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
 import { ownFields, wayTo } from './submit-options.tsx'
 import { understoodText } from './submit-text.ts'
 

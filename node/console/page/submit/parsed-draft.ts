@@ -27,13 +27,19 @@ interface Way {
 }
 
 export function isOf(last: Understanding | undefined, now: DraftText): boolean {
-  return last !== undefined && last.of.script === now.script && last.of.args === now.args
-    && last.of.fileName === now.fileName && last.of.options === now.options
+  return (
+    last !== undefined &&
+    last.of.script === now.script &&
+    last.of.args === now.args &&
+    last.of.fileName === now.fileName &&
+    last.of.options === now.options
+  )
 }
 
 /** Undefined when something was changed meanwhile. */
 export async function understood(
-  of: DraftText, { signal, ask, isAnswer, pauseMs = 300 }: Way,
+  of: DraftText,
+  { signal, ask, isAnswer, pauseMs = 300 }: Way,
 ): Promise<Understanding | undefined> {
   for (let waitMs = pauseMs; ; waitMs = Math.min(waitMs * 2, 30_000)) {
     await new Promise((resolve) => setTimeout(resolve, waitMs))
@@ -54,8 +60,8 @@ export async function understood(
 export function saidOf(
   options: DraftText['options'],
 ): readonly { readonly name: string; readonly value: string }[] {
-  return Object.entries(options).flatMap(([name, typed]) =>
-    typed.split('\n').map((value) => ({ name, value: value.trim() })))
+  return Object.entries(options)
+    .flatMap(([name, typed]) => typed.split('\n').map((value) => ({ name, value: value.trim() })))
     .filter(({ value }) => value !== '')
 }
 
@@ -63,10 +69,17 @@ export function saidOf(
 export function draftBody({ script, fileName, args, options }: DraftText): object {
   const now = new Date()
   return {
-    script, fileName, args, options: saidOf(options),
+    script,
+    fileName,
+    args,
+    options: saidOf(options),
     now: {
-      year: now.getFullYear(), month: now.getMonth() + 1, day: now.getDate(),
-      hour: now.getHours(), minute: now.getMinutes(), second: now.getSeconds(),
+      year: now.getFullYear(),
+      month: now.getMonth() + 1,
+      day: now.getDate(),
+      hour: now.getHours(),
+      minute: now.getMinutes(),
+      second: now.getSeconds(),
     },
   }
 }

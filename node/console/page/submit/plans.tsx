@@ -1,10 +1,9 @@
 // What a job would cost and when it would be done, to choose from, as `gridnode quote` tells.
 
 import type { PlanRow, QuoteResponse } from '../../../http/api/quotes.ts'
-import type { Shown } from '../shared/html.ts'
-import type { Column } from '../shared/components.tsx'
-import { Table } from '../shared/components.tsx'
+import { Table, type Column } from '../shared/components.tsx'
 import { clockText, credits, hundredths, sentence } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
 
 export function Plans({
   answer,

@@ -2,10 +2,9 @@
 // that this site knows.
 
 import type { DraftPrice, DraftPrices } from '../../../http/api/drafts.ts'
-import type { Shown } from '../shared/html.ts'
-import type { Column } from '../shared/components.tsx'
-import { Money, Table } from '../shared/components.tsx'
+import { Money, Table, type Column } from '../shared/components.tsx'
 import { credits, hundredths, plain, plural, sentence } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
 import { startText } from './submit-text.ts'
 
 const rowsMax = 6

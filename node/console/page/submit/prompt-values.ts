@@ -8,12 +8,17 @@ type Options = Readonly<Record<string, string>>
 /** '' when the default counts. */
 export function answerIn(options: Options, { name, isVariable }: AskLine): string {
   if (!isVariable) return options[name] ?? ''
-  return linesOf(options).findLast((line) => line.startsWith(`${name}=`))
-    ?.slice(name.length + 1) ?? ''
+  return (
+    linesOf(options)
+      .findLast((line) => line.startsWith(`${name}=`))
+      ?.slice(name.length + 1) ?? ''
+  )
 }
 
 export function withAnswer(
-  options: Options, { name, isVariable }: AskLine, answer: string,
+  options: Options,
+  { name, isVariable }: AskLine,
+  answer: string,
 ): Options {
   if (!isVariable) return { ...options, [name]: answer }
   const lines = linesOf(options).filter((line) => !line.startsWith(`${name}=`))

@@ -2,8 +2,8 @@
 // read when it was dropped need not be read again when the job is handed in, or after an upload has
 // broken off.
 
-import type { DroppedFile } from './dropped.ts'
 import { hex, sha256 } from '../shared/notes.ts'
+import type { DroppedFile } from './dropped.ts'
 
 /** That of protocol/base/limits.ts. */
 const chunkBytes = 4 * 1024 * 1024
@@ -50,7 +50,8 @@ const known = new WeakMap<DroppedFile['open'], Promise<Read>>()
 
 /** Some at a time. `take` may throw, which ends it. */
 export async function readAll(
-  files: readonly DroppedFile[], take: (file: DroppedFile, read: Read) => void,
+  files: readonly DroppedFile[],
+  take: (file: DroppedFile, read: Read) => void,
   signal?: AbortSignal,
 ): Promise<void> {
   const groups = groupsOf(files)
@@ -72,7 +73,7 @@ function groupsOf(files: readonly DroppedFile[]): DroppedFile[][] {
     if (file.bytes > smallBytesMax) groups.push([file])
     else {
       if (file.bytes > room || group.length === groupFilesMax) {
-        [group, room] = [[], groupBytesMax]
+        ;[group, room] = [[], groupBytesMax]
         groups.push(group)
       }
       group.push(file)
@@ -87,33 +88,42 @@ function readGroup(group: readonly DroppedFile[], kept: Kept): Promise<Read[]> {
   const fresh = group.filter(({ open }) => !known.has(open))
   const reading = readFresh(fresh, kept)
   for (const [at, { open }] of fresh.entries()) {
-    known.set(open, reading.then((all) => {
-      // Whoever brings it again may have mended it.
-      if (all[at] instanceof Unreadable) known.delete(open)
-      return all[at]!
-    }))
+    known.set(
+      open,
+      reading.then((all) => {
+        // Whoever brings it again may have mended it.
+        if (all[at] instanceof Unreadable) known.delete(open)
+        return all[at]!
+      }),
+    )
   }
   return Promise.all(group.map(({ open }) => known.get(open)!))
 }
 
 async function readFresh(group: readonly DroppedFile[], kept: Kept): Promise<Read[]> {
-  const opened = await Promise.all(group.map(({ path, open }) =>
-    open().catch(() => new Unreadable(path))))
+  const opened = await Promise.all(
+    group.map(({ path, open }) => open().catch(() => new Unreadable(path))),
+  )
   const blobs = opened.filter((one) => one instanceof Blob)
   const all = blobs.length > 1 ? await togetherOf(blobs) : undefined
   const isKept = all !== undefined && kept.bytes < keptBytesMax
   if (isKept) for (const { length } of all.values()) kept.bytes += length
-  return Promise.all(opened.map(async (one, at) => {
-    if (!(one instanceof Blob)) return one
-    const whole = all?.get(one)
-    return readOne(group[at]!.path, isKept ? whole! : one, whole).then((read) => {
-      const time = one instanceof File ? one.lastModified : 0
-      return time > 0 ? { ...read, modifiedEpochUs: time * 1_000 } : read
-    }, (error: unknown) => {
-      if (error instanceof Unreadable) return error
-      throw error
-    })
-  }))
+  return Promise.all(
+    opened.map(async (one, at) => {
+      if (!(one instanceof Blob)) return one
+      const whole = all?.get(one)
+      return readOne(group[at]!.path, isKept ? whole! : one, whole).then(
+        (read) => {
+          const time = one instanceof File ? one.lastModified : 0
+          return time > 0 ? { ...read, modifiedEpochUs: time * 1_000 } : read
+        },
+        (error: unknown) => {
+          if (error instanceof Unreadable) return error
+          throw error
+        },
+      )
+    }),
+  )
 }
 
 /** Undefined when one of them cannot be read, or has another size by now. */
@@ -126,20 +136,23 @@ async function togetherOf(
   const bytes = await new Blob([...blobs]).arrayBuffer().catch(() => undefined)
   if (bytes?.byteLength !== size) return undefined
   let at = 0
-  return new Map(blobs.map((blob) => [blob, new Uint8Array(bytes, (at += blob.size) - blob.size,
-    blob.size)]))
+  return new Map(
+    blobs.map((blob) => [blob, new Uint8Array(bytes, (at += blob.size) - blob.size, blob.size)]),
+  )
 }
 
 /** @param whole its bytes, if they are known */
 async function readOne(
-  path: string, file: Part['file'], whole: Uint8Array<ArrayBuffer> | undefined,
+  path: string,
+  file: Part['file'],
+  whole: Uint8Array<ArrayBuffer> | undefined,
 ): Promise<ReadFile> {
   const sizeBytes = file instanceof Blob ? file.size : file.length
   const chunks: ReadFile['chunks'][number][] = []
   let executable: 0 | 1 = 0
   for (let start = 0; start < sizeBytes; start += chunkBytes) {
     const part = { path, file, start, end: Math.min(sizeBytes, start + chunkBytes) }
-    const bytes = whole ?? await bytesOf(part)
+    const bytes = whole ?? (await bytesOf(part))
     if (start === 0 && isProgram(bytes)) executable = 1
     chunks.push({ ...part, hash: hex(await sha256(bytes)) })
   }

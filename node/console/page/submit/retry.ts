@@ -13,7 +13,8 @@ export interface Trying {
 }
 
 export async function keepTrying<Result>(
-  work: () => Promise<Result>, { isFinal, lost, wait }: Trying,
+  work: () => Promise<Result>,
+  { isFinal, lost, wait }: Trying,
 ): Promise<Result> {
   for (let tries = 1; ; tries++) {
     try {

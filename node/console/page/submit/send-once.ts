@@ -10,9 +10,11 @@ export interface Way<Signed, Answer> {
 }
 
 /** @returns sends what `sign` gives, or what was signed for the same `content` before */
-export function sendOnce<Signed, Answer>(
-  { send, isAnswer, letGo }: Way<Signed, Answer>,
-): (content: string, sign: () => Promise<Signed>) => Promise<Answer> {
+export function sendOnce<Signed, Answer>({
+  send,
+  isAnswer,
+  letGo,
+}: Way<Signed, Answer>): (content: string, sign: () => Promise<Signed>) => Promise<Answer> {
   let open: { readonly content: string; readonly signed: Signed } | undefined
   const answered = async <Result>(asked: Promise<Result>): Promise<Result> => {
     try {

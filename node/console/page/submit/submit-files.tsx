@@ -2,13 +2,12 @@
 
 import { useMemo, useRef } from 'preact/hooks'
 import { formatBytes } from '../../../../protocol/base/units.ts'
-import type { Dropped, Item } from './dropped.ts'
-import { itemsOf, ofTheSystem, without } from './dropped.ts'
-import { fromChosen } from './from-drop.ts'
-import type { Ahead } from './upload-check.ts'
-import type { Shown } from '../shared/html.ts'
-import { aheadText } from './submit-text.ts'
 import { plain, plural } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
+import { itemsOf, ofTheSystem, without, type Dropped, type Item } from './dropped.ts'
+import { fromChosen } from './from-drop.ts'
+import { aheadText } from './submit-text.ts'
+import type { Ahead } from './upload-check.ts'
 
 export interface Kept {
   readonly job: string

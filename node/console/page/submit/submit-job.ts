@@ -4,14 +4,12 @@
 import type { DraftJob, TreeResponse } from '../../../http/api/drafts.ts'
 import type { NodeInfo, SubmitResponse } from '../../../http/api/jobs.ts'
 import type { PlanRow, QuoteResponse } from '../../../http/api/quotes.ts'
-import type { Dropped } from './dropped.ts'
-import type { Members } from './timestamps.ts'
-import { timed } from './timestamps.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
-import { sendOnce } from './send-once.ts'
 import { ask, Refused, signerNow } from '../shared/session.ts'
-import type { Progress } from './upload.ts'
-import { upload } from './upload.ts'
+import type { Dropped } from './dropped.ts'
+import { sendOnce } from './send-once.ts'
+import { timed, type Members } from './timestamps.ts'
+import { upload, type Progress } from './upload.ts'
 
 export interface Choice {
   readonly plan: PlanRow
@@ -19,7 +17,14 @@ export interface Choice {
 }
 
 export async function handIn(
-  draft: DraftJob, { dropped, again, choice, tell, lost }: {
+  draft: DraftJob,
+  {
+    dropped,
+    again,
+    choice,
+    tell,
+    lost,
+  }: {
     readonly dropped: Dropped
     readonly again: TreeResponse | undefined
     readonly choice: Choice | undefined
@@ -40,14 +45,23 @@ interface Signed {
 }
 
 async function signed(
-  draft: DraftJob, { treeHash, sizeBytes }: TreeResponse, choice: Choice | undefined,
+  draft: DraftJob,
+  { treeHash, sizeBytes }: TreeResponse,
+  choice: Choice | undefined,
 ): Promise<Signed> {
   const { user, key, at } = signerNow()
   const { document, wishes } = timed(draft, at)
-  const change = { ...await heeded(wishes), ...(choice && changeOf(choice)) }
-  const { id, note } = await signedNote('job', {
-    ...document, inputs: treeHash, inputs_bytes: sizeBytes, nonce: randomHex(16),
-  }, { user, key })
+  const change = { ...(await heeded(wishes)), ...(choice && changeOf(choice)) }
+  const { id, note } = await signedNote(
+    'job',
+    {
+      ...document,
+      inputs: treeHash,
+      inputs_bytes: sizeBytes,
+      nonce: randomHex(16),
+    },
+    { user, key },
+  )
   return { id: id.slice(0, 12), note, change }
 }
 
@@ -63,20 +77,37 @@ const sendSigned = sendOnce<Signed, SubmitResponse>({
   async send({ id, note, change }) {
     if (Object.keys(change).length === 0) return ask<SubmitResponse>('v1/jobs', { text: note })
     const { site, user, key, at } = signerNow()
-    const { note: alter } = await signedNote('request', {
-      verb: 'alter', job: id, user, key: key.publicKey, home: site, via: site, at,
-      nonce: randomHex(16), change,
-    }, { user, key })
+    const { note: alter } = await signedNote(
+      'request',
+      {
+        verb: 'alter',
+        job: id,
+        user,
+        key: key.publicKey,
+        home: site,
+        via: site,
+        at,
+        nonce: randomHex(16),
+        change,
+      },
+      { user, key },
+    )
     return ask<SubmitResponse>('v1/jobs', { body: { job: note, alter } })
   },
   async letGo({ id }) {
-    const isThere = await ask(`v1/jobs/${id}`).then(() => true, (error: unknown) => {
-      if (error instanceof Refused && error.code === 'not_found') return false
-      throw error
-    })
+    const isThere = await ask(`v1/jobs/${id}`).then(
+      () => true,
+      (error: unknown) => {
+        if (error instanceof Refused && error.code === 'not_found') return false
+        throw error
+      },
+    )
     if (!isThere) return
-    throw new Refused('conflict', `Job ${id}, which you handed in before this change, has arrived. `
-      + 'Submit once more to hand this one in besides.')
+    throw new Refused(
+      'conflict',
+      `Job ${id}, which you handed in before this change, has arrived. ` +
+        'Submit once more to hand this one in besides.',
+    )
   },
 })
 
@@ -99,6 +130,6 @@ async function heeded(constraints: Members): Promise<Members> {
 /** What taking a plan means, as for `gridnode submit --take`. */
 function changeOf({ plan, madeEpochMs }: Choice): Members {
   // A site may have a slot less for a moment.
-  const whole = Math.ceil((plan.doneEpochMs - madeEpochMs) / 1_000 * 1.05) + 60
+  const whole = Math.ceil(((plan.doneEpochMs - madeEpochMs) / 1_000) * 1.05) + 60
   return { sites: plan.sites.map(({ site }) => site), budget: plan.atMost, whole }
 }

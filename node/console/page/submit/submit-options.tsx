@@ -1,10 +1,10 @@
 // The options of a job outside its script, each with what counts now and from which line.
 
-import type { DraftResponse, DraftRow } from '../../../http/api/drafts.ts'
 import type { AskLine } from '../../../../protocol/scripts/options/prompts.ts'
-import { answerIn, withAnswer, withoutAnswers } from './prompt-values.ts'
-import type { Shown } from '../shared/html.ts'
+import type { DraftResponse, DraftRow } from '../../../http/api/drafts.ts'
 import { plain } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
+import { answerIn, withAnswer, withoutAnswers } from './prompt-values.ts'
 
 interface Field {
   readonly option: string

@@ -1,41 +1,54 @@
 // The words of the page that hands jobs in: what a script asks for, when it would start, what it
 // may cost.
 
-import type { DraftResponse, DraftPrice, DraftPrices } from '../../../http/api/drafts.ts'
 import { formatBytes, formatDuration, formatPermille } from '../../../../protocol/base/units.ts'
 import type { Dialect } from '../../../../protocol/rules/jobs/job.ts'
-import type { Ahead } from './upload-check.ts'
+import type { DraftPrice, DraftPrices, DraftResponse } from '../../../http/api/drafts.ts'
 import { grouped, hundredths, plural } from '../shared/format.ts'
+import type { Ahead } from './upload-check.ts'
 
 const dialects: Readonly<Record<Dialect, string>> = {
-  slurm: 'a Slurm script', pbs: 'a PBS script', torque: 'a Torque script', lsf: 'an LSF script',
+  slurm: 'a Slurm script',
+  pbs: 'a PBS script',
+  torque: 'a Torque script',
+  lsf: 'an LSF script',
   grid_engine: 'a Grid Engine script',
 }
 
 /** `Understood as a Slurm script: 8 tasks, each 4 cores, 16 GiB and at most 2h.` */
 export function understoodText({ dialect, job, prices }: DraftResponse): string {
   if (!job) return ''
-  const { cores, memory_mib: memory, gpus = 0, walltime_seconds: walltime } = job.document as {
+  const {
+    cores,
+    memory_mib: memory,
+    gpus = 0,
+    walltime_seconds: walltime,
+  } = job.document as {
     readonly [name: string]: number | undefined
   }
   const each = [
-    plural(cores ?? 1, 'core'), formatBytes((memory ?? 0) * 2 ** 20),
+    plural(cores ?? 1, 'core'),
+    formatBytes((memory ?? 0) * 2 ** 20),
     ...(gpus > 0 ? [plural(gpus, 'GPU')] : []),
   ].join(', ')
   const tasks = prices?.tasks ?? 1
   const size = `${tasks === 1 ? '1 task with' : `${plural(tasks, 'task')}, each with`} ${
-    each} for at most ${formatDuration(walltime ?? 0)}`
+    each
+  } for at most ${formatDuration(walltime ?? 0)}`
   return dialect ? `Understood as ${dialects[dialect]}: ${size}.` : `It asks for ${size}.`
 }
 
 /** `now`, `4 of 12 now, 1.5x as fast` */
-export function startText(
-  { slots, queued, speedPermille }: DraftPrice, tasks: number,
-): string {
-  const start = slots >= tasks ? 'now' : slots > 0 ? `${grouped(slots)} of ${grouped(tasks)} now`
-    : queued > 0 ? `behind ${plural(queued, 'task')}` : 'when cores are free'
-  return speedPermille === 1_000 ? start
-    : `${start}, ${formatPermille(speedPermille)}x as fast`
+export function startText({ slots, queued, speedPermille }: DraftPrice, tasks: number): string {
+  const start =
+    slots >= tasks
+      ? 'now'
+      : slots > 0
+        ? `${grouped(slots)} of ${grouped(tasks)} now`
+        : queued > 0
+          ? `behind ${plural(queued, 'task')}`
+          : 'when cores are free'
+  return speedPermille === 1_000 ? start : `${start}, ${formatPermille(speedPermille)}x as fast`
 }
 
 /** `Submit 1 job, at most 6.42 cr by today's prices`: its budget is the limit for ever. */
@@ -43,17 +56,21 @@ export function submitLabel(prices: DraftPrices | undefined, planned?: string): 
   if (!prices) return 'Submit'
   const { tasks, highest } = prices
   const job = tasks === 1 ? '1 job' : `1 job of ${grouped(tasks)} tasks`
-  return `Submit ${job}, at most ${
-    hundredths(planned ?? highest)} cr by today's prices`
+  return `Submit ${job}, at most ${hundredths(planned ?? highest)} cr by today's prices`
 }
 
 /** `1,204 files, 3.1 GiB; 2.9 GiB are there already` */
 export function aheadText(
-  files: number, bytes: number, { readBytes, hereBytes, isOver }: Ahead,
+  files: number,
+  bytes: number,
+  { readBytes, hereBytes, isOver }: Ahead,
 ): string {
   const all = `${plural(files, 'file')}, ${formatBytes(bytes)}`
   if (bytes === 0) return all
-  if (!isOver) return `${all}; looked through ${Math.floor(readBytes / bytes * 100)} %`
-  return hereBytes === 0 ? `${all} to send` : hereBytes >= bytes ? `${all}, all there already`
-    : `${all}; ${formatBytes(hereBytes)} are there already`
+  if (!isOver) return `${all}; looked through ${Math.floor((readBytes / bytes) * 100)} %`
+  return hereBytes === 0
+    ? `${all} to send`
+    : hereBytes >= bytes
+      ? `${all}, all there already`
+      : `${all}; ${formatBytes(hereBytes)} are there already`
 }

@@ -3,11 +3,11 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Template, TemplateNames } from '../../../http/api/drafts.ts'
-import type { Shown } from '../shared/html.ts'
 import { Refusal, Typed } from '../shared/components.tsx'
+import { plain } from '../shared/format.ts'
+import type { Shown } from '../shared/html.ts'
 import { withQuery } from '../shared/route.ts'
 import { ask, Refused } from '../shared/session.ts'
-import { plain } from '../shared/format.ts'
 
 interface Change {
   readonly was?: string

@@ -7,7 +7,8 @@ export type Members = Readonly<Record<string, Value>>
 
 /** @throws Refused for one that is over */
 export function timed(
-  { document, wishes, moments }: DraftJob, now: number,
+  { document, wishes, moments }: DraftJob,
+  now: number,
 ): { readonly document: Members; readonly wishes: Members } {
   const { begin_ms: begin, ...others } = moments
   const times = Object.entries(others).map(([name, one]) => [name, timeOf(one, now)] as const)

@@ -18,7 +18,11 @@ const hashesPerQuestion = 4_096
 /** @returns the paths that cannot be read */
 export async function lookAhead(
   files: readonly DroppedFile[],
-  { missing, tell, signal }: {
+  {
+    missing,
+    tell,
+    signal,
+  }: {
     /** Which of these hashes the site lacks. */
     missing(hashes: readonly string[]): Promise<readonly string[]>
     tell(ahead: Ahead): void
@@ -29,16 +33,20 @@ export async function lookAhead(
   /** By hash, with the bytes of all files that have it. */
   const sizes = new Map<string, number>()
   let readBytes = 0
-  await readAll(files, ({ path, bytes }, read) => {
-    readBytes += bytes
-    if (read instanceof Unreadable) unreadable.push(path)
-    else {
-      for (const { hash, start, end } of read.chunks) {
-        sizes.set(hash, (sizes.get(hash) ?? 0) + end - start)
+  await readAll(
+    files,
+    ({ path, bytes }, read) => {
+      readBytes += bytes
+      if (read instanceof Unreadable) unreadable.push(path)
+      else {
+        for (const { hash, start, end } of read.chunks) {
+          sizes.set(hash, (sizes.get(hash) ?? 0) + end - start)
+        }
       }
-    }
-    tell({ readBytes, hereBytes: 0, isOver: false })
-  }, signal)
+      tell({ readBytes, hereBytes: 0, isOver: false })
+    },
+    signal,
+  )
   let hereBytes = [...sizes.values()].reduce((sum, size) => sum + size, 0)
   const hashes = [...sizes.keys()]
   for (let at = 0; at < hashes.length && !signal.aborted; at += hashesPerQuestion) {

@@ -2,11 +2,10 @@
 // off goes on where it was.
 
 import type { TreeResponse } from '../../../http/api/drafts.ts'
-import type { Dropped } from './dropped.ts'
-import { keepTrying } from './retry.ts'
-import type { Part, ReadFile } from './read-files.ts'
-import { bytesOf, readAll, Unreadable } from './read-files.ts'
 import { ask, Refused } from '../shared/session.ts'
+import type { Dropped } from './dropped.ts'
+import { bytesOf, readAll, Unreadable, type Part, type ReadFile } from './read-files.ts'
+import { keepTrying } from './retry.ts'
 
 /** Those of node/http/api/chunk-bundle.ts. */
 const bundledBytesMax = 64 * 1024
@@ -21,7 +20,9 @@ export interface Progress {
 
 /** @param again the inputs of an earlier job, which come along */
 export async function upload(
-  { files, directories }: Dropped, again: TreeResponse | undefined, tell: Progress,
+  { files, directories }: Dropped,
+  again: TreeResponse | undefined,
+  tell: Progress,
   lost: () => void,
 ): Promise<TreeResponse> {
   if (files.length + directories.length === 0) return again ?? { treeHash: '', sizeBytes: 0 }
@@ -33,11 +34,15 @@ export async function upload(
     if (read instanceof Unreadable) throw new Refused('inputs_changed', read.message)
     for (const part of read.chunks) parts.set(part.hash, part)
     listed.push(listing(path, read))
-    tell('reading', done += bytes, total)
+    tell('reading', (done += bytes), total)
   })
-  const tree = await persist(() => ask<TreeResponse>('v1/view/tree', {
-    body: { files: listed, directories, ...(again && { again: again.treeHash }) },
-  }), lost)
+  const tree = await persist(
+    () =>
+      ask<TreeResponse>('v1/view/tree', {
+        body: { files: listed, directories, ...(again && { again: again.treeHash }) },
+      }),
+    lost,
+  )
   await send(parts, tell, lost)
   return tree
 }
@@ -51,12 +56,16 @@ const isFinal = (error: unknown): boolean => error instanceof Refused
 
 function persist<Result>(work: () => Promise<Result>, lost: () => void): Promise<Result> {
   return keepTrying(work, {
-    isFinal, lost, wait: (milliseconds) => new Promise((go) => setTimeout(go, milliseconds)),
+    isFinal,
+    lost,
+    wait: (milliseconds) => new Promise((go) => setTimeout(go, milliseconds)),
   })
 }
 
 async function send(
-  parts: ReadonlyMap<string, Part>, tell: Progress, lost: () => void,
+  parts: ReadonlyMap<string, Part>,
+  tell: Progress,
+  lost: () => void,
 ): Promise<void> {
   const missing = await persist(() => missingOf([...parts.keys()]), lost)
   const sizeOf = (hash: string): number => parts.get(hash)!.end - parts.get(hash)!.start
@@ -78,11 +87,13 @@ async function sendLoad(hashes: readonly string[], all: ReadonlyMap<string, Part
   const parts = hashes.map((hash) => all.get(hash)!)
   // A slice of a file costs the browser as much as to read a small one.
   const slices = parts.map(({ file, start, end }) =>
-    file instanceof Blob && end - start < file.size ? file.slice(start, end) : file)
+    file instanceof Blob && end - start < file.size ? file.slice(start, end) : file,
+  )
   const sent = hashes.length === 1 ? slices : parts.flatMap((one, at) => [head(one), slices[at]!])
   try {
-    await ask(hashes.length === 1 ? `v1/chunks/${hashes[0]}` : 'v1/chunks',
-      { bytes: new Blob(sent) })
+    await ask(hashes.length === 1 ? `v1/chunks/${hashes[0]}` : 'v1/chunks', {
+      bytes: new Blob(sent),
+    })
   } catch (error) {
     // A browser says the same of a file that is gone and of a connection that is lost.
     for (const part of isFinal(error) ? [] : parts) {
@@ -105,7 +116,7 @@ function loadsOf(hashes: readonly string[], sizeOf: (hash: string) => number): s
       continue
     }
     if (needed > room || load.length === bundleChunksMax) {
-      [load, room] = [[], bundleBytesMax]
+      ;[load, room] = [[], bundleBytesMax]
       loads.push(load)
     }
     load.push(hash)

@@ -1,10 +1,10 @@
 // Turns a bid into the entry of its round: what a task can cost at the most, and when it would have
 // ended.
 
-import { completionSeconds } from '../../../rules/market/award.ts'
-import type { Bid } from '../../../rules/market/bid.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
 import { logPublic } from '../../../rules/ledger/ledger.ts'
+import { completionSeconds } from '../../../rules/market/award.ts'
+import type { Bid } from '../../../rules/market/bid.ts'
 import { onStatementRefused } from '../../ledger/evidence-search.ts'
 import type { AuctionEntry } from '../../model/home-records.ts'
 import type { MessageOf } from '../../model/messages.ts'
@@ -16,7 +16,10 @@ export type BidEntry = Extract<AuctionEntry, { kind: 'bid' }>
 
 /** Undefined when the bid has no tariff of its host. */
 export function bidEntry(
-  turn: Turn, document: JobDocument, bid: Bid, message: MessageOf<'answer'>,
+  turn: Turn,
+  document: JobDocument,
+  bid: Bid,
+  message: MessageOf<'answer'>,
 ): BidEntry | undefined {
   const { view, self } = turn
   const own = bid.host === self.site
@@ -32,8 +35,7 @@ export function bidEntry(
     kind: 'bid',
     bid,
     note: message.note,
-    taskCap: own ? ownTaskCap(turn, document)
-      : taskCapOf(document, tariff, bid.factor_permille),
+    taskCap: own ? ownTaskCap(turn, document) : taskCapOf(document, tariff, bid.factor_permille),
     completionSeconds: completionSeconds(bid, document.walltime_seconds),
     expiresEpochMs: turn.now + bid.valid_seconds * 1000 - self.market.windowMs,
     rank: 0,

@@ -1,8 +1,7 @@
 // Finds out from the price lists of sites whether a job would be much cheaper later in the day.
 
 import type { SiteName } from '../../../base/ids.ts'
-import type { Microcredits } from '../../../base/units.ts'
-import { clampMicrocredits } from '../../../base/units.ts'
+import { clampMicrocredits, type Microcredits } from '../../../base/units.ts'
 import { pricesOf } from '../../../rules/market/offer.ts'
 import { pricedTask, priceEnds, ratesFor, rowFor } from '../../../rules/market/prices.ts'
 import type { WishedJob } from '../../model/current-job.ts'
@@ -20,9 +19,16 @@ const changesMax = 32
  * be over sooner, so the site's list has to be cheaper then than now.
  */
 export function cheaperLater(
-  { view, self, now }: Turn, document: WishedJob,
-  { tasks, cost, sites }: {
-    readonly tasks: number; readonly cost: Microcredits; readonly sites: readonly SiteName[]
+  { view, self, now }: Turn,
+  document: WishedJob,
+  {
+    tasks,
+    cost,
+    sites,
+  }: {
+    readonly tasks: number
+    readonly cost: Microcredits
+    readonly sites: readonly SiteName[]
   },
 ): Quoted['later'] {
   let best: Quoted['later']

@@ -6,17 +6,24 @@
 import { limits } from '../../../base/limits.ts'
 import { parseRanges, rangesSize } from '../../../base/ranges.ts'
 import type { View } from '../../../base/tables.ts'
-import type { Microcredits } from '../../../base/units.ts'
-import { clampMicrocredits, microcredits, microcreditsMax } from '../../../base/units.ts'
+import {
+  clampMicrocredits,
+  microcredits,
+  microcreditsMax,
+  type Microcredits,
+} from '../../../base/units.ts'
+import { defaultBudgetMin } from '../../../rules/jobs/budget.ts'
+import type { JobDocument } from '../../../rules/jobs/job.ts'
+import { compileRequirement } from '../../../rules/jobs/requirements.ts'
 import { mayGo } from '../../../rules/jobs/users/account-map.ts'
 import { allocationNamed } from '../../../rules/jobs/users/allowance.ts'
-import type { JobDocument } from '../../../rules/jobs/job.ts'
-import { defaultBudgetMin } from '../../../rules/jobs/budget.ts'
-import { compileRequirement } from '../../../rules/jobs/requirements.ts'
-import type { UnfitReason } from '../../../rules/market/announce.ts'
-import { unfit } from '../../../rules/market/announce.ts'
-import type { ClusterOffer } from '../../../rules/market/offer.ts'
-import { askedAttributes, offerAttributes, pricesOf } from '../../../rules/market/offer.ts'
+import { unfit, type UnfitReason } from '../../../rules/market/announce.ts'
+import {
+  askedAttributes,
+  offerAttributes,
+  pricesOf,
+  type ClusterOffer,
+} from '../../../rules/market/offer.ts'
 import { pricedTask, ratesFor, rowsAtAnyTime } from '../../../rules/market/prices.ts'
 import type { CoreTables, Self } from '../../model/tables.ts'
 import { taskCapOf } from './task-cap.ts'
@@ -40,7 +47,7 @@ export function defaultBudget(reader: Reader, document: JobDocument): DefaultBud
   const tasks = rangesSize(parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? [])
   const [own, foreign] = [capAtHome(reader, document), capElsewhere(reader, document)]
   const cost = (own > foreign ? own : foreign) * BigInt(tasks)
-  const needed = clampMicrocredits((cost + credit - 1n) / credit * credit)
+  const needed = clampMicrocredits(((cost + credit - 1n) / credit) * credit)
   const wanted = needed > defaultBudgetMin ? needed : defaultBudgetMin
   const limit = reader.self.defaultBudgetMax ?? defaultBudgetMin
   return { budget: wanted < limit ? wanted : limit, needed }
@@ -57,7 +64,8 @@ function capAtHome(reader: Reader, document: JobDocument): bigint {
 
 /** The lower median over the sites, so that one site cannot raise budgets by raising its prices. */
 function capElsewhere(reader: Reader, document: JobDocument): bigint {
-  const caps = offersToPrice(reader, document).map((offer) => highestCap(reader, document, offer))
+  const caps = offersToPrice(reader, document)
+    .map((offer) => highestCap(reader, document, offer))
     .sort((a, b) => Number(a - b))
   return caps[Math.floor((caps.length - 1) / 2)] ?? 0n
 }
@@ -65,10 +73,12 @@ function capElsewhere(reader: Reader, document: JobDocument): bigint {
 /** The offers of the other sites that could run the job now, or else of those it may go to. */
 function offersToPrice(reader: Reader, document: JobDocument): readonly ClusterOffer[] {
   const { view, self } = reader
-  const mayLeave = document.place !== 'home' &&
+  const mayLeave =
+    document.place !== 'home' &&
     (document.sites.length === 0 || document.sites.some((site) => site !== self.site))
   if (!mayLeave) return []
-  const others = [...view.entries('offers')].filter(([site]) => site !== self.site)
+  const others = [...view.entries('offers')]
+    .filter(([site]) => site !== self.site)
     .map(([, { offer }]) => ({ offer, reason: whyUnfit(reader, document, offer) }))
     .filter(({ reason }) => reason !== 'placement' && reason !== 'account')
   const fit = others.filter(({ reason }) => reason === undefined)
@@ -81,38 +91,52 @@ function offersToPrice(reader: Reader, document: JobDocument): readonly ClusterO
 
 /** The offers of the other sites that could run the job. */
 export function fitOffers(reader: Reader, document: JobDocument): readonly ClusterOffer[] {
-  return [...reader.view.entries('offers')].map(([, { offer }]) => offer).filter((offer) =>
-    offer.site !== reader.self.site && whyUnfit(reader, document, offer) === undefined)
+  return [...reader.view.entries('offers')]
+    .map(([, { offer }]) => offer)
+    .filter(
+      (offer) => offer.site !== reader.self.site && whyUnfit(reader, document, offer) === undefined,
+    )
 }
 
 /** Ignores connections and open debts, which may change while the job waits. */
 function whyUnfit(
-  { view, self, now }: Reader, document: JobDocument, offer: ClusterOffer,
+  { view, self, now }: Reader,
+  document: JobDocument,
+  offer: ClusterOffer,
 ): UnfitReason | undefined {
   const own = offer.site === self.site
-  const compiled = document.requirements === '' ? undefined
-    : compileRequirement(document.requirements)
+  const compiled =
+    document.requirements === '' ? undefined : compileRequirement(document.requirements)
   const usesCredit = !own && allocationNamed(self.people, document) === undefined
   const owner = { user: document.user, project: document.project ?? '' }
   return unfit(document, compiled?.ok ? compiled.value : undefined, microcredits(microcreditsMax), {
-    offer, own, up: true, rank: 0n,
+    offer,
+    own,
+    up: true,
+    rank: 0n,
     attributes: {
-      ...offerAttributes(offer), ...askedAttributes(offer, pricedTask(self.site, document), now),
+      ...offerAttributes(offer),
+      ...askedAttributes(offer, pricedTask(self.site, document), now),
     },
     mayGo: own || mayGo(self.accounts, owner, offer.site),
     taskCap: highestCap({ self }, document, offer, 1_000),
-    creditLeft: !usesCredit ? undefined
-      : view.get('ledgerCredits', `${offer.site}>${self.site}`)?.limit ?? offer.credit
-        ?? microcredits(0n),
+    creditLeft: !usesCredit
+      ? undefined
+      : (view.get('ledgerCredits', `${offer.site}>${self.site}`)?.limit ??
+        offer.credit ??
+        microcredits(0n)),
   })?.reason
 }
 
 /** The cost of one task at the site's most expensive hour; without `factor`, at full load. */
 function highestCap(
-  { self }: Pick<Reader, 'self'>, document: JobDocument, offer: ClusterOffer, factor?: number,
+  { self }: Pick<Reader, 'self'>,
+  document: JobDocument,
+  offer: ClusterOffer,
+  factor?: number,
 ): Microcredits {
   const task = pricedTask(self.site, document)
   return rowsAtAnyTime(pricesOf(offer), task)
     .map((row) => taskCapOf(document, ratesFor(row, task), factor ?? row.factor_permille_max))
-    .reduce((most, cap) => cap > most ? cap : most)
+    .reduce((most, cap) => (cap > most ? cap : most))
 }

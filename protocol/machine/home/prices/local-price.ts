@@ -1,10 +1,9 @@
 // Prices what this site's own people run at home, where the config asks them for a part of its
 // prices [ALLOW-4].
 
-import type { Microcredits } from '../../../base/units.ts'
-import { zeroMicrocredits } from '../../../base/units.ts'
-import { allocationNamed } from '../../../rules/jobs/users/allowance.ts'
+import { zeroMicrocredits, type Microcredits } from '../../../base/units.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
+import { allocationNamed } from '../../../rules/jobs/users/allowance.ts'
 import { askedPrice } from '../../../rules/market/offer.ts'
 import { pricedTask } from '../../../rules/market/prices.ts'
 import type { OwnPrice } from '../../model/home-records.ts'

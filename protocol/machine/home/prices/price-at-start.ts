@@ -4,10 +4,9 @@
 import type { SiteName } from '../../../base/ids.ts'
 import type { Microcredits } from '../../../base/units.ts'
 import { completionSeconds } from '../../../rules/market/award.ts'
-import { askedBy, tooExpensive } from '../../../rules/market/price-limits.ts'
 import { pricesOf } from '../../../rules/market/offer.ts'
-import type { PriceRow } from '../../../rules/market/prices.ts'
-import { pricedTask, ratesFor, rowFor } from '../../../rules/market/prices.ts'
+import { askedBy, tooExpensive } from '../../../rules/market/price-limits.ts'
+import { pricedTask, ratesFor, rowFor, type PriceRow } from '../../../rules/market/prices.ts'
 import type { WishedJob } from '../../model/current-job.ts'
 import type { Turn } from '../../model/turn.ts'
 import type { BidEntry } from './bid-entry.ts'
@@ -20,17 +19,23 @@ import { taskCapOf } from './task-cap.ts'
  * @param waitSeconds from the bid until then
  */
 export function entryAtBegin(
-  atBegin: Turn, document: WishedJob, entry: BidEntry, waitSeconds: number,
+  atBegin: Turn,
+  document: WishedJob,
+  entry: BidEntry,
+  waitSeconds: number,
 ): BidEntry {
   const { self } = atBegin
   const bid = { ...entry.bid, queue_seconds: Math.max(0, entry.bid.queue_seconds - waitSeconds) }
   const task = pricedTask(self.site, document)
   const row = bid.host === self.site ? undefined : rowAt(atBegin, document, bid.host)
   // The load at that time is unknown, so only the idle price rules a site out.
-  const detail = row && document.at_most
-    && tooExpensive(document.at_most, askedBy(ratesFor(row, task), 1_000, row, task))
+  const detail =
+    row &&
+    document.at_most &&
+    tooExpensive(document.at_most, askedBy(ratesFor(row, task), 1_000, row, task))
   return {
-    ...entry, bid,
+    ...entry,
+    bid,
     taskCap: capAtBegin(atBegin, document, bid.host) ?? entry.taskCap,
     completionSeconds: completionSeconds(bid, document.walltime_seconds),
     ...(detail !== undefined && { leftOut: { reason: 'too_dear', detail } }),
@@ -39,7 +44,9 @@ export function entryAtBegin(
 
 /** The most that one task costs at the site then; undefined if its offer is unknown. */
 export function capAtBegin(
-  atBegin: Turn, document: WishedJob, site: SiteName,
+  atBegin: Turn,
+  document: WishedJob,
+  site: SiteName,
 ): Microcredits | undefined {
   if (site === atBegin.self.site) return ownTaskCap(atBegin, document)
   const row = rowAt(atBegin, document, site)
@@ -48,7 +55,9 @@ export function capAtBegin(
 }
 
 function rowAt(
-  { view, self, now }: Turn, document: WishedJob, site: SiteName,
+  { view, self, now }: Turn,
+  document: WishedJob,
+  site: SiteName,
 ): PriceRow | undefined {
   const offer = view.get('offers', site)?.offer
   return offer && rowFor(pricesOf(offer), pricedTask(self.site, document), now)

@@ -2,8 +2,7 @@
 
 import type { Microcredits } from '../../../base/units.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
-import type { Rates } from '../../../rules/ledger/tariff.ts'
-import { capFor } from '../../../rules/ledger/tariff.ts'
+import { capFor, type Rates } from '../../../rules/ledger/tariff.ts'
 
 export function taskCapOf(document: JobDocument, rates: Rates, factor: number): Microcredits {
   return capFor(rates, factor, {

@@ -7,7 +7,8 @@ const tasksMin = 3n
 
 /** The mean on the reference core; undefined: fewer than three are known to be done. */
 export function usualSeconds(
-  { view }: Pick<Turn, 'view'>, { name, key }: Pick<JobDocument, 'name' | 'key'>,
+  { view }: Pick<Turn, 'view'>,
+  { name, key }: Pick<JobDocument, 'name' | 'key'>,
 ): number | undefined {
   let [tasks, referenceMs] = [0n, 0n]
   for (const [id, job] of view.entries('jobs')) {
@@ -16,7 +17,7 @@ export function usualSeconds(
       const contract = view.get('homeContracts', one)
       if (!contract) continue
       tasks += BigInt(contract.ran.tasks)
-      referenceMs += BigInt(contract.ran.ms) * BigInt(contract.speedPermille) / 1_000n
+      referenceMs += (BigInt(contract.ran.ms) * BigInt(contract.speedPermille)) / 1_000n
     }
   }
   return tasks < tasksMin ? undefined : Number(referenceMs / tasks / 1_000n) + 1

@@ -3,8 +3,7 @@
 import type { JobId, SiteName } from '../../../base/ids.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
 import { lackOf, needsOf } from '../../../rules/jobs/needs.ts'
-import type { ClusterOffer } from '../../../rules/market/offer.ts'
-import { askedPrice, offerHoldings } from '../../../rules/market/offer.ts'
+import { askedPrice, offerHoldings, type ClusterOffer } from '../../../rules/market/offer.ts'
 import { pricedTask } from '../../../rules/market/prices.ts'
 import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
@@ -37,27 +36,37 @@ export function offersUnpaid({ view, self }: Books, job: Job): readonly ClusterO
   }
   // Of very many sites the round has kept no names.
   const document = documentNow(view, job.id)!
-  return [...view.entries('offers')].map(([, { offer }]) => offer).filter((offer) =>
-    hosts.has(offer.site) ||
-    (offer.site !== self.site && !entries[offer.site] && couldRun(offer, document)))
+  return [...view.entries('offers')]
+    .map(([, { offer }]) => offer)
+    .filter(
+      (offer) =>
+        hosts.has(offer.site) ||
+        (offer.site !== self.site && !entries[offer.site] && couldRun(offer, document)),
+    )
 }
 
 /** At the cheapest of these sites; 0: nowhere, or it is free. */
 export function cheapestTask(
-  { view, self, now }: Books, id: JobId, offers: readonly ClusterOffer[],
+  { view, self, now }: Books,
+  id: JobId,
+  offers: readonly ClusterOffer[],
 ): bigint {
   const document = documentNow(view, id)!
-  const caps = offers.map((offer) => {
-    const { rates, factorPermille } = askedPrice(offer, pricedTask(self.site, document), now)
-    return taskCapOf(document, rates, factorPermille)
-  }).filter((cap) => cap > 0n)
+  const caps = offers
+    .map((offer) => {
+      const { rates, factorPermille } = askedPrice(offer, pricedTask(self.site, document), now)
+      return taskCapOf(document, rates, factorPermille)
+    })
+    .filter((cap) => cap > 0n)
   const [first = 0n, ...others] = caps
-  return others.reduce<bigint>((least, cap) => cap < least ? cap : least, first)
+  return others.reduce<bigint>((least, cap) => (cap < least ? cap : least), first)
 }
 
 function couldRun(offer: ClusterOffer, document: JobDocument): boolean {
   const { cores, memory_mib, sites, walltime_seconds: walltime } = document
-  return (sites.length === 0 || sites.includes(offer.site))
-    && walltime <= offer.walltime_seconds_max
-    && lackOf({ cores, memory_mib, needs: needsOf(document) }, offerHoldings(offer)).ok
+  return (
+    (sites.length === 0 || sites.includes(offer.site)) &&
+    walltime <= offer.walltime_seconds_max &&
+    lackOf({ cores, memory_mib, needs: needsOf(document) }, offerHoldings(offer)).ok
+  )
 }

@@ -3,9 +3,8 @@
 
 import type { Sid, SiteName } from '../../../base/ids.ts'
 import { microcredits } from '../../../base/units.ts'
-import type { GrantRecord } from '../../../rules/ledger/tables.ts'
-import { directionKey, freeOf } from '../../../rules/ledger/tables.ts'
 import { isSameProject } from '../../../rules/jobs/users/project-name.ts'
+import { directionKey, freeOf, type GrantRecord } from '../../../rules/ledger/tables.ts'
 import { isOfPresentEpoch } from '../../links/epoch-start.ts'
 import { whyNoPublicStatements } from '../../links/readiness.ts'
 import type { AllocationUsage } from '../../model/relation-records.ts'
@@ -17,12 +16,16 @@ type Reader = Pick<Turn['view'], 'get' | 'entries'>
  * The allocation of that name that this site may spend now. Of several, the one with most left; one
  * that rests only if all do.
  */
-export function grantNamed(
-  { view, self, now }: Turn, name: string,
-): GrantRecord | undefined {
-  const ours = [...view.entries('ledgerGrants')].map(([, grant]) => grant).filter((grant) =>
-    grant.grantee === self.site && grant.name === name
-      && grant.startsEpochMs <= now && now <= grant.untilEpochMs)
+export function grantNamed({ view, self, now }: Turn, name: string): GrantRecord | undefined {
+  const ours = [...view.entries('ledgerGrants')]
+    .map(([, grant]) => grant)
+    .filter(
+      (grant) =>
+        grant.grantee === self.site &&
+        grant.name === name &&
+        grant.startsEpochMs <= now &&
+        now <= grant.untilEpochMs,
+    )
   const usable = withoutResting(view, ours)
   let best: GrantRecord | undefined
   for (const grant of usable.length > 0 ? usable : ours) {
@@ -33,9 +36,11 @@ export function grantNamed(
 
 /** [GRANT-3] Those of this site's allocations whose holds are all in its log. */
 export function withoutResting(
-  view: Reader, grants: readonly GrantRecord[],
+  view: Reader,
+  grants: readonly GrantRecord[],
 ): readonly GrantRecord[] {
-  return grants.length === 0 || unclosedMember(view) === undefined ? grants
+  return grants.length === 0 || unclosedMember(view) === undefined
+    ? grants
     : grants.filter((grant) => isOfPresentEpoch(view, grant))
 }
 
@@ -52,9 +57,10 @@ function unclosedMember(view: Reader): SiteName | undefined {
 /** What an authority has given to homes for a project, less what it has taken back [SLICE-6]. */
 export function slicesOf(
   view: Reader,
-  { authority, project }: { readonly authority: SiteName, readonly project: string },
+  { authority, project }: { readonly authority: SiteName; readonly project: string },
 ): readonly GrantRecord[] {
-  return [...view.entries('ledgerGrants')].map(([, grant]) => grant)
+  return [...view.entries('ledgerGrants')]
+    .map(([, grant]) => grant)
     .filter((grant) => grant.authority === authority && isSameProject(grant.name, project))
     .map((grant) => ({ ...grant, amount: microcredits(grant.amount - takenBack(view, grant)) }))
 }
@@ -69,7 +75,8 @@ function takenBack(view: Reader, { sid, amount, startsEpochMs }: GrantRecord): b
 
 /** What this site's holds reserve at hosts that have left, by allocation. */
 export function strandedHolds(
-  view: Reader, home: SiteName,
+  view: Reader,
+  home: SiteName,
 ): ReadonlyMap<Sid, AllocationUsage['stranded']> {
   const found = new Map<Sid, AllocationUsage['stranded']>()
   const [anyDeparted] = view.entries('departed')
@@ -93,9 +100,12 @@ export function strandedHolds(
 export function restOfAllocations(turn: Turn, grant: GrantRecord | undefined): string | undefined {
   const site = grant && unclosedMember(turn.view)
   if (grant && site !== undefined && !isOfPresentEpoch(turn.view, grant)) {
-    return `our ledger begins anew, and ${site} has not agreed yet: allocations from before rest ` +
+    return (
+      `our ledger begins anew, and ${site} has not agreed yet: allocations from before rest ` +
       `until then; ${grant.authority} can grant a new one`
+    )
   }
-  return whyNoPublicStatements(turn)
-    && 'this node has just started: allocations are spent in a moment'
+  return (
+    whyNoPublicStatements(turn) && 'this node has just started: allocations are spent in a moment'
+  )
 }

@@ -8,8 +8,7 @@ import { keepNotice } from '../../ledger/notices.ts'
 import { payerAt, spendingKeys } from '../../ledger/spending.ts'
 import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
-import type { Turn } from '../../model/turn.ts'
-import { count } from '../../model/turn.ts'
+import { count, type Turn } from '../../model/turn.ts'
 import { allowanceFor } from './allowances.ts'
 import { noticeOf } from './owner-notice.ts'
 
@@ -23,7 +22,10 @@ export function noteAllowance(turn: Turn, job: Job): void {
   const document = documentNow(view, job.id)
   const payer = document && payerAt(turn, document)
   if (!payer) return
-  const { allowance: { gets, period }, each = '' } = payer
+  const {
+    allowance: { gets, period },
+    each = '',
+  } = payer
   const until = monthsOfPeriod(period, now).at(-1)!
   // Another allowance is told of anew.
   const which = `${until} ${gets} ${each}`

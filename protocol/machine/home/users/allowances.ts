@@ -1,30 +1,48 @@
 // Says what a job may still cost by the allowance that pays for it [ALLOW-2], and which jobs wait
 // for money [ALLOW-5] [ALLOW-6].
 
-import type { Microcredits } from '../../../base/units.ts'
 import {
-  clampMicrocredits, formatCredits, microcredits, zeroMicrocredits,
+  clampMicrocredits,
+  formatCredits,
+  microcredits,
+  zeroMicrocredits,
+  type Microcredits,
 } from '../../../base/units.ts'
-import type { NearlySpent, Payer, Standing } from '../../../rules/jobs/users/allowance.ts'
 import {
-  monthsOfPeriod, nearlySpentOf, slicedProject, standingOf,
+  monthsOfPeriod,
+  nearlySpentOf,
+  slicedProject,
+  standingOf,
+  type NearlySpent,
+  type Payer,
+  type Standing,
 } from '../../../rules/jobs/users/allowance.ts'
 import { periodOf } from '../../../rules/jobs/users/slices.ts'
 import type { Obstacle } from '../../../rules/jobs/wait-reason.ts'
-import { slicesOf } from './allocations.ts'
-import type { JobPayer, SpendingReader } from '../../ledger/spending.ts'
-import { payerAt, spendingAt, spendingKeys } from '../../ledger/spending.ts'
+import {
+  payerAt,
+  spendingAt,
+  spendingKeys,
+  type JobPayer,
+  type SpendingReader,
+} from '../../ledger/spending.ts'
 import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
 import type { Turn } from '../../model/turn.ts'
+import { slicesOf } from './allocations.ts'
 import { hasWaiting } from './queues.ts'
 
 /** Undefined: nothing limits who pays for it. Without a user: of a project as a whole. */
 export function allowanceFor(
-  turn: SpendingReader, who: JobPayer,
-): {
-  readonly payer: Payer, readonly standing: Standing, readonly nearlySpent?: NearlySpent | undefined
-} | undefined {
+  turn: SpendingReader,
+  who: JobPayer,
+):
+  | {
+      readonly payer: Payer
+      readonly standing: Standing
+      readonly nearlySpent?: NearlySpent | undefined
+    }
+  | undefined {
   const found = payerAt(turn, who)
   if (!found) return undefined
   const { each, ...whole } = withTopups(turn, found)
@@ -45,13 +63,16 @@ export function topupKey({ name, isProject }: Payer, month: string): string {
 /** [ALLOW-9] */
 function withTopups({ view, now }: SpendingReader, payer: Payer): Payer {
   const gets = monthsOfPeriod(payer.allowance.period, now).reduce<bigint>(
-    (sum, month) => sum + (view.get('topups', topupKey(payer, month)) ?? 0n), payer.allowance.gets)
+    (sum, month) => sum + (view.get('topups', topupKey(payer, month)) ?? 0n),
+    payer.allowance.gets,
+  )
   return { ...payer, allowance: { ...payer.allowance, gets: clampMicrocredits(gets) } }
 }
 
 /** [SLICE-3] What other homes got of a project's allowance in this period counts as spent. */
 export function givenAway(
-  { view, self, now }: SpendingReader, { name, isProject, allowance }: Payer,
+  { view, self, now }: SpendingReader,
+  { name, isProject, allowance }: Payer,
 ): bigint {
   if (!isProject) return 0n
   const { fromEpochMs } = periodOf(allowance, now)
@@ -82,25 +103,35 @@ export function whyNoAllowance(turn: Turn, job: Job, taskCap?: bigint): string |
   const most = mostOf(found.payer)
   if (most === undefined || left >= most) return undefined
   const last = monthsOfPeriod(found.payer.allowance.period, turn.now).at(-1)!
-  const cost = taskCap === undefined ? ', and a task may cost more'
-    : `, a task may cost ${formatCredits(taskCap)}`
+  const cost =
+    taskCap === undefined
+      ? ', and a task may cost more'
+      : `, a task may cost ${formatCredits(taskCap)}`
   return `${found.payer.name} has ${formatCredits(left)} left until the end of ${last}${cost}`
 }
 
 /** Why the allowance cannot pay for a task even after all running tasks have ended. */
 export function allowanceObstacle(
-  turn: Turn, who: JobPayer, taskCap: bigint,
+  turn: Turn,
+  who: JobPayer,
+  taskCap: bigint,
 ): Obstacle | undefined {
   const { payer, standing } = allowanceFor(turn, who) ?? {}
   const most = payer && mostOf(payer)
   if (!payer || most === undefined || standing?.left === undefined) return undefined
   if (taskCap <= most && taskCap <= standing.left + standing.held) return undefined
-  const { name, isProject, each, allowance: { period } } = payer
-  const has = taskCap > most
-    ? `${isProject && most === each ? 'has for one person' : 'gets'} ${formatCredits(most)} `
-      + `a ${period}`
-    : `has ${formatCredits(standing.left)} left until the end of `
-      + monthsOfPeriod(period, turn.now).at(-1)!
+  const {
+    name,
+    isProject,
+    each,
+    allowance: { period },
+  } = payer
+  const has =
+    taskCap > most
+      ? `${isProject && most === each ? 'has for one person' : 'gets'} ${formatCredits(most)} ` +
+        `a ${period}`
+      : `has ${formatCredits(standing.left)} left until the end of ` +
+        monthsOfPeriod(period, turn.now).at(-1)!
   return {
     reason: 'allowance',
     detail: `needs up to ${formatCredits(taskCap)} for one task; ${name} ${has}`,
@@ -120,7 +151,9 @@ function mostOf(payer: Payer): Microcredits | undefined {
 
 /** [ALLOW-6] A job that waits and goes before this one, because this one's allowance is spent. */
 export function goesBeforeSlow(
-  turn: Turn, job: Job, mayGo: (other: Job) => boolean,
+  turn: Turn,
+  job: Job,
+  mayGo: (other: Job) => boolean,
 ): Job | undefined {
   if (!turn.self.people || !isSlow(turn, job)) return undefined
   for (const other of turn.view.those('jobs', hasWaiting)) {

@@ -6,8 +6,7 @@
 import { sha256Hex } from '../../../base/crypto.ts'
 import { countSpending } from '../../ledger/spending.ts'
 import type { Job } from '../../model/home-records.ts'
-import type { Turn } from '../../model/turn.ts'
-import { answer, setTimer } from '../../model/turn.ts'
+import { answer, setTimer, type Turn } from '../../model/turn.ts'
 import { onForget } from '../jobs.ts'
 import { isWaitedFor } from '../waiting.ts'
 
@@ -42,7 +41,12 @@ export function eraseUser(turn: Turn, { request, user, pseudonym }: Erasure): vo
     if (ssh !== undefined) view.remove('keys', id)
     else {
       view.put('keys', id, {
-        user: pseudonym, account: -1, about: '', how, sinceEpochMs, state: 'forgotten',
+        user: pseudonym,
+        account: -1,
+        about: '',
+        how,
+        sinceEpochMs,
+        state: 'forgotten',
       })
     }
   }
@@ -67,8 +71,9 @@ function whyKept(turn: Turn, job: Job): string | undefined {
   if (job.state.kind !== 'ended') {
     return `is still open; run gridnode people forget --cancel ${job.user}, and wait for its end`
   }
-  const isUnsettled = job.contracts.some((contract) =>
-    (turn.view.get('homeContracts', contract)?.tranches.length ?? 0) > 0)
+  const isUnsettled = job.contracts.some(
+    (contract) => (turn.view.get('homeContracts', contract)?.tranches.length ?? 0) > 0,
+  )
   if (isUnsettled) return 'is not settled with its host yet; see gridnode status for that job'
   return isWaitedFor(turn, job.id) ? 'is a dependency of an open job; retry later' : undefined
 }

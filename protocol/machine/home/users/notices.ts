@@ -9,10 +9,9 @@ import { rangesSize } from '../../../base/ranges.ts'
 import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
 import { auctionKey } from '../../model/tables.ts'
-import type { Turn } from '../../model/turn.ts'
-import { setTimer } from '../../model/turn.ts'
-import { isDue, note, noteOnce } from './owner-notice.ts'
+import { setTimer, type Turn } from '../../model/turn.ts'
 import { checkWalltime } from '../walltime-notices.ts'
+import { isDue, note, noteOnce } from './owner-notice.ts'
 
 const stuckMs = 3_600_000
 const againMs = 10_000

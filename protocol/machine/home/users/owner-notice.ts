@@ -5,8 +5,8 @@ import type { JobId } from '../../../base/ids.ts'
 import { limits } from '../../../base/limits.ts'
 import { parseRanges, rangesValues } from '../../../base/ranges.ts'
 import type { Microcredits } from '../../../base/units.ts'
-import { taskReasonOf } from '../../../rules/jobs/legacy-reasons.ts'
 import type { NoticeKind } from '../../../rules/jobs/constraints.ts'
+import { taskReasonOf } from '../../../rules/jobs/legacy-reasons.ts'
 import { keepNotice } from '../../ledger/notices.ts'
 import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
@@ -24,28 +24,43 @@ export function noteOnce(turn: Turn, kind: NoticeKind, id: JobId): void {
   const job = turn.view.get('jobs', id)
   if (!job || !isDue(turn, kind, id)) return
   const orders = turn.view.get('jobOrders', id)!
-  turn.view.put('jobOrders', id, { ...orders, noticed: [...orders.noticed ?? [], kind] })
+  turn.view.put('jobOrders', id, { ...orders, noticed: [...(orders.noticed ?? []), kind] })
   note(turn, kind, job)
 }
 
 export function note(turn: Turn, kind: NoticeKind, job: Job): void {
   if (turn.view.get('jobOrders', job.id)?.changed.notify?.includes(kind) !== true) return
   const { budget, tasks, notify_to: to = '' } = documentNow(turn.view, job.id)!
-  const failure = (kind === 'fail' || kind === 'end') && job.failed > 0
-    && firstFailure(turn, job.id, tasks)
+  const failure =
+    (kind === 'fail' || kind === 'end') && job.failed > 0 && firstFailure(turn, job.id, tasks)
   keepNotice(turn, `${kind}/${job.id}`, {
-    ...noticeOf(turn, kind, job, { budget, to }), ...(failure && { failure }),
+    ...noticeOf(turn, kind, job, { budget, to }),
+    ...(failure && { failure }),
   })
 }
 
 export function noticeOf(
-  { now }: Turn, kind: JobNotice['kind'], job: Job,
-  { budget, to }: { readonly budget: Microcredits, readonly to: string },
+  { now }: Turn,
+  kind: JobNotice['kind'],
+  job: Job,
+  { budget, to }: { readonly budget: Microcredits; readonly to: string },
 ): JobNotice {
   const { id, name, user, total, done, failed, cancelled, spent, note: detail } = job
   return {
-    kind, epochMs: now, job: id, name, user, to, total, done, failed, cancelled, spent, budget,
-    state: job.state.kind === 'ended' ? job.state.how : 'open', detail,
+    kind,
+    epochMs: now,
+    job: id,
+    name,
+    user,
+    to,
+    total,
+    done,
+    failed,
+    cancelled,
+    spent,
+    budget,
+    state: job.state.kind === 'ended' ? job.state.how : 'open',
+    detail,
   }
 }
 

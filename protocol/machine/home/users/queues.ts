@@ -4,22 +4,30 @@
 // Invariant: `queueUse` counts open jobs, and their tasks that hosts have, by queue and by user. It
 // changes with every job and is counted again after a start.
 
-import type { JobId } from '../../../base/ids.ts'
-import { compareBytes } from '../../../base/ids.ts'
+import { compareBytes, type JobId } from '../../../base/ids.ts'
 import { limits } from '../../../base/limits.ts'
 import { rangesSize } from '../../../base/ranges.ts'
 import type { View } from '../../../base/tables.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
-import type {
-  PointParts, QueueRefusal, QueueRoom, QueueRule, QueueRules, QueueUse,
-} from '../../../rules/jobs/queue.ts'
 import {
-  admitted, basePoints, faded, noUse, pointParts, pointsOf, queueOf, roomIn,
+  admitted,
+  basePoints,
+  faded,
+  noUse,
+  pointParts,
+  pointsOf,
+  queueOf,
+  roomIn,
+  type PointParts,
+  type QueueRefusal,
+  type QueueRoom,
+  type QueueRule,
+  type QueueRules,
+  type QueueUse,
 } from '../../../rules/jobs/queue.ts'
 import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
-import type { CoreTables } from '../../model/tables.ts'
-import { auctionKey } from '../../model/tables.ts'
+import { auctionKey, type CoreTables } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
 
 const everything: QueueRoom = { tasks: limits.tasksPerJob, why: '' }
@@ -33,13 +41,18 @@ function userKey(queue: string, user: string): string {
 }
 
 /** Why the queue refuses a job; undefined: it takes it. */
-export function queueRefusal(turn: Turn, document: JobDocument, tasks: number):
-QueueRefusal | undefined {
+export function queueRefusal(
+  turn: Turn,
+  document: JobDocument,
+  tasks: number,
+): QueueRefusal | undefined {
   const rules = turn.self.queues
   if (!rules) return undefined
   const name = document.queue ?? rules.byDefault
   const taken = admitted(rules, document, {
-    tasks, all: useOf(turn, allKey(name)), user: useOf(turn, userKey(name, document.user)),
+    tasks,
+    all: useOf(turn, allKey(name)),
+    user: useOf(turn, userKey(name, document.user)),
   })
   return taken.ok ? undefined : taken.refusal
 }
@@ -80,7 +93,9 @@ export function countQueues(turn: Turn): void {
 
 /** [QUEUE-5] [QUEUE-7] How many more tasks of a job may be placed now, and why not. */
 export function queueRoom(
-  turn: Turn, job: Job, urgent: Job | undefined = urgentJob(turn),
+  turn: Turn,
+  job: Job,
+  urgent: Job | undefined = urgentJob(turn),
 ): QueueRoom {
   const rules = turn.self.queues
   if (!rules) return everything
@@ -99,11 +114,16 @@ export function queueRoom(
 }
 
 function ownRoom(turn: Turn, rules: QueueRules, queue: QueueRule, user: string): QueueRoom {
-  return roomIn(rules, queue, {
-    user,
-    all: useOf(turn, allKey(queue.name)),
-    own: useOf(turn, userKey(queue.name, user)),
-  }, { most: limits.tasksPerJob, nowMs: turn.now })
+  return roomIn(
+    rules,
+    queue,
+    {
+      user,
+      all: useOf(turn, allKey(queue.name)),
+      own: useOf(turn, userKey(queue.name, user)),
+    },
+    { most: limits.tasksPerJob, nowMs: turn.now },
+  )
 }
 
 export function hasWaiting({ state, waiting }: Job): boolean {
@@ -134,13 +154,22 @@ function isTooLarge({ view }: Turn, job: Job): boolean {
   const reasons = [
     ...Object.keys(round.unnamed ?? {}),
     ...Object.values(round.entries).map((entry) =>
-      entry.kind === 'unfit' || entry.kind === 'refused' ? entry.reason : entry.kind),
+      entry.kind === 'unfit' || entry.kind === 'refused' ? entry.reason : entry.kind,
+    ),
   ]
   return reasons.length > 0 && reasons.every((reason) => lackedForGood.has(reason))
 }
 
 const lackedForGood: ReadonlySet<string> = new Set([
-  'placement', 'cores', 'memory', 'ability', 'nodes', 'gpus', 'licences', 'walltime', 'account',
+  'placement',
+  'cores',
+  'memory',
+  'ability',
+  'nodes',
+  'gpus',
+  'licences',
+  'walltime',
+  'account',
 ])
 
 /** [QUEUE-8] A better job that waits for the same room, and has not failed to be placed. */
@@ -190,8 +219,8 @@ function orderOf(turn: Ordering, jobs: readonly Job[]): (a: Job, b: Job) => numb
     const parts = worth.get(id)
     return parts ? pointsOf(parts) : 0
   }
-  return (a, b) => worthOf(b) - worthOf(a) ||
-    a.submittedEpochMs - b.submittedEpochMs || compareBytes(a.id, b.id)
+  return (a, b) =>
+    worthOf(b) - worthOf(a) || a.submittedEpochMs - b.submittedEpochMs || compareBytes(a.id, b.id)
 }
 
 /** The points of each job; none without queues, and for a job whose queue is gone. */
@@ -219,7 +248,7 @@ function usedPermilleOf({ view, now }: Ordering, rules: QueueRules): (user: stri
     shares.set(user, share)
     all += share
   }
-  return (user) => all === 0 ? 0 : Math.floor(((shares.get(user) ?? 0) * 1_000) / all)
+  return (user) => (all === 0 ? 0 : Math.floor(((shares.get(user) ?? 0) * 1_000) / all))
 }
 
 const usersRemembered = 10_000

@@ -7,10 +7,9 @@
 import type { View } from '../../../base/tables.ts'
 import { countSpending } from '../../ledger/spending.ts'
 import type { EventOf } from '../../model/events.ts'
-import type { HeardProject, KnownKey } from '../../model/user-records.ts'
 import type { CoreTables } from '../../model/tables.ts'
-import type { Turn } from '../../model/turn.ts'
-import { answer, setTimer } from '../../model/turn.ts'
+import { answer, setTimer, type Turn } from '../../model/turn.ts'
+import type { HeardProject, KnownKey } from '../../model/user-records.ts'
 
 const keysEachMax = 64
 const keysMax = 100_000
@@ -34,7 +33,8 @@ export function speaksFor(view: View<CoreTables>, asker: string, owner: string):
 }
 
 export function keysOf(
-  view: View<CoreTables>, user: string,
+  view: View<CoreTables>,
+  user: string,
 ): readonly (readonly [string, KnownKey])[] {
   return [...view.entries('keys')].filter(([, key]) => key.user === user)
 }
@@ -55,13 +55,15 @@ export function onKeyProven(turn: Turn, { request, key, proven }: EventOf<'keyPr
 }
 
 function whyNotBound(
-  { view }: Turn, key: string,
+  { view }: Turn,
+  key: string,
   { user, account, untilEpochMs, auditor }: EventOf<'keyProven'>['proven'],
-): { readonly code: string, readonly detail: string } | undefined {
+): { readonly code: string; readonly detail: string } | undefined {
   const kept = view.get('keys', key)
   if (kept?.state === 'good' && kept.auditor !== auditor) {
-    const detail = `this browser is logged in as ${kept.auditor ? 'an auditor' : kept.user}; open `
-      + 'the link in another one, or in a private window'
+    const detail =
+      `this browser is logged in as ${kept.auditor ? 'an auditor' : kept.user}; open ` +
+      'the link in another one, or in a private window'
     return { code: 'not_yours', detail }
   }
   const isBrowser = kept?.untilEpochMs !== undefined && untilEpochMs !== undefined
@@ -72,20 +74,22 @@ function whyNotBound(
   }
   const known = isBrowser ? undefined : kept
   if (known && known.state !== 'good') {
-    const detail = `the key ${key.slice(0, 8)} was taken back; remove its file, and a new key is `
-      + 'made'
+    const detail =
+      `the key ${key.slice(0, 8)} was taken back; remove its file, and a new key is ` + 'made'
     return { code: 'key_removed', detail }
   }
   if (known && known.user !== user) {
-    const detail = `the key ${key.slice(0, 8)} belongs to ${known.user}, and you are ${user}; `
-      + 'name another file with GRIDNODE_USER_KEY, and a new key is made'
+    const detail =
+      `the key ${key.slice(0, 8)} belongs to ${known.user}, and you are ${user}; ` +
+      'name another file with GRIDNODE_USER_KEY, and a new key is made'
     return { code: 'not_yours', detail }
   }
   const own = keysOf(view, user).filter(([, one]) => one.state !== 'forgotten')
   const other = own.find(([, one]) => one.account >= 0 && account >= 0 && one.account !== account)
   if (other) {
-    const detail = `${user} was account ${other[1].account} and is now ${account}; the `
-      + `administrator can say gridnode people forget ${user}`
+    const detail =
+      `${user} was account ${other[1].account} and is now ${account}; the ` +
+      `administrator can say gridnode people forget ${user}`
     return { code: 'name_taken', detail }
   }
   if (known) return undefined
@@ -100,8 +104,9 @@ const everyKey = (): boolean => true
 
 /** One of a person's own keys, or any when the administrator asks. */
 export function onKeyRemoved(turn: Turn, { request, user, key }: EventOf<'keyRemoved'>): void {
-  const found = keysOf(turn.view, user)
-    .filter(([id, one]) => one.state === 'good' && id.startsWith(key))
+  const found = keysOf(turn.view, user).filter(
+    ([id, one]) => one.state === 'good' && id.startsWith(key),
+  )
   const [only] = found
   if (!only || found.length > 1) {
     const detail = `${only ? found.length : 'no'} keys of ${user} begin with ${key}`
@@ -110,7 +115,8 @@ export function onKeyRemoved(turn: Turn, { request, user, key }: EventOf<'keyRem
   }
   turn.view.put('keys', only[0], { ...only[1], state: 'removed' })
   answer(turn, request, {
-    kind: 'done', detail: `the key ${only[0].slice(0, 8)} is no longer ${user}'s`,
+    kind: 'done',
+    detail: `the key ${only[0].slice(0, 8)} is no longer ${user}'s`,
   })
 }
 
@@ -124,9 +130,7 @@ export function onKeyEnded({ view }: Turn, key: string): void {
 }
 
 /** The person has left, or the name has a new owner. */
-export function onUserForgotten(
-  turn: Turn, { request, user }: EventOf<'personForgotten'>,
-): void {
+export function onUserForgotten(turn: Turn, { request, user }: EventOf<'personForgotten'>): void {
   const found = keysOf(turn.view, user).filter(([, one]) => one.state !== 'forgotten')
   if (found.length === 0) {
     const detail = `no key of ${user} is known here`
@@ -134,7 +138,8 @@ export function onUserForgotten(
   }
   for (const [id, one] of found) turn.view.put('keys', id, { ...one, state: 'forgotten' })
   answer(turn, request, {
-    kind: 'done', detail: `${found.length} keys of ${user} were taken back`,
+    kind: 'done',
+    detail: `${found.length} keys of ${user} were taken back`,
   })
 }
 

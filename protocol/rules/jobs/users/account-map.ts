@@ -5,10 +5,8 @@
 //     map      HOME USER PROJECT = ACCOUNT    a name, `{user}` (as at home), `pool` or `none`
 //     export   USER PROJECT = SITE            a name, `*` or `none`
 
-import type { SiteName } from '../../../base/ids.ts'
-import { parseSiteName } from '../../../base/ids.ts'
-import type { Outcome } from '../../../base/outcome.ts'
-import { ok, refuse } from '../../../base/outcome.ts'
+import { parseSiteName, type SiteName } from '../../../base/ids.ts'
+import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
 import { isSameProject } from './project-name.ts'
 
 /** A job's owner, as the home names it; the project is '' for none. */
@@ -46,9 +44,17 @@ export type UnisolatedUse = 'all' | 'own' | 'none'
 
 /** The accounts that the rules name, without those that `{user}` stands for. */
 export function namedAccounts({ map, pool }: AccountRules): string[] {
-  return [...new Set(map.flatMap(({ account }) =>
-    account === 'pool' ? pool
-      : account === 'none' || sameNamePattern.test(account) ? [] : [account]))]
+  return [
+    ...new Set(
+      map.flatMap(({ account }) =>
+        account === 'pool'
+          ? pool
+          : account === 'none' || sameNamePattern.test(account)
+            ? []
+            : [account],
+      ),
+    ),
+  ]
 }
 
 export const accountPattern = /^[a-z_][a-z0-9_.-]{0,31}(@[A-Za-z0-9.-]{1,253})?$/
@@ -112,8 +118,12 @@ export function mayGo(
   site: SiteName,
 ): boolean {
   if (!rules) return true
-  const rule = rules.export.find((one) => matches(one.user, user) &&
-    matchesProject(one.project, project) && (one.site === 'none' || matches(one.site, site)))
+  const rule = rules.export.find(
+    (one) =>
+      matches(one.user, user) &&
+      matchesProject(one.project, project) &&
+      (one.site === 'none' || matches(one.site, site)),
+  )
   return rule !== undefined && rule.site !== 'none'
 }
 
@@ -136,13 +146,18 @@ export function accountFor(
 ): Outcome<string, { readonly reason: 'account'; readonly detail: string }> {
   const no = (detail: string): Outcome<never, { reason: 'account'; detail: string }> =>
     refuse({ reason: 'account', detail })
-  const rule = rules.map.find((one) => matches(one.home, owner.home) &&
-    matches(one.user, owner.user) && matchesProject(one.project, owner.project))
+  const rule = rules.map.find(
+    (one) =>
+      matches(one.home, owner.home) &&
+      matches(one.user, owner.user) &&
+      matchesProject(one.project, owner.project),
+  )
   const who = `${owner.user} of ${owner.home}` + (owner.project === '' ? '' : `, ${owner.project}`)
   if (!rule || rule.account === 'none') return no(`${who} has no account here`)
   if (sameNamePattern.test(rule.account)) {
     const fits = accountPattern.test(owner.user) && owner.user !== 'root'
-    return fits ? ok(rule.account.replace('{user}', owner.user))
+    return fits
+      ? ok(rule.account.replace('{user}', owner.user))
       : no(`${owner.user} is no name of an account here`)
   }
   if (rule.account !== 'pool') return ok(rule.account)

@@ -1,10 +1,9 @@
 // What a person or a project may spend in a month, a quarter or a year [ALLOW-1 to ALLOW-7]. The
 // home alone keeps these books; other sites never see them.
 
-import { monthAfter, monthOf } from '../../../base/months.ts'
 import type { SiteName } from '../../../base/ids.ts'
-import type { Microcredits } from '../../../base/units.ts'
-import { microcredits, parseCredits } from '../../../base/units.ts'
+import { monthAfter, monthOf } from '../../../base/months.ts'
+import { microcredits, parseCredits, type Microcredits } from '../../../base/units.ts'
 import { configuredName, projectKey } from './project-name.ts'
 
 const monthsOf = { month: 1, quarter: 3, year: 12 } as const
@@ -61,8 +60,14 @@ export interface Payer {
  */
 export function payerOf(
   rules: UsersRules | undefined,
-  { user, project, allocation }: {
-    readonly user: string; readonly project?: string; readonly allocation?: string
+  {
+    user,
+    project,
+    allocation,
+  }: {
+    readonly user: string
+    readonly project?: string
+    readonly allocation?: string
   },
 ): Payer | undefined {
   if (!rules || allocation !== undefined) return undefined
@@ -82,14 +87,15 @@ export function allocationNamed(
 ): string | undefined {
   if (allocation !== undefined) return allocation
   const name = configuredName(rules, project)
-  return name !== undefined && rules?.projects.get(name)?.of !== undefined ? projectKey(name)
+  return name !== undefined && rules?.projects.get(name)?.of !== undefined
+    ? projectKey(name)
     : undefined
 }
 
 /** The configured name of the project whose slices pay for the job, if any. */
 export function slicedProject(
   rules: UsersRules | undefined,
-  job: { readonly project?: string, readonly allocation?: string },
+  job: { readonly project?: string; readonly allocation?: string },
 ): string | undefined {
   const named = configuredName(rules, allocationNamed(rules, job))
   return named !== undefined && rules?.projects.get(named)?.of !== undefined ? named : undefined
@@ -143,19 +149,22 @@ export interface NearlySpent {
  * for each of them. Undefined: there is more left, or no limit.
  */
 export function nearlySpentOf(
-  { allowance: { gets }, each }: Payer, all: Spending, own: Spending = all,
+  { allowance: { gets }, each }: Payer,
+  all: Spending,
+  own: Spending = all,
 ): NearlySpent | undefined {
   const isNearly = (spent: Microcredits, most: Microcredits): boolean =>
     most > 0n && spent * 10n >= most * 9n
   if (isNearly(all.spent, gets)) return { spent: all.spent, gets }
-  return each !== undefined && isNearly(own.spent, each) ? { spent: own.spent, gets: each }
+  return each !== undefined && isNearly(own.spent, each)
+    ? { spent: own.spent, gets: each }
     : undefined
 }
 
 /** Reads `100 cr a month`. */
 export function parseGets(text: string): Pick<Allowance, 'gets' | 'period'> | undefined {
-  const [, amount = '', period = ''] = /^(.*\S)\s+(?:a|per)\s+(month|quarter|year)$/
-    .exec(text.trim().toLowerCase()) ?? []
+  const [, amount = '', period = ''] =
+    /^(.*\S)\s+(?:a|per)\s+(month|quarter|year)$/.exec(text.trim().toLowerCase()) ?? []
   const gets = parseCredits(amount)
   return gets === undefined ? undefined : { gets, period: period as Period }
 }

@@ -1,8 +1,7 @@
 // A site's billing settings, and the scheduler account to which a job is charged. They are local to
 // the site: other sites never see them.
 
-import type { Owner, MapRule } from './account-map.ts'
-import { matchesProject } from './account-map.ts'
+import { matchesProject, type MapRule, type Owner } from './account-map.ts'
 import { projectKey } from './project-name.ts'
 
 /** The value of one credit in a currency. */
@@ -31,19 +30,28 @@ export interface BillingRules extends InvoiceTerms {
   readonly schedulerAccounts: readonly MapRule[]
 }
 
-export const defaultTerms: InvoiceTerms =
-  { paymentTermSeconds: 30 * 86_400, addresses: {}, note: [] }
+export const defaultTerms: InvoiceTerms = {
+  paymentTermSeconds: 30 * 86_400,
+  addresses: {},
+  note: [],
+}
 
 /**
  * The first matching rule decides. A rule with `{project}` does not match a job without a project.
  * Undefined: the scheduler's default account applies.
  */
 export function schedulerAccountFor(
-  rules: readonly MapRule[], { home, user, project }: Owner,
+  rules: readonly MapRule[],
+  { home, user, project }: Owner,
 ): string | undefined {
-  const account = rules.find((rule) => (rule.home === '*' || rule.home === home)
-    && (rule.user === '*' || rule.user === user) && matchesProject(rule.project, project)
-    && (project !== '' || !rule.account.includes('{project}')))?.account
-  return account === 'none' ? undefined
+  const account = rules.find(
+    (rule) =>
+      (rule.home === '*' || rule.home === home) &&
+      (rule.user === '*' || rule.user === user) &&
+      matchesProject(rule.project, project) &&
+      (project !== '' || !rule.account.includes('{project}')),
+  )?.account
+  return account === 'none'
+    ? undefined
     : account?.replaceAll('{home}', home).replaceAll('{project}', () => projectKey(project))
 }

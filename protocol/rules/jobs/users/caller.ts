@@ -1,8 +1,7 @@
 // Signs and verifies the header by which a command identifies its user at a shared socket
 // [NAME-7]. A signature is valid for one method and URL, and for five minutes.
 
-import type { KeyPair } from '../../../base/crypto.ts'
-import { fromHex, sign, toHex, verify } from '../../../base/crypto.ts'
+import { fromHex, sign, toHex, verify, type KeyPair } from '../../../base/crypto.ts'
 
 export interface SignedCaller {
   /** The name that the caller claims. Only the site's table of keys confirms it. */
@@ -26,7 +25,8 @@ export function signCaller(user: string, key: KeyPair, { target, nowMs }: Caller
 
 /** Undefined if the header is malformed, expired, or signed for another request. */
 export function readCaller(
-  header: string, { target, nowMs }: CallerRequest,
+  header: string,
+  { target, nowMs }: CallerRequest,
 ): SignedCaller | undefined {
   const [, user, key = '', at, signature = ''] = headerPattern.exec(header) ?? []
   if (user === undefined || Math.abs(nowMs - Number(at)) > ageMsMax) return undefined

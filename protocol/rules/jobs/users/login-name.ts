@@ -11,7 +11,10 @@ export interface DomainLogin {
 
 /** Undefined for a login without a domain. */
 export function domainLogin(login: string): DomainLogin | undefined {
-  const { short, domain } = (/^(?<short>[^@\\]+)@(?<domain>[^@\\]+)$/.exec(login)
-    ?? /^(?<domain>[^@\\]+)\\(?<short>[^@\\]+)$/.exec(login))?.groups ?? {}
+  const { short, domain } =
+    (
+      /^(?<short>[^@\\]+)@(?<domain>[^@\\]+)$/.exec(login) ??
+      /^(?<domain>[^@\\]+)\\(?<short>[^@\\]+)$/.exec(login)
+    )?.groups ?? {}
   return short && domain ? { domain, short, long: `${short}.${domain}` } : undefined
 }

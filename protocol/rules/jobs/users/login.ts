@@ -5,11 +5,18 @@ import { fromHex } from '../../../base/crypto.ts'
 import { parseSealed, seal, verifySealed } from '../../../base/envelope.ts'
 import { limits } from '../../../base/limits.ts'
 import type { Signer } from '../../../base/note.ts'
-import type { Outcome } from '../../../base/outcome.ts'
-import { ok, refuse } from '../../../base/outcome.ts'
-import type { Shaped } from '../../../base/shape.ts'
+import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
 import {
-  hash, hex, integer, optional, record, shaped, siteName, text, unshape,
+  hash,
+  hex,
+  integer,
+  optional,
+  record,
+  shaped,
+  siteName,
+  text,
+  unshape,
+  type Shaped,
 } from '../../../base/shape.ts'
 import { userSignerName } from '../job.ts'
 import { userPattern } from './user-note.ts'
@@ -43,6 +50,7 @@ export function readLogin(note: string): Outcome<Login, string> {
   if (!read.ok) return refuse(read.refusal.detail)
   const { user, key } = read.value
   const verifier = { name: userSignerName(user), publicKey: fromHex(key)! }
-  return verifySealed(sealed.value, verifier) ? ok(read.value)
+  return verifySealed(sealed.value, verifier)
+    ? ok(read.value)
     : refuse(`it is not signed by the key ${key.slice(0, 8)}`)
 }

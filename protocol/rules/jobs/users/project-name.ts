@@ -17,7 +17,8 @@ export function isSameProject(one: string, other: string): boolean {
  * old config may have sections that differ only in case: then the exact spelling decides.
  */
 export function configuredName(
-  rules: { readonly projects: ReadonlyMap<string, unknown> } | undefined, name: string | undefined,
+  rules: { readonly projects: ReadonlyMap<string, unknown> } | undefined,
+  name: string | undefined,
 ): string | undefined {
   if (!rules || name === undefined) return undefined
   if (rules.projects.has(name)) return name

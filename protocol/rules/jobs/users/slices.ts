@@ -1,12 +1,15 @@
 // How much of a project's allowance an authority gives to the home that asks [SLICE-2] [SLICE-3].
 // Each slice is an allocation: a home can spend no more than it was given, whatever it says.
 
-import { monthAfter, monthStart } from '../../../base/months.ts'
 import type { SiteName } from '../../../base/ids.ts'
-import type { Microcredits } from '../../../base/units.ts'
-import { clampMicrocredits, microcredits, microcreditsPerCredit } from '../../../base/units.ts'
-import type { Allowance, Project } from './allowance.ts'
-import { monthsOfPeriod } from './allowance.ts'
+import { monthAfter, monthStart } from '../../../base/months.ts'
+import {
+  clampMicrocredits,
+  microcredits,
+  microcreditsPerCredit,
+  type Microcredits,
+} from '../../../base/units.ts'
+import { monthsOfPeriod, type Allowance, type Project } from './allowance.ts'
 
 const dayMs = 86_400_000
 /** A home gets one slice in so long. */
@@ -22,11 +25,13 @@ export interface Slice {
 }
 
 export function periodOf(
-  { period }: Allowance, nowMs: number,
-): { readonly fromEpochMs: number, readonly untilEpochMs: number } {
+  { period }: Allowance,
+  nowMs: number,
+): { readonly fromEpochMs: number; readonly untilEpochMs: number } {
   const months = monthsOfPeriod(period, nowMs)
   return {
-    fromEpochMs: monthStart(months[0]!), untilEpochMs: monthStart(monthAfter(months.at(-1)!)),
+    fromEpochMs: monthStart(months[0]!),
+    untilEpochMs: monthStart(monthAfter(months.at(-1)!)),
   }
 }
 
@@ -46,13 +51,19 @@ function homesOf({ people }: Project): number {
 
 /** '' for this site. An `@` in a group's name introduces its domain, not a site. */
 function homeOf(member: string): string {
-  return member.startsWith('%') ? '' : member.split('@')[1] ?? ''
+  return member.startsWith('%') ? '' : (member.split('@')[1] ?? '')
 }
 
 /** Undefined: none now. */
 export function nextSlice(
   project: Project & { readonly allowance: Allowance },
-  { slices, used, grantee, wanted, nowMs }: {
+  {
+    slices,
+    used,
+    grantee,
+    wanted,
+    nowMs,
+  }: {
     readonly slices: readonly Slice[]
     /** Of the allowance: slices, and what the authority's own people have spent or hold. */
     readonly used: bigint
@@ -61,7 +72,7 @@ export function nextSlice(
     readonly wanted: Microcredits
     readonly nowMs: number
   },
-): { readonly amount: Microcredits, readonly untilEpochMs: number } | undefined {
+): { readonly amount: Microcredits; readonly untilEpochMs: number } | undefined {
   const { allowance } = project
   const { fromEpochMs, untilEpochMs } = periodOf(allowance, nowMs)
   const given = slices.filter(({ startsEpochMs }) => startsEpochMs >= fromEpochMs)
@@ -74,7 +85,7 @@ export function nextSlice(
   if (rest <= 0n || wanted > rest) return undefined
   const part = rest / BigInt(homesOf(project) + 1)
   // People read it, and need no millionths of a credit.
-  const share = part < microcreditsPerCredit ? part : part - part % (microcreditsPerCredit / 100n)
+  const share = part < microcreditsPerCredit ? part : part - (part % (microcreditsPerCredit / 100n))
   const amount = share < wanted ? wanted : share
   if (amount <= 0n) return undefined
   return { amount: microcredits(amount), untilEpochMs: Math.min(untilEpochMs, nowMs + sliceMs) }

@@ -1,8 +1,7 @@
 // Parses the public key in an OpenSSH `.pub` file, and names the cause if the text is not one.
 
 import { fromBase64 } from '../../../base/crypto.ts'
-import type { Outcome } from '../../../base/outcome.ts'
-import { ok, refuse } from '../../../base/outcome.ts'
+import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
 
 export interface SshKey {
   /** The type and the Base64 data. */
@@ -16,8 +15,12 @@ const keyPattern = /(?:^|\s)((?:sk-)?(?:ssh|ecdsa)-[a-z0-9@.-]+)[ \t]+(\S+)(?:[ 
 
 /** The number of length-prefixed fields in the data, including the type (RFC 4253, 6.6). */
 const fieldCounts: readonly (readonly [type: RegExp, count: number])[] = [
-  [/^ssh-ed25519$/, 2], [/^ssh-rsa$/, 3], [/^ssh-dss$/, 5], [/^ecdsa-sha2-nistp\d+$/, 3],
-  [/^sk-ssh-ed25519@openssh\.com$/, 3], [/^sk-ecdsa-sha2-nistp256@openssh\.com$/, 4],
+  [/^ssh-ed25519$/, 2],
+  [/^ssh-rsa$/, 3],
+  [/^ssh-dss$/, 5],
+  [/^ecdsa-sha2-nistp\d+$/, 3],
+  [/^sk-ssh-ed25519@openssh\.com$/, 3],
+  [/^sk-ecdsa-sha2-nistp256@openssh\.com$/, 4],
 ]
 
 export function parseSshKey(text: string): Outcome<SshKey, string> {
@@ -27,7 +30,10 @@ export function parseSshKey(text: string): Outcome<SshKey, string> {
   if (text.includes('BEGIN SSH2 PUBLIC KEY')) {
     return refuse('the key is in the format of PuTTY (RFC 4716); ssh-keygen -i -f FILE converts it')
   }
-  const lines = text.split('\n').map((line) => line.trim()).filter((line) => /^[^#]/.test(line))
+  const lines = text
+    .split('\n')
+    .map((line) => line.trim())
+    .filter((line) => /^[^#]/.test(line))
   const count = lines.filter((line) => keyPattern.test(line)).length
   if (count > 1) return refuse(`expected one SSH key, got ${count}; use one file for each key`)
   if (count === 1 && lines.length > 1) return refuse('expected an SSH key on a single line')
@@ -40,7 +46,8 @@ export function parseSshKey(text: string): Outcome<SshKey, string> {
   const fields = fieldsOf(fromBase64(data) ?? new Uint8Array())
   const expected = fieldCounts.find(([pattern]) => pattern.test(type))?.[1] ?? fields.length
   const isComplete = fields.length === expected && new TextDecoder().decode(fields[0]) === type
-  return isComplete ? ok({ key: `${type} ${data}`, comment })
+  return isComplete
+    ? ok({ key: `${type} ${data}`, comment })
     : refuse(`the ${type} key is truncated or damaged; copy the whole line of the .pub file`)
 }
 

@@ -2,16 +2,17 @@
 // entries, one that is only newer, and one that cannot be reached.
 
 import { openLiveLog } from '../../../../node/ledger/live-log.ts'
-import { assert, suite } from '../../../harness.ts'
-import type { Context } from '../../../harness.ts'
-import { exportOf, readingStore } from '../../../protocol/rules/ledger/exports.ts'
-import type { Files } from '../../../protocol/rules/ledger/exports.ts'
-import type { TestSite } from '../../../protocol/rules/ledger/sites.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
+import { exportOf, readingStore, type Files } from '../../../protocol/rules/ledger/exports.ts'
 import {
-  credits, federation, start, tariffInput, tell,
+  credits,
+  federation,
+  start,
+  tariffInput,
+  tell,
+  type TestSite,
 } from '../../../protocol/rules/ledger/sites.ts'
-import type { Answer, Routes } from '../../fixture-node.ts'
-import { fixtureNode, refused, run } from '../../fixture-node.ts'
+import { fixtureNode, refused, run, type Answer, type Routes } from '../../fixture-node.ts'
 import { peerRows } from '../../fixtures.ts'
 
 const t = suite('audit')
@@ -34,7 +35,9 @@ function world(): World {
 
 async function liveFiles(ctx: Context, at: TestSite): Promise<Read> {
   const live = await openLiveLog({
-    store: readingStore(at), logKey: at.log, markPath: `${ctx.tmp()}/ledger.mark`,
+    store: readingStore(at),
+    logKey: at.log,
+    markPath: `${ctx.tmp()}/ledger.mark`,
     quarantined: () => undefined,
   })
   return async (path) => (await live.file(path))?.bytes
@@ -42,15 +45,16 @@ async function liveFiles(ctx: Context, at: TestSite): Promise<Read> {
 
 function served(read: Read): (asked: { query: Readonly<Record<string, string>> }) => Answer {
   return ({ query }) => ({
-    write: (response) => void read(query['path'] ?? '').then((bytes) => {
-      response.writeHead(bytes ? 200 : 404)
-      const error = { code: 'not_found', message: 'no such file' }
-      response.end(bytes ?? JSON.stringify({ error }))
-    }),
+    write: (response) =>
+      void read(query['path'] ?? '').then((bytes) => {
+        response.writeHead(bytes ? 200 : 404)
+        const error = { code: 'not_found', message: 'no such file' }
+        response.end(bytes ?? JSON.stringify({ error }))
+      }),
   })
 }
 
-function routes({ home, host }: World, logs: { readonly home: Read, readonly host: Read }): Routes {
+function routes({ home, host }: World, logs: { readonly home: Read; readonly host: Read }): Routes {
   return {
     'GET /v1/info': { json: { site: home.name } },
     'GET /v1/peers': { json: [{ ...peerRow, site: host.name }] },
@@ -78,9 +82,12 @@ t('two honest sites', async (ctx) => {
   const narrow = await run(ctx, ['audit', '--dir', directory, 'host.example'], { columns: 84 })
   assert.match(narrow.out, /^home\.example +host\.example .* \d\d-\d\d \d\d:\d\dZ$/m)
   const alone = await run(ctx, ['audit', '--alone', '--json', '--dir', directory, 'host.example'])
-  const report = JSON.parse(alone.out) as { verdict: string, logs: { site: string }[] }
+  const report = JSON.parse(alone.out) as { verdict: string; logs: { site: string }[] }
   assert.equal([alone.code, report.verdict], [0, 'holds'])
-  assert.equal(report.logs.map(({ site }) => site), ['host.example'])
+  assert.equal(
+    report.logs.map(({ site }) => site),
+    ['host.example'],
+  )
 })
 
 t('a site that has newer statements of ours is no fault, ours that it lacks is', async (ctx) => {
@@ -91,12 +98,14 @@ t('a site that has newer statements of ours is no fault, ours that it lacks is',
   tell(home, host, tariffInput({ task: 0, core: 1, gib: 0 }))
   tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(10) })
   const newer = { home: await exportOf(home, ctx.tmp()), host: await exportOf(host, ctx.tmp()) }
-  const audited = async (files: { readonly home: Files, readonly host: Files }) => {
+  const audited = async (files: { readonly home: Files; readonly host: Files }) => {
     const logs = { home: fromFiles(files.home), host: fromFiles(files.host) }
     const { directory } = await fixtureNode(ctx, routes(both, logs))
     const ran = await run(ctx, ['audit', '--json', '--dir', directory, 'host.example'])
     const { verdict, findings, notes } = JSON.parse(ran.out) as {
-      verdict: string, findings: { site: string, rule: string }[], notes: string[]
+      verdict: string
+      findings: { site: string; rule: string }[]
+      notes: string[]
     }
     return { code: ran.code, verdict, findings, notes: notes.join('\n') }
   }
@@ -116,7 +125,8 @@ t('a changed byte is found', async (ctx) => {
   const changed = Uint8Array.from(bytes)
   changed[bytes.length - 40] = changed[bytes.length - 40]! ^ 1
   const logs = {
-    home: await liveFiles(ctx, both.home), host: fromFiles(new Map(files).set(path, changed)),
+    home: await liveFiles(ctx, both.home),
+    host: fromFiles(new Map(files).set(path, changed)),
   }
   const { directory } = await fixtureNode(ctx, routes(both, logs))
   const ran = await run(ctx, ['audit', '--dir', directory, 'host.example'])

@@ -4,12 +4,11 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { EvidenceRow } from '../../../../node/http/api/jobs.ts'
+import { exportLedger } from '../../../../node/store/ledger-export.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { encodeEvidence } from '../../../../protocol/rules/ledger/evidence.ts'
-import { exportLedger } from '../../../../node/store/ledger-export.ts'
-import type { Context } from '../../../harness.ts'
-import { assert, suite } from '../../../harness.ts'
 import { another } from '../../../attacks/liar.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
 import { readingStore } from '../../../protocol/rules/ledger/exports.ts'
 import { credits, federation, start, tell } from '../../../protocol/rules/ledger/sites.ts'
 import { fixtureEpochMs, fixtureNode, run } from '../../fixture-node.ts'
@@ -19,13 +18,24 @@ const t = suite('evidence')
 const wide = { columns: 100 }
 
 const row: EvidenceRow = {
-  id: 'ab'.repeat(32), accused: 'b.example', epoch: 1, kind: 'double_number',
-  what: 'signed two statements number 5 to a.example', from: '', epochMs: fixtureEpochMs,
-  sid: 'cd'.repeat(32), frozen: true,
+  id: 'ab'.repeat(32),
+  accused: 'b.example',
+  epoch: 1,
+  kind: 'double_number',
+  what: 'signed two statements number 5 to a.example',
+  from: '',
+  epochMs: fixtureEpochMs,
+  sid: 'cd'.repeat(32),
+  frozen: true,
 }
 const other: EvidenceRow = {
-  ...row, id: 'ef'.repeat(32), accused: 'c.example', kind: 'fork_head', from: 'b.example',
-  what: 'signed two heads of its log with 7 entries', frozen: false,
+  ...row,
+  id: 'ef'.repeat(32),
+  accused: 'c.example',
+  kind: 'fork_head',
+  from: 'b.example',
+  what: 'signed two heads of its log with 7 entries',
+  frozen: false,
 }
 
 function node(ctx: Context): ReturnType<typeof fixtureNode> {
@@ -66,7 +76,10 @@ t('writes one document, never over another file', async (ctx) => {
 t('checks a document by exported ledgers alone', async (ctx) => {
   const [home, host] = federation('home.example', 'host.example')
   const first = tell(host!, home!, {
-    kind: 'credit', to: home!.name, at: start, limit: credits(5),
+    kind: 'credit',
+    to: home!.name,
+    at: start,
+    limit: credits(5),
   }).note
   const second = another(host!.signer.statement, first, { limit: credits(6) })
   const folder = ctx.tmp()
@@ -82,15 +95,21 @@ t('checks a document by exported ledgers alone', async (ctx) => {
   const check = (path: string, ledger = folder): ReturnType<typeof run> =>
     run(ctx, ['evidence', 'check', path, '--ledger', ledger], wide)
   for (const text of [document, `${document}\n`]) {
-    assert.equal(await check(file(text)), { code: 0, err: '', out:
-      'host.example lied in epoch 1: it signed two statements number 1 to home.example\n' +
-      `  proof double_number, document ${sha256Hex(document)}\n` })
+    assert.equal(await check(file(text)), {
+      code: 0,
+      err: '',
+      out:
+        'host.example lied in epoch 1: it signed two statements number 1 to home.example\n' +
+        `  proof double_number, document ${sha256Hex(document)}\n`,
+    })
   }
   const same = encodeEvidence({ kind: 'double_number', first, second: first })
   const nothing = await check(file(same))
   assert.equal(nothing.code, 1)
-  assert.match(nothing.err.replaceAll('\n', ' '),
-    /proves nothing by the ledgers of .*the same statement twice/)
+  assert.match(
+    nothing.err.replaceAll('\n', ' '),
+    /proves nothing by the ledgers of .*the same statement twice/,
+  )
   assert.equal((await check(file('{}'))).code, 1)
   assert.equal((await check(join(folder, 'no such file'))).code, 1)
   const damaged = join(folder, 'host.example', 'checkpoint')

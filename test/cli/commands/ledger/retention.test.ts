@@ -3,19 +3,25 @@
 
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseTlogProof } from '../../../../protocol/base/tlog-proof.ts'
 import { openLiveLog } from '../../../../node/ledger/live-log.ts'
-import { readDocument } from '../../../../protocol/rules/audit/documents.ts'
-import { formatDigestRecord } from '../../../../protocol/rules/ledger/digest.ts'
-import { leafHash } from '../../../../protocol/base/merkle.ts'
+import { exportLedger } from '../../../../node/store/ledger-export.ts'
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
+import { leafHash } from '../../../../protocol/base/merkle.ts'
+import { parseTlogProof } from '../../../../protocol/base/tlog-proof.ts'
+import { readDocument } from '../../../../protocol/rules/audit/documents.ts'
+import { formatDigestRecord } from '../../../../protocol/rules/ledger/digest.ts'
 import { openHead } from '../../../../protocol/rules/ledger/tables.ts'
-import { exportLedger } from '../../../../node/store/ledger-export.ts'
 import { assert, suite } from '../../../harness.ts'
 import { readingStore } from '../../../protocol/rules/ledger/exports.ts'
-import type { TestSite } from '../../../protocol/rules/ledger/sites.ts'
-import { credits, federation, start, tell, view } from '../../../protocol/rules/ledger/sites.ts'
+import {
+  credits,
+  federation,
+  start,
+  tell,
+  view,
+  type TestSite,
+} from '../../../protocol/rules/ledger/sites.ts'
 import { fixtureNode, run } from '../../fixture-node.ts'
 
 const t = suite('what a site keeps, on the command line')
@@ -26,7 +32,9 @@ t('a receipt is shown, written once, and checked by exported ledgers alone', asy
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const said = tell(home, host, { kind: 'credit', to: host.name, at: start, limit: credits(3) })
   const live = await openLiveLog({
-    store: readingStore(host), logKey: host.log, markPath: join(ctx.tmp(), 'mark'),
+    store: readingStore(host),
+    logKey: host.log,
+    markPath: join(ctx.tmp(), 'mark'),
     quarantined: () => undefined,
   })
   const siteIndex = openHead(view(host)).frontier.size - 1
@@ -68,8 +76,17 @@ t('a receipt is shown, written once, and checked by exported ledgers alone', asy
 
 t('a digest is a table, or documents that open it', async (ctx) => {
   const record = formatDigestRecord({
-    job: '0123456789ab' as JobId, user: 'ada', task: 4, cores: 2, core_s: 60, gib_s: 30,
-    started_ms: start, ended_ms: start + 30_000, how: 'exited', exit_code: 0, salt: '00'.repeat(16),
+    job: '0123456789ab' as JobId,
+    user: 'ada',
+    task: 4,
+    cores: 2,
+    core_s: 60,
+    gib_s: 30,
+    started_ms: start,
+    ended_ms: start + 30_000,
+    how: 'exited',
+    exit_code: 0,
+    salt: '00'.repeat(16),
   })
   const root = toHex(leafHash(Buffer.from(record)))
   const { directory, asked } = await fixtureNode(ctx, {
@@ -119,11 +136,20 @@ t('snapshot and prune ask the node for what they say', async (ctx) => {
   const pruned = await run(ctx, [...prune, '--retention', '4000d'], { cwd })
   assert.match(pruned.out, /entries below 256 are dropped/)
   assert.equal(JSON.parse(asked.at(-1)!.text), {
-    below: 300, mirrors: [join(cwd, 'one'), '/two'], retention_seconds: 4_000 * 86_400,
+    below: 300,
+    mirrors: [join(cwd, 'one'), '/two'],
+    retention_seconds: 4_000 * 86_400,
   })
   for (const wrong of [
-    ['prune'], ['prune', '--below', '300', '--mirror', 'one'], ['prune', '--below', 'all'],
+    ['prune'],
+    ['prune', '--below', '300', '--mirror', 'one'],
+    ['prune', '--below', 'all'],
     ['prune', '--below', '3', '--mirror', 'a', '--mirror', 'b', '--retention', 'long'],
-    ['receipt'], ['receipt', 'x'], ['receipt', 'check', 'file'], ['digest'], ['documents', 'zz'],
-  ]) assert.equal((await run(ctx, [...base, ...wrong])).code, 2, wrong.join(' '))
+    ['receipt'],
+    ['receipt', 'x'],
+    ['receipt', 'check', 'file'],
+    ['digest'],
+    ['documents', 'zz'],
+  ])
+    assert.equal((await run(ctx, [...base, ...wrong])).code, 2, wrong.join(' '))
 })

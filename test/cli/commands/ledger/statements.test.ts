@@ -3,10 +3,9 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { assert, suite } from '../../../harness.ts'
-import type { Context } from '../../../harness.ts'
 import type { OpenRow } from '../../../../node/http/api/ledger.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
 import { fixtureNode, run } from '../../fixture-node.ts'
 
 const t = suite('ledger words')
@@ -32,31 +31,57 @@ t('ask the node for what they say', async (ctx) => {
   const file = join(ctx.tmp(), 'file')
   writeFileSync(file, 'bytes\n')
   assert.equal(await asks(ctx, 'accept', id), { verb: 'accept', hold: id })
-  assert.equal(await asks(ctx, 'accept', id, '0.5'),
-    { verb: 'accept', hold: id, amount: '500000' })
+  assert.equal(await asks(ctx, 'accept', id, '0.5'), { verb: 'accept', hold: id, amount: '500000' })
   assert.equal(await asks(ctx, 'dispute', id, '--contest', '1', '--reason', 'no', '--doc', file), {
-    verb: 'dispute', hold: id, contested: '1000000', reason: 'no', doc: sha256Hex('bytes\n'),
+    verb: 'dispute',
+    hold: id,
+    contested: '1000000',
+    reason: 'no',
+    doc: sha256Hex('bytes\n'),
   })
-  assert.equal(await asks(ctx, 'resolve', id, '--offer', '2'),
-    { verb: 'offer', hold: id, amount: '2000000' })
+  assert.equal(await asks(ctx, 'resolve', id, '--offer', '2'), {
+    verb: 'offer',
+    hold: id,
+    amount: '2000000',
+  })
   assert.equal(await asks(ctx, 'resolve', id, '--agree'), { verb: 'agree', hold: id })
-  assert.equal(await asks(ctx, 'resolve', id, '2', '--agree'),
-    { verb: 'agree', hold: id, amount: '2000000' })
+  assert.equal(await asks(ctx, 'resolve', id, '2', '--agree'), {
+    verb: 'agree',
+    hold: id,
+    amount: '2000000',
+  })
   assert.equal(await asks(ctx, 'resolve', id, '--clause'), { verb: 'clause', hold: id })
-  assert.equal(await asks(ctx, 'resolve', id, '--ruling', file),
-    { verb: 'ruling', hold: id, note: 'bytes\n' })
-  assert.equal(await asks(ctx, 'forgive', id, '1'),
-    { verb: 'forgive_claim', hold: id, amount: '1000000' })
-  assert.equal(await asks(ctx, 'forgive', 'b.example', '1', '--reference', 'gift'),
-    { verb: 'forgive_balance', site: 'b.example', amount: '1000000', reference: 'gift' })
+  assert.equal(await asks(ctx, 'resolve', id, '--ruling', file), {
+    verb: 'ruling',
+    hold: id,
+    note: 'bytes\n',
+  })
+  assert.equal(await asks(ctx, 'forgive', id, '1'), {
+    verb: 'forgive_claim',
+    hold: id,
+    amount: '1000000',
+  })
+  assert.equal(await asks(ctx, 'forgive', 'b.example', '1', '--reference', 'gift'), {
+    verb: 'forgive_balance',
+    site: 'b.example',
+    amount: '1000000',
+    reference: 'gift',
+  })
   assert.equal(await asks(ctx, 'rule', sid, '3'), { verb: 'rule', hold: sid, amount: '3000000' })
   const paid = ['settle', 'b.example', '20', '--paid-by', 'us', '--reference', 'bank 17']
   assert.equal(await asks(ctx, ...paid), {
-    verb: 'settle', site: 'b.example', amount: '20000000', payer: 'us', reference: 'bank 17',
+    verb: 'settle',
+    site: 'b.example',
+    amount: '20000000',
+    payer: 'us',
+    reference: 'bank 17',
   })
   assert.equal(await asks(ctx, 'settle', '--agree', id), { verb: 'settle_agree', settle: id })
-  assert.equal(await asks(ctx, 'close', 'b.example', '--forgive'),
-    { verb: 'close', site: 'b.example', forgive: 1 })
+  assert.equal(await asks(ctx, 'close', 'b.example', '--forgive'), {
+    verb: 'close',
+    site: 'b.example',
+    forgive: 1,
+  })
 })
 
 t('say what is missing', async (ctx) => {
@@ -88,9 +113,19 @@ t('print a ruling and nothing else, so that it can go to a file', async (ctx) =>
 
 t('list what is open, how long, and what to do', async (ctx) => {
   const row: OpenRow = {
-    kind: 'claim', sid, site: 'b.example', role: 'home', amount: '5000000', claimed: '4000000',
-    accepted: '0', asks: '4000000', sinceEpochMs: 0, dueEpochMs: 1, pastDue: true,
-    detail: 'it claims 2 tasks, but has reported 1', todo: [`accept ${id}`],
+    kind: 'claim',
+    sid,
+    site: 'b.example',
+    role: 'home',
+    amount: '5000000',
+    claimed: '4000000',
+    accepted: '0',
+    asks: '4000000',
+    sinceEpochMs: 0,
+    dueEpochMs: 1,
+    pastDue: true,
+    detail: 'it claims 2 tasks, but has reported 1',
+    todo: [`accept ${id}`],
   }
   const { directory } = await fixtureNode(ctx, { 'GET /v1/ledger/open': { json: [row] } })
   const ran = await run(ctx, ['ledger', '--dir', directory, 'open'])

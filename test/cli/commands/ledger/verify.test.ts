@@ -3,32 +3,52 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { assert, suite } from '../../../harness.ts'
 import { readDocumentFiles } from '../../../../cli/verify/document-files.ts'
 import { directoryFiles, findLogs } from '../../../../cli/verify/log-files.ts'
-import { verifyExitCode } from '../../../../protocol/accounting/verify/verify.ts'
 import { verifyLogs } from '../../../../cli/verify/verify.ts'
-import type { VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
+import { exportLedger } from '../../../../node/store/ledger-export.ts'
+import { verifyExitCode, type VerifyReport } from '../../../../protocol/accounting/verify/verify.ts'
 import { parseCheckpoint } from '../../../../protocol/base/checkpoint.ts'
 import { cosign } from '../../../../protocol/base/cosignature.ts'
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../../protocol/base/ids.ts'
+import { frontierAt } from '../../../../protocol/base/merkle.ts'
 import { encodeBundle } from '../../../../protocol/base/tiles.ts'
 import { formatDocument } from '../../../../protocol/rules/audit/documents.ts'
-import { trancheCommitment } from '../../../../protocol/rules/market/contract.ts'
 import {
-  parseStatement, sealStatement, witnessSignerName,
+  parseStatement,
+  sealStatement,
+  witnessSignerName,
 } from '../../../../protocol/rules/ledger/statement.ts'
-import { frontierAt } from '../../../../protocol/base/merkle.ts'
 import { appendEntry, nodeKey } from '../../../../protocol/rules/ledger/tables.ts'
-import { exportLedger } from '../../../../node/store/ledger-export.ts'
-import { exportOf, memoryFiles, readingStore } from '../../../protocol/rules/ledger/exports.ts'
-import type { Files } from '../../../protocol/rules/ledger/exports.ts'
-import type { Deal, TestSite } from '../../../protocol/rules/ledger/sites.ts'
+import { trancheCommitment } from '../../../../protocol/rules/market/contract.ts'
+import { assert, suite } from '../../../harness.ts'
 import {
-  acceptInput, agreedDeal, credits, federation, hashOf, hear, heldInput, holdInput, keyFor, must,
-  say, step, start,
-  tariffInput, tell, usageInput, view,
+  exportOf,
+  memoryFiles,
+  readingStore,
+  type Files,
+} from '../../../protocol/rules/ledger/exports.ts'
+import {
+  acceptInput,
+  agreedDeal,
+  credits,
+  federation,
+  hashOf,
+  hear,
+  heldInput,
+  holdInput,
+  keyFor,
+  must,
+  say,
+  start,
+  step,
+  tariffInput,
+  tell,
+  usageInput,
+  view,
+  type Deal,
+  type TestSite,
 } from '../../../protocol/rules/ledger/sites.ts'
 
 const t = suite('verify')
@@ -55,8 +75,9 @@ function world(): World {
 /** Findings as lines, in the order of the report. */
 function text({ findings, unusable }: VerifyReport): string {
   return [
-    ...findings.map(({ site, index, rule, detail }) =>
-      `${site} ${index ?? 'log'} ${rule}: ${detail}`),
+    ...findings.map(
+      ({ site, index, rule, detail }) => `${site} ${index ?? 'log'} ${rule}: ${detail}`,
+    ),
     ...unusable.map(({ path, detail }) => `${path}: ${detail}`),
   ].join('\n')
 }
@@ -79,18 +100,38 @@ t('two honest ledgers verify, and the report says who owes what', async (ctx) =>
   assert.equal(report.verdict, 'holds')
   assert.equal(verifyExitCode(report), 0)
   assert.equal(report.notes, [])
-  assert.equal(report.pairs, [{
-    creditor: host.name, debtor: home.name, agreed: 500_000n, claimed: 0n, disputed: 0n,
-    byClause: 0n, settled: 0n, held: 0n, asked: 7_000n, limit: 10_000_000n, seen: 'both',
-    underWay: 0, completeUntilEpochMs: start,
-  }])
-  assert.equal(report.openHolds.map(({ state, amount, seenBy }) => [state, amount, seenBy]), [
-    ['asked', 7_000n, host.name],
+  assert.equal(report.pairs, [
+    {
+      creditor: host.name,
+      debtor: home.name,
+      agreed: 500_000n,
+      claimed: 0n,
+      disputed: 0n,
+      byClause: 0n,
+      settled: 0n,
+      held: 0n,
+      asked: 7_000n,
+      limit: 10_000_000n,
+      seen: 'both',
+      underWay: 0,
+      completeUntilEpochMs: start,
+    },
   ])
-  assert.equal(report.logs.map(({ site, findings }) => [site, findings]), [
-    [home.name, 0], [host.name, 0],
-  ])
-  assert.equal((await findLogs([folder])).map(({ name }) => name), logs.map(({ name }) => name))
+  assert.equal(
+    report.openHolds.map(({ state, amount, seenBy }) => [state, amount, seenBy]),
+    [['asked', 7_000n, host.name]],
+  )
+  assert.equal(
+    report.logs.map(({ site, findings }) => [site, findings]),
+    [
+      [home.name, 0],
+      [host.name, 0],
+    ],
+  )
+  assert.equal(
+    (await findLogs([folder])).map(({ name }) => name),
+    logs.map(({ name }) => name),
+  )
 })
 
 t('one ledger alone verifies, and what could not be compared is noted', async (ctx) => {
@@ -114,8 +155,10 @@ t('a damaged cosignature counts for nothing and is named', async (ctx) => {
     return report.notes
   }
   assert.equal(await notes(line), [])
-  const damaged = line.replace(/(.)(..=*\n)$/, (_, last: string, end: string) =>
-    `${last === 'A' ? 'B' : 'A'}${end}`)
+  const damaged = line.replace(
+    /(.)(..=*\n)$/,
+    (_, last: string, end: string) => `${last === 'A' ? 'B' : 'A'}${end}`,
+  )
   assert.equal(await notes(damaged), [
     `the cosignature of ${name} under the head of ${home.name} is damaged: it counts for nothing`,
   ])
@@ -147,11 +190,15 @@ t('a changed entry is named by site and number', async (ctx) => {
   content[at] = '2'.charCodeAt(0)
   const damaged = new Map(files).set(path, content)
   const report = await verifyFiles(damaged, await exportOf(host, ctx.tmp()))
-  const hold = [...view(home).entries('ledgerEntries')]
-    .findIndex(([, note]) => note.includes('"amount":"1000000"'))
+  const hold = [...view(home).entries('ledgerEntries')].findIndex(([, note]) =>
+    note.includes('"amount":"1000000"'),
+  )
   assert.equal(verifyExitCode(report), 1)
-  assert.ok(report.findings.some(({ site, index, rule }) =>
-    site === home.name && index === hold && rule === 'I1'))
+  assert.ok(
+    report.findings.some(
+      ({ site, index, rule }) => site === home.name && index === hold && rule === 'I1',
+    ),
+  )
   assert.match(text(report), new RegExp(`home\\.example ${hold} I1: invalid signature of`))
 })
 
@@ -177,7 +224,8 @@ t('what is no ledger is unusable, not broken', async (ctx) => {
   mkdirSync(join(folder, 'empty'))
   writeFileSync(join(folder, 'file'), 'x')
   const words = {
-    empty: /gridnode ledger export DIR/, file: /it is a file; .*unpacked/,
+    empty: /gridnode ledger export DIR/,
+    file: /it is a file; .*unpacked/,
     absent: /nothing of that name/,
   }
   for (const [name, expected] of Object.entries(words)) {
@@ -199,7 +247,10 @@ t('statements under way are noted; statements that their author hides are found'
   assert.match(underWay.notes.join(), /^1 statement between home\.example and host\.example/)
   must(hear(host, home, said.note))
   const hidden = await verifyFiles(older, await exportOf(host, ctx.tmp()))
-  assert.equal(hidden.findings.map(({ site, rule }) => [site, rule]), [['home.example', 'I3']])
+  assert.equal(
+    hidden.findings.map(({ site, rule }) => [site, rule]),
+    [['home.example', 'I3']],
+  )
   assert.match(text(hidden), /host\.example holds 5 statements of it, its own log has only 4/)
 })
 
@@ -213,7 +264,10 @@ t('two exports of one ledger agree, or prove a fork', async (ctx) => {
   assert.equal((await verifyFiles(older, newer)).verdict, 'holds')
   say(branch, { kind: 'credit', to: host.name, at: start, limit: credits(2) })
   const forked = await verifyFiles(newer, await exportOf(branch, ctx.tmp()))
-  assert.equal(forked.findings.map(({ rule }) => rule), ['I9'])
+  assert.equal(
+    forked.findings.map(({ rule }) => rule),
+    ['I9'],
+  )
 })
 
 t('a head that another site has noted must be one that the log has had', async (ctx) => {
@@ -225,18 +279,24 @@ t('a head that another site has noted must be one that the log has had', async (
   const files = async () =>
     [await exportOf(home, ctx.tmp()), await exportOf(host, ctx.tmp())] as const
   say(host, { kind: 'credit', to: home.name, at: start, limit: credits(1) })
-  const sound = await verifyFiles(...await files())
+  const sound = await verifyFiles(...(await files()))
   assert.equal([sound.verdict, sound.headsCompared], ['holds', 3])
   const newer = { origin, size: size + 100, root: hashOf('another') }
   say(home, { kind: 'heads', to: '*', at: start, heads: [newer] })
-  const behind = await verifyFiles(...await files())
+  const behind = await verifyFiles(...(await files()))
   assert.equal(behind.verdict, 'holds')
   assert.match(behind.notes.join('\n'), /home\.example has seen a newer head of host\.example/)
-  const lie = say(home, { kind: 'heads', to: '*', at: start, heads: [{ ...noted,
-    root: hashOf('another') }] })
-  const found = await verifyFiles(...await files())
-  assert.equal(found.findings.map(({ site, index, rule }) => [site, index, rule]),
-    [[home.name, lie.index, 'I9']])
+  const lie = say(home, {
+    kind: 'heads',
+    to: '*',
+    at: start,
+    heads: [{ ...noted, root: hashOf('another') }],
+  })
+  const found = await verifyFiles(...(await files()))
+  assert.equal(
+    found.findings.map(({ site, index, rule }) => [site, index, rule]),
+    [[home.name, lie.index, 'I9']],
+  )
 })
 
 t('documents open what the ledgers commit to, and a file names its bad lines', async (ctx) => {
@@ -267,7 +327,10 @@ t('two statements with one number are found between the ledgers', async (ctx) =>
   must(hear(host, home, told.note))
   say(home, { kind: 'credit', to: host.name, at: start, limit: credits(3) })
   const report = await verifyFiles(await exportOf(home, ctx.tmp()), await exportOf(host, ctx.tmp()))
-  assert.equal(report.findings.map(({ site, rule }) => [site, rule]), [['home.example', 'I2']])
+  assert.equal(
+    report.findings.map(({ site, rule }) => [site, rule]),
+    [['home.example', 'I2']],
+  )
 })
 
 t('an entry that breaks a rule is found although tree and signatures hold', async (ctx) => {
@@ -275,17 +338,21 @@ t('an entry that breaks a rule is found although tree and signatures hold', asyn
   const hold = tell(home, host, holdInput(deal, 2_000_000)).sid
   tell(host, home, heldInput(deal, hold))
   const genuine = say(host, usageInput(deal, hold, { amount: 277, core_s: 1 }))
-  const lie = must(sealStatement(
-    { ...genuine.statement, amount: credits(278) } as typeof genuine.statement,
-    host.signer.statement))
+  const lie = must(
+    sealStatement(
+      { ...genuine.statement, amount: credits(278) } as typeof genuine.statement,
+      host.signer.statement,
+    ),
+  )
   const liar: TestSite = { ...host, tables: copyOf(host) }
   forgetLast(liar)
   const entry = { note: lie.note, number: 'lie' }
   const index = must(step(liar, (v) => ({ ok: true, value: appendEntry(v, entry) })))
   const report = await verifyFiles(await exportOf(liar, ctx.tmp()))
-  assert.equal(report.findings.map((one) => [one.site, one.index, one.rule, one.detail]), [
-    ['host.example', index, 'I12', 'claims 0.000278 cr, the tariff gives 0.000277 cr'],
-  ])
+  assert.equal(
+    report.findings.map((one) => [one.site, one.index, one.rule, one.detail]),
+    [['host.example', index, 'I12', 'claims 0.000278 cr, the tariff gives 0.000277 cr']],
+  )
 })
 
 t('a log of several tiles verifies tile by tile', async (ctx) => {
@@ -332,6 +399,11 @@ function forgetLast(at: TestSite): void {
   assert.equal(head?.frontier.size, entries.length + 1)
   assert.ok(last.statement.kind !== 'federation')
   const size = entries.length
-  at.tables.get('ledgerHead')?.set('head', { ...head, frontier: frontierAt(size, (level, index) =>
-    at.tables.get('ledgerNodes')?.get(nodeKey(level, index)) as Uint8Array) })
+  at.tables.get('ledgerHead')?.set('head', {
+    ...head,
+    frontier: frontierAt(
+      size,
+      (level, index) => at.tables.get('ledgerNodes')?.get(nodeKey(level, index)) as Uint8Array,
+    ),
+  })
 }

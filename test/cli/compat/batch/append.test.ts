@@ -4,15 +4,13 @@
 import { spawnSync } from 'node:child_process'
 import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { appendOutput } from '../../../../cli/compat/batch/append-output.ts'
-import type { JobRecord } from '../../../../cli/compat/batch/records.ts'
-import { openRecords } from '../../../../cli/compat/batch/records.ts'
 import type { Terminal } from '../../../../cli/base/terminal.ts'
+import { appendOutput } from '../../../../cli/compat/batch/append-output.ts'
+import { openRecords, type JobRecord } from '../../../../cli/compat/batch/records.ts'
 import { readDirectives } from '../../../../protocol/scripts/directives.ts'
 import { explainRows } from '../../../../protocol/scripts/explain-rows.ts'
 import { assert, suite } from '../../../harness.ts'
-import type { Rig } from './submit-rig.ts'
-import { openRig, put } from './submit-rig.ts'
+import { openRig, put, type Rig } from './submit-rig.ts'
 
 const t = suite('appending to output files')
 const earlier = { o: 'earlier\n', e: 'earlier\n' }
@@ -26,12 +24,27 @@ const cases: readonly (readonly [string, string, readonly string[], string, stri
   ['grid_engine/qsub', '', ['-o', 'o', '-j', 'y', 'job.sh'], 'earlier\nout\nerr\n', 'earlier\n'],
   ['posix/qsub', '#PBS -o o -e e', ['job.sh'], 'out\n', 'err\n'],
   ['slurm/sbatch', '#SBATCH -o o -e e', ['job.sh'], 'out\n', 'err\n'],
-  ['slurm/sbatch', '#SBATCH -o o -e e --open-mode=append', ['job.sh'], 'earlier\nout\n',
-    'earlier\nerr\n'],
-  ['slurm/sbatch', '#SBATCH -o o', ['--open-mode=append', 'job.sh'], 'earlier\nout\nerr\n',
-    'earlier\n'],
-  ['slurm/sbatch', '#SBATCH -o o --open-mode=append', ['--open-mode=truncate', 'job.sh'],
-    'out\nerr\n', 'earlier\n'],
+  [
+    'slurm/sbatch',
+    '#SBATCH -o o -e e --open-mode=append',
+    ['job.sh'],
+    'earlier\nout\n',
+    'earlier\nerr\n',
+  ],
+  [
+    'slurm/sbatch',
+    '#SBATCH -o o',
+    ['--open-mode=append', 'job.sh'],
+    'earlier\nout\nerr\n',
+    'earlier\n',
+  ],
+  [
+    'slurm/sbatch',
+    '#SBATCH -o o --open-mode=append',
+    ['--open-mode=truncate', 'job.sh'],
+    'out\nerr\n',
+    'earlier\n',
+  ],
 ]
 
 t('each scheduler appends where its own command does', async (ctx) => {
@@ -53,15 +66,21 @@ t('explain names the streams that are appended to, and the directive', () => {
     if (!result.ok) return result
     const options = { site: {}, commandLine: {}, merged: result.value.options }
     return explainRows({ directives: result.value, options, fallbackName: '', interpreter: '' })
-      .filter(({ what }) => what === 'append').map(({ value, option }) => `${option}: ${value}`)
+      .filter(({ what }) => what === 'append')
+      .map(({ value, option }) => `${option}: ${value}`)
   }
-  assert.equal([
-    explained('#SBATCH --open-mode=append'), explained('#BSUB -oo o\n#BSUB -e e'),
-    explained('#BSUB -o o', ['-oo', 'other']),
-  ], [
-    ['#SBATCH --open-mode: stdout, stderr (by the batch commands)'],
-    ['#BSUB -e: stderr (by the batch commands)'], [],
-  ])
+  assert.equal(
+    [
+      explained('#SBATCH --open-mode=append'),
+      explained('#BSUB -oo o\n#BSUB -e e'),
+      explained('#BSUB -o o', ['-oo', 'other']),
+    ],
+    [
+      ['#SBATCH --open-mode: stdout, stderr (by the batch commands)'],
+      ['#BSUB -e: stderr (by the batch commands)'],
+      [],
+    ],
+  )
 })
 
 t('each task appends once and in place, also when its copy-back is repeated', async (ctx) => {
@@ -86,15 +105,28 @@ t('each task appends once and in place, also when its copy-back is repeated', as
 
 function appender(home: string) {
   const terminal = { env: { HOME: home }, nowEpochMs: () => 0 } as unknown as Terminal
-  return (job: string, text: () => string): Promise<void> => appendOutput(openRecords(terminal), {
-    record: { job, brought: [] } as unknown as JobRecord, task: 0, key: '', target: `${home}/log`,
-  }, (handle) => handle.writeFile(text()))
+  return (job: string, text: () => string): Promise<void> =>
+    appendOutput(
+      openRecords(terminal),
+      {
+        record: { job, brought: [] } as unknown as JobRecord,
+        task: 0,
+        key: '',
+        target: `${home}/log`,
+      },
+      (handle) => handle.writeFile(text()),
+    )
 }
 
 t('a failed download leaves the file as it was', async (ctx) => {
   const home = ctx.tmp()
   writeFileSync(join(home, 'log'), 'earlier\n')
-  await assert.rejects(appender(home)('a', () => { throw new Error('cut') }), /cut/)
+  await assert.rejects(
+    appender(home)('a', () => {
+      throw new Error('cut')
+    }),
+    /cut/,
+  )
   assert.equal(readdirSync(home).toSorted(), ['.local', 'log'])
   await appender(home)('a', () => 'a\n')
   assert.equal(readFileSync(join(home, 'log'), 'utf8'), 'earlier\na\n')
@@ -115,14 +147,18 @@ t('an append that stops halfway is completed by the next one, of any job', async
       const append = { record: { job: 'a', brought: [] }, task: 0, key: '', target: 'log' }
       await appendOutput(records, append, (handle) => handle.writeFile('${text}'))`
     // The limit on the size of files acts as a full disk does.
-    spawnSync('prlimit', ['--fsize=2000', process.execPath, '--input-type=module', '-e', program],
-      { cwd: home, env: { HOME: home, PATH: '/usr/bin:/bin' } })
+    spawnSync('prlimit', ['--fsize=2000', process.execPath, '--input-type=module', '-e', program], {
+      cwd: home,
+      env: { HOME: home, PATH: '/usr/bin:/bin' },
+    })
     assert.equal(statSync(log).size, 2_000)
     appendFileSync(log, foreign)
     await appender(home)('b', () => 'b\n')
     await appender(home)('a', () => text)
-    assert.equal(readFileSync(log, 'utf8'),
-      `${before}${text.slice(0, 500)}${foreign}${text.slice(500)}b\n`)
+    assert.equal(
+      readFileSync(log, 'utf8'),
+      `${before}${text.slice(0, 500)}${foreign}${text.slice(500)}b\n`,
+    )
     assert.equal(readdirSync(home).toSorted(), ['.local', 'log'])
   }
 })

@@ -4,11 +4,10 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { messageOf } from '../../../../cli/base/failure.ts'
 import { readIgnored } from '../../../../cli/compat/batch/ignore-file.ts'
 import { mistakeIn } from '../../../../cli/compat/batch/ignore-lint.ts'
-import { messageOf } from '../../../../cli/base/failure.ts'
-import type { Context } from '../../../harness.ts'
-import { assert, suite } from '../../../harness.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
 import { seed } from '../../../seed.ts'
 import { random } from '../../../sim/random.ts'
 import { openRig, put, sent } from './submit-rig.ts'
@@ -33,22 +32,52 @@ function refusalOf(root: string): string {
 t('ignores what git ignores, also by files in subdirectories', (ctx) => {
   const chance = random(seed, 'ignore files')
   const pieces = [
-    'a', 'b', 'a', 'b', 'A', '*', '*', '**', '/', '/', '/', '?', '[ab]', '[!a]', '[^b]', '[a-c]',
-    '[[:digit:]]', '[]a]', '\\*', '\\ ', '\\!', '\\#', '.', '+', '(', ')', '$',
+    'a',
+    'b',
+    'a',
+    'b',
+    'A',
+    '*',
+    '*',
+    '**',
+    '/',
+    '/',
+    '/',
+    '?',
+    '[ab]',
+    '[!a]',
+    '[^b]',
+    '[a-c]',
+    '[[:digit:]]',
+    '[]a]',
+    '\\*',
+    '\\ ',
+    '\\!',
+    '\\#',
+    '.',
+    '+',
+    '(',
+    ')',
+    '$',
   ]
   const directories = ['', 'a/', 'a/b/', 'a/b/a/', 'b/', 'b/a/', 'b*/', 'bb/']
   const names = ['ab', 'A', '1', 'a b', 'b ', '*', '!a', '#a', 'a+', '(a)', '.a', 'a.b']
   const paths = directories.flatMap((at) => [at, ...names.map((name) => at + name)]).slice(1)
   const root = ctx.tmp()
-  const git = (input: string, ...args: string[]): string => spawnSync('git', args, {
-    cwd: root, input, encoding: 'utf8', env: { PATH: process.env['PATH'], HOME: root },
-  }).stdout
+  const git = (input: string, ...args: string[]): string =>
+    spawnSync('git', args, {
+      cwd: root,
+      input,
+      encoding: 'utf8',
+      env: { PATH: process.env['PATH'], HOME: root },
+    }).stdout
   git('', 'init', '-q')
   for (const path of paths) {
     mkdirSync(join(root, path.endsWith('/') ? path : dirname(path)), { recursive: true })
     if (!path.endsWith('/')) writeFileSync(join(root, path), '')
   }
-  const line = (): string => (chance.chance(300) ? '!' : '') +
+  const line = (): string =>
+    (chance.chance(300) ? '!' : '') +
     Array.from({ length: chance.between(1, 4) }, () => chance.pick(pieces)).join('')
   const bare = (path: string): string => path.replace(/\/$/, '')
   let ignored = 0
@@ -63,7 +92,8 @@ t('ignores what git ignores, also by files in subdirectories', (ctx) => {
       return lines
     })
     const expected = git(paths.map(bare).join('\0'), 'check-ignore', '-z', '--stdin')
-      .split('\0').slice(0, -1)
+      .split('\0')
+      .slice(0, -1)
     const ignores = readIgnored(root)
     const got = paths.filter((path) => ignores(bare(path), path.endsWith('/'))).map(bare)
     assert.equal({ files, paths: got }, { files, paths: expected })
@@ -73,20 +103,36 @@ t('ignores what git ignores, also by files in subdirectories', (ctx) => {
 })
 
 t('keeps ignoring what released versions ignored', (ctx) => {
-  const text = '\ufeffsecret.env\r\n' +
-    '  *.pem\t\r\n\t/big \n  # a note\nrun[1].log\nmy data\nx/y\nlogs/'
+  const text =
+    '\ufeffsecret.env\r\n' + '  *.pem\t\r\n\t/big \n  # a note\nrun[1].log\nmy data\nx/y\nlogs/'
   const ignores = readIgnored(rootWith(ctx, text))
   const kept = [
-    'secret.env', 'd/secret.env', 'd/.a.pem', 'big/x', 'run[1].log', 'my data/x', 'x/y', 'd/logs/1',
+    'secret.env',
+    'd/secret.env',
+    'd/.a.pem',
+    'big/x',
+    'run[1].log',
+    'my data/x',
+    'x/y',
+    'd/logs/1',
   ]
-  assert.equal(kept.filter((path) => !ignores(path, false)), [])
+  assert.equal(
+    kept.filter((path) => !ignores(path, false)),
+    [],
+  )
   const others = ['d/big', 'd/x/y', '# a note', 'Secret.env', '...']
-  assert.equal(others.filter((path) => ignores(path)), [])
+  assert.equal(
+    others.filter((path) => ignores(path)),
+    [],
+  )
 })
 
 t('reads lines that end with CR alone, and comments in Latin-1', (ctx) => {
   const ignores = readIgnored(rootWith(ctx, Buffer.from('# für\ra\rIcon[\r]\rb\r', 'latin1')))
-  assert.equal(['a', 'b', 'c'].map((path) => ignores(path)), [true, true, false])
+  assert.equal(
+    ['a', 'b', 'c'].map((path) => ignores(path)),
+    [true, true, false],
+  )
 })
 
 t('refuses likely mistakes with the line and the fix', (ctx) => {
@@ -125,9 +171,19 @@ t('refuses likely mistakes with the line and the fix', (ctx) => {
 
 t('accepts the escapes that the refusals name, and lines of common templates', (ctx) => {
   const names = {
-    'a\\{1,2}': 'a{1,2}', 'take \\#1': 'take #1', '\\"q"': '"q"', '\\[x': '[x', 'b\\ ': 'b ',
-    '$RECYCLE.BIN/': '$RECYCLE.BIN/f', '*$py.class': 'a$py.class', '~$*': '~$a', '*,v': 'a,v',
-    '\\#*\\#': '#a#', '{arch}': '{arch}', "ada's": "ada's", 'Copy of *.txt': 'Copy of a.txt',
+    'a\\{1,2}': 'a{1,2}',
+    'take \\#1': 'take #1',
+    '\\"q"': '"q"',
+    '\\[x': '[x',
+    'b\\ ': 'b ',
+    '$RECYCLE.BIN/': '$RECYCLE.BIN/f',
+    '*$py.class': 'a$py.class',
+    '~$*': '~$a',
+    '*,v': 'a,v',
+    '\\#*\\#': '#a#',
+    '{arch}': '{arch}',
+    "ada's": "ada's",
+    'Copy of *.txt': 'Copy of a.txt',
   }
   for (const [line, path] of Object.entries(names)) {
     assert.ok(readIgnored(rootWith(ctx, line))(path, false), line)
@@ -148,8 +204,15 @@ t('decides what sbatch sends, and a refused line submits nothing', async (ctx) =
   const rig = await openRig(ctx)
   put(rig, {
     '.gridnodeignore': '[Ss]ecrets/\n*.py[cod]\n*.csv\n!small.csv\nmy\\ data\nlinked/\n',
-    'Secrets/key': '', 'a.pyc': '', 'a.py': '', 'big.csv': '', 'small.csv': '', 'my data': '',
-    'sub/.gridnodeignore': '*.{pem,key}\n', 'sub/id.pem': '', 'sub/secrets': '',
+    'Secrets/key': '',
+    'a.pyc': '',
+    'a.py': '',
+    'big.csv': '',
+    'small.csv': '',
+    'my data': '',
+    'sub/.gridnodeignore': '*.{pem,key}\n',
+    'sub/id.pem': '',
+    'sub/secrets': '',
   })
   symlinkSync('sub', join(rig.cwd, 'linked'))
   const refused = await rig.call('slurm/sbatch', '--wrap', 'true')
@@ -157,8 +220,13 @@ t('decides what sbatch sends, and a refused line submits nothing', async (ctx) =
   assert.match(refused.err, "sub/.gridnodeignore, line 1: '*.{pem,key}': braces are not expanded")
   put(rig, { 'sub/.gridnodeignore': '*.pem\n' })
   assert.equal((await rig.call('slurm/sbatch', '--wrap', 'true')).code, 0)
-  assert.equal(Object.keys(sent(rig)).toSorted(),
-    ['.gridnodeignore', 'a.py', 'small.csv', 'sub/.gridnodeignore', 'sub/secrets'])
+  assert.equal(Object.keys(sent(rig)).toSorted(), [
+    '.gridnodeignore',
+    'a.py',
+    'small.csv',
+    'sub/.gridnodeignore',
+    'sub/secrets',
+  ])
 })
 
 t('a line that is refused after submission delays the results and says why', async (ctx) => {

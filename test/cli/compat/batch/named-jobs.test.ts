@@ -1,8 +1,8 @@
 // Tests the names of jobs and tasks in the batch commands: ids in the forms of each scheduler, and
 // job names.
 
-import { decimalOf } from '../../../../protocol/base/decimal-id.ts'
 import type { JobSummary } from '../../../../node/http/api/jobs.ts'
+import { decimalOf } from '../../../../protocol/base/decimal-id.ts'
 import { assert, suite } from '../../../harness.ts'
 import { activeJob } from '../../fixtures.ts'
 import { call, rows } from './rows.ts'
@@ -34,8 +34,10 @@ t('some tasks of an array are asked for in the words of each scheduler', async (
     const ran = await rig.call(as, ...args)
     assert.equal([command, ran.code, ran.err], [command, 0, ''])
     const [request, ...others] = rig.requests.splice(0)
-    assert.equal([command, request?.['job'], request?.['tasks'], others],
-      [command, '0000000003ef', tasks, []])
+    assert.equal(
+      [command, request?.['job'], request?.['tasks'], others],
+      [command, '0000000003ef', tasks, []],
+    )
   }
   for (const bad of ['1007_[2-', '1007_[3-2]', '1007[', '1007_x']) {
     const ran = await rig.call('slurm/scancel', bad)
@@ -84,16 +86,20 @@ t('bkill and its like ask which jobs are meant', async (ctx) => {
 })
 
 t('bkill by a name ends the last job that fits, and with 0 all of them', async (ctx) => {
-  const open = rows.filter(({ endedEpochMs }) => endedEpochMs === undefined).map((row) =>
-    ({ ...row, submittedEpochMs: row.submittedEpochMs + (row.name === 'runs' ? 1 : 0) }))
+  const open = rows
+    .filter(({ endedEpochMs }) => endedEpochMs === undefined)
+    .map((row) => ({
+      ...row,
+      submittedEpochMs: row.submittedEpochMs + (row.name === 'runs' ? 1 : 0),
+    }))
   const routes = {
-    'GET /v1/batch': { json: open }, 'POST /v1/ask': { json: { kind: 'value', value: {} } },
+    'GET /v1/batch': { json: open },
+    'POST /v1/ask': { json: { kind: 'value', value: {} } },
   }
   const ended = async (...jobs: readonly string[]): Promise<string> =>
     (await call(ctx, 'lsf/bkill', ['-u', 'alice', '-J', '*n*', ...jobs], routes)).out
   assert.equal(await ended(), 'Job <1002> is being terminated\n')
-  assert.equal(await ended('0'),
-    'Job <1002> is being terminated\nJob <1007> is being terminated\n')
+  assert.equal(await ended('0'), 'Job <1002> is being terminated\nJob <1007> is being terminated\n')
 })
 
 function named(job: string, name: string, over: Partial<JobSummary> = {}): JobSummary {
@@ -103,8 +109,12 @@ function named(job: string, name: string, over: Partial<JobSummary> = {}): JobSu
 t('Grid Engine waits for all jobs of a name, and for none that is over', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, { 'a.sh': 'true\n' })
-  rig.jobs.push(named('00000000000a', 'align'), named('00000000000b', 'align'),
-    named('00000000000c', 'other'), named('00000000000d', 'align', { endedEpochMs: 1 }))
+  rig.jobs.push(
+    named('00000000000a', 'align'),
+    named('00000000000b', 'align'),
+    named('00000000000c', 'other'),
+    named('00000000000d', 'align', { endedEpochMs: 1 }),
+  )
   const after = async (name: string): Promise<unknown> => {
     const ran = await rig.call('grid_engine/qsub', '-hold_jid', name, 'a.sh')
     assert.equal([ran.code, ran.err], [0, ''])
@@ -113,12 +123,13 @@ t('Grid Engine waits for all jobs of a name, and for none that is over', async (
   assert.equal(await after('align'), ['00000000000a', '00000000000b'])
   assert.equal(await after('al*,oth?r'), ['00000000000a', '00000000000b', '00000000000c'])
   assert.equal(await after('nobody'), undefined)
-  const asked = rig.node.asked.filter(({ method, path }) =>
-    method === 'GET' && path === '/v1/jobs')
+  const asked = rig.node.asked.filter(({ method, path }) => method === 'GET' && path === '/v1/jobs')
   assert.ok(asked.every(({ query }) => /^[0-9a-f]{64}$/.test(query['owner'] ?? '')))
   await rig.call('grid_engine/qdel', 'align')
-  assert.equal(rig.requests.map(({ job }) => job),
-    ['00000000000a', '00000000000b', '00000000000d'])
+  assert.equal(
+    rig.requests.map(({ job }) => job),
+    ['00000000000a', '00000000000b', '00000000000d'],
+  )
 })
 
 t('LSF waits for the last job of a name, also when it is over', async (ctx) => {

@@ -3,15 +3,22 @@
 
 import { spawnSync } from 'node:child_process'
 import {
-  existsSync, lstatSync, readdirSync, readFileSync, renameSync, rmSync, statSync,
-  symlinkSync, writeFileSync,
+  existsSync,
+  lstatSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
 } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { Terminal } from '../../../../cli/base/terminal.ts'
+import { listShare, openShare } from '../../../../cli/compat/batch/share.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { decimalOf } from '../../../../protocol/base/decimal-id.ts'
-import { listShare, openShare } from '../../../../cli/compat/batch/share.ts'
-import type { Terminal } from '../../../../cli/base/terminal.ts'
 import { withoutAttributes } from '../../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite } from '../../../harness.ts'
 import { openRig, put, sent } from './submit-rig.ts'
@@ -30,13 +37,15 @@ t('goes along but for what is ignored, and links that lead out of it', async (ct
   const ran = await rig.call('slurm/sbatch', 'job.sh')
   const { id, body } = rig.job()
   assert.equal(ran, {
-    code: 0, out: `Submitted batch job ${decimalOf(id)}\n`,
-    err: `gridnode: ${rig.cwd}/out is not sent: it is a link out of ${rig.cwd}, to /etc/passwd\n` +
+    code: 0,
+    out: `Submitted batch job ${decimalOf(id)}\n`,
+    err:
+      `gridnode: ${rig.cwd}/out is not sent: it is a link out of ${rig.cwd}, to /etc/passwd\n` +
       'gridnode: possible secrets are not sent: SECRET_TOKEN; to send one, name it in --export, ' +
       '-v or --env\n',
   })
   const { '.gridnodeignore': _, ...files } = sent(rig)
-  assert.equal(files, { ...script, 'a/b': '1', 'in': '1' })
+  assert.equal(files, { ...script, 'a/b': '1', in: '1' })
   assert.equal([body['seen_at'], body['dialect'], body['outputs']], [rig.cwd, 'slurm', ['**']])
   const names = (body['environment'] as { name: string }[]).map(({ name }) => name)
   assert.ok(names.includes('COLOUR') && !names.includes('SECRET_TOKEN') && !names.includes('HOME'))
@@ -55,7 +64,7 @@ t('a script in Latin-1 is taken, and the job carries its bytes', async (ctx) => 
 
 t('comes back: what is new, changed and deleted; the rest is not touched', async (ctx) => {
   const rig = await openRig(ctx)
-  put(rig, { ...script, 'same': 's', 'old': 'o', 'd/gone': 'g', 'later': 'l' })
+  put(rig, { ...script, same: 's', old: 'o', 'd/gone': 'g', later: 'l' })
   await rig.call('slurm/sbatch', '-o', 'log/%j', 'job.sh')
   const id = decimalOf(rig.job().id)
   const { mtimeMs } = statSync(join(rig.cwd, 'same'))
@@ -63,7 +72,7 @@ t('comes back: what is new, changed and deleted; the rest is not touched', async
     (await rig.call('slurm/sacct', '-nPj', id, '-o', 'State')).out
   assert.equal(await ask(), 'RUNNING\n')
   rmSync(join(rig.cwd, 'later'))
-  rig.left = { ...script, 'same': 's', 'old': 'new', 'later': 'l', 'n/e/w': 'n', 'stdout': 'said' }
+  rig.left = { ...script, same: 's', old: 'new', later: 'l', 'n/e/w': 'n', stdout: 'said' }
   rig.directories = ['empty']
   assert.equal(await ask(), 'COMPLETED\n')
   const text = (path: string): string => readFileSync(join(rig.cwd, path), 'utf8')
@@ -124,9 +133,9 @@ t('a file that another replaces while the directory is listed goes along whole',
   ])
 })
 
-t('what was changed here meanwhile stays, and the task\'s lies beside it', async (ctx) => {
+t("what was changed here meanwhile stays, and the task's lies beside it", async (ctx) => {
   const rig = await openRig(ctx)
-  put(rig, { ...script, 'both': '0', 'deleted': '0', 'agreed': '0' })
+  put(rig, { ...script, both: '0', deleted: '0', agreed: '0' })
   await rig.call('slurm/sbatch', 'job.sh')
   const id = decimalOf(rig.job().id)
   put(rig, { both: 'here', deleted: 'here', agreed: 'same', made: 'here' })
@@ -136,9 +145,17 @@ t('what was changed here meanwhile stays, and the task\'s lies beside it', async
   const ran = await rig.call('slurm/squeue', '-h')
   assert.equal(ran.code, 0)
   assert.match(ran.err, `job ${id}: ${rig.cwd}/both was changed here while the job changed it too`)
-  const names = readdirSync(rig.cwd).toSorted().filter((name) => !name.startsWith('slurm-'))
+  const names = readdirSync(rig.cwd)
+    .toSorted()
+    .filter((name) => !name.startsWith('slurm-'))
   assert.equal(names, [
-    'agreed', 'both', `both.gridnode-${id}`, 'deleted', 'job.sh', 'made', `made.gridnode-${id}`,
+    'agreed',
+    'both',
+    `both.gridnode-${id}`,
+    'deleted',
+    'job.sh',
+    'made',
+    `made.gridnode-${id}`,
     `made.gridnode-${id}-2`,
   ])
   assert.equal(readFileSync(join(rig.cwd, 'both'), 'utf8'), 'here')
@@ -153,11 +170,15 @@ t('of many versions of a file the first ones lie beside it, and that is said', a
   const { id } = rig.job()
   rig.left = Array.from({ length: 40 }, (_, task) => ({ ...script, made: `by ${task}` }))
   const { err } = await rig.call('slurm/squeue', '-h')
-  assert.equal(err.split('\n').filter((line) => line.includes('more tasks')), [
-    `gridnode: job ${decimalOf(id)}: more tasks changed ${rig.cwd}/made than there are ` +
-      `versions beside it; 'gridnode fetch ${id}' has those of all`,
-  ])
-  const texts = readdirSync(rig.cwd).filter((name) => name.startsWith('made'))
+  assert.equal(
+    err.split('\n').filter((line) => line.includes('more tasks')),
+    [
+      `gridnode: job ${decimalOf(id)}: more tasks changed ${rig.cwd}/made than there are ` +
+        `versions beside it; 'gridnode fetch ${id}' has those of all`,
+    ],
+  )
+  const texts = readdirSync(rig.cwd)
+    .filter((name) => name.startsWith('made'))
     .map((name) => readFileSync(join(rig.cwd, name), 'utf8'))
   assert.equal(new Set(texts), new Set(Array.from({ length: 17 }, (_, task) => `by ${task}`)))
 })
@@ -180,7 +201,7 @@ t('no result leaves the directory, by its name or by a link', async (ctx) => {
 
 t('a job handed in below the top starts where it was handed in', async (ctx) => {
   const rig = await openRig(ctx)
-  put(rig, { '.gridnodeignore': '', 'data': 'd', 'sub/job.sh': '#!/bin/bash\npwd\n' })
+  put(rig, { '.gridnodeignore': '', data: 'd', 'sub/job.sh': '#!/bin/bash\npwd\n' })
   await rig.call('slurm/sbatch', '--chdir', 'sub', 'sub/job.sh')
   const { body } = rig.job()
   assert.equal([body['seen_at'], 'data' in sent(rig)], [rig.cwd, true])
@@ -197,26 +218,37 @@ t('a directory that is too much is refused', async (ctx) => {
 
 t('commands and scripts of each dialect', async (ctx) => {
   const rig = await openRig(ctx)
-  put(rig, { ...script, 'plain': 'echo $1\n' })
+  put(rig, { ...script, plain: 'echo $1\n' })
   const said = async (as: string, ...args: readonly string[]): Promise<readonly unknown[]> => {
     const ran = await rig.call(as, ...args)
     assert.equal([ran.code, ran.err], [0, ''], ran.err)
     const { id, body } = rig.job()
     return [ran.out.replace(decimalOf(id), 'N'), body['script'], body['args']]
   }
-  assert.equal(await said('slurm/sbatch', '--parsable', '--wrap=a b'),
-    ['N\n', '#!/bin/sh\n# This script was created by sbatch --wrap.\n\na b\n', []])
+  assert.equal(await said('slurm/sbatch', '--parsable', '--wrap=a b'), [
+    'N\n',
+    '#!/bin/sh\n# This script was created by sbatch --wrap.\n\na b\n',
+    [],
+  ])
   const exec = '#!/bin/sh\nexec "$@"\n'
   const words = ['-V', '-b', 'y', '-terse', '-cwd', '-N', 'n', 'a', 'b c']
   assert.equal(await said('grid_engine/qsub', ...words), ['N\n', exec, ['a', 'b c']])
-  assert.equal(await said('grid_engine/qsub', 'plain', '1'),
-    ['Your job N ("plain") has been submitted\n', '#!/bin/bash\necho $1\n', ['1']])
-  assert.equal(await said('lsf/bsub', '-J', 'n', '-o', 'o', 'a b', 'c'),
-    ['Job <N> is submitted to default queue <gridnode>.\n', '#!/bin/sh\na b c\n', []])
+  assert.equal(await said('grid_engine/qsub', 'plain', '1'), [
+    'Your job N ("plain") has been submitted\n',
+    '#!/bin/bash\necho $1\n',
+    ['1'],
+  ])
+  assert.equal(await said('lsf/bsub', '-J', 'n', '-o', 'o', 'a b', 'c'), [
+    'Job <N> is submitted to default queue <gridnode>.\n',
+    '#!/bin/sh\na b c\n',
+    [],
+  ])
   const line = async (...typed: readonly string[]): Promise<unknown> =>
     (await said('lsf/bsub', ...typed))[1]
-  assert.equal(await line('./show', 'a b', "it's", '$HOME', '*.c', '>', 'out'),
-    `#!/bin/sh\n./show 'a b' 'it'\\''s' '$HOME' *.c > out\n`)
+  assert.equal(
+    await line('./show', 'a b', "it's", '$HOME', '*.c', '>', 'out'),
+    `#!/bin/sh\n./show 'a b' 'it'\\''s' '$HOME' *.c > out\n`,
+  )
   const own = await said('torque/qsub', '-F', "'a b' c#1", 'plain')
   assert.equal(own[2], ['a b', 'c#1'])
 })
@@ -225,8 +257,14 @@ t('bsub says that it runs a job script as a command', async (ctx) => {
   const rig = await openRig(ctx)
   put(rig, { 'job.sh': '#!/bin/sh\n#BSUB -J a\ntrue\n' })
   const ran = await rig.call('lsf/bsub', './job.sh')
-  assert.equal([ran.code, ran.err], [0, 'bsub: ./job.sh is run as a command, and its #BSUB lines ' +
-    "are not read; 'bsub < ./job.sh' hands in a job script\n"])
+  assert.equal(
+    [ran.code, ran.err],
+    [
+      0,
+      'bsub: ./job.sh is run as a command, and its #BSUB lines ' +
+        "are not read; 'bsub < ./job.sh' hands in a job script\n",
+    ],
+  )
 })
 
 t('variables of sbatch count over the script, requests of qsub and bsub under it', async (ctx) => {
@@ -246,12 +284,21 @@ t('variables of sbatch count over the script, requests of qsub and bsub under it
   }
   assert.match((await rig.call('slurm/sbatch', 'slurm.sh')).err, 'line 2: #SBATCH -C')
   Object.assign(rig.env, {
-    SBATCH_TIMELIMIT: '20', SBATCH_ACCOUNT: 'theirs', SBATCH_JOB_NAME: 'x', SBATCH_NO_REQUEUE: '',
-    GRIDNODE_BATCH_OPTIONS: '--require true --cores 9', LSB_DEFAULTQUEUE: 'long',
+    SBATCH_TIMELIMIT: '20',
+    SBATCH_ACCOUNT: 'theirs',
+    SBATCH_JOB_NAME: 'x',
+    SBATCH_NO_REQUEUE: '',
+    GRIDNODE_BATCH_OPTIONS: '--require true --cores 9',
+    LSB_DEFAULTQUEUE: 'long',
     LSB_DEFAULTPROJECT: 'theirs',
   })
-  assert.equal(await asked('slurm/sbatch', '-J', 'y', 'slurm.sh'),
-    ['y', 'theirs', undefined, 2, 1_200])
+  assert.equal(await asked('slurm/sbatch', '-J', 'y', 'slurm.sh'), [
+    'y',
+    'theirs',
+    undefined,
+    2,
+    1_200,
+  ])
   assert.equal(await asked('grid_engine/qsub', 'ge.sh'), ['own', 'theirs', undefined, 3, 600])
   assert.equal((await asked('lsf/bsub', '-J', 'z', 'true')).slice(0, 3), ['z', 'theirs', 'long'])
 })
@@ -284,7 +331,8 @@ t('hashes are remembered as long as nothing has changed', async (ctx) => {
   const [root, home] = [ctx.tmp(), ctx.tmp()]
   for (let i = 0; i < 250; i++) writeFileSync(join(root, `f${i}`), `text ${i}`)
   const terminal = {
-    env: { HOME: home }, nowEpochMs: () => Date.now() + 60_000,
+    env: { HOME: home },
+    nowEpochMs: () => Date.now() + 60_000,
   } as unknown as Terminal
   const list = async (): Promise<Record<string, string>> => {
     const { manifest } = await listShare(await openShare(root, terminal), terminal)
@@ -305,10 +353,10 @@ t('no task changes, deletes or makes what says what stays here', async (ctx) => 
   const ignore = { '.gridnodeignore': '/secret\n' }
   for (const left of [{ '.gridnodeignore': '', 'd/.gridnodeignore': '*' }, {}]) {
     const rig = await openRig(ctx)
-    put(rig, { ...script, ...ignore, 'secret': 'x', 'd/f': '1' })
+    put(rig, { ...script, ...ignore, secret: 'x', 'd/f': '1' })
     await rig.call('slurm/sbatch', 'job.sh')
     const id = decimalOf(rig.job().id)
-    rig.left = { ...script, 'd/f': '2', 'secret': 'y', ...left }
+    rig.left = { ...script, 'd/f': '2', secret: 'y', ...left }
     assert.match((await rig.call('slurm/sacct', '-nPj', id, '-o', 'State')).out, 'COMPLETED')
     assert.equal(readFileSync(join(rig.cwd, '.gridnodeignore'), 'utf8'), '/secret\n')
     assert.equal(readFileSync(join(rig.cwd, 'secret'), 'utf8'), 'x')

@@ -11,9 +11,15 @@ import { likeName } from '../../../../protocol/base/name-pattern.ts'
 import { attributesName } from '../../../../protocol/rules/jobs/file-attributes.ts'
 import { unpackManifest, unpackRoot } from '../../../../protocol/rules/jobs/manifest.ts'
 import type { Context } from '../../../harness.ts'
+import {
+  fixtureEpochMs,
+  fixtureNode,
+  refused,
+  run,
+  type FixtureNode,
+  type Ran,
+} from '../../fixture-node.ts'
 import { counts } from '../../fixtures.ts'
-import type { FixtureNode, Ran } from '../../fixture-node.ts'
-import { fixtureEpochMs, fixtureNode, refused, run } from '../../fixture-node.ts'
 
 type Files = Readonly<Record<string, string>>
 
@@ -43,7 +49,9 @@ function digest(text: string): string {
 export async function openRig(ctx: Context): Promise<Rig> {
   let sealed: ReturnType<typeof parseSealed> | undefined
   const env: Record<string, string> = {
-    HOME: ctx.tmp(), COLOUR: 'red', PATH: '/usr/bin:/bin',
+    HOME: ctx.tmp(),
+    COLOUR: 'red',
+    PATH: '/usr/bin:/bin',
     GRIDNODE_BATCH_HELPER: 'off',
   }
   const cwd = ctx.tmp()
@@ -59,68 +67,109 @@ export async function openRig(ctx: Context): Promise<Rig> {
   const rowsOf = (): unknown[] => {
     if (!sealed) return []
     const over = rig.left !== undefined
-    return [{
-      job: job().id, name: 'j', user: 'alice', state: over ? 'done' : 'active', note: '',
-      submittedEpochMs: fixtureEpochMs, tasks: counts({}), spent: '0', held: '0', sites: [],
-      array: false, waiting: '', parked: '', onHold: '', cores: 1, memoryMib: 1,
-      walltimeSeconds: 60, gpus: 0, nodes: 1, priority: 1_024, queue: '', project: '',
-      seenAt: cwd, ...(over && { endedEpochMs: fixtureEpochMs + 5_000 }),
-      taskRows: [rig.left].flat().map((_, task) => ({
-        task, state: over ? 'done' : 'running', site: 'b.example', contract: 'c',
-        ...(over && { exitCode: 0, endedEpochMs: fixtureEpochMs + 5_000 }),
-      })),
-    }]
+    return [
+      {
+        job: job().id,
+        name: 'j',
+        user: 'alice',
+        state: over ? 'done' : 'active',
+        note: '',
+        submittedEpochMs: fixtureEpochMs,
+        tasks: counts({}),
+        spent: '0',
+        held: '0',
+        sites: [],
+        array: false,
+        waiting: '',
+        parked: '',
+        onHold: '',
+        cores: 1,
+        memoryMib: 1,
+        walltimeSeconds: 60,
+        gpus: 0,
+        nodes: 1,
+        priority: 1_024,
+        queue: '',
+        project: '',
+        seenAt: cwd,
+        ...(over && { endedEpochMs: fixtureEpochMs + 5_000 }),
+        taskRows: [rig.left].flat().map((_, task) => ({
+          task,
+          state: over ? 'done' : 'running',
+          site: 'b.example',
+          contract: 'c',
+          ...(over && { exitCode: 0, endedEpochMs: fixtureEpochMs + 5_000 }),
+        })),
+      },
+    ]
   }
-  const node = await fixtureNode(ctx, new Proxy<Record<string, never>>(trees as never, {
-    get(routes, name: string) {
-      if (name === 'POST /v1/jobs') {
-        return ({ text }: { text: string }) => {
-          sealed = parseSealed(text, { bytesMax: 1_000_000 })
-          return { json: { job: job().id, already: false } }
-        }
-      }
-      if (name.endsWith('/tree')) {
-        return ({ query }: { query: Record<string, string> }) => {
-          const files = Object.entries(leftBy(query['task'])).map(([path, text]) => ({
-            path, sizeBytes: Buffer.byteLength(text), executable: false, digest: digest(text),
-          }))
-          return { json: { files, directories: rig.directories } }
-        }
-      }
-      if (name.endsWith('/tree/file')) {
-        return ({ query }: { query: Record<string, string> }) => {
-          const text = leftBy(query['task'])[query['path'] ?? '']
-          if (text === undefined) return refused(404, 'not_found', 'no')
-          const { meanwhile = () => Promise.resolve() } = rig
-          delete rig.meanwhile
-          return {
-            write: (response: ServerResponse) => void meanwhile().then(() => response.end(text)),
+  const node = await fixtureNode(
+    ctx,
+    new Proxy<Record<string, never>>(trees as never, {
+      get(routes, name: string) {
+        if (name === 'POST /v1/jobs') {
+          return ({ text }: { text: string }) => {
+            sealed = parseSealed(text, { bytesMax: 1_000_000 })
+            return { json: { job: job().id, already: false } }
           }
         }
-      }
-      if (name === 'GET /v1/jobs') {
-        return ({ query }: { query: Record<string, string> }) => ({
-          json: rig.jobs.filter((one) =>
-            (query['name'] === undefined || one.name === query['name']) &&
-            (query['like'] === undefined || likeName(query['like'], one.name)))
-            .slice(Number(query['skip'] ?? 0)).slice(0, Number(query['limit'])),
-        })
-      }
-      if (name === 'POST /v1/ask') {
-        return ({ text }: { text: string }) => {
-          const { note } = JSON.parse(text) as { note: string }
-          const asked = parseSealed(note, { bytesMax: 1_000_000 })
-          if (asked.ok) rig.requests.push(asked.value.body as Record<string, unknown>)
-          return { json: { kind: 'value', value: { detail: 'done', job: {} } } }
+        if (name.endsWith('/tree')) {
+          return ({ query }: { query: Record<string, string> }) => {
+            const files = Object.entries(leftBy(query['task'])).map(([path, text]) => ({
+              path,
+              sizeBytes: Buffer.byteLength(text),
+              executable: false,
+              digest: digest(text),
+            }))
+            return { json: { files, directories: rig.directories } }
+          }
         }
-      }
-      return routes[name]
-    },
-  }))
+        if (name.endsWith('/tree/file')) {
+          return ({ query }: { query: Record<string, string> }) => {
+            const text = leftBy(query['task'])[query['path'] ?? '']
+            if (text === undefined) return refused(404, 'not_found', 'no')
+            const { meanwhile = () => Promise.resolve() } = rig
+            delete rig.meanwhile
+            return {
+              write: (response: ServerResponse) => void meanwhile().then(() => response.end(text)),
+            }
+          }
+        }
+        if (name === 'GET /v1/jobs') {
+          return ({ query }: { query: Record<string, string> }) => ({
+            json: rig.jobs
+              .filter(
+                (one) =>
+                  (query['name'] === undefined || one.name === query['name']) &&
+                  (query['like'] === undefined || likeName(query['like'], one.name)),
+              )
+              .slice(Number(query['skip'] ?? 0))
+              .slice(0, Number(query['limit'])),
+          })
+        }
+        if (name === 'POST /v1/ask') {
+          return ({ text }: { text: string }) => {
+            const { note } = JSON.parse(text) as { note: string }
+            const asked = parseSealed(note, { bytesMax: 1_000_000 })
+            if (asked.ok) rig.requests.push(asked.value.body as Record<string, unknown>)
+            return { json: { kind: 'value', value: { detail: 'done', job: {} } } }
+          }
+        }
+        return routes[name]
+      },
+    }),
+  )
   const rig: Rig = {
-    node, cwd, env, job, left: undefined, directories: [], jobs: [], requests: [],
-    call: (as, ...args) => run(ctx, ['compat', '--dir', node.directory, '--as', as, '--', ...args],
-      { cwd, env }),
+    node,
+    cwd,
+    env,
+    job,
+    left: undefined,
+    directories: [],
+    jobs: [],
+    requests: [],
+    call: (as, ...args) =>
+      run(ctx, ['compat', '--dir', node.directory, '--as', as, '--', ...args], { cwd, env }),
   }
   return rig
 }
@@ -137,10 +186,16 @@ export function sent({ node, job }: Rig, tree = String(job().body['inputs'])): F
   const { chunks } = node
   const root = unpackRoot(chunks.get(tree)!)
   if (!root.ok) throw new Error('no tree')
-  const manifest = unpackManifest(root.value, Buffer.concat(
-    root.value.chunks.map((hash) => chunks.get(hash)!)))
+  const manifest = unpackManifest(
+    root.value,
+    Buffer.concat(root.value.chunks.map((hash) => chunks.get(hash)!)),
+  )
   if (!manifest.ok) throw new Error('no manifest')
   const files = manifest.value.files.filter(({ path }) => path !== attributesName)
-  return Object.fromEntries(files.map((file) =>
-    [file.path, Buffer.concat(file.chunks.map((hash) => chunks.get(hash)!)).toString()]))
+  return Object.fromEntries(
+    files.map((file) => [
+      file.path,
+      Buffer.concat(file.chunks.map((hash) => chunks.get(hash)!)).toString(),
+    ]),
+  )
 }

@@ -4,18 +4,16 @@
 
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { listAgain, lookAfterMs } from '../../../../cli/compat/batch/late-files.ts'
-import { openRecords } from '../../../../cli/compat/batch/records.ts'
 import { openClient } from '../../../../cli/base/client.ts'
 import type { Context as Command } from '../../../../cli/base/command.ts'
 import type { Terminal } from '../../../../cli/base/terminal.ts'
-import type { Context } from '../../../harness.ts'
+import { listAgain, lookAfterMs } from '../../../../cli/compat/batch/late-files.ts'
+import { openRecords } from '../../../../cli/compat/batch/records.ts'
 import { listShare, shareAt } from '../../../../cli/compat/batch/share.ts'
 import { manifestOf } from '../../../../protocol/rules/jobs/manifest.ts'
-import { assert, suite } from '../../../harness.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
 import { fixtureEpochMs } from '../../fixture-node.ts'
-import type { Rig } from './submit-rig.ts'
-import { openRig, put, sent } from './submit-rig.ts'
+import { openRig, put, sent, type Rig } from './submit-rig.ts'
 
 const t = suite('the shared directory of a batch job')
 const script = { 'job.sh': '#!/bin/sh\ntrue\n' }
@@ -23,17 +21,22 @@ const script = { 'job.sh': '#!/bin/sh\ntrue\n' }
 /** The process that stays behind, as far as it looks again. */
 async function helper(ctx: Context, rig: Rig): Promise<(afterMs: number) => Promise<number>> {
   rig.env['GRIDNODE_BATCH_HELPER'] = ''
-  const terminalAt = (ms: number) => ({
-    env: rig.env, cwd: rig.cwd, nowEpochMs: () => fixtureEpochMs + ms,
-    sleep: () => Promise.resolve(),
-  }) as unknown as Terminal
+  const terminalAt = (ms: number) =>
+    ({
+      env: rig.env,
+      cwd: rig.cwd,
+      nowEpochMs: () => fixtureEpochMs + ms,
+      sleep: () => Promise.resolve(),
+    }) as unknown as Terminal
   const { directory } = rig.node
   ctx.after((await openRecords(terminalAt(0)).helperLock(directory))!)
   return (afterMs) => {
     const terminal = terminalAt(afterMs)
     const client = openClient(directory)
-    return listAgain({ terminal, directory, client: () => client } as unknown as Command,
-      openRecords(terminal))
+    return listAgain(
+      { terminal, directory, client: () => client } as unknown as Command,
+      openRecords(terminal),
+    )
   }
 }
 
@@ -47,8 +50,11 @@ t('what is written just after the submission reaches the job', async (ctx) => {
   put(rig, { late: 'here' })
   assert.equal([await look(lookAfterMs - 1), rig.requests], [1, []])
   assert.equal(await look(lookAfterMs), 0)
-  const [{ verb, job, change } = {}] = rig.requests as
-    { verb?: string; job?: string; change?: Record<string, unknown> }[]
+  const [{ verb, job, change } = {}] = rig.requests as {
+    verb?: string
+    job?: string
+    change?: Record<string, unknown>
+  }[]
   assert.equal([verb, job, change?.['begin_ms'], change?.['inputs_bytes']], ['alter', id, 0, 188])
   assert.equal(sent(rig, String(change?.['inputs'])), { ...script, late: 'here' })
   await rig.call('slurm/sbatch', '--begin', 'now+1hour', 'job.sh')
@@ -67,30 +73,31 @@ t('who waits for the job, or has no helper, begins at once', async (ctx) => {
   assert.equal(rig.job().body['begin_ms'], undefined)
 })
 
-t('each kind of thing that stays behind is named, and links inside stay links',
-  async (ctx) => {
-    const rig = await openRig(ctx)
-    put(rig, { ...script, 'data/a': '1' })
-    const here = rig.cwd
-    writeFileSync(Buffer.concat([Buffer.from(`${here}/caf`), Buffer.from([0xe9])]), 'x')
-    writeFileSync(join(here, 'a\\b'), 'x')
-    symlinkSync('data', join(here, 'linked'))
-    symlinkSync('.', join(here, 'data/up'))
-    symlinkSync('gone', join(here, 'dangling'))
-    const { code, err } = await rig.call('slurm/sbatch', 'job.sh')
-    assert.equal([code, sent(rig)], [0, { ...script, 'data/a': '1', 'linked/a': '1' }])
-    const { manifest } = await listShare(shareAt(here), { env: rig.env, nowEpochMs: Date.now })
-    assert.equal(assert.accepted(manifestOf(manifest)).links, [
-      { path: 'dangling', target: 'gone' }, { path: 'data/up', target: '.' },
-      { path: 'linked', target: 'data' },
-    ])
-    assert.equal(err.split('\n').toSorted().slice(1), [
-      `gridnode: ${here}/a\\b is not sent: the path has a backslash`,
-      `gridnode: ${here}/caf\ufffd is not sent: its name is not in UTF-8`,
-    ])
-  })
+t('each kind of thing that stays behind is named, and links inside stay links', async (ctx) => {
+  const rig = await openRig(ctx)
+  put(rig, { ...script, 'data/a': '1' })
+  const here = rig.cwd
+  writeFileSync(Buffer.concat([Buffer.from(`${here}/caf`), Buffer.from([0xe9])]), 'x')
+  writeFileSync(join(here, 'a\\b'), 'x')
+  symlinkSync('data', join(here, 'linked'))
+  symlinkSync('.', join(here, 'data/up'))
+  symlinkSync('gone', join(here, 'dangling'))
+  const { code, err } = await rig.call('slurm/sbatch', 'job.sh')
+  assert.equal([code, sent(rig)], [0, { ...script, 'data/a': '1', 'linked/a': '1' }])
+  const { manifest } = await listShare(shareAt(here), { env: rig.env, nowEpochMs: Date.now })
+  assert.equal(assert.accepted(manifestOf(manifest)).links, [
+    { path: 'dangling', target: 'gone' },
+    { path: 'data/up', target: '.' },
+    { path: 'linked', target: 'data' },
+  ])
+  assert.equal(err.split('\n').toSorted().slice(1), [
+    `gridnode: ${here}/a\\b is not sent: the path has a backslash`,
+    `gridnode: ${here}/caf\ufffd is not sent: its name is not in UTF-8`,
+  ])
+})
 
-t('files of sibling directories that the script names go along, and nothing else of them',
+t(
+  'files of sibling directories that the script names go along, and nothing else of them',
   async (ctx) => {
     const rig = await openRig(ctx)
     put(rig, { 'steps/a/out.txt': '1', 'steps/a/other': '2', 'steps/b/x': '3', 'ref/d/e': '4' })
@@ -99,16 +106,23 @@ t('files of sibling directories that the script names go along, and nothing else
       const { err } = await rig.call('slurm/sbatch', '--chdir', 'steps/b', '--wrap', text)
       return [rig.job().body['seen_at'], sent(rig), err]
     }
-    assert.equal(await submit('ln -s ../a/out.txt f; cat f'),
-      [`${rig.cwd}/steps`, { 'b/x': '3', 'a/out.txt': '1' }, ''])
+    assert.equal(await submit('ln -s ../a/out.txt f; cat f'), [
+      `${rig.cwd}/steps`,
+      { 'b/x': '3', 'a/out.txt': '1' },
+      '',
+    ])
     assert.match(String(rig.job().body['script']), `cd '${rig.cwd}/steps/b' || exit 1\n`)
     const both = `ln -s ${rig.cwd}/ref/d "${rig.cwd}/steps/a/out.txt" .`
-    assert.equal(await submit(both),
-      [rig.cwd, { 'ref/d/e': '4', 'steps/a/out.txt': '1', 'steps/b/x': '3' }, ''])
+    assert.equal(await submit(both), [
+      rig.cwd,
+      { 'ref/d/e': '4', 'steps/a/out.txt': '1', 'steps/b/x': '3' },
+      '',
+    ])
     // A directory with software in it is not hidden by the job's own.
     const [root, files, told] = await submit(`${rig.cwd}/env/bin/python ${rig.cwd}/ref/d/e`)
     assert.equal([root, files], [`${rig.cwd}/steps/b`, { x: '3' }])
     assert.match(String(told), `${rig.cwd}/env/bin/python is software of this site and is not sent`)
     assert.match(String(told), `${rig.cwd}/ref/d/e is not sent with the job`)
     assert.equal((await submit('cat /etc/hostname /usr/bin/env'))[2], '')
-  })
+  },
+)

@@ -1,9 +1,9 @@
 // Questions of a DRMAA client about its jobs, and how often the node is asked for them.
 
-import { drmaaSession } from '../../../../cli/compat/drmaa/session.ts'
 import type { Context } from '../../../../cli/base/command.ts'
-import { rows } from '../batch/rows.ts'
+import { drmaaSession } from '../../../../cli/compat/drmaa/session.ts'
 import { assert, suite } from '../../../harness.ts'
+import { rows } from '../batch/rows.ts'
 
 const t = suite('a session of DRMAA')
 
@@ -11,14 +11,29 @@ t('an array that has ended is asked for once, and open jobs each time', async (c
   const [open, ended] = ['ea', 'eb'].map((end) => rows.find(({ job }) => job.endsWith(end))!)
   const [task] = ended!.taskRows
   const array = {
-    ...ended!, array: true, taskRows: [1, 2, 3].map((number) =>
-      ({ ...task!, task: number, exitCode: number - 1, state: number > 1 ? 'failed' : 'done' })),
+    ...ended!,
+    array: true,
+    taskRows: [1, 2, 3].map((number) => ({
+      ...task!,
+      task: number,
+      exitCode: number - 1,
+      state: number > 1 ? 'failed' : 'done',
+    })),
   }
   const asked: string[] = []
   const answers: string[] = []
-  const questions = ['wait\t1003_1', 'wait\t1003_3', 'wait\t1003_4', 'ps\t1003', 'ps\t1002',
-    'wait\t1002', 'synchronize\tkeep\t1003_2\t1003_1', 'wait\t1003_1',
-    'synchronize\tdispose\t1003_2', 'wait\t1003_2']
+  const questions = [
+    'wait\t1003_1',
+    'wait\t1003_3',
+    'wait\t1003_4',
+    'ps\t1003',
+    'ps\t1002',
+    'wait\t1002',
+    'synchronize\tkeep\t1003_2\t1003_1',
+    'wait\t1003_1',
+    'synchronize\tdispose\t1003_2',
+    'wait\t1003_2',
+  ]
   const context = {
     terminal: {
       env: { HOME: ctx.tmp() },
@@ -39,10 +54,20 @@ t('an array that has ended is asked for once, and open jobs each time', async (c
     }),
   } as unknown as Context
   assert.equal(await drmaaSession('slurm')(context), 0)
-  assert.equal(answers.map((line) => line.trim().split('\t').slice(0, 3)), [
-    ['0', '1003_1', '256'], ['0', '1003_3', '258'], ['18', 'there is no job 1003_4'],
-    ['0', '64'], ['0', '32'], ['23', 'it has not ended yet'], ['0'],
-    ['18', 'job 1003_1 was already reaped'], ['0'], ['18', 'job 1003_2 was already reaped'],
-  ])
+  assert.equal(
+    answers.map((line) => line.trim().split('\t').slice(0, 3)),
+    [
+      ['0', '1003_1', '256'],
+      ['0', '1003_3', '258'],
+      ['18', 'there is no job 1003_4'],
+      ['0', '64'],
+      ['0', '32'],
+      ['23', 'it has not ended yet'],
+      ['0'],
+      ['18', 'job 1003_1 was already reaped'],
+      ['0'],
+      ['18', 'job 1003_2 was already reaped'],
+    ],
+  )
   assert.equal(asked, [array.job, open!.job, open!.job])
 })

@@ -7,8 +7,7 @@ import { join } from 'node:path'
 import { pathsNamed } from '../../../../cli/compat/batch/named-paths.ts'
 import { endRecordName } from '../../../../cli/compat/batch/records.ts'
 import { failedStat } from '../../../../cli/compat/drmaa/task-end.ts'
-import type { TaskCommand } from '../../../../cli/compat/drmaa/task-script.ts'
-import { taskScript } from '../../../../cli/compat/drmaa/task-script.ts'
+import { taskScript, type TaskCommand } from '../../../../cli/compat/drmaa/task-script.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('the script of a DRMAA job')
@@ -19,8 +18,14 @@ const stdio: ['ignore', 'pipe', 'pipe'] = ['ignore', 'pipe', 'pipe']
 
 function scriptIn(directory: string, task: Partial<TaskCommand>): string {
   return taskScript({
-    command: 'sh', args: [], directory, subdirectory: '', input: '', tasks: [7],
-    hasFunctions: false, ...task,
+    command: 'sh',
+    args: [],
+    directory,
+    subdirectory: '',
+    input: '',
+    tasks: [7],
+    hasFunctions: false,
+    ...task,
   })
 }
 
@@ -28,8 +33,12 @@ for (const [shell, ...flags] of [['dash'], ['bash', '--posix'], ['bash', '-p']] 
   const name = [shell, ...flags].join(' ')
   const run = (cwd: string, task: Partial<TaskCommand>) => {
     writeFileSync(join(cwd, 'script'), `ulimit -c 0\n${scriptIn(cwd, task)}`)
-    const { status, stdout, stderr } =
-      spawnSync(shell, [...flags, 'script'], { cwd, env, stdio, encoding: 'utf8' })
+    const { status, stdout, stderr } = spawnSync(shell, [...flags, 'script'], {
+      cwd,
+      env,
+      stdio,
+      encoding: 'utf8',
+    })
     const path = join(cwd, endRecordName)
     const record = existsSync(path) ? readFileSync(path, 'utf8').trim() : ''
     // A system that pipes core dumps to a program ignores the limit.
@@ -40,12 +49,18 @@ for (const [shell, ...flags] of [['dash'], ['bash', '--posix'], ['bash', '-p']] 
     const cwd = ctx.tmp()
     mkdirSync(join(cwd, "d's.7"))
     writeFileSync(join(cwd, "d's.7/in put.7"), 'input')
-    writeFileSync(join(cwd, "d's.7/tool"), '#!/bin/sh\nprintf "<%s>" "$@"; cat; echo e >&2',
-      { mode: 0o755 })
-    assert.equal(run(cwd, {
-      command: 'tool', args: ["it's", '$HOME; *', '', '-x\n'], subdirectory: "d's.$drmaa_incr_ph$",
-      input: 'in put.$drmaa_incr_ph$',
-    }), { stat: exited, stdout: "<it's><$HOME; *><><-x\n>input", stderr: 'e\n' })
+    writeFileSync(join(cwd, "d's.7/tool"), '#!/bin/sh\nprintf "<%s>" "$@"; cat; echo e >&2', {
+      mode: 0o755,
+    })
+    assert.equal(
+      run(cwd, {
+        command: 'tool',
+        args: ["it's", '$HOME; *', '', '-x\n'],
+        subdirectory: "d's.$drmaa_incr_ph$",
+        input: 'in put.$drmaa_incr_ph$',
+      }),
+      { stat: exited, stdout: "<it's><$HOME; *><><-x\n>input", stderr: 'e\n' },
+    )
     assert.equal(existsSync(join(cwd, endRecordName)), false)
   })
 
@@ -54,17 +69,27 @@ for (const [shell, ...flags] of [['dash'], ['bash', '--posix'], ['bash', '-p']] 
     writeFileSync(join(cwd, 'plain'), '#!/bin/sh\n')
     writeFileSync(join(cwd, 'orphan'), '#!/nowhere/sh\n', { mode: 0o755 })
     for (const task of [
-      { command: 'no-such' }, { command: './plain' }, { command: './orphan' }, { input: 'no-such' },
+      { command: 'no-such' },
+      { command: './plain' },
+      { command: './orphan' },
+      { input: 'no-such' },
       { subdirectory: 'no-such' },
     ]) {
       const { stat, stderr } = run(cwd, task)
       assert.equal([task, stat, stderr !== ''], [task, aborted, true])
     }
     const ends = {
-      'exit 127': exited | 127, 'exit 139': exited | 139, 'kill -SEGV $$': signaled | 11,
-      'exit 143': exited | 143, 'kill -TERM $$': signaled | 15, 'kill -KILL $$': signaled | 9,
-      'kill -USR1 $$': signaled | 10, 'kill -INT $$': signaled | 2, 'kill -PIPE $$': signaled | 13,
-      'exit 255': exited | 255, 'exit 3': exited | 3,
+      'exit 127': exited | 127,
+      'exit 139': exited | 139,
+      'kill -SEGV $$': signaled | 11,
+      'exit 143': exited | 143,
+      'kill -TERM $$': signaled | 15,
+      'kill -KILL $$': signaled | 9,
+      'kill -USR1 $$': signaled | 10,
+      'kill -INT $$': signaled | 2,
+      'kill -PIPE $$': signaled | 13,
+      'exit 255': exited | 255,
+      'exit 3': exited | 3,
     }
     for (const [text, stat] of Object.entries(ends)) {
       const ran = run(cwd, { args: ['-c', text] })
@@ -78,7 +103,9 @@ for (const [shell, ...flags] of [['dash'], ['bash', '--posix'], ['bash', '-p']] 
     writeFileSync(join(cwd, 'script'), scriptIn(cwd, { command: 'bash', args }))
     for (const isForScript of [false, true]) {
       const child = spawn(shell, [...flags, 'script'], {
-        cwd, stdio, detached: true,
+        cwd,
+        stdio,
+        detached: true,
         env: { ...env, ...(isForScript && { GRIDNODE_SIGNAL: 'B:USR1@60' }) },
       })
       const ended = once(child, 'exit')
@@ -94,6 +121,8 @@ t('the input of each task is sent, also from outside the directory', (ctx) => {
   for (const name of ['in.1', 'in.2', 'in.3']) writeFileSync(join(top, name), '')
   const directory = join(top, 'run')
   const script = scriptIn(directory, { input: '../in.$drmaa_incr_ph$', tasks: [1, 3] })
-  assert.equal(pathsNamed(script, directory, () => false).paths,
-    [join(top, 'in.1'), join(top, 'in.3')])
+  assert.equal(pathsNamed(script, directory, () => false).paths, [
+    join(top, 'in.1'),
+    join(top, 'in.3'),
+  ])
 })

@@ -7,13 +7,20 @@ import { assert, suite } from '../../../harness.ts'
 
 const t = suite('templates of DRMAA')
 const from = (
-  pairs: readonly string[], more: { tasks?: string; dialect?: 'slurm' | 'grid_engine' } = {},
+  pairs: readonly string[],
+  more: { tasks?: string; dialect?: 'slurm' | 'grid_engine' } = {},
 ) => readTemplate({ dialect: 'slurm', tasks: '', cwd: '/data', ...more, pairs })
 
 t('the native specification and the variables of the client are read', () => {
   const { native, made, env } = from([
-    'drmaa_remote_command', '/opt/fit',
-    'drmaa_native_specification', '-t 5 --comment "a b"', 'env', 'HOME=/home/ada', 'env', 'X=a=b',
+    'drmaa_remote_command',
+    '/opt/fit',
+    'drmaa_native_specification',
+    '-t 5 --comment "a b"',
+    'env',
+    'HOME=/home/ada',
+    'env',
+    'X=a=b',
   ])
   assert.equal([native, env], [['-t', '5', '--comment', 'a b'], { HOME: '/home/ada', X: 'a=b' }])
   assert.equal(made.options, { workDirectory: '/data' })
@@ -21,19 +28,48 @@ t('the native specification and the variables of the client are read', () => {
 
 t('attributes become options, and placeholders the patterns of the scheduler', () => {
   const pairs = [
-    'drmaa_remote_command', 'fit', 'drmaa_wd', '$drmaa_hd_ph$/run', 'env', 'HOME=/home/ada',
-    'drmaa_output_path', ':$drmaa_wd_ph$/out.$drmaa_incr_ph$', 'drmaa_join_files', 'y',
-    'drmaa_js_state', 'drmaa_hold', 'drmaa_job_name', 'fit 1', 'drmaa_wct_hlimit', '1:30:05',
-    'drmaa_v_env', 'A=1', 'drmaa_start_time', '2026/12/31 18:05',
-    'drmaa_v_email', 'ada@uni.example',
+    'drmaa_remote_command',
+    'fit',
+    'drmaa_wd',
+    '$drmaa_hd_ph$/run',
+    'env',
+    'HOME=/home/ada',
+    'drmaa_output_path',
+    ':$drmaa_wd_ph$/out.$drmaa_incr_ph$',
+    'drmaa_join_files',
+    'y',
+    'drmaa_js_state',
+    'drmaa_hold',
+    'drmaa_job_name',
+    'fit 1',
+    'drmaa_wct_hlimit',
+    '1:30:05',
+    'drmaa_v_env',
+    'A=1',
+    'drmaa_start_time',
+    '2026/12/31 18:05',
+    'drmaa_v_email',
+    'ada@uni.example',
   ]
   const { options } = from(pairs, { tasks: '2-9:3', dialect: 'grid_engine' }).made
   assert.equal(options, {
-    name: 'fit 1', hold: true, array: { tasks: [[2, 2], [5, 5], [8, 8]], atOnce: 0 },
-    stdoutPath: '/home/ada/run/out.$TASK_ID', joinStreams: true,
+    name: 'fit 1',
+    hold: true,
+    array: {
+      tasks: [
+        [2, 2],
+        [5, 5],
+        [8, 8],
+      ],
+      atOnce: 0,
+    },
+    stdoutPath: '/home/ada/run/out.$TASK_ID',
+    joinStreams: true,
     environment: [{ name: 'A', value: '1' }],
     begin: { kind: 'at', year: 2026, month: 12, day: 31, hour: 18, minute: 5, second: 0 },
-    walltimeSeconds: 5_405, notify: ['end'], notifyTo: 'ada@uni.example',
+    walltimeSeconds: 5_405,
+    notify: ['end'],
+    notifyTo: 'ada@uni.example',
     workDirectory: '/home/ada/run',
   })
 })
@@ -42,8 +78,15 @@ t('only the three placeholders are replaced in the path of an output file', () =
   const text = 'a%j %J%I%% $PBS_JOBID ^array_index^ \\ $GN_X25 $&'
   for (const dialect of ['slurm', 'pbs', 'torque', 'lsf'] as const) {
     const { stdoutPath = '' } = readTemplate({
-      dialect, tasks: '7-7:1', cwd: '/100%x', pairs: ['drmaa_remote_command', 'fit',
-        'drmaa_output_path', `:$drmaa_wd_ph$/${text}.$drmaa_incr_ph$`],
+      dialect,
+      tasks: '7-7:1',
+      cwd: '/100%x',
+      pairs: [
+        'drmaa_remote_command',
+        'fit',
+        'drmaa_output_path',
+        `:$drmaa_wd_ph$/${text}.$drmaa_incr_ph$`,
+      ],
     }).made.options
     const facts = { dialect, job: '0000000000ff', name: 'fit', user: 'ada', array: true }
     assert.equal(expandPattern(facts, { task: 7, site: 'a' }, stdoutPath), `/100%x/${text}.7`)
@@ -51,13 +94,23 @@ t('only the three placeholders are replaced in the path of an output file', () =
 })
 
 t('tasks with working directories of their own share the directory above', () => {
-  const { made, inTaskDirectory } = from([
-    'drmaa_remote_command', 'fit', 'drmaa_wd', 'runs/d.$drmaa_incr_ph$/x',
-    'drmaa_error_path', ':$drmaa_wd_ph$/err',
-  ], { tasks: '1-2:1' })
+  const { made, inTaskDirectory } = from(
+    [
+      'drmaa_remote_command',
+      'fit',
+      'drmaa_wd',
+      'runs/d.$drmaa_incr_ph$/x',
+      'drmaa_error_path',
+      ':$drmaa_wd_ph$/err',
+    ],
+    { tasks: '1-2:1' },
+  )
   assert.equal(made.options.workDirectory, '/data/runs')
-  assert.equal([made.options.stderrPath!, 'out', ''].map(inTaskDirectory),
-    ['/data/runs/d.%a/x/err', 'd.%a/x/out', ''])
+  assert.equal([made.options.stderrPath!, 'out', ''].map(inTaskDirectory), [
+    '/data/runs/d.%a/x/err',
+    'd.%a/x/out',
+    '',
+  ])
 })
 
 t('a time with an offset from UTC is that instant in every time zone', () => {
@@ -66,36 +119,59 @@ t('a time with an offset from UTC is that instant in every time zone', () => {
     return new Date(beginEpochMs(begin, Date.parse('2026-12-31T23:30Z'))!).toISOString()
   }
   assert.equal(
-    ['2027/01/05 08:00 +01:00', '01/05 08:00:09 -07:30', '00:15 +01:00', '23:45 +00:00']
-      .map(instant),
-    ['2027-01-05T07:00:00.000Z', '2027-01-05T15:30:09.000Z', '2027-01-01T23:15:00.000Z',
-      '2026-12-31T23:45:00.000Z'])
+    ['2027/01/05 08:00 +01:00', '01/05 08:00:09 -07:30', '00:15 +01:00', '23:45 +00:00'].map(
+      instant,
+    ),
+    [
+      '2027-01-05T07:00:00.000Z',
+      '2027-01-05T15:30:09.000Z',
+      '2027-01-01T23:15:00.000Z',
+      '2026-12-31T23:45:00.000Z',
+    ],
+  )
 })
 
 t('mail goes to a list of addresses, unless it is blocked', () => {
   const pairs = [
-    'drmaa_remote_command', 'fit', 'drmaa_v_email', 'a@x.example', 'drmaa_v_email', 'b@x.example',
+    'drmaa_remote_command',
+    'fit',
+    'drmaa_v_email',
+    'a@x.example',
+    'drmaa_v_email',
+    'b@x.example',
   ]
-  assert.equal(from(pairs).made.options,
-    { notify: ['end'], notifyTo: 'a@x.example,b@x.example', workDirectory: '/data' })
-  assert.equal(from([...pairs, 'drmaa_block_email', '1']).made.options,
-    { notify: [], workDirectory: '/data' })
+  assert.equal(from(pairs).made.options, {
+    notify: ['end'],
+    notifyTo: 'a@x.example,b@x.example',
+    workDirectory: '/data',
+  })
+  assert.equal(from([...pairs, 'drmaa_block_email', '1']).made.options, {
+    notify: [],
+    workDirectory: '/data',
+  })
 })
 
 t("a copy of the client's environment is treated as sbatch treats a login's", () => {
   const own = ['HOME=/home/ada', 'PATH=/bin', 'BASH_FUNC_ml%%=() { :; }', 'A=1', 'B=2']
-  const read = (given: readonly string[]) => from([
-    'drmaa_remote_command', 'fit', ...[...own, 'REMOVED=1'].flatMap((one) => ['env', one]),
-    ...given.flatMap((one) => ['drmaa_v_env', one]),
-  ])
+  const read = (given: readonly string[]) =>
+    from([
+      'drmaa_remote_command',
+      'fit',
+      ...[...own, 'REMOVED=1'].flatMap((one) => ['env', one]),
+      ...given.flatMap((one) => ['drmaa_v_env', one]),
+    ])
   const copy = read([...own, 'B=changed'])
   assert.equal(copy.made.options, {
-    environment: [{ name: 'B', value: 'changed' }], wholeEnvironment: true, workDirectory: '/data',
+    environment: [{ name: 'B', value: 'changed' }],
+    wholeEnvironment: true,
+    workDirectory: '/data',
   })
   assert.equal([copy.env['A'], copy.env['REMOVED'], copy.dropped], ['1', undefined, []])
   const few = read(['BASH_FUNC_f%%=() { :; }', 'not a name=1'])
-  assert.equal(few.made.options,
-    { environment: [{ name: 'BASH_FUNC_f%%', value: '() { :; }' }], workDirectory: '/data' })
+  assert.equal(few.made.options, {
+    environment: [{ name: 'BASH_FUNC_f%%', value: '() { :; }' }],
+    workDirectory: '/data',
+  })
   assert.equal(few.dropped, ['not a name'])
 })
 
@@ -108,21 +184,24 @@ t('what cannot be read is named', () => {
       return (error as Error).message
     }
   }
-  assert.equal([
-    why(['drmaa_start_time', 'soon']),
-    why(['drmaa_native_specification', '-J "a']),
-    why(['drmaa_job_category', 'long']),
-    why(['drmaa_start_time', '13/01 25:00']),
-    why(['drmaa_wd', 'd.$drmaa_incr_ph$']),
-    why([], '0-3:1'),
-    why([], '1-3:0'),
-  ], [
-    "drmaa_start_time: expected a time such as 2026/11/30 18:00, got 'soon'",
-    "drmaa_native_specification: expected closed quotes, got '-J \"a'",
-    "drmaa_job_category: expected none, but options in the native specification, got 'long'",
-    "drmaa_start_time: expected a time such as 2026/11/30 18:00, got '13/01 25:00'",
-    "drmaa_wd: expected $drmaa_incr_ph$ only in a bulk job, got 'd.$drmaa_incr_ph$'",
-    'expected 1 to 100000 tasks with numbers from 1 on, got 0-3:1',
-    'expected 1 to 100000 tasks with numbers from 1 on, got 1-3:0',
-  ])
+  assert.equal(
+    [
+      why(['drmaa_start_time', 'soon']),
+      why(['drmaa_native_specification', '-J "a']),
+      why(['drmaa_job_category', 'long']),
+      why(['drmaa_start_time', '13/01 25:00']),
+      why(['drmaa_wd', 'd.$drmaa_incr_ph$']),
+      why([], '0-3:1'),
+      why([], '1-3:0'),
+    ],
+    [
+      "drmaa_start_time: expected a time such as 2026/11/30 18:00, got 'soon'",
+      "drmaa_native_specification: expected closed quotes, got '-J \"a'",
+      "drmaa_job_category: expected none, but options in the native specification, got 'long'",
+      "drmaa_start_time: expected a time such as 2026/11/30 18:00, got '13/01 25:00'",
+      "drmaa_wd: expected $drmaa_incr_ph$ only in a bulk job, got 'd.$drmaa_incr_ph$'",
+      'expected 1 to 100000 tasks with numbers from 1 on, got 0-3:1',
+      'expected 1 to 100000 tasks with numbers from 1 on, got 1-3:0',
+    ],
+  )
 })

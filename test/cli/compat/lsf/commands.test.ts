@@ -7,28 +7,45 @@ const t = suite('LSF commands')
 
 t('bjobs prints what Toil asks for', async (ctx) => {
   const ran = await call(ctx, 'lsf/bjobs', [
-    '-json', '-o', 'jobid user exit_code stat exit_reason pend_reason', '1001', '1003', '1004',
-    '1006', '4711',
+    '-json',
+    '-o',
+    'jobid user exit_code stat exit_reason pend_reason',
+    '1001',
+    '1003',
+    '1004',
+    '1006',
+    '4711',
   ])
   const { COMMAND, JOBS, RECORDS } = JSON.parse(ran.out) as {
-    COMMAND: string; JOBS: number; RECORDS: Record<string, string>[]
+    COMMAND: string
+    JOBS: number
+    RECORDS: Record<string, string>[]
   }
   assert.equal([ran.code, COMMAND, JOBS], [0, 'bjobs', 4])
-  assert.equal(RECORDS.map(({ JOBID, STAT, EXIT_CODE }) => [JOBID, STAT, EXIT_CODE]), [
-    ['1001', 'PEND', ''], ['1003', 'DONE', ''], ['1004', 'EXIT', '7'], ['1006', 'EXIT', '140'],
-    ['4711', undefined, undefined],
-  ])
+  assert.equal(
+    RECORDS.map(({ JOBID, STAT, EXIT_CODE }) => [JOBID, STAT, EXIT_CODE]),
+    [
+      ['1001', 'PEND', ''],
+      ['1003', 'DONE', ''],
+      ['1004', 'EXIT', '7'],
+      ['1006', 'EXIT', '140'],
+      ['4711', undefined, undefined],
+    ],
+  )
   assert.match(RECORDS[3]?.['EXIT_REASON'] ?? '', 'TERM_RUNLIMIT')
   assert.equal(RECORDS[4]?.['ERROR'], 'Job <4711> is not found')
 })
 
 t('bjobs prints its own format, and one with a delimiter', async (ctx) => {
   const usual = await call(ctx, 'lsf/bjobs', ['1001', '1002'])
-  assert.equal(usual.out, `\
+  assert.equal(
+    usual.out,
+    `\
 JOBID   USER    STAT  QUEUE      FROM_HOST   EXEC_HOST   JOB_NAME   SUBMIT_TIME
 1001    alice   PEND  gridnode   a.example               waits      Mar  1 11:58
 1002    alice   RUN   gridnode   a.example   b.example   runs       Mar  1 11:58
-`)
+`,
+  )
   const words = ['-noheader', '-o', "jobid stat exec_host delimiter='|'"]
   const own = await call(ctx, 'lsf/bjobs', words)
   assert.match(own.out, /^1001\|PEND\|-\n1002\|RUN\|b\.example\n/)
@@ -56,8 +73,10 @@ t('what is asked before a submission is answered', async (ctx) => {
 t('bjobs prints what AiiDA, Parsl and ReFrame ask for', async (ctx) => {
   const fields = 'id stat slots finish_time start_time %complete name delimiter="^^^"'
   const aiida = await call(ctx, 'lsf/bjobs', ['-noheader', '-o', fields, '-ualice'])
-  assert.equal(aiida.out.split('\n')[1],
-    '1002^^^RUN^^^2^^^Mar  1 13:28 L^^^Mar  1 11:58^^^1.39% L^^^runs')
+  assert.equal(
+    aiida.out.split('\n')[1],
+    '1002^^^RUN^^^2^^^Mar  1 13:28 L^^^Mar  1 11:58^^^1.39% L^^^runs',
+  )
   const parsl = await call(ctx, 'lsf/bjobs', ['-noheader', '-o', 'jobid stat', '1002', '1003'])
   assert.equal(parsl.out, '1002    RUN\n1003    DONE\n')
   const reframe = ['-o', 'jobid: user:10 stat: queue:', '-noheader', '1002']

@@ -9,13 +9,17 @@ const pbs = suite('PBS and Torque commands')
 
 pbs('qstat of Torque shows jobs that are named, ended ones as C', async (ctx) => {
   const ran = await call(ctx, 'torque/qstat', ['1001', '1002', '1003'])
-  assert.equal(ran, { code: 0, err: '', out: `\
+  assert.equal(ran, {
+    code: 0,
+    err: '',
+    out: `\
 Job ID                    Name             User            Time Use S Queue
 ------------------------- ---------------- --------------- -------- - -----
 1001.a.example            waits            alice                  0 Q gridnode
 1002.a.example            runs             alice           00:01:15 R gridnode
 1003.a.example            good             alice           00:01:10 C gridnode
-` })
+`,
+  })
 })
 
 pbs('qstat -f has the exit status as each of them calls it', async (ctx) => {
@@ -45,8 +49,13 @@ pbs('an id that no job has ends with 153', async (ctx) => {
 
 pbs('whether a job is still there is told by the exit code', async (ctx) => {
   const over = await call(ctx, 'posix/qstat', ['1003'])
-  assert.equal(over, { code: 35, out: '', err: 'qstat: 1003.a.example Job has finished, use -x ' +
-    'or -H to obtain historical job information\n' })
+  assert.equal(over, {
+    code: 35,
+    out: '',
+    err:
+      'qstat: 1003.a.example Job has finished, use -x ' +
+      'or -H to obtain historical job information\n',
+  })
   assert.equal((await call(ctx, 'posix/qstat', ['1002'])).code, 0)
 })
 
@@ -64,10 +73,16 @@ pbs('qstat prints JSON and XML', async (ctx) => {
   const { Jobs } = JSON.parse(json.out) as { Jobs: Record<string, Record<string, unknown>> }
   assert.equal(Jobs['1003.a.example']?.['job_state'], 'F')
   assert.equal(Jobs['1003.a.example']?.['Resource_List'], {
-    mem: '512mb', ncpus: 2, nodect: 1, select: '1:ncpus=2:mem=512mb', walltime: '01:30:00',
+    mem: '512mb',
+    ncpus: 2,
+    nodect: 1,
+    select: '1:ncpus=2:mem=512mb',
+    walltime: '01:30:00',
   })
-  assert.equal([Jobs['1003.a.example']?.['Exit_status'], Jobs['1003.a.example']?.['Job_Name']],
-    [0, 'good'])
+  assert.equal(
+    [Jobs['1003.a.example']?.['Exit_status'], Jobs['1003.a.example']?.['Job_Name']],
+    [0, 'good'],
+  )
   const xml = await call(ctx, 'torque/qstat', ['-x', '1003'])
   assert.match(xml.out, /^<Data><Job><Job_Id>1003\.a\.example<\/Job_Id><Job_Name>good</)
 })
@@ -104,9 +119,17 @@ ge('qstat: the id in column one, the state in five, then date and time', async (
   assert.match(head ?? '', /^job-ID +prior +name +user +state +submit\/start at +queue +slots/)
   assert.match(rule ?? '', /^-+$/)
   const cells = rows.map((row) => row.trim().split(/\s+/))
-  assert.equal(cells.map(([id, , , , state]) => [id, state]), [
-    ['1001', 'qw'], ['1002', 'r'], ['1007', 'qw'], ['1007', 'hqw'], ['1007', 'r'], ['1007', 'r'],
-  ])
+  assert.equal(
+    cells.map(([id, , , , state]) => [id, state]),
+    [
+      ['1001', 'qw'],
+      ['1002', 'r'],
+      ['1007', 'qw'],
+      ['1007', 'hqw'],
+      ['1007', 'r'],
+      ['1007', 'r'],
+    ],
+  )
   assert.equal(cells[1]?.slice(5, 8), ['03/01/2026', '11:58:45', 'gridnode@b.example'])
 })
 
@@ -122,7 +145,13 @@ ge('qstat -xml has what runs apart from what waits', async (ctx) => {
   const [runs = '', waits = ''] = out.split('</queue_info>')
   const ids = (text: string): string[] =>
     [...text.matchAll(/<JB_job_number>(\d+)</g)].map(([, id]) => id!)
-  assert.equal([ids(runs), ids(waits)], [['1002', '1007', '1007'], ['1001', '1007', '1007']])
+  assert.equal(
+    [ids(runs), ids(waits)],
+    [
+      ['1002', '1007', '1007'],
+      ['1001', '1007', '1007'],
+    ],
+  )
   assert.match(runs, '<state>r</state>\n      <JAT_start_time>2026-03-01T11:58:45</JAT_start_time>')
 })
 

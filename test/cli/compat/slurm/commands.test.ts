@@ -7,23 +7,30 @@ const t = suite('Slurm commands')
 
 t('squeue prints what Toil asks for', async (ctx) => {
   const ran = await call(ctx, 'slurm/squeue', ['-h', '--format', '%i %t %M'])
-  assert.equal(ran, { code: 0, err: '', out: `\
+  assert.equal(ran, {
+    code: 0,
+    err: '',
+    out: `\
 1001 PD 0:00
 1002 R 1:15
 1007_[4-9] PD 0:00
 1007_[10] PD 0:00
 1007_2 R 1:15
 1007_3 CG 1:15
-` })
+`,
+  })
 })
 
 t('squeue prints its own format', async (ctx) => {
   const ran = await call(ctx, 'slurm/squeue', ['-j', '1001,1002'])
-  assert.equal(ran.out, `\
+  assert.equal(
+    ran.out,
+    `\
                JOBID PARTITION     NAME     USER ST       TIME  NODES NODELIST(REASON)
                 1001  gridnode    waits    alice PD       0:00      1 (Resources)
                 1002  gridnode     runs    alice  R       1:15      1 b.example
-`)
+`,
+  )
 })
 
 t('squeue expands arrays, chooses by state, and takes long names', async (ctx) => {
@@ -76,10 +83,14 @@ t('squeue says when there is no such job, and refuses what it does not know', as
 
 t('batch commands say what they are and where their help is', async (ctx) => {
   const versions = {
-    'slurm/sbatch --version': /^slurm 22\.05/, 'slurm/sinfo -V': /^slurm 22\.05/,
-    'posix/qstat --version': /^pbs_version = \S+$/m, 'torque/qstat --version': /^Version: 6/,
-    'grid_engine/qstat -help': /^SGE 8\.1\.9/, 'lsf/bsub -V': /LSF.* 10\.1/,
-    'slurm/squeue --help': /gridnode help compat/, 'lsf/bjobs -h': /gridnode help compat/,
+    'slurm/sbatch --version': /^slurm 22\.05/,
+    'slurm/sinfo -V': /^slurm 22\.05/,
+    'posix/qstat --version': /^pbs_version = \S+$/m,
+    'torque/qstat --version': /^Version: 6/,
+    'grid_engine/qstat -help': /^SGE 8\.1\.9/,
+    'lsf/bsub -V': /LSF.* 10\.1/,
+    'slurm/squeue --help': /gridnode help compat/,
+    'lsf/bjobs -h': /gridnode help compat/,
   }
   for (const [words, expected] of Object.entries(versions)) {
     const [command = '', ...args] = words.split(' ')
@@ -91,19 +102,33 @@ t('batch commands say what they are and where their help is', async (ctx) => {
 
 t('sacct prints what Toil and Parsl ask for', async (ctx) => {
   const toil = await call(ctx, 'slurm/sacct', [
-    '-n', '-j', '1001,1002,1003,1004,1005,1006', '--format', 'JobIDRaw,State,ExitCode', '-P',
-    '-S', '1970-01-01',
+    '-n',
+    '-j',
+    '1001,1002,1003,1004,1005,1006',
+    '--format',
+    'JobIDRaw,State,ExitCode',
+    '-P',
+    '-S',
+    '1970-01-01',
   ])
-  assert.equal(toil, { code: 0, err: '', out: `\
+  assert.equal(toil, {
+    code: 0,
+    err: '',
+    out: `\
 1001|PENDING|0:0
 1002|RUNNING|0:0
 1003|COMPLETED|0:0
 1004|FAILED|7:0
 1005|CANCELLED by ${process.getuid?.()}|0:15
 1006|TIMEOUT|0:15
-` })
+`,
+  })
   const parsl = await call(ctx, 'slurm/sacct', [
-    '-X', '--noheader', '--format=jobid,state%20', '--job', '1003,1007',
+    '-X',
+    '--noheader',
+    '--format=jobid,state%20',
+    '--job',
+    '1003,1007',
   ])
   assert.match(parsl.out, / +1003 +COMPLETED \n/)
   assert.match(parsl.out, / +1007_1 +COMPLETED \n/)
@@ -111,16 +136,29 @@ t('sacct prints what Toil and Parsl ask for', async (ctx) => {
 
 t('sacct has a heading and rules, and cuts with a plus', async (ctx) => {
   const ran = await call(ctx, 'slurm/sacct', ['-j', '1004', '-o', 'JobID%-6,JobName%2,ExitCode'])
-  assert.equal(ran.out, `\
-JobID  J+ ExitCode \n------ -- -------- \n1004   b+      7:0 \n`)
+  assert.equal(
+    ran.out,
+    `\
+JobID  J+ ExitCode \n------ -- -------- \n1004   b+      7:0 \n`,
+  )
   const tail = await call(ctx, 'slurm/sacct', ['-j', '1004', '-p', '-o', 'JobID,State'])
   assert.equal(tail.out, 'JobID|State|\n1004|FAILED|\n')
 })
 
 t('sacct prints what Snakemake 8 asks for', async (ctx) => {
   const ran = await call(ctx, 'slurm/sacct', [
-    '-X', '--parsable2', '--clusters', 'all', '--noheader', '--format=JobIdRaw,State',
-    '--starttime', '2026-02-27T00:00', '--endtime', 'now', '--name', 'bad',
+    '-X',
+    '--parsable2',
+    '--clusters',
+    'all',
+    '--noheader',
+    '--format=JobIdRaw,State',
+    '--starttime',
+    '2026-02-27T00:00',
+    '--endtime',
+    'now',
+    '--name',
+    'bad',
   ])
   assert.equal(ran, { code: 0, err: '', out: '1004|FAILED\n' })
 })
@@ -150,12 +188,20 @@ t('a command that is not there is refused in words', async (ctx) => {
 })
 
 t('jobs are named to scontrol in any of its ways, and clusters are all the one', async (ctx) => {
-  const ways = ['show job 1002', 'show jobid -dd 1002', 'show jobid=1002', 'show job=1002',
-    '--cluster=x -o show job 1002', '-M x show jobs 1002']
+  const ways = [
+    'show job 1002',
+    'show jobid -dd 1002',
+    'show jobid=1002',
+    'show job=1002',
+    '--cluster=x -o show job 1002',
+    '-M x show jobs 1002',
+  ]
   for (const words of ways) {
     const ran = await call(ctx, 'slurm/scontrol', words.split(' '))
-    assert.equal([words, ran.code, ran.out.slice(0, 25)], [words, 0, 'JobId=1002 JobName=runs\n '
-      .replace('\n ', words.includes('-o') ? ' U' : '\n ')])
+    assert.equal(
+      [words, ran.code, ran.out.slice(0, 25)],
+      [words, 0, 'JobId=1002 JobName=runs\n '.replace('\n ', words.includes('-o') ? ' U' : '\n ')],
+    )
   }
   assert.match((await call(ctx, 'slurm/scontrol', ['version'])).out, /^slurm 22\.05/)
   const wide = await call(ctx, 'slurm/squeue', ['-M', 'x', '-j', '1002', '-o', '%i'])
@@ -170,24 +216,36 @@ t('squeue knows each letter of its formats, as Slurm 22.05 heads them', async (c
   const letters = 'aAbBcCdDeEfFgGhHiIjJkKlLmMnNoOpPqQrRsStTuUvVwWxXyYzZ'
   const format = [...letters].map((letter) => `%${letter}`).join('|')
   const { out } = await call(ctx, 'slurm/squeue', ['-j', '1002', '-o', format])
-  assert.equal(out.split('\n')[0], 'ACCOUNT|JOBID|TRES_PER_NODE|EXEC_HOST|MIN_CPUS|CPUS|' +
-    'MIN_TMP_DISK|NODES|END_TIME|DEPENDENCY|FEATURES|ARRAY_JOB_ID|GROUP|GROUP|OVER_SUBSCRIBE|' +
-    'SOCKETS_PER_NODE|JOBID|CORES_PER_SOCKET|NAME|THREADS_PER_CORE|COMMENT|ARRAY_TASK_ID|' +
-    'TIME_LIMIT|TIME_LEFT|MIN_MEMORY|TIME|REQ_NODES|NODELIST|COMMAND|CONTIGUOUS|PRIORITY|' +
-    'PARTITION|QOS|PRIORITY|REASON|NODELIST(REASON)||START_TIME|ST|STATE|USER|UID|RESERVATION|' +
-    'SUBMIT_TIME|WCKEY|LICENSES|EXC_NODES|CORE_SPEC|NICE|SCHEDNODES|S:C:T|WORK_DIR')
+  assert.equal(
+    out.split('\n')[0],
+    'ACCOUNT|JOBID|TRES_PER_NODE|EXEC_HOST|MIN_CPUS|CPUS|' +
+      'MIN_TMP_DISK|NODES|END_TIME|DEPENDENCY|FEATURES|ARRAY_JOB_ID|GROUP|GROUP|OVER_SUBSCRIBE|' +
+      'SOCKETS_PER_NODE|JOBID|CORES_PER_SOCKET|NAME|THREADS_PER_CORE|COMMENT|ARRAY_TASK_ID|' +
+      'TIME_LIMIT|TIME_LEFT|MIN_MEMORY|TIME|REQ_NODES|NODELIST|COMMAND|CONTIGUOUS|PRIORITY|' +
+      'PARTITION|QOS|PRIORITY|REASON|NODELIST(REASON)||START_TIME|ST|STATE|USER|UID|RESERVATION|' +
+      'SUBMIT_TIME|WCKEY|LICENSES|EXC_NODES|CORE_SPEC|NICE|SCHEDNODES|S:C:T|WORK_DIR',
+  )
 })
 
 t('sacct prints what AiiDA, ReFrame and submitit ask for', async (ctx) => {
   const names = (await call(ctx, 'slurm/sacct', ['--helpformat'])).out.trim().split(/\s+/)
-  const all = await call(ctx, 'slurm/sacct',
-    [`--format=${names.join()}`, '--parsable', '--jobs=1003'])
+  const all = await call(ctx, 'slurm/sacct', [
+    `--format=${names.join()}`,
+    '--parsable',
+    '--jobs=1003',
+  ])
   assert.equal([all.code, all.out.split('\n')[1]?.split('|').length], [0, names.length + 1])
-  const seconds = await call(ctx, 'slurm/sacct',
+  const seconds = await call(
+    ctx,
+    'slurm/sacct',
     ['-S', '2026-02-01', '-P', '-j', '1004', '-o', 'jobid,state,exitcode,end,nodelist'],
-    {}, { env: { SLURM_TIME_FORMAT: '%s' } })
+    {},
+    { env: { SLURM_TIME_FORMAT: '%s' } },
+  )
   assert.equal(seconds.out.split('\n')[1], '1004|FAILED|7:0|1772366395|c.example')
   const several = ['-o', 'JobID,State,NodeList', '--parsable2', '-j', '1003', '-j', '1004']
-  assert.match((await call(ctx, 'slurm/sacct', several)).out,
-    'JobID|State|NodeList\n1003|COMPLETED|b.example\n1004|FAILED|c.example\n')
+  assert.match(
+    (await call(ctx, 'slurm/sacct', several)).out,
+    'JobID|State|NodeList\n1003|COMPLETED|b.example\n1004|FAILED|c.example\n',
+  )
 })

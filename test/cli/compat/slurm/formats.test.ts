@@ -1,14 +1,15 @@
 // Tests formats, variables, times and lists of hosts of Slurm's commands.
 
+import { instantOf } from '../../../../cli/compat/slurm/times.ts'
 import { assert, suite } from '../../../harness.ts'
 import { offerRows } from '../../fixtures.ts'
 import { call, rows } from '../batch/rows.ts'
-import { instantOf } from '../../../../cli/compat/slurm/times.ts'
 
 const t = suite('formats of Slurm')
 
 t('squeue -O knows each field of its manual, and what ends a field', async (ctx) => {
-  const names = 'Account AccrueTime admin_comment AllocNodes AllocSID ArrayJobID ArrayTaskID ' +
+  const names =
+    'Account AccrueTime admin_comment AllocNodes AllocSID ArrayJobID ArrayTaskID ' +
     'AssocID BatchFlag BatchHost BoardsPerNode BurstBuffer BurstBufferState Cluster ' +
     'ClusterFeature Command Comment Contiguous Container Cores CoreSpec cpus-per-task ' +
     'cpus-per-tres Deadline DelayBoot Dependency DerivedEC EligibleTime EndTime exit_code ' +
@@ -22,50 +23,73 @@ t('squeue -O knows each field of its manual, and what ends a field', async (ctx)
     'STDOUT SubmitTime system_comment Threads TimeLeft TimeLimit TimeUsed tres-alloc tres-bind ' +
     'tres-freq tres-per-job tres-per-node tres-per-socket tres-per-task UserID UserName ' +
     'Wait4Switch WCKey WorkDir'
-  const format = names.split(' ').map((name) => `${name}:|`).join(',')
+  const format = names
+    .split(' ')
+    .map((name) => `${name}:|`)
+    .join(',')
   const all = await call(ctx, 'slurm/squeue', ['-j', '1002', '-O', format])
   assert.equal([all.code, all.err], [0, ''])
-  assert.equal(all.out.split('\n').map((line) => line.split('|').length),
-    [names.split(' ').length + 1, names.split(' ').length + 1, 1])
+  assert.equal(
+    all.out.split('\n').map((line) => line.split('|').length),
+    [names.split(' ').length + 1, names.split(' ').length + 1, 1],
+  )
   const some = ['-h', '-j', '1002', '-O', 'JobID:|,State:10|,NumTasks:.3']
   assert.equal((await call(ctx, 'slurm/squeue', some)).out, '1002|RUNNING   |  1\n')
 })
 
 t('variables count where no option does', async (ctx) => {
   const env = {
-    SQUEUE_FORMAT: '%i', SQUEUE_STATES: 'RUNNING', SACCT_FORMAT: 'jobid,exit', SQUEUE_SORT: '-i',
+    SQUEUE_FORMAT: '%i',
+    SQUEUE_STATES: 'RUNNING',
+    SACCT_FORMAT: 'jobid,exit',
+    SQUEUE_SORT: '-i',
   }
   const squeue = async (...args: readonly string[]): Promise<string> =>
     (await call(ctx, 'slurm/squeue', args, {}, { env })).out
   assert.equal(await squeue('-h'), '1007_2\n1002\n')
-  assert.equal(await squeue('-h', '-t', 'PD', '-o', '%i %t', '-S', 'i'),
-    '1001 PD\n1007_[4-9] PD\n1007_[10] PD\n')
+  assert.equal(
+    await squeue('-h', '-t', 'PD', '-o', '%i %t', '-S', 'i'),
+    '1001 PD\n1007_[4-9] PD\n1007_[10] PD\n',
+  )
   const sacct = await call(ctx, 'slurm/sacct', ['-nPj', '1004'], {}, { env })
   assert.equal(sacct.out, '1004|7:0\n')
 })
 
-t('sacct takes the beginning of a field, and says signals and states as it knows them',
+t(
+  'sacct takes the beginning of a field, and says signals and states as it knows them',
   async (ctx) => {
-    const killed = rows.map((row) => row.job !== '0000000003ec' ? row
-      : { ...row, taskRows: row.taskRows.map((task) => ({ ...task, exitCode: 137 })) })
+    const killed = rows.map((row) =>
+      row.job !== '0000000003ec'
+        ? row
+        : { ...row, taskRows: row.taskRows.map((task) => ({ ...task, exitCode: 137 })) },
+    )
     const route = { 'GET /v1/batch': { json: killed } }
     const words = ['-nPj', '1004,1007_3', '-o', 'jobidr,exit%10,stat']
-    assert.equal((await call(ctx, 'slurm/sacct', words, route)).out,
-      '1004|0:9|FAILED\n1007000000003|0:0|RUNNING\n')
+    assert.equal(
+      (await call(ctx, 'slurm/sacct', words, route)).out,
+      '1004|0:9|FAILED\n1007000000003|0:0|RUNNING\n',
+    )
     const account = await call(ctx, 'slurm/sacct', ['-nXj', '1004', '-o', 'Account%256'])
     assert.equal(account.out.trim(), '')
-  })
+  },
+)
 
 t('squeue and sacct print JSON', async (ctx) => {
   const squeue = await call(ctx, 'slurm/squeue', ['--json', '-j', '1002'])
   const [job] = (JSON.parse(squeue.out) as { jobs: Record<string, unknown>[] }).jobs
-  assert.equal([job?.['job_id'], job?.['job_state'], job?.['nodes'], job?.['time_limit']],
-    [1_002, 'RUNNING', 'b.example', 90])
+  assert.equal(
+    [job?.['job_id'], job?.['job_state'], job?.['nodes'], job?.['time_limit']],
+    [1_002, 'RUNNING', 'b.example', 90],
+  )
   const sacct = await call(ctx, 'slurm/sacct', ['--json', '-j', '1004'])
   const [row] = (JSON.parse(sacct.out) as { jobs: Record<string, unknown>[] }).jobs
-  assert.equal([row?.['state'], row?.['exit_code']], [
-    { current: 'FAILED', reason: 'NonZeroExitCode' }, { status: 'ERROR', return_code: 7 },
-  ])
+  assert.equal(
+    [row?.['state'], row?.['exit_code']],
+    [
+      { current: 'FAILED', reason: 'NonZeroExitCode' },
+      { status: 'ERROR', return_code: 7 },
+    ],
+  )
 })
 
 t('what keeps a job waiting has the word that Slurm has for it', async (ctx) => {
@@ -73,8 +97,10 @@ t('what keeps a job waiting has the word that Slurm has for it', async (ctx) => 
     const route = { 'GET /v1/batch': { json: [{ ...rows[0]!, note, ...over }] } }
     return (await call(ctx, 'slurm/squeue', ['-h', '-o', '%r'], route)).out.trim()
   }
-  assert.equal(await reason('1 running, 2 waiting for others of the job, at most 1 at once', {}),
-    'JobArrayTaskLimit')
+  assert.equal(
+    await reason('1 running, 2 waiting for others of the job, at most 1 at once', {}),
+    'JobArrayTaskLimit',
+  )
   const parked = { waiting: '', parked: '0' }
   assert.equal(await reason('waits for its begin at 2026-06-20 16:30:00Z', parked), 'BeginTime')
   assert.equal(await reason('waits for job 3f2a', parked), 'Dependency')
@@ -82,8 +108,15 @@ t('what keeps a job waiting has the word that Slurm has for it', async (ctx) => 
 
 t('scontrol expands lists of hosts, and puts them together', async (ctx) => {
   const show = async (...words: readonly string[]): Promise<string> =>
-    (await call(ctx, 'slurm/scontrol', ['show', ...words], {},
-      { env: { SLURM_JOB_NODELIST: 'n[1-2]' } })).out
+    (
+      await call(
+        ctx,
+        'slurm/scontrol',
+        ['show', ...words],
+        {},
+        { env: { SLURM_JOB_NODELIST: 'n[1-2]' } },
+      )
+    ).out
   assert.equal(await show('hostnames', 'n[1-3]'), 'n1\nn2\nn3\n')
   assert.equal(await show('hostnames', 'a,b[08-10]-x,c'), 'a\nb08-x\nb09-x\nb10-x\nc\n')
   assert.equal(await show('hostnames'), 'n1\nn2\n')
@@ -114,23 +147,36 @@ t('sshare and sacctmgr list the projects of the caller, if there are any', async
   assert.equal(await listed('sshare', '-U --format Account --noheader'), silent)
   assert.equal(await listed('sacctmgr', snakemake), silent)
   const projects = ['TG-ABC123', 'climate']
-  assert.equal((await listed('sacctmgr', snakemake, projects)).out.trim().split(/\s+/),
-    ['climate', 'tg-abc123'])
-  assert.equal((await listed('sshare', '-U -P -o Acc,User -A Climate', projects)).out,
-    'Acc|User\nclimate|alice\n')
-  assert.equal(await listed('sacctmgr', '-nP show assoc where user=bob', projects),
-    { code: 0, out: '', err: 'sacctmgr: warning: only your own accounts are listed\n' })
+  assert.equal((await listed('sacctmgr', snakemake, projects)).out.trim().split(/\s+/), [
+    'climate',
+    'tg-abc123',
+  ])
+  assert.equal(
+    (await listed('sshare', '-U -P -o Acc,User -A Climate', projects)).out,
+    'Acc|User\nclimate|alice\n',
+  )
+  assert.equal(await listed('sacctmgr', '-nP show assoc where user=bob', projects), {
+    code: 0,
+    out: '',
+    err: 'sacctmgr: warning: only your own accounts are listed\n',
+  })
 })
 
 t('sacct takes each form of time', () => {
   const now = Date.UTC(2026, 2, 10, 15, 0)
   const at = (text: string): string => new Date(instantOf(text, 0, now)).toISOString().slice(0, 16)
   const forms = {
-    '10:00': '2026-03-10T10:00', '1:30PM': '2026-03-10T13:30', '12/01': '2026-12-01T00:00',
-    '12/01/25-08:15': '2025-12-01T08:15', '0301': '2026-03-01T00:00',
+    '10:00': '2026-03-10T10:00',
+    '1:30PM': '2026-03-10T13:30',
+    '12/01': '2026-12-01T00:00',
+    '12/01/25-08:15': '2025-12-01T08:15',
+    '0301': '2026-03-01T00:00',
     '03.01.25': '2025-03-01T00:00',
-    '2026-02-01T09:30:10': '2026-02-01T09:30', 'noon': '2026-03-10T12:00',
-    'now-2days': '2026-03-08T15:00', 'now+1hour': '2026-03-10T16:00', 'now': '2026-03-10T15:00',
+    '2026-02-01T09:30:10': '2026-02-01T09:30',
+    noon: '2026-03-10T12:00',
+    'now-2days': '2026-03-08T15:00',
+    'now+1hour': '2026-03-10T16:00',
+    now: '2026-03-10T15:00',
   }
   assert.equal(Object.keys(forms).map(at), Object.values(forms))
   for (const bad of ['25:00', '13/40', 'yesterdayish', '2026-02-31']) {

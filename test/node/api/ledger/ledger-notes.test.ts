@@ -1,9 +1,9 @@
 // The log as a stream: whole, in order, a page at a time, and never past its head.
 
-import { assert, suite } from '../../../harness.ts'
 import { ledgerNotes } from '../../../../node/api/ledger/ledger-notes.ts'
 import type { Store } from '../../../../node/store/level.ts'
 import { entryKey } from '../../../../protocol/rules/ledger/tables.ts'
+import { assert, suite } from '../../../harness.ts'
 
 const t = suite('ledger notes')
 
@@ -12,7 +12,7 @@ function storeOf(size: number): Pick<Store, 'range'> & { readonly asked: string[
   const asked: string[] = []
   return {
     asked,
-    async* range(table, from, to) {
+    async *range(table, from, to) {
       asked.push(`${table} ${Number(from)} ${Number(to)}`)
       for (let at = Number(from); at < Math.min(Number(to), size); at++) {
         yield [entryKey(at), `note ${at}`] as const
@@ -22,7 +22,10 @@ function storeOf(size: number): Pick<Store, 'range'> & { readonly asked: string[
 }
 
 async function indexes(
-  store: Pick<Store, 'range'>, from: number, size: number, signal = new AbortController().signal,
+  store: Pick<Store, 'range'>,
+  from: number,
+  size: number,
+  signal = new AbortController().signal,
 ): Promise<number[]> {
   const found: number[] = []
   for await (const { index, note } of ledgerNotes(store, { from, size }, signal)) {
@@ -34,7 +37,10 @@ async function indexes(
 
 t('all entries come, in pages, up to the head and no further', async () => {
   const store = storeOf(1_000)
-  assert.equal(await indexes(store, 0, 600), Array.from({ length: 600 }, (_, at) => at))
+  assert.equal(
+    await indexes(store, 0, 600),
+    Array.from({ length: 600 }, (_, at) => at),
+  )
   const asked = ['0 256', '256 512', '512 600'].map((range) => `ledgerEntries ${range}`)
   assert.equal(store.asked, asked)
   assert.equal(await indexes(store, 598, 600), [598, 599])
@@ -44,8 +50,11 @@ t('all entries come, in pages, up to the head and no further', async () => {
 
 t('a page is read only when the one before is taken', async () => {
   const store = storeOf(1_000)
-  for await (const { index } of ledgerNotes(store, { from: 0, size: 1_000 },
-    new AbortController().signal)) {
+  for await (const { index } of ledgerNotes(
+    store,
+    { from: 0, size: 1_000 },
+    new AbortController().signal,
+  )) {
     if (index === 255) break
   }
   assert.equal(store.asked.length, 1)

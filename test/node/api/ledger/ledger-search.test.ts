@@ -1,18 +1,19 @@
 // Entries of a kind or with a site, and the way of a hold, in the log that the examples of all
 // kinds of statements make.
 
+import { holdWalk, searchEntries } from '../../../../node/api/ledger/ledger-search.ts'
+import { entryRow } from '../../../../node/views/site/site-view.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import { entryKey } from '../../../../protocol/rules/ledger/tables.ts'
-import { holdWalk, searchEntries } from '../../../../node/api/ledger/ledger-search.ts'
-import { entryRow } from '../../../../node/views/site/site-view.ts'
 import { assert, suite } from '../../../harness.ts'
 import { ledgerStory } from '../../../ledger-examples.ts'
 
 const t = suite('ledger search')
 
 const { tables: all } = ledgerStory().sites[0]!
-const notes = [...all.get('ledgerEntries')!].toSorted(([a], [b]) => a < b ? -1 : 1)
+const notes = [...all.get('ledgerEntries')!]
+  .toSorted(([a], [b]) => (a < b ? -1 : 1))
   .map(([, note]) => note as string)
 const rows = notes.map((note, index) => entryRow(index, note))
 
@@ -25,7 +26,7 @@ function logWith(known: boolean, below = 0) {
     tables,
     store: {
       get: async (_: string, key: string) => notes[Number(key)],
-      async* range(_: string, from: string, to: string) {
+      async *range(_: string, from: string, to: string) {
         const end = Math.min(Number(to), notes.length)
         for (let at = Math.max(below, Number(from)); at < end; at++) {
           yield [entryKey(at), notes[at]] as const
@@ -41,11 +42,14 @@ t('entries come by kind and site, the newest first, page by page', async () => {
   assert.ok(others.length > 0)
   const first = await searchEntries(log, { kind: 'contract', limit: 1 })
   assert.equal(first, { rows: [last], next: last!.index })
-  assert.equal(await searchEntries(log, { kind: 'contract', until: first.next, limit: 100 }),
-    { rows: others })
+  assert.equal(await searchEntries(log, { kind: 'contract', until: first.next, limit: 100 }), {
+    rows: others,
+  })
   const site = rows.at(-1)!.from as SiteName
-  assert.equal((await searchEntries(log, { site, limit: 1_000 })).rows,
-    rows.filter(({ from, to }) => from === site || to === site).toReversed())
+  assert.equal(
+    (await searchEntries(log, { site, limit: 1_000 })).rows,
+    rows.filter(({ from, to }) => from === site || to === site).toReversed(),
+  )
   assert.equal((await searchEntries(logWith(true, 5), { limit: 1_000 })).rows.at(-1)!.index, 5)
 })
 
@@ -54,12 +58,17 @@ t('the entries of a hold are found by the beginning of its sid', async () => {
   assert.ok(holds.length > 1)
   for (const { sid } of holds) {
     const found = await searchEntries(logWith(false), { hold: sid.slice(0, 8), limit: 100 })
-    assert.equal(found.rows,
-      rows.filter((row) => row.sid === sid || row.body['hold'] === sid).toReversed())
+    assert.equal(
+      found.rows,
+      rows.filter((row) => row.sid === sid || row.body['hold'] === sid).toReversed(),
+    )
   }
   const terms = String(holds[0]!.body['contract'])
-  assert.equal(await searchEntries(logWith(true), { hold: terms, limit: 100 }), { rows: [] },
-    'a contract is no hold')
+  assert.equal(
+    await searchEntries(logWith(true), { hold: terms, limit: 100 }),
+    { rows: [] },
+    'a contract is no hold',
+  )
 })
 
 t('a hold is followed from its contract to its last word, from whichever entry', async () => {
@@ -67,8 +76,14 @@ t('a hold is followed from its contract to its last word, from whichever entry',
   const sid = paid.body['hold']
   const hold = rows.find((row) => row.sid === sid)!
   const terms = hold.body['contract']
-  const way = rows.filter((row) => row.index <= paid.index && (row.sid === sid || row.sid === terms
-    || row.body['hold'] === sid || (row.kind === 'contract' && row.body['contract'] === terms)))
+  const way = rows.filter(
+    (row) =>
+      row.index <= paid.index &&
+      (row.sid === sid ||
+        row.sid === terms ||
+        row.body['hold'] === sid ||
+        (row.kind === 'contract' && row.body['contract'] === terms)),
+  )
   assert.ok(way.length >= 6)
   for (const known of [true, false]) {
     for (const { index } of way.filter(({ kind }) => kind !== 'contract')) {

@@ -2,16 +2,18 @@
 // that goes with the test, and without the questions that it asks its maker on its own.
 
 import { spawnSync } from 'node:child_process'
-import type { BrowserContext, Page } from 'playwright-core'
-import { chromium } from 'playwright-core'
-import type { Context } from '../../../harness.ts'
-import { assert } from '../../../harness.ts'
+import { chromium, type BrowserContext, type Page } from 'playwright-core'
+import { assert, type Context } from '../../../harness.ts'
 
 export type { Page }
 
 const quiet = [
-  '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking',
-  '--disable-component-update', '--disable-sync',
+  '--disable-gpu',
+  '--disable-quic',
+  '--no-first-run',
+  '--disable-background-networking',
+  '--disable-component-update',
+  '--disable-sync',
 ]
 
 /** Only ends what hangs. Whoever writes a test sets less, and sees sooner what never comes. */
@@ -22,7 +24,10 @@ export async function openChromium(ctx: Context): Promise<BrowserContext> {
   const found = spawnSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).stdout.trim()
   if (found === '') ctx.skip('needs the program chromium')
   const browser = await chromium.launchPersistentContext(ctx.tmp(), {
-    executablePath: found, headless: true, args: quiet, timeout: patienceMs,
+    executablePath: found,
+    headless: true,
+    args: quiet,
+    timeout: patienceMs,
   })
   browser.setDefaultTimeout(patienceMs)
   ctx.after(() => browser.close())
@@ -88,7 +93,9 @@ const stepsMax = 60
 
 /** Goes by Tab to the thing of that name; all that it comes by has a name and shows its focus. */
 export async function tabTo(
-  page: Page, name: string, key: 'Tab' | 'Shift+Tab' = 'Tab',
+  page: Page,
+  name: string,
+  key: 'Tab' | 'Shift+Tab' = 'Tab',
 ): Promise<void> {
   for (let step = 0; step < stepsMax; step++) {
     await page.keyboard.press(key)

@@ -17,17 +17,26 @@ export async function fillDays(site: Site, names: readonly string[]): Promise<vo
   const wave = (days: number, shift: number): number =>
     Math.max(0, Math.sin((at / dayMs / days + shift) * 2 * Math.PI))
   const history = openHistory({
-    path: join(site.directory, historyName), logger: { warn: () => undefined }, now: () => at,
-    sample: () => names.map((name, number) => {
-      const busy = Math.min(1, 0.2 + 0.8 * wave(1 + number / 3, number / 5))
-      return {
-        site: name, loadPermille: Math.round(busy * 1_000), coresFree: Math.round(4 - 4 * busy),
-        coreHour: BigInt(Math.round((1 + number / 2) * (1 + busy / 2) * 24e6)),
-      }
-    }),
+    path: join(site.directory, historyName),
+    logger: { warn: () => undefined },
+    now: () => at,
+    sample: () =>
+      names.map((name, number) => {
+        const busy = Math.min(1, 0.2 + 0.8 * wave(1 + number / 3, number / 5))
+        return {
+          site: name,
+          loadPermille: Math.round(busy * 1_000),
+          coresFree: Math.round(4 - 4 * busy),
+          coreHour: BigInt(Math.round((1 + number / 2) * (1 + busy / 2) * 24e6)),
+        }
+      }),
     own: () => ({
-      tasksWaiting: Math.round(40 * wave(1, 0.2)), callsWon: Math.round(3 * wave(2, 0)),
-      callsLost: 2, tasksOwn: 9, tasksOfOthers: 4, tasksLost: 0,
+      tasksWaiting: Math.round(40 * wave(1, 0.2)),
+      callsWon: Math.round(3 * wave(2, 0)),
+      callsLost: 2,
+      tasksOwn: 9,
+      tasksOfOthers: 4,
+      tasksLost: 0,
     }),
   })
   while (at < until) {
@@ -44,7 +53,9 @@ function setQueues({ directory }: Site): void {
   const before = readFileSync(path, 'utf8')
   writeFileSync(path, before.replace('\n[queues]\n', '\n').replace('\n[queues.owners]\n', '\n'))
   const tomorrow = weekdays[(new Date().getUTCDay() + 1) % 7]!
-  appendFileSync(path, `
+  appendFileSync(
+    path,
+    `
 [queues]
 default = "normal"
 [queues.owners]
@@ -53,7 +64,8 @@ bob = 200
 [queue.night]
 priority = 100
 hours = ["${tomorrow}"]
-`)
+`,
+  )
 }
 
 /** 20 jobs that find no place: for the night, or larger than any site. */
@@ -62,11 +74,15 @@ export async function fillQueue(site: Site): Promise<void> {
   for (let at = 0; at < 20; at++) {
     const isForNight = at % 3 === 0
     await submit(site, {
-      script: '#!/bin/sh\ntrue\n', user: users[at % users.length]!, budgetCredits: 5,
-      tasks: `1-${1 + at * 7}`, cores: isForNight ? 1 : 16,
+      script: '#!/bin/sh\ntrue\n',
+      user: users[at % users.length]!,
+      budgetCredits: 5,
+      tasks: `1-${1 + at * 7}`,
+      cores: isForNight ? 1 : 16,
       options: {
         name: `${isForNight ? 'render' : 'assemble'}-${at}`,
-        queue: isForNight ? 'night' : 'normal', ...at % 4 === 1 && { priority: 1_074 },
+        queue: isForNight ? 'night' : 'normal',
+        ...(at % 4 === 1 && { priority: 1_074 }),
       },
     })
   }

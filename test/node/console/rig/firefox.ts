@@ -7,8 +7,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import type { AddressInfo } from 'node:net'
-import { createServer } from 'node:net'
+import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Context } from '../../../harness.ts'
@@ -30,8 +29,9 @@ const keys = { Tab: '\uE004', Enter: '\uE006', Space: ' ' } as const
 
 /** Skips the test where there is none; in CI that is a failure. */
 export async function openFirefox(ctx: Context): Promise<Firefox> {
-  const found = spawnSync('sh', ['-c', 'command -v firefox-esr || command -v firefox'],
-    { encoding: 'utf8' }).stdout.trim()
+  const found = spawnSync('sh', ['-c', 'command -v firefox-esr || command -v firefox'], {
+    encoding: 'utf8',
+  }).stdout.trim()
   if (found === '') ctx.skip('needs the program firefox-esr')
   const [profile, folder] = [ctx.tmp(), join(ctx.tmp(), 'saved')]
   mkdirSync(folder)
@@ -40,17 +40,30 @@ export async function openFirefox(ctx: Context): Promise<Firefox> {
   ctx.after(() => nowhere.close())
   const { port } = nowhere.address() as AddressInfo
   const settings = {
-    'dom.ipc.processCount': 1, 'dom.ipc.processPrelaunch.enabled': false,
-    'browser.aboutwelcome.enabled': false, 'termsofuse.bypassNotification': true,
-    'browser.shell.checkDefaultBrowser': false, 'datareporting.policy.dataSubmissionEnabled': false,
-    'network.captive-portal-service.enabled': false, 'network.connectivity-service.enabled': false,
-    'network.proxy.type': 1, 'network.proxy.http': '127.0.0.1', 'network.proxy.http_port': port,
-    'network.proxy.ssl': '127.0.0.1', 'network.proxy.ssl_port': port, 'network.trr.mode': 5,
+    'dom.ipc.processCount': 1,
+    'dom.ipc.processPrelaunch.enabled': false,
+    'browser.aboutwelcome.enabled': false,
+    'termsofuse.bypassNotification': true,
+    'browser.shell.checkDefaultBrowser': false,
+    'datareporting.policy.dataSubmissionEnabled': false,
+    'network.captive-portal-service.enabled': false,
+    'network.connectivity-service.enabled': false,
+    'network.proxy.type': 1,
+    'network.proxy.http': '127.0.0.1',
+    'network.proxy.http_port': port,
+    'network.proxy.ssl': '127.0.0.1',
+    'network.proxy.ssl_port': port,
+    'network.trr.mode': 5,
   }
-  writeFileSync(join(profile, 'user.js'), Object.entries(settings).map(([name, value]) =>
-    `user_pref(${JSON.stringify(name)}, ${JSON.stringify(value)})\n`).join(''))
+  writeFileSync(
+    join(profile, 'user.js'),
+    Object.entries(settings)
+      .map(([name, value]) => `user_pref(${JSON.stringify(name)}, ${JSON.stringify(value)})\n`)
+      .join(''),
+  )
   const child = spawn(found, ['--headless', '--remote-debugging-port=0', '--profile', profile], {
-    stdio: ['ignore', 'ignore', 'pipe'], env: { ...process.env, HOME: profile },
+    stdio: ['ignore', 'ignore', 'pipe'],
+    env: { ...process.env, HOME: profile },
   })
   ctx.after(async () => {
     if (child.exitCode !== null || child.signalCode !== null) return
@@ -85,7 +98,8 @@ export async function openFirefox(ctx: Context): Promise<Firefox> {
     async evaluate(expression) {
       const answer = await ask<Evaluated>('script.evaluate', {
         expression: `(async () => JSON.stringify(await (${expression})))()`,
-        target: { context }, awaitPromise: true,
+        target: { context },
+        awaitPromise: true,
       })
       if (answer.exceptionDetails) throw new Error(answer.exceptionDetails.text)
       return JSON.parse(answer.result?.value ?? 'null')
@@ -97,8 +111,12 @@ export async function openFirefox(ctx: Context): Promise<Firefox> {
     },
     async chooseFiles(files) {
       const locator = { type: 'css', value: 'input[type=file]' }
-      const { nodes: [element] } = await ask<{ nodes: readonly { readonly sharedId: string }[] }>(
-        'browsingContext.locateNodes', { context, locator })
+      const {
+        nodes: [element],
+      } = await ask<{ nodes: readonly { readonly sharedId: string }[] }>(
+        'browsingContext.locateNodes',
+        { context, locator },
+      )
       const { sharedId } = element!
       await ask('input.setFiles', { context, element: { sharedId }, files })
     },
@@ -131,8 +149,9 @@ async function connect(ctx: Context, address: string): Promise<Ask> {
     for (const { reject } of open.values()) reject(new Error('firefox has gone'))
   })
   let last = 0
-  return (method, params) => new Promise((resolve, reject) => {
-    open.set(++last, { resolve, reject })
-    socket.send(JSON.stringify({ id: last, method, params }))
-  })
+  return (method, params) =>
+    new Promise((resolve, reject) => {
+      open.set(++last, { resolve, reject })
+      socket.send(JSON.stringify({ id: last, method, params }))
+    })
 }

@@ -51,8 +51,10 @@ export async function measureFirstPage(
     await page.reload()
     const found = await page.evaluate<Measured>(measured)
     const { paintMs, usableMs, requests, bytes } = found
-    process.stdout.write(`first page ${where}: painted after ${Math.round(paintMs)} ms, usable `
-      + `after ${Math.round(usableMs)} ms, ${requests} requests, ${bytes} bytes\n`)
+    process.stdout.write(
+      `first page ${where}: painted after ${Math.round(paintMs)} ms, usable ` +
+        `after ${Math.round(usableMs)} ms, ${requests} requests, ${bytes} bytes\n`,
+    )
     assert.ok(requests > 1 && requests <= requestsMax, `${requests} requests`)
     assert.ok(bytes > 0 && bytes <= bytesMax, `${bytes} bytes`)
     return found
@@ -62,7 +64,9 @@ export async function measureFirstPage(
   await browser.send('Emulation.setCPUThrottlingRate', { rate: 1 })
   const bytesPerSecond = 5_000_000 / 8
   await browser.send('Network.emulateNetworkConditions', {
-    offline: false, latency: 100, downloadThroughput: bytesPerSecond,
+    offline: false,
+    latency: 100,
+    downloadThroughput: bytesPerSecond,
     uploadThroughput: bytesPerSecond,
   })
   const afar = await load('from afar')

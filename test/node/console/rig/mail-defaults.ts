@@ -3,20 +3,20 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import type { As } from '../../../e2e/command.ts'
-import { gridnodeAs } from '../../../e2e/command.ts'
+import { gridnodeAs, type As } from '../../../e2e/command.ts'
 import type { Site } from '../../../e2e/site.ts'
-import type { Context } from '../../../harness.ts'
-import { assert, eventually } from '../../../harness.ts'
+import { assert, eventually, type Context } from '../../../harness.ts'
 import { hasNoFaults } from './open-console.ts'
 
 /** Gives the folder into which each mail comes as a file, whose first line has its arguments. */
 export async function sendMail(ctx: Context, site: Site): Promise<string> {
   const [box, program] = [ctx.tmp(), join(ctx.tmp(), 'sendmail')]
-  writeFileSync(program, `#!/bin/sh\n{ echo "$@"; cat; } >"$0.$$" && mv "$0.$$" '${box}'\n`,
-    { mode: 0o755 })
+  writeFileSync(program, `#!/bin/sh\n{ echo "$@"; cat; } >"$0.$$" && mv "$0.$$" '${box}'\n`, {
+    mode: 0o755,
+  })
   site.configure(ctx, {
-    'notify.mail': JSON.stringify(program), 'notify.mail_domains': '["uni.example"]',
+    'notify.mail': JSON.stringify(program),
+    'notify.mail_domains': '["uni.example"]',
   })
   await site.bringUp()
   return box
@@ -35,16 +35,27 @@ export async function mailsOfAllJobs(ctx: Context, page: Page, site: Site, as: A
   await page.keyboard.press('Enter')
   await page.waitForSelector('text=Saved, for the jobs')
   await page.reload()
-  assert.equal([await page.isChecked('text="ends"'), await page.inputValue('[name=to]')],
-    [true, 'lab@uni.example'])
+  assert.equal(
+    [await page.isChecked('text="ends"'), await page.inputValue('[name=to]')],
+    [true, 'lab@uni.example'],
+  )
   await hasNoFaults(page)
-  for (const words of [['--name', 'silent', '--notify', 'none'], ['--name', 'told']]) {
-    const ran = await gridnodeAs(site, ['submit', '--wait', '--place', 'home', ...words, '--',
-      'true'], as)
+  for (const words of [
+    ['--name', 'silent', '--notify', 'none'],
+    ['--name', 'told'],
+  ]) {
+    const ran = await gridnodeAs(
+      site,
+      ['submit', '--wait', '--place', 'home', ...words, '--', 'true'],
+      as,
+    )
     assert.equal(ran.code, 0, ran.err)
   }
   const mails = (): string[] =>
     readdirSync(box).map((name) => readFileSync(join(box, name), 'utf8'))
   await eventually(() => mails().some((mail) => /^Subject: .*told/m.test(mail)))
-  assert.equal(mails().map((mail) => mail.split('\n')[0]!.split(' ').at(-1)), ['lab@uni.example'])
+  assert.equal(
+    mails().map((mail) => mail.split('\n')[0]!.split(' ').at(-1)),
+    ['lab@uni.example'],
+  )
 }

@@ -16,11 +16,13 @@ const more = 300
 export async function showsManyMembers(page: Page, site: Site, other: Site): Promise<void> {
   await site.stop()
   const store = await openStore(join(site.directory, 'db'))
-  const member = await store.get('members', other.name) as object
-  await store.commit(Array.from({ length: more }, (_, at) => {
-    const key = `n${at + 1}.example`
-    return { table: 'members', key, value: { ...member, site: key, addresses: [] } }
-  }))
+  const member = (await store.get('members', other.name)) as object
+  await store.commit(
+    Array.from({ length: more }, (_, at) => {
+      const key = `n${at + 1}.example`
+      return { table: 'members', key, value: { ...member, site: key, addresses: [] } }
+    }),
+  )
   await store.close()
   await site.start()
   const firstIs = (name: string) => page.waitForSelector(`tbody tr:first-child :text-is("${name}")`)
@@ -33,7 +35,8 @@ export async function showsManyMembers(page: Page, site: Site, other: Site): Pro
     await hasNoFaults(page)
   }
   for (const [name, first] of [
-    ['site', other.name], ['site \u2193', `n${more}.example`],
+    ['site', other.name],
+    ['site \u2193', `n${more}.example`],
     ['the next ones', `n${more - 36}.example`],
   ] as const) {
     await tabTo(page, name)
@@ -46,6 +49,8 @@ export async function showsManyMembers(page: Page, site: Site, other: Site): Pro
   const saving = page.waitForEvent('download')
   await page.click('text=save as CSV')
   const [head, first, ...rest] = readFileSync(await (await saving).path(), 'utf8').split('\r\n')
-  assert.equal([head, first!.split(',')[0], rest.length],
-    ['\ufeffsite,addresses,admitted_by,version,since', `"n${more}.example"`, more + 1])
+  assert.equal(
+    [head, first!.split(',')[0], rest.length],
+    ['\ufeffsite,addresses,admitted_by,version,since', `"n${more}.example"`, more + 1],
+  )
 }

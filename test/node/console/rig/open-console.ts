@@ -5,20 +5,26 @@ import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import type { Context } from '../../../harness.ts'
-import { assert } from '../../../harness.ts'
 import type { Site } from '../../../e2e/site.ts'
+import { assert, type Context } from '../../../harness.ts'
 
-const axe = readFileSync(join(import.meta.dirname, '../../../../node_modules/axe-core/axe.min.js'),
-  'utf8')
+const axe = readFileSync(
+  join(import.meta.dirname, '../../../../node_modules/axe-core/axe.min.js'),
+  'utf8',
+)
 
 /** Starts `gridnode open`; gives the link that it prints. */
 export async function openConsole(
-  ctx: Context, site: Site, folder: string, words: readonly string[],
+  ctx: Context,
+  site: Site,
+  folder: string,
+  words: readonly string[],
 ): Promise<string> {
   const child = spawn(site.program, ['open', '--dir', site.directory, ...words], {
     env: {
-      PATH: process.env['PATH'], GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(folder, 'ada'),
+      PATH: process.env['PATH'],
+      GRIDNODE_USER: 'ada',
+      GRIDNODE_USER_KEY: join(folder, 'ada'),
     },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -35,12 +41,13 @@ export async function openConsole(
 
 /** With the one rule of WCAG 2.2 AA that axe leaves out by itself. */
 const rules = JSON.stringify({
-  rules: { 'target-size': { enabled: true } }, resultTypes: ['violations'],
+  rules: { 'target-size': { enabled: true } },
+  resultTypes: ['violations'],
 })
 
 /** What axe finds, at the width that the page has, and whether it scrolls sideways. */
 export async function faultsOf(page: Page): Promise<readonly string[]> {
-  if (!await page.evaluate(`'axe' in window`)) await page.evaluate(axe)
+  if (!(await page.evaluate(`'axe' in window`))) await page.evaluate(axe)
   const found = await page.evaluate<readonly string[]>(`axe.run(document, ${rules}).then((all) =>
     all.violations.map((one) => one.id + ': ' + one.nodes[0].html))`)
   const beyond = await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth')

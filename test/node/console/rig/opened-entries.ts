@@ -11,7 +11,8 @@ import { hasNoFaults } from './open-console.ts'
 
 /** `page` shows an entry of the hold, and does so again afterwards. */
 export async function opensHashes(
-  page: Page, { job, sites, folder }: { job: string; sites: readonly Site[]; folder: string },
+  page: Page,
+  { job, sites, folder }: { job: string; sites: readonly Site[]; folder: string },
 ): Promise<void> {
   const files = sites.map(({ name }) => join(folder, `${name}.documents`))
   for (const [at, { directory }] of sites.entries()) {

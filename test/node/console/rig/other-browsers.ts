@@ -1,13 +1,12 @@
 // What other browsers and other pages come to, while somebody's browser is logged in.
 
 import { once } from 'node:events'
-import type { AddressInfo } from 'node:net'
 import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import type { AccountResponse } from '../../../../node/http/api/users.ts'
-import type { Context } from '../../../harness.ts'
-import { assert } from '../../../harness.ts'
 import { gridnodeAs } from '../../../e2e/command.ts'
 import type { Site } from '../../../e2e/site.ts'
+import { assert, type Context } from '../../../harness.ts'
 import type { Page } from './browser.ts'
 
 /** A page of another port of this machine can neither read from the console nor show it. */
@@ -35,12 +34,17 @@ export async function isClosedToOthers(ctx: Context, page: Page, link: string): 
  * Ends the browser that was logged in last. A start of the node later it is still ended, and the
  * other one goes on.
  */
-export async function staysEnded(
-  { ended, other, site, as }: {
-    readonly ended: Page; readonly other: Page; readonly site: Site
-    readonly as: { readonly user: string; readonly folder: string }
-  },
-): Promise<void> {
+export async function staysEnded({
+  ended,
+  other,
+  site,
+  as,
+}: {
+  readonly ended: Page
+  readonly other: Page
+  readonly site: Site
+  readonly as: { readonly user: string; readonly folder: string }
+}): Promise<void> {
   const listed = await gridnodeAs(site, ['account', 'keys', '--json'], as)
   const { keys } = JSON.parse(listed.out) as AccountResponse
   const [last] = keys.toSorted((a, b) => b.sinceEpochMs - a.sinceEpochMs)

@@ -5,8 +5,7 @@ import { once } from 'node:events'
 import { chownSync, copyFileSync, writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
-import type { Context } from '../../../harness.ts'
-import { assert } from '../../../harness.ts'
+import { assert, type Context } from '../../../harness.ts'
 import { withReadableCheckout } from '../../../readable-tree.ts'
 import { freePort } from '../../../real/free-ports.ts'
 import { answers } from './web-server.ts'
@@ -23,10 +22,18 @@ export function openAccount(ctx: Context): Account {
   const name = `gw${process.pid}`
   const made = spawnSync('useradd', ['--no-create-home', '--user-group', name])
   assert.equal(made.status, 0, String(made.stderr))
-  ctx.after(() => { spawnSync('userdel', [name]) })
+  ctx.after(() => {
+    spawnSync('userdel', [name])
+  })
   const within = [
     ...withReadableCheckout(ctx),
-    'setpriv', '--reuid', name, '--regid', name, '--clear-groups', '--',
+    'setpriv',
+    '--reuid',
+    name,
+    '--regid',
+    name,
+    '--clear-groups',
+    '--',
   ]
   return { name, within }
 }
@@ -40,10 +47,19 @@ export async function openSshServer(ctx: Context, account: Account): Promise<rea
     spawnSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', join(folder, name)])
   }
   copyFileSync(join(folder, 'user.pub'), join(folder, 'authorized'))
-  writeFileSync(join(folder, 'config'), [
-    `Port ${port}`, 'ListenAddress 127.0.0.1', `HostKey ${join(folder, 'host')}`, 'UsePAM no',
-    `AuthorizedKeysFile ${join(folder, 'authorized')}`, 'StrictModes no', 'PidFile none', '',
-  ].join('\n'))
+  writeFileSync(
+    join(folder, 'config'),
+    [
+      `Port ${port}`,
+      'ListenAddress 127.0.0.1',
+      `HostKey ${join(folder, 'host')}`,
+      'UsePAM no',
+      `AuthorizedKeysFile ${join(folder, 'authorized')}`,
+      'StrictModes no',
+      'PidFile none',
+      '',
+    ].join('\n'),
+  )
   if (account.within.length > 0) {
     const id = (flag: string): number =>
       Number(spawnSync('id', [flag, account.name], { encoding: 'utf8' }).stdout)
@@ -60,8 +76,21 @@ export async function openSshServer(ctx: Context, account: Account): Promise<rea
   })
   await answers(port, child)
   return [
-    '-F', 'none', '-p', String(port), '-i', join(folder, 'user'), '-o', 'BatchMode=yes',
-    '-o', 'StrictHostKeyChecking=no', '-o', `UserKnownHostsFile=${join(folder, 'known')}`,
-    '-o', 'ExitOnForwardFailure=yes', '-o', 'LogLevel=ERROR',
+    '-F',
+    'none',
+    '-p',
+    String(port),
+    '-i',
+    join(folder, 'user'),
+    '-o',
+    'BatchMode=yes',
+    '-o',
+    'StrictHostKeyChecking=no',
+    '-o',
+    `UserKnownHostsFile=${join(folder, 'known')}`,
+    '-o',
+    'ExitOnForwardFailure=yes',
+    '-o',
+    'LogLevel=ERROR',
   ]
 }

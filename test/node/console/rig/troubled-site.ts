@@ -4,30 +4,35 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { SiteName } from '../../../../protocol/base/ids.ts'
-import type { HomeTranche } from '../../../../protocol/machine/model/home-records.ts'
-import { evidenceKey } from '../../../../protocol/machine/ledger/evidence.ts'
-import {
-  checkEvidence, encodeEvidence, evidenceContext,
-} from '../../../../protocol/rules/ledger/evidence.ts'
-import {
-  parseStatement, sealStatement, statementSigner,
-} from '../../../../protocol/rules/ledger/statement.ts'
-import { microcredits } from '../../../../protocol/base/units.ts'
 import type { OpenRow } from '../../../../node/http/api/ledger.ts'
 import { viewOf } from '../../../../node/loop/tables.ts'
 import { readKeys } from '../../../../node/site/identity.ts'
-import type { Store } from '../../../../node/store/level.ts'
-import { openStore } from '../../../../node/store/level.ts'
-import type { Context } from '../../../harness.ts'
-import { assert, eventually } from '../../../harness.ts'
+import { openStore, type Store } from '../../../../node/store/level.ts'
+import type { SiteName } from '../../../../protocol/base/ids.ts'
+import { microcredits } from '../../../../protocol/base/units.ts'
+import { evidenceKey } from '../../../../protocol/machine/ledger/evidence.ts'
+import type { HomeTranche } from '../../../../protocol/machine/model/home-records.ts'
+import {
+  checkEvidence,
+  encodeEvidence,
+  evidenceContext,
+} from '../../../../protocol/rules/ledger/evidence.ts'
+import {
+  parseStatement,
+  sealStatement,
+  statementSigner,
+} from '../../../../protocol/rules/ledger/statement.ts'
 import { untilJob } from '../../../e2e/federation.ts'
-import type { Site } from '../../../e2e/site.ts'
 import { submit } from '../../../e2e/jobs.ts'
+import type { Site } from '../../../e2e/site.ts'
+import { assert, eventually, type Context } from '../../../harness.ts'
 
 /** @param liar a member whose keys are at hand; absent: nobody has lied */
 export async function giveTrouble(
-  ctx: Context, site: Site, host: Site, liar?: Site,
+  ctx: Context,
+  site: Site,
+  host: Site,
+  liar?: Site,
 ): Promise<OpenRow> {
   const gate = join(ctx.tmp(), 'gate')
   const job = await submit(site, {
@@ -48,10 +53,13 @@ export async function giveTrouble(
   await store.close()
   await site.start()
   writeFileSync(gate, '')
-  return eventually(async () => {
-    const open = await site.client.get<readonly OpenRow[]>('/v1/ledger/open')
-    return open.find(({ kind, todo }) => kind === 'claim' && todo.length > 0)
-  }, { what: 'the host claims more than it has reported' })
+  return eventually(
+    async () => {
+      const open = await site.client.get<readonly OpenRow[]>('/v1/ledger/open')
+      return open.find(({ kind, todo }) => kind === 'claim' && todo.length > 0)
+    },
+    { what: 'the host claims more than it has reported' },
+  )
 }
 
 /** The liar has given this site another credit by the same number. */
@@ -68,14 +76,30 @@ async function keepProof(store: Store, liar: Site): Promise<void> {
     const other = sealStatement({ ...statement, limit: microcredits(7_000_000n) }, signer)
     assert.ok(other.ok)
     const document = encodeEvidence({
-      kind: 'double_number', first: note as string, second: other.value.note,
+      kind: 'double_number',
+      first: note as string,
+      second: other.value.note,
     })
     const checked = checkEvidence(document, evidenceContext(viewOf(tables)))
     assert.ok(checked.ok, 'it proves a lie')
     const { accused, epoch, kind: proof, doc, what } = checked.value
-    await store.commit([{ table: 'evidence', key: evidenceKey(accused, epoch), value: {
-      accused, epoch, proof, doc, what, document, from: '', sid: '', epochMs: statement.at,
-    } }])
+    await store.commit([
+      {
+        table: 'evidence',
+        key: evidenceKey(accused, epoch),
+        value: {
+          accused,
+          epoch,
+          proof,
+          doc,
+          what,
+          document,
+          from: '',
+          sid: '',
+          epochMs: statement.at,
+        },
+      },
+    ])
     return
   }
   assert.fail(`${name} has given no credit`)

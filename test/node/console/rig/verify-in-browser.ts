@@ -3,8 +3,8 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { Page } from 'playwright-core'
-import { verifyLogs } from '../../../../cli/verify/verify.ts'
 import { directoryFiles } from '../../../../cli/verify/log-files.ts'
+import { verifyLogs } from '../../../../cli/verify/verify.ts'
 import { reportJson } from '../../../../protocol/accounting/verify/report.ts'
 import { assert } from '../../../harness.ts'
 import type { VectorCase } from '../../../vectors/ledger/vector-case.ts'
@@ -31,8 +31,10 @@ export async function saysWhatTheCommandSays(page: Page, folder: string): Promis
   await page.waitForSelector('.verdict.failed')
   const saving = page.waitForEvent('download')
   await page.click('text=Save the report')
-  const report = await verifyLogs(names.map((name) =>
-    ({ ...directoryFiles(join(folder, name)), name })), { threads: 0 })
+  const report = await verifyLogs(
+    names.map((name) => ({ ...directoryFiles(join(folder, name)), name })),
+    { threads: 0 },
+  )
   assert.ok(report.findings.length > names.length / 2, 'most of them are forged')
   assert.equal(readFileSync(await (await saving).path(), 'utf8'), reportJson(report))
 }

@@ -1,38 +1,50 @@
 // A real nginx with the settings that it has by itself and the line of docs/deploy, which brings
 // consoles to browsers, each under a path of its own. It ends with the test.
 
-import type { ChildProcess } from 'node:child_process'
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn, spawnSync, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import type { Context } from '../../../harness.ts'
-import { eventually, exitOf } from '../../../harness.ts'
 import { read } from '../../../docs/pages.ts'
+import { eventually, exitOf, type Context } from '../../../harness.ts'
 import { freePort } from '../../../real/free-ports.ts'
 
 /** @param sockets by path; gives the address before the paths */
 export async function openWebServer(
-  ctx: Context, sockets: Readonly<Record<string, string>>,
+  ctx: Context,
+  sockets: Readonly<Record<string, string>>,
 ): Promise<string> {
   const program = ['nginx', '/usr/sbin/nginx'].find((one) => spawnSync(one, ['-v']).status === 0)
   if (program === undefined) ctx.skip('needs the program nginx')
-  const [line = ''] =
-    /^ +location \/grid\/ .*console\.sock.*$/m.exec(read('docs/deploy/README.md'))!
+  const [line = ''] = /^ +location \/grid\/ .*console\.sock.*$/m.exec(
+    read('docs/deploy/README.md'),
+  )!
   const [folder, port] = [ctx.tmp(), await freePort()]
-  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) =>
-    `${name}_temp_path ${join(folder, name)};`)
-  writeFileSync(join(folder, 'nginx.conf'), [
-    ...process.getuid?.() === 0 ? ['user root;'] : [],
-    `pid ${join(folder, 'pid')};`, 'daemon off;', 'events {}',
-    'http {', 'access_log off;', ...temporary, `server { listen 127.0.0.1:${port};`,
-    ...Object.entries(sockets).map(([path, socket]) =>
-      line.replace('/grid/', path).replace('/srv/gridnode/console.sock', socket)),
-    '} }', '',
-  ].join('\n'))
-  const child = spawn(program, ['-e', 'stderr', '-p', folder, '-c', join(folder, 'nginx.conf')],
-    { stdio: ['ignore', 'ignore', 'inherit'] })
+  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
+    (name) => `${name}_temp_path ${join(folder, name)};`,
+  )
+  writeFileSync(
+    join(folder, 'nginx.conf'),
+    [
+      ...(process.getuid?.() === 0 ? ['user root;'] : []),
+      `pid ${join(folder, 'pid')};`,
+      'daemon off;',
+      'events {}',
+      'http {',
+      'access_log off;',
+      ...temporary,
+      `server { listen 127.0.0.1:${port};`,
+      ...Object.entries(sockets).map(([path, socket]) =>
+        line.replace('/grid/', path).replace('/srv/gridnode/console.sock', socket),
+      ),
+      '} }',
+      '',
+    ].join('\n'),
+  )
+  const child = spawn(program, ['-e', 'stderr', '-p', folder, '-c', join(folder, 'nginx.conf')], {
+    stdio: ['ignore', 'ignore', 'inherit'],
+  })
   const ended = once(child, 'exit')
   ctx.after(async () => {
     child.kill('SIGTERM')
@@ -44,8 +56,12 @@ export async function openWebServer(
 
 /** Until something listens there. */
 export async function answers(port: number, server: ChildProcess): Promise<void> {
-  await eventually(() => new Promise((resolve) => {
-    const socket = connect(port, '127.0.0.1', () => resolve(true))
-    socket.once('error', () => resolve(false)).once('connect', () => socket.destroy())
-  }), { what: `port ${port} is open`, unless: exitOf(server) })
+  await eventually(
+    () =>
+      new Promise((resolve) => {
+        const socket = connect(port, '127.0.0.1', () => resolve(true))
+        socket.once('error', () => resolve(false)).once('connect', () => socket.destroy())
+      }),
+    { what: `port ${port} is open`, unless: exitOf(server) },
+  )
 }

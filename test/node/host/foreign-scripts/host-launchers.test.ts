@@ -7,8 +7,7 @@ import { join } from 'node:path'
 import { dialectPreface } from '../../../../node/host/foreign-scripts/variables.ts'
 import { viewArguments } from '../../../../node/scheduler/batch/view.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
-import type { Context } from '../../../harness.ts'
-import { assert, suite } from '../../../harness.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
 
 const t = suite("the host's launchers")
 const seen = "/not/ada's work"
@@ -24,12 +23,27 @@ function printed(ctx: Context, jobVariable: string, line: string): string[] {
   write(join(cwd, 'sub/tool'), '#!/bin/sh\necho "$PWD $JOB_ID $*"\n')
   write(join(cwd, '.gridnode/script'), `#!/bin/sh\ncd sub && ${line}\n`)
   const document = {
-    dialect: 'grid_engine', name: 'j', user: 'ada', environment: [], array: 0, cores: 2, script: '',
-    seen_at: seen, chunks: [{ nodes: 2, cores: 1 }],
+    dialect: 'grid_engine',
+    name: 'j',
+    user: 'ada',
+    environment: [],
+    array: 0,
+    cores: 2,
+    script: '',
+    seen_at: seen,
+    chunks: [{ nodes: 2, cores: 1 }],
   } as unknown as JobDocument
-  write(join(cwd, '.gridnode/start'), dialectPreface({
-    document, job: '00000000000c', tasks: [[0, 0]], task: 0, home: 'a', site: 'b',
-  })!)
+  write(
+    join(cwd, '.gridnode/start'),
+    dialectPreface({
+      document,
+      job: '00000000000c',
+      tasks: [[0, 0]],
+      task: 0,
+      home: 'a',
+      site: 'b',
+    })!,
+  )
   const [program, ...args] = [...viewArguments(seen), './.gridnode/start']
   const env = { PATH: `${bin}:/usr/bin:/bin`, [jobVariable]: 'host', LSB_MCPU_HOSTS: 'n1 1 n2 1' }
   return execFileSync(program, args, { cwd, env, encoding: 'utf8' }).trimEnd().split('\n')
@@ -39,8 +53,10 @@ const outside = ([program, ...args]: readonly string[]): string =>
   execFileSync(program!, args, { cwd: '/', env: { PATH: '/usr/bin:/bin' }, encoding: 'utf8' })
 
 const launchers = [
-  ['PBS_JOBID', 'pbsdsh -v -n 1 --', 'exec'], ['PBS_JOBID', 'pbs_tmrsh n2 -n', 'shell'],
-  ['PBS_JOBID', 'aprun -n2 -cc depth -ss', 'exec'], ['LSB_JOBID', 'blaunch n2', 'shell'],
+  ['PBS_JOBID', 'pbsdsh -v -n 1 --', 'exec'],
+  ['PBS_JOBID', 'pbs_tmrsh n2 -n', 'shell'],
+  ['PBS_JOBID', 'aprun -n2 -cc depth -ss', 'exec'],
+  ['LSB_JOBID', 'blaunch n2', 'shell'],
   ['LSB_JOBID', 'blaunch -n -z n2', 'shell'],
   ['LSB_JOBID', 'jsrun -n 2 --smpiargs=off -a1', 'exec'],
   ['SGE_JOB_SPOOL_DIR', 'qrsh -inherit -nostdin -V n2', 'shell'],
@@ -60,13 +76,18 @@ for (const [jobVariable, call, how] of launchers) {
 t('[VAR-5] each component of a heterogeneous step runs in the view', (ctx) => {
   const [, ...args] = printed(ctx, 'SLURM_JOB_ID', 'srun -n 1 tool a : --ntasks 2 tool b')
   const components = [args.slice(0, args.indexOf(':')), args.slice(args.indexOf(':') + 1)]
-  assert.equal(components.map((words) => outside(words.slice(3))),
-    [`${seen}/sub 12 a\n`, `${seen}/sub 12 b\n`])
+  assert.equal(
+    components.map((words) => outside(words.slice(3))),
+    [`${seen}/sub 12 a\n`, `${seen}/sub 12 b\n`],
+  )
 })
 
 t('[VAR-5] without Slurm, Open MPI starts its daemons in the view', (ctx) => {
-  const [agent = ''] = printed(ctx, 'LSB_JOBID', 'blaunch -V >/dev/null; ' +
-    'echo "$OMPI_MCA_orte_launch_agent"')
+  const [agent = ''] = printed(
+    ctx,
+    'LSB_JOBID',
+    'blaunch -V >/dev/null; ' + 'echo "$OMPI_MCA_orte_launch_agent"',
+  )
   const [step = '', directory = '', daemon] = agent.split(' ')
   assert.equal([daemon, outside([step, directory, 'pwd'])], ['orted', `${seen}\n`])
 })

@@ -7,8 +7,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { dialectPreface } from '../../../../node/host/foreign-scripts/variables.ts'
 import type { Dialect, JobDocument } from '../../../../protocol/rules/jobs/job.ts'
-import { assert, suite } from '../../../harness.ts'
-import type { Context } from '../../../harness.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
 
 const t = suite('run-time variables')
 
@@ -16,39 +15,75 @@ type Variables = Readonly<Record<string, string | undefined>>
 
 /** Of a host whose own scheduler is LSF, and which has leftovers of others. */
 const hostVariables = {
-  PATH: process.env['PATH'] ?? '/usr/bin:/bin', HOME: '/home/x', SHELL: '/bin/bash',
-  LSB_MCPU_HOSTS: 'n1 2 n2 2 n3 4', LSB_JOBID: '7', SLURM_ARRAY_TASK_ID: '9', SLURM_CONF: '/c',
-  PBS_JOBID: '8', JOB_ID: '5', SGE_ROOT: '/opt/sge', SGE_TASK_ID: '4', KEPT: 'kept',
+  PATH: process.env['PATH'] ?? '/usr/bin:/bin',
+  HOME: '/home/x',
+  SHELL: '/bin/bash',
+  LSB_MCPU_HOSTS: 'n1 2 n2 2 n3 4',
+  LSB_JOBID: '7',
+  SLURM_ARRAY_TASK_ID: '9',
+  SLURM_CONF: '/c',
+  PBS_JOBID: '8',
+  JOB_ID: '5',
+  SGE_ROOT: '/opt/sge',
+  SGE_TASK_ID: '4',
+  KEPT: 'kept',
 }
 
 function run(
-  ctx: Context, dialect: Dialect, more: Partial<JobDocument> = {}, env: Variables = hostVariables,
+  ctx: Context,
+  dialect: Dialect,
+  more: Partial<JobDocument> = {},
+  env: Variables = hostVariables,
 ): { variables: Variables; directory: string } {
   const directory = ctx.tmp()
   mkdirSync(join(directory, '.gridnode'))
   const document = {
-    dialect, name: "it's a $job", user: 'alice', queue: 'long',
-    environment: [{ name: 'KEPT', value: 'kept' }, { name: 'PBS_OWN', value: '2' }], array: 1,
-    cores: 8, memory_mib: 2_560, walltime_seconds: 60, chunks: [
+    dialect,
+    name: "it's a $job",
+    user: 'alice',
+    queue: 'long',
+    environment: [
+      { name: 'KEPT', value: 'kept' },
+      { name: 'PBS_OWN', value: '2' },
+    ],
+    array: 1,
+    cores: 8,
+    memory_mib: 2_560,
+    walltime_seconds: 60,
+    chunks: [
       { nodes: 2, cores: 2, memory_mib: 1_024, gpus: 0 },
       { nodes: 1, cores: 4, memory_mib: 512, gpus: 0 },
     ],
     ...more,
   } as unknown as JobDocument
   const preface = dialectPreface({
-    document, job: '3f2a91c0b7d4', tasks: [[1, 1], [3, 3], [5, 5]], task: 3, home: 'a.example',
+    document,
+    job: '3f2a91c0b7d4',
+    tasks: [
+      [1, 1],
+      [3, 3],
+      [5, 5],
+    ],
+    task: 3,
+    home: 'a.example',
     site: 'b.example',
   })
   const write = (name: string, text: string): void =>
     writeFileSync(join(directory, '.gridnode', name), text, { mode: 0o700 })
   write('start', preface ?? '')
   write('script', '#!/bin/sh\n[ "$1" = "an argument" ] && env -0\n')
-  const out = execFileSync('./.gridnode/start', ['an argument'],
-    { cwd: directory, encoding: 'utf8', env: { ...env, PBS_OWN: '2' } })
-  const pairs = out.split('\0').filter((line) => line.includes('=')).map((line) => {
-    const at = line.indexOf('=')
-    return [line.slice(0, at), line.slice(at + 1)] as const
+  const out = execFileSync('./.gridnode/start', ['an argument'], {
+    cwd: directory,
+    encoding: 'utf8',
+    env: { ...env, PBS_OWN: '2' },
   })
+  const pairs = out
+    .split('\0')
+    .filter((line) => line.includes('='))
+    .map((line) => {
+      const at = line.indexOf('=')
+      return [line.slice(0, at), line.slice(at + 1)] as const
+    })
   return { variables: Object.fromEntries(pairs), directory }
 }
 
@@ -57,12 +92,27 @@ const id = '69452066502612'
 t('[VAR-1] [VAR-2] Slurm: the array, the nodes of the host, nothing of others', (ctx) => {
   const { variables, directory } = run(ctx, 'slurm')
   const expected = {
-    SLURM_JOB_ID: id, SLURM_JOB_NAME: "it's a $job", SLURM_ARRAY_JOB_ID: id,
-    SLURM_ARRAY_TASK_ID: '3', SLURM_ARRAY_TASK_COUNT: '3', SLURM_ARRAY_TASK_MIN: '1',
-    SLURM_ARRAY_TASK_MAX: '5', SLURM_ARRAY_TASK_STEP: '2', SLURM_JOB_NODELIST: 'n1,n2,n3',
-    SLURM_JOB_CPUS_PER_NODE: '2(x2),4', SLURM_NNODES: '3', SLURM_SUBMIT_DIR: directory,
-    SLURM_MEM_PER_NODE: '1024', SLURM_NTASKS: '1', SLURM_CONF: '/c', KEPT: 'kept', PBS_OWN: '2',
-    LSB_JOBID: undefined, PBS_JOBID: undefined, JOB_ID: undefined, SGE_TASK_ID: undefined,
+    SLURM_JOB_ID: id,
+    SLURM_JOB_NAME: "it's a $job",
+    SLURM_ARRAY_JOB_ID: id,
+    SLURM_ARRAY_TASK_ID: '3',
+    SLURM_ARRAY_TASK_COUNT: '3',
+    SLURM_ARRAY_TASK_MIN: '1',
+    SLURM_ARRAY_TASK_MAX: '5',
+    SLURM_ARRAY_TASK_STEP: '2',
+    SLURM_JOB_NODELIST: 'n1,n2,n3',
+    SLURM_JOB_CPUS_PER_NODE: '2(x2),4',
+    SLURM_NNODES: '3',
+    SLURM_SUBMIT_DIR: directory,
+    SLURM_MEM_PER_NODE: '1024',
+    SLURM_NTASKS: '1',
+    SLURM_CONF: '/c',
+    KEPT: 'kept',
+    PBS_OWN: '2',
+    LSB_JOBID: undefined,
+    PBS_JOBID: undefined,
+    JOB_ID: undefined,
+    SGE_TASK_ID: undefined,
     SGE_ROOT: '/opt/sge',
   }
   for (const [name, value] of Object.entries(expected)) {
@@ -79,8 +129,12 @@ t("[VAR-1] SLURM_JOB_GPUS has the numbers of the host's allocation", (ctx) => {
 
 t('what the document sets stays: tasks of the command line', (ctx) => {
   const environment = [{ name: 'SLURM_NTASKS', value: '8' }]
-  const { variables } = run(ctx, 'slurm', { environment, array: 0 },
-    { ...hostVariables, SLURM_NTASKS: '8' })
+  const { variables } = run(
+    ctx,
+    'slurm',
+    { environment, array: 0 },
+    { ...hostVariables, SLURM_NTASKS: '8' },
+  )
   assert.equal([variables['SLURM_NTASKS'], variables['SLURM_NPROCS']], ['8', '8'])
   assert.equal(variables['SLURM_ARRAY_TASK_ID'], undefined)
 })
@@ -100,10 +154,14 @@ t('[VAR-3] Slurm: how many processes each node gets', (ctx) => {
 
 t('[VAR-3] PBS Pro and Torque: a file of nodes, each as often as it gives cores', (ctx) => {
   const { variables, directory } = run(ctx, 'pbs')
-  assert.equal([variables['PBS_JOBID'], variables['PBS_ARRAY_INDEX'], variables['PBS_O_WORKDIR']],
-    [`${id}[3]`, '3', directory])
+  assert.equal(
+    [variables['PBS_JOBID'], variables['PBS_ARRAY_INDEX'], variables['PBS_O_WORKDIR']],
+    [`${id}[3]`, '3', directory],
+  )
   assert.equal(variables['NCPUS'], '2')
-  const nodes = readFileSync(variables['PBS_NODEFILE'] ?? '', 'utf8').trim().split('\n')
+  const nodes = readFileSync(variables['PBS_NODEFILE'] ?? '', 'utf8')
+    .trim()
+    .split('\n')
   assert.equal(nodes, ['n1', 'n1', 'n2', 'n2', 'n3', 'n3', 'n3', 'n3'])
   const own = run(ctx, 'torque', { environment: [{ name: 'GRIDNODE_SLOTS', value: '2x1 1x3' }] })
   assert.equal(own.variables['PBS_ARRAYID'], '3')
@@ -112,8 +170,13 @@ t('[VAR-3] PBS Pro and Torque: a file of nodes, each as often as it gives cores'
 
 t('[VAR-2] a PBS script of several nodes keeps what an MPI needs of a host with PBS', (ctx) => {
   const env = {
-    ...hostVariables, PBS_JOBID: '12.head', PBS_JOBCOOKIE: 'ab', PBS_NODENUM: '0',
-    PBS_TASKNUM: '1', PBS_MOMPORT: '15003', PBS_QUEUE: 'workq',
+    ...hostVariables,
+    PBS_JOBID: '12.head',
+    PBS_JOBCOOKIE: 'ab',
+    PBS_NODENUM: '0',
+    PBS_TASKNUM: '1',
+    PBS_MOMPORT: '15003',
+    PBS_QUEUE: 'workq',
   }
   const names = ['PBS_JOBID', 'PBS_JOBCOOKIE', 'PBS_MOMPORT', 'PBS_QUEUE']
   const found = (dialect: Dialect, more: Partial<JobDocument>): unknown => {
@@ -123,18 +186,27 @@ t('[VAR-2] a PBS script of several nodes keeps what an MPI needs of a host with 
   assert.equal(found('pbs', {}), ['12.head', 'ab', '15003', 'long'])
   const one = [{ nodes: 1, cores: 2, memory_mib: 1, gpus: 0 }]
   assert.equal(found('pbs', { chunks: one }), [id, undefined, undefined, 'long'])
-  assert.equal(found('slurm', {}), names.map(() => undefined))
+  assert.equal(
+    found('slurm', {}),
+    names.map(() => undefined),
+  )
 })
 
 t('LSF and Grid Engine: an index, or none', (ctx) => {
   const lsf = run(ctx, 'lsf').variables
-  assert.equal([lsf['LSB_JOBID'], lsf['LSB_JOBINDEX'], lsf['LSB_JOBNAME'], lsf['LSB_HOSTS']],
-    [id, '3', "it's a $job[3]", 'n1 n1 n2 n2 n3 n3 n3 n3'])
-  assert.equal([lsf['LSB_DJOB_NUMPROC'], run(ctx, 'lsf', { array: 0 }).variables['LSB_JOBINDEX']],
-    ['8', '0'])
+  assert.equal(
+    [lsf['LSB_JOBID'], lsf['LSB_JOBINDEX'], lsf['LSB_JOBNAME'], lsf['LSB_HOSTS']],
+    [id, '3', "it's a $job[3]", 'n1 n1 n2 n2 n3 n3 n3 n3'],
+  )
+  assert.equal(
+    [lsf['LSB_DJOB_NUMPROC'], run(ctx, 'lsf', { array: 0 }).variables['LSB_JOBINDEX']],
+    ['8', '0'],
+  )
   const ge = run(ctx, 'grid_engine').variables
-  assert.equal([ge['JOB_ID'], ge['SGE_TASK_ID'], ge['SGE_TASK_STEPSIZE'], ge['NSLOTS']],
-    [id, '3', '2', '8'])
+  assert.equal(
+    [ge['JOB_ID'], ge['SGE_TASK_ID'], ge['SGE_TASK_STEPSIZE'], ge['NSLOTS']],
+    [id, '3', '2', '8'],
+  )
   assert.match(readFileSync(ge['PE_HOSTFILE'] ?? '', 'utf8'), 'n3 4 long@n3 UNDEFINED')
   assert.equal(run(ctx, 'grid_engine', { array: 0 }).variables['SGE_TASK_ID'], 'undefined')
 })
@@ -148,24 +220,43 @@ interface Ran {
 
 /** A Slurm script of one node, or of the two of its chunks, at a host without Slurm. */
 function slurmTask(
-  ctx: Context, lines: string, more: Partial<JobDocument> = {}, bin = '/nowhere',
+  ctx: Context,
+  lines: string,
+  more: Partial<JobDocument> = {},
+  bin = '/nowhere',
 ): Ran {
   const directory = ctx.tmp()
   mkdirSync(join(directory, '.gridnode'))
   const document = {
-    dialect: 'slurm', name: 'j', user: 'alice', environment: [{ name: 'SLURM_NTASKS', value: '3' }],
-    array: 0, cores: 3, memory_mib: 64, walltime_seconds: 60, ...more,
+    dialect: 'slurm',
+    name: 'j',
+    user: 'alice',
+    environment: [{ name: 'SLURM_NTASKS', value: '3' }],
+    array: 0,
+    cores: 3,
+    memory_mib: 64,
+    walltime_seconds: 60,
+    ...more,
   } as unknown as JobDocument
-  const facts =
-    { document, job: '3f2a91c0b7d4', tasks: [[0, 0]] as const, task: 0, home: 'a', site: 'b' }
+  const facts = {
+    document,
+    job: '3f2a91c0b7d4',
+    tasks: [[0, 0]] as const,
+    task: 0,
+    home: 'a',
+    site: 'b',
+  }
   const write = (name: string, text: string): void =>
     writeFileSync(join(directory, '.gridnode', name), text, { mode: 0o700 })
   write('start', dialectPreface(facts) ?? '')
   write('script', `#!/bin/sh\n${lines}\n`)
   const { status, stdout, stderr } = spawnSync('./.gridnode/start', {
-    cwd: directory, encoding: 'utf8',
+    cwd: directory,
+    encoding: 'utf8',
     env: {
-      PATH: `${bin}:${process.env['PATH']}`, HOME: directory, SLURM_NTASKS: '3',
+      PATH: `${bin}:${process.env['PATH']}`,
+      HOME: directory,
+      SLURM_NTASKS: '3',
       ...(more.chunks && { LSB_MCPU_HOSTS: 'n1 6 n2 6' }),
     },
   })
@@ -183,15 +274,21 @@ t('[VAR-2] srun without Slurm: as many tasks as the job has or as it says, side 
   const all = slurmTask(ctx, `srun --mpi=pmix sh -c 'echo $SLURM_PROCID of $SLURM_NTASKS'`)
   assert.equal([all.code, sorted(all.out)], [0, ['0 of 3', '1 of 3', '2 of 3']])
   // Each waits for the other.
-  const both = slurmTask(ctx, `mkfifo a
-srun -n1 --exclusive sh -c 'echo said >a' & srun --ntasks 1 cat a & wait`)
+  const both = slurmTask(
+    ctx,
+    `mkfifo a
+srun -n1 --exclusive sh -c 'echo said >a' & srun --ntasks 1 cat a & wait`,
+  )
   assert.equal([both.code, both.out], [0, 'said\n'])
   const files = slurmTask(ctx, 'srun -n2 -o out-%t.txt hostname; srun -n 1 sh -c "exit 7"')
   assert.equal(files.code, 7)
   assert.equal(readdirSync(files.directory).toSorted(), ['.gridnode', 'out-0.txt', 'out-1.txt'])
-  const programs = slurmTask(ctx, `echo '# tasks
+  const programs = slurmTask(
+    ctx,
+    `echo '# tasks
 0,2 echo some %t %o
-1 sh -c "echo one"' >list; srun --multi-prog list`)
+1 sh -c "echo one"' >list; srun --multi-prog list`,
+  )
   assert.equal(sorted(programs.out), ['one', 'some 0 0', 'some 2 0'])
 })
 
@@ -200,11 +297,19 @@ t('[VAR-2] scontrol without Slurm names the nodes of a job, one a line', (ctx) =
   const of = (lines: string, more = {}): string => slurmTask(ctx, lines, more).out
   assert.equal(of('scontrol show hostnames "$SLURM_JOB_NODELIST" | head -n 1', twoNodes), 'n1\n')
   assert.equal(of('scontrol show hostnames', twoNodes), 'n1\nn2\n')
-  assert.equal(of("scontrol show hostnames 'a,n[08-10,3]x,r[1-2]s[1-2]'"),
-    'a\nn08x\nn09x\nn10x\nn3x\nr1s1\nr1s2\nr2s1\nr2s2\n')
+  assert.equal(
+    of("scontrol show hostnames 'a,n[08-10,3]x,r[1-2]s[1-2]'"),
+    'a\nn08x\nn09x\nn10x\nn3x\nr1s1\nr1s2\nr2s1\nr2s2\n',
+  )
   const other = slurmTask(ctx, 'scontrol update job 1')
-  assert.equal([other.code, other.err], [1, "scontrol: error: 'update' is not available inside " +
-    "a gridnode job, only 'show' and 'requeue'\n"])
+  assert.equal(
+    [other.code, other.err],
+    [
+      1,
+      "scontrol: error: 'update' is not available inside " +
+        "a gridnode job, only 'show' and 'requeue'\n",
+    ],
+  )
 })
 
 t('[VAR-4] a signal before the end goes to the script, or to what srun started', (ctx) => {
@@ -212,12 +317,21 @@ t('[VAR-4] a signal before the end goes to the script, or to what srun started',
   const bin = ctx.tmp()
   const until = (file: string): string => `until [ -e ${file} ]; do /bin/sleep 0.05; done`
   writeFileSync(join(bin, 'sleep'), `#!/bin/sh\n${until('ready')}\n`, { mode: 0o700 })
-  const run = (value: string): string => slurmTask(ctx, `trap 'echo script; : >over' USR1
+  const run = (value: string): string =>
+    slurmTask(
+      ctx,
+      `trap 'echo script; : >over' USR1
 srun -n1 bash -c 'trap "echo step; exit" USR1; : >ready; ${until('over')}' &
-wait; wait`, {
-    walltime_seconds: 61,
-    environment: [{ name: 'SLURM_NTASKS', value: '1' }, { name: 'GRIDNODE_SIGNAL', value }],
-  }, bin).out
+wait; wait`,
+      {
+        walltime_seconds: 61,
+        environment: [
+          { name: 'SLURM_NTASKS', value: '1' },
+          { name: 'GRIDNODE_SIGNAL', value },
+        ],
+      },
+      bin,
+    ).out
   assert.equal([run('B:USR1@60'), run('USR1@60')], ['script\n', 'step\n'])
 })
 
@@ -240,11 +354,14 @@ t('[VAR-2] srun without Slurm refuses in words what it cannot do', (ctx) => {
 })
 
 t('[VAR-2] a signal to srun goes to all tasks, whose highest exit code it has', (ctx) => {
-  const waits = 'trap "exit $((4 + SLURM_PROCID))" USR1; : >up$SLURM_PROCID; ' +
-    'while :; do sleep 0.05; done'
-  const ran = slurmTask(ctx, `srun --mpi=none bash -c '${waits}' &
+  const waits =
+    'trap "exit $((4 + SLURM_PROCID))" USR1; : >up$SLURM_PROCID; ' + 'while :; do sleep 0.05; done'
+  const ran = slurmTask(
+    ctx,
+    `srun --mpi=none bash -c '${waits}' &
 while [ ! -e up0 ] || [ ! -e up1 ] || [ ! -e up2 ]; do sleep 0.05; done
-kill -USR1 $!; wait $!; echo "ended with $?"`)
+kill -USR1 $!; wait $!; echo "ended with $?"`,
+  )
   assert.equal([ran.out, ran.err], ['ended with 6\n', ''])
 })
 
@@ -263,9 +380,12 @@ t('[VAR-2] jsrun: resource sets become tasks, as many as it says or there is roo
   assert.equal([count('-c2'), count('-c ALL_CPUS'), count('-p 5'), count('-r 2')], [3, 1, 5, 2])
   // What fits on the script's own node is started, whatever else the job has.
   assert.equal([count('-n 2 -c 3', twoNodes), count('-n 1 -r 1', twoNodes)], [2, 1])
-  const files = lsfTask(ctx, `jsrun -n 2 -o out -k err -E A=b sh -c 'echo $A; echo $A >&2'
+  const files = lsfTask(
+    ctx,
+    `jsrun -n 2 -o out -k err -E A=b sh -c 'echo $A; echo $A >&2'
 cat out err; export CUDA_VISIBLE_DEVICES=4,5,6,7
-jsrun -n2 -a2 -g2 sh -c 'echo $PMIX_RANK $CUDA_VISIBLE_DEVICES'`)
+jsrun -n2 -a2 -g2 sh -c 'echo $PMIX_RANK $CUDA_VISIBLE_DEVICES'`,
+  )
   assert.equal(sorted(files.out), ['0 4,5', '1 4,5', '2 6,7', '3 6,7', 'b', 'b', 'b', 'b'])
 })
 

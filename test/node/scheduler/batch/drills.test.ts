@@ -6,26 +6,25 @@
 
 import { chmodSync, chownSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import type { BatchDriver } from '../../../../node/scheduler/batch/driver.ts'
 import type { SchedulerDialect } from '../../../../node/scheduler/batch/dialect.ts'
-import type { BatchConfig } from '../../../../node/scheduler/batch/driver.ts'
+import type { BatchConfig, BatchDriver } from '../../../../node/scheduler/batch/driver.ts'
 import type { EndedTask, Submission, TaskStatus } from '../../../../node/scheduler/driver.ts'
 import { htcondorDialect } from '../../../../node/scheduler/htcondor/driver.ts'
 import { lsfDialect } from '../../../../node/scheduler/lsf/driver.ts'
 import { pbsDialect } from '../../../../node/scheduler/pbs/driver.ts'
 import { torqueDialect } from '../../../../node/scheduler/pbs/torque.ts'
 import type {
-  FakeMachine, FakeTask, MachineOptions,
+  FakeMachine,
+  FakeTask,
+  MachineOptions,
 } from '../../../fakes/batch-commands/machine.ts'
-import { fakeRig, readOutput } from '../../../fakes/batch-commands/rig.ts'
-import type { FakeRig } from '../../../fakes/batch-commands/rig.ts'
+import { fakeRig, readOutput, type FakeRig } from '../../../fakes/batch-commands/rig.ts'
 import type { Dialect } from '../../../fakes/batch-commands/service.ts'
 import { condor } from '../../../fakes/condor-commands/condor.ts'
 import { lsf } from '../../../fakes/lsf-commands/lsf.ts'
 import { openPbs } from '../../../fakes/pbs-commands/openpbs.ts'
 import { torque } from '../../../fakes/pbs-commands/torque.ts'
-import { assert, eventually, suite } from '../../../harness.ts'
-import type { Context } from '../../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../../harness.ts'
 
 const never = new AbortController().signal
 
@@ -42,24 +41,35 @@ interface Scheduler {
 const extraArguments = ['--nosuch']
 const schedulers: readonly Scheduler[] = [
   {
-    name: 'openpbs', submit: 'qsub', query: 'qstat',
+    name: 'openpbs',
+    submit: 'qsub',
+    query: 'qstat',
     dialect: (machine) => openPbs(machine, { history: true, operator: true }),
     schedulerDialect: (config) => pbsDialect({ ...config, operator: true }),
     wrong: (config) => pbsDialect({ ...config, extraArguments }),
   },
   {
-    name: 'torque', submit: 'qsub', query: 'qstat',
+    name: 'torque',
+    submit: 'qsub',
+    query: 'qstat',
     dialect: (machine) => torque(machine, { operator: true }),
     schedulerDialect: (config) => torqueDialect({ ...config, operator: true }),
     wrong: (config) => torqueDialect({ ...config, extraArguments }),
   },
   {
-    name: 'lsf', submit: 'bsub', query: 'bjobs', dialect: lsf, schedulerDialect: lsfDialect,
+    name: 'lsf',
+    submit: 'bsub',
+    query: 'bjobs',
+    dialect: lsf,
+    schedulerDialect: lsfDialect,
     wrong: (config) => lsfDialect({ ...config, extraArguments }),
   },
   {
-    name: 'htcondor', submit: 'condor_submit', query: 'condor_q',
-    dialect: condor, schedulerDialect: htcondorDialect,
+    name: 'htcondor',
+    submit: 'condor_submit',
+    query: 'condor_q',
+    dialect: condor,
+    schedulerDialect: htcondorDialect,
     wrong: (config) => htcondorDialect({ ...config, extraLines: ['leave_in_queue = ('] }),
   },
 ]
@@ -70,7 +80,9 @@ interface Bench {
 }
 
 async function open(
-  ctx: Context, scheduler: Scheduler, machine: Omit<MachineOptions, 'directory'> = {},
+  ctx: Context,
+  scheduler: Scheduler,
+  machine: Omit<MachineOptions, 'directory'> = {},
 ): Promise<Bench> {
   const rig = await fakeRig(ctx, { ...scheduler, machine })
   const driver = await rig.open()
@@ -82,10 +94,14 @@ let tags = 0
 
 function make(rig: FakeRig, script: string, tasks = 1): Submission {
   return {
-    tag: (++tags).toString(16).padStart(16, 'd'), jobName: 'drill', environment: {},
+    tag: (++tags).toString(16).padStart(16, 'd'),
+    jobName: 'drill',
+    environment: {},
     command: ['sh', '-c', script],
-    tasks: Array.from({ length: tasks }, (_, taskIndex) =>
-      ({ taskIndex, directory: rig.taskDirectory() })),
+    tasks: Array.from({ length: tasks }, (_, taskIndex) => ({
+      taskIndex,
+      directory: rig.taskDirectory(),
+    })),
     resources: { coresPerTask: 1, memoryBytesPerTask: 2 ** 20, walltimeSeconds: 600 },
   }
 }
@@ -95,7 +111,9 @@ async function statusOf(driver: BatchDriver, { tag }: Submission): Promise<TaskS
 }
 
 async function until(
-  driver: BatchDriver, submission: Submission, holds: (status: TaskStatus) => boolean,
+  driver: BatchDriver,
+  submission: Submission,
+  holds: (status: TaskStatus) => boolean,
 ): Promise<TaskStatus> {
   return await eventually(async () => {
     const status = await statusOf(driver, submission)
@@ -119,13 +137,12 @@ async function begun({ rig, driver }: Bench, submission: Submission): Promise<Fa
 }
 
 async function code(promise: Promise<unknown>): Promise<string | undefined> {
-  return (await assert.rejects(promise, /./) as { code?: string }).code
+  return ((await assert.rejects(promise, /./)) as { code?: string }).code
 }
 
 for (const scheduler of schedulers) {
   const t = suite(`drills: ${scheduler.name}`)
-  const test = (name: string, body: (ctx: Context) => Promise<void>): void =>
-    t(name, body)
+  const test = (name: string, body: (ctx: Context) => Promise<void>): void => t(name, body)
 
   test('finds the job whose submission had no answer, instead of repeating it', async (ctx) => {
     const { rig, driver } = await open(ctx, scheduler)
@@ -169,10 +186,15 @@ for (const scheduler of schedulers) {
     const { job } = task
     await rig.machine.clear()
     rig.machine.nextId = job.id
-    const other = rig.machine.submit({
-      ...job, name: 'somebodys', attributes: { own: '{}' },
-      command: ['/bin/sleep', '500'],
-    }, '')
+    const other = rig.machine.submit(
+      {
+        ...job,
+        name: 'somebodys',
+        attributes: { own: '{}' },
+        command: ['/bin/sleep', '500'],
+      },
+      '',
+    )
     assert.equal(other.id, job.id)
     await driver.cancel(submission.tag, 'all', never)
     assert.equal(other.tasks[0]?.state, 'running')
@@ -185,7 +207,9 @@ for (const scheduler of schedulers) {
   test('tells what the scheduler ended: walltime, memory, an operator', async (ctx) => {
     const bench = await open(ctx, scheduler)
     for (const [ending, how] of [
-      ['walltime', 'walltime'], ['memory', 'memory'], ['deleted', 'stopped'],
+      ['walltime', 'walltime'],
+      ['memory', 'memory'],
+      ['deleted', 'stopped'],
     ] as const) {
       const submission = make(bench.rig, 'echo begun; sleep 500')
       const task = await begun(bench, submission)
@@ -223,8 +247,7 @@ for (const scheduler of schedulers) {
     const submission = make(rig, 'exit $((GRIDNODE_TASK_ID + 5))', 2)
     assert.accepted(await driver.submit(submission, never))
     await driver.stop()
-    await eventually(() => rig.machine.tasks().every((task) => task.state === 'ended'), {
-    })
+    await eventually(() => rig.machine.tasks().every((task) => task.state === 'ended'), {})
     rig.machine.forgetEnded()
     const again = await rig.open()
     const seen = await eventually(async () => {
@@ -232,7 +255,10 @@ for (const scheduler of schedulers) {
       const over = all.length === 2 && all.every(({ status }) => status.kind === 'ended')
       return over ? all : undefined
     })
-    assert.equal(seen.map(({ status }) => status.kind === 'ended' && status.exitCode), [5, 6])
+    assert.equal(
+      seen.map(({ status }) => status.kind === 'ended' && status.exitCode),
+      [5, 6],
+    )
     await again.stop()
   })
 
@@ -270,9 +296,10 @@ for (const scheduler of schedulers) {
     const { rig, driver } = bench
     const submission = make(rig, 'echo begun; sleep 500')
     await begun(bench, submission)
-    rig.service.faults.change = ({ program }, answer) => program === scheduler.query
-      ? { stdout: 'The scheduler is being upgraded.\n', code: 0 }
-      : answer
+    rig.service.faults.change = ({ program }, answer) =>
+      program === scheduler.query
+        ? { stdout: 'The scheduler is being upgraded.\n', code: 0 }
+        : answer
     assert.equal(await code(driver.query(never)), 'malformed')
     rig.service.faults.change = undefined
     assert.equal((await statusOf(driver, submission))?.kind, 'running')
@@ -315,22 +342,33 @@ for (const scheduler of schedulers) {
     const seen = await driver.query(never)
     assert.equal([seen.length, rig.service.asked(scheduler.query) - before], [501, 1])
     await driver.cancel(submission.tag, 'all', never)
-    await eventually(async () => (await driver.query(never))
-      .every(({ tag, status }) => tag !== submission.tag || status.kind === 'ended'), {
-    })
+    await eventually(
+      async () =>
+        (await driver.query(never)).every(
+          ({ tag, status }) => tag !== submission.tag || status.kind === 'ended',
+        ),
+      {},
+    )
   })
 
   test('submits as another account', async (ctx) => {
     if (process.getuid?.() !== 0) ctx.skip('only root may run commands as others')
     const { rig, driver } = await open(ctx, scheduler)
     const account = {
-      name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/',
+      name: 'nobody',
+      uid: 65_534,
+      gid: 65_534,
+      groups: [65_534],
+      home: '/',
     }
     openUp(rig)
     const submission = { ...make(rig, 'exit 3'), account }
     for (const { directory } of submission.tasks) chownSync(directory, account.uid, account.gid)
     assert.accepted(await driver.submit(submission, never))
-    assert.equal([...rig.machine.jobs.values()].map(({ owner }) => owner), ['nobody'])
+    assert.equal(
+      [...rig.machine.jobs.values()].map(({ owner }) => owner),
+      ['nobody'],
+    )
     const ended = await endOf(driver, submission)
     assert.equal([ended.how, ended.exitCode], ['exited', 3])
   })

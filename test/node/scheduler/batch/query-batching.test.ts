@@ -14,9 +14,14 @@ const tag = '00000000000000aa'
 t('a start or end record causes a bounded number of hints', (ctx) => {
   const directory = ctx.tmp()
   const tranche = restored({
-    sequence: 1, note: { jobId: '7', cancelled: [] },
+    sequence: 1,
+    note: { jobId: '7', cancelled: [] },
     submission: {
-      tag, jobName: 'x', command: ['true'], environment: {}, tasks: [{ taskIndex: 0, directory }],
+      tag,
+      jobName: 'x',
+      command: ['true'],
+      environment: {},
+      tasks: [{ taskIndex: 0, directory }],
       resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 60 },
     },
   })
@@ -49,7 +54,9 @@ t('a start or end record causes a bounded number of hints', (ctx) => {
 t('equal commands of one round run once', async () => {
   const asked: string[] = []
   const shell = sharingAnswers({
-    environment: {}, path: (program) => program, run: () => assert.fail('not used'),
+    environment: {},
+    path: (program) => program,
+    run: () => assert.fail('not used'),
     async ask(argv) {
       asked.push(argv.join(' '))
       return argv.join(' ')

@@ -3,18 +3,26 @@
 
 import { spawnSync } from 'node:child_process'
 import {
-  chmodSync, existsSync, linkSync, mkdirSync, readFileSync, symlinkSync, utimesSync, writeFileSync,
+  chmodSync,
+  existsSync,
+  linkSync,
+  mkdirSync,
+  readFileSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import { leaveNote } from '../../../../node/scheduler/batch/control.ts'
-import {
-  batchTasks, updateFromAccounting, updateStatus,
-} from '../../../../node/scheduler/batch/task-state.ts'
-import type { BatchTask } from '../../../../node/scheduler/batch/task-state.ts'
 import { batchShell } from '../../../../node/scheduler/batch/shell.ts'
+import {
+  batchTasks,
+  updateFromAccounting,
+  updateStatus,
+  type BatchTask,
+} from '../../../../node/scheduler/batch/task-state.ts'
 import { readEnd, readStart } from '../../../../node/scheduler/processes/task-records.ts'
-import type { Context } from '../../../harness.ts'
-import { assert, suite } from '../../../harness.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
 
 const t = suite('records in the directory of a job')
 const never = new AbortController().signal
@@ -65,7 +73,10 @@ t("a word for a job's script goes into no pipe, and into no file of the node's",
   const key = join(own, 'key')
   writeFileSync(key, 'secret')
   const shell = batchShell({}, {})
-  const words = [{ ending: 'signal', text: 'USR1\n' }, { ending: 'again', text: '' }] as const
+  const words = [
+    { ending: 'signal', text: 'USR1\n' },
+    { ending: 'again', text: '' },
+  ] as const
   const lay = (put: (path: string) => void, name: string): string => {
     const base = join(own, name)
     for (const { ending } of words) put(`${base}.${ending}`)
@@ -94,7 +105,11 @@ t('a task is charged for what its job took, whatever its record says', (ctx) => 
   const tag = 'feedfacefeedface'
   const resources = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_999 }
   const [task] = batchTasks({
-    tag, jobName: '', command: ['true'], environment: {}, resources,
+    tag,
+    jobName: '',
+    command: ['true'],
+    environment: {},
+    resources,
     tasks: [{ taskIndex: 0, directory }],
   })
   assert.ok(task)
@@ -103,10 +118,20 @@ t('a task is charged for what its job took, whatever its record says', (ctx) => 
   writeFileSync(`${task.base}.end`, end)
   const hourAgo = Date.now() - 3_600_000
   utimesSync(`${task.base}.end`, hourAgo / 1_000, hourAgo / 1_000)
-  updateStatus(task, {
-    tag, jobId: '7', positions: undefined, phase: 'exited', exitCode: 0, reason: '',
-    startEpochMs: hourAgo - 20_000, endEpochMs: hourAgo + 1_000_000,
-  }, resources.walltimeSeconds)
+  updateStatus(
+    task,
+    {
+      tag,
+      jobId: '7',
+      positions: undefined,
+      phase: 'exited',
+      exitCode: 0,
+      reason: '',
+      startEpochMs: hourAgo - 20_000,
+      endEpochMs: hourAgo + 1_000_000,
+    },
+    resources.walltimeSeconds,
+  )
   const { status } = task
   assert.ok(status.kind === 'ended')
   assert.ok(status.endedEpochMs - status.startedEpochMs >= 1_000_000, JSON.stringify(status))
@@ -114,7 +139,10 @@ t('a task is charged for what its job took, whatever its record says', (ctx) => 
 
 t('a job that was for nothing says nothing of the task that another runs', (ctx) => {
   const tasks = batchTasks({
-    tag: 'feedfacefeedface', jobName: '', command: ['true'], environment: {},
+    tag: 'feedfacefeedface',
+    jobName: '',
+    command: ['true'],
+    environment: {},
     resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 99 },
     tasks: [0, 1].map((taskIndex) => {
       const directory = join(ctx.tmp(), String(taskIndex))
@@ -126,8 +154,14 @@ t('a job that was for nothing says nothing of the task that another runs', (ctx)
   assert.ok(second)
   writeFileSync(`${second.base}.start`, 'start 7 0\n')
   const row = {
-    tag: 'feedfacefeedface', jobId: '7', positions: [1], phase: 'cancelled', exitCode: 143,
-    reason: '', startEpochMs: 0, endEpochMs: Date.now(),
+    tag: 'feedfacefeedface',
+    jobId: '7',
+    positions: [1],
+    phase: 'cancelled',
+    exitCode: 143,
+    reason: '',
+    startEpochMs: 0,
+    endEpochMs: Date.now(),
   } as const
   updateStatus(second, row, 99)
   assert.equal([second.status.kind, second.jobPosition], ['running', 0])
@@ -140,7 +174,10 @@ function oneTask(ctx: Context, started: string): BatchTask {
   const directory = ctx.tmp()
   mkdirSync(join(directory, '.gridnode'))
   const [task] = batchTasks({
-    tag: 'feedfacefeedface', jobName: '', command: ['true'], environment: {},
+    tag: 'feedfacefeedface',
+    jobName: '',
+    command: ['true'],
+    environment: {},
     resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 86_400 },
     tasks: [{ taskIndex: 0, directory }],
   })
@@ -149,8 +186,14 @@ function oneTask(ctx: Context, started: string): BatchTask {
 }
 
 const claimed = {
-  tag: 'feedfacefeedface', jobId: '7', positions: [0], phase: 'exited', exitCode: 121, reason: '',
-  startEpochMs: 0, endEpochMs: 0,
+  tag: 'feedfacefeedface',
+  jobId: '7',
+  positions: [0],
+  phase: 'exited',
+  exitCode: 121,
+  reason: '',
+  startEpochMs: 0,
+  endEpochMs: 0,
 } as const
 
 t('a task whose job was started a second time is lost; one of another job runs on', (ctx) => {
@@ -186,7 +229,10 @@ t('a task that the site ended is lost, and cancelled where its end was asked for
 t('a task is not lost as long as the accounting that may know of it does not answer', (ctx) => {
   const halfHourMs = 1_800_000
   const [task] = batchTasks({
-    tag: 'feedfacefeedface', jobName: '', command: ['true'], environment: {},
+    tag: 'feedfacefeedface',
+    jobName: '',
+    command: ['true'],
+    environment: {},
     resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 60 },
     tasks: [{ taskIndex: 0, directory: ctx.tmp() }],
   })
@@ -195,7 +241,9 @@ t('a task is not lost as long as the accounting that may know of it does not ans
   const judged = (ago: { missing: number; unknown?: number; unheard?: number }): string => {
     const at = (agoMs = now): number => now - agoMs
     const missing: BatchTask = {
-      ...task, missingSinceEpochMs: at(ago.missing), unknownEpochMs: at(ago.unknown),
+      ...task,
+      missingSinceEpochMs: at(ago.missing),
+      unknownEpochMs: at(ago.unknown),
       unheardEpochMs: at(ago.unheard),
     }
     updateStatus(missing, undefined, 60)

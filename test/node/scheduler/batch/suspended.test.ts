@@ -12,18 +12,30 @@ const t = suite('walltime of suspended jobs')
 
 t('the script gives the time back where the scheduler does, and else timeout(1) counts it', () => {
   const submission = {
-    tag: 'feedfacefeedface', jobName: 'j', command: ['true'], environment: {},
+    tag: 'feedfacefeedface',
+    jobName: 'j',
+    command: ['true'],
+    environment: {},
     tasks: [{ taskIndex: 0, directory: '/j' }],
     resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 900 },
   }
   const config = { stateDirectory: '/s' } as never
   const limits = [
-    slurmScript, pbsDialect(config).script, lsfDialect(config).script,
+    slurmScript,
+    pbsDialect(config).script,
+    lsfDialect(config).script,
     torqueDialect(config).script,
   ].map((dialect) => {
     const script = batchScript(submission, dialect, { graceSeconds: 5, hintPath: '/dev/null' })
-    return [/^limit=.*"\$limit.* -k \$grace (.*)"$/m.exec(script)?.[1],
-      script.includes('{ keep_walltime "$child"')]
+    return [
+      /^limit=.*"\$limit.* -k \$grace (.*)"$/m.exec(script)?.[1],
+      script.includes('{ keep_walltime "$child"'),
+    ]
   })
-  assert.equal(limits, [['0', true], ['0', true], ['0', true], ['$walltime', false]])
+  assert.equal(limits, [
+    ['0', true],
+    ['0', true],
+    ['0', true],
+    ['$walltime', false],
+  ])
 })

@@ -5,8 +5,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { viewArguments } from '../../../../node/scheduler/batch/view.ts'
-import type { Context } from '../../../harness.ts'
-import { assert, eventually, suite } from '../../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../../harness.ts'
 
 const t = suite('view of a compute node')
 
@@ -46,8 +45,8 @@ t('the directory under any path, and nothing made on the way', (ctx) => {
 t('signals for the group reach the command alone, and its end is its own', async (ctx) => {
   need(ctx)
   const work = ctx.tmp()
-  const script = "trap 'echo usr1 >got' USR1; trap 'exit 5' TERM; echo >ready; " +
-    'while :; do sleep 0.1; done'
+  const script =
+    "trap 'echo usr1 >got' USR1; trap 'exit 5' TERM; echo >ready; " + 'while :; do sleep 0.1; done'
   const [program, ...words] = [...viewArguments('/not/here'), 'bash', '-c', script]
   const child = spawn(program, words, { cwd: work, detached: true, stdio: 'ignore' })
   const ended = new Promise<number | null>((resolve) => child.once('exit', resolve))

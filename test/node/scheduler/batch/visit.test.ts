@@ -4,23 +4,31 @@
 
 import { spawn, spawnSync } from 'node:child_process'
 import {
-  chmodSync, chownSync, existsSync, mkdirSync, readFileSync, readdirSync, writeFileSync,
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
 import { batchScript } from '../../../../node/scheduler/batch/job-script.ts'
 import { visitArguments } from '../../../../node/scheduler/batch/visit.ts'
 import type { LocalAccount, Submission } from '../../../../node/scheduler/driver.ts'
-import type { Piped } from '../../../../node/scheduler/processes/exec.ts'
-import { run, spawnPiped } from '../../../../node/scheduler/processes/exec.ts'
+import { run, spawnPiped, type Piped } from '../../../../node/scheduler/processes/exec.ts'
 import { accountArguments } from '../../../../node/scheduler/processes/switch-account.ts'
-import type { Context } from '../../../harness.ts'
-import { assert, eventually, exitOf, suite } from '../../../harness.ts'
+import { assert, eventually, exitOf, suite, type Context } from '../../../harness.ts'
 
 const t = suite('a visit to a task of a job script')
 const tag = 'feedfacefeedface'
 const env = { PATH: process.env['PATH'] ?? '' }
 const nobody: LocalAccount = {
-  name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/',
+  name: 'nobody',
+  uid: 65_534,
+  gid: 65_534,
+  groups: [65_534],
+  home: '/',
 }
 
 interface Task {
@@ -40,7 +48,10 @@ async function running(ctx: Context, account?: LocalAccount, first = 'true'): Pr
   }
   const command = ['sh', '-c', `${first}; echo >ready; until [ -e go ]; do sleep 0.1; done`]
   const submission: Submission = {
-    tag, jobName: 'visited', command, environment: { OF_THE_JOB: 'two\n"lines"' },
+    tag,
+    jobName: 'visited',
+    command,
+    environment: { OF_THE_JOB: 'two\n"lines"' },
     tasks: [{ taskIndex: 4, directory }],
     resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
   }
@@ -67,7 +78,10 @@ function visitsIn({ directory }: Task): string[] {
 function visit(task: Task, command: readonly string[]): { piped: Piped; code: Promise<number> } {
   const { promise, resolve } = Promise.withResolvers<number>()
   const piped = spawnPiped([...visitArguments(task.base, undefined), ...command], {
-    env, cwd: '/', onOutput: () => {}, onExit: resolve,
+    env,
+    cwd: '/',
+    onOutput: () => {},
+    onExit: resolve,
   })
   return { piped, code: promise }
 }
@@ -88,13 +102,21 @@ t('every byte and every word arrives, and so does the exit code', async (ctx) =>
 
 t('who rings on the same machine need not wait until the script looks', async (ctx) => {
   const directory = ctx.tmp()
-  const text = batchScript({
-    tag, jobName: 'visited', command: ['sleep', '7306'], environment: {},
-    tasks: [{ taskIndex: 4, directory }],
-    resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
-  }, { identity: ['position=0', 'job=1'], signals: 'looked', reaches: 'all' }, {
-    graceSeconds: 1, hintPath: '/dev/null',
-  }).replace('pause=1 ', 'pause=7307 ')
+  const text = batchScript(
+    {
+      tag,
+      jobName: 'visited',
+      command: ['sleep', '7306'],
+      environment: {},
+      tasks: [{ taskIndex: 4, directory }],
+      resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+    },
+    { identity: ['position=0', 'job=1'], signals: 'looked', reaches: 'all' },
+    {
+      graceSeconds: 1,
+      hintPath: '/dev/null',
+    },
+  ).replace('pause=1 ', 'pause=7307 ')
   assert.match(text, /pause=7307 /)
   const job = spawn('sh', ['-c', text], { stdio: 'ignore', env, detached: true })
   const ended = new Promise((resolve) => job.on('exit', resolve))
@@ -112,13 +134,25 @@ t('a job that goes on with another task lets in there', async (ctx) => {
   const [first = '', second = ''] = ['4', '5'].map((name) => join(root, name))
   for (const directory of [first, second]) mkdirSync(directory)
   const script = '[ "$GRIDNODE_TASK_ID" = 4 ] || until [ -e go ]; do sleep 0.1; done'
-  const text = batchScript({
-    tag, jobName: 'visited', command: ['sh', '-c', script], environment: {},
-    tasks: [{ taskIndex: 4, directory: first }, { taskIndex: 5, directory: second }],
-    resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
-  }, { identity: ['position=0', 'job=1'], signals: 'looked', reaches: 'all' }, {
-    graceSeconds: 1, hintPath: '/dev/null', worklifeSeconds: 200,
-  })
+  const text = batchScript(
+    {
+      tag,
+      jobName: 'visited',
+      command: ['sh', '-c', script],
+      environment: {},
+      tasks: [
+        { taskIndex: 4, directory: first },
+        { taskIndex: 5, directory: second },
+      ],
+      resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+    },
+    { identity: ['position=0', 'job=1'], signals: 'looked', reaches: 'all' },
+    {
+      graceSeconds: 1,
+      hintPath: '/dev/null',
+      worklifeSeconds: 200,
+    },
+  )
   const job = spawn('sh', ['-c', text], { stdio: 'ignore', env, detached: true })
   const ended = new Promise((resolve) => job.on('exit', resolve))
   const base = join(second, '.gridnode', tag)
@@ -170,8 +204,9 @@ t('what a task puts in the way leads to nothing of the node', async (ctx) => {
   const task = await running(ctx, nobody, hostile)
   const argv = [...visitArguments(task.base, nobody), 'echo', 'inside']
   const stop = new AbortController()
-  const ended = run(argv, { env, cwd: '/', timeoutMs: 300_000, signal: stop.signal })
-    .catch((error: Error) => ({ stdout: error.message, stderr: '' }))
+  const ended = run(argv, { env, cwd: '/', timeoutMs: 300_000, signal: stop.signal }).catch(
+    (error: Error) => ({ stdout: error.message, stderr: '' }),
+  )
   await eventually(() => existsSync(join(task.directory, 'laid')))
   // It never hears that the visit is over.
   const timer = setTimeout(() => stop.abort(), 1_000)

@@ -1,17 +1,27 @@
 // Tests which tasks may start: by hand for each rule, then on random queues, where the first
 // waiting task must never be delayed.
 
-import { startable } from '../../../../node/scheduler/embedded/backfill.ts'
-import type { QueueEntry, RunningTask } from '../../../../node/scheduler/embedded/backfill.ts'
+import {
+  startable,
+  type QueueEntry,
+  type RunningTask,
+} from '../../../../node/scheduler/embedded/backfill.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
 const t = suite('backfill')
 
-const entry = (cores: number, walltimeMs: number, count = 1): QueueEntry =>
-  ({ cores, memoryBytes: cores, walltimeMs, count })
-const busy = (cores: number, endsEpochMs: number): RunningTask =>
-  ({ cores, memoryBytes: cores, endsEpochMs })
+const entry = (cores: number, walltimeMs: number, count = 1): QueueEntry => ({
+  cores,
+  memoryBytes: cores,
+  walltimeMs,
+  count,
+})
+const busy = (cores: number, endsEpochMs: number): RunningTask => ({
+  cores,
+  memoryBytes: cores,
+  endsEpochMs,
+})
 
 function starts(
   total: number,
@@ -63,28 +73,34 @@ t('never puts off the first one that waits, and never takes more than there is',
   const cores = fc.integer({ min: 1, max: total })
   const time = fc.integer({ min: 1, max: 100 })
   const entries = fc.array(fc.tuple(cores, time, fc.integer({ min: 1, max: 3 })), {
-    minLength: 1, maxLength: 6,
+    minLength: 1,
+    maxLength: 6,
   })
   const holdings = fc.array(fc.tuple(cores, time), { maxLength: 6 })
-  always(fc.property(holdings, entries, (held, asked) => {
-    const running: RunningTask[] = []
-    let used = 0
-    for (const [count, ends] of held) {
-      if (used + count > total) continue
-      used += count
-      running.push(busy(count, ends))
-    }
-    const queue = asked.map(([count, walltimeMs, tasks]) => entry(count, walltimeMs, tasks))
-    const counts = starts(total, running, queue)
-    const begun = (from: number, to: number): RunningTask[] =>
-      queue.slice(from, to).flatMap((one, i) =>
-        Array.from({ length: counts[from + i] ?? 0 }, () => busy(one.cores, one.walltimeMs)))
-    const all = [...running, ...begun(0, queue.length)]
-    assert.ok(all.reduce((sum, task) => sum + task.cores, 0) <= total, 'within what there is')
-    const waits = queue.findIndex((one, i) => (counts[i] ?? 0) < one.count)
-    const first = queue[waits]
-    if (!first) return
-    const before = promised(total, [...running, ...begun(0, waits + 1)], first)
-    assert.ok(promised(total, all, first) <= before, 'the first that waits starts no later')
-  }))
+  always(
+    fc.property(holdings, entries, (held, asked) => {
+      const running: RunningTask[] = []
+      let used = 0
+      for (const [count, ends] of held) {
+        if (used + count > total) continue
+        used += count
+        running.push(busy(count, ends))
+      }
+      const queue = asked.map(([count, walltimeMs, tasks]) => entry(count, walltimeMs, tasks))
+      const counts = starts(total, running, queue)
+      const begun = (from: number, to: number): RunningTask[] =>
+        queue
+          .slice(from, to)
+          .flatMap((one, i) =>
+            Array.from({ length: counts[from + i] ?? 0 }, () => busy(one.cores, one.walltimeMs)),
+          )
+      const all = [...running, ...begun(0, queue.length)]
+      assert.ok(all.reduce((sum, task) => sum + task.cores, 0) <= total, 'within what there is')
+      const waits = queue.findIndex((one, i) => (counts[i] ?? 0) < one.count)
+      const first = queue[waits]
+      if (!first) return
+      const before = promised(total, [...running, ...begun(0, waits + 1)], first)
+      assert.ok(promised(total, all, first) <= before, 'the first that waits starts no later')
+    }),
+  )
 })

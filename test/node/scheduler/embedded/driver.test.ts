@@ -4,39 +4,50 @@
 import { spawn } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { inspect } from '../../../../node/scheduler/embedded/inspect.ts'
-import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
-import type { EmbeddedConfig } from '../../../../node/scheduler/embedded/config.ts'
 import type { EndedTask, Submission } from '../../../../node/scheduler/driver.ts'
+import type { EmbeddedConfig } from '../../../../node/scheduler/embedded/config.ts'
+import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
+import { inspect } from '../../../../node/scheduler/embedded/inspect.ts'
 import {
-  bootId, readDescendants, readProcess,
+  bootId,
+  readDescendants,
+  readProcess,
 } from '../../../../node/scheduler/processes/process-table.ts'
 import { assert, eventually, exitOf, suite, type Context } from '../../../harness.ts'
 import { driverSuite } from '../../../suites/driver.ts'
 
-driverSuite('driver: embedded', async (ctx) => {
-  const root = ctx.tmp()
-  let made = 0
-  let queries = 0
-  return {
-    coresTotal: 4, coresTooMany: 5,
-    async open() {
-      const driver = new EmbeddedDriver({
-        stateDirectory: join(root, 'state'), cores: 4, memoryBytes: 2 ** 30,
-        walltimeSecondsMax: 86_400, speedPermille: 1_000, graceSeconds: 300,
-      })
-      await driver.start()
-      return driver
-    },
-    taskDirectory() {
-      const directory = join(root, `task ${made++}`)
-      mkdirSync(directory)
-      return directory
-    },
-    output: readOutput,
-    queriesAsked: () => queries++,
-  }
-}, { outages: false })
+driverSuite(
+  'driver: embedded',
+  async (ctx) => {
+    const root = ctx.tmp()
+    let made = 0
+    let queries = 0
+    return {
+      coresTotal: 4,
+      coresTooMany: 5,
+      async open() {
+        const driver = new EmbeddedDriver({
+          stateDirectory: join(root, 'state'),
+          cores: 4,
+          memoryBytes: 2 ** 30,
+          walltimeSecondsMax: 86_400,
+          speedPermille: 1_000,
+          graceSeconds: 300,
+        })
+        await driver.start()
+        return driver
+      },
+      taskDirectory() {
+        const directory = join(root, `task ${made++}`)
+        mkdirSync(directory)
+        return directory
+      },
+      output: readOutput,
+      queriesAsked: () => queries++,
+    }
+  },
+  { outages: false },
+)
 
 function readOutput(submission: Submission, taskIndex: number): { stdout: string; stderr: string } {
   const task = submission.tasks.find((one) => one.taskIndex === taskIndex)
@@ -60,19 +71,32 @@ interface Bench {
   readonly config: EmbeddedConfig
   readonly records: string
   open(): Promise<EmbeddedDriver>
-  submission(script: string, options?: {
-    readonly tasks?: number; readonly walltimeSeconds?: number; readonly memoryBytes?: number
-  }): Submission
+  submission(
+    script: string,
+    options?: {
+      readonly tasks?: number
+      readonly walltimeSeconds?: number
+      readonly memoryBytes?: number
+    },
+  ): Submission
 }
 
 function bench(ctx: Context, changes: Partial<EmbeddedConfig> = {}): Bench {
   const root = ctx.tmp()
   const config: EmbeddedConfig = {
-    stateDirectory: join(root, 'state'), cores: 4, memoryBytes: 2 ** 32,
-    walltimeSecondsMax: 86_400, speedPermille: 1_000, graceSeconds: 1, sampleMs: 20, ...changes,
+    stateDirectory: join(root, 'state'),
+    cores: 4,
+    memoryBytes: 2 ** 32,
+    walltimeSecondsMax: 86_400,
+    speedPermille: 1_000,
+    graceSeconds: 1,
+    sampleMs: 20,
+    ...changes,
   }
   return {
-    root, config, records: join(root, 'state/records'),
+    root,
+    config,
+    records: join(root, 'state/records'),
     async open() {
       const driver = new EmbeddedDriver(config)
       await driver.start()
@@ -84,9 +108,14 @@ function bench(ctx: Context, changes: Partial<EmbeddedConfig> = {}): Bench {
     },
     submission(script, { tasks = 1, walltimeSeconds = 600, memoryBytes = 2 ** 26 } = {}) {
       return {
-        tag, jobName: 'test', command: ['sh', '-c', script], environment: {},
-        tasks: Array.from({ length: tasks }, (_, taskIndex) =>
-          ({ taskIndex, directory: join(root, `t${taskIndex}`) })),
+        tag,
+        jobName: 'test',
+        command: ['sh', '-c', script],
+        environment: {},
+        tasks: Array.from({ length: tasks }, (_, taskIndex) => ({
+          taskIndex,
+          directory: join(root, `t${taskIndex}`),
+        })),
         resources: { coresPerTask: 1, memoryBytesPerTask: memoryBytes, walltimeSeconds },
       }
     },
@@ -110,10 +139,15 @@ t('goes on with its tasks when the node is killed', async (ctx) => {
   const script = 'echo run >>runs; while [ ! -e ../go ]; do sleep 0.05; done; exit 6'
   writeFileSync(join(root, 'config.json'), JSON.stringify(config))
   writeFileSync(join(root, 'submission.json'), JSON.stringify(submission(script, { tasks: 2 })))
-  const owner = spawn(process.execPath, [
-    join(import.meta.dirname, 'embedded-owner.ts'),
-    join(root, 'config.json'), join(root, 'submission.json'),
-  ], { env: { PATH: process.env['PATH'] ?? '' }, cwd: '/', detached: true, stdio: 'ignore' })
+  const owner = spawn(
+    process.execPath,
+    [
+      join(import.meta.dirname, 'embedded-owner.ts'),
+      join(root, 'config.json'),
+      join(root, 'submission.json'),
+    ],
+    { env: { PATH: process.env['PATH'] ?? '' }, cwd: '/', detached: true, stdio: 'ignore' },
+  )
   const pid = owner.pid ?? 0
   assert.ok(pid > 0)
   await eventually(() => existsSync(join(root, 't0/runs')), { unless: exitOf(owner) })
@@ -125,7 +159,10 @@ t('goes on with its tasks when the node is killed', async (ctx) => {
   assert.equal(kinds, ['running', 'queued'])
   assert.equal((await driver.capacity(never)).coresFree, 0)
   writeFileSync(join(root, 'go'), '')
-  assert.equal((await ended(driver, 2)).map(({ exitCode }) => exitCode), [6, 6])
+  assert.equal(
+    (await ended(driver, 2)).map(({ exitCode }) => exitCode),
+    [6, 6],
+  )
   assert.equal(readFileSync(join(root, 't0/runs'), 'utf8'), 'run\n')
   assert.equal(readFileSync(join(root, 't1/runs'), 'utf8'), 'run\n')
 })
@@ -165,16 +202,25 @@ t('cancels a task that an earlier node started', async (ctx) => {
 t('runs a tranche by one supervisor a slot, and counts for each task its own', async (ctx) => {
   const { open, submission, records } = bench(ctx, { cores: 1 })
   const driver = await open()
-  const script = '[ $GRIDNODE_TASK_ID != 0 ] || for i in $(seq 500000); do :; done; ' +
+  const script =
+    '[ $GRIDNODE_TASK_ID != 0 ] || for i in $(seq 500000); do :; done; ' +
     'pwd >&2; exit $GRIDNODE_TASK_ID'
   const given = submission(script, { tasks: 4 })
   await driver.submit(given, never)
   const over = await ended(driver, 4)
-  assert.equal(over.map(({ exitCode }) => exitCode), [0, 1, 2, 3])
+  assert.equal(
+    over.map(({ exitCode }) => exitCode),
+    [0, 1, 2, 3],
+  )
   const [first = 0, ...others] = over.map(({ cpuMs }) => cpuMs ?? -1)
-  assert.ok(others.every((cpuMs) => cpuMs >= 0 && cpuMs < first), `${first} ${others.join()}`)
-  const supervisors = given.tasks.map(({ taskIndex }) =>
-    readFileSync(join(records, `${tag}.${taskIndex}.start`), 'utf8').split(' ')[1])
+  assert.ok(
+    others.every((cpuMs) => cpuMs >= 0 && cpuMs < first),
+    `${first} ${others.join()}`,
+  )
+  const supervisors = given.tasks.map(
+    ({ taskIndex }) =>
+      readFileSync(join(records, `${tag}.${taskIndex}.start`), 'utf8').split(' ')[1],
+  )
   assert.equal(new Set(supervisors).size, 1)
   for (const { taskIndex, directory } of given.tasks) {
     assert.equal(readOutput(given, taskIndex), { stdout: '', stderr: `${directory}\n` })
@@ -184,51 +230,79 @@ t('runs a tranche by one supervisor a slot, and counts for each task its own', a
 t('a supervisor goes on with the next tranche where that is of the same kind', async (ctx) => {
   const { root, open, submission, records } = bench(ctx, { cores: 1 })
   const driver = await open()
-  const alike = submission('while [ ! -e ../go ]; do sleep 0.05; done; ' +
-    'echo $GRIDNODE_TRANCHE $GRIDNODE_TASK_ID $PWD')
+  const alike = submission(
+    'while [ ! -e ../go ]; do sleep 0.05; done; ' + 'echo $GRIDNODE_TRANCHE $GRIDNODE_TASK_ID $PWD',
+  )
   const other = submission('true')
   const given = [alike, alike, other].map((one, i) => ({
-    ...one, tag: `feedfacefeedfac${i}`, tasks: [{ taskIndex: i, directory: join(root, `t${i}`) }],
+    ...one,
+    tag: `feedfacefeedfac${i}`,
+    tasks: [{ taskIndex: i, directory: join(root, `t${i}`) }],
   }))
-  for (const { tasks: [task] } of given) mkdirSync(task!.directory)
+  for (const {
+    tasks: [task],
+  } of given)
+    mkdirSync(task!.directory)
   for (const one of given) assert.accepted(await driver.submit(one, never))
   writeFileSync(join(root, 'go'), '')
   await ended(driver, 3)
-  assert.equal(given.map((one, i) => readOutput(one, i).stdout), [
-    `feedfacefeedfac0 0 ${join(root, 't0')}\n`, `feedfacefeedfac1 1 ${join(root, 't1')}\n`, '',
-  ])
-  const [first, second] = given.map((one, i) =>
-    readFileSync(join(records, `${one.tag}.${i}.start`), 'utf8').split(' ')[1])
+  assert.equal(
+    given.map((one, i) => readOutput(one, i).stdout),
+    [`feedfacefeedfac0 0 ${join(root, 't0')}\n`, `feedfacefeedfac1 1 ${join(root, 't1')}\n`, ''],
+  )
+  const [first, second] = given.map(
+    (one, i) => readFileSync(join(records, `${one.tag}.${i}.start`), 'utf8').split(' ')[1],
+  )
   assert.equal(first, second)
 })
 
-t('a claim that is just being written is nobody\'s loss', async (ctx) => {
+t("a claim that is just being written is nobody's loss", async (ctx) => {
   const { open, submission, records } = bench(ctx)
   await (await open()).stop()
-  writeFileSync(join(records, '..', 'tranches', `${tag}.json`), JSON.stringify({
-    sequence: 1, submission: submission('true'), note: { forgotten: false },
-  }))
+  writeFileSync(
+    join(records, '..', 'tranches', `${tag}.json`),
+    JSON.stringify({
+      sequence: 1,
+      submission: submission('true'),
+      note: { forgotten: false },
+    }),
+  )
   const path = join(records, `${tag}.0.start`)
   const claimer = spawn('sh', ['-c', 'exec >"$1"; exec sleep 600', 'sh', path])
   ctx.after(() => claimer.kill('SIGKILL'))
   await eventually(() => existsSync(path))
   const driver = await open()
-  assert.equal((await driver.query(never)).map(({ status }) => status.kind), ['running'])
+  assert.equal(
+    (await driver.query(never)).map(({ status }) => status.kind),
+    ['running'],
+  )
   claimer.kill('SIGKILL')
-  assert.equal((await ended(driver)).map(({ how }) => how), ['lost'])
+  assert.equal(
+    (await ended(driver)).map(({ how }) => how),
+    ['lost'],
+  )
 })
 
-t('variables are the command\'s, also those that a shell keeps to itself', async (ctx) => {
+t("variables are the command's, also those that a shell keeps to itself", async (ctx) => {
   const { open, submission } = bench(ctx, { cores: 1 })
   const driver = await open()
   const environment = {
-    task: 'mine', directory: '/mine', code: 'a\nb', newline: `it's`, UID: '7',
+    task: 'mine',
+    directory: '/mine',
+    code: 'a\nb',
+    newline: `it's`,
+    UID: '7',
     words: '$(exit)',
   }
-  const shown = Object.keys(environment).map((name) => `"$(printenv ${name})"`).join(' ')
+  const shown = Object.keys(environment)
+    .map((name) => `"$(printenv ${name})"`)
+    .join(' ')
   const first = { ...submission(`printf '%s;' ${shown}`), environment }
   await driver.submit(first, never)
-  assert.equal((await ended(driver)).map(({ exitCode }) => exitCode), [0])
+  assert.equal(
+    (await ended(driver)).map(({ exitCode }) => exitCode),
+    [0],
+  )
   assert.equal(readOutput(first, 0).stdout, `${Object.values(environment).join(';')};`)
 })
 
@@ -237,7 +311,9 @@ t('runs a program whose name looks like a variable', async (ctx) => {
   const driver = await open()
   writeFileSync(join(root, 'rate=0.1'), '#!/bin/sh\necho "$1 $UID"\n', { mode: 0o755 })
   const first = {
-    ...submission(''), command: [join(root, 'rate=0.1'), 'here'], environment: { UID: '7' },
+    ...submission(''),
+    command: [join(root, 'rate=0.1'), 'here'],
+    environment: { UID: '7' },
   }
   await driver.submit(first, never)
   await ended(driver)
@@ -272,16 +348,19 @@ t('holds tasks that a supervisor could have gone on with', async (ctx) => {
   const later = { ...submission('true'), tag: 'feedfacefeedfac0' }
   await driver.submit(later, never)
   await ended(driver, 3)
-  const held = (await driver.query(never)).map(({ status }) =>
-    status.kind === 'queued' && status.held === true)
+  const held = (await driver.query(never)).map(
+    ({ status }) => status.kind === 'queued' && status.held === true,
+  )
   assert.equal(held, [false, true, true, false, false])
 })
 
 t('guests wait behind the jobs of the site itself', async (ctx) => {
   const { root, open, submission } = bench(ctx, { cores: 1 })
   const driver = await open()
-  const scripts = [`while [ ! -e ${root}/go ]; do sleep 0.05; done`,
-    ...['guest', 'Guest', 'own', 'Own'].map((who) => `echo ${who} >>${root}/order`)]
+  const scripts = [
+    `while [ ! -e ${root}/go ]; do sleep 0.05; done`,
+    ...['guest', 'Guest', 'own', 'Own'].map((who) => `echo ${who} >>${root}/order`),
+  ]
   for (const [at, script] of scripts.entries()) {
     const guest = /guest/i.test(script) && { guest: true as const }
     await driver.submit({ ...submission(script), tag: `feedfacefeedfac${at}`, ...guest }, never)
@@ -328,18 +407,22 @@ t('ends what a task leaves in the background', async (ctx) => {
 t('ends it before its supervisor goes on with the next task', async (ctx) => {
   const { root, open, submission } = bench(ctx, { cores: 1 })
   const driver = await open()
-  const script = 'if [ $GRIDNODE_TASK_ID = 0 ]; then sleep 600 & echo $! >../left; exit; fi; ' +
+  const script =
+    'if [ $GRIDNODE_TASK_ID = 0 ]; then sleep 600 & echo $! >../left; exit; fi; ' +
     'grep -qs "State:.[RSD]" /proc/$(cat ../left)/status && exit 3; exit 4'
   await driver.submit(submission(script, { tasks: 2 }), never)
-  assert.equal((await ended(driver, 2)).map(({ exitCode }) => exitCode), [0, 4])
+  assert.equal(
+    (await ended(driver, 2)).map(({ exitCode }) => exitCode),
+    [0, 4],
+  )
   assert.ok(existsSync(join(root, 'left')))
 })
 
 t('lets a cancelled task save what it has, and kills one that does not end', async (ctx) => {
   const { root, open, submission } = bench(ctx, { graceSeconds: 300 })
   const driver = await open()
-  const script = 'trap "sleep 1; echo >saved; exit 7" TERM; echo >ready; ' +
-    'while :; do sleep 0.1; done'
+  const script =
+    'trap "sleep 1; echo >saved; exit 7" TERM; echo >ready; ' + 'while :; do sleep 0.1; done'
   await driver.submit({ ...submission(''), command: ['bash', '-c', script] }, never)
   await eventually(() => existsSync(join(root, 't0/ready')))
   await driver.cancel(tag, 'all', never)
@@ -354,15 +437,24 @@ t('a task that kills its whole process group has ended by a signal', async (ctx)
   const script = 'case $GRIDNODE_TASK_ID in 0) kill -9 0 ;; 1) kill 0 ;; esac; exit 0'
   await driver.submit(submission(script, { tasks: 3 }), never)
   const over = await ended(driver, 3)
-  assert.equal(over.map(({ how }) => how), ['exited', 'exited', 'exited'])
-  assert.equal(over.map(({ exitCode }) => exitCode), [137, 143, 0])
+  assert.equal(
+    over.map(({ how }) => how),
+    ['exited', 'exited', 'exited'],
+  )
+  assert.equal(
+    over.map(({ exitCode }) => exitCode),
+    [137, 143, 0],
+  )
 })
 
 t('takes no command for one of the shell that supervises it', async (ctx) => {
   const { open, submission } = bench(ctx)
   const driver = await open()
   await driver.submit({ ...submission(''), command: ['exit', '3'] }, never)
-  assert.equal((await ended(driver)).map(({ exitCode }) => exitCode), [127])
+  assert.equal(
+    (await ended(driver)).map(({ exitCode }) => exitCode),
+    [127],
+  )
 })
 
 t('holds tasks to their limits when the process that started them is gone', async (ctx) => {
@@ -380,7 +472,10 @@ t('holds tasks to their limits when the process that started them is gone', asyn
   assert.ok(starter !== undefined && starter > 1)
   process.kill(starter, 'SIGKILL')
   await driver.cancel(tag, 'all', never)
-  assert.equal((await ended(driver, 2)).map(({ how }) => how), ['cancelled', 'walltime'])
+  assert.equal(
+    (await ended(driver, 2)).map(({ how }) => how),
+    ['cancelled', 'walltime'],
+  )
 })
 
 t('reports a task as lost when its supervisor was killed, and first ends the task', async (ctx) => {
@@ -411,12 +506,21 @@ t('takes no other process for a supervisor', async (ctx) => {
     const { open, submission, records } = bench(ctx, { cores: 1 })
     const first = await open()
     await first.stop()
-    writeFileSync(join(records, '..', 'tranches', `${tag}.json`), JSON.stringify({
-      sequence: 1, submission: submission('echo again >>runs'), note: { forgotten: false },
-    }))
+    writeFileSync(
+      join(records, '..', 'tranches', `${tag}.json`),
+      JSON.stringify({
+        sequence: 1,
+        submission: submission('echo again >>runs'),
+        note: { forgotten: false },
+      }),
+    )
     writeFileSync(join(records, `${tag}.0.start`), record)
     const driver = await open()
-    assert.equal((await ended(driver)).map(({ how }) => how), ['lost'], what)
+    assert.equal(
+      (await ended(driver)).map(({ how }) => how),
+      ['lost'],
+      what,
+    )
     await driver.stop()
   }
 })
@@ -459,7 +563,9 @@ t('bounds the output that it keeps', async (ctx) => {
 
 t('gives a task none of the secrets of the node', async (ctx) => {
   process.env['GRIDNODE_TEST_SECRET'] = 'secret'
-  ctx.after(() => { delete process.env['GRIDNODE_TEST_SECRET'] })
+  ctx.after(() => {
+    delete process.env['GRIDNODE_TEST_SECRET']
+  })
   const { root, open, submission } = bench(ctx)
   const driver = await open()
   await driver.submit(submission('env'), never)
@@ -488,7 +594,10 @@ t('runs hundreds of tasks and leaves nothing behind once they are forgotten', as
   const driver = await open()
   await driver.submit(submission('exit $((GRIDNODE_TASK_ID % 7))', { tasks: 300 }), never)
   const over = await ended(driver, 300)
-  assert.equal(over.map(({ exitCode }) => exitCode), over.map((_, i) => i % 7))
+  assert.equal(
+    over.map(({ exitCode }) => exitCode),
+    over.map((_, i) => i % 7),
+  )
   await driver.forget(tag)
   assert.equal(readdirSync(join(root, 'state/records')), [])
   assert.equal(readdirSync(join(root, 'state/tranches')), [])

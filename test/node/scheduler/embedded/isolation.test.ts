@@ -6,24 +6,34 @@
 
 import { spawn, spawnSync } from 'node:child_process'
 import {
-  chmodSync, chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync,
+  chmodSync,
+  chownSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import type { EndedTask, LocalAccount, Submission } from '../../../../node/scheduler/driver.ts'
 import type { EmbeddedConfig } from '../../../../node/scheduler/embedded/config.ts'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
 import { lowered } from '../../../../node/scheduler/embedded/isolation.ts'
-import type { EndedTask, LocalAccount, Submission } from '../../../../node/scheduler/driver.ts'
 import { temporaryName } from '../../../../node/scheduler/processes/sandbox.ts'
 import { parseEnd } from '../../../../node/scheduler/processes/task-records.ts'
-import type { Context } from '../../../harness.ts'
-import { assert, eventually, exitOf, suite } from '../../../harness.ts'
+import { assert, eventually, exitOf, suite, type Context } from '../../../harness.ts'
 import { withReadableCheckout } from '../../../readable-tree.ts'
 
 const never = new AbortController().signal
 /** The kernel counts all processes of an account, so no other test may have this one. */
 const uid = 70_000_000 + process.pid
 const nobody: LocalAccount = {
-  name: 'nobody', uid, gid: 65_534, groups: [65_534], home: '/nonexistent',
+  name: 'nobody',
+  uid,
+  gid: 65_534,
+  groups: [65_534],
+  home: '/nonexistent',
 }
 const processesMax = 100
 const bombsMost = 1_023
@@ -42,8 +52,8 @@ bomb 1; wait; ulimit -n; echo over`
 const t = suite('embedded, kept')
 
 function needs(ctx: Context): string {
-  const works = process.getuid?.() === 0
-    && spawnSync('bwrap', ['--ro-bind', '/', '/', 'true']).status === 0
+  const works =
+    process.getuid?.() === 0 && spawnSync('bwrap', ['--ro-bind', '/', '/', 'true']).status === 0
   if (!works && process.env['CI'] === undefined) ctx.skip('needs root and bubblewrap')
   assert.ok(works, 'root and bubblewrap')
   const root = ctx.tmp()
@@ -54,8 +64,13 @@ function needs(ctx: Context): string {
 function configOf(root: string, sandboxed: boolean): EmbeddedConfig {
   const stateDirectory = join(root, 'state')
   return {
-    stateDirectory, cores: 4, memoryBytes: 2 ** 30, walltimeSecondsMax: 600, speedPermille: 1_000,
-    graceSeconds: 1, sampleMs: 100,
+    stateDirectory,
+    cores: 4,
+    memoryBytes: 2 ** 30,
+    walltimeSecondsMax: 600,
+    speedPermille: 1_000,
+    graceSeconds: 1,
+    sampleMs: 100,
     limits: { processesMax, openFilesMax: 500, fileBytesMax: 2 ** 20 },
     ...(sandboxed && {
       sandbox: { kind: 'bubblewrap', hide: [stateDirectory], show: [], network: true },
@@ -70,8 +85,12 @@ function taskOf(root: string, tag: string, script: string, account?: LocalAccoun
     chownSync(join(directory, path), account!.uid, account!.gid)
   }
   return {
-    tag, jobName: 'x', tasks: [{ taskIndex: 0, directory }], command: ['sh', '-c', script],
-    environment: {}, ...(account && { account }),
+    tag,
+    jobName: 'x',
+    tasks: [{ taskIndex: 0, directory }],
+    command: ['sh', '-c', script],
+    environment: {},
+    ...(account && { account }),
     resources: { coresPerTask: 1, memoryBytesPerTask: 2 ** 29, walltimeSeconds: 600 },
   }
 }
@@ -113,7 +132,10 @@ t('under another account it grows to its limit, and others run on', async (ctx) 
 
 /** A node of a plain account, whose directory is `root`, runs the task to its end. */
 async function runByNobody(
-  ctx: Context, root: string, config: EmbeddedConfig, task: Submission,
+  ctx: Context,
+  root: string,
+  config: EmbeddedConfig,
+  task: Submission,
 ): Promise<void> {
   const { account, ...own } = task
   assert.equal(account, nobody)
@@ -123,10 +145,20 @@ async function runByNobody(
     return path
   })
   const [command = '', ...args] = withReadableCheckout(ctx)
-  const node = spawn(command, [
-    ...args, 'setpriv', `--reuid=${uid}`, '--regid=65534', '--clear-groups', process.execPath,
-    join(import.meta.dirname, 'embedded-owner.ts'), ...files,
-  ], { stdio: ['ignore', 'ignore', 'inherit'] })
+  const node = spawn(
+    command,
+    [
+      ...args,
+      'setpriv',
+      `--reuid=${uid}`,
+      '--regid=65534',
+      '--clear-groups',
+      process.execPath,
+      join(import.meta.dirname, 'embedded-owner.ts'),
+      ...files,
+    ],
+    { stdio: ['ignore', 'ignore', 'inherit'] },
+  )
   ctx.after(() => node.kill('SIGKILL'))
   const end = join(root, 'state/records', `${task.tag}.0.end`)
   await eventually(() => parseEnd(readFileSync(end, 'utf8'), 0), { unless: exitOf(node) })

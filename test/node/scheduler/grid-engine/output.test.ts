@@ -4,8 +4,17 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
-  isUnreachable, parseAccounting, parseJobs, parseLimit, parseQueues, parseReasons, parseResident,
-  parseSize, parseSubmitted, phaseOf, refusalOf,
+  isUnreachable,
+  parseAccounting,
+  parseJobs,
+  parseLimit,
+  parseQueues,
+  parseReasons,
+  parseResident,
+  parseSize,
+  parseSubmitted,
+  phaseOf,
+  refusalOf,
 } from '../../../../node/scheduler/grid-engine/output.ts'
 import { assert, suite } from '../../../harness.ts'
 
@@ -17,12 +26,17 @@ const tagOf = (number: number): string => String(number).padStart(16, '0')
 t('reads jobs, array tasks and what is not ours', () => {
   const rows = parseJobs(fixture('qstat.xml'))
   assert.ok(rows)
-  const seen = (number: number): unknown[] => rows.filter((row) => row.tag === tagOf(number))
-    .map(({ jobId, phase, positions }) => [jobId, phase, positions])
+  const seen = (number: number): unknown[] =>
+    rows
+      .filter((row) => row.tag === tagOf(number))
+      .map(({ jobId, phase, positions }) => [jobId, phase, positions])
   assert.equal(seen(11), [['6', 'suspended', undefined]])
   assert.equal(seen(12), [
-    ['7', 'running', [0]], ['7', 'running', [1]], ['7', 'running', [2]],
-    ['7', 'queued', [3, 4, 5, 7, 8]], ['7', 'held', [6]],
+    ['7', 'running', [0]],
+    ['7', 'running', [1]],
+    ['7', 'running', [2]],
+    ['7', 'queued', [3, 4, 5, 7, 8]],
+    ['7', 'held', [6]],
   ])
   assert.equal(seen(13), [['8', 'held', undefined]])
   assert.equal(rows.length, 8)
@@ -38,20 +52,39 @@ t('concludes nothing from what is cut off or unknown', () => {
 })
 
 t('reads states', () => {
-  const states = { r: 'running', t: 'running', Rr: 'running', dr: 'running', qw: 'queued',
-    hqw: 'held', Eqw: 'stuck', dEqw: 'stuck', s: 'suspended', S: 'suspended', T: 'suspended',
-    Rq: 'queued', hRwq: 'held' }
+  const states = {
+    r: 'running',
+    t: 'running',
+    Rr: 'running',
+    dr: 'running',
+    qw: 'queued',
+    hqw: 'held',
+    Eqw: 'stuck',
+    dEqw: 'stuck',
+    s: 'suspended',
+    S: 'suspended',
+    T: 'suspended',
+    Rq: 'queued',
+    hRwq: 'held',
+  }
   for (const [state, phase] of Object.entries(states)) assert.equal(phaseOf(state), phase, state)
   assert.equal(phaseOf('x'), undefined)
 })
 
 t('reads how tasks ended from the accounting', () => {
   const rows = parseAccounting(fixture('qacct.txt'))
-  const seen = rows.map(({ tag, jobId, positions, phase, exitCode }) =>
-    [Number(tag), jobId, positions, phase, exitCode])
+  const seen = rows.map(({ tag, jobId, positions, phase, exitCode }) => [
+    Number(tag),
+    jobId,
+    positions,
+    phase,
+    exitCode,
+  ])
   assert.equal(seen, [
     [1, '1', undefined, 'exited', 3],
-    [2, '2', [0], 'exited', 1], [2, '2', [1], 'exited', 2], [2, '2', [2], 'exited', 3],
+    [2, '2', [0], 'exited', 1],
+    [2, '2', [1], 'exited', 2],
+    [2, '2', [2], 'exited', 3],
     [3, '3', undefined, 'cancelled', 137],
     // Put back by itself: no end, so it is left out. Then h_rt.
     [4, '4', undefined, 'walltime', 137],
@@ -59,12 +92,16 @@ t('reads how tasks ended from the accounting', () => {
   assert.match(rows.at(-1)?.reason ?? '', /enforced h_rt/)
   assert.ok(rows.every((row) => row.endEpochMs >= row.startEpochMs && row.startEpochMs > 1.7e12))
   const peaks = rows.map((row) => row.memoryBytesPeak ?? 0)
-  assert.ok(peaks.some((bytes) => bytes > 1_000_000), 'a shell takes more than a megabyte')
+  assert.ok(
+    peaks.some((bytes) => bytes > 1_000_000),
+    'a shell takes more than a megabyte',
+  )
   assert.equal(parseAccounting('error: no jobs running since startup'), [])
 })
 
 t('knows a job that took too much memory from one whose time was over', () => {
-  const ended = (second: string, maxvmem: string, category: string): unknown => parseAccounting(`
+  const ended = (second: string, maxvmem: string, category: string): unknown =>
+    parseAccounting(`
 jobname      gn-${tagOf(1)}
 jobnumber    1
 taskid       undefined
@@ -89,9 +126,10 @@ t('reads queues, hosts and what waits', () => {
   assert.ok(seen)
   assert.equal([seen.coresTotal, seen.coresFree, seen.nodesTotal], [4, 0, 1])
   assert.equal([seen.tasksRunning, seen.tasksQueued], [4, 9])
-  assert.equal(seen.queues.map(({ name, walltimeSecondsMax }) => [name, walltimeSecondsMax]), [
-    ['main', 86_400],
-  ])
+  assert.equal(
+    seen.queues.map(({ name, walltimeSecondsMax }) => [name, walltimeSecondsMax]),
+    [['main', 86_400]],
+  )
   assert.ok(seen.memoryBytesTotal > 2 ** 30 && seen.memoryBytesFree <= seen.memoryBytesTotal)
   assert.equal(parseQueues(fixture('qstat-queues.xml'), 'other')?.coresTotal, 0)
   const silent = fixture('qstat-queues.xml').replace('<arch>', '<state>au</state><arch>')
@@ -100,28 +138,44 @@ t('reads queues, hosts and what waits', () => {
 
 t('reads ids, limits and sizes', () => {
   assert.equal(['12\n', 'warning\n12.1-8:1\n', '', 'Your job 12'].map(parseSubmitted), [
-    '12', '12', undefined, undefined,
+    '12',
+    '12',
+    undefined,
+    undefined,
   ])
   assert.equal(['24:00:00', '3600', 'INFINITY', ':30:', 'x'].map(parseLimit), [
-    86_400, 3_600, 366 * 86_400, undefined, undefined,
+    86_400,
+    3_600,
+    366 * 86_400,
+    undefined,
+    undefined,
   ])
   assert.equal(['1.5G', '2K', '3k', '7', '4.762KB', '-'].map(parseSize), [
-    1.5 * 2 ** 30, 2_048, 3_000, 7, 4_876, undefined,
+    1.5 * 2 ** 30,
+    2_048,
+    3_000,
+    7,
+    4_876,
+    undefined,
   ])
   assert.equal(['4.762KB', '4876', '0'].map(parseResident), [4_993_024, 4_993_024, undefined])
 })
 
 t('several queues can be named, and one that is not there is told', () => {
   const element = (queue: string, host: string, slots: number): string =>
-    `<Queue-List><name>${queue}@${host}</name><slots_used>0</slots_used><slots_resv>0</slots_resv>`
-    + `<slots_total>${slots}</slots_total></Queue-List>`
-  const text = `<?xml version='1.0'?><job_info><queue_info>${element('a.q', 'n1', 4)}`
-    + `${element('b.q', 'n2', 8)}${element('c.q', 'n3', 16)}</queue_info></job_info>`
+    `<Queue-List><name>${queue}@${host}</name><slots_used>0</slots_used><slots_resv>0</slots_resv>` +
+    `<slots_total>${slots}</slots_total></Queue-List>`
+  const text =
+    `<?xml version='1.0'?><job_info><queue_info>${element('a.q', 'n1', 4)}` +
+    `${element('b.q', 'n2', 8)}${element('c.q', 'n3', 16)}</queue_info></job_info>`
   const seen = parseQueues(text, 'a.q,b.q')
-  assert.equal([seen?.coresTotal, seen?.queues.map(({ name }) => name), seen?.reasons],
-    [12, ['a.q', 'b.q'], undefined])
-  assert.equal(parseQueues(text, 'nosuch')?.reasons,
-    ['Grid Engine has no queue nosuch; it has a.q, b.q, c.q'])
+  assert.equal(
+    [seen?.coresTotal, seen?.queues.map(({ name }) => name), seen?.reasons],
+    [12, ['a.q', 'b.q'], undefined],
+  )
+  assert.equal(parseQueues(text, 'nosuch')?.reasons, [
+    'Grid Engine has no queue nosuch; it has a.q, b.q, c.q',
+  ])
 })
 
 t('reads the times of Cluster Scheduler 9', () => {
@@ -140,16 +194,22 @@ exit_status  0
 
 t('says why a job is stuck', () => {
   assert.equal(parseReasons(fixture('qstat-reasons.txt')).size, 0)
-  const text = 'job_number:                 11\nowner: root\n'
-    + "error reason          1:      11/20/2026 18:13:17 [0:2]: error: can't chdir to /nosuch\n"
+  const text =
+    'job_number:                 11\nowner: root\n' +
+    "error reason          1:      11/20/2026 18:13:17 [0:2]: error: can't chdir to /nosuch\n"
   assert.match(parseReasons(text).get('11') ?? '', /can't chdir to \/nosuch/)
 })
 
 t('tells a refusal from a master that does not answer', () => {
-  const said = new Map(fixture('errors.txt').split(/^# /m).slice(1).map((part) => {
-    const end = part.indexOf('\n')
-    return [part.slice(0, end).replace(/ \(\d+\)$/, ''), part.slice(end + 1)]
-  }))
+  const said = new Map(
+    fixture('errors.txt')
+      .split(/^# /m)
+      .slice(1)
+      .map((part) => {
+        const end = part.indexOf('\n')
+        return [part.slice(0, end).replace(/ \(\d+\)$/, ''), part.slice(end + 1)]
+      }),
+  )
   const reason = (name: string): string | undefined => refusalOf(said.get(name) ?? '')?.reason
   assert.equal(reason('unknown queue'), 'queueUnknown')
   assert.equal(reason('too many slots'), 'tooLarge')

@@ -9,45 +9,74 @@ import { assert, suite } from '../../../harness.ts'
 import { pointedAt } from '../../../real/pointed.ts'
 import { driverSuite } from '../../../suites/driver.ts'
 
-driverSuite('driver: htcondor', (ctx) => fakeRig(ctx, {
-  dialect: condor, schedulerDialect: htcondorDialect, query: 'condor_q',
-  machine: { nodes: [{ name: 'n1', cores: 4, memoryBytes: 4 * 2 ** 30 }] },
-}), { outages: true })
+driverSuite(
+  'driver: htcondor',
+  (ctx) =>
+    fakeRig(ctx, {
+      dialect: condor,
+      schedulerDialect: htcondorDialect,
+      query: 'condor_q',
+      machine: { nodes: [{ name: 'n1', cores: 4, memoryBytes: 4 * 2 ** 30 }] },
+    }),
+  { outages: true },
+)
 
 const t = suite('htcondor driver')
 
 t('licences are the limits of the negotiator, and one that it has not is told', async (ctx) => {
   const rig = await fakeRig(ctx, {
-    dialect: condor, query: 'condor_q',
+    dialect: condor,
+    query: 'condor_q',
     schedulerDialect: (config) =>
       htcondorDialect({ ...config, licences: ['matlab', 'nosuch', 'ansys'] }),
   })
   const driver = await rig.open()
   ctx.after(() => driver.stop())
   const { licences, reasons } = await driver.capacity(new AbortController().signal)
-  assert.equal(licences?.map(({ name, count }) => `${name}:${count}`),
-    ['matlab:10', 'nosuch:0', 'ansys:3'])
-  assert.equal(reasons,
-    ["HTCondor's negotiator has no NOSUCH_LIMIT: these licences count 0"])
+  assert.equal(
+    licences?.map(({ name, count }) => `${name}:${count}`),
+    ['matlab:10', 'nosuch:0', 'ansys:3'],
+  )
+  assert.equal(reasons, ["HTCondor's negotiator has no NOSUCH_LIMIT: these licences count 0"])
 })
 
 t('condor_q shows whose job it is', () => {
-  const text = submitFile({
-    tag: '00000000000000aa', jobName: 'a $(x) "b"', command: ['true'], environment: {}, tasks: [],
-    owner: { user: 'ada', home: 'a.example' },
-    resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 60 },
-  }, { path: '/j', text: '' }, {} as never)
+  const text = submitFile(
+    {
+      tag: '00000000000000aa',
+      jobName: 'a $(x) "b"',
+      command: ['true'],
+      environment: {},
+      tasks: [],
+      owner: { user: 'ada', home: 'a.example' },
+      resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 60 },
+    },
+    { path: '/j', text: '' },
+    {} as never,
+  )
   assert.match(text, /^description = gridnode 00000000000000aa ada@a\.example a __x_ _b_$/m)
 })
 
 t('a job of another account gets its variables, whether the node has its own or not', () => {
   const account = { name: 'ada', uid: 7, gid: 7, groups: [7], home: '/home/ada' }
-  const text = submitFile({
-    tag: '00000000000000aa', jobName: 'a', command: ['true'], environment: {}, tasks: [], account,
-    resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 60 },
-  }, { path: '/j', text: '' }, {} as never)
+  const text = submitFile(
+    {
+      tag: '00000000000000aa',
+      jobName: 'a',
+      command: ['true'],
+      environment: {},
+      tasks: [],
+      account,
+      resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 60 },
+    },
+    { path: '/j', text: '' },
+    {} as never,
+  )
   const names = /^getenv = (.*)$/m.exec(text)?.[1]?.split(',') ?? []
-  assert.equal(['HOME', 'USER', 'LOGNAME', 'SHELL'].filter((name) => !names.includes(name)), [])
+  assert.equal(
+    ['HOME', 'USER', 'LOGNAME', 'SHELL'].filter((name) => !names.includes(name)),
+    [],
+  )
   assert.equal(new Set(names).size, names.length)
 })
 

@@ -1,14 +1,17 @@
 // Tests the readers of HTCondor's output (test/fixtures/htcondor), and the arguments of its
 // commands.
 
+import type { Submission } from '../../../../node/scheduler/driver.ts'
 import { htcondorDialect, submitFile } from '../../../../node/scheduler/htcondor/driver.ts'
 import {
-  parseAds, parseCapacity, parseJobs, parseSubmitted, refusalOf,
+  parseAds,
+  parseCapacity,
+  parseJobs,
+  parseSubmitted,
+  refusalOf,
 } from '../../../../node/scheduler/htcondor/output.ts'
-import type { Submission } from '../../../../node/scheduler/driver.ts'
+import { evaluate, type Ad } from '../../../fakes/condor-commands/class-ads.ts'
 import { readSubmitFile } from '../../../fakes/condor-commands/submit-file.ts'
-import { evaluate } from '../../../fakes/condor-commands/class-ads.ts'
-import type { Ad } from '../../../fakes/condor-commands/class-ads.ts'
 import { fixture, messages } from '../../../fixtures/said.ts'
 import { assert, suite } from '../../../harness.ts'
 
@@ -17,21 +20,32 @@ const tagOf = (digits: string): string => digits.padStart(16, '0')
 
 t('reads jobs, and how each ended', () => {
   const rows = parseJobs(fixture('htcondor', 'condor_q-23.json'))
-  const seen = rows?.map(({ jobId, positions, phase, exitCode }) =>
-    [jobId, positions?.join(), phase, exitCode])
+  const seen = rows?.map(({ jobId, positions, phase, exitCode }) => [
+    jobId,
+    positions?.join(),
+    phase,
+    exitCode,
+  ])
   assert.equal(seen, [
-    ['70', '0', 'running', undefined], ['71', '0', 'exited', 7], ['71', '1', 'exited', 137],
-    ['71', '2', 'queued', undefined], ['71', '3', 'held', undefined],
-    ['71', '4', 'stuck', undefined], ['71', '5', 'memory', undefined],
-    ['71', '6', 'suspended', undefined], ['72', '0', 'walltime', undefined],
-    ['73', '0', 'memory', undefined], ['74', '0', 'lost', undefined],
+    ['70', '0', 'running', undefined],
+    ['71', '0', 'exited', 7],
+    ['71', '1', 'exited', 137],
+    ['71', '2', 'queued', undefined],
+    ['71', '3', 'held', undefined],
+    ['71', '4', 'stuck', undefined],
+    ['71', '5', 'memory', undefined],
+    ['71', '6', 'suspended', undefined],
+    ['72', '0', 'walltime', undefined],
+    ['73', '0', 'memory', undefined],
+    ['74', '0', 'lost', undefined],
     ['75', '0', 'cancelled', undefined],
     // Marked for removal, and its machine is not rid of it yet.
     ['76', '0', 'running', undefined],
   ])
-  assert.equal([rows?.[1]?.cpuMs, rows?.[1]?.memoryBytesPeak, rows?.[1]?.endEpochMs], [
-    1_500, 3084 * 1024, 1_795_197_609_000,
-  ])
+  assert.equal(
+    [rows?.[1]?.cpuMs, rows?.[1]?.memoryBytesPeak, rows?.[1]?.endEpochMs],
+    [1_500, 3084 * 1024, 1_795_197_609_000],
+  )
 })
 
 t('takes nothing printed for an empty list, and other text for none', () => {
@@ -45,21 +59,28 @@ t('takes nothing printed for an empty list, and other text for none', () => {
 
 t('adds up slots once, whether divided or not', () => {
   const capacity = parseCapacity(
-    fixture('htcondor', 'condor_status-23.json'), fixture('htcondor', 'condor_schedd-23.json'),
+    fixture('htcondor', 'condor_status-23.json'),
+    fixture('htcondor', 'condor_schedd-23.json'),
     'condor',
   )
   assert.ok(capacity)
   const { coresTotal, coresFree, tasksQueued, tasksRunning, queues } = capacity
   assert.equal([coresTotal, coresFree, tasksQueued, tasksRunning], [18, 14, 5, 3])
-  assert.equal(queues.map(({ name, coresPerNodeMax }) => [name, coresPerNodeMax]), [['condor', 16]])
+  assert.equal(
+    queues.map(({ name, coresPerNodeMax }) => [name, coresPerNodeMax]),
+    [['condor', 16]],
+  )
 })
 
 t('reads ids, and tells a refusal from a scheduler that does not answer', () => {
   assert.equal(['12.0 - 12.3\n', '12.0 - 13.3', '1 job(s) submitted'].map(parseSubmitted), [
-    '12', undefined, undefined,
+    '12',
+    undefined,
+    undefined,
   ])
-  const reasons = [...messages('htcondor', 'errors-23.txt')]
-    .map(([, words]) => refusalOf(words)?.reason)
+  const reasons = [...messages('htcondor', 'errors-23.txt')].map(
+    ([, words]) => refusalOf(words)?.reason,
+  )
   assert.equal(reasons, ['full', 'refused', 'refused', undefined, undefined, undefined])
 })
 
@@ -75,23 +96,39 @@ t('knows a memory policy of the machines, what had ended before condor_rm, and s
   const ended = { LastJobStatus: 4, ExitCode: 3, CompletionDate: 9, CommittedSuspensionTime: 7 }
   const removed = { JobStatus: 3, RemoveReason: 'via condor_rm (by user ann)' }
   assert.equal(rowOf({ ...removed, ...ended }), ['exited', 3, 7_000])
-  assert.equal(rowOf({ ...removed, LastJobStatus: 2, CumulativeSuspensionTime: 5 }),
-    ['cancelled', undefined, 5_000])
+  assert.equal(rowOf({ ...removed, LastJobStatus: 2, CumulativeSuspensionTime: 5 }), [
+    'cancelled',
+    undefined,
+    5_000,
+  ])
   assert.equal(rowOf({ ...removed, ...ended, GridnodeSuspended: true }), ['exited', 3, undefined])
   const policy = "The job attribute PeriodicRemove expression '(JobStatus == 2)' evaluated to TRUE"
-  const text = JSON.stringify([1, 2].map((last) => ({
-    ClusterId: 1, GridnodeTranche: tag, JobStatus: 3, LastJobStatus: last, RemoveReason: policy,
-  })))
-  assert.equal(parseJobs(text)?.map(({ phase, reason }) => [phase, reason]), [
-    ['lost', 'HTCondor would have started it a second time'], ['walltime', ''],
-  ])
+  const text = JSON.stringify(
+    [1, 2].map((last) => ({
+      ClusterId: 1,
+      GridnodeTranche: tag,
+      JobStatus: 3,
+      LastJobStatus: last,
+      RemoveReason: policy,
+    })),
+  )
+  assert.equal(
+    parseJobs(text)?.map(({ phase, reason }) => [phase, reason]),
+    [
+      ['lost', 'HTCondor would have started it a second time'],
+      ['walltime', ''],
+    ],
+  )
 })
 
 const config = { stateDirectory: '/s' }
 
 function submission(changes: Partial<Submission> = {}): Submission {
   return {
-    tag: tagOf('ab'), jobName: 'x', command: ['true'], environment: {},
+    tag: tagOf('ab'),
+    jobName: 'x',
+    command: ['true'],
+    environment: {},
     tasks: [{ taskIndex: 0, directory: '/data/0' }],
     resources: { coresPerTask: 2, memoryBytesPerTask: 1_500_000, walltimeSeconds: 100 },
     ...changes,
@@ -100,21 +137,37 @@ function submission(changes: Partial<Submission> = {}): Submission {
 
 t('writes a submit description that carries any path, and its own policy', () => {
   const path = `/data/it's "0" $(HOME)/x.sh`
-  const text = submitFile(submission({
-    resources: {
-      coresPerTask: 2, memoryBytesPerTask: 1_500_000, walltimeSeconds: 100, gpusPerTask: 1,
-      licences: [{ name: 'matlab', count: 2 }, { name: 'abaqus', count: 1 }],
-    },
-    tasks: [0, 1, 2].map((taskIndex) => ({ taskIndex, directory: '/data/0' })),
-  }), { text: '', path }, { ...config, extraLines: ['accounting_group = grid'] })
+  const text = submitFile(
+    submission({
+      resources: {
+        coresPerTask: 2,
+        memoryBytesPerTask: 1_500_000,
+        walltimeSeconds: 100,
+        gpusPerTask: 1,
+        licences: [
+          { name: 'matlab', count: 2 },
+          { name: 'abaqus', count: 1 },
+        ],
+      },
+      tasks: [0, 1, 2].map((taskIndex) => ({ taskIndex, directory: '/data/0' })),
+    }),
+    { text: '', path },
+    { ...config, extraLines: ['accounting_group = grid'] },
+  )
   const file = readSubmitFile(text)
   assert.ok(!('fault' in file), text)
   assert.equal([file.count, file.argumentsOf(7, 2)], [3, [path, '2', '7']])
-  assert.equal(['request_cpus', 'request_memory', 'request_gpus', 'concurrency_limits']
-    .map((name) => file.commands.get(name)), ['2', '2', '1', 'matlab:2,abaqus:1'])
+  assert.equal(
+    ['request_cpus', 'request_memory', 'request_gpus', 'concurrency_limits'].map((name) =>
+      file.commands.get(name),
+    ),
+    ['2', '2', '1', 'matlab:2,abaqus:1'],
+  )
   const removes = (ad: Ad): unknown =>
     evaluate(file.commands.get('periodic_remove') ?? '', {
-      GridnodeStarts: 1, CumulativeSuspensionTime: 0, ...ad,
+      GridnodeStarts: 1,
+      CumulativeSuspensionTime: 0,
+      ...ad,
     })
   const now = Math.floor(Date.now() / 1000)
   assert.equal(removes({ JobStatus: 2, JobCurrentStartDate: now, NumJobStarts: 1 }), false)
@@ -134,13 +187,14 @@ t('writes a submit description that carries any path, and its own policy', () =>
 t('asks for the jobs of its users alone, and gives leave before it requeues', () => {
   const dialect = htcondorDialect(config)
   const { argv } = dialect.query({ users: ['ann', 'bob'], jobs: [], onlyTag: tagOf('1') })
-  assert.ok(argv.includes(
-    `GridnodeTranche == "${tagOf('1')}" && (Owner == "ann" || Owner == "bob")`,
-  ))
+  assert.ok(
+    argv.includes(`GridnodeTranche == "${tagOf('1')}" && (Owner == "ann" || Owner == "bob")`),
+  )
   const { resources } = submission()
   const target = { tag: tagOf('1'), jobId: '12', tasks: 9, resources, positions: [2, 3] }
   assert.equal(dialect.cancel(target)[0]?.argv, ['condor_rm', '12.2', '12.3'])
-  assert.equal(dialect.control({ kind: 'requeue' }, target).map(({ argv: words }) => words[0]), [
-    'condor_qedit', 'condor_qedit', 'condor_vacate_job',
-  ])
+  assert.equal(
+    dialect.control({ kind: 'requeue' }, target).map(({ argv: words }) => words[0]),
+    ['condor_qedit', 'condor_qedit', 'condor_vacate_job'],
+  )
 })

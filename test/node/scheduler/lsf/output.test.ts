@@ -1,13 +1,23 @@
 // Tests the readers of LSF's output (test/fixtures/lsf), and the arguments of its commands.
 
-import { submitArguments, lsfDialect } from '../../../../node/scheduler/lsf/driver.ts'
-import {
-  endOf, parseAccounting, parseBytes, parseHosts, parseJobs, parseMemory, parseQueues,
-  parseRecords, parseSeconds, parseSubmitted, queueCapacity, refusalOf,
-} from '../../../../node/scheduler/lsf/output.ts'
 import type { BatchRow } from '../../../../node/scheduler/batch/dialect.ts'
 import { batchShell } from '../../../../node/scheduler/batch/shell.ts'
 import type { Submission } from '../../../../node/scheduler/driver.ts'
+import { lsfDialect, submitArguments } from '../../../../node/scheduler/lsf/driver.ts'
+import {
+  endOf,
+  parseAccounting,
+  parseBytes,
+  parseHosts,
+  parseJobs,
+  parseMemory,
+  parseQueues,
+  parseRecords,
+  parseSeconds,
+  parseSubmitted,
+  queueCapacity,
+  refusalOf,
+} from '../../../../node/scheduler/lsf/output.ts'
 import { fixture, messages } from '../../../fixtures/said.ts'
 import { assert, suite } from '../../../harness.ts'
 
@@ -15,18 +25,29 @@ const t = suite('lsf output')
 const tagOf = (digits: string): string => digits.padStart(16, '0')
 
 function short(rows: readonly BatchRow[] | undefined): unknown[] {
-  return (rows ?? []).map(({ jobId, positions, phase, exitCode }) =>
-    [jobId, positions?.join() ?? 'all', phase, exitCode])
+  return (rows ?? []).map(({ jobId, positions, phase, exitCode }) => [
+    jobId,
+    positions?.join() ?? 'all',
+    phase,
+    exitCode,
+  ])
 }
 
 t('reads jobs and elements of arrays', () => {
   const rows = parseJobs(fixture('lsf', 'bjobs-10.1.json'))
   assert.equal(short(rows), [
-    ['50', 'all', 'running', undefined], ['51', '0', 'exited', 0], ['51', '1', 'exited', 7],
-    ['51', '2', 'queued', undefined], ['51', '3', 'held', undefined],
-    ['52', 'all', 'walltime', 140], ['53', 'all', 'memory', 137], ['54', 'all', 'cancelled', 130],
-    ['55', 'all', 'lost', undefined], ['56', 'all', 'suspended', undefined],
-    ['57', 'all', 'running', undefined], ['58', 'all', 'cancelled', undefined],
+    ['50', 'all', 'running', undefined],
+    ['51', '0', 'exited', 0],
+    ['51', '1', 'exited', 7],
+    ['51', '2', 'queued', undefined],
+    ['51', '3', 'held', undefined],
+    ['52', 'all', 'walltime', 140],
+    ['53', 'all', 'memory', 137],
+    ['54', 'all', 'cancelled', 130],
+    ['55', 'all', 'lost', undefined],
+    ['56', 'all', 'suspended', undefined],
+    ['57', 'all', 'running', undefined],
+    ['58', 'all', 'cancelled', undefined],
   ])
   assert.equal([rows?.[1]?.cpuMs, rows?.[1]?.memoryBytesPeak], [100, Math.round(5.2 * 2 ** 20)])
   assert.match(rows?.[3]?.reason ?? '', /Job slots/)
@@ -49,20 +70,40 @@ t('reads JSON after words on waiting, and concludes nothing from other text', ()
 
 t('knows the termination reasons', () => {
   const ends = [
-    'TERM_RUNLIMIT: x', 'TERM_MEMLIMIT: x', 'TERM_OWNER: x', 'TERM_PREEMPT: x', 'TERM_LOAD: x',
-    'TERM_UNKNOWN: x', 'TERM_EXTERNAL_SIGNAL: x', 'TERM_ZOMBIE: x', 'TERM_WINDOW: x',
-    'TERM_RC: x', 'TERM_ADMIN: x', 'TERM_FORCE_OWNER: x',
+    'TERM_RUNLIMIT: x',
+    'TERM_MEMLIMIT: x',
+    'TERM_OWNER: x',
+    'TERM_PREEMPT: x',
+    'TERM_LOAD: x',
+    'TERM_UNKNOWN: x',
+    'TERM_EXTERNAL_SIGNAL: x',
+    'TERM_ZOMBIE: x',
+    'TERM_WINDOW: x',
+    'TERM_RC: x',
+    'TERM_ADMIN: x',
+    'TERM_FORCE_OWNER: x',
   ].map((reason) => endOf(reason, '1'))
   assert.equal(ends, [
-    'walltime', 'memory', 'cancelled', 'lost', 'lost', 'exited', 'exited', 'lost', 'lost', 'lost',
-    'lost', 'cancelled',
+    'walltime',
+    'memory',
+    'cancelled',
+    'lost',
+    'lost',
+    'exited',
+    'exited',
+    'lost',
+    'lost',
+    'lost',
+    'lost',
+    'cancelled',
   ])
   assert.equal([endOf('', '7'), endOf('', '')], ['exited', 'cancelled'])
 })
 
 t('reads the accounting', () => {
   assert.equal(short(parseAccounting(fixture('lsf', 'bacct-10.1.txt'))), [
-    ['60', 'all', 'exited', 0], ['61', '1', 'cancelled', undefined],
+    ['60', 'all', 'exited', 0],
+    ['61', '1', 'cancelled', undefined],
     ['62', 'all', 'walltime', undefined],
   ])
   assert.equal(parseAccounting('No matching job found'), [])
@@ -70,37 +111,73 @@ t('reads the accounting', () => {
 
 t('adds up hosts that take jobs, with their memory, and knows the limits of queues', () => {
   const hosts = parseHosts(fixture('lsf', 'bhosts-10.1.json'))
-  assert.equal(hosts?.map(({ usable, cores, coresBusy }) => [usable, cores, coresBusy]), [
-    [true, 16, 3], [true, 8, 8], [false, 16, 0], [false, 0, 0],
-  ])
-  const records = [{ NGPUS: '4', NGPUS_ALLOC: '1' }, { NGPUS: '-', NGPUS_ALLOC: '-' }]
+  assert.equal(
+    hosts?.map(({ usable, cores, coresBusy }) => [usable, cores, coresBusy]),
+    [
+      [true, 16, 3],
+      [true, 8, 8],
+      [false, 16, 0],
+      [false, 0, 0],
+    ],
+  )
+  const records = [
+    { NGPUS: '4', NGPUS_ALLOC: '1' },
+    { NGPUS: '-', NGPUS_ALLOC: '-' },
+  ]
   const withGpus = parseHosts(JSON.stringify({ COMMAND: 'bhosts', HOSTS: 2, RECORDS: records }))
-  assert.equal(withGpus?.map(({ gpus, gpusBusy }) => [gpus, gpusBusy]), [[4, 1], [0, 0]])
+  assert.equal(
+    withGpus?.map(({ gpus, gpusBusy }) => [gpus, gpusBusy]),
+    [
+      [4, 1],
+      [0, 0],
+    ],
+  )
   const memory = parseMemory(fixture('lsf', 'lshosts-10.1.txt'))
   assert.equal([...memory.values()], [64 * 2 ** 30, 2 ** 31, 0])
   const queues = parseQueues(fixture('lsf', 'bqueues-10.1.txt'))
-  assert.equal(queues?.map(({ name, usable, walltimeSecondsMax, slotsWaiting, slotsRunning }) =>
-    [name, usable, walltimeSecondsMax, slotsWaiting, slotsRunning]), [
-    ['normal', true, 86_400, 4, 10], ['long', true, 366 * 86_400, 0, 2],
-    ['night', false, 1_800, 0, 0],
-  ])
+  assert.equal(
+    queues?.map(({ name, usable, walltimeSecondsMax, slotsWaiting, slotsRunning }) => [
+      name,
+      usable,
+      walltimeSecondsMax,
+      slotsWaiting,
+      slotsRunning,
+    ]),
+    [
+      ['normal', true, 86_400, 4, 10],
+      ['long', true, 366 * 86_400, 0, 2],
+      ['night', false, 1_800, 0, 0],
+    ],
+  )
   assert.equal(parseQueues('no queue'), undefined)
   assert.ok(queues?.[0])
-  const { coresTotal, coresFree, coresPerNodeMax, memoryBytesPerNodeMax } =
-    queueCapacity(queues[0], hosts ?? [], memory)
-  assert.equal([coresTotal, coresFree, coresPerNodeMax, memoryBytesPerNodeMax], [
-    24, 13, 16, 64 * 2 ** 30,
-  ])
+  const { coresTotal, coresFree, coresPerNodeMax, memoryBytesPerNodeMax } = queueCapacity(
+    queues[0],
+    hosts ?? [],
+    memory,
+  )
+  assert.equal(
+    [coresTotal, coresFree, coresPerNodeMax, memoryBytesPerNodeMax],
+    [24, 13, 16, 64 * 2 ** 30],
+  )
 })
 
 t('reads ids, times and sizes', () => {
-  assert.equal([
-    'Job <12> is submitted to default queue <normal>.', 'Using project x\nJob <7> is submitted to',
-    'Job not submitted.',
-  ].map(parseSubmitted), ['12', '7', undefined])
+  assert.equal(
+    [
+      'Job <12> is submitted to default queue <normal>.',
+      'Using project x\nJob <7> is submitted to',
+      'Job not submitted.',
+    ].map(parseSubmitted),
+    ['12', '7', undefined],
+  )
   assert.equal(['0.1 second(s)', '00:01:30', '', '-'].map(parseSeconds), [100, 90_000, 0, 0])
   assert.equal(['3 Mbytes', '64G', '2048M', '5 Kbytes', '-'].map(parseBytes), [
-    3 * 2 ** 20, 64 * 2 ** 30, 2 ** 31, 5_120, 0,
+    3 * 2 ** 20,
+    64 * 2 ** 30,
+    2 ** 31,
+    5_120,
+    0,
   ])
 })
 
@@ -109,13 +186,22 @@ t('tells a refusal of bsub from a daemon that does not answer', () => {
     .filter(([command]) => command.startsWith('bsub'))
     .map(([, words]) => refusalOf(words)?.reason)
   assert.equal(reasons, [
-    'queueUnknown', 'tooLarge', 'tooLarge', 'full', 'refused', 'refused', undefined,
+    'queueUnknown',
+    'tooLarge',
+    'tooLarge',
+    'full',
+    'refused',
+    'refused',
+    undefined,
   ])
 })
 
 function submission(changes: Partial<Submission> = {}): Submission {
   return {
-    tag: tagOf('ab'), jobName: "o'brien", command: ['true'], environment: {},
+    tag: tagOf('ab'),
+    jobName: "o'brien",
+    command: ['true'],
+    environment: {},
     tasks: [{ taskIndex: 0, directory: '/data/0' }],
     resources: { coresPerTask: 2, memoryBytesPerTask: 1_500_000, walltimeSeconds: 61 },
     ...changes,
@@ -128,9 +214,10 @@ const config = { stateDirectory: '/s' }
 t('asks for minutes, slots on one host and memory with its unit', () => {
   const words = submitArguments(submission(), script, config)
   const at = (name: string): string | undefined => words[words.indexOf(name) + 1]
-  assert.equal([at('-W'), at('-n'), at('-R'), at('-M'), at('-J')], [
-    '2', '2', 'rusage[mem=2MB] span[hosts=1]', '2MB', `gn-${tagOf('ab')}`,
-  ])
+  assert.equal(
+    [at('-W'), at('-n'), at('-R'), at('-M'), at('-J')],
+    ['2', '2', 'rusage[mem=2MB] span[hosts=1]', '2MB', `gn-${tagOf('ab')}`],
+  )
   assert.equal(words.slice(-2), ['/bin/sh', "'/data/it'\\''s 0/x.sh'"])
   const tasks = [3, 4, 9].map((taskIndex) => ({ taskIndex, directory: `/data/${taskIndex}` }))
   const array = submitArguments(submission({ tasks, queue: 'short' }), script, config)
@@ -140,15 +227,19 @@ t('asks for minutes, slots on one host and memory with its unit', () => {
 })
 
 t('the account of a job replaces the configured one', () => {
-  const words = submitArguments(submission({ chargeAccount: 'physics' }), script,
-    { ...config, extraArguments: ['-P', 'grid', '-x'] })
+  const words = submitArguments(submission({ chargeAccount: 'physics' }), script, {
+    ...config,
+    extraArguments: ['-P', 'grid', '-x'],
+  })
   assert.equal(words.slice(-5, -2), ['-x', '-P', 'physics'])
   assert.ok(!words.includes('grid'))
 })
 
 t('asks for chunks, processors and licences', () => {
   const resources = {
-    coresPerTask: 16, memoryBytesPerTask: 2 ** 32, walltimeSeconds: 60,
+    coresPerTask: 16,
+    memoryBytesPerTask: 2 ** 32,
+    walltimeSeconds: 60,
     chunks: [
       { nodes: 2, coresPerNode: 4, memoryBytesPerNode: 2 ** 30, gpusPerNode: 2 },
       { nodes: 1, coresPerNode: 8, memoryBytesPerNode: 2 ** 31, gpusPerNode: 0 },
@@ -162,7 +253,9 @@ t('asks for chunks, processors and licences', () => {
 
 t('offers what its default queues give, and names a licence that LSF has not', async () => {
   const said: Readonly<Record<string, string>> = {
-    bhosts: 'bhosts-10.1.json', bqueues: 'bqueues-10.1.txt', lshosts: 'lshosts-10.1.txt',
+    bhosts: 'bhosts-10.1.json',
+    bqueues: 'bqueues-10.1.txt',
+    lshosts: 'lshosts-10.1.txt',
   }
   const shell = (code: number, stdout: string) => ({
     ...batchShell({}, {}),
@@ -171,16 +264,22 @@ t('offers what its default queues give, and names a licence that LSF has not', a
   })
   const offered = async (code: number, stdout: string, queue = {}): Promise<unknown[]> => {
     const dialect = lsfDialect({ ...config, ...queue, licences: ['matlab', 'nosuch'] })
-    const { queues, licences, reasons } =
-      await dialect.capacity(shell(code, stdout), new AbortController().signal)
+    const { queues, licences, reasons } = await dialect.capacity(
+      shell(code, stdout),
+      new AbortController().signal,
+    )
     return [queues.map(({ name }) => name), licences?.map(({ count }) => count), reasons]
   }
   const resources = 'RESOURCE TOTAL RESERVED LOCATION\nmatlab 10.0 0.0 hostA\n'
   assert.equal(await offered(0, resources), [
-    ['normal'], [10, 0], ['LSF has no shared resource nosuch: these licences count 0'],
+    ['normal'],
+    [10, 0],
+    ['LSF has no shared resource nosuch: these licences count 0'],
   ])
   assert.equal(await offered(255, '', { queue: 'long' }), [
-    ['long'], [0, 0], ['LSF has no shared resource matlab, nosuch: these licences count 0'],
+    ['long'],
+    [0, 0],
+    ['LSF has no shared resource matlab, nosuch: these licences count 0'],
   ])
 })
 
@@ -188,9 +287,11 @@ t('counts indexes from 1', () => {
   const dialect = lsfDialect(config)
   const target = { tag: tagOf('1'), jobId: '12', tasks: 9, resources: submission().resources }
   assert.equal(dialect.cancel({ ...target, positions: [0, 1, 2, 7] })[0]?.argv, [
-    'bkill', '12[1-3,8]',
+    'bkill',
+    '12[1-3,8]',
   ])
   assert.equal(dialect.control({ kind: 'suspend' }, { ...target, positions: 'all' })[0]?.argv, [
-    'bstop', '12[1-9]',
+    'bstop',
+    '12[1-9]',
   ])
 })

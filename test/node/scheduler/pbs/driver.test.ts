@@ -4,11 +4,9 @@
 
 import type { Submission } from '../../../../node/scheduler/driver.ts'
 import { pbsDialect } from '../../../../node/scheduler/pbs/driver.ts'
-import { fakeRig } from '../../../fakes/batch-commands/rig.ts'
-import type { FakeRig } from '../../../fakes/batch-commands/rig.ts'
+import { fakeRig, type FakeRig } from '../../../fakes/batch-commands/rig.ts'
 import { openPbs } from '../../../fakes/pbs-commands/openpbs.ts'
-import { assert, eventually, suite } from '../../../harness.ts'
-import type { Context } from '../../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../../harness.ts'
 import { pointedAt } from '../../../real/pointed.ts'
 import { driverSuite } from '../../../suites/driver.ts'
 
@@ -19,7 +17,9 @@ async function prepare(ctx: Context, history: boolean): Promise<FakeRig> {
   return await fakeRig(ctx, {
     dialect: (machine) => openPbs(machine, { history, operator: true }),
     schedulerDialect: (config) => pbsDialect({ ...config, operator: true }),
-    query: 'qstat', machine: oneNode, holdsOnlyWhole: true,
+    query: 'qstat',
+    machine: oneNode,
+    holdsOnlyWhole: true,
   })
 }
 
@@ -30,14 +30,19 @@ t('holds an array as a whole, and says so when only a part is meant', async (ctx
   const driver = await rig.open()
   ctx.after(() => driver.stop())
   const submission: Submission = {
-    tag: 'ab'.repeat(8), jobName: 'whole', environment: {}, command: ['sleep', '500'],
+    tag: 'ab'.repeat(8),
+    jobName: 'whole',
+    environment: {},
+    command: ['sleep', '500'],
     tasks: [0, 1, 2].map((taskIndex) => ({ taskIndex, directory: rig.taskDirectory() })),
     resources: { coresPerTask: 2, memoryBytesPerTask: 0, walltimeSeconds: 600 },
   }
-  const states = async (): Promise<string> => (await driver.query(never)).map(({ status }) =>
-    status.kind === 'queued' && status.held ? 'held' : status.kind).join()
+  const states = async (): Promise<string> =>
+    (await driver.query(never))
+      .map(({ status }) => (status.kind === 'queued' && status.held ? 'held' : status.kind))
+      .join()
   assert.accepted(await driver.submit(submission, never))
-  await eventually(async () => await states() === 'running,running,queued')
+  await eventually(async () => (await states()) === 'running,running,queued')
   // Two run: all that waits is the whole of what can be held.
   assert.accepted(await driver.control(submission.tag, 'all', { kind: 'hold' }, never))
   assert.equal(await states(), 'running,running,held')
@@ -53,7 +58,9 @@ t('holds an array as a whole, and says so when only a part is meant', async (ctx
 })
 
 driverSuite('driver: openpbs', (ctx) => prepare(ctx, true), { outages: true })
-driverSuite('driver: openpbs without history', (ctx) => prepare(ctx, false),
-  { outages: true, isSlow: true })
+driverSuite('driver: openpbs without history', (ctx) => prepare(ctx, false), {
+  outages: true,
+  isSlow: true,
+})
 
 pointedAt('GRIDNODE_TEST_PBS', pbsDialect, { holdsOnlyWhole: true })

@@ -1,22 +1,41 @@
 // Tests the readers of the output of OpenPBS and Torque (test/fixtures/openpbs,
 // test/fixtures/torque), and the arguments of their commands.
 
-import {
-  pbsCapacity, pbsDialect, submitArguments as pbsArguments,
-} from '../../../../node/scheduler/pbs/driver.ts'
-import {
-  exitOf, parseBytes, parseDate, parseId, parseIndexes, parsePbsJson, parseSeconds, pbsNodes,
-  pbsQueues, pbsRefusal, pbsRows, queueCapacity, resourceAt, textAt,
-} from '../../../../node/scheduler/pbs/output.ts'
-import {
-  submitArguments as torqueArguments, takesIdleLimit, torqueDialect,
-} from '../../../../node/scheduler/pbs/torque.ts'
-import {
-  parseData, torqueNodes, torqueQueues, torqueRows,
-} from '../../../../node/scheduler/pbs/torque-output.ts'
 import type { BatchRow } from '../../../../node/scheduler/batch/dialect.ts'
 import { batchShell } from '../../../../node/scheduler/batch/shell.ts'
 import type { Submission } from '../../../../node/scheduler/driver.ts'
+import {
+  pbsCapacity,
+  pbsDialect,
+  submitArguments as pbsArguments,
+} from '../../../../node/scheduler/pbs/driver.ts'
+import {
+  exitOf,
+  parseBytes,
+  parseDate,
+  parseId,
+  parseIndexes,
+  parsePbsJson,
+  parseSeconds,
+  pbsNodes,
+  pbsQueues,
+  pbsRefusal,
+  pbsRows,
+  queueCapacity,
+  resourceAt,
+  textAt,
+} from '../../../../node/scheduler/pbs/output.ts'
+import {
+  parseData,
+  torqueNodes,
+  torqueQueues,
+  torqueRows,
+} from '../../../../node/scheduler/pbs/torque-output.ts'
+import {
+  submitArguments as torqueArguments,
+  takesIdleLimit,
+  torqueDialect,
+} from '../../../../node/scheduler/pbs/torque.ts'
 import { fixture, messages } from '../../../fixtures/said.ts'
 import { assert, suite } from '../../../harness.ts'
 
@@ -24,31 +43,45 @@ const t = suite('pbs and torque output')
 const tagOf = (digits: string): string => digits.padStart(16, '0')
 
 function short(rows: readonly BatchRow[] | undefined): unknown[] {
-  return (rows ?? []).map(({ jobId, positions, phase, exitCode }) =>
-    [jobId, positions?.join() ?? 'all', phase, exitCode])
+  return (rows ?? []).map(({ jobId, positions, phase, exitCode }) => [
+    jobId,
+    positions?.join() ?? 'all',
+    phase,
+    exitCode,
+  ])
 }
 
 t('reads jobs, arrays and subjobs of OpenPBS, and leaves out what is not ours', () => {
   const jobs = parsePbsJson(fixture('openpbs', 'qstat-23.06.json'), 'Jobs')
   const rows = jobs && pbsRows(jobs)
   assert.equal(short(rows), [
-    ['20', 'all', 'running', undefined], ['21', '7,8', 'queued', 0], ['21', '0', 'exited', 7],
-    ['21', '1', 'cancelled', 0], ['21', '2', 'running', undefined],
-    ['21', '3', 'suspended', undefined], ['21', '4', 'running', undefined],
-    ['21', '6', 'running', undefined], ['21', '7', 'queued', 0], ['21', '8', 'queued', 0],
+    ['20', 'all', 'running', undefined],
+    ['21', '7,8', 'queued', 0],
+    ['21', '0', 'exited', 7],
+    ['21', '1', 'cancelled', 0],
+    ['21', '2', 'running', undefined],
+    ['21', '3', 'suspended', undefined],
+    ['21', '4', 'running', undefined],
+    ['21', '6', 'running', undefined],
+    ['21', '7', 'queued', 0],
+    ['21', '8', 'queued', 0],
     ['22', 'all', 'held', undefined],
   ])
   assert.equal(rows?.[0]?.startEpochMs, Date.UTC(2026, 11, 23, 13, 13, 55))
-  assert.equal([rows?.[2]?.tag, rows?.[2]?.endEpochMs], [
-    tagOf('21'), Date.UTC(2026, 11, 23, 13, 13, 57),
-  ])
+  assert.equal(
+    [rows?.[2]?.tag, rows?.[2]?.endEpochMs],
+    [tagOf('21'), Date.UTC(2026, 11, 23, 13, 13, 57)],
+  )
 })
 
 t('takes the exit status of an array for no word on a subjob that has no record', () => {
   // 0 had ended with 7, 1 was cancelled while it ran, 5 before it could.
   const jobs = parsePbsJson(fixture('openpbs', 'qstat-no-history-23.06.json'), 'Jobs')
   const ended = (jobs ?? []).filter(({ attributes }) => attributes.get('job_state') === 'X')
-  assert.equal(ended.map(({ id }) => id), ['21[0].head', '21[1].head', '21[5].head'])
+  assert.equal(
+    ended.map(({ id }) => id),
+    ['21[0].head', '21[1].head', '21[5].head'],
+  )
   assert.equal(pbsRows(ended), [])
 })
 
@@ -56,12 +89,16 @@ t("reads the server's history: how each job ended", () => {
   const jobs = parsePbsJson(fixture('openpbs', 'qstat-x-23.06.json'), 'Jobs')
   const rows = jobs && pbsRows(jobs)
   assert.equal(short(rows), [
-    ['30', 'all', 'exited', 0], ['31', '2', 'cancelled', 0], ['32', 'all', 'walltime', undefined],
-    ['34', 'all', 'cancelled', 0], ['35', 'all', 'cancelled', undefined],
+    ['30', 'all', 'exited', 0],
+    ['31', '2', 'cancelled', 0],
+    ['32', 'all', 'walltime', undefined],
+    ['34', 'all', 'cancelled', 0],
+    ['35', 'all', 'cancelled', undefined],
   ])
-  assert.equal([rows?.[0]?.startEpochMs, rows?.[0]?.endEpochMs], [
-    Date.UTC(2026, 11, 23, 13, 15, 40), Date.UTC(2026, 11, 23, 13, 15, 42),
-  ])
+  assert.equal(
+    [rows?.[0]?.startEpochMs, rows?.[0]?.endEpochMs],
+    [Date.UTC(2026, 11, 23, 13, 15, 40), Date.UTC(2026, 11, 23, 13, 15, 42)],
+  )
 })
 
 t('concludes nothing from what it cannot read', () => {
@@ -79,37 +116,67 @@ t('reads numbers, times, sizes and ids of PBS', () => {
     { number: '12', index: undefined, array: true },
     { number: '12', index: 3, array: true },
     { number: '12', index: undefined, array: false },
-    undefined, undefined,
+    undefined,
+    undefined,
   ])
   assert.equal(['0-3,7', '1-7:3', '-', 'a', '1-'].map(parseIndexes), [
-    [0, 1, 2, 3, 7], [1, 4, 7], [], null, null,
+    [0, 1, 2, 3, 7],
+    [1, 4, 7],
+    [],
+    null,
+    null,
   ])
   assert.equal(['5', '01:05', '1:00:00', 'x'].map(parseSeconds), [5, 65, 3_600, undefined])
   assert.equal(['3kb', '2mb', '1gb', '8', '2w', 'x'].map(parseBytes), [
-    3_072, 2 ** 21, 2 ** 30, 8, 16, undefined,
+    3_072,
+    2 ** 21,
+    2 ** 30,
+    8,
+    16,
+    undefined,
   ])
   assert.equal(parseDate('Sun Nov  1 01:02:03 2026'), Date.UTC(2026, 10, 1, 1, 2, 3))
-  assert.equal([0, 255, 271, 265, -29, -27, -1, -28].map((status) => exitOf(status).phase), [
-    'exited', 'exited', 'exited', 'exited', 'walltime', 'memory', 'lost', 'lost',
-  ])
+  assert.equal(
+    [0, 255, 271, 265, -29, -27, -1, -28].map((status) => exitOf(status).phase),
+    ['exited', 'exited', 'exited', 'exited', 'walltime', 'memory', 'lost', 'lost'],
+  )
 })
 
 t('adds up the nodes of a queue, and none that is down', () => {
   const nodes = pbsNodes(parsePbsJson(fixture('openpbs', 'pbsnodes-23.06.json'), 'nodes') ?? [])
-  assert.equal(nodes.map((node) => [node.name, node.usable, node.cores, node.coresBusy]), [
-    ['n1', true, 16, 3], ['n2', true, 32, 32], ['n3', false, 16, 0],
-  ])
+  assert.equal(
+    nodes.map((node) => [node.name, node.usable, node.cores, node.coresBusy]),
+    [
+      ['n1', true, 16, 3],
+      ['n2', true, 32, 32],
+      ['n3', false, 16, 0],
+    ],
+  )
   const text = fixture('openpbs', 'qstat-queues-23.06.json')
   const queues = pbsQueues(parsePbsJson(text, 'Queue') ?? [])
-  assert.equal(queues.map(({ name, usable, queued }) => [name, usable, queued]), [
-    ['workq', true, 5], ['big', true, 0], ['route', true, 0],
-    ['behind', true, 0], ['closed', false, 2],
-  ])
+  assert.equal(
+    queues.map(({ name, usable, queued }) => [name, usable, queued]),
+    [
+      ['workq', true, 5],
+      ['big', true, 0],
+      ['route', true, 0],
+      ['behind', true, 0],
+      ['closed', false, 2],
+    ],
+  )
   const seen = queues.slice(0, 2).map((queue) => queueCapacity(queue, nodes))
-  assert.equal(seen.map(({ coresTotal, coresFree, coresPerNodeMax, walltimeSecondsMax }) =>
-    [coresTotal, coresFree, coresPerNodeMax, walltimeSecondsMax]), [
-    [16, 13, 8, 86_400], [48, 13, 32, 366 * 86_400],
-  ])
+  assert.equal(
+    seen.map(({ coresTotal, coresFree, coresPerNodeMax, walltimeSecondsMax }) => [
+      coresTotal,
+      coresFree,
+      coresPerNodeMax,
+      walltimeSecondsMax,
+    ]),
+    [
+      [16, 13, 8, 86_400],
+      [48, 13, 32, 366 * 86_400],
+    ],
+  )
 })
 
 t('a routing queue gives what the queues behind it give, and none is asked for by itself', () => {
@@ -121,14 +188,18 @@ t('a routing queue gives what the queues behind it give, and none is asked for b
     return [seen.map((one) => [one.name, one.coresTotal, one.coresPerNodeMax]), reasons]
   }
   assert.equal(through('route'), [[['route', 16, 4]], undefined])
-  assert.equal(through('behind'),
-    [[], ["PBS's queue behind takes jobs only from a routing queue"]])
+  assert.equal(through('behind'), [[], ["PBS's queue behind takes jobs only from a routing queue"]])
   assert.equal(through('closed'), [[], ["PBS's queue closed takes no jobs now"]])
-  assert.equal(through('nosuch'),
-    [[], ['PBS has no queue nosuch; it has workq, big, route, behind, closed']])
-  const empty = queues.map((queue) => queue.name === 'route' ? { ...queue, routes: ['no'] } : queue)
-  assert.equal(pbsCapacity(nodes, empty, 'route').reasons,
-    ["PBS's queue route passes its jobs on to no queue that runs them"])
+  assert.equal(through('nosuch'), [
+    [],
+    ['PBS has no queue nosuch; it has workq, big, route, behind, closed'],
+  ])
+  const empty = queues.map((queue) =>
+    queue.name === 'route' ? { ...queue, routes: ['no'] } : queue,
+  )
+  assert.equal(pbsCapacity(nodes, empty, 'route').reasons, [
+    "PBS's queue route passes its jobs on to no queue that runs them",
+  ])
 })
 
 t('reads what versions before 22.05 print as JSON', () => {
@@ -151,20 +222,38 @@ t('reads what versions before 22.05 print as JSON', () => {
 }
 `
   const [commented] = parsePbsJson(quoted, 'nodes') ?? []
-  assert.equal(['comment', 'jobs', 'state'].map((name) => textAt(commented!.attributes, name)),
-    ['was "down", see C:\\x', '12.head/0', 'free'])
+  assert.equal(
+    ['comment', 'jobs', 'state'].map((name) => textAt(commented!.attributes, name)),
+    ['was "down", see C:\\x', '12.head/0', 'free'],
+  )
 })
 
 t('tells a refusal of qsub from a server that does not answer', () => {
   const reasons = (scheduler: string, name: string): unknown[] =>
-    [...messages(scheduler, name)].filter(([command]) => command.startsWith('qsub'))
+    [...messages(scheduler, name)]
+      .filter(([command]) => command.startsWith('qsub'))
       .map(([, words]) => pbsRefusal(words)?.reason)
   assert.equal(reasons('openpbs', 'errors-23.06.txt'), [
-    'queueUnknown', 'tooLarge', 'tooLarge', 'full', 'full', 'refused', 'refused', 'refused',
-    undefined, undefined,
+    'queueUnknown',
+    'tooLarge',
+    'tooLarge',
+    'full',
+    'full',
+    'refused',
+    'refused',
+    'refused',
+    undefined,
+    undefined,
   ])
   assert.equal(reasons('torque', 'errors-6.1.txt'), [
-    'queueUnknown', 'tooLarge', 'tooLarge', 'full', 'refused', 'refused', undefined, undefined,
+    'queueUnknown',
+    'tooLarge',
+    'tooLarge',
+    'full',
+    'refused',
+    'refused',
+    undefined,
+    undefined,
     undefined,
   ])
 })
@@ -172,15 +261,21 @@ t('tells a refusal of qsub from a server that does not answer', () => {
 t('reads the XML of Torque', () => {
   const rows = torqueRows(fixture('torque', 'qstat-6.1.xml'))
   assert.equal(short(rows), [
-    ['40', 'all', 'running', undefined], ['41', '0', 'exited', 3], ['41', '1', 'queued', undefined],
-    ['41', '2', 'held', undefined], ['42', 'all', 'walltime', undefined],
-    ['43', 'all', 'memory', undefined], ['44', 'all', 'cancelled', 143],
-    ['45', 'all', 'cancelled', undefined], ['46', 'all', 'exited', 137],
+    ['40', 'all', 'running', undefined],
+    ['41', '0', 'exited', 3],
+    ['41', '1', 'queued', undefined],
+    ['41', '2', 'held', undefined],
+    ['42', 'all', 'walltime', undefined],
+    ['43', 'all', 'memory', undefined],
+    ['44', 'all', 'cancelled', 143],
+    ['45', 'all', 'cancelled', undefined],
+    ['46', 'all', 'exited', 137],
     ['47', 'all', 'lost', undefined],
   ])
-  assert.equal([rows?.[1]?.startEpochMs, rows?.[1]?.endEpochMs, rows?.[1]?.cpuMs], [
-    1_795_197_600_000, 1_795_197_609_000, 7_000,
-  ])
+  assert.equal(
+    [rows?.[1]?.startEpochMs, rows?.[1]?.endEpochMs, rows?.[1]?.cpuMs],
+    [1_795_197_600_000, 1_795_197_609_000, 7_000],
+  )
   assert.equal([parseData('', 'Job'), parseData('<Data></Data>', 'Job')], [[], []])
   for (const text of ['qstat: error', '<Data>', '<Data><Job></Data>', '<Data>x</Data>']) {
     assert.equal(parseData(text, 'Job'), undefined, text)
@@ -189,15 +284,28 @@ t('reads the XML of Torque', () => {
 
 t('reads the nodes and queues of Torque', () => {
   const nodes = torqueNodes(fixture('torque', 'pbsnodes-6.1.xml'))
-  assert.equal(nodes?.map(({ usable, cores, coresBusy, jobs }) =>
-    [usable, cores, coresBusy, jobs.length]), [
-    [true, 8, 3, 2], [true, 4, 4, 3], [false, 8, 0, 0],
-  ])
+  assert.equal(
+    nodes?.map(({ usable, cores, coresBusy, jobs }) => [usable, cores, coresBusy, jobs.length]),
+    [
+      [true, 8, 3, 2],
+      [true, 4, 4, 3],
+      [false, 8, 0, 0],
+    ],
+  )
   const queues = pbsQueues(torqueQueues(fixture('torque', 'qstat-queues-6.1.txt')))
-  assert.equal(queues.map(({ name, usable, walltimeSecondsMax, coresMax, queued }) =>
-    [name, usable, walltimeSecondsMax, coresMax, queued]), [
-    ['batch', true, 172_800, 8, 3], ['drain', false, 366 * 86_400, Infinity, 0],
-  ])
+  assert.equal(
+    queues.map(({ name, usable, walltimeSecondsMax, coresMax, queued }) => [
+      name,
+      usable,
+      walltimeSecondsMax,
+      coresMax,
+      queued,
+    ]),
+    [
+      ['batch', true, 172_800, 8, 3],
+      ['drain', false, 366 * 86_400, Infinity, 0],
+    ],
+  )
 })
 
 const config = { stateDirectory: '/s' }
@@ -205,7 +313,10 @@ const script = { text: '', path: '/data/0/.gridnode/x.sh' }
 
 function submission(changes: Partial<Submission> = {}): Submission {
   return {
-    tag: tagOf('ab'), jobName: 'x', command: ['true'], environment: {},
+    tag: tagOf('ab'),
+    jobName: 'x',
+    command: ['true'],
+    environment: {},
     tasks: [{ taskIndex: 0, directory: '/data/0' }],
     resources: { coresPerTask: 2, memoryBytesPerTask: 1_500_000, walltimeSeconds: 61 },
     ...changes,
@@ -222,17 +333,25 @@ t('asks OpenPBS for chunks, licences and arrays in its words', () => {
   const plain = pbsArguments(submission(), config).join(' ')
   assert.match(plain, /-r n -l select=1:ncpus=2:mem=2mb -l walltime=61$/)
   const resources = {
-    coresPerTask: 16, memoryBytesPerTask: 2 ** 32, walltimeSeconds: 3_600, chunks,
+    coresPerTask: 16,
+    memoryBytesPerTask: 2 ** 32,
+    walltimeSeconds: 3_600,
+    chunks,
     licences: [{ name: 'matlab', count: 2 }],
   }
   const large = pbsArguments(submission({ resources, tasks: two, queue: 'big' }), {
-    ...config, extraArguments: ['-A', 'grid'],
+    ...config,
+    extraArguments: ['-A', 'grid'],
   }).join(' ')
-  assert.match(large,
-    /select=2:ncpus=4:mem=1024mb:ngpus=1:mpiprocs=4\+1:ncpus=8:mem=2048mb:mpiprocs=8 /)
+  assert.match(
+    large,
+    /select=2:ncpus=4:mem=1024mb:ngpus=1:mpiprocs=4\+1:ncpus=8:mem=2048mb:mpiprocs=8 /,
+  )
   const environment = { GRIDNODE_SLOTS: '2x1 1x2' }
-  assert.match(pbsArguments(submission({ resources, environment }), config).join(' '),
-    /ngpus=1:mpiprocs=1\+1:ncpus=8:mem=2048mb:mpiprocs=2 /)
+  assert.match(
+    pbsArguments(submission({ resources, environment }), config).join(' '),
+    /ngpus=1:mpiprocs=1\+1:ncpus=8:mem=2048mb:mpiprocs=2 /,
+  )
   assert.match(large, /-l place=scatter -l walltime=3600 -l matlab=2 -q big -J 0-1 -A grid$/)
   // Of an array PBS demands that it may be run again.
   assert.match(large, / -r y /)
@@ -240,7 +359,10 @@ t('asks OpenPBS for chunks, licences and arrays in its words', () => {
 
 t('asks Torque for the same in its own', () => {
   const resources = {
-    coresPerTask: 16, memoryBytesPerTask: 2 ** 32, walltimeSeconds: 3_600, chunks,
+    coresPerTask: 16,
+    memoryBytesPerTask: 2 ** 32,
+    walltimeSeconds: 3_600,
+    chunks,
   }
   const words = torqueArguments(submission({ resources, tasks: two }), script, config).join(' ')
   assert.match(words, /-l nodes=2:ppn=4:gpus=1\+1:ppn=8 -l mem=4096mb -l walltime=3600 -t 0-1$/)
@@ -258,25 +380,36 @@ t('shows the owner among the variables, where blanks and commas would end the va
 t('asks Torque for all subjobs at once where it can', () => {
   const server = (lines: string): string => `Server: head\n    server_state = Active\n${lines}\n`
   const asked = [
-    '    pbs_version = 6.1.2', '    pbs_version = master', '    pbs_version = 6.0.4',
-    '    pbs_version = 5.1.1', '    pbs_version = 6.1.2\n    idle_slot_limit = 50', '',
+    '    pbs_version = 6.1.2',
+    '    pbs_version = master',
+    '    pbs_version = 6.0.4',
+    '    pbs_version = 5.1.1',
+    '    pbs_version = 6.1.2\n    idle_slot_limit = 50',
+    '',
   ].map((lines) => takesIdleLimit(server(lines)))
   assert.equal(asked, [true, true, false, false, false, false])
 })
 
 t('reads processors and memory of a Torque node in use', () => {
-  const [node] = torqueNodes('<Data><Node><name>n1</name><state>free</state><np>4</np>'
-    + '<jobs>0/87.head,2/89.head,1,3/90.head</jobs><status>totmem=30gb,availmem=25gb,physmem=20gb'
-    + '</status></Node></Data>') ?? []
+  const [node] =
+    torqueNodes(
+      '<Data><Node><name>n1</name><state>free</state><np>4</np>' +
+        '<jobs>0/87.head,2/89.head,1,3/90.head</jobs><status>totmem=30gb,availmem=25gb,physmem=20gb' +
+        '</status></Node></Data>',
+    ) ?? []
   assert.equal([node?.coresBusy, node?.jobs], [4, ['87.head', '89.head', '90.head']])
   assert.equal([node?.memoryBytes, node?.memoryBytesBusy], [20 * 2 ** 30, 5 * 2 ** 30])
 })
 
 t('counts the GPUs of Torque that are not unallocated as busy', () => {
   const status = ['Exclusive', 'Unallocated', 'Shared']
-    .map((state, at) => `gpu[${at}]=gpu_mode=Default;gpu_state=${state}`).join(',')
-  const [node] = torqueNodes('<Data><Node><name>n1</name><state>free</state><np>4</np>'
-    + `<gpus>3</gpus><gpu_status>${status}</gpu_status></Node></Data>`) ?? []
+    .map((state, at) => `gpu[${at}]=gpu_mode=Default;gpu_state=${state}`)
+    .join(',')
+  const [node] =
+    torqueNodes(
+      '<Data><Node><name>n1</name><state>free</state><np>4</np>' +
+        `<gpus>3</gpus><gpu_status>${status}</gpu_status></Node></Data>`,
+    ) ?? []
   assert.equal([node?.gpus, node?.gpusBusy], [3, 2])
 })
 
@@ -287,25 +420,39 @@ t('offers what the default queue gives, and names a licence that the server has 
     ask: async (argv: readonly string[]) => answers[argv.slice(0, 2).join(' ')] ?? '',
   })
   const server = {
-    pbs_version: '23.06', Server: {
+    pbs_version: '23.06',
+    Server: {
       head: { default_queue: 'workq', resources_available: { matlab: 4 } },
     },
   }
-  const pbs = await pbsDialect({ ...config, licences: ['matlab', 'nosuch'] }).capacity(shell({
-    'pbsnodes -a': fixture('openpbs', 'pbsnodes-23.06.json'),
-    'qstat -Q': fixture('openpbs', 'qstat-queues-23.06.json'),
-    'qstat -B': JSON.stringify(server),
-  }), signal)
-  assert.equal([pbs.queues.map(({ name }) => name), pbs.licences, pbs.reasons], [
-    ['workq'], [{ name: 'matlab', count: 4 }, { name: 'nosuch', count: 0 }],
-    ["PBS's server has no resource nosuch: these licences count 0"],
-  ])
+  const pbs = await pbsDialect({ ...config, licences: ['matlab', 'nosuch'] }).capacity(
+    shell({
+      'pbsnodes -a': fixture('openpbs', 'pbsnodes-23.06.json'),
+      'qstat -Q': fixture('openpbs', 'qstat-queues-23.06.json'),
+      'qstat -B': JSON.stringify(server),
+    }),
+    signal,
+  )
+  assert.equal(
+    [pbs.queues.map(({ name }) => name), pbs.licences, pbs.reasons],
+    [
+      ['workq'],
+      [
+        { name: 'matlab', count: 4 },
+        { name: 'nosuch', count: 0 },
+      ],
+      ["PBS's server has no resource nosuch: these licences count 0"],
+    ],
+  )
   const torque = async (...extraArguments: readonly string[]): Promise<unknown[]> => {
-    const { queues, reasons } = await torqueDialect({ ...config, extraArguments }).capacity(shell({
-      'pbsnodes -x': fixture('torque', 'pbsnodes-6.1.xml'),
-      'qstat -Q': fixture('torque', 'qstat-queues-6.1.txt'),
-      'qstat -B': 'Server: head\n    default_queue = drain\n    pbs_version = 6.1.2\n',
-    }), signal)
+    const { queues, reasons } = await torqueDialect({ ...config, extraArguments }).capacity(
+      shell({
+        'pbsnodes -x': fixture('torque', 'pbsnodes-6.1.xml'),
+        'qstat -Q': fixture('torque', 'qstat-queues-6.1.txt'),
+        'qstat -B': 'Server: head\n    default_queue = drain\n    pbs_version = 6.1.2\n',
+      }),
+      signal,
+    )
     return [queues.map(({ name }) => name), reasons]
   }
   assert.equal(await torque(), [[], ["PBS's queue drain takes no jobs now"]])
@@ -319,12 +466,25 @@ t('names jobs, arrays and some subjobs', () => {
   const words = (positions: readonly number[] | 'all'): unknown =>
     dialect.cancel({ ...target, positions }).map(({ argv }) => argv)
   assert.equal(words('all'), [['qdel', '12[]']])
-  assert.equal(words([0, 1, 2, 7]), [['qdel', '12[0-2]'], ['qdel', '12[7]']])
-  assert.equal(dialect.cancel({ ...target, tasks: 1, positions: [0] })[0]?.argv, ['qdel', '12'])
-  const hold = (allSuited: boolean): unknown => dialect.control({ kind: 'hold' }, {
-    ...target, positions: [3], ...(allSuited ? { allSuited } : {}),
-  })[0]?.argv
-  assert.equal([hold(true), hold(false)], [
-    ['qhold', '-h', 'u', '12[]'], ['qhold', '-h', 'u', '12[3]'],
+  assert.equal(words([0, 1, 2, 7]), [
+    ['qdel', '12[0-2]'],
+    ['qdel', '12[7]'],
   ])
+  assert.equal(dialect.cancel({ ...target, tasks: 1, positions: [0] })[0]?.argv, ['qdel', '12'])
+  const hold = (allSuited: boolean): unknown =>
+    dialect.control(
+      { kind: 'hold' },
+      {
+        ...target,
+        positions: [3],
+        ...(allSuited ? { allSuited } : {}),
+      },
+    )[0]?.argv
+  assert.equal(
+    [hold(true), hold(false)],
+    [
+      ['qhold', '-h', 'u', '12[]'],
+      ['qhold', '-h', 'u', '12[3]'],
+    ],
+  )
 })

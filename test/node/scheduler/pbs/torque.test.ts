@@ -8,10 +8,16 @@ import { torque } from '../../../fakes/pbs-commands/torque.ts'
 import { pointedAt } from '../../../real/pointed.ts'
 import { driverSuite } from '../../../suites/driver.ts'
 
-driverSuite('driver: torque', (ctx) => fakeRig(ctx, {
-  dialect: (machine) => torque(machine, { operator: true }),
-  schedulerDialect: (config) => torqueDialect({ ...config, operator: true }),
-  query: 'qstat', machine: { nodes: [{ name: 'n1', cores: 4, memoryBytes: 4 * 2 ** 30 }] },
-}), { outages: true })
+driverSuite(
+  'driver: torque',
+  (ctx) =>
+    fakeRig(ctx, {
+      dialect: (machine) => torque(machine, { operator: true }),
+      schedulerDialect: (config) => torqueDialect({ ...config, operator: true }),
+      query: 'qstat',
+      machine: { nodes: [{ name: 'n1', cores: 4, memoryBytes: 4 * 2 ** 30 }] },
+    }),
+  { outages: true },
+)
 
 pointedAt('GRIDNODE_TEST_TORQUE', torqueDialect)

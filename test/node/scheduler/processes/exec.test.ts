@@ -4,11 +4,9 @@ import { spawn } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { run as runByItself } from '../../../../node/scheduler/processes/exec.ts'
-import { openStarter } from '../../../../node/scheduler/processes/starter.ts'
-import type { WatchedWork } from '../../../../node/scheduler/processes/starter.ts'
 import { readDescendants, readProcess } from '../../../../node/scheduler/processes/process-table.ts'
-import { assert, eventually, exitOf, suite } from '../../../harness.ts'
-import type { Context } from '../../../harness.ts'
+import { openStarter, type WatchedWork } from '../../../../node/scheduler/processes/starter.ts'
+import { assert, eventually, exitOf, suite, type Context } from '../../../harness.ts'
 
 const t = suite('exec')
 const starter = openStarter()
@@ -30,7 +28,8 @@ function parentOf(pid: number): number {
 
 /** Runs a command that notes its process id and sleeps. */
 async function sleeper(
-  run: typeof runByItself, ctx: Context,
+  run: typeof runByItself,
+  ctx: Context,
 ): Promise<{ pid: number; ended: ReturnType<typeof runByItself> }> {
   const note = join(ctx.tmp(), 'pid')
   const ended = run(['sh', '-c', `echo $$ >'${note}'; exec sleep 9000`], { timeoutMs })
@@ -147,8 +146,9 @@ t('leaves no process when the one that asked is killed', async (ctx) => {
   const asker = spawn(process.execPath, ['-e', script], { cwd: directory, stdio: 'ignore' })
   ctx.after(() => asker.kill('SIGKILL'))
   const note = join(directory, 'pid')
-  await eventually(() => existsSync(note) && readFileSync(note, 'utf8').endsWith('\n'),
-    { unless: exitOf(asker) })
+  await eventually(() => existsSync(note) && readFileSync(note, 'utf8').endsWith('\n'), {
+    unless: exitOf(asker),
+  })
   asker.kill('SIGKILL')
   const noted = (): number[] => readFileSync(note, 'utf8').trim().split(/\s/).map(Number)
   await eventually(() => noted().every((pid) => readProcess(pid) === undefined))
@@ -156,12 +156,16 @@ t('leaves no process when the one that asked is killed', async (ctx) => {
 
 /** Does what the line says that it is given, once. */
 const supervisors = {
-  argv: ['sh', '-c', 'read -r order && eval "$order"'], program: '',
-  env: { PATH: process.env['PATH'] ?? '' }, cwd: '/', ready: 0,
+  argv: ['sh', '-c', 'read -r order && eval "$order"'],
+  program: '',
+  env: { PATH: process.env['PATH'] ?? '' },
+  cwd: '/',
+  ready: 0,
 }
 
 const workOf = (input: string): Pick<WatchedWork, 'pool' | 'input' | 'limits'> => ({
-  pool: 'p', input: `${input}\n`,
+  pool: 'p',
+  input: `${input}\n`,
   limits: { base: '/no/task', walltimeMs: 9_000_000, graceMs: 1_000 },
 })
 
@@ -188,23 +192,32 @@ t('tells that a supervisor cannot be started', async (ctx) => {
   const told: (number | undefined)[] = []
   starter.start({
     ...workOf('exit 5'),
-    onStarted: () => void told.push(-1), onExit: (code) => void told.push(code),
+    onStarted: () => void told.push(-1),
+    onExit: (code) => void told.push(code),
   })
   await eventually(() => told.length === 1)
   assert.equal(told, [undefined])
 })
 
 t('keeps supervisors ready, which end with it', async (ctx) => {
-  const starter = openStarter({ supervisors: {
-    ...supervisors, argv: ['sh', '-s'], program: 'work() { sleep 0.1; echo; }\n', ready: 3,
-  } })
-  ctx.after(() => starter.close())
-  const work = (): Promise<number> => new Promise((resolve) => {
-    let pid = 0
-    starter.start({
-      ...workOf('work'), onStarted: (one) => (pid = one), onExit: () => resolve(pid),
-    })
+  const starter = openStarter({
+    supervisors: {
+      ...supervisors,
+      argv: ['sh', '-s'],
+      program: 'work() { sleep 0.1; echo; }\n',
+      ready: 3,
+    },
   })
+  ctx.after(() => starter.close())
+  const work = (): Promise<number> =>
+    new Promise((resolve) => {
+      let pid = 0
+      starter.start({
+        ...workOf('work'),
+        onStarted: (one) => (pid = one),
+        onExit: () => resolve(pid),
+      })
+    })
   const parent = parentOf(await started())
   const children = (): number[] => readDescendants(parent)
   await eventually(() => children().length === 3)
@@ -231,7 +244,8 @@ t('a starter that is gone says so, and the next start has a new one', async (ctx
       const ended = new Promise((done) => (tell = done))
       starter.start({
         ...workOf(command),
-        onStarted: (pid) => resolve({ pid, ended }), onExit: (code) => tell(code),
+        onStarted: (pid) => resolve({ pid, ended }),
+        onExit: (code) => tell(code),
       })
     })
   const first = await startOne('exec sleep 9000')
@@ -245,21 +259,24 @@ t('a starter that is gone says so, and the next start has a new one', async (ctx
 
 t('a process of a pool takes over what was offered', async (ctx) => {
   const directory = ctx.tmp()
-  const script = 'while read -r name; do ' +
+  const script =
+    'while read -r name; do ' +
     'while [ ! -e "$name" ]; do sleep 0.05; done; [ "$name" != c ] || exit 9; echo; done'
   const starter = openStarter({
     supervisors: { ...supervisors, argv: ['sh', '-c', script], cwd: directory },
   })
   ctx.after(() => starter.close())
   const told: string[] = []
-  const watched = (name: string): {
-    onStarted: (pid: number) => void; onExit: (code: number | undefined) => void
+  const watched = (
+    name: string,
+  ): {
+    onStarted: (pid: number) => void
+    onExit: (code: number | undefined) => void
   } => ({
     onStarted: () => void told.push(`${name} started`),
     onExit: (code) => void told.push(`${name} ended ${code}`),
   })
-  const [a, b] = ['a', 'b', 'c'].map((name) =>
-    starter.offer({ ...workOf(name), ...watched(name) }))
+  const [a, b] = ['a', 'b', 'c'].map((name) => starter.offer({ ...workOf(name), ...watched(name) }))
   await b!.withdraw()
   writeFileSync(join(directory, 'first'), '')
   starter.start({ ...workOf('first'), ...watched('first') })
@@ -270,6 +287,11 @@ t('a process of a pool takes over what was offered', async (ctx) => {
   writeFileSync(join(directory, 'c'), '')
   await eventually(() => told.includes('c ended 9'))
   assert.equal(told, [
-    'first started', 'a started', 'first ended 0', 'c started', 'a ended 0', 'c ended 9',
+    'first started',
+    'a started',
+    'first ended 0',
+    'c started',
+    'a ended 0',
+    'c ended 9',
   ])
 })

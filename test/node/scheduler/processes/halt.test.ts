@@ -6,7 +6,9 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { keepWalltime } from '../../../../node/scheduler/processes/halt.ts'
 import {
-  bootId, readDescendants, readProcess,
+  bootId,
+  readDescendants,
+  readProcess,
 } from '../../../../node/scheduler/processes/process-table.ts'
 import { assert, eventually, suite } from '../../../harness.ts'
 

@@ -28,15 +28,19 @@ interface Seen {
 }
 
 for (const version of [1, 2]) {
-  t(`version ${version} ends what passes its limit, and nothing is left of it`, async (ctx) => {
-    const exists = spawnSync('linux.uml', ['--version']).status === 0
-    if (!exists && process.env['CI'] === undefined) ctx.skip('user-mode-linux is not installed')
-    assert.ok(exists, 'user-mode-linux is installed')
-    const program = await bundled(ctx, 'test/node/scheduler/processes/memory-groups-inside.ts')
-    const directory = ctx.tmp()
-    const init = join(directory, 'init')
-    const mount = version === 1 ? '-t cgroup -o memory' : '-t cgroup2'
-    writeFileSync(init, `#!/bin/sh
+  t(
+    `version ${version} ends what passes its limit, and nothing is left of it`,
+    async (ctx) => {
+      const exists = spawnSync('linux.uml', ['--version']).status === 0
+      if (!exists && process.env['CI'] === undefined) ctx.skip('user-mode-linux is not installed')
+      assert.ok(exists, 'user-mode-linux is installed')
+      const program = await bundled(ctx, 'test/node/scheduler/processes/memory-groups-inside.ts')
+      const directory = ctx.tmp()
+      const init = join(directory, 'init')
+      const mount = version === 1 ? '-t cgroup -o memory' : '-t cgroup2'
+      writeFileSync(
+        init,
+        `#!/bin/sh
 export PATH='${process.env['PATH']}'
 mount -t proc none /proc; mount -t sysfs none /sys; mount -t tmpfs none /run
 ip link set lo up 2>/dev/null
@@ -47,21 +51,39 @@ echo 0 >/sys/fs/cgroup/site/gridnode-node/cgroup.procs
 '${process.execPath}' '${program}' /run/work /sys/fs/cgroup/site 2>&1
 echo o >/proc/sysrq-trigger
 while :; do sleep 1; done
-`, { mode: 0o755 })
-    const { stdout } = spawnSync('linux.uml', [
-      'mem=1G', 'rootfstype=hostfs', 'hostfs=/', 'ro', `init=${init}`, 'con=null',
-      'con0=null,fd:1', 'quiet', `uml_dir=${directory}/`,
-    ], { encoding: 'utf8', timeout: 800_000, env: { PATH: process.env['PATH'], HOME: directory } })
-    const text = /^RESULT (.*)$/m.exec(stdout)?.[1]
-    assert.ok(text, stdout.slice(-4_000))
-    const seen = JSON.parse(text) as Seen
-    assert.equal([seen.killed.how, seen.killed.exitCode], ['memory', 137])
-    assert.equal([seen.within.how, seen.within.exitCode], ['exited', 0])
-    assert.match(seen.where, new RegExp(`/site/${seen.small}\\.0$`))
-    assert.equal(seen.afterwards, ['gridnode-node'])
-    assert.equal([seen.adopted.how, seen.adopted.exitCode], ['memory', 137])
-    assert.equal(seen.leaving, ['refused\nown.0', 'refused\nown.0'])
-    // Version 1 counts processes in another tree than memory.
-    assert.equal([seen.begun < 100, seen.counts], version === 2 ? [true, 100] : [false, undefined])
-  }, { timeoutSeconds: 850 })
+`,
+        { mode: 0o755 },
+      )
+      const { stdout } = spawnSync(
+        'linux.uml',
+        [
+          'mem=1G',
+          'rootfstype=hostfs',
+          'hostfs=/',
+          'ro',
+          `init=${init}`,
+          'con=null',
+          'con0=null,fd:1',
+          'quiet',
+          `uml_dir=${directory}/`,
+        ],
+        { encoding: 'utf8', timeout: 800_000, env: { PATH: process.env['PATH'], HOME: directory } },
+      )
+      const text = /^RESULT (.*)$/m.exec(stdout)?.[1]
+      assert.ok(text, stdout.slice(-4_000))
+      const seen = JSON.parse(text) as Seen
+      assert.equal([seen.killed.how, seen.killed.exitCode], ['memory', 137])
+      assert.equal([seen.within.how, seen.within.exitCode], ['exited', 0])
+      assert.match(seen.where, new RegExp(`/site/${seen.small}\\.0$`))
+      assert.equal(seen.afterwards, ['gridnode-node'])
+      assert.equal([seen.adopted.how, seen.adopted.exitCode], ['memory', 137])
+      assert.equal(seen.leaving, ['refused\nown.0', 'refused\nown.0'])
+      // Version 1 counts processes in another tree than memory.
+      assert.equal(
+        [seen.begun < 100, seen.counts],
+        version === 2 ? [true, 100] : [false, undefined],
+      )
+    },
+    { timeoutSeconds: 850 },
+  )
 }

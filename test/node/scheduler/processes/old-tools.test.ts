@@ -6,15 +6,17 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { viewArguments } from '../../../../node/scheduler/batch/view.ts'
 import {
-  openSandbox, sandboxArguments, temporaryName,
+  openSandbox,
+  sandboxArguments,
+  temporaryName,
 } from '../../../../node/scheduler/processes/sandbox.ts'
 import { init } from '../../../../node/site/enroll.ts'
-import type { Context } from '../../../harness.ts'
-import { assert, eventually, suite } from '../../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../../harness.ts'
 
 const t = suite('tools of RHEL 8')
 
-const bubblewrap040 = 'args unshare-all unshare-user unshare-user-try unshare-ipc unshare-pid ' +
+const bubblewrap040 =
+  'args unshare-all unshare-user unshare-user-try unshare-ipc unshare-pid ' +
   'unshare-net unshare-uts unshare-cgroup unshare-cgroup-try share-net chdir remount-ro bind ' +
   'bind-try ro-bind ro-bind-try dev-bind dev-bind-try proc dev tmpfs mqueue dir file symlink ' +
   'userns userns2 pidns setenv unsetenv uid gid new-session die-with-parent as-pid-1 cap-add ' +
@@ -39,13 +41,16 @@ function install(ctx: Context, programs: Readonly<Record<string, string>>): stri
     writeFileSync(join(bin, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 })
   }
   process.env['PATH'] = `${bin}:${path}`
-  ctx.after(() => { process.env['PATH'] = path })
+  ctx.after(() => {
+    process.env['PATH'] = path
+  })
   return bin
 }
 
 /** The command ignores no signal, and handles a SIGTERM for the whole process group. */
 async function expectSignals(prefix: readonly string[], work: string): Promise<void> {
-  const script = 'grep -q "SigIgn:.0*$" /proc/self/status || exit 3; ' +
+  const script =
+    'grep -q "SigIgn:.0*$" /proc/self/status || exit 3; ' +
     '[ -z "$LC_CTYPE" ] || exit 4; trap "exit 5" TERM; echo >ready; while :; do sleep 0.1; done'
   const [program, ...words] = [...prefix, 'bash', '-c', script]
   const env = { PATH: process.env['PATH'] }
@@ -60,8 +65,12 @@ t('the sandbox works', async (ctx) => {
   const bin = install(ctx, oldTools)
   const directory = ctx.tmp()
   mkdirSync(join(directory, temporaryName), { recursive: true })
-  const { sandbox, fault } =
-    await openSandbox({ kind: 'auto', hide: [], show: [bin], network: true })
+  const { sandbox, fault } = await openSandbox({
+    kind: 'auto',
+    hide: [],
+    show: [bin],
+    network: true,
+  })
   assert.equal(fault, undefined)
   await expectSignals(sandboxArguments(sandbox!, { directory, seenAt: '/var/not/here' }), directory)
 })

@@ -4,21 +4,32 @@
 
 import { spawnSync } from 'node:child_process'
 import {
-  chmodSync, chownSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync,
-  symlinkSync, writeFileSync,
+  chmodSync,
+  chownSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
 } from 'node:fs'
 import { createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import type { EndedTask, LocalAccount, Submission } from '../../../../node/scheduler/driver.ts'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
 import { temporaryName } from '../../../../node/scheduler/processes/sandbox.ts'
-import type { Context } from '../../../harness.ts'
-import { assert, eventually, suite } from '../../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../../harness.ts'
 import { driverSuite } from '../../../suites/driver.ts'
 
 const never = new AbortController().signal
 const nobody: LocalAccount = {
-  name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/nonexistent',
+  name: 'nobody',
+  uid: 65_534,
+  gid: 65_534,
+  groups: [65_534],
+  home: '/nonexistent',
 }
 
 interface Bench {
@@ -35,11 +46,17 @@ function bench(ctx: Context, root = ctx.tmp(), show: readonly string[] = []): Be
   const state = join(root, 'state')
   let made = 0
   return {
-    root, state,
+    root,
+    state,
     async open() {
       const driver = new EmbeddedDriver({
-        stateDirectory: state, cores: 4, memoryBytes: 2 ** 30, walltimeSecondsMax: 86_400,
-        speedPermille: 1_000, graceSeconds: 300, sampleMs: 20,
+        stateDirectory: state,
+        cores: 4,
+        memoryBytes: 2 ** 30,
+        walltimeSecondsMax: 86_400,
+        speedPermille: 1_000,
+        graceSeconds: 300,
+        sampleMs: 20,
         sandbox: { kind: 'bubblewrap', hide: [state], show, network: true },
       })
       await driver.start()
@@ -61,16 +78,23 @@ function outputOf(directory: string): { stdout: string; stderr: string } {
   return { stdout: read('stdout'), stderr: read('stderr') }
 }
 
-driverSuite('driver: embedded, sandboxed', async (ctx) => {
-  const { open, taskDirectory } = bench(ctx)
-  let queries = 0
-  return {
-    coresTotal: 4, coresTooMany: 5, open, taskDirectory,
-    output: (submission, taskIndex) =>
-      outputOf(submission.tasks.find((one) => one.taskIndex === taskIndex)?.directory ?? ''),
-    queriesAsked: () => queries++,
-  }
-}, { outages: false })
+driverSuite(
+  'driver: embedded, sandboxed',
+  async (ctx) => {
+    const { open, taskDirectory } = bench(ctx)
+    let queries = 0
+    return {
+      coresTotal: 4,
+      coresTooMany: 5,
+      open,
+      taskDirectory,
+      output: (submission, taskIndex) =>
+        outputOf(submission.tasks.find((one) => one.taskIndex === taskIndex)?.directory ?? ''),
+      queriesAsked: () => queries++,
+    }
+  },
+  { outages: false },
+)
 
 const t = suite('sandbox')
 
@@ -87,15 +111,22 @@ t('shows what the site wants to show, also below /tmp', async (ctx) => {
 
 /** Runs a script to its end as one task. */
 async function ran(
-  ctx: Context, { open, taskDirectory }: Bench, script: string, more: Partial<Submission> = {},
+  ctx: Context,
+  { open, taskDirectory }: Bench,
+  script: string,
+  more: Partial<Submission> = {},
 ): Promise<{ ended: EndedTask; stdout: string; directory: string }> {
   const driver = await open()
   ctx.after(() => driver.stop())
   const directory = more.tasks?.[0]?.directory ?? taskDirectory()
   const submission: Submission = {
-    tag: 'feedfacefeedface', jobName: 'sandboxed', tasks: [{ taskIndex: 0, directory }],
-    command: ['sh', '-c', script], environment: {},
-    resources: { coresPerTask: 1, memoryBytesPerTask: 2 ** 28, walltimeSeconds: 9_000 }, ...more,
+    tag: 'feedfacefeedface',
+    jobName: 'sandboxed',
+    tasks: [{ taskIndex: 0, directory }],
+    command: ['sh', '-c', script],
+    environment: {},
+    resources: { coresPerTask: 1, memoryBytesPerTask: 2 ** 28, walltimeSeconds: 9_000 },
+    ...more,
   }
   assert.accepted(await driver.submit(submission, never))
   const ended = await eventually(async () => {
@@ -112,12 +143,16 @@ t('a task sees its own directory and nothing of the node or of other tasks', asy
   writeFileSync(join(other, 'secret'), 'not for others')
   mkdirSync(here.state, { recursive: true })
   writeFileSync(join(here.state, 'key'), 'not for tasks')
-  const { stdout, ended } = await ran(ctx, here, `
+  const { stdout, ended } = await ran(
+    ctx,
+    here,
+    `
     echo mine >mine; cat mine
     ls -A ${JSON.stringify(here.root)}
     cat ${JSON.stringify(join(other, 'secret'))} ${JSON.stringify(join(here.state, 'key'))}
     touch /usr/x /etc/x
-    ls -A /home /root | grep -v :; echo tmp >/tmp/t; ls /tmp; ps ax | wc -l`)
+    ls -A /home /root | grep -v :; echo tmp >/tmp/t; ls /tmp; ps ax | wc -l`,
+  )
   assert.equal(ended.how, 'exited')
   const lines = stdout.split('\n')
   assert.equal(lines[0], 'mine')
@@ -142,26 +177,41 @@ t('a supervisor goes on with the next task, and each sees its own directory alon
   const driver = await here.open()
   ctx.after(() => driver.stop())
   const tag = 'feedfacefeedface'
-  const parent = join(here.root, "it's a \"$place\"")
+  const parent = join(here.root, 'it\'s a "$place"')
   const tasks = Array.from({ length: 12 }, (_, taskIndex) => {
     const directory = join(parent, `task ${taskIndex}`)
     mkdirSync(directory, { recursive: true })
     return { taskIndex, directory }
   })
-  assert.accepted(await driver.submit({
-    tag, jobName: 'x', tasks, environment: { COLOUR: 'deep blue' },
-    command: ['sh', '-c', 'echo "$GRIDNODE_TASK_ID $COLOUR"; pwd; ls ..; ' +
-      '[ ! -e /tmp/mine ] || echo theirs; : >/tmp/mine'],
-    resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
-  }, never))
-  await eventually(async () => (await driver.query(never))
-    .every(({ status }) => status.kind === 'ended'))
+  assert.accepted(
+    await driver.submit(
+      {
+        tag,
+        jobName: 'x',
+        tasks,
+        environment: { COLOUR: 'deep blue' },
+        command: [
+          'sh',
+          '-c',
+          'echo "$GRIDNODE_TASK_ID $COLOUR"; pwd; ls ..; ' +
+            '[ ! -e /tmp/mine ] || echo theirs; : >/tmp/mine',
+        ],
+        resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+      },
+      never,
+    ),
+  )
+  await eventually(async () =>
+    (await driver.query(never)).every(({ status }) => status.kind === 'ended'),
+  )
   for (const { taskIndex, directory } of tasks) {
     const wanted = `${taskIndex} deep blue\n${directory}\ntask ${taskIndex}\n`
     assert.equal(outputOf(directory), { stdout: wanted, stderr: '' })
   }
-  const supervisors = tasks.map(({ taskIndex }) =>
-    readFileSync(join(here.state, 'records', `${tag}.${taskIndex}.start`), 'utf8').split(' ')[1])
+  const supervisors = tasks.map(
+    ({ taskIndex }) =>
+      readFileSync(join(here.state, 'records', `${tag}.${taskIndex}.start`), 'utf8').split(' ')[1],
+  )
   assert.equal(new Set(supervisors).size, 4)
 })
 
@@ -177,11 +227,18 @@ t('no task sees its directory over the system', async (ctx) => {
   const driver = await here.open()
   ctx.after(() => driver.stop())
   for (const seenAt of ['/', '/etc', '/usr/local/x', '/etc/../usr', '/proc']) {
-    const outcome = await driver.submit({
-      tag: 'feedfacefeedface', jobName: 'x', command: ['true'], environment: {}, seenAt,
-      tasks: [{ taskIndex: 0, directory: here.taskDirectory() }],
-      resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
-    }, never)
+    const outcome = await driver.submit(
+      {
+        tag: 'feedfacefeedface',
+        jobName: 'x',
+        command: ['true'],
+        environment: {},
+        seenAt,
+        tasks: [{ taskIndex: 0, directory: here.taskDirectory() }],
+        resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+      },
+      never,
+    )
     assert.refused(outcome, 'refused')
   }
 })
@@ -192,12 +249,21 @@ t('a task that is cancelled has its time to clean up, and leaves no process', as
   ctx.after(() => driver.stop())
   const directory = here.taskDirectory()
   const tag = 'feedfacefeedface'
-  const script = 'trap "echo saved; exit 3" TERM; setsid sleep 4321 & echo up; ' +
-    'while :; do sleep 0.05; done'
-  assert.accepted(await driver.submit({
-    tag, jobName: 'x', tasks: [{ taskIndex: 0, directory }], command: ['bash', '-c', script],
-    environment: {}, resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
-  }, never))
+  const script =
+    'trap "echo saved; exit 3" TERM; setsid sleep 4321 & echo up; ' + 'while :; do sleep 0.05; done'
+  assert.accepted(
+    await driver.submit(
+      {
+        tag,
+        jobName: 'x',
+        tasks: [{ taskIndex: 0, directory }],
+        command: ['bash', '-c', script],
+        environment: {},
+        resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+      },
+      never,
+    ),
+  )
   await eventually(() => outputOf(directory).stdout === 'up\n')
   await driver.cancel(tag, 'all', never)
   await eventually(async () => (await driver.query(never))[0]?.status.kind === 'ended')
@@ -228,10 +294,16 @@ t('a task runs under its account, with no way back', async (ctx) => {
   demandRoot(ctx)
   const here = bench(ctx)
   const directory = ownedDirectory(here)
-  const { stdout } = await ran(ctx, here, 'id -u; id -G; grep -E "CapEff|NoNewPrivs" ' +
-    '/proc/self/status; echo x >out; echo t >/tmp/t && echo $HOME', {
-    account: nobody, tasks: [{ taskIndex: 0, directory }],
-  })
+  const { stdout } = await ran(
+    ctx,
+    here,
+    'id -u; id -G; grep -E "CapEff|NoNewPrivs" ' +
+      '/proc/self/status; echo x >out; echo t >/tmp/t && echo $HOME',
+    {
+      account: nobody,
+      tasks: [{ taskIndex: 0, directory }],
+    },
+  )
   assert.equal(stdout, '65534\n65534\nCapEff:\t0000000000000000\nNoNewPrivs:\t1\n/tmp\n')
   assert.equal(statSync(join(directory, 'out')).uid, nobody.uid)
   assert.equal(statSync(join(directory, '.gridnode/stdout')).uid, nobody.uid)
@@ -246,7 +318,8 @@ t('a task runs where its account may pass and not look', async (ctx) => {
   const here = bench(ctx, root)
   const directory = ownedDirectory(here)
   const { stdout } = await ran(ctx, here, 'pwd; echo x >out', {
-    account: nobody, tasks: [{ taskIndex: 0, directory }],
+    account: nobody,
+    tasks: [{ taskIndex: 0, directory }],
   })
   assert.equal(stdout, `${directory}\n`)
   assert.ok(existsSync(join(directory, 'out')))
@@ -270,27 +343,54 @@ for (const account of [undefined, nobody]) {
     const directory = account ? ownedDirectory(here) : here.taskDirectory()
     const { mark, PATH } = lures(here, directory)
     const environment = {
-      PATH, LD_PRELOAD: './no-such.so', HOME: '/elsewhere', ODD: `a 'b' "$c" \\\n\`d\``, IFS: 'x',
+      PATH,
+      LD_PRELOAD: './no-such.so',
+      HOME: '/elsewhere',
+      ODD: `a 'b' "$c" \\\n\`d\``,
+      IFS: 'x',
       n: '7',
     }
     const driver = await here.open()
     ctx.after(() => driver.stop())
     const tag = 'feedfacefeedface'
-    assert.accepted(await driver.submit({
-      tag, jobName: 'x', environment, tasks: [{ taskIndex: 0, directory }],
-      command: ['/bin/sh', '-c', 'unset LD_PRELOAD; echo "$PATH|$HOME|$ODD|$n"; ' +
-        '/usr/bin/env | /bin/grep -c CARRIED; while [ ! -e go ]; do /bin/sleep 0.05; done'],
-      resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
-      ...(account && { account }),
-    }, never))
+    assert.accepted(
+      await driver.submit(
+        {
+          tag,
+          jobName: 'x',
+          environment,
+          tasks: [{ taskIndex: 0, directory }],
+          command: [
+            '/bin/sh',
+            '-c',
+            'unset LD_PRELOAD; echo "$PATH|$HOME|$ODD|$n"; ' +
+              '/usr/bin/env | /bin/grep -c CARRIED; while [ ! -e go ]; do /bin/sleep 0.05; done',
+          ],
+          resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_000 },
+          ...(account && { account }),
+        },
+        never,
+      ),
+    )
     const wanted = `${PATH}|/tmp|${environment.ODD}|7\n0\n`
     await eventually(() => outputOf(directory).stdout === wanted)
     const entered = assert.accepted(await driver.enter(tag, 0, never))
     const [first = '', ...args] = entered.prefix
-    const inside = spawnSync(first, [...args, '/bin/sh', '-c', 'unset LD_PRELOAD; ' +
-      'echo "$PATH|$HOME|$ODD|$n"; /usr/bin/id -u; /bin/grep CapEff /proc/self/status; >go'], {
-      env: { ...entered.environment }, cwd: entered.cwd, encoding: 'utf8',
-    })
+    const inside = spawnSync(
+      first,
+      [
+        ...args,
+        '/bin/sh',
+        '-c',
+        'unset LD_PRELOAD; ' +
+          'echo "$PATH|$HOME|$ODD|$n"; /usr/bin/id -u; /bin/grep CapEff /proc/self/status; >go',
+      ],
+      {
+        env: { ...entered.environment },
+        cwd: entered.cwd,
+        encoding: 'utf8',
+      },
+    )
     assert.equal(existsSync(mark) ? readFileSync(mark, 'utf8') : '', '')
     const uid = account?.uid ?? process.getuid?.()
     assert.equal(inside.stdout, `${wanted.slice(0, -2)}${uid}\nCapEff:\t0000000000000000\n`)
@@ -318,7 +418,8 @@ t('an account that puts links where its output goes reaches nothing of root', as
   writeFileSync(target, 'safe', { mode: 0o600 })
   symlinkSync(target, join(directory, '.gridnode/stdout'))
   const { ended } = await ran(ctx, here, 'echo owned', {
-    account: nobody, tasks: [{ taskIndex: 0, directory }],
+    account: nobody,
+    tasks: [{ taskIndex: 0, directory }],
   })
   assert.notEqual(ended.exitCode, 0)
   assert.equal(readFileSync(target, 'utf8'), 'safe')

@@ -3,15 +3,17 @@
 
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { batchScript, claimedElsewhereCode } from '../../../../node/scheduler/batch/job-script.ts'
 import { formatIndexes } from '../../../../node/scheduler/batch/indexes.ts'
-import {
-  cancelArguments, slurmScript, submitArguments,
-} from '../../../../node/scheduler/slurm/commands.ts'
+import { batchScript, claimedElsewhereCode } from '../../../../node/scheduler/batch/job-script.ts'
 import type { Submission } from '../../../../node/scheduler/driver.ts'
 import { run } from '../../../../node/scheduler/processes/exec.ts'
 import { quote } from '../../../../node/scheduler/processes/quote.ts'
 import { readEnd } from '../../../../node/scheduler/processes/task-records.ts'
+import {
+  cancelArguments,
+  slurmScript,
+  submitArguments,
+} from '../../../../node/scheduler/slurm/commands.ts'
 import { assert, eventually, suite } from '../../../harness.ts'
 
 const t = suite('slurm commands')
@@ -23,7 +25,10 @@ const resources = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 9_0
 
 function submission(changes: Partial<Submission> = {}): Submission {
   return {
-    tag, jobName: "o'brien; rm", command: ['true'], environment: {},
+    tag,
+    jobName: "o'brien; rm",
+    command: ['true'],
+    environment: {},
     tasks: [{ taskIndex: 0, directory: '/x/0' }],
     resources: { coresPerTask: 2, memoryBytesPerTask: 1_500_000, walltimeSeconds: 61 },
     ...changes,
@@ -35,15 +40,24 @@ t('asks for what a task needs, rounded up to what Slurm counts', () => {
   const options = { partition: 'main', extraArguments }
   const words = submitArguments(submission(), options)
   for (const word of [
-    '--job-name=gn-00000000000000ab', '--cpus-per-task=2', '--mem=2M', '--time=2', '--no-requeue',
-    '--export=ALL', '--partition=main', '--account=grid',
+    '--job-name=gn-00000000000000ab',
+    '--cpus-per-task=2',
+    '--mem=2M',
+    '--time=2',
+    '--no-requeue',
+    '--export=ALL',
+    '--partition=main',
+    '--account=grid',
     '--comment=gridnode 00000000000000ab o_brien_ rm',
   ]) {
     assert.ok(words.includes(word), word)
   }
   const owner = { user: 'ada', home: 'a.example' }
-  assert.ok(submitArguments(submission({ owner }), options)
-    .includes('--comment=gridnode 00000000000000ab ada@a.example o_brien_ rm'))
+  assert.ok(
+    submitArguments(submission({ owner }), options).includes(
+      '--comment=gridnode 00000000000000ab ada@a.example o_brien_ rm',
+    ),
+  )
   assert.ok(!words.some((word) => /^--(array|nice)/.test(word)))
   assert.ok(submitArguments(submission({ guest: true }), options).includes('--nice=1000'))
   const tasks = [4, 7, 9].map((taskIndex) => ({ taskIndex, directory: `/x/${taskIndex}` }))
@@ -52,23 +66,38 @@ t('asks for what a task needs, rounded up to what Slurm counts', () => {
 })
 
 t('asks for processes as sbatch is asked for them, and for the model of a processor', () => {
-  const asked = (resources: Partial<Submission['resources']>): string => submitArguments(
-    submission({ resources: { ...submission().resources, memoryBytesPerTask: 0, ...resources } }),
-    { extraArguments: [] },
-  ).filter((word) => /^--(nodes|ntasks|cpus|mincpus|mem|gres)/.test(word)).join(' ')
+  const asked = (resources: Partial<Submission['resources']>): string =>
+    submitArguments(
+      submission({ resources: { ...submission().resources, memoryBytesPerTask: 0, ...resources } }),
+      { extraArguments: [] },
+    )
+      .filter((word) => /^--(nodes|ntasks|cpus|mincpus|mem|gres)/.test(word))
+      .join(' ')
   assert.equal(asked({ coresPerTask: 4 }), '--nodes=1 --ntasks=1 --cpus-per-task=4')
-  assert.equal(asked({ coresPerTask: 4, processes: { count: 4, coresEach: 1 } }),
-    '--nodes=1 --ntasks=4')
-  const chunk = (nodes: number, coresPerNode: number) =>
-    ({ nodes, coresPerNode, memoryBytesPerNode: coresPerNode * 2 ** 20, gpusPerNode: 0 })
+  assert.equal(
+    asked({ coresPerTask: 4, processes: { count: 4, coresEach: 1 } }),
+    '--nodes=1 --ntasks=4',
+  )
+  const chunk = (nodes: number, coresPerNode: number) => ({
+    nodes,
+    coresPerNode,
+    memoryBytesPerNode: coresPerNode * 2 ** 20,
+    gpusPerNode: 0,
+  })
   const even = { coresPerTask: 16, chunks: [chunk(2, 8)], processes: { count: 4, coresEach: 2 } }
-  assert.equal(asked(even),
-    '--nodes=2 --ntasks=4 --ntasks-per-node=2 --cpus-per-task=2 --mincpus=8 --mem=8M')
+  assert.equal(
+    asked(even),
+    '--nodes=2 --ntasks=4 --ntasks-per-node=2 --cpus-per-task=2 --mincpus=8 --mem=8M',
+  )
   const uneven = [chunk(1, 2), chunk(1, 1)]
-  assert.equal(asked({ coresPerTask: 3, chunks: uneven, processes: { count: 3, coresEach: 1 } }),
-    '--nodes=2 --ntasks=3 --mem=2M')
-  assert.equal(asked({ gpusPerTask: 2, gpuModel: 'a100' }),
-    '--nodes=1 --ntasks=1 --cpus-per-task=2 --gres=gpu:a100:2')
+  assert.equal(
+    asked({ coresPerTask: 3, chunks: uneven, processes: { count: 3, coresEach: 1 } }),
+    '--nodes=2 --ntasks=3 --mem=2M',
+  )
+  assert.equal(
+    asked({ gpusPerTask: 2, gpuModel: 'a100' }),
+    '--nodes=1 --ntasks=1 --cpus-per-task=2 --gres=gpu:a100:2',
+  )
 })
 
 t('names array indexes shortly', () => {
@@ -86,18 +115,23 @@ t('quotes any word for a shell', async () => {
 
 t('runs the right task in the right place, once', async (ctx) => {
   const root = ctx.tmp()
-  const tasks = [3, 8].map((taskIndex) =>
-    ({ taskIndex, directory: join(root, `it's $${taskIndex}`) }))
+  const tasks = [3, 8].map((taskIndex) => ({
+    taskIndex,
+    directory: join(root, `it's $${taskIndex}`),
+  }))
   for (const { directory } of tasks) mkdirSync(directory)
   const environment = { COLOUR: "red 'and' $blue\nnext" }
   const print = 'printf "%s,%s,%s,%s" "$GRIDNODE_TASK_ID" "$GRIDNODE_TRANCHE" "$COLOUR" "$1"'
   const command = ['sh', '-c', `${print}; echo no >&2; exit 5`, 'name', "an 'argument'"]
   const script = batchScript(submission({ tasks, environment, command, resources }), slurmScript, {
-    graceSeconds: 500, hintPath: join(root, 'hint'),
+    graceSeconds: 500,
+    hintPath: join(root, 'hint'),
   })
   const env = {
     PATH: process.env['PATH'] ?? '',
-    SLURM_JOB_ID: '71', SLURM_ARRAY_JOB_ID: '70', SLURM_ARRAY_TASK_ID: '1',
+    SLURM_JOB_ID: '71',
+    SLURM_ARRAY_JOB_ID: '70',
+    SLURM_ARRAY_TASK_ID: '1',
   }
   const first = await run(['sh', '-s'], { timeoutMs, input: script, env })
   assert.equal(first, { code: 5, stdout: '', stderr: '' })
@@ -131,8 +165,11 @@ t("records what the job's own control group says of its memory", async (ctx) => 
     writeFileSync(join(groups, 'self'), text)
     const one = submission({ resources, tasks: [{ taskIndex: 0, directory }] })
     const script = batchScript(one, slurmScript, {
-      graceSeconds: 500, hintPath: '/no/such/directory/hint',
-    }).replaceAll('/proc/self/cgroup', join(groups, 'self')).replace('/sys/fs/cgroup', groups)
+      graceSeconds: 500,
+      hintPath: '/no/such/directory/hint',
+    })
+      .replaceAll('/proc/self/cgroup', join(groups, 'self'))
+      .replace('/sys/fs/cgroup', groups)
     const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71', peak: '7' }
     const ran = await run(['sh', '-s'], { timeoutMs, input: script, env })
     assert.equal(ran, { code: 0, stdout: '', stderr: '' })
@@ -159,9 +196,15 @@ t('hears of the end of its command also when it starts with SIGCHLD blocked', as
   const directory = ctx.tmp()
   // As the node makes it: nothing else starts a program before the script waits.
   mkdirSync(join(directory, '.gridnode'))
-  const script = batchScript(submission({
-    tasks: [{ taskIndex: 0, directory }], command: ['sh', '-c', 'sleep 0.1; exit 3'], resources,
-  }), slurmScript, { graceSeconds: 500, hintPath: '/no/such/directory/hint' })
+  const script = batchScript(
+    submission({
+      tasks: [{ taskIndex: 0, directory }],
+      command: ['sh', '-c', 'sleep 0.1; exit 3'],
+      resources,
+    }),
+    slurmScript,
+    { graceSeconds: 500, hintPath: '/no/such/directory/hint' },
+  )
   const argv = ['env', '--block-signal=CHLD', '/bin/sh', '-s']
   const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71' }
   assert.equal((await run(argv, { timeoutMs, input: script, env })).code, 3)
@@ -170,19 +213,30 @@ t('hears of the end of its command also when it starts with SIGCHLD blocked', as
 t('a task cannot say that another job ran it', async (ctx) => {
   const directory = ctx.tmp()
   const command = ['sh', '-c', `rm -rf .gridnode; exit ${claimedElsewhereCode}`]
-  const script = batchScript(submission({
-    tasks: [{ taskIndex: 0, directory }], command, resources,
-  }), slurmScript, { graceSeconds: 500, hintPath: '/no/such/directory/hint' })
+  const script = batchScript(
+    submission({
+      tasks: [{ taskIndex: 0, directory }],
+      command,
+      resources,
+    }),
+    slurmScript,
+    { graceSeconds: 500, hintPath: '/no/such/directory/hint' },
+  )
   const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71' }
   assert.equal((await run(['sh', '-s'], { timeoutMs, input: script, env })).code, 1)
 })
 
 t('keeps the walltime to the second and says so', async (ctx) => {
   const directory = ctx.tmp()
-  const script = batchScript(submission({
-    tasks: [{ taskIndex: 0, directory }], command: ['sleep', '9000'],
-    resources: { ...resources, walltimeSeconds: 1 },
-  }), slurmScript, { graceSeconds: 500, hintPath: '/no/such/directory/hint' })
+  const script = batchScript(
+    submission({
+      tasks: [{ taskIndex: 0, directory }],
+      command: ['sleep', '9000'],
+      resources: { ...resources, walltimeSeconds: 1 },
+    }),
+    slurmScript,
+    { graceSeconds: 500, hintPath: '/no/such/directory/hint' },
+  )
   const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71' }
   const { code, stderr } = await run(['sh', '-s'], { timeoutMs, input: script, env })
   assert.equal([code, stderr], [143, ''])
@@ -194,17 +248,26 @@ t('keeps the walltime to the second and says so', async (ctx) => {
 t('lets a program save its data that is signalled before the script is', async (ctx) => {
   const directories = [ctx.tmp(), ctx.tmp()]
   const [directory = '', other = ''] = directories
-  writeFileSync(join(directory, 'model'), `trap 'sleep 1; echo saved >saved; exit 0' TERM
+  writeFileSync(
+    join(directory, 'model'),
+    `trap 'sleep 1; echo saved >saved; exit 0' TERM
 echo $PPID $$ >ready
-while :; do sleep 0.1; done`)
-  const script = batchScript(submission({
-    tasks: directories.map((one, taskIndex) => ({ taskIndex, directory: one })),
-    command: ['sh', '-c', 'bash model; echo >went-on'], resources,
-  }), slurmScript, { graceSeconds: 500, hintPath: '/dev/null', worklifeSeconds: 500 })
+while :; do sleep 0.1; done`,
+  )
+  const script = batchScript(
+    submission({
+      tasks: directories.map((one, taskIndex) => ({ taskIndex, directory: one })),
+      command: ['sh', '-c', 'bash model; echo >went-on'],
+      resources,
+    }),
+    slurmScript,
+    { graceSeconds: 500, hintPath: '/dev/null', worklifeSeconds: 500 },
+  )
   const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71', SLURM_ARRAY_TASK_ID: '0' }
   const ended = run(['sh', '-s'], { timeoutMs, input: script, env })
   const pids = await eventually(() =>
-    /^(\d+) (\d+)\n$/.exec(readFileSync(join(directory, 'ready'), 'utf8'))?.slice(1))
+    /^(\d+) (\d+)\n$/.exec(readFileSync(join(directory, 'ready'), 'utf8'))?.slice(1),
+  )
   for (const pid of pids) process.kill(Number(pid), 'SIGTERM')
   assert.equal((await ended).code, 143)
   assert.equal(readFileSync(join(directory, 'saved'), 'utf8'), 'saved\n')
@@ -217,9 +280,15 @@ t('a signal that came before the command had begun reaches it', async (ctx) => {
   const directory = ctx.tmp()
   mkdirSync(join(directory, '.gridnode'))
   writeFileSync(join(directory, '.gridnode', `${tag}.signal`), 'KILL\n')
-  const script = batchScript(submission({
-    tasks: [{ taskIndex: 0, directory }], command: ['sleep', '300'], resources,
-  }), slurmScript, { graceSeconds: 500, hintPath: '/dev/null' })
+  const script = batchScript(
+    submission({
+      tasks: [{ taskIndex: 0, directory }],
+      command: ['sleep', '300'],
+      resources,
+    }),
+    slurmScript,
+    { graceSeconds: 500, hintPath: '/dev/null' },
+  )
   const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71' }
   assert.equal((await run(['sh', '-s'], { timeoutMs, input: script, env })).code, 137)
 })
@@ -228,9 +297,15 @@ t('a signal for a program that has left its process group is given up', async (c
   const directory = ctx.tmp()
   const program = `echo USR2 >.gridnode/${tag}.signal; kill -s USR1 "$SCRIPT"
 until [ -s tries ]; do sleep 0.1; done`
-  const script = batchScript(submission({
-    tasks: [{ taskIndex: 0, directory }], command: ['setsid', 'sh', '-c', program], resources,
-  }), slurmScript, { graceSeconds: 500, hintPath: '/dev/null' })
+  const script = batchScript(
+    submission({
+      tasks: [{ taskIndex: 0, directory }],
+      command: ['setsid', 'sh', '-c', program],
+      resources,
+    }),
+    slurmScript,
+    { graceSeconds: 500, hintPath: '/dev/null' },
+  )
   // Pauses between tries take no time here. After 200 the program ends by itself.
   const input = `export SCRIPT=$$ naps=0
 sleep() {

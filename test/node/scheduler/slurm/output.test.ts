@@ -2,20 +2,27 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { BatchShell } from '../../../../node/scheduler/batch/dialect.ts'
+import { parseIndexes } from '../../../../node/scheduler/batch/indexes.ts'
 import { modelHere } from '../../../../node/scheduler/batch/limits.ts'
-import { requiredGpuModel, withGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
 import { placeRows } from '../../../../node/scheduler/batch/rows.ts'
 import { batchShell, failureOf } from '../../../../node/scheduler/batch/shell.ts'
-import type { BatchShell } from '../../../../node/scheduler/batch/dialect.ts'
+import { largestTasks } from '../../../../node/scheduler/largest.ts'
 import { askAccounting, parseAccounting } from '../../../../node/scheduler/slurm/accounting.ts'
 import {
-  parseCounts, parseNodes, parseTimeLimit,
+  parseCounts,
+  parseNodes,
+  parseTimeLimit,
 } from '../../../../node/scheduler/slurm/capacity.ts'
 import {
-  parseCompletions, parseExit, parseJobs, parseSubmitted, phaseOf, refusalOf,
+  parseCompletions,
+  parseExit,
+  parseJobs,
+  parseSubmitted,
+  phaseOf,
+  refusalOf,
 } from '../../../../node/scheduler/slurm/output.ts'
-import { parseIndexes } from '../../../../node/scheduler/batch/indexes.ts'
-import { largestTasks } from '../../../../node/scheduler/largest.ts'
+import { requiredGpuModel, withGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('slurm output')
@@ -26,31 +33,40 @@ const tagOf = (digit: number): string => String(digit).padStart(16, '0')
 t('reads jobs, arrays and what is not ours', () => {
   const rows = parseJobs(fixture('squeue-mixed.txt'))
   assert.ok(rows)
-  const seen = (digit: number): unknown[] => rows.filter((row) => row.tag === tagOf(digit))
-    .map(({ phase, exitCode, positions }) => [phase, exitCode, positions?.length])
+  const seen = (digit: number): unknown[] =>
+    rows
+      .filter((row) => row.tag === tagOf(digit))
+      .map(({ phase, exitCode, positions }) => [phase, exitCode, positions?.length])
   assert.equal(seen(1), [['running', 0, undefined]])
   assert.equal(seen(2), [['lost', 143, undefined]])
   assert.equal(seen(3), [
-    ['exited', 0, 1], ['exited', 3, 1], ['exited', 137, 1], ['queued', 0, 35],
-    ['running', 0, 1], ['running', 0, 1], ['running', 0, 1],
+    ['exited', 0, 1],
+    ['exited', 3, 1],
+    ['exited', 137, 1],
+    ['queued', 0, 35],
+    ['running', 0, 1],
+    ['running', 0, 1],
+    ['running', 0, 1],
   ])
   assert.equal(seen(4), [['cancelled', 143, undefined]])
   assert.equal(seen(5), [['cancelled', 0, 10]])
-  assert.equal(rows.some((row) => row.tag.includes('somebody')), false)
+  assert.equal(
+    rows.some((row) => row.tag.includes('somebody')),
+    false,
+  )
 })
 
 t('reads a job that Slurm ended at its walltime', () => {
   const rows = parseJobs(fixture('squeue-timeout.txt'))
   const job = rows?.find((row) => row.tag === tagOf(1))
-  assert.equal([job?.phase, job && job.endEpochMs - job.startEpochMs >= 60_000], [
-    'walltime', true,
-  ])
+  assert.equal([job?.phase, job && job.endEpochMs - job.startEpochMs >= 60_000], ['walltime', true])
   // Array tasks that were cancelled while they waited together are gone without a trace.
   const own = rows?.filter((row) => row.tag === tagOf(3)) ?? []
   const array = own.flatMap((row) => row.positions ?? [])
-  assert.equal([6, 7, 10, 11, 12, 13].map((index) => array.includes(index)), [
-    true, false, false, false, false, true,
-  ])
+  assert.equal(
+    [6, 7, 10, 11, 12, 13].map((index) => array.includes(index)),
+    [true, false, false, false, false, true],
+  )
 })
 
 t('gives each task its row, also where the row no longer says whose it is', () => {
@@ -59,17 +75,20 @@ t('gives each task its row, also where the row no longer says whose it is', () =
   const rows = parseJobs(line('N/A', 'CANCELLED') + line('1', 'RUNNING'))
   assert.ok(rows)
   const places = placeRows(rows, '11', 3)
-  assert.equal([0, 1, 2].map((place) => places.get(place)?.phase), [
-    'cancelled', 'running', 'cancelled',
-  ])
+  assert.equal(
+    [0, 1, 2].map((place) => places.get(place)?.phase),
+    ['cancelled', 'running', 'cancelled'],
+  )
   assert.equal(placeRows(rows, '12', 3).size, 0, 'an id that was used again is not ours')
 })
 
 t('concludes nothing from a line that it cannot read', () => {
   const tag = tagOf(9)
   for (const line of [
-    'slurm is being upgraded', `11|N/A|DREAMING|gn-${tag}|5|6|0|None|`,
-    `x|1|RUNNING|gn-${tag}|5|6|0|None|`, `11|1-|RUNNING|gn-${tag}|5|6|0|None|`,
+    'slurm is being upgraded',
+    `11|N/A|DREAMING|gn-${tag}|5|6|0|None|`,
+    `x|1|RUNNING|gn-${tag}|5|6|0|None|`,
+    `11|1-|RUNNING|gn-${tag}|5|6|0|None|`,
     `11|0-3,...|PENDING|gn-${tag}|5|6|0|None|`,
   ]) {
     assert.equal(parseJobs(line), undefined, line)
@@ -77,18 +96,20 @@ t('concludes nothing from a line that it cannot read', () => {
 })
 
 t('knows every state that squeue documents', () => {
-  const states = 'BOOT_FAIL CANCELLED COMPLETED CONFIGURING COMPLETING DEADLINE FAILED NODE_FAIL '
-    + 'OUT_OF_MEMORY PENDING PREEMPTED RUNNING RESV_DEL_HOLD REQUEUE_FED REQUEUE_HOLD REQUEUED '
-    + 'RESIZING REVOKED SIGNALING SPECIAL_EXIT STAGE_OUT STOPPED SUSPENDED TIMEOUT'
+  const states =
+    'BOOT_FAIL CANCELLED COMPLETED CONFIGURING COMPLETING DEADLINE FAILED NODE_FAIL ' +
+    'OUT_OF_MEMORY PENDING PREEMPTED RUNNING RESV_DEL_HOLD REQUEUE_FED REQUEUE_HOLD REQUEUED ' +
+    'RESIZING REVOKED SIGNALING SPECIAL_EXIT STAGE_OUT STOPPED SUSPENDED TIMEOUT'
   for (const state of states.split(' ')) assert.ok(phaseOf(state), state)
   assert.equal(phaseOf('CANCELLED by 0'), 'cancelled')
   assert.equal(phaseOf('NOT_A_STATE'), undefined)
 })
 
 t('calls a job lost that the site ended, and held what Slurm holds', () => {
-  assert.equal(['PREEMPTED', 'DEADLINE', 'NODE_FAIL'].map((state) => phaseOf(state)), [
-    'lost', 'lost', 'lost',
-  ])
+  assert.equal(
+    ['PREEMPTED', 'DEADLINE', 'NODE_FAIL'].map((state) => phaseOf(state)),
+    ['lost', 'lost', 'lost'],
+  )
   const waits = (reason: string, priority: string): unknown => phaseOf('PENDING', reason, priority)
   assert.equal(waits('Resources', '4294901757'), 'queued')
   assert.equal(waits('JobHeldUser', '0'), 'held')
@@ -100,9 +121,10 @@ t('knows a job that its node could not start from one that was cancelled', () =>
   const line = (exit: string, nodes: string): string =>
     `7|N/A|CANCELLED|gn-${tagOf(1)}|5|6|${exit}|None|4294901757|${nodes}|`
   const failed = (text: string): unknown => parseJobs(text)?.[0]?.startFailed
-  assert.equal([failed(line('0', 'n1')), failed(line('0', '')), failed(line('15', 'n1'))], [
-    true, undefined, undefined,
-  ])
+  assert.equal(
+    [failed(line('0', 'n1')), failed(line('0', '')), failed(line('15', 'n1'))],
+    [true, undefined, undefined],
+  )
 })
 
 t('reads lists of array indexes', () => {
@@ -118,13 +140,21 @@ t('reads exit codes of all forms', () => {
 
 t('reads job ids of sbatch', () => {
   assert.equal(['17\n', '17;east\n', '', 'Submitted batch job 17'].map(parseSubmitted), [
-    '17', '17', undefined, undefined,
+    '17',
+    '17',
+    undefined,
+    undefined,
   ])
 })
 
 t('reads time limits', () => {
   assert.equal(['30', '30:00', '1:00:00', '1-00:00:00', '2-12', 'infinite'].map(parseTimeLimit), [
-    1_800, 1_800, 3_600, 86_400, 216_000, 366 * 86_400,
+    1_800,
+    1_800,
+    3_600,
+    86_400,
+    216_000,
+    366 * 86_400,
   ])
   assert.equal(parseTimeLimit('n/a'), undefined)
 })
@@ -134,19 +164,27 @@ t('adds up nodes once, whatever partitions they are in', () => {
   assert.ok(seen)
   assert.equal([seen.coresTotal, seen.coresFree], [14, 9])
   assert.equal(seen.memoryBytesTotal, 14 * 2 ** 30)
-  const queuesOf = (only?: string): unknown => parseNodes(fixture('sinfo.txt'), only)?.queues
-    .map((queue) => [
-      queue.name, queue.coresTotal, queue.coresPerNodeMax, queue.walltimeSecondsMax,
+  const queuesOf = (only?: string): unknown =>
+    parseNodes(fixture('sinfo.txt'), only)?.queues.map((queue) => [
+      queue.name,
+      queue.coresTotal,
+      queue.coresPerNodeMax,
+      queue.walltimeSecondsMax,
     ])
   assert.equal(queuesOf(), [['main', 14, 8, 86_400]], 'the default partition: tasks go there')
-  assert.equal(queuesOf('short,endless'), [['short', 6, 4, 1_800], ['endless', 8, 8, 366 * 86_400]])
+  assert.equal(queuesOf('short,endless'), [
+    ['short', 6, 4, 1_800],
+    ['endless', 8, 8, 366 * 86_400],
+  ])
   const only = parseNodes(fixture('sinfo.txt'), 'endless')
   assert.equal([only?.coresTotal, only?.queues.length], [8, 1])
 })
 
 t('promises no task the cores of one partition and the time of another', () => {
-  const seen = parseNodes('n1|big*|idle|0/64/0/64|65536|0|1:00:00|\n'
-    + 'n2|long|idle|0/4/0/4|8192|0|7-00:00:00|\n', 'big,long')
+  const seen = parseNodes(
+    'n1|big*|idle|0/64/0/64|65536|0|1:00:00|\n' + 'n2|long|idle|0/4/0/4|8192|0|7-00:00:00|\n',
+    'big,long',
+  )
   assert.equal(largestTasks(seen?.queues ?? [], 366 * 86_400), [
     { cores: 64, memory_mib: 65_536, walltime_seconds: 3_600 },
     { cores: 4, memory_mib: 8_192, walltime_seconds: 7 * 86_400 },
@@ -162,8 +200,8 @@ t('says why there is nothing to offer', () => {
     'Slurm has no partition nosuch; it has main, endless, short',
   ])
   assert.equal(reasons(sinfo.replaceAll('*', '')), [
-    'Slurm has no default partition, and the configuration names none;'
-      + ' it has endless, main, short',
+    'Slurm has no default partition, and the configuration names none;' +
+      ' it has endless, main, short',
   ])
   assert.equal(reasons('', 'main'), [
     'Slurm has no partition main; it shows no partition that has nodes',
@@ -194,13 +232,15 @@ t('knows the models of processors by the names that Slurm has for them', () => {
   const gres = 'gpu:v100:4(S:0-1),gpu:nvidia_a100_80gb:2,nvme:1'
   const models = parseNodes(`n1|main*|idle|0/8/0/8|4096|0|1:00:00|${gres}|(null)|`)?.gpuModels
   assert.equal(models, ['nvidia_a100_80gb', 'v100'])
-  assert.equal(['V100', 'a100', 'h100'].map((model) => modelHere(model, models)), [
-    'v100', 'nvidia_a100_80gb', undefined,
-  ])
+  assert.equal(
+    ['V100', 'a100', 'h100'].map((model) => modelHere(model, models)),
+    ['v100', 'nvidia_a100_80gb', undefined],
+  )
   const asked = withGpuModel('cores > 2 || site == "b.example"', 'a100')
-  assert.equal([requiredGpuModel(asked), requiredGpuModel(withGpuModel(undefined, 'v100'))], [
-    'a100', 'v100',
-  ])
+  assert.equal(
+    [requiredGpuModel(asked), requiredGpuModel(withGpuModel(undefined, 'v100'))],
+    ['a100', 'v100'],
+  )
   assert.equal(requiredGpuModel('gpu_model == "v100" || gpu_model == "a100"'), undefined)
 })
 
@@ -212,7 +252,15 @@ t('takes no more cores for a task than its partition gives on a node', () => {
 t('counts no node that is down, drained or silent', () => {
   const line = (state: string): string => `n1|main*|${state}|0/4/0/4|4096|0|1:00:00|\n`
   for (const state of [
-    'down', 'drained', 'draining', 'idle*', 'unknown', 'fail', 'maint', 'reserved', 'idle^',
+    'down',
+    'drained',
+    'draining',
+    'idle*',
+    'unknown',
+    'fail',
+    'maint',
+    'reserved',
+    'idle^',
   ]) {
     assert.equal(parseNodes(line(state))?.coresTotal, 0, state)
   }
@@ -231,31 +279,49 @@ t('finds the last words on a task in the job completion log', () => {
   const tags = new Set([tagOf(1), tagOf(2), tagOf(3)])
   const found = parseCompletions(fixture('jobcomp.txt'), tags)
   const at = (digit: number, position?: number): unknown => {
-    const row = found.findLast(({ tag, positions }) =>
-      tag === tagOf(digit) && positions?.[0] === position)
+    const row = found.findLast(
+      ({ tag, positions }) => tag === tagOf(digit) && positions?.[0] === position,
+    )
     return [row?.phase, row?.exitCode]
   }
   assert.equal(at(1), ['walltime', 0])
   assert.equal((at(2) as unknown[])[0], 'lost')
   assert.equal(at(3, 1), ['exited', 3])
   assert.equal(at(3, 2), ['exited', 137])
-  assert.equal(found.some(({ tag }) => tag === tagOf(4)), false, 'not asked for')
+  assert.equal(
+    found.some(({ tag }) => tag === tagOf(4)),
+    false,
+    'not asked for',
+  )
 })
 
 t('finds the last words on a task in the accounting', () => {
   const tags = new Set([1, 2, 3, 4, 5, 6, 7, 8, 9, 10].map(tagOf))
   const rows = parseAccounting(fixture('sacct.txt'), tags)
   const seen = (digit: number, jobId: string, tasks = 1): unknown[] => {
-    const places = placeRows(rows.filter(({ tag }) => tag === tagOf(digit)), jobId, tasks)
-    return Array.from({ length: tasks }, (_, place) => places.get(place))
-      .map((row) => row && [row.phase, row.exitCode])
+    const places = placeRows(
+      rows.filter(({ tag }) => tag === tagOf(digit)),
+      jobId,
+      tasks,
+    )
+    return Array.from({ length: tasks }, (_, place) => places.get(place)).map(
+      (row) => row && [row.phase, row.exitCode],
+    )
   }
   assert.equal(seen(1, '1001'), [['exited', 3]])
   assert.equal(seen(10, '1001'), [['exited', 9]], 'ids began anew')
   assert.equal(seen(2, '1002'), [['exited', 137]])
   assert.equal(seen(8, '1003'), [['walltime', 0]])
-  assert.equal(seen(3, '1004', 4), [['exited', 0], ['exited', 5], ['exited', 137], ['exited', 0]])
-  assert.equal(seen(4, '1005', 6), Array.from({ length: 6 }, () => ['cancelled', 0]))
+  assert.equal(seen(3, '1004', 4), [
+    ['exited', 0],
+    ['exited', 5],
+    ['exited', 137],
+    ['exited', 0],
+  ])
+  assert.equal(
+    seen(4, '1005', 6),
+    Array.from({ length: 6 }, () => ['cancelled', 0]),
+  )
   assert.equal(seen(5, '1006'), [['cancelled', 0]])
   assert.equal(seen(6, '1007'), [['exited', 0]], 'a heterogeneous job')
   assert.equal(seen(7, '1014'), [['exited', 0]], 'requeued: its last run')
@@ -269,48 +335,72 @@ t('asks the accounting once for all, and takes silence for no answer', async () 
     ...batchShell({}, {}),
     ask: async (argv) => {
       asked.push(argv)
-      return argv[0] === 'sacct' ? accounting
+      return argv[0] === 'sacct'
+        ? accounting
         : 'AccountingStorageType   = accounting_storage/slurmdbd\n'
     },
   })
-  const missing = [1, 4].map((digit) => (
-    { tag: tagOf(digit), jobId: `100${digit}`, tasks: 1, positions: [0], user: 'grid' }))
+  const missing = [1, 4].map((digit) => ({
+    tag: tagOf(digit),
+    jobId: `100${digit}`,
+    tasks: 1,
+    positions: [0],
+    user: 'grid',
+  }))
   const never = new AbortController().signal
   assert.ok((await askAccounting(shell(fixture('sacct.txt')), missing, never)).length > 0)
-  assert.equal(asked.map(([program]) => program), ['scontrol', 'sacct'])
+  assert.equal(
+    asked.map(([program]) => program),
+    ['scontrol', 'sacct'],
+  )
   assert.equal(asked[1]?.slice(-2), ['--jobs=1001', '--jobs=1004'])
   await assert.rejects(askAccounting(shell(''), missing, never), /knows none of 2 jobs/)
 })
 
 t('reads times and measures of the accounting, which may be missing', () => {
   const rows = parseAccounting(fixture('sacct.txt'), new Set([tagOf(1), tagOf(4)]))
-  const of = (digit: number): unknown[] => rows.filter(({ tag }) => tag === tagOf(digit))
-    .map((row) => [row.startEpochMs, row.endEpochMs, row.cpuMs, row.memoryBytesPeak])
+  const of = (digit: number): unknown[] =>
+    rows
+      .filter(({ tag }) => tag === tagOf(digit))
+      .map((row) => [row.startEpochMs, row.endEpochMs, row.cpuMs, row.memoryBytesPeak])
   assert.equal(of(1), [[1_798_044_519_000, 1_798_044_523_000, 404, 43_171_840]])
   assert.equal(of(4), [[0, 1_798_044_574_000, undefined, undefined]])
   const line = (id: string, cpu: string, memory: string, name: string): string =>
     `${id}|COMPLETED|0:0|5|6|7|${cpu}|${memory}|${name}|\n`
-  const long = parseAccounting(line('7', '1-02:03:04', '', `gn-${tagOf(1)}`)
-    + line('7.extern', '00:00:00', '9T', 'extern') + line('7.batch', '', '1.50G', 'batch')
-    + line('8', '', '', 'other') + line('8.batch', '', '2G', 'batch'), new Set([tagOf(1)]))
-  assert.equal(long.map(({ cpuMs, memoryBytesPeak }) => [cpuMs, memoryBytesPeak]), [
-    [(86_400 + 2 * 3_600 + 3 * 60 + 4) * 1_000, 1.5 * 2 ** 30],
-  ])
+  const long = parseAccounting(
+    line('7', '1-02:03:04', '', `gn-${tagOf(1)}`) +
+      line('7.extern', '00:00:00', '9T', 'extern') +
+      line('7.batch', '', '1.50G', 'batch') +
+      line('8', '', '', 'other') +
+      line('8.batch', '', '2G', 'batch'),
+    new Set([tagOf(1)]),
+  )
+  assert.equal(
+    long.map(({ cpuMs, memoryBytesPeak }) => [cpuMs, memoryBytesPeak]),
+    [[(86_400 + 2 * 3_600 + 3 * 60 + 4) * 1_000, 1.5 * 2 ** 30]],
+  )
   for (const text of ['', 'slurmdbd is being upgraded', `7|DREAMING|0:0|5|6|7|||gn-${tagOf(1)}|`]) {
     assert.equal(parseAccounting(text, new Set([tagOf(1)])), [], text)
   }
 })
 
 t('tells a refusal from a scheduler that does not answer', () => {
-  const said = new Map(fixture('errors.txt').split(/^# /m).slice(1).map((part) => {
-    const end = part.indexOf('\n')
-    return [part.slice(0, end), part.slice(end + 1)]
-  }))
+  const said = new Map(
+    fixture('errors.txt')
+      .split(/^# /m)
+      .slice(1)
+      .map((part) => {
+        const end = part.indexOf('\n')
+        return [part.slice(0, end), part.slice(end + 1)]
+      }),
+  )
   const reasons = [...said].map(([command, words]) => [command, refusalOf(words)?.reason])
   assert.equal(reasons.slice(0, 5), [
-    ['sbatch -c 50', 'tooLarge'], ['sbatch -p nosuch', 'queueUnknown'],
+    ['sbatch -c 50', 'tooLarge'],
+    ['sbatch -p nosuch', 'queueUnknown'],
     ['sbatch -t 20-0', 'tooLarge'],
-    ['sbatch --mem=900G', 'tooLarge'], ['sbatch --array=0-200000', 'tooLarge'],
+    ['sbatch --mem=900G', 'tooLarge'],
+    ['sbatch --array=0-200000', 'tooLarge'],
   ])
   const account = refusalOf(said.get('sbatch without an association') ?? '')
   assert.equal(account?.reason, 'refused')
@@ -318,18 +408,26 @@ t('tells a refusal from a scheduler that does not answer', () => {
   const why = (...lines: readonly string[]): unknown =>
     refusalOf(lines.map((line) => `sbatch: error: ${line}\n`).join(''))?.reason
   const failed = 'Batch job submission failed: '
-  const policy = `${failed}Job violates accounting/QOS policy (job submit limit, user's size`
-    + ' and/or time limits)'
-  assert.equal([
-    why('AssocMaxSubmitJobLimit', policy), why('QOSMaxSubmitJobPerUserLimit', policy),
-    why('AssocGrpSubmitJobsLimit', policy), why(policy),
-    why(`${failed}Required partition not available (inactive or drain)`),
-    why('QOSMaxWallDurationPerJobLimit', policy), why('AssocMaxCpuPerJobLimit', policy),
-    why(`${failed}Invalid qos specification`),
-  ], ['full', 'full', 'full', 'full', 'full', 'tooLarge', 'tooLarge', 'refused'])
+  const policy =
+    `${failed}Job violates accounting/QOS policy (job submit limit, user's size` +
+    ' and/or time limits)'
+  assert.equal(
+    [
+      why('AssocMaxSubmitJobLimit', policy),
+      why('QOSMaxSubmitJobPerUserLimit', policy),
+      why('AssocGrpSubmitJobsLimit', policy),
+      why(policy),
+      why(`${failed}Required partition not available (inactive or drain)`),
+      why('QOSMaxWallDurationPerJobLimit', policy),
+      why('AssocMaxCpuPerJobLimit', policy),
+      why(`${failed}Invalid qos specification`),
+    ],
+    ['full', 'full', 'full', 'full', 'full', 'tooLarge', 'tooLarge', 'refused'],
+  )
   const own = refusalOf('sbatch: error: submission failed: ask the helpdesk to resolve this')
   assert.equal(own, {
-    reason: 'refused', words: 'submission failed: ask the helpdesk to resolve this',
+    reason: 'refused',
+    words: 'submission failed: ask the helpdesk to resolve this',
   })
   const away = [...said].filter(([command]) => command.endsWith('no controller'))
   assert.equal(away.length, 4)

@@ -3,25 +3,28 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { batchScript } from '../../../../node/scheduler/batch/job-script.ts'
-import { batchTasks, updateStatus } from '../../../../node/scheduler/batch/task-state.ts'
-import { batchShell } from '../../../../node/scheduler/batch/shell.ts'
 import type { BatchRow, BatchShell } from '../../../../node/scheduler/batch/dialect.ts'
+import { batchScript } from '../../../../node/scheduler/batch/job-script.ts'
+import { batchShell } from '../../../../node/scheduler/batch/shell.ts'
+import { batchTasks, updateStatus } from '../../../../node/scheduler/batch/task-state.ts'
 import type { Submission } from '../../../../node/scheduler/driver.ts'
 import { run } from '../../../../node/scheduler/processes/exec.ts'
 import { readEnd } from '../../../../node/scheduler/processes/task-records.ts'
 import { slurmScript } from '../../../../node/scheduler/slurm/commands.ts'
 import { slurmDialect } from '../../../../node/scheduler/slurm/driver.ts'
 import { parseCompletions } from '../../../../node/scheduler/slurm/output.ts'
-import type { Context } from '../../../harness.ts'
-import { assert, suite } from '../../../harness.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
 
 const t = suite('slurm ends a task for its memory')
 const tag = '00000000000000ab'
 
 function killed(directory: string, command: readonly string[]): Submission {
   return {
-    tag, jobName: 'hungry', command, environment: {}, tasks: [{ taskIndex: 0, directory }],
+    tag,
+    jobName: 'hungry',
+    command,
+    environment: {},
+    tasks: [{ taskIndex: 0, directory }],
     resources: { coresPerTask: 1, memoryBytesPerTask: 2 ** 20, walltimeSeconds: 9_000 },
   }
 }
@@ -31,11 +34,15 @@ function killed(directory: string, command: readonly string[]): Submission {
  *
  * @returns the exit code, and whether the script has waited
  */
-async function ran(
-  { directory, task, kill }: {
-    readonly directory: string, readonly task: string, readonly kill: boolean,
-  },
-): Promise<readonly [code: number, waited: boolean]> {
+async function ran({
+  directory,
+  task,
+  kill,
+}: {
+  readonly directory: string
+  readonly task: string
+  readonly kill: boolean
+}): Promise<readonly [code: number, waited: boolean]> {
   const submission = killed(directory, ['sh', '-c', task])
   const script = batchScript(submission, slurmScript, { graceSeconds: 500, hintPath: '/dev/null' })
   const mark = join(directory, 'waited')
@@ -79,8 +86,10 @@ t('the script lives until its turn comes, and has recorded the end by then', asy
 })
 
 t('a script that nobody kills ends as its task did', async (ctx) => {
-  assert.equal(await ran({ directory: ctx.tmp(), task: 'kill -s KILL $$', kill: false }),
-    [137, true])
+  assert.equal(await ran({ directory: ctx.tmp(), task: 'kill -s KILL $$', kill: false }), [
+    137,
+    true,
+  ])
   assert.equal(await ran({ directory: ctx.tmp(), task: 'exit 3', kill: true }), [3, false])
 })
 
@@ -104,20 +113,23 @@ t('the accounting and the log of completed jobs tell the two apart, too', async 
   const gone = async (exit: string, memoryEnforced: boolean): Promise<unknown> => {
     const shell: BatchShell = {
       ...batchShell({}, {}),
-      ask: async ([program]) => program === 'sacct'
-        ? `7|FAILED|${exit}|1|5|6|00:01.000||gn-${tag}|n1|\n`
-        : 'AccountingStorageType   = accounting_storage/slurmdbd\n',
+      ask: async ([program]) =>
+        program === 'sacct'
+          ? `7|FAILED|${exit}|1|5|6|00:01.000||gn-${tag}|n1|\n`
+          : 'AccountingStorageType   = accounting_storage/slurmdbd\n',
     }
     const missing = [{ tag, jobId: '7', tasks: 1, positions: [0], user: 'grid' }]
     const dialect = slurmDialect({ stateDirectory: '/x', memoryEnforced })
     return (await dialect.gone?.(shell, missing, new AbortController().signal))?.[0]?.phase
   }
-  assert.equal([await gone('0:9', true), await gone('137:0', true), await gone('0:9', false)], [
-    'memory', 'exited', 'exited',
-  ])
-  const logged = (exit: string): unknown => parseCompletions(
-    `JobId=7 UserId=a(1) Name=gn-${tag} JobState=FAILED NodeList=n1 ExitCode=${exit}\n`,
-    new Set([tag]),
-  )[0]?.scriptKilled
+  assert.equal(
+    [await gone('0:9', true), await gone('137:0', true), await gone('0:9', false)],
+    ['memory', 'exited', 'exited'],
+  )
+  const logged = (exit: string): unknown =>
+    parseCompletions(
+      `JobId=7 UserId=a(1) Name=gn-${tag} JobState=FAILED NodeList=n1 ExitCode=${exit}\n`,
+      new Set([tag]),
+    )[0]?.scriptKilled
   assert.equal([logged('0:9'), logged('137:0')], [true, undefined])
 })

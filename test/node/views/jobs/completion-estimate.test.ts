@@ -1,7 +1,11 @@
 // The end that a job is said to have is the one that it has.
 
-import type { Run } from '../../../../node/views/jobs/completion-estimate.ts'
-import { paceOf, spread, timeLeft } from '../../../../node/views/jobs/completion-estimate.ts'
+import {
+  paceOf,
+  spread,
+  timeLeft,
+  type Run,
+} from '../../../../node/views/jobs/completion-estimate.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
@@ -39,9 +43,9 @@ function saidOf(plan: Plan, part: number, readOf = 1): number | undefined {
   const all = runsOf(plan)
   const end = Math.max(...all.map(({ endedMs }) => endedMs))
   const nowMs = end * part
-  const seen = all.filter((one, at) => one.startedMs <= nowMs && at % readOf === 0)
-    .map(({ startedMs, endedMs }): Run =>
-      ({ startedMs, ...(endedMs <= nowMs && { endedMs }) }))
+  const seen = all
+    .filter((one, at) => one.startedMs <= nowMs && at % readOf === 0)
+    .map(({ startedMs, endedMs }): Run => ({ startedMs, ...(endedMs <= nowMs && { endedMs }) }))
   const left = all.filter(({ endedMs }) => endedMs > nowMs).length / readOf
   const said = timeLeft(seen, { left, nowMs })
   return said === undefined ? undefined : said / (end - nowMs)
@@ -50,11 +54,19 @@ function saidOf(plan: Plan, part: number, readOf = 1): number | undefined {
 t('is right for tasks that are long or short, alike or not, and after a pause', () => {
   const plans: Readonly<Record<string, Plan>> = {
     'long ones that begin together': { tasks: 400, slots: 36, ms: () => 30 * minute },
-    'of many lengths': { tasks: 500, slots: 10, ms: (task) => (1 + (task * 7) % 13) * minute },
-    'short ones, with more between them than in them':
-      { tasks: 3_000, slots: 20, ms: () => 1_000, betweenMs: 3_000 },
-    'after a night without work':
-      { tasks: 1_000, slots: 10, ms: () => 2 * minute, pause: [20 * minute, 800 * minute] },
+    'of many lengths': { tasks: 500, slots: 10, ms: (task) => (1 + ((task * 7) % 13)) * minute },
+    'short ones, with more between them than in them': {
+      tasks: 3_000,
+      slots: 20,
+      ms: () => 1_000,
+      betweenMs: 3_000,
+    },
+    'after a night without work': {
+      tasks: 1_000,
+      slots: 10,
+      ms: () => 2 * minute,
+      pause: [20 * minute, 800 * minute],
+    },
   }
   for (const [name, plan] of Object.entries(plans)) {
     for (const part of [0.85, 0.9, 0.95]) {
@@ -62,7 +74,7 @@ t('is right for tasks that are long or short, alike or not, and after a pause', 
       assert.ok(said > 0.6 && said < 1.6, `${name}, at ${part}: ${said}`)
     }
   }
-  const large = { tasks: 40_000, slots: 100, ms: (task: number) => (5 + task % 5) * minute }
+  const large = { tasks: 40_000, slots: 100, ms: (task: number) => (5 + (task % 5)) * minute }
   for (const part of [0.1, 0.5, 0.9]) {
     const said = saidOf(large, part, 20) ?? NaN
     assert.ok(said > 0.8 && said < 1.25, `one of 20 is read, at ${part}: ${said}`)
@@ -77,8 +89,28 @@ t('says nothing of few tasks, and of a job that stands still', () => {
 })
 
 t('reads tasks spread over all, whatever their numbers', () => {
-  assert.equal(spread([[3, 5], [8, 8], [10, 12]], 100), [3, 4, 5, 8, 10, 11, 12])
-  assert.equal(spread([[3, 5], [8, 8], [10, 12]], 3), [3, 5, 10])
+  assert.equal(
+    spread(
+      [
+        [3, 5],
+        [8, 8],
+        [10, 12],
+      ],
+      100,
+    ),
+    [3, 4, 5, 8, 10, 11, 12],
+  )
+  assert.equal(
+    spread(
+      [
+        [3, 5],
+        [8, 8],
+        [10, 12],
+      ],
+      3,
+    ),
+    [3, 5, 10],
+  )
   const many = spread([[0, 99_999]], 2_000)
   assert.equal([many.length, many[1], many.at(-1)], [2_000, 50, 99_950])
 })
@@ -86,20 +118,40 @@ t('reads tasks spread over all, whatever their numbers', () => {
 t('money is told by the same tasks, and both by the records alone', () => {
   const id = 'aaaabbbbcccc' as JobId
   const runs = runsOf({ tasks: 20, slots: 1, ms: () => minute })
-  const homeTasks = new Map(runs.map(({ startedMs, endedMs }, task) => [taskKey(id, task), {
-    job: id, task, state: 'done', report: { started_ms: startedMs, ended_ms: endedMs },
-  }]))
+  const homeTasks = new Map(
+    runs.map(({ startedMs, endedMs }, task) => [
+      taskKey(id, task),
+      {
+        job: id,
+        task,
+        state: 'done',
+        report: { started_ms: startedMs, ended_ms: endedMs },
+      },
+    ]),
+  )
   const tables = new Map<string, Map<string, unknown>>([
-    ['homeTasks', homeTasks], ['jobNotes', new Map([[id, { document: { tasks: '0-39' } }]])],
+    ['homeTasks', homeTasks],
+    ['jobNotes', new Map([[id, { document: { tasks: '0-39' } }]])],
   ]) as Tables
   const job = {
-    id, total: 40, done: 20, failed: 0, cancelled: 0, spent: 5_000_000n, state: { kind: 'open' },
+    id,
+    total: 40,
+    done: 20,
+    failed: 0,
+    cancelled: 0,
+    spent: 5_000_000n,
+    state: { kind: 'open' },
   } as Job
-  assert.equal(paceOf(tables, job, 20 * minute),
-    { endsAboutEpochMs: 40 * minute, costsAbout: '10000000' })
+  assert.equal(paceOf(tables, job, 20 * minute), {
+    endsAboutEpochMs: 40 * minute,
+    costsAbout: '10000000',
+  })
   assert.equal(paceOf(tables, { ...job, state: { kind: 'ended' } } as Job, 20 * minute), {})
   tables.get('homeTasks')!.clear()
   const endAt = (nowMs: number): unknown => paceOf(tables, job, nowMs).endsAboutEpochMs
-  assert.equal([endAt(20 * minute + 9_000), endAt(20 * minute + 10_000)], [40 * minute, undefined],
-    'open pages ask each second, and tasks are read each 10 s')
+  assert.equal(
+    [endAt(20 * minute + 9_000), endAt(20 * minute + 10_000)],
+    [40 * minute, undefined],
+    'open pages ask each second, and tasks are read each 10 s',
+  )
 })

@@ -1,7 +1,7 @@
 // What a home has to show of a job: only what some ledger commits to.
 
-import { assert, suite } from '../../../harness.ts'
 import { jobDocuments } from '../../../../node/views/jobs/job-documents.ts'
+import { assert, suite } from '../../../harness.ts'
 import { federation, pass, submitJob, view } from '../../../protocol/machine/pair.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 

@@ -1,18 +1,16 @@
 // Which jobs the node lists where they are chosen by what they are called, whose they are and where
 // they run.
 
+import type { BatchRow } from '../../../../node/http/api/batch.ts'
+import { batchText } from '../../../../node/views/jobs/batch-view.ts'
+import { jobsPage, jobValues } from '../../../../node/views/jobs/console-views.ts'
+import type { JobFilter } from '../../../../node/views/jobs/job-filter.ts'
+import { listJobs, type JobsQuery } from '../../../../node/views/jobs/job-list.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import { likeSite } from '../../../../protocol/base/name-pattern.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
-import type { BatchRow } from '../../../../node/http/api/batch.ts'
-import { batchText } from '../../../../node/views/jobs/batch-view.ts'
-import { jobValues, jobsPage } from '../../../../node/views/jobs/console-views.ts'
-import type { JobFilter } from '../../../../node/views/jobs/job-filter.ts'
-import { listJobs } from '../../../../node/views/jobs/job-list.ts'
-import type { JobsQuery } from '../../../../node/views/jobs/job-list.ts'
 import { assert, suite } from '../../../harness.ts'
-import type { Site } from '../../../protocol/machine/pair.ts'
-import { federation, submitJob, view } from '../../../protocol/machine/pair.ts'
+import { federation, submitJob, view, type Site } from '../../../protocol/machine/pair.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 
 const t = suite('job list')
@@ -28,7 +26,10 @@ function crowded(): Site {
     const id = at.toString(16).padStart(12, '0') as string as JobId
     const name = at % 100 === 0 ? 'align-2' : 'other'
     home!.tables.get('jobs')!.set(id, {
-      ...first!, id, name, submittedEpochMs: first!.submittedEpochMs + 1 + at,
+      ...first!,
+      id,
+      name,
+      submittedEpochMs: first!.submittedEpochMs + 1 + at,
     })
     notes.set(id, note)
   }
@@ -56,8 +57,9 @@ t('the batch commands get all jobs, and others their answers meanwhile', async (
 t('all jobs that match are found, however many others are newer', () => {
   const home = crowded()
   const names = (query: Partial<JobsQuery>): readonly string[] =>
-    listJobs(home.tables, { state: 'open', user: undefined, limit: 1_000, ...query })
-      .map(({ name }) => name)
+    listJobs(home.tables, { state: 'open', user: undefined, limit: 1_000, ...query }).map(
+      ({ name }) => name,
+    )
   assert.equal(names({ name: 'align-1' }), ['align-1'])
   assert.equal(names({ like: 'al*-?' }).length, 16)
   assert.equal(names({ like: 'al*-?', skip: 14 }), ['align-2', 'align-1'])
@@ -103,11 +105,16 @@ t('jobs are chosen by site, queue, project and user, and left out by the same', 
   assert.equal([counts({ queue: 'main' }), counts({ queue: 'm?', project: 'x' })], [1_501, 0])
   assert.equal([counts({ name: 'align-?' }), counts({ '-name': 'align-2,other' })], [16, 1])
   const { user } = jobsPage(tables, {
-    kind: undefined, key: undefined, skip: 0, limit: 1,
+    kind: undefined,
+    key: undefined,
+    skip: 0,
+    limit: 1,
   }).rows[0]!
   assert.equal([counts({ user }), counts({ '-user': user })], [1_501, 0])
   assert.equal([counts({ '-project': '?*' }), counts({ project: '?*' })], [1_501, 0])
   assert.equal(jobValues(tables, undefined).queue, [{ value: 'main', jobs: 1_501 }])
-  assert.equal([likeSite('birch', 'birch.example'), likeSite('bir', 'birch.example')],
-    [true, false])
+  assert.equal(
+    [likeSite('birch', 'birch.example'), likeSite('bir', 'birch.example')],
+    [true, false],
+  )
 })

@@ -1,11 +1,11 @@
 // What is shown of a job with more tasks than one answer holds.
 
-import type { Auction, Job } from '../../../../protocol/machine/model/home-records.ts'
-import { taskKey } from '../../../../protocol/machine/model/tables.ts'
-import { assert, suite } from '../../../harness.ts'
 import { taskRowsMax } from '../../../../node/http/api/jobs.ts'
 import { jobDetail, jobSummary } from '../../../../node/views/jobs/job-view.ts'
 import { otherPolicies } from '../../../../node/views/jobs/other-policies.ts'
+import type { Auction, Job } from '../../../../protocol/machine/model/home-records.ts'
+import { taskKey } from '../../../../protocol/machine/model/tables.ts'
+import { assert, suite } from '../../../harness.ts'
 import { federation, submitJob, view } from '../../../protocol/machine/pair.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 
@@ -25,8 +25,14 @@ t('of many tasks those that failed or run are shown, and any that are asked for'
   assert.equal([taskNumbers, taskRows.length], ['1-500', taskRowsMax])
   const telling = taskRows.filter(({ state }) => state !== 'done').map(({ task }) => task)
   assert.equal(telling, [5, 400, 499])
-  const asked = jobDetail(home!.tables, job, [[300, 302], [499, 499]])
-  assert.equal(asked.taskRows.map(({ task }) => task), [300, 301, 302, 499])
+  const asked = jobDetail(home!.tables, job, [
+    [300, 302],
+    [499, 499],
+  ])
+  assert.equal(
+    asked.taskRows.map(({ task }) => task),
+    [300, 301, 302, 499],
+  )
   assert.equal([script === '', asked.script], [false, ''])
 })
 
@@ -35,10 +41,18 @@ t('tasks whose results are on their way do not run any more', () => {
   submitJob(world, home!, jobWith({ tasks: '1-9', array: 1 }))
   const [, job] = [...view(home!).entries('jobs')][0]! as [string, Job]
   const states = ['running', 'running', 'returning', 'returning', 'returning', 'queued']
-  home!.tables.set('homeTasks', new Map(states.map((state, at) => {
-    const task = at + 1
-    return [taskKey(job.id, task), { job: job.id, task, state, host: 'b.example', contract: 'c' }]
-  })))
+  home!.tables.set(
+    'homeTasks',
+    new Map(
+      states.map((state, at) => {
+        const task = at + 1
+        return [
+          taskKey(job.id, task),
+          { job: job.id, task, state, host: 'b.example', contract: 'c' },
+        ]
+      }),
+    ),
+  )
   const { note, tasks } = jobSummary(home!.tables, job)
   assert.equal([tasks.running, tasks.returning, tasks.queued], [2, 3, 1])
   assert.match(note, /^2 running, 1 queued at their hosts, 3 returning results/)
@@ -56,13 +70,23 @@ t('a job that waits for its begin says when that is', () => {
 
 t('other policies are told of where they would have chosen otherwise', () => {
   const bid = (host: string, slots: number, taskCap: bigint, seconds: number, awarded: number) => ({
-    kind: 'bid', bid: { host, slots, queue_slots: 0 }, taskCap, completionSeconds: seconds, awarded,
+    kind: 'bid',
+    bid: { host, slots, queue_slots: 0 },
+    taskCap,
+    completionSeconds: seconds,
+    awarded,
   })
   const round = (...bids: readonly ReturnType<typeof bid>[]): Pick<Auction, 'entries'> =>
     ({ entries: Object.fromEntries(bids.map((one) => [one.bid.host, one])) }) as never
   const two = round(bid('a', 3, 0n, 900, 0), bid('b', 4, 90n, 5, 4))
   assert.equal(otherPolicies(two, 'soonest'), [
-    { policy: 'cheapest', sites: [{ site: 'a', tasks: 3 }, { site: 'b', tasks: 1 }] },
+    {
+      policy: 'cheapest',
+      sites: [
+        { site: 'a', tasks: 3 },
+        { site: 'b', tasks: 1 },
+      ],
+    },
   ])
   assert.equal(otherPolicies(round(bid('a', 3, 0n, 900, 3)), 'soonest'), [])
 })

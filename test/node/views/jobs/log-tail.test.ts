@@ -1,11 +1,11 @@
 // The last part of a long output, without what was written before it.
 
+import { storeTree } from '../../../../node/staging/stored-tree.ts'
+import { logPart } from '../../../../node/views/jobs/console-views.ts'
+import { beginOfLast } from '../../../../node/views/jobs/log-tail.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
-import { logPart } from '../../../../node/views/jobs/console-views.ts'
-import { beginOfLast } from '../../../../node/views/jobs/log-tail.ts'
-import { storeTree } from '../../../../node/staging/stored-tree.ts'
 import { assert, suite } from '../../../harness.ts'
 import { openSite } from '../../staging/sites.ts'
 

@@ -11,12 +11,15 @@ const t = suite('archives of results')
 t('files come out with their names, bytes and modes', (ctx) => {
   const folder = ctx.tmp()
   const contents = new Map([
-    ['3f2a/gr\u00f6\u00dfe & co.txt', 'a\0b'], [`3f2a/${'long name '.repeat(20)}`, 'x'.repeat(512)],
-    ['3f2a/-run', '#!/bin/sh\n'], ['3f2a/none', ''],
+    ['3f2a/gr\u00f6\u00dfe & co.txt', 'a\0b'],
+    [`3f2a/${'long name '.repeat(20)}`, 'x'.repeat(512)],
+    ['3f2a/-run', '#!/bin/sh\n'],
+    ['3f2a/none', ''],
   ])
   const parts = [...contents].flatMap(([path, text]) => [
     tarHead({ path, sizeBytes: text.length, executable: path.endsWith('run') }, 1_700_000_000_000),
-    Buffer.from(text), tarPadding(text.length),
+    Buffer.from(text),
+    tarPadding(text.length),
   ])
   const empty = { path: '3f2a/\u00fc/', sizeBytes: 0, executable: false, directory: true }
   const input = Buffer.concat([...parts, tarHead(empty, 0), tarEnd])

@@ -1,10 +1,10 @@
 // Tasks page by page: each once and in order, whatever is asked for.
 
+import { openOverview } from '../../../../node/views/jobs/overview.ts'
+import { taskPage } from '../../../../node/views/jobs/task-page.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
-import { openOverview } from '../../../../node/views/jobs/overview.ts'
-import { taskPage } from '../../../../node/views/jobs/task-page.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('task pages')
@@ -18,7 +18,8 @@ function tables(): Tables {
     tasks.set(taskKey(job.id, task), { job: job.id, task, state, host: 'b', detail: '' })
   }
   return new Map([
-    ['homeTasks', tasks], ['jobNotes', new Map([[job.id, { document: { tasks: '1-50000' } }]])],
+    ['homeTasks', tasks],
+    ['jobNotes', new Map([[job.id, { document: { tasks: '1-50000' } }]])],
   ])
 }
 
@@ -34,7 +35,10 @@ t('every task that is meant comes once, in pages that end soon', () => {
       next = page.next
       pages++
     }
-    assert.equal(found, Array.from({ length: 50 }, (_, at) => (at + 1) * 1_000))
+    assert.equal(
+      found,
+      Array.from({ length: 50 }, (_, at) => (at + 1) * 1_000),
+    )
     assert.equal(pages, pagesMeant)
     openOverview(all, 'a')
   }

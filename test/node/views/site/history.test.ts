@@ -3,27 +3,41 @@
 import { statSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathOf } from '../../../../node/console/page/sites/line-path.ts'
-import type { HistorySample, OwnSample } from '../../../../node/views/site/history.ts'
-import { openHistory } from '../../../../node/views/site/history.ts'
-import { assert, suite } from '../../../harness.ts'
-import type { Context } from '../../../harness.ts'
+import {
+  openHistory,
+  type HistorySample,
+  type OwnSample,
+} from '../../../../node/views/site/history.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
 
 const t = suite('history')
 const [minuteMs, hourMs] = [60_000, 3_600_000]
-const startMs = 1_750_000_000_000 - 1_750_000_000_000 % hourMs
+const startMs = 1_750_000_000_000 - (1_750_000_000_000 % hourMs)
 
-const sampleOf = (site: string, coresFree = 8): HistorySample =>
-  ({ site, loadPermille: 250, coresFree, coreHour: 3_600_000n })
+const sampleOf = (site: string, coresFree = 8): HistorySample => ({
+  site,
+  loadPermille: 250,
+  coresFree,
+  coreHour: 3_600_000n,
+})
 
 const none: OwnSample = {
-  tasksWaiting: 0, callsWon: 0, callsLost: 0, tasksOwn: 0, tasksOfOthers: 0, tasksLost: 0,
+  tasksWaiting: 0,
+  callsWon: 0,
+  callsLost: 0,
+  tasksOwn: 0,
+  tasksOfOthers: 0,
+  tasksLost: 0,
 }
 
 function opened(ctx: Context, path = join(ctx.tmp(), 'history'), own?: () => OwnSample) {
   const state = { nowMs: startMs, samples: [sampleOf('a.example')], warned: 0 }
   const history = openHistory({
-    path, now: () => state.nowMs, sample: () => state.samples,
-    logger: { warn: () => void state.warned++ }, ...(own && { own }),
+    path,
+    now: () => state.nowMs,
+    sample: () => state.samples,
+    logger: { warn: () => void state.warned++ },
+    ...(own && { own }),
   })
   ctx.after(() => history.stop())
   return { state, history, path }
@@ -32,7 +46,11 @@ function opened(ctx: Context, path = join(ctx.tmp(), 'history'), own?: () => Own
 t('two days are kept by five minutes, and 90 days by the mean of each hour', async (ctx) => {
   const { state, history, path } = opened(ctx)
   for (let hour = 0; hour < 50; hour++) {
-    for (const [at, free] of [[0, 4], [5, 8], [55, 12]] as const) {
+    for (const [at, free] of [
+      [0, 4],
+      [5, 8],
+      [55, 12],
+    ] as const) {
       state.nowMs = startMs + hour * hourMs + at * minuteMs
       state.samples = [sampleOf('a.example', free)]
       await history.take()
@@ -41,13 +59,18 @@ t('two days are kept by five minutes, and 90 days by the mean of each hour', asy
   const fine = await history.read('a.example', state.nowMs - 48 * hourMs, state.nowMs)
   assert.equal([fine?.stepSeconds, fine?.points.length], [300, 48 * 3])
   assert.equal(fine?.points.at(-1), {
-    epochMs: startMs + 49 * hourMs + 55 * minuteMs, loadPermille: 250, coresFree: 12,
+    epochMs: startMs + 49 * hourMs + 55 * minuteMs,
+    loadPermille: 250,
+    coresFree: 12,
     coreHour: '3600000',
   })
   const coarse = await history.read('a.example', startMs, startMs + 9 * hourMs)
   assert.equal(coarse?.stepSeconds, 3_600)
   const free = coarse?.points.map(({ coresFree }) => coresFree)
-  assert.equal(free, Array.from({ length: 10 }, () => 8))
+  assert.equal(
+    free,
+    Array.from({ length: 10 }, () => 8),
+  )
   state.nowMs += 91 * 24 * hourMs
   assert.equal((await history.read('a.example', 0, state.nowMs))?.points, [])
   assert.ok(statSync(path).size < 50_000)
@@ -64,12 +87,20 @@ t('of this site the most that waited is kept, and the sum of what has ended', as
   state.nowMs += 10 * minuteMs
   sample = { ...none, tasksOfOthers: 5 }
   const all = await history.readOwn(startMs)
-  assert.equal(all.map(({ tasksWaiting, tasksOfOthers }) => [tasksWaiting, tasksOfOthers]),
-    [[7, 0], [0, 5]])
+  assert.equal(
+    all.map(({ tasksWaiting, tasksOfOthers }) => [tasksWaiting, tasksOfOthers]),
+    [
+      [7, 0],
+      [0, 5],
+    ],
+  )
   sample = none
   state.nowMs = startMs + 3 * 24 * hourMs
-  assert.equal((await history.readOwn(startMs))[0],
-    { epochMs: startMs, ...sum, tasksOfOthers: 5 }, 'the sum of the hour')
+  assert.equal(
+    (await history.readOwn(startMs))[0],
+    { epochMs: startMs, ...sum, tasksOfOthers: 5 },
+    'the sum of the hour',
+  )
   sample = { ...none, tasksOwn: 9 }
   await history.stop()
   sample = none
@@ -141,9 +172,20 @@ t('without its file the site is told once, and goes on', async (ctx) => {
 })
 
 t('the line has a gap where nothing is known', () => {
-  const points = [0, 1, 4].map((at) => (
-    { epochMs: at * 10, loadPermille: at * 250, coresFree: 0, coreHour: '0' }))
-  assert.equal(pathOf(points, {
-    fromMs: 0, untilMs: 40, stepMs: 10, most: 1_000, value: ({ loadPermille }) => loadPermille,
-  }), 'M2.0 58.0L151.0 44.0M598.0 2.0')
+  const points = [0, 1, 4].map((at) => ({
+    epochMs: at * 10,
+    loadPermille: at * 250,
+    coresFree: 0,
+    coreHour: '0',
+  }))
+  assert.equal(
+    pathOf(points, {
+      fromMs: 0,
+      untilMs: 40,
+      stepMs: 10,
+      most: 1_000,
+      value: ({ loadPermille }) => loadPermille,
+    }),
+    'M2.0 58.0L151.0 44.0M598.0 2.0',
+  )
 })

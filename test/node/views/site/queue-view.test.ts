@@ -9,13 +9,29 @@ import { jobWith } from '../../../sim/actors/users.ts'
 const t = suite('queue view')
 
 const queue = {
-  access: ['*'], jobs: 0, jobsPerUser: 0, tasks: 0, tasksPerUser: 0, tasksPerJob: 0,
-  coresPerTask: 0, walltimeSeconds: 0, hours: [],
+  access: ['*'],
+  jobs: 0,
+  jobsPerUser: 0,
+  tasks: 0,
+  tasksPerUser: 0,
+  tasksPerJob: 0,
+  coresPerTask: 0,
+  walltimeSeconds: 0,
+  hours: [],
 }
 const queues: QueueRules = {
-  byDefault: 'normal', owners: new Map([['ada', 5]]), agePoints: 10, fairPoints: 0,
-  fairHalfLifeSeconds: 3_600, urgent: 0, urgentSeconds: 600, offsetMinutes: 0,
-  queues: [{ ...queue, name: 'normal', priority: 100 }, { ...queue, name: 'night', priority: 300 }],
+  byDefault: 'normal',
+  owners: new Map([['ada', 5]]),
+  agePoints: 10,
+  fairPoints: 0,
+  fairHalfLifeSeconds: 3_600,
+  urgent: 0,
+  urgentSeconds: 600,
+  offsetMinutes: 0,
+  queues: [
+    { ...queue, name: 'normal', priority: 100 },
+    { ...queue, name: 'night', priority: 300 },
+  ],
 }
 
 t('jobs stand in the order of their points, which are told part by part', () => {
@@ -26,8 +42,13 @@ t('jobs stand in the order of their points, which are told part by part', () => 
   const now = jobs[0]!.submittedEpochMs + 7_200_000
   const { rows, jobs: all } = queuePage(home!.tables, { queues }, now)
   assert.equal(all, 2)
-  assert.equal(rows.map(({ name, queue: of, tasks }) => [name, of, tasks]),
-    [['dark', 'night', rows[0]!.tasks], ['day', 'normal', rows[1]!.tasks]])
+  assert.equal(
+    rows.map(({ name, queue: of, tasks }) => [name, of, tasks]),
+    [
+      ['dark', 'night', rows[0]!.tasks],
+      ['day', 'normal', rows[1]!.tasks],
+    ],
+  )
   for (const { points, parts, user } of rows) {
     const { queue: ofQueue, owner, waited, priority, used } = parts!
     assert.equal(owner, queues.owners.get(user) ?? 0)
@@ -35,12 +56,23 @@ t('jobs stand in the order of their points, which are told part by part', () => 
     assert.equal(points, ofQueue + owner + waited)
   }
   const plain = queuePage(home!.tables, {}, now).rows
-  assert.equal(plain.map(({ name, points }) => [name, points]),
-    [['day', undefined], ['dark', undefined]], 'without queues the oldest goes first')
+  assert.equal(
+    plain.map(({ name, points }) => [name, points]),
+    [
+      ['day', undefined],
+      ['dark', undefined],
+    ],
+    'without queues the oldest goes first',
+  )
   assert.equal(drainPreview(home!.tables, home!.name), {
-    site: home!.name, running: 0, queued: 0, waiting: rows[0]!.tasks + rows[1]!.tasks,
+    site: home!.name,
+    running: 0,
+    queued: 0,
+    waiting: rows[0]!.tasks + rows[1]!.tasks,
   })
   const records = home!.tables.get('jobs')!
-  records[Symbol.iterator] = () => { throw new Error('all jobs were looked at') }
+  records[Symbol.iterator] = () => {
+    throw new Error('all jobs were looked at')
+  }
   assert.equal(queuePage(home!.tables, { queues }, now).jobs, 2)
 })

@@ -1,12 +1,12 @@
 // What the sites have paid one another in the last 30 days, and since when each is a member.
 
-import type { FederationId, Sid, SiteName } from '../../../../protocol/base/ids.ts'
+import { openTrade } from '../../../../node/views/site/trade.ts'
 import { keyPairFromSeed, sha256, sha256Hex } from '../../../../protocol/base/crypto.ts'
+import type { FederationId, Sid, SiteName } from '../../../../protocol/base/ids.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import type { Microcredits } from '../../../../protocol/base/units.ts'
 import { sealStatement, statementSigner } from '../../../../protocol/rules/ledger/statement.ts'
 import { entryKey, publicKey } from '../../../../protocol/rules/ledger/tables.ts'
-import { openTrade } from '../../../../node/views/site/trade.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('trade')
@@ -23,14 +23,16 @@ function logOfA() {
   const tables: Tables = new Map([
     ['members', new Map([a, b, c].map((site) => [site, { site }]))],
     ['ledgerHead', new Map([['head', { frontier: { size: 0 } }]])],
-    ['ledgerAdmissions', new Map()], ['ledgerPublics', new Map()],
+    ['ledgerAdmissions', new Map()],
+    ['ledgerPublics', new Map()],
   ])
   return {
-    tables, read,
+    tables,
+    read,
     store: {
       get: async (table: string, key: string) =>
         table === 'ledgerNumbers' ? numbers.get(key) : notes[Number(key)],
-      async* range(_: string, from: string, to: string) {
+      async *range(_: string, from: string, to: string) {
         read.push(`${Number(from)}-${Number(to)}`)
         for (let at = Number(from); at < Number(to); at++) yield [entryKey(at), notes[at]] as const
       },
@@ -38,10 +40,18 @@ function logOfA() {
     say(from: SiteName, daysAgo: number, input: object): Sid {
       const n = notes.length + 1
       const key = keyPairFromSeed(sha256(from))
-      const sealed = sealStatement({
-        e: 1, fed: hash('fed') as never as FederationId, from, n, prev: hash('before'),
-        at: now - daysAgo * dayMs, ...input,
-      } as never, statementSigner(from, 1, key))
+      const sealed = sealStatement(
+        {
+          e: 1,
+          fed: hash('fed') as never as FederationId,
+          from,
+          n,
+          prev: hash('before'),
+          at: now - daysAgo * dayMs,
+          ...input,
+        } as never,
+        statementSigner(from, 1, key),
+      )
       if (!sealed.ok) throw new Error(JSON.stringify(sealed.refusal))
       numbers.set(publicKey(from, 1, n), notes.length)
       notes.push(sealed.value.note)
@@ -53,15 +63,24 @@ function logOfA() {
 }
 
 const accept = (to: SiteName, hold: string, amount: number, final: 0 | 1 = 1): object => ({
-  kind: 'accept', to, hold: hash(hold), usage: hash('usage'), final,
+  kind: 'accept',
+  to,
+  hold: hash(hold),
+  usage: hash('usage'),
+  final,
   amount: BigInt(amount) as Microcredits,
 })
 
 t('the last 30 days count, and each entry is read once', async () => {
   const log = logOfA()
   const trade = openTrade({ ...log, own: a })
-  assert.equal((await trade.look(now)).rows.map(({ site, earned, spent }) => [site, earned, spent]),
-    [['b', '0', '0'], ['c', '0', '0']])
+  assert.equal(
+    (await trade.look(now)).rows.map(({ site, earned, spent }) => [site, earned, spent]),
+    [
+      ['b', '0', '0'],
+      ['c', '0', '0'],
+    ],
+  )
   log.say(a, 30, accept(b, 'old', 1_000))
   log.say(a, 31, accept(b, 'in parts', 100, 0))
   log.say(a, 29, accept(b, 'in parts', 130, 0))
@@ -70,7 +89,10 @@ t('the last 30 days count, and each entry is read once', async () => {
   log.say(b, 1, accept(a, 'theirs too', 8))
   const { fromEpochMs, rows } = await trade.look(now)
   assert.equal(fromEpochMs, (20_000 - 29) * dayMs)
-  assert.equal(rows, [{ site: b, earned: '15', spent: '50' }, { site: c, earned: '0', spent: '0' }])
+  assert.equal(rows, [
+    { site: b, earned: '15', spent: '50' },
+    { site: c, earned: '0', spent: '0' },
+  ])
   log.say(c, 0, accept(a, 'new', 1))
   assert.equal((await trade.look(now)).rows[1], { site: c, earned: '1', spent: '0' })
   log.say(a, 0, accept(c, 'ours', 5))
@@ -85,15 +107,19 @@ t('what was read before a failure counts once', async () => {
   log.say(a, 2, accept(b, 'first', 3))
   log.say(a, 1, accept(b, 'second', 4))
   let isBroken = true
-  const trade = openTrade({ ...log, own: a, store: {
-    ...log.store,
-    async* range(...asked: [string, string, string]) {
-      for await (const entry of log.store.range(...asked)) {
-        yield entry
-        if (isBroken) throw new Error('the disk does not answer')
-      }
-    },
-  } as never })
+  const trade = openTrade({
+    ...log,
+    own: a,
+    store: {
+      ...log.store,
+      async *range(...asked: [string, string, string]) {
+        for await (const entry of log.store.range(...asked)) {
+          yield entry
+          if (isBroken) throw new Error('the disk does not answer')
+        }
+      },
+    } as never,
+  })
   await assert.rejects(() => trade.look(now), /does not answer/)
   isBroken = false
   assert.equal((await trade.look(now)).rows[0]!.spent, '7')
@@ -111,10 +137,18 @@ t('a member is one since its admission, as the log has it', async () => {
   const log = logOfA()
   log.say(a, 9, accept(b, 'first', 1))
   const policy = log.say(a, 8, {
-    kind: 'policy', to: '*', about: 'admit', admit: b, root: hash('root'), genesis: hash('genesis'),
+    kind: 'policy',
+    to: '*',
+    about: 'admit',
+    admit: b,
+    root: hash('root'),
+    genesis: hash('genesis'),
   })
   log.tables.get('ledgerAdmissions')!.set(b, { site: b, policy })
   log.tables.get('ledgerAdmissions')!.set(c, { site: c, policy: '' })
   const { rows } = await openTrade({ ...log, own: a }).look(now)
-  assert.equal(rows.map(({ sinceEpochMs }) => sinceEpochMs), [now - 8 * dayMs, now - 9 * dayMs])
+  assert.equal(
+    rows.map(({ sinceEpochMs }) => sinceEpochMs),
+    [now - 8 * dayMs, now - 9 * dayMs],
+  )
 })

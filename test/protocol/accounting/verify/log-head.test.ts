@@ -11,7 +11,9 @@ async function kindOf(signatures: number, signatureBytes: number): Promise<strin
   const note = formatNote({
     text,
     signatures: Array.from({ length: signatures }, (_, index) => ({
-      name: `w${index}.example`, keyId: index, signature: new Uint8Array(signatureBytes),
+      name: `w${index}.example`,
+      keyId: index,
+      signature: new Uint8Array(signatureBytes),
     })),
   })
   const head = await readHead({ name: 'a', read: () => Promise.resolve(Buffer.from(note)) })

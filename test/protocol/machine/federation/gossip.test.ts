@@ -1,22 +1,17 @@
 // The validator of gossip: for every kind of note on both topics whether it goes on to others, is
 // dropped, or is held against who passed it on; and judging changes nothing.
 
-import { assert, suite } from '../../../harness.ts'
 import { seal } from '../../../../protocol/base/envelope.ts'
 import { unshape } from '../../../../protocol/base/shape.ts'
 import { applyWrites } from '../../../../protocol/base/tables.ts'
-import type { GossipTopic } from '../../../../protocol/machine/federation/gossip.ts'
-import { judgeGossip } from '../../../../protocol/machine/federation/gossip.ts'
+import { judgeGossip, type GossipTopic } from '../../../../protocol/machine/federation/gossip.ts'
 import { coldTables } from '../../../../protocol/machine/model/tables.ts'
-import { sealAnnouncement } from '../../../../protocol/rules/market/announce.ts'
-import type { Announcement } from '../../../../protocol/rules/market/announce.ts'
-import type { ClusterOffer } from '../../../../protocol/rules/market/offer.ts'
-import { sealOffer } from '../../../../protocol/rules/market/offer.ts'
-import type { Identity } from '../../../sim/site/identity.ts'
-import { identityOf } from '../../../sim/site/identity.ts'
+import { sealAnnouncement, type Announcement } from '../../../../protocol/rules/market/announce.ts'
+import { sealOffer, type ClusterOffer } from '../../../../protocol/rules/market/offer.ts'
+import { assert, suite } from '../../../harness.ts'
+import { identityOf, type Identity } from '../../../sim/site/identity.ts'
 import { goodCall, goodOffer, otherFed } from '../../rules/market/notes.ts'
-import type { Site, World } from '../pair.ts'
-import { federation, happen, startMs, view } from '../pair.ts'
+import { federation, happen, startMs, view, type Site, type World } from '../pair.ts'
 
 const t = suite('gossip')
 
@@ -33,9 +28,7 @@ function call(of: Identity, change: Partial<Announcement> = {}, by: Identity = o
   return sealAnnouncement(goodCall({ fed, home: of.site, ...change }), by.signer.statement)
 }
 
-function verdict(
-  topic: GossipTopic, from: Identity, note: string, nowEpochMs = startMs,
-): string {
+function verdict(topic: GossipTopic, from: Identity, note: string, nowEpochMs = startMs): string {
   const judged = view(hearer)
   const heard = { topic, from: from.site, note, nowEpochMs }
   const judgement = judgeGossip(judged, hearer.self, heard)
@@ -54,8 +47,10 @@ t('[GOSSIP-1] an offer counts only from the site that signed it', () => {
   assert.equal(verdict('offers', outsider, good), 'reject')
   assert.equal(verdict('offers', writer, offer(writer, {}, other)), 'reject')
   assert.equal(verdict('offers', other, offer(writer, {}, other)), 'reject')
-  assert.equal(verdict('offers', writer, good.replace('"cores_free":4', '"cores_free":5')),
-    'reject')
+  assert.equal(
+    verdict('offers', writer, good.replace('"cores_free":4', '"cores_free":5')),
+    'reject',
+  )
 })
 
 t('[GOSSIP-1] a call counts only from the site that signed it', () => {
@@ -92,10 +87,16 @@ t('[GOSSIP-2] a call of a later version is passed over without blame', () => {
 
 t('[GOSSIP-2] what is false is held against the peer that passed it on', () => {
   const wrong: readonly (readonly [GossipTopic, string])[] = [
-    ['offers', 'junk'], ['offers', ''], ['offers', `${offer(writer)}\n`],
-    ['offers', offer(writer, { fed: otherFed })], ['offers', call(writer)],
-    ['announcements', 'junk'], ['announcements', ''], ['announcements', `${call(writer)}\n`],
-    ['announcements', call(writer, { fed: otherFed })], ['announcements', offer(writer)],
+    ['offers', 'junk'],
+    ['offers', ''],
+    ['offers', `${offer(writer)}\n`],
+    ['offers', offer(writer, { fed: otherFed })],
+    ['offers', call(writer)],
+    ['announcements', 'junk'],
+    ['announcements', ''],
+    ['announcements', `${call(writer)}\n`],
+    ['announcements', call(writer, { fed: otherFed })],
+    ['announcements', offer(writer)],
   ]
   for (const [topic, note] of wrong) assert.equal(verdict(topic, writer, note), 'reject', note)
 })
@@ -109,12 +110,18 @@ t('what is accepted becomes the event that its topic stands for', () => {
     return assert.fail('expected an offer')
   }
   const { kept } = known.event
-  assert.equal([kept.note, kept.receivedEpochMs, kept.expiresEpochMs],
-    [fresh, nowEpochMs, nowEpochMs + 600_000])
-  const asked = judgeGossip(view(hearer), hearer.self,
-    { ...heard, topic: 'announcements', note: called })
+  assert.equal(
+    [kept.note, kept.receivedEpochMs, kept.expiresEpochMs],
+    [fresh, nowEpochMs, nowEpochMs + 600_000],
+  )
+  const asked = judgeGossip(view(hearer), hearer.self, {
+    ...heard,
+    topic: 'announcements',
+    note: called,
+  })
   assert.equal(asked, {
-    verdict: 'accept', event: { kind: 'callHeard', from: author.name, note: called },
+    verdict: 'accept',
+    event: { kind: 'callHeard', from: author.name, note: called },
   })
   happen(world, hearer, known.event)
   assert.equal(view(hearer).get('offers', author.name)?.note, fresh)
@@ -126,7 +133,10 @@ t('[GOSSIP-2] a site whose admission arrives later is heard then', () => {
   const admitted = trial.get('ledgerMembers', passer.name)!
   trial.remove('ledgerMembers', passer.name)
   applyWrites(hearer.tables, trial.writes(), coldTables)
-  const notes = [['offers', offer(other)], ['announcements', call(other)]] as const
+  const notes = [
+    ['offers', offer(other)],
+    ['announcements', call(other)],
+  ] as const
   for (const [topic, note] of notes) assert.equal(verdict(topic, other, note), 'ignore')
   const again = view(hearer)
   again.put('ledgerMembers', passer.name, admitted)

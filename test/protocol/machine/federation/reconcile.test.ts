@@ -1,13 +1,23 @@
 // Two machines that have become quiet: who says what about the books, when, and what is forgotten.
 
-import { jobWith } from '../../../sim/actors/users.ts'
-import { assert, suite } from '../../../harness.ts'
 import type { Message } from '../../../../protocol/machine/model/messages.ts'
-import { account } from '../../../../protocol/rules/ledger/tables.ts'
 import { balanceOf } from '../../../../protocol/rules/ledger/ledger.ts'
-import type { Site, World } from '../pair.ts'
+import { account } from '../../../../protocol/rules/ledger/tables.ts'
+import { assert, suite } from '../../../harness.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import {
-  capacity, carry, federation, happen, homeTranches, pass, runAll, submitJob, takeAll, view,
+  capacity,
+  carry,
+  federation,
+  happen,
+  homeTranches,
+  pass,
+  runAll,
+  submitJob,
+  takeAll,
+  view,
+  type Site,
+  type World,
 } from '../pair.ts'
 
 const t = suite('reconciliation')
@@ -38,7 +48,8 @@ t('[RECONCILE-1] a pair that is quiet reconciles once, and forgets what has ende
   assert.equal(balanceOf(view(host!), host!.name, home!.name), owed)
   assert.equal(account(view(home!), host!.name, home!.name).posted, owed)
   const [mine, theirs] = [home!, host!].map((site) =>
-    [...view(site).entries('ledgerReconciled')].map(([, { sid, state }]) => [sid, state]))
+    [...view(site).entries('ledgerReconciled')].map(([, { sid, state }]) => [sid, state]),
+  )
   assert.equal(mine, theirs)
   // The tranche is remembered as long as its job; its hold is not needed for that.
   assert.equal(homeTranches(home!)[0]!.state, { kind: 'settled', how: 'accepted' })
@@ -51,7 +62,10 @@ t('[RECONCILE-1] not again within the hour, whatever is said', () => {
   pass(world, 60_000)
   assert.equal(counted(home!, 'reconciled'), 1)
   happen(world, host!, {
-    kind: 'creditRequested', request: 'r', site: home!.name, limit: 7n as never,
+    kind: 'creditRequested',
+    request: 'r',
+    site: home!.name,
+    limit: 7n as never,
   })
   carry(world)
   pass(world, 1_800_000)

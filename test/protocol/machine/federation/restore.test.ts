@@ -1,28 +1,49 @@
 // A database that was put back from a backup: found by what peers hold, stopped before it says
 // anything, begun anew in a new epoch, and brought together with every peer.
 
+import { toHex } from '../../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../../protocol/base/ids.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import {
-  endWork, sealEpoch, sealRotation, takeRenewal,
+  endWork,
+  sealEpoch,
+  sealRotation,
+  takeRenewal,
 } from '../../../../protocol/machine/federation/restore.ts'
 import { volatileTables } from '../../../../protocol/machine/model/tables.ts'
 import {
-  balanceOf, creditLimit, directionOf, isOwnStatement, issueStatement,
+  balanceOf,
+  creditLimit,
+  directionOf,
+  isOwnStatement,
+  issueStatement,
 } from '../../../../protocol/rules/ledger/ledger.ts'
-import { account, openHead } from '../../../../protocol/rules/ledger/tables.ts'
 import {
-  rootSigner, sealStatement, statementSigner,
+  rootSigner,
+  sealStatement,
+  statementSigner,
 } from '../../../../protocol/rules/ledger/statement.ts'
-import { toHex } from '../../../../protocol/base/crypto.ts'
+import { account, openHead } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
-import { keyFor, must } from '../../../sim/site/identity.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import type { Site, World } from '../pair.ts'
+import { keyFor, must } from '../../../sim/site/identity.ts'
 import {
-  carry, commit, federation, happen, hostTranches, meet, pass, restart, runAll, submitJob, takeAll,
-  tell, view,
+  carry,
+  commit,
+  federation,
+  happen,
+  hostTranches,
+  meet,
+  pass,
+  restart,
+  runAll,
+  submitJob,
+  takeAll,
+  tell,
+  view,
+  type Site,
+  type World,
 } from '../pair.ts'
 
 const t = suite('restored sites')
@@ -49,7 +70,10 @@ function restore(site: Site, { tables, cold }: Backup): void {
 
 function grant(world: World, site: Site, to: Site, limit: bigint): void {
   happen(world, site, {
-    kind: 'creditRequested', request: `r${limit}`, site: to.name, limit: microcredits(limit),
+    kind: 'creditRequested',
+    request: `r${limit}`,
+    site: to.name,
+    limit: microcredits(limit),
   })
 }
 
@@ -71,13 +95,14 @@ function recover(world: World, site: Site): void {
   const made = (use: string) => keyFor(`${site.name} e${epoch}`, use)
   const keys = {
     ...identity.keys,
-    ...Object.fromEntries(['statement', 'log', 'witness'].map((use) =>
-      [use, toHex(made(use).publicKey)])),
+    ...Object.fromEntries(
+      ['statement', 'log', 'witness'].map((use) => [use, toHex(made(use).publicKey)]),
+    ),
   }
   const root = rootSigner(site.name, identity.root)
   const { note } = must(sealEpoch(trial, root, { keys, at: world.nowMs }))
   must(takeRenewal(trial, note))
-  renewals.set(site.name, [...renewals.get(site.name) ?? [], note])
+  renewals.set(site.name, [...(renewals.get(site.name) ?? []), note])
   endWork(trial, { now: world.nowMs, keepResultsMs: 86_400_000 })
   commit(site, trial.writes())
   const statement = statementSigner(site.name, epoch, made('statement'))
@@ -87,12 +112,18 @@ function recover(world: World, site: Site): void {
 }
 
 function mirrored(left: Site, right: Site): void {
-  for (const [from, to] of [[left, right], [right, left]] as const) {
+  for (const [from, to] of [
+    [left, right],
+    [right, left],
+  ] as const) {
     const of = (site: Site) => directionOf(view(site), from.name, to.name)
     assert.equal(of(left), of(right), `${from.name} to ${to.name}`)
     assert.equal(account(view(left), from.name, to.name), account(view(right), from.name, to.name))
   }
-  for (const [site, other] of [[left, right], [right, left]] as const) {
+  for (const [site, other] of [
+    [left, right],
+    [right, left],
+  ] as const) {
     const { epoch } = openHead(view(site))
     assert.equal(directionOf(view(site), site.name, other.name).e, epoch, 'speaks in its epoch')
     assert.equal([...view(site).entries('outbox')], [])
@@ -102,9 +133,17 @@ function mirrored(left: Site, right: Site): void {
 
 /** A job of one task of `home` is run at `host` and paid. */
 function work(world: World, home: Site, host: Site, nonce: string): void {
-  submitJob(world, home, jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, nonce: nonce.repeat(32), sites: [host.name],
-  }))
+  submitJob(
+    world,
+    home,
+    jobWith({
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      nonce: nonce.repeat(32),
+      sites: [host.name],
+    }),
+  )
   pass(world, 3_000)
   assert.equal(hostTranches(host).length, 1, 'the host has taken it')
   runAll(world, host)
@@ -246,12 +285,30 @@ t('[RECOVER-2] a peer fills the log of who begins anew with nothing but prices',
   happen(world, a, { kind: 'peerCameUp', site: b.name })
   const before = openHead(view(a)).frontier.size
   const trial = view(b)
-  const publics = Array.from({ length: 20 }, (_, day) => must(issueStatement(trial, b.self.signer, {
-    kind: 'digest', to: '*', at: world.nowMs, day, count: 0, root: '00'.repeat(32) as Hash,
-  })).note)
+  const publics = Array.from(
+    { length: 20 },
+    (_, day) =>
+      must(
+        issueStatement(trial, b.self.signer, {
+          kind: 'digest',
+          to: '*',
+          at: world.nowMs,
+          day,
+          count: 0,
+          root: '00'.repeat(32) as Hash,
+        }),
+      ).note,
+  )
   tell(world, b, a, {
-    kind: 'history', issued: [], issued_end: 1, received: [], received_end: 1, publics,
-    publics_end: 0, pruned: 0, cursor: 'b',
+    kind: 'history',
+    issued: [],
+    issued_end: 1,
+    received: [],
+    received_end: 1,
+    publics,
+    publics_end: 0,
+    pruned: 0,
+    cursor: 'b',
   })
   assert.equal(openHead(view(a)).frontier.size, before)
 })
@@ -265,13 +322,24 @@ t('[RECOVER-2] what a peer tells unasked is no answer to words that we have lost
   restart(world, host)
   const { e, n } = directionOf(view(home), home.name, host.name)
   const received = [...home.cold].flatMap(([key, note]) =>
-    key.startsWith('ledgerEntries/') && String(note).includes(`"from":"${home.name}"`)
-      && String(note).includes(`"to":"${host.name}"`) ? [note as string] : [])
+    key.startsWith('ledgerEntries/') &&
+    String(note).includes(`"from":"${home.name}"`) &&
+    String(note).includes(`"to":"${host.name}"`)
+      ? [note as string]
+      : [],
+  )
   assert.ok(received.length > 1 && n > 1 && e === 1)
   const before = directionOf(view(host), home.name, host.name)
   tell(world, home, host, {
-    kind: 'history', issued: [], issued_end: 0, received, received_end: 1, publics: [],
-    publics_end: 0, pruned: 0, cursor: '',
+    kind: 'history',
+    issued: [],
+    issued_end: 0,
+    received,
+    received_end: 1,
+    publics: [],
+    publics_end: 0,
+    pruned: 0,
+    cursor: '',
   })
   assert.equal(directionOf(view(host), home.name, host.name), before, 'nothing of it is taken')
   meet(world, home, host)
@@ -311,9 +379,13 @@ t('[PEER-3] new keys: what the old one signs counts nowhere any more', () => {
   const made = keyFor(a.name, 'second statement')
   const trial = view(a)
   const witness = toHex(keyFor(a.name, 'second witness').publicKey)
-  const { note } = must(sealRotation(trial, rootSigner(a.name, a.identity.root), {
-    statement: toHex(made.publicKey), witness, at: world.nowMs,
-  }))
+  const { note } = must(
+    sealRotation(trial, rootSigner(a.name, a.identity.root), {
+      statement: toHex(made.publicKey),
+      witness,
+      at: world.nowMs,
+    }),
+  )
   must(takeRenewal(trial, note))
   commit(a, trial.writes())
   const signer = { ...stolen, statement: statementSigner(a.name, 1, made) }
@@ -324,10 +396,22 @@ t('[PEER-3] new keys: what the old one signs counts nowhere any more', () => {
   pass(world, 20_000)
   assert.equal(view(b).get('ledgerMembers', a.name)?.keys.statement, toHex(made.publicKey))
   const fed = a.self.federation
-  const { note: forged } = must(sealStatement({
-    kind: 'credit', to: b.name, limit: microcredits(1n), e: 1, fed, from: a.name, n: last.n + 1,
-    prev: last.sid, at: world.nowMs,
-  }, stolen.statement))
+  const { note: forged } = must(
+    sealStatement(
+      {
+        kind: 'credit',
+        to: b.name,
+        limit: microcredits(1n),
+        e: 1,
+        fed,
+        from: a.name,
+        n: last.n + 1,
+        prev: last.sid,
+        at: world.nowMs,
+      },
+      stolen.statement,
+    ),
+  )
   tell(world, a, b, { kind: 'statements', notes: [forged], have: 0, have_e: 1, heard: 1 })
   assert.equal(directionOf(view(b), a.name, b.name).n, last.n, 'it opens nothing')
   assert.match(view(b).get('troubles', a.name)?.detail ?? '', /bad_signature/)

@@ -1,44 +1,60 @@
 // The site's own program for prices: what it is asked, what becomes of its answers, and of none.
 // Then what an operator sees of the last calls.
 
-import { assert, suite } from '../../../harness.ts'
+import { bidsAnswer } from '../../../../node/views/site/bids-view.ts'
 import { pricesAnswer } from '../../../../node/views/site/prices-view.ts'
+import type { SiteName } from '../../../../protocol/base/ids.ts'
+import { microcredits } from '../../../../protocol/base/units.ts'
+import { isPriceOver } from '../../../../protocol/machine/host/prices.ts'
+import { callsKept, noteCall } from '../../../../protocol/machine/host/recent-calls.ts'
 import type { BidderResponse } from '../../../../protocol/machine/model/events.ts'
 import type { AnsweredCall, HostContract } from '../../../../protocol/machine/model/host-records.ts'
 import type { Self } from '../../../../protocol/machine/model/tables.ts'
-import { callsKept, noteCall } from '../../../../protocol/machine/host/recent-calls.ts'
-import { bidsAnswer } from '../../../../node/views/site/bids-view.ts'
-import { isPriceOver } from '../../../../protocol/machine/host/prices.ts'
-import type { SiteName } from '../../../../protocol/base/ids.ts'
-import { microcredits } from '../../../../protocol/base/units.ts'
 import type { PriceRow } from '../../../../protocol/rules/market/prices.ts'
+import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import type { Site, World } from '../pair.ts'
 import {
-  capacity, carry, federation, happen, pass, restart, submitJob, tell, view, within,
+  capacity,
+  carry,
+  federation,
+  happen,
+  pass,
+  restart,
+  submitJob,
+  tell,
+  view,
+  within,
+  type Site,
+  type World,
 } from '../pair.ts'
 
 const t = suite('bidder')
 
 type Fails = Self['market']['bidderFails']
 
-function world(
-  bidderFails: Fails, tasks = 1, change: Partial<Self> = {},
-): [World, Site, Site] {
+function world(bidderFails: Fails, tasks = 1, change: Partial<Self> = {}): [World, Site, Site] {
   const [made, home, host] = federation(2)
   const tariff = { ...host!.self.tariff, loadFactorMaxPermille: 2_000 }
   host!.self = { ...host!.self, ...change, tariff, market: { ...host!.self.market, bidderFails } }
   happen(made, host!, { kind: 'configured' })
   carry(made)
-  submitJob(made, home!, jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, memory_mib: 512, walltime_seconds: 3_600,
-    ...tasks > 1 && { tasks: `1-${tasks}`, array: 1 },
-  }))
+  submitJob(
+    made,
+    home!,
+    jobWith({
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      memory_mib: 512,
+      walltime_seconds: 3_600,
+      ...(tasks > 1 && { tasks: `1-${tasks}`, array: 1 }),
+    }),
+  )
   return [made, home!, host!]
 }
 
 function asked(host: Site) {
-  return host.effects.flatMap((one) => one.kind === 'askBidder' ? [one] : [])
+  return host.effects.flatMap((one) => (one.kind === 'askBidder' ? [one] : []))
 }
 
 /** About calls, not about the offer. */
@@ -66,9 +82,23 @@ t('[BIDDER-1] its factor is that of the bid, and of the contract', () => {
   const [made, home, host] = world('refuse', 3)
   const [{ about }] = askedOfCalls(host) as [ReturnType<typeof asked>[0]]
   assert.equal(about, {
-    home: home.name, tasks: 3, cores: 1, memoryMib: 512, gpus: 0, walltimeSeconds: 3_600, slots: 3,
-    row: 'default', coreHour: host.self.tariff.coreHour, factorPermille: 1_000, coresFree: 8,
-    coresTotal: 8, waiting: 0, owes: 0n, mayOwe: 100_000_000n, reputation: 500, answerMs: 500,
+    home: home.name,
+    tasks: 3,
+    cores: 1,
+    memoryMib: 512,
+    gpus: 0,
+    walltimeSeconds: 3_600,
+    slots: 3,
+    row: 'default',
+    coreHour: host.self.tariff.coreHour,
+    factorPermille: 1_000,
+    coresFree: 8,
+    coresTotal: 8,
+    waiting: 0,
+    owes: 0n,
+    mayOwe: 100_000_000n,
+    reputation: 500,
+    answerMs: 500,
   } as never)
   assert.equal([...view(host).entries('openBids')], [], 'cores are promised when it has answered')
   answer(made, host, { kind: 'price', factorPermille: 800 })
@@ -78,23 +108,42 @@ t('[BIDDER-1] its factor is that of the bid, and of the contract', () => {
   assert.equal(call?.asked?.task, ((task + coreHour) * 8n) / 10n)
   assert.equal(call?.outcome, { kind: 'won', tasks: 3 })
   const contracts = [...view(host).entries('ledgerContracts')].map(([, one]) => one)
-  assert.equal(contracts.map(({ terms }) => terms.factor_permille), [800])
+  assert.equal(
+    contracts.map(({ terms }) => terms.factor_permille),
+    [800],
+  )
 })
 
 t('[BIDDER-1] it names any row of the price list, which counts as long as its hours last', () => {
   const partners: PriceRow = {
-    name: 'partners', hours: ['mon-sun 00:00-24:00'], homes: ['x.example' as SiteName],
-    task: microcredits(0n), core_hour: microcredits(900_000n), gib_hour: microcredits(0n),
-    gpu_hour: microcredits(0n), factor_permille_max: 1_500,
+    name: 'partners',
+    hours: ['mon-sun 00:00-24:00'],
+    homes: ['x.example' as SiteName],
+    task: microcredits(0n),
+    core_hour: microcredits(900_000n),
+    gib_hour: microcredits(0n),
+    gpu_hour: microcredits(0n),
+    factor_permille_max: 1_500,
   }
   const prices = { offset_minutes: 0, rows: [partners] }
   const [made, home, host] = world('refuse', 30, { prices })
-  assert.equal(askedOfCalls(host).map(({ about }) => about.row), ['default'])
+  assert.equal(
+    askedOfCalls(host).map(({ about }) => about.row),
+    ['default'],
+  )
   answer(made, host, { kind: 'price', row: 'partners' })
   const [call] = calls(host)
-  assert.equal([call?.by, call?.row, call?.asked], ['program', 'partners', {
-    factorPermille: 1_000, task: 900_000n,
-  }])
+  assert.equal(
+    [call?.by, call?.row, call?.asked],
+    [
+      'program',
+      'partners',
+      {
+        factorPermille: 1_000,
+        task: 900_000n,
+      },
+    ],
+  )
   const [[, contract]] = [...view(host).entries('hostContracts')] as [[string, HostContract]]
   made.nowMs += 60_000
   const isOver = (): boolean => within(made, host, (turn) => isPriceOver(turn, contract))
@@ -108,15 +157,27 @@ t('[BIDDER-1] where tasks run in a queue of their own, it hears how full that on
   const [made, home, host] = federation(2)
   const plain = host!.self.tariff
   const large = {
-    name: 'large', cores_min: 2, queue: 'large', task: plain.task, core_hour: plain.coreHour,
-    gib_hour: plain.gibHour, gpu_hour: microcredits(0n), factor_permille_max: 2_000,
+    name: 'large',
+    cores_min: 2,
+    queue: 'large',
+    task: plain.task,
+    core_hour: plain.coreHour,
+    gib_hour: plain.gibHour,
+    gpu_hour: microcredits(0n),
+    factor_permille_max: 2_000,
   }
   host!.self = {
-    ...host!.self, prices: { offset_minutes: 0, rows: [large] },
+    ...host!.self,
+    prices: { offset_minutes: 0, rows: [large] },
     market: { ...host!.self.market, bidderFails: 'refuse' },
   }
   const queue = {
-    ...capacity(), name: 'large', coresTotal: 16, coresFree: 4, nodesTotal: 2, gpusTotal: 0,
+    ...capacity(),
+    name: 'large',
+    coresTotal: 16,
+    coresFree: 4,
+    nodesTotal: 2,
+    gpusTotal: 0,
     gpusFree: 0,
   }
   happen(made, host!, { kind: 'capacityObserved', capacity: { ...capacity(), queues: [queue] } })
@@ -124,21 +185,28 @@ t('[BIDDER-1] where tasks run in a queue of their own, it hears how full that on
   carry(made)
   submitJob(made, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, cores: 2 }))
   const [{ about }] = askedOfCalls(host!) as [ReturnType<typeof asked>[0]]
-  assert.equal([about.row, about.coresFree, about.coresTotal, about.factorPermille],
-    ['large', 4, 16, 1_750])
+  assert.equal(
+    [about.row, about.coresFree, about.coresTotal, about.factorPermille],
+    ['large', 4, 16, 1_750],
+  )
 })
 
 t('[BIDDER-1] a row that is not there is no answer', () => {
   const [made, , host] = world('refuse')
   answer(made, host, { kind: 'price', row: 'friends' })
-  assert.equal(calls(host).map(({ by, trouble }) => [by, trouble]),
-    [['nobody', 'there is no row "friends" of prices']])
+  assert.equal(
+    calls(host).map(({ by, trouble }) => [by, trouble]),
+    [['nobody', 'there is no row "friends" of prices']],
+  )
 })
 
 t('[BIDDER-1] without a price of its own the load decides', () => {
   const [made, , host] = world('refuse')
   answer(made, host, { kind: 'price' })
-  assert.equal(calls(host).map(({ by, asked }) => [by, asked?.factorPermille]), [['load', 1_000]])
+  assert.equal(
+    calls(host).map(({ by, asked }) => [by, asked?.factorPermille]),
+    [['load', 1_000]],
+  )
 })
 
 t('[BIDDER-1] its words of refusal reach the home as busy', () => {
@@ -146,17 +214,24 @@ t('[BIDDER-1] its words of refusal reach the home as busy', () => {
   answer(made, host, { kind: 'refuse', words: 'not this week' })
   const refusal = { kind: 'refused', reason: 'busy', detail: 'not this week' } as const
   assert.equal(heard(home, host), refusal)
-  assert.equal(calls(host).map(({ by, outcome }) => [by, outcome]), [['program', refusal]])
+  assert.equal(
+    calls(host).map(({ by, outcome }) => [by, outcome]),
+    [['program', refusal]],
+  )
 })
 
 for (const fails of ['refuse', 'posted'] as const) {
   t(`[BIDDER-2] no answer in time, nonsense, or too high a factor: ${fails}`, () => {
     const troubles: readonly [(made: World, host: Site) => void, string][] = [
       [(made) => pass(made, 500), 'no answer within 500 ms'],
-      [(made, host) => answer(made, host, { kind: 'nothing', why: 'it ended with 1' }),
-        'it ended with 1'],
-      [(made, host) => answer(made, host, { kind: 'price', factorPermille: 2_001 }),
-        'factor 2.001, at most 2.00'],
+      [
+        (made, host) => answer(made, host, { kind: 'nothing', why: 'it ended with 1' }),
+        'it ended with 1',
+      ],
+      [
+        (made, host) => answer(made, host, { kind: 'price', factorPermille: 2_001 }),
+        'factor 2.001, at most 2.00',
+      ],
     ]
     for (const [happens, trouble] of troubles) {
       const [made, home, host] = world(fails)
@@ -178,7 +253,10 @@ t('[BIDDER-3] the rules come again when it has answered', () => {
   const [made, , host] = world('posted')
   happen(made, host, { kind: 'capacityObserved', capacity: capacity({ reachable: false }) })
   answer(made, host, { kind: 'price', factorPermille: 1_500 })
-  assert.equal(calls(host).map(({ by, outcome }) => [by, outcome.kind]), [['rules', 'refused']])
+  assert.equal(
+    calls(host).map(({ by, outcome }) => [by, outcome.kind]),
+    [['rules', 'refused']],
+  )
   assert.equal([...view(host).entries('openBids')], [])
 })
 
@@ -202,7 +280,10 @@ t('[BIDDER-4] the same call is asked about once, and gets one answer', () => {
   assert.equal(askedOfCalls(host!).length, 1)
   answer(made, host!, { kind: 'price', factorPermille: 700 })
   answer(made, host!, { kind: 'price', factorPermille: 900 })
-  assert.equal(calls(host!).map(({ asked }) => asked?.factorPermille), [700])
+  assert.equal(
+    calls(host!).map(({ asked }) => asked?.factorPermille),
+    [700],
+  )
 })
 
 t('[BIDDER-5] its factor for a stranger goes into the offer, and is asked for again', () => {
@@ -246,8 +327,14 @@ t('the last thousand calls are kept, the oldest goes first', () => {
   const open = { by: 'load', outcome: { kind: 'open' } } as const
   const refused = { by: 'rules', outcome: { kind: 'refused', reason: 'busy', detail: '' } } as const
   const call = {
-    fed: host!.self.federation, home: home!.name, tasks: 1, cores: 1, memory_mib: 1,
-    walltime_seconds: 60, inputs_bytes: 0, window_ms: 1_000,
+    fed: host!.self.federation,
+    home: home!.name,
+    tasks: 1,
+    cores: 1,
+    memory_mib: 1,
+    walltime_seconds: 60,
+    inputs_bytes: 0,
+    window_ms: 1_000,
   }
   const note = (from: number, to: number, said: typeof open | typeof refused): void => {
     for (let at = from; at < to; at++) {

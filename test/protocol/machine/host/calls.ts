@@ -1,19 +1,19 @@
 // Calls for bids that a test puts to a host itself, one after the other.
 
+import { sealAnnouncement, type Announcement } from '../../../../protocol/rules/market/announce.ts'
+import { readBidAnswer, type BidResponse } from '../../../../protocol/rules/market/bid.ts'
 import { assert } from '../../../harness.ts'
-import type { Announcement } from '../../../../protocol/rules/market/announce.ts'
-import { sealAnnouncement } from '../../../../protocol/rules/market/announce.ts'
-import type { BidResponse } from '../../../../protocol/rules/market/bid.ts'
-import { readBidAnswer } from '../../../../protocol/rules/market/bid.ts'
 import { verifierFor } from '../../rules/market/notes.ts'
-import type { Site, World } from '../pair.ts'
-import { tell, view } from '../pair.ts'
+import { tell, view, type Site, type World } from '../pair.ts'
 
 let auctions = 0
 
 /** The answer to a call: the core-hour of the bid's tariff, or the refusal. The bid is let go. */
 export function ask(
-  world: World, [home, host]: readonly [Site, Site], change: Partial<Announcement>, gpus: number,
+  world: World,
+  [home, host]: readonly [Site, Site],
+  change: Partial<Announcement>,
+  gpus: number,
 ): string {
   const answer = bidFor(world, [home, host], change, gpus)
   if (answer.kind === 'refusal') return `${answer.reason}: ${answer.detail}`
@@ -21,14 +21,28 @@ export function ask(
 }
 
 export function bidFor(
-  world: World, [home, host]: readonly [Site, Site], change: Partial<Announcement>, gpus = 0,
+  world: World,
+  [home, host]: readonly [Site, Site],
+  change: Partial<Announcement>,
+  gpus = 0,
 ): BidResponse {
   const auction = String(++auctions).padStart(16, '0')
-  const note = sealAnnouncement({
-    fed: home.self.federation, auction, home: home.name, tasks: 1, cores: 1, memory_mib: 1,
-    walltime_seconds: 60, inputs_bytes: 0, window_ms: 1_000,
-    needs: { abilities: gpus > 0 ? ['gpus'] : [], gpus, licences: [] }, ...change,
-  }, home.identity.signer.statement)
+  const note = sealAnnouncement(
+    {
+      fed: home.self.federation,
+      auction,
+      home: home.name,
+      tasks: 1,
+      cores: 1,
+      memory_mib: 1,
+      walltime_seconds: 60,
+      inputs_bytes: 0,
+      window_ms: 1_000,
+      needs: { abilities: gpus > 0 ? ['gpus'] : [], gpus, licences: [] },
+      ...change,
+    },
+    home.identity.signer.statement,
+  )
   tell(world, home, host, { kind: 'announce', note })
   const verifier = verifierFor(host.identity)
   for (const { message } of host.out.splice(0)) {

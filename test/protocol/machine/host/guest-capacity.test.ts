@@ -1,18 +1,27 @@
 // Hours and cores for the jobs of other sites, between two machines: what is bid, what waits, what
 // is given back, and that the site's own jobs are never touched.
 
-import { assert, suite } from '../../../harness.ts'
 import type { TrancheId } from '../../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
 import type { SignedJob } from '../../../../protocol/rules/jobs/job.ts'
 import type { GuestRules } from '../../../../protocol/rules/market/guests.ts'
-import { random } from '../../../sim/random.ts'
+import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import type { Site, World } from '../pair.ts'
+import { random } from '../../../sim/random.ts'
 import {
-  carry, federation, happen, hostTranches, pass, selfOf, submitJob, takeAll, view,
+  carry,
+  federation,
+  happen,
+  hostTranches,
+  pass,
+  selfOf,
+  submitJob,
+  takeAll,
+  view,
+  type Site,
+  type World,
 } from '../pair.ts'
 import { bidFor } from './calls.ts'
 
@@ -23,17 +32,24 @@ function two(hours: string, cores: number): [World, Site, Site] {
   const plain = selfOf({} as never, '' as never)
   const credit = { ...plain.credit, defaultLimit: microcredits(10n ** 12n) }
   const guests: GuestRules = {
-    hours: hours === '' ? [] : assert.accepted(parseHours(hours)), offsetMinutes: 0, cores,
+    hours: hours === '' ? [] : assert.accepted(parseHours(hours)),
+    offsetMinutes: 0,
+    cores,
   }
   const [world, home, host] = federation(2, [{}, { credit, guests }])
   return [world, home!, host!]
 }
 
 let nonce = 0
-const work = (change: Parameters<typeof jobWith>[0] = {}): SignedJob => jobWith({
-  place: 'remote', inputs: '', inputs_bytes: 0, budget: microcredits(10n ** 12n),
-  nonce: String(++nonce).padStart(32, '0'), ...change,
-})
+const work = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
+  jobWith({
+    place: 'remote',
+    inputs: '',
+    inputs_bytes: 0,
+    budget: microcredits(10n ** 12n),
+    nonce: String(++nonce).padStart(32, '0'),
+    ...change,
+  })
 
 t('[GUEST-1] a call is refused when its walltime does not end in time', () => {
   const [world, home, host] = two('sun 15:00-18:00', 0)
@@ -69,7 +85,7 @@ t('[GUEST-2] what has waited too long is taken out of the queue, what runs is le
   }
   observe(1, { kind: 'running', startedEpochMs: world.nowMs })
   const cancelled = (): unknown[] =>
-    host.effects.flatMap((one) => one.kind === 'cancelTranche' ? [one.tasks] : [])
+    host.effects.flatMap((one) => (one.kind === 'cancelTranche' ? [one.tasks] : []))
   // 17:00 less a minute is the latest start.
   pass(world, 6_700_000)
   assert.equal(cancelled(), [])
@@ -78,7 +94,11 @@ t('[GUEST-2] what has waited too long is taken out of the queue, what runs is le
   const { nowMs } = world
   for (const task of [2, 3]) {
     observe(task, {
-      kind: 'ended', how: 'cancelled', exitCode: -1, startedEpochMs: nowMs, endedEpochMs: nowMs,
+      kind: 'ended',
+      how: 'cancelled',
+      exitCode: -1,
+      startedEpochMs: nowMs,
+      endedEpochMs: nowMs,
     })
   }
   const [first, ...rest] = [...view(host).entries('hostTasks')].map(([, task]) => task)
@@ -95,7 +115,12 @@ t('[GUEST-3] a tranche is submitted only when a task of it fits, and all tasks r
     const tasks = chance.between(2, 12)
     submitJob(world, home, work({ tasks: `1-${tasks}`, array: 1, cores: chance.between(1, 2) }))
   }
-  interface Running { cores: number, tranche: TrancheId, task: number, ends: number }
+  interface Running {
+    cores: number
+    tranche: TrancheId
+    task: number
+    ends: number
+  }
   const running = new Map<string, Running>()
   let most = 0
   for (let second = 0; second < 4_000 && openJobs(home) > 0; second += 10) {
@@ -106,7 +131,10 @@ t('[GUEST-3] a tranche is submitted only when a task of it fits, and all tasks r
       if (view(host).get('hostTranches', id)?.phase !== 'submitting') continue
       happen(world, host, { kind: 'trancheSubmitted', tranche: id, localId: '1' })
       const { cores } = view(host).get('hostContracts', contract)!
-      most = Math.max(most, [...running.values()].reduce((sum, one) => sum + one.cores, cores))
+      most = Math.max(
+        most,
+        [...running.values()].reduce((sum, one) => sum + one.cores, cores),
+      )
       for (const task of rangesValues(tasks)) {
         const ends = world.nowMs + chance.between(1, 60) * 1_000
         running.set(`${id}/${task}`, { cores, tranche: id, task, ends })
@@ -116,11 +144,19 @@ t('[GUEST-3] a tranche is submitted only when a task of it fits, and all tasks r
       if (ends > world.nowMs) continue
       running.delete(key)
       const status = {
-        kind: 'ended', how: 'exited', exitCode: 0, startedEpochMs: ends - 1_000, endedEpochMs: ends,
+        kind: 'ended',
+        how: 'exited',
+        exitCode: 0,
+        startedEpochMs: ends - 1_000,
+        endedEpochMs: ends,
       } as const
       happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
       happen(world, host, {
-        kind: 'taskCollected', tranche, task, tree: 'ab'.repeat(32) as never, treeBytes: 1,
+        kind: 'taskCollected',
+        tranche,
+        task,
+        tree: 'ab'.repeat(32) as never,
+        treeBytes: 1,
         missing: [],
       })
     }
@@ -169,7 +205,9 @@ t('[GUEST-4] the offer says what guests may, and the own jobs do not go by it', 
   const { cores_free, cores_per_task_max, walltime_seconds_max } = rest
   assert.equal([cores_free, cores_per_task_max, walltime_seconds_max], [3, 3, 10_200])
   assert.equal(guests, {
-    from_ms: world.nowMs, until_ms: Date.UTC(2025, 5, 15, 18), cores: 3,
+    from_ms: world.nowMs,
+    until_ms: Date.UTC(2025, 5, 15, 18),
+    cores: 3,
   })
   pass(world, 3 * 3_600_000)
   const closed = [offer().cores_per_task_max, offer().cores_free]
@@ -181,6 +219,8 @@ t('[GUEST-4] the offer says what guests may, and the own jobs do not go by it', 
   pass(world, 3_000)
   const [round] = [...view(home).entries('auctions')].map(([, one]) => one)
   const entry = round!.entries[host.name]
-  assert.equal(entry?.kind === 'unfit' && entry.detail,
-    'the site takes guests from sun 15:00 on, by its clock')
+  assert.equal(
+    entry?.kind === 'unfit' && entry.detail,
+    'the site takes guests from sun 15:00 on, by its clock',
+  )
 })

@@ -1,11 +1,20 @@
 // A host's administrator ends a job of another site: what becomes of its tasks, here and at home.
 
-import { assert, suite } from '../../../harness.ts'
-import type { TrancheId } from '../../../../protocol/base/ids.ts'
 import { guestNamed, guestsAnswer } from '../../../../node/views/site/guests-view.ts'
+import type { TrancheId } from '../../../../protocol/base/ids.ts'
+import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import type { Site, World } from '../pair.ts'
-import { carry, federation, happen, hostTranches, pass, submitJob, view } from '../pair.ts'
+import {
+  carry,
+  federation,
+  happen,
+  hostTranches,
+  pass,
+  submitJob,
+  view,
+  type Site,
+  type World,
+} from '../pair.ts'
 
 const t = suite('guests')
 
@@ -26,8 +35,12 @@ function withJob(isStarted: boolean): [World, Site, Site] {
 }
 
 type Status = Parameters<typeof happen>[2] extends infer E
-  ? E extends { kind: 'tasksObserved', tasks: readonly (infer T)[] }
-    ? T extends { status: infer S } ? S : never : never : never
+  ? E extends { kind: 'tasksObserved'; tasks: readonly (infer T)[] }
+    ? T extends { status: infer S }
+      ? S
+      : never
+    : never
+  : never
 
 function observe(world: World, host: Site, tranche: TrancheId, status: Status): void {
   const task = hostTranches(host).find(({ id }) => id === tranche)!.tasks[0]![0]
@@ -63,7 +76,10 @@ t('[RUN-11] what runs is stopped, and the home hears the reason', () => {
   assert.ok(host.effects.some((one) => one.kind === 'cancelTranche' && one.tranche === id))
   const { nowMs } = world
   observe(world, host, id, {
-    kind: 'ended', how: 'cancelled', exitCode: 143, startedEpochMs: nowMs - 5_000,
+    kind: 'ended',
+    how: 'cancelled',
+    exitCode: 143,
+    startedEpochMs: nowMs - 5_000,
     endedEpochMs: nowMs,
   })
   const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
@@ -75,8 +91,12 @@ t('[RUN-6] what is ended in the scheduler itself is placed again, and its owner 
   const [world, home, host] = withJob(true)
   const { nowMs } = world
   observe(world, host, hostTranches(host)[0]!.id, {
-    kind: 'ended', how: 'stopped', exitCode: 143, startedEpochMs: nowMs - 5_000,
-    endedEpochMs: nowMs, words: 'somebody at the site ended it in the scheduler',
+    kind: 'ended',
+    how: 'stopped',
+    exitCode: 143,
+    startedEpochMs: nowMs - 5_000,
+    endedEpochMs: nowMs,
+    words: 'somebody at the site ended it in the scheduler',
   })
   const [job] = [...view(home).entries('jobs')].map(([, one]) => one)
   assert.equal([job?.state.kind, job?.cancelled], ['open', 0])

@@ -1,17 +1,31 @@
 // Price rows by the hour, between two machines: a row that requires the whole walltime, daylight
 // saving, and what released homes read of both in the offer.
 
-import { assert, suite } from '../../../harness.ts'
 import { pricesAnswer } from '../../../../node/views/site/prices-view.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { pricesOf } from '../../../../protocol/rules/market/offer.ts'
-import type { PriceList, PriceRow } from '../../../../protocol/rules/market/prices.ts'
 import {
-  priceEnds, rowFor, rowsAtAnyTime, smallTask,
+  priceEnds,
+  rowFor,
+  rowsAtAnyTime,
+  smallTask,
+  type PriceList,
+  type PriceRow,
 } from '../../../../protocol/rules/market/prices.ts'
+import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import type { Site, World } from '../pair.ts'
-import { carry, federation, happen, hostTranches, pass, selfOf, submitJob, view } from '../pair.ts'
+import {
+  carry,
+  federation,
+  happen,
+  hostTranches,
+  pass,
+  selfOf,
+  submitJob,
+  view,
+  type Site,
+  type World,
+} from '../pair.ts'
 import { bidFor } from './calls.ts'
 
 const t = suite('prices by the hour')
@@ -20,8 +34,13 @@ const hourMs = 3_600_000
 const sunday = (hour: number, minute = 0): number => Date.UTC(2025, 5, 15, hour, minute)
 
 const cheap: PriceRow = {
-  name: 'cheap', hours: ['15:00-18:00'], whole_walltime: {}, task: microcredits(0n),
-  core_hour: microcredits(1_000_000n), gib_hour: microcredits(0n), gpu_hour: microcredits(0n),
+  name: 'cheap',
+  hours: ['15:00-18:00'],
+  whole_walltime: {},
+  task: microcredits(0n),
+  core_hour: microcredits(1_000_000n),
+  gib_hour: microcredits(0n),
+  gpu_hour: microcredits(0n),
   factor_permille_max: 1_000,
 }
 
@@ -85,10 +104,19 @@ t('[PRICE-7] a released home reads the time that is left as the limit of the row
 
 t('[PRICE-7] a task that waits until it cannot end within the hours is returned', () => {
   const [world, home, host] = two()
-  submitJob(world, home, jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, budget: microcredits(10n ** 12n),
-    tasks: '1-2', array: 1, walltime_seconds: 3_600,
-  }))
+  submitJob(
+    world,
+    home,
+    jobWith({
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      budget: microcredits(10n ** 12n),
+      tasks: '1-2',
+      array: 1,
+      walltime_seconds: 3_600,
+    }),
+  )
   pass(world, 2_000)
   const { id: tranche } = hostTranches(host)[0]!
   happen(world, host, { kind: 'trancheStaged', tranche })
@@ -97,7 +125,7 @@ t('[PRICE-7] a task that waits until it cannot end within the hours is returned'
   happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task: 1, status }] })
   carry(world)
   const cancelled = (): unknown[] =>
-    host.effects.flatMap((one) => one.kind === 'cancelTranche' ? [one.tasks] : [])
+    host.effects.flatMap((one) => (one.kind === 'cancelTranche' ? [one.tasks] : []))
   pass(world, sunday(16, 59) - world.nowMs)
   assert.equal(cancelled(), [])
   pass(world, 20_000)
@@ -106,19 +134,31 @@ t('[PRICE-7] a task that waits until it cannot end within the hours is returned'
 
 t('[PRICE-7] a task whose inputs arrive too late for the hours is not submitted', () => {
   const [world, home, host] = two()
-  submitJob(world, home, jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, budget: microcredits(10n ** 12n),
-    walltime_seconds: 10_200,
-  }))
+  submitJob(
+    world,
+    home,
+    jobWith({
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      budget: microcredits(10n ** 12n),
+      walltime_seconds: 10_200,
+    }),
+  )
   pass(world, 180_000)
   happen(world, host, { kind: 'trancheStaged', tranche: hostTranches(host)[0]!.id })
   assert.ok(host.effects.every(({ kind }) => kind !== 'submitTranche'))
-  assert.equal([...view(host).entries('hostTasks')].map(([, { how }]) => how), ['stopped'])
+  assert.equal(
+    [...view(host).entries('hostTasks')].map(([, { how }]) => how),
+    ['stopped'],
+  )
 })
 
 t('[PRICE-8] the offer has the present offset and the next changes', () => {
-  const offset_changes = [-10, 16, 5_000, 9_000].map((hour, at) =>
-    ({ at_ms: sunday(hour), offset_minutes: at % 2 === 0 ? 120 : 60 }))
+  const offset_changes = [-10, 16, 5_000, 9_000].map((hour, at) => ({
+    at_ms: sunday(hour),
+    offset_minutes: at % 2 === 0 ? 120 : 60,
+  }))
   const [world, , host] = two({ offset_minutes: 60, offset_changes })
   const offered = (): unknown[] => {
     const { prices } = offerAt(host, host)

@@ -1,18 +1,28 @@
 // What a host asks by its price list, between two machines: which tariffs it says and when, what a
 // contract pays when the list changes, and what a member can make it say.
 
-import { assert, suite } from '../../../harness.ts'
 import { rangesValues } from '../../../../protocol/base/ranges.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
-import type { Self } from '../../../../protocol/machine/model/tables.ts'
 import { tariffsAskedMax, tariffsKeptMax } from '../../../../protocol/machine/host/prices.ts'
+import type { Self } from '../../../../protocol/machine/model/tables.ts'
 import type { SignedJob } from '../../../../protocol/rules/jobs/job.ts'
 import type { PriceRow } from '../../../../protocol/rules/market/prices.ts'
+import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import type { Site, World } from '../pair.ts'
 import {
-  capacity, carry, federation, happen, hostTranches, pass, restart, selfOf, submitJob, takeAll,
+  capacity,
+  carry,
+  federation,
+  happen,
+  hostTranches,
+  pass,
+  restart,
+  selfOf,
+  submitJob,
+  takeAll,
   view,
+  type Site,
+  type World,
 } from '../pair.ts'
 import { ask, bidFor } from './calls.ts'
 
@@ -20,8 +30,12 @@ const t = suite('the prices of a host')
 const plain = selfOf({} as never, '' as never)
 
 const row = (change: Partial<PriceRow>): PriceRow => ({
-  name: 'row', task: microcredits(0n), core_hour: microcredits(1_000_000n),
-  gib_hour: microcredits(0n), gpu_hour: microcredits(12_000_000n), factor_permille_max: 1_000,
+  name: 'row',
+  task: microcredits(0n),
+  core_hour: microcredits(1_000_000n),
+  gib_hour: microcredits(0n),
+  gpu_hour: microcredits(12_000_000n),
+  factor_permille_max: 1_000,
   ...change,
 })
 
@@ -29,25 +43,41 @@ const row = (change: Partial<PriceRow>): PriceRow => ({
 function two(...rows: PriceRow[]): [World, Site, Site] {
   const tariff = { ...plain.tariff, gpuHour: microcredits(20_000_000n) }
   const credit = { ...plain.credit, defaultLimit: microcredits(10n ** 12n) }
-  const [world, home, host] = federation(2, [{}, {
-    tariff, credit, prices: { offset_minutes: 0, rows },
-  }])
+  const [world, home, host] = federation(2, [
+    {},
+    {
+      tariff,
+      credit,
+      prices: { offset_minutes: 0, rows },
+    },
+  ])
   happen(world, host!, { kind: 'capacityObserved', capacity: small })
   carry(world)
   return [world, home!, host!]
 }
 
 const small = capacity({
-  coresTotal: 2, coresFree: 2,
+  coresTotal: 2,
+  coresFree: 2,
   more: {
-    abilities: ['gpus'], nodesTotal: 1, gpusTotal: 8, gpusFree: 8, licences: [], queues: [],
+    abilities: ['gpus'],
+    nodesTotal: 1,
+    gpusTotal: 8,
+    gpusFree: 8,
+    licences: [],
+    queues: [],
     attributes: [],
   },
 })
 
-const work = (change: Parameters<typeof jobWith>[0] = {}): SignedJob => jobWith({
-  place: 'remote', inputs: '', inputs_bytes: 0, budget: microcredits(10n ** 12n), ...change,
-})
+const work = (change: Parameters<typeof jobWith>[0] = {}): SignedJob =>
+  jobWith({
+    place: 'remote',
+    inputs: '',
+    inputs_bytes: 0,
+    budget: microcredits(10n ** 12n),
+    ...change,
+  })
 
 /** The host's scheduler does what came; each task takes a minute. */
 function go(world: World, home: Site, host: Site, minutes: number): void {
@@ -60,12 +90,19 @@ function go(world: World, home: Site, host: Site, minutes: number): void {
       const all = rangesValues(tasks)
       for (const task of all) {
         const status = {
-          kind: 'ended', how: 'exited', exitCode: 0, startedEpochMs,
+          kind: 'ended',
+          how: 'exited',
+          exitCode: 0,
+          startedEpochMs,
           endedEpochMs: startedEpochMs + 60_000,
         } as const
         happen(world, host, { kind: 'tasksObserved', tasks: [{ tranche: id, task, status }] })
         happen(world, host, {
-          kind: 'taskCollected', tranche: id, task, tree: 'ab'.repeat(32) as never, treeBytes: 1,
+          kind: 'taskCollected',
+          tranche: id,
+          task,
+          tree: 'ab'.repeat(32) as never,
+          treeBytes: 1,
           missing: [],
         })
       }
@@ -92,8 +129,10 @@ const noteOf = (home: Site): string | undefined =>
   [...view(home).entries('jobs')].map(([, job]) => job.note)[0]
 
 const said = (site: Site): bigint[] =>
-  [...view(site).entries('ledgerTariffs')].filter(([, one]) => one.site === site.name)
-    .map(([, one]) => one.core_hour as bigint).toSorted((a, b) => Number(a - b))
+  [...view(site).entries('ledgerTariffs')]
+    .filter(([, one]) => one.site === site.name)
+    .map(([, one]) => one.core_hour as bigint)
+    .toSorted((a, b) => Number(a - b))
 
 t('[PRICE-4] an array that runs across a change of price pays two', () => {
   // It is 15:06 on a Sunday.
@@ -108,8 +147,10 @@ t('[PRICE-4] the same holds for a new config', () => {
   const [world, home, host] = two()
   submitJob(world, home, work({ tasks: '1-40', array: 1 }))
   go(world, home, host, 2)
-  const before = [...view(host).entries('ledgerHolds')]
-    .reduce((sum, [, { tasks }]) => sum + tasks, 0)
+  const before = [...view(host).entries('ledgerHolds')].reduce(
+    (sum, [, { tasks }]) => sum + tasks,
+    0,
+  )
   const tariff = { ...host.self.tariff, coreHour: microcredits(7_200_000n) }
   configure(world, host, { tariff })
   go(world, home, host, 30)
@@ -135,7 +176,8 @@ t('[PRICE-5, PRICE-6] the offer follows the hours, and a partner goes by its own
 t('a site with very many attributes leaves its list out rather than go unseen', () => {
   const [world, home, host] = two()
   const attributes = Array.from({ length: 48 }, (_, at) => ({
-    name: `about_${at}`, value: 'x'.repeat(256),
+    name: `about_${at}`,
+    value: 'x'.repeat(256),
   }))
   const homes = Array.from({ length: 16 }, (_, at) => `site-${at}.example` as never)
   const rows = Array.from({ length: 9 }, (_, at) => row({ name: `row-${at}`, homes }))
@@ -153,7 +195,9 @@ function configure(world: World, site: Site, change: Partial<Self>): void {
 
 t('[PRICE-2] each price is said once, over starts and changes', () => {
   const rows = [
-    row({ hours: ['mon'] }), row({ name: 'same', cores_min: 2 }), row({ name: 'gpus', gpus: 1 }),
+    row({ hours: ['mon'] }),
+    row({ name: 'same', cores_min: 2 }),
+    row({ name: 'gpus', gpus: 1 }),
   ]
   const [world, home, host] = two(...rows)
   assert.equal(said(host), [1_000_000n, 3_600_000n])
@@ -182,8 +226,10 @@ t('[PRICE-2, PRICE-3] prices of graphics processors are said when a call needs t
   assert.equal(ask(world, pair, {}, 1), '23600000', 'it is there already')
   assert.equal(ask(world, pair, {}, 2), '43600000')
   world.nowMs += 1_200_000
-  assert.equal(ask(world, pair, {}, 3),
-    'busy: the price of 3 GPUs with 1 cores is not posted yet; ask again in 40m')
+  assert.equal(
+    ask(world, pair, {}, 3),
+    'busy: the price of 3 GPUs with 1 cores is not posted yet; ask again in 40m',
+  )
   assert.equal(ask(world, pair, {}, 0), '3600000', 'others are not concerned')
   assert.equal(ask(world, [host, host], {}, 3), '3600000', 'nor is the site itself')
   assert.equal(said(host).length, 6)
@@ -193,7 +239,7 @@ t('[PRICE-2, PRICE-3] prices of graphics processors are said when a call needs t
 
 function keep(site: Site, table: string, records: Readonly<Record<string, unknown>>): void {
   const tables = site.tables as Map<string, ReadonlyMap<string, unknown>>
-  tables.set(table, new Map([...tables.get(table) ?? [], ...Object.entries(records)]))
+  tables.set(table, new Map([...(tables.get(table) ?? []), ...Object.entries(records)]))
 }
 
 t('[PRICE-1] a row with a queue is for what that queue takes, and its tasks run there', () => {
@@ -203,9 +249,17 @@ t('[PRICE-1] a row with a queue is for what that queue takes, and its tasks run 
   const pair = [home, host] as const
   assert.match(ask(world, pair, large, 0), /^memory: /, 'the queue is not seen yet')
   const queue = {
-    name: 'bigmem', coresTotal: 8, coresFree: 8, memoryMibTotal: 65_536, memoryMibFree: 65_536,
-    coresPerTaskMax: 8, memoryMibPerTaskMax: 32_768, walltimeSecondsMax: 7_200, nodesTotal: 2,
-    gpusTotal: 0, gpusFree: 0,
+    name: 'bigmem',
+    coresTotal: 8,
+    coresFree: 8,
+    memoryMibTotal: 65_536,
+    memoryMibFree: 65_536,
+    coresPerTaskMax: 8,
+    memoryMibPerTaskMax: 32_768,
+    walltimeSecondsMax: 7_200,
+    nodesTotal: 2,
+    gpusTotal: 0,
+    gpusFree: 0,
   }
   const observed = { ...small, memoryMibPerTaskMax: 8_192, coresPerTaskMax: 2 }
   happen(world, host, { kind: 'capacityObserved', capacity: { ...observed, queues: [queue] } })
@@ -230,7 +284,10 @@ t('[PRICE-1] a row with a queue is for what that queue takes, and its tasks run 
   submitJob(world, home, work({ ...large, tasks: '1-3', array: 1 }))
   pass(world, 3_000)
   const contracts = [...view(host).entries('hostContracts')].map(([, one]) => one)
-  assert.equal(contracts.map(({ queue: name, slots }) => [name, slots]), [['bigmem', 2]])
+  assert.equal(
+    contracts.map(({ queue: name, slots }) => [name, slots]),
+    [['bigmem', 2]],
+  )
   assert.equal(ask(world, pair, { tasks: 2 }, 0), '3600000', 'the usual cores are all free')
 })
 

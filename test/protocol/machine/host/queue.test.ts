@@ -1,22 +1,36 @@
 // The queue of a host as its bids tell it.
 
-import type { Announcement } from '../../../../protocol/rules/market/announce.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { coresLeft } from '../../../../protocol/machine/host/capacity.ts'
 import { queueSeconds } from '../../../../protocol/machine/host/queue.ts'
+import type { Announcement } from '../../../../protocol/rules/market/announce.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import type { Site, World } from '../pair.ts'
 import {
-  capacity, federation, happen, hostTranches, submitJob, view, within,
+  capacity,
+  federation,
+  happen,
+  hostTranches,
+  submitJob,
+  view,
+  within,
+  type Site,
+  type World,
 } from '../pair.ts'
 
 const t = suite('queue of a host')
 
 function waitOf(world: World, host: Site, home: SiteName): number {
   const call: Announcement = {
-    fed: host.self.federation, auction: '0'.repeat(16), home, tasks: 1, cores: 1, memory_mib: 1,
-    walltime_seconds: 600, inputs_bytes: 0, window_ms: 1_000,
+    fed: host.self.federation,
+    auction: '0'.repeat(16),
+    home,
+    tasks: 1,
+    cores: 1,
+    memory_mib: 1,
+    walltime_seconds: 600,
+    inputs_bytes: 0,
+    window_ms: 1_000,
   }
   return within(world, host, (turn) => queueSeconds(turn, call))
 }
@@ -24,20 +38,40 @@ function waitOf(world: World, host: Site, home: SiteName): number {
 t('[BID-11] a job of the site itself passes the guests that wait, another guest does not', () => {
   const [world, home, host] = federation(2)
   happen(world, host!, {
-    kind: 'capacityObserved', capacity: capacity({ coresTotal: 1, coresFree: 1 }),
+    kind: 'capacityObserved',
+    capacity: capacity({ coresTotal: 1, coresFree: 1 }),
   })
-  submitJob(world, home!, jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, cores: 1, walltime_seconds: 600,
-  }))
-  assert.equal(hostTranches(host!).map((tranche) => tranche.home), [home!.name])
+  submitJob(
+    world,
+    home!,
+    jobWith({
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      cores: 1,
+      walltime_seconds: 600,
+    }),
+  )
+  assert.equal(
+    hostTranches(host!).map((tranche) => tranche.home),
+    [home!.name],
+  )
   assert.equal([waitOf(world, host!, host!.name), waitOf(world, host!, home!.name)], [0, 600])
 })
 
 t('the last tasks of an array that run take a core each, however brief those before were', () => {
   const [world, home, host] = federation(2)
-  submitJob(world, home!, jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, cores: 1, walltime_seconds: 600,
-  }))
+  submitJob(
+    world,
+    home!,
+    jobWith({
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      cores: 1,
+      walltime_seconds: 600,
+    }),
+  )
   const contract = view(host!).get('hostContracts', hostTranches(host!)[0]!.contract)!
   const left = within(world, host!, (turn) => {
     const ran = { tasks: 4, ms: 4_000 }

@@ -1,33 +1,47 @@
 // What the log says by the clock: heads, local work, snapshots; and when entries may be dropped.
 
 import { toHex } from '../../../../protocol/base/crypto.ts'
-import { emptyFrontier, append, root } from '../../../../protocol/base/merkle.ts'
-import type { Effect } from '../../../../protocol/machine/model/effects.ts'
-import { historyFor } from '../../../../protocol/machine/ledger/history.ts'
-import { dayKey, snapshotKey } from '../../../../protocol/machine/model/log-records.ts'
+import { append, emptyFrontier, root } from '../../../../protocol/base/merkle.ts'
 import { digestDaysKept } from '../../../../protocol/machine/ledger/daily.ts'
+import { historyFor } from '../../../../protocol/machine/ledger/history.ts'
+import type { Effect } from '../../../../protocol/machine/model/effects.ts'
+import { dayKey, snapshotKey } from '../../../../protocol/machine/model/log-records.ts'
 import {
-  dayMs, dayOf, digestSalt, readDigestRecord,
+  dayMs,
+  dayOf,
+  digestSalt,
+  readDigestRecord,
 } from '../../../../protocol/rules/ledger/digest.ts'
-import { openHead } from '../../../../protocol/rules/ledger/tables.ts'
 import { loadLedger } from '../../../../protocol/rules/ledger/snapshot.ts'
-import type { Statement } from '../../../../protocol/rules/ledger/statement.ts'
-import { parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
+import { parseStatement, type Statement } from '../../../../protocol/rules/ledger/statement.ts'
+import { openHead } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
-import { readNow } from '../../../sim/checks/read-now.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import type { Site, World } from '../pair.ts'
+import { readNow } from '../../../sim/checks/read-now.ts'
 import {
-  federation, happen, hostTranches, meet, pass, restart, runAll, submitJob, takeAll,
-  untilHeardMs, view,
+  federation,
+  happen,
+  hostTranches,
+  meet,
+  pass,
+  restart,
+  runAll,
+  submitJob,
+  takeAll,
+  untilHeardMs,
+  view,
+  type Site,
+  type World,
 } from '../pair.ts'
 
 const t = suite('log days')
 
 function said<K extends Statement['kind']>(
-  site: Site, kind: K,
+  site: Site,
+  kind: K,
 ): Extract<Statement, { readonly kind: K }>[] {
-  return [...site.cold].filter(([key]) => key.startsWith('ledgerEntries/'))
+  return [...site.cold]
+    .filter(([key]) => key.startsWith('ledgerEntries/'))
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
     .flatMap(([, note]) => {
       const parsed = parseStatement(note as string)
@@ -53,8 +67,10 @@ function runHere(world: World, home: Site, name: string): void {
 }
 
 function records(site: Site): string[] {
-  return [...site.cold].filter(([key]) => key.startsWith('digestRecords/'))
-    .filter(([, line]) => line !== undefined).toSorted(([a], [b]) => (a < b ? -1 : 1))
+  return [...site.cold]
+    .filter(([key]) => key.startsWith('digestRecords/'))
+    .filter(([, line]) => line !== undefined)
+    .toSorted(([a], [b]) => (a < b ? -1 : 1))
     .map(([, line]) => line as string)
 }
 
@@ -105,11 +121,25 @@ t('heads that are held are said once a day', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const origin = `${b.name}/gridnode/${a.self.federation.slice(0, 16)}/e1`
   const head = { origin, size: 3, root: 'ab'.repeat(32) as never }
-  a.tables.set('heads', new Map([[origin, {
-    ...head, site: b.name, note: '', seenEpochMs: world.nowMs,
-  }]]))
+  a.tables.set(
+    'heads',
+    new Map([
+      [
+        origin,
+        {
+          ...head,
+          site: b.name,
+          note: '',
+          seenEpochMs: world.nowMs,
+        },
+      ],
+    ]),
+  )
   nextDay(world, a)
-  assert.equal(said(a, 'heads').map(({ heads }) => heads), [[head]])
+  assert.equal(
+    said(a, 'heads').map(({ heads }) => heads),
+    [[head]],
+  )
   happen(world, a, { kind: 'started', addresses: [] })
   pass(world, 180_000, () => true)
   assert.equal(said(a, 'heads').length, 1)
@@ -117,12 +147,22 @@ t('heads that are held are said once a day', () => {
 
 t('many heads are said in four statements at most, in turns', () => {
   const [world, a] = federation(2) as [World, Site]
-  const heads = new Map(Array.from({ length: 300 }, (_, at) => {
-    const origin = `s${String(at).padStart(3, '0')}.example/gridnode/${'0'.repeat(16)}/e1`
-    return [origin, {
-      origin, site: a.name, size: at + 1, root: 'ab'.repeat(32), note: '', seenEpochMs: 0,
-    }]
-  }))
+  const heads = new Map(
+    Array.from({ length: 300 }, (_, at) => {
+      const origin = `s${String(at).padStart(3, '0')}.example/gridnode/${'0'.repeat(16)}/e1`
+      return [
+        origin,
+        {
+          origin,
+          site: a.name,
+          size: at + 1,
+          root: 'ab'.repeat(32),
+          note: '',
+          seenEpochMs: 0,
+        },
+      ]
+    }),
+  )
   const seen = new Set<string>()
   for (const days of [1, 2]) {
     a.tables.set('heads', new Map(heads))
@@ -150,10 +190,14 @@ t('[DAY-1] an unheard site says nothing of it, and says it later', () => {
 t('whoever asks for dropped entries is told that they were dropped', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   const asked = {
-    kind: 'tellHistory', to: b.name, issued: { e: 1, n: 0 }, received: { e: 1, n: 0 }, cursor: '',
+    kind: 'tellHistory',
+    to: b.name,
+    issued: { e: 1, n: 0 },
+    received: { e: 1, n: 0 },
+    cursor: '',
   } as const
-  const told = () => readNow(historyFor(view(a), asked), ({ table, key }) =>
-    a.cold.get(`${table}/${key}`))
+  const told = () =>
+    readNow(historyFor(view(a), asked), ({ table, key }) => a.cold.get(`${table}/${key}`))
   const before = told()
   assert.equal([before.pruned, before.issued_end, before.received_end], [0, 1, 1])
   assert.ok(before.received.length > 0)
@@ -164,7 +208,7 @@ t('whoever asks for dropped entries is told that they were dropped', () => {
   assert.ok(world)
 })
 
-function snapshotted(world: World, site: Site): { size: number, text: string } {
+function snapshotted(world: World, site: Site): { size: number; text: string } {
   pass(world, untilHeardMs)
   const effects = happen(world, site, { kind: 'snapshotRequested', request: 's' })
   const stored = effects.find((one) => one.kind === 'storeSnapshot')
@@ -184,9 +228,14 @@ t('[LEDGER-15] a snapshot says the state of the book right before it', () => {
 
 t('[DAY-2] entries go only below a snapshot and a reconciliation', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
-  const ask = (below: number, snapshot: number): Effect | undefined => happen(world, a, {
-    kind: 'pruneRequested', request: 'p', below, snapshot, sites: [b.name],
-  }).find((one) => one.kind === 'answer')
+  const ask = (below: number, snapshot: number): Effect | undefined =>
+    happen(world, a, {
+      kind: 'pruneRequested',
+      request: 'p',
+      below,
+      snapshot,
+      sites: [b.name],
+    }).find((one) => one.kind === 'answer')
   const detail = (effect: Effect | undefined): string =>
     effect?.kind === 'answer' && 'detail' in effect.answer ? effect.answer.detail : ''
   assert.match(detail(ask(2, 5)), /no snapshot/)
@@ -205,6 +254,7 @@ t('[DAY-2] entries go only below a snapshot and a reconciliation', () => {
   assert.ok(effects.some((one) => one.kind === 'dropEntries' && one.below === 2))
   happen(world, a, { kind: 'entriesDropped', below: 2 })
   assert.equal(view(a).get('pruned', 'own')?.isDone, true)
-  assert.ok(!happen(world, a, { kind: 'started', addresses: [] })
-    .some((one) => one.kind === 'dropEntries'))
+  assert.ok(
+    !happen(world, a, { kind: 'started', addresses: [] }).some((one) => one.kind === 'dropEntries'),
+  )
 })

@@ -5,24 +5,32 @@ import type { Tables } from '../../../../protocol/base/tables.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { creditLimit, lastIssued, nextExpected } from '../../../../protocol/rules/ledger/ledger.ts'
 import { assert, suite } from '../../../harness.ts'
-import type { Site, World } from '../pair.ts'
-import { carry, federation, happen, pass, view } from '../pair.ts'
+import { carry, federation, happen, pass, view, type Site, type World } from '../pair.ts'
 
 const t = suite('delivery')
 
 function reconnect(world: World, left: Site, right: Site): void {
-  for (const [site, other] of [[left, right], [right, left]] as const) {
+  for (const [site, other] of [
+    [left, right],
+    [right, left],
+  ] as const) {
     happen(world, site, { kind: 'peerWentDown', site: other.name })
     site.out.length = 0
   }
-  for (const [site, other] of [[left, right], [right, left]] as const) {
+  for (const [site, other] of [
+    [left, right],
+    [right, left],
+  ] as const) {
     happen(world, site, { kind: 'peerCameUp', site: other.name })
   }
 }
 
 function grant(world: World, site: Site, to: Site, limit: bigint): void {
   happen(world, site, {
-    kind: 'creditRequested', request: `r${limit}`, site: to.name, limit: microcredits(limit),
+    kind: 'creditRequested',
+    request: `r${limit}`,
+    site: to.name,
+    limit: microcredits(limit),
   })
 }
 
@@ -51,7 +59,7 @@ t('[DELIVER-3] nothing goes out before the peer has said what it has', () => {
   const [world, a, b] = federation(2) as [World, Site, Site]
   reconnect(world, a, b)
   grant(world, a, b, 9n)
-  const said = a.out.flatMap(({ message }) => message.kind === 'statements' ? message.notes : [])
+  const said = a.out.flatMap(({ message }) => (message.kind === 'statements' ? message.notes : []))
   assert.equal(said, [])
   carry(world)
   assert.equal(creditLimit(view(b), a.name, b.name), microcredits(9n))

@@ -1,19 +1,30 @@
 // Receipts: proven in groups, checked before they are kept, asked for again, and believed of no
 // other statement, log or key.
 
-import { toHex } from '../../../../protocol/base/crypto.ts'
 import { formatCheckpoint } from '../../../../protocol/base/checkpoint.ts'
+import { toHex } from '../../../../protocol/base/crypto.ts'
 import { signNote } from '../../../../protocol/base/note.ts'
 import { parseTlogProof, verifyTlogProof } from '../../../../protocol/base/tlog-proof.ts'
 import type { KeptReceipt } from '../../../../protocol/machine/model/log-records.ts'
 import type { MessageOf } from '../../../../protocol/machine/model/messages.ts'
-import { openHead } from '../../../../protocol/rules/ledger/tables.ts'
 import { logOrigin, parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
+import { openHead } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
-import { receiptsShown } from '../../../sim/site/show-head.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import type { Site, World } from '../pair.ts'
-import { carry, federation, happen, pass, runAll, submitJob, takeAll, tell, view } from '../pair.ts'
+import { receiptsShown } from '../../../sim/site/show-head.ts'
+import {
+  carry,
+  federation,
+  happen,
+  pass,
+  runAll,
+  submitJob,
+  takeAll,
+  tell,
+  view,
+  type Site,
+  type World,
+} from '../pair.ts'
 
 const t = suite('receipts')
 
@@ -23,14 +34,18 @@ type Receipts = MessageOf<'receipts'>
 function proven(site: Site): Receipts[] {
   const at = site.effects.filter((effect) => effect.kind === 'giveReceipts')
   for (const effect of at) site.effects.splice(site.effects.indexOf(effect), 1)
-  return at.map((effect) => receiptsShown(
-    (table, key) => view(site).get(table as 'jobs', key) ?? site.cold.get(`${table}/${key}`),
-    site.identity.log, effect,
-  )!)
+  return at.map((effect) =>
+    receiptsShown(
+      (table, key) => view(site).get(table as 'jobs', key) ?? site.cold.get(`${table}/${key}`),
+      site.identity.log,
+      effect,
+    )!,
+  )
 }
 
 function kept(site: Site): KeptReceipt[] {
-  return [...site.cold].filter(([key]) => key.startsWith('receipts/'))
+  return [...site.cold]
+    .filter(([key]) => key.startsWith('receipts/'))
     .map(([, value]) => value as KeptReceipt)
 }
 
@@ -62,16 +77,22 @@ t('[RECEIPT-1] whatever matters is proven by the log of its addressee', () => {
   const [world, home, host] = walked()
   pass(world, 70_000)
   exchange(world, home, host)
-  for (const [author, other] of [[home, host], [host, home]] as const) {
+  for (const [author, other] of [
+    [home, host],
+    [host, home],
+  ] as const) {
     assert.equal(wanted(author), 0)
     assert.equal(view(author).get('receiptsMissing', other.name), undefined)
     assert.equal(view(author).get('timers', `wanted/${other.name}`), undefined)
     const { federation: fed, epoch } = openHead(view(other))
     const log = {
-      name: logOrigin(other.name, fed, epoch), publicKey: other.identity.log.publicKey,
+      name: logOrigin(other.name, fed, epoch),
+      publicKey: other.identity.log.publicKey,
     }
-    const entries = [...author.cold].filter(([key]) => key.startsWith('ledgerEntries/'))
-      .map(([, note]) => parseStatement(note as string)).filter((one) => one.ok)
+    const entries = [...author.cold]
+      .filter(([key]) => key.startsWith('ledgerEntries/'))
+      .map(([, note]) => parseStatement(note as string))
+      .filter((one) => one.ok)
     const kinds = new Set<string>()
     for (const [key] of [...author.cold].filter(([name]) => name.startsWith('receipts/'))) {
       const receipt = author.cold.get(key) as KeptReceipt
@@ -91,8 +112,11 @@ t('one head proves a whole group', () => {
   const [world, , host] = walked()
   pass(world, 3_000)
   const heads = (messages: Receipts[]): Set<string> =>
-    new Set(messages.flatMap(({ proofs }) => proofs)
-      .map(({ proof }) => proof.slice(proof.indexOf('\n\n'))))
+    new Set(
+      messages
+        .flatMap(({ proofs }) => proofs)
+        .map(({ proof }) => proof.slice(proof.indexOf('\n\n'))),
+    )
   assert.ok(heads(proven(host)).size <= 2, 'statements seconds apart share a head')
 })
 
@@ -111,13 +135,19 @@ t('a lost receipt is asked for, also after a restart of either side', () => {
 
 t('and on the next connection, when the peer was away', () => {
   const [world, home, host] = walked()
-  for (const [site, other] of [[home, host], [host, home]] as const) {
+  for (const [site, other] of [
+    [home, host],
+    [host, home],
+  ] as const) {
     happen(world, site, { kind: 'peerWentDown', site: other.name })
     proven(site)
   }
   pass(world, 120_000)
   assert.equal([proven(home), proven(host)], [[], []])
-  for (const [site, other] of [[home, host], [host, home]] as const) {
+  for (const [site, other] of [
+    [home, host],
+    [host, home],
+  ] as const) {
     happen(world, site, { kind: 'peerCameUp', site: other.name })
   }
   carry(world)
@@ -141,21 +171,44 @@ t('[RECEIPT-1] no proof of another statement, index, log or key is kept', () => 
   const [first] = proven(host)
   const { proofs } = first!
   const before = wanted(home)
-  const foreign = (change: (proof: string) => string): Receipts =>
-    ({ kind: 'receipts', proofs: proofs.map((one) => ({ ...one, proof: change(one.proof) })) })
-  const other = proofs.length > 1 ? proofs.map(({ proof }, at) =>
-    ({ ...proofs[at]!, proof: proofs[(at + 1) % proofs.length]!.proof === proof ? ''
-      : proofs[(at + 1) % proofs.length]!.proof })) : []
+  const foreign = (change: (proof: string) => string): Receipts => ({
+    kind: 'receipts',
+    proofs: proofs.map((one) => ({ ...one, proof: change(one.proof) })),
+  })
+  const other =
+    proofs.length > 1
+      ? proofs.map(({ proof }, at) => ({
+          ...proofs[at]!,
+          proof:
+            proofs[(at + 1) % proofs.length]!.proof === proof
+              ? ''
+              : proofs[(at + 1) % proofs.length]!.proof,
+        }))
+      : []
   tell(world, host, home, { kind: 'receipts', proofs: other })
-  tell(world, host, home, foreign((proof) => proof.replace(/index (\d+)/, (_, at: string) =>
-    `index ${Number(at) + 1}`)))
-  tell(world, host, home, foreign(() => 'c2sp.org/tlog-proof@v1\n'))
+  tell(
+    world,
+    host,
+    home,
+    foreign((proof) => proof.replace(/index (\d+)/, (_, at: string) => `index ${Number(at) + 1}`)),
+  )
+  tell(
+    world,
+    host,
+    home,
+    foreign(() => 'c2sp.org/tlog-proof@v1\n'),
+  )
   // Signed by a key that is not the log's.
   const { federation: fed, frontier } = openHead(view(host))
   const name = logOrigin(host.name, fed, 1)
   const text = formatCheckpoint({ origin: name, size: frontier.size, rootHash: new Uint8Array(32) })
   const forged = signNote(text, { name, key: home.identity.log })
-  tell(world, host, home, foreign((proof) => proof.replace(/\n\n[^]*/, `\n\n${forged}`)))
+  tell(
+    world,
+    host,
+    home,
+    foreign((proof) => proof.replace(/\n\n[^]*/, `\n\n${forged}`)),
+  )
   assert.equal([wanted(home), kept(home)], [before, []])
   assert.equal(view(home).get('counters', 'receipts_refused'), other.length + 3 * proofs.length)
 })
@@ -167,18 +220,32 @@ t('[RECEIPT-2] a receipt under a second root of one size is a proof', () => {
   pass(world, 4_000)
   const { federation: fed, frontier } = openHead(view(host))
   const name = logOrigin(host.name, fed, 1)
-  const sign = (rootHash: Uint8Array): string => signNote(
-    formatCheckpoint({ origin: name, size: frontier.size, rootHash }),
-    { name, key: host.identity.log })
+  const sign = (rootHash: Uint8Array): string =>
+    signNote(formatCheckpoint({ origin: name, size: frontier.size, rootHash }), {
+      name,
+      key: host.identity.log,
+    })
   const shown = proven(host).flatMap(({ proofs }) => proofs)
   assert.ok(shown.length > 0)
   // The home has cosigned another head of this very size.
   const note = sign(new Uint8Array(32).fill(7))
   home.tables.get('heads')?.clear()
-  home.tables.set('heads', new Map([[name, {
-    site: host.name, origin: name, size: frontier.size, root: toHex(new Uint8Array(32).fill(7)),
-    note, seenEpochMs: world.nowMs,
-  }]]))
+  home.tables.set(
+    'heads',
+    new Map([
+      [
+        name,
+        {
+          site: host.name,
+          origin: name,
+          size: frontier.size,
+          root: toHex(new Uint8Array(32).fill(7)),
+          note,
+          seenEpochMs: world.nowMs,
+        },
+      ],
+    ]),
+  )
   tell(world, host, home, { kind: 'receipts', proofs: shown })
   const [evidence] = [...view(home).entries('evidence')].map(([, one]) => one)
   assert.equal([evidence?.accused, evidence?.proof], [host.name, 'fork_head'])

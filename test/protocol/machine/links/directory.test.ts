@@ -4,10 +4,17 @@ import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
 import { draft } from '../../../../protocol/base/tables.ts'
 import {
-  enterRoster, everySite, membersDigest, namesOn, nextUp, openRoster, pageOf, rosterOf,
+  enterRoster,
+  everySite,
+  membersDigest,
+  namesOn,
+  nextUp,
+  openRoster,
+  pageOf,
+  rosterOf,
+  type Page,
 } from '../../../../protocol/machine/links/directory.ts'
 import type { CoreTables } from '../../../../protocol/machine/model/tables.ts'
-import type { Page } from '../../../../protocol/machine/links/directory.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('the pages of the directory')
@@ -60,14 +67,20 @@ t('the roster has the names of the records, in order, whoever comes when', () =>
   }
   assert.equal(rosterOf(kept).length, 104)
   const page = { after: 'site-5.example', until: 'site-5000.exampl' }
-  assert.equal(namesOn(kept, page), rosterOf(kept).filter((name) => isOn(page, name)))
+  assert.equal(
+    namesOn(kept, page),
+    rosterOf(kept).filter((name) => isOn(page, name)),
+  )
   assert.equal(namesOn(kept, { after: 'zz', until: 'a' }), [])
 })
 
 t('[DIRECTORY-2] exchanges go to all who are connected, in turn', () => {
   const view = withMembers(100)
   openRoster(view)
-  assert.equal(nextUp(view, '', () => true), undefined)
+  assert.equal(
+    nextUp(view, '', () => true),
+    undefined,
+  )
   const up = rosterOf(view).filter((_, at) => at % 7 === 3)
   for (const site of up) view.put('links', site, {} as CoreTables['links'])
   const asked: string[] = []
@@ -82,7 +95,11 @@ t('the digest of a page is of its members alone', () => {
   const member = (site: string, statement: string): void => {
     view.put('members', site, {} as CoreTables['members'])
     view.put('ledgerMembers', site, {
-      genesis: 'g', epoch: 1, root: 'r', keys: { statement }, retired: [],
+      genesis: 'g',
+      epoch: 1,
+      root: 'r',
+      keys: { statement },
+      retired: [],
     } as unknown as CoreTables['ledgerMembers'])
   }
   for (const site of ['a.example', 'b.example', 'c.example']) member(site, 'k')

@@ -7,8 +7,9 @@ import { assert, suite } from '../../../harness.ts'
 const t = suite('neighbours')
 
 function neighboursOf(site: number, members: number): number[] {
-  return Array.from({ length: members }, (_, other) => other)
-    .filter((other) => areNeighbors(site, other, members))
+  return Array.from({ length: members }, (_, other) => other).filter((other) =>
+    areNeighbors(site, other, members),
+  )
 }
 
 /** Steps from the first to the last that is reached, and how many are. */
@@ -16,8 +17,11 @@ function walk(members: number, among: readonly number[]): { steps: number; reach
   const seen = new Set([among[0]!])
   let [edge, steps] = [[among[0]!], 0]
   for (; edge.length > 0; steps++) {
-    edge = edge.flatMap((site) => among.filter((other) =>
-      !seen.has(other) && areNeighbors(site, other, members) && seen.add(other)))
+    edge = edge.flatMap((site) =>
+      among.filter(
+        (other) => !seen.has(other) && areNeighbors(site, other, members) && seen.add(other),
+      ),
+    )
   }
   return { steps: steps - 1, reached: seen.size }
 }
@@ -43,7 +47,10 @@ t('[LINK-1] all hang together, everybody with as many neighbours, few steps apar
     assert.equal(counts.size, 1)
   }
   assert.equal(neighboursOf(0, 8), [1, 2, 6, 7])
-  assert.equal([257, 3_000, 10_000].map((members) => neighboursOf(5, members).length), [14, 20, 24])
+  assert.equal(
+    [257, 3_000, 10_000].map((members) => neighboursOf(5, members).length),
+    [14, 20, 24],
+  )
 })
 
 t('[LINK-1] the neighbours of a site hang together without it', () => {

@@ -1,20 +1,29 @@
 // A site in a federation where not all are linked to all: five sites in a circle, each linked to
 // the two beside it.
 
-import type { SiteName } from '../../../../protocol/base/ids.ts'
-import { compareBytes } from '../../../../protocol/base/ids.ts'
-import { everySite } from '../../../../protocol/machine/links/directory.ts'
-import type { Effect } from '../../../../protocol/machine/model/effects.ts'
+import { compareBytes, type SiteName } from '../../../../protocol/base/ids.ts'
+import { microcredits } from '../../../../protocol/base/units.ts'
 import { holdHead, visitWitness } from '../../../../protocol/machine/ledger/head-visits.ts'
+import { everySite } from '../../../../protocol/machine/links/directory.ts'
 import { isThere, seekClosers } from '../../../../protocol/machine/links/reach.ts'
+import type { Effect } from '../../../../protocol/machine/model/effects.ts'
+import type { Turn } from '../../../../protocol/machine/model/turn.ts'
 import { creditLimit } from '../../../../protocol/rules/ledger/ledger.ts'
 import { openHead } from '../../../../protocol/rules/ledger/tables.ts'
-import { microcredits } from '../../../../protocol/base/units.ts'
-import type { Turn } from '../../../../protocol/machine/model/turn.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import type { Site, World } from '../pair.ts'
-import { carry, federation, happen, pass, renewals, tell, view, within } from '../pair.ts'
+import {
+  carry,
+  federation,
+  happen,
+  pass,
+  renewals,
+  tell,
+  view,
+  within,
+  type Site,
+  type World,
+} from '../pair.ts'
 
 const t = suite('reach')
 
@@ -22,7 +31,10 @@ type Five = [World, Site, Site, Site, Site, Site]
 
 /** Links of neighbours alone stand. */
 function circle(): Five {
-  const five = federation(5, Array.from({ length: 5 }, () => ({ linkedToAll: 1 }))) as Five
+  const five = federation(
+    5,
+    Array.from({ length: 5 }, () => ({ linkedToAll: 1 })),
+  ) as Five
   const [world, ...sites] = five
   const notes = sites.map((site) => view(site).get('offers', site.name)!.note)
   for (const [at, site] of sites.entries()) {
@@ -43,12 +55,15 @@ function meet(world: World, left: Site, right: Site): void {
 }
 
 function reached(effects: readonly Effect[]): SiteName[] {
-  return effects.flatMap((effect) => effect.kind === 'reach' ? [effect.site] : [])
+  return effects.flatMap((effect) => (effect.kind === 'reach' ? [effect.site] : []))
 }
 
 function grant(world: World, site: Site, to: Site, limit: bigint): Effect[] {
   return happen(world, site, {
-    kind: 'creditRequested', request: `r${limit}`, site: to.name, limit: microcredits(limit),
+    kind: 'creditRequested',
+    request: `r${limit}`,
+    site: to.name,
+    limit: microcredits(limit),
   })
 }
 
@@ -82,11 +97,14 @@ t('[LINK-2] where no answer came a link is asked for again', () => {
 
 t('[CLOSE-1] nothing is closed with a site before it was looked for', () => {
   const [world, a, , c] = circle()
-  const close = (request: string): Effect[] => happen(world, a, {
-    kind: 'operatorRequested', request, asked: { verb: 'close', site: c.name, forgive: false },
-  })
+  const close = (request: string): Effect[] =>
+    happen(world, a, {
+      kind: 'operatorRequested',
+      request,
+      asked: { verb: 'close', site: c.name, forgive: false },
+    })
   const answerOf = (effects: readonly Effect[]): string[] =>
-    effects.flatMap((one) => one.kind === 'answer' ? [one.answer.kind] : [])
+    effects.flatMap((one) => (one.kind === 'answer' ? [one.answer.kind] : []))
   const first = close('1')
   assert.equal([reached(first), answerOf(first)], [[c.name], ['refused']])
   happen(world, a, { kind: 'peerNotReached', site: c.name })
@@ -101,8 +119,7 @@ t('[CLOSE-1] nothing is closed with a site before it was looked for', () => {
 t('[LINK-3] who is not reached is taken for away, each time for longer', () => {
   const [world, a, , c] = circle()
   grant(world, a, c, 9n)
-  const isAway = (): boolean =>
-    !isThere({ view: view(a), self: a.self, now: world.nowMs }, c.name)
+  const isAway = (): boolean => !isThere({ view: view(a), self: a.self, now: world.nowMs }, c.name)
   assert.ok(!isAway())
   for (const seconds of [15, 30, 60]) {
     a.effects.length = 0
@@ -120,16 +137,27 @@ t('[LINK-3] who is not reached is taken for away, each time for longer', () => {
 
 t('[LINK-4] in a new epoch everybody is linked to once, for the close', () => {
   const [world, a, , c, d] = circle()
-  assert.equal(reached(within(world, a, (turn) => {
-    turn.view.put('ledgerHead', 'head', { ...openHead(turn.view), epoch: 2 })
-    seekClosers(turn, everySite)
-    return turn.effects
-  })), [c.name, d.name])
+  assert.equal(
+    reached(
+      within(world, a, (turn) => {
+        turn.view.put('ledgerHead', 'head', { ...openHead(turn.view), epoch: 2 })
+        seekClosers(turn, everySite)
+        return turn.effects
+      }),
+    ),
+    [c.name, d.name],
+  )
   happen(world, a, { kind: 'peerNotReached', site: c.name })
-  assert.equal(reached(within(world, a, (turn) => {
-    seekClosers(turn, everySite)
-    return turn.effects
-  })), [d.name], 'who is away takes nobody\'s place')
+  assert.equal(
+    reached(
+      within(world, a, (turn) => {
+        seekClosers(turn, everySite)
+        return turn.effects
+      }),
+    ),
+    [d.name],
+    "who is away takes nobody's place",
+  )
 })
 
 t('[ANNOUNCE-2] [ANNOUNCE-16] a call waits for the link to a stranger', () => {
@@ -181,7 +209,7 @@ t('[PEER-6] news of a member go from neighbour to neighbour, once', () => {
   const { genesis, policy, addresses } = view(a).get('members', c.name)!
   const news = { genesis, policy, addresses, renewals: renewals(c, 1) }
   const told = (): SiteName[] =>
-    a.out.splice(0).flatMap(({ to, message }) => message.kind === 'members' ? [to] : [])
+    a.out.splice(0).flatMap(({ to, message }) => (message.kind === 'members' ? [to] : []))
   a.out.length = 0
   tell(world, b, a, { kind: 'members', members: [news] })
   assert.equal(told(), [e.name])
@@ -191,17 +219,33 @@ t('[PEER-6] news of a member go from neighbour to neighbour, once', () => {
 
 t('[HEAD-5] a customer shows the head that it was shown to a neighbour of that log', () => {
   const [world, a, b, c, d] = circle()
-  const spokenTo = (work: (turn: Turn) => void): string[] => within(world, a, (turn) => {
-    work(turn)
-    return turn.effects.flatMap((one) => one.kind === 'reach' ? [one.site]
-      : one.kind === 'send' ? [`${one.message.kind} ${one.to}`] : [])
-  })
+  const spokenTo = (work: (turn: Turn) => void): string[] =>
+    within(world, a, (turn) => {
+      work(turn)
+      return turn.effects.flatMap((one) =>
+        one.kind === 'reach'
+          ? [one.site]
+          : one.kind === 'send'
+            ? [`${one.message.kind} ${one.to}`]
+            : [],
+      )
+    })
   meet(world, a, c)
-  assert.equal(spokenTo((turn) => holdHead(turn, b.name)), [])
-  assert.equal(spokenTo((turn) => holdHead(turn, c.name)), [`head_wanted ${c.name}`])
+  assert.equal(
+    spokenTo((turn) => holdHead(turn, b.name)),
+    [],
+  )
+  assert.equal(
+    spokenTo((turn) => holdHead(turn, c.name)),
+    [`head_wanted ${c.name}`],
+  )
   within(world, a, ({ view: records }) => {
     records.put('heads', 'log of c', {
-      site: c.name, origin: 'log of c', size: 1, root: '0'.repeat(64) as never, note: 'a head',
+      site: c.name,
+      origin: 'log of c',
+      size: 1,
+      root: '0'.repeat(64) as never,
+      note: 'a head',
       seenEpochMs: world.nowMs,
     })
   })

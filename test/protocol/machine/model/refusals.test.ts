@@ -3,16 +3,24 @@
 
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { rangesSize, rangesValues } from '../../../../protocol/base/ranges.ts'
-import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { noteRefused, whyNoWorkTaken } from '../../../../protocol/machine/host/refusals.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import type { HostTranche } from '../../../../protocol/machine/model/host-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
+import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import type { Site, World } from '../pair.ts'
 import {
-  federation, happen, hostTranches, pass, submitJob, takeAll, view, within,
+  federation,
+  happen,
+  hostTranches,
+  pass,
+  submitJob,
+  takeAll,
+  view,
+  within,
+  type Site,
+  type World,
 } from '../pair.ts'
 
 const t = suite('submissions that a scheduler refuses')
@@ -25,9 +33,10 @@ type Scheduler = (tranche: HostTranche, host: Site) => string | undefined
 function run(world: World, home: Site, job: string, scheduler: Scheduler): Job {
   const now = (): Job => view(home).get('jobs', job)!
   for (let turn = 0; turn < 300 && now().state.kind === 'open'; turn++) {
-    for (const host of world.sites.values()) for (const one of hostTranches(host)) {
-      advance(world, host, one, scheduler)
-    }
+    for (const host of world.sites.values())
+      for (const one of hostTranches(host)) {
+        advance(world, host, one, scheduler)
+      }
     pass(world, 1_000)
     takeAll(world, home)
   }
@@ -39,27 +48,44 @@ function advance(world: World, host: Site, tranche: HostTranche, scheduler: Sche
   if (phase === 'staging') happen(world, host, { kind: 'trancheStaged', tranche: id })
   if (phase === 'submitting') {
     const detail = scheduler(tranche, host)
-    happen(world, host, detail === undefined
-      ? { kind: 'trancheSubmitted', tranche: id, localId: '1' }
-      : { kind: 'trancheSubmitRefused', tranche: id, detail })
+    happen(
+      world,
+      host,
+      detail === undefined
+        ? { kind: 'trancheSubmitted', tranche: id, localId: '1' }
+        : { kind: 'trancheSubmitRefused', tranche: id, detail },
+    )
   }
   if (phase !== 'running') return
   for (const task of rangesValues(tranche.tasks)) {
     const [startedEpochMs, endedEpochMs] = [world.nowMs - 1_000, world.nowMs]
     const status = { kind: 'ended', how: 'exited', exitCode: 0, startedEpochMs, endedEpochMs }
     happen(world, host, {
-      kind: 'tasksObserved', tasks: [{ tranche: id, task, status: { ...status } as never }],
+      kind: 'tasksObserved',
+      tasks: [{ tranche: id, task, status: { ...status } as never }],
     })
     happen(world, host, {
-      kind: 'taskCollected', tranche: id, task, tree: sha256Hex(id), treeBytes: 1, missing: [],
+      kind: 'taskCollected',
+      tranche: id,
+      task,
+      tree: sha256Hex(id),
+      treeBytes: 1,
+      missing: [],
     })
   }
 }
 
-const away = (change: Partial<JobDocument> = {}) => jobWith({
-  place: 'remote', inputs: '', inputs_bytes: 0, cores: 1, walltime_seconds: 600,
-  tasks: '1-4', array: 1, ...change,
-})
+const away = (change: Partial<JobDocument> = {}) =>
+  jobWith({
+    place: 'remote',
+    inputs: '',
+    inputs_bytes: 0,
+    cores: 1,
+    walltime_seconds: 600,
+    tasks: '1-4',
+    array: 1,
+    ...change,
+  })
 
 t('[RUN-9] [ANNOUNCE-18] go to another site, and use up no attempt', () => {
   const [world, home, broken, sound] = federation(3, [{}, { tariff: cheap }])
@@ -81,8 +107,10 @@ t('[RUN-9] fail a job that nobody else takes, with the words of the scheduler', 
   submitJob(world, home!, job)
   const ended = run(world, home!, job.id, () => 'tooLarge: more processors requested')
   assert.equal(ended.state.kind === 'ended' && ended.state.how, 'failed')
-  assert.match(view(home!).get('homeTasks', taskKey(job.id, 1))!.detail,
-    /gave up after 5 attempts: .*more processors requested/)
+  assert.match(
+    view(home!).get('homeTasks', taskKey(job.id, 1))!.detail,
+    /gave up after 5 attempts: .*more processors requested/,
+  )
 })
 
 t('for a limit of the moment are handed in again in parts of a size that is taken', () => {

@@ -1,7 +1,6 @@
 // `change` of records: from the newest state of the step, not from a copy that was read before.
 
-import type { Tables } from '../../../../protocol/base/tables.ts'
-import { draft } from '../../../../protocol/base/tables.ts'
+import { draft, type Tables } from '../../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../../protocol/machine/model/tables.ts'
 import { change } from '../../../../protocol/machine/model/turn.ts'
 import { assert, suite } from '../../../harness.ts'

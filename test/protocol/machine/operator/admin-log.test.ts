@@ -20,7 +20,9 @@ t('the oldest go when they are too old, or too many', () => {
   const acts = site!.tables.get('acts')!
   for (let at = 1; at < actsMax; at++) {
     acts.set(`${String(world.nowMs).padStart(15, '0')}/x${at}`, {
-      epochMs: world.nowMs, who: 'root', what: String(at),
+      epochMs: world.nowMs,
+      who: 'root',
+      what: String(at),
     })
   }
   world.nowMs += 1

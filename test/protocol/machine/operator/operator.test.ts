@@ -1,8 +1,8 @@
 // What two operators do by hand about claims that do not settle by themselves, and about each
 // other.
 
-import { jobWith } from '../../../sim/actors/users.ts'
-import { assert, suite } from '../../../harness.ts'
+import { draftedWord } from '../../../../node/api/ledger/ledger-draft.ts'
+import { openRows } from '../../../../node/views/site/open-items.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { Sid } from '../../../../protocol/base/ids.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
@@ -10,16 +10,26 @@ import type { Answer } from '../../../../protocol/machine/model/effects.ts'
 import type { Message } from '../../../../protocol/machine/model/messages.ts'
 import type { OperatorRequest } from '../../../../protocol/machine/model/operator-requests.ts'
 import type { Self } from '../../../../protocol/machine/model/tables.ts'
-import { account } from '../../../../protocol/rules/ledger/tables.ts'
-import type { HoldRecord } from '../../../../protocol/rules/ledger/tables.ts'
 import { chargeFor } from '../../../../protocol/rules/ledger/holds.ts'
 import { balanceOf } from '../../../../protocol/rules/ledger/ledger.ts'
-import { draftedWord } from '../../../../node/api/ledger/ledger-draft.ts'
-import { openRows } from '../../../../node/views/site/open-items.ts'
-import type { Site, World } from '../pair.ts'
+import { account, type HoldRecord } from '../../../../protocol/rules/ledger/tables.ts'
+import { assert, suite } from '../../../harness.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
 import {
-  carry, federation, happen, homeTranches, hostTranches, pass, runAll, selfOf, state, submitJob,
-  takeAll, view,
+  carry,
+  federation,
+  happen,
+  homeTranches,
+  hostTranches,
+  pass,
+  runAll,
+  selfOf,
+  state,
+  submitJob,
+  takeAll,
+  view,
+  type Site,
+  type World,
 } from '../pair.ts'
 
 const t = suite('operators')
@@ -64,9 +74,16 @@ const credits = (amount: number) => microcredits(BigInt(amount))
 /** A claim for 60 s of which only 1 s was reported: 61,000 and 2,000 microcredits. */
 function overclaimed(change: Terms = {}): [World, Site, Site, Site, Sid] {
   const [world, home, host, third] = three(change)
-  submitJob(world, home, jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, sites: [host.name],
-  }))
+  submitJob(
+    world,
+    home,
+    jobWith({
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      sites: [host.name],
+    }),
+  )
   const statements = (message: Message, from: Site): boolean =>
     message.kind === 'statements' && from === host
   const tables = new Map([...host.tables].map(([name, all]) => [name, new Map(all)]))
@@ -77,14 +94,21 @@ function overclaimed(change: Terms = {}): [World, Site, Site, Site, Sid] {
   const usage = { tasks: 1, core_s: 60, gib_s: 0 }
   const amount = chargeFor(view(liar), hold, usage)
   state(world, liar, home, {
-    kind: 'usage', to: home.name, hold: sid, amount, final: 1, ...usage, meter: sha256Hex('-'),
+    kind: 'usage',
+    to: home.name,
+    hold: sid,
+    amount,
+    final: 1,
+    ...usage,
+    meter: sha256Hex('-'),
   })
   // From here on the host's books are those in which it lied.
   const { id } = hostTranches(host)[0]!
   const tranche = host.tables.get('hostTranches')!.get(id)
-  for (const [name, all] of liar.tables) if (name.startsWith('ledger') || name === 'outbox') {
-    host.tables.set(name, all)
-  }
+  for (const [name, all] of liar.tables)
+    if (name.startsWith('ledger') || name === 'outbox') {
+      host.tables.set(name, all)
+    }
   host.tables.get('hostTranches')!.set(id, tranche)
   takeAll(world, home, statements)
   host.out.length = 0
@@ -112,7 +136,10 @@ t('a claim beyond the reports is listed with what to do, and disputed: the rest 
   assert.match(row!.detail, /claims 1 task, 60 core-seconds.*has reported 1 task, 1 core-second,/)
   assert.equal(row!.todo[0], `accept ${sid.slice(0, 16)}`)
   const said: OperatorRequest = {
-    verb: 'dispute', hold: sid.slice(0, 8), contested: credits(59_000), reason: '59 s too many',
+    verb: 'dispute',
+    hold: sid.slice(0, 8),
+    contested: credits(59_000),
+    reason: '59 s too many',
     doc: '',
   }
   refuses(world, host, said, /for site-a.example to speak about/)
@@ -150,8 +177,10 @@ t('what would be said is known before, and nothing is said by asking', () => {
   assert.equal(size(), before, 'nothing is said')
   does(world, home, asked, 1)
   const [said] = drafted.value.statements
-  assert.equal([said!.index, said!.kind, said!.body['hold'], said!.body['amount']],
-    [before, 'accept', sid, '5000'])
+  assert.equal(
+    [said!.index, said!.kind, said!.body['hold'], said!.body['amount']],
+    [before, 'accept', sid, '5000'],
+  )
   const number = view(home).get('ledgerDirections', `${said!.from}>${said!.to}`)!.n
   assert.equal(said!.number, number, 'the same number')
   const refused = draft({ ...asked, amount: credits(70_000) })
@@ -162,8 +191,11 @@ t('a claim beyond the reports is accepted by hand, in part or whole', () => {
   const [world, home, host, , sid] = overclaimed()
   refuses(world, host, { verb: 'accept', hold: sid }, /site-a.example accepts/)
   refuses(world, home, { verb: 'accept', hold: 'ffffffff' }, /no hold ffffffff/)
-  const accept = (amount: number): OperatorRequest =>
-    ({ verb: 'accept', hold: sid, amount: credits(amount) })
+  const accept = (amount: number): OperatorRequest => ({
+    verb: 'accept',
+    hold: sid,
+    amount: credits(amount),
+  })
   refuses(world, home, accept(70_000), /0.061 cr are claimed/)
   does(world, home, accept(5_000), 1)
   agreeOn([home, host], sid, { state: 'held', accepted: 5_000 })
@@ -215,15 +247,29 @@ t('[CLAUSE-2] a clause that is early here waits; a disputed claim is not paid by
   for (const disputed of [false, true]) {
     const [world, home, host, , sid] = overclaimed({ autoPermille: 500, acceptSeconds: 3_600 })
     if (disputed) {
-      does(world, home, {
-        verb: 'dispute', hold: sid, contested: credits(61_000), reason: 'nothing ran', doc: '',
-      }, 1)
+      does(
+        world,
+        home,
+        {
+          verb: 'dispute',
+          hold: sid,
+          contested: credits(61_000),
+          reason: 'nothing ran',
+          doc: '',
+        },
+        1,
+      )
     }
     // The host's own machine would not say it yet.
     const claim = holdAt(host, sid).claims[0]!.sid
     state(world, host, home, {
-      kind: 'resolve', side: 'clause', to: home.name, hold: sid, usage: claim,
-      amount: credits(30_500), proof: '',
+      kind: 'resolve',
+      side: 'clause',
+      to: home.name,
+      hold: sid,
+      usage: claim,
+      amount: credits(30_500),
+      proof: '',
     })
     pass(world, 1_800_000)
     assert.equal(holdAt(home, sid).accepted, 0n)
@@ -234,15 +280,26 @@ t('[CLAUSE-2] a clause that is early here waits; a disputed claim is not paid by
 
 t('payments outside count when both say so, each reference once; a gift needs nobody', () => {
   const [world, home, host] = three()
-  submitJob(world, home, jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, sites: [host.name],
-  }))
+  submitJob(
+    world,
+    home,
+    jobWith({
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      sites: [host.name],
+    }),
+  )
   runAll(world, host, 5_000)
   takeAll(world, home)
   const owed = (): bigint => balanceOf(view(host), host.name, home.name)
   assert.equal(owed(), 6_000n)
   const pay: OperatorRequest = {
-    verb: 'settle', site: host.name, amount: credits(4_000), payer: 'us', reference: 'bank 17',
+    verb: 'settle',
+    site: host.name,
+    amount: credits(4_000),
+    payer: 'us',
+    reference: 'bank 17',
   }
   does(world, home, pay, 1)
   does(world, home, pay, 0)
@@ -256,7 +313,10 @@ t('payments outside count when both say so, each reference once; a gift needs no
   does(world, host, said, 0)
   assert.equal([owed(), balanceOf(view(home), home.name, host.name)], [2_000n, -2_000n])
   const gift: OperatorRequest = {
-    verb: 'forgive_balance', site: home.name, amount: credits(2_000), reference: 'a gift',
+    verb: 'forgive_balance',
+    site: home.name,
+    amount: credits(2_000),
+    reference: 'a gift',
   }
   refuses(world, home, { ...gift, site: host.name }, /site-b.example owes 0.00 cr/)
   refuses(world, host, { ...gift, amount: credits(2_001) }, /owes 0.002 cr/)
@@ -292,13 +352,23 @@ t('[CLOSE-1] with a site that is gone both sides of it come to a defined end', (
 
 t('[CLOSE-1] work for a site that is gone ends, and what was not claimed is given up', () => {
   const [world, home, host] = three()
-  submitJob(world, home, jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, sites: [host.name],
-  }))
+  submitJob(
+    world,
+    home,
+    jobWith({
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      sites: [host.name],
+    }),
+  )
   assert.equal(account(view(host), host.name, home.name).held, 61_000n)
   happen(world, host, { kind: 'peerWentDown', site: home.name })
   const answer = word(world, host, { verb: 'close', site: home.name, forgive: false })
   assert.equal(answer.kind === 'spoken' && answer.left, [])
   assert.equal(account(view(host), host.name, home.name).held, 0n)
-  assert.equal(hostTranches(host).map(({ phase }) => phase), ['settled'])
+  assert.equal(
+    hostTranches(host).map(({ phase }) => phase),
+    ['settled'],
+  )
 })

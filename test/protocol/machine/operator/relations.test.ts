@@ -6,14 +6,26 @@ import { microcredits } from '../../../../protocol/base/units.ts'
 import { slicesOf } from '../../../../protocol/machine/home/users/allocations.ts'
 import { owedByAuthority } from '../../../../protocol/machine/host/allocation-limits.ts'
 import type { OperatorRequest } from '../../../../protocol/machine/model/operator-requests.ts'
-import { balanceOf, creditLimit } from '../../../../protocol/rules/ledger/ledger.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
+import { balanceOf, creditLimit } from '../../../../protocol/rules/ledger/ledger.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import type { Site, World } from '../pair.ts'
 import {
-  carry, federation, happen, homeTranches, hostTranches, meet, pass, restart, runAll, submitJob,
-  takeAll, untilHeardMs, view,
+  carry,
+  federation,
+  happen,
+  homeTranches,
+  hostTranches,
+  meet,
+  pass,
+  restart,
+  runAll,
+  submitJob,
+  takeAll,
+  untilHeardMs,
+  view,
+  type Site,
+  type World,
 } from '../pair.ts'
 
 const t = suite('relations')
@@ -22,7 +34,7 @@ function operate(world: World, site: Site, asked: OperatorRequest): string {
   const effects = happen(world, site, { kind: 'operatorRequested', request: 'o', asked })
   carry(world)
   const answer = effects.find((effect) => effect.kind === 'answer')?.answer
-  return answer?.kind === 'refused' ? `refused: ${answer.detail}` : answer?.kind ?? ''
+  return answer?.kind === 'refused' ? `refused: ${answer.detail}` : (answer?.kind ?? '')
 }
 
 function configure(world: World, site: Site, credit: Partial<Site['self']['credit']>): void {
@@ -32,27 +44,42 @@ function configure(world: World, site: Site, credit: Partial<Site['self']['credi
 }
 
 function submitTo(world: World, home: Site, host: Site, more: Partial<JobDocument> = {}): void {
-  submitJob(world, home, jobWith({
-    place: 'remote', inputs: '', inputs_bytes: 0, sites: [host.name], ...more,
-  }))
+  submitJob(
+    world,
+    home,
+    jobWith({
+      place: 'remote',
+      inputs: '',
+      inputs_bytes: 0,
+      sites: [host.name],
+      ...more,
+    }),
+  )
   pass(world, 2_000)
 }
 
 function refusals(host: Site): string {
-  return [...view(host).entries('answeredCalls')].map(([, { outcome }]) =>
-    outcome.kind === 'refused' ? `${outcome.reason}: ${outcome.detail}\n` : '').join('')
+  return [...view(host).entries('answeredCalls')]
+    .map(([, { outcome }]) =>
+      outcome.kind === 'refused' ? `${outcome.reason}: ${outcome.detail}\n` : '',
+    )
+    .join('')
 }
 
 function funded(): [World, Site, Site, Site] {
   const [world, home, host, authority] = federation(3)
   pass(world, untilHeardMs)
   happen(world, home!, {
-    kind: 'policyRequested', request: 'p',
+    kind: 'policyRequested',
+    request: 'p',
     policy: { witnesses: [authority!.name], quorum: 1, authorities: [authority!.name] },
   })
   carry(world)
   const grant = {
-    grantee: home!.name, name: 'sky', amount: microcredits(1_000_000_000n), starts: world.nowMs,
+    grantee: home!.name,
+    name: 'sky',
+    amount: microcredits(1_000_000_000n),
+    starts: world.nowMs,
     until: world.nowMs + 86_400_000,
   }
   happen(world, authority!, { kind: 'grantRequested', request: 'g', grant })
@@ -93,14 +120,19 @@ t('[GRANT-6] the authority owes the work, and its payment changes no balance', (
   runAll(world, host)
   takeAll(world, home)
   const owed = (): bigint => owedByAuthority({ view: view(host), self: host.self }, authority.name)
-  const pay = (amount: bigint, reference: string): string => operate(world, host, {
-    verb: 'settle_allocations', site: authority.name, amount: microcredits(amount), reference,
-  })
+  const pay = (amount: bigint, reference: string): string =>
+    operate(world, host, {
+      verb: 'settle_allocations',
+      site: authority.name,
+      amount: microcredits(amount),
+      reference,
+    })
   const before = owed()
   assert.ok(before > 100n)
   const overdue = (days: number): bigint[] =>
-    overdueDebts(host.tables, host.self, world.nowMs + days * 86_400_000)
-      .map((debt) => debt.microcredits)
+    overdueDebts(host.tables, host.self, world.nowMs + days * 86_400_000).map(
+      (debt) => debt.microcredits,
+    )
   assert.equal([overdue(1), overdue(90)], [[], [before]])
   assert.match(pay(before + 1n, 'too much'), /^refused/)
   assert.equal([pay(100n, 'bank 1'), pay(100n, 'bank 1')], ['spoken', 'spoken'])
@@ -134,8 +166,10 @@ t('after an upgrade a limit that differs from the config stays', () => {
   restart(world, host!)
   configure(world, host!, { defaultLimit: microcredits(9n) })
   for (const site of [plain!, other!]) meet(world, host!, site)
-  assert.equal([plain!, other!].map(({ name }) => creditLimit(view(host!), host!.name, name)),
-    [9n, 3n])
+  assert.equal(
+    [plain!, other!].map(({ name }) => creditLimit(view(host!), host!.name, name)),
+    [9n, 3n],
+  )
 })
 
 t('[BLOCK-1] a blocked site gets no bid until it is unblocked', () => {
@@ -177,8 +211,9 @@ t('[CLOSE-2] a retired site gets no credit and no work when it comes back', () =
 t('[SLICE-6] a stranded hold returns to the project only when the authority has closed', () => {
   const [world, home, host, authority] = funded()
   const given = (): bigint[] =>
-    slicesOf(view(authority), { authority: authority.name, project: 'sky' })
-      .map(({ amount }) => amount)
+    slicesOf(view(authority), { authority: authority.name, project: 'sky' }).map(
+      ({ amount }) => amount,
+    )
   const { sid } = [...view(authority).entries('ledgerGrants')][0]![1]
   const amount = microcredits(41n)
   const stranded = [{ host: host.name, amount }]

@@ -1,33 +1,44 @@
 // Private documents against commitments: each kind opens what its hash is in, and what it says must
 // be what the statement says.
 
-import { assert, suite } from '../../../harness.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
-import type { PrivateDocument } from '../../../../protocol/rules/audit/documents.ts'
-import { meterCommitment } from '../../../../protocol/rules/jobs/run.ts'
 import {
-  formatDocument, openDocuments, readDocument,
+  formatDocument,
+  openDocuments,
+  readDocument,
+  type PrivateDocument,
 } from '../../../../protocol/rules/audit/documents.ts'
 import { openReplay } from '../../../../protocol/rules/audit/replay.ts'
-import { trancheCommitment } from '../../../../protocol/rules/market/contract.ts'
+import { meterCommitment, unstartedTask } from '../../../../protocol/rules/jobs/run.ts'
 import { checkNow } from '../../../../protocol/rules/ledger/entry.ts'
-import { unstartedTask } from '../../../../protocol/rules/jobs/run.ts'
+import { trancheCommitment } from '../../../../protocol/rules/market/contract.ts'
+import { assert, suite } from '../../../harness.ts'
 import {
-  agreedDeal, federation, heldInput, holdInput, must, offerInput, say, tell, usageInput, view,
+  agreedDeal,
+  federation,
+  heldInput,
+  holdInput,
+  must,
+  offerInput,
+  say,
+  tell,
+  usageInput,
+  view,
+  type TestSite,
 } from '../ledger/sites.ts'
-import type { TestSite } from '../ledger/sites.ts'
 
 const t = suite('private documents')
 
 const salt = '11'.repeat(16)
 const report = (task: number, core_s: number) =>
-  ({ ...unstartedTask, task, state: 'ended', how: 'exited', started_ms: 1, core_s } as const)
+  ({ ...unstartedTask, task, state: 'ended', how: 'exited', started_ms: 1, core_s }) as const
 
 function audited(at: TestSite, documents: readonly PrivateDocument[]) {
   const read = documents.map((one) => must(readDocument(formatDocument(one))))
   const replay = openReplay(at.name, checkNow, { documents: openDocuments(read) })
-  const findings = [...view(at).entries('ledgerEntries')]
-    .flatMap(([, note]) => replay.leaf(Buffer.from(note)))
+  const findings = [...view(at).entries('ledgerEntries')].flatMap(([, note]) =>
+    replay.leaf(Buffer.from(note)),
+  )
   return {
     findings: findings.map(({ index, rule, detail }) => `${index} ${rule} ${detail}`),
     opened: read.map(({ hash }) => replay.summary()?.opened.has(hash)),
@@ -58,8 +69,11 @@ t('each kind opens what commits to it', () => {
 
 t('what nothing commits to opens nothing', () => {
   const { host, tranche, meter } = world('1-2', 1)
-  const others = [{ ...tranche, salt: '22'.repeat(16) }, { ...tranche, tasks: '1-3' },
-    { ...meter, salt: '22'.repeat(16) }]
+  const others = [
+    { ...tranche, salt: '22'.repeat(16) },
+    { ...tranche, tasks: '1-3' },
+    { ...meter, salt: '22'.repeat(16) },
+  ]
   assert.equal(audited(host, others), { findings: [], opened: [false, false, false] })
 })
 
@@ -69,8 +83,8 @@ t('a document that says something else than its statement is found', () => {
   const at = (kind: string): number =>
     entries.findIndex((note) => note.startsWith(`gridnode/v1/${kind}\n`))
   assert.equal(audited(host, [tranche, meter]).findings, [
-    `${at('hold')} I13 its tranche document does not fit: the hold is for 2 tasks, the document `
-      + 'lists 1-3',
+    `${at('hold')} I13 its tranche document does not fit: the hold is for 2 tasks, the document ` +
+      'lists 1-3',
     `${at('usage')} I13 its meter document does not fit: core_s claimed is 1, the reports make 0`,
   ])
 })

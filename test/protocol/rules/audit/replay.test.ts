@@ -1,24 +1,44 @@
 // The audit of logs in memory: what a liar or an accident can do to a log, each named with its
 // entry and its invariant; one fault does not hide or multiply the next.
 
-import { assert, suite } from '../../../harness.ts'
 import { sameBytes } from '../../../../protocol/base/crypto.ts'
 import { append, emptyFrontier, root } from '../../../../protocol/base/merkle.ts'
-import type { Finding, LogSummary } from '../../../../protocol/rules/audit/replay.ts'
-import { openReplay } from '../../../../protocol/rules/audit/replay.ts'
 import { crossCheck, reportPairs } from '../../../../protocol/rules/audit/pairs.ts'
-import { checkNow } from '../../../../protocol/rules/ledger/entry.ts'
-import type { Statement } from '../../../../protocol/rules/ledger/statement.ts'
-import { parseStatement, sealStatement } from '../../../../protocol/rules/ledger/statement.ts'
-import type { Deal, TestSite } from '../ledger/sites.ts'
 import {
-  acceptInput, agreedDeal, credits, federation, hashOf, heldInput, holdInput, must, offerInput, say,
-  start, tariffInput, tell, usageInput, view,
+  openReplay,
+  type Finding,
+  type LogSummary,
+} from '../../../../protocol/rules/audit/replay.ts'
+import { checkNow } from '../../../../protocol/rules/ledger/entry.ts'
+import {
+  parseStatement,
+  sealStatement,
+  type Statement,
+} from '../../../../protocol/rules/ledger/statement.ts'
+import { assert, suite } from '../../../harness.ts'
+import {
+  acceptInput,
+  agreedDeal,
+  credits,
+  federation,
+  hashOf,
+  heldInput,
+  holdInput,
+  must,
+  offerInput,
+  say,
+  start,
+  tariffInput,
+  tell,
+  usageInput,
+  view,
+  type Deal,
+  type TestSite,
 } from '../ledger/sites.ts'
 
 const t = suite('audit')
 
-function pair(): { home: TestSite, host: TestSite, deal: Deal } {
+function pair(): { home: TestSite; host: TestSite; deal: Deal } {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   return { home, host, deal: agreedDeal(home, host) }
 }
@@ -28,8 +48,9 @@ function leaves(at: TestSite): string[] {
 }
 
 function replayed(
-  at: TestSite, notes: readonly string[],
-): { readonly findings: Finding[], readonly summary: LogSummary | undefined } {
+  at: TestSite,
+  notes: readonly string[],
+): { readonly findings: Finding[]; readonly summary: LogSummary | undefined } {
   const replay = openReplay(at.name, checkNow)
   const findings = notes.flatMap((note) => replay.leaf(Buffer.from(note)))
   let frontier = emptyFrontier
@@ -56,15 +77,30 @@ t('an honest log has no findings, and its summary is its state', () => {
   tell(host, home, heldInput(deal, hold))
   const { findings, summary } = replayed(host, leaves(host))
   assert.equal(findings, [])
-  assert.equal(summary?.openHolds.map(({ sid, state }) => [sid, state]), [[hold, 'held']])
-  assert.equal([...summary?.members.keys() ?? []], [host.name, home.name])
+  assert.equal(
+    summary?.openHolds.map(({ sid, state }) => [sid, state]),
+    [[hold, 'held']],
+  )
+  assert.equal([...(summary?.members.keys() ?? [])], [host.name, home.name])
   assert.equal(summary?.logKey, host.keys.log)
   assert.equal(summary?.directions.get('home.example>host.example')?.n, 2)
-  assert.equal(reportPairs([summary as LogSummary]), [{
-    creditor: host.name, debtor: home.name, agreed: 0n, claimed: 0n, disputed: 0n, byClause: 0n,
-    settled: 0n, held: 1_000n, asked: 0n, limit: 10_000_000n, seen: 'creditor', underWay: 0,
-    completeUntilEpochMs: 0,
-  }])
+  assert.equal(reportPairs([summary as LogSummary]), [
+    {
+      creditor: host.name,
+      debtor: home.name,
+      agreed: 0n,
+      claimed: 0n,
+      disputed: 0n,
+      byClause: 0n,
+      settled: 0n,
+      held: 1_000n,
+      asked: 0n,
+      limit: 10_000_000n,
+      seen: 'creditor',
+      underWay: 0,
+      completeUntilEpochMs: 0,
+    },
+  ])
 })
 
 t('a log that opens with anything else has no summary', () => {
@@ -106,7 +142,7 @@ t('a repeated or replaced entry is found', () => {
   assert.equal(brief(replayed(home, swapped).findings), [[notes.length - 1, 'I2']])
 })
 
-t('bytes that are not the one encoding, and strangers\' statements, are found', () => {
+t("bytes that are not the one encoding, and strangers' statements, are found", () => {
   const { home } = pair()
   const [other] = federation('other.example') as [TestSite]
   const notes = leaves(home)
@@ -168,22 +204,37 @@ t('logs of two federations, and public statements that differ, do not agree', ()
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const tariff = tell(host, home, tariffInput({ task: 1, core: 1, gib: 1 }))
   const summaryOf = (at: TestSite, notes = leaves(at)) => replayed(at, notes).summary as LogSummary
-  assert.equal(crossCheck([summaryOf(home), summaryOf(host)], () => undefined), [])
+  assert.equal(
+    crossCheck([summaryOf(home), summaryOf(host)], () => undefined),
+    [],
+  )
   const other = resigned(host, tariff.note, { speed_permille: 7 })
   const forked = [...leaves(host).slice(0, -1), other]
   const found = crossCheck([summaryOf(home), summaryOf(host, forked)], () => undefined)
-  assert.equal(found.map(({ site, rule }) => [site, rule]), [[host.name, 'I2']])
+  assert.equal(
+    found.map(({ site, rule }) => [site, rule]),
+    [[host.name, 'I2']],
+  )
   const short = summaryOf(host, leaves(host).slice(0, -1))
   const hidden = crossCheck([summaryOf(home), short], () => undefined)
-  assert.equal(hidden.map(({ site, rule }) => [site, rule]), [[host.name, 'I3']])
+  assert.equal(
+    hidden.map(({ site, rule }) => [site, rule]),
+    [[host.name, 'I3']],
+  )
   const [alone] = federation('alone.example') as [TestSite]
   const strangers = crossCheck([summaryOf(home), summaryOf(alone)], () => undefined)
-  assert.equal(strangers.map(({ site, rule }) => [site, rule]), [[alone.name, 'I9']])
+  assert.equal(
+    strangers.map(({ site, rule }) => [site, rule]),
+    [[alone.name, 'I9']],
+  )
 })
 
 t('an accepted claim and what it set off are reported net', () => {
   const [a, b] = federation('a.example', 'b.example') as [TestSite, TestSite]
-  for (const [home, host, amount] of [[a, b, 900], [b, a, 400]] as const) {
+  for (const [home, host, amount] of [
+    [a, b, 900],
+    [b, a, 400],
+  ] as const) {
     const deal = agreedDeal(home, host)
     const hold = tell(home, host, holdInput(deal, amount)).sid
     tell(host, home, heldInput(deal, hold))
@@ -191,8 +242,13 @@ t('an accepted claim and what it set off are reported net', () => {
     tell(home, host, acceptInput(deal, hold, { usage, amount, final: 1 }))
   }
   const summaries = [a, b].map((at) => replayed(at, leaves(at)).summary as LogSummary)
-  assert.equal(reportPairs(summaries).map(({ creditor, debtor, agreed }) =>
-    [creditor, debtor, agreed]), [[a.name, b.name, 0n], [b.name, a.name, 500n]])
+  assert.equal(
+    reportPairs(summaries).map(({ creditor, debtor, agreed }) => [creditor, debtor, agreed]),
+    [
+      [a.name, b.name, 0n],
+      [b.name, a.name, 500n],
+    ],
+  )
 })
 
 t('a reference to nothing is found', () => {
@@ -206,7 +262,10 @@ t('a reference to nothing is found', () => {
 
 /** A whole history re-signed by a liar from entry `from` on: its own statements chain up again. */
 function rewriteFrom(
-  by: TestSite, notes: readonly string[], from: number, change: object,
+  by: TestSite,
+  notes: readonly string[],
+  from: number,
+  change: object,
 ): string[] {
   const renamed = new Map<string, string>()
   return notes.map((note, index) => {

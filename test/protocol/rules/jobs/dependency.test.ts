@@ -1,8 +1,11 @@
 // What a job waits for, held against a slow table of all small cases.
 
 import { emptyRanges, formatRanges } from '../../../../protocol/base/ranges.ts'
-import type { Dependency, Parent } from '../../../../protocol/rules/jobs/dependency.ts'
-import { waitStateOf } from '../../../../protocol/rules/jobs/dependency.ts'
+import {
+  waitStateOf,
+  type Dependency,
+  type Parent,
+} from '../../../../protocol/rules/jobs/dependency.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('dependencies')
@@ -15,7 +18,9 @@ function parent(change: Partial<Parent> = {}): Parent {
 }
 
 function stand(
-  after: readonly Dependency[], parents: Readonly<Record<string, Parent>>, isOneEnough: 0 | 1 = 0,
+  after: readonly Dependency[],
+  parents: Readonly<Record<string, Parent>>,
+  isOneEnough: 0 | 1 = 0,
   earlier = '',
 ): string {
   const family = { nowMs: now, earlier, parent: (job: string) => parents[job] }
@@ -24,8 +29,11 @@ function stand(
   return `${formatRanges(ready)}|${formatRanges(dead)}|${untilMs ?? ''}`
 }
 
-const on = (kind: Dependency['kind'], delay_seconds = 0, job = id): Dependency =>
-  ({ kind, job, delay_seconds })
+const on = (kind: Dependency['kind'], delay_seconds = 0, job = id): Dependency => ({
+  kind,
+  job,
+  delay_seconds,
+})
 const ends = (how: 'done' | 'failed' | 'cancelled' | 'expired'): Parent =>
   parent({ end: { how, epochMs: now - 5_000 } })
 
@@ -41,10 +49,16 @@ t('[JOB-8] each kind by what its parent came to', () => {
   }
   for (const [kind, row] of Object.entries(table)) {
     const parents = [
-      parent(), ends('done'), ends('failed'), ends('cancelled'), ends('expired'), undefined,
+      parent(),
+      ends('done'),
+      ends('failed'),
+      ends('cancelled'),
+      ends('expired'),
+      undefined,
     ]
     const found = parents.map((one) =>
-      stand([on(kind as Dependency['kind'])], one ? { [id]: one } : {}))
+      stand([on(kind as Dependency['kind'])], one ? { [id]: one } : {}),
+    )
     assert.equal(found, row, kind)
   }
   assert.equal(stand([on('after')], { [id]: parent({ begunEpochMs: now }) }), yes)
@@ -74,8 +88,14 @@ t('[JOB-9] all of them, or any one', () => {
   assert.equal(stand(both, { ...parents, [id]: parent() }, 1), '||')
   assert.equal(stand([on('afternotok'), on('afterok', 0, other)], parents, 1), '|1-3|')
   assert.equal(stand([], parents), '1-3||')
-  const none = waitStateOf(emptyRanges, { after: both }, {
-    nowMs: now, earlier: '', parent: () => undefined,
-  })
+  const none = waitStateOf(
+    emptyRanges,
+    { after: both },
+    {
+      nowMs: now,
+      earlier: '',
+      parent: () => undefined,
+    },
+  )
   assert.equal([none.ready, none.dead], [[], []])
 })

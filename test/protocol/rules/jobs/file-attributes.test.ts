@@ -3,13 +3,23 @@
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import {
-  attributesName, linkDestination, withTimesUpTo,
+  attributesName,
+  linkDestination,
+  withTimesUpTo,
 } from '../../../../protocol/rules/jobs/file-attributes.ts'
 import { openInheritance } from '../../../../protocol/rules/jobs/inherit.ts'
-import type { Manifest, ManifestFile } from '../../../../protocol/rules/jobs/manifest.ts'
 import {
-  applyAttributes, manifestOf, packedSizeOf, packTree, sizeOf, unpackManifest, unpackRoot,
-  withoutAttributes, withoutLinkCopies,
+  applyAttributes,
+  manifestOf,
+  packedSizeOf,
+  packTree,
+  sizeOf,
+  unpackManifest,
+  unpackRoot,
+  withoutAttributes,
+  withoutLinkCopies,
+  type Manifest,
+  type ManifestFile,
 } from '../../../../protocol/rules/jobs/manifest.ts'
 import { parseOutputPatterns } from '../../../../protocol/rules/jobs/output-patterns.ts'
 import { ownersResults } from '../../../../protocol/rules/jobs/results.ts'
@@ -17,14 +27,24 @@ import { assert, suite } from '../../../harness.ts'
 
 const t = suite('file attributes')
 
-const file = (path: string, text: string, modifiedEpochUs: number): ManifestFile =>
-  ({ path, executable: 0, sizeBytes: text.length, chunks: [sha256Hex(text)], modifiedEpochUs })
+const file = (path: string, text: string, modifiedEpochUs: number): ManifestFile => ({
+  path,
+  executable: 0,
+  sizeBytes: text.length,
+  chunks: [sha256Hex(text)],
+  modifiedEpochUs,
+})
 
-const tree = assert.accepted(manifestOf({
-  files: [file('lib/a', '1', 2_000_000), file('lib64/a', '1', 2_000_000), file('z', '2', 1_000)],
-  directories: [],
-  links: [{ path: 'python', target: '/usr/bin/python3' }, { path: 'lib64', target: 'lib' }],
-}))
+const tree = assert.accepted(
+  manifestOf({
+    files: [file('lib/a', '1', 2_000_000), file('lib64/a', '1', 2_000_000), file('z', '2', 1_000)],
+    directories: [],
+    links: [
+      { path: 'python', target: '/usr/bin/python3' },
+      { path: 'lib64', target: 'lib' },
+    ],
+  }),
+)
 
 /** The manifest as a released site reads it, and the content of the attributes file. */
 function packed(manifest: Manifest): readonly [Manifest, Uint8Array] {
@@ -35,10 +55,16 @@ function packed(manifest: Manifest): readonly [Manifest, Uint8Array] {
 
 t('[STAGE-9] times and links travel as one more file, which counts for the size', () => {
   const [plain, content] = packed(tree)
-  assert.equal(plain.files.map(({ path }) => path), [attributesName, 'lib/a', 'lib64/a', 'z'])
+  assert.equal(
+    plain.files.map(({ path }) => path),
+    [attributesName, 'lib/a', 'lib64/a', 'z'],
+  )
   assert.equal(packedSizeOf(tree), sizeOf(plain))
   assert.equal(applyAttributes(plain, content), tree)
-  assert.equal(withoutLinkCopies(tree).files.map(({ path }) => path), ['lib/a', 'z'])
+  assert.equal(
+    withoutLinkCopies(tree).files.map(({ path }) => path),
+    ['lib/a', 'z'],
+  )
 })
 
 t('[STAGE-9] attributes that a released host returns with other files are ignored', () => {
@@ -50,28 +76,41 @@ t('[STAGE-9] attributes that a released host returns with other files are ignore
 
 t('times from the future move before the present, and all keep their order', () => {
   const times = [9_000_000, 5_000_000, 4_999_500, 9_000_000, 1_000_000, 7_000_000]
-  const moved = withTimesUpTo(times.map((modifiedEpochUs) => ({ modifiedEpochUs })), 5_000_000)
-  assert.equal(moved.map(({ modifiedEpochUs }) => modifiedEpochUs),
-    [5_000_000, 4_998_000, 4_997_000, 5_000_000, 1_000_000, 4_999_000])
+  const moved = withTimesUpTo(
+    times.map((modifiedEpochUs) => ({ modifiedEpochUs })),
+    5_000_000,
+  )
+  assert.equal(
+    moved.map(({ modifiedEpochUs }) => modifiedEpochUs),
+    [5_000_000, 4_998_000, 4_997_000, 5_000_000, 1_000_000, 4_999_000],
+  )
 })
 
 t('a link has a destination only if its text cannot leave the tree', () => {
   const targets = ['c', './c/', '../c', '..', '../..', '/a', 'c/../../..', 'c/..']
-  assert.equal(targets.map((target) => linkDestination({ path: 'a/b', target })),
-    ['a/c', 'a/c', 'c', '', undefined, undefined, undefined, undefined])
+  assert.equal(
+    targets.map((target) => linkDestination({ path: 'a/b', target })),
+    ['a/c', 'a/c', 'c', '', undefined, undefined, undefined, undefined],
+  )
 })
 
 t('[STAGE-10] the default outputs are the files that differ from the inputs', () => {
   const left = { ...tree, files: [...tree.files, file('new', '1', 3), file('stdout', '', 3)] }
   const inputs = { files: [tree.files[0]!, tree.files[1]!, file('z', '0', 1)], directories: [] }
-  assert.equal(ownersResults({ outputs: ['**/**'] }, left, inputs).files.map(({ path }) => path),
-    ['z', 'new', 'stdout'])
+  assert.equal(
+    ownersResults({ outputs: ['**/**'] }, left, inputs).files.map(({ path }) => path),
+    ['z', 'new', 'stdout'],
+  )
 })
 
 t('[INHERIT-1] a job inherits the links and the new times of the job before it', () => {
   const left = {
-    files: [...tree.files.slice(0, 2), file('z', '2', 9_000_000)], directories: [],
-    links: [{ path: 'latest', target: 'z' }, { path: 'lib64', target: 'lib' }],
+    files: [...tree.files.slice(0, 2), file('z', '2', 9_000_000)],
+    directories: [],
+    links: [
+      { path: 'latest', target: 'z' },
+      { path: 'lib64', target: 'lib' },
+    ],
   }
   const inheritance = openInheritance()
   const outputs = assert.accepted(parseOutputPatterns(['**']))

@@ -1,8 +1,11 @@
 // Which sites fit a job that requests a GPU model.
 
 import { gpuModelAttributes, withGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
-import type { Attributes } from '../../../../protocol/rules/jobs/requirements.ts'
-import { compileRequirement, valuesNamed } from '../../../../protocol/rules/jobs/requirements.ts'
+import {
+  compileRequirement,
+  valuesNamed,
+  type Attributes,
+} from '../../../../protocol/rules/jobs/requirements.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('GPU models')

@@ -1,8 +1,12 @@
 // Weekly hours: their forms, and when they open and close, also across a change of the offset.
 
-import type { Zone } from '../../../../protocol/rules/jobs/hours.ts'
 import {
-  closesAt, opensAt, parseHours, parseHoursParts, weekTime,
+  closesAt,
+  opensAt,
+  parseHours,
+  parseHoursParts,
+  weekTime,
+  type Zone,
 } from '../../../../protocol/rules/jobs/hours.ts'
 import { assert, suite } from '../../../harness.ts'
 import { at, hours } from './week.ts'
@@ -10,7 +14,7 @@ import { at, hours } from './week.ts'
 const t = suite('hours')
 const utc: Zone = { offsetMinutes: 0 }
 
-t('[QUEUE-5] hours: over midnight, over the weekend, in the site\'s own time', () => {
+t("[QUEUE-5] hours: over midnight, over the weekend, in the site's own time", () => {
   const night = hours('mon-fri 18:00-08:00', 'sat-sun')
   const waits = (day: number, hour: number, offsetMinutes = 0): number =>
     (opensAt(night, at(day, hour), { offsetMinutes }) - at(day, hour)) / 3_600_000
@@ -59,20 +63,28 @@ t('short hours and lists of days become the form that released sites parse', () 
 t('[PRICE-8] hours follow the local clock across both changes of the offset', () => {
   const [stepMs, dayMs] = [30 * 60_000, 86_400_000]
   const changeMs = at(6, 1)
-  for (const [before, after] of [[60, 120], [120, 60]] as const) {
-    const zone =
-      { offsetMinutes: before, offsetChanges: [{ at_ms: changeMs, offset_minutes: after }] }
+  for (const [before, after] of [
+    [60, 120],
+    [120, 60],
+  ] as const) {
+    const zone = {
+      offsetMinutes: before,
+      offsetChanges: [{ at_ms: changeMs, offset_minutes: after }],
+    }
     assert.equal(weekTime(changeMs, zone), { day: 'sun', time: after === 120 ? '03:00' : '02:00' })
     for (const text of ['20:00-07:00', '02:00-02:30', '02:30-03:00', '00:00-02:00', 'sun', 'mon']) {
       const spans = hours(text)
       const isOpen = (ms: number): boolean =>
-        opensAt(spans, ms + (ms < changeMs ? before : after) * 60_000, utc)
-          === ms + (ms < changeMs ? before : after) * 60_000
+        opensAt(spans, ms + (ms < changeMs ? before : after) * 60_000, utc) ===
+        ms + (ms < changeMs ? before : after) * 60_000
       const first = (fromMs: number, wanted: boolean): number =>
         isOpen(fromMs) === wanted ? fromMs : first(fromMs + stepMs, wanted)
       for (let now = changeMs - dayMs; now < changeMs + dayMs; now += stepMs) {
-        assert.equal([opensAt(spans, now, zone), closesAt(spans, now, zone)],
-          [first(now, true), first(now, false)], `${text} at ${now}`)
+        assert.equal(
+          [opensAt(spans, now, zone), closesAt(spans, now, zone)],
+          [first(now, true), first(now, false)],
+          `${text} at ${now}`,
+        )
       }
     }
   }

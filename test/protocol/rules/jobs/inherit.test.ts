@@ -2,10 +2,12 @@
 
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
-import type { LeftFiles, Past } from '../../../../protocol/rules/jobs/inherit.ts'
-import { openInheritance } from '../../../../protocol/rules/jobs/inherit.ts'
-import type { Manifest } from '../../../../protocol/rules/jobs/manifest.ts'
-import { manifestOf } from '../../../../protocol/rules/jobs/manifest.ts'
+import {
+  openInheritance,
+  type LeftFiles,
+  type Past,
+} from '../../../../protocol/rules/jobs/inherit.ts'
+import { manifestOf, type Manifest } from '../../../../protocol/rules/jobs/manifest.ts'
 import { parseOutputPatterns } from '../../../../protocol/rules/jobs/output-patterns.ts'
 import { assert, suite } from '../../../harness.ts'
 
@@ -15,8 +17,12 @@ type Tree = Readonly<Record<string, string>>
 
 function tree(files: Tree, directories: readonly string[] = []): Manifest {
   const made = manifestOf({
-    files: Object.entries(files).map(([path, text]) =>
-      ({ path, executable: 0, sizeBytes: text.length, chunks: text === '' ? [] : [hashes(text)] })),
+    files: Object.entries(files).map(([path, text]) => ({
+      path,
+      executable: 0,
+      sizeBytes: text.length,
+      chunks: text === '' ? [] : [hashes(text)],
+    })),
     directories,
   })
   if (!made.ok) throw new Error(JSON.stringify(made.refusal))
@@ -49,7 +55,9 @@ let jobs = 0
 
 /** A job that was given what it inherits, and then did `work`. */
 function ran(
-  sent: Tree, from: readonly LeftFiles[], work: (files: Record<string, string>) => void,
+  sent: Tree,
+  from: readonly LeftFiles[],
+  work: (files: Record<string, string>) => void,
 ): LeftFiles {
   const given = laid(sent, from)
   const files = { ...shown(given.manifest) }
@@ -82,7 +90,10 @@ t('[INHERIT-1] new, changed and deleted files, of a chain too', () => {
   assert.equal(files(sent, [b]), { code: 'x', log: '123', made: 'by a' })
   // Both are named, and the directory was brought up to date by some of them already.
   for (const now of [sent, { code: 'x', log: '12' }, { code: 'x', log: '123', made: 'by a' }]) {
-    for (const from of [[a, b], [b, a]]) {
+    for (const from of [
+      [a, b],
+      [b, a],
+    ]) {
       assert.equal(files(now, from), { code: 'x', log: '123', made: 'by a' })
     }
   }
@@ -92,7 +103,11 @@ t('[INHERIT-1] what no output pattern takes is no deletion', () => {
   const left = tree({ out: 'made', stdout: '' })
   const given = tree({ in: 'x', out: 'old', tmp: 'y' })
   const legacy: LeftFiles = {
-    job: '00000000ffff' as JobId, outputs: patterns('out', 'tmp'), sent: given, given, past: [],
+    job: '00000000ffff' as JobId,
+    outputs: patterns('out', 'tmp'),
+    sent: given,
+    given,
+    past: [],
     left,
   }
   const sent = { in: 'x', tmp: 'y', mine: 'z' }
@@ -105,7 +120,10 @@ t('[INHERIT-2] the newer stays over two branches, whichever comes first', () => 
   const changed = ran(sent, [a], (at) => void (at['f'] = '2'))
   const on = ran(sent, [changed], (at) => void (at['g'] = 'on'))
   const beside = ran(sent, [a], (at) => void (at['h'] = 'beside'))
-  for (const from of [[on, beside], [beside, on]]) {
+  for (const from of [
+    [on, beside],
+    [beside, on],
+  ]) {
     assert.equal(files(sent, from), { f: '2', g: 'on', h: 'beside' })
   }
 })
@@ -117,18 +135,26 @@ t('[INHERIT-2] of two changes the first stays, of what is sent since that', () =
   assert.equal(files({ f: 'edited' }, [a!]), { f: 'edited', [`f.${beside(a!)}`]: 'a' })
   const gone = ran(sent, [], (at) => void delete at['f'])
   assert.equal(files({ f: 'edited' }, [gone]), { f: 'edited' })
-  const tasks = ['1', '2', '3'].map((name) =>
-    ({ ...ran(sent, [], (at) => void (at['f'] = name)), job: a!.job }))
-  assert.equal(files(sent, tasks),
-    { f: '1', [`f.${beside(a!)}`]: '2', [`f.${beside(a!)}-2`]: '3' })
+  const tasks = ['1', '2', '3'].map((name) => ({
+    ...ran(sent, [], (at) => void (at['f'] = name)),
+    job: a!.job,
+  }))
+  assert.equal(files(sent, tasks), { f: '1', [`f.${beside(a!)}`]: '2', [`f.${beside(a!)}-2`]: '3' })
 })
 
 t('[INHERIT-2] of many tasks of a job 16 versions lie beside a file, the first ones', () => {
   const first = ran({}, [], (at) => void (at['f'] = '1'))
-  const tasks = Array.from({ length: 40 }, (_, at) =>
-    ({ ...first, left: tree({ f: `${at + 1}` }) }))
-  const besides = (from: number): Tree => Object.fromEntries(Array.from({ length: 16 }, (_, at) =>
-    [`f.${beside(first)}${at === 0 ? '' : `-${at + 1}`}`, `${from + at}`]))
+  const tasks = Array.from({ length: 40 }, (_, at) => ({
+    ...first,
+    left: tree({ f: `${at + 1}` }),
+  }))
+  const besides = (from: number): Tree =>
+    Object.fromEntries(
+      Array.from({ length: 16 }, (_, at) => [
+        `f.${beside(first)}${at === 0 ? '' : `-${at + 1}`}`,
+        `${from + at}`,
+      ]),
+    )
   assert.equal(files({}, tasks), { f: '1', ...besides(2) })
   assert.equal(files({ f: 'edited' }, tasks), { f: 'edited', ...besides(1) })
 })
@@ -147,7 +173,11 @@ t('[INHERIT-3] a file and a directory of one name', () => {
 t('empty directories come and go', () => {
   const given = tree({ 'a/x': '1' }, ['old'])
   const legacy: LeftFiles = {
-    job: '00000000fffe' as JobId, outputs: all, sent: given, given, past: [],
+    job: '00000000fffe' as JobId,
+    outputs: all,
+    sent: given,
+    given,
+    past: [],
     left: tree({}, ['a', 'new/deep']),
   }
   const inheritance = openInheritance()

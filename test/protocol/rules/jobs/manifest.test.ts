@@ -1,21 +1,24 @@
 // Manifests: one text a tree, and every hostile text refused with its reason.
 
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
-import { encode } from '../../../../protocol/base/encoding.ts'
-import type { Value } from '../../../../protocol/base/encoding.ts'
+import { encode, type Value } from '../../../../protocol/base/encoding.ts'
 import type { Hash } from '../../../../protocol/base/ids.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
 import type { Outcome } from '../../../../protocol/base/outcome.ts'
-import type {
-  Manifest, ManifestFile, StageRefusal,
-} from '../../../../protocol/rules/jobs/manifest.ts'
 import {
-  chunksOf, comparePaths, describeStageRefusal,
+  chunksOf,
+  comparePaths,
+  describeStageRefusal,
+  manifestOf,
+  packTree,
+  pathFault,
+  sizeOf,
+  unpackManifest,
+  unpackRoot,
+  type Manifest,
+  type ManifestFile,
+  type StageRefusal,
 } from '../../../../protocol/rules/jobs/manifest.ts'
-import {
-  manifestOf, packTree, pathFault, sizeOf,
-} from '../../../../protocol/rules/jobs/manifest.ts'
-import { unpackManifest, unpackRoot } from '../../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('rules/stage')
@@ -37,7 +40,10 @@ function documentOf(files: readonly ManifestFile[], directories: readonly string
   return {
     directories,
     files: files.map(({ path, executable, sizeBytes, chunks }) => ({
-      chunks, executable, path, size_bytes: sizeBytes,
+      chunks,
+      executable,
+      path,
+      size_bytes: sizeBytes,
     })),
     kind: 'gridnode/v1/manifest',
   }
@@ -54,22 +60,37 @@ function unpackWhole(manifest: Manifest): Manifest {
 t('a tree round-trips through its chunks and has one hash [STAGE-1]', () => {
   const found = {
     files: [
-      file('b/c', 5, [hashB]), file('b-c'), { ...file('a', 5, [hashB]), executable: 1 as const },
+      file('b/c', 5, [hashB]),
+      file('b-c'),
+      { ...file('a', 5, [hashB]), executable: 1 as const },
       file('ü ü/ 名 😀', limits.chunkBytes + 1, [hashA, sha256Hex('rest')]),
     ],
     directories: ['z', 'b/d'],
   }
   const manifest = assert.accepted(manifestOf(found))
-  assert.equal(manifest.files.map((one) => one.path), ['a', 'b/c', 'b-c', 'ü ü/ 名 😀'])
-  assert.equal(unpackWhole(manifest), manifest)
-  const reversed = assert.accepted(manifestOf({
-    files: found.files.toReversed(), directories: found.directories.toReversed(),
-  }))
   assert.equal(
-    assert.accepted(packTree(reversed)).treeHash, assert.accepted(packTree(manifest)).treeHash)
-  assert.equal(chunksOf(manifest), new Map([
-    [hashB, 5], [hashA, limits.chunkBytes], [sha256Hex('rest'), 1],
-  ]))
+    manifest.files.map((one) => one.path),
+    ['a', 'b/c', 'b-c', 'ü ü/ 名 😀'],
+  )
+  assert.equal(unpackWhole(manifest), manifest)
+  const reversed = assert.accepted(
+    manifestOf({
+      files: found.files.toReversed(),
+      directories: found.directories.toReversed(),
+    }),
+  )
+  assert.equal(
+    assert.accepted(packTree(reversed)).treeHash,
+    assert.accepted(packTree(manifest)).treeHash,
+  )
+  assert.equal(
+    chunksOf(manifest),
+    new Map([
+      [hashB, 5],
+      [hashA, limits.chunkBytes],
+      [sha256Hex('rest'), 1],
+    ]),
+  )
   assert.equal(sizeOf(manifest), 10 + limits.chunkBytes + 1)
   const empty = assert.accepted(manifestOf({ files: [], directories: [] }))
   assert.equal(unpackWhole(empty), empty)
@@ -80,16 +101,23 @@ t('the tree hash of a known tree stays what it is', () => {
   const manifest = assert.accepted(manifestOf({ files, directories: ['d'] }))
   const packed = assert.accepted(packTree(manifest))
   const [piece, root] = packed.chunks.map((chunk) => Buffer.from(chunk.bytes).toString())
-  assert.equal(piece, `{"directories":["d"],"files":[{"chunks":["${hashA}"],"executable":0,` +
-    '"path":"a","size_bytes":1}],"kind":"gridnode/v1/manifest"}')
-  assert.equal(root, `{"chunks":["${sha256Hex(piece ?? '')}"],"kind":"gridnode/v1/tree",` +
-    `"size_bytes":${piece?.length}}`)
+  assert.equal(
+    piece,
+    `{"directories":["d"],"files":[{"chunks":["${hashA}"],"executable":0,` +
+      '"path":"a","size_bytes":1}],"kind":"gridnode/v1/manifest"}',
+  )
+  assert.equal(
+    root,
+    `{"chunks":["${sha256Hex(piece ?? '')}"],"kind":"gridnode/v1/tree",` +
+      `"size_bytes":${piece?.length}}`,
+  )
   assert.equal(packed.treeHash, sha256Hex(root ?? ''))
 })
 
 t('a manifest longer than a chunk travels in several pieces', () => {
-  const files = Array.from({ length: 40_000 },
-    (_, i) => file(`dir/${i}-${'x'.repeat(60)}`, 1, [hashA]))
+  const files = Array.from({ length: 40_000 }, (_, i) =>
+    file(`dir/${i}-${'x'.repeat(60)}`, 1, [hashA]),
+  )
   const manifest = assert.accepted(manifestOf({ files, directories: [] }))
   assert.ok(assert.accepted(packTree(manifest)).chunks.length > 2)
   assert.equal(unpackWhole(manifest).files.length, files.length)
@@ -97,12 +125,27 @@ t('a manifest longer than a chunk travels in several pieces', () => {
 
 t('paths that could do harm are refused, each with its fault [STAGE-3]', () => {
   const faults: [string, ReturnType<typeof pathFault>][] = [
-    ['', 'empty'], ['x'.repeat(1025), 'too_long'], ['é'.repeat(600), 'too_long'],
-    ['/etc/passwd', 'absolute'], ['a//b', 'empty_name'], ['a/', 'empty_name'],
-    ['.', 'dot'], ['./a', 'dot'], ['a/./b', 'dot'], ['..', 'dot_dot'], ['a/../../b', 'dot_dot'],
-    ['a\\b', 'backslash'], ['a\0b', 'control'], ['a\nb', 'control'], ['a\u007f', 'control'],
-    ['a\u009bb', 'control'], ['x'.repeat(256), 'name_too_long'], ['é'.repeat(128), 'name_too_long'],
-    ['\ud800', 'ill_formed'], ['.gridnode', 'reserved'], ['.gridnode/x', 'reserved'],
+    ['', 'empty'],
+    ['x'.repeat(1025), 'too_long'],
+    ['é'.repeat(600), 'too_long'],
+    ['/etc/passwd', 'absolute'],
+    ['a//b', 'empty_name'],
+    ['a/', 'empty_name'],
+    ['.', 'dot'],
+    ['./a', 'dot'],
+    ['a/./b', 'dot'],
+    ['..', 'dot_dot'],
+    ['a/../../b', 'dot_dot'],
+    ['a\\b', 'backslash'],
+    ['a\0b', 'control'],
+    ['a\nb', 'control'],
+    ['a\u007f', 'control'],
+    ['a\u009bb', 'control'],
+    ['x'.repeat(256), 'name_too_long'],
+    ['é'.repeat(128), 'name_too_long'],
+    ['\ud800', 'ill_formed'],
+    ['.gridnode', 'reserved'],
+    ['.gridnode/x', 'reserved'],
   ]
   for (const [path, fault] of faults) {
     assert.equal(pathFault(path), fault, JSON.stringify(path))
@@ -112,8 +155,18 @@ t('paths that could do harm are refused, each with its fault [STAGE-3]', () => {
     assert.refused(unpackDocument(documentOf([], [path])), 'bad_path')
     assert.match(describeStageRefusal(refusal), /^path "/)
   }
-  for (const path of ['a', '...', '..a', 'a/.gridnode', ' ', 'a b', '-rf', '~', '*',
-    'é'.repeat(127)]) {
+  for (const path of [
+    'a',
+    '...',
+    '..a',
+    'a/.gridnode',
+    ' ',
+    'a b',
+    '-rf',
+    '~',
+    '*',
+    'é'.repeat(127),
+  ]) {
     assert.equal(pathFault(path), undefined, path)
   }
 })
@@ -128,8 +181,13 @@ t('order and repetition are refused [STAGE-4]', () => {
 
 t('nothing lies below a file or an empty directory [STAGE-5]', () => {
   const conflicts: [string[], string[]][] = [
-    [['a', 'a/b'], []], [['a', 'a/b/c'], []], [['a/b'], ['a']], [['a'], ['a/b']],
-    [['a'], ['a']], [[], ['a', 'a/b']], [['a', 'a/b', 'a-'], []],
+    [['a', 'a/b'], []],
+    [['a', 'a/b/c'], []],
+    [['a/b'], ['a']],
+    [['a'], ['a/b']],
+    [['a'], ['a']],
+    [[], ['a', 'a/b']],
+    [['a', 'a/b', 'a-'], []],
   ]
   for (const [paths, directories] of conflicts) {
     const files = paths.toSorted(comparePaths).map((path) => file(path))
@@ -140,15 +198,19 @@ t('nothing lies below a file or an empty directory [STAGE-5]', () => {
 
 t('sizes and chunks agree [STAGE-6] [STAGE-7]', () => {
   const bad: ManifestFile[] = [
-    file('f', 0, [hashA]), file('f', 1), file('f', limits.chunkBytes, [hashA, hashB]),
-    file('f', limits.chunkBytes + 1, [hashA]), file('f', Number.MAX_SAFE_INTEGER, [hashA]),
+    file('f', 0, [hashA]),
+    file('f', 1),
+    file('f', limits.chunkBytes, [hashA, hashB]),
+    file('f', limits.chunkBytes + 1, [hashA]),
+    file('f', Number.MAX_SAFE_INTEGER, [hashA]),
   ]
   for (const one of bad) assert.refused(unpackDocument(documentOf([one])), 'size_mismatch')
   const twice = [file('f', 1, [hashA]), file('g', 2, [hashA])]
   assert.refused(unpackDocument(documentOf(twice)), 'chunk_conflict')
   assert.refused(
     unpackDocument(documentOf([file('f', limits.chunkBytes + 1, [hashA, hashA])])),
-    'chunk_conflict')
+    'chunk_conflict',
+  )
 })
 
 t('too many entries are refused [STAGE-2]', () => {
@@ -160,8 +222,12 @@ t('too many entries are refused [STAGE-2]', () => {
 t('texts that are not exactly a manifest are refused [STAGE-1]', () => {
   const good = documentOf([file('a', 1, [hashA])]) as { [key: string]: Value }
   const bent: Value[] = [
-    [], 'manifest', { ...good, extra: 1 }, { ...good, kind: 'gridnode/v2/manifest' },
-    { ...good, files: {} }, { ...good, directories: [1] },
+    [],
+    'manifest',
+    { ...good, extra: 1 },
+    { ...good, kind: 'gridnode/v2/manifest' },
+    { ...good, files: {} },
+    { ...good, directories: [1] },
     { ...good, files: [{ chunks: [], executable: 2, path: 'a', size_bytes: 0 }] },
     { ...good, files: [{ chunks: [], executable: 0, path: 'a', size_bytes: -1 }] },
     { ...good, files: [{ chunks: ['A'.repeat(64)], executable: 0, path: 'a', size_bytes: 1 }] },
@@ -198,7 +264,17 @@ t('comparePaths is a total order in which what lies below a path follows it', ()
       assert.equal(comparePaths(left, right) === 0, left === right)
     }
   }
-  assert.equal(
-    names.toSorted(comparePaths),
-    ['!', 'a', 'a/a', 'a/b', 'a/b/c', 'a b', 'a-b', 'aa', 'b', 'ä', '😀'])
+  assert.equal(names.toSorted(comparePaths), [
+    '!',
+    'a',
+    'a/a',
+    'a/b',
+    'a/b/c',
+    'a b',
+    'a-b',
+    'aa',
+    'b',
+    'ä',
+    '😀',
+  ])
 })

@@ -1,13 +1,23 @@
 // What a task needs beyond cores, memory and time: each reason, in order, at home and at the host.
 
-import type { Asking, Holdings } from '../../../../protocol/rules/jobs/needs.ts'
-import { chunkFault, lackOf, misfitOf, needsOf } from '../../../../protocol/rules/jobs/needs.ts'
+import {
+  chunkFault,
+  lackOf,
+  misfitOf,
+  needsOf,
+  type Asking,
+  type Holdings,
+} from '../../../../protocol/rules/jobs/needs.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('needs')
 
 const site: Holdings = {
-  coresTotal: 64, coresPerTaskMax: 16, memoryMibPerTaskMax: 1_024, nodesTotal: 4, gpusTotal: 2,
+  coresTotal: 64,
+  coresPerTaskMax: 16,
+  memoryMibPerTaskMax: 1_024,
+  nodesTotal: 4,
+  gpusTotal: 2,
   abilities: ['nodes', 'chunks', 'gpus', 'licences', 'seen_at'],
   licences: [{ name: 'matlab', count: 2 }],
 }
@@ -40,9 +50,12 @@ t('[NEED-1] [NEED-2] what lies in one node fits one node, and all of it the site
 t('[NEED-3] what the scheduler cannot do is refused, whatever else it has', () => {
   const none = { ...site, abilities: [] }
   for (const more of [
-    { gpus: 1 }, { licences: [{ name: 'matlab', count: 1 }] }, { seen_at: '/home/ada' },
+    { gpus: 1 },
+    { licences: [{ name: 'matlab', count: 1 }] },
+    { seen_at: '/home/ada' },
     { chunks: [chunk], cores: 16, memory_mib: 1_024 },
-  ]) assert.equal(lack({ ...small, ...more }, none), 'ability')
+  ])
+    assert.equal(lack({ ...small, ...more }, none), 'ability')
   const two = { cores: 17, memory_mib: 1_088, chunks: [chunk, { ...chunk, nodes: 1, cores: 1 }] }
   assert.equal(lack(two), 'fits')
   assert.equal(lack(two, { ...site, abilities: ['nodes'] }), 'ability')
@@ -81,8 +94,13 @@ t('[NEED-8] what lies in several queues or nodes is not there for one task', () 
   const both = { cores: 16, memory_mib: 1_024 }
   assert.equal(found(both, 60, {}), 'fits', 'one node has all')
   assert.equal(found(both, 60, { largest }), 'memory: no node has both 16 cores and 1 GiB')
-  assert.equal(found({ cores: 8, memory_mib: 64 }, 7_200, { largest }),
-    'walltime: a task wants 2h, one with 8 cores and 64 MiB may run for 1h')
-  assert.equal(found(wide, 7_200, { largest }),
-    'walltime: a task wants 2h, one with 8 cores and 512 MiB may run for 1h', 'each chunk counts')
+  assert.equal(
+    found({ cores: 8, memory_mib: 64 }, 7_200, { largest }),
+    'walltime: a task wants 2h, one with 8 cores and 64 MiB may run for 1h',
+  )
+  assert.equal(
+    found(wide, 7_200, { largest }),
+    'walltime: a task wants 2h, one with 8 cores and 512 MiB may run for 1h',
+    'each chunk counts',
+  )
 })

@@ -1,7 +1,11 @@
 // Where standard output and error go, in the words of each scheduler.
 
-import type { StreamFacts, StreamPaths } from '../../../../protocol/rules/jobs/output-paths.ts'
-import { namesSite, streamPaths } from '../../../../protocol/rules/jobs/output-paths.ts'
+import {
+  namesSite,
+  streamPaths,
+  type StreamFacts,
+  type StreamPaths,
+} from '../../../../protocol/rules/jobs/output-paths.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('output files')
@@ -9,13 +13,22 @@ const id = '69452066502612'
 
 function factsOf(dialect: StreamFacts['dialect'], more: Partial<StreamFacts>): StreamFacts {
   return {
-    dialect, job: '3f2a91c0b7d4', name: 'count', user: 'alice', array: true, out: '', error: '',
-    join: false, ...more,
+    dialect,
+    job: '3f2a91c0b7d4',
+    name: 'count',
+    user: 'alice',
+    array: true,
+    out: '',
+    error: '',
+    join: false,
+    ...more,
   }
 }
 
 function paths(
-  dialect: StreamFacts['dialect'], more: Partial<StreamFacts> = {}, directories: string[] = [],
+  dialect: StreamFacts['dialect'],
+  more: Partial<StreamFacts> = {},
+  directories: string[] = [],
 ): StreamPaths {
   const place = { task: 7, site: 'b.example' }
   return streamPaths(factsOf(dialect, more), place, (path) => directories.includes(path))
@@ -26,23 +39,34 @@ t('by default, as the scheduler names them', () => {
   assert.equal(paths('slurm', { array: false }).out, `slurm-${id}.out`)
   assert.equal(paths('pbs'), { out: `count.o${id}.7`, error: `count.e${id}.7` })
   assert.equal(paths('torque'), { out: `count.o${id}-7`, error: `count.e${id}-7` })
-  assert.equal(paths('grid_engine', { array: false }),
-    { out: `count.o${id}`, error: `count.e${id}` })
+  assert.equal(paths('grid_engine', { array: false }), {
+    out: `count.o${id}`,
+    error: `count.e${id}`,
+  })
   assert.equal(paths('lsf'), { out: '7/stdout', error: '7/stderr' })
 })
 
 t('patterns of Slurm, with a width; both in one file unless there are two', () => {
-  assert.equal(paths('slurm', { out: 'logs/%x-%4a-%A.%u.%N.%%' }).out,
-    `logs/count-0007-${id}.alice.b.example.%`)
-  assert.equal(paths('slurm', { out: 'o%j', error: 'e%j', array: false }),
-    { out: `o${id}`, error: `e${id}` })
+  assert.equal(
+    paths('slurm', { out: 'logs/%x-%4a-%A.%u.%N.%%' }).out,
+    `logs/count-0007-${id}.alice.b.example.%`,
+  )
+  assert.equal(paths('slurm', { out: 'o%j', error: 'e%j', array: false }), {
+    out: `o${id}`,
+    error: `e${id}`,
+  })
   assert.equal(paths('slurm', { out: 'a', error: 'a' }).error, 'a')
   assert.equal(paths('slurm', { out: '/dev/null', error: 'e' }), { out: undefined, error: 'e' })
 })
 
 t('whether the site of a task is in a name', () => {
-  const named = [{ out: '%N/o' }, { out: 'o', error: 'e.%N' }, { out: 'o.%a' }, { out: '%%N' }, {}]
-    .map((more) => namesSite(factsOf('slurm', more)))
+  const named = [
+    { out: '%N/o' },
+    { out: 'o', error: 'e.%N' },
+    { out: 'o.%a' },
+    { out: '%%N' },
+    {},
+  ].map((more) => namesSite(factsOf('slurm', more)))
   assert.equal(named, [true, true, false, false, false])
   assert.equal(namesSite(factsOf('grid_engine', { out: 'o.$HOSTNAME' })), true)
 })
@@ -54,8 +78,10 @@ t('%j tells the tasks of an array apart, unless %a does', () => {
 
 t('patterns of the others', () => {
   assert.equal(paths('lsf', { out: 'o.%J.%I' }), { out: `o.${id}.7`, error: `o.${id}.7` })
-  assert.equal(paths('grid_engine', { out: '$JOB_NAME.$JOB_ID.$TASK_ID', join: true }),
-    { out: `count.${id}.7`, error: `count.${id}.7` })
+  assert.equal(paths('grid_engine', { out: '$JOB_NAME.$JOB_ID.$TASK_ID', join: true }), {
+    out: `count.${id}.7`,
+    error: `count.${id}.7`,
+  })
   assert.equal(paths('pbs', { out: 'out.^array_index^' }).out, 'out.7')
   assert.equal(paths('torque', { error: '${PBS_JOBNAME}-$PBS_ARRAYID.err' }).error, 'count-7.err')
   assert.equal(paths('pbs', { out: 'a$PBS_JOBIDx', array: false }).out, `a${id}x`)
@@ -63,8 +89,10 @@ t('patterns of the others', () => {
 
 t('a directory gets the name by default; nothing leaves the directory', () => {
   assert.equal(paths('grid_engine', { out: 'logs/', array: false }).out, `logs/count.o${id}`)
-  assert.equal(paths('grid_engine', { out: 'logs', array: false }, ['logs']).out,
-    `logs/count.o${id}`)
+  assert.equal(
+    paths('grid_engine', { out: 'logs', array: false }, ['logs']).out,
+    `logs/count.o${id}`,
+  )
   for (const out of ['/etc/passwd', '../../passwd', '~/passwd', 'a/../../passwd', '$HOME/passwd']) {
     assert.equal([out, paths('grid_engine', { out }).out], [out, 'passwd'])
   }

@@ -1,13 +1,14 @@
 // Output patterns: by example, and against a slow matcher that follows the words of the rule.
 
-import type { OutputPattern } from '../../../../protocol/rules/jobs/output-patterns.ts'
 import {
-  enterName, isHopeless, matchName,
+  enterName,
+  isHopeless,
+  matchAtRoot,
+  matchName,
+  matchOutputs,
+  parseOutputPatterns,
+  type OutputPattern,
 } from '../../../../protocol/rules/jobs/output-patterns.ts'
-import {
-  matchOutputs, parseOutputPatterns,
-} from '../../../../protocol/rules/jobs/output-patterns.ts'
-import { matchAtRoot } from '../../../../protocol/rules/jobs/output-patterns.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
@@ -22,12 +23,18 @@ function taken(pattern: string, ...files: string[]): string[] {
 }
 
 t('takes files, directories and what is below them [STAGE-8]', () => {
-  assert.equal(taken('out', 'out', 'out/a', 'out/b/c', 'outer', 'x/out'),
-    ['out', 'out/a', 'out/b/c'])
+  assert.equal(taken('out', 'out', 'out/a', 'out/b/c', 'outer', 'x/out'), [
+    'out',
+    'out/a',
+    'out/b/c',
+  ])
   assert.equal(taken('out/', 'out'), [])
   assert.equal(taken('out/', 'out/a', 'out/b/c'), ['out/a', 'out/b/c'])
-  assert.equal(taken('*.txt', 'a.txt', '.txt', 'a/b.txt', 'a.txt/b', 'a.txtx'),
-    ['a.txt', '.txt', 'a.txt/b'])
+  assert.equal(taken('*.txt', 'a.txt', '.txt', 'a/b.txt', 'a.txt/b', 'a.txtx'), [
+    'a.txt',
+    '.txt',
+    'a.txt/b',
+  ])
   assert.equal(taken('*/x', 'x', 'a/x', 'a/b/x'), ['a/x'])
   assert.equal(taken('**/x', 'x', 'a/x', 'a/b/x', 'a/xx'), ['x', 'a/x', 'a/b/x'])
   assert.equal(taken('a/**/b', 'a/b', 'a/x/b', 'a/x/y/b', 'b'), ['a/b', 'a/x/b', 'a/x/y/b'])
@@ -44,13 +51,25 @@ t('empty directories are taken, and say that a pattern took something', () => {
 })
 
 t('patterns that are no paths are refused', () => {
-  for (const bad of ['', '/', '/abs', '../x', 'a//b', './a', 'a\\*', '.gridnode/stdout', 'a\n',
-    'a//']) {
+  for (const bad of [
+    '',
+    '/',
+    '/abs',
+    '../x',
+    'a//b',
+    './a',
+    'a\\*',
+    '.gridnode/stdout',
+    'a\n',
+    'a//',
+  ]) {
     assert.refused(parseOutputPatterns([bad]), 'bad_path')
   }
   assert.refused(parseOutputPatterns(Array.from({ length: 257 }, (_, i) => `${i}`)), 'too_many')
-  assert.refused(parseOutputPatterns(Array.from({ length: 20 }, () => 'x/'.repeat(500))),
-    'too_many')
+  assert.refused(
+    parseOutputPatterns(Array.from({ length: 20 }, () => 'x/'.repeat(500))),
+    'too_many',
+  )
 })
 
 t('a walk sees where nothing can match', () => {
@@ -99,28 +118,41 @@ function slowTakes(pattern: string, path: string): boolean {
   return false
 }
 
-const name = fc.array(fc.constantFrom('a', 'b', '.', 'é', '😀'), { minLength: 1, maxLength: 5 })
+const name = fc
+  .array(fc.constantFrom('a', 'b', '.', 'é', '😀'), { minLength: 1, maxLength: 5 })
   .map((parts) => `${parts.join('')}x`)
-const patternName = fc.array(fc.constantFrom('a', 'b', '*', '?', 'x', '😀'),
-  { minLength: 1, maxLength: 6 })
+const patternName = fc
+  .array(fc.constantFrom('a', 'b', '*', '?', 'x', '😀'), { minLength: 1, maxLength: 6 })
   .map((parts) => parts.join(''))
 const path = fc.array(name, { minLength: 1, maxLength: 5 }).map((names) => names.join('/'))
-const pattern = fc.tuple(
-  fc.array(fc.oneof(patternName, fc.constant('**'), fc.constant('*')),
-    { minLength: 1, maxLength: 5 }),
-  fc.boolean(),
-).map(([names, isDirectory]) => names.join('/') + (isDirectory ? '/' : ''))
+const pattern = fc
+  .tuple(
+    fc.array(fc.oneof(patternName, fc.constant('**'), fc.constant('*')), {
+      minLength: 1,
+      maxLength: 5,
+    }),
+    fc.boolean(),
+  )
+  .map(([names, isDirectory]) => names.join('/') + (isDirectory ? '/' : ''))
 
 t('agrees with the slow matcher', () => {
   always(
-    fc.property(fc.array(pattern, { minLength: 1, maxLength: 4 }), fc.array(path),
+    fc.property(
+      fc.array(pattern, { minLength: 1, maxLength: 4 }),
+      fc.array(path),
       (texts, paths) => {
-      const files = [...new Set(paths)]
-      const matched = matchOutputs(parsed(...texts), { files, directories: [] })
-      assert.equal(matched.files, files.filter((one) => texts.some((text) => slowTakes(text, one))))
-      assert.equal(
-        matched.missing, texts.filter((text) => !files.some((one) => slowTakes(text, one))))
-    }),
+        const files = [...new Set(paths)]
+        const matched = matchOutputs(parsed(...texts), { files, directories: [] })
+        assert.equal(
+          matched.files,
+          files.filter((one) => texts.some((text) => slowTakes(text, one))),
+        )
+        assert.equal(
+          matched.missing,
+          texts.filter((text) => !files.some((one) => slowTakes(text, one))),
+        )
+      },
+    ),
     { numRuns: 3_000 },
   )
 })

@@ -1,8 +1,14 @@
 // The queues of a home: admission in its order, room, points.
 
-import type { QueueRule, QueueRules } from '../../../../protocol/rules/jobs/queue.ts'
 import {
-  admitted, faded, noUse, pointParts, pointsOf, roomIn,
+  admitted,
+  faded,
+  noUse,
+  pointParts,
+  pointsOf,
+  roomIn,
+  type QueueRule,
+  type QueueRules,
 } from '../../../../protocol/rules/jobs/queue.ts'
 import { assert, suite } from '../../../harness.ts'
 import { at, hours } from './week.ts'
@@ -10,14 +16,29 @@ import { at, hours } from './week.ts'
 const t = suite('queues')
 
 const open: QueueRule = {
-  name: 'normal', access: ['*'], priority: 100, jobs: 0, jobsPerUser: 0, tasks: 0, tasksPerUser: 0,
-  tasksPerJob: 0, coresPerTask: 0, walltimeSeconds: 0, hours: [],
+  name: 'normal',
+  access: ['*'],
+  priority: 100,
+  jobs: 0,
+  jobsPerUser: 0,
+  tasks: 0,
+  tasksPerUser: 0,
+  tasksPerJob: 0,
+  coresPerTask: 0,
+  walltimeSeconds: 0,
+  hours: [],
 }
 
 function rules(...queues: readonly Partial<QueueRule>[]): QueueRules {
   return {
-    byDefault: 'normal', queues: queues.map((one) => ({ ...open, ...one })), owners: new Map(),
-    agePoints: 10, fairPoints: 500, fairHalfLifeSeconds: 3_600, urgent: 0, urgentSeconds: 600,
+    byDefault: 'normal',
+    queues: queues.map((one) => ({ ...open, ...one })),
+    owners: new Map(),
+    agePoints: 10,
+    fairPoints: 500,
+    fairHalfLifeSeconds: 3_600,
+    urgent: 0,
+    urgentSeconds: 600,
     offsetMinutes: 0,
   }
 }
@@ -34,8 +55,10 @@ t('[QUEUE-1] a queue that is not there is named, with those that are', () => {
   assert.equal(reason(rules({})), 'normal')
   assert.equal(reason(rules({}, { name: 'night' }), { queue: 'night' }), 'night')
   const outcome = admitted(rules({}), { ...ask, queue: 'nihgt' }, size)
-  assert.equal(outcome.ok ? '' : outcome.refusal.detail,
-    'this site has no queue nihgt; it has normal')
+  assert.equal(
+    outcome.ok ? '' : outcome.refusal.detail,
+    'this site has no queue nihgt; it has normal',
+  )
 })
 
 t('[QUEUE-2] the first entry of the access list that matches counts', () => {
@@ -59,9 +82,16 @@ t('[QUEUE-3] [QUEUE-4] no larger jobs and no more of them', () => {
 
 t('[QUEUE-5] room is what the limits leave, with the reason when there is none', () => {
   const room = (queue: Partial<QueueRule>, all: number, own: number) =>
-    roomIn(rules(), { ...open, ...queue }, {
-      user: 'ada', all: { jobs: 1, tasks: all }, own: { jobs: 1, tasks: own },
-    }, { most: 1_000, nowMs: at(0, 0) })
+    roomIn(
+      rules(),
+      { ...open, ...queue },
+      {
+        user: 'ada',
+        all: { jobs: 1, tasks: all },
+        own: { jobs: 1, tasks: own },
+      },
+      { most: 1_000, nowMs: at(0, 0) },
+    )
   assert.equal(room({}, 500, 500).tasks, 1_000)
   assert.equal(room({ tasks: 10 }, 7, 0).tasks, 3)
   assert.equal(room({ tasks: 10, tasksPerUser: 5 }, 7, 4).tasks, 1)

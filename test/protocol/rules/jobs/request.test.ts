@@ -3,9 +3,11 @@
 import { keyPairFromSeed, toHex } from '../../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { userSignerName } from '../../../../protocol/rules/jobs/job.ts'
-import type { JobRequest } from '../../../../protocol/rules/jobs/request.ts'
 import {
-  readRequest, requestAgeMsMax, signRequest,
+  readRequest,
+  requestAgeMsMax,
+  signRequest,
+  type JobRequest,
 } from '../../../../protocol/rules/jobs/request.ts'
 import { assert, suite } from '../../../harness.ts'
 
@@ -17,8 +19,15 @@ const nowMs = 1_750_000_000_000
 
 function request(change: Partial<JobRequest> = {}): JobRequest {
   return {
-    verb: 'hold', job: 'abcdef012345', user: 'ada', key: toHex(key.publicKey), home: home!,
-    via: via!, at: nowMs, nonce: 'ab'.repeat(16), ...change,
+    verb: 'hold',
+    job: 'abcdef012345',
+    user: 'ada',
+    key: toHex(key.publicKey),
+    home: home!,
+    via: via!,
+    at: nowMs,
+    nonce: 'ab'.repeat(16),
+    ...change,
   }
 }
 

@@ -1,11 +1,14 @@
 // Expressions over what sites publish: what they mean, and that nothing in them can hang, drift or
 // depend on a machine.
 
-import type { Attributes } from '../../../../protocol/rules/jobs/requirements.ts'
-import {
-  compileRank, compileRequirement, requirementAttributes, requirementBytesMax,
-} from '../../../../protocol/rules/jobs/requirements.ts'
 import type { Outcome } from '../../../../protocol/base/outcome.ts'
+import {
+  compileRank,
+  compileRequirement,
+  requirementAttributes,
+  requirementBytesMax,
+  type Attributes,
+} from '../../../../protocol/rules/jobs/requirements.ts'
 import { offerAttributes } from '../../../../protocol/rules/market/offer.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
@@ -13,8 +16,16 @@ import { always, fc } from '../../../property.ts'
 const requirements = suite('requirements')
 
 const site: Attributes = {
-  site: 'a.example', scheduler: 'slurm', cores_total: 64, cores_free: 8, speed_permille: 1_500,
-  rate_core_hour: 20_000, os: 'linux', arch: 'x86_64', software_gcc: '12.2', software_size: 7,
+  site: 'a.example',
+  scheduler: 'slurm',
+  cores_total: 64,
+  cores_free: 8,
+  speed_permille: 1_500,
+  rate_core_hour: 20_000,
+  os: 'linux',
+  arch: 'x86_64',
+  software_gcc: '12.2',
+  software_size: 7,
 }
 
 /** The refusal, whose reason must be this. */
@@ -33,12 +44,23 @@ function meets(text: string, attributes: Attributes = site): boolean {
 
 requirements('compare, combine, look into maps and lists', () => {
   const holds = [
-    'cores_total >= 64', 'cores_free * 8 == cores_total', '-cores_free < 0', '7 / 2 == 3',
-    'os == "linux" && arch in ["x86_64", "aarch64"]', '!(cores_free > 8) || false',
-    '"gcc" in software', 'software["gcc"] == "12.2"', 'software.gcc.startsWith("12.")',
-    'has(software.gcc) && !has(software.python)', 'size(software) == 1', 'os.size() == 5',
-    'speed_permille > 1000 ? cores_free >= 4 : cores_free >= 8', 'site.endsWith(".example")',
-    'rate_core_hour <= 50000', 'scheduler.contains("lur")', 'cores_total % 10 == 4',
+    'cores_total >= 64',
+    'cores_free * 8 == cores_total',
+    '-cores_free < 0',
+    '7 / 2 == 3',
+    'os == "linux" && arch in ["x86_64", "aarch64"]',
+    '!(cores_free > 8) || false',
+    '"gcc" in software',
+    'software["gcc"] == "12.2"',
+    'software.gcc.startsWith("12.")',
+    'has(software.gcc) && !has(software.python)',
+    'size(software) == 1',
+    'os.size() == 5',
+    'speed_permille > 1000 ? cores_free >= 4 : cores_free >= 8',
+    'site.endsWith(".example")',
+    'rate_core_hour <= 50000',
+    'scheduler.contains("lur")',
+    'cores_total % 10 == 4',
   ]
   for (const text of holds) assert.ok(meets(text), text)
   for (const text of holds) assert.ok(!meets(`!(${text})`), text)
@@ -47,21 +69,39 @@ requirements('compare, combine, look into maps and lists', () => {
 requirements('texts are ordered as versions, and equal only letter by letter', () => {
   const attributes: Attributes = { ...site, kernel: '2.6.32', os_version: 'debian-9' }
   for (const text of [
-    'kernel >= "2.6.5"', '"2.6.5" < kernel', 'kernel < "3"', 'kernel != "2.6.032"',
-    'software["gcc"] > "9"', 'os_version < "debian-12"', '(kernel) <= (kernel)',
-    '(cores_total + 1) * 2 > 100 && !(kernel >= "2.6.100")', '-5 < -4', '1 - 2 < 0',
-    'kernel >= (cores_total > 1 ? "2.6" : "9")', '(1 < 2) == true',
-  ]) assert.ok(meets(text, attributes), text)
+    'kernel >= "2.6.5"',
+    '"2.6.5" < kernel',
+    'kernel < "3"',
+    'kernel != "2.6.032"',
+    'software["gcc"] > "9"',
+    'os_version < "debian-12"',
+    '(kernel) <= (kernel)',
+    '(cores_total + 1) * 2 > 100 && !(kernel >= "2.6.100")',
+    '-5 < -4',
+    '1 - 2 < 0',
+    'kernel >= (cores_total > 1 ? "2.6" : "9")',
+    '(1 < 2) == true',
+  ])
+    assert.ok(meets(text, attributes), text)
 })
 
 requirements('numbers by name, lists, and GLUE 2 names', () => {
   const attributes: Attributes = {
-    ...site, licences: { matlab: 2 }, queues: ['long', 'short'], abilities: [],
+    ...site,
+    licences: { matlab: 2 },
+    queues: ['long', 'short'],
+    abilities: [],
   }
   for (const text of [
-    'licences["matlab"] >= 2', '"matlab" in licences', '"long" in queues', '!("gpus" in abilities)',
-    'total_logical_cpus == cores_total', 'platform == "x86_64"', 'free_slots == 8',
-  ]) assert.ok(meets(text, attributes), text)
+    'licences["matlab"] >= 2',
+    '"matlab" in licences',
+    '"long" in queues',
+    '!("gpus" in abilities)',
+    'total_logical_cpus == cores_total',
+    'platform == "x86_64"',
+    'free_slots == 8',
+  ])
+    assert.ok(meets(text, attributes), text)
   const missing = assert.accepted(compileRequirement('licences["idl"] >= 1'))
   assert.refused(missing(attributes), 'missing')
 })
@@ -82,7 +122,10 @@ requirements('[REQ-1] a text that is too long is refused', () => {
 
 requirements('[REQ-2] syntax errors name their place', () => {
   const cases: readonly (readonly [text: string, position: number])[] = [
-    ['cores_total >', 13], ['', 0], ['(cores_total > 1', 16], ['os == "linux', 6],
+    ['cores_total >', 13],
+    ['', 0],
+    ['(cores_total > 1', 16],
+    ['os == "linux', 6],
     [`${'('.repeat(60)}true${')'.repeat(60)}`, 50],
   ]
   for (const [text, position] of cases) {
@@ -95,11 +138,24 @@ requirements('[REQ-2] syntax errors name their place', () => {
 
 requirements('[REQ-3] what may hang, drift or differ is refused', () => {
   for (const text of [
-    'os.matches("(a+)+$")', 'matches(os, "a")', '[1, 2].all(x, x > 0)', '[1].exists(x, x > 0)',
-    '[1].map(x, x) == [1]', 'cores_total > 1.5', 'double(cores_total) > 1', 'int("4") > 3',
-    'timestamp("2026-01-01T00:00:00Z") == timestamp("2026-01-01T00:00:00Z")', '1u < 2u',
-    'b"a" == b"a"', 'null == null', 'type(1) == int', 'dyn(1) == 1', 'string(1) == "1"',
-    'cel.bind(x, 1, x > 0)', 'os.split("n").size() == 2', 'os.lowerAscii() == "linux"',
+    'os.matches("(a+)+$")',
+    'matches(os, "a")',
+    '[1, 2].all(x, x > 0)',
+    '[1].exists(x, x > 0)',
+    '[1].map(x, x) == [1]',
+    'cores_total > 1.5',
+    'double(cores_total) > 1',
+    'int("4") > 3',
+    'timestamp("2026-01-01T00:00:00Z") == timestamp("2026-01-01T00:00:00Z")',
+    '1u < 2u',
+    'b"a" == b"a"',
+    'null == null',
+    'type(1) == int',
+    'dyn(1) == 1',
+    'string(1) == "1"',
+    'cel.bind(x, 1, x > 0)',
+    'os.split("n").size() == 2',
+    'os.lowerAscii() == "linux"',
   ]) {
     const compiled = compileRequirement(text)
     assert.equal([text, compiled.ok], [text, false])
@@ -142,7 +198,7 @@ requirements('arithmetic without a value is unknown', () => {
   }
 })
 
-requirements('names of the language\'s own machinery are plain keys of a site', () => {
+requirements("names of the language's own machinery are plain keys of a site", () => {
   for (const name of ['__proto__', 'constructor', 'toString']) {
     assert.ok(!meets(`"${name}" in software`))
     assert.ok(meets(`"${name}" in software`, { [`software_${name}`]: '1' }))
@@ -152,34 +208,92 @@ requirements('names of the language\'s own machinery are plain keys of a site', 
 requirements('everything that an offer says by itself can be asked for', () => {
   const numbers = { tasks_queued: 0, tasks_running: 0, cores_total: 1, cores_free: 1 }
   const given = offerAttributes({
-    ...numbers, memory_mib_total: 1, memory_mib_free: 1, cores_per_task_max: 1,
-    memory_mib_per_task_max: 1, walltime_seconds_max: 1, speed_permille: 1, rate_task: 0n,
-    rate_core_hour: 0n, rate_gib_hour: 0n, factor_permille: 1, site: 'a.example',
-    scheduler: 'embedded', attributes: [], licences: [{ name: 'x', count: 1 }],
+    ...numbers,
+    memory_mib_total: 1,
+    memory_mib_free: 1,
+    cores_per_task_max: 1,
+    memory_mib_per_task_max: 1,
+    walltime_seconds_max: 1,
+    speed_permille: 1,
+    rate_task: 0n,
+    rate_core_hour: 0n,
+    rate_gib_hour: 0n,
+    factor_permille: 1,
+    site: 'a.example',
+    scheduler: 'embedded',
+    attributes: [],
+    licences: [{ name: 'x', count: 1 }],
   } as unknown as Parameters<typeof offerAttributes>[0])
   for (const [name, value] of Object.entries(given)) {
-    const kind = typeof value === 'number' ? 'integer' : typeof value === 'string' ? 'text'
-      : Array.isArray(value) ? 'list' : 'integers'
+    const kind =
+      typeof value === 'number'
+        ? 'integer'
+        : typeof value === 'string'
+          ? 'text'
+          : Array.isArray(value)
+            ? 'list'
+            : 'integers'
     assert.equal([name, requirementAttributes[name]?.kind], [name, kind])
   }
 })
 
 requirements('any text is compiled or refused, and what compiled answers the same twice', () => {
   const piece = fc.constantFrom(
-    'cores_total', 'os', 'software', 'site', '"gcc"', '4', '-1', '9223372036854775807', '1.5', ' ',
-    '==', '<', '>=', '&&', '||', '!', '+', '-', '*', '/', '%', '?', ':', '(', ')', '[', ']', '.',
-    ',', 'in', 'size', 'has', 'startsWith', 'matches', 'all', 'true', '{', '}', '\'', '\\', '\0',
+    'cores_total',
+    'os',
+    'software',
+    'site',
+    '"gcc"',
+    '4',
+    '-1',
+    '9223372036854775807',
+    '1.5',
+    ' ',
+    '==',
+    '<',
+    '>=',
+    '&&',
+    '||',
+    '!',
+    '+',
+    '-',
+    '*',
+    '/',
+    '%',
+    '?',
+    ':',
+    '(',
+    ')',
+    '[',
+    ']',
+    '.',
+    ',',
+    'in',
+    'size',
+    'has',
+    'startsWith',
+    'matches',
+    'all',
+    'true',
+    '{',
+    '}',
+    "'",
+    '\\',
+    '\0',
   )
-  always(fc.property(fc.array(piece, { maxLength: 14 }), (pieces) => {
-    const text = pieces.join('')
-    const compiled = compileRequirement(text)
-    if (!compiled.ok) {
-      const { position } = compiled.refusal
-      assert.ok(position >= 0 && position <= text.length, 'the position is in the text')
-      return
-    }
-    assert.equal(compiled.value(site), compiled.value(site))
-  }), { numRuns: 3_000 })
+  always(
+    fc.property(fc.array(piece, { maxLength: 14 }), (pieces) => {
+      const text = pieces.join('')
+      const compiled = compileRequirement(text)
+      if (!compiled.ok) {
+        const { position } = compiled.refusal
+        assert.ok(position >= 0 && position <= text.length, 'the position is in the text')
+        return
+      }
+      assert.equal(compiled.value(site), compiled.value(site))
+    }),
+    { numRuns: 3_000 },
+  )
 })
 
 requirements('takes every character, and never throws', () => {
@@ -198,9 +312,15 @@ requirements('takes every character, and never throws', () => {
 requirements('values of GLUE 2 stand for ours beside its names', () => {
   const glue = { ...site, scheduler: 'grid-engine' }
   for (const text of [
-    'platform == "amd64"', 'platform == "x86_64"', '"amd64" == platform', 'platform in ["amd64"]',
-    '!(platform != "amd64")', 'product_name == "sungridengine"', 'arch != "amd64"',
-  ]) assert.equal(meets(text, glue), true, text)
+    'platform == "amd64"',
+    'platform == "x86_64"',
+    '"amd64" == platform',
+    'platform in ["amd64"]',
+    '!(platform != "amd64")',
+    'product_name == "sungridengine"',
+    'arch != "amd64"',
+  ])
+    assert.equal(meets(text, glue), true, text)
   assert.equal(meets('product_name == "toString"'), false)
 })
 
@@ -215,46 +335,64 @@ requirements('random expressions mean what they say', () => {
     integer: fc.oneof(
       { depthSize: 'medium', maxDepth: 4 },
       fc.integer({ min: 0, max: 9 }).map((value) => ({ text: `${value}`, value: BigInt(value) })),
-      fc.tuple(tie('integer'), fc.constantFrom('+', '-', '*'), tie('integer'))
+      fc
+        .tuple(tie('integer'), fc.constantFrom('+', '-', '*'), tie('integer'))
         .map(([a, op, b]) => ({
           text: `(${a.text} ${op} ${b.text})`,
-          value: op === '+' ? a.value + b.value : op === '-' ? a.value - b.value
-            : a.value * b.value,
+          value:
+            op === '+' ? a.value + b.value : op === '-' ? a.value - b.value : a.value * b.value,
         })),
-      fc.tuple(tie('integer'), fc.constantFrom('/', '%'), fc.integer({ min: 1, max: 9 }))
+      fc
+        .tuple(tie('integer'), fc.constantFrom('/', '%'), fc.integer({ min: 1, max: 9 }))
         .map(([a, op, b]) => ({
           text: `(${a.text} ${op} ${b})`,
           value: op === '/' ? a.value / BigInt(b) : a.value % BigInt(b),
         })),
       tie('integer').map(({ text, value }) => ({ text: `-(${text})`, value: -value })),
-      fc.tuple(tie('truth'), tie('integer'), tie('integer')).map(([is, a, b]) =>
-        ({ text: `(${is.text} ? ${a.text} : ${b.text})`, value: is.value ? a.value : b.value })),
+      fc.tuple(tie('truth'), tie('integer'), tie('integer')).map(([is, a, b]) => ({
+        text: `(${is.text} ? ${a.text} : ${b.text})`,
+        value: is.value ? a.value : b.value,
+      })),
     ),
     truth: fc.oneof(
       { depthSize: 'medium', maxDepth: 4 },
-      fc.tuple(tie('integer'), fc.constantFrom('<', '>=', '=='), tie('integer'))
+      fc
+        .tuple(tie('integer'), fc.constantFrom('<', '>=', '=='), tie('integer'))
         .map(([a, op, b]) => ({
           text: `(${a.text} ${op} ${b.text})`,
-          value: op === '<' ? a.value < b.value : op === '==' ? a.value === b.value
-            : a.value >= b.value,
+          value:
+            op === '<' ? a.value < b.value : op === '==' ? a.value === b.value : a.value >= b.value,
         })),
-      fc.tuple(tie('truth'), fc.constantFrom('&&', '||', '==', '!='), tie('truth'))
+      fc
+        .tuple(tie('truth'), fc.constantFrom('&&', '||', '==', '!='), tie('truth'))
         .map(([a, op, b]) => ({
           text: `(${a.text} ${op} ${b.text})`,
-          value: op === '&&' ? a.value && b.value : op === '||' ? a.value || b.value
-            : (a.value === b.value) === (op === '=='),
+          value:
+            op === '&&'
+              ? a.value && b.value
+              : op === '||'
+                ? a.value || b.value
+                : (a.value === b.value) === (op === '=='),
         })),
       tie('truth').map(({ text, value }) => ({ text: `!${text}`, value: !value })),
     ),
   }))
-  always(fc.property(integer, ({ text, value }) => {
-    const compiled = compileRank(text)
-    // Too deep or too long is refused, and that is said elsewhere.
-    if (!compiled.ok) return assert.ok(/exceeded|limit/i.test(compiled.refusal.detail), text)
-    assert.equal(assert.accepted(compiled.value(site)), value, text)
-  }), { numRuns: 2_000 })
+  always(
+    fc.property(integer, ({ text, value }) => {
+      const compiled = compileRank(text)
+      // Too deep or too long is refused, and that is said elsewhere.
+      if (!compiled.ok) return assert.ok(/exceeded|limit/i.test(compiled.refusal.detail), text)
+      assert.equal(assert.accepted(compiled.value(site)), value, text)
+    }),
+    { numRuns: 2_000 },
+  )
   for (const [text, value] of [
-    ['100 - (17 + 5)', 78n], ['100 * (17 % 5)', 200n], ['-(1 < 2 ? 5 : 7)', -5n],
-    ['100 - (17 - 5) - 1', 87n], ['((1 == 2) == (3 == 4)) ? 1 : 0', 1n], ['2 - -3', 5n],
-  ] as const) assert.equal(assert.accepted(assert.accepted(compileRank(text))(site)), value, text)
+    ['100 - (17 + 5)', 78n],
+    ['100 * (17 % 5)', 200n],
+    ['-(1 < 2 ? 5 : 7)', -5n],
+    ['100 - (17 - 5) - 1', 87n],
+    ['((1 == 2) == (3 == 4)) ? 1 : 0', 1n],
+    ['2 - -3', 5n],
+  ] as const)
+    assert.equal(assert.accepted(assert.accepted(compileRank(text))(site)), value, text)
 })

@@ -1,20 +1,32 @@
 // What the end of a task means, over every way it can end; what is metered, and what of it may be
 // claimed.
 
-import { assert, suite } from '../../../harness.ts'
-import { shaped } from '../../../../protocol/base/shape.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
-import type { TaskReport, Verdict } from '../../../../protocol/rules/jobs/run.ts'
-import {
-  chargeable, meteredUsage, taskReportShape, unstartedTask, verdictOf,
-} from '../../../../protocol/rules/jobs/run.ts'
 import { rangesValues } from '../../../../protocol/base/ranges.ts'
-import type { Site, World } from '../../machine/pair.ts'
+import { shaped } from '../../../../protocol/base/shape.ts'
 import {
-  carry, federation, happen, hostTranches, pass, submitJob, view,
-} from '../../machine/pair.ts'
-import { random } from '../../../sim/random.ts'
+  chargeable,
+  meteredUsage,
+  taskReportShape,
+  unstartedTask,
+  verdictOf,
+  type TaskReport,
+  type Verdict,
+} from '../../../../protocol/rules/jobs/run.ts'
+import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
+import { random } from '../../../sim/random.ts'
+import {
+  carry,
+  federation,
+  happen,
+  hostTranches,
+  pass,
+  submitJob,
+  view,
+  type Site,
+  type World,
+} from '../../machine/pair.ts'
 
 const t = suite('run')
 
@@ -25,8 +37,18 @@ const ways = ['', 'exited', 'walltime', 'memory', 'cancelled', 'lost', 'refused'
 /** A task that ran well, but for the changes. */
 function report(change: Partial<TaskReport> = {}): TaskReport {
   return {
-    ...unstartedTask, task: 0, state: 'ended', how: 'exited', exit_code: 0, started_ms: 1_000,
-    ended_ms: 2_000, core_s: 4, gib_s: 2, tree, tree_bytes: 1, ...change,
+    ...unstartedTask,
+    task: 0,
+    state: 'ended',
+    how: 'exited',
+    exit_code: 0,
+    started_ms: 1_000,
+    ended_ms: 2_000,
+    core_s: 4,
+    gib_s: 2,
+    tree,
+    tree_bytes: 1,
+    ...change,
   }
 }
 
@@ -60,10 +82,21 @@ t('[RUN-1] no report says that a task cannot be seen', () => {
 
 t('a report has its bounds', () => {
   const wrong: readonly Partial<Record<keyof TaskReport, unknown>>[] = [
-    { task: -1 }, { task: 0.5 }, { task: '0' }, { exit_code: -2 }, { exit_code: 256 },
-    { started_ms: -1 }, { ended_ms: 2 ** 53 }, { core_s: -1 }, { gib_s: -1 }, { tree_bytes: -1 },
-    { detail: 'x'.repeat(513) }, { tree: tree.slice(1) }, { tree: tree.toUpperCase() },
-    { tree: `${tree}\n` }, { missing: Array.from({ length: 257 }, () => 'a') },
+    { task: -1 },
+    { task: 0.5 },
+    { task: '0' },
+    { exit_code: -2 },
+    { exit_code: 256 },
+    { started_ms: -1 },
+    { ended_ms: 2 ** 53 },
+    { core_s: -1 },
+    { gib_s: -1 },
+    { tree_bytes: -1 },
+    { detail: 'x'.repeat(513) },
+    { tree: tree.slice(1) },
+    { tree: tree.toUpperCase() },
+    { tree: `${tree}\n` },
+    { missing: Array.from({ length: 257 }, () => 'a') },
     { missing: ['x'.repeat(limits.pathBytes + 1)] },
   ]
   for (const change of wrong) {
@@ -130,8 +163,11 @@ t('[RUN-2] a task that is lost every time is tried five times in all', () => {
 t('[RUN-3] a task is done only if it exited 0 and left every output it promised', () => {
   for (const end of ends()) {
     const done = verdictOf(end).kind === 'done'
-    const well = (end.how === 'exited' || end.how === '') && end.tree !== '' &&
-      end.exit_code === 0 && end.missing.length === 0
+    const well =
+      (end.how === 'exited' || end.how === '') &&
+      end.tree !== '' &&
+      end.exit_code === 0 &&
+      end.missing.length === 0
     assert.equal(done, well, JSON.stringify(end))
   }
 })
@@ -140,21 +176,43 @@ t('[RUN-3] why a task failed, the first reason of several', () => {
   const all: Partial<TaskReport> = { exit_code: 3, missing: ['a'] }
   const reasons: readonly (readonly [Partial<TaskReport>, Verdict])[] = [
     [{ ...all, how: 'cancelled' }, { kind: 'cancelled' }],
-    [{ ...all, how: 'walltime' }, {
-      kind: 'failed', reason: 'walltime', detail: 'killed at its walltime',
-    }],
-    [{ ...all, how: 'memory' }, {
-      kind: 'failed', reason: 'memory', detail: 'killed for using more memory than it asked for',
-    }],
-    [{ ...all, tree: '' }, { kind: 'again', detail: 'nothing came of its output' }],
+    [
+      { ...all, how: 'walltime' },
+      {
+        kind: 'failed',
+        reason: 'walltime',
+        detail: 'killed at its walltime',
+      },
+    ],
+    [
+      { ...all, how: 'memory' },
+      {
+        kind: 'failed',
+        reason: 'memory',
+        detail: 'killed for using more memory than it asked for',
+      },
+    ],
+    [
+      { ...all, tree: '' },
+      { kind: 'again', detail: 'nothing came of its output' },
+    ],
     [all, { kind: 'failed', reason: 'exit_code', detail: 'exit code 3' }],
-    [{ missing: ['a', 'b'] }, {
-      kind: 'failed', reason: 'missing_output', detail: 'promised outputs are not there: a, b',
-    }],
-    [{ missing: ['a', 'b', 'c', 'd', 'e', 'f'] }, {
-      kind: 'failed', reason: 'missing_output',
-      detail: 'promised outputs are not there: a, b, c, d, e',
-    }],
+    [
+      { missing: ['a', 'b'] },
+      {
+        kind: 'failed',
+        reason: 'missing_output',
+        detail: 'promised outputs are not there: a, b',
+      },
+    ],
+    [
+      { missing: ['a', 'b', 'c', 'd', 'e', 'f'] },
+      {
+        kind: 'failed',
+        reason: 'missing_output',
+        detail: 'promised outputs are not there: a, b, c, d, e',
+      },
+    ],
     [{}, { kind: 'done' }],
   ]
   for (const [change, verdict] of reasons) assert.equal(verdictOf(report(change)), verdict)
@@ -166,10 +224,14 @@ t('[RUN-4] core and GiB seconds are whole, rounded down for each task', () => {
     const startedMs = chance.int(2 ** 40)
     const usage = meteredUsage({ startedMs, endedMs: startedMs + elapsedMs, cores, memoryMib })
     const ms = BigInt(elapsedMs)
-    assert.equal(usage, {
-      core_s: Number((ms * BigInt(cores)) / 1_000n),
-      gib_s: Number((ms * BigInt(memoryMib)) / (1_000n * 1_024n)),
-    }, `${elapsedMs} ms of ${cores} cores and ${memoryMib} MiB`)
+    assert.equal(
+      usage,
+      {
+        core_s: Number((ms * BigInt(cores)) / 1_000n),
+        gib_s: Number((ms * BigInt(memoryMib)) / (1_000n * 1_024n)),
+      },
+      `${elapsedMs} ms of ${cores} cores and ${memoryMib} MiB`,
+    )
   }
   for (const elapsedMs of [0, 1, 499, 500, 999, 1_000, 1_001, 1_999, 2_000, 3_600_000]) {
     for (const cores of [1, 2, 3, 16]) {
@@ -196,8 +258,11 @@ t('[RUN-4] a host claims what ran to an end, never what it lost or refused', () 
         const one = report({ state, how, started_ms })
         const ran = state === 'ended' && started_ms > 0 && !['lost', 'refused'].includes(how)
         const none = { tasks: 0, core_s: 0, gib_s: 0 }
-        assert.equal(chargeable([one]), ran ? { tasks: 1, core_s: 4, gib_s: 2 } : none,
-          JSON.stringify({ state, how, started_ms }))
+        assert.equal(
+          chargeable([one]),
+          ran ? { tasks: 1, core_s: 4, gib_s: 2 } : none,
+          JSON.stringify({ state, how, started_ms }),
+        )
       }
     }
   }
@@ -205,9 +270,12 @@ t('[RUN-4] a host claims what ran to an end, never what it lost or refused', () 
 
 t('[RUN-4] the sum is that of the tasks that ran, in any order', () => {
   const mixed = [
-    report({ task: 1, core_s: 1, gib_s: 10 }), report({ task: 2, how: 'lost', core_s: 999 }),
-    report({ task: 3, how: 'walltime', core_s: 20, gib_s: 0 }), report({ task: 4, exit_code: 9 }),
-    report({ task: 5, state: 'running', gib_s: 999 }), report({ task: 6, how: 'cancelled' }),
+    report({ task: 1, core_s: 1, gib_s: 10 }),
+    report({ task: 2, how: 'lost', core_s: 999 }),
+    report({ task: 3, how: 'walltime', core_s: 20, gib_s: 0 }),
+    report({ task: 4, exit_code: 9 }),
+    report({ task: 5, state: 'running', gib_s: 999 }),
+    report({ task: 6, how: 'cancelled' }),
   ]
   const sum = { tasks: 4, core_s: 29, gib_s: 14 }
   assert.equal(chargeable(mixed), sum)

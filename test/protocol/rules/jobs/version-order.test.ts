@@ -26,10 +26,13 @@ t('versions of the world stand in their order', () => {
 
 t('it is a total order', () => {
   const text = fc.stringMatching(/^[0-9a.~-]{0,8}$/)
-  always(fc.property(text, text, text, (a, b, c) => {
-    assert.equal(Math.sign(compareVersions(a, b)), -Math.sign(compareVersions(b, a)) + 0)
-    if (compareVersions(a, b) <= 0 && compareVersions(b, c) <= 0) {
-      assert.ok(compareVersions(a, c) <= 0, `${a} ${b} ${c}`)
-    }
-  }), { numRuns: 2_000 })
+  always(
+    fc.property(text, text, text, (a, b, c) => {
+      assert.equal(Math.sign(compareVersions(a, b)), -Math.sign(compareVersions(b, a)) + 0)
+      if (compareVersions(a, b) <= 0 && compareVersions(b, c) <= 0) {
+        assert.ok(compareVersions(a, c) <= 0, `${a} ${b} ${c}`)
+      }
+    }),
+    { numRuns: 2_000 },
+  )
 })

@@ -1,7 +1,6 @@
 // Builds times and opening hours for tests.
 
-import type { Span } from '../../../../protocol/rules/jobs/hours.ts'
-import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
+import { parseHours, type Span } from '../../../../protocol/rules/jobs/hours.ts'
 import { assert } from '../../../harness.ts'
 
 /** Of the week that began on Monday, 5 January 1970. */

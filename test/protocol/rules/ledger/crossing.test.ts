@@ -2,24 +2,35 @@
 // direction delivers in order, but as late as it likes. Whatever one's own log allows the other's
 // must take, and when all has arrived both have the same books.
 
-import { assert, isQuick, suite } from '../../../harness.ts'
-import { always, fc } from '../../../property.ts'
-import type { Sid } from '../../../../protocol/base/ids.ts'
-import { compareBytes } from '../../../../protocol/base/ids.ts'
+import { compareBytes, type Sid } from '../../../../protocol/base/ids.ts'
 import { microcreditsMax } from '../../../../protocol/base/units.ts'
-import { openReplay } from '../../../../protocol/rules/audit/replay.ts'
 import { crossCheck } from '../../../../protocol/rules/audit/pairs.ts'
-import type { HoldRecord, Proposal } from '../../../../protocol/rules/ledger/tables.ts'
-import { directionKey } from '../../../../protocol/rules/ledger/tables.ts'
+import { openReplay } from '../../../../protocol/rules/audit/replay.ts'
 import { checkNow } from '../../../../protocol/rules/ledger/entry.ts'
 import { chargeFor, clauseMax } from '../../../../protocol/rules/ledger/holds.ts'
 import { creditLimit, directionOf, exposure } from '../../../../protocol/rules/ledger/ledger.ts'
 import { pairState } from '../../../../protocol/rules/ledger/pairs.ts'
 import { sealRuling } from '../../../../protocol/rules/ledger/ruling.ts'
 import type { StatementInput } from '../../../../protocol/rules/ledger/statement.ts'
-import type { TestSite } from './sites.ts'
 import {
-  credits, federation, hashOf, hear, offerInput, start, tariffInput, tell, trySay, view,
+  directionKey,
+  type HoldRecord,
+  type Proposal,
+} from '../../../../protocol/rules/ledger/tables.ts'
+import { assert, isQuick, suite } from '../../../harness.ts'
+import { always, fc } from '../../../property.ts'
+import {
+  credits,
+  federation,
+  hashOf,
+  hear,
+  offerInput,
+  start,
+  tariffInput,
+  tell,
+  trySay,
+  view,
+  type TestSite,
 } from './sites.ts'
 
 const t = suite('crossing words')
@@ -55,27 +66,58 @@ function numbersFrom(seed: number): (bound: number) => number {
 
 function begin(seed: number): Pair {
   const below = numbersFrom(seed)
-  const [a, b, arbiter] = federation('a.example', 'b.example', 'c.example') as
-    [TestSite, TestSite, TestSite]
+  const [a, b, arbiter] = federation('a.example', 'b.example', 'c.example') as [
+    TestSite,
+    TestSite,
+    TestSite,
+  ]
   const policy = tell(a, b, {
-    kind: 'policy', to: '*', at: start, about: 'federation', version: 1, witnesses: [], quorum: 0,
+    kind: 'policy',
+    to: '*',
+    at: start,
+    about: 'federation',
+    version: 1,
+    witnesses: [],
+    quorum: 0,
     authorities: [b.name],
   })
   assert.equal(policy.index > 0, true)
   const tariffs = new Map<string, Sid>()
   const grants = new Map<string, Sid>()
-  for (const [one, other] of [[a, b], [b, a]] as const) {
+  for (const [one, other] of [
+    [a, b],
+    [b, a],
+  ] as const) {
     tariffs.set(one.name, tell(one, other, tariffInput({ task: 1, core: 3_600, gib: 0 })).sid)
-    grants.set(one.name, tell(b, a, {
-      kind: 'grant', to: '*', at: start, grantee: one.name, name: `for-${one.name[0]}`,
-      amount: credits(3_000), starts: start, until: start + 1e12,
-    }).sid)
+    grants.set(
+      one.name,
+      tell(b, a, {
+        kind: 'grant',
+        to: '*',
+        at: start,
+        grantee: one.name,
+        name: `for-${one.name[0]}`,
+        amount: credits(3_000),
+        starts: start,
+        until: start + 1e12,
+      }).sid,
+    )
     tell(one, other, { kind: 'credit', to: other.name, at: start, limit: credits(3_000) })
   }
   return {
-    a, b, arbiter, tariffs, grants,
-    queues: new Map([[a.name, []], [b.name, []]]),
-    clocks: new Map([[a.name, start], [b.name, start + 7_200_000]]),
+    a,
+    b,
+    arbiter,
+    tariffs,
+    grants,
+    queues: new Map([
+      [a.name, []],
+      [b.name, []],
+    ]),
+    clocks: new Map([
+      [a.name, start],
+      [b.name, start + 7_200_000],
+    ]),
     below,
     kinds: favourites(below),
     isHuge: below(4) === 0,
@@ -90,18 +132,29 @@ function pick<T>({ below }: Pair, all: readonly T[]): T | undefined {
 }
 
 function holdsOf(
-  pair: Pair, at: TestSite, fits: (hold: HoldRecord) => boolean,
+  pair: Pair,
+  at: TestSite,
+  fits: (hold: HoldRecord) => boolean,
 ): HoldRecord | undefined {
   const all = [...view(at).entries('ledgerHolds')].map(([, hold]) => hold).filter(fits)
-  return pick(pair, all.toSorted((x, y) => compareBytes(x.sid, y.sid)))
+  return pick(
+    pair,
+    all.toSorted((x, y) => compareBytes(x.sid, y.sid)),
+  )
 }
 
 function proposalOf(
-  pair: Pair, at: TestSite, kind: Proposal['kind'],
+  pair: Pair,
+  at: TestSite,
+  kind: Proposal['kind'],
 ): readonly [Sid, Proposal] | undefined {
-  const all = [...view(at).entries('ledgerProposals')]
-    .filter(([, one]) => one.kind === kind && one.to === at.name)
-  return pick(pair, all.toSorted(([x], [y]) => compareBytes(x, y))) as [Sid, Proposal] | undefined
+  const all = [...view(at).entries('ledgerProposals')].filter(
+    ([, one]) => one.kind === kind && one.to === at.name,
+  )
+  return pick(
+    pair,
+    all.toSorted(([x], [y]) => compareBytes(x, y)),
+  ) as [Sid, Proposal] | undefined
 }
 
 /** Mostly small, sometimes all there is. */
@@ -109,36 +162,62 @@ function someAmount({ below }: Pair, most: bigint): bigint {
   const kind = below(10)
   if (kind === 0) return most
   if (kind === 1) return 0n
-  return most === 0n ? 0n : BigInt(below(1_000_000)) * most / 1_000_000n
+  return most === 0n ? 0n : (BigInt(below(1_000_000)) * most) / 1_000_000n
 }
 
 const choices: Readonly<Record<string, Choice>> = {
-  credit: ({ below }, _, to) =>
-    ({ kind: 'credit', to: to.name, at: 0, limit: credits(below(6_000)) }),
-  offer: (pair, from, to) => offerInput(to, pair.tariffs.get(to.name) as Sid, {
-    auto_permille: pair.below(2) * 800,
-    arbiter: pick(pair, [pair.arbiter.name, from.name, '']) ?? '',
-    auction: `auction-${pair.below(1_000_000)}`,
+  credit: ({ below }, _, to) => ({
+    kind: 'credit',
+    to: to.name,
+    at: 0,
+    limit: credits(below(6_000)),
   }),
+  offer: (pair, from, to) =>
+    offerInput(to, pair.tariffs.get(to.name) as Sid, {
+      auto_permille: pair.below(2) * 800,
+      arbiter: pick(pair, [pair.arbiter.name, from.name, '']) ?? '',
+      auction: `auction-${pair.below(1_000_000)}`,
+    }),
   agree: (pair, from, to) => {
-    const open = [...view(from).entries('ledgerContracts')].map(([, one]) => one)
+    const open = [...view(from).entries('ledgerContracts')]
+      .map(([, one]) => one)
       .filter(({ host, agreed }) => host === from.name && (agreed === '' || pair.below(8) === 0))
-    const contract = pick(pair, open.toSorted((x, y) => compareBytes(x.sid, y.sid)))
-    return contract && {
-      kind: 'contract', to: to.name, at: 0, side: 'agree', contract: contract.sid,
-    }
+    const contract = pick(
+      pair,
+      open.toSorted((x, y) => compareBytes(x.sid, y.sid)),
+    )
+    return (
+      contract && {
+        kind: 'contract',
+        to: to.name,
+        at: 0,
+        side: 'agree',
+        contract: contract.sid,
+      }
+    )
   },
   hold: (pair, from, to) => {
-    const mine = [...view(from).entries('ledgerContracts')].map(([, one]) => one)
+    const mine = [...view(from).entries('ledgerContracts')]
+      .map(([, one]) => one)
       .filter(({ home }) => home === from.name)
-    const contract = pick(pair, mine.toSorted((x, y) => compareBytes(x.sid, y.sid)))
+    const contract = pick(
+      pair,
+      mine.toSorted((x, y) => compareBytes(x.sid, y.sid)),
+    )
     const huge = pair.isHuge && pair.below(40) === 0
-    return contract && {
-      kind: 'hold', to: to.name, at: 0, contract: contract.sid, tasks: 5,
-      amount: credits(huge ? microcreditsMax - BigInt(pair.below(1_000)) : pair.below(700)),
-      valid_until: start, doc: hashOf('doc'),
-      grant: pair.below(3) === 0 ? pair.grants.get(from.name) as Sid : '',
-    }
+    return (
+      contract && {
+        kind: 'hold',
+        to: to.name,
+        at: 0,
+        contract: contract.sid,
+        tasks: 5,
+        amount: credits(huge ? microcreditsMax - BigInt(pair.below(1_000)) : pair.below(700)),
+        valid_until: start,
+        doc: hashOf('doc'),
+        grant: pair.below(3) === 0 ? (pair.grants.get(from.name) as Sid) : '',
+      }
+    )
   },
   held: (pair, from, to) => {
     const hold = holdsOf(pair, from, ({ host, state }) => host === from.name && state === 'asked')
@@ -162,54 +241,96 @@ const choices: Readonly<Record<string, Choice>> = {
       gib_s: hold.used.gib_s + below(2),
     }
     return {
-      kind: 'usage', to: to.name, at: 0, hold: hold.sid, ...used, final: below(3) === 0 ? 1 : 0,
-      amount: chargeFor(view(from), hold, used), meter: hashOf('meter'),
+      kind: 'usage',
+      to: to.name,
+      at: 0,
+      hold: hold.sid,
+      ...used,
+      final: below(3) === 0 ? 1 : 0,
+      amount: chargeFor(view(from), hold, used),
+      meter: hashOf('meter'),
     }
   },
   accept: (pair, from, to) => {
-    const hold = holdsOf(pair, from, ({ home, claims }) =>
-      home === from.name && claims.length > 0)
+    const hold = holdsOf(pair, from, ({ home, claims }) => home === from.name && claims.length > 0)
     const claim = hold && pick(pair, hold.claims)
     if (!claim) return undefined
     const full = pair.below(2) === 0
     const amount = full ? claim.amount : credits(someAmount(pair, claim.amount))
     return {
-      kind: 'accept', to: to.name, at: 0, hold: hold.sid, usage: claim.sid, amount,
+      kind: 'accept',
+      to: to.name,
+      at: 0,
+      hold: hold.sid,
+      usage: claim.sid,
+      amount,
       final: claim.final === 1 && amount === claim.amount ? 1 : 0,
     }
   },
   dispute: (pair, from, to) => {
-    const hold = holdsOf(pair, from, ({ home, claimedFinal }) =>
-      home === from.name && claimedFinal === 1)
+    const hold = holdsOf(
+      pair,
+      from,
+      ({ home, claimedFinal }) => home === from.name && claimedFinal === 1,
+    )
     const claim = hold?.claims.at(-1)
-    return claim && hold && {
-      kind: 'dispute', to: to.name, at: 0, hold: hold.sid, usage: claim.sid, doc: '',
-      contested: credits(someAmount(pair, claim.amount)), reason: 'no',
-    }
+    return (
+      claim &&
+      hold && {
+        kind: 'dispute',
+        to: to.name,
+        at: 0,
+        hold: hold.sid,
+        usage: claim.sid,
+        doc: '',
+        contested: credits(someAmount(pair, claim.amount)),
+        reason: 'no',
+      }
+    )
   },
   propose: (pair, from, to) => {
     const hold = holdsOf(pair, from, ({ claimedFinal }) => claimedFinal === 1)
-    return hold && {
-      kind: 'resolve', to: to.name, at: 0, side: 'offer', hold: hold.sid,
-      amount: credits(someAmount(pair, hold.claimed)),
-    }
+    return (
+      hold && {
+        kind: 'resolve',
+        to: to.name,
+        at: 0,
+        side: 'offer',
+        hold: hold.sid,
+        amount: credits(someAmount(pair, hold.claimed)),
+      }
+    )
   },
   resolve: (pair, from, to) => {
     const [sid] = proposalOf(pair, from, 'resolve') ?? []
     return sid && { kind: 'resolve', to: to.name, at: 0, side: 'agree', resolve: sid }
   },
   forgiveClaim: (pair, from, to) => {
-    const hold = holdsOf(pair, from, ({ host, claimedFinal }) =>
-      host === from.name && claimedFinal === 1)
-    return hold && {
-      kind: 'resolve', to: to.name, at: 0, side: 'forgive', hold: hold.sid,
-      amount: credits(someAmount(pair, hold.claimed)),
-    }
+    const hold = holdsOf(
+      pair,
+      from,
+      ({ host, claimedFinal }) => host === from.name && claimedFinal === 1,
+    )
+    return (
+      hold && {
+        kind: 'resolve',
+        to: to.name,
+        at: 0,
+        side: 'forgive',
+        hold: hold.sid,
+        amount: credits(someAmount(pair, hold.claimed)),
+      }
+    )
   },
   ruling: (pair, from, to) => {
     const { arbiter } = pair
-    const hold = holdsOf(pair, from, ({ claimedFinal, contract }) => claimedFinal === 1
-      && view(from).get('ledgerContracts', contract)?.terms.arbiter === arbiter.name)
+    const hold = holdsOf(
+      pair,
+      from,
+      ({ claimedFinal, contract }) =>
+        claimedFinal === 1 &&
+        view(from).get('ledgerContracts', contract)?.terms.arbiter === arbiter.name,
+    )
     const fed = hold && view(from).get('ledgerHead', 'head')?.federation
     if (!fed) return undefined
     const amount = credits(someAmount(pair, hold.claimed))
@@ -217,16 +338,32 @@ const choices: Readonly<Record<string, Choice>> = {
     return { kind: 'resolve', to: to.name, at: 0, side: 'ruling', hold: hold.sid, amount, note }
   },
   clause: (pair, from, to) => {
-    const hold = holdsOf(pair, from, ({ host, claimedFinal }) =>
-      host === from.name && claimedFinal === 1)
+    const hold = holdsOf(
+      pair,
+      from,
+      ({ host, claimedFinal }) => host === from.name && claimedFinal === 1,
+    )
     const claim = hold?.claims.at(-1)
-    return claim && hold && {
-      kind: 'resolve', to: to.name, at: 0, side: 'clause', hold: hold.sid, usage: claim.sid,
-      amount: credits(someAmount(pair, clauseMax(view(from), hold))), proof: '',
-    }
+    return (
+      claim &&
+      hold && {
+        kind: 'resolve',
+        to: to.name,
+        at: 0,
+        side: 'clause',
+        hold: hold.sid,
+        usage: claim.sid,
+        amount: credits(someAmount(pair, clauseMax(view(from), hold))),
+        proof: '',
+      }
+    )
   },
   pay: (pair, _, to) => ({
-    kind: 'settle', to: to.name, at: 0, side: 'offer', reference: 'ref',
+    kind: 'settle',
+    to: to.name,
+    at: 0,
+    side: 'offer',
+    reference: 'ref',
     payer: pair.below(2) === 0 ? 'author' : 'addressee',
     amount: credits(pair.isHuge && pair.below(20) === 0 ? microcreditsMax : pair.below(900)),
   }),
@@ -235,7 +372,11 @@ const choices: Readonly<Record<string, Choice>> = {
     return sid && { kind: 'settle', to: to.name, at: 0, side: 'agree', settle: sid }
   },
   forgive: (pair, _, to) => ({
-    kind: 'settle', to: to.name, at: 0, side: 'forgive', reference: 'ref',
+    kind: 'settle',
+    to: to.name,
+    at: 0,
+    side: 'forgive',
+    reference: 'ref',
     amount: credits(pair.isHuge && pair.below(20) === 0 ? microcreditsMax : pair.below(300)),
   }),
   reconcile: (_, from, to) => {
@@ -243,7 +384,11 @@ const choices: Readonly<Record<string, Choice>> = {
     const counted = directionOf(v, from.name, to.name)
     const direction = directionKey(from.name, to.name)
     return {
-      kind: 'reconcile', to: to.name, at: 0, side: 'offer', issued: counted.n,
+      kind: 'reconcile',
+      to: to.name,
+      at: 0,
+      side: 'offer',
+      issued: counted.n,
       received: directionOf(v, to.name, from.name).n,
       state: pairState(v, from.name, to.name, { direction, counted }),
     }
@@ -256,7 +401,12 @@ const choices: Readonly<Record<string, Choice>> = {
 
 /** Without these nothing goes on; of the others each walk has its own favourites. */
 const common: Readonly<Record<string, number>> = {
-  hold: 5, held: 5, usage: 7, accept: 4, offer: 1, agree: 2,
+  hold: 5,
+  held: 5,
+  usage: 7,
+  accept: 4,
+  offer: 1,
+  agree: 2,
 }
 
 function favourites(below: (bound: number) => number): string[] {
@@ -290,8 +440,11 @@ function deliverOne(pair: Pair, from: TestSite, to: TestSite): void {
   const note = queue?.shift()
   if (note === undefined) return
   const heard = hear(to, from, note)
-  const refusal = heard.ok ? '' : JSON.stringify(heard.refusal, (_, value: unknown) =>
-    typeof value === 'bigint' ? String(value) : value)
+  const refusal = heard.ok
+    ? ''
+    : JSON.stringify(heard.refusal, (_, value: unknown) =>
+        typeof value === 'bigint' ? String(value) : value,
+      )
   assert.ok(heard.ok, `${to.name} refuses what ${from.name} said: ${refusal}\n${note}`)
   checkSums(to)
 }
@@ -343,21 +496,31 @@ function walk(seed: number, steps: number): Pair {
     if (!summary) throw new Error('an honest log opens')
     return summary
   })
-  assert.equal(crossCheck(summaries, () => undefined), [])
+  assert.equal(
+    crossCheck(summaries, () => undefined),
+    [],
+  )
   return pair
 }
 
 function drain(pair: Pair): void {
   const { a, b, queues } = pair
-  for (const [from, to] of [[a, b], [b, a]] as const) {
+  for (const [from, to] of [
+    [a, b],
+    [b, a],
+  ] as const) {
     while ((queues.get(from.name)?.length ?? 0) > 0) deliverOne(pair, from, to)
   }
 }
 
 t('what one log lets its site say, the other takes; in the end both have the same books', () => {
-  always(fc.property(fc.nat(), (seed) => void walk(seed, 500)), {
-    numRuns: isQuick ? 10 : 40, endOnFailure: true,
-  })
+  always(
+    fc.property(fc.nat(), (seed) => void walk(seed, 500)),
+    {
+      numRuns: isQuick ? 10 : 40,
+      endOnFailure: true,
+    },
+  )
 })
 
 t('every kind is said', () => {

@@ -2,36 +2,48 @@
 // digest and nothing else.
 
 import { toHex } from '../../../../protocol/base/crypto.ts'
-import type { JobId, Hash } from '../../../../protocol/base/ids.ts'
+import type { Hash, JobId } from '../../../../protocol/base/ids.ts'
 import { append, emptyFrontier, inclusionProof, root } from '../../../../protocol/base/merkle.ts'
 import {
-  formatDocument, openDocuments, readDocument,
+  formatDocument,
+  openDocuments,
+  readDocument,
+  type PrivateDocument,
 } from '../../../../protocol/rules/audit/documents.ts'
-import type { PrivateDocument } from '../../../../protocol/rules/audit/documents.ts'
 import { openReplay } from '../../../../protocol/rules/audit/replay.ts'
-import type { DigestRecord } from '../../../../protocol/rules/ledger/digest.ts'
 import {
-  dayOf, digestSalt, formatDigestRecord, readDigestRecord,
+  dayOf,
+  digestSalt,
+  formatDigestRecord,
+  readDigestRecord,
+  type DigestRecord,
 } from '../../../../protocol/rules/ledger/digest.ts'
-import { entryKey, openHead } from '../../../../protocol/rules/ledger/tables.ts'
 import { checkNow } from '../../../../protocol/rules/ledger/entry.ts'
+import { entryKey, openHead } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
-import type { TestSite } from './sites.ts'
-import { federation, say, start, view } from './sites.ts'
+import { federation, say, start, view, type TestSite } from './sites.ts'
 
 const t = suite('digests')
 
 function recordOf(task: number): DigestRecord {
   return {
-    job: '0123456789ab' as JobId, user: 'ada', task, cores: 2, core_s: 60, gib_s: 30,
-    started_ms: start, ended_ms: start + 30_000, how: 'exited', exit_code: 0,
+    job: '0123456789ab' as JobId,
+    user: 'ada',
+    task,
+    cores: 2,
+    core_s: 60,
+    gib_s: 30,
+    started_ms: start,
+    ended_ms: start + 30_000,
+    how: 'exited',
+    exit_code: 0,
     salt: digestSalt('00'.repeat(16), task),
   }
 }
 
 type DigestDocument = Extract<PrivateDocument, { kind: 'digest' }>
 
-function dayOfRecords(count: number, day: number): { documents: DigestDocument[], root: Hash } {
+function dayOfRecords(count: number, day: number): { documents: DigestDocument[]; root: Hash } {
   const nodes = new Map<string, Uint8Array>()
   let frontier = emptyFrontier
   for (let task = 0; task < count; task++) {
@@ -41,7 +53,12 @@ function dayOfRecords(count: number, day: number): { documents: DigestDocument[]
   }
   const said = toHex(root(frontier)) as Hash
   const documents = Array.from({ length: count }, (_, index): DigestDocument => ({
-    kind: 'digest', day, count, index, record: recordOf(index), root: said,
+    kind: 'digest',
+    day,
+    count,
+    index,
+    record: recordOf(index),
+    root: said,
     proof: inclusionProof(index, count, (level, at) => nodes.get(`${level}/${at}`)!).map(toHex),
   }))
   return { documents, root: said }
@@ -66,7 +83,11 @@ t('a record has one text', () => {
 })
 
 t('the salt follows from the tranche and the task alone', () => {
-  const salts = [['00', 1], ['00', 2], ['01', 1]] as const
+  const salts = [
+    ['00', 1],
+    ['00', 2],
+    ['01', 1],
+  ] as const
   const all = salts.map(([byte, task]) => digestSalt(byte.repeat(16), task))
   assert.equal(new Set(all).size, 3)
   assert.ok(all.every((salt) => /^[0-9a-f]{32}$/.test(salt)))
@@ -93,8 +114,12 @@ t('a record of another day, count, place or content opens nothing', () => {
   assert.match(findings[0]!, /^I13 .*it is of day/)
   const [first] = documents
   const changes: Partial<DigestDocument>[] = [
-    { index: 1 }, { count: 4 }, { record: recordOf(9) }, { proof: first!.proof.slice(1) },
-    { root: '00'.repeat(32) as Hash }, { record: { ...first!.record, user: 'eve' } },
+    { index: 1 },
+    { count: 4 },
+    { record: recordOf(9) },
+    { proof: first!.proof.slice(1) },
+    { root: '00'.repeat(32) as Hash },
+    { record: { ...first!.record, user: 'eve' } },
   ]
   for (const change of changes) {
     assert.refused(readDocument(formatDocument({ ...first!, ...change })), 'malformed')

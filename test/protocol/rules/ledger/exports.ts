@@ -1,11 +1,11 @@
 // Exports of test sites' ledgers, made by the real exporter from tables in memory, and read back
 // into memory so that tests can change them.
 
-import { readFileSync, readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
-import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import { exportLedger } from '../../../../node/store/ledger-export.ts'
 import type { Store } from '../../../../node/store/level.ts'
+import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import type { TestSite } from './sites.ts'
 
 export type Files = Map<string, Uint8Array>
@@ -15,7 +15,7 @@ export function readingStore(at: TestSite): Pick<Store, 'get' | 'range'> {
   const records = (table: string) => at.tables.get(table) ?? new Map<string, unknown>()
   return {
     get: async (table, key) => records(table).get(key),
-    async* range(table, from, to) {
+    async *range(table, from, to) {
       const keys = [...records(table).keys()].filter((key) => key >= from && key < to)
       for (const key of keys.toSorted((a, b) => (a < b ? -1 : 1))) {
         yield [key, records(table).get(key)] as const

@@ -2,18 +2,32 @@
 // allocations. Each refusal leaves the state untouched (`step` of sites.ts sees to that),
 // and words that cross come to one end.
 
-import { assert, suite } from '../../../harness.ts'
-import { always, fc } from '../../../property.ts'
 import type { Sid, SiteName } from '../../../../protocol/base/ids.ts'
-import { account } from '../../../../protocol/rules/ledger/tables.ts'
-import { clauseMax } from '../../../../protocol/rules/ledger/holds.ts'
 import { clauseDue } from '../../../../protocol/rules/ledger/clause.ts'
+import { clauseMax } from '../../../../protocol/rules/ledger/holds.ts'
 import { sealRuling } from '../../../../protocol/rules/ledger/ruling.ts'
 import type { StatementInput } from '../../../../protocol/rules/ledger/statement.ts'
-import type { Deal, TestSite } from './sites.ts'
+import { account } from '../../../../protocol/rules/ledger/tables.ts'
+import { assert, suite } from '../../../harness.ts'
+import { always, fc } from '../../../property.ts'
 import {
-  acceptInput, credits, federation, hashOf, hear, heldInput, holdInput, must, offerInput, start,
-  tariffInput, tell, trySay, usageInput, view,
+  acceptInput,
+  credits,
+  federation,
+  hashOf,
+  hear,
+  heldInput,
+  holdInput,
+  must,
+  offerInput,
+  start,
+  tariffInput,
+  tell,
+  trySay,
+  usageInput,
+  view,
+  type Deal,
+  type TestSite,
 } from './sites.ts'
 
 const t = suite('the end of holds')
@@ -45,27 +59,54 @@ function dealOf(home: TestSite, host: TestSite, terms: object): Deal {
 }
 
 const disputed = ({ deal, hold, usage }: Claimed, contested: number): StatementInput => ({
-  kind: 'dispute', to: deal.host.name, at: start, hold, usage, contested: credits(contested),
-  reason: 'too much', doc: '',
+  kind: 'dispute',
+  to: deal.host.name,
+  at: start,
+  hold,
+  usage,
+  contested: credits(contested),
+  reason: 'too much',
+  doc: '',
 })
 
 type Side = 'offer' | 'forgive'
 
-const resolved = ({ hold }: Claimed, to: SiteName, side: Side, amount: number): StatementInput =>
-  ({ kind: 'resolve', to, at: start, side, hold, amount: credits(amount) })
+const resolved = ({ hold }: Claimed, to: SiteName, side: Side, amount: number): StatementInput => ({
+  kind: 'resolve',
+  to,
+  at: start,
+  side,
+  hold,
+  amount: credits(amount),
+})
 
-const agreed = (to: SiteName, resolve: Sid): StatementInput =>
-  ({ kind: 'resolve', to, at: start, side: 'agree', resolve })
+const agreed = (to: SiteName, resolve: Sid): StatementInput => ({
+  kind: 'resolve',
+  to,
+  at: start,
+  side: 'agree',
+  resolve,
+})
 
 function clause({ deal, hold, usage }: Claimed, amount: number, change: object = {}) {
   return {
-    kind: 'resolve', to: deal.home.name, at: start, side: 'clause', hold, usage,
-    amount: credits(amount), proof: '', ...change,
+    kind: 'resolve',
+    to: deal.home.name,
+    at: start,
+    side: 'clause',
+    hold,
+    usage,
+    amount: credits(amount),
+    proof: '',
+    ...change,
   } as StatementInput
 }
 
 function ruling(
-  { deal, third, hold }: Claimed, to: SiteName, amount: number, change: object = {},
+  { deal, third, hold }: Claimed,
+  to: SiteName,
+  amount: number,
+  change: object = {},
 ): StatementInput {
   const fed = view(deal.home).get('ledgerHead', 'head')!.federation
   const said = { fed, hold, amount: credits(amount), at: start, ...change }
@@ -94,7 +135,7 @@ t('a dispute accepts what it does not contest', () => {
   assert.equal(end(all), ['done', 500_000n, 500_000n])
 })
 
-t('a dispute is the home\'s, about a final usage, for no more than was claimed', () => {
+t("a dispute is the home's, about a final usage, for no more than was claimed", () => {
   const all = claimed()
   const { home, host } = all.deal
   assert.refused(trySay(home, disputed(all, 500_001)), 'too_much')
@@ -128,8 +169,10 @@ t('there is nothing to resolve before the final usage, after the end, or for oth
   const all = claimed()
   const other = resolved({ ...all, hold: hashOf('-') }, all.deal.host.name, 'offer', 1)
   assert.refused(trySay(all.deal.home, other), 'unknown_reference')
-  assert.refused(trySay(all.deal.home, resolved(all, all.third.name, 'offer', 1)),
-    'unknown_reference')
+  assert.refused(
+    trySay(all.deal.home, resolved(all, all.third.name, 'offer', 1)),
+    'unknown_reference',
+  )
   const { home: payer, host: payee } = all.deal
   const accept = { usage: all.usage, amount: 500_000, final: 1 } as const
   tell(payer, payee, acceptInput(all.deal, all.hold, accept))
@@ -155,10 +198,11 @@ t('a ruling counts from the arbiter of the contract alone, for its hold and amou
   const said = ruling(all, host.name, 250_000)
   assert.refused(trySay(home, { ...said, amount: credits(250_001) } as never), 'wrong_state')
   assert.refused(trySay(home, { ...said, note: 'x' } as never), 'malformed')
-  assert.refused(trySay(home, ruling(all, host.name, 250_000, { hold: hashOf('-') })),
-    'wrong_state')
-  assert.refused(trySay(home, ruling(all, host.name, 250_000, { fed: hashOf('-') })),
-    'wrong_state')
+  assert.refused(
+    trySay(home, ruling(all, host.name, 250_000, { hold: hashOf('-') })),
+    'wrong_state',
+  )
+  assert.refused(trySay(home, ruling(all, host.name, 250_000, { fed: hashOf('-') })), 'wrong_state')
   assert.refused(trySay(home, ruling({ ...all, third: home }, host.name, 1)), 'bad_signature')
   tell(home, host, said)
   assert.equal(end(all), ['done', 250_000n, 250_000n])
@@ -166,7 +210,7 @@ t('a ruling counts from the arbiter of the contract alone, for its hold and amou
   assert.refused(trySay(nobody.deal.home, ruling(nobody, host.name, 1)), 'wrong_state')
 })
 
-t('[LEDGER-12] the clause is the host\'s word, for the agreed part; it moves nothing', () => {
+t("[LEDGER-12] the clause is the host's word, for the agreed part; it moves nothing", () => {
   const all = claimed()
   const { home, host } = all.deal
   assert.equal(clauseMax(view(host), view(host).get('ledgerHolds', all.hold)!), 400_000n)
@@ -187,16 +231,28 @@ t('[CLAUSE-1] by evidence the clause is due only when both times are known', () 
   assert.equal([due(1_000, 1_099), due(1_000, 1_100), due(1_000, 900)], [false, true, false])
 })
 
-function granted(): { readonly deal: Deal, readonly grant: Sid } {
+function granted(): { readonly deal: Deal; readonly grant: Sid } {
   const [home, host] = federation('home.example', 'host.example')
   const deal = dealOf(home!, host!, {})
   tell(home!, host!, {
-    kind: 'policy', about: 'federation', to: '*', at: start, version: 1, witnesses: [], quorum: 0,
+    kind: 'policy',
+    about: 'federation',
+    to: '*',
+    at: start,
+    version: 1,
+    witnesses: [],
+    quorum: 0,
     authorities: [home!.name],
   })
   const grant = tell(home!, host!, {
-    kind: 'grant', to: '*', at: start, grantee: home!.name, name: 'year', amount: credits(1_000),
-    starts: start, until: start + 1_000,
+    kind: 'grant',
+    to: '*',
+    at: start,
+    grantee: home!.name,
+    name: 'year',
+    amount: credits(1_000),
+    starts: start,
+    until: start + 1_000,
   }).sid
   return { deal, grant }
 }
@@ -225,22 +281,41 @@ t('[LEDGER-11] a hold on an allocation uses it and not the account', () => {
 
 /** One word of either side after the final usage, by a number from chance. */
 function wordFor(
-  all: Claimed, offers: readonly Sid[], what: number, amount: number,
+  all: Claimed,
+  offers: readonly Sid[],
+  what: number,
+  amount: number,
 ): [TestSite, StatementInput] {
   const { home, host } = all.deal
   const proposal = offers[amount % Math.max(1, offers.length)] ?? hashOf('-')
   switch (what) {
-    case 0: return [home, acceptInput(all.deal, all.hold, { usage: all.usage, amount,
-      final: amount === 500_000 ? 1 : 0 })]
-    case 1: return [home, disputed(all, amount)]
-    case 2: return [host, resolved(all, home.name, 'forgive', amount)]
-    case 3: return [home, resolved(all, host.name, 'offer', amount)]
-    case 4: return [host, resolved(all, home.name, 'offer', amount)]
-    case 5: return [home, agreed(host.name, proposal)]
-    case 6: return [host, agreed(home.name, proposal)]
-    case 7: return [home, ruling(all, host.name, amount)]
-    case 8: return [host, ruling(all, home.name, amount)]
-    default: return [host, clause(all, amount)]
+    case 0:
+      return [
+        home,
+        acceptInput(all.deal, all.hold, {
+          usage: all.usage,
+          amount,
+          final: amount === 500_000 ? 1 : 0,
+        }),
+      ]
+    case 1:
+      return [home, disputed(all, amount)]
+    case 2:
+      return [host, resolved(all, home.name, 'forgive', amount)]
+    case 3:
+      return [home, resolved(all, host.name, 'offer', amount)]
+    case 4:
+      return [host, resolved(all, home.name, 'offer', amount)]
+    case 5:
+      return [home, agreed(host.name, proposal)]
+    case 6:
+      return [host, agreed(home.name, proposal)]
+    case 7:
+      return [home, ruling(all, host.name, amount)]
+    case 8:
+      return [host, ruling(all, home.name, amount)]
+    default:
+      return [host, clause(all, amount)]
   }
 }
 
@@ -250,38 +325,46 @@ t('words that cross after the final usage come to the same end in both logs', ()
     what: fc.integer({ min: 0, max: 11 }),
     amount: fc.oneof(fc.constantFrom(0, 100_000, 500_000), fc.integer({ min: 0, max: 500_000 })),
   })
-  always(fc.property(fc.array(step, { minLength: 4, maxLength: 24 }), (steps) => {
-    const all = claimed()
-    const { home, host } = all.deal
-    const links = new Map<TestSite, string[]>([[home, []], [host, []]])
-    const offers: Sid[] = []
-    const deliver = (to: TestSite): void => {
-      const from = to === home ? host : home
-      const note = links.get(from)!.shift()
-      // What one log has taken from its own author the other must take, too.
-      if (note !== undefined) must(hear(to, from, note))
-    }
-    for (const { what, amount } of steps) {
-      if (what > 9) {
-        deliver(what === 10 ? home : host)
-        continue
+  always(
+    fc.property(fc.array(step, { minLength: 4, maxLength: 24 }), (steps) => {
+      const all = claimed()
+      const { home, host } = all.deal
+      const links = new Map<TestSite, string[]>([
+        [home, []],
+        [host, []],
+      ])
+      const offers: Sid[] = []
+      const deliver = (to: TestSite): void => {
+        const from = to === home ? host : home
+        const note = links.get(from)!.shift()
+        // What one log has taken from its own author the other must take, too.
+        if (note !== undefined) must(hear(to, from, note))
       }
-      const [from, input] = wordFor(all, offers, what, amount)
-      const said = trySay(from, input)
-      if (!said.ok) continue
-      links.get(from)!.push(said.value.note)
-      if (input.kind === 'resolve' && input.side === 'offer') offers.push(said.value.sid)
-    }
-    for (const to of [home, host]) for (let left = 30; left > 0; left--) deliver(to)
-    if (end(all)[0] === 'done') done++
-    for (const at of [home, host]) {
-      const { accepted, claimed: most, state } = view(at).get('ledgerHolds', all.hold)!
-      const { posted, held, claimed: open } = account(view(at), host.name, home.name)
-      assert.ok(accepted >= 0n && accepted <= most)
-      assert.equal(posted, accepted)
-      assert.equal([held, open], state === 'done' ? [0n, 0n]
-        : [1_000_000n - accepted, 500_000n - accepted])
-    }
-  }), { numRuns: 60 })
+      for (const { what, amount } of steps) {
+        if (what > 9) {
+          deliver(what === 10 ? home : host)
+          continue
+        }
+        const [from, input] = wordFor(all, offers, what, amount)
+        const said = trySay(from, input)
+        if (!said.ok) continue
+        links.get(from)!.push(said.value.note)
+        if (input.kind === 'resolve' && input.side === 'offer') offers.push(said.value.sid)
+      }
+      for (const to of [home, host]) for (let left = 30; left > 0; left--) deliver(to)
+      if (end(all)[0] === 'done') done++
+      for (const at of [home, host]) {
+        const { accepted, claimed: most, state } = view(at).get('ledgerHolds', all.hold)!
+        const { posted, held, claimed: open } = account(view(at), host.name, home.name)
+        assert.ok(accepted >= 0n && accepted <= most)
+        assert.equal(posted, accepted)
+        assert.equal(
+          [held, open],
+          state === 'done' ? [0n, 0n] : [1_000_000n - accepted, 500_000n - accepted],
+        )
+      }
+    }),
+    { numRuns: 60 },
+  )
   assert.ok(done > 10, `${done} of 60 came to an end`)
 })

@@ -1,23 +1,59 @@
 // The ledger's rules: the whole walk of a hold, and each refusal with the state untouched (`step`
 // of sites.ts fails a refusal that wrote anything).
 
-import { assert, suite } from '../../../harness.ts'
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import type { Sid } from '../../../../protocol/base/ids.ts'
-import {
-  admitMember, balanceOf, checkpointText, creditLimit, exposure, isMember,
-  lastIssued, logPublic, nextExpected, openLedger, receiveStatement, sealFederation, sealGenesis,
-} from '../../../../protocol/rules/ledger/ledger.ts'
 import { openClaimsMax } from '../../../../protocol/rules/ledger/holds.ts'
-import { ledgerHead } from '../../../../protocol/rules/ledger/tables.ts'
-import type { Statement } from '../../../../protocol/rules/ledger/statement.ts'
 import {
-  parseStatement, rootSigner, sealStatement, statementSigner,
+  admitMember,
+  balanceOf,
+  checkpointText,
+  creditLimit,
+  exposure,
+  isMember,
+  lastIssued,
+  logPublic,
+  nextExpected,
+  openLedger,
+  receiveStatement,
+  sealFederation,
+  sealGenesis,
+} from '../../../../protocol/rules/ledger/ledger.ts'
+import {
+  parseStatement,
+  rootSigner,
+  sealStatement,
+  statementSigner,
+  type Statement,
 } from '../../../../protocol/rules/ledger/statement.ts'
-import type { Deal, Said, TestSite } from './sites.ts'
+import { ledgerHead } from '../../../../protocol/rules/ledger/tables.ts'
+import { assert, suite } from '../../../harness.ts'
 import {
-  acceptInput, agreedDeal, credits, federation, hashOf, hear, heldInput, holdInput, keyFor, must,
-  offerInput, say, sidOf, site, start, step, tariffInput, tell, tried, trySay, usageInput, view,
+  acceptInput,
+  agreedDeal,
+  credits,
+  federation,
+  hashOf,
+  hear,
+  heldInput,
+  holdInput,
+  keyFor,
+  must,
+  offerInput,
+  say,
+  sidOf,
+  site,
+  start,
+  step,
+  tariffInput,
+  tell,
+  tried,
+  trySay,
+  usageInput,
+  view,
+  type Deal,
+  type Said,
+  type TestSite,
 } from './sites.ts'
 
 const t = suite('ledger rules')
@@ -26,7 +62,7 @@ function three(): [TestSite, TestSite, TestSite] {
   return federation('a.example', 'b.example', 'c.example') as [TestSite, TestSite, TestSite]
 }
 
-function pair(): { home: TestSite, host: TestSite, deal: Deal } {
+function pair(): { home: TestSite; host: TestSite; deal: Deal } {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   return { home, host, deal: agreedDeal(home, host) }
 }
@@ -39,7 +75,10 @@ function heldHold(deal: Deal, amount = 1_000_000): Sid {
 
 /** What `from` would have said next, changed, and signed with its own or another key. */
 function forge(
-  from: TestSite, genuine: Said, change: object, key = keyFor(from.name, 'statement'),
+  from: TestSite,
+  genuine: Said,
+  change: object,
+  key = keyFor(from.name, 'statement'),
 ): string {
   const statement = { ...genuine.statement, ...change } as Statement
   return must(sealStatement(statement, statementSigner(from.name, 1, key))).note
@@ -63,8 +102,15 @@ t('a hold is asked, held, claimed twice and accepted; both logs agree', () => {
   tell(home, host, acceptInput(deal, hold, { usage: last.sid, amount: 500_000, final: 1 }))
   for (const at of [home, host]) {
     assert.equal(counters(at, deal), {
-      creditor: host.name, debtor: home.name, balance: 500_000n, exposure: 500_000n,
-      posted: 500_000n, asked: 0n, held: 0n, claimed: 0n, settled: 0n,
+      creditor: host.name,
+      debtor: home.name,
+      balance: 500_000n,
+      exposure: 500_000n,
+      posted: 500_000n,
+      asked: 0n,
+      held: 0n,
+      claimed: 0n,
+      settled: 0n,
     })
     assert.equal(balanceOf(view(at), home.name, host.name), credits(-500_000))
     assert.equal(view(at).get('ledgerHolds', hold)?.state, 'done')
@@ -79,8 +125,15 @@ t('a claim is accepted in part, then in full; the rest of the hold is released',
   const interim = tell(host, home, usageInput(deal, hold, { amount: 100_000, core_s: 360 }))
   tell(home, host, acceptInput(deal, hold, { usage: interim.sid, amount: 40_000 }))
   assert.equal(counters(host, deal), {
-    creditor: host.name, debtor: home.name, balance: 40_000n, exposure: 1_000_000n,
-    posted: 40_000n, asked: 0n, held: 960_000n, claimed: 60_000n, settled: 0n,
+    creditor: host.name,
+    debtor: home.name,
+    balance: 40_000n,
+    exposure: 1_000_000n,
+    posted: 40_000n,
+    asked: 0n,
+    held: 960_000n,
+    claimed: 60_000n,
+    settled: 0n,
   })
   const last = tell(host, home, usageInput(deal, hold, { amount: 200_000, core_s: 720, final: 1 }))
   tell(home, host, acceptInput(deal, hold, { usage: last.sid, amount: 150_000 }))
@@ -131,9 +184,16 @@ t('[LEDGER-1] malformed, unknown and oversized statements are refused', () => {
   assert.refused(hear(host, home, good + good), 'malformed')
   assert.refused(hear(host, home, good.replace('/credit', '/gift')), 'unknown_kind')
   assert.refused(hear(host, home, good.replace('/credit', '/held')), 'malformed')
-  assert.refused(trySay(home, {
-    kind: 'void', to: host.name, at: start, hold: hashOf('x'), reason: 'x'.repeat(257),
-  }), 'malformed')
+  assert.refused(
+    trySay(home, {
+      kind: 'void',
+      to: host.name,
+      at: start,
+      hold: hashOf('x'),
+      reason: 'x'.repeat(257),
+    }),
+    'malformed',
+  )
 })
 
 t('statements to or from somebody else are misdirected', () => {
@@ -143,10 +203,22 @@ t('statements to or from somebody else are misdirected', () => {
   assert.refused(hear(b, c, said.note), 'misdirected')
   const tariff = say(a, tariffInput({ task: 1, core: 1, gib: 1 }))
   assert.refused(hear(b, a, tariff.note), 'misdirected')
-  assert.refused(step(b, (v) => logPublic(v, b.name, said.note)), 'misdirected')
-  assert.refused(step(b, (v) => logPublic(v, b.name, a.genesis)), 'misdirected')
-  assert.refused(step(a, (v) => logPublic(v, a.name, tariff.note)), 'misdirected')
-  assert.refused(step(b, (v) => admitMember(v, b.name, { genesis: tariff.note })), 'misdirected')
+  assert.refused(
+    step(b, (v) => logPublic(v, b.name, said.note)),
+    'misdirected',
+  )
+  assert.refused(
+    step(b, (v) => logPublic(v, b.name, a.genesis)),
+    'misdirected',
+  )
+  assert.refused(
+    step(a, (v) => logPublic(v, a.name, tariff.note)),
+    'misdirected',
+  )
+  assert.refused(
+    step(b, (v) => admitMember(v, b.name, { genesis: tariff.note })),
+    'misdirected',
+  )
 })
 
 t('[LEDGER-2] only the key of that site, epoch and purpose opens a statement', () => {
@@ -170,17 +242,22 @@ t('[LEDGER-3] another federation is refused', () => {
 t('[LEDGER-4] numbers have no gaps, no forks, and time does not fall', () => {
   const { home, host } = pair()
   const said = [1, 2, 3].map((limit) =>
-    say(home, { kind: 'credit', to: host.name, at: start + limit, limit: credits(limit) }))
+    say(home, { kind: 'credit', to: host.name, at: start + limit, limit: credits(limit) }),
+  )
   const [first, second, third] = said as [Said, Said, Said]
   const expected = first.statement.n
   assert.equal(hear(host, home, second.note), {
-    ok: false, refusal: { reason: 'gap', expected, found: expected + 1 },
+    ok: false,
+    refusal: { reason: 'gap', expected, found: expected + 1 },
   })
   assert.refused(hear(host, home, forge(home, first, { prev: hashOf('x') })), 'wrong_prev')
   assert.refused(hear(host, home, forge(home, first, { at: start - 1 })), 'time_fell')
   must(hear(host, home, first.note))
   assert.equal(must(hear(host, home, first.note)), {
-    kind: 'duplicate', sid: first.sid, n: expected, compared: true,
+    kind: 'duplicate',
+    sid: first.sid,
+    n: expected,
+    compared: true,
   })
   assert.refused(hear(host, home, forge(home, first, { limit: credits(9) })), 'fork')
   must(hear(host, home, second.note))
@@ -233,7 +310,8 @@ t('[LEDGER-5] references resolve to what is in the log and belongs to the pair',
     trySay(b, usageInput(deal, hashOf('x'), { amount: 0, core_s: 0 })),
     trySay(a, acceptInput(deal, hashOf('x'), { usage: hashOf('y'), amount: 0 })),
     trySay(b, { kind: 'void', to: a.name, at: start, hold: hashOf('x'), reason: '' }),
-  ]) assert.refused(refused, 'unknown_reference')
+  ])
+    assert.refused(refused, 'unknown_reference')
   tell(b, a, heldInput(deal, hold))
   const accept = acceptInput(deal, hold, { usage: hashOf('y'), amount: 0 })
   assert.refused(trySay(a, accept), 'unknown_reference')
@@ -264,7 +342,11 @@ t('an accept crosses a newer usage on its way', () => {
 t('[LEDGER-6] a contract is agreed once, a hold is answered once and ends once', () => {
   const { home, host, deal } = pair()
   const agree = {
-    kind: 'contract', to: home.name, at: start, side: 'agree', contract: deal.contract,
+    kind: 'contract',
+    to: home.name,
+    at: start,
+    side: 'agree',
+    contract: deal.contract,
   } as const
   assert.refused(trySay(host, agree), 'wrong_state')
   const offer = tell(home, host, offerInput(host, deal.tariff)).sid
@@ -324,8 +406,10 @@ t('nothing goes beyond the terms: factor, tasks, claims, amounts, sums', () => {
   const hold = heldHold(deal)
   const tooMany = usageInput(deal, hold, { amount: 277, core_s: 1, tasks: 11 })
   assert.refused(trySay(host, tooMany), 'too_much')
-  const claims = Array.from({ length: openClaimsMax }, () =>
-    tell(host, home, usageInput(deal, hold, { amount: 277, core_s: 1 })).sid)
+  const claims = Array.from(
+    { length: openClaimsMax },
+    () => tell(host, home, usageInput(deal, hold, { amount: 277, core_s: 1 })).sid,
+  )
   const more = usageInput(deal, hold, { amount: 277, core_s: 1 })
   assert.refused(trySay(host, more), 'too_much')
   const usage = claims.at(-1) as Sid
@@ -370,7 +454,8 @@ t('[LEDGER-9] the amount is the tariff applied to the usage', () => {
   const hold = heldHold(deal)
   const wrong = trySay(host, usageInput(deal, hold, { amount: 278, core_s: 1 }))
   assert.equal(wrong, {
-    ok: false, refusal: { reason: 'wrong_amount', expected: 277n, found: 278n },
+    ok: false,
+    refusal: { reason: 'wrong_amount', expected: 277n, found: 278n },
   })
   const said = say(host, usageInput(deal, hold, { amount: 277, core_s: 1 }))
   assert.refused(hear(home, host, forge(host, said, { amount: credits(278) })), 'wrong_amount')
@@ -380,11 +465,16 @@ t('[LEDGER-9] the amount is the tariff applied to the usage', () => {
 t('a log opens once, with its federation and its own genesis', () => {
   const [a] = federation('a.example') as [TestSite]
   const root = rootSigner(a.name, a.root)
-  const named = must(sealFederation(root, {
-    name: 'x', founder: a.name, nonce: '11'.repeat(16), at: start,
-  }))
+  const named = must(
+    sealFederation(root, {
+      name: 'x',
+      founder: a.name,
+      nonce: '11'.repeat(16),
+      at: start,
+    }),
+  )
   const genesis = must(sealGenesis(root, { fed: named.sid, site: a.name, keys: a.keys, at: start }))
-  const open = (self: string, notes: { federation: string, genesis: string }, at?: TestSite) => {
+  const open = (self: string, notes: { federation: string; genesis: string }, at?: TestSite) => {
     const fresh = at ?? { ...a, tables: new Map() }
     return step(fresh, (v) => openLedger(v, site(self), notes))
   }
@@ -394,8 +484,10 @@ t('a log opens once, with its federation and its own genesis', () => {
   assert.refused(open('a.example', { ...notes, federation: genesis.note }), 'misdirected')
   assert.refused(open('a.example', { ...notes, genesis: named.note }), 'misdirected')
   assert.refused(open('a.example', { ...notes, federation: 'x' }), 'malformed')
-  assert.refused(open('a.example', { ...notes, federation: named.note.replace('"x"', '"y"') }),
-    'bad_signature')
+  assert.refused(
+    open('a.example', { ...notes, federation: named.note.replace('"x"', '"y"') }),
+    'bad_signature',
+  )
   assert.refused(open('a.example', { ...notes, genesis: a.genesis }), 'wrong_federation')
   const twice = { ...a.keys, log: a.keys.witness }
   const shared = must(sealGenesis(root, { fed: named.sid, site: a.name, keys: twice, at: start }))
@@ -417,19 +509,25 @@ t('membership is a chain from the founder; until then nobody listens', () => {
   must(step(lonely, (v) => openLedger(v, b.name, { federation: fed, genesis: b.genesis })))
   assert.ok(!isMember(view(lonely), b.name))
   assert.refused(trySay(lonely, tariffInput({ task: 0, core: 0, gib: 0 })), 'not_member')
-  const admit = (notes: { policy?: string, genesis: string }) =>
+  const admit = (notes: { policy?: string; genesis: string }) =>
     step(lonely, (v) => admitMember(v, b.name, notes))
   assert.refused(admit({ genesis: c.genesis }), 'not_member')
   assert.refused(admit({ policy: b.policy as string, genesis: b.genesis }), 'not_member')
   must(admit({ genesis: a.genesis }))
   assert.refused(admit({ policy: b.policy as string, genesis: c.genesis }), 'misdirected')
   const joined = must(admit({ policy: b.policy as string, genesis: b.genesis }))
-  assert.equal(joined.logged.map(({ statement }) => statement.kind), ['policy'])
+  assert.equal(
+    joined.logged.map(({ statement }) => statement.kind),
+    ['policy'],
+  )
   assert.ok(isMember(view(lonely), b.name))
   const credit = { kind: 'credit', to: c.name, at: start, limit: credits(1) } as const
   assert.refused(trySay(lonely, credit), 'not_member')
   const both = must(admit({ policy: c.policy as string, genesis: c.genesis }))
-  assert.equal(both.logged.map(({ statement }) => statement.kind), ['policy', 'genesis'])
+  assert.equal(
+    both.logged.map(({ statement }) => statement.kind),
+    ['policy', 'genesis'],
+  )
   assert.equal(must(admit({ policy: c.policy as string, genesis: c.genesis })).logged, [])
   must(trySay(lonely, credit))
 })
@@ -452,7 +550,12 @@ t('a member admitted by a member vouches for a third', () => {
   const [, c] = federation('a.example', 'c.example') as [TestSite, TestSite]
   const root = toHex(c.root.publicKey)
   const policy = say(b, {
-    kind: 'policy', to: '*', about: 'admit', at: start, admit: c.name, root,
+    kind: 'policy',
+    to: '*',
+    about: 'admit',
+    at: start,
+    admit: c.name,
+    root,
     genesis: sidOf(c.genesis),
   })
   const notes = { policy: policy.note, genesis: c.genesis }
@@ -487,7 +590,8 @@ t('a refused receive writes nothing at all', () => {
   const { home, host, deal } = pair()
   const said = say(home, holdInput(deal, 7))
   const { outcome, writes } = tried(host, (v) =>
-    receiveStatement(v, host.name, home.name, forge(home, said, { tasks: 101 })))
+    receiveStatement(v, host.name, home.name, forge(home, said, { tasks: 101 })),
+  )
   assert.refused(outcome, 'too_much')
   assert.equal(writes, [])
 })

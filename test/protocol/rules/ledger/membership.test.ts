@@ -1,13 +1,20 @@
 // The token, the request and the answer of a join, as they travel.
 
-import { assert, suite } from '../../../harness.ts'
-import { limits } from '../../../../protocol/base/limits.ts'
 import type { Hash, SiteName } from '../../../../protocol/base/ids.ts'
+import { limits } from '../../../../protocol/base/limits.ts'
 import {
-  encodeJoinAnswer, encodeJoinRequest, formatJoinToken, joinTokenBytesMax, joinTokenPrefix,
-  parseJoinToken, readJoinAnswer, readJoinRequest, secretHashOf,
+  encodeJoinAnswer,
+  encodeJoinRequest,
+  formatJoinToken,
+  joinTokenBytesMax,
+  joinTokenPrefix,
+  parseJoinToken,
+  readJoinAnswer,
+  readJoinRequest,
+  secretHashOf,
+  type JoinToken,
 } from '../../../../protocol/rules/ledger/membership.ts'
-import type { JoinToken } from '../../../../protocol/rules/ledger/membership.ts'
+import { assert, suite } from '../../../harness.ts'
 
 const token: JoinToken = {
   federation: 'ab'.repeat(32) as Hash,
@@ -20,7 +27,8 @@ const token: JoinToken = {
 }
 const request = { secret: token.secret, genesis: 'a note', addresses: [] }
 const answer = {
-  federation: 'a note', members: [{ genesis: 'g', policy: '', addresses: [], renewals: [] }],
+  federation: 'a note',
+  members: [{ genesis: 'g', policy: '', addresses: [], renewals: [] }],
 }
 
 const t = suite('membership')
@@ -42,21 +50,34 @@ t('[MEMBER-1] a token that was changed, cut or recoded is refused', () => {
   assert.equal(said('hello'), 'expected a text that starts with gridnode-join-v1.')
   assert.match(said(`gridnode-join-v2.${body}`), 'starts with gridnode-join-v1.')
   const broken = 'it is cut short or changed; copy it whole, on one line'
-  for (const changed of [`${text}=`, `${text}\n`, `${text} `, `${text}A`, joinTokenPrefix,
-    text.slice(0, -1), `${joinTokenPrefix}${body.slice(4)}`]) {
+  for (const changed of [
+    `${text}=`,
+    `${text}\n`,
+    `${text} `,
+    `${text}A`,
+    joinTokenPrefix,
+    text.slice(0, -1),
+    `${joinTokenPrefix}${body.slice(4)}`,
+  ]) {
     assert.match(said(changed), broken)
   }
-  const recode = (value: unknown): string => joinTokenPrefix +
-    Buffer.from(JSON.stringify(value)).toString('base64url')
+  const recode = (value: unknown): string =>
+    joinTokenPrefix + Buffer.from(JSON.stringify(value)).toString('base64url')
   const sorted = Object.fromEntries(Object.entries(token).sort(([a], [b]) => (a < b ? -1 : 1)))
   assert.ok(parseJoinToken(recode(sorted)).ok)
   assert.match(said(recode(token)), broken)
   assert.match(said(recode({ ...sorted, more: 1 })), broken)
   const { secret: _, ...less } = sorted
   assert.match(said(recode(less)), broken)
-  for (const [key, value] of [['secret', 'EF'.repeat(16)], ['secret', 'ef'], ['expires', -1],
-    ['federation', 'ab'], ['sponsor', 'A'], ['addresses', ['/ip4/1.2.3.4/tcp/1/p2p/x']],
-    ['addresses', ['tcp://x']]] as const) {
+  for (const [key, value] of [
+    ['secret', 'EF'.repeat(16)],
+    ['secret', 'ef'],
+    ['expires', -1],
+    ['federation', 'ab'],
+    ['sponsor', 'A'],
+    ['addresses', ['/ip4/1.2.3.4/tcp/1/p2p/x']],
+    ['addresses', ['tcp://x']],
+  ] as const) {
     assert.match(said(recode({ ...sorted, [key]: value })), key)
   }
   const long = said(joinTokenPrefix + 'A'.repeat(joinTokenBytesMax))

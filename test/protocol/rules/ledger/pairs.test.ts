@@ -1,23 +1,44 @@
 // What two sites say of their books as a whole: payments, reconciliations, and the end of a
 // sequence. Each refusal leaves the state untouched (`step` of sites.ts sees to that).
 
-import { assert, suite } from '../../../harness.ts'
-import type { KeyPair } from '../../../../protocol/base/crypto.ts'
-import { toHex } from '../../../../protocol/base/crypto.ts'
+import { toHex, type KeyPair } from '../../../../protocol/base/crypto.ts'
 import type { Sid } from '../../../../protocol/base/ids.ts'
-import { account, directionKey } from '../../../../protocol/rules/ledger/tables.ts'
-import {
-  balanceOf, issueStatement, logPublic, openEpoch, sealGenesis,
-} from '../../../../protocol/rules/ledger/ledger.ts'
 import { ownProposalsMax, proposalsMax } from '../../../../protocol/rules/ledger/accounts.ts'
 import { contractLifeMs } from '../../../../protocol/rules/ledger/holds.ts'
-import { directionOf, pairState } from '../../../../protocol/rules/ledger/pairs.ts'
-import type { StatementInput } from '../../../../protocol/rules/ledger/statement.ts'
-import { rootSigner, statementSigner } from '../../../../protocol/rules/ledger/statement.ts'
-import type { Deal, TestSite } from './sites.ts'
 import {
-  acceptInput, agreedDeal, credits, federation, hashOf, hear, heldInput, holdInput, keyFor, must,
-  start, step, tell, trySay, usageInput, view,
+  balanceOf,
+  issueStatement,
+  logPublic,
+  openEpoch,
+  sealGenesis,
+} from '../../../../protocol/rules/ledger/ledger.ts'
+import { directionOf, pairState } from '../../../../protocol/rules/ledger/pairs.ts'
+import {
+  rootSigner,
+  statementSigner,
+  type StatementInput,
+} from '../../../../protocol/rules/ledger/statement.ts'
+import { account, directionKey } from '../../../../protocol/rules/ledger/tables.ts'
+import { assert, suite } from '../../../harness.ts'
+import {
+  acceptInput,
+  agreedDeal,
+  credits,
+  federation,
+  hashOf,
+  hear,
+  heldInput,
+  holdInput,
+  keyFor,
+  must,
+  start,
+  step,
+  tell,
+  trySay,
+  usageInput,
+  view,
+  type Deal,
+  type TestSite,
 } from './sites.ts'
 
 const t = suite('pairs of sites')
@@ -39,7 +60,12 @@ function paid(deal: Deal): Sid {
 }
 
 const payment = (to: TestSite, amount: number, payer: 'author' | 'addressee'): StatementInput => ({
-  kind: 'settle', to: to.name, at: start, side: 'offer', amount: credits(amount), payer,
+  kind: 'settle',
+  to: to.name,
+  at: start,
+  side: 'offer',
+  amount: credits(amount),
+  payer,
   reference: 'bank 17',
 })
 
@@ -47,15 +73,24 @@ function offer(from: TestSite, to: TestSite, change: object = {}): StatementInpu
   const counted = directionOf(view(from), from.name, to.name)
   const direction = directionKey(from.name, to.name)
   return {
-    kind: 'reconcile', to: to.name, at: start, side: 'offer', issued: counted.n,
+    kind: 'reconcile',
+    to: to.name,
+    at: start,
+    side: 'offer',
+    issued: counted.n,
     received: directionOf(view(from), to.name, from.name).n,
     state: pairState(view(from), from.name, to.name, { direction, counted }),
     ...change,
   } as StatementInput
 }
 
-const agree = (to: TestSite, reconcile: Sid, at = start): StatementInput =>
-  ({ kind: 'reconcile', to: to.name, at, side: 'agree', reconcile })
+const agree = (to: TestSite, reconcile: Sid, at = start): StatementInput => ({
+  kind: 'reconcile',
+  to: to.name,
+  at,
+  side: 'agree',
+  reconcile,
+})
 
 t('a payment counts when the other says so, whoever was the payer', () => {
   const deal = pair()
@@ -65,8 +100,13 @@ t('a payment counts when the other says so, whoever was the payer', () => {
   const mine = tell(home, host, payment(host, 200_000, 'author')).sid
   const theirs = tell(host, home, payment(home, 50_000, 'addressee')).sid
   assert.equal(owed(), [500_000n, 500_000n])
-  const said = (to: TestSite, settle: Sid): StatementInput =>
-    ({ kind: 'settle', to: to.name, at: start, side: 'agree', settle })
+  const said = (to: TestSite, settle: Sid): StatementInput => ({
+    kind: 'settle',
+    to: to.name,
+    at: start,
+    side: 'agree',
+    settle,
+  })
   assert.refused(trySay(home, said(host, mine)), 'unknown_reference')
   assert.refused(trySay(host, said(home, hashOf('-'))), 'unknown_reference')
   tell(host, home, said(home, mine))
@@ -74,7 +114,11 @@ t('a payment counts when the other says so, whoever was the payer', () => {
   assert.equal(owed(), [250_000n, 250_000n])
   assert.refused(trySay(host, said(home, mine)), 'unknown_reference')
   tell(host, home, {
-    kind: 'settle', to: home.name, at: start, side: 'forgive', amount: credits(250_000),
+    kind: 'settle',
+    to: home.name,
+    at: start,
+    side: 'forgive',
+    amount: credits(250_000),
     reference: 'a gift',
   })
   assert.equal(owed(), [0n, 0n])
@@ -84,7 +128,11 @@ t('sums of payments stay within what a sum can carry', () => {
   const { home, host } = pair()
   const most = 2n ** 63n - 1n
   const gift = (amount: bigint): StatementInput => ({
-    kind: 'settle', to: home.name, at: start, side: 'forgive', amount: credits(amount),
+    kind: 'settle',
+    to: home.name,
+    at: start,
+    side: 'forgive',
+    amount: credits(amount),
     reference: '-',
   })
   tell(host, home, gift(most - 1n))
@@ -95,8 +143,10 @@ t('sums of payments stay within what a sum can carry', () => {
 
 t('of many proposals the addressee forgets the oldest, their author only so many', () => {
   const { home, host } = pair()
-  const sids = Array.from({ length: proposalsMax + 1 }, (_, at) =>
-    tell(home, host, payment(host, at + 1, 'author')).sid)
+  const sids = Array.from(
+    { length: proposalsMax + 1 },
+    (_, at) => tell(home, host, payment(host, at + 1, 'author')).sid,
+  )
   const open = (at: TestSite): string[] =>
     [...view(at).entries('ledgerProposals')].map(([sid]) => sid).toSorted()
   assert.equal(open(host), sids.slice(1).toSorted())
@@ -121,7 +171,10 @@ t('a reconciliation is agreed where both logs stand the same; what has ended is 
   assert.refused(trySay(host, agree(home, hashOf('-'))), 'unknown_reference')
   tell(host, home, agree(home, offered))
   for (const at of [home, host]) {
-    assert.equal([...view(at).entries('ledgerHolds')].map(([sid]) => sid), [open])
+    assert.equal(
+      [...view(at).entries('ledgerHolds')].map(([sid]) => sid),
+      [open],
+    )
     assert.equal(balanceOf(view(at), host.name, home.name), before)
     const [record] = [...view(at).entries('ledgerReconciled')].map(([, one]) => one)
     assert.equal(record!.atEpochMs, start)
@@ -164,8 +217,17 @@ t('[LEDGER-13] a close fits the sequence that it ends, and the new epoch begins 
   const close = (change: object = {}): StatementInput => {
     const own = directionOf(view(host), host.name, home.name)
     return {
-      kind: 'reconcile', to: home.name, at: start, side: 'close', epoch: 2, ends: 1,
-      received: last.n, last: last.sid, issued: own.n, own: own.sid, ...change,
+      kind: 'reconcile',
+      to: home.name,
+      at: start,
+      side: 'close',
+      epoch: 2,
+      ends: 1,
+      received: last.n,
+      last: last.sid,
+      issued: own.n,
+      own: own.sid,
+      ...change,
     } as StatementInput
   }
   assert.refused(trySay(host, close()), 'wrong_state')
@@ -176,16 +238,23 @@ t('[LEDGER-13] a close fits the sequence that it ends, and the new epoch begins 
   for (const use of ['statement', 'log', 'witness'] as const) {
     keys[use] = toHex(fresh(use).publicKey)
   }
-  const note = must(sealGenesis(rootSigner(home.name, home.root), {
-    fed, site: home.name, keys, at: start, after: { epoch: 1, genesis, closes: [] },
-  })).note
+  const note = must(
+    sealGenesis(rootSigner(home.name, home.root), {
+      fed,
+      site: home.name,
+      keys,
+      at: start,
+      after: { epoch: 1, genesis, closes: [] },
+    }),
+  ).note
   must(step(home, (v) => openEpoch(v, home.name, note)))
   must(step(host, (v) => logPublic(v, host.name, note)))
   const signer = {
-    site: home.name, epoch: 2, statement: statementSigner(home.name, 2, fresh('statement')),
+    site: home.name,
+    epoch: 2,
+    statement: statementSigner(home.name, 2, fresh('statement')),
   }
-  const limit: StatementInput =
-    { kind: 'credit', to: host.name, at: start, limit: credits(3) }
+  const limit: StatementInput = { kind: 'credit', to: host.name, at: start, limit: credits(3) }
   const says = () => step(home, (v) => issueStatement(v, signer, limit))
   assert.refused(says(), 'wrong_epoch')
   const wrong = [{ received: last.n - 1 }, { last: hashOf('-') }, { ends: 2 }, { epoch: 3 }]

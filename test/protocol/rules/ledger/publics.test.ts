@@ -1,17 +1,36 @@
 // What concerns everybody: the federation's policy, allocations, new keys, evidence, snapshots.
 // Each refusal leaves the state untouched (`step` of sites.ts sees to that).
 
-import { assert, suite } from '../../../harness.ts'
 import { toHex } from '../../../../protocol/base/crypto.ts'
 import {
-  changeKeys, issueStatement, logPublic, sealKeys,
+  changeKeys,
+  issueStatement,
+  logPublic,
+  sealKeys,
 } from '../../../../protocol/rules/ledger/ledger.ts'
-import type { StatementInput } from '../../../../protocol/rules/ledger/statement.ts'
-import { rootSigner, statementSigner } from '../../../../protocol/rules/ledger/statement.ts'
-import type { TestSite } from './sites.ts'
 import {
-  agreedDeal, credits, federation, hashOf, hear, heldInput, holdInput, keyFor, must, say, start,
-  step, tell, trySay, view,
+  rootSigner,
+  statementSigner,
+  type StatementInput,
+} from '../../../../protocol/rules/ledger/statement.ts'
+import { assert, suite } from '../../../harness.ts'
+import {
+  agreedDeal,
+  credits,
+  federation,
+  hashOf,
+  hear,
+  heldInput,
+  holdInput,
+  keyFor,
+  must,
+  say,
+  start,
+  step,
+  tell,
+  trySay,
+  view,
+  type TestSite,
 } from './sites.ts'
 
 const t = suite('what concerns everybody')
@@ -20,10 +39,18 @@ function three(): [TestSite, TestSite, TestSite] {
   return federation('a.example', 'b.example', 'c.example') as [TestSite, TestSite, TestSite]
 }
 
-const policy = (change: object = {}): StatementInput => ({
-  kind: 'policy', about: 'federation', to: '*', at: start, version: 1, witnesses: [], quorum: 0,
-  authorities: [], ...change,
-}) as StatementInput
+const policy = (change: object = {}): StatementInput =>
+  ({
+    kind: 'policy',
+    about: 'federation',
+    to: '*',
+    at: start,
+    version: 1,
+    witnesses: [],
+    quorum: 0,
+    authorities: [],
+    ...change,
+  }) as StatementInput
 
 t('[LEDGER-10] only the founder sets the policy, and no version twice', () => {
   const [a, b] = three()
@@ -40,17 +67,30 @@ t('[LEDGER-10] a quorum is more than two thirds of witnesses who are named once'
   const [a, b, c] = three()
   const names = [a.name, b.name, c.name]
   for (const [witnesses, quorum] of [
-    [names, 2], [names, 4], [names, 0], [[], 1], [[a.name, a.name, b.name], 3],
-  ] as const) assert.refused(trySay(a, policy({ witnesses, quorum })), 'wrong_state')
+    [names, 2],
+    [names, 4],
+    [names, 0],
+    [[], 1],
+    [[a.name, a.name, b.name], 3],
+  ] as const)
+    assert.refused(trySay(a, policy({ witnesses, quorum })), 'wrong_state')
   assert.ok(trySay(a, policy({ witnesses: names, quorum: 3 })).ok)
 })
 
 t('[LEDGER-11] an allocation is the word of an authority, and ends after it starts', () => {
   const [a, b, c] = three()
-  const grant = (change: object = {}): StatementInput => ({
-    kind: 'grant', to: '*', at: start, grantee: c.name, name: 'year', amount: credits(1_000),
-    starts: start, until: start + 1, ...change,
-  }) as StatementInput
+  const grant = (change: object = {}): StatementInput =>
+    ({
+      kind: 'grant',
+      to: '*',
+      at: start,
+      grantee: c.name,
+      name: 'year',
+      amount: credits(1_000),
+      starts: start,
+      until: start + 1,
+      ...change,
+    }) as StatementInput
   assert.refused(trySay(b, grant()), 'wrong_state')
   tell(a, b, policy({ authorities: [b.name] }))
   assert.refused(trySay(a, grant()), 'wrong_state')
@@ -64,7 +104,12 @@ t('[LEDGER-14] who has said that a site lied holds nothing for it until it gives
   const [home, host, third] = three()
   const deal = agreedDeal(home, host)
   const accuse = (accused: TestSite): StatementInput => ({
-    kind: 'evidence', to: '*', at: start, accused: accused.name, epoch: 1, proof: 'double_number',
+    kind: 'evidence',
+    to: '*',
+    at: start,
+    accused: accused.name,
+    epoch: 1,
+    proof: 'double_number',
     doc: hashOf('doc'),
   })
   assert.refused(trySay(host, accuse(host)), 'wrong_state')
@@ -83,19 +128,26 @@ t('[LEDGER-14] who has said that a site lied holds nothing for it until it gives
 t('[LEDGER-15] a snapshot is of all that stands before it', () => {
   const [a] = three()
   const { size } = view(a).get('ledgerHead', 'head')!.frontier
-  const snapshot = (of: number): StatementInput =>
-    ({ kind: 'snapshot', to: '*', at: start, size: of, state: hashOf('state') })
+  const snapshot = (of: number): StatementInput => ({
+    kind: 'snapshot',
+    to: '*',
+    at: start,
+    size: of,
+    state: hashOf('state'),
+  })
   assert.refused(trySay(a, snapshot(size - 1)), 'wrong_state')
   assert.refused(trySay(a, snapshot(size + 1)), 'wrong_state')
   assert.ok(trySay(a, snapshot(size)).ok)
 })
 
-t('new keys are the root key\'s word; the old one counts as far as they say', () => {
+t("new keys are the root key's word; the old one counts as far as they say", () => {
   const [a, b] = three()
   const fresh = keyFor(a.name, 'statement anew')
   const said = {
-    statement: toHex(fresh.publicKey), witness: toHex(keyFor(a.name, 'witness anew').publicKey),
-    last: [], at: start,
+    statement: toHex(fresh.publicKey),
+    witness: toHex(keyFor(a.name, 'witness anew').publicKey),
+    last: [],
+    at: start,
   }
   const seal = (key: TestSite['root'], change: object = {}): string =>
     must(sealKeys(view(a), rootSigner(a.name, key), { ...said, ...change })).note
@@ -107,7 +159,7 @@ t('new keys are the root key\'s word; the old one counts as far as they say', ()
   const note = seal(a.root, { last: [{ site: b.name, n: 1 }] })
   must(change(note))
   must(step(b, (v) => logPublic(v, b.name, note)))
-  assert.ok(hear(b, a, old.note).ok, 'number 1 was still the old key\'s')
+  assert.ok(hear(b, a, old.note).ok, "number 1 was still the old key's")
   const signer = { site: a.name, epoch: 1, statement: statementSigner(a.name, 1, fresh) }
   const next = must(step(a, (v) => issueStatement(v, signer, { ...credit, limit: credits(2) })))
   assert.ok(hear(b, a, next.note).ok)

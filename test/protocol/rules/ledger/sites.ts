@@ -1,24 +1,45 @@
 // Sites with ledgers for tests: deterministic keys, a federation founded by the first, members
 // admitted by it, and short ways to say things.
 
-import { keyPairFromSeed, sha256, sha256Hex, toHex } from '../../../../protocol/base/crypto.ts'
-import type { KeyPair } from '../../../../protocol/base/crypto.ts'
-import type { Hash, Sid, SiteName } from '../../../../protocol/base/ids.ts'
-import { parseSiteName } from '../../../../protocol/base/ids.ts'
+import {
+  keyPairFromSeed,
+  sha256,
+  sha256Hex,
+  toHex,
+  type KeyPair,
+} from '../../../../protocol/base/crypto.ts'
+import { parseSiteName, type Hash, type Sid, type SiteName } from '../../../../protocol/base/ids.ts'
 import type { Outcome } from '../../../../protocol/base/outcome.ts'
-import type { Draft, Tables, View, Write } from '../../../../protocol/base/tables.ts'
-import { applyWrites, draft } from '../../../../protocol/base/tables.ts'
+import {
+  applyWrites,
+  draft,
+  type Draft,
+  type Tables,
+  type View,
+  type Write,
+} from '../../../../protocol/base/tables.ts'
 import type { Microcredits } from '../../../../protocol/base/units.ts'
-import type {
-  LedgerSigner, LedgerTables, Logged,
+import {
+  admitMember,
+  issueStatement,
+  logPublic,
+  openLedger,
+  receiveStatement,
+  sealFederation,
+  sealGenesis,
+  type LedgerSigner,
+  type LedgerTables,
+  type Logged,
 } from '../../../../protocol/rules/ledger/ledger.ts'
 import {
-  admitMember, issueStatement, logPublic, openLedger, receiveStatement, sealFederation, sealGenesis,
-} from '../../../../protocol/rules/ledger/ledger.ts'
-import type {
-  ContractOffer, PairStatement, PublicStatement, SiteKeys, StatementInput,
+  rootSigner,
+  statementSigner,
+  type ContractOffer,
+  type PairStatement,
+  type PublicStatement,
+  type SiteKeys,
+  type StatementInput,
 } from '../../../../protocol/rules/ledger/statement.ts'
-import { rootSigner, statementSigner } from '../../../../protocol/rules/ledger/statement.ts'
 
 export interface TestSite {
   readonly name: SiteName
@@ -56,13 +77,17 @@ export function keyFor(name: string, use: string): KeyPair {
 
 export function must<T, R>(outcome: Outcome<T, R>): T {
   if (outcome.ok) return outcome.value
-  throw new Error(`refused: ${JSON.stringify(outcome.refusal, (_, value: unknown) =>
-    typeof value === 'bigint' ? String(value) : value)}`)
+  throw new Error(
+    `refused: ${JSON.stringify(outcome.refusal, (_, value: unknown) =>
+      typeof value === 'bigint' ? String(value) : value,
+    )}`,
+  )
 }
 
 /** Runs `work` on a draft and keeps its writes, cold ones included, if it was not refused. */
 export function step<T, R>(
-  at: TestSite, work: (view: View<LedgerTables>) => Outcome<T, R>,
+  at: TestSite,
+  work: (view: View<LedgerTables>) => Outcome<T, R>,
 ): Outcome<T, R> {
   const { outcome, writes } = tried(at, work)
   if (!outcome.ok && writes.length > 0) {
@@ -73,8 +98,9 @@ export function step<T, R>(
 }
 
 export function tried<T, R>(
-  at: TestSite, work: (view: View<LedgerTables>) => Outcome<T, R>,
-): { readonly outcome: Outcome<T, R>, readonly writes: Write[] } {
+  at: TestSite,
+  work: (view: View<LedgerTables>) => Outcome<T, R>,
+): { readonly outcome: Outcome<T, R>; readonly writes: Write[] } {
   const trial: Draft<LedgerTables> = draft(at.tables)
   return { outcome: work(trial), writes: trial.writes() }
 }
@@ -93,7 +119,9 @@ function newSite(text: string): TestSite {
     name,
     tables: new Map(),
     signer: {
-      site: name, epoch: 1, statement: statementSigner(name, 1, keyFor(name, 'statement')),
+      site: name,
+      epoch: 1,
+      statement: statementSigner(name, 1, keyFor(name, 'statement')),
     },
     root: keyFor(name, 'root'),
     log: keyFor(name, 'log'),
@@ -107,20 +135,31 @@ function newSite(text: string): TestSite {
 export function federation(...names: readonly string[]): TestSite[] {
   const sites = names.map(newSite)
   const founder = sites[0] as TestSite
-  const named = must(sealFederation(rootSigner(founder.name, founder.root), {
-    name: 'test', founder: founder.name, nonce: '00'.repeat(16), at: start,
-  }))
+  const named = must(
+    sealFederation(rootSigner(founder.name, founder.root), {
+      name: 'test',
+      founder: founder.name,
+      nonce: '00'.repeat(16),
+      at: start,
+    }),
+  )
   for (const each of sites) {
-    each.genesis = must(sealGenesis(rootSigner(each.name, each.root), {
-      fed: named.sid, site: each.name, keys: each.keys, at: start,
-    })).note
+    each.genesis = must(
+      sealGenesis(rootSigner(each.name, each.root), {
+        fed: named.sid,
+        site: each.name,
+        keys: each.keys,
+        at: start,
+      }),
+    ).note
     const notes = { federation: named.note, genesis: each.genesis }
     must(step(each, (v) => openLedger(v, each.name, notes)))
   }
   for (const each of sites.slice(1)) {
     each.policy = say(founder, {
       kind: 'policy',
-      to: '*', about: 'admit',
+      to: '*',
+      about: 'admit',
       at: start,
       admit: each.name,
       root: toHex(each.root.publicKey),
@@ -149,7 +188,9 @@ export function say(from: TestSite, input: StatementInput): Said {
 }
 
 export function hear(
-  at: TestSite, from: TestSite, note: string,
+  at: TestSite,
+  from: TestSite,
+  note: string,
 ): ReturnType<typeof receiveStatement> {
   return step(at, (v) => receiveStatement(v, at.name, from.name, note))
 }
@@ -162,7 +203,7 @@ export function tell(from: TestSite, to: TestSite, input: StatementInput): Said 
   return said
 }
 
-export function tariffInput(rates: { task: number, core: number, gib: number }): StatementInput {
+export function tariffInput(rates: { task: number; core: number; gib: number }): StatementInput {
   return {
     kind: 'tariff',
     to: '*',
@@ -177,7 +218,9 @@ export function tariffInput(rates: { task: number, core: number, gib: number }):
 }
 
 export function offerInput(
-  to: TestSite, tariff: Sid, change: Partial<ContractOffer> = {},
+  to: TestSite,
+  tariff: Sid,
+  change: Partial<ContractOffer> = {},
 ): StatementInput {
   return {
     kind: 'contract',
@@ -240,7 +283,9 @@ export function heldInput(deal: Deal, hold: Sid): StatementInput {
 
 /** A usage of the deal's tariff: one microcredit is 3.6 core milliseconds. */
 export function usageInput(
-  deal: Deal, hold: Sid, said: { amount: number, core_s: number, final?: 0 | 1, tasks?: number },
+  deal: Deal,
+  hold: Sid,
+  said: { amount: number; core_s: number; final?: 0 | 1; tasks?: number },
 ): StatementInput {
   return {
     kind: 'usage',
@@ -257,7 +302,9 @@ export function usageInput(
 }
 
 export function acceptInput(
-  deal: Deal, hold: Sid, said: { usage: Sid, amount: number, final?: 0 | 1 },
+  deal: Deal,
+  hold: Sid,
+  said: { usage: Sid; amount: number; final?: 0 | 1 },
 ): StatementInput {
   return {
     kind: 'accept',

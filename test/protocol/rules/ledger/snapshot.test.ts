@@ -2,23 +2,40 @@
 // disk, and nothing but that text is read back.
 
 import { openSpill } from '../../../../cli/verify/spilled-records.ts'
-import { applyWrites, draft } from '../../../../protocol/base/tables.ts'
-import type { Tables } from '../../../../protocol/base/tables.ts'
-import { openReplay } from '../../../../protocol/rules/audit/replay.ts'
-import type { Finding, ReplayOptions } from '../../../../protocol/rules/audit/replay.ts'
-import { entryKey, openHead } from '../../../../protocol/rules/ledger/tables.ts'
-import type { LedgerTables } from '../../../../protocol/rules/ledger/tables.ts'
+import { applyWrites, draft, type Tables } from '../../../../protocol/base/tables.ts'
+import {
+  openReplay,
+  type Finding,
+  type ReplayOptions,
+} from '../../../../protocol/rules/audit/replay.ts'
 import { checkNow } from '../../../../protocol/rules/ledger/entry.ts'
-import { pairState, directionOf } from '../../../../protocol/rules/ledger/pairs.ts'
+import { directionOf, pairState } from '../../../../protocol/rules/ledger/pairs.ts'
 import {
-  ledgerLines, ledgerState, ledgerText, loadLedger, stateOf,
+  ledgerLines,
+  ledgerState,
+  ledgerText,
+  loadLedger,
+  stateOf,
 } from '../../../../protocol/rules/ledger/snapshot.ts'
-import { ledgerExamples } from '../../../ledger-examples.ts'
+import { entryKey, openHead, type LedgerTables } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
-import type { Deal, TestSite } from './sites.ts'
+import { ledgerExamples } from '../../../ledger-examples.ts'
 import {
-  acceptInput, agreedDeal, credits, federation, hashOf, heldInput, holdInput, say, start, tell,
-  trySay, usageInput, view,
+  acceptInput,
+  agreedDeal,
+  credits,
+  federation,
+  hashOf,
+  heldInput,
+  holdInput,
+  say,
+  start,
+  tell,
+  trySay,
+  usageInput,
+  view,
+  type Deal,
+  type TestSite,
 } from './sites.ts'
 
 const t = suite('ledger state')
@@ -39,8 +56,13 @@ function reconcile(left: TestSite, right: TestSite, at = start): void {
   const direction = `${left.name}>${right.name}`
   const state = pairState(view(left), left.name, right.name, { direction, counted: { e, n, sid } })
   const offer = tell(left, right, {
-    kind: 'reconcile', side: 'offer', to: right.name, at, issued: n,
-    received: directionOf(view(left), right.name, left.name).n, state,
+    kind: 'reconcile',
+    side: 'offer',
+    to: right.name,
+    at,
+    issued: n,
+    received: directionOf(view(left), right.name, left.name).n,
+    state,
   })
   tell(right, left, { kind: 'reconcile', side: 'agree', to: left.name, at, reconcile: offer.sid })
 }
@@ -49,13 +71,16 @@ function leaves(at: TestSite): Uint8Array[] {
   const { size } = openHead(view(at)).frontier
   const entries = at.tables.get('ledgerEntries')!
   return Array.from({ length: size }, (_, index) =>
-    Buffer.from(entries.get(entryKey(index)) as string))
+    Buffer.from(entries.get(entryKey(index)) as string),
+  )
 }
 
 function replayed(at: TestSite, options: ReplayOptions = {}): Finding[] {
   const replay = openReplay(at.name, checkNow, options)
   const first = options.from ? replay.head().size : 0
-  return leaves(at).slice(first).flatMap((leaf) => replay.leaf(leaf))
+  return leaves(at)
+    .slice(first)
+    .flatMap((leaf) => replay.leaf(leaf))
 }
 
 function snapshot(at: TestSite): string {
@@ -66,12 +91,15 @@ function snapshot(at: TestSite): string {
 }
 
 /** Two sites with paid, open and declined holds, reconciled in between. */
-function lived(): { home: TestSite, host: TestSite, deal: Deal } {
+function lived(): { home: TestSite; host: TestSite; deal: Deal } {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const deal = agreedDeal(home, host)
   paid(deal, 3)
   tell(host, home, {
-    kind: 'declined', to: home.name, at: start, reason: 'no_room',
+    kind: 'declined',
+    to: home.name,
+    at: start,
+    reason: 'no_room',
     hold: tell(home, host, holdInput(deal, 50)).sid,
   })
   reconcile(home, host)
@@ -97,7 +125,10 @@ t('contracts that both have forgotten are in no state', () => {
   agreedDeal(home, host)
   assert.equal([...view(home).entries('ledgerContracts')].length, 2)
   reconcile(home, host, later)
-  assert.equal([...view(home).entries('ledgerContracts')].map(([sid]) => sid), [deal.contract])
+  assert.equal(
+    [...view(home).entries('ledgerContracts')].map(([sid]) => sid),
+    [deal.contract],
+  )
   for (const at of [home, host]) {
     const state = ledgerState(view(at))
     const { size } = openHead(view(at)).frontier
@@ -116,7 +147,10 @@ t('[LEDGER-15] a snapshot of something else is found, one of another size is not
     assert.refused(trySay(home, said), 'wrong_state')
   }
   say(home, { kind: 'snapshot', to: '*', at: start, size, state: hashOf('something else') })
-  assert.equal(replayed(home).map(({ rule, index }) => [rule, index]), [['I10', size]])
+  assert.equal(
+    replayed(home).map(({ rule, index }) => [rule, index]),
+    [['I10', size]],
+  )
 })
 
 t('a replay goes on from the text of a snapshot', () => {
@@ -140,8 +174,15 @@ t('a replay goes on from the text of a snapshot', () => {
 
 t('the text is read back as it is, whatever stands in the book', () => {
   const { home, deal } = lived()
-  tell(home, deal.host, { kind: 'settle', side: 'offer', to: deal.host.name, at: start,
-    amount: credits(5), payer: 'author', reference: 'é ✓ "quoted"' })
+  tell(home, deal.host, {
+    kind: 'settle',
+    side: 'offer',
+    to: deal.host.name,
+    at: start,
+    amount: credits(5),
+    payer: 'author',
+    reference: 'é ✓ "quoted"',
+  })
   const lines = [...ledgerLines(view(home))]
   const text = ledgerText(view(home))
   assert.equal(`${lines.join('\n')}\n`, text)
@@ -170,8 +211,13 @@ t('no other text is read', () => {
     ['no head', joined(lines.filter((line) => !line.startsWith('["head"'))), /one head/],
     ['another table', joined([...lines, '["zzz","a",{}]']), /table/],
     ['a space', joined([lines[0]!, lines[1]!.replace(',', ', '), ...lines.slice(2)]), /line 2/],
-    ['a field more', joined(lines.map((line) =>
-      line.startsWith('["head"') ? line.replace('{', '{"a":1,') : line)), /no such key/],
+    [
+      'a field more',
+      joined(
+        lines.map((line) => (line.startsWith('["head"') ? line.replace('{', '{"a":1,') : line)),
+      ),
+      /no such key/,
+    ],
     ['a carriage return', text.replace('\n', '\r\n'), /first line/],
   ]
   for (const [name, changed, why] of cases) {

@@ -1,13 +1,19 @@
 // The bytes of statements: golden texts, names of signers, and what is refused as no statement.
 
-import { assert, suite } from '../../../harness.ts'
 import { seal } from '../../../../protocol/base/envelope.ts'
-import { unshape } from '../../../../protocol/base/shape.ts'
 import type { FederationId } from '../../../../protocol/base/ids.ts'
-import type { Statement, StatementKind } from '../../../../protocol/rules/ledger/statement.ts'
+import { unshape } from '../../../../protocol/base/shape.ts'
 import {
-  logOrigin, parseStatement, rootSigner, sealStatement, signerNameOf, statementSigner,
+  logOrigin,
+  parseStatement,
+  rootSigner,
+  sealStatement,
+  signerNameOf,
+  statementSigner,
+  type Statement,
+  type StatementKind,
 } from '../../../../protocol/rules/ledger/statement.ts'
+import { assert, suite } from '../../../harness.ts'
 import { credits, hashOf, keyFor, must, site, start } from './sites.ts'
 
 const t = suite('statement')
@@ -23,33 +29,70 @@ const sid = hashOf('sid')
 const examples: readonly Statement[] = [
   { kind: 'federation', at: start, name: 'test', founder: from, root: key, nonce: '0f'.repeat(16) },
   {
-    kind: 'genesis', ...toAll, n: 1, prev: '', root: key, previous: '',
+    kind: 'genesis',
+    ...toAll,
+    n: 1,
+    prev: '',
+    root: key,
+    previous: '',
     keys: { log: key, statement: key, witness: key, network: key },
     closes: [{ site: from, issued: 1, received: 2 }],
   },
   { kind: 'policy', about: 'admit', ...toAll, admit: site('b.example'), root: key, genesis: sid },
   {
-    kind: 'tariff', ...toAll, task: credits(1), core_hour: credits(2), gib_hour: credits(3),
-    speed_permille: 1_000, factor_permille_max: 4_000, rounding: 'down',
+    kind: 'tariff',
+    ...toAll,
+    task: credits(1),
+    core_hour: credits(2),
+    gib_hour: credits(3),
+    speed_permille: 1_000,
+    factor_permille_max: 4_000,
+    rounding: 'down',
   },
   { kind: 'credit', ...toOne, limit: credits((1n << 63n) - 1n) },
   {
-    kind: 'contract', ...toOne, side: 'offer', job: sid, auction: 'a-1', bid: sid, tariff: sid,
-    factor_permille: 1_500, cores: 2, memory_mib: 512, walltime_s: 60, lease_s: 600,
-    accept_s: 3_600, tasks_max: 5,
-    interim_s: 900, exposure_permille: 500, auto_permille: 0, arbiter: '',
+    kind: 'contract',
+    ...toOne,
+    side: 'offer',
+    job: sid,
+    auction: 'a-1',
+    bid: sid,
+    tariff: sid,
+    factor_permille: 1_500,
+    cores: 2,
+    memory_mib: 512,
+    walltime_s: 60,
+    lease_s: 600,
+    accept_s: 3_600,
+    tasks_max: 5,
+    interim_s: 900,
+    exposure_permille: 500,
+    auto_permille: 0,
+    arbiter: '',
   },
   { kind: 'contract', ...toOne, side: 'agree', contract: sid },
   {
-    kind: 'hold', ...toOne, contract: sid, amount: credits(0), tasks: 1, valid_until: start,
+    kind: 'hold',
+    ...toOne,
+    contract: sid,
+    amount: credits(0),
+    tasks: 1,
+    valid_until: start,
     grant: '',
     doc: sid,
   },
   { kind: 'held', ...toOne, hold: sid },
   { kind: 'declined', ...toOne, hold: sid, reason: 'voll „besetzt“' },
   {
-    kind: 'usage', ...toOne, hold: sid, amount: credits(1_250), final: 1, tasks: 1, core_s: 5,
-    gib_s: 0, meter: sid,
+    kind: 'usage',
+    ...toOne,
+    hold: sid,
+    amount: credits(1_250),
+    final: 1,
+    tasks: 1,
+    core_s: 5,
+    gib_s: 0,
+    meter: sid,
   },
   { kind: 'accept', ...toOne, hold: sid, usage: sid, amount: credits(1_250), final: 1 },
   { kind: 'void', ...toOne, hold: sid, reason: '' },
@@ -76,9 +119,9 @@ t('the bytes of a usage are these', () => {
   const lines = note.split('\n')
   assert.equal(lines.slice(0, 3), [
     'gridnode/v1/usage',
-    `{"amount":"1250","at":1750000000000,"core_s":5,"e":1,"fed":"${hashOf('fed')}","final":1,`
-      + `"from":"a.example","gib_s":0,"hold":"${sid}","meter":"${sid}","n":2,"prev":"`
-      + `${hashOf('one')}","tasks":1,"to":"b.example"}`,
+    `{"amount":"1250","at":1750000000000,"core_s":5,"e":1,"fed":"${hashOf('fed')}","final":1,` +
+      `"from":"a.example","gib_s":0,"hold":"${sid}","meter":"${sid}","n":2,"prev":"` +
+      `${hashOf('one')}","tasks":1,"to":"b.example"}`,
     '',
   ])
   assert.match(lines[3] ?? '', /^— a\.example\/gridnode\/s1 [A-Za-z0-9+/]{91}=?$/)
@@ -87,7 +130,9 @@ t('the bytes of a usage are these', () => {
 
 t('names of keys and logs', () => {
   assert.equal(examples.map(signerNameOf).slice(0, 3), [
-    'a.example/gridnode/root', 'a.example/gridnode/root', 'a.example/gridnode/s1',
+    'a.example/gridnode/root',
+    'a.example/gridnode/root',
+    'a.example/gridnode/s1',
   ])
   const federation = hashOf('fed') as FederationId
   const short = hashOf('fed').slice(0, 16)

@@ -1,9 +1,9 @@
 // Prices and caps against a slow second version in exact fractions, and the promise between them.
 
-import { assert, suite } from '../../../harness.ts'
-import { always, fc } from '../../../property.ts'
 import { microcreditsMax } from '../../../../protocol/base/units.ts'
 import { capFor, price } from '../../../../protocol/rules/ledger/tariff.ts'
+import { assert, suite } from '../../../harness.ts'
+import { always, fc } from '../../../property.ts'
 import { credits } from './sites.ts'
 
 const t = suite('tariff')
@@ -22,34 +22,58 @@ t('a price is one division, rounded down', () => {
 })
 
 t('a cap is rounded up and covers every usage within its resources', () => {
-  always(fc.property(rates, factor, count, count, count, count, fc.integer({ min: 0, max: 100 }),
-    (hourly, permille, tasks, cores, memoryMib, walltimeSeconds, percent) => {
-      const cap = capFor(hourly, permille, { tasks, cores, memoryMib, walltimeSeconds })
-      const part = (value: number) => Math.floor((value * percent) / 100)
-      const usage = {
-        tasks: part(tasks),
-        core_s: part(tasks * cores * walltimeSeconds),
-        gib_s: Math.floor((part(tasks * walltimeSeconds) * memoryMib) / 1_024),
-      }
-      return price(hourly, permille, usage) <= cap
-    }))
+  always(
+    fc.property(
+      rates,
+      factor,
+      count,
+      count,
+      count,
+      count,
+      fc.integer({ min: 0, max: 100 }),
+      (hourly, permille, tasks, cores, memoryMib, walltimeSeconds, percent) => {
+        const cap = capFor(hourly, permille, { tasks, cores, memoryMib, walltimeSeconds })
+        const part = (value: number) => Math.floor((value * percent) / 100)
+        const usage = {
+          tasks: part(tasks),
+          core_s: part(tasks * cores * walltimeSeconds),
+          gib_s: Math.floor((part(tasks * walltimeSeconds) * memoryMib) / 1_024),
+        }
+        return price(hourly, permille, usage) <= cap
+      },
+    ),
+  )
 })
 
 t('a price never falls when usage grows, and never exceeds the exact fraction', () => {
-  always(fc.property(rates, factor, count, count, count, fc.nat(1_000),
-    (hourly, permille, tasks, core_s, gib_s, more) => {
-      const usage = { tasks, core_s, gib_s }
-      const amount = price(hourly, permille, usage)
-      const grown = price(hourly, permille, { tasks: tasks + more, core_s: core_s + more, gib_s })
-      const exact = (hourly.task * BigInt(tasks) * 3_600n + hourly.core_hour * BigInt(core_s)
-        + hourly.gib_hour * BigInt(gib_s)) * BigInt(permille)
-      return grown >= amount && amount * 3_600_000n <= exact && exact < (amount + 1n) * 3_600_000n
-    }))
+  always(
+    fc.property(
+      rates,
+      factor,
+      count,
+      count,
+      count,
+      fc.nat(1_000),
+      (hourly, permille, tasks, core_s, gib_s, more) => {
+        const usage = { tasks, core_s, gib_s }
+        const amount = price(hourly, permille, usage)
+        const grown = price(hourly, permille, { tasks: tasks + more, core_s: core_s + more, gib_s })
+        const exact =
+          (hourly.task * BigInt(tasks) * 3_600n +
+            hourly.core_hour * BigInt(core_s) +
+            hourly.gib_hour * BigInt(gib_s)) *
+          BigInt(permille)
+        return grown >= amount && amount * 3_600_000n <= exact && exact < (amount + 1n) * 3_600_000n
+      },
+    ),
+  )
 })
 
 t('what no amount could carry is cut to the largest amount', () => {
   const dear = {
-    task: credits(microcreditsMax), core_hour: credits(microcreditsMax), gib_hour: credits(0),
+    task: credits(microcreditsMax),
+    core_hour: credits(microcreditsMax),
+    gib_hour: credits(0),
   }
   assert.equal(price(dear, 1_000_000, { tasks: 9, core_s: 9, gib_s: 9 }), credits(microcreditsMax))
   const all = { tasks: 9, cores: 9, memoryMib: 9, walltimeSeconds: 9 }

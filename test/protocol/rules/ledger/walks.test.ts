@@ -2,23 +2,31 @@
 // delay, repeat and reorder: what must hold at every step, and what must hold once everything has
 // arrived.
 
-import { assert, suite } from '../../../harness.ts'
-import { always, fc } from '../../../property.ts'
 import type { Sid, SiteName } from '../../../../protocol/base/ids.ts'
-import type { HoldRecord } from '../../../../protocol/rules/ledger/tables.ts'
-import { numberKey } from '../../../../protocol/rules/ledger/tables.ts'
-import type { StatementInput } from '../../../../protocol/rules/ledger/statement.ts'
-import { parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
-import { checkNow } from '../../../../protocol/rules/ledger/entry.ts'
-import type { LogSummary } from '../../../../protocol/rules/audit/replay.ts'
-import { openReplay } from '../../../../protocol/rules/audit/replay.ts'
 import { crossCheck, lookupsFor, reportPairs } from '../../../../protocol/rules/audit/pairs.ts'
+import { openReplay, type LogSummary } from '../../../../protocol/rules/audit/replay.ts'
+import { checkNow } from '../../../../protocol/rules/ledger/entry.ts'
 import { chargeFor } from '../../../../protocol/rules/ledger/holds.ts'
 import { balanceOf, creditLimit, exposure } from '../../../../protocol/rules/ledger/ledger.ts'
-import type { Deal, TestSite } from './sites.ts'
+import { parseStatement, type StatementInput } from '../../../../protocol/rules/ledger/statement.ts'
+import { numberKey, type HoldRecord } from '../../../../protocol/rules/ledger/tables.ts'
+import { assert, suite } from '../../../harness.ts'
+import { always, fc } from '../../../property.ts'
 import {
-  acceptInput, agreedDeal, credits, federation, hear, heldInput, holdInput, must, start, trySay,
-  usageInput, view,
+  acceptInput,
+  agreedDeal,
+  credits,
+  federation,
+  hear,
+  heldInput,
+  holdInput,
+  must,
+  start,
+  trySay,
+  usageInput,
+  view,
+  type Deal,
+  type TestSite,
 } from './sites.ts'
 
 const t = suite('ledger walks')
@@ -46,30 +54,38 @@ function stepsFrom(seed: number): Step[] {
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0
     return (state >>> 8) % bound
   }
-  return Array.from({ length: 150 }, () =>
-    ({ what: below(20), deal: below(6), pick: below(51), amount: below(700) }))
+  return Array.from({ length: 150 }, () => ({
+    what: below(20),
+    deal: below(6),
+    pick: below(51),
+    amount: below(700),
+  }))
 }
 
 function begin(): Walk {
   const sites = federation('a.example', 'b.example', 'c.example')
   const [a, b, c] = sites as [TestSite, TestSite, TestSite]
   const deals = [
-    agreedDeal(a, b, 2_000), agreedDeal(b, a, 1_000), agreedDeal(a, c, 500),
+    agreedDeal(a, b, 2_000),
+    agreedDeal(b, a, 1_000),
+    agreedDeal(a, c, 500),
     agreedDeal(c, b, 3_000),
   ]
   return { sites, deals, links: new Map(), refused: 0, said: 0 }
 }
 
 function holdsAt(at: TestSite, deal: Deal): HoldRecord[] {
-  return [...view(at).entries('ledgerHolds')].map(([, hold]) => hold)
+  return [...view(at).entries('ledgerHolds')]
+    .map(([, hold]) => hold)
     .filter(({ contract }) => contract === deal.contract)
     .toSorted((x, y) => x.index - y.index)
 }
 
 /** Something that `deal`'s sites might say, sensible or not. */
 function inputFor(
-  { what, pick, amount }: Step, deal: Deal,
-): { readonly from: TestSite, readonly input: StatementInput } {
+  { what, pick, amount }: Step,
+  deal: Deal,
+): { readonly from: TestSite; readonly input: StatementInput } {
   const { home, host } = deal
   const fit: Readonly<Record<number, string>> = { 2: 'asked', 3: 'asked', 6: 'asked' }
   const all = holdsAt(what === 5 || what === 11 ? home : host, deal)
@@ -79,9 +95,11 @@ function inputFor(
   const end = { to: home.name, at: start + pick, hold: sid, reason: 'test' } as const
   switch (what) {
     case 0:
-    case 1: return { from: home, input: holdInput(deal, amount, { at: start + pick }) }
+    case 1:
+      return { from: home, input: holdInput(deal, amount, { at: start + pick }) }
     case 2:
-    case 3: return { from: host, input: heldInput(deal, sid) }
+    case 3:
+      return { from: host, input: heldInput(deal, sid) }
     case 4:
     case 9:
     case 10: {
@@ -104,8 +122,10 @@ function inputFor(
       const final = full && claim.final === 1 ? 1 : 0
       return { from: home, input: acceptInput(deal, sid, { ...said, final }) }
     }
-    case 6: return { from: host, input: { kind: 'declined', ...end } }
-    case 7: return { from: host, input: { kind: 'void', ...end } }
+    case 6:
+      return { from: host, input: { kind: 'declined', ...end } }
+    case 7:
+      return { from: host, input: { kind: 'void', ...end } }
     default: {
       const limit = credits(amount * 2)
       return { from: host, input: { kind: 'credit', to: home.name, at: start + pick, limit } }
@@ -116,7 +136,7 @@ function inputFor(
 function link(walk: Walk, from: TestSite, to: TestSite): string[] {
   const key = `${from.name}>${to.name}`
   let queue = walk.links.get(key)
-  if (!queue) walk.links.set(key, queue = [])
+  if (!queue) walk.links.set(key, (queue = []))
   return queue
 }
 
@@ -162,7 +182,7 @@ function drain(walk: Walk): void {
 /** The account of each pair is the sum of its holds; every hold keeps its order of sums. */
 function checkSums(at: TestSite): void {
   const v = view(at)
-  const sums = new Map<string, { posted: bigint, asked: bigint, held: bigint, claimed: bigint }>()
+  const sums = new Map<string, { posted: bigint; asked: bigint; held: bigint; claimed: bigint }>()
   for (const [, hold] of v.entries('ledgerHolds')) {
     const { amount, accepted, claimed, state } = hold
     assert.ok(accepted >= 0n && accepted <= claimed && claimed <= amount)
@@ -191,9 +211,13 @@ function audit(at: TestSite): LogSummary {
 }
 
 t('whatever is said, sums hold, logs agree in the end, and the audit finds nothing', () => {
-  always(fc.property(fc.nat(), (seed) => void walkThrough(stepsFrom(seed))), {
-    numRuns: 15, endOnFailure: true,
-  })
+  always(
+    fc.property(fc.nat(), (seed) => void walkThrough(stepsFrom(seed))),
+    {
+      numRuns: 15,
+      endOnFailure: true,
+    },
+  )
 })
 
 t('the walks go to the end of holds, and are refused as often as not', () => {
@@ -211,7 +235,10 @@ function walkThrough(all: readonly Step[]): Record<'said' | 'refused' | 'done', 
   drain(walk)
   const summaries = walk.sites.map(audit)
   assert.equal(lookupsFor(summaries), [])
-  assert.equal(crossCheck(summaries, () => undefined), [])
+  assert.equal(
+    crossCheck(summaries, () => undefined),
+    [],
+  )
   for (const pair of reportPairs(summaries)) assert.equal([pair.seen, pair.underWay], ['both', 0])
   for (const { home, host } of walk.deals) {
     const [there, here] = [view(host), view(home)]

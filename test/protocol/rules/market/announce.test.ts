@@ -1,33 +1,56 @@
 // Whom a home asks: each reason that rules a site out, in order, the order of the shortlist, who a
 // call is heard from, and the call by gossip between sites in memory.
 
-import { assert, suite } from '../../../harness.ts'
-import { applyWrites } from '../../../../protocol/base/tables.ts'
 import { seal } from '../../../../protocol/base/envelope.ts'
 import { signNote } from '../../../../protocol/base/note.ts'
 import { ok, refuse } from '../../../../protocol/base/outcome.ts'
-import type { Microcredits } from '../../../../protocol/base/units.ts'
-import { microcredits } from '../../../../protocol/base/units.ts'
+import { applyWrites } from '../../../../protocol/base/tables.ts'
+import { microcredits, type Microcredits } from '../../../../protocol/base/units.ts'
 import type { Message } from '../../../../protocol/machine/model/messages.ts'
 import { coldTables } from '../../../../protocol/machine/model/tables.ts'
-import type { Candidate } from '../../../../protocol/rules/market/announce.ts'
-import {
-  compareCandidates, readAnnouncement, sealAnnouncement, unfit,
-} from '../../../../protocol/rules/market/announce.ts'
 import type { JobDocument, SignedJob } from '../../../../protocol/rules/jobs/job.ts'
+import {
+  compileRequirement,
+  type Requirement,
+} from '../../../../protocol/rules/jobs/requirements.ts'
+import {
+  compareCandidates,
+  readAnnouncement,
+  sealAnnouncement,
+  unfit,
+  type Candidate,
+} from '../../../../protocol/rules/market/announce.ts'
 import { offerAttributes } from '../../../../protocol/rules/market/offer.ts'
-import type { Requirement } from '../../../../protocol/rules/jobs/requirements.ts'
-import { compileRequirement } from '../../../../protocol/rules/jobs/requirements.ts'
-import type { Site, World } from '../../machine/pair.ts'
-import {
-  capacity, carry, federation, happen, hostTranches, pass, selfOf, submitJob, view,
-} from '../../machine/pair.ts'
-import { must } from '../../../sim/site/identity.ts'
-import { random } from '../../../sim/random.ts'
+import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
+import { random } from '../../../sim/random.ts'
+import { must } from '../../../sim/site/identity.ts'
 import {
-  everySubset, fed, goodCall, goodOffer, home, host, members, otherFed, shuffled, siteNamed,
-  stranger, verifierFor,
+  capacity,
+  carry,
+  federation,
+  happen,
+  hostTranches,
+  pass,
+  selfOf,
+  submitJob,
+  view,
+  type Site,
+  type World,
+} from '../../machine/pair.ts'
+import {
+  everySubset,
+  fed,
+  goodCall,
+  goodOffer,
+  home,
+  host,
+  members,
+  otherFed,
+  shuffled,
+  siteNamed,
+  stranger,
+  verifierFor,
 } from './notes.ts'
 
 const t = suite('announce')
@@ -45,14 +68,24 @@ function candidate(change: Partial<Candidate> = {}): Candidate {
   const creditLeft = microcredits(100n)
   const offer = change.offer ?? goodOffer()
   return {
-    offer, attributes: offerAttributes(offer), own: false, up: true, mayGo: true, rank: 0n, taskCap,
-    creditLeft, ...change,
+    offer,
+    attributes: offerAttributes(offer),
+    own: false,
+    up: true,
+    mayGo: true,
+    rank: 0n,
+    taskCap,
+    creditLeft,
+    ...change,
   }
 }
 
 function goodCase(change: Partial<Case> = {}): Case {
   return {
-    job: goodJob, requirement: undefined, budgetLeft: microcredits(100n), candidate: candidate(),
+    job: goodJob,
+    requirement: undefined,
+    budgetLeft: microcredits(100n),
+    candidate: candidate(),
     ...change,
   }
 }
@@ -62,15 +95,60 @@ function why(of: Case): string | undefined {
 }
 
 const faults: readonly (readonly [string, (of: Case) => void])[] = [
-  ['placement', (of) => { of.job = { ...of.job, place: 'home' } }],
-  ['account', (of) => { of.candidate = { ...of.candidate, mayGo: false } }],
-  ['unreachable', (of) => { of.candidate = { ...of.candidate, up: false } }],
-  ['cores', (of) => { of.job = { ...of.job, cores: 9 } }],
-  ['memory', (of) => { of.job = { ...of.job, memory_mib: 8_193 } }],
-  ['walltime', (of) => { of.job = { ...of.job, walltime_seconds: 3_601 } }],
-  ['requirements', (of) => { of.requirement = () => ok(false) }],
-  ['credit', (of) => { of.candidate = { ...of.candidate, creditLeft: microcredits(99n) } }],
-  ['budget', (of) => { of.budgetLeft = microcredits(99n) }],
+  [
+    'placement',
+    (of) => {
+      of.job = { ...of.job, place: 'home' }
+    },
+  ],
+  [
+    'account',
+    (of) => {
+      of.candidate = { ...of.candidate, mayGo: false }
+    },
+  ],
+  [
+    'unreachable',
+    (of) => {
+      of.candidate = { ...of.candidate, up: false }
+    },
+  ],
+  [
+    'cores',
+    (of) => {
+      of.job = { ...of.job, cores: 9 }
+    },
+  ],
+  [
+    'memory',
+    (of) => {
+      of.job = { ...of.job, memory_mib: 8_193 }
+    },
+  ],
+  [
+    'walltime',
+    (of) => {
+      of.job = { ...of.job, walltime_seconds: 3_601 }
+    },
+  ],
+  [
+    'requirements',
+    (of) => {
+      of.requirement = () => ok(false)
+    },
+  ],
+  [
+    'credit',
+    (of) => {
+      of.candidate = { ...of.candidate, creditLeft: microcredits(99n) }
+    },
+  ],
+  [
+    'budget',
+    (of) => {
+      of.budgetLeft = microcredits(99n)
+    },
+  ],
 ]
 
 t('of several reasons the earliest is shown, in every combination', () => {
@@ -84,8 +162,12 @@ t('of several reasons the earliest is shown, in every combination', () => {
 
 t('[ANNOUNCE-1] a job stays home, leaves home or names its sites', () => {
   const allowed: Record<string, boolean> = {
-    'anywhere own': true, 'anywhere other': true, 'home own': true, 'home other': false,
-    'remote own': false, 'remote other': true,
+    'anywhere own': true,
+    'anywhere other': true,
+    'home own': true,
+    'home other': false,
+    'remote own': false,
+    'remote other': true,
   }
   for (const place of ['anywhere', 'home', 'remote'] as const) {
     for (const own of [true, false]) {
@@ -115,8 +197,12 @@ t('[ANNOUNCE-6] a requirement that is not true is shown with what the site has i
   const attributes = { ...offerAttributes(goodOffer()), sandbox: 'none', cores_total: 8 }
   const compiled = compileRequirement(requirements)
   assert.ok(compiled.ok)
-  const found = unfit({ ...goodJob, requirements }, compiled.value, microcredits(100n),
-    candidate({ attributes }))
+  const found = unfit(
+    { ...goodJob, requirements },
+    compiled.value,
+    microcredits(100n),
+    candidate({ attributes }),
+  )
   assert.equal(found, {
     reason: 'requirements',
     detail: `not true here: ${requirements}; sandbox = none, cores_total = 8`,
@@ -138,9 +224,13 @@ t('[ANNOUNCE-3] [ANNOUNCE-4] [ANNOUNCE-5] what one task can have there is enough
 })
 
 t('[ANNOUNCE-6] the expression is held against the offer; what cannot be known is not met', () => {
-  const requires = (requirements: string): string | undefined => why(goodCase({
-    job: { ...goodJob, requirements }, requirement: must(compileRequirement(requirements)),
-  }))
+  const requires = (requirements: string): string | undefined =>
+    why(
+      goodCase({
+        job: { ...goodJob, requirements },
+        requirement: must(compileRequirement(requirements)),
+      }),
+    )
   assert.equal(requires('cores_free >= 4'), undefined)
   assert.equal(requires('cores_free > 4'), 'requirements')
   assert.equal(requires('os == "linux"'), 'requirements')
@@ -154,9 +244,13 @@ t('[ANNOUNCE-7] [ANNOUNCE-8] credit and budget cover one task to the last microc
     for (let credit = -1n; credit < 4n; credit++) {
       for (let budget = -1n; budget < 4n; budget++) {
         const taskCap = cap as Microcredits
-        const of = (creditLeft: Microcredits | undefined): string | undefined => why(goodCase({
-          budgetLeft: budget as Microcredits, candidate: candidate({ taskCap, creditLeft }),
-        }))
+        const of = (creditLeft: Microcredits | undefined): string | undefined =>
+          why(
+            goodCase({
+              budgetLeft: budget as Microcredits,
+              candidate: candidate({ taskCap, creditLeft }),
+            }),
+          )
         const byBudget = cap > budget ? 'budget' : undefined
         assert.equal(of(credit as Microcredits), credit < cap ? 'credit' : byBudget)
         assert.equal(of(undefined), byBudget, 'nothing is owed at home')
@@ -166,10 +260,16 @@ t('[ANNOUNCE-7] [ANNOUNCE-8] credit and budget cover one task to the last microc
 })
 
 t('[ANNOUNCE-11] free cores, then price, then name: a total order', () => {
-  const all = [0, 1, 9].flatMap((free) => [0n, 1n, 2n ** 62n].flatMap((cap) =>
-    ['a.example', 'b.example', 'b-2.example'].map((name) => candidate({
-      offer: goodOffer({ site: siteNamed(name), cores_free: free }), taskCap: microcredits(cap),
-    }))))
+  const all = [0, 1, 9].flatMap((free) =>
+    [0n, 1n, 2n ** 62n].flatMap((cap) =>
+      ['a.example', 'b.example', 'b-2.example'].map((name) =>
+        candidate({
+          offer: goodOffer({ site: siteNamed(name), cores_free: free }),
+          taskCap: microcredits(cap),
+        }),
+      ),
+    ),
+  )
   const keyOf = ({ offer, taskCap }: Candidate): string =>
     `${offer.cores_free > 0 ? 0 : 1} ${String(taskCap).padStart(20, '0')} ${offer.site}`
   for (const left of all) {
@@ -181,7 +281,7 @@ t('[ANNOUNCE-11] free cores, then price, then name: a total order', () => {
   }
   // One or nine free cores are the same, so one of them is left out: no two are equal.
   const offered = all.filter(({ offer }) => offer.cores_free !== 9)
-  const sorted = offered.map(keyOf).sort((left, right) => left < right ? -1 : 1)
+  const sorted = offered.map(keyOf).sort((left, right) => (left < right ? -1 : 1))
   const draw = random(1, 'candidates')
   for (let round = 0; round < 50; round++) {
     assert.equal(shuffled(offered, draw.int).sort(compareCandidates).map(keyOf), sorted)
@@ -196,12 +296,15 @@ t('[ANNOUNCE-10] a call is heard only from the member that signed it', () => {
   const body = members(goodCall())
   const json = good.split('\n')[1] as string
   const lies = [
-    '', `${good}\n`, sealAnnouncement(goodCall({ fed: otherFed }), signer),
+    '',
+    `${good}\n`,
+    sealAnnouncement(goodCall({ fed: otherFed }), signer),
     sealAnnouncement(goodCall({ home: host.site }), signer),
     sealAnnouncement(goodCall(), host.signer.statement),
     sealAnnouncement(goodCall(), { name: signer.name, key: host.signer.statement.key }),
     sealAnnouncement(goodCall({ home: host.site }), host.signer.statement),
-    good.replace('"tasks":3', '"tasks":4'), seal('bid', body, signer).note,
+    good.replace('"tasks":3', '"tasks":4'),
+    seal('bid', body, signer).note,
     seal('announce', { ...body, more: 1 }, signer).note,
     signNote(`gridnode/v1/announce\n${json.replace(':', ': ')}\n`, signer),
   ]
@@ -212,8 +315,11 @@ t('[ANNOUNCE-10] a call is heard only from the member that signed it', () => {
     assert.refused(readAnnouncement(note, expected), 'malformed')
   }
   for (const [name, most] of [
-    ['tasks', 100_000], ['cores', 65_536], ['memory_mib', 2 ** 32],
-    ['walltime_seconds', 366 * 86_400], ['window_ms', 600_000],
+    ['tasks', 100_000],
+    ['cores', 65_536],
+    ['memory_mib', 2 ** 32],
+    ['walltime_seconds', 366 * 86_400],
+    ['window_ms', 600_000],
   ] as const) {
     const read = (value: number) =>
       readAnnouncement(sealAnnouncement(goodCall({ [name]: value }), signer), expected)
@@ -228,13 +334,17 @@ const remote = (change: Partial<JobDocument> = {}): SignedJob =>
   jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, ...change })
 
 function calledBy(site: Site): string[] {
-  return site.effects.flatMap((effect) => effect.kind === 'publishCall' ? [effect.note] : [])
+  return site.effects.flatMap((effect) => (effect.kind === 'publishCall' ? [effect.note] : []))
 }
 
 function standings(site: Site): Record<string, string> {
   const [, auction] = [...view(site).entries('auctions')][0]!
-  return Object.fromEntries(Object.entries(auction.entries).map(([name, entry]) =>
-    [name, 'reason' in entry ? entry.reason : entry.kind]))
+  return Object.fromEntries(
+    Object.entries(auction.entries).map(([name, entry]) => [
+      name,
+      'reason' in entry ? entry.reason : entry.kind,
+    ]),
+  )
 }
 
 function forget(site: Site, others: readonly Site[]): void {
@@ -244,7 +354,10 @@ function forget(site: Site, others: readonly Site[]): void {
 }
 
 function submitKeeping(
-  world: World, at: Site, job: SignedJob, keep: (message: Message, from: Site) => boolean,
+  world: World,
+  at: Site,
+  job: SignedJob,
+  keep: (message: Message, from: Site) => boolean,
 ): void {
   happen(world, at, { kind: 'jobSubmitted', request: 'r', job })
   carry(world, keep)
@@ -252,8 +365,16 @@ function submitKeeping(
 
 t('how a site keeps tasks is in its offer, unless its config says otherwise', () => {
   const more = {
-    abilities: [], nodesTotal: 1, gpusTotal: 0, gpusFree: 0, licences: [], queues: [],
-    attributes: [{ name: 'sandbox', value: 'none' }, { name: 'memory_kept_by', value: 'cgroups' }],
+    abilities: [],
+    nodesTotal: 1,
+    gpusTotal: 0,
+    gpusFree: 0,
+    licences: [],
+    queues: [],
+    attributes: [
+      { name: 'sandbox', value: 'none' },
+      { name: 'memory_kept_by', value: 'cgroups' },
+    ],
   }
   const attributes = [{ name: 'sandbox', value: 'container' }]
   const [world, first, second, third] = federation(3, [{}, {}, { attributes }])
@@ -264,7 +385,9 @@ t('how a site keeps tasks is in its offer, unless its config says otherwise', ()
   const requirements = 'memory_kept_by == "cgroups" && sandbox == "container"'
   submitJob(world, first!, remote({ requirements }))
   assert.equal(standings(first!), {
-    [first!.name]: 'placement', [second!.name]: 'requirements', [third!.name]: 'bid',
+    [first!.name]: 'placement',
+    [second!.name]: 'requirements',
+    [third!.name]: 'bid',
   })
 })
 
@@ -276,7 +399,10 @@ t('[ANNOUNCE-9] no more than the shortlist are asked, the others are told apart'
   submitJob(world, first!, remote())
   const [b = '', c = '', d = ''] = others.map(({ name }) => name)
   assert.equal(standings(first!), {
-    [first!.name]: 'placement', [b]: 'bid', [c]: 'bid', [d]: 'not_shortlisted',
+    [first!.name]: 'placement',
+    [b]: 'bid',
+    [c]: 'bid',
+    [d]: 'not_shortlisted',
   })
 })
 
@@ -295,7 +421,7 @@ t('[ANNOUNCE-12] a call by gossip may be answered by whom the job does not rule 
   assert.equal([hostTranches(second!).length, hostTranches(third!).length], [0, 1])
 })
 
-t('[ANNOUNCE-12] whom the job\'s expression rules out is not asked by gossip either', () => {
+t("[ANNOUNCE-12] whom the job's expression rules out is not asked by gossip either", () => {
   const [world, first, second, third] = federation(3)
   const job = remote({ requirements: `site == "${second!.name}"` })
   submitKeeping(world, first!, job, unheard)

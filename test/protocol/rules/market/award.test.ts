@@ -1,19 +1,30 @@
 // The ranking and the sharing out, each against a slow and obvious second version over many small
 // cases; what a late bid and a winner that stays silent come to, between sites in memory.
 
+import { microcredits } from '../../../../protocol/base/units.ts'
+import type { Message } from '../../../../protocol/machine/model/messages.ts'
+import type { Policy } from '../../../../protocol/rules/jobs/job.ts'
+import {
+  allot,
+  completionSeconds,
+  rankBids,
+  type RankedBid,
+} from '../../../../protocol/rules/market/award.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
-import { microcredits } from '../../../../protocol/base/units.ts'
-import type { RankedBid } from '../../../../protocol/rules/market/award.ts'
-import { allot, completionSeconds, rankBids } from '../../../../protocol/rules/market/award.ts'
-import type { Policy } from '../../../../protocol/rules/jobs/job.ts'
-import type { Message } from '../../../../protocol/machine/model/messages.ts'
-import type { Site, World } from '../../machine/pair.ts'
+import { random, type Random } from '../../../sim/random.ts'
 import {
-  carry, federation, happen, homeTranches, hostTranches, pass, tell, view,
+  carry,
+  federation,
+  happen,
+  homeTranches,
+  hostTranches,
+  pass,
+  tell,
+  view,
+  type Site,
+  type World,
 } from '../../machine/pair.ts'
-import type { Random } from '../../../sim/random.ts'
-import { random } from '../../../sim/random.ts'
 import { goodBid, shuffled, siteNamed } from './notes.ts'
 
 const t = suite('award')
@@ -40,16 +51,20 @@ function names(ranked: readonly RankedBid[]): string {
 
 t('[AWARD-1] the rank of the job itself comes before its policy', () => {
   const bids = [
-    { ...entry('a', { cap: 1 }), rank: 5n }, { ...entry('b', { cap: 9 }), rank: 7n },
-    { ...entry('c', { cap: 0 }), rank: -(2n ** 63n) }, { ...entry('d', { cap: 8 }), rank: 7n },
+    { ...entry('a', { cap: 1 }), rank: 5n },
+    { ...entry('b', { cap: 9 }), rank: 7n },
+    { ...entry('c', { cap: 0 }), rank: -(2n ** 63n) },
+    { ...entry('d', { cap: 8 }), rank: 7n },
   ]
   assert.equal(names(rankBids('cheapest', bids)), 'd b a c')
 })
 
 t('[AWARD-1] each policy has its criterion, then the other, then the name', () => {
   const bids = [
-    entry('d', { cap: 2, seconds: 20 }), entry('c', { cap: 3, seconds: 10 }),
-    entry('b', { cap: 3, seconds: 10 }), entry('a', { cap: 2, seconds: 30 }),
+    entry('d', { cap: 2, seconds: 20 }),
+    entry('c', { cap: 3, seconds: 10 }),
+    entry('b', { cap: 3, seconds: 10 }),
+    entry('a', { cap: 2, seconds: 30 }),
     entry('e', { cap: 0, seconds: 1_000 }),
   ]
   assert.equal(names(rankBids('cheapest', bids)), 'e d a b c')
@@ -76,8 +91,7 @@ function slowRank(policy: Policy, bids: readonly RankedBid[]): RankedBid[] {
   const left = [...bids]
   const ranked: RankedBid[] = []
   while (left.length > 0) {
-    const best = left.findIndex((one) =>
-      left.every((other) => other === one || better(one, other)))
+    const best = left.findIndex((one) => left.every((other) => other === one || better(one, other)))
     assert.ok(best >= 0, 'one is better than all others')
     ranked.push(...left.splice(best, 1))
   }
@@ -89,7 +103,8 @@ t('[AWARD-1] it is a total order whatever order bids came in, as a slow ranking 
   for (let round = 0; round < 600; round++) {
     const count = draw.between(1, 6)
     const bids = Array.from({ length: count }, (_, at) =>
-      entry('abcdef'[at]!, { cap: draw.int(4), seconds: draw.int(4) }))
+      entry('abcdef'[at]!, { cap: draw.int(4), seconds: draw.int(4) }),
+    )
     for (const policy of policies) {
       const mixed = shuffled(bids, draw.int)
       const before = names(mixed)
@@ -103,13 +118,22 @@ t('[AWARD-1] large prices and times are compared exactly', () => {
   const most = 2n ** 62n
   const close = [entry('a', { cap: 0, seconds: 10 ** 9 }), entry('b', { cap: 0, seconds: 10 ** 9 })]
   const [dear, cheap] = [microcredits(most), microcredits(most - 1n)]
-  const bids = [{ ...close[0]!, taskCap: dear }, { ...close[1]!, taskCap: cheap }]
+  const bids = [
+    { ...close[0]!, taskCap: dear },
+    { ...close[1]!, taskCap: cheap },
+  ]
   for (const policy of policies) assert.equal(names(rankBids(policy, bids)), 'b a')
 })
 
 t('[AWARD-1] completion is the wait without a free slot, and the walltime at the speed', () => {
   const draw = random(2, 'completion')
-  const cases = [[1, 1], [366 * 86_400, 1], [366 * 86_400, 999_999], [60, 1_000], [60, 1_500]]
+  const cases = [
+    [1, 1],
+    [366 * 86_400, 1],
+    [366 * 86_400, 999_999],
+    [60, 1_000],
+    [60, 1_500],
+  ]
   while (cases.length < 500) cases.push([draw.between(1, 10 ** 7), draw.between(1, 10 ** 6)])
   for (const [walltime, speed] of cases as [number, number][]) {
     const runs = Number((BigInt(walltime) * 1000n + BigInt(speed) - 1n) / BigInt(speed))
@@ -121,10 +145,13 @@ t('[AWARD-1] completion is the wait without a free slot, and the walltime at the
 
 t('[AWARD-3] free slots everywhere come before queue slots anywhere', () => {
   const ranked = [
-    entry('a', { cap: 1, slots: 1, queue: 5 }), entry('b', { cap: 2, slots: 2, queue: 5 }),
+    entry('a', { cap: 1, slots: 1, queue: 5 }),
+    entry('b', { cap: 2, slots: 2, queue: 5 }),
   ]
   const given = (tasks: number, budget = 1_000n): string =>
-    allot(ranked, tasks, microcredits(budget)).map((one) => `${one.host[0]}${one.tasks}`).join(' ')
+    allot(ranked, tasks, microcredits(budget))
+      .map((one) => `${one.host[0]}${one.tasks}`)
+      .join(' ')
   assert.equal(given(0), '')
   assert.equal(given(1), 'a1')
   assert.equal(given(3), 'a1 b2')
@@ -154,10 +181,15 @@ function slowAllot(ranked: readonly RankedBid[], tasks: number, budget: number):
 }
 
 function drawBids(draw: Random): RankedBid[] {
-  return Array.from({ length: draw.between(0, 4) }, (_, at) => entry('abcd'[at]!, {
-    cap: draw.int(4), seconds: draw.int(3), slots: draw.int(4), queue: draw.int(4),
-    affordable: draw.int(7),
-  }))
+  return Array.from({ length: draw.between(0, 4) }, (_, at) =>
+    entry('abcd'[at]!, {
+      cap: draw.int(4),
+      seconds: draw.int(3),
+      slots: draw.int(4),
+      queue: draw.int(4),
+      affordable: draw.int(7),
+    }),
+  )
 }
 
 t('[AWARD-3] nobody gets more than it offered, its credit and the budget; no less either', () => {
@@ -177,7 +209,10 @@ t('[AWARD-3] nobody gets more than it offered, its credit and the budget; no les
     })
     assert.ok(spent <= budget)
     assert.ok(given.reduce((sum, count) => sum + count, 0) <= tasks)
-    assert.ok(allotments.every((one) => one.tasks > 0), 'nobody is given nothing')
+    assert.ok(
+      allotments.every((one) => one.tasks > 0),
+      'nobody is given nothing',
+    )
   }
 })
 
@@ -214,7 +249,9 @@ t('[AWARD-2] a late bid is kept as late, never ranked, and its site is told', ()
 })
 
 function submitJobKeeping(
-  world: World, at: Site, job: ReturnType<typeof jobWith>,
+  world: World,
+  at: Site,
+  job: ReturnType<typeof jobWith>,
   keep: (message: Message, from: Site) => boolean,
 ): void {
   happen(world, at, { kind: 'jobSubmitted', request: 'r', job })
@@ -227,7 +264,10 @@ t('[AWARD-4] the tasks of a winner that stays silent go to the next best of the 
     from === first && message.kind !== 'answer'
   submitJobKeeping(world, home!, remote(), keep)
   assert.equal(entriesOf(home!)[first!.name], 'bid')
-  assert.equal(homeTranches(home!).map(({ host }) => host), [first!.name])
+  assert.equal(
+    homeTranches(home!).map(({ host }) => host),
+    [first!.name],
+  )
   pass(world, 19_000, keep)
   assert.equal(hostTranches(second!).length, 0)
   pass(world, 2_000, keep)

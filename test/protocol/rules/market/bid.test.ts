@@ -1,27 +1,45 @@
 // How a host answers a call: each reason to refuse, in order, the room that it offers against a
 // slow count, and which answers a home takes in.
 
-import { assert, suite } from '../../../harness.ts'
 import { seal } from '../../../../protocol/base/envelope.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
 import { signNote } from '../../../../protocol/base/note.ts'
-import type { Announcement } from '../../../../protocol/rules/market/announce.ts'
-import { sealAnnouncement } from '../../../../protocol/rules/market/announce.ts'
-import type { Bid, BidResponse, HostState } from '../../../../protocol/rules/market/bid.ts'
-import {
-  considerAnnouncement, readBidAnswer, sealBidAnswer,
-} from '../../../../protocol/rules/market/bid.ts'
-import type { Asking, Needs } from '../../../../protocol/rules/jobs/needs.ts'
-import { needsOf } from '../../../../protocol/rules/jobs/needs.ts'
 import type { Message } from '../../../../protocol/machine/model/messages.ts'
-import { must } from '../../../sim/site/identity.ts'
-import { jobWith } from '../../../sim/actors/users.ts'
-import type { Site, World } from '../../machine/pair.ts'
+import { needsOf, type Asking, type Needs } from '../../../../protocol/rules/jobs/needs.ts'
+import { sealAnnouncement, type Announcement } from '../../../../protocol/rules/market/announce.ts'
 import {
-  capacity, carry, federation, happen, hostTranches, pass, tell, view,
+  considerAnnouncement,
+  readBidAnswer,
+  sealBidAnswer,
+  type Bid,
+  type BidResponse,
+  type HostState,
+} from '../../../../protocol/rules/market/bid.ts'
+import { assert, suite } from '../../../harness.ts'
+import { jobWith } from '../../../sim/actors/users.ts'
+import { must } from '../../../sim/site/identity.ts'
+import {
+  capacity,
+  carry,
+  federation,
+  happen,
+  hostTranches,
+  pass,
+  tell,
+  view,
+  type Site,
+  type World,
 } from '../../machine/pair.ts'
 import {
-  detailOf, everySubset, fed, goodBid, goodCall, home, host, members, otherFed,
+  detailOf,
+  everySubset,
+  fed,
+  goodBid,
+  goodCall,
+  home,
+  host,
+  members,
+  otherFed,
   verifierFor,
 } from './notes.ts'
 
@@ -114,7 +132,8 @@ t('[BID-5] the home can owe one more task, or hears what it lacks; no slot beyon
   assert.equal(detailOf(poor, 'credit'), 'one task may cost 5, 4 are left')
   for (const tasksAffordable of [1, 2]) {
     const { slots, queueSlots } = assert.accepted(
-      considerAnnouncement(goodCall(), standing({ tasksAffordable })))
+      considerAnnouncement(goodCall(), standing({ tasksAffordable })),
+    )
     assert.equal([slots, queueSlots], [tasksAffordable, 0])
   }
 })
@@ -159,7 +178,8 @@ t('[BID-12] a task that puts off none of those that wait has a slot among them',
   const crowded = { coresFree: 4, coresReserved: 12, secondsUntilStart: 0 }
   const room = (at: Partial<HostState>, call: Partial<Announcement> = {}): readonly number[] => {
     const { slots, queueSlots } = assert.accepted(
-      considerAnnouncement(goodCall({ tasks: 1, ...call }), standing({ ...crowded, ...at })))
+      considerAnnouncement(goodCall({ tasks: 1, ...call }), standing({ ...crowded, ...at })),
+    )
     return [slots, queueSlots]
   }
   assert.equal(room({}), [1, 0])
@@ -196,9 +216,15 @@ t('the room is what a slow count finds, over every small standing', () => {
   const upTo = (last: number, first = 0): number[] =>
     Array.from({ length: last - first + 1 }, (_, at) => first + at)
   const axes: readonly (readonly [string, readonly number[]])[] = [
-    ['coresFree', upTo(4)], ['coresReserved', upTo(3)], ['memoryMibFree', upTo(3)],
-    ['memoryMibReserved', upTo(1)], ['queueCores', upTo(3)], ['tasksAffordable', upTo(3, 1)],
-    ['cores', upTo(2, 1)], ['memory_mib', upTo(2, 1)], ['tasks', upTo(3, 1)],
+    ['coresFree', upTo(4)],
+    ['coresReserved', upTo(3)],
+    ['memoryMibFree', upTo(3)],
+    ['memoryMibReserved', upTo(1)],
+    ['queueCores', upTo(3)],
+    ['tasksAffordable', upTo(3, 1)],
+    ['cores', upTo(2, 1)],
+    ['memory_mib', upTo(2, 1)],
+    ['tasks', upTo(3, 1)],
   ]
   const calls = new Set(['cores', 'memory_mib', 'tasks'])
   const walk = (at: number, call: Announcement, host: HostState): number => {
@@ -210,15 +236,25 @@ t('the room is what a slow count finds, over every small standing', () => {
       else assert.equal(considered, { ok: true, value: { slots, queueSlots, queueSeconds: 90 } })
       return 1
     }
-    return values.reduce((sum, value) => sum + (calls.has(name)
-      ? walk(at + 1, { ...call, [name]: value }, host)
-      : walk(at + 1, call, { ...host, [name]: value })), 0)
+    return values.reduce(
+      (sum, value) =>
+        sum +
+        (calls.has(name)
+          ? walk(at + 1, { ...call, [name]: value }, host)
+          : walk(at + 1, call, { ...host, [name]: value })),
+      0,
+    )
   }
   assert.equal(walk(0, goodCall(), standing()), 5 * 4 * 4 * 2 * 4 * 3 * 2 * 2 * 3)
 })
 
 const refusal: BidResponse = {
-  kind: 'refusal', fed, auction: goodCall().auction, host: host.site, reason: 'busy', detail: 'no',
+  kind: 'refusal',
+  fed,
+  auction: goodCall().auction,
+  host: host.site,
+  reason: 'busy',
+  detail: 'no',
 }
 
 t('[BID-10] an answer counts only from the site that signed it', () => {
@@ -231,13 +267,17 @@ t('[BID-10] an answer counts only from the site that signed it', () => {
     const json = note.split('\n')[1] as string
     const other = good.kind === 'bid' ? 'refusal' : 'bid'
     const lies = [
-      '', `${note}\n`, sealBidAnswer({ ...good, fed: otherFed }, signer),
+      '',
+      `${note}\n`,
+      sealBidAnswer({ ...good, fed: otherFed }, signer),
       sealBidAnswer({ ...good, host: home.site }, signer),
       sealBidAnswer(good, home.signer.statement),
       sealBidAnswer({ ...good, host: home.site }, home.signer.statement),
       sealBidAnswer(good, { name: signer.name, key: home.signer.statement.key }),
-      note.replace('"auction":"ab', '"auction":"cd'), seal(other, body, signer).note,
-      seal('announce', body, signer).note, seal(good.kind, { ...body, more: 1 }, signer).note,
+      note.replace('"auction":"ab', '"auction":"cd'),
+      seal(other, body, signer).note,
+      seal('announce', body, signer).note,
+      seal(good.kind, { ...body, more: 1 }, signer).note,
       signNote(`gridnode/v1/${good.kind}\n${json.replace(':', ': ')}\n`, signer),
     ]
     for (const lie of lies) assert.refused(readBidAnswer(lie, expected), 'malformed')
@@ -270,11 +310,18 @@ t('[BID-1] a scheduler that does not answer is the first reason, and nothing is 
   const answer = (): BidResponse => {
     const said = asked!.out.pop()?.message
     if (said?.kind !== 'answer') return assert.fail('expected an answer')
-    return must(readBidAnswer(said.note, {
-      federation: asker!.self.federation, from: asked!.name, verifier: verifierFor(asked!.identity),
-    }))
+    return must(
+      readBidAnswer(said.note, {
+        federation: asker!.self.federation,
+        from: asked!.name,
+        verifier: verifierFor(asked!.identity),
+      }),
+    )
   }
-  for (const [reachable, reason] of [[false, 'scheduler_unknown'], [true, 'cores']] as const) {
+  for (const [reachable, reason] of [
+    [false, 'scheduler_unknown'],
+    [true, 'cores'],
+  ] as const) {
     happen(world, asked!, { kind: 'capacityObserved', capacity: capacity({ reachable }) })
     asked!.out.length = 0
     announce(world, asker!, asked!, { cores: 99 })
@@ -294,14 +341,19 @@ t('[BID-10] a bid of an auction that never asked, or with terms not its own, is 
   carry(world, keep)
   const [good] = heard.map(({ message }) => message)
   if (good?.kind !== 'answer') return assert.fail('expected an answer')
-  const read = must(readBidAnswer(good.note, {
-    federation: first!.self.federation, from: second!.name,
-    verifier: verifierFor(second!.identity),
-  })) as Bid
+  const read = must(
+    readBidAnswer(good.note, {
+      federation: first!.self.federation,
+      from: second!.name,
+      verifier: verifierFor(second!.identity),
+    }),
+  ) as Bid
   const theirs = view(third!).get('ownTariff', 'own')!
   const lie = (from: Site, change: Partial<Bid>): void => {
-    const note = sealBidAnswer({ ...read, host: from.name, ...change },
-      from.identity.signer.statement)
+    const note = sealBidAnswer(
+      { ...read, host: from.name, ...change },
+      from.identity.signer.statement,
+    )
     tell(world, from, first!, { kind: 'answer', note, tariff: good.tariff })
   }
   const counted = (name: string): number => view(first!).get('counters', name) ?? 0

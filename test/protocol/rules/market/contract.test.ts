@@ -4,60 +4,115 @@
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
-import { leaseUntil } from '../../../../protocol/machine/home/leases.ts'
-import type { Message } from '../../../../protocol/machine/model/messages.ts'
 import { parseRanges, rangesSize } from '../../../../protocol/base/ranges.ts'
 import { shaped } from '../../../../protocol/base/shape.ts'
-import type { Bid } from '../../../../protocol/rules/market/bid.ts'
-import type { ContractRoom, OpenBid } from '../../../../protocol/rules/market/contract.ts'
-import {
-  disagreement, tasksCommittedMax, tasksPerPlace, tasksToCommit, termsFor, trancheCommitment,
-  trancheDocumentShape, trancheTasks,
-} from '../../../../protocol/rules/market/contract.ts'
+import { leaseUntil } from '../../../../protocol/machine/home/leases.ts'
+import type { Message } from '../../../../protocol/machine/model/messages.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
-import { account } from '../../../../protocol/rules/ledger/tables.ts'
 import type { ContractOffer } from '../../../../protocol/rules/ledger/statement.ts'
-import { assert, suite } from '../../../harness.ts'
-import type { Site } from '../../machine/pair.ts'
+import { account } from '../../../../protocol/rules/ledger/tables.ts'
+import type { Bid } from '../../../../protocol/rules/market/bid.ts'
 import {
-  federation, homeTranches, hostTranches, pass, runAll, submitJob, tell, view,
-} from '../../machine/pair.ts'
-import { random } from '../../../sim/random.ts'
+  disagreement,
+  tasksCommittedMax,
+  tasksPerPlace,
+  tasksToCommit,
+  termsFor,
+  trancheCommitment,
+  trancheDocumentShape,
+  trancheTasks,
+  type ContractRoom,
+  type OpenBid,
+} from '../../../../protocol/rules/market/contract.ts'
+import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
+import { random } from '../../../sim/random.ts'
+import {
+  federation,
+  homeTranches,
+  hostTranches,
+  pass,
+  runAll,
+  submitJob,
+  tell,
+  view,
+  type Site,
+} from '../../machine/pair.ts'
 
 const t = suite('contract')
 
 const now = 1_750_000_000_000
 const bid: Bid = {
-  kind: 'bid', fed: sha256Hex('fed'), auction: '0'.repeat(16), host: 'host.example' as SiteName,
-  slots: 4, queue_slots: 2, tariff: sha256Hex('tariff'), factor_permille: 1_200,
-  speed_permille: 1_000, queue_seconds: 60, valid_seconds: 30,
+  kind: 'bid',
+  fed: sha256Hex('fed'),
+  auction: '0'.repeat(16),
+  host: 'host.example' as SiteName,
+  slots: 4,
+  queue_slots: 2,
+  tariff: sha256Hex('tariff'),
+  factor_permille: 1_200,
+  speed_permille: 1_000,
+  queue_seconds: 60,
+  valid_seconds: 30,
 }
 const bidNote = 'the note of the bid'
 const job = { cores: 2, memory_mib: 512, walltime_seconds: 600 } as JobDocument
 const terms: ContractOffer = termsFor({
-  job, jobSid: sha256Hex('job'), bid, bidNote, tasksMax: 10, leaseSeconds: 60, acceptSeconds: 120,
-  interimSeconds: 900, exposurePermille: 500, autoPermille: 0, arbiter: '',
+  job,
+  jobSid: sha256Hex('job'),
+  bid,
+  bidNote,
+  tasksMax: 10,
+  leaseSeconds: 60,
+  acceptSeconds: 120,
+  interimSeconds: 900,
+  exposurePermille: 500,
+  autoPermille: 0,
+  arbiter: '',
 })
 const openBid: OpenBid = {
-  auction: bid.auction, home: 'home.example' as SiteName, noteHash: sha256Hex(bidNote), bid,
-  cores: 2, memoryMib: 512, walltimeSeconds: 600, expiresEpochMs: now + 1,
+  auction: bid.auction,
+  home: 'home.example' as SiteName,
+  noteHash: sha256Hex(bidNote),
+  bid,
+  cores: 2,
+  memoryMib: 512,
+  walltimeSeconds: 600,
+  expiresEpochMs: now + 1,
 }
 
 t('terms are those of the bid and of the job', () => {
   assert.equal(terms, {
-    side: 'offer', job: sha256Hex('job'), auction: bid.auction, bid: sha256Hex(bidNote),
-    tariff: bid.tariff, factor_permille: 1_200, cores: 2, memory_mib: 512, walltime_s: 600,
-    lease_s: 60, accept_s: 120, tasks_max: 10,
-    interim_s: 900, exposure_permille: 500, auto_permille: 0, arbiter: '',
+    side: 'offer',
+    job: sha256Hex('job'),
+    auction: bid.auction,
+    bid: sha256Hex(bidNote),
+    tariff: bid.tariff,
+    factor_permille: 1_200,
+    cores: 2,
+    memory_mib: 512,
+    walltime_s: 600,
+    lease_s: 60,
+    accept_s: 120,
+    tasks_max: 10,
+    interim_s: 900,
+    exposure_permille: 500,
+    auto_permille: 0,
+    arbiter: '',
   })
   assert.equal(disagreement(terms, openBid, now), undefined)
 })
 
 /** Changes that part the terms from the bid. */
 const otherTerms: readonly Partial<ContractOffer>[] = [
-  { tariff: sha256Hex('other') }, { factor_permille: 1_199 }, { factor_permille: 1_201 },
-  { cores: 1 }, { cores: 3 }, { memory_mib: 511 }, { memory_mib: 513 }, { walltime_s: 599 },
+  { tariff: sha256Hex('other') },
+  { factor_permille: 1_199 },
+  { factor_permille: 1_201 },
+  { cores: 1 },
+  { cores: 3 },
+  { memory_mib: 511 },
+  { memory_mib: 513 },
+  { walltime_s: 599 },
   { walltime_s: 601 },
 ]
 
@@ -70,7 +125,10 @@ t('[CONTRACT-1] a host agrees only to the very terms of its bid', () => {
 
 t('[CONTRACT-1] what the home decides is no reason to disagree', () => {
   const free: readonly Partial<ContractOffer>[] = [
-    { job: sha256Hex('another') }, { lease_s: 1 }, { accept_s: 1 }, { tasks_max: 1 },
+    { job: sha256Hex('another') },
+    { lease_s: 1 },
+    { accept_s: 1 },
+    { tasks_max: 1 },
   ]
   for (const change of free) {
     assert.equal(disagreement({ ...terms, ...change }, openBid, now), undefined)
@@ -87,13 +145,19 @@ t('[CONTRACT-1] only while the bid is valid', () => {
 
 t('[CONTRACT-1] of several reasons the first in order is given', () => {
   const reasons = [
-    'no such bid is open', 'the bid has expired', 'the terms are not those of the bid',
+    'no such bid is open',
+    'the bid has expired',
+    'the terms are not those of the bid',
   ]
   for (const absent of ['not', 'unknown', 'other note']) {
     for (const expired of [false, true]) {
       for (const change of [{}, ...otherTerms]) {
-        const known = absent === 'unknown' ? undefined
-          : absent === 'not' ? openBid : { ...openBid, noteHash: sha256Hex('other bid') }
+        const known =
+          absent === 'unknown'
+            ? undefined
+            : absent === 'not'
+              ? openBid
+              : { ...openBid, noteHash: sha256Hex('other bid') }
         const first = [absent !== 'not', expired, Object.keys(change).length > 0].indexOf(true)
         const at = expired ? now + 2 : now
         assert.equal(disagreement({ ...terms, ...change }, known, at), reasons[first])
@@ -104,14 +168,15 @@ t('[CONTRACT-1] of several reasons the first in order is given', () => {
 
 const salt = 'ab'.repeat(16)
 
-t('[CONTRACT-2] a tranche\'s document is what its hold committed to', () => {
+t("[CONTRACT-2] a tranche's document is what its hold committed to", () => {
   for (const text of ['0', '1-16,20', '999999999', '1-1000', '0-499,501-1000']) {
     const document = { salt, tasks: text }
     const tasks = parseRanges(text, { last: 999_999_999 })!
     const committed = { doc: trancheCommitment(document), tasks: rangesSize(tasks) }
     assert.equal(trancheTasks(document, committed), tasks)
     const others = [
-      { ...document, salt: 'ac'.repeat(16) }, { ...document, tasks: '1' },
+      { ...document, salt: 'ac'.repeat(16) },
+      { ...document, tasks: '1' },
       { ...document, tasks: `${text} ` },
     ]
     for (const other of others) assert.equal(trancheTasks(other, committed), undefined)
@@ -124,7 +189,13 @@ t('[CONTRACT-2] a tranche\'s document is what its hold committed to', () => {
 
 t('[CONTRACT-2] what is committed to is canonical ranges of at most a thousand tasks', () => {
   const wrong: readonly (readonly [string, number])[] = [
-    ['2,1', 2], ['1,2', 2], ['01', 1], ['1-1', 1], ['1000000000', 1], ['x', 0], ['1-1001', 1_001],
+    ['2,1', 2],
+    ['1,2', 2],
+    ['01', 1],
+    ['1-1', 1],
+    ['1000000000', 1],
+    ['x', 0],
+    ['1-1001', 1_001],
     ['0-999999998', 999_999_999],
   ]
   for (const [tasks, size] of wrong) {
@@ -150,7 +221,7 @@ function homeLease(home: Site): number {
   return tranche ? leaseUntil(view(home), tranche) : 0
 }
 
-t('[CONTRACT-3] the host\'s lease never outlives the home\'s, whatever is lost or late', () => {
+t("[CONTRACT-3] the host's lease never outlives the home's, whatever is lost or late", () => {
   let renewed = 0
   for (let seed = 1; seed <= 20; seed++) {
     const chance = random(seed, 'leases')
@@ -178,7 +249,10 @@ t('[CONTRACT-4] under a live lease a host claims what ran', () => {
   const [world, home, host] = federation(2)
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   runAll(world, host!, 1_000, () => true)
-  assert.equal(hostTranches(host!).map(({ phase }) => phase), ['claimed'])
+  assert.equal(
+    hostTranches(host!).map(({ phase }) => phase),
+    ['claimed'],
+  )
 })
 
 t('[CONTRACT-4] once its lease is over a host claims nothing by itself', () => {
@@ -186,7 +260,10 @@ t('[CONTRACT-4] once its lease is over a host claims nothing by itself', () => {
   submitJob(world, home!, jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 }))
   pass(world, 120_000, () => true)
   runAll(world, host!, 1_000, () => true)
-  assert.equal(homeTranches(home!).map(({ state }) => state.kind), ['lapsed'])
+  assert.equal(
+    homeTranches(home!).map(({ state }) => state.kind),
+    ['lapsed'],
+  )
   assert.ok(hostTranches(host!)[0]!.phase !== 'claimed', 'no claim')
   assert.ok(hostTranches(host!)[0]!.phase !== 'settled', 'nor is it over')
 })
@@ -280,13 +357,17 @@ t('with plenty of work the stub is topped up a quarter of the slots at a time', 
   const room = { slots: 12, queueSlots: 4 }
   const common = { waiting: 1_000, room, slotsElsewhere: 0 }
   const counts = [16, 20, 21, 22, 24].map((outstanding) =>
-    tasksToCommit({ ...common, outstanding }))
+    tasksToCommit({ ...common, outstanding }),
+  )
   assert.equal(counts, [8, 4, 0, 0, 0])
 })
 
 t('tasks over several hosts all find their slot, one end at a time', () => {
   for (const room of rooms(4)) {
-    for (const other of [{ slots: 1, queueSlots: 0 }, { slots: 3, queueSlots: 2 }]) {
+    for (const other of [
+      { slots: 1, queueSlots: 0 },
+      { slots: 3, queueSlots: 2 },
+    ]) {
       for (const total of [1, 5, 40]) walk([room, other], total)
     }
   }

@@ -1,7 +1,10 @@
 // Which sites can still run a task by the times that its owner has set.
 
 import {
-  latestStart, roomInTime, tasksInTime, timesOf,
+  latestStart,
+  roomInTime,
+  tasksInTime,
+  timesOf,
 } from '../../../../protocol/rules/market/deadlines.ts'
 import { assert, suite } from '../../../harness.ts'
 

@@ -1,16 +1,21 @@
 // When tasks of other sites may run at a site: the manual's example by hand, then drawn walltimes
 // at drawn moments.
 
+import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
+import {
+  guestSpan,
+  guestStartBy,
+  whyNoGuest,
+  type GuestRules,
+} from '../../../../protocol/rules/market/guests.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
-import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
-import type { GuestRules } from '../../../../protocol/rules/market/guests.ts'
-import { guestSpan, guestStartBy, whyNoGuest } from '../../../../protocol/rules/market/guests.ts'
 
 const t = suite('hours for guests')
 
 const hours = ['mon-fri 18:00-08:00', 'sat-sun'].flatMap((text) =>
-  assert.accepted(parseHours(text)))
+  assert.accepted(parseHours(text)),
+)
 const rules: GuestRules = { hours, offsetMinutes: 60, cores: 0 }
 /** In the week that began on Monday, 5 January 1970, by the clock of the site. */
 const at = (day: number, hour: number, minute = 0): number =>
@@ -29,17 +34,23 @@ t('[GUEST-1] a task is taken when its whole walltime ends in time, and else told
 })
 
 t('[GUEST-1] no drawn task that starts when it may runs when guests may not', () => {
-  always(fc.property(fc.nat(7 * 24 * 60 - 1), fc.integer({ min: 1, max: 4 * 86_400 }),
-    (minute, walltime) => {
-      const now = at(0, 0, minute)
-      const startBy = guestStartBy(rules, walltime, now)!
-      assert.equal(whyNoGuest(rules, walltime, now) === undefined, startBy >= now)
-      if (startBy < now) return
-      for (const start of [now, startBy]) {
-        for (let passed = 0; passed <= walltime; passed += 900) {
-          const moment = start + Math.min(passed, walltime) * 1_000
-          assert.equal(guestSpan(rules, moment).fromEpochMs, moment, 'guests may be here')
+  always(
+    fc.property(
+      fc.nat(7 * 24 * 60 - 1),
+      fc.integer({ min: 1, max: 4 * 86_400 }),
+      (minute, walltime) => {
+        const now = at(0, 0, minute)
+        const startBy = guestStartBy(rules, walltime, now)!
+        assert.equal(whyNoGuest(rules, walltime, now) === undefined, startBy >= now)
+        if (startBy < now) return
+        for (const start of [now, startBy]) {
+          for (let passed = 0; passed <= walltime; passed += 900) {
+            const moment = start + Math.min(passed, walltime) * 1_000
+            assert.equal(guestSpan(rules, moment).fromEpochMs, moment, 'guests may be here')
+          }
         }
-      }
-    }), { numRuns: 1_000 })
+      },
+    ),
+    { numRuns: 1_000 },
+  )
 })

@@ -5,15 +5,23 @@ import type { TrancheId } from '../../../../protocol/base/ids.ts'
 import { leaseUntil } from '../../../../protocol/machine/home/leases.ts'
 import type { HostTranche } from '../../../../protocol/machine/model/host-records.ts'
 import type { Message } from '../../../../protocol/machine/model/messages.ts'
-import type { Leased } from '../../../../protocol/rules/market/heartbeat.ts'
-import { leasedDigest } from '../../../../protocol/rules/market/heartbeat.ts'
+import { leasedDigest, type Leased } from '../../../../protocol/rules/market/heartbeat.ts'
 import { assert, suite } from '../../../harness.ts'
-import type { Site, World } from '../../machine/pair.ts'
-import {
-  commit, federation, happen, homeTranches, hostTranches, pass, submitJob, tell, view,
-} from '../../machine/pair.ts'
-import { random } from '../../../sim/random.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
+import { random } from '../../../sim/random.ts'
+import {
+  commit,
+  federation,
+  happen,
+  homeTranches,
+  hostTranches,
+  pass,
+  submitJob,
+  tell,
+  view,
+  type Site,
+  type World,
+} from '../../machine/pair.ts'
 
 const t = suite('pulse')
 
@@ -21,10 +29,19 @@ const t = suite('pulse')
 function working(jobs: number): [World, Site, Site] {
   const [world, home, host] = federation(2) as [World, Site, Site]
   for (let at = 0; at < jobs; at++) {
-    submitJob(world, home, jobWith({
-      place: 'remote', inputs: '', inputs_bytes: 0, cores: 1, memory_mib: 1, tasks: '0',
-      nonce: at.toString(16).padStart(32, '0'),
-    }))
+    submitJob(
+      world,
+      home,
+      jobWith({
+        place: 'remote',
+        inputs: '',
+        inputs_bytes: 0,
+        cores: 1,
+        memory_mib: 1,
+        tasks: '0',
+        nonce: at.toString(16).padStart(32, '0'),
+      }),
+    )
     pass(world, 2_000)
   }
   pass(world, 20_000)
@@ -54,7 +71,11 @@ t('[PULSE-1] the hash is of each tranche, the word on it and what was taken, in 
   const two: Leased = { id: 'b'.repeat(16) as TrancheId, directive: 'go', taken: [[1, 3]] }
   assert.equal(leasedDigest([one, two]), leasedDigest([two, one]))
   const others: Leased[][] = [
-    [], [one], [two], [one, { ...two, directive: 'stop' }], [one, { ...two, taken: [[1, 2]] }],
+    [],
+    [one],
+    [two],
+    [one, { ...two, directive: 'stop' }],
+    [one, { ...two, taken: [[1, 2]] }],
   ]
   assert.equal(new Set([[one, two], ...others].map(leasedDigest)).size, 6)
 })
@@ -63,7 +84,10 @@ t('[PULSE-1] what an hour costs does not depend on how much runs', () => {
   const costs = [1, 6].map((jobs) => {
     const [world, home] = working(jobs)
     const said = saidIn(world, 3_600_000)
-    assert.equal(homeTranches(home).map(({ state }) => state.kind), Array(jobs).fill('live'))
+    assert.equal(
+      homeTranches(home).map(({ state }) => state.kind),
+      Array(jobs).fill('live'),
+    )
     return said
   })
   assert.equal(costs[0], costs[1])
@@ -72,7 +96,7 @@ t('[PULSE-1] what an hour costs does not depend on how much runs', () => {
   assert.ok(Math.abs(costs[0]!['pulse']! - 240) <= 15, `${costs[0]!['pulse']} pulses`)
 })
 
-t('[PULSE-1] the host\'s lease never outlives the home\'s, whatever is lost or late', () => {
+t("[PULSE-1] the host's lease never outlives the home's, whatever is lost or late", () => {
   let renewed = 0
   for (let seed = 1; seed <= 20; seed++) {
     const chance = random(seed, 'pulses')
@@ -103,7 +127,10 @@ t('[PULSE-2] a word that was lost is said again after the next pulse', () => {
   const [{ job } = { job: '' }] = homeTranches(home)
   happen(world, home, { kind: 'cancelRequested', request: 'r', job: job as never })
   pass(world, 1_000, ({ kind }) => kind === 'acks')
-  assert.equal(hostTranches(host).map(({ directive }) => directive), ['go', 'go'])
+  assert.equal(
+    hostTranches(host).map(({ directive }) => directive),
+    ['go', 'go'],
+  )
   pass(world, 20_000)
   assert.equal(hostTranches(host).filter(({ directive }) => directive === 'go').length, 1)
 })

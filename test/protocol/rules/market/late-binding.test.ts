@@ -1,8 +1,7 @@
 // Shares of waiting tasks: compared with giving out one task after the other to the slot that would
 // have done it first.
 
-import type { Lanes } from '../../../../protocol/rules/market/late-binding.ts'
-import { lanesOf, sharesOf } from '../../../../protocol/rules/market/late-binding.ts'
+import { lanesOf, sharesOf, type Lanes } from '../../../../protocol/rules/market/late-binding.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 
@@ -26,17 +25,28 @@ const lanes = fc.record({
 })
 
 t('AWARD-5: what would end by the time at which all could have ended, for each host', () => {
-  always(fc.property(
-    fc.integer({ min: 1, max: 40 }), fc.array(lanes, { minLength: 1, maxLength: 4 }),
-    (waiting, hosts) => {
-      const end = lastEnd(waiting, hosts)
-      const by = (timeMs: number): number[] => hosts.map(({ taskMs, freeMs }) => freeMs.reduce(
-        (sum, free) => sum + Math.max(0, Math.floor((timeMs - free) / taskMs)), 0))
-      assert.equal(sharesOf(waiting, hosts), by(end).map((count) => Math.min(waiting, count)))
-      const before = by(end - 1).reduce((sum, count) => sum + count, 0)
-      assert.ok(before < waiting, 'a moment earlier it would not be all')
-    },
-  ))
+  always(
+    fc.property(
+      fc.integer({ min: 1, max: 40 }),
+      fc.array(lanes, { minLength: 1, maxLength: 4 }),
+      (waiting, hosts) => {
+        const end = lastEnd(waiting, hosts)
+        const by = (timeMs: number): number[] =>
+          hosts.map(({ taskMs, freeMs }) =>
+            freeMs.reduce(
+              (sum, free) => sum + Math.max(0, Math.floor((timeMs - free) / taskMs)),
+              0,
+            ),
+          )
+        assert.equal(
+          sharesOf(waiting, hosts),
+          by(end).map((count) => Math.min(waiting, count)),
+        )
+        const before = by(end - 1).reduce((sum, count) => sum + count, 0)
+        assert.ok(before < waiting, 'a moment earlier it would not be all')
+      },
+    ),
+  )
 })
 
 t('a slow host gets nothing that a fast one ends before it', () => {

@@ -1,10 +1,13 @@
 // Offers, calls and bids that nothing is wrong with, for the tests of the market's rules, and every
 // combination of a list of faults: with two of them the earlier one is to be the reason.
 
-import { assert } from '../../../harness.ts'
-import type { Hash, SiteName } from '../../../../protocol/base/ids.ts'
-import { parseHash, parseSiteName } from '../../../../protocol/base/ids.ts'
 import type { Value } from '../../../../protocol/base/encoding.ts'
+import {
+  parseHash,
+  parseSiteName,
+  type Hash,
+  type SiteName,
+} from '../../../../protocol/base/ids.ts'
 import type { Verifier } from '../../../../protocol/base/note.ts'
 import type { Outcome } from '../../../../protocol/base/outcome.ts'
 import { unshape } from '../../../../protocol/base/shape.ts'
@@ -12,8 +15,8 @@ import { microcredits } from '../../../../protocol/base/units.ts'
 import type { Announcement } from '../../../../protocol/rules/market/announce.ts'
 import type { Bid } from '../../../../protocol/rules/market/bid.ts'
 import type { ClusterOffer } from '../../../../protocol/rules/market/offer.ts'
-import type { Identity } from '../../../sim/site/identity.ts'
-import { identityOf } from '../../../sim/site/identity.ts'
+import { assert } from '../../../harness.ts'
+import { identityOf, type Identity } from '../../../sim/site/identity.ts'
 
 export const home = identityOf(0)
 export const host = identityOf(1)
@@ -103,8 +106,9 @@ export function members(document: object): Record<string, Value> {
 }
 
 /** It is refused for this reason; gives what is said of it. */
-export function detailOf<R extends { readonly reason: string, readonly detail: string }>(
-  outcome: Outcome<unknown, R>, reason: R['reason'],
+export function detailOf<R extends { readonly reason: string; readonly detail: string }>(
+  outcome: Outcome<unknown, R>,
+  reason: R['reason'],
 ): string {
   assert.refused(outcome, reason)
   return outcome.ok ? '' : outcome.refusal.detail

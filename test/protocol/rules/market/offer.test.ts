@@ -1,21 +1,33 @@
 // What the directory takes in: each reason to refuse an offer, in order, and what is kept of one.
 
-import { assert, suite } from '../../../harness.ts'
 import { seal } from '../../../../protocol/base/envelope.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
-import { signNote } from '../../../../protocol/base/note.ts'
-import type { Signer } from '../../../../protocol/base/note.ts'
+import { signNote, type Signer } from '../../../../protocol/base/note.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
-import type {
-  ClusterOffer, KeptOffer, OfferContext,
-} from '../../../../protocol/rules/market/offer.ts'
 import {
-  askedAttributes, askedPrice, considerOffer, offerAttributes, offerClockSkewMsMax, sealOffer,
+  askedAttributes,
+  askedPrice,
+  considerOffer,
+  offerAttributes,
+  offerClockSkewMsMax,
+  sealOffer,
+  type ClusterOffer,
+  type KeptOffer,
+  type OfferContext,
 } from '../../../../protocol/rules/market/offer.ts'
-import type { PricedTask } from '../../../../protocol/rules/market/prices.ts'
-import { smallTask } from '../../../../protocol/rules/market/prices.ts'
+import { smallTask, type PricedTask } from '../../../../protocol/rules/market/prices.ts'
+import { assert, suite } from '../../../harness.ts'
 import {
-  detailOf, everySubset, fed, goodOffer, home, host, members, nowMs, otherFed, stranger,
+  detailOf,
+  everySubset,
+  fed,
+  goodOffer,
+  home,
+  host,
+  members,
+  nowMs,
+  otherFed,
+  stranger,
   verifierFor,
 } from './notes.ts'
 
@@ -29,7 +41,7 @@ function kept(offer: ClusterOffer): KeptOffer {
 function context(change: Partial<OfferContext> = {}): OfferContext {
   return {
     federation: fed,
-    verifierOf: (site) => site === host.site ? verifierFor(host) : undefined,
+    verifierOf: (site) => (site === host.site ? verifierFor(host) : undefined),
     known: () => undefined,
     nowEpochMs: nowMs,
     ...change,
@@ -38,12 +50,16 @@ function context(change: Partial<OfferContext> = {}): OfferContext {
 
 t('a good offer is kept as it is, for its validity from when it was received', () => {
   const attributes = [
-    { kind: 'text', name: 'os', value: 'linux' }, { kind: 'number', name: 'gpus', value: 2 },
+    { kind: 'text', name: 'os', value: 'linux' },
+    { kind: 'number', name: 'gpus', value: 2 },
   ] as const
   const offer = goodOffer({ at: nowMs - 5_000, valid_seconds: 60, attributes })
   const note = sealOffer(offer, signer)
   assert.equal(assert.accepted(considerOffer(note, context())), {
-    offer, note, receivedEpochMs: nowMs, expiresEpochMs: nowMs + 60_000,
+    offer,
+    note,
+    receivedEpochMs: nowMs,
+    expiresEpochMs: nowMs + 60_000,
   })
 })
 
@@ -57,9 +73,16 @@ t('[OFFER-1] only the one encoding of an offer is one', () => {
   const twice = `${one}${one.slice(one.lastIndexOf('—'))}`
   const long = 'x'.repeat(limits.offerBytes)
   const broken = [
-    '', 'junk', `${one}\n`, one.slice(0, -1), twice, noteOf(json, 'announce'),
-    noteOf(json.replace(':', ': ')), noteOf(json.replace('{', '{"site":"a.example",')),
-    noteOf(`${json}\n${json}`), seal('offer', { ...good, scheduler: long }, signer).note,
+    '',
+    'junk',
+    `${one}\n`,
+    one.slice(0, -1),
+    twice,
+    noteOf(json, 'announce'),
+    noteOf(json.replace(':', ': ')),
+    noteOf(json.replace('{', '{"site":"a.example",')),
+    noteOf(`${json}\n${json}`),
+    seal('offer', { ...good, scheduler: long }, signer).note,
     seal('offer', [good], signer).note,
   ]
   for (const note of broken) assert.refused(considerOffer(note, context()), 'malformed')
@@ -87,15 +110,25 @@ t('[OFFER-1] each field has its bounds', () => {
     ['speed_permille', [1, 1_000_000], [0, 1_000_001]],
     ['factor_permille', [1, 1_000_000], [0, 1_000_001]],
     ['rate_task', ['0', String((1n << 63n) - 1n)], ['-1', '01', 1, String(1n << 63n)]],
-    ['attributes', [Array(64).fill(attribute)], [
-      Array(65).fill(attribute), [{ ...attribute, name: 'GPUs' }], [{ ...attribute, value: 'x' }],
-      [{ ...attribute, kind: 'flag' }], [{ ...attribute, kind: 'text', value: 'x'.repeat(257) }],
-      [{ ...attribute, name: '__proto__' }],
-    ]],
+    [
+      'attributes',
+      [Array(64).fill(attribute)],
+      [
+        Array(65).fill(attribute),
+        [{ ...attribute, name: 'GPUs' }],
+        [{ ...attribute, value: 'x' }],
+        [{ ...attribute, kind: 'flag' }],
+        [{ ...attribute, kind: 'text', value: 'x'.repeat(257) }],
+        [{ ...attribute, name: '__proto__' }],
+      ],
+    ],
   ]
   for (const [name, fits, breaks] of cases) {
-    const consider = (value: unknown) => considerOffer(
-      seal('offer', { ...good, [name]: value } as typeof good, signer).note, context())
+    const consider = (value: unknown) =>
+      considerOffer(
+        seal('offer', { ...good, [name]: value } as typeof good, signer).note,
+        context(),
+      )
     for (const value of fits) assert.ok(consider(value).ok, `${name} ${String(value)}`)
     for (const value of breaks) {
       assert.match(detailOf(consider(value), 'malformed'), name)
@@ -110,12 +143,42 @@ interface Case {
 }
 
 const faults: readonly (readonly [string, (of: Case) => void])[] = [
-  ['malformed', (of) => { of.body.cores_free = -1 }],
-  ['wrong_federation', (of) => { of.body.fed = otherFed }],
-  ['not_newer', (of) => { of.context = { ...of.context, known: () => kept(goodOffer()) } }],
-  ['wrong_author', (of) => { of.context = { ...of.context, verifierOf: () => undefined } }],
-  ['bad_signature', (of) => { of.signer = stranger.signer.statement }],
-  ['expired', (of) => { of.body.at = 0 }],
+  [
+    'malformed',
+    (of) => {
+      of.body.cores_free = -1
+    },
+  ],
+  [
+    'wrong_federation',
+    (of) => {
+      of.body.fed = otherFed
+    },
+  ],
+  [
+    'not_newer',
+    (of) => {
+      of.context = { ...of.context, known: () => kept(goodOffer()) }
+    },
+  ],
+  [
+    'wrong_author',
+    (of) => {
+      of.context = { ...of.context, verifierOf: () => undefined }
+    },
+  ],
+  [
+    'bad_signature',
+    (of) => {
+      of.signer = stranger.signer.statement
+    },
+  ],
+  [
+    'expired',
+    (of) => {
+      of.body.at = 0
+    },
+  ],
 ]
 
 t('of several faults the earliest is the reason, in every combination', () => {
@@ -133,8 +196,11 @@ t('[PRICE-6] what a site asks is by its list, and at older sites by the plain pr
   const row = { ...flatRow, name: 'default', factor_permille_max: 2_000 }
   const prices = {
     offset_minutes: 0,
-    rows: [{ ...row, name: 'us', homes: [home.site], core_hour: microcredits(1_000_000n) },
-      { ...row, name: 'wide', cores_min: 4, factor_permille_max: 3_000 }, row],
+    rows: [
+      { ...row, name: 'us', homes: [home.site], core_hour: microcredits(1_000_000n) },
+      { ...row, name: 'wide', cores_min: 4, factor_permille_max: 3_000 },
+      row,
+    ],
   }
   const offer = goodOffer({ prices, factor_permille: 1_750 })
   const asks = (task: Partial<PricedTask>, of = offer): readonly [string, bigint, number] => {
@@ -145,17 +211,25 @@ t('[PRICE-6] what a site asks is by its list, and at older sites by the plain pr
   assert.equal(asks({ home: home.site }), ['us', 1_000_000n, 1_750])
   assert.equal(asks({ gpus: 1, cores: 2 }), ['default', 13_000_000n, 1_750])
   assert.equal(asks({ cores: 4 }), ['wide', 3_000_000n, 2_500], '12 of its 16 cores are used')
-  assert.equal(asks({ gpus: 1 }, goodOffer({ factor_permille: 1_200 })),
-    ['default', 3_600_000n, 1_200])
+  assert.equal(asks({ gpus: 1 }, goodOffer({ factor_permille: 1_200 })), [
+    'default',
+    3_600_000n,
+    1_200,
+  ])
   assert.equal(askedAttributes(offer, { ...smallTask, home: home.site, gpus: 1 }, nowMs), {
-    price_task: 0, price_core_hour: 1_750_000, price_gib_hour: 0, price_gpu_hour: 35_000_000,
+    price_task: 0,
+    price_core_hour: 1_750_000,
+    price_gib_hour: 0,
+    price_gpu_hour: 35_000_000,
   })
   const own = askedAttributes(offer, { ...smallTask, home: offer.site }, nowMs)
   assert.equal(own['price_core_hour'], 0, 'nobody pays at home')
 })
 
 const flatRow = {
-  task: microcredits(0n), core_hour: microcredits(3_000_000n), gib_hour: microcredits(0n),
+  task: microcredits(0n),
+  core_hour: microcredits(3_000_000n),
+  gib_hour: microcredits(0n),
   gpu_hour: microcredits(20_000_000n),
 }
 
@@ -166,7 +240,12 @@ t('[OFFER-2] an offer of another federation says whose it is', () => {
 
 t('[OFFER-3] only a higher sequence replaces what is known', () => {
   const known = () => kept(goodOffer({ sequence: 7 }))
-  for (const [sequence, taken] of [[1, false], [6, false], [7, false], [8, true]] as const) {
+  for (const [sequence, taken] of [
+    [1, false],
+    [6, false],
+    [7, false],
+    [8, true],
+  ] as const) {
     const considered = considerOffer(sealOffer(goodOffer({ sequence }), signer), context({ known }))
     if (taken) assert.accepted(considered)
     else assert.refused(considered, 'not_newer')
@@ -174,7 +253,8 @@ t('[OFFER-3] only a higher sequence replaces what is known', () => {
 })
 
 t('[OFFER-3] what is known of one site does not stand in for another', () => {
-  const known: OfferContext['known'] = (site) => site === home.site ? kept(goodOffer()) : undefined
+  const known: OfferContext['known'] = (site) =>
+    site === home.site ? kept(goodOffer()) : undefined
   assert.accepted(considerOffer(sealOffer(goodOffer(), signer), context({ known })))
 })
 
@@ -208,14 +288,16 @@ t('[OFFER-6] ten minutes are left for clocks that differ', () => {
 })
 
 t('requirements see the numbers and the attributes; an attribute replaces no number', () => {
-  const attributes = offerAttributes(goodOffer({
-    rate_task: microcredits(9n),
-    attributes: [
-      { kind: 'text', name: 'os', value: 'linux' },
-      { kind: 'number', name: 'cores_free', value: 999 },
-      { kind: 'text', name: 'site', value: 'elsewhere.example' },
-    ],
-  }))
+  const attributes = offerAttributes(
+    goodOffer({
+      rate_task: microcredits(9n),
+      attributes: [
+        { kind: 'text', name: 'os', value: 'linux' },
+        { kind: 'number', name: 'cores_free', value: 999 },
+        { kind: 'text', name: 'site', value: 'elsewhere.example' },
+      ],
+    }),
+  )
   assert.equal(attributes.os, 'linux')
   assert.equal(attributes.cores_free, 4)
   assert.equal(attributes.site, host.site)

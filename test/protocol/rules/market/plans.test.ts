@@ -1,12 +1,19 @@
 // Plans for a whole job against a slow search through every way to split its tasks.
 
+import { microcredits } from '../../../../protocol/base/units.ts'
+import {
+  bestPlan,
+  isBeaten,
+  plansFor,
+  roomInPlan,
+  tasksAtMost,
+  unbeaten,
+  type Plan,
+  type PlanBid,
+  type PlanConstraint,
+} from '../../../../protocol/rules/market/plans.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
-import { microcredits } from '../../../../protocol/base/units.ts'
-import type { Plan, PlanBid, PlanConstraint } from '../../../../protocol/rules/market/plans.ts'
-import {
-  bestPlan, isBeaten, plansFor, roomInPlan, tasksAtMost, unbeaten,
-} from '../../../../protocol/rules/market/plans.ts'
 import { goodBid, siteNamed } from './notes.ts'
 
 const t = suite('plans')
@@ -23,36 +30,49 @@ interface Terms {
 function bidOf(name: string, terms: Partial<Terms>): PlanBid {
   const { cap = 1, runs = 10, slots = 1, queue = 0, wait = 0, affordable = 100 } = terms
   const bid = goodBid({
-    host: siteNamed(`${name}.example`), slots, queue_slots: queue, queue_seconds: wait,
+    host: siteNamed(`${name}.example`),
+    slots,
+    queue_slots: queue,
+    queue_seconds: wait,
   })
   const completionSeconds = runs + (slots > 0 ? 0 : wait)
   return { bid, rank: 0n, taskCap: microcredits(BigInt(cap)), completionSeconds, affordable }
 }
 
-function wishOf(wish: Partial<Omit<PlanConstraint, 'budget'>> & { readonly budget?: number }): PlanConstraint {
+function wishOf(
+  wish: Partial<Omit<PlanConstraint, 'budget'>> & { readonly budget?: number },
+): PlanConstraint {
   const { tasks = 1, budget = 1_000, sitesMax = 3, ...rest } = wish
   return { tasks, budget: microcredits(BigInt(budget)), sitesMax, ...rest }
 }
 
 function texts(plans: readonly Plan[]): string[] {
-  return plans.map(({ shares, cost, startSeconds, doneSeconds }) =>
-    `${shares.map(({ host, tasks }) => `${host[0]}${tasks}`).join(' ')}: ` +
-    `${startSeconds}-${doneSeconds} for ${cost}`)
+  return plans.map(
+    ({ shares, cost, startSeconds, doneSeconds }) =>
+      `${shares.map(({ host, tasks }) => `${host[0]}${tasks}`).join(' ')}: ` +
+      `${startSeconds}-${doneSeconds} for ${cost}`,
+  )
 }
 
 t('[QUOTE-2] the cheapest sites of a set get as many tasks as they can end in its time', () => {
   const bids = [
-    bidOf('b', { cap: 20, runs: 60, slots: 4 }), bidOf('c', { cap: 12, runs: 80, slots: 3 }),
+    bidOf('b', { cap: 20, runs: 60, slots: 4 }),
+    bidOf('c', { cap: 12, runs: 80, slots: 3 }),
   ]
   assert.equal(texts(plansFor(bids, wishOf({ tasks: 8 }))), [
-    'c8: 0-240 for 96', 'b5 c3: 0-120 for 136', 'b8: 0-120 for 160',
+    'c8: 0-240 for 96',
+    'b5 c3: 0-120 for 136',
+    'b8: 0-120 for 160',
   ])
   // The same sites are cheaper when there is more time.
   assert.equal(texts(plansFor(bids, wishOf({ tasks: 8, deadlineSeconds: 200 }))), [
-    'b2 c6: 0-160 for 112', 'b5 c3: 0-120 for 136', 'b8: 0-120 for 160',
+    'b2 c6: 0-160 for 112',
+    'b5 c3: 0-120 for 136',
+    'b8: 0-120 for 160',
   ])
   assert.equal(texts(plansFor(bids, wishOf({ tasks: 8, budget: 130, sitesMax: 2 }))), [
-    'c8: 0-240 for 96', 'b2 c6: 0-160 for 112',
+    'c8: 0-240 for 96',
+    'b2 c6: 0-160 for 112',
   ])
   assert.equal(texts(plansFor(bids, wishOf({ tasks: 8, budget: 95 }))), [])
   assert.equal(texts(plansFor(bids, wishOf({ tasks: 8, deadlineSeconds: 119 }))), [])
@@ -60,9 +80,7 @@ t('[QUOTE-2] the cheapest sites of a set get as many tasks as they can end in it
 
 t('[QUOTE-2] a site without a free slot begins after its wait', () => {
   const bids = [bidOf('a', { slots: 0, queue: 2, wait: 7 }), bidOf('b', { affordable: 2 })]
-  assert.equal(texts(plansFor(bids, wishOf({ tasks: 3 }))), [
-    'a2 b1: 0-17 for 3', 'a3: 7-27 for 3',
-  ])
+  assert.equal(texts(plansFor(bids, wishOf({ tasks: 3 }))), ['a2 b1: 0-17 for 3', 'a3: 7-27 for 3'])
 })
 
 t('[QUOTE-2] a site takes no more tasks than end while guests may be there', () => {
@@ -76,7 +94,10 @@ t('[QUOTE-2] a site takes no more tasks than end while guests may be there', () 
 t('[QUOTE-3] a plan goes when another is no worse in anything', () => {
   const plan = (cost: number, doneSeconds: number, ...names: string[]): Plan => ({
     shares: names.map((name) => ({ host: siteNamed(`${name}.example`), tasks: 1 })),
-    startSeconds: 0, doneSeconds, cost: microcredits(BigInt(cost)), rank: 0n,
+    startSeconds: 0,
+    doneSeconds,
+    cost: microcredits(BigInt(cost)),
+    rank: 0n,
   })
   assert.ok(isBeaten(plan(5, 9, 'a'), plan(5, 8, 'b')))
   assert.ok(isBeaten(plan(5, 9, 'a', 'b'), plan(5, 9, 'b')))
@@ -88,7 +109,9 @@ t('[QUOTE-3] a plan goes when another is no worse in anything', () => {
 
 t('the policy takes one of them, and the rank of the job itself comes first', () => {
   const bids = [
-    bidOf('a', { cap: 1, runs: 100 }), bidOf('b', { cap: 4, runs: 20 }), bidOf('c', { cap: 9 }),
+    bidOf('a', { cap: 1, runs: 100 }),
+    bidOf('b', { cap: 4, runs: 20 }),
+    bidOf('c', { cap: 9 }),
   ]
   const best = (policy: Parameters<typeof bestPlan>[0], from = bids): string =>
     texts([bestPlan(policy, plansFor(from, wishOf({ sitesMax: 1 })))!])[0]!
@@ -104,22 +127,27 @@ t('the policy takes one of them, and the rank of the job itself comes first', ()
 t('[QUOTE-6] in whatever order sites take tasks, all get placed and cost no more', () => {
   const site = fc.record({ cap: fc.integer({ min: 0, max: 5 }), planned: fc.nat({ max: 4 }) })
   const order = fc.array(fc.nat({ max: 2 }), { maxLength: 40 })
-  always(fc.property(fc.array(site, { minLength: 1, maxLength: 3 }), order, (terms, turns) => {
-    const sites = terms.map(({ cap, planned }) =>
-      ({ taskCap: microcredits(BigInt(cap)), planned, given: 0 }))
-    const costOf = (tasks: 'planned' | 'given'): bigint =>
-      sites.reduce((sum, one) => sum + one.taskCap * BigInt(one[tasks]), 0n)
-    const all = sites.reduce((sum, { planned }) => sum + planned, 0)
-    const given = (): number => sites.reduce((sum, one) => sum + one.given, 0)
-    for (const turn of turns) {
-      const one = sites[turn % sites.length]!
-      if (roomInPlan(sites, one) > 0) one.given++
-      assert.ok(given() === all || sites.some((other) => roomInPlan(sites, other) > 0))
-    }
-    for (const one of sites) one.given += roomInPlan(sites, one)
-    assert.equal(given(), all)
-    assert.ok(costOf('given') <= costOf('planned'))
-  }))
+  always(
+    fc.property(fc.array(site, { minLength: 1, maxLength: 3 }), order, (terms, turns) => {
+      const sites = terms.map(({ cap, planned }) => ({
+        taskCap: microcredits(BigInt(cap)),
+        planned,
+        given: 0,
+      }))
+      const costOf = (tasks: 'planned' | 'given'): bigint =>
+        sites.reduce((sum, one) => sum + one.taskCap * BigInt(one[tasks]), 0n)
+      const all = sites.reduce((sum, { planned }) => sum + planned, 0)
+      const given = (): number => sites.reduce((sum, one) => sum + one.given, 0)
+      for (const turn of turns) {
+        const one = sites[turn % sites.length]!
+        if (roomInPlan(sites, one) > 0) one.given++
+        assert.ok(given() === all || sites.some((other) => roomInPlan(sites, other) > 0))
+      }
+      for (const one of sites) one.given += roomInPlan(sites, one)
+      assert.equal(given(), all)
+      assert.ok(costOf('given') <= costOf('planned'))
+    }),
+  )
 })
 
 interface Found {
@@ -132,7 +160,8 @@ interface Found {
 function splits(tasks: number, sites: number): number[][] {
   if (sites === 0) return tasks === 0 ? [[]] : []
   return Array.from({ length: tasks + 1 }, (_, first) =>
-    splits(tasks - first, sites - 1).map((rest) => [first, ...rest])).flat()
+    splits(tasks - first, sites - 1).map((rest) => [first, ...rest]),
+  ).flat()
 }
 
 /** How long the tasks take, each on the slot that is free first. */
@@ -150,7 +179,8 @@ function secondsOf({ runs, slots, queue, wait }: Terms, tasks: number, limit: nu
 function limitsOf(sites: readonly Terms[], isIn: readonly boolean[], atOnce = 0): number[] {
   const given = sites.map(() => 0)
   for (let left = atOnce || Infinity; left > 0; left--) {
-    const open = sites.map((_, at) => at)
+    const open = sites
+      .map((_, at) => at)
       .filter((at) => isIn[at] && given[at]! < (sites[at]!.slots || sites[at]!.queue))
       .sort((a, b) => sites[a]!.runs - sites[b]!.runs || a - b)
     if (open.length === 0) break
@@ -167,45 +197,80 @@ function slowSearch(sites: readonly Terms[], wish: PlanConstraint): Found[] {
     if (isIn.filter(Boolean).length > wish.sitesMax) continue
     const most = limitsOf(sites, isIn, wish.tasksAtOnce)
     const able = splits(wish.tasks, sites.length)
-      .filter((split) => split.every((tasks, at) => tasks === 0 ||
-        (isIn[at] && tasks <= sites[at]!.affordable)))
+      .filter((split) =>
+        split.every((tasks, at) => tasks === 0 || (isIn[at] && tasks <= sites[at]!.affordable)),
+      )
       .map((split) => ({
         cost: split.reduce((sum, tasks, at) => sum + tasks * sites[at]!.cap, 0),
         seconds: Math.max(...split.map((tasks, at) => secondsOf(sites[at]!, tasks, most[at]!))),
         sites: split.filter((tasks) => tasks > 0).length,
       }))
-      .filter(({ cost, seconds }) => cost <= wish.budget && seconds < Infinity &&
-        seconds <= (wish.deadlineSeconds ?? Infinity))
-    const soonest = able.toSorted((a, b) =>
-      a.seconds - b.seconds || a.cost - b.cost || a.sites - b.sites)
-    const cheapest = able.toSorted((a, b) =>
-      a.cost - b.cost || a.seconds - b.seconds || a.sites - b.sites)
+      .filter(
+        ({ cost, seconds }) =>
+          cost <= wish.budget &&
+          seconds < Infinity &&
+          seconds <= (wish.deadlineSeconds ?? Infinity),
+      )
+    const soonest = able.toSorted(
+      (a, b) => a.seconds - b.seconds || a.cost - b.cost || a.sites - b.sites,
+    )
+    const cheapest = able.toSorted(
+      (a, b) => a.cost - b.cost || a.seconds - b.seconds || a.sites - b.sites,
+    )
     found.push(...soonest.slice(0, 1))
     if (wish.deadlineSeconds !== undefined) found.push(...cheapest.slice(0, 1))
   }
-  const best = found.filter((one) => !found.some((other) => other.cost <= one.cost &&
-    other.seconds <= one.seconds && other.sites <= one.sites &&
-    other.cost + other.seconds + other.sites < one.cost + one.seconds + one.sites))
-  return best.sort((a, b) => a.cost - b.cost || a.seconds - b.seconds || a.sites - b.sites)
+  const best = found.filter(
+    (one) =>
+      !found.some(
+        (other) =>
+          other.cost <= one.cost &&
+          other.seconds <= one.seconds &&
+          other.sites <= one.sites &&
+          other.cost + other.seconds + other.sites < one.cost + one.seconds + one.sites,
+      ),
+  )
+  return best
+    .sort((a, b) => a.cost - b.cost || a.seconds - b.seconds || a.sites - b.sites)
     .filter((one, at, all) => at === 0 || JSON.stringify(one) !== JSON.stringify(all[at - 1]))
 }
 
 t('[QUOTE-2] [QUOTE-3] the plans are those of a search through all splits', () => {
   const small = (min: number, max: number): fc.Arbitrary<number> => fc.integer({ min, max })
   const site = fc.record({
-    cap: small(0, 5), runs: small(1, 6), slots: small(0, 3), queue: small(0, 2), wait: small(0, 9),
+    cap: small(0, 5),
+    runs: small(1, 6),
+    slots: small(0, 3),
+    queue: small(0, 2),
+    wait: small(0, 9),
     affordable: small(0, 7),
   })
   const wish = fc.record({
-    tasks: small(1, 6), budget: small(0, 25), sitesMax: small(1, 3), tasksAtOnce: small(0, 3),
+    tasks: small(1, 6),
+    budget: small(0, 25),
+    sitesMax: small(1, 3),
+    tasksAtOnce: small(0, 3),
     deadlineSeconds: fc.option(small(1, 20), { nil: undefined }),
   })
-  always(fc.property(fc.array(site, { minLength: 1, maxLength: 4 }), wish, (sites, said) => {
-    const { deadlineSeconds, ...rest } = said
-    const asked = wishOf({ ...rest, ...(deadlineSeconds !== undefined && { deadlineSeconds }) })
-    const plans = unbeaten(plansFor(sites.map((one, at) => bidOf('abcd'[at]!, one)), asked))
-    assert.equal(plans.map(({ cost, doneSeconds, shares }) =>
-      ({ cost: Number(cost), seconds: doneSeconds, sites: shares.length })),
-    slowSearch(sites, asked))
-  }), { numRuns: 1_500 })
+  always(
+    fc.property(fc.array(site, { minLength: 1, maxLength: 4 }), wish, (sites, said) => {
+      const { deadlineSeconds, ...rest } = said
+      const asked = wishOf({ ...rest, ...(deadlineSeconds !== undefined && { deadlineSeconds }) })
+      const plans = unbeaten(
+        plansFor(
+          sites.map((one, at) => bidOf('abcd'[at]!, one)),
+          asked,
+        ),
+      )
+      assert.equal(
+        plans.map(({ cost, doneSeconds, shares }) => ({
+          cost: Number(cost),
+          seconds: doneSeconds,
+          sites: shares.length,
+        })),
+        slowSearch(sites, asked),
+      )
+    }),
+    { numRuns: 1_500 },
+  )
 })

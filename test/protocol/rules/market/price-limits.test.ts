@@ -2,26 +2,38 @@
 
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { askedBy, tooExpensive } from '../../../../protocol/rules/market/price-limits.ts'
-import type { PriceRow } from '../../../../protocol/rules/market/prices.ts'
-import { ratesFor } from '../../../../protocol/rules/market/prices.ts'
+import { ratesFor, type PriceRow } from '../../../../protocol/rules/market/prices.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('ceilings')
 
 const cr = (credits: number) => microcredits(BigInt(Math.round(credits * 1_000_000)))
 const row: PriceRow = {
-  name: 'default', task: cr(0.1), core_hour: cr(3), gib_hour: cr(0), gpu_hour: cr(20),
+  name: 'default',
+  task: cr(0.1),
+  core_hour: cr(3),
+  gib_hour: cr(0),
+  gpu_hour: cr(20),
   factor_permille_max: 2_000,
 }
-const [plain, withGpu] = [{ cores: 4, gpus: 0 }, { cores: 4, gpus: 1 }]
+const [plain, withGpu] = [
+  { cores: 4, gpus: 0 },
+  { cores: 4, gpus: 1 },
+]
 
 t('[AWARD-7] rate times factor counts, and the graphics processors apart from the cores', () => {
   assert.equal(askedBy(ratesFor(row, plain), 1_500, row, plain), {
-    task: cr(0.15), core_hour: cr(4.5), gib_hour: 0n, gpu_hour: 0n,
+    task: cr(0.15),
+    core_hour: cr(4.5),
+    gib_hour: 0n,
+    gpu_hour: 0n,
   })
   assert.equal(ratesFor(row, withGpu).core_hour, cr(8))
   assert.equal(askedBy(ratesFor(row, withGpu), 1_000, row, withGpu), {
-    task: cr(0.1), core_hour: cr(3), gib_hour: 0n, gpu_hour: cr(20),
+    task: cr(0.1),
+    core_hour: cr(3),
+    gib_hour: 0n,
+    gpu_hour: cr(20),
   })
   // Of a site without a list nobody knows which part is whose.
   assert.equal(askedBy(ratesFor(row, withGpu), 1_000, undefined, withGpu).core_hour, cr(8))
@@ -31,6 +43,9 @@ t('[AWARD-7] the first price above its ceiling is named; one at it is not above'
   const asked = askedBy(ratesFor(row, withGpu), 1_000, row, withGpu)
   assert.equal(tooExpensive({}, asked), undefined)
   assert.equal(tooExpensive({ core_hour: cr(3), gpu_hour: cr(20), task: cr(1) }, asked), undefined)
-  assert.equal(tooExpensive({ core_hour: cr(2.4), gpu_hour: cr(1) }, asked), 'asks 3.00 a core-hour')
+  assert.equal(
+    tooExpensive({ core_hour: cr(2.4), gpu_hour: cr(1) }, asked),
+    'asks 3.00 a core-hour',
+  )
   assert.equal(tooExpensive({ gpu_hour: cr(15) }, asked), 'asks 20.00 a GPU-hour')
 })

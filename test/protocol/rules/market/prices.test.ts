@@ -2,18 +2,24 @@
 // a contract's core-hour: the examples of the manual by hand, then drawn lists against a second
 // version that looks at every minute of a week.
 
-import { assert, suite } from '../../../harness.ts'
-import { always, fc } from '../../../property.ts'
 import { shaped, unshape } from '../../../../protocol/base/shape.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { parseHours } from '../../../../protocol/rules/jobs/hours.ts'
 import { price } from '../../../../protocol/rules/ledger/tariff.ts'
-import type {
-  PricedTask, PriceList, PriceRow,
-} from '../../../../protocol/rules/market/prices.ts'
 import {
-  coresAndGpus, loadFactorOf, priceEnds, priceListShape, ratesFor, rowFor, smallTask,
+  coresAndGpus,
+  loadFactorOf,
+  priceEnds,
+  priceListShape,
+  ratesFor,
+  rowFor,
+  smallTask,
+  type PricedTask,
+  type PriceList,
+  type PriceRow,
 } from '../../../../protocol/rules/market/prices.ts'
+import { assert, suite } from '../../../harness.ts'
+import { always, fc } from '../../../property.ts'
 import { siteNamed } from './notes.ts'
 
 const t = suite('price lists')
@@ -24,15 +30,22 @@ const at = (day: number, hour: number, minute = 0): number =>
   Date.UTC(1970, 0, 5 + day, hour, minute)
 
 const byDefault: PriceRow = {
-  name: 'default', task: credits(0), core_hour: credits(3), gib_hour: credits(0),
-  gpu_hour: credits(20), factor_permille_max: 2_000,
+  name: 'default',
+  task: credits(0),
+  core_hour: credits(3),
+  gib_hour: credits(0),
+  gpu_hour: credits(20),
+  factor_permille_max: 2_000,
 }
 const partner = siteNamed('a.example')
 const prices: PriceList = {
   offset_minutes: 60,
   rows: [
     {
-      ...byDefault, name: 'night', hours: ['mon-sun 20:00-07:00'], core_hour: credits(1),
+      ...byDefault,
+      name: 'night',
+      hours: ['mon-sun 20:00-07:00'],
+      core_hour: credits(1),
       gpu_hour: credits(12),
     },
     { ...byDefault, name: 'partners', homes: [partner], core_hour: credits(2.4) },
@@ -53,8 +66,11 @@ t('the first row counts that matches home, hour, processors and size', () => {
   assert.equal(name(2, 12, { memoryMib: 262_144 }), 'large')
   assert.equal(name(2, 12, { memoryMib: 262_143 }), 'default')
   const row = (change: Partial<PriceRow>, task: Partial<PricedTask>): string =>
-    rowFor({ offset_minutes: 0, rows: [{ ...byDefault, name: 'one', ...change }, byDefault] },
-      { ...smallTask, ...task }, at(0, 0)).name
+    rowFor(
+      { offset_minutes: 0, rows: [{ ...byDefault, name: 'one', ...change }, byDefault] },
+      { ...smallTask, ...task },
+      at(0, 0),
+    ).name
   assert.equal(row({ gpus: 1 }, { gpus: 4 }), 'one')
   assert.equal(row({ gpus: 1 }, {}), 'default')
   assert.equal(row({ gpus: 0 }, { gpus: 4 }), 'default')
@@ -69,19 +85,25 @@ t('the first row counts that matches home, hour, processors and size', () => {
 t('graphics processors are paid for by the core-hour, to the microcredit', () => {
   assert.equal(ratesFor(byDefault, { cores: 4, gpus: 1 }).core_hour, credits(8))
   assert.equal(ratesFor(byDefault, { cores: 4, gpus: 0 }).core_hour, credits(3))
-  always(fc.property(
-    fc.bigInt(0n, 10n ** 12n), fc.bigInt(0n, 10n ** 12n), fc.integer({ min: 1, max: 256 }),
-    fc.integer({ min: 1, max: 16 }), fc.integer({ min: 0, max: 1_000_000 }),
-    (core, gpu, cores, gpus, seconds) => {
-      const row = { ...byDefault, core_hour: microcredits(core), gpu_hour: microcredits(gpu) }
-      const rates = ratesFor(row, { cores, gpus })
-      const paid = price(rates, 1_000, { tasks: 1, core_s: cores * seconds, gib_s: 0 })
-      const due = BigInt(seconds) * (core * BigInt(cores) + gpu * BigInt(gpus)) / 3_600n
-      const most = due + 1n + BigInt(cores * seconds) / 3_600n
-      assert.ok(paid >= due && paid <= most, 'less than a microcredit a core-hour more')
-      const apart = coresAndGpus(rates.core_hour, row, { cores, gpus })
-      assert.equal([apart.core_hour, apart.gpu_hour], [core, gpu])
-    }))
+  always(
+    fc.property(
+      fc.bigInt(0n, 10n ** 12n),
+      fc.bigInt(0n, 10n ** 12n),
+      fc.integer({ min: 1, max: 256 }),
+      fc.integer({ min: 1, max: 16 }),
+      fc.integer({ min: 0, max: 1_000_000 }),
+      (core, gpu, cores, gpus, seconds) => {
+        const row = { ...byDefault, core_hour: microcredits(core), gpu_hour: microcredits(gpu) }
+        const rates = ratesFor(row, { cores, gpus })
+        const paid = price(rates, 1_000, { tasks: 1, core_s: cores * seconds, gib_s: 0 })
+        const due = (BigInt(seconds) * (core * BigInt(cores) + gpu * BigInt(gpus))) / 3_600n
+        const most = due + 1n + BigInt(cores * seconds) / 3_600n
+        assert.ok(paid >= due && paid <= most, 'less than a microcredit a core-hour more')
+        const apart = coresAndGpus(rates.core_hour, row, { cores, gpus })
+        assert.equal([apart.core_hour, apart.gpu_hour], [core, gpu])
+      },
+    ),
+  )
   const dear = { ...byDefault, gpu_hour: microcredits((1n << 63n) - 1n) }
   assert.equal(ratesFor(dear, { cores: 1, gpus: 9 }).core_hour, (1n << 63n) - 1n)
 })
@@ -89,7 +111,8 @@ t('graphics processors are paid for by the core-hour, to the microcredit', () =>
 t('what a bid asks beyond its row is for the graphics processors', () => {
   const apart = (coreHour: number): number[] =>
     Object.values(coresAndGpus(credits(coreHour), byDefault, { cores: 4, gpus: 2 }))
-      .slice(0, 2).map((value) => Number(value) / 1e6)
+      .slice(0, 2)
+      .map((value) => Number(value) / 1e6)
   assert.equal(apart(10), [3, 14])
   assert.equal(apart(2), [2, 0], 'a site that has no price for them')
 })
@@ -106,18 +129,20 @@ t('a price ends when the list gives other rates for the same task', () => {
   assert.equal(priceEnds({ ...list, rows: [byDefault] }, smallTask, at(0, 0)), undefined)
 })
 
-const hoursText = fc.tuple(
-  fc.constantFrom('mon', 'tue-thu', 'fri-mon', 'sun', 'mon-sun'), fc.nat(95), fc.nat(95),
-).map(([days, from, until]) => {
-  const two = (count: number): string => String(count).padStart(2, '0')
-  const time = (quarter: number): string => `${two(quarter >> 2)}:${two((quarter & 3) * 15)}`
-  return `${days} ${time(from)}-${time(until)}`
-})
-const drawnRow = fc.record({
-  name: fc.constantFrom('a', 'b', 'c'),
-  hours: fc.array(hoursText, { minLength: 1, maxLength: 3 }),
-  core_hour: fc.constantFrom(credits(1), credits(2)),
-}).map((row): PriceRow => ({ ...byDefault, ...row }))
+const hoursText = fc
+  .tuple(fc.constantFrom('mon', 'tue-thu', 'fri-mon', 'sun', 'mon-sun'), fc.nat(95), fc.nat(95))
+  .map(([days, from, until]) => {
+    const two = (count: number): string => String(count).padStart(2, '0')
+    const time = (quarter: number): string => `${two(quarter >> 2)}:${two((quarter & 3) * 15)}`
+    return `${days} ${time(from)}-${time(until)}`
+  })
+const drawnRow = fc
+  .record({
+    name: fc.constantFrom('a', 'b', 'c'),
+    hours: fc.array(hoursText, { minLength: 1, maxLength: 3 }),
+    core_hour: fc.constantFrom(credits(1), credits(2)),
+  })
+  .map((row): PriceRow => ({ ...byDefault, ...row }))
 const drawnList = fc.record({
   offset_minutes: fc.constantFrom(-570, 0, 60, 840),
   rows: fc.array(drawnRow, { maxLength: 4 }).map((rows) => [...rows, byDefault]),
@@ -130,24 +155,31 @@ function isIn(hours: readonly string[] | undefined, nowMs: number, offset: numbe
   const ofWeek = ((minute % 10_080) + 10_080) % 10_080
   return hours.some((text) => {
     const read = parseHours(text)
-    return read.ok && read.value.some(({ from, until }) =>
-      (ofWeek >= from && ofWeek < until) || ofWeek + 10_080 < until)
+    return (
+      read.ok &&
+      read.value.some(
+        ({ from, until }) => (ofWeek >= from && ofWeek < until) || ofWeek + 10_080 < until,
+      )
+    )
   })
 }
 
 t('drawn lists: as when each quarter of an hour is looked at', () => {
-  always(fc.property(drawnList, fc.nat(7 * 96 - 1), (list, quarter) => {
-    const slow = (now: number): PriceRow =>
-      list.rows.find(({ hours }) => isIn(hours, now, list.offset_minutes))!
-    const from = at(0, 0) + quarter * 15 * 60_000
-    assert.equal(rowFor(list, smallTask, from), slow(from))
-    let [end, quarters] = [undefined as number | undefined, 0]
-    while (end === undefined && ++quarters <= 7 * 96) {
-      const now = from + quarters * hourMs / 4
-      if (slow(now).core_hour !== slow(from).core_hour) end = now
-    }
-    assert.equal(priceEnds(list, smallTask, from), end)
-  }), { numRuns: 300 })
+  always(
+    fc.property(drawnList, fc.nat(7 * 96 - 1), (list, quarter) => {
+      const slow = (now: number): PriceRow =>
+        list.rows.find(({ hours }) => isIn(hours, now, list.offset_minutes))!
+      const from = at(0, 0) + quarter * 15 * 60_000
+      assert.equal(rowFor(list, smallTask, from), slow(from))
+      let [end, quarters] = [undefined as number | undefined, 0]
+      while (end === undefined && ++quarters <= 7 * 96) {
+        const now = from + (quarters * hourMs) / 4
+        if (slow(now).core_hour !== slow(from).core_hour) end = now
+      }
+      assert.equal(priceEnds(list, smallTask, from), end)
+    }),
+    { numRuns: 300 },
+  )
 })
 
 t('a list is read back as it was written', () => {

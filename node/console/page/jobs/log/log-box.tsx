@@ -3,12 +3,11 @@
 
 import type { RefObject } from 'preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { grouped, plural } from '../../shared/format.ts'
+import type { Shown } from '../../shared/html.ts'
 import type { Found } from './log-find.ts'
 import type { LogReader } from './log-reader.ts'
-import type { Block } from './log-text.ts'
-import { linesIn, startOf } from './log-text.ts'
-import type { Shown } from '../../shared/html.ts'
-import { grouped, plural } from '../../shared/format.ts'
+import { linesIn, startOf, type Block } from './log-text.ts'
 
 /** Nearer to an edge than this, what is behind it is asked for. */
 const nearPixels = 600

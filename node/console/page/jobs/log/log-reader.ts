@@ -3,11 +3,18 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { LogPart } from '../../../../http/api/console.ts'
-import type { LogText } from './log-text.ts'
-import { endOf, keptBytesMax, noText, startOf, withNewer, withOlder } from './log-text.ts'
 import { withQuery } from '../../shared/route.ts'
 import { ask, Refused } from '../../shared/session.ts'
 import { whileSeen } from '../../shared/while-visible.ts'
+import {
+  endOf,
+  keptBytesMax,
+  noText,
+  startOf,
+  withNewer,
+  withOlder,
+  type LogText,
+} from './log-text.ts'
 
 /** Of an output whose end is shown first. */
 const lastBytes = 500_000
@@ -37,7 +44,11 @@ export interface LogReader extends Written {
 }
 
 const nothing: Written = {
-  text: noText, isThere: false, isBehind: false, isOver: false, arrived: 0,
+  text: noText,
+  isThere: false,
+  isBehind: false,
+  isOver: false,
+  arrived: 0,
 }
 
 /** @param stream '' reads nothing */
@@ -49,15 +60,19 @@ export function useLog(job: string, task: string, stream: string): LogReader {
     if (stream === '') return undefined
     const stop = new AbortController()
     const path = `v1/view/jobs/${job}/log`
-    reader.current = openReader((from, wait, signal) => ask<LogPart>(
-      withQuery(path, { task, stream, from, wait }), { signal }),
-    (now) => setWritten({ ...now, key }), stop.signal)
+    reader.current = openReader(
+      (from, wait, signal) =>
+        ask<LogPart>(withQuery(path, { task, stream, from, wait }), { signal }),
+      (now) => setWritten({ ...now, key }),
+      stop.signal,
+    )
     return () => stop.abort()
   }, [key])
   return {
     ...(written.key === key ? written : nothing),
     hold: (isHeld) => reader.current?.hold(isHeld),
-    older: () => reader.current?.older(), newer: () => reader.current?.newer(),
+    older: () => reader.current?.older(),
+    newer: () => reader.current?.newer(),
     toEnd: () => reader.current?.toEnd(),
   }
 }
@@ -88,14 +103,14 @@ function openReader(askPart: Ask, tell: (written: Written) => void, stop: AbortS
       isThere: true,
       isOver: end,
       arrived: now.arrived + (isFirst ? 0 : bytes.filter((one) => one === 10).length),
-      ...(isNext && hasRoom ? { text: withNewer(text, from, bytes) }
+      ...(isNext && hasRoom
+        ? { text: withNewer(text, from, bytes) }
         : { isBehind: now.isBehind || bytes.length > 0 }),
     })
   }
   const follow = async (signal: AbortSignal): Promise<void> => {
     while (!signal.aborted && !now.isOver) {
-      const part = await whileSeen(document,
-        (seen) => askPart(known, waitSeconds, seen), signal)
+      const part = await whileSeen(document, (seen) => askPart(known, waitSeconds, seen), signal)
       if (signal.aborted) return
       if (run !== '' && part.run !== run) begin(0)
       else take(part)
@@ -136,28 +151,32 @@ function openReader(askPart: Ask, tell: (written: Written) => void, stop: AbortS
     if (isAsking) return
     isAsking = true
     // What is in sight stays; whoever scrolls there again asks again.
-    work().catch(() => {}).finally(() => (isAsking = false))
+    work()
+      .catch(() => {})
+      .finally(() => (isAsking = false))
   }
   start()
   return {
     hold: (is) => void (isHeld = is),
-    older: () => once(async () => {
-      const to = startOf(now.text)
-      const from = Math.max(0, to - pieceBytes)
-      if (to === 0) return
-      const bytes = await between(from, to)
-      if (startOf(now.text) !== to || bytes.length < to - from) return
-      const text = withOlder(now.text, from, bytes)
-      set({ text, isBehind: endOf(text) < known })
-    }),
-    newer: () => once(async () => {
-      const from = endOf(now.text)
-      if (!now.isBehind) return
-      const bytes = await between(from, Math.min(known, from + pieceBytes))
-      if (endOf(now.text) !== from) return
-      const text = withNewer(now.text, from, bytes)
-      set({ text, isBehind: endOf(text) < known })
-    }),
+    older: () =>
+      once(async () => {
+        const to = startOf(now.text)
+        const from = Math.max(0, to - pieceBytes)
+        if (to === 0) return
+        const bytes = await between(from, to)
+        if (startOf(now.text) !== to || bytes.length < to - from) return
+        const text = withOlder(now.text, from, bytes)
+        set({ text, isBehind: endOf(text) < known })
+      }),
+    newer: () =>
+      once(async () => {
+        const from = endOf(now.text)
+        if (!now.isBehind) return
+        const bytes = await between(from, Math.min(known, from + pieceBytes))
+        if (endOf(now.text) !== from) return
+        const text = withNewer(now.text, from, bytes)
+        set({ text, isBehind: endOf(text) < known })
+      }),
     toEnd() {
       isHeld = false
       if (!now.isBehind) return

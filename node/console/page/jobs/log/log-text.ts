@@ -36,7 +36,8 @@ export function withNewer(log: LogText, from: number, bytes: Uint8Array): LogTex
   if (bytes.length === 0) return log
   const isFirst = log.blocks.length === 0
   const closed = log.open.length > 0 ? log.blocks.slice(0, -1) : log.blocks
-  const [begin, all] = isFirst ? wholeLines(from, bytes)
+  const [begin, all] = isFirst
+    ? wholeLines(from, bytes)
     : [from - log.open.length, joined(log.open, bytes)]
   const blocks = [...closed, ...blocksOf(begin, all)]
   const last = blocks.at(-1)!
@@ -55,7 +56,8 @@ export function withOlder(log: LogText, from: number, bytes: Uint8Array): LogTex
 /** A piece from the middle begins with the first line that is whole, if there is one. */
 function wholeLines(from: number, bytes: Uint8Array): readonly [number, Uint8Array] {
   const end = from === 0 ? -1 : bytes.indexOf(newLine)
-  return end < 0 || end === bytes.length - 1 ? [from, bytes]
+  return end < 0 || end === bytes.length - 1
+    ? [from, bytes]
     : [from + end + 1, bytes.subarray(end + 1)]
 }
 

@@ -1,19 +1,26 @@
 // Which account runs whose job: rules as they are written, in their order, and the pool.
 
 import type { SiteName } from '../../../../../protocol/base/ids.ts'
-import type { AccountRules, Owner } from '../../../../../protocol/rules/jobs/users/account-map.ts'
 import {
-  accountFor, mayGo, parseExportRule, parseMapRule,
+  accountFor,
+  mayGo,
+  parseExportRule,
+  parseMapRule,
+  type AccountRules,
+  type Owner,
 } from '../../../../../protocol/rules/jobs/users/account-map.ts'
 import { assert, suite } from '../../../../harness.ts'
 
 const t = suite('account map')
 const [a, b] = ['a.example' as SiteName, 'b.example' as SiteName]
 
-function rules(map: readonly string[], more: {
-  readonly pool?: readonly string[]
-  readonly exported?: readonly string[]
-} = {}): AccountRules {
+function rules(
+  map: readonly string[],
+  more: {
+    readonly pool?: readonly string[]
+    readonly exported?: readonly string[]
+  } = {},
+): AccountRules {
   return {
     map: map.map((line) => assert.accepted(parseMapRule(line))),
     pool: more.pool ?? [],
@@ -40,7 +47,10 @@ t('an account may have the domain of a directory service', () => {
 
 t('[ACCOUNT-1] the first rule that matches counts', () => {
   const map = rules([
-    'a.example ada * = ada_at_a', '* eve * = none', '* * physics = phys', 'b.example * * = {user}',
+    'a.example ada * = ada_at_a',
+    '* eve * = none',
+    '* * physics = phys',
+    'b.example * * = {user}',
   ])
   assert.equal(account(map, owner('ada', 'physics')), 'ada_at_a')
   const refused = 'eve of a.example, physics has no account here'
@@ -56,8 +66,10 @@ t('[ACCOUNT-3] an account of the pool has one owner at a time', () => {
   const map = rules(['* * * = pool'], { pool: ['g1', 'g2'] })
   assert.equal(account(map, owner('ada')), 'g1')
   assert.equal(account(map, owner('ada'), { had: undefined, taken: new Set(['g1']) }), 'g2')
-  assert.equal(account(map, owner('ada'), { ...nobodyElse, taken: new Set(['g1', 'g2']) }),
-    'all accounts of the pool are in use')
+  assert.equal(
+    account(map, owner('ada'), { ...nobodyElse, taken: new Set(['g1', 'g2']) }),
+    'all accounts of the pool are in use',
+  )
 })
 
 t('[ACCOUNT-2] the home says who may go where', () => {
@@ -74,9 +86,13 @@ t('[ACCOUNT-2] the home says who may go where', () => {
 
 t('what is no rule is refused with what was expected', () => {
   for (const [line, expected] of [
-    ['', 'expected HOME USER PROJECT = ACCOUNT'], ['* * = x', 'expected HOME USER PROJECT'],
-    ['A_B * * = x', 'the name of a site'], ['* a/b * = x', 'a user'], ['* * a/b = x', 'a project'],
-    ['* * * = Root:', 'an account'], ['* * * = root', 'other than root'],
+    ['', 'expected HOME USER PROJECT = ACCOUNT'],
+    ['* * = x', 'expected HOME USER PROJECT'],
+    ['A_B * * = x', 'the name of a site'],
+    ['* a/b * = x', 'a user'],
+    ['* * a/b = x', 'a project'],
+    ['* * * = Root:', 'an account'],
+    ['* * * = root', 'other than root'],
   ] as const) {
     const outcome = parseMapRule(line)
     assert.refused(outcome, 'bad_rule')
