@@ -1,13 +1,13 @@
-// Who may import what: the architecture, as far as a machine can keep it. Types count like values,
-// because a type that is known is a dependency too. Each outside thing has one door; a new package,
-// a new folder or a new door is added here, on purpose, and nowhere else.
+// Enforces the architecture's import rules. Type imports count, because they are dependencies too.
+// Each external module may be imported only by the files listed here, so a new package or directory
+// must be added explicitly.
 
 import { posix } from 'node:path'
 import { importsOf, type Import } from './source-text.ts'
 
 /**
- * The order of what stands in a folder: each imports only what stands to its right, and names that
- * are joined by `|` do not import each other. Folders that are not here need no order.
+ * The import order within a directory: each entry imports only entries to its right, and entries
+ * joined by `|` do not import each other. Directories that are not listed have no order.
  */
 export const orders: Readonly<Record<string, string>> = {
   protocol: 'machine | scripts | accounting → rules → base',
@@ -33,8 +33,10 @@ export const orders: Readonly<Record<string, string>> = {
   'cli/compat': 'command-set → slurm | pbs | lsf | grid-engine | drmaa → batch',
 }
 
-/** Package or built-in module (or a prefix that ends in `/`) → the files or folders that may. */
-const doors: readonly (readonly [module: string, mayImport: readonly string[]])[] = [
+/**
+ * Maps a package or built-in module (or a prefix that ends in `/`) to the paths that may import it.
+ */
+const modules: readonly (readonly [module: string, mayImport: readonly string[]])[] = [
   ['@noble/', ['protocol/base/crypto.ts', 'node/console/page/shared/node-crypto.ts', 'test/']],
   ['sodium-native', ['cli/verify/signature-check.ts', 'test/']],
   ['@marcbachmann/cel-js', ['protocol/rules/jobs/requirements.ts']],
@@ -85,7 +87,7 @@ const doors: readonly (readonly [module: string, mayImport: readonly string[]])[
   ['node:assert', []],
 ]
 
-/** What the command line may load, but only when the command that needs it runs. */
+/** Files that the command line may load only on demand. */
 const lazyForCli = [
   'node/start.ts',
   'node/service-manager.ts',
@@ -98,17 +100,17 @@ const lazyForCli = [
   'node/console/page-build.ts',
 ]
 
-/** What is wrong with the imports of one file, a sentence each, with the line. */
+/** Returns the import violations of one file, each with its line number. */
 export function importViolations(path: string, source: string): string[] {
   return importsOf(source, path).flatMap((one) => {
     const problem = one.specifier.startsWith('.')
       ? relativeProblem(path, one)
-      : doorProblem(path, one.specifier)
+      : moduleProblem(path, one.specifier)
     return problem === undefined ? [] : [`${path}:${one.line}: ${problem}`]
   })
 }
 
-/** What the folders of the program may import. */
+/** The paths that each top-level directory may import. */
 const sides: Readonly<Record<string, readonly string[]>> = {
   protocol: ['protocol/'],
   node: ['protocol/', 'node/'],
@@ -122,7 +124,7 @@ function relativeProblem(path: string, one: Import): string | undefined {
   if (target.startsWith('test/')) return `nothing outside test/ imports ${target}`
   const [folder = ''] = path.split('/')
   const seen = sides[folder]
-  if (seen === undefined) return `${folder} is no folder of the architecture`
+  if (seen === undefined) return `${folder} is not a directory of the architecture`
   if (folder === 'cli' && lazyForCli.includes(target)) {
     return one.dynamic ? undefined : `${target} is loaded with import(), where it is needed`
   }
@@ -134,24 +136,24 @@ function under(target: string, allowed: readonly string[], who: string): string 
   return `${who} imports only ${allowed.join(', ')}; not ${target}`
 }
 
-/** What two files have to do with each other is decided in the deepest folder that holds both. */
+/** The order of the deepest directory that contains both files applies. */
 function orderProblem(path: string, target: string): string | undefined {
   const [mine, other] = [path.split('/'), target.split('/')]
   const depth = mine.findIndex((part, index) => part !== other[index])
   const folder = mine.slice(0, depth).join('/')
   const order = orders[folder]
   if (order === undefined) return undefined
-  const places = [mine, other].map((parts) => placeIn(order, parts[depth] ?? ''))
-  const unknown = [mine, other][places.indexOf(-1)]?.[depth]
+  const positions = [mine, other].map((parts) => positionIn(order, parts[depth] ?? ''))
+  const unknown = [mine, other][positions.indexOf(-1)]?.[depth]
   if (unknown !== undefined) {
-    return `${unknown} has no place in the order of ${folder}/ (test/import-rules.ts)`
+    return `${unknown} is missing from the import order of ${folder}/ (test/import-rules.ts)`
   }
-  if (places[0]! < places[1]!) return undefined
-  return `${mine[depth]} imports no ${other[depth]}: the order in ${folder}/ is ${order}`
+  if (positions[0]! < positions[1]!) return undefined
+  return `${mine[depth]} may not import ${other[depth]}: the order in ${folder}/ is ${order}`
 }
 
-/** A file stands there with its ending only where a folder has the same name. */
-function placeIn(order: string, name: string): number {
+/** A file is listed with its extension only if a directory has the same name. */
+function positionIn(order: string, name: string): number {
   const steps = order.split(' → ').map((step) => step.split(' | '))
   const exact = steps.findIndex((names) => names.includes(name))
   return exact >= 0
@@ -159,16 +161,16 @@ function placeIn(order: string, name: string): number {
     : steps.findIndex((names) => names.includes(name.replace(/\.tsx?$/, '')))
 }
 
-function doorProblem(path: string, specifier: string): string | undefined {
-  const door = doors.find(
+function moduleProblem(path: string, specifier: string): string | undefined {
+  const allowedModule = modules.find(
     ([name]) => specifier === name || specifier.startsWith(name.endsWith('/') ? name : `${name}/`),
   )
-  if (door) {
-    const allowed = door[1]
+  if (allowedModule) {
+    const allowed = allowedModule[1]
     if (allowed.some((prefix) => path.startsWith(prefix))) return undefined
     return `'${specifier}' is imported only by ${allowed.join(', ') || 'nobody'}`
   }
-  if (path.startsWith('protocol/')) return `protocol/ imports no '${specifier}'`
+  if (path.startsWith('protocol/')) return `protocol/ may not import '${specifier}'`
   if (specifier.startsWith('node:')) return undefined
-  return `'${specifier}' has no door: add one to test/import-rules.ts, or mend the name`
+  return `'${specifier}' is not an allowed module: fix the name, or add it to test/import-rules.ts`
 }

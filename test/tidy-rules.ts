@@ -13,15 +13,15 @@ const headLinesMax = 12
 interface Pattern {
   readonly pattern: RegExp
   readonly message: string
-  /** Path prefixes the rule holds for; everywhere if left out. */
+  /** Path prefixes to which the rule applies; by default, all paths. */
   readonly only?: readonly string[]
-  /** Path prefixes it does not hold for. */
+  /** Path prefixes that are exempt. */
   readonly not?: readonly string[]
 }
 
-const chanceDoors = ['node/system/entropy.ts', 'node/site/identity.ts']
+const randomnessSources = ['node/system/entropy.ts', 'node/site/identity.ts']
 
-/** Held against code alone: comments, strings, templates and regular expressions are blank. */
+/** Matched against code only: comments, strings, templates and regular expressions are blanked. */
 const codePatterns: readonly Pattern[] = [
   {
     pattern: /(?<![.\w$])class\b(?!\s*[:(?])/g,
@@ -30,7 +30,7 @@ const codePatterns: readonly Pattern[] = [
     not: ['protocol/base/assert.ts'],
   },
   ...pure(/(?<![.\w$])this\b/g, 'no this in protocol/'),
-  // An audit reads files that its caller has anywhere.
+  // Verification reads files through an asynchronous interface.
   ...pure(/(?<![.\w$])(async|await|Promise)\b/g, 'protocol/ is synchronous', [
     'protocol/accounting/verify/',
   ]),
@@ -41,7 +41,7 @@ const codePatterns: readonly Pattern[] = [
   ...pure(/(?<![.\w$])(Date|performance|Temporal)\b/g, 'time comes into protocol/ with the event'),
   ...pure(
     /(?<![.\w$])(process|globalThis|console|fetch|crypto)\b(?!\s*[:?])/g,
-    'protocol/ knows nothing of the world',
+    'protocol/ performs no I/O',
   ),
   ...pure(/\.(sort|toSorted)\(\s*\)/g, 'sort with a comparator: order reaches the wire'),
   ...pure(
@@ -62,14 +62,14 @@ const codePatterns: readonly Pattern[] = [
   },
   {
     pattern: /\bMath\.random\b/g,
-    message: 'chance comes from node/system/entropy.ts; in tests from a seed that is printed',
-    not: chanceDoors,
+    message: 'randomness comes from node/system/entropy.ts; in tests, from a printed seed',
+    not: randomnessSources,
   },
   {
     pattern: /(?<![.\w$])crypto\.(randomUUID|getRandomValues|subtle)\b/g,
-    message: 'chance comes from node/system/entropy.ts',
+    message: 'randomness comes from node/system/entropy.ts',
     only: ['node/', 'cli/'],
-    not: [...chanceDoors, 'node/console/page/'],
+    not: [...randomnessSources, 'node/console/page/'],
   },
   {
     pattern: new RegExp(
@@ -91,14 +91,14 @@ const codePatterns: readonly Pattern[] = [
   },
   {
     pattern: /\bfc\.(assert|check|sample|statistics)\b/g,
-    message: 'properties are tried by test/property.ts, whose seed is fixed',
+    message: 'run property tests through test/property.ts, whose seed is fixed',
     not: ['test/property.ts'],
   },
   { pattern: /(?<![.\w$])export\s+default\b/g, message: 'named exports only' },
   { pattern: /(?<![.\w$])export\s*\*/g, message: 'no barrels: export what this file defines' },
   {
     pattern: /(?:\bas|[:<|&,]|=>)\s*any\b(?!\s*[(:.?])/g,
-    message: 'no any: parse at the edge into a type that cannot be wrong',
+    message: 'no any: parse input into a precise type at the boundary',
   },
   ...[
     /(\.note|\bdetail|(?<!args)\.words)\??\.(startsWith|endsWith|includes|match)\(/g,
@@ -115,22 +115,22 @@ function pure(pattern: RegExp, message: string, not: readonly string[] = []): Pa
   return [{ pattern, message, only: ['protocol/'], not }]
 }
 
-/** Held against comments alone. */
+/** Matched against comments only. */
 const commentPatterns: readonly Pattern[] = [
-  { pattern: /@ts-(ignore|nocheck)\b/g, message: 'mend the type instead of silencing it' },
+  { pattern: /@ts-(ignore|nocheck)\b/g, message: 'fix the type instead of silencing it' },
   {
     pattern: /@ts-expect-error\b/g,
-    message: 'mend the type instead of silencing it; only tests may claim that a type is refused',
+    message: 'fix the type instead of silencing it; only tests may expect a type error',
     not: ['test/'],
   },
-  { pattern: /\b(TODO|FIXME|HACK|XXX)\b/g, message: 'finish it: nothing here is left for later' },
+  { pattern: /\b(TODO|FIXME|HACK|XXX)\b/g, message: 'no to-do notes: finish it' },
 ]
 
-// Spelt in parts, so that this file itself passes.
+// Written in parts, so that this file passes its own check.
 const registryWords = ['regi' + 'stry', 'npm' + 'js', 'yarn' + 'pkg'].join('|')
 const machineFolders = ['wo' + 'rk', 'ro' + 'ot'].join('|')
 
-/** Held against the text of every tracked file. */
+/** Matched against the text of every tracked file. */
 const textPatterns: readonly Pattern[] = [
   {
     pattern: new RegExp(`https?://[\\w.-]*(${registryWords})`, 'gi'),
@@ -142,7 +142,7 @@ const textPatterns: readonly Pattern[] = [
   },
   {
     pattern: /import \{[^}]*\brandom\w+[^}]*\} from 'node:crypto'/g,
-    message: 'chance in tests comes from test/seed.ts, so that every run does the same',
+    message: 'randomness in tests comes from test/seed.ts, so that runs are reproducible',
     only: ['test/'],
     not: ['test/seed.ts', 'test/sim/'],
   },
@@ -151,7 +151,7 @@ const textPatterns: readonly Pattern[] = [
     message: 'an import of node:http doubles the time of a start; see node/system/http.ts',
     only: ['node/', 'cli/'],
   },
-  { pattern: /^(<{7}|>{7}) /gm, message: 'holds a merge conflict' },
+  { pattern: /^(<{7}|>{7}) /gm, message: 'contains a merge conflict' },
 ]
 
 const bannedNames = new Set([
@@ -166,7 +166,7 @@ const bannedNames = new Set([
 ])
 const kebab = /^[a-z0-9]+(-[a-z0-9]+)*(\.(test|d))?(\.[a-z0-9]+)?$/
 
-/** What breaks a house rule in one tracked file; one sentence each, led by path and line. */
+/** Returns the violations in one tracked file, each prefixed with its path and line. */
 export function violations(path: string, source: string): string[] {
   const found = [...nameViolations(path), ...against(textPatterns, path, source, source)]
   found.push(...termViolations(path, source))
@@ -229,14 +229,15 @@ function shapeViolations(path: string, source: string): string[] {
   const limit = path.startsWith('test/') ? linesMax.test : linesMax.source
   if (lines.length > limit) found.push(`${path}: ${lines.length} lines, ${limit} are allowed`)
   const head = /^(#!.*\n)?((\/\/.*\n)+|\/\*[^]*?\*\/)/.exec(source)?.[0]
-  if (head === undefined) found.push(`${path}:1: a file opens by saying what it is`)
+  if (head === undefined)
+    found.push(`${path}:1: a file starts with a comment that states its purpose`)
   else if (headLines(head) > headLinesMax) {
     found.push(`${path}:1: the opening comment has at most ${headLinesMax} lines`)
   }
   return found
 }
 
-/** Comments in place, everything else blank. */
+/** Blanks everything except comments, and preserves positions. */
 function commentsOf(source: string, path: string): string {
   const comments = pieces(source, path).filter((piece) => piece.kind === 'comment')
   let result = ''
@@ -249,10 +250,10 @@ function commentsOf(source: string, path: string): string {
 function lockViolations(path: string, source: string): string[] {
   const count = [...source.matchAll(/"resolved"\s*:\s*"(?!file:)/g)].length
   if (count === 0) return []
-  return [`${path}: ${count} 'resolved' addresses of packages, which bind everybody to one server`]
+  return [`${path}: ${count} 'resolved' addresses of packages, which tie all users to one server`]
 }
 
-/** Lines of an opening comment, up to the rules of docs/PROTOCOL.md that it may go on to list. */
+/** Counts the lines of an opening comment, excluding a trailing list of protocol rules. */
 function headLines(head: string): number {
   return (head.split(/^.*\[[A-Z]+-\d/m)[0] ?? '').trim().split('\n').length
 }

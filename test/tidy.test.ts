@@ -100,19 +100,23 @@ const tests = 'test/protocol/base/units.test.ts'
 
 plant('folders import in their order', [
   [base, "import { a } from './ids.ts'", undefined],
-  [base, "import { a } from '../rules/jobs/job.ts'", /base imports no rules: the order/],
+  [base, "import { a } from '../rules/jobs/job.ts'", /base may not import rules: the order/],
   [award, "import { a } from '../../base/ids.ts'", undefined],
   [award, "import { a } from './contract.ts'", undefined],
   [award, "import { a } from '../jobs/job.ts'", undefined],
-  [award, "import { a } from '../audit/replay.ts'", /market imports no audit/],
-  [award, "export { a } from '../../accounting/reputation.ts'", /rules imports no accounting/],
-  [award, "import type { A } from '../../machine/model/tables.ts'", /rules imports no machine/],
+  [award, "import { a } from '../audit/replay.ts'", /market may not import audit/],
+  [award, "export { a } from '../../accounting/reputation.ts'", /rules may not import accounting/],
+  [award, "import type { A } from '../../machine/model/tables.ts'", /rules may not import machine/],
   [award, "import { a } from '../../../node/loop/loop.ts'", /protocol\/ imports only/],
-  ['protocol/machine/home/jobs.ts', "import { a } from '../host/bids.ts'", /home imports no host/],
+  [
+    'protocol/machine/home/jobs.ts',
+    "import { a } from '../host/bids.ts'",
+    /home may not import host/,
+  ],
   ['protocol/machine/home/jobs.ts', "import { a } from '../model/tables.ts'", undefined],
-  ['protocol/extra/a.ts', "import { a } from '../base/ids.ts'", /extra has no place/],
+  ['protocol/extra/a.ts', "import { a } from '../base/ids.ts'", /extra is missing from/],
   [command, "import { a } from '../base/output.ts'", undefined],
-  [command, "import { a } from '../demo.ts'", /commands imports no demo\.ts/],
+  [command, "import { a } from '../demo.ts'", /commands may not import demo\.ts/],
   [command, "import { a } from '../demo/tour.ts'", undefined],
 ])
 
@@ -128,12 +132,12 @@ plant('node/, cli/ and test/ keep to their sides', [
   [tests, "import { a } from '../../../node/loop/loop.ts'", undefined],
 ])
 
-plant('each outside thing has one door', [
+plant('each external module has a list of importers', [
   ['protocol/base/crypto.ts', "import { sign } from 'node:crypto'", undefined],
   ['protocol/base/crypto.ts', "import * as ed from '@noble/ed25519'", undefined],
   [base, "import * as ed from '@noble/ed25519'", /imported only by protocol\/base\/crypto/],
   [base, "import { hash } from 'node:crypto'", /imported only by protocol\/base\/crypto/],
-  [base, "import { readFileSync } from 'node:fs'", /protocol\/ imports no/],
+  [base, "import { readFileSync } from 'node:fs'", /protocol\/ may not import/],
   [base, "import { parse } from 'valibot'", /imported only by node\//],
   [loop, "import { createHash } from 'node:crypto'", /imported only by protocol\/base\/crypto/],
   [loop, "import { createLibp2p } from 'libp2p'", /imported only by node\/net/],
@@ -145,8 +149,8 @@ plant('each outside thing has one door', [
   ['node/scheduler/processes/exec.ts', "import { spawn } from 'node:child_process'", undefined],
   [loop, "import { setTimeout } from 'node:timers/promises'", /only by node\/system\/clock/],
   [command, "import { createLibp2p } from 'libp2p'", /only by node\/net/],
-  [loop, "import chalk from 'chalk'", /'chalk' has no door/],
-  [loop, "import fs from 'fs'", /'fs' has no door/],
+  [loop, "import chalk from 'chalk'", /'chalk' is not an allowed module/],
+  [loop, "import fs from 'fs'", /'fs' is not an allowed module/],
   [tests, "import { test } from 'uvu'", /imported only by test\/harness/],
   [tests, "import * as assert from 'uvu/assert'", /imported only by test\/harness/],
   [tests, "import assert from 'node:assert/strict'", /imported only by nobody/],
@@ -183,9 +187,9 @@ plant('protocol/ is pure', [
   [base, 'type A = Promise<void>', /synchronous/],
   [base, 'setTimeout(f, 1)', /synchronous/],
   [base, 'const now = Date.now()', /time comes into protocol/],
-  [base, 'const x = Math.random()', /chance comes from/],
-  [base, "console.log('x')", /knows nothing of the world/],
-  [base, "const home = process.env['HOME']", /knows nothing of the world/],
+  [base, 'const x = Math.random()', /randomness comes from/],
+  [base, "console.log('x')", /performs no I\/O/],
+  [base, "const home = process.env['HOME']", /performs no I\/O/],
   [base, "// class this async Date\nconst a = 'class this async Date 1.5'", undefined],
 ])
 
@@ -206,7 +210,7 @@ plant('what is signed or decided has no float and no accidental order', [
   [loop, 'x.toLocaleString()', /depend on the locale/],
 ])
 
-plant('node/ takes time and chance from their doors', [
+plant('node/ takes time and randomness from node/system/', [
   [loop, 'setTimeout(f, 1)', /time comes from node\/system\/clock/],
   [loop, 'const a = Date.now()', /time comes from node\/system\/clock/],
   [loop, 'const a = new Date()', /time comes from node\/system\/clock/],
@@ -214,16 +218,16 @@ plant('node/ takes time and chance from their doors', [
   [loop, 'const a = AbortSignal.timeout(5)', /time comes from node\/system\/clock/],
   [loop, 'const a = performance.now()', /time comes from node\/system\/clock/],
   ['node/system/clock.ts', 'const a = Date.now()', undefined],
-  [loop, 'const a = Math.random()', /chance comes from/],
-  [loop, 'const a = crypto.randomUUID()', /chance comes from/],
-  [tests, 'const a = Math.random()', /chance comes from/],
+  [loop, 'const a = Math.random()', /randomness comes from/],
+  [loop, 'const a = crypto.randomUUID()', /randomness comes from/],
+  [tests, 'const a = Math.random()', /randomness comes from/],
 ])
 
 plant('tests choose no seed of their own', [
   [tests, `import { createHash, randomInt } from 'node:${'crypto'}'`, /comes from test\/seed/],
   [tests, `import { createHash } from 'node:${'crypto'}'`, undefined],
   [tests, "import fc from 'fast-check'", /only by test\/property/],
-  [tests, 'fc.assert(fc.property(fc.nat(), f))', /tried by test\/property/],
+  [tests, 'fc.assert(fc.property(fc.nat(), f))', /through test\/property/],
   [tests, 'always(fc.property(fc.nat(), f))', undefined],
   ['test/property.ts', 'fc.assert(property)', undefined],
 ])
@@ -279,7 +283,7 @@ rules('a directory has at most 35 files', () => {
 })
 
 rules('a file says what it is', () => {
-  assert.match(violations(loop, 'const a = 1\n').join('\n'), /opens by saying what it is/)
+  assert.match(violations(loop, 'const a = 1\n').join('\n'), /states its purpose/)
 })
 
 plant('nothing tracked names a machine or a registry', [

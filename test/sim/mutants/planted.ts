@@ -268,8 +268,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'protocol/machine/timers.ts',
-        find: `    case 'retry': return onRetry(turn, name as TrancheId)\n`,
-        replace: `    case 'retry': return undefined\n`,
+        find: '      return onRetry(turn, name as TrancheId)\n',
+        replace: '      return undefined\n',
       },
     ],
   },
