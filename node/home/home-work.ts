@@ -1,5 +1,5 @@
-// Does the work of a home for its jobs: takes in their inputs, fetches the results of each task
-// from its host, and drops the inputs at the end.
+// Performs the I/O of a home for its jobs: retains their inputs, fetches the results of each task
+// from its host, and releases the inputs when the job has finished.
 
 import { parseHash, type Hash, type JobId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
@@ -33,17 +33,19 @@ export function inputsOwner(job: string): string {
   return `job-${job}`
 }
 
-/** One owner for all tasks, because thousands of them often leave the same files. */
+/** All tasks share one chunk owner, because thousands of them often produce identical files. */
 export function resultsOwner(job: string): string {
   return `result-${job}`
 }
 
-/** A task may be requeued many times, so its checkpoints are released one by one. */
+/** Each task has its own checkpoint owner, because a task may be requeued many times. */
 function checkpointOwner(job: string, task: number): string {
   return `checkpoint-${job}-${task}`
 }
 
-/** Returns how many chunks of the inputs are missing. If none, they are kept for the job. */
+/**
+ * Returns the number of missing input chunks. If none is missing, retains the inputs for the job.
+ */
 export async function keepInputs(store: ChunkStore, job: string, inputs: Hash): Promise<number> {
   const { manifest, packing } = await loadPackedTree(store, inputs)
   const chunks = chunksOf(manifest)
@@ -52,20 +54,22 @@ export async function keepInputs(store: ChunkStore, job: string, inputs: Hash): 
   return missing.size
 }
 
+/** Fetches the results or the checkpoint of a task and reports the outcome as an event. */
 export async function takeResult(
   parts: HomeParts,
   effect: TakeResult,
   signal: AbortSignal,
 ): Promise<void> {
   const { job, task, tranche, host } = effect
-  const named = { job, task, tranche }
+  const ids = { job, task, tranche }
   const treeHash = parseHash(effect.tree)
   if (!treeHash) return
   const known = get(parts.loop.tables, 'homeTasks', taskKey(job, task))
   const isCheckpoint = known?.report?.how === 'requeued'
   const owner = isCheckpoint ? checkpointOwner(job, task) : resultsOwner(job)
   try {
-    if (isCheckpoint && known.checkpoint) await keepOnly(parts.store, owner, known.checkpoint.tree)
+    if (isCheckpoint && known.checkpoint)
+      await retainOnly(parts.store, owner, known.checkpoint.tree)
     if (host === parts.site) {
       await retainTree(parts.store, treeHash, owner)
     } else {
@@ -81,23 +85,29 @@ export async function takeResult(
         onProgress: (progress) => parts.onProgress(job, host, progress),
       })
     }
-    parts.loop.push({ kind: 'resultTaken', ...named })
+    parts.loop.push({ kind: 'resultTaken', ...ids })
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)
-    parts.logger.warn('fetching results failed', { ...named, host, error: detail })
+    parts.logger.warn('fetching results failed', { ...ids, host, error: detail })
     const here = error instanceof StagingError && error.code === 'SPOOL_FULL'
-    parts.loop.push({ kind: 'resultFailed', ...named, here, detail })
+    parts.loop.push({ kind: 'resultFailed', ...ids, here, detail })
   }
 }
 
-/** The newest checkpoint that is here stays until the next one has arrived. */
-async function keepOnly(store: ChunkStore, owner: string, tree: Hash): Promise<void> {
+/**
+ * Releases all chunks except those of `tree`, the latest checkpoint, which must be retained until
+ * the next one has arrived.
+ */
+async function retainOnly(store: ChunkStore, owner: string, tree: Hash): Promise<void> {
   const { manifest, packing } = await loadPackedTree(store, tree)
   await store.narrow(owner, new Set([...chunksOf(manifest).keys(), ...packing]))
 }
 
-/** A checkpoint outlives its job only as the result of a task that did not run again. */
+/**
+ * Releases the checkpoints of a job, except one that is the result of a task that did not run
+ * again.
+ */
 async function releaseCheckpoints({ store, loop }: HomeParts, job: JobId): Promise<void> {
   const tasks = get(loop.tables, 'jobNotes', job)?.document.tasks
   for (const task of rangesValues(parseRanges(tasks ?? '', { last: limits.taskNumberMax }) ?? [])) {
@@ -110,8 +120,8 @@ async function releaseCheckpoints({ store, loop }: HomeParts, job: JobId): Promi
 }
 
 /**
- * When a job ends, drops the files of its inputs. When its record is deleted, also drops the lists
- * of those files, which show what its tasks changed, and its results.
+ * Releases the input files of a finished job. Once the job record is deleted, also releases the
+ * results and the input manifests, which are needed to show what the tasks changed.
  */
 export async function releaseInputs(parts: HomeParts, job: JobId): Promise<void> {
   const { store, loop } = parts

@@ -1,6 +1,6 @@
-// Makes the inputs of a job that inherits, at its home: merges the files that earlier jobs have
-// left into the tree that its owner sent (protocol/rules/jobs/inherit.ts). All chunks are here
-// already; only the list of files is new.
+// Builds the inputs of a job that inherits files, at its home: merges the outputs of earlier jobs
+// into the tree that the owner submitted (protocol/rules/jobs/inherit.ts). All chunks are already
+// stored; only the manifest is new.
 
 import { posix } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -32,10 +32,10 @@ import { inputsOwner, type HomeParts } from './home-work.ts'
 
 type LayInputs = Extract<Effect, { kind: 'layInputs' }>
 
-const nothing: Manifest = { files: [], directories: [] }
-const everything = parseOutputPatterns(['**'])
-/** Trees of parents that are kept in memory, because tasks of an array were given the same. */
-const treesKept = 8
+const emptyManifest: Manifest = { files: [], directories: [] }
+const allFiles = parseOutputPatterns(['**'])
+/** Number of parent trees cached in memory. The tasks of an array share their input trees. */
+const cachedTreesMax = 8
 
 export async function layInputs(
   { loop, store, logger }: HomeParts,
@@ -46,54 +46,61 @@ export async function layInputs(
   const document = documentNow(view, job)
   if (!document) return
   const known = view.get('inherited', job)
-  // The present inputs count as one more tree that was left.
-  const again = known?.inputs && known.from.length > 0 ? known.inputs.tree : undefined
+  // The current inputs are merged like the outputs of one more parent.
+  const previous = known?.inputs && known.from.length > 0 ? known.inputs.tree : undefined
   const left = newlyLeft(view, job)
-  const named = { job, wish, tasks }
+  const ids = { job, wish, tasks }
   try {
-    const trees = openTrees(store)
+    const trees = openTreeCache(store)
     const sent = await trees.of(parseHash(document.inputs) ?? '')
     const inheritance = openInheritance()
-    if (again !== undefined) {
-      const laid = await trees.of(again)
-      const outputs = everything.ok ? everything.value : []
-      inheritance.add({ job, outputs, sent, given: laid, past: known?.past ?? [], left: laid })
+    if (previous !== undefined) {
+      const previousInputs = await trees.of(previous)
+      const outputs = allFiles.ok ? allFiles.value : []
+      inheritance.add({
+        job,
+        outputs,
+        sent,
+        given: previousInputs,
+        past: known?.past ?? [],
+        left: previousInputs,
+      })
     }
     for (const one of left) {
       signal.throwIfAborted()
       inheritance.add({
         job: one.job,
-        ...handedOn(loop.tables, one),
+        ...inheritedFrom(loop.tables, one),
         sent: await trees.of(one.sent),
         given: await trees.of(one.given),
         left: await withStreams(store, loop.tables, one),
       })
     }
-    const made = inheritance.over(sent)
-    if (!made.ok) {
-      const detail = describeStageRefusal(made.refusal)
-      return loop.push({ kind: 'inputsNotLaid', ...named, permanent: true, detail })
+    const merged = inheritance.over(sent)
+    if (!merged.ok) {
+      const detail = describeStageRefusal(merged.refusal)
+      return loop.push({ kind: 'inputsNotLaid', ...ids, permanent: true, detail })
     }
-    const { manifest, past } = made.value
+    const { manifest, past } = merged.value
     const tree = await storeTree(store, manifest, inputsOwner(job))
     const inputs = { tree, bytes: packedSizeOf(manifest) }
-    const from = withLeft(again === undefined ? [] : (known?.from ?? []), left)
-    loop.push({ kind: 'inputsLaid', ...named, inputs, past, from })
+    const from = withLeft(previous === undefined ? [] : (known?.from ?? []), left)
+    loop.push({ kind: 'inputsLaid', ...ids, inputs, past, from })
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)
-    logger.warn('putting inputs together failed', { job, error: detail })
+    logger.warn('cannot merge inherited inputs', { job, error: detail })
     const permanent = error instanceof StagingError && error.code === 'TREE_TOO_LARGE'
-    loop.push({ kind: 'inputsNotLaid', ...named, permanent, detail })
+    loop.push({ kind: 'inputsNotLaid', ...ids, permanent, detail })
   }
 }
 
-function handedOn(
+function inheritedFrom(
   tables: HomeParts['loop']['tables'],
   { job }: Left,
 ): { readonly outputs: readonly OutputPattern[]; readonly past: Past } {
   const document = get(tables, 'jobNotes', job)?.document
-  // Unchanged inputs are absent from such a job's results, which does not mean they were deleted.
+  // The results of such a job omit unchanged inputs, so a missing file was not necessarily deleted.
   const outputs = parseOutputPatterns(
     !document || returnsChangedFiles(document) ? [] : document.outputs,
   )
@@ -101,7 +108,10 @@ function handedOn(
   return { outputs: outputs.ok ? outputs.value : [], past }
 }
 
-/** The files that a task left, with its output at the path in a shared directory. */
+/**
+ * Returns the result files of a task, with stdout and stderr at the paths that they would have in a
+ * shared directory.
+ */
 async function withStreams(
   store: ChunkStore,
   tables: HomeParts['loop']['tables'],
@@ -112,18 +122,18 @@ async function withStreams(
   if (document?.seen_at === undefined || !document.streams || !document.dialect) return manifest
   const { seen_at: root, name, user, dialect, streams } = document
   const facts = { dialect, job, name, user, array: document.array === 1 }
-  const placeOf = (pattern: string): string => {
+  const pathOf = (pattern: string): string => {
     const path = posix.normalize(expandPattern(facts, { task, site }, pattern))
     const inside = path.startsWith(`${root}/`) ? path.slice(root.length + 1) : path
     return pathFault(inside) === undefined ? inside : ''
   }
-  const out = placeOf(streams.out)
-  const error = streams.join === 1 || streams.error === streams.out ? out : placeOf(streams.error)
+  const out = pathOf(streams.out)
+  const error = streams.join === 1 || streams.error === streams.out ? out : pathOf(streams.error)
   const found = (stream: string): ManifestFile[] =>
     manifest.files.filter(({ path }) => path === stream)
   const placed =
     out === error && out !== ''
-      ? [await joined(store, out, [...found('stdout'), ...found('stderr')])]
+      ? [await concatenate(store, out, [...found('stdout'), ...found('stderr')])]
       : [
           ...found('stdout').map((file) => ({ ...file, path: out })),
           ...found('stderr').map((file) => ({ ...file, path: error })),
@@ -134,8 +144,8 @@ async function withStreams(
   return { ...manifest, files: [...others, ...files] }
 }
 
-/** Joins several files into one. */
-async function joined(
+/** Concatenates several files into one. */
+async function concatenate(
   store: ChunkStore,
   path: string,
   parts: readonly ManifestFile[],
@@ -161,16 +171,16 @@ async function joined(
   return { path, executable: 0, sizeBytes, chunks }
 }
 
-function openTrees(store: ChunkStore): { of(tree: Hash | ''): Promise<Manifest> } {
-  const kept = new Map<Hash, Manifest>()
+function openTreeCache(store: ChunkStore): { of(tree: Hash | ''): Promise<Manifest> } {
+  const cache = new Map<Hash, Manifest>()
   return {
     async of(tree) {
-      if (tree === '') return nothing
-      const known = kept.get(tree)
+      if (tree === '') return emptyManifest
+      const known = cache.get(tree)
       if (known) return known
       const { manifest } = await loadTree(store, tree)
-      kept.set(tree, manifest)
-      if (kept.size > treesKept) kept.delete(kept.keys().next().value!)
+      cache.set(tree, manifest)
+      if (cache.size > cachedTreesMax) cache.delete(cache.keys().next().value!)
       return manifest
     },
   }

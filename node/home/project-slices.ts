@@ -1,6 +1,7 @@
-// Projects that several sites share. The home asks the project's authority for slices of its
-// allowance and for the people who belong to it [SLICE-1]; the authority answers with allocations,
-// which every member believes. When the authority is away, a home goes on with what it has.
+// Manages projects that several sites share. The home requests slices of the project's allowance
+// and the list of its users from the project's authority [SLICE-1]. The authority issues
+// allocations, which every member accepts. While the authority is unreachable, the home continues
+// with the allocations that it has.
 
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { allowanceFor } from '../../protocol/machine/home/users/allowances.ts'
@@ -25,14 +26,14 @@ import {
 } from './slice-request.ts'
 import { readUsageReport, usageMark, usageReporter, usageTaken } from './usage-reports.ts'
 
-/** How often this site looks whether there is something to ask. */
-const lookMs = 5_000
-/** At most so often it asks for a slice, and for the people when it needs none. */
-const askMs = { slice: 60_000, people: 600_000 } as const
+/** Interval at which the site checks whether a request is due. */
+const pollMs = 5_000
+/** Minimum interval between requests for a slice, or for the user list if no slice is needed. */
+const requestIntervalMs = { slice: 60_000, people: 600_000 } as const
 const requestMs = 30_000
 
 export interface ProjectSlicesParts {
-  /** As the config is now. */
+  /** Returns the values of the current configuration. */
   self(): Pick<Self, 'site' | 'people'>
   readonly loop: Loop
   readonly watchers: Watchers
@@ -41,51 +42,52 @@ export interface ProjectSlicesParts {
 }
 
 export interface ProjectSlices {
-  /** Another member's node asks. */
-  answer(from: SiteName, question: string): Promise<string>
+  /** Handles a request from another site. */
+  answer(from: SiteName, payload: string): Promise<string>
   stop(): void
 }
 
 export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
   const { self, loop, watchers, network, logger } = parts
-  const asked = new Map<string, number>()
-  const looked = new Map<string, number>()
-  const constraints = new Map<string, bigint>()
+  const requestedAt = new Map<string, number>()
+  const checkedAt = new Map<string, number>()
+  const lastRequested = new Map<string, bigint>()
   const rate = openRate(60, 10_000)
 
-  const askFor = async (project: string, of: SiteName): Promise<void> => {
-    if (clock.monotonicMs() - (looked.get(project) ?? -Infinity) < askMs.slice) return
-    // Until it is known: the next look must not begin another one.
-    looked.set(project, clock.monotonicMs())
-    const wanted = await wantedFor(self().site, loop.tables, project, constraints.get(project))
+  const requestIfDue = async (project: string, of: SiteName): Promise<void> => {
+    if (clock.monotonicMs() - (checkedAt.get(project) ?? -Infinity) < requestIntervalMs.slice)
+      return
+    // Set before the computation, so that the next poll does not start a second one.
+    checkedAt.set(project, clock.monotonicMs())
+    const wanted = await wantedFor(self().site, loop.tables, project, lastRequested.get(project))
     if (wanted === 0n) {
-      looked.delete(project)
-      constraints.delete(project)
+      checkedAt.delete(project)
+      lastRequested.delete(project)
     }
-    const about = wanted > 0n ? 'slice' : 'people'
-    const key = `${about} ${project}`
-    if (clock.monotonicMs() - (asked.get(key) ?? -Infinity) < askMs[about]) return
-    asked.set(key, clock.monotonicMs())
+    const kind = wanted > 0n ? 'slice' : 'people'
+    const key = `${kind} ${project}`
+    if (clock.monotonicMs() - (requestedAt.get(key) ?? -Infinity) < requestIntervalMs[kind]) return
+    requestedAt.set(key, clock.monotonicMs())
     try {
-      await hearFrom(of, { project, wanted })
-      // Who was not reached has refused nothing.
-      if (wanted > 0n) constraints.set(project, wanted)
+      await queryAuthority(of, { project, wanted })
+      // Recorded only on success: an unreachable authority has not refused the amount.
+      if (wanted > 0n) lastRequested.set(project, wanted)
     } catch (error) {
-      // Once more in a minute, whatever it was about.
-      asked.set(key, clock.monotonicMs() - askMs[about] + askMs.slice)
+      // Retry in one minute, whatever the kind of request.
+      requestedAt.set(key, clock.monotonicMs() - requestIntervalMs[kind] + requestIntervalMs.slice)
       throw error
     }
   }
 
-  const hearFrom = async (
+  const queryAuthority = async (
     of: SiteName,
     { project, wanted }: { readonly project: string; readonly wanted: bigint },
   ): Promise<void> => {
-    const request = (question: string): Promise<string> =>
-      network.request(of, question, { timeoutMs: requestMs })
-    const answer = await askAboutProject(request, { project, wanted })
-    const { known, people, each, most, slow } = answer
-    if (known === 0) throw new Error('it has no such project')
+    const request = (payload: string): Promise<string> =>
+      network.request(of, payload, { timeoutMs: requestMs })
+    const response = await askAboutProject(request, { project, wanted })
+    const { known, people, each, most, slow } = response
+    if (known === 0) throw new Error('the authority has no such project')
     loop.push({
       kind: 'projectHeard',
       project,
@@ -102,20 +104,20 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
     network.request(authority, text, { timeoutMs: requestMs }),
   )
 
-  const look = (): void => {
+  const poll = (): void => {
     reportUsage(viewOf(loop.tables), self().site, clock.monotonicMs()).catch((error: unknown) =>
-      logger.warn('cannot report the use of allocations to their authority', { error }),
+      logger.warn('cannot report allocation usage to the authority', { error }),
     )
     for (const [project, { of }] of self().people?.projects ?? []) {
       if (of === undefined) continue
-      askFor(project, of).catch((error: unknown) =>
-        logger.warn('the authority of a project cannot be asked', { project, of, error }),
+      requestIfDue(project, of).catch((error: unknown) =>
+        logger.warn('cannot query the project authority', { project, of, error }),
       )
     }
   }
-  const timer = clock.every(lookMs, look)
+  const timer = clock.every(pollMs, poll)
 
-  const give = async (
+  const grant = async (
     from: SiteName,
     { project: named, wanted }: ProjectQuestion,
   ): Promise<ProjectResponse> => {
@@ -128,13 +130,14 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
         loop.push({ kind: 'sliceRequested', request, project, grantee: from, wanted }),
       )
       if (done.kind === 'refused') {
-        const what = 'a project gives other sites no money; is this one an authority of the policy?'
-        logger.warn(what, { project, why: done.detail })
+        const message =
+          'cannot grant a project slice; check that the policy lists this site as an authority'
+        logger.warn(message, { project, why: done.detail })
       }
     }
     const { each, allowance } = rules
-    const books = { self: self(), view: viewOf(loop.tables), now: clock.now() }
-    const isSlow = allowanceFor(books, { user: '', project })?.standing.isSlow
+    const context = { self: self(), view: viewOf(loop.tables), now: clock.now() }
+    const isSlow = allowanceFor(context, { user: '', project })?.standing.isSlow
     return {
       known: 1,
       people: users,
@@ -145,15 +148,15 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
   }
 
   return {
-    async answer(from, question) {
-      if (question.startsWith(usageMark)) {
-        const usage = rate.allow(from) ? readUsageReport(question) : undefined
+    async answer(from, payload) {
+      if (payload.startsWith(usageMark)) {
+        const usage = rate.allow(from) ? readUsageReport(payload) : undefined
         if (usage) loop.push({ kind: 'usageReported', home: from, usage })
         return usage ? usageTaken : ''
       }
-      const read = readProjectQuestion(question)
+      const read = readProjectQuestion(payload)
       if (!read || !rate.allow(from)) return ''
-      return answerTo(question, await give(from, read))
+      return answerTo(payload, await grant(from, read))
     },
     stop: () => timer.stop(),
   }

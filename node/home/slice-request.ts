@@ -1,4 +1,5 @@
-// What a home asks the authority of a project that they share, and what it is told [SLICE-1].
+// Encodes and decodes the requests that a home sends to the authority of a shared project, and
+// their responses [SLICE-1].
 
 import { decode, encode } from '../../protocol/base/encoding.ts'
 import {
@@ -16,66 +17,71 @@ import { projectPattern } from '../../protocol/rules/jobs/users/account-map.ts'
 import { userPattern } from '../../protocol/rules/jobs/users/user-note.ts'
 import { usageMark } from './usage-reports.ts'
 
-/** Some homes refuse an answer that says more than who the people are. They ask for `people`. */
-const marks = { people: 'gridnode/project\n', all: 'gridnode/project2\n' } as const
+/**
+ * Request prefixes. Older homes reject a response that contains more than the user list; they use
+ * the prefix `people`.
+ */
+const prefixes = { people: 'gridnode/project\n', all: 'gridnode/project2\n' } as const
 const usersMax = 10_000
-const answerBytesMax = 1024 * 1024
+const responseBytesMax = 1024 * 1024
 
-const questionShape = openRecord({
+const requestShape = openRecord({
   project: text({ bytesMax: 63, pattern: projectPattern }),
-  /** What the dearest task that waits may cost; 0: only the people are asked for. */
+  /** Maximum cost of the most expensive pending task; 0 requests only the user list. */
   wanted: amount(),
 })
-const answerShape = openRecord({
+const responseShape = openRecord({
   known: integer({ min: 0, max: 1 }),
   people: list(text({ bytesMax: 64, pattern: userPattern }), { max: usersMax }),
-  /** The most for one person in a period; absent: no limit. */
+  /** Limit per user and period; absent if there is none. */
   each: optional(
     openRecord({
       amount: amount(),
       period: text({ bytesMax: 8, pattern: /^(month|quarter|year)$/ }),
     }),
   ),
-  /** What the project gets in a period, all together. */
+  /** Total allowance of the project per period. */
   most: optional(amount()),
   slow: optional(integer({ min: 1, max: 1 })),
 })
-export type ProjectQuestion = Shaped<typeof questionShape>
-export type ProjectResponse = Shaped<typeof answerShape>
+export type ProjectQuestion = Shaped<typeof requestShape>
+export type ProjectResponse = Shaped<typeof responseShape>
 
-export function isProjectQuestion(said: string): boolean {
-  return [marks.people, marks.all, usageMark].some((mark) => said.startsWith(mark))
+export function isProjectQuestion(message: string): boolean {
+  return [prefixes.people, prefixes.all, usageMark].some((prefix) => message.startsWith(prefix))
 }
 
-/** `request` takes a question to the authority. */
+/** Queries the authority about a project. `request` sends a payload to the authority. */
 export async function askAboutProject(
-  request: (question: string) => Promise<string>,
+  request: (payload: string) => Promise<string>,
   { project, wanted }: { readonly project: string; readonly wanted: bigint },
 ): Promise<ProjectResponse> {
-  const question = encode({ project, wanted: String(wanted) })
-  const said = await request(marks.all + question)
-  // An authority that does not know this question knows the other one. Silence is another matter.
-  const answer =
-    readAnswer(said) ??
-    (said === '' ? undefined : readAnswer(await request(marks.people + question)))
-  if (!answer) throw new Error('its answer cannot be read; is it an older version?')
-  return answer
+  const payload = encode({ project, wanted: String(wanted) })
+  const message = await request(prefixes.all + payload)
+  // An older authority supports only the `people` request. An empty response means that the request
+  // was rejected, so there is no fallback.
+  const response =
+    parseResponse(message) ??
+    (message === '' ? undefined : parseResponse(await request(prefixes.people + payload)))
+  if (!response)
+    throw new Error('cannot parse the response; the authority may run an older version')
+  return response
 }
 
-function readAnswer(said: string): ProjectResponse | undefined {
-  const decoded = decode(said, { bytesMax: answerBytesMax })
-  const answer = decoded.ok ? shaped(answerShape, decoded.value) : decoded
-  return answer.ok ? answer.value : undefined
+function parseResponse(message: string): ProjectResponse | undefined {
+  const decoded = decode(message, { bytesMax: responseBytesMax })
+  const response = decoded.ok ? shaped(responseShape, decoded.value) : decoded
+  return response.ok ? response.value : undefined
 }
 
-export function readProjectQuestion(said: string): ProjectQuestion | undefined {
-  const decoded = decode(said.slice(said.indexOf('\n') + 1), { bytesMax: 1_024 })
-  const read = decoded.ok ? shaped(questionShape, decoded.value) : decoded
+export function readProjectQuestion(message: string): ProjectQuestion | undefined {
+  const decoded = decode(message.slice(message.indexOf('\n') + 1), { bytesMax: 1_024 })
+  const read = decoded.ok ? shaped(requestShape, decoded.value) : decoded
   return read.ok ? read.value : undefined
 }
 
-/** In the words that the asking home can read. */
-export function answerTo(question: string, answer: ProjectResponse): string {
-  const { known, people } = answer
-  return encode(unshape(question.startsWith(marks.all) ? answer : { known, people }))
+/** Encodes a response in the format that the requesting home supports. */
+export function answerTo(payload: string, response: ProjectResponse): string {
+  const { known, people } = response
+  return encode(unshape(payload.startsWith(prefixes.all) ? response : { known, people }))
 }

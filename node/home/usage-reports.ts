@@ -1,5 +1,6 @@
-// Reports to each authority how this site has used its allocations [SLICE-5]. Holds are only in the
-// logs of home and host, so an authority cannot see them itself. Only changed records are sent.
+// Reports to each authority how this site has used its allocations [SLICE-5]. Credit holds appear
+// only in the ledgers of home and host, so an authority cannot see them itself. Only changed
+// records are sent.
 
 import { decode, encode } from '../../protocol/base/encoding.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -26,10 +27,10 @@ import { projectPattern } from '../../protocol/rules/jobs/users/account-map.ts'
 import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 
 export const usageMark = 'gridnode/project-usage\n'
-/** The authority's response. A version that does not know the request sends something else. */
+/** The authority's acknowledgment. Versions that do not support the request send something else. */
 export const usageTaken = 'taken'
 
-const most = { allocations: 200, stranded: 16, months: 8, users: 500 } as const
+const countMax = { allocations: 200, stranded: 16, months: 8, users: 500 } as const
 const requestBytesMax = 1024 * 1024
 /** Everything is sent again after this time, because the authority may have been restored. */
 const repeatMs = 3_600_000
@@ -41,19 +42,21 @@ const reportShape = openRecord({
       sid: hash(),
       held: amount(),
       spent: amount(),
-      stranded: list(openRecord({ host: siteName(), amount: amount() }), { max: most.stranded }),
+      stranded: list(openRecord({ host: siteName(), amount: amount() }), {
+        max: countMax.stranded,
+      }),
     }),
-    { max: most.allocations },
+    { max: countMax.allocations },
   ),
   months: list(
     openRecord({
       project: text({ bytesMax: 63, pattern: projectPattern }),
       month: text({ bytesMax: 7, pattern: /^\d{4}-(0[1-9]|1[0-2])$/ }),
       users: list(openRecord({ user: text({ bytesMax: 64 }), spent: amount() }), {
-        max: most.users,
+        max: countMax.users,
       }),
     }),
-    { max: most.months },
+    { max: countMax.months },
   ),
 })
 
@@ -70,16 +73,16 @@ function keyOf(record: Reported): string {
 }
 
 interface Sent {
-  /** The last text that the authority took, by the record's key. */
+  /** The last encoded record that the authority acknowledged, by key. */
   readonly records: Map<string, string>
   readonly sinceMs: number
-  /** No request is made before this time. */
+  /** No request is sent before this time. */
   pausedUntilMs: number
-  /** The allocations as they were when nothing was left to send. */
+  /** The encoded allocations at the time when the last change had been sent. */
   complete: string
 }
 
-/** Returns a function that sends what has changed, at most one request to each authority. */
+/** Returns a function that sends the changed records, in at most one request per authority. */
 export function usageReporter(
   request: (authority: SiteName, text: string) => Promise<string>,
 ): (view: View<CoreTables>, here: SiteName, monotonicMs: number) => Promise<void> {
@@ -100,8 +103,8 @@ export function usageReporter(
         const isNew = (record: Reported): boolean =>
           known.records.get(keyOf(record)) !== textOf(record)
         const names = new Set(all.map(({ sid }) => view.get('ledgerGrants', sid)!.name))
-        const allocations = all.filter(isNew).slice(0, most.allocations)
-        const months = monthsOf(view, here, names).filter(isNew).slice(0, most.months)
+        const allocations = all.filter(isNew).slice(0, countMax.allocations)
+        const months = monthsOf(view, here, names).filter(isNew).slice(0, countMax.months)
         if (allocations.length + months.length === 0) {
           known.complete = state
           return
@@ -122,13 +125,16 @@ function allocationsBy(view: View<CoreTables>, here: SiteName): Map<SiteName, Al
   for (const [, { sid, authority, grantee, held, spent }] of view.entries('ledgerGrants')) {
     if (grantee !== here || authority === here || view.get('departed', authority)) continue
     if (!found.has(authority)) found.set(authority, [])
-    const stranded = strandedBy.get(sid)?.slice(0, most.stranded) ?? []
+    const stranded = strandedBy.get(sid)?.slice(0, countMax.stranded) ?? []
     found.get(authority)!.push({ sid, held, spent, stranded })
   }
   return found
 }
 
-/** The sums that `gridnode report` shows here. Users beyond the bound are summed as `*`. */
+/**
+ * Returns the totals that `gridnode report` shows at this site. Users beyond the limit are summed
+ * as `*`.
+ */
 function monthsOf(
   view: View<CoreTables>,
   here: SiteName,
@@ -140,7 +146,7 @@ function monthsOf(
     if (used.home !== here || !used.slice || used.amount === 0n || !names.has(project)) continue
     const key = `${used.month}${project}`
     const users = sums.get(key) ?? new Map<string, bigint>()
-    const user = users.has(used.user) || users.size < most.users - 1 ? used.user : '*'
+    const user = users.has(used.user) || users.size < countMax.users - 1 ? used.user : '*'
     sums.set(key, users.set(user, (users.get(user) ?? 0n) + used.amount))
   }
   return [...sums].map(([key, users]) => ({
