@@ -12,40 +12,44 @@ import { messageOf, Problem } from '../system/failure.ts'
 import { localAccount } from './local-account.ts'
 
 const timeoutMs = 30_000
-const closedCode = 3
+const inaccessibleCode = 3
 const accountsMax = 256
-/** Every check adds a line per account to sudo's log. */
-const keptMs = { usable: 3_600_000, faulty: 10_000 }
-/** A health request waits so long for a check, and otherwise gets the previous result. */
+/** How long a result is cached. Every check adds one line per account to the sudo log. */
+const cacheMs = { usable: 3_600_000, faulty: 10_000 }
+/** How long a health request waits for a check before it gets the previous result. */
 const waitMs = 4_000
 
-/** @throws Problem `account` */
+/**
+ * Verifies that the account can enter the directory.
+ *
+ * @throws Problem `account`
+ */
 export async function requireAccess(
   account: LocalAccount,
   directory: string,
   signal: AbortSignal,
 ): Promise<void> {
   const { code, stderr } = await run(
-    [...accountArguments(account), 'sh', '-c', `cd "$0" || exit ${closedCode}`, directory],
+    [...accountArguments(account), 'sh', '-c', `cd "$0" || exit ${inaccessibleCode}`, directory],
     { timeoutMs, signal, env: ownEnvironment(), cwd: '/' },
   )
   if (code === 0) return
-  const needs = usesSudo()
-    ? "; it needs the sudo rule that 'gridnode init' prints, and under " +
-      'systemd the drop-in setuid.conf'
+  const hint = usesSudo()
+    ? "; this requires the sudo rule that 'gridnode init' prints and, under systemd, the " +
+      'drop-in setuid.conf'
     : ''
   throw new Problem(
     'account',
-    code === closedCode
+    code === inaccessibleCode
       ? `${account.name} cannot enter ${directory}; set staging.jobs to a directory outside the ` +
           'data directory whose parents every job account can traverse'
-      : `the daemon cannot switch to ${account.name} (${stderr.trim().slice(0, 200)})${needs}`,
+      : `the daemon cannot switch to ${account.name} (${stderr.trim().slice(0, 200)})${hint}`,
   )
 }
 
-/** Returns a function that gives one message for each unusable account, from a recent check. */
+/** Returns a function that lists one message per unusable account, from a recent check. */
 export function openAccountCheck(
-  /** Undefined if tasks reach their directories through a sandbox. */
+  /** Undefined if tasks access their directories through a sandbox. */
   jobsDirectory: string | undefined,
 ): (rules: AccountRules) => Promise<readonly string[]> {
   let last: { names: string; untilMs: number; faults: readonly string[] } | undefined
@@ -55,22 +59,22 @@ export function openAccountCheck(
     const names = all.join()
     if (names === '') return []
     if (last?.names !== names || clock.monotonicMs() > last.untilMs) {
-      running ??= faultsOf(all, jobsDirectory).then((faults) => {
-        const untilMs = clock.monotonicMs() + (faults.length > 0 ? keptMs.faulty : keptMs.usable)
+      running ??= checkAccounts(all, jobsDirectory).then((faults) => {
+        const untilMs = clock.monotonicMs() + (faults.length > 0 ? cacheMs.faulty : cacheMs.usable)
         last = { names, untilMs, faults }
         running = undefined
       })
-      const late = Promise.withResolvers<void>()
-      const timer = clock.after(waitMs, late.resolve)
-      await Promise.race([running, late.promise])
+      const timeout = Promise.withResolvers<void>()
+      const timer = clock.after(waitMs, timeout.resolve)
+      await Promise.race([running, timeout.promise])
       timer.stop()
     }
     return last?.faults ?? []
   }
 }
 
-async function faultsOf(names: readonly string[], directory?: string): Promise<string[]> {
-  const faults: string[] = []
+async function checkAccounts(names: readonly string[], directory?: string): Promise<string[]> {
+  const problems: string[] = []
   const groups = new Map<number, string>()
   for (const name of names) {
     try {
@@ -82,13 +86,13 @@ async function faultsOf(names: readonly string[], directory?: string): Promise<s
       const other = groups.get(account.gid)
       groups.set(account.gid, name)
       if (other === undefined || !usesSudo()) continue
-      faults.push(
-        `${name} and ${other} have the same primary group and can read each other's ` +
-          'tasks; give each a group of its own',
+      problems.push(
+        `${name} and ${other} have the same primary group and can read each other's tasks; ` +
+          'give each account a separate group',
       )
     } catch (error) {
-      faults.push(messageOf(error))
+      problems.push(messageOf(error))
     }
   }
-  return faults
+  return problems
 }

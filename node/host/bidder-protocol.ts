@@ -1,86 +1,86 @@
-// The lines of JSON between the node and the site's own program for prices. This is the only place
-// where a decimal factor is read. What cannot be read gets a reason, which the operator sees beside
-// the call.
+// Encodes and parses the JSON lines that the daemon exchanges with the site's pricing program.
+// Decimal factors are parsed only here. An invalid response yields a reason, which the operator
+// sees next to the call.
 
 import { clip } from '../../protocol/base/clip.ts'
 import type { BidderQuestion } from '../../protocol/machine/model/effects.ts'
 import type { BidderResponse } from '../../protocol/machine/model/events.ts'
 
-const wordsBytesMax = 200
+const reasonBytesMax = 200
 const factorPermilleMax = 1_000_000
-const answerKeys = new Set(['id', 'factor', 'row', 'refuse'])
+const responseKeys = new Set(['id', 'factor', 'row', 'refuse'])
 
-/** [BIDDER-1] Amounts are texts in microcredits. */
-export function questionLine(id: number, about: BidderQuestion): string {
+/** [BIDDER-1] Encodes a request. Amounts are strings, in microcredits. */
+export function questionLine(id: number, request: BidderQuestion): string {
   return `${JSON.stringify({
     id,
-    kind: about.home === '' ? 'offer' : 'call',
-    home: about.home,
-    tasks: about.tasks,
-    cores: about.cores,
-    memory_mib: about.memoryMib,
-    gpus: about.gpus,
-    walltime_s: about.walltimeSeconds,
-    slots: about.slots,
-    row: about.row,
-    core_hour: String(about.coreHour),
-    factor: about.factorPermille / 1_000,
-    cores_free: about.coresFree,
-    cores_total: about.coresTotal,
-    waiting: about.waiting,
-    owes: String(about.owes),
-    may_owe: String(about.mayOwe),
-    reputation: about.reputation,
-    answer_ms: about.answerMs,
+    kind: request.home === '' ? 'offer' : 'call',
+    home: request.home,
+    tasks: request.tasks,
+    cores: request.cores,
+    memory_mib: request.memoryMib,
+    gpus: request.gpus,
+    walltime_s: request.walltimeSeconds,
+    slots: request.slots,
+    row: request.row,
+    core_hour: String(request.coreHour),
+    factor: request.factorPermille / 1_000,
+    cores_free: request.coresFree,
+    cores_total: request.coresTotal,
+    waiting: request.waiting,
+    owes: String(request.owes),
+    may_owe: String(request.mayOwe),
+    reputation: request.reputation,
+    answer_ms: request.answerMs,
   })}\n`
 }
 
-/** Without `id` nobody knows which question it answers. */
+/** A parsed response. Without `id`, it does not identify its request. */
 export interface AnswerRead {
   readonly id?: number
   readonly answer: BidderResponse
 }
 
 export function readAnswer(line: string): AnswerRead {
-  const said = parsed(line)
-  if (typeof said !== 'object' || said === null || Array.isArray(said)) {
-    return { answer: nothing(`expected {"id":…}, got ${shown(line)}`) }
+  const value = parseJson(line)
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+    return { answer: invalid(`expected {"id":…}, got ${excerpt(line)}`) }
   }
-  const { id } = said as { readonly id?: unknown }
+  const { id } = value as { readonly id?: unknown }
   if (!Number.isSafeInteger(id)) {
-    return { answer: nothing(`expected the "id" of the question, got ${shown(line)}`) }
+    return { answer: invalid(`expected the "id" of the request, got ${excerpt(line)}`) }
   }
-  return { id: id as number, answer: answerOf(said as Readonly<Record<string, unknown>>) }
+  return { id: id as number, answer: responseOf(value as Readonly<Record<string, unknown>>) }
 }
 
-function answerOf(said: Readonly<Record<string, unknown>>): BidderResponse {
-  const unknown = Object.keys(said).find((key) => !answerKeys.has(key))
+function responseOf(value: Readonly<Record<string, unknown>>): BidderResponse {
+  const unknown = Object.keys(value).find((key) => !responseKeys.has(key))
   if (unknown !== undefined) {
-    return nothing(`expected "factor", "row" or "refuse", got ${shown(JSON.stringify(unknown))}`)
+    return invalid(`expected "factor", "row" or "refuse", got ${excerpt(JSON.stringify(unknown))}`)
   }
-  const { factor, row, refuse } = said
+  const { factor, row, refuse } = value
   if (refuse !== undefined) {
-    const words = typeof refuse === 'string' ? plain(refuse) : ''
-    if (words !== '') return { kind: 'refuse', words: clip(words, wordsBytesMax) }
-    return nothing(`expected "refuse" with a reason, got ${shown(JSON.stringify(refuse))}`)
+    const words = typeof refuse === 'string' ? sanitize(refuse) : ''
+    if (words !== '') return { kind: 'refuse', words: clip(words, reasonBytesMax) }
+    return invalid(`expected "refuse" with a reason, got ${excerpt(JSON.stringify(refuse))}`)
   }
   if (row !== undefined && typeof row !== 'string') {
-    return nothing(
-      `expected "row" with a name of the price list, got ${shown(JSON.stringify(row))}`,
+    return invalid(
+      `expected "row" with a name from the price list, got ${excerpt(JSON.stringify(row))}`,
     )
   }
-  const named = row === undefined ? {} : { row: clip(plain(row), 32) }
+  const named = row === undefined ? {} : { row: clip(sanitize(row), 32) }
   if (factor === undefined) return { kind: 'price', ...named }
   const factorPermille = typeof factor === 'number' ? Math.round(factor * 1_000) : 0
   if (factorPermille >= 1 && factorPermille <= factorPermilleMax) {
     return { kind: 'price', factorPermille, ...named }
   }
-  return nothing(
-    `expected "factor" with a number from 0.001 on, got ${shown(JSON.stringify(factor))}`,
+  return invalid(
+    `expected "factor" with a number from 0.001 to 1000, got ${excerpt(JSON.stringify(factor))}`,
   )
 }
 
-function parsed(line: string): unknown {
+function parseJson(line: string): unknown {
   try {
     return JSON.parse(line)
   } catch {
@@ -88,15 +88,15 @@ function parsed(line: string): unknown {
   }
 }
 
-function nothing(why: string): BidderResponse {
+function invalid(why: string): BidderResponse {
   return { kind: 'nothing', why }
 }
 
-function shown(text: string): string {
-  return clip(plain(text), 80)
+function excerpt(text: string): string {
+  return clip(sanitize(text), 80)
 }
 
-/** Words go to other sites and to terminals. */
-function plain(text: string): string {
+/** Replaces control characters, because the text is sent to other sites and shown on terminals. */
+function sanitize(text: string): string {
   return text.replace(/[\u0000-\u001f\u007f-\u009f]+/g, ' ').trim()
 }

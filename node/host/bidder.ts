@@ -1,9 +1,9 @@
-// Runs the site's own program for prices and talks to it, a line of JSON for each question and each
-// answer. The program is started once. One that ends, or that hangs, is started again.
+// Runs the site's pricing program and exchanges one JSON line with it per request and per response.
+// The program keeps running between requests, and is restarted if it exits or hangs.
 //
-// Invariants: each question gets one event, from an answer or from here; the core has a deadline of
-// its own and takes no later one. The program gets none of the node's environment but the search
-// path, the language and the time zone.
+// Invariants: each request produces exactly one event, from a response or from a failure; the core
+// has its own deadline and ignores later events. The program inherits only the search path, the
+// language and the time zone from the daemon's environment.
 
 import { accessSync, constants, statSync } from 'node:fs'
 import { clip } from '../../protocol/base/clip.ts'
@@ -17,23 +17,23 @@ import { questionLine, readAnswer } from './bidder-protocol.ts'
 
 export interface Bidder {
   ask(question: string, about: BidderQuestion): void
-  /** Ends the program and starts this one; '': none. */
+  /** Stops the running program and starts `program`, unless that is empty. */
   use(program: string): void
   stop(): void
 }
 
-const boundsDefault = {
-  /** Before one that has ended is started again. */
+const defaultTimeouts = {
+  /** Delays before successive restarts. */
   pausesMs: [1_000, 5_000, 30_000, 60_000],
-  /** A program that lets questions wait and answers none for so long is ended. */
+  /** A program that has pending requests and does not respond for this long is killed. */
   hangsMs: 10_000,
 }
-const questionsMax = 100
+const pendingMax = 100
 const lineBytesMax = 4_096
 
 interface Running {
   readonly piped: Piped
-  /** Questions without an answer, the oldest first. */
+  /** Pending requests, oldest first. */
   readonly open: Map<number, string>
   rest: string
   watch: Timer | undefined
@@ -43,24 +43,24 @@ export function openBidder(
   parts: {
     readonly loop: Pick<Loop, 'push'>
     readonly logger: Logger
-    readonly bounds?: typeof boundsDefault
+    readonly bounds?: typeof defaultTimeouts
   },
   first: string,
 ): Bidder {
-  const { loop, logger, bounds: { pausesMs, hangsMs } = boundsDefault } = parts
+  const { loop, logger, bounds: { pausesMs, hangsMs } = defaultTimeouts } = parts
   let program = ''
   let running: Running | undefined
-  let again: Timer | undefined
-  let ends = 0
-  let whyAway = ''
-  let last = 0
+  let restartTimer: Timer | undefined
+  let exitCount = 0
+  let downReason = ''
+  let lastId = 0
 
-  const tell = (question: string, answer: BidderResponse): void =>
-    loop.push({ kind: 'bidderAnswered', question, answer })
+  const report = (question: string, response: BidderResponse): void =>
+    loop.push({ kind: 'bidderAnswered', question, answer: response })
 
-  const fail = (question: string, why: string): void => tell(question, { kind: 'nothing', why })
+  const fail = (question: string, why: string): void => report(question, { kind: 'nothing', why })
 
-  const over = (one: Running, why: string): void => {
+  const terminate = (one: Running, why: string): void => {
     one.watch?.stop()
     one.piped.kill()
     if (running === one) running = undefined
@@ -69,9 +69,9 @@ export function openBidder(
   }
 
   const start = (): void => {
-    again = undefined
+    restartTimer = undefined
     const decoder = new TextDecoder()
-    const words = new TextDecoder()
+    const stderrDecoder = new TextDecoder()
     const one: Running = {
       open: new Map(),
       rest: '',
@@ -79,105 +79,106 @@ export function openBidder(
       piped: spawnPiped([program], {
         env: environment(),
         cwd: '/',
-        onOutput: (bytes) => heard(one, decoder.decode(bytes, { stream: true })),
+        onOutput: (bytes) => receive(one, decoder.decode(bytes, { stream: true })),
         onError: (bytes) => {
-          for (const line of words.decode(bytes, { stream: true }).split('\n')) {
-            if (line.trim() !== '') logger.warn('the program for prices says', { line })
+          for (const line of stderrDecoder.decode(bytes, { stream: true }).split('\n')) {
+            if (line.trim() !== '') logger.warn('the pricing program wrote to stderr', { line })
           }
         },
         onExit: (code) => {
-          const why = code === 127 ? 'it cannot be started' : `it ended with ${code}`
-          if (running === one) ended(one, why)
+          const why = code === 127 ? 'it could not be started' : `it exited with code ${code}`
+          if (running === one) scheduleRestart(one, why)
         },
       }),
     }
     running = one
   }
 
-  const ended = (one: Running, why: string): void => {
-    over(one, why)
-    whyAway = why
-    const pauseMs = pausesMs[Math.min(ends, pausesMs.length - 1)]!
-    ends += 1
-    logger.warn('the program for prices is started again', { program, why, pauseMs })
-    again = clock.after(pauseMs, start)
+  const scheduleRestart = (one: Running, why: string): void => {
+    terminate(one, why)
+    downReason = why
+    const pauseMs = pausesMs[Math.min(exitCount, pausesMs.length - 1)]!
+    exitCount += 1
+    logger.warn('restarting the pricing program', { program, why, pauseMs })
+    restartTimer = clock.after(pauseMs, start)
   }
 
-  /** Nobody waits for a hanging program: the core has its deadline. It is only to end. */
+  /** Kills a program that hangs. No call waits for this, because the core has its own deadline. */
   const watch = (one: Running): void => {
     one.watch?.stop()
     one.watch =
       one.open.size === 0
         ? undefined
         : clock.after(hangsMs, () => {
-            if (running === one) ended(one, `it has answered nothing for ${hangsMs / 1_000} s`)
+            if (running === one) scheduleRestart(one, `it did not respond for ${hangsMs / 1_000} s`)
           })
   }
 
-  const heard = (one: Running, text: string): void => {
+  const receive = (one: Running, text: string): void => {
     const lines = (one.rest + text).split('\n')
     one.rest = lines.pop() ?? ''
-    if (one.rest.length > lineBytesMax) return ended(one, 'it wrote a line without an end')
-    for (const line of lines) if (line.trim() !== '') answered(one, line)
+    if (one.rest.length > lineBytesMax)
+      return scheduleRestart(one, 'it wrote a line that is too long')
+    for (const line of lines) if (line.trim() !== '') handleResponse(one, line)
   }
 
-  const answered = (one: Running, line: string): void => {
-    const { id, answer } = readAnswer(clip(line, lineBytesMax))
-    // Programs answer in turn: what has no id is about the oldest question.
+  const handleResponse = (one: Running, line: string): void => {
+    const { id, answer: response } = readAnswer(clip(line, lineBytesMax))
+    // Programs respond in order, so a response without an id belongs to the oldest request.
     const about = id ?? one.open.keys().next().value
     const question = about === undefined ? undefined : one.open.get(about)
-    if (answer.kind === 'nothing') logger.warn('the program for prices is not understood', { line })
+    if (response.kind === 'nothing')
+      logger.warn('invalid response from the pricing program', { line })
     if (about === undefined || question === undefined) return
     one.open.delete(about)
-    if (answer.kind !== 'nothing') ends = 0
+    if (response.kind !== 'nothing') exitCount = 0
     watch(one)
-    tell(question, answer)
+    report(question, response)
   }
 
   const close = (why: string): void => {
-    again?.stop()
-    again = undefined
-    if (running) over(running, why)
+    restartTimer?.stop()
+    restartTimer = undefined
+    if (running) terminate(running, why)
   }
 
   const use = (next: string): void => {
-    close('it is started anew')
+    close('it is being restarted')
     program = next
-    ends = 0
+    exitCount = 0
     if (program !== '') start()
   }
 
   use(first)
   return {
     ask(question, about) {
-      if (!running) return fail(question, whyAway)
-      if (running.open.size >= questionsMax) return fail(question, 'too many questions are open')
-      running.open.set(++last, question)
+      if (!running) return fail(question, downReason)
+      if (running.open.size >= pendingMax) return fail(question, 'too many requests are pending')
+      running.open.set(++lastId, question)
       if (running.open.size === 1) watch(running)
-      running.piped.write(new TextEncoder().encode(questionLine(last, about)))
+      running.piped.write(new TextEncoder().encode(questionLine(lastId, about)))
     },
     use,
-    stop: () => close('the node stops'),
+    stop: () => close('the daemon is stopping'),
   }
 }
 
-/** Why a config with this program does not do; undefined when it does. */
+/** Returns the reason why the program cannot be configured, or undefined if it can. */
 export function whyNotRun(program: string, key = 'market.bidder'): string | undefined {
   if (program === '') return undefined
   const mode = modeOf(program)
   if (mode === undefined) {
     return (
-      `${key}: expected the absolute path of a program that can be run, got ` +
-      JSON.stringify(program)
+      `${key}: expected the absolute path of an executable file, got ` + JSON.stringify(program)
     )
   }
-  // It runs as the user of the node, who may be root.
+  // The program runs under the daemon's account, which may be root.
   return (mode & 0o002) === 0
     ? undefined
-    : `${key}: everybody may change ${program}: chmod o-w ${program}`
+    : `${key}: ${program} is world-writable; run chmod o-w ${program}`
 }
 
-/** Undefined for what cannot be run. */
+/** Returns the mode of an executable file, or undefined for any other path. */
 function modeOf(path: string): number | undefined {
   try {
     accessSync(path, constants.X_OK)
@@ -188,10 +189,10 @@ function modeOf(path: string): number | undefined {
   }
 }
 
-/** Python would keep answers back in a buffer; nobody should have to know that. */
+/** Returns the program's environment. Without PYTHONUNBUFFERED, Python would buffer responses. */
 function environment(): Record<string, string> {
-  const kept = ['PATH', 'LANG', 'TZ'].flatMap((name) =>
+  const inherited = ['PATH', 'LANG', 'TZ'].flatMap((name) =>
     process.env[name] === undefined ? [] : [[name, process.env[name]]],
   )
-  return { ...(Object.fromEntries(kept) as Record<string, string>), PYTHONUNBUFFERED: '1' }
+  return { ...(Object.fromEntries(inherited) as Record<string, string>), PYTHONUNBUFFERED: '1' }
 }

@@ -1,5 +1,5 @@
-// Collects the results of an ended task at its host, and reports them by one event. It may be
-// repeated after a crash.
+// Collects the results of a finished task at its host and reports them in one event. The operation
+// can be repeated after a crash.
 
 import type { TrancheId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
@@ -20,7 +20,7 @@ import { inputTreeOf, outOwner, workOf, type HostParts, type Work } from './host
 
 const triesMax = 6
 const retryMs = 5_000
-/** Grid Engine runs a job again that exits with this code; see sge_shepherd(8). */
+/** Grid Engine reruns a job that exits with this code; see sge_shepherd(8). */
 const gridEngineRequeueCode = 99
 const problemsLoggedMax = 20
 const noInputs: Manifest = { files: [], directories: [] }
@@ -34,7 +34,7 @@ export async function collectTask(
   const work = workOf(parts, id)
   if (!work) return
   const { tranche, document } = work
-  const named = { tranche: id, task }
+  const ids = { tranche: id, task }
   try {
     const directory = parts.workspace.directory(id, task)
     const how = await requestedEnd(parts, work, task)
@@ -51,27 +51,30 @@ export async function collectTask(
         attributes: tranche.restarts !== undefined,
         seenAt: tranche.restarts === undefined ? undefined : document.seen_at,
         inputs: () => inputsOf(parts, work),
-        // What a checkpoint or an earlier job has added to the inputs is a result, too.
+        // Files that a checkpoint or an earlier job added to the inputs are also results.
         isChangedOnly: returnsChangedFiles(document) && !isRequeued && !tranche.inputs,
       },
     )
     const { problems, problemCount: count, overflow } = collected
     for (const { path, problem } of problems.slice(0, problemsLoggedMax)) {
-      parts.logger.warn('an output cannot be taken', { ...named, path, problem })
+      parts.logger.warn('cannot collect an output file', { ...ids, path, problem })
     }
-    // The owner may have forgotten or misspelled a pattern. One task of a tranche shows that.
-    const isInDoubt =
+    // The owner may have omitted or misspelled a pattern. One task per tranche is enough to show an
+    // omission.
+    const shouldListUnmatched =
       !isRequeued &&
       (collected.missing.length > 0 ||
         (document.outputs.length === 0 && task === tranche.tasks[0]?.[0]))
-    const unmatched = isInDoubt ? await unmatchedFiles(parts, work, { directory, collected }) : []
+    const unmatched = shouldListUnmatched
+      ? await unmatchedFiles(parts, work, { directory, collected })
+      : []
     const unreturned = unreturnedOf([...problems, ...unmatched], {
       count: count + unmatched.length,
       overflow,
     })
     parts.loop.push({
       kind: 'taskCollected',
-      ...named,
+      ...ids,
       tree: collected.treeHash,
       treeBytes: packedSizeOf(collected.manifest),
       missing: collected.missing.slice(0, 256),
@@ -81,12 +84,12 @@ export async function collectTask(
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)
-    parts.logger.warn('collecting results failed', { ...named, error: detail })
-    parts.loop.push({ kind: 'taskCollectFailed', ...named, detail })
+    parts.logger.warn('collecting results failed', { ...ids, error: detail })
+    parts.loop.push({ kind: 'taskCollectFailed', ...ids, detail })
   }
 }
 
-/** [RUN-12] A requeue by the owner, or an end that the task has requested for itself. */
+/** [RUN-12] Detects a requeue by the owner, or a requeue or cancellation by the task itself. */
 async function requestedEnd(
   { loop, workspace }: HostParts,
   { tranche, document }: Work,
@@ -102,7 +105,7 @@ async function requestedEnd(
   return requested === 'requeued' && !keepsCheckpoints(tranche, document) ? undefined : requested
 }
 
-/** What the task has created at the top of its directory and is not among its results. */
+/** Returns the top-level entries that the task created and that are not among its results. */
 async function unmatchedFiles(
   parts: HostParts,
   work: Work,
@@ -128,7 +131,10 @@ async function unmatchedFiles(
     }))
 }
 
-/** At its own home a cancelled job may have lost its inputs already. Then all files count. */
+/**
+ * Returns the input manifest. If the host is also the home, the inputs of a cancelled job may
+ * already be released; all files are then treated as new.
+ */
 async function inputsOf({ store }: HostParts, work: Work): Promise<Manifest> {
   const tree = inputTreeOf(work)
   try {
@@ -139,16 +145,16 @@ async function inputsOf({ store }: HostParts, work: Work): Promise<Manifest> {
   }
 }
 
-/** [RUN-13] If the files are too many even to be listed, the streams are returned alone. */
+/** [RUN-13] Collects the outputs, or only stdout and stderr if there are too many files to list. */
 async function collectWithinLimits(
   { workspace }: HostParts,
   directory: string,
   outputs: readonly string[],
   options: CollectOptions,
 ): Promise<Collected> {
-  const collect = (texts: readonly string[]): Promise<Collected> => {
-    const patterns = parseOutputPatterns(texts)
-    return patiently(options.signal, () =>
+  const collect = (globs: readonly string[]): Promise<Collected> => {
+    const patterns = parseOutputPatterns(globs)
+    return retryWhileFull(options.signal, () =>
       workspace.collect(directory, patterns.ok ? patterns.value : [], options),
     )
   }
@@ -166,8 +172,11 @@ async function collectWithinLimits(
   }
 }
 
-/** Tries again while the spool is full for a moment, so that finished work is not lost. */
-async function patiently<T>(signal: AbortSignal | undefined, work: () => Promise<T>): Promise<T> {
+/** Retries while the spool is temporarily full, so that finished work is not lost. */
+async function retryWhileFull<T>(
+  signal: AbortSignal | undefined,
+  work: () => Promise<T>,
+): Promise<T> {
   for (let tries = 1; ; tries++) {
     try {
       return await work()

@@ -1,8 +1,9 @@
-// Keeps the tasks of other sites within `guests.cores`, on any scheduler: a tranche that does not
-// fit is submitted in parts, as cores become free [GUEST-3]. Callers see one submission.
+// Limits the tasks of other sites to `guests.cores`, on any scheduler. A tranche that exceeds the
+// limit is submitted in parts as cores become free [GUEST-3]. Callers see a single submission.
 //
-// Invariants: a part is stored before it is submitted, under a tag that depends only on its tranche
-// and number, so a crash starts no task twice. Its cores count as used until its ends were seen.
+// Invariants: a part is persisted before it is submitted, under a tag that depends only on its
+// tranche and number, so a crash never starts a task twice. Its cores count as used until its tasks
+// are observed to have finished.
 
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
@@ -23,42 +24,45 @@ import type { Logger } from '../system/logger.ts'
 export interface GuestCoresOptions {
   readonly stateDirectory: string
   readonly logger: Pick<Logger, 'warn'>
-  /** The present limit; 0: none. */
+  /** Returns the current limit; 0 means unlimited. */
   coresMax(): number
-  /** The cores of the unfinished tasks of each guest tranche that the scheduler has. */
+  /** Returns the cores of the unfinished tasks of each guest tranche submitted to the scheduler. */
   submittedCores(): Iterable<readonly [tag: string, cores: number]>
 }
 
 interface Part {
   readonly tag: string
   tasks: readonly number[]
-  /** Absent until the scheduler has answered; '' if it refused. */
+  /** Absent until the scheduler has responded; '' if it rejected the part. */
   localId?: string
 }
 
-interface Note {
+interface TrancheState {
   readonly parts: Part[]
-  /** Tasks that are in no part yet. */
+  /** Tasks not yet assigned to a part. */
   waiting: readonly number[]
   held: readonly number[]
   /** Tasks that ended without reaching the scheduler. */
   readonly ended: { readonly taskIndex: number; readonly status: EndedTask }[]
 }
 
-interface Limited {
+interface LimitedTranche {
   readonly sequence: number
   readonly submission: Submission
-  readonly note: Note
-  /** Tasks of its parts whose end was seen since the start. */
+  readonly note: TrancheState
+  /** Submitted tasks that were observed to have finished since the daemon started. */
   readonly over: Set<number>
 }
 
-type Named = readonly number[] | 'all'
+type TaskSelection = readonly number[] | 'all'
 
 const feedTimeoutMs = 120_000
-const waitingWords = 'waiting for the cores of guests'
+const waitingMessage = 'waiting for guest cores'
 
-/** `inner` with the limit. Its other members are inherited, so it must have no private fields. */
+/**
+ * Wraps `inner` with the limit. Other members are inherited, so `inner` must have no private
+ * fields.
+ */
 export function withGuestCores<Inner extends Driver>(
   inner: Inner,
   options: GuestCoresOptions,
@@ -72,7 +76,7 @@ export function withGuestCores<Inner extends Driver>(
     find: async (tag, signal) => cores.localId(tag) ?? (await inner.find(tag, signal)),
     query: (signal) => cores.query(signal),
     cancel: (tag, tasks, signal) => cores.cancel(tag, tasks, signal),
-    control: (tag, tasks, verb, signal) => cores.control(tag, tasks, verb, signal),
+    control: (tag, tasks, action, signal) => cores.control(tag, tasks, action, signal),
     forget: (tag) => cores.forget(tag),
     onHint: (listener) => cores.onHint(listener),
     ...(enter && { enter: (tag, task, signal) => enter(cores.tagOf(tag, task), task, signal) }),
@@ -84,12 +88,12 @@ class GuestCores {
   readonly #inner: Driver
   readonly #options: GuestCoresOptions
   /** In order of submission. */
-  readonly #tranches = new Map<string, Limited>()
+  readonly #tranches = new Map<string, LimitedTranche>()
   readonly #listeners: (() => void)[] = []
   readonly #stopping = new AbortController()
-  #store: TrancheStore<Note> | undefined
+  #store: TrancheStore<TrancheState> | undefined
   #sequence = 0
-  /** The end of the last change. Changes run one at a time. */
+  /** Settles when the last queued change has completed. Changes run one at a time. */
   #changes: Promise<unknown> = Promise.resolve()
   #isFeedQueued = false
 
@@ -100,7 +104,7 @@ class GuestCores {
 
   async start(): Promise<void> {
     await this.#inner.start()
-    this.#store = trancheStore<Note>(this.#options.stateDirectory)
+    this.#store = trancheStore<TrancheState>(this.#options.stateDirectory)
     for (const stored of this.#store.load()) {
       this.#tranches.set(stored.submission.tag, { ...stored, over: new Set() })
       this.#sequence = stored.sequence
@@ -120,7 +124,7 @@ class GuestCores {
 
   localId(tag: string): string | undefined {
     const parts = this.#tranches.get(tag)?.note.parts
-    return parts?.length === 0 ? waitingWords : parts?.find(({ localId }) => localId)?.localId
+    return parts?.length === 0 ? waitingMessage : parts?.find(({ localId }) => localId)?.localId
   }
 
   tagOf(tag: string, task: number): string {
@@ -136,7 +140,7 @@ class GuestCores {
       this.#tranches.has(tag) ||
       (submission.guest &&
         this.#options.coresMax() > 0 &&
-        // It may have been submitted as a whole before the limit was set.
+        // The tranche may have been submitted in one piece before the limit was set.
         (await this.#inner.find(tag, signal)) === undefined)
     if (!isLimited) return await this.#inner.submit(submission, signal)
     return await this.#change(async () => {
@@ -151,7 +155,7 @@ class GuestCores {
       this.#save(tranche)
       const refusal = (await this.#feed(signal)).get(tag)
       const localId = this.localId(tag)
-      if (!refusal || localId !== undefined) return ok({ localId: localId ?? waitingWords })
+      if (!refusal || localId !== undefined) return ok({ localId: localId ?? waitingMessage })
       this.#remove(tag)
       return refuse(refusal)
     })
@@ -175,7 +179,7 @@ class GuestCores {
         observations.push({
           tag,
           taskIndex,
-          status: { kind: 'queued', words: waitingWords, ...held },
+          status: { kind: 'queued', words: waitingMessage, ...held },
         })
       }
       observations.push(...note.ended.map((one) => ({ tag, ...one })))
@@ -184,54 +188,59 @@ class GuestCores {
     return [...observations, ...[...byTag.values()].flat()]
   }
 
-  async cancel(tag: string, tasks: Named, signal: AbortSignal): Promise<void> {
+  async cancel(tag: string, tasks: TaskSelection, signal: AbortSignal): Promise<void> {
     const tranche = this.#tranches.get(tag)
     if (!tranche) return await this.#inner.cancel(tag, tasks, signal)
     await this.#change(async () => {
       this.#endUnsubmitted(tranche, among(tranche.note.waiting, tasks), { how: 'cancelled' })
       await this.#submitParts(tranche, signal)
       for (const part of tranche.note.parts) {
-        const named = among(part.tasks, tasks)
-        if (named.length > 0) await this.#inner.cancel(part.tag, named, signal)
+        const selected = among(part.tasks, tasks)
+        if (selected.length > 0) await this.#inner.cancel(part.tag, selected, signal)
       }
     })
   }
 
   async control(
     tag: string,
-    tasks: Named,
-    verb: ControlVerb,
+    tasks: TaskSelection,
+    action: ControlVerb,
     signal: AbortSignal,
   ): Promise<Outcome<undefined, ControlRefusal>> {
     const tranche = this.#tranches.get(tag)
-    if (!tranche) return await this.#inner.control(tag, tasks, verb, signal)
+    if (!tranche) return await this.#inner.control(tag, tasks, action, signal)
     return await this.#change(async () => {
       const { note } = tranche
       await this.#submitParts(tranche, signal)
-      const answers: Outcome<undefined, ControlRefusal>[] = []
+      const responses: Outcome<undefined, ControlRefusal>[] = []
       for (const part of note.parts) {
-        const named = among(part.tasks, tasks)
-        if (named.length > 0) answers.push(await this.#inner.control(part.tag, named, verb, signal))
+        const selected = among(part.tasks, tasks)
+        if (selected.length > 0)
+          responses.push(await this.#inner.control(part.tag, selected, action, signal))
       }
       const waiting = among(note.waiting, tasks)
-      if (waiting.length > 0) answers.push(this.#controlWaiting(tranche, waiting, verb))
-      // As within one submission, tasks in the wrong state are skipped if the verb suits others.
+      if (waiting.length > 0) responses.push(this.#controlWaiting(tranche, waiting, action))
+      // As within one submission, tasks in the wrong state are skipped if the action applies to
+      // others.
       return (
-        answers.find((one) => !one.ok && one.refusal.reason !== 'state') ??
-        answers.find((one) => one.ok) ??
-        answers[0] ??
+        responses.find((one) => !one.ok && one.refusal.reason !== 'state') ??
+        responses.find((one) => one.ok) ??
+        responses[0] ??
         ok(undefined)
       )
     })
   }
 
   #controlWaiting(
-    tranche: Limited,
+    tranche: LimitedTranche,
     tasks: readonly number[],
     { kind }: ControlVerb,
   ): Outcome<undefined, ControlRefusal> {
     if (kind !== 'hold' && kind !== 'release') {
-      return refuse({ reason: 'state', words: `expected a running task, it is ${waitingWords}` })
+      return refuse({
+        reason: 'state',
+        words: `expected a running task, but it is ${waitingMessage}`,
+      })
     }
     const { note } = tranche
     note.held = [...without(note.held, tasks), ...(kind === 'hold' ? tasks : [])]
@@ -249,7 +258,7 @@ class GuestCores {
     })
   }
 
-  /** In the background, so that a slow submission does not delay the results of a query. */
+  /** Submits in the background, so that a slow submission does not delay the results of a query. */
   #feedSoon(): void {
     if (this.#isFeedQueued) return
     this.#isFeedQueued = true
@@ -266,10 +275,13 @@ class GuestCores {
     })
   }
 
-  /** Submits what fits, the oldest tranche first. Returns the refusals by tranche. */
+  /**
+   * Submits as many tasks as the limit allows, oldest tranche first. Returns the refusals by
+   * tranche.
+   */
   async #feed(signal: AbortSignal): Promise<ReadonlyMap<string, SubmitRefusal>> {
     const refusals = new Map<string, SubmitRefusal>()
-    const most = this.#options.coresMax() || Infinity
+    const limit = this.#options.coresMax() || Infinity
     for (const [tag, tranche] of this.#tranches) {
       const {
         note,
@@ -277,12 +289,12 @@ class GuestCores {
           resources: { coresPerTask },
         },
       } = tranche
-      if (coresPerTask > most) {
-        const words = `the site now gives guests at most ${most} cores`
+      if (coresPerTask > limit) {
+        const words = `the site now limits guest jobs to ${limit} cores`
         this.#endUnsubmitted(tranche, note.waiting, { how: 'stopped', words })
       }
       const ready = without(note.waiting, note.held)
-      const fitting = ready.length && Math.floor((most - this.#coresUsed()) / coresPerTask)
+      const fitting = ready.length && Math.floor((limit - this.#coresUsed()) / coresPerTask)
       if (fitting > 0) {
         const tasks = ready.slice(0, fitting)
         note.parts.push({ tag: partTag(tag, note.parts.length), tasks })
@@ -307,29 +319,35 @@ class GuestCores {
     return used
   }
 
-  /** Submits the parts that have no answer yet. After a refusal the home gets the rest back. */
-  async #submitParts(tranche: Limited, signal: AbortSignal): Promise<SubmitRefusal | undefined> {
+  /**
+   * Submits the parts that have no response yet. After a refusal, the remaining tasks are returned
+   * to the home.
+   */
+  async #submitParts(
+    tranche: LimitedTranche,
+    signal: AbortSignal,
+  ): Promise<SubmitRefusal | undefined> {
     const { submission, note } = tranche
     let refusal: SubmitRefusal | undefined
     for (const part of note.parts.filter(({ localId }) => localId === undefined)) {
       const tasks = submission.tasks.filter(({ taskIndex }) => part.tasks.includes(taskIndex))
-      const answer = await this.#inner.submit({ ...submission, tag: part.tag, tasks }, signal)
-      part.localId = answer.ok ? answer.value.localId : ''
-      if (answer.ok) {
+      const response = await this.#inner.submit({ ...submission, tag: part.tag, tasks }, signal)
+      part.localId = response.ok ? response.value.localId : ''
+      if (response.ok) {
         this.#save(tranche)
         continue
       }
-      refusal = answer.refusal
+      refusal = response.refusal
       const rest = [...part.tasks, ...note.waiting]
       part.tasks = []
-      const words = `the scheduler refused it: ${refusal.words}`
+      const words = `rejected by the scheduler: ${refusal.words}`
       this.#endUnsubmitted(tranche, rest, { how: 'stopped', words })
     }
     return refusal
   }
 
   #endUnsubmitted(
-    tranche: Limited,
+    tranche: LimitedTranche,
     tasks: readonly number[],
     end: Pick<EndedTask, 'how' | 'words'>,
   ): void {
@@ -354,8 +372,8 @@ class GuestCores {
     return result
   }
 
-  #save({ sequence, submission, note }: Limited): void {
-    // A change that waited behind `forget` must not store the tranche again.
+  #save({ sequence, submission, note }: LimitedTranche): void {
+    // A change that was queued behind `forget` must not store the tranche again.
     if (this.#tranches.has(submission.tag)) this.#store?.save({ sequence, submission, note })
   }
 
@@ -369,17 +387,17 @@ class GuestCores {
   }
 }
 
-/** The first part has the tranche's tag, which administrators know from `gridnode guests`. */
+/** The first part uses the tranche's tag, which administrators see in `gridnode guests`. */
 function partTag(tag: string, number: number): string {
   return number === 0 ? tag : sha256Hex('gridnode/v1/part\n', `${tag} ${number}`).slice(0, 16)
 }
 
-function among(tasks: readonly number[], named: Named): readonly number[] {
-  const wanted = new Set(named === 'all' ? tasks : named)
-  return tasks.filter((task) => wanted.has(task))
+function among(tasks: readonly number[], selected: TaskSelection): readonly number[] {
+  const included = new Set(selected === 'all' ? tasks : selected)
+  return tasks.filter((task) => included.has(task))
 }
 
 function without(tasks: readonly number[], others: readonly number[]): readonly number[] {
-  const unwanted = new Set(others)
-  return tasks.filter((task) => !unwanted.has(task))
+  const excluded = new Set(others)
+  return tasks.filter((task) => !excluded.has(task))
 }

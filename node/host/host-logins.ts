@@ -13,12 +13,15 @@ interface Cached {
   readonly login: Promise<TaskHost['login']>
 }
 
-/** A change of the site's profile takes effect after this time. */
-const keptMs = 5 * 60_000
+/** Changes to the site's shell profile take effect after this time. */
+const cacheMs = 5 * 60_000
 const accountsMax = 1_000
 const caches = new WeakMap<Driver, Map<string, Cached>>()
 
-/** If the login shell fails, logs that and uses its last result. */
+/**
+ * Returns an account's login environment. If the login shell fails, logs a warning and uses the
+ * previous result.
+ */
 export async function hostLogin(
   { driver, logger }: { readonly driver: Driver; readonly logger: Logger },
   account: LocalAccount | undefined,
@@ -28,7 +31,7 @@ export async function hostLogin(
   caches.set(driver, cache)
   const [name, atMs] = [account?.name ?? '', clock.monotonicMs()]
   const last = cache.get(name)
-  if (last && atMs - last.atMs < keptMs) return { login: await last.login, isSandboxed }
+  if (last && atMs - last.atMs < cacheMs) return { login: await last.login, isSandboxed }
   const login = loginEnvironment({ account, isSandboxed }).catch((error: unknown) => {
     logger.warn('the login shell failed; tasks may lack modules', {
       account: name,

@@ -1,6 +1,6 @@
-// Does the work of a host for a tranche: fetches its inputs, makes its directories, submits it to
-// the scheduler and deletes the files. Each piece is named by the tranche, may be repeated after a
-// crash, and reports its result by one event.
+// Performs the I/O of a host for a tranche: fetches the inputs, creates the task directories,
+// submits the tranche to the scheduler and deletes the files. Each operation is identified by the
+// tranche, can be repeated after a crash, and reports its result in one event.
 
 import { parseHash, type Hash, type TrancheId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
@@ -40,15 +40,17 @@ export interface HostParts {
   readonly store: ChunkStore
   readonly workspace: Workspace
   readonly logger: Logger
-  /** The most that one task may leave behind. */
+  /** Maximum size of the outputs of one task. */
   readonly outputBytesMax: number
-  /** The scheduler's account for a job of this owner, by the current config. */
+  /**
+   * Returns the scheduler account to charge for this owner, according to the current configuration.
+   */
   readonly chargeAccount?: (owner: Owner) => string | undefined
 }
 
 const submitTimeoutMs = 120_000
 const cancelTimeoutMs = 60_000
-/** Failures that trying again here cannot mend. */
+/** Errors that a retry at this host cannot fix. */
 const permanent = new Set([
   'account',
   'SPOOL_FULL',
@@ -67,7 +69,7 @@ export interface Work {
   readonly job: string
 }
 
-/** The records of a tranche; undefined when it is over already. */
+/** Returns the records of a tranche, or undefined if it has already finished. */
 export function workOf(parts: HostParts, id: TrancheId): Work | undefined {
   const tranche = get(parts.loop.tables, 'hostTranches', id)
   const contract = tranche && get(parts.loop.tables, 'hostContracts', tranche.contract)
@@ -86,7 +88,7 @@ export async function stageTranche(
   if (!work) return
   try {
     const account = await accountOf(work, signal)
-    const manifest = await bringInputs(parts, work, signal)
+    const manifest = await fetchInputs(parts, work, signal)
     const environment = await environmentFor(parts, work, account)
     const isBatchHost = parts.driver.kind !== 'embedded'
     await layOut(
@@ -119,12 +121,12 @@ export function inputTreeOf({ tranche, document }: Work): Hash | undefined {
   return tranche.inputs?.tree ?? parseHash(document.inputs)
 }
 
-async function bringInputs(parts: HostParts, work: Work, signal: AbortSignal): Promise<Manifest> {
+async function fetchInputs(parts: HostParts, work: Work, signal: AbortSignal): Promise<Manifest> {
   const { tranche, document } = work
   const { inputs } = tranche
   const treeHash = inputTreeOf(work)
   if (!treeHash) return noInputs
-  // On this site's own jobs the inputs are here since the submission.
+  // The inputs of a local job have been in the store since its submission.
   if (tranche.home === parts.site) return (await loadTree(parts.store, treeHash)).manifest
   return fetchTree({
     source: {
@@ -134,13 +136,13 @@ async function bringInputs(parts: HostParts, work: Work, signal: AbortSignal): P
     treeHash,
     store: parts.store,
     owner: `stage-${tranche.id}`,
-    // The bid was made for so many bytes.
+    // The input size on which the bid was based.
     bytesMax: inputs?.bytes ?? document.inputs_bytes,
     signal,
   })
 }
 
-/** Undefined for the node's own. */
+/** Returns the job account, or undefined if the job runs under the daemon's account. */
 async function accountOf(
   { contract }: Work,
   signal: AbortSignal,
@@ -207,17 +209,21 @@ export async function submitTranche(
       const { reason, words } = submitted.refusal
       // Released sites match this prefix: see `refusalMeaning`.
       const detail = `${reason}: ${words}`
-      parts.logger.warn('the scheduler refused a submission', { tranche: id, detail })
+      parts.logger.warn('the scheduler rejected a submission', { tranche: id, detail })
       parts.loop.push({ kind: 'trancheSubmitRefused', tranche: id, detail })
     }
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)
-    parts.logger.warn('submitting failed; will look it up again', { tranche: id, error: detail })
+    parts.logger.warn('submission failed; will check whether the scheduler received it', {
+      tranche: id,
+      error: detail,
+    })
     parts.loop.push({ kind: 'trancheSubmitFailed', tranche: id, detail })
   }
 }
 
+/** Returns the optional resources of a job: processes, GPUs, node chunks and licenses. */
 export function moreResources(document: JobDocument): Partial<Resources> {
   const { gpus, chunks, licences, requirements } = document
   const processes = processesOf(document)
@@ -238,7 +244,7 @@ export function moreResources(document: JobDocument): Partial<Resources> {
   }
 }
 
-/** The job's own variables cannot replace ours, which have a prefix. */
+/** Returns a task's variables. The job's variables cannot override the GRIDNODE_ ones. */
 function variablesOf(
   { tranche, contract, document, job }: Work,
   environment: TaskEnvironment,
@@ -246,7 +252,7 @@ function variablesOf(
 ) {
   return {
     ...Object.fromEntries(environment.variables),
-    // The task's wrappers find the scheduler's commands and bubblewrap by it.
+    // The task's wrappers use this path to find the scheduler's commands and bubblewrap.
     ...(hasPreface(document) && { GRIDNODE_HOST_PATH: environment.hostPath }),
     GRIDNODE_JOB_ID: job,
     GRIDNODE_JOB_NAME: document.name,
@@ -270,49 +276,51 @@ export async function cancelTranche(
   try {
     await parts.driver.cancel(id, tasks ? [...rangesValues(tasks)] : 'all', deadline)
   } catch (error) {
-    // The core asks again until the ends of the tasks were seen.
+    // The core repeats the request until the tasks are observed to have finished.
     if (!signal.aborted) {
-      parts.logger.warn('cancelling failed', { tranche: id, error: messageOf(error) })
+      parts.logger.warn('cancellation failed', { tranche: id, error: messageOf(error) })
     }
   }
 }
 
-/** Does the first open order of a tranche. */
+/** Executes the first pending control command of a tranche. */
 export async function controlTranche(
   parts: HostParts,
   id: TrancheId,
   n: number,
   signal: AbortSignal,
 ): Promise<void> {
-  const order = get(parts.loop.tables, 'hostOrders', id)?.open[0]
-  if (order?.n !== n) return
+  const command = get(parts.loop.tables, 'hostOrders', id)?.open[0]
+  if (command?.n !== n) return
   const deadline = AbortSignal.any([signal, clock.deadline(cancelTimeoutMs)])
-  const tasks = [...rangesValues(parseRanges(order.tasks, { last: limits.taskNumberMax }) ?? [])]
-  const named = { tranche: id, n }
+  const tasks = [...rangesValues(parseRanges(command.tasks, { last: limits.taskNumberMax }) ?? [])]
+  const ids = { tranche: id, n }
   try {
-    if (order.verb === 'cancel' || order.verb === 'requeue') {
+    if (command.verb === 'cancel' || command.verb === 'requeue') {
       await parts.driver.cancel(id, tasks, deadline)
-      return parts.loop.push({ kind: 'orderDone', ...named, words: '' })
+      return parts.loop.push({ kind: 'orderDone', ...ids, words: '' })
     }
-    const verb =
-      order.verb === 'signal' ? { kind: order.verb, name: order.signal } : { kind: order.verb }
-    const done = await parts.driver.control(id, tasks, verb, deadline)
+    const action =
+      command.verb === 'signal'
+        ? { kind: command.verb, name: command.signal }
+        : { kind: command.verb }
+    const done = await parts.driver.control(id, tasks, action, deadline)
     const words = done.ok ? '' : `${done.refusal.reason}: ${done.refusal.words}`
-    parts.loop.push({ kind: 'orderDone', ...named, words })
+    parts.loop.push({ kind: 'orderDone', ...ids, words })
   } catch (error) {
     if (signal.aborted) return
     const detail = messageOf(error)
-    parts.logger.warn('an order could not be done', { ...named, verb: order.verb, error: detail })
-    parts.loop.push({ kind: 'orderFailed', ...named, detail })
+    parts.logger.warn('control command failed', { ...ids, verb: command.verb, error: detail })
+    parts.loop.push({ kind: 'orderFailed', ...ids, detail })
   }
 }
 
-/** One owner for all tasks, because thousands of them often leave the same files. */
+/** All tasks share one chunk owner, because thousands of them often produce identical files. */
 export function outOwner(tranche: TrancheId): string {
   return `out-${tranche}`
 }
 
-/** An ending process may still write while its files are removed. */
+/** A terminating process may still write while its files are being removed. */
 const removalTries = 3
 
 export async function removeTranche(parts: HostParts, id: TrancheId): Promise<void> {
@@ -328,7 +336,7 @@ export async function removeTranche(parts: HostParts, id: TrancheId): Promise<vo
     } catch (error) {
       if (tries < removalTries) await clock.sleep(1_000)
       else {
-        return parts.logger.warn('clearing up failed; it is tried again in five minutes', {
+        return parts.logger.warn('cleanup failed; retrying in five minutes', {
           tranche: id,
           error: messageOf(error),
         })

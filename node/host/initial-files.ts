@@ -1,4 +1,4 @@
-// Decides which files a task finds in its directory, from the tree of its inputs. Pure.
+// Determines the initial files of a task's directory from its input tree. Pure.
 
 import type { HostTranche } from '../../protocol/machine/model/host-records.ts'
 import { withTimesUpTo } from '../../protocol/rules/jobs/file-attributes.ts'
@@ -20,7 +20,7 @@ export function startingFiles(inputs: Inputs, nowEpochMs: number): Manifest {
   const manifest = withoutLinkCopies(inputs.manifest)
   const files = withTimesUpTo(manifest.files, nowEpochMs * 1_000)
   if (!inputs.tranche.restarts) return { ...manifest, files }
-  // A checkpoint has the streams of the earlier runs, which this run continues or replaces.
+  // A checkpoint contains the streams of earlier runs, which this run appends to or replaces.
   const streams = truncatesStreams(inputs.document)
     ? []
     : files.filter(({ path }) => streamNames.includes(path))

@@ -1,6 +1,6 @@
-// Makes the directories of a tranche's tasks before they start: the inputs, the job's script, and
-// the variables of its dialect. Trees of a few small files are written for many tasks at a time,
-// others one by one.
+// Creates the directories of a tranche's tasks before they start, with the inputs, the job script
+// and the variables of its dialect. Trees with a few small files are written for many tasks at a
+// time, other trees individually.
 
 import { chmod, mkdir, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -29,65 +29,69 @@ export interface LayOut {
   readonly tranche: HostTranche
   readonly document: JobDocument
   readonly job: string
-  /** Where this is. */
+  /** Name of the local site. */
   readonly site: string
   readonly manifest: Manifest
-  /** Undefined: the node's own. */
+  /** Undefined for the daemon's account. */
   readonly account: LocalAccount | undefined
   readonly environment: TaskEnvironment
   /** Whether the task runs under a batch scheduler, whose commands it could call. */
   readonly isBatchHost?: boolean
 }
 
-interface Places {
+interface Storage {
   readonly workspace: Workspace
   readonly store: ChunkStore
 }
 
-/** Directories that are laid out side by side, and those of small files at a time. */
-const tasksAtOnce = 4
-const smallAtOnce = 64
+/** Number of directories created concurrently, and the batch size for small trees. */
+const concurrency = 4
+const smallBatchSize = 64
 const scriptName = 'script'
 const prefaceName = 'start'
 const programMode = 0o700
 
-/** What a task's command is, in its `.gridnode`. */
+/** Returns the name of the file in `.gridnode` that starts a task. */
 export function startName(document: JobDocument): string {
   return hasPreface(document) ? prefaceName : scriptName
 }
 
-/** May be repeated after a crash. @throws what `Workspace.place` throws */
-export async function layOut(places: Places, given: LayOut, signal: AbortSignal): Promise<void> {
+/**
+ * Creates the task directories. Can be repeated after a crash.
+ *
+ * @throws the errors of `Workspace.place`
+ */
+export async function layOut(storage: Storage, given: LayOut, signal: AbortSignal): Promise<void> {
   const plan = { ...given, manifest: startingFiles(given, clock.now()) }
   const { tranche, account } = plan
-  if (!account || !usesSudo()) return layOutAll(places, plan, signal)
+  if (!account || !usesSudo()) return createAll(storage, plan, signal)
   const all = [...rangesValues(tranche.tasks)]
-  // Both copies exist for a moment, so large trees go one at a time.
-  const atOnce = sizeOf(plan.manifest) > smallBytes ? 1 : smallAtOnce
-  for (let at = 0; at < all.length; at += atOnce) {
-    const tasks = all.slice(at, at + atOnce)
+  // Both copies exist briefly, so large trees are copied one at a time.
+  const batchSize = sizeOf(plan.manifest) > smallBytes ? 1 : smallBatchSize
+  for (let at = 0; at < all.length; at += batchSize) {
+    const tasks = all.slice(at, at + batchSize)
     const prepared = {
       ...tranche,
       id: preparedName(tranche.id),
       tasks: tasks.map((task) => [task, task] as const),
     }
-    await copyAsAccount(places.workspace, { tranche: tranche.id, tasks, account, signal }, () =>
-      layOutAll(places, { ...plan, tranche: prepared, account: undefined }, signal),
+    await copyAsAccount(storage.workspace, { tranche: tranche.id, tasks, account, signal }, () =>
+      createAll(storage, { ...plan, tranche: prepared, account: undefined }, signal),
     )
   }
 }
 
-async function layOutAll(places: Places, plan: LayOut, signal: AbortSignal): Promise<void> {
-  const left = await layOutSmall(places, plan, signal)
-  await inParallel(left, tasksAtOnce, async (task) => {
+async function createAll(storage: Storage, plan: LayOut, signal: AbortSignal): Promise<void> {
+  const left = await createSmall(storage, plan, signal)
+  await inParallel(left, concurrency, async (task) => {
     signal.throwIfAborted()
-    await layOutOne(places, plan, { task, signal })
+    await createOne(storage, plan, { task, signal })
   })
 }
 
-/** Returns the tasks that are left. */
-async function layOutSmall(
-  { workspace, store }: Places,
+/** Creates the directories in batches if the inputs are small. Returns the remaining tasks. */
+async function createSmall(
+  { workspace, store }: Storage,
   plan: LayOut,
   signal: AbortSignal,
 ): Promise<number[]> {
@@ -109,16 +113,16 @@ async function layOutSmall(
   ]
   const prefaceOf = prefaces(plan)
   const left: number[] = []
-  for (let at = 0; at < tasks.length; at += smallAtOnce) {
+  for (let at = 0; at < tasks.length; at += smallBatchSize) {
     signal.throwIfAborted()
-    const some = tasks.slice(at, at + smallAtOnce).map((task) => {
+    const batch = tasks.slice(at, at + smallBatchSize).map((task) => {
       const preface = prefaceOf(task)
       return { task, files: preface === undefined ? [] : [own(prefaceName, preface)] }
     })
     left.push(
       ...(await workspace.placeSmall({
         tranche: tranche.id,
-        tasks: some,
+        tasks: batch,
         files,
         directories,
         ...(account && { account: { uid: account.uid, gid: account.gid } }),
@@ -128,7 +132,7 @@ async function layOutSmall(
   return left
 }
 
-/** The files of a small tree; undefined when it is not small, or not whole. */
+/** Returns the files of a small tree, or undefined if the tree is large or incomplete. */
 async function smallInputs(
   store: ChunkStore,
   manifest: Manifest,
@@ -150,14 +154,14 @@ async function smallInputs(
   return files
 }
 
-async function layOutOne(
-  { workspace }: Places,
+async function createOne(
+  { workspace }: Storage,
   plan: LayOut,
   { task, signal }: { readonly task: number; readonly signal: AbortSignal },
 ): Promise<void> {
   const { tranche, document, manifest, account } = plan
   const directory = workspace.directory(tranche.id, task)
-  // An earlier attempt has given the tree to the account, and root must not walk it again.
+  // An earlier attempt may have transferred the tree to the account, and root must not traverse it.
   if (account) await workspace.remove(directory)
   await workspace.place(manifest, directory, signal)
   for (const [name, text] of scriptsOf(plan)) {
@@ -180,7 +184,10 @@ function scriptsOf({ document, environment, isBatchHost = false }: LayOut): Map<
   return scriptFiles(document.script, environment, { refusesSubmissions })
 }
 
-/** What sets the variables of the job's dialect in a task, and then runs the script. */
+/**
+ * Returns a function that generates a task's preface, which sets the dialect's variables and runs
+ * the script.
+ */
 function prefaces({ document, job, tranche, site }: LayOut): (task: number) => string | undefined {
   if (!hasPreface(document)) return () => undefined
   const tasks: Ranges = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
@@ -188,7 +195,9 @@ function prefaces({ document, job, tranche, site }: LayOut): (task: number) => s
   return (task) => dialectPreface({ document, job, tasks, task, home, site, restarts })
 }
 
-/** Always a new file, because a task of an earlier attempt may still have the old one open. */
+/**
+ * Always creates a new file, because a task of an earlier attempt may still have the old one open.
+ */
 async function writeProgram(path: string, text: string): Promise<void> {
   const write = (): Promise<void> => writeFile(path, text, { flag: 'wx', mode: programMode })
   await write().catch(async (error: unknown) => {

@@ -1,6 +1,6 @@
-// Reads the variables and exported functions that a login shell of the task's account has at this
-// host. Under plain `sbatch` a job inherits them from the submitter's login. The daemon is a
-// service without one, so it runs a login shell itself.
+// Reads the variables and exported functions of a login shell of the task's account on this host.
+// Under plain `sbatch` a job inherits them from the submitter's login. The daemon is a service
+// without a login session, so it runs a login shell itself.
 
 import { isPossibleVariable, isSessionVariable } from '../../protocol/rules/jobs/job-variables.ts'
 import { looksSecret } from '../../protocol/rules/jobs/secret-variables.ts'
@@ -11,11 +11,11 @@ import { accountArguments } from '../scheduler/processes/switch-account.ts'
 import { isSiteVariable } from './task-environment.ts'
 
 export interface Login {
-  /** Undefined: the daemon's own. */
+  /** Undefined for the daemon's account. */
   readonly account?: LocalAccount | undefined
   /**
-   * A task in a sandbox cannot read the account's own profile. Of what that sets, it gets only the
-   * variables for software and storage.
+   * A sandboxed task cannot read the account's own profile. It gets only the software and storage
+   * variables that this profile sets.
    */
   readonly isSandboxed: boolean
   /** The environment that the login shell starts with; the daemon's by default. */
@@ -23,15 +23,15 @@ export interface Login {
 }
 
 const timeoutMs = 30_000
-/** Separates the variables from what a profile prints. */
+/** Separates the variables from any output of the profile. */
 const marker = 'gridnode-environment'
 const print = `printf '\\0${marker}\\0'; exec /usr/bin/env -0`
 
 /**
- * Omits secrets and the variables of the session. PATH includes the daemon's own. Without bash, the
- * result has only that PATH.
+ * Returns the login environment without secrets and session variables. PATH includes the daemon's
+ * PATH. If bash is not installed, the result contains only that PATH.
  *
- * @throws SchedulerFailure when the login shell does not finish
+ * @throws SchedulerFailure if the login shell does not finish
  */
 export async function loginEnvironment({
   account,
@@ -63,7 +63,8 @@ export async function loginEnvironment({
 
 function variablesIn(output: string): [string, string][] {
   const parts = output.split('\0')
-  if (!parts.includes(marker)) throw new SchedulerFailure('malformed', 'the profile ended bash')
+  if (!parts.includes(marker))
+    throw new SchedulerFailure('malformed', 'bash exited while reading the profile')
   return parts
     .slice(parts.indexOf(marker) + 1, -1)
     .map((pair): [string, string] => [
@@ -76,7 +77,10 @@ function variablesIn(output: string): [string, string][] {
     )
 }
 
-/** Debian's /etc/profile discards the daemon's PATH. What a profile prepends stays in front. */
+/**
+ * Merges both paths, because Debian's /etc/profile discards the daemon's PATH. Entries that a
+ * profile prepends stay first.
+ */
 function mergedPath(paths: { readonly login: string; readonly daemon: string }): string {
   const [login, daemon] = [paths.login.split(':'), paths.daemon.split(':')]
   const shared = login.findIndex(

@@ -1,5 +1,5 @@
-// Writes the programs that finish a task's environment on the compute node, directly before the
-// job's script: `module` for its shell, the submitter's modules, and exported functions [VAR-8].
+// Generates the programs that complete a task's environment on the compute node, immediately before
+// the job script: `module` for its shell, the submitter's modules, and exported functions [VAR-8].
 // Pure.
 //
 // Functions are set last, because dash removes them from the environment of the programs it starts.
@@ -9,12 +9,12 @@ import { quote } from '../scheduler/processes/quote.ts'
 import { refuseSubmissions } from './foreign-scripts/own-job.ts'
 import type { TaskEnvironment } from './task-environment.ts'
 
-/** The name that the job's script has in `.gridnode` if a setup program takes its place. */
+/** File name of the job script in `.gridnode` when a setup program takes its place. */
 const jobName = 'job-script'
 
 /**
- * The files for the task's `.gridnode`, by name. `script` is always among them: the job's script if
- * no setup is needed.
+ * Returns the files for the task's `.gridnode`, by name. They always include `script`, which is the
+ * job script itself if no setup is needed.
  */
 export function scriptFiles(
   script: string,
@@ -89,7 +89,7 @@ function moduleLines({ modules, ownPath }: TaskEnvironment): string[] {
   return [`set -- bash --norc -c ${words.map(quote).join(' ')} "$@"`]
 }
 
-/** zsh imports no functions, but each one reads `$ZDOTDIR/.zshenv`. */
+/** zsh does not import functions, but every zsh reads `$ZDOTDIR/.zshenv`. */
 const zshLine = 'export GRIDNODE_ZDOTDIR="$ZDOTDIR" ZDOTDIR="$PWD/.gridnode"'
 
 const zshenv = `[[ ! -r $MODULESHOME/init/zsh ]] || source $MODULESHOME/init/zsh
@@ -97,7 +97,7 @@ const zshenv = `[[ ! -r $MODULESHOME/init/zsh ]] || source $MODULESHOME/init/zsh
 if [[ -o login || -o interactive ]]; then ZDOTDIR=\${GRIDNODE_ZDOTDIR:-$HOME}; fi
 `
 
-/** The text that defines `module` in a shell that inherits no definition, if the code uses it. */
+/** Returns code that defines `module` in a shell that inherits no definition, if `code` uses it. */
 function definitionFor(shell: string, code: string): string {
   if (!/(^|[\s;&|(])(module|ml)\s/.test(code)) return ''
   const name = basename(shell)
@@ -105,7 +105,7 @@ function definitionFor(shell: string, code: string): string {
     return 'if ( -r "$MODULESHOME/init/csh" ) source "$MODULESHOME/init/csh"\n'
   }
   if (!/^(ba|da|m?k)?sh$/.test(name)) return ''
-  // On the script's own line, so that the line numbers in error messages stay right.
+  // No newline is added, so that the line numbers in error messages stay correct.
   return (
     'command -v module >/dev/null || [ ! -r "$MODULESHOME/init/sh" ] || ' +
     '. "$MODULESHOME/init/sh"; '
@@ -113,8 +113,8 @@ function definitionFor(shell: string, code: string): string {
 }
 
 /**
- * /etc/profile may reset the PATH. The task's own commands (own-job.ts) then become functions, so
- * that the script does not reach the host's.
+ * /etc/profile may reset PATH. The task's own commands (own-job.ts) are then defined as functions,
+ * so that the script does not run those of the host.
  */
 function ownCommandsFor(firstLine: string, shell: string, code: string): string {
   const isLogin = /\s(-[a-z]*l[a-z]*|--login)\b/.test(firstLine)
@@ -135,7 +135,9 @@ function withPrologue(script: string, hasModules: boolean): string {
   return `${first}${ownCommandsFor(first, shell, code)}${modules}${code}`
 }
 
-/** The job's arguments. A command of the form `sh -c CODE` gets `module` as a script does. */
+/**
+ * Returns the job's arguments. A command of the form `sh -c CODE` gets `module`, as a script does.
+ */
 export function scriptArguments(
   { script, args }: { readonly script: string; readonly args: readonly string[] },
   { variables }: TaskEnvironment,

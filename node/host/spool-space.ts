@@ -1,6 +1,5 @@
-// Watches the room in the spool, and frees it. Chunks that no job and no tranche needs are a cache.
-// When the spool is full, by its bound or on the disk, those that were not used for a while are
-// deleted.
+// Monitors and reclaims spool space. Chunks that no job or tranche needs serve as a cache. When the
+// spool approaches its limit or the disk fills up, those not used recently are deleted.
 
 import { statfs } from 'node:fs/promises'
 import type { Tables } from '../../protocol/base/tables.ts'
@@ -9,12 +8,12 @@ import type { ChunkStore } from '../staging/chunk-store.ts'
 import { freeBytesMinDefault } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
 
-/** How long a chunk without an owner stays, for example between its upload and the submission. */
+/** How long an unowned chunk is retained, for example between its upload and the submission. */
 export const chunkGraceMs = 10 * 60_000
 const collectEveryMs = 60_000
 
 export interface SpoolRoom {
-  /** The room for new files, by the spool's bound and by the disk. */
+  /** Returns the space available for new files, given the spool limit and the free disk space. */
   bytesFree(): Promise<number>
 }
 
@@ -22,7 +21,7 @@ export interface SpoolRoomOptions {
   readonly directory: string
   readonly bytesMax: number
   readonly chunks: ChunkStore
-  /** What the disk of `directory` has left; asked of the system when left out. */
+  /** Returns the free space on the file system of `directory`. Defaults to statfs. */
   readonly diskBytesFree?: () => Promise<number>
 }
 
@@ -52,12 +51,12 @@ export function spoolRoom(options: SpoolRoomOptions): SpoolRoom {
   }
 }
 
-/** Drops chunks of jobs and tranches that have no record, which a crash may have left. */
+/** Releases the chunks of jobs and tranches that have no record, which a crash may leave behind. */
 export async function releaseOrphans(tables: Tables, chunks: ChunkStore): Promise<void> {
   for (const owner of await chunks.owners()) {
     const [kind, id = ''] = owner.split('-')
     const job = get(tables, 'jobs', id)
-    const isKept =
+    const isNeeded =
       kind === 'job'
         ? job !== undefined && job.state.kind !== 'ended'
         : kind === 'result' || kind === 'checkpoint'
@@ -65,6 +64,6 @@ export async function releaseOrphans(tables: Tables, chunks: ChunkStore): Promis
           : kind === 'stage' || kind === 'out'
             ? get(tables, 'hostTranches', id) !== undefined
             : true
-    if (!isKept) await chunks.release(owner)
+    if (!isNeeded) await chunks.release(owner)
   }
 }

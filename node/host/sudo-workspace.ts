@@ -3,7 +3,7 @@
 // sudo. The daemon reads them through the account's group.
 //
 // Invariants: the daemon writes nothing below a task's directory, and reads there only through the
-// workspace, which follows no link. Whatever might follow a link runs as the account.
+// workspace, which never follows links. Any command that might follow a link runs as the account.
 
 import { chmod, chown, lstat, mkdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -17,9 +17,12 @@ import type { Workspace } from '../staging/workspace.ts'
 import { codeOf, Problem } from '../system/failure.ts'
 
 const timeoutMs = 6 * 3_600_000
-const directoriesAtOnce = 256
+const batchSize = 256
 
-/** A task may have closed files to its group, or given them to another of its groups. */
+/**
+ * A task may have removed the group permissions of files, or assigned them to another of its
+ * groups.
+ */
 const shareTree =
   'chmod -R u+rX,g+rX -- "$@"; find "$@" ! -gid "$(id -g)" ' + '-exec chgrp -h "$(id -g)" {} +; :'
 const sharePaths = 'for path; do [ ! -h "$path" ] && chmod g+rX -- "$path" || break; done; :'
@@ -27,12 +30,12 @@ const empty =
   'chmod -R u+rwX -- "$@"; chmod 750 -- "$@" && chgrp "$(id -g)" -- "$@" && ' +
   'find "$@" -mindepth 1 -delete'
 
-/** The name under which the daemon prepares the directories of a tranche. */
+/** Returns the name under which the daemon prepares the directories of a tranche. */
 export function preparedName(tranche: TrancheId): TrancheId {
   return `${tranche}.in` as TrancheId
 }
 
-/** Adds the steps that only the owner of a task's directory can take. */
+/** Extends a workspace with the steps that only the owner of a task directory can perform. */
 export function withJobAccounts(workspace: Workspace): Workspace {
   if (!usesSudo()) return workspace
   const sharing = async <T>(directory: string, read: () => Promise<T>): Promise<T> => {
@@ -59,18 +62,18 @@ export function withJobAccounts(workspace: Workspace): Workspace {
       sharing(directory, () => workspace.peek(directory, stream, range)),
     async look(directory, path, range) {
       const names = path.split('/').filter((name) => name !== '')
-      const way = names.map((_, at) => join(directory, ...names.slice(0, at + 1)))
-      // The workspace refuses such a path.
-      if (!names.includes('..')) await asOwner(directory, sharePaths, [directory, ...way])
+      const ancestors = names.map((_, at) => join(directory, ...names.slice(0, at + 1)))
+      // The workspace rejects such a path.
+      if (!names.includes('..')) await asOwner(directory, sharePaths, [directory, ...ancestors])
       return workspace.look(directory, path, range)
     },
     async removeTasks(tranche, tasks) {
-      for (let at = 0; at < tasks.length; at += directoriesAtOnce) {
-        const some = tasks
-          .slice(at, at + directoriesAtOnce)
+      for (let at = 0; at < tasks.length; at += batchSize) {
+        const batch = tasks
+          .slice(at, at + batchSize)
           .map((task) => workspace.directory(tranche, task))
-        const owners = await Promise.all(some.map(jobAccountOf))
-        const foreign = some.filter((_, index) => owners[index] !== undefined)
+        const owners = await Promise.all(batch.map(jobAccountOf))
+        const foreign = batch.filter((_, index) => owners[index] !== undefined)
         if (foreign[0] !== undefined) await asOwner(foreign[0], empty, foreign)
       }
       await workspace.removeTasks(tranche, tasks)
@@ -80,8 +83,8 @@ export function withJobAccounts(workspace: Workspace): Workspace {
 }
 
 /**
- * Has `prepare` write the directories of `tasks` under the prepared name, where no job account can
- * enter, and the account copy them to their place.
+ * Calls `prepare` to write the directories of `tasks` under the prepared name, which no job account
+ * can access, and then copies them to their destination as the account.
  *
  * @throws Problem `account`
  */
@@ -102,7 +105,7 @@ export async function copyAsAccount(
 ): Promise<void> {
   const from = dirname(workspace.directory(preparedName(tranche), 0))
   const to = dirname(workspace.directory(tranche, 0))
-  // An earlier attempt may have left either copy.
+  // An earlier attempt may have left either copy behind.
   await workspace.removeTasks(tranche, tasks)
   await mkdir(from, { recursive: true, mode: 0o700 })
   await prepare()
@@ -129,14 +132,14 @@ export async function copyAsAccount(
       ],
       { timeoutMs, signal, env: ownEnvironment(), cwd: '/' },
     )
-    requireDone(copied, `${account.name} cannot create its task directories in ${to}`)
+    requireSuccess(copied, `${account.name} cannot create its task directories in ${to}`)
   } finally {
     await chmod(to, 0o750)
   }
   await workspace.removeTasks(preparedName(tranche), tasks)
 }
 
-/** Undefined if the directory is the daemon's own, or absent. */
+/** Returns the uid that owns the directory, or undefined if it is missing or the daemon's own. */
 async function jobAccountOf(directory: string): Promise<number | undefined> {
   const stats = await lstat(directory).catch(() => undefined)
   return stats?.isDirectory() && stats.uid !== process.getuid?.() ? stats.uid : undefined
@@ -150,9 +153,9 @@ async function asOwner(directory: string, script: string, paths: readonly string
     env: ownEnvironment(),
     cwd: '/',
   })
-  requireDone(result, `cannot access ${directory} as its owner`)
+  requireSuccess(result, `cannot access ${directory} as its owner`)
 }
 
-function requireDone({ code, stderr }: RunResult, what: string): void {
-  if (code !== 0) throw new Problem('account', `${what}: ${stderr.trim().slice(0, 300)}`)
+function requireSuccess({ code, stderr }: RunResult, message: string): void {
+  if (code !== 0) throw new Problem('account', `${message}: ${stderr.trim().slice(0, 300)}`)
 }

@@ -1,9 +1,9 @@
-// Lets a home look into a running task of its job: list and read files of its directory, and run
-// the owner's own process beside it.
+// Gives a home access to a running task of its job: it can list and read the files in the task's
+// directory, and run a process of the owner alongside the task.
 //
 // Invariants: nothing outside the task's directory is read, and no link is followed. A process is
 // started only by a request that the job's owner has signed, and only once. The number of sessions,
-// their time and their buffered output are bounded. No session outlives the task.
+// their duration and their buffered output are bounded. No session outlives the task.
 
 import { fromBase64, toBase64 } from '../../protocol/base/crypto.ts'
 import { decode, encode } from '../../protocol/base/encoding.ts'
@@ -45,11 +45,11 @@ export interface TaskDoor {
   stop(): void
 }
 
-/** The prefix of a request for a task. Others between nodes begin differently. */
+/** Prefix that distinguishes task requests from other requests between sites. */
 export const taskMark = 'gridnode/task\n'
 
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
-const askedShape = union('kind', {
+const requestShape = union('kind', {
   look: record({
     kind: literal('look'),
     tranche: trancheId(),
@@ -64,83 +64,83 @@ const askedShape = union('kind', {
     task: integer({ min: 0, max: limits.taskNumberMax }),
     /** The owner's signed request. */
     note: text({ bytesMax: requestBytesMax }),
-    /** From which byte of the output on. */
+    /** Offset of the first output byte to return. */
     offset: count,
   }),
 })
 
-const lookBytesMax = 256 * 1024
+const readBytesMax = 256 * 1024
 const sessionsMax = 64
 const sessionsPerHome = 16
 const sessionsPerTask = 4
-/** Input that the process has not read yet; what comes then is asked for again. */
+/** Limit on input that the process has not read yet. Further input must be sent again. */
 const unreadBytesMax = 1024 * 1024
-/** Output that nobody has fetched; then the process waits. */
-const heldBytesMax = 1024 * 1024
-/** How long a request waits for output before the answer is empty; less on a terminal. */
+/** Limit on output that has not been fetched. At the limit the process is blocked. */
+const bufferedBytesMax = 1024 * 1024
+/** How long a request waits for output before it gets an empty response; shorter for a terminal. */
 const waitMs = 1_000
 const typingWaitMs = 80
 /** A session without requests ends after this time. */
 const idleMs = 60_000
 const sweepMs = 1_000
-const spentMax = 100_000
+const closedMax = 100_000
 
 interface Session {
-  /** The owner's key and the session's name, because another user may know the name. */
+  /** The owner's key and the session name. The name alone may be known to another user. */
   readonly key: string
   readonly home: SiteName
   readonly tranche: TrancheId
   readonly task: number
   process: Piped | undefined
   output: Buffer
-  /** Bytes of output that were fetched and dropped. */
+  /** Number of output bytes that were fetched and discarded. */
   dropped: number
   taken: number
   code: number | undefined
   lastAskedMs: number
   readonly waitMs: number
   wake: (() => void) | undefined
-  /** Of a terminal: its name once it has told it, and its size as it was set. */
+  /** The terminal's device name, once reported, and its last set size. */
   tty: string | undefined
   size: string
 }
 
-type Said = Readonly<Record<string, string | number>>
+type TaskResponse = Readonly<Record<string, string | number>>
 
 export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDoor {
   const sessions = new Map<string, Session>()
-  /** Ended sessions, kept while their first request could arrive again. */
-  const spent = new Map<string, number>()
-  // Older requests are refused, because sessions of before are not remembered.
+  /** Closed sessions, retained for as long as their first request could be replayed. */
+  const closed = new Map<string, number>()
+  // Older requests are rejected, because sessions are not remembered across restarts.
   const openedMs = clock.now()
 
-  const runs = (tranche: TrancheId, task: number): boolean =>
+  const isRunning = (tranche: TrancheId, task: number): boolean =>
     get(loop.tables, 'hostTasks', taskKey(tranche, task))?.state === 'running'
 
   const drop = (session: Session): void => {
     session.process?.terminate()
     sessions.delete(session.key)
-    spent.set(session.key, clock.monotonicMs())
+    closed.set(session.key, clock.monotonicMs())
   }
 
   const sweeper = clock.every(sweepMs, () => {
     const now = clock.monotonicMs()
     for (const session of sessions.values()) {
-      const isOver = !runs(session.tranche, session.task)
-      if (isOver) session.process?.kill()
+      const hasFinished = !isRunning(session.tranche, session.task)
+      if (hasFinished) session.process?.kill()
       if (now - session.lastAskedMs > idleMs) drop(session)
     }
-    for (const [key, at] of spent) if (now - at > 2 * requestAgeMsMax) spent.delete(key)
+    for (const [key, at] of closed) if (now - at > 2 * requestAgeMsMax) closed.delete(key)
   })
 
-  const begin = async (
+  const start = async (
     session: Session,
     { command, terminal, rows, columns }: Exec,
   ): Promise<string | undefined> => {
-    if (!driver.enter) return 'nobody can be let into the tasks of this scheduler'
+    if (!driver.enter) return 'this scheduler does not support running commands inside a task'
     const entered = await driver.enter(session.tranche, session.task, clock.deadline(waitMs * 10))
     if (!entered.ok) return entered.refusal.words
-    if (sessions.get(session.key) !== session) return 'this host is about to stop'
+    if (sessions.get(session.key) !== session) return 'the host is shutting down'
     const { prefix, environment, cwd } = entered.value
     const argv = terminal === 1 ? onTerminal(command, { rows, columns }) : command
     let isFirst = terminal === 1
@@ -149,9 +149,9 @@ export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDo
       cwd,
       onOutput(bytes) {
         session.output = Buffer.concat([session.output, bytes])
-        if (isFirst) takeName(session)
+        if (isFirst) extractTtyName(session)
         isFirst = false
-        if (session.output.length >= heldBytesMax) session.process?.pause()
+        if (session.output.length >= bufferedBytesMax) session.process?.pause()
         session.wake?.()
       },
       onExit(code) {
@@ -162,7 +162,7 @@ export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDo
     return undefined
   }
 
-  /** By a process of its own beside the terminal; every request says the size again. */
+  /** Resizes the terminal from a separate process. Every request repeats the size. */
   const resize = async (session: Session, { rows, columns }: Exec): Promise<void> => {
     const size = `${rows} ${columns}`
     const { tty } = session
@@ -181,30 +181,30 @@ export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDo
   }
 
   const sessionOf = async (
-    asked: { key: string; home: SiteName; tranche: TrancheId; task: number },
+    params: { key: string; home: SiteName; tranche: TrancheId; task: number },
     { exec, at }: { exec: Exec; at: number },
   ): Promise<Session | string> => {
-    if (spent.has(asked.key)) return 'this session is over'
-    if (exec.command.length === 0) return 'there is no such session; it may have been idle too long'
-    if (at < openedMs) return 'this host has started since that was asked; ask again'
+    if (closed.has(params.key)) return 'the session has ended'
+    if (exec.command.length === 0) return 'session not found; it may have timed out'
+    if (at < openedMs) return 'the host restarted after the request was sent; try again'
     const open = [...sessions.values()]
     const ofTask = open.filter(
-      ({ tranche, task }) => tranche === asked.tranche && task === asked.task,
+      ({ tranche, task }) => tranche === params.tranche && task === params.task,
     )
-    const ofHome = open.filter(({ home }) => home === asked.home)
+    const ofHome = open.filter(({ home }) => home === params.home)
     if (
       sessions.size >= sessionsMax ||
       ofTask.length >= sessionsPerTask ||
       ofHome.length >= sessionsPerHome ||
-      spent.size >= spentMax
+      closed.size >= closedMax
     ) {
       return (
-        `${ofTask.length} sessions are open in this task, ${ofHome.length} of ` +
-        `${asked.home}; end one, or try again later`
+        `too many sessions (${ofTask.length} in this task, ${ofHome.length} from ` +
+        `${params.home}); close one or try again later`
       )
     }
     const session: Session = {
-      ...asked,
+      ...params,
       process: undefined,
       output: Buffer.alloc(0),
       dropped: 0,
@@ -217,7 +217,7 @@ export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDo
       size: `${exec.rows} ${exec.columns}`,
     }
     sessions.set(session.key, session)
-    const why = await begin(session, exec).catch(messageOf)
+    const why = await start(session, exec).catch(messageOf)
     if (why === undefined) return session
     drop(session)
     return why
@@ -226,47 +226,47 @@ export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDo
   const exec = async (
     tranche: TrancheId,
     { note, offset, task }: { note: string; offset: number; task: number },
-  ): Promise<Said> => {
+  ): Promise<TaskResponse> => {
     const known = get(loop.tables, 'hostTranches', tranche)
     const job = known && get(loop.tables, 'hostJobs', known.contract)
     if (!known || !job) return over()
     const { key } = job.document
     const read = readExec(note, { key, home: known.home, nowMs: clock.now() })
     if (!read.ok) return refused(read.refusal.detail)
-    const { exec: asked, job: id } = read.value
-    const isMeant = id !== '' && job.job.startsWith(id) && asked.task === task
-    const name = `${key}/${asked.session}`
+    const { exec: params, job: id } = read.value
+    const isTarget = id !== '' && job.job.startsWith(id) && params.task === task
+    const name = `${key}/${params.session}`
     const open = sessions.get(name)
-    if (!isMeant || (open && (open.tranche !== tranche || open.task !== task))) {
-      return refused('it is for another task')
+    if (!isTarget || (open && (open.tranche !== tranche || open.task !== task))) {
+      return refused('the request is for another task')
     }
-    if (!open && !runs(tranche, task)) return refused('it does not run now')
+    if (!open && !isRunning(tranche, task)) return refused('the task is not running')
     const session =
       open ?? (await sessionOf({ key: name, home: known.home, tranche, task }, read.value))
     if (typeof session === 'string') return refused(session)
-    if (asked.leave === 1) {
+    if (params.leave === 1) {
       drop(session)
       return over()
     }
     session.lastAskedMs = clock.monotonicMs()
-    takeInput(session, asked)
-    void resize(session, asked).catch(() => undefined)
-    return fetched(session, offset, drop)
+    writeInput(session, params)
+    void resize(session, params).catch(() => undefined)
+    return readOutput(session, offset, drop)
   }
 
   return {
     isAsked: (request) => request.startsWith(taskMark),
     async answer(from, request) {
       const value = decode(request.slice(taskMark.length), { bytesMax: 2 * requestBytesMax })
-      const asked = value.ok ? shaped(askedShape, value.value) : value
-      if (!asked.ok) return encode(refused(asked.refusal.detail))
-      const { tranche, task } = asked.value
+      const params = value.ok ? shaped(requestShape, value.value) : value
+      if (!params.ok) return encode(refused(params.refusal.detail))
+      const { tranche, task } = params.value
       if (get(loop.tables, 'hostTranches', tranche)?.home !== from) return encode(over())
       try {
-        if (asked.value.kind === 'exec') return encode(await exec(tranche, asked.value))
-        const { path, offset } = asked.value
+        if (params.value.kind === 'exec') return encode(await exec(tranche, params.value))
+        const { path, offset } = params.value
         const directory = workspace.directory(tranche, task)
-        return encode(await look(workspace, directory, { path, offset }))
+        return encode(await readPath(workspace, directory, { path, offset }))
       } catch (error) {
         return encode(refused(messageOf(error)))
       }
@@ -279,16 +279,16 @@ export function openTaskDoor({ loop, workspace, driver }: TaskDoorParts): TaskDo
   }
 }
 
-function over(): Said {
+function over(): TaskResponse {
   return { kind: 'over' }
 }
 
-function refused(detail: string): Said {
+function refused(detail: string): TaskResponse {
   return { kind: 'refused', detail: detail.slice(0, 500) }
 }
 
-/** Takes each byte once, however often a request arrives. */
-function takeInput(session: Session, { input, before, end }: Exec): void {
+/** Writes each input byte exactly once, even if a request is repeated. */
+function writeInput(session: Session, { input, before, end }: Exec): void {
   const bytes = fromBase64(input)
   const { process } = session
   if (!bytes || !process || session.code !== undefined) return
@@ -301,16 +301,16 @@ function takeInput(session: Session, { input, before, end }: Exec): void {
   if (end === 1 && session.taken === before + bytes.length) process.closeInput()
 }
 
-/** The output from `offset` on. Waits a little if there is none. */
-async function fetched(
+/** Returns the output from `offset` onward, waiting briefly if there is none. */
+async function readOutput(
   session: Session,
   offset: number,
   drop: (session: Session) => void,
-): Promise<Said> {
-  const begin = Math.max(0, offset - session.dropped)
-  session.output = session.output.subarray(Math.min(begin, session.output.length))
+): Promise<TaskResponse> {
+  const start = Math.max(0, offset - session.dropped)
+  session.output = session.output.subarray(Math.min(start, session.output.length))
   session.dropped = Math.max(session.dropped, offset)
-  if (session.output.length < heldBytesMax) session.process?.resume()
+  if (session.output.length < bufferedBytesMax) session.process?.resume()
   if (session.output.length === 0 && session.code === undefined) {
     await new Promise<void>((resolve) => {
       const timer = clock.after(session.waitMs, resolve)
@@ -321,10 +321,10 @@ async function fetched(
     })
     session.wake = undefined
   }
-  const bytes = session.output.subarray(0, lookBytesMax)
+  const bytes = session.output.subarray(0, readBytesMax)
   const isAll = bytes.length === session.output.length
   const ended = session.code !== undefined && isAll
-  // The last answer may be lost, so the session is kept until no request comes any more.
+  // The last output may be lost in transit, so the session ends only when none is left to fetch.
   if (ended && bytes.length === 0) drop(session)
   return {
     kind: 'session',
@@ -335,15 +335,15 @@ async function fetched(
   }
 }
 
-/** The first line of a terminal is its name, which is for us alone. */
-function takeName(session: Session): void {
+/** Removes and stores the first line of terminal output, which is the device name. */
+function extractTtyName(session: Session): void {
   const found = /^(\/dev\/pts\/\d+)\r?\n/.exec(session.output.toString('latin1', 0, 64))
   if (!found) return
   session.tty = found[1]
   session.output = session.output.subarray(found[0].length)
 }
 
-/** `script` (util-linux) gives the command a terminal of its own. */
+/** Wraps the command in `script` (util-linux), which gives it a terminal. */
 function onTerminal(
   command: readonly string[],
   { rows, columns }: { rows: number; columns: number },
@@ -353,13 +353,13 @@ function onTerminal(
   return ['script', '-qefc', `tty; ${size}exec ${words}`, '/dev/null']
 }
 
-async function look(
+async function readPath(
   workspace: Workspace,
   directory: string,
   at: { path: string; offset: number },
-): Promise<Said> {
+): Promise<TaskResponse> {
   const { path, offset } = at
-  const seen = await workspace.look(directory, path, { offset, bytesMax: lookBytesMax })
+  const seen = await workspace.look(directory, path, { offset, bytesMax: readBytesMax })
   if (seen.kind === 'directory') {
     const entries = JSON.stringify(seen.entries)
     return { kind: 'directory', entries }

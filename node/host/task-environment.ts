@@ -1,8 +1,8 @@
 // Combines a job's variables with those of the host. Pure.
 //
-// [VAR-7] In order of precedence: the scheduler's allocation; variables that the user named; the
-// host's login; the submitter's shell. At the job's home the submitter's shell comes before the
-// login, as under plain `sbatch`. foreign-scripts/README.md has the details.
+// [VAR-7] In order of precedence: the scheduler's allocation; variables that the user specified;
+// the host's login; the submitter's shell. At the job's home the submitter's shell overrides the
+// login, as under plain `sbatch`. See foreign-scripts/README.md for details.
 
 import { posix } from 'node:path'
 import { decodeVariables, isPlainName } from '../../protocol/rules/jobs/job-variables.ts'
@@ -25,9 +25,9 @@ export interface TaskEnvironment {
   readonly defaults: ReadonlyMap<string, string>
   /** Entries that are appended to a search path if they exist on the compute node. */
   readonly fallbacks: ReadonlyMap<string, readonly string[]>
-  /** The entries of PATH in the job's directory, which stay before those of modules. */
+  /** The PATH entries inside the job's directory, which stay ahead of those that modules add. */
   readonly ownPath: readonly string[]
-  /** Variables that get a temporary directory of the task. */
+  /** Variables that are set to a temporary directory of the task. */
   readonly scratch: readonly string[]
   /** A job account may have no home directory. The task then gets a temporary one. */
   readonly mayLackHome?: true
@@ -58,10 +58,10 @@ const searchPathNames = new RegExp(
     'PKG_CONFIG_|(C|CPLUS)_INCLUDE_|CMAKE_PREFIX_)PATH$|^(PERL5LIB|R_LIBS(_USER|_SITE)?)$',
 )
 const scratchNames = /^((LOCAL_|P|C)?SCRATCH|SCRATCH_?DIR)$/
-/** Preferences of the user, for which a login only has defaults. */
+/** User preferences, for which a login provides only defaults. */
 const preferenceNames = /^(LANG|LANGUAGE|LC_.*|TZ|.*_NUM_THREADS)$/
 
-/** Whether the variable says where a site's software or storage is. */
+/** Returns whether the variable describes the location of a site's software or storage. */
 export function isSiteVariable(name: string): boolean {
   return [moduleNames, installationNames, searchPathNames, scratchNames].some((names) =>
     names.test(name),
@@ -100,11 +100,11 @@ interface Merged extends Pick<TaskEnvironment, 'fallbacks' | 'ownPath' | 'module
 
 function atHome(inherited: ReadonlyMap<string, string>, { login }: TaskHost): Merged {
   // The state of a module system must come from one shell.
-  const kept = [...login].filter(
+  const fromLogin = [...login].filter(
     ([name]) =>
       !inherited.has('MODULEPATH') || !moduleNames.test(name) || name.startsWith('BASH_FUNC_'),
   )
-  const values = new Map([...kept, ...inherited])
+  const values = new Map([...fromLogin, ...inherited])
   return { values, fallbacks: new Map(), ownPath: [], modules: [] }
 }
 
@@ -140,8 +140,8 @@ function isInJob({ seen_at: seenAt }: Job, path: string): boolean {
 }
 
 /**
- * Whether the value is a path in the job's directory, or the script reaches that directory through
- * the variable, as in `cd $SCRATCH/project`.
+ * Returns whether the value is a path in the job's directory, or the script reaches that directory
+ * through the variable, as in `cd $SCRATCH/project`.
  */
 function leadsToJob(job: Job, name: string, value: string): boolean {
   if (moduleNames.test(name)) return false

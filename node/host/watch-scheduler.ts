@@ -1,8 +1,8 @@
-// Polls the local scheduler: one query for all tasks, and one for its capacity. It polls soon after
-// a hint, and less and less often while nothing changes, down to the configured intervals. Only
-// changes become events.
+// Polls the local scheduler, with one query for all tasks and one for capacity. It polls soon after
+// a hint, and backs off to the configured intervals while nothing changes. Only changes produce
+// events.
 //
-// Invariant: while the scheduler does not answer, no task changes. The site only stops bidding.
+// Invariant: no task changes state while the scheduler is unreachable. The site only stops bidding.
 
 import { clip } from '../../protocol/base/clip.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
@@ -33,72 +33,75 @@ export interface WatchOptions extends Polling {
   readonly driver: Driver
   readonly loop: Loop
   readonly logger: Logger
-  /** The largest walltime, where the scheduler sets none itself. */
+  /** Maximum walltime, in addition to any limit of the scheduler. */
   readonly walltimeSecondsMax: number
   spoolBytesFree(): Promise<number>
 }
 
 export interface Watch {
-  /** Polls at once, and again if a poll is running. */
+  /** Polls immediately, or after the poll in progress. */
   look(): void
   stop(): Promise<void>
 }
 
 const timeoutMs = 60_000
-/** Of what a scheduler says about its capacity. */
+/** Limits on the reasons that a scheduler reports with its capacity. */
 const reasonsMax = 8
 const reasonBytesMax = 500
 const hintGapMs = 20
-/** The site does not bid until the scheduler answers again. */
+/**
+ * Maximum retry delay. It is short because the site does not bid while the scheduler is
+ * unreachable.
+ */
 const retryMsMax = 10_000
 /**
- * Polls may take a twentieth of the time, so that their number does not grow with that of tasks.
- * After a quiet time more is allowed, so that new tasks are seen soon.
+ * Polls may use one twentieth of the time, so that their number does not grow with the number of
+ * tasks. An idle period earns credit, so that new tasks are observed quickly.
  */
-const pausePart = 20
+const dutyCycleDivisor = 20
 const creditMs = 2_000
-/** Polls come 2, 8 and 32 seconds after a change. One squeue is three calls to Slurm. */
-const pausePerQuiet = 3
+/** Polls follow 2, 8 and 32 seconds after a change. Each squeue makes three calls to Slurm. */
+const backoffFactor = 3
 
-/** The capacity beyond cores and memory. */
-function moreOf(driver: Driver, capacity: Capacity): { more: CapacityMore } {
+/** Returns the capacity other than cores and memory. */
+function extendedCapacity(driver: Driver, capacity: Capacity): { more: CapacityMore } {
   const { abilities } = driver
-  const able: Readonly<Record<Ability, boolean>> = {
+  const supports: Readonly<Record<Ability, boolean>> = {
     nodes: abilities.nodes,
     chunks: abilities.chunks,
     gpus: abilities.gpus,
     licences: abilities.licences,
     seen_at: abilities.seenAt,
-    // The site's map decides this, not the scheduler.
+    // This depends on the site's account map, not on the scheduler.
     accounts: false,
   }
-  const words = abilityNames.filter((word) => able[word])
+  const supported = abilityNames.filter((name) => supports[name])
   const { nodesTotal = 1, gpusTotal = 0, gpusFree = 0, licences = [] } = capacity
   const queues = capacity.queues.map(({ name }) => name.slice(0, 64)).slice(0, 64)
   return {
     more: {
-      abilities: words,
+      abilities: supported,
       nodesTotal,
       gpusTotal,
       gpusFree,
       licences: licences.slice(0, 64),
       queues,
-      attributes: [...keptAs(driver), ...gpuModelAttributes(capacity.gpuModels ?? [])],
+      attributes: [...isolationAttributes(driver), ...gpuModelAttributes(capacity.gpuModels ?? [])],
     },
   }
 }
 
-/** The names are those of requirements. */
-function keptAs({ isolation, abilities }: Driver): CapacityMore['attributes'] {
+/** Returns the isolation attributes, under the names that job requirements use. */
+function isolationAttributes({ isolation, abilities }: Driver): CapacityMore['attributes'] {
   const byScheduler = abilities.memoryEnforced ? 'scheduler' : 'none'
   return [
     { name: 'sandbox', value: isolation?.sandbox ?? 'none' },
     { name: 'memory_kept_by', value: isolation?.memoryKeptBy ?? byScheduler },
-    ...(isolation ? keptWithin(isolation) : []),
+    ...(isolation ? limitAttributes(isolation) : []),
   ]
 }
 
-function keptWithin(isolation: Isolation): CapacityMore['attributes'] {
+function limitAttributes(isolation: Isolation): CapacityMore['attributes'] {
   const { connected, processesMax, openFilesMax, fileBytesMax } = isolation
   const fileMib = fileBytesMax && Math.floor(fileBytesMax / 2 ** 20)
   const limits = {
@@ -114,13 +117,13 @@ function keptWithin(isolation: Isolation): CapacityMore['attributes'] {
   ]
 }
 
-function missingText({ name, capacity }: NamedQueue): string {
-  const why = capacity.reasons?.join('; ') ?? 'the scheduler shows nothing of it'
-  return `prices for the queue ${name} do not count: ${why}`
+function describeMissingQueue({ name, capacity }: NamedQueue): string {
+  const why = capacity.reasons?.join('; ') ?? 'the scheduler does not report this queue'
+  return `prices for queue ${name} do not apply: ${why}`
 }
 
-/** The parts of a status whose change is an event. */
-function shownOf(status: TaskStatus): string {
+/** Returns the part of a status whose change produces an event. */
+function observedState(status: TaskStatus): string {
   switch (status.kind) {
     case 'queued':
       return status.held ? 'held' : 'queued'
@@ -135,18 +138,18 @@ export function watchScheduler(options: WatchOptions): Watch {
   const { driver, loop, logger } = options
   const stopping = new AbortController()
   const seen = new Map<string, string>()
-  let looking: Promise<void> | undefined
-  let again = false
+  let polling: Promise<void> | undefined
+  let isRepollDue = false
   let timer: { stop(): void } | undefined
   let last: CapacityRecord | undefined
   let failing = false
   let restUntilMs = 0
-  /** Until when earlier polls need pauses. */
+  /** End of the pause that earlier polls have made necessary. */
   let paidUntilMs = 0
   let capacityReadMs = -Infinity
-  /** The time of the last hint or change of a task. */
+  /** Time of the last hint or task change. */
   let activeMs = clock.now()
-  /** How many times the capacity is to be read before its interval is over. */
+  /** Number of capacity reads that are due ahead of the regular interval. */
   let capacityReadsOwed = 0
 
   const noteActivity = (reads = 1): void => {
@@ -156,8 +159,8 @@ export function watchScheduler(options: WatchOptions): Watch {
   const hasOpenTasks = (): boolean => [...seen.values()].some((kind) => kind !== 'ended')
 
   /**
-   * Hints come all the time while tasks come and go, and the capacity needs commands of its own.
-   * While some tasks are left another poll follows soon, so it need not be read each time.
+   * Hints are frequent while tasks start and finish, and reading the capacity takes extra commands.
+   * While tasks remain, another poll follows soon, so not every poll needs to read it.
    */
   const isCapacityDue = (): boolean => {
     const agoMs = clock.now() - capacityReadMs
@@ -165,14 +168,15 @@ export function watchScheduler(options: WatchOptions): Watch {
     return capacityReadsOwed > 0 && (agoMs >= options.busyMs || !hasOpenTasks())
   }
 
-  const lookOnce = async (): Promise<void> => {
+  const pollOnce = async (): Promise<void> => {
     const signal = AbortSignal.any([stopping.signal, clock.deadline(timeoutMs)])
     try {
       const changed = changesIn(await driver.query(signal))
-      // A node may still count the cores of a job that has just ended, so it is read twice.
+      // A node may still count the cores of a job that has just finished, so capacity is read
+      // twice.
       const hasEnds = changed.some(({ status }) => status.kind === 'ended')
       if (changed.length > 0) noteActivity(hasEnds ? 2 : 1)
-      const askedMs = clock.now()
+      const requestedMs = clock.now()
       let capacity: Capacity | undefined
       try {
         if (isCapacityDue()) {
@@ -184,13 +188,13 @@ export function watchScheduler(options: WatchOptions): Watch {
       }
       if (capacity) {
         pushCapacity(capacityRecord(capacity, await options.spoolBytesFree()))
-        capacityReadMs = askedMs
+        capacityReadMs = requestedMs
       }
-      if (failing) logger.info('the scheduler answers again')
+      if (failing) logger.info('the scheduler is responding again')
       failing = false
     } catch (error) {
       if (stopping.signal.aborted) return
-      if (!failing) logger.warn('the scheduler does not answer', { error: messageOf(error) })
+      if (!failing) logger.warn('the scheduler is not responding', { error: messageOf(error) })
       failing = true
       if (last?.reachable) pushCapacity({ ...last, reachable: false })
     }
@@ -202,7 +206,7 @@ export function watchScheduler(options: WatchOptions): Watch {
     for (const { tag, taskIndex, status } of tasks) {
       const key = `${tag}/${taskIndex}`
       present.add(key)
-      const shown = shownOf(status)
+      const shown = observedState(status)
       if (seen.get(key) === shown) continue
       seen.set(key, shown)
       changed.push({ tranche: tag as TrancheId, task: taskIndex, status })
@@ -211,8 +215,8 @@ export function watchScheduler(options: WatchOptions): Watch {
     return changed
   }
 
-  /** Undefined where the scheduler does not show the queue. */
-  const figuresOf = ({ name, capacity }: NamedQueue): QueueFigures | undefined => {
+  /** Returns undefined if the scheduler does not report the queue. */
+  const queueCapacityOf = ({ name, capacity }: NamedQueue): QueueFigures | undefined => {
     const queue = capacity.queues.find((one) => one.name === name)
     if (!queue || queue.coresTotal === 0) return undefined
     const together = largestTasks([queue], options.walltimeSecondsMax)
@@ -234,15 +238,15 @@ export function watchScheduler(options: WatchOptions): Watch {
 
   const capacityRecord = (capacity: Capacity, spoolBytesFree: number): CapacityRecord => {
     const { queues, node, named = [] } = capacity
-    const figures = named.flatMap((one) => figuresOf(one) ?? [])
+    const capacities = named.flatMap((one) => queueCapacityOf(one) ?? [])
     const reasons = [
       ...(capacity.reasons ?? []),
       ...named.flatMap((one) =>
-        figures.some(({ name }) => name === one.name) ? [] : [missingText(one)],
+        capacities.some(({ name }) => name === one.name) ? [] : [describeMissingQueue(one)],
       ),
     ]
     const largest = (pick: (queue: Capacity['queues'][number]) => number): number =>
-      queues.reduce((most, queue) => Math.max(most, pick(queue)), 0)
+      queues.reduce((max, queue) => Math.max(max, pick(queue)), 0)
     const together = largestTasks(queues, options.walltimeSecondsMax)
     return {
       observedEpochMs: clock.now(),
@@ -264,8 +268,8 @@ export function watchScheduler(options: WatchOptions): Watch {
         node: { cores: node.cores, memoryMib: Math.floor(node.memoryBytes / 2 ** 20) },
       }),
       ...(together.length > 0 && { largest: together }),
-      ...(figures.length > 0 && { queues: figures }),
-      ...moreOf(driver, capacity),
+      ...(capacities.length > 0 && { queues: capacities }),
+      ...extendedCapacity(driver, capacity),
       ...(reasons.length > 0 && {
         reasons: reasons.slice(0, reasonsMax).map((one) => clip(one, reasonBytesMax)),
       }),
@@ -273,11 +277,11 @@ export function watchScheduler(options: WatchOptions): Watch {
   }
 
   const pushCapacity = (capacity: CapacityRecord): void => {
-    const told = last?.reasons ?? []
+    const reported = last?.reasons ?? []
     const { reasons = [] } = capacity
-    for (const reason of reasons.filter((one) => !told.includes(one))) logger.warn(reason)
-    if (told.length > 0 && reasons.length === 0) {
-      logger.info('the scheduler offers again what was set up')
+    for (const reason of reasons.filter((one) => !reported.includes(one))) logger.warn(reason)
+    if (reported.length > 0 && reasons.length === 0) {
+      logger.info('all configured scheduler resources are available again')
     }
     const same =
       last &&
@@ -289,58 +293,58 @@ export function watchScheduler(options: WatchOptions): Watch {
 
   const schedule = (milliseconds: number): void => {
     timer?.stop()
-    if (!stopping.signal.aborted) timer = clock.after(milliseconds, look)
+    if (!stopping.signal.aborted) timer = clock.after(milliseconds, poll)
   }
 
   // The clock may have been set back.
   const soonMs = (): number =>
     Math.max(hintGapMs, Math.min(options.busyMs, restUntilMs - clock.now()))
 
-  /** The pause grows while nothing changes. */
+  /** The interval grows while nothing changes. */
   const pauseMs = (): number => {
     const { busyMs, tasksMs, capacityMs } = options
     const now = clock.now()
     if (capacityReadsOwed > 0 && !failing) return busyMs
-    const forTasks = Math.min(tasksMs, Math.max(busyMs, (now - activeMs) * pausePerQuiet))
+    const forTasks = Math.min(tasksMs, Math.max(busyMs, (now - activeMs) * backoffFactor))
     if (failing) return Math.min(forTasks, retryMsMax)
     const forCapacity = Math.min(capacityMs, Math.max(hintGapMs, capacityReadMs + capacityMs - now))
     return hasOpenTasks() ? Math.min(forTasks, forCapacity) : forCapacity
   }
 
-  const look = (): void => {
+  const poll = (): void => {
     if (stopping.signal.aborted) return
-    if (looking) {
-      again = true
+    if (polling) {
+      isRepollDue = true
       return
     }
-    again = false
-    const beganMs = clock.now()
-    looking = lookOnce().finally(() => {
-      looking = undefined
+    isRepollDue = false
+    const startedMs = clock.now()
+    polling = pollOnce().finally(() => {
+      polling = undefined
       const endedMs = clock.now()
-      const owedMs = Math.max(paidUntilMs, beganMs) + (endedMs - beganMs) * pausePart
+      const owedMs = Math.max(paidUntilMs, startedMs) + (endedMs - startedMs) * dutyCycleDivisor
       paidUntilMs = Math.min(owedMs, endedMs + options.busyMs + creditMs)
       restUntilMs = paidUntilMs - creditMs
-      schedule(again ? soonMs() : pauseMs())
+      schedule(isRepollDue ? soonMs() : pauseMs())
     })
   }
 
   driver.onHint(() => {
     noteActivity()
-    if (looking) again = true
+    if (polling) isRepollDue = true
     else schedule(soonMs())
   })
-  look()
+  poll()
 
   return {
     look() {
       noteActivity()
-      look()
+      poll()
     },
     async stop() {
-      stopping.abort(new Error('the node is stopping'))
+      stopping.abort(new Error('the daemon is stopping'))
       timer?.stop()
-      await looking
+      await polling
     },
   }
 }

@@ -1,6 +1,6 @@
-// The stand-in for `aprun`, for a PBS script at a host that is no Cray with ALPS (launcher.ts).
-// Starts the number of processes in -n, or one for each slot of the job (-B). The host decides how
-// they are bound and placed. Several programs at once are refused.
+// Emulates `aprun` for a PBS script on a host that is not a Cray with ALPS (launcher.ts). Starts
+// the number of processes given by -n, or one per slot of the job (-B). The host decides their
+// binding and placement. Multiple programs in one command are rejected.
 
 import { launcherProgram } from './launcher.ts'
 
@@ -26,7 +26,7 @@ while [ $# -gt 0 ]; do
     -[BCTbq] | -ss | --batch-args | --bypass-app-transfer | --quiet | --reconnect | \\
     --strict-memory-containment | --sync-output) option "$1" '' ;;
     --* | -[A-Za-z] | -c[cp] | -s[ln])
-      [ $# -gt 1 ] || fail "$1 needs a value"
+      [ $# -gt 1 ] || fail "$1 requires a value"
       option "$1" "$2"
       shift ;;
     -?*) value=\${1#-?}; option "\${1%"$value"}" "$value" ;;
@@ -35,7 +35,7 @@ while [ $# -gt 0 ]; do
   shift
 done
 for word; do
-  [ "$word" != : ] || fail 'several programs, with : between them, are not honoured here'
+  [ "$word" != : ] || fail 'multiple programs separated by : are not supported here'
 done
 GN_TASKS=\${GN_TASKS:-1}
 for number in "$GN_TASKS" "$depth" "\${here:-1}"; do

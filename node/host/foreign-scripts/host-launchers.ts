@@ -1,6 +1,7 @@
 // Wraps the launchers of the host's scheduler (srun, pbsdsh, blaunch and others) for a script of
-// any dialect [VAR-5]. A wrapper gives the launcher the scheduler's variables, which the script
-// does not see, and inserts `.gridnode/step` before the command. The result is part of the preface.
+// any dialect [VAR-5]. A wrapper passes the scheduler's variables, which the script does not see,
+// to the launcher and inserts `.gridnode/step` before the command. The generated code is part of
+// the preface.
 
 import { stepProgram } from './step.ts'
 
@@ -9,7 +10,7 @@ interface HostScheduler {
   readonly job: string
   /** The variables that its launchers need, as an extended regular expression. */
   readonly variables: string
-  /** How each launcher reads its arguments: assignments for `wrapperProgram`. */
+  /** The argument syntax of each launcher, as assignments for `wrapperProgram`. */
   readonly launchers: Readonly<Record<string, string>>
 }
 
@@ -61,7 +62,7 @@ gn_remote_shell=1`,
   },
 ]
 
-/** Prints its argument as one shell word. */
+/** Shell function that prints its argument as one quoted word. */
 const quoting = `gn_quote() {
   case $1 in
     *\\'*) printf "'%s'" "$(printf %s "$1" | sed "s/'/'\\\\\\\\''/g")" ;;
@@ -70,8 +71,8 @@ const quoting = `gn_quote() {
 }`
 
 /**
- * Follows a header that sets `gn_program` (the real launcher), `gn_shell`, `gn_seen`, `gn_real`,
- * and any of these. Lists are shell patterns.
+ * Body of a wrapper. Its header sets `gn_program` (the real launcher), `gn_shell`, `gn_seen`,
+ * `gn_real`, and any of the following. Lists are shell patterns.
  *
  * - `gn_flags`: options without a separate value.
  * - `gn_chdir`, `gn_files`: options whose value is the directory, or a file that the host opens.
@@ -104,7 +105,7 @@ gn_is_flag() {
   case $gn_help in *" $1="*) return 1 ;; *"  $1  "* | *", $1  "* | *" $1[="*) return 0 ;; esac
   return 1
 }
-# Sets gn_path to the path that a process outside of the view has to use.
+# Sets gn_path to the path that a process outside the view must use.
 gn_outside() {
   case $1/ in "$gn_seen"/*) gn_path=$gn_real\${1#"$gn_seen"} ;; *) gn_path=$1 ;; esac
 }
@@ -177,16 +178,17 @@ eval "exec \\"\\$gn_program\\" $gn_call"
 `
 
 /**
- * The wrappers and the step program run in bash if there is one, because dash removes exported
- * functions from the environment. With -p, bash passes them on and reads no BASH_ENV.
+ * The wrappers and the step program run in bash if it is installed, because dash removes exported
+ * functions from the environment. With -p, bash passes them on and ignores BASH_ENV.
  */
 export const shellChoice = `gn_shell=/bin/sh
 [ ! -x /bin/bash ] || gn_shell='/bin/bash -p'`
 
 /**
- * Writes the wrappers. Runs while the host's variables are still set.
+ * Returns shell code that writes the wrappers. It must run while the host's variables are still
+ * set.
  *
- * @param around shell lines that the wrapper of srun runs before and after it restores these
+ * @param around shell lines that the srun wrapper runs before and after it restores those variables
  */
 export function wrapperWords(around: { readonly before: string; readonly after: string }): string {
   const wraps = schedulers.map(
@@ -233,8 +235,9 @@ const identity =
   'LSB_JOB(ID|INDEX|NAME)|LS_SUBCWD|JOB_(ID|NAME)|SGE_(TASK_[A-Z]*|O_WORKDIR)'
 
 /**
- * Writes the step program. Runs after the script's variables are set. Without Slurm, Open MPI
- * starts its daemons through a library or ssh, so it is told to start them as steps.
+ * Shell code that writes the step program. It must run after the script's variables are set.
+ * Without Slurm, Open MPI starts its daemons through a library or ssh, so it is configured to start
+ * them as steps.
  */
 export const stepWords = `if [ -n "$gn_wrapped" ] || [ "$gn_real" != "$PWD" ]; then
   {

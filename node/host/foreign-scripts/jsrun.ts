@@ -1,7 +1,7 @@
-// The stand-in for `jsrun`, for an LSF script at a host without IBM's Job Step Manager
-// (launcher.ts). Its resource sets become tasks: the number of sets in -n, or as many as fit, with
-// -a tasks in each, or -p tasks in all. The host decides how they are bound and placed. Options
-// that name cores of one machine are refused.
+// Emulates `jsrun` for an LSF script on a host without IBM's Job Step Manager (launcher.ts).
+// Resource sets become tasks: -n sets, or as many as fit, with -a tasks each or -p tasks in total.
+// The host decides their binding and placement. Options that name the cores of a specific machine
+// are rejected.
 
 import { launcherProgram } from './launcher.ts'
 
@@ -28,10 +28,10 @@ option() {
     -o | --stdio_stdout) GN_OUT=$2 ;;
     -k | --stdio_stderr) GN_ERR=$2 ;;
     -t | --stdio_input) exec <"$2" || exit 1 ;;
-    -i | --immediate) fail "$1 is not honoured here: end the command with &, and wait" ;;
+    -i | --immediate) fail "$1 is not supported here: end the command with &, and wait" ;;
     -A | --allocate_only | -F | --env_eval | -f | --appfile | -J | --use_reservation | \\
     -S | --save_resources | -U | --use_resources | --erf_input)
-      fail "$1 is not honoured here" ;;
+      fail "$1 is not supported here" ;;
   esac
 }
 while [ $# -gt 0 ]; do
@@ -40,7 +40,7 @@ while [ $# -gt 0 ]; do
     --*=*) option "\${1%%=*}" "\${1#*=}" ;;
     -i | --immediate) option "$1" '' ;;
     --* | -[A-Za-z])
-      [ $# -gt 1 ] || fail "$1 needs a value"
+      [ $# -gt 1 ] || fail "$1 requires a value"
       option "$1" "$2"
       shift ;;
     -?*) value=\${1#-?}; option "\${1%"$value"}" "$value" ;;

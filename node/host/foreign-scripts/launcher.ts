@@ -1,38 +1,38 @@
-// Writes a stand-in for a scheduler's launcher (srun, jsrun, aprun), for hosts that do not have it:
-// a program in plain sh on the task's PATH. It starts a command once for each task of the job, all
-// on the script's node, and passes signals on. Its exit code is the highest of theirs. If there is
-// an mpiexec it uses that, so that MPI processes find each other. It refuses what it cannot honour,
-// with a line on standard error.
+// Generates an emulation of a scheduler's launcher (srun, jsrun, aprun) for hosts that lack it: a
+// POSIX shell script on the task's PATH. It starts a command once per task of the job, all on the
+// script's node, forwards signals, and exits with the highest exit code. It uses mpiexec if that is
+// available, so that MPI processes find each other. Unsupported requests are rejected with a
+// message on standard error.
 
 import { execCommand } from './step.ts'
 
 export interface LauncherWords {
   readonly name: string
-  /** What the host does not have. */
+  /** Name of the software that the host lacks, for error messages. */
   readonly missing: string
-  /** Shell text that exports the variables of task number `$task` of `$GN_TASKS`. */
+  /** Shell code that exports the variables of task number `$task` of `$GN_TASKS`. */
   readonly numbers: string
   /**
-   * Shell text that takes the options off the arguments. It sets `GN_TASKS` and `nodes`, how many
-   * nodes they need, and may set
+   * Shell code that parses and removes the options. It sets `GN_TASKS` and `nodes` (the number of
+   * nodes required), and may set:
    *
    * - `GN_OUT`, `GN_ERR`: files for the streams;
-   * - `GN_GPUS`: graphics processors for each `GN_SHARE` tasks;
+   * - `GN_GPUS`: GPUs per `GN_SHARE` tasks;
    * - `GN_PROGRAMS`: the argument is a list of programs;
-   * - `mpi`: `none` for no mpiexec.
+   * - `mpi`: `none` to disable mpiexec.
    */
   readonly read: string
 }
 
-/** The stand-ins' shell variables. If the job exports one, the command gets the job's value. */
+/** Shell variables of the emulations. If the job exports one, the command gets the job's value. */
 const ownNames =
   'task tasks line from to gn mpi nodes file signal code got value each depth ' +
   'here hosts slots word number sets cores'
 
 /** Returns the program without its first line. */
 export function launcherProgram({ name, missing, numbers, read }: LauncherWords): string {
-  return `# Stands in for ${name} at a host without it: starts a command as often as the job has
-# tasks, on this node; by mpiexec where there is one, so that processes of an MPI find each other.
+  return `# Emulates ${name} on a host without it: starts a command once per task of the job,
+# on this node. Uses mpiexec if available, so that MPI processes find each other.
 gn_restore=
 for gn_name in ${ownNames}; do
   eval "[ -n \\"\\\${$gn_name+set}\\" ] && gn_was_$gn_name=\\$$gn_name" &&
@@ -42,7 +42,7 @@ fail() {
   printf '${name}: error: %s\\n' "$1" >&2
   exit 1
 }
-# One task: its number, then the command.
+# Runs one task. The arguments are its number and the command.
 one() {
   task=$1
   shift
@@ -56,7 +56,7 @@ one() {
         sub(/^[ \\t]*[^ \\t]+[ \\t]+/, ""); gsub(/%t/, task); gsub(/%o/, offset); print; exit
       }
     }' "$1")
-    [ -n "$line" ] || fail "$1 names no program for task $task"
+    [ -n "$line" ] || fail "$1 specifies no program for task $task"
     eval "set -- $line"
   fi
   if [ -n "$GN_GPUS" ] && [ -n "$CUDA_VISIBLE_DEVICES" ]; then
@@ -80,14 +80,14 @@ if [ -n "$GN_STEP" ]; then
   one "\${OMPI_COMM_WORLD_RANK:-\${PMI_RANK:-\${PMIX_RANK:-0}}}" "$@"
 fi
 gn=\${0%/bin/*}
-# Who sends a signal to all that was started finds it here.
+# Records this process, so that signals can be sent to all steps.
 echo $$ >>"$gn/steps"
 GN_TASKS= GN_PROGRAMS= GN_GPUS= GN_SHARE= GN_OUT= GN_ERR= mpi= nodes=
 ${read}
-[ $# -gt 0 ] || fail 'a command is missing'
+[ $# -gt 0 ] || fail 'no command given'
 case $GN_TASKS in *[!0-9]* | 0) fail "expected a number of tasks, got '$GN_TASKS'" ;; esac
 if [ "$GN_TASKS" -gt 1 ] && [ "\${nodes:-1}" -gt 1 ]; then
-  fail "this host has no ${missing}, and nothing is started on other nodes: it takes $nodes"
+  fail "cannot start tasks on $nodes nodes: this host has no ${missing}"
 fi
 for file in "$GN_OUT" "$GN_ERR"; do
   case $file in '' | *%*) ;; *) : >"$file" || exit 1 ;; esac
@@ -95,7 +95,7 @@ done
 export GN_TASKS GN_PROGRAMS GN_GPUS GN_SHARE GN_OUT GN_ERR
 [ "$GN_TASKS" -gt 1 ] || one 0 "$@"
 if [ "$mpi" != none ] && command -v mpiexec >/dev/null 2>&1; then
-  # Several may run at once, each with as many processes as it says.
+  # Several steps may run concurrently, each with the process count that it requests.
   export GN_STEP=yes OMPI_MCA_rmaps_base_oversubscribe=true \\
     OMPI_MCA_hwloc_base_binding_policy=none PRTE_MCA_hwloc_default_binding_policy=none \\
     PRTE_MCA_rmaps_default_mapping_policy=:oversubscribe
@@ -112,7 +112,7 @@ while [ "$task" -lt "$GN_TASKS" ]; do
 done
 code=0
 for task in $tasks; do
-  # A signal ends the waiting, not the task.
+  # A signal interrupts wait, but the task may still be running.
   while wait "$task"; got=$?; kill -0 "$task" 2>/dev/null; do :; done
   [ "$got" -le "$code" ] || code=$got
 done

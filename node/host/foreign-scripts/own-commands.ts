@@ -1,6 +1,6 @@
-// The format in which each dialect provides its commands to own-job.ts.
+// Defines the format in which each dialect provides its commands to own-job.ts.
 
-/** Shell functions `command_NAME`, and the names. */
+/** Command names, and a shell function `command_NAME` for each. */
 export interface OwnCommands {
   readonly names: readonly string[]
   readonly functions: string

@@ -1,5 +1,5 @@
-// The commands of PBS, Torque, LSF and Grid Engine for a task's own job, as shell functions for
-// own-job.ts.
+// Implements the PBS, Torque, LSF and Grid Engine commands for a task's own job, as shell functions
+// for own-job.ts.
 
 import type { OwnCommands } from './own-commands.ts'
 

@@ -1,10 +1,11 @@
-// The Slurm commands inside a task, as shell functions for own-job.ts: `scontrol`, `squeue` and
-// `scancel` for the task's own job, and `scontrol show hostnames` for hosts without Slurm.
+// Implements the Slurm commands inside a task, as shell functions for own-job.ts: `scontrol`,
+// `squeue` and `scancel` for the task's own job, and `scontrol show hostnames` for hosts without
+// Slurm.
 
 import type { OwnCommands } from './own-commands.ts'
 
 const times = `instant() { date -d "@$1" +%Y-%m-%dT%H:%M:%S; }
-# As scontrol prints a duration, and as squeue does.
+# Formats a duration like scontrol (span) and like squeue (short_span).
 span() {
   [ "$1" -lt 86400 ] || printf '%d-' $(($1 / 86400))
   clock $(($1 % 86400))
@@ -19,7 +20,7 @@ const hostnames = `hostnames() {
   list=\${1-$SLURM_JOB_NODELIST}
   [ -n "$list" ] || fail 'host list is empty'
   printf '%s\\n' "$list" | awk '
-    # n[1-3,07]x is n1x n2x n3x n07x. The brackets that follow are expanded in the same way.
+    # Expands n[1-3,07]x to n1x n2x n3x n07x. Further brackets are expanded recursively.
     function expand(word, from, to, parts, count, part, ends, at) {
       from = index(word, "[")
       if (!from) { if (word != "") print word; return }
@@ -118,7 +119,7 @@ const squeue = `field() {
     *) fail "the field $1 is not available inside a gridnode job" ;;
   esac
 }
-# The field, and its size as in a format: empty, 8, or .8 for alignment to the right.
+# Appends a column. The arguments are the field and its width: empty, 8, or .8 to right-align.
 column() {
   field "$1"
   case $2 in '' | . | 0) shape=%s ;; .*) shape=%\${2#.}$2s ;; *) shape=%-$2.$2s ;; esac
@@ -182,7 +183,7 @@ const scancel = `command_scancel() {
   kill "-\${signal#SIG}" $others 2>/dev/null || :
 }`
 
-/** Scripts often end with one of these, and must not fail by it. */
+/** Scripts often end with one of these commands, which therefore must not fail. */
 const accounting = `command_sacct() {
   echo "$gn_command: not available inside a gridnode job; run sacct where you submitted it" >&2
 }

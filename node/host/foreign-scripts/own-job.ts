@@ -1,7 +1,8 @@
-// Gives a task the commands by which it queries, requeues and cancels its own job, and refuses
-// submissions. The host's commands would act on the host's scheduler, where the job has another id
-// and a new job would be charged to nobody. The commands are plain sh and need no connection to the
-// daemon: a request is a marker file, which the daemon reads when the task has ended.
+// Provides the commands with which a task queries, requeues and cancels its own job, and rejects
+// submissions. The host's commands would act on the host's scheduler, where the job has a different
+// id and a new job would not be charged to any user. The commands are POSIX shell scripts and need
+// no connection to the daemon: a request is a marker file, which the daemon reads after the task
+// has finished.
 
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
@@ -10,14 +11,14 @@ import type { OwnCommands } from './own-commands.ts'
 import { gridEngineCommands, lsfCommands, pbsCommands } from './own-job-others.ts'
 import { slurmCommands } from './own-job-slurm.ts'
 
-/** The names of the marker files in `.gridnode/`, by the end that each requests. */
+/** Names of the marker files in `.gridnode/`. Each is the final state that it requests. */
 export const endMarkers = ['cancelled', 'requeued'] as const
 
 export interface OwnJob {
   readonly document: JobDocument
   readonly job: string
   readonly task: number
-  /** Absent: the home accepts no checkpoints. */
+  /** Absent if the home does not accept checkpoints. */
   readonly restarts?: number | undefined
 }
 
@@ -42,14 +43,14 @@ gn_left=$((gn_used < gn_walltime ? gn_walltime - gn_used : 0))
 # Inside a step, the host's scheduler has set its own id.
 require_own() {
   case $1 in
-    '') fail 'a job id is missing' ;;
+    '') fail 'no job id given' ;;
     "$gn_id" | "$gn_id"[_.]"$gn_task" | "$gn_id[$gn_task]") ;;
     "$SLURM_JOB_ID" | "$PBS_JOBID" | "$LSB_JOBID" | "$JOB_ID") ;;
     *) fail "job $1 is not this job ($gn_id); a gridnode job can query and control only itself" ;;
   esac
 }
 clock() { printf '%02d:%02d:%02d' $(($1 / 3600)) $(($1 / 60 % 60)) $(($1 % 60)); }
-# The script and its descendants, without this command.
+# Lists the script and its descendants, excluding this command.
 processes() {
   cat /proc/[0-9]*/stat 2>/dev/null | awk -v top="$gn_pid" -v self=$$ '
     { pid = $1; sub(/.*\\) /, ""); parent[pid] = $2 }
@@ -83,7 +84,7 @@ requeue() {
 }
 command_submit() { fail ${quote(noSubmission)}; }`
 
-/** For a task without a preface at a host with a scheduler: shell that refuses submissions. */
+/** Shell code that rejects submissions, for a task without a preface on a host with a scheduler. */
 export const refuseSubmissions = `mkdir -p .gridnode/bin
 for gn_name in ${submitCommands.join(' ')}; do
   ! command -v $gn_name >/dev/null || printf '#!/bin/sh\\necho %s: error: %s >&2; exit 1\\n' \\
@@ -93,8 +94,9 @@ chmod -R 700 .gridnode/bin
 PATH=$PWD/.gridnode/bin:$PATH`
 
 /**
- * Shell for the preface of a task: writes the commands to `.gridnode/bin`. It runs before the PATH
- * has that directory, and before the variables of the host's scheduler are removed.
+ * Returns shell code for the preface that writes the commands to `.gridnode/bin`. It must run
+ * before that directory is added to PATH and before the variables of the host's scheduler are
+ * removed.
  */
 export function ownJobCommands(own: OwnJob): string {
   const { document, job, task, restarts } = own
@@ -109,7 +111,7 @@ export function ownJobCommands(own: OwnJob): string {
     cores: String(document.cores),
     memory_mib: String(document.memory_mib),
     restarts: String(restarts ?? 0),
-    no_requeue: whyNoRequeue(own),
+    no_requeue: requeueBlocker(own),
   }
   const lines = Object.entries(facts).map(([name, value]) => `gn_${name}=${quote(value)}`)
   const handlers = [
@@ -136,7 +138,7 @@ chmod 700 .gridnode/bin/*
 export GRIDNODE_COMMANDS="$PWD/.gridnode/bin"`
 }
 
-function whyNoRequeue({ document, restarts }: OwnJob): string {
+function requeueBlocker({ document, restarts }: OwnJob): string {
   if (document.rerun === 0) return 'this job was submitted as not rerunnable'
   return restarts !== undefined && document.inherits === 1
     ? ''

@@ -1,8 +1,8 @@
-// How many processes the launcher of a Slurm script starts on its nodes, and with how many cores
-// each. Pure.
+// Computes how many processes the launcher of a Slurm script starts, and the cores per process.
+// Pure.
 //
-// A host with Slurm asks it for just these, and the script's variables say just these. So srun,
-// mpirun and torchrun start what they start under plain sbatch, in every version of Slurm.
+// A Slurm host requests exactly these values, and the script's variables contain the same ones. As
+// a result, srun, mpirun and torchrun behave as under plain sbatch in every version of Slurm.
 
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 
@@ -12,8 +12,8 @@ export interface Processes {
 }
 
 /**
- * Undefined for a script that does not count its processes, for one of another scheduler, and for
- * a heterogeneous job, whose components have numbers of their own.
+ * Returns undefined for a script that does not specify a process count, for a script of another
+ * scheduler, and for a heterogeneous job, whose components have their own counts.
  */
 export function processesOf({
   dialect,
@@ -22,15 +22,16 @@ export function processesOf({
   cores,
 }: Pick<JobDocument, 'dialect' | 'environment' | 'chunks' | 'cores'>): Processes | undefined {
   if (dialect !== 'slurm') return undefined
-  const said = (name: string): number | undefined => {
+  const numberOf = (name: string): number | undefined => {
     const value = environment.find((variable) => variable.name === name)?.value ?? ''
     return /^[1-9][0-9]{0,6}$/.test(value) ? Number(value) : undefined
   }
-  const count = said('SLURM_NTASKS')
+  const count = numberOf('SLURM_NTASKS')
   const nodes = nodesOf(chunks)
-  if (count === undefined || count < nodes || said('SLURM_HET_SIZE') !== undefined) return undefined
-  const byGpus = said('SLURM_CPUS_PER_GPU') === undefined ? 1 : Math.floor(cores / count)
-  const coresEach = said('SLURM_CPUS_PER_TASK') ?? byGpus
+  if (count === undefined || count < nodes || numberOf('SLURM_HET_SIZE') !== undefined)
+    return undefined
+  const byGpus = numberOf('SLURM_CPUS_PER_GPU') === undefined ? 1 : Math.floor(cores / count)
+  const coresEach = numberOf('SLURM_CPUS_PER_TASK') ?? byGpus
   const fits = (chunks.length > 0 ? chunks : [{ cores }]).every(
     (chunk) => Math.floor(count / nodes) * coresEach <= chunk.cores,
   )
@@ -44,17 +45,19 @@ function nodesOf(chunks: readonly { readonly nodes: number }[]): number {
   )
 }
 
-/** As Slurm writes it: `4(x2),3`; the nodes with one more come first. */
+/**
+ * Formats the tasks per node in Slurm's notation, such as `4(x2),3`, with the larger counts first.
+ */
 export function tasksPerNode(document: Parameters<typeof processesOf>[0]): string {
   const nodes = nodesOf(document.chunks ?? [])
   const count = processesOf(document)?.count ?? nodes
-  const more = count % nodes
-  const piles = [
-    [Math.ceil(count / nodes), more],
-    [Math.floor(count / nodes), nodes - more],
+  const remainder = count % nodes
+  const groups = [
+    [Math.ceil(count / nodes), remainder],
+    [Math.floor(count / nodes), nodes - remainder],
   ]
-  return piles
-    .filter(([, many]) => many! > 0)
-    .map(([tasks, many]) => (many === 1 ? `${tasks}` : `${tasks}(x${many})`))
+  return groups
+    .filter(([, repeats]) => repeats! > 0)
+    .map(([tasks, repeats]) => (repeats === 1 ? `${tasks}` : `${tasks}(x${repeats})`))
     .join(',')
 }

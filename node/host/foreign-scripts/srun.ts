@@ -1,5 +1,5 @@
-// The stand-in for `srun`, for a Slurm script at a host without Slurm (launcher.ts). It honours the
-// options that have a meaning on one node and refuses the others, as srun does.
+// Emulates `srun` for a Slurm script on a host without Slurm (launcher.ts). It supports the options
+// that are meaningful on a single node and rejects the others, as srun does.
 
 import { launcherProgram } from './launcher.ts'
 
@@ -22,12 +22,12 @@ option() {
     -e | --error) GN_ERR=$2 ;;
     --mpi) mpi=$2 ;;
     --multi-prog) GN_PROGRAMS=yes ;;
-    -i | --input) [ "$2" = none ] || fail "$1 is not honoured here: redirect it in the command" ;;
+    -i | --input) [ "$2" = none ] || fail "$1 is not supported here: redirect it in the command" ;;
     --export) case ,$2, in
-      *,NONE,*) fail '--export=NONE is not honoured here' ;;
-      *=*) fail "$1 with values is not honoured here: export them before srun" ;;
+      *,NONE,*) fail '--export=NONE is not supported here' ;;
+      *=*) fail "$1 with values is not supported here: export them before srun" ;;
     esac ;;
-    --jobid | --het-group | --pack-group) fail "$1 needs Slurm, which this host has not" ;;
+    --jobid | --het-group | --pack-group) fail "$1 requires Slurm, which this host does not have" ;;
   esac
 }
 while [ $# -gt 0 ]; do
@@ -40,7 +40,7 @@ while [ $# -gt 0 ]; do
     --quit-on-interrupt | --resv-ports | --spread-job | --unbuffered | --use-min-nodes | \\
     --verbose | --whole) option "$1" '' ;;
     --* | -[ABCDGJLMNRSTUWacdeimnopqrtwx])
-      [ $# -gt 1 ] || fail "$1 needs a value"
+      [ $# -gt 1 ] || fail "$1 requires a value"
       option "$1" "$2"
       shift ;;
     -[EHIKOQXZklsuv]*) ;;

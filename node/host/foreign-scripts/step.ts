@@ -1,12 +1,14 @@
-// Writes `.gridnode/step`, the program that the host's launchers start in place of a user's
-// command: `step DIRECTORY COMMAND...`. A scheduler starts such processes itself, outside of the
+// Generates `.gridnode/step`, the program that the host's launchers start in place of a user's
+// command: `step DIRECTORY COMMAND...`. The scheduler starts such processes itself, outside the
 // task's view and with its own job id. The program enters the view and restores the job's id
 // [VAR-5].
 
 import { viewProgram } from '../../scheduler/batch/view.ts'
 import { quote } from '../../scheduler/processes/quote.ts'
 
-/** Runs a file of the current directory if the PATH has no such command, as srun does. */
+/**
+ * Falls back to a file in the current directory if the command is not on the PATH, as srun does.
+ */
 export const execCommand = `case $1 in */*) ;; *)
   gn_found=$(command -v -- "$1")
   if [ -z "$gn_found" ] && [ -f "$1" ]; then gn_found=./$1; shift; set -- "$gn_found" "$@"; fi ;;
@@ -33,7 +35,10 @@ const sharing = `gn_lock=.gridnode/shared/$SLURMD_NODENAME.$SLURM_STEP_ID.$SLURM
     done
   fi`
 
-/** Follows a header that sets `gn_shell`, `gn_seen`, `gn_real` and the function `gn_identity`. */
+/**
+ * Body of the program. Its header sets `gn_shell`, `gn_seen`, `gn_real` and the function
+ * `gn_identity`.
+ */
 export const stepProgram = `if [ "$1" = --entered ]; then
   shift
   [ -z "$GRIDNODE_STEP_LOCK" ] || echo $$ >"$GRIDNODE_STEP_LOCK/pid"

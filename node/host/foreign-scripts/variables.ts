@@ -1,5 +1,6 @@
-// Sets the variables that a script expects from its scheduler, on whatever scheduler its host has.
-// The result is a preface in plain sh, which runs before the script in the task's directory.
+// Sets the variables that a script expects from its scheduler, whichever scheduler the host runs.
+// The result is the preface: a POSIX shell script that runs in the task's directory before the job
+// script.
 
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
@@ -16,7 +17,7 @@ export interface TaskFacts {
   readonly document: JobDocument
   /** 12 hexadecimal digits. */
   readonly job: string
-  /** Of the whole array. */
+  /** The task numbers of the entire array. */
   readonly tasks: Ranges
   readonly task: number
   readonly home: string
@@ -32,15 +33,15 @@ export function hasPreface({ dialect, seen_at: seenAt }: JobDocument): boolean {
 
 const runScript = 'exec ./.gridnode/script "$@"\n'
 
-/** Undefined for a job that needs no preface. */
+/** Returns the preface of a task, or undefined if the job needs none. */
 export function dialectPreface(facts: TaskFacts): string | undefined {
   const { dialect } = facts.document
   if (!hasPreface(facts.document)) return undefined
   if (dialect === undefined) {
-    const launchers = launcherWords(dialect, [], new Set())
+    const launchers = launcherSetup(dialect, [], new Set())
     return [
       '#!/bin/sh',
-      nodesWords,
+      nodesSetup,
       ownJobCommands(facts),
       ...launchers,
       stepWords,
@@ -50,34 +51,34 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
   const { named, inherited } = variablesIn(facts.document)
   const given = new Set([...named.keys(), ...inherited.keys()])
   const own = variablesOf(facts, dialect).filter(([name]) => !named.has(name))
-  const kept = keptOfPbs(facts.document, dialect)
-  for (const name of kept) given.add(name)
+  const preserved = preservedPbsVariables(facts.document, dialect)
+  for (const name of preserved) given.add(name)
   const lines = own.map(
     ([name, value]) =>
-      `${kept.includes(name) ? '[ -n "$PBS_JOBCOOKIE" ] || ' : ''}export ${name}=${value}`,
+      `${preserved.includes(name) ? '[ -n "$PBS_JOBCOOKIE" ] || ' : ''}export ${name}=${value}`,
   )
   return [
     '#!/bin/sh',
-    '# Sets the variables that the script knows, and runs it.',
-    nodesWords,
+    '# Sets the scheduler variables that the job script expects, and runs it.',
+    nodesSetup,
     ownJobCommands(facts),
-    ...launcherWords(
+    ...launcherSetup(
       dialect,
       own.map(([name]) => name),
       given,
     ),
-    forgetWords(dialect, given),
-    slotsWords(facts.document),
+    unsetHostVariables(dialect, given),
+    slotsSetup(facts.document),
     ...lines,
     stepWords,
-    ...(dialect === 'slurm' ? [] : [slurmNodesWords()]),
-    ...setuidWords(facts.document),
-    ...signalWords(dialect, facts.document),
+    ...(dialect === 'slurm' ? [] : [slurmNodesSetup()]),
+    ...setuidWarning(facts.document),
+    ...signalSetup(dialect, facts.document),
     runScript,
   ].join('\n')
 }
 
-/** All tasks of an array have one document. */
+/** Caches the decoded variables, because all tasks of an array share one document. */
 const decoded = new WeakMap<JobDocument, JobVariables>()
 
 function variablesIn(document: JobDocument): JobVariables {
@@ -86,28 +87,30 @@ function variablesIn(document: JobDocument): JobVariables {
 }
 
 /**
- * [VAR-2] An MPI that was built for PBS starts its processes on other nodes by these, so a script
- * of several nodes keeps those of a host with PBS. Every job there has a cookie.
+ * [VAR-2] An MPI built for PBS uses these variables to start processes on other nodes, so a
+ * multi-node script keeps the values of a PBS host. Every job on such a host has a cookie.
  */
-function keptOfPbs({ chunks = [] }: JobDocument, dialect: Dialect): readonly string[] {
+function preservedPbsVariables({ chunks = [] }: JobDocument, dialect: Dialect): readonly string[] {
   const nodes = chunks.reduce((sum, chunk) => sum + chunk.nodes, 0)
   if (nodes < 2 || (dialect !== 'pbs' && dialect !== 'torque')) return []
   return ['PBS_JOBID', 'PBS_JOBCOOKIE', 'PBS_NODENUM', 'PBS_TASKNUM', 'PBS_MOMPORT']
 }
 
 /**
- * [VAR-4] The script replaces this shell, and each srun leaves its process number. A loop looks
- * every few seconds whether the script still runs.
+ * [VAR-4] Returns shell code that sends the requested signal before the time limit. The script
+ * replaces this shell, and each srun records its process id. A loop checks every few seconds
+ * whether the script is still running.
  */
-function signalWords(
+function signalSetup(
   dialect: Dialect,
   { environment, walltime_seconds: walltime }: JobDocument,
 ): string[] {
-  const said = environment.find(({ name }) => name === 'GRIDNODE_SIGNAL')?.value ?? ''
-  const match = /^(B:)?([A-Z0-9]{1,4})@([0-9]{1,5})$/.exec(said)
+  const specified = environment.find(({ name }) => name === 'GRIDNODE_SIGNAL')?.value ?? ''
+  const match = /^(B:)?([A-Z0-9]{1,4})@([0-9]{1,5})$/.exec(specified)
   if (!match) return []
   const [, script, signal, before] = match
-  // Slurm sends it at once. In Grid Engine it is a warning, and without a trap it ends the script.
+  // Slurm sends such a signal immediately. In Grid Engine it is a warning, which terminates a
+  // script that has no trap.
   if (dialect === 'grid_engine' && Number(before) >= walltime) return []
   const to = script === undefined ? '$(cat .gridnode/steps)' : '$$'
   return [
@@ -123,7 +126,7 @@ function signalWords(
   ]
 }
 
-/** A value as sh reads it back; the plain ones stand in single quotes. */
+/** A variable and its value in shell syntax; literal values are single-quoted. */
 type Assigned = readonly [name: string, value: string]
 
 function quoted(text: string | number): string {
@@ -131,10 +134,10 @@ function quoted(text: string | number): string {
 }
 
 /**
- * [VAR-3] Notes the nodes of the host's scheduler before its variables are removed: gn_nodes, a
- * name a line.
+ * [VAR-3] Saves the node list of the host's scheduler in gn_nodes, one name per line, before the
+ * scheduler's variables are removed.
  */
-const nodesWords = `gn_here=$(hostname 2>/dev/null || uname -n)
+const nodesSetup = `gn_here=$(hostname 2>/dev/null || uname -n)
 gn_nodes= gn_tasks= gn_gpus=\${SLURM_JOB_GPUS:-\${CUDA_VISIBLE_DEVICES:-$ROCR_VISIBLE_DEVICES}}
 if [ -n "$SLURM_JOB_NODELIST" ]; then
   gn_tasks=$SLURM_TASKS_PER_NODE
@@ -149,12 +152,12 @@ elif [ -n "$LSB_MCPU_HOSTS" ]; then
 fi
 [ -n "$gn_nodes" ] || gn_nodes=$gn_here`
 
-/** Variables of GE and PBS without a prefix. */
+/** Grid Engine, PBS and LSF variables that lack the usual prefix. */
 const plainNames =
   'ARC ENVIRONMENT JOB_ID JOB_NAME JOB_SCRIPT NCPUS NHOSTS NQUEUES NSLOTS PE ' +
   'PE_HOSTFILE QUEUE REQUEST RESTARTED TASK_ID LS_SUBCWD LS_JOBPID LS_EXEC_T'
 
-/** Variables by which commands find their scheduler. They are not part of a job. */
+/** Variables that commands use to locate their scheduler. They are not specific to a job. */
 const settings = [
   'SLURM_CONF',
   'PBS_CONF_FILE',
@@ -171,7 +174,7 @@ const settings = [
 ]
 
 /** The launcher that a script of each dialect expects, for hosts that lack it. */
-const standIns: Readonly<Partial<Record<Dialect, readonly [name: string, program: string]>>> = {
+const emulations: Readonly<Partial<Record<Dialect, readonly [name: string, program: string]>>> = {
   slurm: ['srun', srunProgram],
   lsf: ['jsrun', jsrunProgram],
   pbs: ['aprun', aprunProgram],
@@ -179,10 +182,10 @@ const standIns: Readonly<Partial<Record<Dialect, readonly [name: string, program
 }
 
 /**
- * What a script says in one way and Slurm was asked for in another. srun refuses both together, or
- * takes the wrong one.
+ * Variables that a script may specify in a different form than the request to Slurm did. srun
+ * rejects both forms together, or uses the wrong one.
  */
-const askedOtherwise = [
+const conflictingVariables = [
   'SLURM_MEM_PER_CPU',
   'SLURM_MEM_PER_GPU',
   'SLURM_CPUS_PER_GPU',
@@ -190,20 +193,21 @@ const askedOtherwise = [
 ]
 
 /**
- * Puts the launchers on the PATH: wrappers of the host's own, and a stand-in if the dialect's is
- * not among them. The real srun gets none of the variables that are for the script alone.
+ * Adds the launchers to PATH: wrappers for those of the host, and an emulation if the dialect's
+ * launcher is not among them. The real srun gets none of the variables meant only for the script.
  */
-function launcherWords(
+function launcherSetup(
   dialect: Dialect | undefined,
-  told: readonly string[],
+  exported: readonly string[],
   given: ReadonlySet<string>,
 ): string[] {
   const unset = (names: readonly string[]): string =>
     names.length === 0 ? '' : `unset ${names.join(' ')}`
-  const before = unset(told.filter((one) => one.startsWith('SLURM')))
-  const said = given.has('SLURM_NTASKS_PER_NODE') ? 'SLURM_NTASKS_PER_NODE' : ''
-  const after = dialect === 'slurm' ? unset(askedOtherwise.filter((one) => one !== said)) : ''
-  const [name, program] = (dialect && standIns[dialect]) ?? []
+  const before = unset(exported.filter((one) => one.startsWith('SLURM')))
+  const specified = given.has('SLURM_NTASKS_PER_NODE') ? 'SLURM_NTASKS_PER_NODE' : ''
+  const after =
+    dialect === 'slurm' ? unset(conflictingVariables.filter((one) => one !== specified)) : ''
+  const [name, program] = (dialect && emulations[dialect]) ?? []
   return [
     shellChoice,
     wrapperWords({ before, after }),
@@ -220,8 +224,8 @@ esac`,
   ]
 }
 
-/** [VAR-2] By these an MPI finds the nodes of a host with Slurm, and starts processes by srun. */
-function slurmNodesWords(): string {
+/** [VAR-2] MPI uses these variables to find the nodes of a Slurm host and to launch with srun. */
+function slurmNodesSetup(): string {
   return `if [ -n "$gn_slurm_job" ] && [ "$gn_count" -gt 1 ]; then
   export SLURM_JOBID="$gn_slurm_job" SLURM_NNODES="$gn_count"
   export SLURM_NODELIST=${joined(commaNames)} SLURM_TASKS_PER_NODE=${joined(runs)}
@@ -229,10 +233,10 @@ fi`
 }
 
 /**
- * [VAR-6] bubblewrap sets no_new_privs, and the kernel ignores setuid bits in a user namespace
- * anyway. The programs themselves fail with messages that do not name the cause.
+ * [VAR-6] Warns about setuid programs: bubblewrap sets no_new_privs, and the kernel ignores setuid
+ * bits in a user namespace anyway. The errors of the programs themselves do not name the cause.
  */
-function setuidWords({ script, seen_at: seenAt }: JobDocument): string[] {
+function setuidWarning({ script, seen_at: seenAt }: JobDocument): string[] {
   if (seenAt === undefined) return []
   const [, name] =
     /^[^#\n]*?\b(singularity|apptainer|sudo|fusermount3?|newgrp)\s/m.exec(script) ?? []
@@ -246,9 +250,9 @@ function setuidWords({ script, seen_at: seenAt }: JobDocument): string[] {
 }
 
 /** [VAR-2] Removes the variables of the host's own scheduler. */
-function forgetWords(dialect: Dialect, given: ReadonlySet<string>): string {
-  const kept = [...given].filter((name) => /^[A-Za-z_][A-Za-z0-9_]*$/.test(name))
-  const keep = [...settings, ...kept].join('|')
+function unsetHostVariables(dialect: Dialect, given: ReadonlySet<string>): string {
+  const preserved = [...given].filter((name) => /^[A-Za-z_][A-Za-z0-9_]*$/.test(name))
+  const keep = [...settings, ...preserved].join('|')
   return `for gn_name in $(env | sed -n -e 's/^\\(SLURMD*_[A-Za-z0-9_]*\\)=.*/\\1/p' \\
   -e 's/^\\(SBATCH_[A-Za-z0-9_]*\\)=.*/\\1/p' -e 's/^\\(PBS_[A-Za-z0-9_]*\\)=.*/\\1/p' \\
   -e 's/^\\(LSB_[A-Za-z0-9_]*\\)=.*/\\1/p' -e 's/^\\(SGE_[A-Za-z0-9_]*\\)=.*/\\1/p') \\
@@ -257,12 +261,12 @@ function forgetWords(dialect: Dialect, given: ReadonlySet<string>): string {
 done`
 }
 
-/** Files of nodes: gn_slots is \`COUNTxSLOTS …\` over the nodes in their order. */
-function slotsWords(document: JobDocument): string {
-  const said = document.environment.find(({ name }) => name === 'GRIDNODE_SLOTS')?.value
+/** Writes the hosts file. gn_slots is `COUNTxSLOTS …`, in node order. */
+function slotsSetup(document: JobDocument): string {
+  const specified = document.environment.find(({ name }) => name === 'GRIDNODE_SLOTS')?.value
   const slots =
-    said !== undefined && /^[0-9]+x[0-9]+( [0-9]+x[0-9]+)*$/.test(said)
-      ? said
+    specified !== undefined && /^[0-9]+x[0-9]+( [0-9]+x[0-9]+)*$/.test(specified)
+      ? specified
       : (document.chunks?.map(({ nodes, cores }) => `${nodes}x${cores}`).join(' ') ??
         `1x${document.cores}`)
   const expand =
@@ -275,7 +279,7 @@ gn_count=$(awk 'END { print NR }' .gridnode/hosts)
 gn_all=$(awk '{ sum += $2 } END { print sum }' .gridnode/hosts)`
 }
 
-/** [VAR-1] The variables of the job's dialect. */
+/** [VAR-1] Returns the variables of the job's dialect. */
 function variablesOf(facts: TaskFacts, dialect: Dialect): Assigned[] {
   switch (dialect) {
     case 'slurm':
@@ -296,7 +300,7 @@ const nodeFile = (action: string, file: string): string =>
 const joined = (action: string): string => `"$(awk '${action}' .gridnode/hosts)"`
 const commaNames = `BEGIN { ORS = "" } NR > 1 { print "," } { print $1 }`
 const manyNames = `BEGIN { ORS = "" } { for (i = 0; i < $2; i++) { print gap $1; gap = " " } }`
-/** Slurm writes 4(x2),3. */
+/** Compresses repeated counts in Slurm's notation: 4(x2),3. */
 const runs = `function out() { if (n) { print gap last (n > 1 ? "(x" n ")" : ""); gap = "," } }
   BEGIN { ORS = "" } $2 != last { out(); n = 0; last = $2 } { n++ } END { out() }`
 
@@ -473,7 +477,7 @@ function gridEngine({ document, job, tasks, task, home, restarts }: TaskFacts): 
   ]
 }
 
-/** First, last, count and, where the numbers have one, the step of an array. */
+/** Returns the first and last task number, the count and the step (1 if irregular) of an array. */
 function arrayOf(tasks: Ranges): { first: number; last: number; count: number; step: number } {
   const first = tasks[0]?.[0] ?? 0
   const last = tasks.at(-1)?.[1] ?? 0
