@@ -1,6 +1,6 @@
-// Chooses the addresses that a site tells other sites: those on which it listens. Public addresses
-// come first. Private ones follow, because a member may be in the same private network. Loopback
-// addresses are useless to other machines; they are told only if there are no others.
+// Selects the listening addresses that a site advertises to other sites. Public addresses come
+// first. Private ones follow, because a member may be on the same private network. Loopback
+// addresses are useless to other machines and are advertised only if there are no others.
 
 import { BlockList } from 'node:net'
 
@@ -8,8 +8,8 @@ const loopback = new BlockList()
 loopback.addSubnet('127.0.0.0', 8, 'ipv4')
 loopback.addAddress('::1', 'ipv6')
 
-/** Reached only from the same network (RFC 1918, 3927, 4193, 4291, 6598). */
-const nearby = new BlockList()
+/** Ranges that are reachable only from the same network (RFC 1918, 3927, 4193, 4291, 6598). */
+const privateRanges = new BlockList()
 for (const [net, bits] of [
   ['10.0.0.0', 8],
   ['172.16.0.0', 12],
@@ -17,12 +17,12 @@ for (const [net, bits] of [
   ['100.64.0.0', 10],
   ['169.254.0.0', 16],
 ] as const)
-  nearby.addSubnet(net, bits, 'ipv4')
+  privateRanges.addSubnet(net, bits, 'ipv4')
 for (const [net, bits] of [
   ['fc00::', 7],
   ['fe80::', 10],
 ] as const) {
-  nearby.addSubnet(net, bits, 'ipv6')
+  privateRanges.addSubnet(net, bits, 'ipv6')
 }
 
 function isIn(list: BlockList, address: string): boolean {
@@ -31,18 +31,22 @@ function isIn(list: BlockList, address: string): boolean {
   return list.check(host, kind === 'ip4' ? 'ipv4' : 'ipv6')
 }
 
-/** Whether only programs of the same machine can use the address. */
+/** Returns whether the address is reachable only from the same machine. */
 export function isLoopback(address: string): boolean {
   return isIn(loopback, address)
 }
 
-/** @param listening multiaddrs without wildcards */
+/**
+ * Returns the addresses to advertise, in order of preference.
+ *
+ * @param listening multiaddrs without wildcards
+ */
 export function toldAddresses(listening: readonly string[]): readonly string[] {
   const all = [...new Set(listening)]
-  const outside = all.filter((address) => !isLoopback(address))
-  if (outside.length === 0) return all
+  const external = all.filter((address) => !isLoopback(address))
+  if (external.length === 0) return all
   return [
-    ...outside.filter((address) => !isIn(nearby, address)),
-    ...outside.filter((address) => isIn(nearby, address)),
+    ...external.filter((address) => !isIn(privateRanges, address)),
+    ...external.filter((address) => isIn(privateRanges, address)),
   ]
 }

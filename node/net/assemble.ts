@@ -1,11 +1,11 @@
-// Makes the libp2p node: transports, encryption and limits.
+// Creates the libp2p node with its transports, encryption and limits.
 //
-// Some defaults of libp2p fail in a federation under load, so they are changed here:
-//  - Its connection monitor drops healthy peers. link.ts finds the dead ones instead.
-//  - Its inbound rate is too low for several sites behind one address.
-//  - Its stream window is larger than its own read buffer.
-//  - It runs identify on every connection. Here only the connection with messages is identified, so
-//    that gossip never uses one that is meant for a transfer.
+// Some libp2p defaults fail in a federation under load and are overridden here:
+// - The connection monitor drops healthy peers. link.ts detects dead peers instead.
+// - The inbound rate limit is too low for several sites behind one address.
+// - The stream window is larger than the read buffer.
+// - Identify runs on every connection. Here it runs only on the message connection, so that gossip
+//   never uses a transfer connection.
 
 import { Server } from 'node:net'
 import type { gossipsub, GossipSub } from '@chainsafe/libp2p-gossipsub'
@@ -37,14 +37,16 @@ export interface AssembleOptions {
 
 const socketOptions = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 30_000 }
 
-/** All options but the services. The short-lived node that asks to join uses them, too. */
+/**
+ * Returns all options except the services. The temporary libp2p node of a join request shares them.
+ */
 export function stackOf(bounds: NetBounds) {
-  // Goes on to Node's `connect`; libp2p replaces it once the socket is open.
+  // Passed to Node's `connect`; libp2p replaces the timeout once the socket is open.
   const dialOpts = { ...socketOptions, timeout: bounds.connectMs }
   return {
     transports: [tcp({ dialOpts, listenOpts: socketOptions })],
-    // The dialling side prefers the first. TLS certificates have a first day, so TLS fails if two
-    // clocks differ by more than an hour. Noise does not depend on clocks.
+    // The dialing side prefers the first. TLS certificates have a start of validity, so TLS fails
+    // if two clocks differ by more than an hour. Noise does not depend on clocks.
     connectionEncrypters: [noise(), tls()],
     streamMuxers: [
       yamux({
@@ -68,8 +70,9 @@ export function stackOf(bounds: NetBounds) {
 }
 
 /**
- * The transports alone. Dialling is done by dial.ts. The listening addresses come straight from the
- * transports, because libp2p hides public ones until a service that is not used here confirms them.
+ * Exposes the raw transports; dial.ts does the dialing. The listening addresses come directly from
+ * the transports, because libp2p hides public ones until a service that is not used here confirms
+ * them.
  */
 export function transportsOf({
   transportManager,
@@ -77,7 +80,7 @@ export function transportsOf({
   readonly transportManager: TransportManager
 }): Transports & { servers(): Server[] } {
   return {
-    // The field is private, but nothing else gives the socket that libp2p listens on.
+    // The field is private, but there is no other way to get libp2p's listening socket.
     servers: () =>
       transportManager
         .getListeners()
@@ -93,7 +96,7 @@ type TransportManager = Pick<Transports, 'dial'> & {
   getListeners(): object[]
 }
 
-/** The node is not started yet. */
+/** Creates the libp2p node without starting it. */
 export async function assemble(options: AssembleOptions): Promise<Node> {
   const { announce, bounds } = options
   return createLibp2p({

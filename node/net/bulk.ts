@@ -1,12 +1,11 @@
-// Transfers bulk data in bounded memory, on a connection of its own, so that messages are not
-// delayed.
+// Transfers bulk data in bounded memory, on a separate connection so that messages are not delayed.
 //
-// The reader sends a header. The server sends data frames, then an end frame with the count of
-// bytes. Any other end is an error for the reader: an error frame, a broken connection, a wrong
-// count. While its source is slow, the server sends idle frames, so silence means that it is dead.
+// The reader sends a header. The server sends data frames, then an end frame with the byte count.
+// The reader treats any other ending as an error: an error frame, a broken connection or a wrong
+// count. The server sends idle frames while its source is slow, so silence means that it is dead.
 //
-// For much data, the server's first frame has a ticket for a channel (channel.ts). All other frames
-// then come over that connection. The stream stays open beside it, and its end ends the transfer.
+// For a large transfer, the server's first frame carries a ticket for a channel (channel.ts), and
+// all other frames use that connection. The stream stays open, and closing it ends the transfer.
 
 import type { Connection, Stream } from '@libp2p/interface'
 import { limits } from '../../protocol/base/limits.ts'
@@ -31,8 +30,9 @@ function endFrame(total: number): Uint8Array {
 }
 
 /**
- * Each part is valid until the next one is asked for.
- * @throws Failure unless the end frame came and its count is right
+ * Reads a bulk stream. Each part is valid until the next one is requested.
+ *
+ * @throws Failure unless an end frame with the correct count is received
  */
 export async function* readBulk(
   stream: Stream,
@@ -40,7 +40,7 @@ export async function* readBulk(
   options: {
     readonly bounds: NetBounds
     readonly signal: AbortSignal
-    /** Opens a channel; absent where none can be. */
+    /** Opens a channel; absent if channels are not available. */
     readonly follow?: ((ticket: Uint8Array) => Promise<Channel>) | undefined
   },
 ): AsyncGenerator<Uint8Array, void, undefined> {
@@ -52,7 +52,7 @@ export async function* readBulk(
     control.abort(reason)
     if (pipe !== control) pipe.abort(reason)
   }
-  const stop = (): void => abort(failure('aborted', 'the reader gave up', signal.reason))
+  const stop = (): void => abort(failure('aborted', 'the reader aborted', signal.reason))
   signal.addEventListener('abort', stop, { once: true })
   const watch = watchReads({ progress: () => pipe.progress(), abort }, bounds)
   try {
@@ -61,7 +61,8 @@ export async function* readBulk(
     let total = 0
     for (;;) {
       const frame = await watch.reading(readHeader(pipe, limits.messageBytes))
-      if (!frame) throw failure('broken', `the stream ended without an end after ${total} bytes`)
+      if (!frame)
+        throw failure('broken', `the stream ended without an end frame after ${total} bytes`)
       if (
         frame.kind === frameKind.channel &&
         follow &&
@@ -79,11 +80,11 @@ export async function* readBulk(
         return
       }
       if (frame.kind !== frameKind.data && frame.kind !== frameKind.idle) {
-        throw failure('malformed', `a frame of kind ${frame.kind} in a bulk stream`)
+        throw failure('malformed', `unexpected frame of kind ${frame.kind} in a bulk stream`)
       }
       for (let left = frame.bytes; left > 0;) {
         const part = await watch.reading(pipe.readSome(left))
-        if (!part) throw failure('broken', `the stream ended within a frame, at ${total} bytes`)
+        if (!part) throw failure('broken', `the stream ended inside a frame after ${total} bytes`)
         left -= part.byteLength
         if (frame.kind === frameKind.idle) continue
         total += part.byteLength
@@ -91,7 +92,7 @@ export async function* readBulk(
       }
     }
   } catch (error) {
-    if (signal.aborted) throw failure('aborted', 'the bulk stream was given up', signal.reason)
+    if (signal.aborted) throw failure('aborted', 'the bulk stream was aborted', signal.reason)
     throw error
   } finally {
     watch.stop()
@@ -101,22 +102,22 @@ export async function* readBulk(
   }
 }
 
-/** The stream ends last: its end ends the channel. */
+/** Closes the stream last, because closing it also closes the channel. */
 async function finishBoth(pipe: PipeEnd, control: PipeEnd): Promise<void> {
   await pipe.finish()
   if (pipe !== control) await control.finish()
 }
 
 async function checkCount(pipe: ReadingPipe, bytes: number, total: number): Promise<void> {
-  if (bytes !== countBytes) throw failure('malformed', `an end frame of ${bytes} bytes`)
+  if (bytes !== countBytes) throw failure('malformed', `invalid end frame of ${bytes} bytes`)
   const body = await readBody(pipe, bytes)
   const count = new DataView(body.buffer, body.byteOffset).getBigUint64(0)
   if (count !== BigInt(total)) {
-    throw failure('broken', `the server sent ${count} bytes, ${total} arrived`)
+    throw failure('broken', `the server sent ${count} bytes, but ${total} were received`)
   }
 }
 
-/** Aborts the pipe if a read waits and nothing arrives. The time between reads does not count. */
+/** Aborts the pipe if a pending read makes no progress. Time between reads is not counted. */
 function watchReads(
   pipe: Pick<ReadingPipe, 'progress' | 'abort'>,
   bounds: NetBounds,
@@ -126,7 +127,7 @@ function watchReads(
   const timer = clock.every(bounds.fetchReadMs / 2, () => {
     const progress = waiting ? pipe.progress() : -1
     if (progress >= 0 && progress === seen) {
-      pipe.abort(failure('timeout', `no byte came for ${bounds.fetchReadMs / 2} ms or more`))
+      pipe.abort(failure('timeout', `no data received for at least ${bounds.fetchReadMs / 2} ms`))
     }
     seen = progress
   })
@@ -146,28 +147,28 @@ function watchReads(
 export interface ServeOptions {
   readonly bounds: NetBounds
   readonly counters: Counters
-  /** Absent: the reader does not know channels. */
+  /** Absent if the reader does not support channels. */
   readonly channels?: ChannelDoor | undefined
-  /** A piece may change when the next one is asked for. */
+  /** Opens the source. A piece may be overwritten once the next one is requested. */
   open(header: string, signal: AbortSignal): AsyncIterable<Uint8Array>
-  /** Called with errors of the source that have no code: faults of this program. */
+  /** Called for source errors that have no code, which indicate a bug. */
   onFault(error: unknown): void
 }
 
-/** Serves one bulk stream. @throws if the reader broke the protocol or left */
+/** Serves one bulk stream. @throws if the reader violates the protocol or disconnects */
 export async function serveBulk(stream: Stream, options: ServeOptions): Promise<void> {
   const { bounds, counters } = options
   const control = openPipe(stream, bounds)
   let pipe: WritingPipe = control
-  const late = clock.after(bounds.requestReadMs, () =>
-    control.abort(failure('timeout', 'no header in time')),
+  const timeout = clock.after(bounds.requestReadMs, () =>
+    control.abort(failure('timeout', 'timed out waiting for the header')),
   )
   try {
     const header = await readText(control, frameKind.text, bounds.fetchHeaderBytes)
-    late.stop()
-    pipe = (await channelOf(control, options)) ?? control
+    timeout.stop()
+    pipe = (await offerChannel(control, options)) ?? control
     try {
-      const total = await pour(options.open(header, pipe.closed), pipe, options)
+      const total = await sendData(options.open(header, pipe.closed), pipe, options)
       await pipe.write(endFrame(total))
       counters.add('fetchesServed')
     } catch (error) {
@@ -178,29 +179,29 @@ export async function serveBulk(stream: Stream, options: ServeOptions): Promise<
     }
     await finishBoth(pipe, control)
   } catch (error) {
-    control.abort(failure('aborted', 'the bulk stream broke', error))
-    pipe.abort(failure('aborted', 'the bulk stream broke', error))
+    control.abort(failure('aborted', 'the bulk stream failed', error))
+    pipe.abort(failure('aborted', 'the bulk stream failed', error))
     throw error
   } finally {
-    late.stop()
+    timeout.stop()
   }
 }
 
-/** Tells the reader of a channel, and waits until it is open. */
-async function channelOf(
+/** Offers a channel to the reader and waits until it is open. */
+async function offerChannel(
   control: Pipe,
   { bounds, channels, counters }: ServeOptions,
 ): Promise<WritingPipe | undefined> {
   const offer = channels?.offer()
   if (!offer) return undefined
-  const late = clock.after(bounds.handshakeMs, () =>
+  const timeout = clock.after(bounds.handshakeMs, () =>
     control.abort(failure('timeout', 'the reader did not open its channel')),
   )
   try {
     await control.write(frameOf(frameKind.channel, offer.ticket))
     const pipe = openWritingPipe(await orAborted(offer.opened, control.closed), bounds)
     counters.add('channelsServed')
-    // The connection below would count as dead if nothing were said on it.
+    // Without traffic, the underlying connection would be considered dead.
     const keepAlive = clock.every(
       bounds.fetchKeepAliveMs,
       () => void control.write(idleFrame).catch(() => undefined),
@@ -208,17 +209,17 @@ async function channelOf(
     pipe.closed.addEventListener('abort', () => keepAlive.stop(), { once: true })
     control.closed.addEventListener(
       'abort',
-      () => pipe.abort(failure('broken', 'the stream beside the channel is closed')),
+      () => pipe.abort(failure('broken', "the channel's control stream is closed")),
       { once: true },
     )
     return pipe
   } finally {
-    late.stop()
+    timeout.stop()
     offer.end()
   }
 }
 
-async function pour(
+async function sendData(
   source: AsyncIterable<Uint8Array>,
   pipe: WritingPipe,
   options: ServeOptions,
@@ -230,8 +231,8 @@ async function pour(
   let exhausted = false
   let total = 0
   const keepAlive = clock.every(bounds.fetchKeepAliveMs, () => {
-    // Without room the reader still has bytes to read, so it needs no sign of life. A failed write
-    // fires `closed`, which ends the wait for the source.
+    // If the send buffer is full, the reader still has data to read and needs no keepalive. A
+    // failed write fires `closed`, which ends the wait for the source.
     if (!waiting || !pipe.hasRoom()) return
     counters.add('fetchKeepAlives')
     pipe.write(idleFrame).catch(() => undefined)
@@ -256,13 +257,15 @@ async function pour(
     }
   } finally {
     keepAlive.stop()
-    // The source may be in the middle of a read: it has its signal, and ends in its own time.
+    // Not awaited: the source may be in the middle of a read, and stops through its signal.
     if (!exhausted) iterator.return?.().catch(() => undefined)
   }
 }
 
 export interface BulkPool {
-  /** A connection for transfers from `peer`. After its release it stays open for a while. */
+  /**
+   * Returns a connection for transfers from `peer`. It stays open for a while after its release.
+   */
   acquire(peer: Known, signal: AbortSignal): Promise<{ connection: Connection; release(): void }>
   stop(): void
 }
@@ -273,7 +276,10 @@ interface Pooled {
   idle: Timer | undefined
 }
 
-/** `messageConnection` is used if the peer cannot be dialled: perhaps only the peer can dial. */
+/**
+ * Creates the pool of transfer connections. It falls back to `messageConnection` if the peer cannot
+ * be dialed, because connections may work in only one direction.
+ */
 export function openBulkPool(options: {
   readonly bounds: NetBounds
   readonly counters: Counters
@@ -282,15 +288,15 @@ export function openBulkPool(options: {
 }): BulkPool {
   const { bounds, counters } = options
   const pool = new Map<string, Pooled>()
-  /** Peers that could not be dialled, with the monotonic time of the next try. */
+  /** Peers that could not be dialed, with the monotonic time of the next attempt. */
   const unreachable = new Map<string, number>()
   const stopping = new AbortController()
 
   function connectTo(peer: Known): Pooled {
-    const standing = pool.get(peer.id)
-    if (standing) return standing
-    const dialled = options.dial(peer, stopping.signal)
-    const pooled: Pooled = { dialled, users: 0, idle: undefined }
+    const existing = pool.get(peer.id)
+    if (existing) return existing
+    const dialed = options.dial(peer, stopping.signal)
+    const pooled: Pooled = { dialled: dialed, users: 0, idle: undefined }
     const drop = (): void => {
       pooled.idle?.stop()
       if (pool.get(peer.id) === pooled) pool.delete(peer.id)
@@ -331,7 +337,7 @@ export function openBulkPool(options: {
         return { connection: await orAborted(pooled.dialled, signal), release }
       } catch (error) {
         release()
-        if (signal.aborted) throw failure('aborted', 'the bulk stream was given up', signal.reason)
+        if (signal.aborted) throw failure('aborted', 'the bulk stream was aborted', signal.reason)
         unreachable.set(peer.id, clock.monotonicMs() + bounds.bulkRedialMs)
         const fallback = options.messageConnection(peer)
         if (!fallback) throw failure('down', `no connection to ${peer.site}`, error)
@@ -340,7 +346,7 @@ export function openBulkPool(options: {
       }
     },
     stop() {
-      stopping.abort(failure('aborted', 'the network stops'))
+      stopping.abort(failure('aborted', 'the network is shutting down'))
       for (const pooled of pool.values()) pooled.idle?.stop()
       pool.clear()
     },

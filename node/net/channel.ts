@@ -1,12 +1,12 @@
-// Opens TLS connections for large transfers, at the port where libp2p listens. Node's own TLS takes
-// an eighth of the processor time that the layers of libp2p take.
+// Opens TLS connections for large transfers, on the port where libp2p listens. Node's native TLS
+// uses one eighth of the CPU time of the libp2p stack.
 //
-// Invariants: a ticket has the name and the key of one connection. It is told over an authenticated
-// stream and opens one connection, once. The key is a pre-shared key of TLS 1.3, with a fresh key
-// exchange for each connection. No certificate is ever taken.
+// Invariants: a ticket contains the name and key of one connection. It is sent over an
+// authenticated stream and can be used only once. The key is a TLS 1.3 pre-shared key, with a new
+// key exchange for each connection. No certificate is ever accepted.
 //
-// Both kinds of connections begin with the side that dials. The first byte of a TLS handshake is
-// 22, that of libp2p is 19.
+// In both protocols the dialing side sends first. The first byte is 22 for a TLS handshake and 19
+// for libp2p.
 
 import type { Server, Socket } from 'node:net'
 import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'node:tls'
@@ -25,7 +25,7 @@ export const ticketBytes = nameBytes + keyBytes
 const tlsHandshake = 22
 
 const tls = {
-  // A pre-shared key goes with SHA-256 only.
+  // A pre-shared key works only with SHA-256.
   ciphers: 'TLS_AES_128_GCM_SHA256',
   minVersion: 'TLSv1.3',
   maxVersion: 'TLSv1.3',
@@ -35,39 +35,39 @@ export interface ChannelOffer {
   readonly ticket: Uint8Array
   /** The connection that was opened with the ticket. */
   readonly opened: Promise<Socket>
-  /** The ticket is no longer good. */
+  /** Invalidates the ticket. */
   end(): void
 }
 
 export interface ChannelDoor {
-  /** Takes connections from these servers before libp2p sees them. */
+  /** Intercepts the connections of these servers before libp2p sees them. */
   watch(servers: readonly Server[]): void
-  /** Undefined: there is no port for it. */
+  /** Creates a ticket, or returns undefined if no port is listening. */
   offer(): ChannelOffer | undefined
   stop(): void
 }
 
-interface Awaited {
+interface PendingChannel {
   readonly key: Uint8Array
   open(socket: Socket): void
 }
 
 export function openChannelDoor(bounds: NetBounds): ChannelDoor {
-  const awaited = new Map<string, Awaited>()
-  /** Those that libp2p does not know. Its server closes only after the last one. */
+  const pending = new Map<string, PendingChannel>()
+  /** Sockets unknown to libp2p. Its server closes only after the last of them has closed. */
   const sockets = new Set<Socket>()
-  /** Sockets that have not shown yet what they are. */
-  let unsorted = 0
+  /** Number of sockets whose protocol is not known yet. */
+  let undispatched = 0
   let isWatching = false
 
-  const claimed = new WeakMap<TLSSocket, Awaited>()
-  /** It has no port of its own, and gets the sockets that are for it. */
+  const claimed = new WeakMap<TLSSocket, PendingChannel>()
+  /** This server has no port of its own; `dispatch` passes it the TLS sockets. */
   const secure = createServer({
     ...tls,
     handshakeTimeout: bounds.handshakeMs,
     pskCallback(socket, name) {
-      const found = awaited.get(name)
-      awaited.delete(name)
+      const found = pending.get(name)
+      pending.delete(name)
       if (found) claimed.set(socket, found)
       return found ? Buffer.from(found.key) : null
     },
@@ -80,24 +80,24 @@ export function openChannelDoor(bounds: NetBounds): ChannelDoor {
   })
   secure.on('tlsClientError', (_, socket) => socket.destroy())
 
-  function sort(socket: Socket, toLibp2p: (socket: Socket) => void): void {
-    // Without room here, libp2p decides: it has a bound of its own.
-    if (unsorted >= bounds.connectionsPending) return toLibp2p(socket)
-    unsorted += 1
+  function dispatch(socket: Socket, toLibp2p: (socket: Socket) => void): void {
+    // At the limit, the socket goes to libp2p, which enforces its own limit.
+    if (undispatched >= bounds.connectionsPending) return toLibp2p(socket)
+    undispatched += 1
     sockets.add(socket)
     socket.on('close', () => sockets.delete(socket))
-    const late = clock.after(bounds.handshakeMs, () => socket.destroy())
+    const timeout = clock.after(bounds.handshakeMs, () => socket.destroy())
     const onError = (): void => void socket.destroy()
-    const sorted = (): void => {
-      unsorted -= 1
-      late.stop()
-      socket.off('close', sorted)
-      socket.off('readable', look)
+    const dispatched = (): void => {
+      undispatched -= 1
+      timeout.stop()
+      socket.off('close', dispatched)
+      socket.off('readable', inspect)
     }
-    const look = (): void => {
+    const inspect = (): void => {
       const first = socket.read() as Buffer | null
       if (!first) return
-      sorted()
+      dispatched()
       socket.unshift(first)
       if (first[0] === tlsHandshake) return void secure.emit('connection', socket)
       sockets.delete(socket)
@@ -105,8 +105,8 @@ export function openChannelDoor(bounds: NetBounds): ChannelDoor {
       socket.off('error', onError)
     }
     socket.on('error', onError)
-    socket.on('close', sorted)
-    socket.on('readable', look)
+    socket.on('close', dispatched)
+    socket.on('readable', inspect)
   }
 
   return {
@@ -115,7 +115,7 @@ export function openChannelDoor(bounds: NetBounds): ChannelDoor {
         const [libp2p] = server.listeners('connection') as ((socket: Socket) => void)[]
         if (!libp2p) continue
         server.removeAllListeners('connection')
-        server.on('connection', (socket) => sort(socket, libp2p))
+        server.on('connection', (socket) => dispatch(socket, libp2p))
         isWatching = true
       }
     },
@@ -124,8 +124,8 @@ export function openChannelDoor(bounds: NetBounds): ChannelDoor {
       const ticket = entropy.randomBytes(ticketBytes)
       const name = toHex(ticket.subarray(0, nameBytes))
       const opened = Promise.withResolvers<Socket>()
-      awaited.set(name, { key: ticket.subarray(nameBytes), open: opened.resolve })
-      return { ticket, opened: opened.promise, end: () => void awaited.delete(name) }
+      pending.set(name, { key: ticket.subarray(nameBytes), open: opened.resolve })
+      return { ticket, opened: opened.promise, end: () => void pending.delete(name) }
     },
     stop() {
       for (const socket of sockets) socket.destroy()
@@ -138,7 +138,7 @@ export interface Place {
   readonly port: number
 }
 
-/** Where the other end listens; undefined when that is not known, or not plain TCP. */
+/** Returns the peer's listening endpoint, or undefined if it is unknown or not plain TCP. */
 export function placeOf({ direction, remoteAddr }: Connection): Place | undefined {
   const [at, tcp, ...more] = remoteAddr.getComponents()
   const isPlain =
@@ -149,9 +149,9 @@ export function placeOf({ direction, remoteAddr }: Connection): Place | undefine
   return { host: at.value, port: Number(tcp.value) }
 }
 
-/** @throws a Failure `down` */
+/** Connects to a channel with its ticket. @throws Failure `down` */
 export function openChannel(
-  place: Place,
+  endpoint: Place,
   ticket: Uint8Array,
   {
     bounds,
@@ -166,8 +166,8 @@ export function openChannel(
   const psk = Buffer.from(ticket.subarray(nameBytes))
   const options: ConnectionOptions & { readonly onread: OnRead } = {
     ...tls,
-    ...place,
-    // Nobody's certificate is good here.
+    ...endpoint,
+    // No certificate authority is trusted.
     ca: [],
     rejectUnauthorized: true,
     checkServerIdentity: () => undefined,
@@ -179,12 +179,12 @@ export function openChannel(
     const fail = (cause: unknown): void => {
       stop()
       socket.destroy()
-      reject(failure('down', `no connection to ${place.host}:${place.port}`, cause))
+      reject(failure('down', `no connection to ${endpoint.host}:${endpoint.port}`, cause))
     }
     const onAbort = (): void => fail(signal.reason)
-    const late = clock.after(bounds.connectMs, () => fail('it took too long'))
+    const timeout = clock.after(bounds.connectMs, () => fail('timed out'))
     const stop = (): void => {
-      late.stop()
+      timeout.stop()
       signal.removeEventListener('abort', onAbort)
     }
     signal.addEventListener('abort', onAbort, { once: true })

@@ -1,4 +1,4 @@
-// Sends requests to members, and reads bulk streams from them.
+// Sends requests to members and reads bulk streams from them.
 
 import type { Connection, Stream } from '@libp2p/interface'
 import { assert } from '../../protocol/base/assert.ts'
@@ -33,15 +33,15 @@ async function openStream(
   try {
     return await connection.newStream(protocol, { signal })
   } catch (cause) {
-    if (signal.aborted) throw failure('aborted', 'given up while opening a stream', cause)
+    if (signal.aborted) throw failure('aborted', 'aborted while opening a stream', cause)
     const name = cause instanceof Error ? cause.name : ''
     if (name === 'TooManyOutboundProtocolStreamsError') {
-      throw failure('busy', 'too many streams to this peer at once; try again later', cause)
+      throw failure('busy', 'too many concurrent streams to this peer; try again later', cause)
     }
     if (name === 'UnsupportedProtocolError') {
       throw failure('refused', 'the peer does not serve this federation', cause)
     }
-    throw failure('broken', `could not open a stream: ${messageOf(cause)}`, cause)
+    throw failure('broken', `cannot open a stream: ${messageOf(cause)}`, cause)
   }
 }
 
@@ -50,56 +50,57 @@ export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'fetch'>
 
   function known(site: SiteName): Known {
     const found = members.bySite(site)
-    if (!found) throw failure('unknown-site', `${site} is no member of the federation`)
+    if (!found) throw failure('unknown-site', `${site} is not a member of the federation`)
     return found
   }
 
-  /** Peers whose channel could not be opened, with the monotonic time of the next try. */
+  /** Peers whose channel could not be opened, with the monotonic time of the next attempt. */
   const withoutChannel = new Map<string, number>()
 
   return {
     async request(to, text, { timeoutMs, signal: caller }) {
-      assert(Buffer.byteLength(text) <= bounds.requestBytes, 'a request is at most 1 MiB long')
+      assert(Buffer.byteLength(text) <= bounds.requestBytes, 'a request must not exceed 1 MiB')
       const peer = known(to)
       const link = links.get(peer.id)
       if (!link && !peer.onDemand) throw failure('down', `no connection to ${to}`)
-      const late = clock.deadline(timeoutMs)
-      const signal = caller ? AbortSignal.any([late, caller]) : late
+      const deadline = clock.deadline(timeoutMs)
+      const signal = caller ? AbortSignal.any([deadline, caller]) : deadline
       counters.add('requestsSent')
       let held: Awaited<ReturnType<BulkPool['acquire']>> | undefined
       try {
-        // Without a message link, the request goes over the connection for transfers.
+        // Without a message link, the request uses the transfer connection.
         if (!link) held = await bulk.acquire(peer, signal)
         const connection = link?.connection ?? held!.connection
         const stream = await openStream(connection, protocols.request, signal)
         return await ask(stream, text, { bounds, answerBytesMax: bounds.requestBytes, signal })
       } catch (error) {
         counters.add('requestsFailed')
-        if (caller?.aborted) throw failure('aborted', `the request to ${to} was given up`, error)
-        if (late.aborted) throw failure('timeout', `${to} gave no answer in ${timeoutMs} ms`, error)
+        if (caller?.aborted) throw failure('aborted', `the request to ${to} was aborted`, error)
+        if (deadline.aborted)
+          throw failure('timeout', `${to} did not respond within ${timeoutMs} ms`, error)
         if (codeOf(error) !== '') throw error
-        throw failure('broken', `the request to ${to} broke: ${messageOf(error)}`, error)
+        throw failure('broken', `the request to ${to} failed: ${messageOf(error)}`, error)
       } finally {
         held?.release()
       }
     },
     async *fetch(to, header, signal, bytesExpected = 0) {
       const bytes = Buffer.byteLength(header)
-      assert(bytes <= bounds.fetchHeaderBytes, 'a fetch header is at most 1 MiB long')
+      assert(bytes <= bounds.fetchHeaderBytes, 'a fetch header must not exceed 1 MiB')
       const peer = known(to)
-      if (signal.aborted) throw failure('aborted', 'the bulk stream was given up', signal.reason)
+      if (signal.aborted) throw failure('aborted', 'the bulk stream was aborted', signal.reason)
       counters.add('fetchesSent')
       const { connection, release } = await bulk.acquire(peer, signal)
-      const isWanted =
+      const useChannel =
         bytesExpected >= bounds.channelBytesMin &&
         (withoutChannel.get(peer.id) ?? 0) <= clock.monotonicMs()
-      const place = isWanted ? placeOf(connection) : undefined
-      let isClosed = false
+      const endpoint = useChannel ? placeOf(connection) : undefined
+      let isBlocked = false
       const follow =
-        place &&
+        endpoint &&
         ((ticket: Uint8Array) =>
-          openChannel(place, ticket, { bounds, signal }).catch((error: unknown) => {
-            isClosed = true
+          openChannel(endpoint, ticket, { bounds, signal }).catch((error: unknown) => {
+            isBlocked = true
             throw error
           }))
       async function* read(
@@ -116,8 +117,8 @@ export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'fetch'>
         try {
           yield* read([protocols.channel, protocols.fetch])
         } catch (error) {
-          if (!isClosed || signal.aborted) throw error
-          // Something between the sites lets no other connection through.
+          if (!isBlocked || signal.aborted) throw error
+          // Something between the sites, such as a firewall, blocks the additional connection.
           counters.add('channelsFailed')
           withoutChannel.set(peer.id, clock.monotonicMs() + bounds.bulkRedialMs)
           yield* read(protocols.fetch)

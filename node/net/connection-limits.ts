@@ -1,6 +1,6 @@
-// Limits the incoming connections. Each member may have a bounded number. Strangers are peers that
-// are no members: they are accepted only if they may ask to join, few at once and for a short time.
-// A connection without streams is closed.
+// Limits incoming connections. Each member may have a bounded number. Non-members (`strangers` in
+// limits and counters) are accepted only if join requests are enabled, and then only a few at a
+// time and briefly. A connection without streams is closed.
 
 import type { Connection, ConnectionGater } from '@libp2p/interface'
 import { clock, type Timer } from '../system/clock.ts'
@@ -12,7 +12,7 @@ import type { Members } from './members.ts'
 
 export interface ConnectionLimits {
   readonly gater: ConnectionGater
-  /** Watches the node's connections until the timer is stopped. */
+  /** Monitors the connections until the returned timer is stopped. */
   watch(libp2p: Node): Timer
 }
 
@@ -32,7 +32,7 @@ export function openConnectionLimits(options: {
     const connection = event.detail
     if (connection.direction !== 'inbound' || !isUnauthenticated(connection)) return
     const timer = clock.after(bounds.strangerMs, () =>
-      connection.abort(failure('timeout', 'the time for a peer that is no member is over')),
+      connection.abort(failure('timeout', 'connection time limit for non-members exceeded')),
     )
     connection.addEventListener('close', () => timer.stop())
   }
@@ -43,7 +43,7 @@ export function openConnectionLimits(options: {
       const ageMs = nowMs - connection.timeline.open
       if (connection.streams.length > 0 || ageMs < bounds.connectionIdleMs) continue
       counters.add('connectionsIdleClosed')
-      connection.abort(failure('timeout', 'the connection carries nothing'))
+      connection.abort(failure('timeout', 'the connection is idle'))
     }
   }
 
@@ -55,8 +55,8 @@ export function openConnectionLimits(options: {
         const open = unauthenticated
           ? node.getConnections().filter(isUnauthenticated).length
           : node.getConnections(peerId).length
-        const most = unauthenticated ? bounds.strangersMax : bounds.connectionsPerMember
-        const deny = open >= most || (unauthenticated && !options.strangersAllowed)
+        const limit = unauthenticated ? bounds.strangersMax : bounds.connectionsPerMember
+        const deny = open >= limit || (unauthenticated && !options.strangersAllowed)
         if (deny) counters.add(unauthenticated ? 'strangersRefused' : 'connectionsRefused')
         return deny
       },

@@ -1,10 +1,9 @@
-// Dials members. The addresses of one member are tried at the same time, each a moment after the
-// one before. So an address that swallows packets does not delay the others. The address that
-// worked last is tried first.
+// Dials members. The addresses of a member are tried concurrently with staggered starts, so that an
+// address that drops packets does not delay the others. The address that last worked is tried
+// first.
 //
-// libp2p's dial queue is not used. It tries addresses one after another, merges two dials to one
-// peer, and counts the time in the queue towards the timeout. Here the timeout begins with the
-// first socket.
+// The libp2p dial queue is not used: it tries addresses sequentially, merges two dials to one peer,
+// and counts queueing time toward the timeout. Here the timeout starts with the first socket.
 
 import type { Connection } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
@@ -14,7 +13,7 @@ import { messageOf } from '../system/failure.ts'
 import { failure } from './failure.ts'
 import type { NetBounds } from './limits.ts'
 
-/** The part of libp2p's transports that is used here. */
+/** The subset of the libp2p transport manager that is used here. */
 export interface Transports {
   listening(): readonly Multiaddr[]
   dial(
@@ -26,7 +25,7 @@ export interface Transports {
   ): Promise<Connection>
 }
 
-/** The addresses contain the peer id, so the dial fails if another peer answers. */
+/** The addresses contain the peer id, so the dial fails if a different peer responds. */
 export interface Target {
   readonly id: string
   readonly addresses: readonly Multiaddr[]
@@ -36,22 +35,22 @@ export type Dial = (peer: Target, signal: AbortSignal) => Promise<Connection>
 
 export function openDialer(transports: Transports, bounds: NetBounds): Dial {
   const slots = openSlots(bounds.dialsAtOnce)
-  const worked = new Map<string, string>()
+  const lastWorking = new Map<string, string>()
   return async (peer, signal) => {
     const release = await slots.acquire(signal)
     try {
-      const last = worked.get(peer.id)
+      const last = lastWorking.get(peer.id)
       const isLast = (address: Multiaddr): boolean => address.toString() === last
       const addresses = [
         ...peer.addresses.filter(isLast),
         ...peer.addresses.filter((one) => !isLast(one)),
       ]
-      const won = await firstOf(transports, { addresses, bounds, signal })
-      worked.delete(peer.id)
-      worked.set(peer.id, won.address.toString())
-      const [oldest = ''] = worked.keys()
-      if (worked.size > limits.sitesMax) worked.delete(oldest)
-      return won.connection
+      const winner = await firstOf(transports, { addresses, bounds, signal })
+      lastWorking.delete(peer.id)
+      lastWorking.set(peer.id, winner.address.toString())
+      const [oldest = ''] = lastWorking.keys()
+      if (lastWorking.size > limits.sitesMax) lastWorking.delete(oldest)
+      return winner.connection
     } finally {
       release()
     }
@@ -59,12 +58,12 @@ export function openDialer(transports: Transports, bounds: NetBounds): Dial {
 }
 
 interface Slots {
-  /** Waits for a slot. The result releases it. */
+  /** Waits for a slot and returns a function that releases it. */
   acquire(signal: AbortSignal): Promise<() => void>
 }
 
-function openSlots(most: number): Slots {
-  let free = most
+function openSlots(capacity: number): Slots {
+  let free = capacity
   const waiting = new Set<() => void>()
   const release = (): void => {
     const [next] = waiting
@@ -84,28 +83,28 @@ function openSlots(most: number): Slots {
       }
       const turn = Promise.withResolvers<void>()
       const onTurn = (): void => turn.resolve()
-      const giveUp = (): void => {
-        // After its turn has come the caller has the slot, and releases it.
+      const abort = (): void => {
+        // Once the slot has been granted, the caller owns it and must release it.
         if (waiting.delete(onTurn)) turn.reject(signal.reason)
       }
       waiting.add(onTurn)
-      signal.addEventListener('abort', giveUp, { once: true })
+      signal.addEventListener('abort', abort, { once: true })
       try {
         await turn.promise
       } finally {
-        signal.removeEventListener('abort', giveUp)
+        signal.removeEventListener('abort', abort)
       }
       return release
     },
   }
 }
 
-interface Won {
+interface DialResult {
   readonly connection: Connection
   readonly address: Multiaddr
 }
 
-/** The first encrypted connection to the right peer. The other attempts are aborted. */
+/** Returns the first encrypted connection to the expected peer and aborts the other attempts. */
 async function firstOf(
   transports: Transports,
   {
@@ -117,14 +116,14 @@ async function firstOf(
     readonly bounds: NetBounds
     readonly signal: AbortSignal
   },
-): Promise<Won> {
-  const result = Promise.withResolvers<Won>()
+): Promise<DialResult> {
+  const result = Promise.withResolvers<DialResult>()
   const over = new AbortController()
   const all = AbortSignal.any([signal, over.signal, clock.deadline(bounds.dialMs)])
   const waiting = [...addresses]
   const reasons: string[] = []
   let next: Timer | undefined
-  let underWay = 0
+  let inProgress = 0
 
   function tryNext(): void {
     next?.stop()
@@ -132,40 +131,40 @@ async function firstOf(
     if (address) {
       next = clock.after(bounds.nextAddressMs, tryNext)
       void attempt(address)
-    } else if (underWay === 0) {
-      const tried = reasons.join('; ') || 'it has no address'
-      result.reject(failure('down', `not reached: ${tried}`, all.reason))
+    } else if (inProgress === 0) {
+      const tried = reasons.join('; ') || 'no known address'
+      result.reject(failure('down', `cannot connect: ${tried}`, all.reason))
     }
   }
 
   async function attempt(address: Multiaddr): Promise<void> {
-    underWay += 1
-    // The socket keeps this signal for its whole life, so the signal must not fire later.
+    inProgress += 1
+    // The socket keeps this signal for its entire lifetime, so the signal must not fire later.
     const own = new AbortController()
-    const giveUp = (): void => own.abort(all.reason)
-    all.addEventListener('abort', giveUp, { once: true })
+    const abort = (): void => own.abort(all.reason)
+    all.addEventListener('abort', abort, { once: true })
     try {
       const connection = await transports.dial(address, {
         signal: own.signal,
         onProgress({ type }) {
-          // A peer answers at this address, but may be busy. The other addresses wait longer.
+          // A peer is responding at this address but may be busy, so the next attempt is delayed.
           if (type !== 'upgrader:encrypt-outbound-connection' || all.aborted) return
           next?.stop()
           next = clock.after(bounds.connectMs, tryNext)
         },
       })
       if (over.signal.aborted) {
-        connection.abort(failure('aborted', 'another address was faster'))
+        connection.abort(failure('aborted', 'another address connected first'))
         return
       }
-      all.removeEventListener('abort', giveUp)
-      over.abort(failure('aborted', 'another address was faster'))
+      all.removeEventListener('abort', abort)
+      over.abort(failure('aborted', 'another address connected first'))
       result.resolve({ connection, address })
     } catch (error) {
       reasons.push(messageOf(error))
     } finally {
-      all.removeEventListener('abort', giveUp)
-      underWay -= 1
+      all.removeEventListener('abort', abort)
+      inProgress -= 1
       if (!over.signal.aborted) tryNext()
     }
   }

@@ -1,9 +1,9 @@
-// Sends a question and its answer on a stream of their own: requests between members, and requests
-// to join.
+// Exchanges one request and its response on a dedicated stream, for requests between members and
+// for join requests.
 //
-// To give up, the asking side aborts the stream, and the signal of the answering side fires. A
-// refusal is sent as an error frame with a code and a text, both bounded. An error without a code
-// is a fault of this program, and its text is not sent.
+// The client cancels by aborting the stream, which fires the server's signal. A rejection is sent
+// as an error frame with a code and a message, both bounded. An error without a code is a bug, and
+// its message is not sent.
 
 import type { Stream } from '@libp2p/interface'
 import { clock } from '../system/clock.ts'
@@ -13,12 +13,12 @@ import { frameKind, frameOf, readBody, readHeader, readText, textOf } from './fr
 import type { NetBounds } from './limits.ts'
 import { openPipe, type Pipe, type ReadingPipe } from './pipe.ts'
 
-/** The body of an error frame: `<code>\n<text>`. */
+/** Encodes an error frame, whose body is the code, a newline and the message. */
 export function errorFrameOf(error: unknown, bounds: NetBounds): Uint8Array {
   const body = isForPeer(error)
     ? `${codeOf(error)}\n${messageOf(error)}`
     : 'internal\ninternal error'
-  // A character takes at most three bytes here.
+  // A UTF-16 code unit takes at most three bytes in UTF-8.
   const bounded = body.slice(0, Math.floor(bounds.errorTextBytes / 3))
   return frameOf(frameKind.error, bounded)
 }
@@ -28,7 +28,7 @@ export async function readError(pipe: ReadingPipe, bytes: number): Promise<never
   throw remoteFailure(code, text.join('\n'))
 }
 
-/** Rejects as soon as `signal` fires. A later result of `promise` is dropped. */
+/** Rejects as soon as `signal` fires. A later result of `promise` is discarded. */
 export async function orAborted<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   const over = Promise.withResolvers<never>()
   const onAbort = (): void => over.reject(signal.reason)
@@ -47,24 +47,24 @@ export interface AskOptions {
   readonly signal: AbortSignal
 }
 
-/** Asks on a new stream and closes it. @throws Failure */
-export async function ask(stream: Stream, question: string, options: AskOptions): Promise<string> {
+/** Sends a request on a new stream, returns the response and closes the stream. @throws Failure */
+export async function ask(stream: Stream, request: string, options: AskOptions): Promise<string> {
   const { bounds, signal } = options
   const pipe = openPipe(stream, bounds)
-  const stop = (): void => pipe.abort(failure('aborted', 'the asker gave up', signal.reason))
+  const stop = (): void => pipe.abort(failure('aborted', 'the client aborted', signal.reason))
   signal.addEventListener('abort', stop, { once: true })
   try {
-    if (signal.aborted) throw failure('aborted', 'the asker gave up', signal.reason)
-    await pipe.write(frameOf(frameKind.text, question))
+    if (signal.aborted) throw failure('aborted', 'the client aborted', signal.reason)
+    await pipe.write(frameOf(frameKind.text, request))
     const header = await readHeader(pipe, options.answerBytesMax)
-    if (!header) throw failure('broken', 'the peer ended the stream without an answer')
+    if (!header) throw failure('broken', 'the peer closed the stream without a response')
     if (header.kind === frameKind.error) await readError(pipe, header.bytes)
     if (header.kind !== frameKind.answer) {
-      throw failure('malformed', `a frame of kind ${header.kind} where an answer must come`)
+      throw failure('malformed', `expected a response, got a frame of kind ${header.kind}`)
     }
-    const answer = textOf(await readBody(pipe, header.bytes))
+    const response = textOf(await readBody(pipe, header.bytes))
     void pipe.finish()
-    return answer
+    return response
   } catch (error) {
     pipe.abort(failure('aborted', 'the exchange failed', error))
     throw error
@@ -77,47 +77,51 @@ export interface AnswerOptions {
   readonly bounds: NetBounds
   readonly questionBytesMax: number
   readonly answerBytesMax: number
-  handle(question: string, signal: AbortSignal): Promise<string>
-  /** Called with errors of `handle` that have no code: faults of this program. */
+  handle(request: string, signal: AbortSignal): Promise<string>
+  /** Called for errors of `handle` that have no code, which indicate a bug. */
   onFault(error: unknown): void
 }
 
-/** Answers the one question of a new stream. @throws if the peer broke the protocol or left */
+/**
+ * Serves the single request of a new stream.
+ *
+ * @throws if the peer violates the protocol or disconnects
+ */
 export async function answer(stream: Stream, options: AnswerOptions): Promise<void> {
   const { bounds } = options
   const pipe = openPipe(stream, bounds)
-  const late = clock.after(bounds.requestReadMs, () =>
-    pipe.abort(failure('timeout', 'no question in time')),
+  const timeout = clock.after(bounds.requestReadMs, () =>
+    pipe.abort(failure('timeout', 'timed out waiting for the request')),
   )
   try {
-    const question = await readText(pipe, frameKind.text, options.questionBytesMax)
-    late.stop()
-    await pipe.write(await framedAnswer(question, pipe, options))
+    const request = await readText(pipe, frameKind.text, options.questionBytesMax)
+    timeout.stop()
+    await pipe.write(await responseFrame(request, pipe, options))
     await pipe.finish()
   } catch (error) {
     pipe.abort(failure('aborted', 'the exchange failed', error))
     throw error
   } finally {
-    late.stop()
+    timeout.stop()
   }
 }
 
-async function framedAnswer(
-  question: string,
+async function responseFrame(
+  request: string,
   pipe: Pipe,
   options: AnswerOptions,
 ): Promise<Uint8Array> {
   const { bounds } = options
   const overdue = new AbortController()
   const timer = clock.after(bounds.requestServeMs, () =>
-    overdue.abort(failure('timeout', 'the answer took too long')),
+    overdue.abort(failure('timeout', 'timed out handling the request')),
   )
   const signal = AbortSignal.any([pipe.closed, overdue.signal])
   try {
-    const text = await orAborted(options.handle(question, signal), signal)
+    const text = await orAborted(options.handle(request, signal), signal)
     const bytes = Buffer.byteLength(text)
     if (bytes <= options.answerBytesMax) return frameOf(frameKind.answer, text)
-    const excess = `an answer of ${bytes} bytes where at most ${options.answerBytesMax} may go`
+    const excess = `response of ${bytes} bytes exceeds the limit of ${options.answerBytesMax}`
     return errorFrameOf(failure('refused', excess), bounds)
   } catch (error) {
     if (pipe.closed.aborted) throw error

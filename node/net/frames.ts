@@ -1,13 +1,12 @@
-// Reads and writes frames on a stream: one byte of kind, four bytes of length (big endian), then
-// the body. The length is checked before the body is read, so a peer cannot make this node reserve
-// memory.
+// Reads and writes frames on a stream: a one-byte kind, a four-byte length (big-endian), then the
+// body. The length is checked before the body is read, so a peer cannot force a large allocation.
 
 import { failure } from './failure.ts'
 import type { ReadingPipe } from './pipe.ts'
 
 export const frameHeaderBytes = 5
 
-/** The kinds of all protocols of this folder. A number never changes its meaning. */
+/** The frame kinds of all protocols in this directory. A number never changes its meaning. */
 export const frameKind = {
   hello: 1,
   text: 2,
@@ -36,7 +35,7 @@ export function headerOf(kind: number, bytes: number): Uint8Array {
   return header
 }
 
-/** A whole frame in one piece, for small bodies. */
+/** Encodes a complete frame in one buffer; intended for small bodies. */
 export function frameOf(kind: number, body: Uint8Array | string): Uint8Array {
   const bytes = typeof body === 'string' ? Buffer.byteLength(body) : body.byteLength
   const frame = new Uint8Array(frameHeaderBytes + bytes)
@@ -47,7 +46,7 @@ export function frameOf(kind: number, body: Uint8Array | string): Uint8Array {
   return frame
 }
 
-/** The next frame's header; undefined when the stream ended between two frames. */
+/** Reads the next frame header. Returns undefined if the stream ended between frames. */
 export async function readHeader(
   pipe: ReadingPipe,
   bytesMax: number,
@@ -57,7 +56,7 @@ export async function readHeader(
   const bytes = new DataView(header.buffer, header.byteOffset).getUint32(1)
   const kind = header[0] ?? 0
   if (bytes > bytesMax) {
-    throw failure('malformed', `a frame of ${bytes} bytes where at most ${bytesMax} may come`)
+    throw failure('malformed', `frame of ${bytes} bytes exceeds the limit of ${bytesMax}`)
   }
   return { kind, bytes }
 }
@@ -72,16 +71,16 @@ export function textOf(body: Uint8Array): string {
   try {
     return decoder.decode(body)
   } catch (cause) {
-    throw failure('malformed', 'a frame that is not UTF-8', cause)
+    throw failure('malformed', 'frame is not valid UTF-8', cause)
   }
 }
 
-/** The body of the next frame, which must be of this kind. */
+/** Reads the body of the next frame, which must be of the given kind. */
 export async function readText(pipe: ReadingPipe, kind: number, bytesMax: number): Promise<string> {
   const header = await readHeader(pipe, bytesMax)
   if (!header) throw failure('broken', 'the stream ended before the first frame')
   if (header.kind !== kind) {
-    throw failure('malformed', `a frame of kind ${header.kind} where ${kind} must come`)
+    throw failure('malformed', `expected a frame of kind ${kind}, got kind ${header.kind}`)
   }
   return textOf(await readBody(pipe, header.bytes))
 }

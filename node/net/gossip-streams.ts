@@ -1,7 +1,7 @@
-// Opens the streams on which this site sends gossip, and opens them again when they have ended.
+// Opens the streams on which this site sends gossip, and reopens them after they close.
 //
-// gossipsub opens its stream to a peer only when libp2p has identified the peer. If too much waits
-// to be sent, the stream ends while the link stays.
+// gossipsub opens its stream to a peer only after libp2p has identified the peer. If the send
+// buffer overflows, the stream closes while the link stays up.
 
 import type { Connection } from '@libp2p/interface'
 import { clock } from '../system/clock.ts'
@@ -13,9 +13,9 @@ import type { NetBounds } from './limits.ts'
 import type { Known } from './members.ts'
 
 export interface GossipStreams {
-  /** `connection` is that of the message link. */
+  /** `connection` is the connection of the message link. */
   open(peer: Known, connection: Connection): void
-  /** Opens the stream again if there is none. */
+  /** Reopens the stream if it is closed. */
   reopen(peer: Known, connection: Connection): void
 }
 
@@ -32,11 +32,11 @@ export function openGossipStreams({
   readonly counters: Counters
   readonly log: NonNullable<NetworkOptions['log']>
 }): GossipStreams {
-  const underWay = new Set<Connection>()
+  const inProgress = new Set<Connection>()
 
   async function identify(peer: Known, connection: Connection): Promise<void> {
-    if (underWay.has(connection)) return
-    underWay.add(connection)
+    if (inProgress.has(connection)) return
+    inProgress.add(connection)
     try {
       for (let tried = 1; connection.status === 'open'; tried += 1) {
         try {
@@ -45,7 +45,7 @@ export function openGossipStreams({
         } catch (error) {
           if (tried < identifyTries) continue
           const reason = messageOf(error)
-          log('warn', 'no gossip with a site: it did not identify itself', {
+          log('warn', 'cannot gossip with a site: identify failed', {
             site: peer.site,
             reason,
           })
@@ -53,7 +53,7 @@ export function openGossipStreams({
         }
       }
     } finally {
-      underWay.delete(connection)
+      inProgress.delete(connection)
     }
   }
 

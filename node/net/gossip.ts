@@ -1,10 +1,10 @@
-// Publishes and receives gossip: small signed texts that reach all members soon or not at all. What
-// must arrive is sent as a message or requested.
+// Publishes and receives gossip: small signed messages that are delivered to all members on a
+// best-effort basis. Anything that must arrive is sent as a direct message or requested.
 //
-// Invariants: each text is signed by its author, who is a member. Size and rate are bounded for
-// each author. Only members can open a gossip stream. Some defaults of the library are changed:
-// sites behind one address lose no score, publishing without subscribers is no error, and own texts
-// go to the mesh and not to all peers.
+// Invariants: each message is signed by its author, who is a member. Size and rate are bounded per
+// author. Only members can open a gossip stream. Some library defaults are overridden: sites behind
+// one address lose no score, publishing without subscribers is not an error, and local messages go
+// to the mesh instead of all peers.
 
 import {
   gossipsub,
@@ -53,7 +53,7 @@ export function topicName(federation: string, topic: GossipTopic): string {
 }
 
 function messageId(message: Message): Uint8Array {
-  // Peer ids have one length, and there are two topics: no two messages give the same input.
+  // Peer ids have a fixed length and there are only two topics, so the hash input is unambiguous.
   const author = message.type === 'signed' ? message.from.toMultihash().bytes : new Uint8Array(0)
   return sha256(message.topic, author, message.data).subarray(0, 20)
 }
@@ -69,7 +69,9 @@ const topicScore = {
   invalidMessageDeliveriesDecay: 0.7,
 }
 
-/** The gossipsub service. It refuses streams of peers that are no members or send too much. */
+/**
+ * Creates the gossipsub service. It rejects peers that are not members or exceed the rate limit.
+ */
 export function gossipService(options: GossipOptions): (components: Components) => GossipSub {
   const { bounds, counters, members } = options
   const names = gossipTopics.map((topic) => topicName(options.federation, topic))
@@ -86,9 +88,9 @@ export function gossipService(options: GossipOptions): (components: Components) 
       const count = (bytes: number): void => {
         if (flow.allow(id, bytes)) return
         counters.add('gossipFloods')
-        connection.abort(failure('refused', 'more gossip than a member may send'))
+        connection.abort(failure('refused', 'gossip rate limit exceeded'))
       }
-      // A stream gives its buffered data to its first listener, which must be the handler.
+      // A stream delivers its buffered data to its first listener, which must be the handler.
       clock.after(0, () =>
         stream.addEventListener('message', (event) => count(event.data.byteLength)),
       )
@@ -158,19 +160,19 @@ export interface Gossip {
   publish(topic: GossipTopic, text: string): void
 }
 
-/** Subscribes to the federation's topics. A text is relayed only after its verdict. */
+/** Subscribes to the federation's topics. A message is relayed only after it has been validated. */
 export function openGossip(pubsub: GossipSub, options: GossipOptions): Gossip {
   const { counters, log, members } = options
   const encoder = new TextEncoder()
 
-  function judge(topic: GossipTopic, rate: Rate, message: Message): GossipVerdict {
+  function validate(topic: GossipTopic, rate: Rate, message: Message): GossipVerdict {
     if (message.type !== 'signed') return 'reject'
     if (message.data.byteLength > topicBytes[topic]) {
       counters.add('gossipTooLarge')
       return 'reject'
     }
     const id = message.from.toString()
-    // Own texts from before a restart, or an author whose admission is not known here yet.
+    // Either a local message from before a restart, or its author's admission is not known yet.
     const author = id === options.selfId ? undefined : members.byId(id)
     if (!author) {
       counters.add('gossipFromStrangers')
@@ -198,7 +200,7 @@ export function openGossip(pubsub: GossipSub, options: GossipOptions): Gossip {
     const name = topicName(options.federation, topic)
     const rate = openRate(limits.offersPerMinutePerSite, limits.sitesMax)
     pubsub.topicValidators.set(name, (_relay, message) => {
-      const verdict = judge(topic, rate, message)
+      const verdict = validate(topic, rate, message)
       counters.add(`gossip.${verdict}`)
       return results[verdict]
     })
@@ -207,12 +209,12 @@ export function openGossip(pubsub: GossipSub, options: GossipOptions): Gossip {
   return {
     publish(topic, text) {
       const bytes = encoder.encode(text)
-      assert(bytes.byteLength <= topicBytes[topic], 'gossip is at most limits.offerBytes long')
+      assert(bytes.byteLength <= topicBytes[topic], 'gossip must not exceed limits.offerBytes')
       pubsub.publish(topicName(options.federation, topic), bytes).then(
         ({ recipients }) => counters.add('gossipSent', recipients.length),
         (error: unknown) => {
           counters.add('gossipSendFailed')
-          log('warn', 'could not publish', { topic, reason: messageOf(error) })
+          log('warn', 'cannot publish gossip', { topic, reason: messageOf(error) })
         },
       )
     },

@@ -1,35 +1,35 @@
-// Keeps what a socket has received until it is read, in memory that is used again and again. With
-// a new buffer for each piece, the runtime would clean up for as long as the transfer itself takes.
+// Buffers the data that a socket has received until it is read, in reused memory. With a new buffer
+// per piece, garbage collection would take as long as the transfer itself.
 
-/** TLS hands over one record at a time. */
+/** TLS delivers one record at a time. */
 const recordBytes = 16 * 1024
 const fullBytes = 1024 * 1024
-/** A socket that was stopped still hands over what it had read. */
+/** A paused socket still delivers the data that it has already read. */
 const slackBytes = 8 * recordBytes
 
-/** Options for `connect`: the socket then has no buffers of its own. */
+/** Options for `connect` with which the socket allocates no buffers of its own. */
 export interface OnRead {
   readonly buffer: Uint8Array
-  /** False: the socket reads no more until `resume`. */
+  /** Returning false pauses the socket until `resume`. */
   callback(count: number): boolean
 }
 
 export interface Inbox {
   readonly onread: OnRead
-  /** Called when bytes have come. */
+  /** Called when data has arrived. */
   onBytes: () => void
   bytes(): number
-  /** The socket has stopped reading. */
+  /** Returns whether the socket is paused because the buffer is full. */
   isFull(): boolean
-  /** At most `most` bytes. They are valid until `reuse`. */
-  take(most: number): Uint8Array
-  /** The bytes that were taken are no longer needed. Gives whether the socket may read again. */
+  /** Returns at most `max` bytes, which are valid until `reuse`. */
+  take(max: number): Uint8Array
+  /** Releases the bytes that were taken. Returns whether the socket should be resumed. */
   reuse(): boolean
 }
 
 export function openInbox(): Inbox {
   const record = Buffer.allocUnsafeSlow(recordBytes)
-  let held = Buffer.allocUnsafeSlow(fullBytes + slackBytes)
+  let buffer = Buffer.allocUnsafeSlow(fullBytes + slackBytes)
   let start = 0
   let end = 0
   let isFull = false
@@ -37,8 +37,8 @@ export function openInbox(): Inbox {
     onread: {
       buffer: record,
       callback(count) {
-        if (end + count > held.length) held = Buffer.concat([held], end + count + slackBytes)
-        record.copy(held, end, 0, count)
+        if (end + count > buffer.length) buffer = Buffer.concat([buffer], end + count + slackBytes)
+        record.copy(buffer, end, 0, count)
         end += count
         isFull = end >= fullBytes
         inbox.onBytes()
@@ -48,8 +48,8 @@ export function openInbox(): Inbox {
     onBytes: () => undefined,
     bytes: () => end - start,
     isFull: () => isFull,
-    take(most) {
-      const part = held.subarray(start, Math.min(end, start + most))
+    take(max) {
+      const part = buffer.subarray(start, Math.min(end, start + max))
       start += part.length
       return part
     },

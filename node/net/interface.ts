@@ -1,17 +1,17 @@
-// Types of the network: what it offers to the node, and what it needs from it. They stand apart, so
-// that no file of this folder has to import all others.
+// Defines the network's interface to the daemon and the callbacks that it requires. The types have
+// their own file so that the files of this directory need not all import each other.
 
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { NetBounds } from './limits.ts'
 
-/** A site of the federation, as its policy names it. */
+/** A site of the federation, as listed in its policy. */
 export interface Member {
   readonly site: SiteName
   /** Ed25519 public key, 32 bytes: the libp2p identity. */
   readonly networkKey: Uint8Array
   /** Multiaddrs without `/p2p`, such as `/ip4/192.0.2.7/tcp/7700`. */
   readonly addresses: readonly string[]
-  /** The site is linked only while there is something to send; absent: always. */
+  /** Links to the site only while there is something to send. By default the link is permanent. */
   readonly onDemand?: boolean
 }
 
@@ -26,48 +26,57 @@ export interface NetworkOptions {
   readonly site: SiteName
   /** Ed25519 seed, 32 bytes. */
   readonly networkSecret: Uint8Array
-  /** Multiaddrs, such as `/ip4/0.0.0.0/tcp/7700`; port 0 takes a free one. */
+  /** Multiaddrs, such as `/ip4/0.0.0.0/tcp/7700`; port 0 selects a free port. */
   readonly listen: readonly string[]
   readonly announce?: readonly string[]
   readonly members: readonly Member[]
   /** The federation's id in hexadecimal: part of every protocol and topic name. */
   readonly federation: string
   onMessage(from: SiteName, text: string): void
-  /** `away`: the link that `reach` asked for could not be made. */
+  /** Reports a link state. `away` means that a link requested by `reach` could not be opened. */
   onPeer(site: SiteName, state: 'up' | 'down' | 'away'): void
-  /** `from` is the author, proven by the message's own signature. It is never the relaying peer. */
+  /** `from` is the author, as proven by the message's signature, never the relaying peer. */
   onGossip(topic: GossipTopic, from: SiteName, text: string): GossipVerdict
-  /** Answers a request to join, also of a site that is no member. A thrown `code` is sent back. */
+  /**
+   * Handles a join request, which may come from a non-member. The `code` of an error is sent back.
+   */
   onJoin?(request: string, remoteAddress: string): Promise<string>
-  /** Answers a small request: at most 1 MiB each way. A thrown `code` is sent back. */
+  /** Handles a request of at most 1 MiB in each direction. The `code` of an error is sent back. */
   onRequest(from: SiteName, request: string, signal: AbortSignal): Promise<string>
   /**
-   * Serves a bulk stream. `signal` fires when the reader has gone. A piece may change when the next
-   * one is asked for.
+   * Serves a bulk stream. `signal` fires when the reader disconnects. A piece may be overwritten
+   * once the next one is requested.
    */
   onFetch(from: SiteName, header: string, signal: AbortSignal): AsyncIterable<Uint8Array>
   readonly log?: (level: LogLevel, text: string, fields: Record<string, unknown>) => void
-  /** Replaces bounds of limits.ts, for unusual links. */
+  /** Overrides the defaults in limits.ts, for unusual links. */
   readonly bounds?: Partial<NetBounds>
 }
 
 export interface Network {
   readonly peerId: string
-  /** Where this node can be reached, as multiaddrs without `/p2p`. */
+  /** Returns the addresses at which this site is reachable, as multiaddrs without `/p2p`. */
   addresses(): readonly string[]
-  /** Replaces the member list. Sites that are gone or have another key are disconnected. */
+  /** Replaces the member list. Sites that were removed or have a new key are disconnected. */
   setMembers(members: readonly Member[]): void
   isUp(site: SiteName): boolean
-  /** How far the site's clock was ahead of ours when it was linked, at least; negative: behind. */
+  /**
+   * Returns a lower bound on how far the site's clock was ahead at link time; negative if behind.
+   */
   clockAheadMs(site: SiteName): number
-  /** Undefined if the site was not linked since the start, or is too old to send its version. */
+  /**
+   * Returns undefined if the site has not been linked since startup or is too old to send a
+   * version.
+   */
   versionOf(site: SiteName): string | undefined
-  /** Time without a link to the site, since the start at most; 0 while it is linked. */
+  /** Returns the time without a link to the site, at most since startup; 0 while it is linked. */
   unlinkedMs(site: SiteName): number
-  /** Makes a link to a member that has none. `onPeer` reports the result. */
+  /** Opens a link to a member that has none. `onPeer` reports the result. */
   reach(site: SiteName): void
   peersUp(): SiteName[]
-  /** In order; lost when the connection breaks. `full`: the send queue is at its bound. */
+  /**
+   * Sends a message in order; it is lost if the connection breaks. `full` refers to the send queue.
+   */
   send(to: SiteName, text: string): 'queued' | 'down' | 'full'
   publish(topic: GossipTopic, text: string): void
   request(
@@ -76,9 +85,9 @@ export interface Network {
     options: { readonly timeoutMs: number; readonly signal?: AbortSignal },
   ): Promise<string>
   /**
-   * Reads a bulk stream on a connection of its own. Throws unless the server's end frame came.
-   * Where many bytes are expected, it takes a faster way. Each part is valid until the next one is
-   * asked for.
+   * Reads a bulk stream on a separate connection, or on a faster channel if many bytes are
+   * expected. Throws unless the server's end frame is received. Each part is valid until the next
+   * one is requested.
    */
   fetch(
     to: SiteName,
@@ -94,7 +103,7 @@ export interface JoinOptions {
   readonly networkSecret: Uint8Array
   /** Multiaddrs of the sponsor, tried in turn. */
   readonly addresses: readonly string[]
-  /** Ed25519 public key of the sponsor, 32 bytes. Another peer's answer is not taken. */
+  /** Ed25519 public key of the sponsor, 32 bytes. A response from any other peer is rejected. */
   readonly sponsorKey: Uint8Array
   readonly federation: string
   readonly request: string

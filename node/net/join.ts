@@ -1,5 +1,5 @@
-// Sends a request to join to a sponsor, from a site that is no member yet. The libp2p node for it
-// lives only for this one question.
+// Sends a join request to a sponsor, from a site that is not a member yet. A temporary libp2p node
+// is created for this one request.
 
 import { createLibp2p } from 'libp2p'
 import { assert } from '../../protocol/base/assert.ts'
@@ -20,14 +20,17 @@ export function joinProtocol(federation: string): string {
 }
 
 /**
- * Dials the sponsor, checks that it has `sponsorKey`, and asks once.
+ * Dials the sponsor, verifies that it has `sponsorKey`, and sends the request once.
  *
- * @throws Failure `down` (no address answered), `timeout`, `refused:<code>` (by the sponsor) or
+ * @throws Failure `down` (no address responded), `timeout`, `refused:<code>` (by the sponsor) or
  * `broken`
  */
 export async function joinVia(options: JoinOptions): Promise<string> {
   const { request, timeoutMs } = options
-  assert(Buffer.byteLength(request) <= netBounds.joinRequestBytes, 'a join request is small')
+  assert(
+    Buffer.byteLength(request) <= netBounds.joinRequestBytes,
+    'a join request must not exceed joinRequestBytes',
+  )
   const sponsor = peerIdOfKey(options.sponsorKey)
   const addresses = options.addresses.map((address) => addressOf(address, sponsor))
   const privateKey = privateKeyOfSeed(options.networkSecret)
@@ -38,29 +41,33 @@ export async function joinVia(options: JoinOptions): Promise<string> {
     services: { transports: transportsOf },
   })
   try {
-    const connection = await dialled()
+    const connection = await connect()
     const protocol = joinProtocol(options.federation)
     const stream = await connection.newStream(protocol, { signal })
-    const bounds = { bounds: netBounds, answerBytesMax: limits.messageBytes, signal }
-    return await orAborted(ask(stream, request, bounds), signal)
+    const response = ask(stream, request, {
+      bounds: netBounds,
+      answerBytesMax: limits.messageBytes,
+      signal,
+    })
+    return await orAborted(response, signal)
   } catch (error) {
     if (signal.aborted) {
-      throw failure('timeout', `the sponsor did not answer within ${timeoutMs} ms`, error)
+      throw failure('timeout', `the sponsor did not respond within ${timeoutMs} ms`, error)
     }
     if (codeOf(error) !== '') throw error
-    const hint = 'is it of this federation, and does it take requests to join?'
-    throw failure('broken', `the sponsor was reached but not asked: ${hint}`, error)
+    const hint = 'check that it belongs to this federation and accepts join requests'
+    throw failure('broken', `connected to the sponsor but cannot send the request: ${hint}`, error)
   } finally {
     await libp2p.stop()
   }
 
-  async function dialled() {
+  async function connect() {
     try {
       const dial = openDialer(libp2p.services.transports, netBounds)
       return await dial({ id: sponsor.toString(), addresses }, signal)
     } catch (error) {
       const tried = options.addresses.join(', ')
-      throw failure('down', `the sponsor is not reachable at ${tried}: ${messageOf(error)}`, error)
+      throw failure('down', `the sponsor is unreachable at ${tried}: ${messageOf(error)}`, error)
     }
   }
 }

@@ -7,21 +7,23 @@ import { keyPairFromSeed } from '../../protocol/base/crypto.ts'
 
 const keyBytes = 32
 
-/** The peer id of an Ed25519 public key (32 bytes). @throws a TypeError for anything else */
+/** Returns the peer id of an Ed25519 public key (32 bytes). @throws TypeError for other input */
 export function peerIdOfKey(networkKey: Uint8Array): PeerId {
   if (networkKey.byteLength !== keyBytes) {
-    throw new TypeError(`a network key has ${keyBytes} bytes, this one ${networkKey.byteLength}`)
+    throw new TypeError(`a network key must have ${keyBytes} bytes, not ${networkKey.byteLength}`)
   }
   return peerIdFromPublicKey(publicKeyFromRaw(networkKey))
 }
 
 /**
- * The libp2p private key of an Ed25519 seed (32 bytes). libp2p derives the public key in 50 ms,
- * OpenSSL in 0.1.
+ * Returns the libp2p private key of an Ed25519 seed (32 bytes). The public key is derived with
+ * OpenSSL, which takes 0.1 ms where libp2p takes 50 ms.
  */
 export function privateKeyOfSeed(networkSecret: Uint8Array): PrivateKey {
   if (networkSecret.byteLength !== keyBytes) {
-    throw new TypeError(`a network secret has ${keyBytes} bytes, not ${networkSecret.byteLength}`)
+    throw new TypeError(
+      `a network secret must have ${keyBytes} bytes, not ${networkSecret.byteLength}`,
+    )
   }
   const { publicKey } = keyPairFromSeed(networkSecret)
   return privateKeyFromRaw(Buffer.concat([networkSecret, publicKey]))

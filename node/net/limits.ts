@@ -1,43 +1,44 @@
-// All limits and timeouts of the network, with their units. They protect a node from overload. None
-// of them is part of the protocol, so two nodes may use different ones.
+// Defines all limits and timeouts of the network, with their units. They protect the daemon from
+// overload. They are not part of the protocol, so two sites may use different values.
 
 const mebibyte = 1024 * 1024
 
 export const netBounds = {
-  // One message stream to each peer.
+  // Message streams, one per peer.
   sendQueueFrames: 4_096,
   sendQueueBytes: 32 * mebibyte,
   helloBytes: 512,
   /**
-   * From an open socket to an encrypted connection, and from there to a message stream. A peer may
-   * be busy with hundreds of handshakes. If each gave up early and began again, none would end.
+   * Timeout from an open socket to an encrypted connection, and from there to a message stream. A
+   * peer may be busy with hundreds of handshakes; if each timed out early and restarted, none would
+   * complete.
    */
   handshakeMs: 30_000,
-  /** After so much silence a ping is sent. A peer that misses too many counts as dead. */
+  /** A ping is sent after this much silence. A peer that misses too many is considered dead. */
   heartbeatMs: 5_000,
-  /** With many links each is checked less often: 200 links a second. */
+  /** With many links, each is checked less often: at most 200 links per second. */
   heartbeatMsPerLink: 5,
   heartbeatsMissedMax: 4,
-  /** A clock that differs by more is reported in the log. */
+  /** A larger clock offset is logged. */
   clockOffMs: 5_000,
 
-  // Dialling.
-  /** To open a socket. */
+  // Dialing.
+  /** Timeout for opening a socket. */
   connectMs: 5_000,
-  /** Between the first attempts at two addresses of a peer (RFC 8305, section 8). */
+  /** Delay between the first attempts at two addresses of a peer (RFC 8305, section 8). */
   nextAddressMs: 250,
-  /** Peers that are dialled at the same time. */
+  /** Number of peers dialed concurrently. */
   dialsAtOnce: 128,
-  /** All addresses of a peer together. */
+  /** Total timeout for all addresses of a peer. */
   dialMs: 60_000,
   redialFirstMs: 100,
-  /** The side with the greater peer id waits longer, so that the other one dials first. */
+  /** The side with the greater peer id waits longer, so that the other side dials first. */
   redialSecondMs: 700,
   redialBaseMs: 500,
   redialMaxMs: 30_000,
-  /** After a link that lived so long the backoff starts again. */
+  /** The backoff is reset after a link has lasted this long. */
   linkStableMs: 10_000,
-  /** Links on demand are closed after so much silence. If there are too many, half is enough. */
+  /** Idle timeout of on-demand links. It is halved for links beyond `linksOnDemandMax`. */
   linkIdleMs: 600_000,
   linksOnDemandMax: 512,
 
@@ -51,20 +52,20 @@ export const netBounds = {
   // Bulk streams.
   fetchHeaderBytes: mebibyte,
   fetchFrameBytes: 256 * 1024,
-  /** From this size on a transfer gets a connection of its own (channel.ts). */
+  /** Transfers of at least this size get a dedicated connection (channel.ts). */
   channelBytesMin: 8 * mebibyte,
   channelFrameBytes: mebibyte,
   fetchStreamsPerPeer: 16,
-  /** The server sends a sign of life so often while its source is slow. */
+  /** Interval of the server's keepalive frames while its source is slow. */
   fetchKeepAliveMs: 15_000,
-  /** A reader that gets no byte, and a writer that cannot write, give up after so long. */
+  /** Timeouts for a reader that receives nothing and for a writer that cannot write. */
   fetchReadMs: 60_000,
   fetchWriteMs: 300_000,
   bulkIdleMs: 20_000,
-  /** After a failed dial for a transfer, the message connection is used for so long. */
+  /** After a failed dial for a transfer, the message connection is used for this long. */
   bulkRedialMs: 60_000,
 
-  // Reading any stream.
+  // All streams.
   readBufferBytes: mebibyte,
   streamLingerMs: 5_000,
   streamWindowBytes: 4 * mebibyte,
@@ -78,7 +79,7 @@ export const netBounds = {
   sweepMs: 15_000,
   stopMs: 3_000,
 
-  // Strangers: peers that are no members and may ask to join.
+  // Non-members, which may only send join requests.
   strangersMax: 16,
   strangerMs: 20_000,
   joinRequestBytes: 64 * 1024,

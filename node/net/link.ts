@@ -1,10 +1,10 @@
 // Sends and receives messages on an established stream to one peer, in order and through a bounded
 // queue, and detects a dead peer.
 //
-// Invariants: a link that has ended stays ended, and `onEnd` is called once. Messages in the queue
-// are lost then, and the sender's core sends them again. A peer is dead if it neither sent nor read
-// any byte in `heartbeatsMissedMax` rounds in a row. Rounds count, not seconds, so that a busy
-// event loop has had its chances to read.
+// Invariants: a closed link stays closed, and `onEnd` is called once. Queued messages are then
+// lost, and the sender's core resends them. A peer is dead if it has neither sent nor read a byte
+// in `heartbeatsMissedMax` consecutive rounds. Rounds are counted instead of seconds, so that a
+// busy event loop has had the opportunity to read.
 
 import type { Connection } from '@libp2p/interface'
 import { assert } from '../../protocol/base/assert.ts'
@@ -21,7 +21,7 @@ import type { Pipe } from './pipe.ts'
 export interface Hello {
   readonly incarnation: string
   readonly opens: number
-  /** The sender's clock at that time; absent in older versions. */
+  /** The sender's clock when it sent the hello; absent in older versions. */
   readonly clockMs?: number
   /** The sender's gridnode version; absent in older versions. */
   readonly version?: string
@@ -31,10 +31,10 @@ export interface Link {
   readonly connection: Connection
   /** The peer's hello. */
   readonly remote: Hello
-  /** When a message was last sent or received, monotonic. */
+  /** Returns the monotonic time at which a message was last sent or received. */
   usedMs(): number
   send(text: string): 'queued' | 'full'
-  /** One round of the dead-peer detection. */
+  /** Runs one round of dead-peer detection. */
   heartbeat(): void
   end(reason: Error): void
 }
@@ -57,18 +57,18 @@ export function openLink(options: LinkOptions): Link {
   const queue: Uint8Array[] = []
   let queuedBytes = 0
   let pumping = false
-  let over = false
+  let isClosed = false
   let progressSeen = 0
   let missed = 0
   let usedMs = clock.monotonicMs()
 
   function end(reason: Error): void {
-    if (over) return
-    over = true
+    if (isClosed) return
+    isClosed = true
     queue.length = 0
     queuedBytes = 0
     pipe.abort(reason)
-    // The connection was made for this stream alone.
+    // The connection was opened only for this stream.
     options.connection.abort(reason)
     options.onEnd(reason)
   }
@@ -86,16 +86,17 @@ export function openLink(options: LinkOptions): Link {
   }
 
   async function pump(): Promise<void> {
-    if (pumping || over) return
+    if (pumping || isClosed) return
     pumping = true
     try {
-      while (queue.length > 0 && !over) {
-        // Taken only when it can be sent: until then it counts towards the queue's bound.
+      while (queue.length > 0 && !isClosed) {
+        // A frame is dequeued only when it can be sent; until then it counts toward the queue
+        // limit.
         await pipe.room()
         if (queue.length > 0) await pipe.write(nextBatch())
       }
     } catch (error) {
-      end(failure('broken', 'could not send to the peer', error))
+      end(failure('broken', 'cannot send to the peer', error))
     } finally {
       pumping = false
     }
@@ -116,7 +117,7 @@ export function openLink(options: LinkOptions): Link {
         counters.add('messagesReceived')
         counters.add('messageBytesReceived', header.bytes)
         const text = textOf(body)
-        if (over) return
+        if (isClosed) return
         usedMs = clock.monotonicMs()
         try {
           options.onText(text)
@@ -126,7 +127,7 @@ export function openLink(options: LinkOptions): Link {
       } else if (header.kind === frameKind.ping) {
         if (queue.length < bounds.sendQueueFrames) enqueue(frameOf(frameKind.pong, empty))
       } else if (header.kind !== frameKind.pong) {
-        throw failure('malformed', `a frame of kind ${header.kind} on a message stream`)
+        throw failure('malformed', `unexpected frame of kind ${header.kind} on a message stream`)
       }
     }
   }
@@ -142,7 +143,7 @@ export function openLink(options: LinkOptions): Link {
     usedMs: () => usedMs,
     send(text) {
       const bytes = Buffer.byteLength(text)
-      assert(bytes <= limits.messageBytes, 'a message is at most limits.messageBytes long')
+      assert(bytes <= limits.messageBytes, 'a message must not exceed limits.messageBytes')
       const total = queuedBytes + bytes + frameHeaderBytes
       if (queue.length >= bounds.sendQueueFrames || total > bounds.sendQueueBytes) {
         counters.add('messagesRefusedFull')
@@ -155,7 +156,7 @@ export function openLink(options: LinkOptions): Link {
       return 'queued'
     },
     heartbeat() {
-      if (over) return
+      if (isClosed) return
       const progress = pipe.progress()
       if (progress !== progressSeen) {
         progressSeen = progress
@@ -165,7 +166,7 @@ export function openLink(options: LinkOptions): Link {
       missed += 1
       if (missed >= bounds.heartbeatsMissedMax) {
         counters.add('peersFoundDead')
-        end(failure('timeout', `the peer was silent for ${missed} heartbeats`))
+        end(failure('timeout', `the peer missed ${missed} heartbeats`))
       } else if (queue.length === 0) {
         counters.add('heartbeatsSent')
         enqueue(frameOf(frameKind.ping, empty))

@@ -1,12 +1,13 @@
-// Keeps message links to other members. Neighbours are always linked, others on demand: while there
-// is something to send. One stream carries both directions. Either side may open it with a hello:
-// its incarnation (random, new at each start) and the count of streams that it has opened. The
-// other side answers with its own hello. Both sides treat a new stream by the same rules:
-//  - It is refused as stale if its incarnation is that of the present link and its count is not
-//    higher. Then it was opened before the present link.
-//  - If both sides have sent a hello, the stream of the smaller peer id stays.
-//  - Otherwise it replaces the present link. The peer has restarted, or it has noticed first that
-//    the link is broken.
+// Maintains message links to other members. Neighbors are always linked, other members only while
+// there is something to send. One stream carries both directions. Either side may open it with a
+// hello that contains its incarnation (random, new at each startup) and the number of streams that
+// it has opened. The other side responds with its own hello. Both sides apply the same rules to a
+// new stream:
+// - It is rejected as stale if it has the incarnation of the current link and its count is not
+//   higher, because it was then opened before the current link.
+// - If both sides have sent a hello, the stream of the smaller peer id wins.
+// - Otherwise it replaces the current link: the peer has restarted, or was the first to notice that
+//   the link is broken.
 
 import type { Connection, Stream } from '@libp2p/interface'
 import { compareBytes, type SiteName } from '../../protocol/base/ids.ts'
@@ -24,7 +25,7 @@ import type { Known, Members } from './members.ts'
 import { openPipe, type Pipe } from './pipe.ts'
 
 export interface LinksOptions {
-  /** Our own peer id. */
+  /** The local peer id. */
   readonly selfId: string
   readonly protocol: string
   readonly members: Members
@@ -34,31 +35,31 @@ export interface LinksOptions {
   onText(from: SiteName, text: string): void
   onUp(peer: Known, connection: Connection): void
   onDown(peer: Known): void
-  /** A link on demand could not be made. */
+  /** Called when an on-demand link could not be opened. */
   onAway(peer: Known): void
-  /** A member that is linked on demand has become a neighbour. */
+  /** Called when a member with an on-demand link has become a neighbor. */
   onNeighbour(peer: Known, connection: Connection): void
   log(level: LogLevel, text: string, fields: Record<string, unknown>): void
 }
 
 export interface Links {
-  /** Reads the member list again: dials new neighbours, and ends links to members that are gone. */
-  refresh(gone: readonly Known[]): void
+  /** Rereads the member list: dials new neighbors and closes the links to removed members. */
+  refresh(removed: readonly Known[]): void
   get(id: string): Link | undefined
-  /** How far the peer's clock was ahead of ours when it was linked, at least. */
+  /** Returns a lower bound on how far the peer's clock was ahead of the local one at link time. */
   clockAheadMs(id: string): number
-  /** The version in the peer's last hello. */
+  /** Returns the version from the peer's last hello. */
   versionOf(id: string): string | undefined
-  /** Time since the last link ended, or since the peer became known; 0 while it is linked. */
+  /** Returns the time since the last link closed or the peer became known; 0 while it is linked. */
   unlinkedMs(id: string): number
-  /** Makes a link on demand. */
+  /** Opens an on-demand link. */
   reach(known: Known): void
   up(): SiteName[]
   accept(stream: Stream, connection: Connection): Promise<void>
   stop(): void
 }
 
-/** A stream that this side has opened and that is no link yet. */
+/** An outbound stream that has not become a link yet. */
 interface Opening {
   readonly giveUp: AbortController
   isHelloSent: boolean
@@ -68,7 +69,7 @@ interface Peer {
   known: Known
   link: Link | undefined
   linkedMs: number
-  /** Monotonic. */
+  /** Monotonic time. */
   unlinkedSinceMs: number
   version: string | undefined
   clockAheadMs: number
@@ -77,9 +78,9 @@ interface Peer {
   opening: Opening | undefined
   redial: Timer | undefined
   failures: number
-  /** The newest of the peer's processes, the last one linked last. */
+  /** The peer's recent incarnations, ending with the one linked most recently. */
   incarnations: string[]
-  /** Of a link on demand: the peer's own stream may still come before the link counts as failed. */
+  /** Delays reporting a failed on-demand link, because the peer's own stream may still arrive. */
   away: Timer | undefined
 }
 
@@ -87,7 +88,7 @@ interface Proposal {
   readonly connection: Connection
   readonly pipe: Pipe
   readonly remote: Hello
-  /** By our clock: `remote` was written after it. */
+  /** A local time before which `remote` cannot have been written. */
   readonly sinceMs: number
 }
 
@@ -98,13 +99,13 @@ function parseHello(text: string): Hello {
   try {
     value = JSON.parse(text)
   } catch (cause) {
-    throw failure('malformed', 'a hello that is not JSON', cause)
+    throw failure('malformed', 'invalid hello: not JSON', cause)
   }
   const {
     incarnation,
     opens,
     clockMs,
-    version: named,
+    version: remoteVersion,
   } = (value ?? {}) as {
     incarnation?: unknown
     opens?: unknown
@@ -112,19 +113,24 @@ function parseHello(text: string): Hello {
     version?: unknown
   }
   if (typeof incarnation !== 'string' || !/^[0-9a-f]{16}$/.test(incarnation)) {
-    throw failure('malformed', 'a hello without an incarnation of 16 hexadecimal digits')
+    throw failure('malformed', 'invalid hello: expected an incarnation of 16 hexadecimal digits')
   }
   if (!Number.isSafeInteger(opens) || (opens as number) < 0 || (opens as number) > counterMax) {
-    throw failure('malformed', 'a hello without a count of opened streams')
+    throw failure('malformed', 'invalid hello: expected a count of opened streams')
   }
-  const told = Number.isSafeInteger(clockMs) ? { clockMs: clockMs as number } : {}
-  const isVersion = typeof named === 'string' && /^[\w.+-]{1,32}$/.test(named)
-  return { incarnation, opens: opens as number, ...told, ...(isVersion && { version: named }) }
+  const clockField = Number.isSafeInteger(clockMs) ? { clockMs: clockMs as number } : {}
+  const isVersion = typeof remoteVersion === 'string' && /^[\w.+-]{1,32}$/.test(remoteVersion)
+  return {
+    incarnation,
+    opens: opens as number,
+    ...clockField,
+    ...(isVersion && { version: remoteVersion }),
+  }
 }
 
 /**
- * How far the peer's clock is ahead of ours, at least; negative if it is behind. Its hello was
- * written between `sinceMs` and now.
+ * Returns a lower bound on how far the peer's clock is ahead; negative if it is behind. Its hello
+ * was written between `sinceMs` and now.
  */
 function clockAheadMs({ clockMs }: Hello, sinceMs: number): number {
   if (clockMs === undefined) return 0
@@ -140,7 +146,7 @@ export function openLinks(options: LinksOptions): Links {
   const helloFrame = (): Uint8Array =>
     frameOf(frameKind.hello, JSON.stringify({ incarnation, opens, clockMs: clock.now(), version }))
   let heartbeatEveryMs = bounds.heartbeatMs
-  // Links take turns, so that a thousand pings do not go out at once.
+  // Heartbeats are staggered, so that a thousand pings are not sent simultaneously.
   const heartbeats = clock.every(Math.ceil(bounds.heartbeatMs / 20), () => {
     const nowMs = clock.monotonicMs()
     let links = 0
@@ -156,8 +162,8 @@ export function openLinks(options: LinksOptions): Links {
   })
 
   /**
-   * Closes links on demand that are idle. If there are too many, those that were used longest ago
-   * are closed after half the time. That is still longer than the interval of regular messages.
+   * Closes idle on-demand links. If there are too many, the least recently used ones are closed
+   * after half the timeout, which is still longer than the interval of regular messages.
    */
   function closeIdle(nowMs: number): void {
     const onDemand = [...peers.values()].flatMap(({ known, link }) =>
@@ -168,7 +174,7 @@ export function openLinks(options: LinksOptions): Links {
       const idleMs = at < bounds.linksOnDemandMax ? bounds.linkIdleMs : bounds.linkIdleMs / 2
       if (nowMs - link.usedMs() < idleMs) continue
       counters.add('linksLetGo')
-      link.end(failure('aborted', 'nothing was said for a while'))
+      link.end(failure('aborted', 'the link is idle'))
     }
   }
 
@@ -229,42 +235,57 @@ export function openLinks(options: LinksOptions): Links {
         peer.failures = livedMs >= bounds.linkStableMs ? 0 : peer.failures + 1
         counters.add('linksEnded')
         const why = { code: codeOf(reason), reason: reason.message }
-        log('info', 'the link to a site ended', { site, ...why })
+        log('info', 'link to a site closed', { site, ...why })
         options.onDown(peer.known)
-        // A peer that ends each link at once must not cause dials without a pause.
-        if (peer.known.onDemand && livedMs < bounds.linkStableMs) reportAway(peer)
+        // A peer that closes every link immediately must not cause a tight redial loop.
+        if (peer.known.onDemand && livedMs < bounds.linkStableMs) reportUnreachable(peer)
         else schedule(peer)
       },
     })
     counters.add('linksMade')
-    log('info', 'linked to a site', { site, address: connection.remoteAddr.toString() })
-    noteProcess(peer, remote, connection)
+    log('info', 'link to a site established', { site, address: connection.remoteAddr.toString() })
+    checkIncarnation(peer, remote, connection)
     const aheadMs = clockAheadMs(remote, sinceMs)
     peer.clockAheadMs = aheadMs
     peer.version = remote.version
     if (Math.abs(aheadMs) > bounds.clockOffMs) {
-      log('warn', 'the clock of a site and ours differ; mend the one that is wrong', {
-        site,
-        aheadSeconds: Math.round(aheadMs / 1_000),
-      })
+      log(
+        'warn',
+        'the clock of a site differs from the local clock; correct the one that is wrong',
+        {
+          site,
+          aheadSeconds: Math.round(aheadMs / 1_000),
+        },
+      )
     }
     options.onUp(peer.known, connection)
   }
 
-  /** A process that has ended never links again: one that comes back runs beside the other. */
-  function noteProcess(peer: Peer, { incarnation: its }: Hello, { remoteAddr }: Connection): void {
+  /**
+   * Detects two copies of a site. A terminated process never links again, so an incarnation that
+   * returns must be running concurrently with the other one.
+   */
+  function checkIncarnation(
+    peer: Peer,
+    { incarnation: remoteIncarnation }: Hello,
+    { remoteAddr }: Connection,
+  ): void {
     const {
       incarnations,
       known: { site },
     } = peer
-    const isSecond = incarnations.includes(its) && incarnations.at(-1) !== its
-    peer.incarnations = [...incarnations.filter((one) => one !== its), its].slice(-4)
+    const isSecond =
+      incarnations.includes(remoteIncarnation) && incarnations.at(-1) !== remoteIncarnation
+    peer.incarnations = [
+      ...incarnations.filter((one) => one !== remoteIncarnation),
+      remoteIncarnation,
+    ].slice(-4)
     if (!isSecond) return
     counters.add('linksOfTwoCopies')
     log(
       'warn',
-      'two processes are linked in turn with the key of one site: a second copy of its ' +
-        'data directory runs somewhere; its administrator has to stop that one',
+      'two processes are connecting alternately with the key of one site: a second copy of its ' +
+        'data directory is in use, and its administrator must stop that copy',
       {
         site,
         address: remoteAddr.toString(),
@@ -272,7 +293,7 @@ export function openLinks(options: LinksOptions): Links {
     )
   }
 
-  /** Dials, sends a hello and waits for that of the peer. */
+  /** Dials, sends a hello and waits for the peer's hello. */
   async function propose(known: Known, opening: Opening): Promise<Proposal> {
     let connection: Connection | undefined
     try {
@@ -281,7 +302,7 @@ export function openLinks(options: LinksOptions): Links {
       const signal = AbortSignal.any([opening.giveUp.signal, clock.deadline(bounds.handshakeMs)])
       const stream = await connection.newStream(options.protocol, { signal })
       const pipe = openPipe(stream, bounds)
-      const stop = (): void => pipe.abort(failure('aborted', 'this message stream is not kept'))
+      const stop = (): void => pipe.abort(failure('aborted', 'the message stream was abandoned'))
       signal.addEventListener('abort', stop, { once: true })
       if (signal.aborted) stop()
       await pipe.room()
@@ -293,7 +314,7 @@ export function openLinks(options: LinksOptions): Links {
       signal.removeEventListener('abort', stop)
       return { connection, pipe, remote, sinceMs }
     } catch (error) {
-      connection?.abort(failure('aborted', 'the connection carries no message stream'))
+      connection?.abort(failure('aborted', 'the connection has no message stream'))
       throw error
     }
   }
@@ -306,8 +327,8 @@ export function openLinks(options: LinksOptions): Links {
     try {
       const proposal = await propose(peer.known, opening)
       if (peer.opening !== opening) {
-        // The peer's own stream was accepted meanwhile.
-        proposal.connection.abort(failure('aborted', 'another message stream was kept'))
+        // The peer's own stream was accepted in the meantime.
+        proposal.connection.abort(failure('aborted', 'superseded by another message stream'))
         return
       }
       peer.opening = undefined
@@ -319,13 +340,13 @@ export function openLinks(options: LinksOptions): Links {
       counters.add('dialsFailed')
       const level = peer.failures === 1 ? 'info' : 'debug'
       const { site } = peer.known
-      log(level, 'could not link to a site', { site, reason: messageOf(error) })
-      if (peer.known.onDemand) reportAway(peer)
+      log(level, 'cannot link to a site', { site, reason: messageOf(error) })
+      if (peer.known.onDemand) reportUnreachable(peer)
       else schedule(peer)
     }
   }
 
-  function reportAway(peer: Peer): void {
+  function reportUnreachable(peer: Peer): void {
     if (stopped || peers.get(peer.known.id) !== peer) return
     peer.away ??= clock.after(bounds.redialSecondMs, () => {
       peer.away = undefined
@@ -333,15 +354,15 @@ export function openLinks(options: LinksOptions): Links {
     })
   }
 
-  function giveUp(peer: Peer, reason: string): void {
+  function abortOpening(peer: Peer, reason: string): void {
     const opening = peer.opening
     peer.opening = undefined
     opening?.giveUp.abort(failure('aborted', reason))
   }
 
   function isStale(peer: Peer, hello: Hello): boolean {
-    const standing = peer.link?.remote
-    return standing?.incarnation === hello.incarnation && hello.opens <= standing.opens
+    const current = peer.link?.remote
+    return current?.incarnation === hello.incarnation && hello.opens <= current.opens
   }
 
   return {
@@ -349,8 +370,8 @@ export function openLinks(options: LinksOptions): Links {
       const id = connection.remotePeer.toString()
       const pipe = openPipe(stream, bounds)
       const sinceMs = clock.now()
-      const late = clock.after(bounds.handshakeMs, () =>
-        pipe.abort(failure('timeout', 'no hello in time')),
+      const timeout = clock.after(bounds.handshakeMs, () =>
+        pipe.abort(failure('timeout', 'timed out waiting for the hello')),
       )
       try {
         const hello = parseHello(await readText(pipe, frameKind.hello, bounds.helloBytes))
@@ -358,12 +379,12 @@ export function openLinks(options: LinksOptions): Links {
         const known = members.byId(id)
         if (!known || stopped) throw failure('refused', 'not a member')
         const peer = peerOf(known)
-        if (isStale(peer, hello)) throw failure('refused', 'a newer message stream stands')
+        if (isStale(peer, hello)) throw failure('refused', 'a newer message stream exists')
         if (peer.opening?.isHelloSent && compareBytes(selfId, id) < 0) {
-          throw failure('refused', 'our own message stream is on the way')
+          throw failure('refused', 'a message stream in the other direction is being opened')
         }
-        giveUp(peer, "the peer's own message stream was kept")
-        // There is no wait before `activate`: the hello is sent before the link's first message.
+        abortOpening(peer, "superseded by the peer's message stream")
+        // Nothing is awaited before `activate`, and the hello precedes the link's first message.
         const sent = pipe.write(helloFrame())
         activate(peer, { connection, pipe, remote: hello, sinceMs })
         await sent
@@ -372,7 +393,7 @@ export function openLinks(options: LinksOptions): Links {
         counters.add(code === 'malformed' ? 'framesMalformed' : 'messageStreamsRefused')
         pipe.abort(error instanceof Error ? error : new Error(String(error)))
       } finally {
-        late.stop()
+        timeout.stop()
       }
     },
     get: (id) => peers.get(id)?.link,
@@ -384,18 +405,18 @@ export function openLinks(options: LinksOptions): Links {
     },
     reach(known) {
       const peer = peerOf(known)
-      if (known.addresses.length === 0) reportAway(peer)
+      if (known.addresses.length === 0) reportUnreachable(peer)
       else if (!peer.away) void open(peer)
     },
     up: () => [...peers.values()].filter((peer) => peer.link).map((peer) => peer.known.site),
-    refresh(gone) {
-      for (const known of gone) {
+    refresh(removed) {
+      for (const known of removed) {
         const peer = peers.get(known.id)
         if (!peer) continue
         peers.delete(known.id)
         peer.redial?.stop()
         peer.away?.stop()
-        giveUp(peer, 'no longer a member')
+        abortOpening(peer, 'no longer a member')
         peer.link?.end(failure('refused', 'no longer a member'))
       }
       for (const known of members.all()) {
@@ -415,8 +436,8 @@ export function openLinks(options: LinksOptions): Links {
       for (const peer of peers.values()) {
         peer.redial?.stop()
         peer.away?.stop()
-        giveUp(peer, 'the network stops')
-        peer.link?.end(failure('aborted', 'the network stops'))
+        abortOpening(peer, 'the network is shutting down')
+        peer.link?.end(failure('aborted', 'the network is shutting down'))
       }
     },
   }

@@ -1,9 +1,9 @@
-// Starts the network: libp2p connections between the members of one federation. They carry messages
-// in order, requests with one answer, bulk streams and gossip. Only this folder imports libp2p.
+// Starts the network: libp2p connections between the members of one federation. They carry ordered
+// messages, requests with one response, bulk streams and gossip. Only this directory imports
+// libp2p.
 //
-// Invariants: a peer that is no member can use the join protocol and nothing else. Every queue,
-// frame and wait has a bound. Messages that are lost with a connection are not sent again here; the
-// core above does that.
+// Invariants: a non-member can use only the join protocol. Every queue, frame and wait is bounded.
+// Messages lost with a connection are not resent here; the core resends them.
 
 import type { Connection } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
@@ -30,7 +30,7 @@ import { protocolsOf, serveProtocols, type Protocols } from './serve.ts'
 
 export { joinVia } from './join.ts'
 
-/** Starts listening and dialling. @throws an Error `listen` when an address cannot be used */
+/** Starts listening and dialing. @throws an Error with code `listen` if an address is unusable */
 export async function startNetwork(options: NetworkOptions): Promise<Network> {
   const bounds: NetBounds = { ...netBounds, ...options.bounds }
   const counters = openCounters()
@@ -70,7 +70,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
     dial,
     onText: (from, text) => options.onMessage(from, text),
     onUp: (peer, connection) => {
-      // Links on demand are short, so gossip does not use them.
+      // On-demand links are short-lived, so gossip does not use them.
       if (!peer.onDemand) gossipStreams.open(peer, connection)
       options.onPeer(peer.site, 'up')
     },
@@ -138,10 +138,10 @@ async function stopAll(parts: Parts): Promise<void> {
   parts.bulk.stop()
   parts.channels.stop()
   parts.watch.stop()
-  const late = new AbortController()
-  const waited = clock.sleep(parts.bounds.stopMs, late.signal).catch(() => undefined)
+  const timeout = new AbortController()
+  const waited = clock.sleep(parts.bounds.stopMs, timeout.signal).catch(() => undefined)
   await Promise.race([parts.libp2p.stop(), waited])
-  late.abort()
+  timeout.abort()
 }
 
 function networkOf(parts: Parts, gossip: Gossip, onPeer: NetworkOptions['onPeer']): Network {
@@ -167,7 +167,7 @@ function networkOf(parts: Parts, gossip: Gossip, onPeer: NetworkOptions['onPeer'
     clockAheadMs: (site) => links.clockAheadMs(members.bySite(site)?.id ?? ''),
     reach(site) {
       const known = members.bySite(site)
-      // A member whose key is not usable, or is the key of another member, is not known here.
+      // A member with an invalid or duplicate key is not in the index.
       if (known) links.reach(known)
       else onPeer(site, 'away')
     },

@@ -1,11 +1,11 @@
-// Reads and writes a libp2p stream in bounded memory. If nobody reads, the sender is stopped. A
-// writer waits for room.
+// Reads and writes a libp2p stream in bounded memory, with backpressure: the sender is paused while
+// the data is not read, and a writer waits for buffer space.
 //
-// Invariants: the read buffer holds at most `readBufferBytes` plus one window. Bytes that arrived
-// before an error are delivered before it.
+// Invariants: the read buffer contains at most `readBufferBytes` plus one window. Bytes that
+// arrived before an error are delivered before it.
 //
-// `pause` is called in a microtask: within a message event, libp2p's own `resume` would undo it.
-// The `drain` event is used to wait for room, because `onDrain()` works only once.
+// `pause` is called in a microtask, because libp2p's own `resume` would undo it within a message
+// event. Writers wait for the `drain` event, because `onDrain()` works only once.
 
 import type { Stream } from '@libp2p/interface'
 import { clock } from '../system/clock.ts'
@@ -22,24 +22,26 @@ export interface PipeEnd {
 
 export interface ReadingPipe extends PipeEnd {
   /**
-   * Exactly `count` bytes; undefined when the stream ended cleanly before the first of them. Here
-   * and below, the bytes are valid until the next read.
+   * Reads exactly `count` bytes, or returns undefined if the stream ended cleanly before the first
+   * one. The result of either read method is valid until the next read.
    */
   readExactly(count: number): Promise<Uint8Array | undefined>
-  /** Between 1 and `most` bytes, without copying; undefined at the end. */
-  readSome(most: number): Promise<Uint8Array | undefined>
-  /** Grows while bytes arrive, and each time that the peer makes room. */
+  /** Reads between 1 and `max` bytes without copying; returns undefined at the end. */
+  readSome(max: number): Promise<Uint8Array | undefined>
+  /** Returns a counter that increases when data arrives and when the peer frees buffer space. */
   progress(): number
 }
 
 export interface WritingPipe extends PipeEnd {
-  /** Whether `write` would hand its bytes over at once. */
+  /** Returns whether `write` would accept data without waiting. */
   hasRoom(): boolean
-  /** Resolves when there is room to write. */
+  /** Resolves when buffer space is available. */
   room(): Promise<void>
-  /** Waits for room, then hands the bytes over; the stream keeps them until they leave. */
+  /**
+   * Waits for buffer space, then passes the bytes to the stream, which references them until sent.
+   */
   write(bytes: Uint8Array): Promise<void>
-  /** As `write`. When it resolves, the bytes may change. */
+  /** Like `write`, but the caller may reuse the bytes once it resolves. */
   writeLent(bytes: Uint8Array): Promise<void>
 }
 
@@ -51,9 +53,9 @@ interface Inbox {
   bytes: number
 }
 
-function take(inbox: Inbox, most: number): Uint8Array {
+function take(inbox: Inbox, max: number): Uint8Array {
   const chunk = inbox.chunks[inbox.head]!
-  const part = chunk.byteLength <= most ? chunk : chunk.subarray(0, most)
+  const part = chunk.byteLength <= max ? chunk : chunk.subarray(0, max)
   if (part === chunk) {
     inbox.head += 1
     if (inbox.head > 64 && inbox.head * 2 > inbox.chunks.length) {
@@ -61,7 +63,7 @@ function take(inbox: Inbox, most: number): Uint8Array {
       inbox.head = 0
     }
   } else {
-    inbox.chunks[inbox.head] = chunk.subarray(most)
+    inbox.chunks[inbox.head] = chunk.subarray(max)
   }
   inbox.bytes -= part.byteLength
   return part
@@ -87,7 +89,7 @@ export function openPipe(stream: Stream, bounds: NetBounds): Pipe {
   stream.addEventListener('close', (event) => onClose(event.error))
   if (stream.status !== 'open' && stream.status !== 'closing') onClose(undefined)
 
-  async function room(): Promise<void> {
+  async function writable(): Promise<void> {
     while (stream.writableNeedsDrain && !closing.signal.aborted) {
       waiting ??= Promise.withResolvers<void>()
       const stalled = clock.after(bounds.fetchWriteMs, () =>
@@ -99,11 +101,11 @@ export function openPipe(stream: Stream, bounds: NetBounds): Pipe {
   }
 
   async function write(bytes: Uint8Array): Promise<void> {
-    if (stream.writableNeedsDrain || closing.signal.aborted) await room()
+    if (stream.writableNeedsDrain || closing.signal.aborted) await writable()
     try {
       stream.send(bytes)
     } catch (error) {
-      throw failure('broken', 'the stream takes no more bytes', error)
+      throw failure('broken', 'the stream is no longer writable', error)
     }
   }
 
@@ -112,9 +114,9 @@ export function openPipe(stream: Stream, bounds: NetBounds): Pipe {
     readExactly: reader.readExactly,
     readSome: reader.readSome,
     hasRoom: () => !stream.writableNeedsDrain && !closing.signal.aborted,
-    room,
+    room: writable,
     write,
-    // The stream does not tell when they have left.
+    // Copies the bytes, because the stream does not report when they have been sent.
     writeLent: (bytes) => write(new Uint8Array(bytes)),
     progress: () => drains + reader.received(),
     async finish() {
@@ -127,9 +129,9 @@ export function openPipe(stream: Stream, bounds: NetBounds): Pipe {
         await over.promise
         linger.stop()
       } catch {
-        // The other side has closed first, or is gone. The abort below ends both cases.
+        // The peer has closed first or disconnected. The abort below handles both cases.
       }
-      stream.abort(failure('broken', 'the other side did not close its half in time'))
+      stream.abort(failure('broken', 'timed out waiting for the peer to close the stream'))
     },
     abort: (reason) => stream.abort(reason),
   }
@@ -137,7 +139,7 @@ export function openPipe(stream: Stream, bounds: NetBounds): Pipe {
 
 interface Reader {
   readExactly(count: number): Promise<Uint8Array | undefined>
-  readSome(most: number): Promise<Uint8Array | undefined>
+  readSome(max: number): Promise<Uint8Array | undefined>
   received(): number
   end(error: Error | undefined): void
 }
@@ -158,7 +160,7 @@ function openReader(stream: Stream, bounds: NetBounds): Reader {
     try {
       if (stream.readStatus === 'paused') stream.resume()
     } catch {
-      // The stream has closed meanwhile, after it had delivered its data.
+      // The stream has closed in the meantime, after delivering its data.
     }
   }
   stream.addEventListener('message', (event) => {
@@ -183,14 +185,14 @@ function openReader(stream: Stream, bounds: NetBounds): Reader {
     ended = { error }
     wake()
   }
-  // `end` may come just before `close`, which has the reason.
+  // `end` may fire just before `close`, which carries the reason.
   stream.addEventListener('end', () => queueMicrotask(() => end(undefined)))
   if (stream.readableEnded) queueMicrotask(() => end(undefined))
 
-  /** Waits for bytes. False at the clean end of the stream. */
+  /** Waits for data. Returns false at a clean end of the stream. */
   async function available(): Promise<boolean> {
     while (inbox.bytes === 0) {
-      if (ended?.error) throw failure('broken', 'the connection broke', ended.error)
+      if (ended?.error) throw failure('broken', 'the connection was lost', ended.error)
       if (ended) return false
       waiting ??= Promise.withResolvers<void>()
       await waiting.promise
@@ -204,25 +206,25 @@ function openReader(stream: Stream, bounds: NetBounds): Reader {
   return {
     end,
     received: () => received,
-    async readSome(most) {
-      return (await available()) ? taken(take(inbox, most)) : undefined
+    async readSome(max) {
+      return (await available()) ? taken(take(inbox, max)) : undefined
     },
     async readExactly(count) {
       if (count === 0) return new Uint8Array(0)
       if (!(await available())) return undefined
       const first = taken(take(inbox, count))
       if (first.byteLength === count) return first
-      const whole = new Uint8Array(count)
-      whole.set(first)
+      const result = new Uint8Array(count)
+      result.set(first)
       for (let filled = first.byteLength; filled < count;) {
         if (!(await available())) {
           throw failure('broken', `the stream ended after ${filled} of ${count} bytes`)
         }
         const part = taken(take(inbox, count - filled))
-        whole.set(part, filled)
+        result.set(part, filled)
         filled += part.byteLength
       }
-      return whole
+      return result
     },
   }
 }

@@ -1,13 +1,13 @@
-// Limits the rate of each source by a token bucket that holds the tokens of one minute.
+// Limits the rate of each source with a token bucket whose capacity is one minute's tokens.
 
 import { clock } from '../system/clock.ts'
 
 export interface Rate {
-  /** Takes `amount` tokens of `source`. False if there are too few. */
+  /** Consumes `amount` tokens of `source`. Returns false if it has too few. */
   allow(source: string, amount?: number): boolean
 }
 
-/** Beyond `sourcesMax` a new source replaces the one that was idle longest. */
+/** Creates a rate limiter. Beyond `sourcesMax`, a new source evicts the least recently used one. */
 export function openRate(perMinute: number, sourcesMax: number): Rate {
   const buckets = new Map<string, { level: number; atMs: number }>()
   return {

@@ -1,5 +1,5 @@
-// Serves the protocols of the network. Each checks that the peer is a member. Only the join
-// protocol takes requests of other peers, at a bounded rate.
+// Serves the network protocols. Each verifies that the peer is a member, except the join protocol,
+// which accepts requests from non-members at a limited rate.
 
 import type { Connection, Stream } from '@libp2p/interface'
 import { limits } from '../../protocol/base/limits.ts'
@@ -21,7 +21,7 @@ export interface Protocols {
   readonly message: string
   readonly request: string
   readonly fetch: string
-  /** As `fetch`, but the server may answer on a channel. */
+  /** Like `fetch`, but the server may respond on a channel. */
   readonly channel: string
   readonly join: string
 }
@@ -50,16 +50,16 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
   const { bounds, counters, links, members, options } = parts
   const protocols = protocolsOf(options.federation)
 
-  /** A failed stream concerns its peer alone: it is counted, and nothing more. */
+  /** A failed stream affects only its peer, so it is just counted and logged. */
   function countFailure(work: Promise<void>, kind: string): void {
     work.catch((error: unknown) => {
       counters.add(codeOf(error) === 'malformed' ? 'framesMalformed' : `${kind}Broken`)
-      parts.log('debug', `a ${kind} stream broke`, { reason: messageOf(error) })
+      parts.log('debug', `a ${kind} stream failed`, { reason: messageOf(error) })
     })
   }
-  const onFault = (kind: string) => (error: unknown) => {
+  const onInternalError = (kind: string) => (error: unknown) => {
     counters.add(`${kind}Faults`)
-    parts.log('error', `could not answer a ${kind}`, { reason: messageOf(error) })
+    parts.log('error', `cannot handle a ${kind}`, { reason: messageOf(error) })
   }
   const forMembers =
     (serve: (stream: Stream, from: Known, connection: Connection) => void) =>
@@ -86,13 +86,13 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
         bounds,
         questionBytesMax: bounds.requestBytes,
         answerBytesMax: bounds.requestBytes,
-        handle: (question, signal) => options.onRequest(from.site, question, signal),
-        onFault: onFault('request'),
+        handle: (request, signal) => options.onRequest(from.site, request, signal),
+        onFault: onInternalError('request'),
       })
       countFailure(served, 'request')
     }),
     {
-      // Streams that are being closed still count, so twice as many are accepted as are opened.
+      // Streams that are closing still count, so the inbound limit is twice the outbound limit.
       maxInboundStreams: 2 * bounds.requestStreamsPerPeer,
       maxOutboundStreams: bounds.requestStreamsPerPeer,
     },
@@ -107,7 +107,7 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
           counters,
           channels,
           open: (header, signal) => options.onFetch(from.site, header, signal),
-          onFault: onFault('fetch'),
+          onFault: onInternalError('fetch'),
         })
         countFailure(served, 'fetch')
       }),
@@ -126,7 +126,7 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
     (stream, connection) => {
       if (!joins.allow('everybody')) {
         counters.add('joinsRateLimited')
-        stream.abort(failure('busy', 'too many requests to join'))
+        stream.abort(failure('busy', 'too many join requests'))
         return
       }
       counters.add('joinsReceived')
@@ -135,8 +135,8 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
         bounds,
         questionBytesMax: bounds.joinRequestBytes,
         answerBytesMax: limits.messageBytes,
-        handle: (question) => onJoin.call(options, question, address),
-        onFault: onFault('join'),
+        handle: (request) => onJoin.call(options, request, address),
+        onFault: onInternalError('join'),
       })
       countFailure(served, 'join')
     },

@@ -1,5 +1,5 @@
-// The two ends of a channel, in bounded memory: one only sends, the other only receives. Each does
-// what pipe.ts does for a stream of libp2p.
+// Implements the two ends of a channel in bounded memory: one only sends, the other only receives.
+// They are the socket counterparts of the libp2p stream pipes in pipe.ts.
 
 import type { Socket } from 'node:net'
 import { clock } from '../system/clock.ts'
@@ -8,19 +8,19 @@ import type { Inbox } from './inbox.ts'
 import type { NetBounds } from './limits.ts'
 import type { PipeEnd, ReadingPipe, WritingPipe } from './pipe.ts'
 
-const nothing = new Uint8Array(0)
-/** A reader is woken for so many bytes, and not for each record of TLS. */
+const empty = new Uint8Array(0)
+/** A reader is woken once this many bytes are available, rather than for each TLS record. */
 const wakeBytes = 256 * 1024
 const copiedBytesMax = 64 * 1024
 
-/** A connection, and what has come over it. */
+/** A connection and its receive buffer. */
 export interface Channel {
   readonly socket: Socket
   readonly inbox: Inbox
 }
 
 interface SocketEnd extends PipeEnd {
-  /** Why the connection broke, if it did. */
+  /** Returns the error that broke the connection, if any. */
   broken(): Error | undefined
 }
 
@@ -38,11 +38,11 @@ function openEnd(socket: Socket, bounds: NetBounds): SocketEnd {
       if (closing.signal.aborted) return
       const over = Promise.withResolvers<void>()
       closing.signal.addEventListener('abort', () => over.resolve(), { once: true })
-      // The other side may still have much to read.
+      // The peer may still have a lot of data to read.
       const stalled = clock.after(bounds.fetchWriteMs, () => over.resolve())
       let linger: { stop(): void } | undefined
       socket.end(() => (linger = clock.after(bounds.streamLingerMs, () => over.resolve())))
-      // The socket sees the other side's end only when all before it was read.
+      // The socket detects the peer's close only after all preceding data has been read.
       socket.resume()
       await over.promise
       stalled.stop()
@@ -56,58 +56,58 @@ function openEnd(socket: Socket, bounds: NetBounds): SocketEnd {
 export function openReadingPipe({ socket, inbox }: Channel, bounds: NetBounds): ReadingPipe {
   const end = openEnd(socket, bounds)
   let moved = 0
-  let isOver = false
+  let hasEnded = false
   let reading: { readonly bytes: number; readonly wake: () => void } | undefined
 
-  const look = (): void => {
+  const onProgress = (): void => {
     moved += 1
-    if (!reading || (inbox.bytes() < reading.bytes && !inbox.isFull() && !isOver)) return
+    if (!reading || (inbox.bytes() < reading.bytes && !inbox.isFull() && !hasEnded)) return
     reading.wake()
     reading = undefined
   }
   const onEnd = (): void => {
-    isOver = true
-    look()
+    hasEnded = true
+    onProgress()
   }
-  inbox.onBytes = look
+  inbox.onBytes = onProgress
   socket.on('end', onEnd)
   end.closed.addEventListener('abort', onEnd, { once: true })
   if (end.closed.aborted) onEnd()
 
-  /** Waits for `wanted` bytes, or as many as there can be. False at the end. */
-  async function available(wanted: number): Promise<boolean> {
+  /** Waits for `requested` bytes, or as many as can arrive. Returns false at the end. */
+  async function available(requested: number): Promise<boolean> {
     if (inbox.reuse()) socket.resume()
     while (inbox.bytes() === 0) {
       const broken = end.broken()
-      if (broken) throw failure('broken', 'the connection broke', broken)
-      if (isOver) return false
+      if (broken) throw failure('broken', 'the connection was lost', broken)
+      if (hasEnded) return false
       const woken = Promise.withResolvers<void>()
-      reading = { bytes: Math.min(wanted, wakeBytes), wake: woken.resolve }
+      reading = { bytes: Math.min(requested, wakeBytes), wake: woken.resolve }
       await woken.promise
     }
     return true
   }
   return {
     ...end,
-    async readSome(most) {
-      return (await available(most)) ? inbox.take(most) : undefined
+    async readSome(max) {
+      return (await available(max)) ? inbox.take(max) : undefined
     },
     async readExactly(count) {
-      if (count === 0) return nothing
+      if (count === 0) return empty
       if (!(await available(count))) return undefined
       const first = inbox.take(count)
       if (first.byteLength === count) return first
-      const whole = new Uint8Array(count)
-      whole.set(first)
+      const result = new Uint8Array(count)
+      result.set(first)
       for (let filled = first.byteLength; filled < count;) {
         if (!(await available(count - filled))) {
           throw failure('broken', `the connection ended after ${filled} of ${count} bytes`)
         }
         const part = inbox.take(count - filled)
-        whole.set(part, filled)
+        result.set(part, filled)
         filled += part.byteLength
       }
-      return whole
+      return result
     },
     progress: () => moved,
   }
@@ -122,11 +122,11 @@ export function openWritingPipe(socket: Socket, bounds: NetBounds): WritingPipe 
   }
   end.closed.addEventListener('abort', wake, { once: true })
 
-  /** A destroyed socket takes all bytes at once, and its `close` comes only after a wait. */
+  /** A destroyed socket accepts all writes immediately, and emits `close` only later. */
   const isBusy = (): boolean => socket.writableNeedDrain || socket.destroyed
   const isSending = (): boolean => socket.writableLength > 0 || socket.destroyed
-  async function whileIt(waits: () => boolean): Promise<void> {
-    while (waits() && !end.closed.aborted) {
+  async function waitWhile(condition: () => boolean): Promise<void> {
+    while (condition() && !end.closed.aborted) {
       writing ??= Promise.withResolvers<void>()
       const stalled = clock.after(bounds.fetchWriteMs, () =>
         socket.destroy(failure('timeout', `the peer read nothing for ${bounds.fetchWriteMs} ms`)),
@@ -135,21 +135,21 @@ export function openWritingPipe(socket: Socket, bounds: NetBounds): WritingPipe 
     }
     if (end.closed.aborted) throw end.closed.reason
   }
-  const room = (): Promise<void> => whileIt(isBusy)
+  const writable = (): Promise<void> => waitWhile(isBusy)
   async function write(bytes: Uint8Array): Promise<void> {
-    if (isBusy() || end.closed.aborted) await room()
+    if (isBusy() || end.closed.aborted) await writable()
     socket.write(bytes, wake)
   }
   return {
     ...end,
     hasRoom: () => !isBusy() && !end.closed.aborted,
-    room,
+    room: writable,
     write,
     async writeLent(bytes) {
-      // To copy a small piece is faster than to wait until it has left.
+      // Copying a small piece is faster than waiting until it has been sent.
       if (bytes.byteLength <= copiedBytesMax) return write(new Uint8Array(bytes))
       await write(bytes)
-      await whileIt(isSending)
+      await waitWhile(isSending)
     },
   }
 }
