@@ -1,9 +1,9 @@
-// Copies a running site into a new directory: a consistent snapshot of its database, its config and
-// its keys, except the root key.
+// Copies a running site into a new directory: a consistent snapshot of its database, its
+// configuration and its keys, except the root key.
 //
-// Invariants: only the daemon's account can read a backup. It has a config file only when it is
-// complete. It does not start before `restore` or `ledger recover` has begun a new epoch: the site
-// has signed more since, and would contradict itself.
+// Invariants: only the daemon's account can read a backup. It has a configuration file only when it
+// is complete. It cannot be started until `restore` or `ledger recover` has opened a new epoch,
+// because the site has signed more statements since and would contradict itself.
 
 import {
   chmodSync,
@@ -30,10 +30,10 @@ import { keyPath } from './identity.ts'
 import { recordBackup } from './last-backup.ts'
 import { fillDirectory } from './new-directory.ts'
 
-/** What people have chosen for the web console. */
+/** Directory of the users' web console preferences. */
 export const choicesDirectory = 'own-choices'
 
-/** The entries of the data directory that a backup has besides the database. */
+/** The entries of the data directory that a backup contains besides the database. */
 export const backedUpFiles: readonly string[] = [
   configFileName,
   'keys',
@@ -47,22 +47,22 @@ export const backedUpFiles: readonly string[] = [
 export interface BackupOptions {
   readonly directory: string
   readonly store: Pick<Store, 'copyTo'>
-  /** New, or empty. */
+  /** A new or empty directory. */
   readonly target: string
 }
 
-/** Returns how many records the copied database has. @throws Problem, StoreError */
+/** Creates a backup and returns the number of records copied. @throws Problem, StoreError */
 export async function backUp({ directory, store, target }: BackupOptions): Promise<number> {
-  const place = resolve(target)
-  if (`${place}${sep}`.startsWith(`${resolve(directory)}${sep}`)) {
+  const destination = resolve(target)
+  if (`${destination}${sep}`.startsWith(`${resolve(directory)}${sep}`)) {
     throw new Problem(
       'exists',
-      `${place} is inside the data directory; a backup belongs on ` + 'another disk',
+      `${destination} is inside the data directory; put the backup on another disk`,
     )
   }
   const occupied = (): Problem =>
-    new Problem('exists', `there is something in ${place} already; name a new directory`)
-  const copied = await fillDirectory(place, occupied, async (building) => {
+    new Problem('exists', `${destination} is not empty; specify a new directory`)
+  const copied = await fillDirectory(destination, occupied, async (building) => {
     const database = join(building, databaseName)
     const { commits, records } = await store.copyTo(database)
     const count = openCommitCount(database)
@@ -80,11 +80,13 @@ export async function backUp({ directory, store, target }: BackupOptions): Promi
       error,
     )
   })
-  recordBackup(directory, { atEpochMs: clock.now(), target: place })
+  recordBackup(directory, { atEpochMs: clock.now(), target: destination })
   return copied
 }
 
-/** Copies those that exist, without the root key. Symbolic links are replaced by their targets. */
+/**
+ * Copies the entries that exist, except the root key. Symbolic links are replaced by their targets.
+ */
 export function copyEntries(
   names: readonly string[],
   { from, to }: { readonly from: string; readonly to: string },
@@ -102,7 +104,7 @@ export function copyEntries(
   for (const name of names) copy(join(from, name), join(to, name))
 }
 
-/** Gives a tree the modes 0700 and 0600, and writes it to the disk. */
+/** Sets the modes of a tree to 0700 and 0600, and syncs it to disk. */
 export function protectAndSync(path: string): void {
   const isDirectory = statSync(path).isDirectory()
   chmodSync(path, isDirectory ? 0o700 : 0o600)

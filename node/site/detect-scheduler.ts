@@ -1,8 +1,8 @@
-// Finds the batch schedulers of this machine, and the config that each of them needs. Called when a
-// site is made; it changes nothing.
+// Detects the batch schedulers on this machine and the configuration that each one needs. It runs
+// when a site is created, and changes nothing.
 //
-// Invariants: a command that is missing, slow or odd means that there is no such scheduler, and is
-// no failure. Its message is shown. Each command has a time limit.
+// Invariants: a command that is missing, slow or prints unexpected output means that the scheduler
+// is absent, and is not an error. Its message is shown. Each command has a timeout.
 
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -22,42 +22,42 @@ export type BatchKind = Exclude<DriverKind, 'embedded' | 'fake'>
 export interface FoundScheduler {
   readonly kind: BatchKind
   readonly title: string
-  /** The command that was asked. */
+  /** The command that was run. */
   readonly program: string
-  /** The version, as the command prints it. */
+  /** The version as printed by the command. */
   readonly version: string
-  /** Undefined when the scheduler does not answer; `why` has the reason. */
+  /** Undefined if the scheduler does not respond; `why` gives the reason. */
   readonly capacity: Capacity | undefined
   readonly why: string
-  /** Keys of [scheduler] and their values as TOML, beside `kind`. */
+  /** Keys of [scheduler] other than `kind`, with their values in TOML syntax. */
   readonly keys: Readonly<Record<string, string>>
 }
 
-/** A command that does not tell its scheduler. Mostly it has no config. */
+/** A command that does not identify its scheduler, usually because it is not configured. */
 export interface MuteCommand {
   readonly program: string
-  /** The last line of what it printed; may be empty. */
+  /** The last line of its output; may be empty. */
   readonly words: string
 }
 
 export interface Detected {
-  /** Those that answer come first. */
+  /** Responding schedulers come first. */
   readonly found: readonly FoundScheduler[]
   readonly mute: readonly MuteCommand[]
 }
 
 type Environment = Readonly<Record<string, string | undefined>>
 
-interface Sign {
+interface Probe {
   readonly kind: BatchKind
-  /** The first program is the one that tells the scheduler's directory. */
+  /** The location of this program determines the scheduler's directory. */
   readonly argv: readonly string[]
-  /** Its first group is the version. */
+  /** Matches the output; the first group is the version. */
   readonly says: RegExp
 }
 
-/** In order of preference. Three of them have a command qstat. */
-const signs: readonly Sign[] = [
+/** In order of preference. Three of the schedulers have a qstat command. */
+const probes: readonly Probe[] = [
   { kind: 'slurm', argv: ['sinfo', '--version'], says: /^slurm(?:-wlm)? (\d[\w.-]*)/m },
   { kind: 'pbs', argv: ['qstat', '--version'], says: /pbs_version = (\S+)/ },
   { kind: 'torque', argv: ['qstat', '--version'], says: /^Version: (\d[\w.-]*)/m },
@@ -68,29 +68,29 @@ const signs: readonly Sign[] = [
 
 const timeoutMs = 30_000
 
-/** All schedulers whose commands are found. */
+/** Returns all schedulers whose commands are found. */
 export async function detectSchedulers(
   environment: Environment,
   only?: BatchKind,
 ): Promise<Detected> {
-  const asked = signs.filter(({ kind }) => only === undefined || kind === only)
-  const looked = await Promise.all(asked.map((sign) => detectOne(sign, environment)))
-  const all = looked.flatMap((one) => (one && 'kind' in one ? [one] : []))
+  const selected = probes.filter(({ kind }) => only === undefined || kind === only)
+  const results = await Promise.all(selected.map((probe) => detectOne(probe, environment)))
+  const all = results.flatMap((one) => (one && 'kind' in one ? [one] : []))
   // The same command may belong to one of several schedulers.
-  const mute = new Map<string, MuteCommand>()
-  for (const one of looked) if (one && 'words' in one) mute.set(one.program, one)
-  for (const { program } of all) mute.delete(program)
+  const unidentified = new Map<string, MuteCommand>()
+  for (const one of results) if (one && 'words' in one) unidentified.set(one.program, one)
+  for (const { program } of all) unidentified.delete(program)
   return {
     found: [
       ...all.filter((one) => one.capacity !== undefined),
       ...all.filter((one) => one.capacity === undefined),
     ],
-    mute: [...mute.values()],
+    mute: [...unidentified.values()],
   }
 }
 
 async function detectOne(
-  { kind, argv, says }: Sign,
+  { kind, argv, says: pattern }: Probe,
   environment: Environment,
 ): Promise<FoundScheduler | MuteCommand | undefined> {
   const path = environment['PATH'] ?? ''
@@ -99,20 +99,23 @@ async function detectOne(
     .map((directory) => join(directory || '/', argv[0] ?? ''))
     .find((candidate) => existsSync(candidate))
   if (program === undefined) return undefined
-  const said = await answer([program, ...argv.slice(1)], environment)
-  const version = says.exec(said)?.[1]
-  // `gridnode compat` imitates the scheduler's commands: a site cannot be another site's scheduler.
+  const output = await outputOf([program, ...argv.slice(1)], environment)
+  const version = pattern.exec(output)?.[1]
+  // Ignore the wrappers of `gridnode compat`: a site cannot be the scheduler of another site.
   if (
-    said
+    output
       .split('\n')
-      .find((line) => says.test(line))
+      .find((line) => pattern.test(line))
       ?.endsWith('gridnode')
   )
     return undefined
-  if (version === undefined) return { program, words: said.trim().split('\n').at(-1) ?? '' }
+  if (version === undefined) return { program, words: output.trim().split('\n').at(-1) ?? '' }
   const directory = dirname(program)
-  const usual = ['/bin', '/usr/bin', '/usr/local/bin'].includes(directory)
-  const places = { ...(usual ? {} : { bin: directory }), ...placesOf(kind, environment) }
+  const isStandardPath = ['/bin', '/usr/bin', '/usr/local/bin'].includes(directory)
+  const locations = {
+    ...(isStandardPath ? {} : { bin: directory }),
+    ...locationsOf(kind, environment),
+  }
   const shellOf = (dialect: SchedulerDialect): BatchShell =>
     batchShell(
       {
@@ -121,9 +124,9 @@ async function detectOne(
       },
       dialect.environment,
     )
-  const dialect = dialectOf(kind, places)
+  const dialect = dialectOf(kind, locations)
   const keys = Object.fromEntries(
-    Object.entries(places).map(([key, value]) => [
+    Object.entries(locations).map(([key, value]) => [
       key,
       key.endsWith('port') ? value : JSON.stringify(value),
     ]),
@@ -141,11 +144,13 @@ async function detectOne(
   }
 }
 
-/** Kinds whose config says whether there are GPUs. */
+/** Schedulers whose configuration states whether there are GPUs. */
 const countsGpus: readonly BatchKind[] = ['pbs', 'torque', 'lsf', 'htcondor']
 
-/** Paths that the commands take from this environment. A service may have another one. */
-function placesOf(kind: BatchKind, environment: Environment): Record<string, string> {
+/**
+ * Returns the settings that the commands read from this environment, which a service may not have.
+ */
+function locationsOf(kind: BatchKind, environment: Environment): Record<string, string> {
   const variables: Readonly<Record<string, string>> = {
     slurm: 'conf=SLURM_CONF',
     pbs: 'server=PBS_SERVER',
@@ -164,9 +169,9 @@ function placesOf(kind: BatchKind, environment: Environment): Record<string, str
   return found
 }
 
-function dialectOf(kind: BatchKind, places: Readonly<Record<string, string>>): SchedulerDialect {
+function dialectOf(kind: BatchKind, locations: Readonly<Record<string, string>>): SchedulerDialect {
   const stateDirectory = '/'
-  const { conf, server } = places
+  const { conf, server } = locations
   const named = <Key extends string>(
     key: Key,
     value: string | undefined,
@@ -184,11 +189,11 @@ function dialectOf(kind: BatchKind, places: Readonly<Record<string, string>>): S
     case 'htcondor':
       return htcondorDialect({ stateDirectory, ...named('confPath', conf) })
     default: {
-      const { qmaster_port: qmasterPort, execd_port: execdPort } = places
+      const { qmaster_port: qmasterPort, execd_port: execdPort } = locations
       return gridEngineDialect({
         stateDirectory,
-        ...named('root', places['root']),
-        ...named('cell', places['cell']),
+        ...named('root', locations['root']),
+        ...named('cell', locations['cell']),
         ...(qmasterPort === undefined ? {} : { qmasterPort: Number(qmasterPort) }),
         ...(execdPort === undefined ? {} : { execdPort: Number(execdPort) }),
       })
@@ -198,21 +203,21 @@ function dialectOf(kind: BatchKind, places: Readonly<Record<string, string>>): S
 
 const environmentsMax = 50
 
-/** A parallel environment within one host, and the complexes for memory and processors. */
+/** Finds a single-host parallel environment, and the complexes for memory and GPUs. */
 async function gridEngineKeys(
   shell: BatchShell,
   signal: AbortSignal,
 ): Promise<Record<string, string>> {
   const found: Record<string, string> = {}
-  const ask = async (argv: readonly string[]): Promise<string> =>
+  const query = async (argv: readonly string[]): Promise<string> =>
     (await shell.run({ argv }, signal)).stdout
-  const names = (await ask(['qconf', '-spl'])).split('\n').filter((line) => line !== '')
+  const names = (await query(['qconf', '-spl'])).split('\n').filter((line) => line !== '')
   for (const name of names.slice(0, environmentsMax)) {
-    if (!/^allocation_rule +\$pe_slots/m.test(await ask(['qconf', '-sp', name]))) continue
+    if (!/^allocation_rule +\$pe_slots/m.test(await query(['qconf', '-sp', name]))) continue
     found['parallel_environment'] = JSON.stringify(name)
     break
   }
-  const complexes = parseComplexes(await ask(['qconf', '-sc']))
+  const complexes = parseComplexes(await query(['qconf', '-sc']))
   const memory = complexes.find(
     ({ name, counted }) =>
       counted && ['h_vmem', 'mem_free', 'virtual_free', 'h_rss'].includes(name),
@@ -225,7 +230,7 @@ async function gridEngineKeys(
   return found
 }
 
-/** `qconf -sc`: name, shortcut, type, relop, requestable, consumable, default, urgency. */
+/** Parses `qconf -sc`: name, shortcut, type, relop, requestable, consumable, default, urgency. */
 export function parseComplexes(
   text: string,
 ): { readonly name: string; readonly counted: boolean; readonly perJob: boolean }[] {
@@ -240,18 +245,18 @@ export function parseComplexes(
     })
 }
 
-/** Versions of software modules by name, the last of each; empty when there are no modules. */
+/** Returns the last listed version of each software module; empty if there are no modules. */
 export async function detectModules(
   environment: Environment,
 ): Promise<ReadonlyMap<string, string>> {
   const argv = ['bash', '-lc', 'module -t avail 2>&1 </dev/null']
-  return parseModules(await answer(argv, environment))
+  return parseModules(await outputOf(argv, environment))
 }
 
-/** The directories that hold a site's modules and their software, by MODULEPATH. */
+/** Returns the directories that contain the site's modules and software, based on MODULEPATH. */
 export async function detectSoftwareRoots(environment: Environment): Promise<string[]> {
   const argv = ['bash', '-lc', 'printf "\\nroots=%s\\n" "$MODULEPATH:$MODULESHOME"']
-  const paths = /^roots=(.*)$/m.exec(await answer(argv, environment))?.[1]?.split(':') ?? []
+  const paths = /^roots=(.*)$/m.exec(await outputOf(argv, environment))?.[1]?.split(':') ?? []
   const roots = paths
     .filter((path) => /^\/(?!(usr|etc|opt)\/)./.test(path))
     .map((path) => path.replace(/(?<=.)\/(modulefiles|modules|share|lmod)(\/.*)?$/i, ''))
@@ -261,7 +266,9 @@ export async function detectSoftwareRoots(environment: Environment): Promise<str
 
 const modulesMax = 200
 
-/** Lines `name/version`, perhaps with `(default)`; lines that end with `:` name directories. */
+/**
+ * Parses `name/version` lines, optionally with `(default)`. Lines ending in `:` are directories.
+ */
 export function parseModules(text: string): Map<string, string> {
   const found = new Map<string, string>()
   for (const line of text.split('\n')) {
@@ -274,14 +281,14 @@ export function parseModules(text: string): Map<string, string> {
   return found
 }
 
-/** The output of a command, on either stream; empty when it cannot be run or takes too long. */
-async function answer(argv: readonly string[], environment: Environment): Promise<string> {
+/** Returns a command's stdout and stderr, or '' if it cannot be run or times out. */
+async function outputOf(argv: readonly string[], environment: Environment): Promise<string> {
   try {
     const env = Object.fromEntries(
       Object.entries(environment).filter((pair): pair is [string, string] => pair[1] !== undefined),
     )
-    const said = await run(argv, { timeoutMs, env, outputBytesMax: 4 * 1024 * 1024 })
-    return `${said.stdout}\n${said.stderr}`
+    const output = await run(argv, { timeoutMs, env, outputBytesMax: 4 * 1024 * 1024 })
+    return `${output.stdout}\n${output.stderr}`
   } catch {
     return ''
   }

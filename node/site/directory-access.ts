@@ -1,5 +1,5 @@
-// Lets users reach the sockets, `job-defaults` and `templates/` in the data directory, when the
-// config opens a socket to them. They may traverse the directory, but not list it.
+// Gives users access to the sockets, `job-defaults` and `templates/` in the data directory, if the
+// configuration opens a socket to them. They may traverse the directory, but not list it.
 
 import { chmodSync, chownSync, existsSync, lstatSync, readdirSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -15,27 +15,27 @@ export interface SocketAccess {
 
 /**
  * Adds the permissions that users need to the files that the daemon owns.
- * @returns the commands with which the administrator has to add the rest
+ * @returns the commands that the administrator must run for the remaining files
  */
 export function grantAccess(directory: string, access: SocketAccess): string[] {
   for (const { path, bits, gid } of missingAccess(directory, access)) {
-    // Not statSync: the target of a link may be anywhere.
+    // Not statSync, because a link may point anywhere.
     const stats = path === directory ? statSync(path) : lstatSync(path)
     const isOwn = stats.uid === process.getuid?.() && !stats.isSymbolicLink()
-    // The administrator may have let another group in on purpose.
+    // The administrator may have granted access to another group on purpose.
     const isOtherGroups = gid !== undefined && stats.gid !== 0 && (stats.mode & 0o010) !== 0
     if (!isOwn || isOtherGroups || !`${path}/`.startsWith(`${directory}/`)) continue
     try {
       if (gid !== undefined) chownSync(path, -1, gid)
       chmodSync(path, (stats.mode & (gid === undefined ? 0o7777 : 0o7707)) | bits)
     } catch {
-      // What is still missing is returned.
+      // The permissions that are still missing are reported below.
     }
   }
   return accessFixes(directory, access)
 }
 
-/** The commands that would let users in; empty if they can get in. */
+/** Returns the commands that would give users access; empty if they already have it. */
 export function accessFixes(directory: string, access: SocketAccess): string[] {
   return missingAccess(directory, access).map(
     ({ path, change, gid }) =>
@@ -50,7 +50,7 @@ interface Missing {
   readonly bits: number
   /** `bits` as an argument of chmod. */
   readonly change: string
-  /** The group that the file must get. */
+  /** The group to assign to the file. */
   readonly gid?: number
 }
 
@@ -58,7 +58,8 @@ function missingAccess(directory: string, { mode, gid }: SocketAccess): Missing[
   if ((mode & 0o066) === 0) return []
   const missing: Missing[] = []
   for (let path = dirname(directory); path !== dirname(path); path = dirname(path)) {
-    // Users may belong to the group of a parent, or pass it by an ACL, whose mask is in these bits.
+    // Users may be in the group of a parent, or traverse it through an ACL, whose mask is in these
+    // bits.
     if ((statSync(path).mode & 0o011) === 0) missing.push({ path, bits: 0o011, change: 'go+x' })
   }
   const own = statSync(directory)

@@ -1,10 +1,10 @@
-// Creates a site: `init` makes its data directory, and founds a federation or leaves the site to
-// `join` one with a member's token.
+// Creates a site: `init` creates its data directory, and either founds a federation or leaves the
+// site ready to `join` one with a member's token.
 //
-// Invariants: init makes a whole directory or none, and changes none that has anything in it. A
-// site that joins checks everything from the federation's own statement on. Its ledger is opened in
-// one commit, and from then on it is a member. Until then the same token can be used again, because
-// the request is the same (the genesis is kept in `join.pending`).
+// Invariants: init creates a complete directory or none, and never changes one that is not empty. A
+// joining site verifies everything, starting from the federation's own statement. Its ledger is
+// opened in one commit, which makes it a member. Until then the same token can be reused, because
+// the request is identical (the genesis is stored in `join.pending`).
 
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join as joinPath, resolve } from 'node:path'
@@ -51,29 +51,31 @@ export type { Joined } from './join-response.ts'
 export const databaseName = 'db'
 const pendingName = 'join.pending'
 const joinTimeoutMs = 30_000
-/** A member that has just started takes a minute until it admits a site, at most. */
+/** How long a busy sponsor is retried. After startup it may admit no site for up to a minute. */
 const busyMs = 90_000
-const againMs = 5_000
+const retryMs = 5_000
 const keysInGenesis = ['log', 'statement', 'witness', 'network'] as const
 
 export interface InitOptions {
   readonly directory: string
   readonly site: string
-  /** The name of the federation to found; a site that is to join one leaves it out. */
+  /** Name of the federation to found; omitted for a site that will join one. */
   readonly found?: string
-  /** Embedded when left out, or what is there with `look`. */
+  /**
+   * Defaults to the detected scheduler if `look` is set, and otherwise to the embedded executor.
+   */
   readonly scheduler?: SchedulerKind
-  /** Look for a scheduler and software on this machine, and configure what is found. */
+  /** Detects a scheduler and software on this machine and configures them. */
   readonly look?: boolean
   readonly listen?: readonly string[]
-  /** For the embedded executor; all cores and three quarters of the memory when left out. */
+  /** For the embedded executor. The defaults are all cores and three quarters of the memory. */
   readonly cores?: number
   readonly memoryBytes?: number
-  /** Further keys of the config as TOML, such as `{ 'market.window': '"200ms"' }`. */
+  /** Additional configuration keys with TOML values, such as `{ 'market.window': '"200ms"' }`. */
   readonly set?: Readonly<Record<string, string>>
 }
 
-/** Where a machine has no IPv6, the other one does alone. */
+/** A machine without IPv6 uses only the IPv4 address. */
 const defaultListen = ['/ip4/0.0.0.0/tcp/7700', '/ip6/::/tcp/7700']
 
 export interface Initialized {
@@ -81,19 +83,23 @@ export interface Initialized {
   readonly configPath: string
   readonly site: SiteName
   readonly federation: FederationId | undefined
-  /** Sentences for the administrator: what to look at next. */
+  /** Messages for the administrator about what to check next. */
   readonly notes: readonly string[]
   /** The sudo rule for job accounts, if the site needs one. */
   readonly sudoers?: string
 }
 
-/** @throws Problem `exists`, `config`, `system`; nothing is left behind then */
+/**
+ * Creates the data directory of a site.
+ *
+ * @throws Problem `exists`, `config`, `system`; a failure leaves nothing behind
+ */
 export async function init(given: InitOptions): Promise<Initialized> {
-  const seen = given.look ? await survey(given.scheduler) : undefined
+  const detected = given.look ? await survey(given.scheduler) : undefined
   const options =
-    seen === undefined
+    detected === undefined
       ? given
-      : { ...given, scheduler: seen.scheduler, set: { ...seen.set, ...given.set } }
+      : { ...given, scheduler: detected.scheduler, set: { ...detected.set, ...given.set } }
   const directory = resolve(options.directory)
   const machine = localMachine()
   const { config, text } = plannedConfig(options, machine)
@@ -114,12 +120,12 @@ export async function init(given: InitOptions): Promise<Initialized> {
       configPath: joinPath(directory, configFileName),
       site: config.site.name,
       federation,
-      notes: [...(seen?.notes ?? (await advice(config, machine))), ...notes],
+      notes: [...(detected?.notes ?? (await advice(config, machine))), ...notes],
       ...(sudoers !== undefined && { sudoers }),
     }
   } catch (cause) {
     if (cause instanceof Problem) throw cause
-    throw new Problem('system', `cannot make ${directory}: ${messageOf(cause)}`, cause)
+    throw new Problem('system', `cannot create ${directory}: ${messageOf(cause)}`, cause)
   }
 }
 
@@ -130,8 +136,8 @@ function plannedConfig(
   if (!parseSiteName(options.site)) {
     throw new Problem(
       'config',
-      "expected a site's name of lower-case letters, digits, - and ., " +
-        `such as site-a.example, got ${JSON.stringify(options.site)}`,
+      'expected a site name of lowercase letters, digits, - and ., such as site-a.example, got ' +
+        `${JSON.stringify(options.site)}`,
     )
   }
   const { site, cores, memoryBytes, set } = options
@@ -153,15 +159,15 @@ function requireFederationName(name: string): void {
   if (/^[a-z0-9]([a-z0-9.-]{0,61}[a-z0-9])?$/.test(name)) return
   throw new Problem(
     'config',
-    "expected a federation's name of at most 63 lower-case letters, " +
-      `digits, - and ., got ${JSON.stringify(name)}`,
+    'expected a federation name of at most 63 lowercase letters, digits, - and ., got ' +
+      `${JSON.stringify(name)}`,
   )
 }
 
 function notEmpty(directory: string, names: readonly string[]): Problem {
   const what = names.includes(configFileName)
-    ? `${directory} is the data directory of a site already (it has a ${configFileName})`
-    : `${directory} is not empty (it has ${names.slice(0, 3).join(', ')})`
+    ? `${directory} is already the data directory of a site (it contains ${configFileName})`
+    : `${directory} is not empty (it contains ${names.slice(0, 3).join(', ')})`
   return new Problem('exists', `${what}; nothing was changed. Choose another --dir.`)
 }
 
@@ -176,13 +182,13 @@ async function found(
   const at = clock.now()
   const root = rootSigner(site, keys.root)
   const nonce = toHex(entropy.randomBytes(16))
-  const federation = granted(sealFederation(root, { name, founder: site, nonce, at }))
+  const federation = unwrap(sealFederation(root, { name, founder: site, nonce, at }))
   const fed = federation.sid
-  const genesis = granted(sealGenesis(root, { fed, site, keys: siteKeysOf(keys), at }))
+  const genesis = unwrap(sealGenesis(root, { fed, site, keys: siteKeysOf(keys), at }))
   const store = await openStore(joinPath(directory, databaseName))
   try {
     const view = draft<CoreTables>(new Map())
-    granted(openLedger(view, site, { federation: federation.note, genesis: genesis.note }))
+    unwrap(openLedger(view, site, { federation: federation.note, genesis: genesis.note }))
     view.put('federationNote', 'own', federation.note)
     const addresses = ownAddresses(config)
     const own = { site, genesis: genesis.note, policy: '', addresses, renewals: [] }
@@ -194,27 +200,33 @@ async function found(
   return fed
 }
 
-/** Our own statement was refused. Only a name that the config allows could cause that. */
-function granted<T>(
+/**
+ * Unwraps the outcome of a local statement. Only a name that the configuration allows but the
+ * ledger does not could cause a refusal.
+ */
+function unwrap<T>(
   outcome: { ok: true; value: T } | { ok: false; refusal: { readonly reason: string } },
 ): T {
   if (outcome.ok) return outcome.value
   const why = refusalText(outcome.refusal)
-  throw new Problem('config', `the ledger refuses its first entries: ${why}`)
+  throw new Problem('config', `the ledger rejected its initial entries: ${why}`)
 }
 
 export interface JoinOptions {
   readonly directory: string
   readonly token: string
   readonly timeoutMs?: number
-  /** The sponsor cannot admit a site now, for this reason; it is asked again. */
+  /**
+   * Called with the reason when the sponsor cannot admit a site yet, before the request is retried.
+   */
   readonly onBusy?: (why: string) => void
 }
 
 /**
- * Makes the site of `directory` a member of the token's federation. @throws Problem `token`,
- * `exists`, `unreachable`, `refused`, `untrue`, `locked`, `config`, `key`; it can be repeated after
- * any of them
+ * Enrolls the site in `directory` in the token's federation.
+ *
+ * @throws Problem `token`, `exists`, `unreachable`, `refused`, `untrue`, `locked`, `config`, `key`;
+ * the call can be repeated after any of them
  */
 export async function join(options: JoinOptions): Promise<Joined> {
   const directory = resolve(options.directory)
@@ -222,7 +234,7 @@ export async function join(options: JoinOptions): Promise<Joined> {
   const config = readConfig(joinPath(directory, configFileName))
   const keys = readKeys(directory, keyUses)
   if (token.sponsor === config.site.name) {
-    const what = `this token was made by ${token.sponsor} itself`
+    const what = `this token was issued by ${token.sponsor} itself`
     throw new Problem('token', `${what}; use it at another site`)
   }
   const lock = acquireLock(directory)
@@ -242,13 +254,13 @@ interface Joining {
 function readToken(text: string): JoinToken {
   const token = parseJoinToken(text.replace(/\s+/g, ''))
   if (!token.ok) {
-    throw new Problem('token', `not a token to join with: ${token.refusal.detail}`)
+    throw new Problem('token', `invalid join token: ${token.refusal.detail}`)
   }
   if (token.value.addresses.length === 0) {
     throw new Problem(
       'token',
-      `the token names no address of ${token.value.sponsor}; set ` +
-        'network.announce there and invite again',
+      `the token contains no address for ${token.value.sponsor}; set network.announce at that ` +
+        'site and create a new invitation',
     )
   }
   if (token.value.expires <= clock.now()) {
@@ -265,12 +277,12 @@ async function joinLocked(options: JoinOptions, joining: Joining): Promise<Joine
   const { directory } = options
   const store = await openDatabase(directory)
   try {
-    await requireNoMember(store, directory)
+    await requireNonMember(store, directory)
     const genesis = genesisOf(directory, joining)
-    const answer = await askSponsor(options, joining, genesis)
+    const response = await requestAdmission(options, joining, genesis)
     const self = joining.config.site.name
-    const { view, joined } = verifiedAnswer(answer, { token: joining.token, self, genesis })
-    // From here on this site is a member.
+    const { view, joined } = verifiedAnswer(response, { token: joining.token, self, genesis })
+    // After this commit the site is a member.
     await store.commit(view.writes())
     rmSync(joinPath(directory, pendingName), { force: true })
     return joined
@@ -287,19 +299,19 @@ async function openDatabase(directory: string): Promise<Store> {
   }
 }
 
-async function requireNoMember(store: Store, directory: string): Promise<void> {
+async function requireNonMember(store: Store, directory: string): Promise<void> {
   const tables = await store.loadAll()
   const head = ledgerHead(draft<CoreTables>(tables))
   if (!head) return
   const command = `gridnode start --dir ${shellWord(directory)}`
   throw new Problem(
     'exists',
-    `${head.site} is a member of ${head.federationName} already ` +
+    `${head.site} is already a member of ${head.federationName} ` +
       `(${head.federation.slice(0, 16)}); start it with \`${command}\``,
   )
 }
 
-/** The genesis of this site in this federation: the one that was sent before, if there is one. */
+/** Returns the site's genesis for this federation, reusing the one sent earlier if there is one. */
 function genesisOf(directory: string, { token, config, keys }: Joining): string {
   const path = joinPath(directory, pendingName)
   const site = config.site.name
@@ -318,12 +330,12 @@ function genesisOf(directory: string, { token, config, keys }: Joining): string 
   }
   const root = rootSigner(site, keys.root)
   const at = clock.now()
-  const { note } = granted(sealGenesis(root, { fed: token.federation, site, keys: siteKeys, at }))
+  const { note } = unwrap(sealGenesis(root, { fed: token.federation, site, keys: siteKeys, at }))
   replaceFile(path, note, 0o600)
   return note
 }
 
-async function askSponsor(
+async function requestAdmission(
   options: JoinOptions,
   { token, config, keys }: Joining,
   genesis: string,
@@ -332,7 +344,7 @@ async function askSponsor(
   const { sponsor, addresses, secret } = token
   const timeoutMs = options.timeoutMs ?? joinTimeoutMs
   const until = clock.now() + Math.max(busyMs, timeoutMs)
-  const ask = async (): Promise<string> => {
+  const send = async (): Promise<string> => {
     try {
       return await joinVia({
         networkSecret: keys.network.secretKey,
@@ -343,27 +355,27 @@ async function askSponsor(
         timeoutMs,
       })
     } catch (cause) {
-      const isBusy = codeOf(cause) === 'refused:busy' && clock.now() + againMs < until
+      const isBusy = codeOf(cause) === 'refused:busy' && clock.now() + retryMs < until
       if (!isBusy) throw sponsorProblem(token, cause)
       options.onBusy?.(messageOf(cause))
-      await clock.sleep(againMs)
-      return ask()
+      await clock.sleep(retryMs)
+      return send()
     }
   }
-  const encoded = await ask()
-  const answer = readJoinAnswer(encoded)
-  if (answer.ok) return answer.value
-  const why = answer.refusal.detail
-  throw new Problem('untrue', `${sponsor} gave an answer that cannot be read: ${why}`)
+  const encoded = await send()
+  const response = readJoinAnswer(encoded)
+  if (response.ok) return response.value
+  const why = response.refusal.detail
+  throw new Problem('untrue', `cannot parse the response from ${sponsor}: ${why}`)
 }
 
 function sponsorProblem({ sponsor, addresses }: JoinToken, cause: unknown): Problem {
   const code = codeOf(cause)
   if (code.startsWith('refused')) {
-    return new Problem('refused', `${sponsor} refuses: ${messageOf(cause)}`, cause)
+    return new Problem('refused', `${sponsor} rejected the request: ${messageOf(cause)}`, cause)
   }
-  const words =
-    `${sponsor} gave no answer. Tried ${addresses.join(', ')}: ${messageOf(cause)}. ` +
-    'Is it running, and reachable from here? The token can be used again.'
-  return new Problem('unreachable', words, cause)
+  const message =
+    `${sponsor} did not respond. Tried ${addresses.join(', ')}: ${messageOf(cause)}. Check ` +
+    'that it is running and reachable from this machine. The token can be reused.'
+  return new Problem('unreachable', message, cause)
 }

@@ -1,4 +1,4 @@
-// Looks at the machine of a new site: its addresses, its scheduler and its software.
+// Inspects the machine of a new site: its addresses, its scheduler and its software.
 
 import { networkInterfaces } from 'node:os'
 import { join } from 'node:path'
@@ -13,7 +13,7 @@ import { messageOf } from '../system/failure.ts'
 import type { FoundScheduler, MuteCommand } from './detect-scheduler.ts'
 
 /**
- * Addresses at which others can reach this site, by the config and the machine; none with port 0.
+ * Returns the addresses at which other sites can reach this one. Addresses with port 0 are omitted.
  */
 export function ownAddresses(config: Config): readonly string[] {
   const { announce, listen } = config.network
@@ -32,28 +32,36 @@ function expanded(address: string): string[] {
     .map((one) => `/${kind}/${one.address}/tcp/${port}`)
 }
 
-/** Whether the scheduler answers now. It can be configured even if it does not. */
+/**
+ * Returns notes on whether Slurm responds and whether the executor exceeds the machine. A scheduler
+ * can be configured even if it does not respond.
+ */
 export async function advice(config: Config, machine: Machine): Promise<string[]> {
   const { scheduler } = config
   if (scheduler.kind !== 'embedded' && scheduler.kind !== 'slurm') return []
-  const answer = await slurmAnswer(config)
+  const result = await probeSlurm(config)
   if (scheduler.kind === 'slurm') {
-    if (answer.ok) return [`Slurm answers: ${answer.words}.`]
-    return [`Slurm does not answer yet (${answer.words}); see [scheduler] in the config.`]
+    if (result.ok) return [`Slurm is responding: ${result.words}.`]
+    return [`Slurm is not responding yet (${result.words}); see [scheduler] in the configuration.`]
   }
   const notes: string[] = []
   if (scheduler.cores > machine.cores) {
-    notes.push(`The executor has ${scheduler.cores} cores, this machine ${machine.cores}.`)
+    notes.push(
+      `The executor is configured with ${scheduler.cores} cores, but this machine has ` +
+        `${machine.cores}.`,
+    )
   }
   if (scheduler.memoryBytes > machine.memoryBytes) {
-    const [given, there] = [scheduler.memoryBytes, machine.memoryBytes].map(formatBytes)
-    notes.push(`The executor has ${given} of memory, this machine ${there}.`)
+    const [given, installed] = [scheduler.memoryBytes, machine.memoryBytes].map(formatBytes)
+    notes.push(
+      `The executor is configured with ${given} of memory, but this machine has ${installed}.`,
+    )
   }
-  if (answer.ok) notes.push('Slurm answers on this machine: kind = "slurm" would use it.')
+  if (result.ok) notes.push('Slurm is available on this machine; set kind = "slurm" to use it.')
   return notes
 }
 
-async function slurmAnswer(config: Config): Promise<{ ok: boolean; words: string }> {
+async function probeSlurm(config: Config): Promise<{ ok: boolean; words: string }> {
   const { scheduler } = config
   const { run } = await import('../scheduler/processes/exec.ts')
   const [bin, conf] =
@@ -63,13 +71,13 @@ async function slurmAnswer(config: Config): Promise<{ ok: boolean; words: string
   const program = bin === undefined ? 'sinfo' : join(bin, 'sinfo')
   const inherited = process.env as Record<string, string>
   try {
-    const answer = await run([program, '-h', '-o', '%P %D nodes'], {
+    const result = await run([program, '-h', '-o', '%P %D nodes'], {
       timeoutMs: 5_000,
       env: conf === undefined ? inherited : { ...inherited, SLURM_CONF: conf },
       outputBytesMax: 64 * 1024,
     })
-    const [first = ''] = (answer.code === 0 ? answer.stdout : answer.stderr).trim().split('\n')
-    return { ok: answer.code === 0 && first !== '', words: first || `exit code ${answer.code}` }
+    const [first = ''] = (result.code === 0 ? result.stdout : result.stderr).trim().split('\n')
+    return { ok: result.code === 0 && first !== '', words: first || `exit code ${result.code}` }
   } catch (error) {
     return { ok: false, words: messageOf(error) }
   }
@@ -77,30 +85,30 @@ async function slurmAnswer(config: Config): Promise<{ ok: boolean; words: string
 
 export interface Survey {
   readonly scheduler: SchedulerKind
-  /** Keys of the config and their values as TOML. */
+  /** Configuration keys with their TOML values. */
   readonly set: Readonly<Record<string, string>>
-  /** Sentences for the administrator: what was found, what was taken. */
+  /** Messages for the administrator about what was detected and selected. */
   readonly notes: readonly string[]
 }
 
 const softwareMax = 40
 
-/** Finds a scheduler, of the `wanted` kind if there is one, and software modules. */
-export async function survey(wanted: SchedulerKind | undefined): Promise<Survey> {
+/** Detects software modules and a scheduler, of the `requested` kind if one is given. */
+export async function survey(requested: SchedulerKind | undefined): Promise<Survey> {
   const { detectModules, detectSchedulers, detectSoftwareRoots } =
     await import('./detect-scheduler.ts')
-  const only = wanted === undefined || wanted === 'embedded' ? undefined : wanted
-  const [{ found: all, mute }, modules] = await Promise.all([
+  const only = requested === undefined || requested === 'embedded' ? undefined : requested
+  const [{ found: all, mute: unidentified }, modules] = await Promise.all([
     detectSchedulers(process.env, only),
     detectModules(process.env),
   ])
-  const taken =
-    wanted === 'embedded'
+  const selected =
+    requested === 'embedded'
       ? undefined
-      : all.find(({ capacity }) => capacity !== undefined || wanted !== undefined)
-  const scheduler = wanted ?? taken?.kind ?? 'embedded'
+      : all.find(({ capacity }) => capacity !== undefined || requested !== undefined)
+  const scheduler = requested ?? selected?.kind ?? 'embedded'
   const set: Record<string, string> = {}
-  for (const [key, value] of Object.entries(taken?.keys ?? {})) set[`scheduler.${key}`] = value
+  for (const [key, value] of Object.entries(selected?.keys ?? {})) set[`scheduler.${key}`] = value
   let published = 0
   for (const [name, version] of modules) {
     const key = softwareAttribute(name)
@@ -108,12 +116,15 @@ export async function survey(wanted: SchedulerKind | undefined): Promise<Survey>
     set[`attributes.${key}`] = JSON.stringify(version)
     published++
   }
-  const notes = all.map((one) => textOn(one, one === taken))
-  if (wanted !== 'embedded') notes.push(...mute.map((one) => textOnMute(one, only)))
-  if (only !== undefined && all.length === 0 && mute.length === 0) {
-    notes.push(`Nothing of ${only} is in the PATH; see [scheduler] in the config.`)
-  } else if (scheduler === 'embedded' && wanted === undefined) {
-    notes.push('No batch scheduler answers here: jobs run on this machine (kind = "embedded").')
+  const notes = all.map((one) => describeScheduler(one, one === selected))
+  if (requested !== 'embedded')
+    notes.push(...unidentified.map((one) => describeUnidentified(one, only)))
+  if (only !== undefined && all.length === 0 && unidentified.length === 0) {
+    notes.push(`No ${only} commands were found on the PATH; see [scheduler] in the configuration.`)
+  } else if (scheduler === 'embedded' && requested === undefined) {
+    notes.push(
+      'No batch scheduler responded, so jobs will run on this machine (kind = "embedded").',
+    )
   }
   if (published > 0) {
     notes.push(`${published} software modules are published in [attributes].`)
@@ -127,21 +138,27 @@ export async function survey(wanted: SchedulerKind | undefined): Promise<Survey>
   return { scheduler, set, notes }
 }
 
-/** Mostly the scheduler's own configuration is elsewhere, or not there yet. */
-function textOnMute({ program, words }: MuteCommand, only: SchedulerKind | undefined): string {
-  const said = words === '' ? 'without a word' : `(${words})`
+/**
+ * Describes a command that does not respond, usually because the scheduler's own configuration is
+ * missing or in another location.
+ */
+function describeUnidentified(
+  { program, words }: MuteCommand,
+  only: SchedulerKind | undefined,
+): string {
+  const output = words === '' ? '(no output)' : `(${words})`
   const next =
     only === undefined
-      ? 'to use its scheduler, make it answer and set [scheduler] in the config'
-      : 'make it answer, or say in [scheduler] of the config where its own configuration is'
-  return `${program} is here and does not answer ${said}: ${next}.`
+      ? 'to use its scheduler, fix that and set [scheduler] in the configuration'
+      : 'fix that, or set the location of its own configuration in [scheduler]'
+  return `${program} is installed but not responding ${output}: ${next}.`
 }
 
-/** One line: the scheduler, its size, and whether it was taken or how to take it. */
-function textOn(found: FoundScheduler, isTaken: boolean): string {
+/** Describes a scheduler in one line: its size, and whether it was selected or how to select it. */
+function describeScheduler(found: FoundScheduler, isSelected: boolean): string {
   const { kind, title, version, capacity, why } = found
-  const verdict = isTaken ? 'it was taken' : `--scheduler ${kind} would take it`
-  if (!capacity) return `${title} ${version} does not answer (${why}); ${verdict}.`
+  const verdict = isSelected ? 'it was selected' : `select it with --scheduler ${kind}`
+  if (!capacity) return `${title} ${version} is not responding (${why}); ${verdict}.`
   const { queues, nodesTotal = 1, coresTotal, memoryBytesTotal, gpusTotal = 0 } = capacity
   const names = queues
     .slice(0, 5)
@@ -153,7 +170,7 @@ function textOn(found: FoundScheduler, isTaken: boolean): string {
     `${nodesTotal} nodes`,
     `${coresTotal} cores`,
     formatBytes(memoryBytesTotal),
-    ...(gpusTotal > 0 ? [`${gpusTotal} graphics processors`] : []),
+    ...(gpusTotal > 0 ? [`${gpusTotal} GPUs`] : []),
   ]
-  return `${title} ${version} answers: ${parts.join('; ')}; ${verdict}.`
+  return `${title} ${version} is responding: ${parts.join('; ')}; ${verdict}.`
 }

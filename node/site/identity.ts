@@ -1,9 +1,9 @@
-// Creates and reads the keys of a site: one for each use, in files that only their owner can read.
-// A file has the 64 hexadecimal digits of an Ed25519 seed and a newline. The names under which the
-// keys sign are in protocol/rules/ledger/statement.ts.
+// Creates and reads the keys of a site: one per purpose, in files that only their owner can read. A
+// file contains the 64 hexadecimal digits of an Ed25519 seed and a newline. The signer names are
+// defined in protocol/rules/ledger/statement.ts.
 //
-// Invariants: a key is made once and never overwritten. A key that others could have read is not
-// used. No message contains any part of a seed.
+// Invariants: a key is generated once and never overwritten. A key that other users could have read
+// is not used. No message contains any part of a seed.
 
 import { randomBytes } from 'node:crypto'
 import { closeSync, constants, fstatSync, mkdirSync, openSync, readSync, type Stats } from 'node:fs'
@@ -14,28 +14,31 @@ import { codeOf, messageOf, Problem } from '../system/failure.ts'
 import { createFile } from '../system/files.ts'
 
 /**
- * root: rotates the others, offline after set-up. statement: signs statements. log: signs
- * checkpoints. witness: cosigns other logs. network: the libp2p identity, signs nothing of the
- * ledger.
+ * The purposes of a site's keys.
+ * - root: rotates the other keys; stored offline after setup.
+ * - statement: signs statements.
+ * - log: signs checkpoints.
+ * - witness: cosigns the ledgers of other sites.
+ * - network: the libp2p identity; signs nothing in the ledger.
  */
 export const keyUses = ['root', 'statement', 'log', 'witness', 'network'] as const
 export type KeyUse = (typeof keyUses)[number]
 export type Keys<Use extends KeyUse = KeyUse> = Readonly<Record<Use, KeyPair>>
 
-/** The keys of a running node: all but the root key. */
+/** The keys that the daemon uses: all except the root key. */
 export const runningKeyUses = ['statement', 'log', 'witness', 'network'] as const
 
-const keysFolder = 'keys'
+const keysDirectory = 'keys'
 /** 32 bytes in hexadecimal and a newline. */
 const keyFileBytes = 65
 
 export function keyPath(directory: string, use: KeyUse): string {
-  return join(directory, keysFolder, `${use}.key`)
+  return join(directory, keysDirectory, `${use}.key`)
 }
 
-/** Makes all keys of a new site. @throws Problem `exists` when one is there already */
+/** Generates all keys of a new site. @throws Problem `exists` if a key already exists */
 export function makeKeys(directory: string): Keys {
-  mkdirSync(join(directory, keysFolder), { mode: 0o700, recursive: true })
+  mkdirSync(join(directory, keysDirectory), { mode: 0o700, recursive: true })
   return eachKey(keyUses, (use) => makeKey(keyPath(directory, use)))
 }
 
@@ -48,7 +51,7 @@ function eachKey<Use extends KeyUse>(uses: readonly Use[], get: (use: Use) => Ke
   return Object.fromEntries(uses.map((use) => [use, get(use)])) as Keys<Use>
 }
 
-/** The public halves that a genesis names, in hexadecimal. */
+/** Returns the public keys that a genesis lists, in hexadecimal. */
 export function siteKeysOf(keys: Keys<'statement' | 'log' | 'witness' | 'network'>): SiteKeys {
   return {
     log: toHex(keys.log.publicKey),
@@ -58,29 +61,29 @@ export function siteKeysOf(keys: Keys<'statement' | 'log' | 'witness' | 'network
   }
 }
 
-/** A new key in a new file of mode 0600. @throws Problem `exists`, `system` */
+/** Generates a key in a new file with mode 0600. @throws Problem `exists`, `system` */
 export function makeKey(path: string): KeyPair {
   const seed = new Uint8Array(randomBytes(32))
   try {
     createFile(path, `${toHex(seed)}\n`, 0o600)
   } catch (cause) {
     if (codeOf(cause) === 'EEXIST') {
-      const what = `there is a key at ${path} already; a key is never overwritten`
+      const what = `key ${path} already exists; keys are never overwritten`
       throw new Problem('exists', what, cause)
     }
-    throw new Problem('system', `cannot make the key ${path}: ${messageOf(cause)}`, cause)
+    throw new Problem('system', `cannot create key ${path}: ${messageOf(cause)}`, cause)
   }
   return keyPairFromSeed(seed)
 }
 
-/** @throws Problem `key` when the file is missing, not ours alone, or not a key */
+/** @throws Problem `key` if the file is missing, accessible to other users, or not a key */
 export function readKey(path: string): KeyPair {
   const seed = fromHex(readKeyText(path))
   if (seed?.length === 32) return keyPairFromSeed(seed)
-  throw bad(
+  throw keyProblem(
     path,
-    'expected 64 lower-case hexadecimal digits and a newline, got something else',
-    'restore the file from its backup',
+    'expected 64 lowercase hexadecimal digits and a newline',
+    'restore the file from a backup',
   )
 }
 
@@ -90,15 +93,20 @@ function readKeyText(path: string): string {
     handle = openSync(path, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK)
   } catch (cause) {
     if (codeOf(cause) === 'ENOENT') {
-      throw bad(path, 'there is no such file', 'restore it from its backup', cause)
+      throw keyProblem(path, 'no such file', 'restore it from a backup', cause)
     }
     if (codeOf(cause) === 'ELOOP') {
-      throw bad(path, 'expected a file, got a symbolic link', 'put the key itself there', cause)
+      throw keyProblem(
+        path,
+        'expected a file, got a symbolic link',
+        'replace the link with the key file',
+        cause,
+      )
     }
-    throw bad(path, messageOf(cause), 'give it to the user that runs the node', cause)
+    throw keyProblem(path, messageOf(cause), "make the daemon's account its owner", cause)
   }
   try {
-    // Checked on the open file, so that nobody can exchange it in between.
+    // The check uses the open file, so that the file cannot be swapped before it is read.
     requirePrivate(path, fstatSync(handle))
     const bytes = Buffer.alloc(keyFileBytes + 1)
     const count = readSync(handle, bytes, 0, bytes.length, 0)
@@ -111,26 +119,22 @@ function readKeyText(path: string): string {
 }
 
 function requirePrivate(path: string, stats: Stats): void {
-  if (!stats.isFile()) throw bad(path, 'expected a file, got something else', 'put the key there')
+  if (!stats.isFile()) throw keyProblem(path, 'not a regular file', 'replace it with the key file')
   const uid = process.getuid?.()
   if (uid !== undefined && stats.uid !== uid) {
-    throw bad(
-      path,
-      `expected it to belong to user ${uid}, it belongs to ${stats.uid}`,
-      `chown ${uid} ${path}`,
-    )
+    throw keyProblem(path, `expected owner ${uid}, got ${stats.uid}`, `chown ${uid} ${path}`)
   }
   const others = stats.mode & 0o077
   if (others !== 0) {
     const mode = (stats.mode & 0o777).toString(8).padStart(4, '0')
-    throw bad(
+    throw keyProblem(
       path,
-      `expected mode 0600, got ${mode}: others may have read it`,
-      `chmod 600 ${path} if nobody else had access to it, else replace the key`,
+      `expected mode 0600, got ${mode}: other users may have read it`,
+      `run chmod 600 ${path} if no other user had access to it, otherwise replace the key`,
     )
   }
 }
 
-function bad(path: string, what: string, next: string, cause?: unknown): Problem {
-  return new Problem('key', `the key ${path} cannot be used: ${what}; ${next}`, cause)
+function keyProblem(path: string, what: string, fix: string, cause?: unknown): Problem {
+  return new Problem('key', `cannot use key ${path}: ${what}; ${fix}`, cause)
 }

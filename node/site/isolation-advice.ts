@@ -1,5 +1,5 @@
-// Tells the administrator of a new site how its tasks are isolated from the daemon, and what root
-// has to set up for job accounts.
+// Explains to the administrator of a new site how its tasks are isolated from the daemon, and what
+// root must set up for job accounts.
 
 import { userInfo } from 'node:os'
 import { isAbsolute, relative, resolve } from 'node:path'
@@ -44,7 +44,7 @@ async function sandboxNotes(config: Config): Promise<string[]> {
   const mapped =
     config.accounts.map.length > 0 && (!sandbox || usesSudo())
       ? [
-          'With the embedded executor, job accounts need a root daemon and the sandbox. ' +
+          'With the embedded executor, job accounts require a root daemon and the sandbox. ' +
             'Otherwise the daemon does not start.',
         ]
       : []
@@ -54,26 +54,26 @@ async function sandboxNotes(config: Config): Promise<string[]> {
       ? 'bubblewrap is not installed'
       : `bubblewrap is installed but fails (${fault})`
   return scheduler.sandbox === 'auto'
-    ? [...unisolatedNotes(config, cause, 'Make bubblewrap work'), ...mapped]
+    ? [...unisolatedNotes(config, cause, 'Install or fix bubblewrap'), ...mapped]
     : [`${cause}. Until that is fixed, the daemon does not start.`]
 }
 
 function unisolatedNotes(config: Config, cause: string, fix: string): string[] {
   const risk = `${cause}: tasks run without a sandbox and can read this site's keys.`
   const use = unisolatedUse(config)
-  if (use === 'all') return [`${risk} accounts.shared accepts that.`]
-  const refused = use === 'own' ? 'no guest jobs' : 'no jobs, since its socket is shared'
+  if (use === 'all') return [`${risk} accounts.shared accepts this risk.`]
+  const refused = use === 'own' ? 'no guest jobs' : 'no jobs, because its socket is shared'
   return [
-    `${risk} So the site takes ${refused}. ${fix}, or accept the risk with ` +
+    `${risk} The site therefore accepts ${refused}. ${fix}, or accept the risk with ` +
       'accounts.shared = true.',
   ]
 }
 
 function accountAdvice(config: Config, directory: string): IsolationAdvice {
   const names = namedAccounts(config.accounts)
-  const way = relative(directory, resolve(directory, config.staging.jobsDirectory))
+  const jobsPath = relative(directory, resolve(directory, config.staging.jobsDirectory))
   const notes =
-    way.startsWith('..') || isAbsolute(way)
+    jobsPath.startsWith('..') || isAbsolute(jobsPath)
       ? []
       : [
           'Job accounts cannot enter the data directory. Set staging.jobs to a directory outside it ' +
@@ -96,8 +96,8 @@ function accountAdvice(config: Config, directory: string): IsolationAdvice {
   ]
   const dropIn = sudoers === undefined ? 'accounts.conf' : 'setuid.conf'
   notes.push(
-    'Tasks run under job accounts, which must exist on the compute nodes too. Under ' +
-      `systemd install the drop-in ${dropIn}. Before the daemon starts, run as root:\n` +
+    'Tasks run under job accounts, which must also exist on the compute nodes. Under systemd, ' +
+      `install the drop-in ${dropIn}. Before starting the daemon, run as root:\n` +
       commands.join('\n'),
   )
   return { notes, ...(sudoers !== undefined && { sudoers }) }

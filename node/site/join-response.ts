@@ -1,5 +1,5 @@
-// Checks a sponsor's answer to a site that joins: the federation is the one in the token, and a
-// chain of admissions leads from its founder to every member.
+// Verifies a sponsor's response to a join request: the federation must be the one in the token, and
+// a chain of admissions must lead from its founder to every member.
 
 import { fromHex, sameBytes } from '../../protocol/base/crypto.ts'
 import type { FederationId, SiteName } from '../../protocol/base/ids.ts'
@@ -19,38 +19,40 @@ export interface Joined {
 }
 
 /**
- * Checks the whole answer in a new ledger. Its result is what the site believes. `genesis` is the
- * one that was sent. @throws Problem `untrue`
+ * Verifies the entire response in a new ledger, which becomes the site's initial state. `genesis`
+ * is the one sent in the request.
+ *
+ * @throws Problem `untrue`
  */
 export function verifiedAnswer(
-  answer: JoinResponse,
-  asked: { readonly token: JoinToken; readonly self: SiteName; readonly genesis: string },
+  response: JoinResponse,
+  request: { readonly token: JoinToken; readonly self: SiteName; readonly genesis: string },
 ): { readonly view: Draft<CoreTables>; readonly joined: Joined } {
-  const { token, self, genesis } = asked
-  const untrue = (what: string): Problem =>
-    new Problem('untrue', `the answer of ${token.sponsor} does not verify: ${what}`)
-  const federation = parseStatement(answer.federation)
+  const { token, self, genesis } = request
+  const invalid = (what: string): Problem =>
+    new Problem('untrue', `cannot verify the response from ${token.sponsor}: ${what}`)
+  const federation = parseStatement(response.federation)
   if (!federation.ok || federation.value.statement.kind !== 'federation') {
-    throw untrue('it holds no statement of the federation')
+    throw invalid('it contains no federation statement')
   }
   if (federation.value.sid !== token.federation) {
-    throw untrue(`it is about another federation (${federation.value.sid.slice(0, 16)})`)
+    throw invalid(`it is for another federation (${federation.value.sid.slice(0, 16)})`)
   }
   const view = draft<CoreTables>(new Map())
-  const opened = openLedger(view, self, { federation: answer.federation, genesis })
-  if (!opened.ok) throw untrue(refusalText(opened.refusal))
-  const members = admitAll(view, self, answer, untrue)
-  if (members.get(self)?.genesis !== genesis) throw untrue('it does not admit this site')
+  const opened = openLedger(view, self, { federation: response.federation, genesis })
+  if (!opened.ok) throw invalid(refusalText(opened.refusal))
+  const members = admitAll(view, self, response, invalid)
+  if (members.get(self)?.genesis !== genesis) throw invalid('it does not admit this site')
   for (const site of members.keys()) {
-    // This site, too: its genesis is in its own log even if nobody has admitted it.
-    if (!isMember(view, site)) throw untrue(`nobody in it admits ${site}`)
+    // This includes the local site, whose genesis is in its own ledger even without an admission.
+    if (!isMember(view, site)) throw invalid(`it contains no admission of ${site}`)
   }
   const sponsorKeys = view.get('ledgerMembers', token.sponsor)?.keys
   const sponsorKey = sponsorKeys && fromHex(sponsorKeys.network)
   if (!sponsorKey || !sameBytes(sponsorKey, fromHex(token.key)!)) {
-    throw untrue(`${token.sponsor} is no member with the key that the token names`)
+    throw invalid(`${token.sponsor} is not a member with the key given in the token`)
   }
-  view.put('federationNote', 'own', answer.federation)
+  view.put('federationNote', 'own', response.federation)
   for (const [site, member] of members) view.put('members', site, member)
   const joined = {
     site: self,
@@ -62,15 +64,15 @@ export function verifiedAnswer(
   return { view, joined }
 }
 
-/** Admits all members. One may come in the list before the site that admitted it. */
+/** Admits all members. A member may be listed before the site that admitted it. */
 function admitAll(
   view: Draft<CoreTables>,
   self: SiteName,
-  answer: JoinResponse,
-  untrue: (what: string) => Problem,
+  response: JoinResponse,
+  invalid: (what: string) => Problem,
 ): Map<SiteName, MemberRecord> {
   const members = new Map<SiteName, MemberRecord>()
-  let waiting = answer.members
+  let waiting = response.members
   while (waiting.length > 0) {
     const left: (typeof waiting)[number][] = []
     let why = ''
@@ -79,13 +81,13 @@ function admitAll(
       const admitted = admitMember(view, self, { genesis, ...(policy === '' ? {} : { policy }) })
       if (admitted.ok) {
         const { site } = admitted.value
-        if (members.has(site)) throw untrue(`it names ${site} twice`)
+        if (members.has(site)) throw invalid(`it lists ${site} twice`)
         members.set(site, { site, ...member })
-        // Its later keys may have admitted the members after it.
+        // Later members may have been admitted with this member's newer keys.
         for (const note of member.renewals) {
           const logged = logPublic(view, self, note)
           if (!logged.ok) {
-            throw untrue(`an epoch or a key of ${site}: ${refusalText(logged.refusal)}`)
+            throw invalid(`invalid epoch or key of ${site}: ${refusalText(logged.refusal)}`)
           }
         }
       } else {
@@ -93,13 +95,14 @@ function admitAll(
         why ||= refusalText(admitted.refusal)
       }
     }
-    if (left.length === waiting.length) throw untrue(`${left.length} of its members: ${why}`)
+    if (left.length === waiting.length)
+      throw invalid(`cannot admit ${left.length} of its members: ${why}`)
     waiting = left
   }
   return members
 }
 
-/** A refusal of the ledger as text. */
+/** Formats a ledger refusal as a message. */
 export function refusalText(refusal: {
   readonly reason: string
   readonly detail?: unknown

@@ -1,9 +1,9 @@
-// The keys of later epochs, and those that replaced others within an epoch: each set in a directory
-// of its own below keys/, `e2`, `e3`, or `e2.1` for the first change within epoch 2, with the note
-// by which the root key made them count.
+// Stores the keys of later epochs and of rotations within an epoch. Each key ring has its own
+// directory below keys/ (`e2`, `e3`, or `e2.1` for the first rotation in epoch 2), together with
+// the signed note by which the root key made it valid.
 //
-// Invariants: a key is never overwritten or removed; a ring whose note is there may have been used,
-// and no other note is ever signed for its place; one without a note never was.
+// Invariants: a key is never overwritten or removed. A ring that has a note may have been used, and
+// no other note is ever signed for its position. A ring without a note has never been used.
 
 import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,29 +17,31 @@ import { createFile, syncDirectory } from '../system/files.ts'
 import { keyPath, makeKey, readKey, type Keys, type runningKeyUses } from './identity.ts'
 
 const noteName = 'renewal'
-const folderName = 'keys'
+const keysDirectoryName = 'keys'
 const ringPattern = /^e([1-9][0-9]{0,8})(?:\.([1-9][0-9]{0,8}))?$/
 
 export interface Ring {
   readonly epoch: number
-  /** 0: made with the epoch; else its so-many-th change of keys. */
+  /** Number of the rotation within the epoch; 0 for the keys created with the epoch. */
   readonly turn: number
   readonly directory: string
-  /** What the root key signed; undefined as long as nothing was. */
+  /** The note signed by the root key; undefined until it has been signed. */
   readonly note: string | undefined
 }
 
 export type RingUse = 'statement' | 'log' | 'witness'
 
-/** All rings, in order; not the keys of the first epoch, which lie in keys/ itself. */
+/**
+ * Returns all rings in order, excluding the keys of the first epoch, which are directly in keys/.
+ */
 export function readRings(directory: string): Ring[] {
-  const folder = join(directory, folderName)
-  const names = existsSync(folder) ? readdirSync(folder) : []
+  const keysDirectory = join(directory, keysDirectoryName)
+  const names = existsSync(keysDirectory) ? readdirSync(keysDirectory) : []
   return names
     .flatMap((name): Ring[] => {
       const match = ringPattern.exec(name)
       if (!match) return []
-      const own = join(folder, name)
+      const own = join(keysDirectory, name)
       const note = join(own, noteName)
       return [
         {
@@ -53,18 +55,21 @@ export function readRings(directory: string): Ring[] {
     .toSorted((a, b) => a.epoch - b.epoch || a.turn - b.turn)
 }
 
-/** The keys of a ring that has no note yet: made now, or those that an interrupted run has made. */
+/**
+ * Returns the keys of a ring that has no note yet. Generates them, unless an interrupted run
+ * already did.
+ */
 export function openRing<Use extends RingUse>(
   directory: string,
   name: string,
   uses: readonly Use[],
 ): { readonly directory: string; readonly keys: Keys<Use> } {
-  const own = join(directory, folderName, name)
+  const own = join(directory, keysDirectoryName, name)
   if (existsSync(join(own, noteName))) {
-    throw new Problem('exists', `the keys in ${own} are in use already; nothing was changed`)
+    throw new Problem('exists', `the keys in ${own} are already in use; nothing was changed`)
   }
   mkdirSync(own, { mode: 0o700, recursive: true })
-  syncDirectory(join(directory, folderName))
+  syncDirectory(join(directory, keysDirectoryName))
   const keys = Object.fromEntries(
     uses.map((use) => {
       const path = join(own, `${use}.key`)
@@ -74,13 +79,15 @@ export function openRing<Use extends RingUse>(
   return { directory: own, keys }
 }
 
-/** From here on the ring counts as used. */
+/** Stores the ring's note, after which the ring is considered used. */
 export function keepNote(ring: string, note: string): void {
   createFile(join(ring, noteName), note, 0o600)
 }
 
 /**
- * A ledger that does not know the newest keys is older than they are. @throws StoreError QUARANTINE
+ * Rejects a ledger that lacks the newest keys and is therefore out of date.
+ *
+ * @throws StoreError QUARANTINE
  */
 export function requireNewestKeys(directory: string, member: MemberKeys | undefined): void {
   const ring = readRings(directory).findLast(({ note }) => note !== undefined)
@@ -94,15 +101,16 @@ export function requireNewestKeys(directory: string, member: MemberKeys | undefi
   if (isKnown) return
   throw new StoreError(
     'QUARANTINE',
-    `the root key has signed ${ring.directory}/${noteName}, and ` +
-      'the database does not know it: it was restored from a backup, or gridnode ledger recover ' +
-      'was interrupted. Run gridnode ledger recover',
+    `the root key has signed ${ring.directory}/${noteName}, but the database has no record of ` +
+      'it: either it was restored from a backup, or a recovery was interrupted. Run gridnode ' +
+      'ledger recover',
   )
 }
 
 /**
- * The keys that the ledger names at present, wherever they lie. @throws Problem `key` when one is
- * missing
+ * Reads the keys that the ledger currently lists, from whichever ring has them.
+ *
+ * @throws Problem `key` if one is missing
  */
 export function readNamedKeys(
   directory: string,
@@ -119,9 +127,9 @@ export function readNamedKeys(
     }
     throw new Problem(
       'key',
-      `the ledger names the ${use} key ${named[use].slice(0, 16)}…, and ` +
-        `${paths.join(', ')} ${paths.length === 1 ? 'is another one' : 'are others'}; restore ` +
-        'keys/ from its newest backup, or begin a new epoch: gridnode ledger recover',
+      `the ledger lists the ${use} key ${named[use].slice(0, 16)}…, but ${paths.join(', ')} ` +
+        `${paths.length === 1 ? 'does not match' : 'do not match'}; restore keys/ from the ` +
+        'latest backup, or start a new epoch: gridnode ledger recover',
     )
   }
   return {

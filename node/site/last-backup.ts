@@ -1,4 +1,4 @@
-// Records the time and place of the newest backup in the data directory, for `gridnode health`.
+// Records the time and location of the latest backup in the data directory, for `gridnode health`.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,7 +15,7 @@ export function recordBackup(directory: string, backup: LastBackup): void {
   replaceFile(join(directory, lastBackupName), `${JSON.stringify(backup)}\n`, 0o600)
 }
 
-/** Undefined when no backup was recorded, or the record is unreadable. */
+/** Returns undefined if no backup was recorded or the record is unreadable. */
 export function readLastBackup(directory: string): LastBackup | undefined {
   try {
     const text = readFileSync(join(directory, lastBackupName), 'utf8')

@@ -1,14 +1,14 @@
-// Locks a data directory, so that only one process uses it. The lock is a directory, `node.lock`,
-// with files of rising numbers. The file with the highest number names the holder, and counts only
-// while that process lives.
+// Locks a data directory so that only one process uses it. The lock is a directory, `node.lock`, of
+// sequentially numbered files. The highest-numbered file identifies the holder, and is valid only
+// while that process is alive.
 //
-// A stale lock is taken over by making the next number, which the file system grants to one process
-// only. The highest number is never removed, a release only empties it: so the numbers never fall,
-// whoever looked long ago cannot slip in below, there is no moment at which two hold it, and a kill
-// -9 needs no cleanup. A process is known by its number together with the time it was started and
-// the boot it belongs to, so that a number used again is not mistaken for the holder. A process on
-// another machine, or in another container, cannot be seen. Its holder touches its file while it
-// lives, and counts as long as the file is fresh.
+// A stale lock is taken over by creating the next number, which the file system lets only one
+// process do. A release empties the highest file but never removes it. The numbers therefore never
+// decrease, a process with an outdated listing cannot take a lower one, there are never two
+// holders, and kill -9 needs no cleanup. A process is identified by its pid, start time and boot
+// id, so that a reused pid is not mistaken for the holder. A process on another machine or in
+// another container is not visible; it touches its file periodically, and its lock is valid while
+// the file is fresh.
 
 import {
   mkdirSync,
@@ -35,16 +35,16 @@ export interface Lock {
   release(): void
 }
 
-/** A holder on another machine is gone when it has not touched its file for so long. */
+/** A holder on another machine is considered dead if it has not touched its file for this long. */
 const staleMs = 180_000
 const touchMs = 20_000
 
 interface Holder {
   readonly pid: number
-  /** Clock ticks since the boot at which the process was started; empty where that is unknown. */
+  /** Process start time in clock ticks since boot; empty if unknown. */
   readonly startTicks: string
   readonly bootId: string
-  /** Empty in a lock of version 1, which did not say it. */
+  /** Empty in a version 1 lock, which did not record the machine. */
   readonly machine: string
   readonly sinceEpochMs: number
 }
@@ -52,23 +52,23 @@ interface Holder {
 export const lockName = 'node.lock'
 const attemptsMax = 100
 
-/** @throws Problem `locked`, naming the process that runs here; `system` */
+/** @throws Problem `locked`, which names the running process, or `system` */
 export function acquireLock(directory: string): Lock {
-  const folder = join(directory, lockName)
+  const lockDirectory = join(directory, lockName)
   try {
-    mkdirSync(folder, { mode: 0o700, recursive: true })
-    return acquire(directory, folder)
+    mkdirSync(lockDirectory, { mode: 0o700, recursive: true })
+    return acquire(directory, lockDirectory)
   } catch (cause) {
     if (cause instanceof Problem) throw cause
     throw new Problem('system', `cannot lock ${directory}: ${messageOf(cause)}`, cause)
   }
 }
 
-/** Whether a process that lives holds the lock. */
+/** Returns whether a live process holds the lock. */
 export function isLocked(directory: string): boolean {
   try {
-    const folder = join(directory, lockName)
-    const holder = readHolder(join(folder, String(numbers(folder).at(-1) ?? 0)))
+    const lockDirectory = join(directory, lockName)
+    const holder = readHolder(join(lockDirectory, String(numbers(lockDirectory).at(-1) ?? 0)))
     return holder !== undefined && isAlive(holder)
   } catch (error) {
     if (codeOf(error) === 'ENOENT') return false
@@ -76,24 +76,25 @@ export function isLocked(directory: string): boolean {
   }
 }
 
-function acquire(directory: string, folder: string): Lock {
-  const own: Holder = { ...ourselves(), sinceEpochMs: clock.now() }
+function acquire(directory: string, lockDirectory: string): Lock {
+  const own: Holder = { ...currentProcess(), sinceEpochMs: clock.now() }
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
-    const highest = numbers(folder).at(-1) ?? 0
-    const holder = highest > 0 ? readHolder(join(folder, String(highest))) : undefined
+    const highest = numbers(lockDirectory).at(-1) ?? 0
+    const holder = highest > 0 ? readHolder(join(lockDirectory, String(highest))) : undefined
     if (holder && isAlive(holder)) throw heldBy(directory, holder)
-    if (holder && isElsewhere(holder) && isFresh(folder, highest)) throw heldAt(directory, holder)
+    if (holder && isElsewhere(holder) && isFresh(lockDirectory, highest))
+      throw heldAt(directory, holder)
     const mine = highest + 1
-    const path = join(folder, String(mine))
+    const path = join(lockDirectory, String(mine))
     if (!create(path, own)) continue
-    // Another process may have looked before us, passed our number and removed the lower ones.
-    const now = numbers(folder)
+    // Another process may have passed this number and removed the lower ones since the listing.
+    const now = numbers(lockDirectory)
     if (now.at(-1) !== mine) {
       rmSync(path, { force: true })
       continue
     }
     for (const number of now) {
-      if (number < mine) rmSync(join(folder, String(number)), { force: true })
+      if (number < mine) rmSync(join(lockDirectory, String(number)), { force: true })
     }
     const touching = clock.every(touchMs, () => touch(path))
     return {
@@ -103,14 +104,17 @@ function acquire(directory: string, folder: string): Lock {
       },
     }
   }
-  throw new Problem('locked', `too many processes start on ${directory} at once; try again`)
+  throw new Problem(
+    'locked',
+    `too many processes are starting on ${directory} concurrently; try again`,
+  )
 }
 
 function release(path: string): void {
   try {
     replaceFile(path, '{}\n', 0o600)
   } catch (error) {
-    // The data directory was removed under us; then there is nothing left to lock.
+    // The data directory was removed, so there is no lock left to release.
     if (codeOf(error) !== 'ENOENT') throw error
   }
 }
@@ -118,8 +122,9 @@ function release(path: string): void {
 function heldBy(directory: string, { pid, sinceEpochMs }: Holder): Problem {
   return new Problem(
     'locked',
-    `a node runs on ${directory} already: process ${pid}, since ${isoTime(sinceEpochMs)}. ` +
-      `Use it, or stop it first (kill ${pid}), or start with another --dir.`,
+    `a daemon is already running on ${directory}: process ${pid}, since ` +
+      `${isoTime(sinceEpochMs)}. Use it, stop it first (kill ${pid}), or start with another ` +
+      '--dir.',
   )
 }
 
@@ -127,27 +132,27 @@ function heldAt(directory: string, { machine, sinceEpochMs }: Holder): Problem {
   const name = machine.split(' ')[0] ?? ''
   return new Problem(
     'locked',
-    `a node runs on ${directory} already, on the machine ${name} or in a container there, since ` +
-      `${isoTime(sinceEpochMs)}. Stop it first. If it is gone, try again in ${staleMs / 60_000} ` +
-      'minutes.',
+    `a daemon is already running on ${directory}, on machine ${name} or in a container there, ` +
+      `since ${isoTime(sinceEpochMs)}. Stop it first. If it is no longer running, try again in ` +
+      `${staleMs / 60_000} minutes.`,
   )
 }
 
-/** On another machine, or on this one where its number means nothing to us. */
+/** Returns whether the holder is on another machine or in another pid namespace. */
 function isElsewhere({ machine, bootId: boot }: Holder): boolean {
   if (machine === '') return false
   const here = bootId()
   return machine !== machineName() || (boot !== here && boot.split(' ')[0] === here.split(' ')[0])
 }
 
-/** By the clock of the disk, to which all who share it write. */
-function isFresh(folder: string, number: number): boolean {
-  const probe = join(folder, `.now-${process.pid}-${toHex(entropy.randomBytes(6))}`)
+/** Compares with the file system's clock, which is common to all machines that share it. */
+function isFresh(lockDirectory: string, number: number): boolean {
+  const probe = join(lockDirectory, `.now-${process.pid}-${toHex(entropy.randomBytes(6))}`)
   try {
     writeFileSync(probe, '', { mode: 0o600 })
-    return statSync(probe).mtimeMs - statSync(join(folder, String(number))).mtimeMs < staleMs
+    return statSync(probe).mtimeMs - statSync(join(lockDirectory, String(number))).mtimeMs < staleMs
   } catch (error) {
-    // Released and gone.
+    // The lock was released and its file removed.
     if (codeOf(error) === 'ENOENT') return false
     throw error
   } finally {
@@ -156,7 +161,7 @@ function isFresh(folder: string, number: number): boolean {
 }
 
 function touch(path: string): void {
-  // By the clock of the disk: times that we gave would be of our own.
+  // Rewriting the file uses the file system's clock; utimes would use the local one.
   void open(path, 'r+')
     .then(async (file) => {
       try {
@@ -169,7 +174,7 @@ function touch(path: string): void {
     .catch(() => undefined)
 }
 
-/** The name that people know, and what tells machines of one name apart. */
+/** Returns the host name and the machine id, which distinguishes machines with the same name. */
 function machineName(): string {
   try {
     return `${hostname()} ${readFileSync('/etc/machine-id', 'utf8').trim()}`
@@ -188,18 +193,18 @@ function create(path: string, holder: Holder): boolean {
   }
 }
 
-function numbers(folder: string): number[] {
-  const found = readdirSync(folder)
+function numbers(lockDirectory: string): number[] {
+  const found = readdirSync(lockDirectory)
     .filter((name) => /^[1-9][0-9]{0,14}$/.test(name))
     .map(Number)
   return found.sort((left, right) => left - right)
 }
 
-/** Undefined for a lock that was released, is gone, or was torn by a power failure. */
+/** Returns undefined for a lock that was released, removed, or torn by a power failure. */
 function readHolder(path: string): Holder | undefined {
   try {
-    const said = JSON.parse(readFileSync(path, 'utf8')) as Record<string, unknown>
-    const { pid, startTicks, bootId, machine = '', sinceEpochMs } = said
+    const fields = JSON.parse(readFileSync(path, 'utf8')) as Record<string, unknown>
+    const { pid, startTicks, bootId, machine = '', sinceEpochMs } = fields
     if (!Number.isSafeInteger(pid) || Number(pid) < 1) return undefined
     return {
       pid: Number(pid),
@@ -215,7 +220,7 @@ function readHolder(path: string): Holder | undefined {
 }
 
 function isAlive(holder: Holder): boolean {
-  const here = ourselves()
+  const here = currentProcess()
   if (holder.bootId !== here.bootId) return false
   if (holder.startTicks !== '') return startTicksOf(holder.pid) === holder.startTicks
   try {
@@ -226,17 +231,17 @@ function isAlive(holder: Holder): boolean {
   }
 }
 
-function ourselves(): Omit<Holder, 'sinceEpochMs'> {
+function currentProcess(): Omit<Holder, 'sinceEpochMs'> {
   const startTicks = startTicksOf(process.pid)
   return { pid: process.pid, startTicks, bootId: bootId(), machine: machineName() }
 }
 
-/** Empty when there is no such process, or no /proc to find it in. */
+/** Returns '' if the process does not exist or /proc is unavailable. */
 function startTicksOf(pid: number): string {
   return String(readProcess(pid)?.born ?? '')
 }
 
-/** The boot and, as numbers of processes mean nothing outside it, the process namespace. */
+/** Returns the boot id and the pid namespace, outside which a pid has no meaning. */
 function bootId(): string {
   try {
     const boot = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()

@@ -1,8 +1,8 @@
 // Fills a new or empty directory with the files of a site, for `init` and `backup`. The files are
-// built in a subdirectory, because the directory may be a mount point, or its parent read-only.
+// built in a subdirectory, because the directory may be a mount point or have a read-only parent.
 //
-// Invariants: the config file is moved into place last, so a directory that has it is complete. A
-// failure leaves nothing behind. After a kill, the next attempt removes what was left.
+// Invariants: the configuration file is moved into place last, so a directory that has it is
+// complete. A failure leaves nothing behind. After a kill, the next attempt removes the leftovers.
 
 import {
   chmodSync,
@@ -26,7 +26,7 @@ const workName = '.unfinished'
 /** Lists the entries that are being moved into place. */
 const movingName = 'moving'
 
-/** What file systems create at their own top. */
+/** Entries that file systems create in their root directory. */
 export const fileSystemEntries: readonly string[] = [
   'lost+found',
   '.snapshot',
@@ -35,9 +35,9 @@ export const fileSystemEntries: readonly string[] = [
 ]
 
 /**
- * Leaves `directory` with mode 0700.
- * @param occupied creates the error for a directory that has these entries
- * @param build creates the files, the config among them, in the directory that it is given
+ * Fills `directory` and sets its mode to 0700.
+ * @param occupied creates the error for a directory that contains these entries
+ * @param build creates the files, including the configuration, in the directory passed to it
  */
 export async function fillDirectory<T>(
   directory: string,
@@ -78,7 +78,7 @@ export async function fillDirectory<T>(
   }
 }
 
-/** Returns false if it exists. @throws Problem that says what root has to do */
+/** Creates the directory; returns false if it exists. @throws Problem with the fix for root */
 export function createDirectory(directory: string): boolean {
   try {
     const stats = statSync(directory, { throwIfNoEntry: false })
@@ -106,7 +106,7 @@ function lockWork(work: string): Lock {
   }
 }
 
-/** The owner of the directory could replace the keys in it. */
+/** Ensures that the current user owns the directory, because its owner could replace the keys. */
 function takeOwnership(directory: string): void {
   const uid = process.getuid?.()
   const owner = statSync(directory).uid
@@ -128,7 +128,7 @@ function foreignEntries(directory: string): string[] {
   return readdirSync(directory).filter((name) => !ignored.has(name))
 }
 
-/** The entries that an attempt moved into place without getting to the config file. */
+/** Returns the entries that an attempt moved into place before it was interrupted. */
 function unfinishedEntries(directory: string): string[] {
   const list = join(directory, workName, movingName)
   if (!existsSync(list) || existsSync(join(directory, configFileName))) return []

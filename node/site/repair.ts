@@ -1,10 +1,10 @@
-// Repairs a site that does not run: begins a new epoch after its database was restored or lost
-// (`recover`), or replaces its statement and witness keys (`rotate`). Both need the root key. At
-// the next start the peers send back what they have of the ledger.
+// Repairs a stopped site: starts a new epoch after its database was restored or lost (`recover`),
+// or replaces its statement and witness keys (`rotate`). Both require the root key. At the next
+// startup the peers send back the parts of the ledger that they have.
 //
-// Invariants: new keys and the root key's note are on the disk before the ledger names them, the
-// ledger is committed before the mark is raised to it; wherever it is interrupted it can be run
-// again, and no place of a genesis or a key is ever signed twice.
+// Invariants: new keys and the root key's note are on disk before the ledger lists them, and the
+// ledger is committed before the high-water mark is raised. An interrupted repair can always be
+// repeated, and no genesis or key position is ever signed twice.
 
 import { existsSync, readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
@@ -33,7 +33,7 @@ import { keyPath, readKey } from './identity.ts'
 import { keepNote, openRing, readRings } from './key-rings.ts'
 import { acquireLock } from './lock.ts'
 
-/** A key file, the content of one, or the key itself. */
+/** The path of a key file, its contents, or the key itself. */
 export type RootKeySource =
   | { readonly path: string }
   | { readonly text: string }
@@ -46,7 +46,7 @@ export interface RepairOptions {
 }
 
 export interface RecoverOptions extends RepairOptions {
-  /** An exported ledger, our own or a peer's, if there is no database any more. */
+  /** An exported ledger of this site or a peer, for use when the database is lost. */
   readonly from?: string
 }
 
@@ -56,39 +56,38 @@ export interface Recovered {
   readonly entries: number
   readonly keys: string
   readonly from?: ReadExport
-  /** Jobs that were open and are ended; hosted tranches that were given up. */
+  /** Numbers of unfinished jobs that were terminated and of hosted tranches that were abandoned. */
   readonly jobsEnded: number
   readonly tranchesEnded: number
   readonly peers: readonly SiteName[]
 }
 
-/** @throws Problem, StoreError: what keeps it from being done, and what to do about it */
+/** Starts a new epoch. @throws Problem or StoreError, with the cause and the fix */
 export async function recover(options: RecoverOptions): Promise<Recovered> {
-  return stopped(options, async ({ directory, config, root }) => {
+  return withStoppedSite(options, async ({ directory, config, root }) => {
     const database = join(directory, databaseName)
-    const isThere = existsSync(database) && readdirSync(database).length > 0
-    if (options.from !== undefined && isThere) {
+    const exists = existsSync(database) && readdirSync(database).length > 0
+    if (options.from !== undefined && exists) {
       throw new Problem(
         'exists',
-        `there is a database in ${database}; if it cannot be used any ` +
-          'more, move it away first. Nothing was changed',
+        `a database exists in ${database}; if it is no longer usable, move it away first. ` +
+          'Nothing was changed',
       )
     }
-    if (options.from === undefined && !isThere) {
+    if (options.from === undefined && !exists) {
       throw new Problem(
         'config',
-        `there is no database in ${database}; put the newest backup of ` +
-          'it there, or begin from an exported ledger, of this site or of a peer: ' +
-          'gridnode ledger recover --from DIR',
+        `no database found in ${database}; restore the latest backup there, or start from an ` +
+          'exported ledger of this site or a peer: gridnode ledger recover --from DIR',
       )
     }
-    // If the export cannot be read, no database is left behind.
+    // The export is read first, so that a failure leaves no database behind.
     const read = options.from === undefined ? undefined : exported(config, options.from)
     const store = await openStore(database, { acceptLostCommits: true })
     try {
       const view = read?.view ?? draft<CoreTables>(await store.loadAll())
       const found = read?.read
-      return await beginEpoch({ directory, config, root, store, view }, found)
+      return await startEpoch({ directory, config, root, store, view }, found)
     } finally {
       await store.close()
     }
@@ -106,35 +105,37 @@ interface Opened extends Stopped {
   readonly view: Draft<CoreTables>
 }
 
-/** Changes a site whose node does not run. */
-async function stopped<T>(given: RepairOptions, act: (site: Stopped) => Promise<T>): Promise<T> {
+/** Runs `action` on a site whose daemon is stopped, with the data directory locked. */
+async function withStoppedSite<T>(
+  given: RepairOptions,
+  action: (site: Stopped) => Promise<T>,
+): Promise<T> {
   const directory = resolve(given.directory)
   const config = readConfig(join(directory, configFileName))
   const lock = acquireLock(directory)
   try {
     const root = rootSigner(config.site.name, rootKeyOf(directory, given.rootKey))
-    return await act({ directory, config, root })
+    return await action({ directory, config, root })
   } finally {
     lock.release()
   }
 }
 
-/** @throws Problem `key` */
+/** Reads the root key from `source`, or from the data directory. @throws Problem `key` */
 export function rootKeyOf(directory: string, source: RootKeySource | undefined): KeyPair {
   if (source === undefined) {
     const path = keyPath(directory, 'root')
     if (existsSync(path)) return readKey(path)
     throw new Problem(
       'key',
-      `the key ${path} cannot be used: there is no such file; name the ` +
-        'root key with --root-key FILE',
+      `cannot use key ${path}: no such file; specify the root key with --root-key FILE`,
     )
   }
   if ('pair' in source) return source.pair
   if ('path' in source) return readKey(source.path)
   const seed = fromHex(source.text.trim())
   if (seed?.length === 32) return keyPairFromSeed(seed)
-  throw new Problem('key', 'expected the root key as 64 lower-case hexadecimal digits')
+  throw new Problem('key', 'expected the root key as 64 lowercase hexadecimal digits')
 }
 
 function exported(
@@ -145,12 +146,12 @@ function exported(
   return { view, read: readExport(view, config.site.name, resolve(from)) }
 }
 
-async function beginEpoch(opened: Opened, from: ReadExport | undefined): Promise<Recovered> {
+async function startEpoch(opened: Opened, from: ReadExport | undefined): Promise<Recovered> {
   const { directory, config, root, store, view } = opened
   requireMember(opened)
   const before = openHead(view)
   const now = clock.now()
-  const late = takeRings(opened)
+  const late = applyRings(opened)
   const { site, epoch } = openHead(view)
   const ring = openRing(directory, `e${epoch + 1}`, ['statement', 'log', 'witness'])
   const own = view.get('ledgerMembers', site)
@@ -160,9 +161,9 @@ async function beginEpoch(opened: Opened, from: ReadExport | undefined): Promise
     witness: toHex(ring.keys.witness.publicKey),
     network: own?.keys.network ?? '',
   }
-  const genesis = granted(sealEpoch(view, root, { keys, at: now }))
-  granted(takeRenewal(view, genesis.note))
-  for (const note of late) granted(takeRenewal(view, note))
+  const genesis = unwrap(sealEpoch(view, root, { keys, at: now }))
+  unwrap(takeRenewal(view, genesis.note))
+  for (const note of late) unwrap(takeRenewal(view, note))
   const ended = endWork(view, { now, keepResultsMs: config.staging.keepResultsSeconds * 1_000 })
   keepNote(ring.directory, genesis.note)
   await store.commit(view.writes())
@@ -188,14 +189,15 @@ function requireMember({ directory, config, view, root }: Opened): void {
   if (!head) {
     throw new Problem(
       'config',
-      `the database of ${directory} has no ledger; this site belongs to ` +
-        'no federation yet: gridnode join TOKEN',
+      `the database of ${directory} has no ledger; this site is not in a federation yet: ` +
+        'gridnode join TOKEN',
     )
   }
   if (head.site !== config.site.name) {
     throw new Problem(
       'config',
-      `the config says site.name = "${config.site.name}", but this ` + `database is ${head.site}'s`,
+      `the configuration has site.name = "${config.site.name}", but this database belongs to ` +
+        `${head.site}`,
     )
   }
   if (view.get('ledgerMembers', head.site)?.root !== toHex(root.key.publicKey)) {
@@ -204,27 +206,27 @@ function requireMember({ directory, config, view, root }: Opened): void {
 }
 
 /**
- * Logs what the root key has signed, even if this database has lost it. Returns changes of keys
- * that come after lost public statements: they count once their epoch is over.
+ * Appends the notes that the root key has signed, even if this database has lost them. Returns the
+ * rotations that follow lost public statements; they take effect once their epoch has ended.
  */
-function takeRings({ directory, view }: Opened): string[] {
+function applyRings({ directory, view }: Opened): string[] {
   const late: string[] = []
   for (const { note, epoch, directory: ring } of readRings(directory)) {
     if (note === undefined) continue
-    const taken = takeRenewal(view, note)
-    if (taken.ok) continue
+    const applied = takeRenewal(view, note)
+    if (applied.ok) continue
     const { epoch: current } = openHead(view)
-    if (epoch === current && taken.refusal.reason === 'gap') late.push(note)
-    else throw unusable(ring, taken.refusal)
+    if (epoch === current && applied.refusal.reason === 'gap') late.push(note)
+    else throw ringProblem(ring, applied.refusal)
   }
   return late
 }
 
-function unusable(what: string, refusal: LedgerRefusal): Problem {
+function ringProblem(what: string, refusal: LedgerRefusal): Problem {
   return new Problem(
     'key',
-    `${what} does not belong to this ledger: ` +
-      `${describeLedgerRefusal(refusal)}; restore keys/ and the database of one site`,
+    `${what} does not belong to this ledger: ${describeLedgerRefusal(refusal)}; restore keys/ ` +
+      'and the database from the same site',
   )
 }
 
@@ -234,9 +236,13 @@ export interface Rotated {
   readonly keys: string
 }
 
-/** Makes new statement and witness keys. Old statements keep the old ones. @throws as `recover` */
+/**
+ * Generates new statement and witness keys. Existing statements remain valid under the old keys.
+ *
+ * @throws the same errors as `recover`
+ */
 export async function rotate(options: RepairOptions): Promise<Rotated> {
-  return stopped(options, async (site) => {
+  return withStoppedSite(options, async (site) => {
     const store = await openStore(join(site.directory, databaseName))
     try {
       const view = draft<CoreTables>(await store.loadAll())
@@ -252,20 +258,20 @@ async function changeKeys(opened: Opened): Promise<Rotated> {
   requireMember(opened)
   const markPath = join(directory, markName)
   await checkMark(markPath, store, ledgerHead(view))
-  const held = view.get('quarantine', 'own')
-  if (held) {
+  const quarantine = view.get('quarantine', 'own')
+  if (quarantine) {
     throw new Problem(
       'config',
-      `this site is in quarantine: ${held.detail}; a new epoch brings ` +
-        'new keys, too: gridnode ledger recover',
+      `this site is in quarantine: ${quarantine.detail}; a new epoch also replaces the keys: ` +
+        'gridnode ledger recover',
     )
   }
   const { site, epoch } = openHead(view)
-  // An interrupted run has signed its note. That one counts, and no other note gets its number.
+  // A note signed by an interrupted run is valid, and no other note may get its number.
   for (const { note, directory: ring } of readRings(directory)) {
     if (note === undefined) continue
-    const taken = takeRenewal(view, note)
-    if (!taken.ok) throw unusable(ring, taken.refusal)
+    const applied = takeRenewal(view, note)
+    if (!applied.ok) throw ringProblem(ring, applied.refusal)
   }
   const isResumed = view.writes().length > 0
   const turns = readRings(directory).filter(
@@ -281,12 +287,12 @@ async function changeKeys(opened: Opened): Promise<Rotated> {
     if (!sealed.ok && sealed.refusal.reason === 'malformed') {
       throw new Problem(
         'config',
-        'this site has spoken to more sites than a change of keys can ' +
-          'list; a new epoch brings new keys, too: gridnode ledger recover',
+        'this site has issued statements to more sites than a key rotation can list; a new ' +
+          'epoch also replaces the keys: gridnode ledger recover',
       )
     }
-    const { note } = granted(sealed)
-    granted(takeRenewal(view, note))
+    const { note } = unwrap(sealed)
+    unwrap(takeRenewal(view, note))
     keepNote(ring.directory, note)
   }
   await store.commit(view.writes())
@@ -294,9 +300,12 @@ async function changeKeys(opened: Opened): Promise<Rotated> {
   return { site, epoch, keys: join(directory, 'keys', name) }
 }
 
-/** Our own statement was refused, so the database is not as it should be. */
-function granted<T>(outcome: { ok: true; value: T } | { ok: false; refusal: LedgerRefusal }): T {
+/** Unwraps the outcome of a local statement. A refusal means that the database is inconsistent. */
+function unwrap<T>(outcome: { ok: true; value: T } | { ok: false; refusal: LedgerRefusal }): T {
   if (outcome.ok) return outcome.value
   const { refusal } = outcome
-  throw new Problem('config', `the ledger refuses it: ${describeLedgerRefusal(refusal)}`)
+  throw new Problem(
+    'config',
+    `the ledger rejected the statement: ${describeLedgerRefusal(refusal)}`,
+  )
 }

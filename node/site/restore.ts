@@ -1,9 +1,9 @@
-// Restores a backup into a data directory and begins a new epoch of the ledger in it. The restored
-// site is built in a subdirectory first, so a wrong key or a damaged backup changes nothing.
+// Restores a backup into a data directory and starts a new ledger epoch in it. The restored site is
+// first built in a subdirectory, so a wrong key or a damaged backup changes nothing.
 //
 // Invariants: no key is removed or overwritten, and the new epoch follows every epoch that the
 // directory has keys for. The database is moved into place last: until then the site does not
-// start, and the command can be repeated. Replaced files are kept. The root key is not stored.
+// start, and the command can be repeated. Replaced files are preserved. The root key is not stored.
 
 import {
   chmodSync,
@@ -70,7 +70,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     const head = await headIn(work)
     if (!head) throw new Problem('config', `the database in ${backup} has no ledger`)
     if (!options.replace) await requireOlder(directory, head)
-    const recovered = await beginEpoch({ directory, work, rootKey })
+    const recovered = await startEpoch({ directory, work, rootKey })
     const replaced = moveIntoPlace(work, directory)
     const keys = join(directory, 'keys', `e${recovered.epoch}`)
     return { ...recovered, keys, ...(replaced === undefined ? {} : { replaced }) }
@@ -84,13 +84,13 @@ function requireBackup(backup: string, directory: string): void {
   if (backup === directory) {
     throw new Problem(
       'config',
-      `${backup} is the data directory itself. To begin a new epoch ` +
-        'with the database that it has, run gridnode ledger recover',
+      `${backup} is the data directory itself. To start a new epoch with its current database, ` +
+        'run gridnode ledger recover',
     )
   }
   for (const name of [configFileName, 'keys/network.key', `${databaseName}/CURRENT`]) {
     if (statSync(join(backup, name), { throwIfNoEntry: false })) continue
-    throw new Problem('config', `${backup} is not a complete backup: it has no ${name}`)
+    throw new Problem('config', `${backup} is not a complete backup: ${name} is missing`)
   }
   if (isLocked(backup)) throw new Problem('locked', `a daemon is running on ${backup}; stop it`)
 }
@@ -110,8 +110,8 @@ function requireOwnSite(directory: string, backup: string): void {
     if (readFileSync(key).equals(readFileSync(keyPath(backup, 'network')))) return
     throw new Problem(
       'exists',
-      `${directory} has the keys of another site than ${backup}; ` +
-        'nothing was changed. Choose another --dir',
+      `${directory} and ${backup} contain the keys of different sites; nothing was changed. ` +
+        'Choose another --dir',
     )
   }
   const allowed = new Set([...fileSystemEntries, workName, lockName, 'spool', 'keys'])
@@ -119,8 +119,8 @@ function requireOwnSite(directory: string, backup: string): void {
   if (names.length === 0) return
   throw new Problem(
     'exists',
-    `${directory} is not empty (it has ${names.slice(0, 3).join(', ')}) ` +
-      'and has no keys/network.key; nothing was changed. Empty it, or choose another --dir',
+    `${directory} is not empty (it contains ${names.slice(0, 3).join(', ')}) and has no ` +
+      'keys/network.key; nothing was changed. Empty it, or choose another --dir',
   )
 }
 
@@ -149,7 +149,7 @@ async function requireOlder(directory: string, backup: LedgerHead): Promise<void
   )
 }
 
-async function beginEpoch({
+async function startEpoch({
   directory,
   work,
   rootKey,
@@ -158,7 +158,7 @@ async function beginEpoch({
   readonly work: string
   readonly rootKey: KeyPair
 }): Promise<Recovered> {
-  // Epochs that began after the backup must not be signed a second time.
+  // Epochs that started after the backup must not be signed a second time.
   const rings = readRings(directory).map((ring) => join('keys', basename(ring.directory)))
   copyEntries(rings, { from: directory, to: work })
   protectAndSync(join(work, 'keys'))
@@ -175,7 +175,7 @@ function moveIntoPlace(work: string, directory: string): string | undefined {
     markName,
     commitCountPath(databaseName),
   ]
-  // The old database goes first, with what an interrupted open would put back in its place.
+  // The old database is moved first, along with the copy that an interrupted open would restore.
   for (const name of [`${databaseName}.opening`, databaseName, lastBackupName, ...names]) {
     if (!existsSync(join(directory, name))) continue
     mkdirSync(replaced, { recursive: true, mode: 0o700 })
@@ -188,7 +188,7 @@ function moveIntoPlace(work: string, directory: string): string | undefined {
   return existsSync(replaced) ? replaced : undefined
 }
 
-/** Moves the missing files, a ring's keys before the note that makes them valid. */
+/** Moves the missing files. A ring's keys are moved before the note that makes them valid. */
 function addKeys(source: string, target: string): void {
   if (!existsSync(target)) {
     renameSync(source, target)
